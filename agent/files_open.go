@@ -49,13 +49,16 @@ func writtenFile(link string, roots []string) *unix.Statx_t {
 	if mode, err := os.Lstat(link); err != nil || mode.Mode()&0o200 == 0 {
 		return nil
 	}
-	path, err := os.Readlink(link)
+	path, err := proc.Inspect(link, os.Readlink)
 	if err != nil || slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(path, root+"/") }) {
 		return nil
 	}
 	// The cached attributes are enough, and a file server that hangs is not asked.
-	var x unix.Statx_t
-	if unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BLOCKS, &x) != nil || x.Mode&unix.S_IFMT != unix.S_IFREG {
+	x, err := proc.Inspect(link, func(link string) (x unix.Statx_t, err error) {
+		err = unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BLOCKS, &x)
+		return x, err
+	})
+	if err != nil || x.Mode&unix.S_IFMT != unix.S_IFREG {
 		return nil
 	}
 	return &x

@@ -203,7 +203,11 @@ func (s *server) removeMember(ctx context.Context, c *call) (any, error) {
 	if removal.Member && !removal.After.Kept() {
 		return nil, wouldStop(c.target, removal.Before, removal.After)
 	}
-	_, err = s.propose(ctx, c, &command.MemberRemove{ID: c.target})
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.propose(ctx, c, &command.MemberRemove{ID: c.target, Removed: removal.Member && v.FeatureLevel() >= command.LevelRemoved})
 	var refused *refusal
 	if errors.As(err, &refused) && refused.code == wire.CodeNotFound && removal.Member {
 		err = nil // it had not reported itself yet, or the leader has already deleted its row

@@ -50,7 +50,7 @@ func (s *server) previewRemoval(w http.ResponseWriter, r *http.Request, _ Identi
 	id := r.PathValue("id")
 	before, after := wire.QuorumOf(peers, ""), wire.QuorumOf(peers, id)
 	switch {
-	case !before.Kept(): // this controller may be cut off
+	case !before.Kept(), !after.Kept() && !wire.LinksKnown(peers) && !slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Self && p.Leader }): // this controller may be cut off
 		return s.noLeader(r.Context())
 	case !slices.Contains(peerIDs(peers), id):
 		return refuse(wire.CodeNotFound, "there is no controller %q; list the controllers with rc raft peers", id)
@@ -78,7 +78,7 @@ func removalWarnings(peers []wire.RaftPeer, id string) []string {
 		}
 		warnings = append(warnings, text)
 	}
-	if q := wire.QuorumOf(rest, ""); q.Reachable == q.Needed {
+	if q := wire.QuorumOf(rest, ""); q.Spare() == 0 {
 		warnings = append(warnings, fmt.Sprintf(
 			"without %s, the cluster stops if one more controller fails (%d of %d reachable, %d needed); add another one", id, q.Reachable, q.Voters, q.Needed))
 	}
@@ -87,6 +87,9 @@ func removalWarnings(peers []wire.RaftPeer, id string) []string {
 
 // wouldStop returns the refusal of a removal that leaves no majority.
 func wouldStop(id string, before, after wire.Quorum) error {
+	if after.LostToLinks > 0 {
+		return refuse(wire.CodeQuorumLost, "without %s the cluster would stop, because too many links between the others have failed; first repair the links that rc status names", id)
+	}
 	return refuse(wire.CodeQuorumLost,
 		"without %s the cluster would stop: %d of %d voters would be reachable, and %d are needed (now %d of %d, and %d are needed); first start the missing controllers, or add another one",
 		id, after.Reachable, after.Voters, after.Needed, before.Reachable, before.Voters, before.Needed)

@@ -16,17 +16,21 @@ func (v *view) cardsOf(job *model.Job) (cards []wire.Card) {
 	if job.Hosts > 1 && job.Rank == 0 {
 		ranks = v.Ranks(job)
 	}
-	counts := map[wire.Card]int{}
+	counts, cuda := map[wire.Card]int{}, map[wire.Card]string{}
 	for _, rank := range ranks {
 		for _, id := range rank.Devices {
 			if d := v.Device(id); d != nil && !d.IsSlot() {
-				counts[cardOf(d)]++
+				card := cardOf(d)
+				if counts[card] == 0 {
+					cuda[card], _ = d.Label("cuda")
+				}
+				counts[card]++
 			}
 		}
 	}
 	for card, count := range counts {
 		if card.Model != "" || card.MemoryGiB != 0 {
-			card.Count = count
+			card.Count, card.CUDA = count, cuda[card]
 			cards = append(cards, card)
 		}
 	}

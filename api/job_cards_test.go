@@ -26,7 +26,7 @@ var rigLoad = wire.GPULoad{Utilization: new(97), MemoryUsed: new(uint64(1 << 30)
 
 func (c *cluster) registerRig() {
 	card := func(name, vram string) []model.KV {
-		return []model.KV{{Key: "compute_cap", Value: "8.0"}, {Key: "model", Value: name}, {Key: "vendor", Value: "nvidia"}, {Key: "vram", Value: vram}}
+		return []model.KV{{Key: "compute_cap", Value: "8.0"}, {Key: "cuda", Value: "12.8"}, {Key: "model", Value: name}, {Key: "vendor", Value: "nvidia"}, {Key: "vram", Value: vram}}
 	}
 	large, small := card("NVIDIA A100", "81559M"), card("NVIDIA A30", "24258M")
 	c.must(&command.AgentRegister{
@@ -40,8 +40,8 @@ func TestAJobNamesItsCardsFromItsSubmitToAfterItsEnd(t *testing.T) {
 		c.registerRig()
 		n := c.nodes["c2"]
 		want := []wire.Card{
-			{Count: 1, Model: "NVIDIA A30", MemoryGiB: 24, Vendor: "nvidia", ComputeCap: "8.0"},
-			{Count: 2, Model: "NVIDIA A100", MemoryGiB: 80, Vendor: "nvidia", ComputeCap: "8.0"},
+			{Count: 1, Model: "NVIDIA A30", MemoryGiB: 24, Vendor: "nvidia", ComputeCap: "8.0", CUDA: "12.8"},
+			{Count: 2, Model: "NVIDIA A100", MemoryGiB: 80, Vendor: "nvidia", ComputeCap: "8.0", CUDA: "12.8"},
 		}
 		if job := n.submit(`{"selector":"vendor=nvidia","count":3,"command":["true"],"submitter":"ann"}`); !reflect.DeepEqual(job.Cards, want) {
 			t.Errorf("submit: %+v", job.Cards)

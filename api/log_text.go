@@ -23,7 +23,7 @@ const maxClauses = 4
 // if it has a notable event.
 var routineKinds = []command.Kind{
 	command.KindLabelsReplace, command.KindSheetPut, command.KindSweep, command.KindRecover, command.KindCheckpoint,
-	command.KindJobPrune, command.KindWebhooksSent, command.KindMemberPut, command.KindBackupPart,
+	command.KindJobPrune, command.KindWebhooksSent, command.KindMemberPut, command.KindBackupPart, command.KindProblemSet,
 }
 
 // notable reports whether an event adds something to the words for its command.
@@ -272,6 +272,9 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 	case *command.TokenRevoke:
 		return "revoked the token " + b.Target, ""
 	case *command.ResultsDelete:
+		if b.Purge {
+			return "requested to delete the files of " + model.JobID(b.Job) + " everywhere", b.By
+		}
 		return "requested to delete the files of " + model.JobID(b.Job) + " on its hosts", b.By
 	case *command.CARotate:
 		return "replaced the certificate authority", ""
@@ -352,6 +355,8 @@ func reportWords(body any) string {
 		return "the controllers compared their lease tables"
 	case *command.WebhooksSent:
 		return "the leader delivered notifications"
+	case *command.ProblemSet:
+		return "the leader updated a problem for the chat"
 	case *command.FeatureRaise:
 		return fmt.Sprintf("the leader raised the feature level to %d", b.Level)
 	case *command.MemberPut:

@@ -139,8 +139,8 @@ func (r route) operation(method, path string, types *schemas) object {
 		op["description"] = strings.TrimSpace(roles + " Accepts the token of a job, for what belongs to that job.")
 	}
 	parameters := []any{}
-	for _, name := range []string{"id", "sum"} {
-		if strings.Contains(path, "{"+name+"}") {
+	for _, part := range strings.Split(path, "{") {
+		if name, _, ok := strings.Cut(part, "}"); ok {
 			parameters = append(parameters, object{"name": name, "in": "path", "required": true, "schema": object{"type": "string"}})
 		}
 	}

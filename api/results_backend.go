@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"rcd/fsm"
 	"rcd/internal/bundle"
+	"rcd/wire"
 )
 
 // The errors of a BundleBackend wrap one of these, or bundle.ErrInvalid for a manifest or an object that
@@ -83,6 +85,13 @@ type SpareBackend interface {
 type OfferBackend interface {
 	// Offers returns a backend whose uploads evict no results, and can be evicted at any time.
 	Offers() BundleBackend
+}
+
+// PurgeBackend is a BundleBackend that deletes bundles on request. Only the leader calls its method.
+type PurgeBackend interface {
+	// Purge deletes the bundles of an owner on all controllers, except those of the users and those in use. That
+	// includes earlier saves and offers, which no job names. The result is about the bundles with these IDs.
+	Purge(ctx context.Context, owner string, ids []string, users []fsm.BundleUser) wire.Purge
 }
 
 // BundleProgress is the result of BundleBackend.StoreBundle.

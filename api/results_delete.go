@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/raftnode"
@@ -18,9 +19,9 @@ func (s *server) deleteResultsRoutes() []route {
 	return []route{{
 		pattern: "POST /v1/jobs/{id}/results/delete", role: model.RoleClient, write: change(s.deleteResults), unlogged: true,
 		summary: "Delete the directories of a finished job on its hosts, by its complete ID. Only for its owner and for administrators. " +
-			"What the controllers have stored stays. It can be repeated.",
+			"What the controllers have stored stays, unless purge is set. It can be repeated.",
 		request: wire.DeleteResultsRequest{}, optional: true, response: wire.ResultsDeletion{},
-		codes: ownedCodes(command.NoResults, wire.CodeResultsInUse),
+		codes: ownedCodes(command.NoResults, wire.CodeResultsInUse, command.FeatureRefused),
 	}}
 }
 
@@ -45,28 +46,42 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s; only its owner, with the same token, or an administrator can delete its results", job.ID(), job.Submitter)
 	}
 	ranks := []*model.Job{job}
-	if job.Rank == 0 {
+	if job.Rank == 0 || in.Purge {
 		ranks = v.Ranks(job)
 	}
 	if err := checkDeletable(ranks); err != nil {
 		return nil, err
 	}
 	s.Logger.Info("deleting the files of a job on request", "job", job.Number, "by", c.who.Name, "role", c.who.Role)
-	if err := s.recordDeletion(ctx, v, c, &command.ResultsDelete{Job: job.Number, By: by}); errors.Is(err, raftnode.ErrNotLeader) {
+	var purged *wire.Purge
+	if in.Purge {
+		if purged, err = s.purge(ctx, c, ranks, by); err != nil {
+			return nil, err
+		}
+	} else if err := s.recordDeletion(ctx, v, c, &command.ResultsDelete{Job: job.Number, By: by}); errors.Is(err, raftnode.ErrNotLeader) {
 		return nil, err
 	} else if err != nil {
 		s.Logger.Warn("the deletion is missing in the audit list", "job", job.Number, "err", err)
 	}
 	rankOn := v.ranksByHost(ranks)
 	hosts := slices.Sorted(maps.Keys(rankOn))
-	out, errs := wire.ResultsDeletion{JobID: job.ID(), Hosts: make([]wire.HostDeletion, len(hosts))}, make([]error, len(hosts))
+	out, errs := wire.ResultsDeletion{JobID: job.ID(), Hosts: make([]wire.HostDeletion, len(hosts)), Purge: purged}, make([]error, len(hosts))
 	var requests sync.WaitGroup
 	for i, host := range hosts {
 		if hasAgentBelow(v.DevicesOn(host), wire.DeleteProtocol) {
 			out.Hosts[i] = wire.HostDeletion{Host: host, State: wire.DeletionOldAgent}
 			continue
 		}
-		requests.Go(func() { out.Hosts[i], errs[i] = s.deleteOnHost(ctx, rankOn[host], host, !owns) })
+		order := &wire.DeleteOrder{Directory: rankOn[host].DirectoryNumber(host), Owner: job.OwnerKey(), Admin: !owns}
+		keepsCode := in.Purge && hasAgentBelow(v.DevicesOn(host), wire.PurgeProtocol)
+		if in.Purge && !keepsCode && job.Bundle != nil {
+			order.Bundle = job.Bundle.ID
+		}
+		requests.Go(func() {
+			if out.Hosts[i], errs[i] = s.deleteOnHost(ctx, rankOn[host], host, order); keepsCode && errs[i] == nil {
+				out.Hosts[i].State = wire.DeletionOldAgent
+			}
+		})
 	}
 	requests.Wait()
 	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
@@ -86,6 +101,31 @@ func (s *server) recordDeletion(ctx context.Context, v *view, c *call, b *comman
 	defer cancel()
 	_, err := s.proposeBoth(ctx, c, request, command.Request{}, b)
 	return err
+}
+
+// purge deletes the stored files of a job on the controllers. The lease table must give them up first, or
+// they would be fetched again.
+func (s *server) purge(ctx context.Context, c *call, ranks []*model.Job, by string) (*wire.Purge, error) {
+	job := ranks[0]
+	bundles, ok := s.backend.(PurgeBackend)
+	if !ok {
+		return &wire.Purge{}, nil // it stores nothing
+	}
+	if !job.WorkState().Purged {
+		request := command.Request{Scope: c.request().Scope, ID: storedRequestID("p:", job.ID()+" "+by)}
+		if _, err := s.proposeBoth(ctx, c, request, command.Request{}, &command.ResultsDelete{Job: job.Number, By: by, Purge: true}); err != nil {
+			return nil, err
+		}
+	}
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	var ids []string
+	for _, j := range ranks {
+		ids = append(ids, fsm.BundlesOf(j)...)
+	}
+	return new(bundles.Purge(ctx, job.OwnerKey(), ids, v.BundleUsers(job))), nil
 }
 
 func checkDeletable(ranks []*model.Job) error {
@@ -123,10 +163,9 @@ func (v *view) ranksByHost(ranks []*model.Job) map[string]*model.Job {
 }
 
 // deleteOnHost also returns the error behind wire.DeletionHostAway.
-func (s *server) deleteOnHost(ctx context.Context, job *model.Job, host string, admin bool) (wire.HostDeletion, error) {
+func (s *server) deleteOnHost(ctx context.Context, job *model.Job, host string, order *wire.DeleteOrder) (wire.HostDeletion, error) {
 	there := *job
 	there.Host = host
-	order := &wire.DeleteOrder{Directory: job.DirectoryNumber(host), Owner: job.OwnerKey(), Admin: admin}
 	frame, err := s.frameOfHost(ctx, &there, wire.StreamOpen{Job: job.ID(), Delete: order})
 	var done wire.HostResults
 	if err == nil {

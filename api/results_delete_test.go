@@ -1,8 +1,10 @@
 package api
 
 import (
+	"context"
 	"testing"
 
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/wire"
@@ -82,4 +84,20 @@ func TestOnlyResultsOfAJobThatHasNotSucceededCountAsProtected(t *testing.T) {
 // protectedSize is what the simulated agent has of job 3.
 var protectedSize = wire.HostResults{
 	State: wire.ResultsCounted, Files: 1, KeptMS: model.DefaultKeepResults.Milliseconds(), Protected: &wire.ProtectedResults{Files: 3, Bytes: 2500},
+}
+
+func (n *node) Purge(_ context.Context, _ string, _ []string, _ []fsm.BundleUser) wire.Purge {
+	return wire.Purge{Controllers: []string{"c3"}, SameFiles: []string{"j-2"}, OtherFiles: []string{"j-3"}}
+}
+
+func TestOnlyTheOwnerAndAdministratorsPurge(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		const path = "/v1/jobs/j-1/results/delete"
+		n.submit(submitResults)
+		c.runMember(1, "", 0)
+		n.refuses(command.NotJobOwner, "POST", path, clientToken, `{"submitter":"bob","purge":true}`)
+		if got := fetchAs[wire.ResultsDeletion](n, adminToken, "POST", path, `{"purge":true}`); got.Purge == nil || got.Purge.Controllers == nil {
+			t.Errorf("the response lacks what remains: %+v", got)
+		}
+	})
 }

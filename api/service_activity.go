@@ -49,12 +49,12 @@ func (v *view) serviceProblems() (out []wire.Problem) {
 	for _, s := range v.Services() {
 		if a := v.activityOf(s); a.FailingMS > 0 {
 			out = append(out, wire.Problem{
-				Code: wire.ProblemServiceUnready, Message: "service " + s.Name + " " + unreadyText(a), Command: "rc service show " + s.Name,
+				Code: wire.ProblemServiceUnready, Service: s.Name, Message: "service " + s.Name + " " + unreadyText(a), Command: "rc service show " + s.Name,
 			})
 		}
 		if j := v.Job(s.Job); s.State.HasJob() && j != nil && j.InQueue() {
 			out = append(out, wire.Problem{
-				Code: wire.ProblemServiceWaits, Message: "service " + s.Name + " cannot get a device, so its requests fail", Command: "rc why " + s.Name,
+				Code: wire.ProblemServiceWaits, Service: s.Name, Message: "service " + s.Name + " cannot get a device, so its requests fail", Command: "rc why " + s.Name,
 			})
 		}
 	}

@@ -52,8 +52,6 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 		return err
 	}
 	out := wire.Status{Node: s.NodeID, Problems: []wire.Problem{}, Controllers: wire.QuorumOf(peers, "")}
-	out.Problems = append(out.Problems, controllerProblems(peers, out.Controllers)...)
-	out.Problems = append(out.Problems, s.followerProblems(ctx, peers)...)
 	for _, p := range peers {
 		if p.TieBreaker {
 			out.TieBreakers = append(out.TieBreakers, p.ID)
@@ -71,13 +69,32 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 		out.AgeMS = max(v.info.Age.Milliseconds(), 1)
 	}
 	out.Leader = s.backend.Leader().ID
-	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems(s.isOwnMachine, peers), s.isOwnMachine)...), peers)
+	s.addProblems(ctx, &out, v, peers)
 	if leader := leaderWithoutSelf(peers); out.AgeMS != 0 && leader != "" {
 		out.Leader = leader
 	} else if out.AgeMS != 0 {
 		out.Health = wire.Unavailable
 		out.Problems = append([]wire.Problem{s.noDecisions(&out)}, out.Problems...)
 	}
+	v.countDevices(&out, who)
+	out.Services = v.countServices()
+	out.Ended, out.Changes = v.endedSince(recentHistory), v.changesSince(s.backend.Events(), v.now.Add(-recentHistory))
+	if out.Health == "" {
+		out.Health = wire.Healthy
+		if slices.ContainsFunc(out.Problems, func(p wire.Problem) bool { return !p.Minor() }) {
+			out.Health = wire.Degraded
+		}
+	}
+	setDate(w, v.now)
+	return s.send(w, reply{status: http.StatusOK, body: out, index: v.Index(), leader: out.Leader})
+}
+
+// addProblems sets the problems of a status that has its quorum, and its verdict about racks.
+func (s *server) addProblems(ctx context.Context, out *wire.Status, v *view, peers []wire.RaftPeer) {
+	out.Problems = append(out.Problems, controllerProblems(peers, out.Controllers)...)
+	out.Problems = append(out.Problems, linkProblems(peers)...)
+	out.Problems = append(out.Problems, s.followerProblems(ctx, peers)...)
+	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems(s.isOwnMachine, peers), s.isOwnMachine)...), peers)
 	out.Problems = append(out.Problems, v.detourProblems()...)
 	out.Problems = append(out.Problems, v.unableProblems()...)
 	out.Problems = append(out.Problems, v.deviceProblems()...)
@@ -95,17 +112,6 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 	out.Problems = append(out.Problems, v.versionProblems(peers)...)
 	out.Problems = append(out.Problems, v.heldLevelProblem(peers)...)
 	out.Problems = append(out.Problems, v.restoreProblem()...)
-	v.countDevices(&out, who)
-	out.Services = v.countServices()
-	out.Ended, out.Changes = v.endedSince(recentHistory), v.changesSince(s.backend.Events(), v.now.Add(-recentHistory))
-	if out.Health == "" {
-		out.Health = wire.Healthy
-		if slices.ContainsFunc(out.Problems, func(p wire.Problem) bool { return !p.Minor() }) {
-			out.Health = wire.Degraded
-		}
-	}
-	setDate(w, v.now)
-	return s.send(w, reply{status: http.StatusOK, body: out, index: v.Index(), leader: out.Leader})
 }
 
 // viewWithin returns the state that a leader has confirmed within a time.
@@ -118,102 +124,6 @@ func (s *server) viewWithin(ctx context.Context, d time.Duration, o ReadOptions)
 			return v, err
 		}
 	}
-}
-
-// leaderWithoutSelf returns the leader of a majority that works on while this controller cannot use its
-// disk, or "".
-func leaderWithoutSelf(peers []wire.RaftPeer) string {
-	failed := slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Self && p.DiskFailed() })
-	at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Leader && p.Working() })
-	if !failed || at < 0 || !wire.QuorumOf(peers, "").Kept() {
-		return ""
-	}
-	return peers[at].ID
-}
-
-// noDecisions describes why the cluster accepts no changes.
-func (s *server) noDecisions(out *wire.Status) wire.Problem {
-	q := out.Controllers
-	p := wire.Problem{Code: "no_leader", Command: "rc raft peers", Message: "the controllers have no leader, so no job can start and no request is accepted; jobs that run continue"}
-	if !q.Kept() {
-		p.Command = "rcd recover --help"
-		p.Message = fmt.Sprintf("only %d of %d controllers are reachable and %d are needed, so no job can start and no request is accepted; jobs that run continue. Start the others, or recover the cluster without them if they are lost for good",
-			q.Reachable, q.Voters, q.Needed)
-	}
-	return p
-}
-
-// controllerProblems lists what is wrong with controllers.
-func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Problem) {
-	alarms := map[string]bool{}
-	for _, p := range peers {
-		next, remove := "start it again", ""
-		if q.Kept() { // otherwise no controller can be removed
-			next, remove = next+", or remove it if it will not return", "rc raft remove "+p.ID
-		}
-		switch {
-		case p.Halted != "":
-			out = append(out, wire.Problem{Code: "controller_halted", Message: fmt.Sprintf("controller %s has stopped permanently: %s", p.ID, p.Halted), Command: remove})
-		case p.OtherCluster:
-			out = append(out, wire.Problem{Code: "controller_in_other_cluster", Command: remove, Message: fmt.Sprintf(
-				"another cluster responds at %s, the address of controller %s, which has probably lost its data directory; "+
-					"stop it so that no user reaches it, remove it, empty that directory, and join it again with a new code", p.Address, p.ID)})
-		case !p.Reachable:
-			out = append(out, wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID, Message: fmt.Sprintf("controller %s is unreachable; %s", p.ID, next), Command: remove})
-		}
-		for _, a := range p.Alarms {
-			key := a.Message
-			if a.Code == wire.AlarmClocks { // each controller has its own measurements
-				key = a.Code
-			}
-			if !alarms[key] { // several controllers can report the same
-				alarms[key] = true
-				out = append(out, wire.Problem{Code: a.Code, Message: a.Message, Since: &a.Since, Command: alarmCommand(a.Code, p.ID)})
-			}
-		}
-	}
-	return out
-}
-
-// alarmCommand returns a command that shows more about an alarm of a controller, or "".
-func alarmCommand(code, id string) string {
-	switch code {
-	case wire.AlarmWriteOffWithheld, wire.AlarmHostClocks, wire.AlarmDuplicateHost:
-		return "rc hosts"
-	case wire.AlarmBundlesAtRisk:
-		return "rc raft peers"
-	case wire.AlarmMemberBehind:
-		return "rc version"
-	case wire.AlarmDisk, wire.AlarmSnapshot, wire.AlarmGaveUp, wire.AlarmNoMajority, wire.AlarmOutputCopies:
-		return "rc raft status --node " + id
-	}
-	return ""
-}
-
-// followerProblems lists the controllers that run, but could not replace the leader.
-func (s *server) followerProblems(ctx context.Context, peers []wire.RaftPeer) (out []wire.Problem) {
-	var last uint64 // a committed entry
-	for _, p := range peers {
-		last = max(last, p.Applied)
-	}
-	for _, p := range peers {
-		switch {
-		case !p.Reachable || p.Halted != "":
-		case p.LacksSnapshot(peers): // the alarm of the leader has the cause
-		case !p.Voter:
-			text, waiting := "", s.backend.RaftStatus(ctx).NonVoters
-			if i := slices.IndexFunc(waiting, func(n wire.NonVoter) bool { return n.ID == p.ID }); i >= 0 && waiting[i].Waiting != "" {
-				text = ": " + waiting[i].Waiting
-			}
-			out = append(out, wire.Problem{Code: "controller_without_vote", Message: fmt.Sprintf("controller %s has no vote yet%s", p.ID, text), Command: "rc raft status"})
-		case p.LastLog+lagEntries < last:
-			out = append(out, wire.Problem{
-				Code: "controller_behind", Command: "rc raft peers",
-				Message: fmt.Sprintf("controller %s lacks %d entries of the log; it catches up by itself, unless its disk or its network is too slow", p.ID, last-p.LastLog),
-			})
-		}
-	}
-	return out
 }
 
 // waitingFor returns a job that waits for files on a silent host, or "".

@@ -56,6 +56,7 @@ func survival(peers []wire.RaftPeer, otherRacks []string) (*wire.RackSurvival, [
 
 // layout is where the voters are.
 type layout struct {
+	peers    []wire.RaftPeer
 	quorum   wire.Quorum
 	racks    map[string][]wire.RaftPeer // contains each named rack, also those without voters
 	unplaced []wire.RaftPeer            // without a rack
@@ -63,7 +64,7 @@ type layout struct {
 }
 
 func layoutOf(peers []wire.RaftPeer, otherRacks []string) layout {
-	l := layout{quorum: wire.QuorumOf(peers, ""), racks: map[string][]wire.RaftPeer{}}
+	l := layout{peers: peers, quorum: wire.QuorumOf(peers, ""), racks: map[string][]wire.RaftPeer{}}
 	names := map[string]string{} // the first spelling, by model.RackKey
 	add := func(rack string) string {
 		key := model.RackKey(rack)
@@ -100,17 +101,18 @@ func (l layout) perRack() int { return l.quorum.Voters - l.quorum.Needed }
 
 // verdict also returns the decisive racks. Voters without a rack may all be in any one rack.
 func (l layout) verdict() (_ wire.Survival, decisive []string) {
-	spare, largest := l.quorum.Reachable-l.quorum.Needed, 0
+	certain := true
 	for _, rack := range l.names() {
-		working := wire.QuorumOf(l.racks[rack], "").Reachable
-		if largest = max(largest, working); working > max(spare, 0) {
+		voters := l.racks[rack]
+		if slices.ContainsFunc(voters, wire.RaftPeer.Working) && !wire.SurvivesLoss(l.peers, peerIDs(voters)) {
 			decisive = append(decisive, rack)
 		}
+		certain = certain && wire.SurvivesLoss(l.peers, peerIDs(slices.Concat(voters, l.unplaced)))
 	}
 	switch {
-	case spare <= 0 || decisive != nil:
+	case l.quorum.Spare() <= 0 || decisive != nil:
 		return wire.DoesNotSurvive, decisive
-	case largest+wire.QuorumOf(l.unplaced, "").Reachable > spare:
+	case !certain:
 		return wire.SurvivalUnknown, nil
 	}
 	return wire.Survives, nil
@@ -129,10 +131,14 @@ func (l layout) sentence(s *wire.RackSurvival) string {
 	lost := "rack " + series(s.Decisive, "or")
 	if l.quorum.Reachable == l.quorum.Needed && slices.ContainsFunc(l.unplaced, wire.RaftPeer.Working) {
 		lost = "any rack with a controller"
+	} else if s.Decisive == nil {
+		lost = "every rack"
 	}
 	text := "the cluster does not survive the loss of " + lost
 	if l.down != nil {
 		text += " while " + areNamed(l.down) + " down"
+	} else if l.quorum.LostToLinks > 0 {
+		text += " while a link between controllers is down"
 	}
 	return text
 }

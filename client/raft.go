@@ -22,9 +22,12 @@ const (
 	peersTimeout = 4 * time.Second
 )
 
-// Status returns the condition of the cluster as the node sees it. For nodeID see RaftStatus.
+// Status returns the condition of the cluster as the node sees it. For nodeID see RaftStatus; "" prefers a
+// node that has a leader.
 func (c *Client) Status(ctx context.Context, nodeID string) (*wire.Status, error) {
-	return ask[wire.Status](ctx, c, nodeID, "/v1/status")
+	return askLed(ctx, c, nodeID, "/v1/status", func(s *wire.Status) bool {
+		return s.AgeMS == 0 && (s.Controllers.LostToLinks == 0 || s.Node == s.Leader) // the leader reaches a majority
+	})
 }
 
 // RaftStatus returns the cluster as one node sees it. For all methods that read, nodeID selects the
@@ -35,13 +38,31 @@ func (c *Client) RaftStatus(ctx context.Context, nodeID string) (*wire.RaftStatu
 	return ask[wire.RaftStatus](ctx, c, nodeID, "/v1/raft/status")
 }
 
-// RaftPeers returns the members as the node sees them.
+// RaftPeers returns the members as the node sees them. nodeID is as for Status.
 func (c *Client) RaftPeers(ctx context.Context, nodeID string) ([]wire.RaftPeer, error) {
-	peers, err := ask[wire.RaftPeers](ctx, c, nodeID, "/v1/raft/peers")
+	peers, err := askLed(ctx, c, nodeID, "/v1/raft/peers", hasLeader)
 	if err != nil {
 		return nil, err
 	}
 	return peers.Peers, nil
+}
+
+func hasLeader(seen *wire.RaftPeers) bool {
+	return wire.QuorumOf(seen.Peers, "").Kept() && wire.LinksKnown(seen.Peers) && slices.ContainsFunc(seen.Peers, func(p wire.RaftPeer) bool { return p.Leader })
+}
+
+// askLed is ask, but tries the other nodes if the first has no leader, because it may be cut off from them.
+func askLed[T any](ctx context.Context, c *Client, nodeID, path string, led func(*T) bool) (*T, error) {
+	first, err := ask[T](ctx, c, nodeID, path)
+	if err != nil || nodeID != "" || len(c.nodes) == 1 || led(first) {
+		return first, err
+	}
+	for _, other := range askAll(ctx, c, path, peersTimeout, led) {
+		if other != nil && led(other) {
+			return other, nil
+		}
+	}
+	return first, nil
 }
 
 // LogOptions selects entries of the log. Empty fields select all.
@@ -103,11 +124,11 @@ func (c *Client) Why(ctx context.Context, nodeID, id string, n int) (*wire.Why, 
 func (c *Client) majority(ctx context.Context, without string) ([]wire.RaftPeer, error) {
 	var members []wire.RaftPeer
 	var now wire.Quorum
-	for _, seen := range askAll[wire.RaftPeers](ctx, c, "/v1/raft/peers", peersTimeout) {
+	for _, seen := range askAll(ctx, c, "/v1/raft/peers", peersTimeout, hasLeader) {
 		if seen == nil {
 			continue
 		}
-		if q := wire.QuorumOf(seen.Peers, ""); members == nil || q.Reachable > now.Reachable {
+		if q := wire.QuorumOf(seen.Peers, ""); members == nil || q.Spare() > now.Spare() || hasLeader(seen) {
 			members, now = seen.Peers, q
 		}
 	}
@@ -173,7 +194,7 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (*wire.Leade
 	if id == "" {
 		var best wire.RaftPeer
 		for _, p := range peers {
-			if !p.Voter || !p.Reachable || p.Leader || p.Halted != "" {
+			if !p.Voter || !p.Reachable || p.Leader || p.Halted != "" || lacksLinks(p, peers) {
 				continue
 			}
 			if best.ID == "" || betterSuccessor(p, best) {
@@ -182,11 +203,16 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (*wire.Leade
 		}
 		if best.ID == "" {
 			return nil, &APIError{Status: http.StatusConflict, Code: wire.CodeCannotLead,
-				Message: "no other controller with a vote responds; list the controllers with rc raft peers"}
+				Message: "no other controller with a vote responds and reaches a majority; list the controllers with rc raft peers"}
 		}
 		id = best.ID
 	}
 	return change[wire.Leadership](ctx, c, http.MethodPost, "/v1/members/"+url.PathEscape(id)+"/lead", nil)
+}
+
+// lacksLinks reports whether failed links keep a voter from taking over.
+func lacksLinks(p wire.RaftPeer, peers []wire.RaftPeer) bool {
+	return !p.ReachesMajority(peers) || slices.ContainsFunc(peers, func(l wire.RaftPeer) bool { return l.Leader && !l.LinkedWith(p) })
 }
 
 func betterSuccessor(a, b wire.RaftPeer) bool {
@@ -258,13 +284,18 @@ func (c *Client) peerNode(address string) (*node, error) {
 	return c.parseNode(address)
 }
 
-// askAll requests a path from each node. The answers have the order of the nodes; nil: no response.
-func askAll[T any](ctx context.Context, c *Client, path string, timeout time.Duration) []*T {
+// askAll requests a path from each node, until one answer is enough. The answers have the order of the nodes; nil: no response.
+func askAll[T any](ctx context.Context, c *Client, path string, timeout time.Duration, enough func(*T) bool) []*T {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	answers := make([]*T, len(c.nodes))
 	var asking sync.WaitGroup
 	for i, n := range c.nodes {
 		asking.Go(func() {
 			answers[i], _, _ = fetch[T](ctx, c, &call{method: http.MethodGet, path: path, only: n, retryTimeout: timeout})
+			if answers[i] != nil && enough(answers[i]) {
+				cancel()
+			}
 		})
 	}
 	asking.Wait()
@@ -276,8 +307,9 @@ func (c *Client) find(ctx context.Context, name string) (*node, error) {
 	if strings.ContainsAny(name, ":/") {
 		return c.peerNode(name)
 	}
-	for i, status := range askAll[wire.RaftStatus](ctx, c, "/v1/raft/status", lookupTimeout) {
-		if status != nil && status.Node == name {
+	isNamed := func(status *wire.RaftStatus) bool { return status != nil && status.Node == name }
+	for i, status := range askAll(ctx, c, "/v1/raft/status", lookupTimeout, isNamed) {
+		if isNamed(status) {
 			return c.nodes[i], nil
 		}
 	}

@@ -13,3 +13,9 @@ import (
 func (c *Client) DeleteResults(ctx context.Context, jobID string) (*wire.ResultsDeletion, error) {
 	return change[wire.ResultsDeletion](ctx, c, http.MethodPost, jobPath(jobID, "/results/delete"), wire.DeleteResultsRequest{Submitter: c.submitter})
 }
+
+// PurgeFiles is DeleteResults, and also deletes the job's submit and results on the controllers. Check the field
+// Purge of the result for what remains.
+func (c *Client) PurgeFiles(ctx context.Context, jobID string) (*wire.ResultsDeletion, error) {
+	return change[wire.ResultsDeletion](ctx, c, http.MethodPost, jobPath(jobID, "/results/delete"), wire.DeleteResultsRequest{Submitter: c.submitter, Purge: true})
+}

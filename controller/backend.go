@@ -8,13 +8,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"rcd/api"
 	"rcd/fsm"
 	"rcd/fsm/command"
-	"rcd/internal/mux"
 	"rcd/raftnode"
 	"rcd/raftnode/inspect"
 	"rcd/wire"
@@ -186,43 +184,13 @@ func counts(view *fsm.View) map[string]int {
 	}
 }
 
-// RaftPeers implements api.Backend.
-func (c *Controller) RaftPeers(ctx context.Context) []wire.RaftPeer {
-	members := c.node.Members()
-	peers := make([]wire.RaftPeer, len(members))
-	leader := c.node.Leader().ID
-	var wait sync.WaitGroup
-	for i, m := range members {
-		wait.Go(func() {
-			peer := wire.RaftPeer{Rack: m.Rack, TieBreaker: m.TieBreaker}
-			if m.ID == c.config.NodeID {
-				peer = c.Peer()
-			} else if response, err := c.peerClient.Peer(ctx, m.ID); err == nil {
-				peer = response
-			} else {
-				peer.OtherCluster = errors.Is(err, mux.ErrOtherCluster)
-			}
-			peer.ID, peer.Voter, peer.Address, peer.Build = m.ID, m.Voter, m.Addr, cmp.Or(peer.Build, m.Build)
-			peer.Self = m.ID == c.config.NodeID
-			if leader != "" {
-				peer.Leader = m.ID == leader
-			} // else the peer's own value: a halted controller has no leader
-			peers[i] = peer
-		})
-	}
-	wait.Wait()
-	return peers
-}
-
 // RemoveMember implements api.Backend.
 func (c *Controller) RemoveMember(ctx context.Context, id string) (r api.MemberRemoval, err error) {
 	if err := c.removing.Acquire(ctx, 1); err != nil { // two at once could each count on the vote of the other member
 		return r, err
 	}
 	defer c.removing.Release(1)
-	query, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
-	peers := c.RaftPeers(query)
+	peers := c.RaftPeers(ctx)
 	r.Member = slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.ID == id })
 	r.Before, r.After = wire.QuorumOf(peers, ""), wire.QuorumOf(peers, id)
 	if !r.Member || !r.After.Kept() {
@@ -233,7 +201,7 @@ func (c *Controller) RemoveMember(ctx context.Context, id string) (r api.MemberR
 		c.log.Info("transferred leadership, because this controller is to be removed", "err", err)
 		return r, raftnode.ErrNotLeader
 	}
-	r.Warning = strings.Join(c.bundles.RemovalWarnings(ctx, id), "\n")
+	r.Warning = strings.Join(c.bundles.RemovalWarnings(ctx, id, c.unresponsive()...), "\n")
 	return r, c.node.Remove(ctx, id)
 }
 
@@ -242,7 +210,7 @@ func (b backend) Removed() bool { return b.node.Removed() }
 
 // BundleWarnings implements api.Removals.
 func (b backend) BundleWarnings(ctx context.Context, id string) []string {
-	return b.bundles.RemovalWarnings(ctx, id)
+	return b.bundles.RemovalWarnings(ctx, id, b.unresponsive()...)
 }
 
 // replayLag is the number of applied entries by which a follower can be behind a busy leader. Above it, the
@@ -251,10 +219,8 @@ const replayLag = 256
 
 // TransferLeadership implements api.Backend.
 func (c *Controller) TransferLeadership(ctx context.Context, id string) (refusal string, err error) {
-	query, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
 	applied := c.node.Stats().AppliedIndex
-	peers := c.RaftPeers(query)
+	peers := c.RaftPeers(ctx)
 	at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.ID == id })
 	switch {
 	case at < 0:
@@ -263,6 +229,10 @@ func (c *Controller) TransferLeadership(ctx context.Context, id string) (refusal
 		return fmt.Sprintf("controller %s has no vote yet: %s", id, cmp.Or((*c.nonVoters.Load())[id], "it has just joined")), nil
 	case behind(peers[at], 0) != "":
 		return fmt.Sprintf("controller %s is %s; %s remains the leader", id, behind(peers[at], 0), c.config.NodeID), nil
+	case peers[at].Through != "":
+		return fmt.Sprintf("the leader %s cannot reach controller %s; choose another one, or repair the link that rc status names", c.config.NodeID, id), nil
+	case wire.FailedLinks(peers) != nil && !peers[at].ReachesMajority(peers):
+		return fmt.Sprintf("controller %s has no links to a majority of the controllers; choose another one, or repair the links that rc status names", id), nil
 	case peers[at].Applied+replayLag < applied:
 		return fmt.Sprintf("controller %s is replaying its log (entry %d of %d); try again later, or choose another one", id, peers[at].Applied, applied), nil
 	}

@@ -31,6 +31,8 @@ type backend struct {
 type bundleBackend interface {
 	api.LastCopyBackend
 	api.SpareBackend
+	api.OfferBackend
+	api.PurgeBackend
 }
 
 func (c *Controller) backend() api.Backend { return backend{c, c.bundles} }

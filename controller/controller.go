@@ -61,6 +61,7 @@ type Controller struct {
 	// leader. Never nil.
 	nonVoters atomic.Pointer[map[string]string]
 	webhooks  *webhook.Sender
+	findings  func(context.Context) (api.Findings, error)
 	copier    *copying.Copier
 	bundles   *bundling.Keeper
 	metrics   *measurements
@@ -215,6 +216,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	}
 	close(c.opened)
 	c.endJournal = c.startJournal()
+	c.findings = api.NewFinder(api.Config{NodeID: config.NodeID, Access: c.access, Logger: log, OwnMachine: ownMachine()}, c.backend())
 	c.node.Lead(c.lead)
 	if config.Advertise != configured {
 		c.spawn(func() { c.followAddress(c.life.ctx, config.Advertise) })

@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"sync"
 	"time"
@@ -34,6 +35,7 @@ func (c *Controller) lead(ctx context.Context, epoch raftnode.Epoch) error {
 		c.maintainMembers(within)
 	})
 	duties.Go(func() { c.webhooks.Run(within, parts{c}) })
+	duties.Go(func() { c.webhooks.WatchProblems(within, parts{c}) })
 	defer duties.Wait()
 	defer end()
 	return c.monitor(ctx, epoch.Term)
@@ -45,11 +47,11 @@ var errUnreachable = errors.New("a majority of the controllers cannot connect to
 
 // errWithheld causes one transfer of leadership, because the network of this leader may be the
 // reason why many hosts are silent.
-var errWithheld = errors.New("too many hosts unreachable at once; not marking any as lost, and transferring leadership once in case the network of this controller is at fault")
+var errWithheld = fmt.Errorf("%w: too many hosts unreachable at once; not marking any as lost, and transferring leadership once in case the network of this controller is at fault", raftnode.ErrHandOver)
 
 // errSwitched causes a transfer of leadership, because only the begin of an epoch enables or disables
 // webhooks in the lease table.
-var errSwitched = errors.New("webhooks were enabled or disabled by a reload")
+var errSwitched = fmt.Errorf("%w: webhooks were enabled or disabled by a reload", raftnode.ErrHandOver)
 
 // moveAway reports whether this epoch was the first to detect a mass silence, and another
 // controller could become the leader. If one rack explains the silence, this controller is not the cause.

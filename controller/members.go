@@ -162,7 +162,7 @@ func (c *Controller) promote(ctx context.Context, p *promotions) {
 	p.goal = c.node.Stats().LastIndex
 	query, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	peers := c.RaftPeers(query)
+	peers := c.directPeers(query, func(context.Context, string) {})
 	missing := slices.IndexFunc(peers, func(peer wire.RaftPeer) bool { return peer.Voter && behind(peer, goal) != "" })
 	for _, peer := range peers {
 		why := behind(peer, goal)

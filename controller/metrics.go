@@ -182,8 +182,6 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 }
 
 func (c *Controller) rackMetrics(ctx context.Context, emit metrics.Emit) {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
 	if s := api.RackSurvival(c.RaftPeers(ctx), c.machine.View()); s != nil && s.Verdict != wire.SurvivalUnknown {
 		emit(metricSurvives, metrics.Bool(s.Verdict == wire.Survives))
 	}

@@ -31,6 +31,8 @@ func (p parts) ClearAlarm(code string) { p.c.alarms.clear(code) }
 
 func (p parts) Now() time.Time { return p.c.now(p.View()) }
 
+func (p parts) Findings(ctx context.Context) (api.Findings, error) { return p.c.findings(ctx) }
+
 func (p parts) Cluster() (id string, generation uint64) {
 	self := p.c.identity.Self()
 	if !slices.Contains(p.c.voters(), self.NodeID) {

@@ -15,6 +15,7 @@ import (
 	"rcd/internal/await"
 	"rcd/jepsen/rig"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // TestAReloadAppliesWhatCanChange enables webhooks, changes their receiver, replaces the tokens and changes
@@ -103,6 +104,12 @@ func testReload(t *testing.T, controllers int) {
 	polling.NoError(c.t, "another limit for output copies", limit(2<<30))
 	reload(func(c *controller.Config) { c.OutputCopies = copies.Limit{} })
 	polling.NoError(c.t, "no output copies", limit(0))
+
+	for _, n := range nodes {
+		if alarms := n.Controller.Peer().Alarms; slices.ContainsFunc(alarms, func(a wire.Alarm) bool { return a.Code == wire.AlarmGaveUp }) {
+			t.Errorf("a reload has caused an alarm: %+v", alarms)
+		}
+	}
 
 	// A stream with a removed token ends, and the new token is valid.
 	request := func(ctx context.Context, path, token string) (*http.Response, error) {

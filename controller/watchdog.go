@@ -32,6 +32,12 @@ func (c *Controller) reportHealth(h raftnode.Health, now time.Time) {
 		c.alarms.raise(wire.AlarmDisk, shown.Add(h.DiskSince.Sub(now)),
 			fmt.Sprintf("controller %s cannot use its disk: %v. %s %s", c.config.NodeID, h.Disk, effect, diskRemedy(h.Disk)))
 	}
+	if h.SlowWrite == 0 || h.Disk != nil {
+		c.alarms.clear(wire.AlarmDiskSlow)
+	} else {
+		c.alarms.raise(wire.AlarmDiskSlow, shown, fmt.Sprintf("the disk of the leader %s needs %.1f s or more for each write, which delays every job. Check the disk of %s, and what else uses it.",
+			c.config.NodeID, h.SlowWrite.Seconds(), c.config.DataDir))
+	}
 	if h.Snapshot == nil {
 		c.alarms.clear(wire.AlarmSnapshot)
 	} else {

@@ -136,8 +136,10 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.tokenExchange(b)
 	case *command.TokenRevoke:
 		return t.tokenRevoke(b)
-	case *command.CARotate, *command.ResultsDelete:
-		return outcome{} // only audits need them
+	case *command.ResultsDelete:
+		return t.resultsDelete(b)
+	case *command.CARotate:
+		return outcome{} // only audits need it
 	case *command.BackupPart:
 		return t.backupPart(b)
 	case *command.BackupRestore:
@@ -154,6 +156,8 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.serviceRemove(b)
 	case *command.ServiceWake:
 		return t.serviceWake(b)
+	case *command.ProblemSet:
+		return t.problemSet(b)
 	}
 	broken("a command kind without a handler")
 	return outcome{}

@@ -247,6 +247,7 @@ func (t *txn) moveTimes(to func(atMS int64) int64) {
 	moveRows(m, t.webhooks.all(), m.webhook, func(w model.Webhook) { t.webhooks.put(w) })
 	moveRows(m, t.tokens.all(), m.token, func(k model.Token) { t.tokens.put(k) })
 	moveRows(m, t.audit.all(), m.audit, func(r AuditRecord) { t.audit.put(r) })
+	moveRows(m, t.problems.all(), m.problem, func(p model.Problem) { t.problems.put(p) })
 	t.moveUsage(to)
 	t.sched = newScheduler(t.View) // it has the old rows
 }
@@ -255,7 +256,15 @@ func (m *mover) lease(l *model.Lease)     { m.move(&l.AcquiredAtMS) }
 func (m *mover) service(s *model.Service) { m.move(&s.SinceMS, &s.RestartAtMS) }
 func (m *mover) sheet(s *model.Sheet)     { m.move(&s.UpdatedAtMS) }
 func (m *mover) member(c *model.Member)   { m.move(&c.SinceMS) }
-func (m *mover) webhook(w *model.Webhook) { m.move(&w.AtMS) }
+func (m *mover) webhook(w *model.Webhook) {
+	m.move(&w.AtMS)
+	if w.Problem != nil {
+		w.Problem = new(*w.Problem)
+		m.problem(w.Problem)
+	}
+}
+
+func (m *mover) problem(p *model.Problem) { m.move(&p.SeenMS) }
 func (m *mover) token(k *model.Token)     { m.move(&k.CreatedAtMS) }
 func (m *mover) audit(r *AuditRecord)     { m.move(&r.AtMS) }
 

@@ -64,8 +64,9 @@ const (
 	tableAudit    tableID = 17
 	tableServices tableID = 18
 	tableGroups   tableID = 19
+	tableProblems tableID = 20
 
-	lastTable = tableGroups
+	lastTable = tableProblems
 )
 
 // rowSum returns the share of one row in the digest.

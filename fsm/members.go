@@ -35,7 +35,7 @@ func (t *txn) memberPut(b *command.MemberPut) outcome {
 }
 
 func (t *txn) memberRemove(b *command.MemberRemove) outcome {
-	if t.members.remove(b.ID) == nil {
+	if t.members.remove(b.ID) == nil && !b.Removed {
 		return reject(command.NotFound, "no such controller %q; see: rc raft peers", short(b.ID))
 	}
 	t.emit(command.Event{Kind: command.EventMembers, Reason: b.ID})

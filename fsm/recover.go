@@ -152,6 +152,11 @@ func (t *txn) reportReturn(d *model.Device, from model.Reason) {
 	t.emit(command.Event{Kind: command.EventDeviceRecovered, Device: d.ID, Host: d.Host, Reason: from.String()})
 	if !d.IsSlot() {
 		t.addWebhook(model.Webhook{Kind: model.WebhookDeviceRecovered, Device: d.ID, Reason: from.String(), Rack: t.reportedRack(d, from)})
+		for _, p := range t.Problems() {
+			if p.Subject == d.ID { // its end must not be posted twice
+				t.problems.remove(p.Key())
+			}
+		}
 	}
 }
 

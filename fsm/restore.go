@@ -127,6 +127,7 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 
 	*t.View = *backup
 	t.meta, t.index, t.members, t.webhooks, t.parts = meta, now.index, now.members, now.webhooks, now.parts
+	t.problems = now.problems
 	for _, row := range now.Tokens() {
 		t.meta.LastToken++ // the backup has another token with the same number
 		own := *row

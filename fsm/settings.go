@@ -111,7 +111,7 @@ var settingRules = []setting{
 	{"unknown_silence_ms", 5 * secondMS, hourMS, func(s *model.Settings) *int64 { return &s.UnknownSilenceMS }, nil,
 		"a device is `unknown` if its connected agent sends nothing for this time"},
 	{"write_off_after_ms", 10 * secondMS, 30 * dayMS, func(s *model.Settings) *int64 { return &s.WriteOffAfterMS }, nil,
-		"devices of a silent host are out of service after this time; longer than `unknown_after_ms` and `unknown_silence_ms`"},
+		"devices of a silent host are out of service after this time, and problems are posted to the chat; longer than `unknown_after_ms` and `unknown_silence_ms`"},
 }
 
 func settingNamed(name string) *setting {

@@ -31,6 +31,7 @@ type View struct {
 	audit    table[uint64, AuditRecord]
 	services table[string, model.Service] // by name
 	groups   table[string, model.Group]   // by name
+	problems table[string, model.Problem]
 
 	groupOf map[string]*model.Group // by host; replaced as a whole, and never iterated
 
@@ -179,6 +180,7 @@ func emptyView() *View {
 		audit:    newTable(tableAudit, func(r *AuditRecord) uint64 { return r.Number }),
 		services: newTable(tableServices, func(s *model.Service) string { return s.Name }),
 		groups:   newTable(tableGroups, func(g *model.Group) string { return g.Name }),
+		problems: newTable(tableProblems, (*model.Problem).Key),
 	}
 	v.jobs.stored = storedJob
 	for _, x := range v.indexes() {
@@ -202,7 +204,7 @@ func (v *View) publishPass(s *scheduler.Scheduler) {
 
 // tables lists every table, in the order of snapshots and of their IDs.
 func (v *View) tables() []rows {
-	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays, &v.turns, &v.audit, &v.services, &v.groups}
+	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays, &v.turns, &v.audit, &v.services, &v.groups, &v.problems}
 }
 
 // indexes lists every index.

@@ -37,6 +37,9 @@ func (t *txn) addWebhook(w model.Webhook) {
 	t.meta.LastWebhook++
 	w.Number, w.AtMS = t.meta.LastWebhook, t.NowMS()
 	w.Generation, w.Index, w.Position = t.meta.Generation, t.atIndex, len(t.events)-1
+	if w.Problem != nil { // it has no event
+		w.Position = max(w.Position, 0)
+	}
 	w.Reason = textfmt.Bytes(w.Reason, maxWebhookReason)
 	t.webhooks.put(w)
 	if t.webhooks.len() <= MaxWebhooks {
@@ -45,6 +48,7 @@ func (t *txn) addWebhook(w model.Webhook) {
 	oldest := t.NextWebhook(0)
 	lost := *t.NextWebhook(oldest.Number)
 	lost.Kind, lost.Device, lost.Job, lost.Reason, lost.Rack = model.WebhookGap, "", 0, "", ""
+	lost.Problem = nil
 	lost.Lost = max(oldest.Lost, 1) + max(lost.Lost, 1)
 	t.webhooks.remove(oldest.Number)
 	t.webhooks.put(lost)
@@ -66,6 +70,30 @@ func (t *txn) switchWebhooks(on bool) {
 		t.webhooksSent(&command.WebhooksSent{Through: t.meta.LastWebhook})
 	}
 }
+
+// problemSet needs no limit: the leader stores at most a few problems for each controller, device and service.
+func (t *txn) problemSet(b *command.ProblemSet) outcome {
+	p := b.Problem
+	if d := t.devices.get(p.Subject); d != nil && d.State != model.DeviceUnhealthy && !b.Ended {
+		return outcome{} // it has returned since the leader's check
+	}
+	p.Message = textfmt.Ellipsis(p.Message, maxWebhookReason)
+	old := t.problems.remove(p.Key())
+	if !b.Ended {
+		t.problems.put(p)
+	}
+	switch {
+	case old == nil:
+	case b.Ended && old.Posted:
+		t.addWebhook(model.Webhook{Kind: model.WebhookProblemEnded, Problem: old})
+	case !b.Ended && p.Posted && !old.Posted:
+		t.addWebhook(model.Webhook{Kind: model.WebhookProblem, Problem: &p})
+	}
+	return outcome{}
+}
+
+// Problems returns the problems that the leader follows for webhooks.
+func (v *View) Problems() []*model.Problem { return v.problems.all() }
 
 // NextWebhook returns the oldest pending webhook above a number, or nil.
 func (v *View) NextWebhook(after uint64) *model.Webhook {

@@ -465,6 +465,8 @@ type Webhook struct {
 	Rack string `cbor:"12,keyasint,omitempty"`
 	// Array is the array that a notification is about, or 0. Job is then its first or last member to run.
 	Array uint64 `cbor:"120,keyasint,omitempty"`
+	// Problem is set for WebhookProblem and WebhookProblemEnded, and never modified.
+	Problem *Problem `cbor:"987,keyasint,omitempty"`
 }
 
 // EveryUser is the User of the quota that applies to all users without one of their own.

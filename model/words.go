@@ -155,6 +155,9 @@ const (
 	WebhookJobKept WebhookKind = 17 // a hold keeps the devices of a failed job; without Notify, for its submitter
 
 	WebhookResultsEvicted WebhookKind = 18 // see Work.EvictedAtMS; without Notify, for the submitter
+
+	WebhookProblem      WebhookKind = 19 // a Problem has lasted
+	WebhookProblemEnded WebhookKind = 20
 )
 
 // Notice reports whether the webhook is a notification for the people in JobSpec.Notify.
@@ -165,7 +168,7 @@ func (k WebhookKind) Notice() bool {
 var webhookKinds = [...]string{
 	"", "watchdog_trip", "verify_failed", "device_unhealthy", "worker_lost", "job_lost", "lease_expired", "device_recovered",
 	"hold_session_silent", "hold_session_heard", "webhook_gap", "job_started", "job_ended", "hold_ending", "job_idle",
-	"rack_silent", "rack_returned", "job_kept", "results_evicted",
+	"rack_silent", "rack_returned", "job_kept", "results_evicted", "problem", "problem_resolved",
 }
 
 // String returns the name in the API.

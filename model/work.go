@@ -71,6 +71,11 @@ type Work struct {
 	StoredProgressMS int64 `cbor:"840,keyasint,omitempty"`
 	// WaitStoppedUptimeMS is when the owner has last ended the wait of Run for its silent host; 0: never.
 	WaitStoppedUptimeMS int64 `cbor:"841,keyasint,omitempty"`
+
+	// Purged: the job has given up its stored files, also those of its submit. It is set only from feature level 7 on.
+	Purged bool `cbor:"989,keyasint,omitempty"`
+	// PurgedResults has the IDs of the bundles of its former results, each after a space, so that a purge can be repeated.
+	PurgedResults string `cbor:"990,keyasint,omitempty"`
 }
 
 // Run is the last attempt of a job whose program has started. It is zero if there is none.

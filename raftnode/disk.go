@@ -23,6 +23,11 @@ const (
 	// diskCheckBytes is the size of the file that a check writes: about the space that bbolt needs for an
 	// entry.
 	diskCheckBytes = 64 << 10
+	// A disk is slow if slowWrites writes in a row, over slowFor or more, have each taken slowWrite. A short job
+	// needs three writes, and a hard disk about 20 ms for each.
+	slowWrite  = 400 * time.Millisecond
+	slowWrites = 3
+	slowFor    = 5 * time.Second
 )
 
 // disk is the disk with the log of a node. A disk that is full, read-only or broken has the same effect as one that
@@ -39,6 +44,7 @@ type disk struct {
 	running *diskWrite               // the check in progress, or nil
 	pending map[*diskAccess]struct{} // accesses of raft that have not succeeded yet
 	written time.Time                // end of the last write that succeeded
+	slow    slowSeries
 }
 
 func newDisk(dir string, run func(op func() error) error) *disk {
@@ -148,6 +154,7 @@ func (d *disk) finish(ctx context.Context, kind accessKind, op func() error) (er
 		delete(d.pending, a)
 		if kind == writeAccess && err == nil {
 			d.written = time.Now()
+			d.slow.add(a.began, d.written)
 		}
 	})
 	for {
@@ -207,4 +214,31 @@ func (d *disk) unused(now time.Time) time.Duration {
 		return 0
 	}
 	return now.Sub(d.written)
+}
+
+// slowSeries describes the latest writes, as far back as each was slow.
+type slowSeries struct {
+	count      int
+	from, till time.Time
+	fastest    time.Duration
+}
+
+func (s *slowSeries) add(began, ended time.Time) {
+	switch took := ended.Sub(began); {
+	case took < slowWrite:
+		*s = slowSeries{}
+	case s.count == 0:
+		*s = slowSeries{count: 1, from: began, till: ended, fastest: took}
+	default:
+		s.count++
+		s.till, s.fastest = ended, min(s.fastest, took)
+	}
+}
+
+// delay returns the least time that a write takes if the disk is slow, and otherwise 0.
+func (s *slowSeries) delay() time.Duration {
+	if s.count < slowWrites || s.till.Sub(s.from) < slowFor {
+		return 0
+	}
+	return s.fastest
 }

@@ -34,6 +34,10 @@ var (
 	ErrRefusedMember = errors.New("membership change failed")
 )
 
+// ErrHandOver is wrapped by an error with which the duties of a working leader request a new epoch. It does not
+// count as Health.GivenUp.
+var ErrHandOver = errors.New("handing over")
+
 // errAbandoned: the wait for a future ended before the future completed.
 var errAbandoned = errors.New("wait ended")
 

@@ -218,19 +218,16 @@ func (n *Node) gossip(ctx context.Context) {
 		return
 	}
 	defer list.Shutdown()
-	silent := map[string]bool{} // addresses without a response in the last exchange
 	for n.serving() == nil {
-		targets := n.gossipTargets(silent)
-		errs := make([]error, len(targets))
 		var wait sync.WaitGroup
-		for i, address := range targets {
-			wait.Go(func() { _, errs[i] = list.Join([]string{url.PathEscape(address) + "/" + placeholder.String()}) }) // it logs errors
+		for _, address := range n.gossipTargets() {
+			wait.Go(func() {
+				began := time.Now()
+				_, err := list.Join([]string{url.PathEscape(address) + "/" + placeholder.String()}) // it logs errors
+				n.links.record(ctx, address, began, err)
+			})
 		}
 		wait.Wait()
-		clear(silent)
-		for i, address := range targets {
-			silent[address] = errs[i] != nil
-		}
 		interval := gossipInterval
 		if n.Leader().ID == "" {
 			interval = searchInterval
@@ -256,7 +253,7 @@ func (n *Node) memberIDs() (ids []string) {
 // gossipTargets returns the addresses of the other members. Until each of them has reported to this
 // process, and while one is silent, it returns all addresses at which they may be: a process that runs
 // while its host gets a new address reports the former one.
-func (n *Node) gossipTargets(silent map[string]bool) []string {
+func (n *Node) gossipTargets() []string {
 	var current []string
 	ids := n.memberIDs()
 	for _, id := range ids {
@@ -264,7 +261,7 @@ func (n *Node) gossipTargets(silent map[string]bool) []string {
 			continue
 		}
 		r, known := n.reported(id)
-		if !known || !r.received || silent[r.Address] {
+		if !known || !r.received || n.links.state(r.Address) != linkWorks {
 			return n.possibleAddresses()
 		}
 		current = append(current, r.Address)

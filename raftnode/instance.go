@@ -200,7 +200,9 @@ func (r *instance) awaitTransfer(ctx context.Context, begin func() raft.Future) 
 // resign transfers leadership. If no other voter can lead, it starts an election. This node may win
 // it, but then in a new epoch.
 func (r *instance) resign(ctx context.Context, why error) {
-	r.gaveUp.Store(&GivenUp{At: time.Now(), Reason: why.Error()})
+	if !errors.Is(why, ErrHandOver) {
+		r.gaveUp.Store(&GivenUp{At: time.Now(), Reason: why.Error()})
+	}
 	err := r.transfer(ctx)
 	if err == nil || ctx.Err() != nil {
 		return

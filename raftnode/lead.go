@@ -132,7 +132,10 @@ func (l *leadership) lead(t *term) {
 	if epoch, ok := l.begin(t); ok {
 		l.logger.Info("leading", "term", epoch.Term, "index", epoch.BeginIndex)
 		l.last.recordContact(l.self, epoch.Term)
-		if err := l.serve(t.ctx, epoch); err != nil {
+		if err := l.serve(t.ctx, epoch); errors.Is(err, ErrHandOver) {
+			l.logger.Info("transferring leadership", "term", epoch.Term, "reason", err)
+			l.resign(t.ctx, err)
+		} else if err != nil {
 			l.logger.Error("failed to run the duties of the leader, transferring leadership", "term", epoch.Term, "err", err)
 			l.resign(t.ctx, err)
 		}

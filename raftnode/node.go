@@ -59,6 +59,7 @@ type Node struct {
 	machine  *machine
 	disk     *disk
 	reports  *reports
+	links    links
 	moved    atomic.Pointer[string] // replaces config.Address after SetAddress
 
 	changing chan struct{} // contains a value during a change of the raft configuration

@@ -57,6 +57,8 @@ type Health struct {
 	// Snapshot is why this leader cannot read the snapshot that a follower needs, since SnapshotSince; nil if it can.
 	Snapshot      error
 	SnapshotSince time.Time
+	// SlowWrite is the least time that a write takes, if this node leads and its disk is slow; otherwise 0.
+	SlowWrite time.Duration
 	// Paused: the others continue without this node.
 	Paused bool
 	GivenUp
@@ -71,6 +73,7 @@ func (n *Node) Health() Health {
 		h.Paused = r.transport.streams.pausing() != nil
 		if r.raft.State() == raft.Leader {
 			h.SnapshotSince, h.Snapshot = n.snaps.unreadable(time.Now())
+			n.disk.update(func() { h.SlowWrite = n.disk.slow.delay() })
 		}
 		if last := r.gaveUp.Load(); last != nil {
 			h.GivenUp = *last

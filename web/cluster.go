@@ -38,8 +38,9 @@ type clusterPage struct {
 // member is a controller with the build that it has reported.
 type member struct {
 	wire.RaftPeer
-	Build string
-	Lag   uint64 // entries behind the first
+	Build  string
+	Lag    uint64   // entries behind the first
+	NoLink []string // the other ends of its failed links
 }
 
 // logLine is a command of the log with the time that its entry has as text.
@@ -99,6 +100,11 @@ func (p *clusterPage) addMembers(peers []wire.RaftPeer, builds map[string]string
 		m := member{RaftPeer: peer, Build: cmp.Or(builds[peer.ID], peer.Build)}
 		if peer.Reachable {
 			m.Lag = last - peer.Applied
+		}
+		for _, pair := range wire.FailedLinks(peers) {
+			if at := slices.IndexFunc(pair[:], func(end wire.RaftPeer) bool { return end.ID == peer.ID }); at >= 0 {
+				m.NoLink = append(m.NoLink, pair[1-at].ID)
+			}
 		}
 		p.Members = append(p.Members, m)
 	}

@@ -205,3 +205,11 @@ func requested(j *wire.Job) string {
 	}
 	return textfmt.Count(n, "device") + " with " + j.Selector + hosts
 }
+
+// projectOf returns the name of a job's directory on its owner's machine, or "". Only the owner gets that path.
+func projectOf(j *wire.Job) string {
+	if j.Mirror == nil {
+		return ""
+	}
+	return j.Mirror.Path[strings.LastIndexAny(j.Mirror.Path, `/\`)+1:]
+}

@@ -18,6 +18,9 @@ const (
 	eventsShown     = 12
 	maxNeed         = 300 // characters; its link leads to the rest
 	needsShown      = 8
+	mineShown       = 5 // in each state
+	// soon covers the time that a preempted job has to exit, by default.
+	soon = time.Minute
 )
 
 // overviewPage answers, in this order: is the cluster healthy, can I have a device, what needs a person, who
@@ -37,6 +40,10 @@ type overviewPage struct {
 	Longest   *time.Time // when the ordinary job that waits longest was queued
 	MayHold   bool
 	Free      int // devices
+	// Start is when a job of this person for one GPU would start, if none is free; nil: not known.
+	Start     *time.Time
+	StartsNow bool
+	Mine      []jobRow
 
 	Services     []wire.Service // the first ones that are not stopped
 	MoreServices int
@@ -76,6 +83,7 @@ func (v *visit) overview() (any, error) {
 		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, p.Back, "") }),
 		into(v, &p.Queue, func(ctx context.Context) (*wire.Queue, error) { return v.QueueByArray(ctx, queueOnOverview) }),
 		into(v, &today, func(ctx context.Context) (*wire.Usage, error) { return v.Usage(ctx, "user", "1d", false) }),
+		into(v, &p.Mine, v.myJobs),
 		func() error {
 			p.Services, p.MoreServices = v.overviewServices(v.ctx)
 			return nil
@@ -88,7 +96,8 @@ func (v *visit) overview() (any, error) {
 		return nil, err
 	}
 	p.Free = p.Status.Devices.Of(wire.DeviceFree)
-	p.Today, p.Spare = today.Total, max(p.Status.Controllers.Reachable-p.Status.Controllers.Needed, 0)
+	v.expectStart(&p)
+	p.Today, p.Spare = today.Total, max(p.Status.Controllers.Spare(), 0)
 	next := slices.Clone(p.Queue.Jobs)
 	for _, a := range p.Queue.Arrays {
 		if a.Next != nil {
@@ -113,6 +122,38 @@ func (v *visit) overview() (any, error) {
 	limitFuture(timeline)
 	p.Lanes = lanes(timeline, v.name)
 	return p, nil
+}
+
+// myJobs returns the running and queued jobs of this person, and then the latest others.
+func (v *visit) myJobs(ctx context.Context) (mine []jobRow, _ error) {
+	if v.name == "" {
+		return nil, nil
+	}
+	seen := map[string]bool{}
+	for _, state := range []string{"running", "queued", ""} {
+		rows, _, err := v.listJobs(ctx, client.JobsOptions{Limit: mineShown, Submitter: v.name, State: state})
+		if err != nil {
+			return nil, err
+		}
+		for _, row := range rows[:min(len(rows), mineShown)] {
+			if id := cmp.Or(row.Job.Array, row.Job.Service, row.Job.ID); !seen[id] && (state != "" || len(mine) < mineShown) {
+				mine, seen[id] = append(mine, row), true
+			}
+		}
+	}
+	return mine, nil
+}
+
+// expectStart sets when a new job would start. The next free device does not tell: the job may preempt, or queue
+// behind others.
+func (v *visit) expectStart(p *overviewPage) {
+	if p.Free > 0 || v.stale {
+		return
+	}
+	if e, err := v.Explain(v.ctx, client.ExplainOptions{Selector: anyGPU, Submitter: v.name}); err == nil {
+		p.Start = e.ExpectedStart.Latest
+		p.StartsNow = p.Start != nil && p.Start.Sub(v.now()) <= soon
+	}
 }
 
 // limitFuture ends a timeline of up to an hour after a third of that time, so that the past has most of the width.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -75,5 +76,15 @@ func TestPagesLinkAFailedJobItsHoldAndTheRepetition(t *testing.T) {
 		"/jobs/j-5": {"Took over j-4", "kept for 15 min"},
 		"/jobs/j-6": {"not kept: its host is drained"},
 		"/jobs/j-7": {"rc service set llm", "!rc again"},
+	})
+}
+
+func TestTheOverviewHasMyJobsAndWhenANewOneWouldStart(t *testing.T) {
+	bodies := lab(1, 2, 1)
+	bodies["/v1/status"] = wire.Status{Devices: wire.DeviceCounts{Total: 2, Busy: 2, Preemptible: 2}, NextFree: &wire.NextFree{By: *at(time.Hour)}}
+	bodies["/v1/explain"] = wire.Explain{ExpectedStart: wire.ExpectedStart{Latest: at(0)}}
+	bodies["/v1/jobs"] = wire.JobList{Jobs: []wire.Job{{ID: "j-7", Submitter: "ann", Command: []string{"train"}, Mirror: &model.Mirror{Path: `C:\code\spirals`}}}}
+	open(t, &fakeAPI{bodies: bodies}, false).reads(map[string][]string{
+		"/": {"a new job would start within a minute", "!is free by", "Your jobs", "spirals/ train"},
 	})
 }

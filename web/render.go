@@ -64,6 +64,7 @@ var functions = template.FuncMap{
 	"size":         func(n int64) string { return byteCount(uint64(max(n, 0))) },
 	"memory":       wire.MemoryText,
 	"percent":      percent,
+	"project":      projectOf,
 	"join":         func(list []string) string { return strings.Join(list, ", ") },
 	"shown":        shown,
 	"lines":        lines,

@@ -14,6 +14,8 @@ type Card struct {
 	MemoryGiB  int64  `json:"memory_gib,omitempty"`
 	Vendor     string `json:"vendor,omitempty"`
 	ComputeCap string `json:"compute_cap,omitempty"`
+	// CUDA is the newest version that the driver of the first one supports.
+	CUDA string `json:"cuda,omitempty"`
 }
 
 // String returns a text such as "RTX 4090, 24G" or "2 x RTX 4090, 24G".

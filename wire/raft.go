@@ -77,6 +77,7 @@ const (
 	AlarmOutputCopies     = "output_not_copied"   // a controller has no space for output copies
 	AlarmDisk             = "disk_failed"         // a controller cannot write to its disk
 	AlarmDiskFull         = "disk_full"           // a controller refuses new jobs, and works from the room in its log
+	AlarmDiskSlow         = "disk_slow"           // the disk of the leader delays each change
 	AlarmGaveUp           = "leadership_given_up" // a leader could not do its work
 	AlarmSnapshot         = "snapshot_unreadable" // the leader cannot read the snapshot that a follower needs
 	AlarmBackup           = "backup_failed"       // a controller cannot write scheduled backups
@@ -103,6 +104,10 @@ type RaftPeer struct {
 	TieBreaker bool `json:"tie_breaker,omitempty"`
 	// OtherCluster: it is not reachable, and a controller of another cluster responds at its address.
 	OtherCluster bool `json:"other_cluster,omitempty"`
+	// Unreachable are the IDs of the voters that this member cannot reach now. Versions up to 0.6.0 report none.
+	Unreachable []string `json:"unreachable,omitempty"`
+	// Through is the controller that has reached this member, if the one that responds cannot.
+	Through string `json:"through,omitempty"`
 	// HeldLevel is the feature level at which its max_feature_level holds the cluster; 0 if it does not.
 	HeldLevel uint32 `json:"held_feature_level,omitempty"`
 	// Alarms are the conditions that this member reports.
@@ -143,21 +148,27 @@ type Quorum struct {
 	Voters    int `json:"voters"`
 	Reachable int `json:"reachable"`
 	Needed    int `json:"needed"`
+	// LostToLinks is how many fewer failures the cluster survives, because links between reachable voters have failed.
+	LostToLinks int `json:"lost_to_links,omitempty"`
 }
 
 // QuorumOf returns the quorum of the voters among the peers, except the one with the ID without. A controller that has
 // halted, cannot use its disk or lacks a snapshot does not count as reachable.
 func QuorumOf(peers []RaftPeer, without string) (q Quorum) {
+	var working []RaftPeer
 	for _, p := range peers {
 		if !p.Voter || p.ID == without {
 			continue
 		}
 		q.Voters++
-		if p.Working() && !p.LacksSnapshot(peers) {
-			q.Reachable++
+		if p.canVote(peers) {
+			working = append(working, p)
 		}
 	}
-	q.Needed = q.Voters/2 + 1
+	q.Reachable, q.Needed = len(working), q.Voters/2+1
+	if q.Kept() && FailedLinks(working) != nil {
+		q.LostToLinks = q.Spare() - spareOf(working, q.Needed)
+	}
 	return q
 }
 
@@ -170,8 +181,11 @@ func (p RaftPeer) LacksSnapshot(peers []RaftPeer) bool {
 	})
 }
 
-// Kept reports whether a majority of the voters is reachable.
-func (q Quorum) Kept() bool { return q.Voters > 0 && q.Reachable >= q.Needed }
+// Kept reports whether a majority of the voters is reachable and connected.
+func (q Quorum) Kept() bool { return q.Voters > 0 && q.Spare() >= 0 }
+
+// Spare returns how many voters may fail, whichever they are. It is negative without a majority.
+func (q Quorum) Spare() int { return q.Reachable - q.Needed - q.LostToLinks }
 
 // RaftEntry is an entry of the log without secrets.
 type RaftEntry struct {

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/json"
+	"strconv"
 	"strings"
 )
 
@@ -32,7 +33,7 @@ const (
 )
 
 // ServiceBody returns the JSON of an error for the caller of a service, with a newline. It is that of the API,
-// except that "error" is an object for the Go client of OpenAI, which reports neither status nor message otherwise.
+// except that "error" is an object for OpenAI's clients for Go and Python, which show no message otherwise.
 func (e Error) ServiceBody(userAgent string) []byte {
 	type details struct {
 		Type    string `json:"type"`
@@ -40,11 +41,19 @@ func (e Error) ServiceBody(userAgent string) []byte {
 		Message string `json:"message"`
 	}
 	body, _ := json.Marshal(e) // both forms have only text
-	if strings.HasPrefix(userAgent, "OpenAI/Go") {
+	if needsErrorObject(userAgent) {
 		body, _ = json.Marshal(struct {
 			Error   details `json:"error"`
 			Message string  `json:"message"`
 		}{details{e.Code, e.Code, e.Message}, e.Message})
 	}
 	return append(body, '\n')
+}
+
+// needsErrorObject is false for the Python package before version 3, which prints the whole body.
+func needsErrorObject(userAgent string) bool {
+	_, version, _ := strings.Cut(userAgent, "OpenAI/Python ") // also of AsyncOpenAI
+	version, _, _ = strings.Cut(version, ".")
+	major, _ := strconv.Atoi(version)
+	return major >= 3 || strings.HasPrefix(userAgent, "OpenAI/Go")
 }

@@ -56,9 +56,13 @@ type Problem struct {
 	// ReturnsByItself: the devices leave the quarantine, or the host gets all jobs again, without an operator when
 	// the cause is gone.
 	ReturnsByItself bool `json:"returns_by_itself,omitempty"`
-	// Controller is the ID of an unreachable controller, and Rack the name of a silent rack.
+	// Controller is the ID of the controller that has the problem, Peer is at the other end of its failed link,
+	// and Rack is the name of a silent rack.
 	Controller string `json:"controller,omitempty"`
+	Peer       string `json:"peer,omitempty"`
 	Rack       string `json:"rack,omitempty"`
+	// Service is the name of the service that has the problem.
+	Service string `json:"service,omitempty"`
 	// PartOf is the name of a silent rack whose problem includes this one. It is listed for programs that
 	// look for its code; show only that of the rack to people.
 	PartOf string `json:"part_of,omitempty"`
@@ -74,6 +78,7 @@ const (
 	ProblemUnreachable = "controller_unreachable"
 	ProblemHostSilent  = "host_silent"
 	ProblemRackSilent  = "rack_silent"
+	ProblemLink        = "controller_link_failed" // between two controllers that work
 )
 
 // ProblemQuarantined is the code of the problem that devices are out of service.
@@ -115,7 +120,7 @@ const (
 func (p Problem) Minor() bool {
 	switch p.Code {
 	case ProblemSuspect, ProblemVersions, ProblemLevelHeld, ProblemRestored, ProblemUsedOutside, ProblemBound, ProblemResultsAway, ProblemEvicted, ProblemSlotsFull, ProblemNoRedundancy, ProblemRackNames,
-		ProblemServiceUnready, ProblemRetryWaits:
+		ProblemServiceUnready, ProblemRetryWaits, AlarmGaveUp:
 		return true
 	}
 	return false

@@ -15,6 +15,11 @@ type Webhook struct {
 	// Rack is the rack of rack_silent and rack_returned. An event about a device has it only if one of
 	// these two reports the same for the whole rack.
 	Rack string `json:"rack,omitempty"`
+	// Problem is the code in rc status of a problem or problem_resolved. With Subject, which is for example a
+	// controller, it identifies the problem. Command is the next step, if Reason does not have it.
+	Problem string `json:"problem,omitempty"`
+	Subject string `json:"subject,omitempty"`
+	Command string `json:"command,omitempty"`
 	// CutShort is as in the job.
 	CutShort bool `json:"cut_short,omitempty"`
 	// Code and Message are how the job ended, as in the job. They are omitted while it has not ended.

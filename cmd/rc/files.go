@@ -15,6 +15,7 @@ type filesCmd struct {
 	Path   string `arg:"" optional:"" help:"List only this file or directory; it begins at the top of the job's directory."`
 	Saved  bool   `help:"List the version of the job's last rc save."`
 	Delete bool   `help:"Delete all files of the finished job on its hosts, to free their room."`
+	Purge  bool   `help:"Like --delete, and also delete its code and results on the controllers."`
 	As     string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 	format
 }
@@ -22,6 +23,9 @@ type filesCmd struct {
 func (v *filesCmd) Run(a *app) error {
 	if id, path, ok := strings.Cut(v.Job, ":"); ok && v.Path == "" { // as for rc cp
 		v.Job, v.Path = id, path
+	}
+	if v.Purge && (v.Path != "" || v.Saved) {
+		return &failure.Usage{Text: "--purge deletes all files of a job, so it cannot be combined with a path or --saved"}
 	}
 	if v.Delete && (v.Path != "" || v.Saved) {
 		return &failure.Usage{Text: "--delete removes the whole directory of a job, so it cannot be combined with a path or --saved"}
@@ -35,7 +39,7 @@ func (v *filesCmd) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
-	if v.Delete {
+	if v.Delete || v.Purge {
 		return v.deleteOnHosts(a, c)
 	}
 	list, err := files.Of(a.ctx, c, a.cluster(c), v.Job, files.Query{Path: path, Saved: v.Saved})
@@ -65,7 +69,7 @@ func (v *filesCmd) Run(a *app) error {
 }
 
 func (v *filesCmd) deleteOnHosts(a *app, c *client.Client) error {
-	done, err := a.cluster(c).DeleteResults(a.ctx, v.Job)
+	done, err := a.cluster(c).DeleteResults(a.ctx, v.Job, v.Purge)
 	lines, complete := done.Lines()
 	for _, line := range lines {
 		a.logf("%s", line)

@@ -33,7 +33,7 @@ func (a *app) hint(text string) {
 const maxCardHints = 5
 
 // hintAfterWait prints the advice for the first of the jobs that has failed because of its card, or else
-// job.Cluster.SyncHint for the first that has failed without files.
+// job.Cluster.SyncHint for the first that has failed without files, or else job.UnusedGPUHint.
 func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 	failed := slices.DeleteFunc(slices.Clone(views), func(v *wire.JobView) bool { return v == nil || v.Job.State != model.JobFailed.String() })
 	for _, view := range failed[:min(len(failed), maxCardHints)] {
@@ -47,6 +47,9 @@ func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 			a.hint(a.cluster(c).SyncHint(a.ctx, &view.Job))
 			return
 		}
+	}
+	if at := slices.IndexFunc(views, func(v *wire.JobView) bool { return v != nil && job.UnusedGPUHint(&v.Job) != "" }); at >= 0 {
+		a.hint(job.UnusedGPUHint(&views[at].Job))
 	}
 }
 

@@ -58,6 +58,11 @@ func (v *raftPeersCmd) Run(a *app, c *client.Client) error {
 			a.logf("%s is a tie-breaker", p.ID)
 		}
 	}
+	if !table.IsData(v.Output) {
+		for _, note := range describe.PeerNotes(peers) {
+			a.logf("%s", note)
+		}
+	}
 	return err
 }
 

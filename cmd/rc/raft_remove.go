@@ -39,7 +39,7 @@ func (v *raftRemoveCmd) Run(a *app, c *client.Client) error {
 		q := done.Quorum
 		_, err := fmt.Fprintf(a.stdout, "removed %s; %d of %d voters are reachable, and %d are needed\n", done.Removed, q.Reachable, q.Voters, q.Needed)
 		a.logf("%s still knows the secret of the cluster; to replace it, run: rc ca rotate", done.Removed)
-		if q.Reachable == q.Needed && len(warned) == 0 {
+		if q.Spare() == 0 && len(warned) == 0 {
 			a.logf("if one more controller fails, the cluster stops; add another one")
 		}
 		return err

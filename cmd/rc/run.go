@@ -415,7 +415,7 @@ func (r *runner) exit() error {
 		r.app.logf("job %s succeeded, but may not have received all of stdin: %s", job.ID, failure.Text(r.stdinLost))
 		code = failure.CodeOf(r.stdinLost)
 	}
-	r.app.hint(r.FailureHint(r.app.ctx, job))
+	r.app.hint(cmp.Or(r.FailureHint(r.app.ctx, job), r.UnusedGPUHint(job)))
 	if r.app.stopped.Load() {
 		code = failure.ExitInterrupted
 	}

@@ -342,11 +342,20 @@ type MemberPut struct {
 // MemberRemove deletes the record of a controller.
 type MemberRemove struct {
 	ID string `cbor:"1,keyasint"`
+	// Removed: the leader has removed it from Raft, so the command succeeds also if there is no record.
+	Removed bool `cbor:"986,keyasint,omitempty"`
 }
 
 // WebhooksSent deletes webhooks that have been delivered.
 type WebhooksSent struct {
 	Through uint64 `cbor:"1,keyasint"` // number of the last delivered webhook
+}
+
+// ProblemSet stores a problem, or deletes it. A stored problem that turns into a posted one gets a webhook, and so
+// does the end of a posted one.
+type ProblemSet struct {
+	Problem model.Problem `cbor:"1,keyasint"`
+	Ended   bool          `cbor:"2,keyasint"`
 }
 
 // TokenCreate creates a token, or a join code that can be exchanged for tokens.

@@ -63,7 +63,8 @@ const (
 
 	KindResultsDelete Kind = 58
 
-	KindClockSet Kind = 59
+	KindClockSet   Kind = 59
+	KindProblemSet Kind = 60
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -165,6 +166,8 @@ func (k Kind) String() string {
 		return "group.set"
 	case KindGroupRemove:
 		return "group.remove"
+	case KindProblemSet:
+		return "problem.set"
 	}
 	return "kind-" + strconv.Itoa(int(k))
 }
@@ -265,6 +268,8 @@ func newBody(k Kind) any {
 		return new(GroupSet)
 	case KindGroupRemove:
 		return new(GroupRemove)
+	case KindProblemSet:
+		return new(ProblemSet)
 	}
 	return nil
 }
@@ -365,6 +370,8 @@ func kindOf(body any) (Kind, bool) {
 		return KindGroupSet, true
 	case *GroupRemove:
 		return KindGroupRemove, true
+	case *ProblemSet:
+		return KindProblemSet, true
 	}
 	return 0, false
 }

@@ -72,6 +72,12 @@ const LevelMirror = 7
 // LevelScreen is the feature level from which a job can have a model.Screen.
 const LevelScreen = 7
 
+// LevelRemoved is the feature level from which the removal of a controller without a record counts as a success.
+const LevelRemoved = 7
+
+// LevelProblems is the feature level from which the problems of rc status have webhooks.
+const LevelProblems = 7
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -91,7 +97,10 @@ var additions = levelTable{
 	kindAt[GroupSet](LevelGroups),
 	kindAt[GroupRemove](LevelGroups),
 	kindAt[ClockSet](LevelClockSet),
+	kindAt[ProblemSet](LevelProblems),
 
+	fieldAt(LevelPurge, func(b *ResultsDelete) bool { return b.Purge }),
+	fieldAt(LevelRemoved, func(b *MemberRemove) bool { return b.Removed }),
 	fieldAt(LevelInterrupt, func(b *JobKill) bool { return b.Interrupt }),
 	fieldAt(LevelScreen, func(b *JobChange) bool { return b.Typed }),
 	fieldAt(LevelScreen, func(b *ServiceSet) bool { return b.Spec.Screen != "" }),

@@ -14,6 +14,9 @@ const LevelSavedRest = 6
 // LevelResultsDelete is the feature level at which the log records rc files --delete.
 const LevelResultsDelete = 6
 
+// LevelPurge is the feature level from which the stored files of a job can be deleted.
+const LevelPurge = 7
+
 // ResultsSave requests that the host of a running job stores its results now. The row in the result has the
 // number of the request in model.Work.Requested.
 type ResultsSave struct {
@@ -51,8 +54,10 @@ type ResultsEvict struct {
 	Evicted []string `cbor:"2,keyasint"` // IDs of bundles
 }
 
-// ResultsDelete records the request that hosts delete the directories of a job. It changes nothing.
+// ResultsDelete records the request that hosts delete the directories of a job. It changes nothing without Purge.
 type ResultsDelete struct {
 	Job uint64 `cbor:"1,keyasint"`
 	By  string `cbor:"2,keyasint"`
+	// Purge gives up the stored files of the job, on all its hosts.
+	Purge bool `cbor:"988,keyasint,omitempty"`
 }

@@ -39,12 +39,13 @@ func identifyPython() string {
 
 // Python describes an installation.
 type Python struct {
-	Version  string   `json:"version"` // such as 3.11
-	HasVenv  bool     `json:"venv"`
-	HasPip   bool     `json:"pip"`
-	CanSeed  bool     `json:"ensurepip"` // it can put pip into a new environment
-	Packages []string `json:"packages"`  // directories
-	Scripts  []string `json:"scripts"`   // directories
+	Version    string   `json:"version"` // such as 3.11
+	HasVenv    bool     `json:"venv"`
+	HasPip     bool     `json:"pip"`
+	CanSeed    bool     `json:"ensurepip"` // it can put pip into a new environment
+	HasHeaders bool     `json:"headers"`   // for extensions in C
+	Packages   []string `json:"packages"`  // directories
+	Scripts    []string `json:"scripts"`   // directories
 	// User has the packages and the scripts of pip install --user, or nothing in a virtual environment.
 	User []string `json:"user"`
 }
@@ -53,6 +54,7 @@ const describePython = `import importlib.util, json, os, site, sys, sysconfig
 found = {name: importlib.util.find_spec(name) is not None for name in ("venv", "pip", "ensurepip")}
 print(json.dumps(dict(found, version="%d.%d" % sys.version_info[:2], packages=site.getsitepackages(),
     user=[site.getusersitepackages(), site.getuserbase() + "/bin"] if sys.prefix == sys.base_prefix else [],
+    headers=os.path.exists(sysconfig.get_path("include") + "/Python.h"),
     scripts=[sysconfig.get_path("scripts"), os.path.dirname(sys.executable)])))`
 
 // Describe runs a Python in a directory, to learn what it has.

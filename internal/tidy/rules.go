@@ -64,6 +64,7 @@ var owners = map[string][]string{
 	"golang.org/x/term":                        {"cmd/rc/internal/term"},
 	"github.com/buildkite/terminal-to-html/v3": {"web"},
 	"golang.org/x/text":                        {"filecopy"},
+	"golang.org/x/image":                       {"cmd/rc/internal/mcp"},
 	"golang.org/x/net":                         {"web"},
 	"pgregory.net/rapid":                       {testsOnly},
 	"github.com/rogpeppe/go-internal":          {"cmd/rc/internal/diff", testsOnly},

@@ -30,8 +30,9 @@ func TestOnlyTheGoClientOfOpenAIGetsErrorsAsObjects(t *testing.T) {
 		_, err := s.rc.StopService(t.Context(), "m", "root")
 		must(t, err)
 		for agent, form := range map[string]string{
-			"OpenAI/Go 3.1.0":     `{"error":{"type":"CODE","code":"CODE","message":"`,
-			"OpenAI/Python 2.1.0": `{"error":"CODE","message":"`,
+			"OpenAI/Go 3.1.0":           `{"error":{"type":"CODE","code":"CODE","message":"`,
+			"AsyncOpenAI/Python 3.77.0": `{"error":{"type":"CODE","code":"CODE","message":"`,
+			"OpenAI/Python 2.1.0":       `{"error":"CODE","message":"`,
 		} {
 			check := func(token string, status int, code string) {
 				s.get(s.leader(), token, "m/echo", "User-Agent", agent).refused(t, status, code, strings.ReplaceAll(form, "CODE", code))

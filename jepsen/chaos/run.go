@@ -264,13 +264,15 @@ func (l *load) injectFaults(t *faults.Target, o options) {
 		resumeUpload := l.beginUpload(injected)
 		heal := l.begin(t, fault)
 		resumeUpload()
-		l.pause(length)
+		end := time.Now().Add(length)
+		l.awaitNamed()
+		l.pause(time.Until(end))
 		heal()
 		l.record(func(h *history.History) {
 			h.HostCallFaults, h.FollowerCallFaults = int(t.HostCalls.Load()), int(t.FollowerCalls.Load())
 		})
 		l.awaitControllers()
-		l.clearSuspects()
+		l.awaitHealthy()
 		l.pause(time.Second)
 	}
 }

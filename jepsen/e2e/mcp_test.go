@@ -211,6 +211,10 @@ func TestCodingAgentExtendsItsJobAndSeesItsPlot(t *testing.T) {
 	if r, err := a.call(t.Context(), "files", `{"job":%q,"path":"large.png","read":true}`, job); err == nil {
 		t.Errorf("a picture above the limit: %+v", r)
 	}
+	result, err = a.CallTool(t.Context(), &mcp.CallToolParams{Name: "picture", Arguments: map[string]string{"job": job, "path": "large.png"}})
+	if err != nil || len(result.Content) != 2 || result.StructuredContent != nil {
+		t.Errorf("%+v, %v; want a text and a picture, and nothing structured", result, err)
+	}
 }
 
 func TestCodingAgentFetchesResultsAndKeepsItsEdits(t *testing.T) {

@@ -193,3 +193,30 @@ func TestNotificationsArriveAcrossKilledLeaders(t *testing.T) {
 	}
 	t.Logf("%d webhooks, %d of them received twice; the last: %s", len(h.jobs), h.repeated, h.texts[len(h.texts)-1])
 }
+
+func TestTheChatHearsOfADeadControllerAndOfItsReturn(t *testing.T) {
+	t.Parallel()
+	h := &hooks{ids: map[string]bool{}}
+	receiver := httptest.NewServer(h)
+	defer receiver.Close()
+	c := Start(t, bin, Options{Controllers: 3, Devices: 1, Env: []string{"RC_WEBHOOK_URL=" + receiver.URL}})
+	c.MustRC("settings", "unknown_silence_ms", "9s")
+	c.MustRC("settings", "write_off_after_ms", "10s")
+	dead := c.Leader()
+	hears := func(want ...string) {
+		c.Eventually("the messages", func() error {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			got := slices.DeleteFunc(slices.Clone(h.texts), func(text string) bool { return !strings.Contains(text, "controller "+dead.ID) })
+			if !slices.EqualFunc(got, want, strings.Contains) {
+				return fmt.Errorf("got %q, want %q", h.texts, want)
+			}
+			return nil
+		})
+	}
+	dead.End(syscall.SIGKILL)
+	hears("rc raft remove " + dead.ID)
+	c.UntilRC("raft", "transfer")
+	dead.Start(t)
+	hears("unreachable", "resolved")
+}

@@ -299,7 +299,7 @@ func wrongClock(t *Target) Effect {
 		n.SetEnv("CLOCK_OFFSET", offset.String())
 		n.Start(t.T)
 	}
-	set(time.Duration(t.Rand.IntN(7200)-3600) * time.Second)
+	set(time.Duration(t.Rand.IntN(7200)/10*10-3595) * time.Second) // at least 5 s, so that it is a problem
 	return Effect{On: n.ID, Heal: func() { set(0) }}
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/store"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -55,6 +57,10 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 		return wire.DeletionFailed, 0
 	}
 	defer unlock()
+	if id, err := bundle.ParseSum(order.Bundle); err == nil {
+		cached := cacheKey(d.Table().Cluster, order.Owner, id)
+		_ = d.cache.Delete(ctx, func(key store.Key) bool { return key == cached }) // it has no error without Options.Needed
+	}
 	dirs := d.directoriesOf(order)
 	switch {
 	case len(dirs) == 0:

@@ -183,11 +183,13 @@ func (w *watcher) step(ctx context.Context) {
 func (k *Keeper) Needed() (all, atRisk int) { return len(*k.needed.Load()), int(k.atRisk.Load()) }
 
 // RemovalWarnings returns what the removal of a controller means for the needed and kept bundles. Call it before the
-// removal.
-func (k *Keeper) RemovalWarnings(ctx context.Context, node string) (warnings []string) {
+// removal. It does not wait for the silent controllers.
+func (k *Keeper) RemovalWarnings(ctx context.Context, node string, silent ...string) (warnings []string) {
 	table := k.c.Table()
 	needed := needsOf(table)
-	c, voters := k.census(ctx, slices.Concat(needed, k.keptOf(table, needed))), k.c.Voters()
+	needed = slices.Concat(needed, k.keptOf(table, needed))
+	asked := slices.DeleteFunc(k.c.Members(), func(id string) bool { return slices.Contains(silent, id) })
+	c, voters := census{needed, k.count(ctx, asked, keysOf(needed))}, k.c.Voters()
 	gone, declined := c.beyondRepair(len(k.c.Members()))
 	others := func(nodes []string) []string {
 		return slices.DeleteFunc(slices.Clone(nodes), func(id string) bool { return id == node })

@@ -22,6 +22,8 @@ type member interface {
 	keep(ctx context.Context, key store.Key, o terms) (keepState, error)
 	// count returns how much the controller has of each bundle, without reading its disk.
 	count(ctx context.Context, keys []store.Key) ([]holding, error)
+	// purge deletes the bundles of an owner that are not in use, except some.
+	purge(ctx context.Context, owner store.Owner, keep []store.Key) error
 	// plan is store.Store.Plan with the last copies as candidates.
 	plan(ctx context.Context, key store.Key, manifest []byte, o terms) ([]store.Key, error)
 }

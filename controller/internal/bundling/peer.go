@@ -62,6 +62,9 @@ func (k *Keeper) Handler(next http.Handler) http.Handler {
 			victims, err := l.plan(ctx, r.key, r.body, r.terms)
 			return encodeKeys(victims), err
 		},
+		pathPrefix + "purge": func(ctx context.Context, r request) ([]byte, error) {
+			return nil, l.purge(ctx, r.key.Owner, decodeKeys(r.body))
+		},
 		pathPrefix + "count": func(ctx context.Context, r request) (out []byte, err error) {
 			held, err := l.count(ctx, decodeKeys(r.body))
 			for _, h := range held {

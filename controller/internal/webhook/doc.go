@@ -4,5 +4,5 @@
 // This package never logs the URL, which may be secret.
 //
 // Start with Sender.Run in sender.go. queue.go selects the next webhook, and text.go writes its
-// message for a chat.
+// message for a chat. problems.go decides when a problem of rc status gets one.
 package webhook

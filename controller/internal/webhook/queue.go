@@ -124,6 +124,9 @@ type droppedWebhooks struct {
 
 // add records a dropped webhook.
 func (d *droppedWebhooks) add(row *model.Webhook, why error) {
+	if row.Problem != nil && row.Problem.Code == wire.AlarmWebhookDropped {
+		return // otherwise the alarm would keep causing itself
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.count++

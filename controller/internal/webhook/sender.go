@@ -265,6 +265,10 @@ func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 		body.Code, body.Message = job.EndCode().String(), job.EndText()
 		body.CutShort = job.CutShort
 	}
+	if p := w.Problem; p != nil {
+		body.Problem, body.Subject = p.Code, p.Subject
+		body.Reason, body.Command = p.Message, p.Command
+	}
 	if w.Kind == model.WebhookGap {
 		body.Reason = fmt.Sprintf("%d webhooks up to %s were dropped; check the devices and jobs", w.Lost, body.Index)
 	}

@@ -57,6 +57,8 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 	switch w.Kind {
 	case model.WebhookGap:
 		return body.Reason + ": rc status"
+	case model.WebhookProblem, model.WebhookProblemEnded:
+		return problemSentence(w)
 	case model.WebhookRackSilent:
 		return "rack " + w.Rack + " is silent: " + w.Reason + ". Check its power and network. Details: rc status"
 	case model.WebhookRackContact:

@@ -285,6 +285,22 @@ func (s *Store) saveAges() {
 	}
 }
 
+// Delete removes the chosen bundles, except those in use. chosen is called with a lock.
+func (s *Store) Delete(ctx context.Context, chosen func(Key) bool) error {
+	inUse, err := s.inUse(ctx)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.idle(inUse) {
+		if chosen(e.key) {
+			s.remove(e)
+		}
+	}
+	return nil
+}
+
 // Sweep evicts the bundles that are not in use and have expired or were abandoned, and more of them while
 // the store exceeds its limit or the disk has less free space than its reserve. Call it regularly.
 func (s *Store) Sweep(ctx context.Context) error {

@@ -38,6 +38,18 @@ func Peers(racks bool) table.Listing[wire.RaftPeer] {
 	return table.Listing[wire.RaftPeer]{Name: id, Columns: columns, Short: shortPeer}
 }
 
+// PeerNotes returns what the table of Peers cannot show: failed links, and that it is the view of a minority.
+func PeerNotes(peers []wire.RaftPeer) (notes []string) {
+	for _, pair := range wire.FailedLinks(peers) {
+		notes = append(notes, "the link between "+pair[0].ID+" and "+pair[1].ID+" has failed; see: rc status")
+	}
+	self := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Self })
+	if self >= 0 && len(peers) > 1 && !wire.QuorumOf(peers, "").Kept() {
+		notes = append(notes, "this is "+peers[self].ID+"'s view; if it is cut off, the others may be working")
+	}
+	return notes
+}
+
 // shortPeer leaves the commit out of the version.
 func shortPeer(p wire.RaftPeer) (cells map[string]string, below string) {
 	number, _, _ := strings.Cut(p.Build, "+")

@@ -17,9 +17,11 @@ func ClusterLine(s *wire.Status) string {
 		return fmt.Sprintf("%s: its only controller is reachable", s.Health)
 	}
 	text := fmt.Sprintf("%s: %d of %d controllers are reachable", s.Health, q.Reachable, q.Voters)
-	switch spare := q.Reachable - q.Needed; {
+	switch spare := q.Spare(); {
 	case spare > 0:
 		text += fmt.Sprintf("; can lose %d", spare)
+	case spare == 0 && q.LostToLinks > 0:
+		text += "; one failure can stop it"
 	case spare == 0:
 		text += "; cannot lose another"
 	}
@@ -35,6 +37,9 @@ func DeviceLine(s *wire.Status, now time.Time) string {
 	}
 	if next := s.NextFree; next != nil && d.Of(wire.DeviceFree) == 0 {
 		text += fmt.Sprintf("; %s is free %s at the latest", next.DeviceID, AtTheLatest(next.By, now))
+		if d.Preemptible > 0 {
+			text += ", but an ordinary job can preempt sooner"
+		}
 	}
 	return text
 }

@@ -26,6 +26,7 @@ const (
 	capabilityLabel = "compute_cap"
 	// oldestCapability is the lowest for which current wheels of PyTorch have kernels, as in sm_75.
 	oldestCapability = 75
+	ampereCapability = 80
 	// From recentCapability on, a card is as likely too new for a program as too old.
 	recentCapability = 90
 )
@@ -90,7 +91,7 @@ func (c Cluster) ArrayFailureHint(ctx context.Context, a *wire.Array) string {
 	return c.ArraySyncHint(ctx, a)
 }
 
-// AdviseCard returns advice for a job that has run out of GPU memory or has no kernels for its card. It returns
+// AdviseCard returns advice for a job that has failed with a cardError. It returns
 // nil for other jobs, if the caller cannot get a card that would help, and after any error.
 func (c Cluster) AdviseCard(ctx context.Context, j *wire.Job) *CardAdvice {
 	if j.State != model.JobFailed.String() || j.StartedAt == nil || len(j.Cards) == 0 {
@@ -148,7 +149,7 @@ func (c Cluster) AdviseArrayCard(ctx context.Context, a *wire.Array) *CardAdvice
 		if chosen != nil && j.Cards[0].MemoryGiB <= chosen.Cards[0].MemoryGiB {
 			continue
 		}
-		if found := c.cardErrorOf(ctx, j); found.outOfMemory || found.noKernel {
+		if found := c.cardErrorOf(ctx, j); found.exists() {
 			chosen, problem = j, found
 		}
 	}
@@ -237,6 +238,13 @@ func (e cardError) cure(cards []wire.Card) (cure, bool) {
 		switch {
 		case e.outOfMemory && card.MemoryGiB > 0:
 			return e.largerCard(card), true
+		case e.oldDriver && card.CUDA != "":
+			return newerDriver(card), true
+		case e.needsAmpere && capabilityOf(card) != 0 && capabilityOf(card) < ampereCapability:
+			return cure{
+				problem: "needs FlashAttention or bfloat16, which its GPU lacks (" + card.String() + ")", better: "a newer card",
+				terms: []string{capabilityTerm(">=", ampereCapability)}, replaces: []string{capabilityLabel},
+			}, true
 		case e.noKernel:
 			if found, ok := e.cardWithKernels(card); ok {
 				return found, true
@@ -259,6 +267,16 @@ func (e cardError) largerCard(card wire.Card) cure {
 		out.guards = append(out.guards, capabilityTerm(">=", oldestCapability))
 	}
 	return out
+}
+
+// newerDriver selects the next major version of CUDA, because a driver runs all programs of its own.
+func newerDriver(card wire.Card) cure {
+	text, _, _ := strings.Cut(card.CUDA, ".")
+	major, _ := strconv.Atoi(text)
+	return cure{
+		problem: "needs a newer driver than its host's, which supports CUDA " + card.CUDA, better: "a newer driver",
+		terms: []string{fmt.Sprintf("cuda>=%d", major+1)}, replaces: []string{"cuda", "driver"},
+	}
 }
 
 // cardWithKernels also considers that a card can be too new: a kernel only runs within its major version.

@@ -21,11 +21,17 @@ type cardError struct {
 	// builtFor are the compute capabilities for which the program has kernels, as in sm_75, in ascending order.
 	// PyTorch reports them.
 	builtFor []int
+
+	// needsAmpere: the program uses FlashAttention or bfloat16.
+	needsAmpere bool
+	oldDriver   bool
 }
+
+func (e cardError) exists() bool { return e.outOfMemory || e.noKernel || e.needsAmpere || e.oldDriver }
 
 // cardPatterns match lines in lower case.
 type cardPatterns struct {
-	outOfMemory, hostMemory, needed, noKernel, unrelated, builds, capability *regexp.Regexp
+	outOfMemory, hostMemory, needed, noKernel, ampere, oldDriver, unrelated, builds, capability *regexp.Regexp
 }
 
 var cardTexts = sync.OnceValue(func() cardPatterns {
@@ -34,13 +40,16 @@ var cardTexts = sync.OnceValue(func() cardPatterns {
 			`\b(cuda|hip)(malloc\w*)?\b[^/]{0,40}\bout of memory`,                           // PyTorch, and cudaGetErrorString
 			`cuda_error_out_of_memory|cudaerrormemoryallocation|cublas_status_alloc_failed`, // names of the codes
 			`cupy\.cuda\.memory\.outofmemoryerror`,
-			`resource_exhausted: out of memory while trying to allocate`,              // JAX; on a CPU, it has other words
-			`resource_exhausted: failed to allocate request for .* on device ordinal`, // also JAX
-			`oom when allocating tensor.* by allocator gpu_\d`,                        // TensorFlow
+			`resource_exhausted: out of memory while trying to allocate`,                                                        // JAX; on a CPU, it has other words
+			`resource_exhausted: failed to allocate request for .* on device ordinal`,                                           // also JAX
+			`oom when allocating tensor.* by allocator gpu_\d`,                                                                  // TensorFlow
+			`no available memory for the cache blocks|larger than the available kv cache|tokens that can be stored in kv cache`, // vLLM
 		}, "|")),
 		hostMemory: regexp.MustCompile(`pinned|host memory|on host|cudahostalloc|cudamallochost`),
 		needed:     regexp.MustCompile(`to allocate (?:request for )?([0-9.]+) ?gib`),
 		noKernel:   regexp.MustCompile(`no kernel image is available|cuda_error_no_binary_for_gpu|cudaerrornokernelimagefordevice`),
+		ampere:     regexp.MustCompile(`only supports ampere|bfloat16 is only supported on gpus|device does not support bfloat16|setup doesn't support bf16|requires \.target sm_80`),
+		oldDriver:  regexp.MustCompile(`driver on your system is too old|cuda driver version is insufficient|cuda_?error_?insufficient_?driver`),
 		// Launchers and other ranks follow an error with RuntimeError or classes of their own, but not with these.
 		unrelated:  regexp.MustCompile(`^(\[rank\d+\]: )?(assertion|attribute|filenotfound|import|index|key|modulenotfound|name|permission|type|value|zerodivision)error\b`),
 		builds:     regexp.MustCompile(`install supports cuda capabilities(.*)|^- ([0-9.]+) which supports hardware cc|capability supported by this version of pytorch is(.*)|^\s*(\([0-9.]+\) - \([0-9.]+\))\s*$`),
@@ -62,6 +71,10 @@ func findCardError(output string) (found cardError) {
 			}
 		}
 		switch {
+		case texts.oldDriver.MatchString(line):
+			found = cardError{oldDriver: true}
+		case texts.ampere.MatchString(line):
+			found = cardError{needsAmpere: true, oldDriver: found.oldDriver} // Trainer reports that without a GPU, too
 		case texts.noKernel.MatchString(line):
 			found = cardError{noKernel: true}
 		case texts.outOfMemory.MatchString(line) && !texts.hostMemory.MatchString(line):

@@ -40,9 +40,16 @@ func TestErrorsOfACardNameTheCardsThatHelp(t *testing.T) {
 		{"a card that is too new", "12.0", oldWheel + noKernel, "compute_cap<10.0 compute_cap>=5.0"},
 		{"a card that PyTorch supports", "8.6", oldWheel + noKernel, ""},
 		{"only a warning", "12.0", oldWheel, ""},
+		{"vLLM's blocks", "8.9", "ValueError: No available memory for the cache blocks.\nRuntimeError: Engine core initialization failed.\n", larger},
+		{"vLLM's context", "8.9", "ValueError: 6.0 GiB KV cache is needed, which is larger than the available KV cache memory\n", larger},
+		{"FlashAttention", "7.5", "RuntimeError: FlashAttention only supports Ampere GPUs or newer.\n", "compute_cap>=8.0"},
+		{"bfloat16", "7.0", "ValueError: Bfloat16 is only supported on GPUs with compute capability of at least 8.0.\n", "compute_cap>=8.0"},
+		{"bfloat16 on a card that has it", "8.9", "ValueError: Your setup doesn't support bf16/gpu.\n", ""},
+		{"an old driver", "8.9", "RuntimeError: " + oldDriverText + " (found version 12080).\n", "cuda>=13"},
+		{"an old driver behind Trainer", "8.9", oldDriverText + "\nValueError: Your setup doesn't support bf16/gpu.\n", "cuda>=13"},
 		{"an unknown capability", "", noKernel, ""},
 	} {
-		found, _ := findCardError(c.output).cure([]wire.Card{{Count: 1, MemoryGiB: 24, ComputeCap: c.capability}})
+		found, _ := findCardError(c.output).cure([]wire.Card{{Count: 1, MemoryGiB: 24, ComputeCap: c.capability, CUDA: "12.8"}})
 		if got := strings.Join(slices.Concat(found.terms, found.guards), " "); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}

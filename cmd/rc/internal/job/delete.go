@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"rcd/client"
@@ -77,20 +78,20 @@ type Deletion struct {
 }
 
 // DeleteResults deletes the directories of a finished job, or of each job of a finished array, on their hosts. After
-// an error, the result has the jobs before it.
-func (c Cluster) DeleteResults(ctx context.Context, id string) (*Deletion, error) {
+// an error, the result has the jobs before it. purge: the controllers delete their files, too.
+func (c Cluster) DeleteResults(ctx context.Context, id string, purge bool) (*Deletion, error) {
 	out := &Deletion{ID: id, Jobs: []wire.ResultsDeletion{}}
 	jobs, err := c.jobsToDelete(ctx, id)
 	if err != nil {
 		return out, err
 	}
 	for _, job := range jobs {
-		done, err := c.deleteOnHosts(ctx, job.ID)
+		done, err := c.deleteOnHosts(ctx, job.ID, purge)
 		if err != nil {
 			return out, err
 		}
 		out.Jobs = append(out.Jobs, *done)
-		if w := job.Work; w != nil && (hasFiles(w.Stored) || hasFiles(w.Rest) || hasFiles(w.Saved)) {
+		if w := job.Work; !purge && w != nil && (hasFiles(w.Stored) || hasFiles(w.Rest) || hasFiles(w.Saved)) {
 			out.Stored = append(out.Stored, job.ID)
 		}
 	}
@@ -120,10 +121,14 @@ func (c Cluster) jobsToDelete(ctx context.Context, id string) ([]wire.Job, error
 }
 
 // deleteOnHosts repeats the request while a host is deleting, and for a short time while a directory is in use.
-func (c Cluster) deleteOnHosts(ctx context.Context, id string) (*wire.ResultsDeletion, error) {
+func (c Cluster) deleteOnHosts(ctx context.Context, id string, purge bool) (*wire.ResultsDeletion, error) {
+	request := c.Client.DeleteResults
+	if purge {
+		request = c.Client.PurgeFiles
+	}
 	began, freed := map[string]bool{}, map[string]int64{}
 	for try := 1; ; try++ {
-		done, err := c.Client.DeleteResults(ctx, id)
+		done, err := request(ctx, id)
 		if failure.HasCode(err, wire.CodeNotFound, "http_404", "http_405") { // the job exists, so the route does not
 			text := "the controller is too old to delete results; complete the upgrade, see: rc version"
 			return nil, &failure.State{Exit: failure.ExitFailed, Code: "feature_not_supported", Text: text}
@@ -171,7 +176,41 @@ func (d *Deletion) Lines() (lines []string, complete bool) {
 	if len(d.Stored) > 0 {
 		lines = append(lines, "the controllers keep what they have stored. List: rc files "+d.ID)
 	}
+	if n := len(d.Jobs); n > 0 && d.Jobs[n-1].Purge != nil { // the last request for an array includes the others
+		left := new(*d.Jobs[n-1].Purge)
+		for _, job := range d.Jobs[:n-1] {
+			for _, name := range job.Purge.SameFiles {
+				if !slices.Contains(left.SameFiles, name) && !slices.ContainsFunc(d.Jobs, func(j wire.ResultsDeletion) bool { return j.JobID == name }) {
+					left.SameFiles = append(left.SameFiles, name)
+				}
+			}
+		}
+		return append(lines, purgeLines(d.ID, left)...), complete && len(left.Controllers)+len(left.SameFiles) == 0
+	}
 	return lines, complete
+}
+
+func purgeLines(id string, left *wire.Purge) (lines []string) {
+	list := func(names []string) string {
+		const shown = 10
+		if len(names) > shown {
+			return fmt.Sprintf("%s and %d more (see -o json)", strings.Join(names[:shown], ", "), len(names)-shown)
+		}
+		return strings.Join(names, ", ")
+	}
+	if left.Controllers != nil {
+		lines = append(lines, list(left.Controllers)+" did not confirm the deletion; check rc status, and repeat this command")
+	}
+	if left.SameFiles != nil {
+		lines = append(lines, "the controllers keep the same files for "+list(left.SameFiles)+"; purge each job after its end, and remove each service")
+	}
+	if lines == nil {
+		lines = append(lines, "deleted the code and the results of "+id+" on the controllers")
+	}
+	if left.OtherFiles != nil {
+		lines = append(lines, "other stored files of its owner may include the same ones: "+list(left.OtherFiles))
+	}
+	return lines
 }
 
 func deletionText(id string, h wire.HostDeletion) string {

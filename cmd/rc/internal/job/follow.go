@@ -21,7 +21,7 @@ func (r *Tracker) Stream(stdout, stderr io.Writer, merge bool) error {
 	}
 	stdout, stderr = term.JobOutput(stdout, stderr, merge)
 	_, end, err := r.Client.Stream(r.ctx, r.Job.ID, client.StreamOptions{
-		Stdout: stdout, Stderr: stderr,
+		Stdout: r.watchDriver(stdout, r.emit), Stderr: r.watchDriver(stderr, r.emit),
 		Gap: r.Gap,
 	})
 	if err == nil && end.Complete && end.State == model.JobSucceeded.String() && r.Job.Retries == 0 && !describe.HasDirectory(r.Job) {

@@ -28,7 +28,7 @@ func (r *Tracker) streamScreen(stdout, stderr io.Writer, merge bool) (client.Str
 		defer r.sendKeys(r.Job.ID, keys, display)()
 	}
 	stdout, stderr = term.JobOutput(display, stderr, merge)
-	_, end, err := r.Client.Stream(r.ctx, r.Job.ID, client.StreamOptions{Stdout: stdout, Stderr: stderr, Gap: func(g client.Gap) error {
+	_, end, err := r.Client.Stream(r.ctx, r.Job.ID, client.StreamOptions{Stdout: r.watchDriver(stdout, r.emit), Stderr: r.watchDriver(stderr, r.emit), Gap: func(g client.Gap) error {
 		display.Skip(g.To)
 		return r.Gap(g)
 	}})

@@ -109,7 +109,12 @@ func (r *Tracker) streamRanks(out, errOut io.Writer, merge bool) error {
 		case term.OnTerminal(out): // one stream does not continue a line of the other
 			stderr = &rankWriter{mu: &lines, out: out, rank: rank}
 		}
-		_, end, err := r.Client.Stream(ctx, id, client.StreamOptions{Stdout: stdout, Stderr: stderr, Gap: func(g client.Gap) error {
+		emit := func(e Event) {
+			state.Lock()
+			defer state.Unlock()
+			r.emit(e)
+		}
+		_, end, err := r.Client.Stream(ctx, id, client.StreamOptions{Stdout: r.watchDriver(stdout, emit), Stderr: r.watchDriver(stderr, emit), Gap: func(g client.Gap) error {
 			state.Lock()
 			defer state.Unlock()
 			return r.Gap(g)

@@ -112,6 +112,8 @@ type Tracker struct {
 	hold     string // ID of the hold that contains the job, or ""
 	lost     bool   // reading the output failed before the job ended
 	attempts attemptReporter
+
+	oldDriver atomic.Bool // see watchDriver
 }
 
 // Track returns a tracker whose Timeout starts now. ctx ends all of its waits; with the cause

@@ -64,3 +64,10 @@ func cardText(a *job.CardAdvice) string {
 	}
 	return fmt.Sprintf("\n%s. Use %s: %s", textfmt.Line(a.Problem), a.Better, next("again", `"job":%q,"select":%q%s`, a.ID, a.Select, more))
 }
+
+func unusedGPUText(j *wire.Job) string {
+	if hint := job.UnusedGPUHint(j); hint != "" {
+		return "\nWarning: " + hint
+	}
+	return ""
+}

@@ -27,6 +27,22 @@ type FilesArgs struct {
 
 // Files lists the results of a job or an array, or returns one that is a text or a picture.
 func (t *Tools) Files(ctx context.Context, in FilesArgs, _ func(string)) (*Answer, error) {
+	return t.listOrRead(ctx, in, false)
+}
+
+// PictureArgs are the arguments of the tool picture.
+type PictureArgs struct {
+	Job  string `json:"job" jsonschema:"ID of a job of yours."`
+	Path string `json:"path" jsonschema:"A PNG, JPEG, GIF or WebP file."`
+}
+
+// Picture returns a picture among the results of a job, in a size that models accept.
+func (t *Tools) Picture(ctx context.Context, in PictureArgs, _ func(string)) (*Answer, error) {
+	return t.listOrRead(ctx, FilesArgs{Job: in.Job, Path: in.Path, Read: true}, true)
+}
+
+// listOrRead is Files. scale: the file must be a picture, and is scaled down.
+func (t *Tools) listOrRead(ctx context.Context, in FilesArgs, scale bool) (*Answer, error) {
 	path, err := files.CleanPath(in.Path)
 	switch {
 	case err != nil:
@@ -47,7 +63,7 @@ func (t *Tools) Files(ctx context.Context, in FilesArgs, _ func(string)) (*Answe
 	}
 	a := &Answer{Job: list.ID}
 	if in.Read {
-		err = readFile(ctx, owner, a, list, path, in.Saved)
+		err = readFile(ctx, owner, a, list, path, in.Saved, scale)
 	} else {
 		err = t.showFiles(a, list)
 	}
@@ -69,13 +85,14 @@ func (t *Tools) showFiles(a *Answer, list *files.List) error {
 		a.Message += fmt.Sprintf(". Only the first %d are listed; narrow the list with path", strings.Count(a.Output, "\n")-1)
 	}
 	if len(list.Files) > 0 {
-		a.Message += ". Read a small text or a picture: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID)
+		a.Message += ". Read a small text: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID) +
+			"   Look at a picture: " + next("picture", `"job":%q,"path":"…"`, list.Files[0].JobID)
 	}
 	return nil
 }
 
 // readFile puts the file at path into an answer. list has what is at or below it.
-func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.List, path string, saved bool) error {
+func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.List, path string, saved, scale bool) error {
 	if len(list.Files) == 0 { // so it is incomplete
 		return errors.New(strings.Join(list.ShortWarnings(), "; "))
 	}
@@ -87,20 +104,27 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 		return fmt.Errorf("%q is a link to %q; read that file if it is among the results", path, f.Target)
 	}
 	fetch := "bring it to this machine: " + next("fetch", `"job":%q,"paths":[%q]%s`, list.ID, path, savedArgument(saved)) + "   In a shell: " + list.CopyCommand(f)
-	data, err := f.Read(ctx, owner, maxPicture)
+	look := next("picture", `"job":%q,"path":%q`, list.ID, path)
+	limit, convert := int64(maxScaled), scaledPicture
+	if !scale {
+		limit, convert = maxPicture, pictureOf
+		fetch += "   For a picture: " + look
+	}
+	data, err := f.Read(ctx, owner, limit)
 	switch {
 	case errors.Is(err, files.ErrTooLarge):
-		return fmt.Errorf("%q has more than %d bytes, the limit for a picture; a text can have %d; %s", path, maxPicture, maxOutput, fetch)
+		return fmt.Errorf("%q has more than %d bytes, the limit for a picture; a text can have %d; %s", path, limit, maxOutput, fetch)
 	case err != nil:
 		return err
 	}
 	a.Message = fmt.Sprintf("%s of job %s has %s", files.Quoted(path), list.ID, textfmt.Count(len(data), "byte"))
-	a.picture, err = pictureOf(data)
+	a.picture, err = convert(data)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%q %v; %s", path, err, fetch)
+	case scale:
 	case a.picture != nil:
-		a.Message += ", and is attached as a picture"
+		a.Message += ", and is attached as a picture. If you cannot see it: " + look
 	case len(data) > maxOutput:
 		return fmt.Errorf("%q has more than %d bytes; %s", path, maxOutput, fetch)
 	case !utf8.Valid(data) || bytes.Contains(data, []byte{0}):

@@ -37,3 +37,22 @@ func TestOnlyPicturesThatAModelAcceptsAreAttached(t *testing.T) {
 		}
 	}
 }
+
+func TestALargePictureIsScaledDown(t *testing.T) {
+	for size, want := range map[image.Point]image.Point{{20, 10}: {20, 10}, {4000, 100}: {2000, 50}, {1, 9000}: {1, 2000}} {
+		var file bytes.Buffer
+		if err := png.Encode(&file, image.NewGray(image.Rectangle{Max: size})); err != nil {
+			t.Fatal(err)
+		}
+		p, err := scaledPicture(file.Bytes())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := png.DecodeConfig(bytes.NewReader(p.data)); image.Pt(got.Width, got.Height) != want {
+			t.Errorf("%v has become %+v (%v), want %v", size, got, err, want)
+		}
+		if _, err := scaledPicture(file.Bytes()[:file.Len()-20]); err == nil {
+			t.Errorf("%v: a cut file was accepted", size)
+		}
+	}
+}

@@ -11,7 +11,7 @@ import (
 )
 
 const toolsGuide = `rc leases GPUs and other devices exclusively, and runs commands on their hosts. Call preview before you take a device. run waits for a command for some seconds; after that, it continues, and output reads on. For several commands on one device, use hold, then run with "in", then stop. For one command with many values, use run with "each". Stop what you no longer need, because others wait for it.
-The host does not have your local files: use "sync" with a directory. files lists and reads what a job wrote there, and shows its pictures. fetch brings those files to your directory, and never replaces your edits.`
+The host does not have your local files: use "sync" with a directory. files lists and reads what a job wrote there, and picture shows one of its pictures. fetch brings those files to your directory, and never replaces your edits.`
 
 // Serve serves the tools until the client disconnects or t.ctx ends.
 func Serve(t *Tools, version string) error {
@@ -28,7 +28,8 @@ func newServer(t *Tools, version string) *mcp.Server {
 	add(server, t, "change", "Change the time limit, the priority or the name of a queued job or array of yours. It keeps its place in the queue.", changes, t.Change)
 	add(server, t, "extend", "Add time to the limit of a job or a hold of yours, before it ends.", reserves, t.Extend)
 	add(server, t, "output", "Read the output of a job from an offset, or its last lines, and whether it has ended. Can first wait for the end of the job.", reads, t.Output)
-	add(server, t, "files", "List the files that a job of yours has written in its directory, or read a small text file or look at a picture among them.", reads, t.Files)
+	add(server, t, "files", "List the files that a job of yours has written in its directory, or read a small text file among them. To look at a picture, use the tool picture.", reads, t.Files)
+	addPicture(server, t)
 	add(server, t, "fetch", "Bring the files that a job or an array of yours has written to the directory of its sync, where a local run would have put them. A file that you have edited stays, and the result is written beside it.", changes, t.Fetch)
 	add(server, t, "hold", "Reserve a device for several commands. Run them with the tool run and its argument in. Release the device with stop.", reserves, t.Hold)
 	add(server, t, "requeue", "Stop a running job of yours, or those of an array, and queue it again behind the jobs that wait, with the same ID and output.", restarts, t.Requeue)
@@ -63,12 +64,29 @@ func add[In any](server *mcp.Server, t *Tools, name, help string, effects mcp.To
 		if err != nil {
 			return nil, nil, err
 		}
-		content := []mcp.Content{&mcp.TextContent{Text: a.text()}}
-		if a.picture != nil {
-			content = append(content, &mcp.ImageContent{Data: a.picture.data, MIMEType: a.picture.mediaType})
-		}
-		return &mcp.CallToolResult{Content: content}, a, nil
+		return resultOf(a), a, nil
 	})
+}
+
+// addPicture adds the tool picture. It has no structured output, because some clients then drop the content.
+func addPicture(server *mcp.Server, t *Tools) {
+	server.AddReceivingMiddleware(normalizing("picture", argumentsOf(reflect.TypeFor[PictureArgs]())))
+	about := &mcp.Tool{Name: "picture", Description: "Look at a picture that a job of yours has written. A large one is scaled down.", Annotations: &reads}
+	mcp.AddTool(server, about, func(ctx context.Context, _ *mcp.CallToolRequest, in PictureArgs) (*mcp.CallToolResult, any, error) {
+		a, err := Call(ctx, t, t.Picture, in, func(string) {})
+		if err != nil {
+			return nil, nil, err
+		}
+		return resultOf(a), nil, nil
+	})
+}
+
+func resultOf(a *Answer) *mcp.CallToolResult {
+	content := []mcp.Content{&mcp.TextContent{Text: a.text()}}
+	if a.picture != nil {
+		content = append(content, &mcp.ImageContent{Data: a.picture.data, MIMEType: a.picture.mediaType})
+	}
+	return &mcp.CallToolResult{Content: content}
 }
 
 // normalizing normalizes the arguments of a tool before the server compares them with the schema.

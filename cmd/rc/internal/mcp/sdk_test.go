@@ -27,7 +27,7 @@ func TestHintsOfToolsAreTrue(t *testing.T) {
 	}
 	reading := hints{readOnly: true, idempotent: true}
 	want := map[string]hints{
-		"status": reading, "preview": reading, "output": reading, "files": reading, "hold": {}, "extend": {}, "fetch": {idempotent: true},
+		"status": reading, "preview": reading, "output": reading, "files": reading, "picture": reading, "hold": {}, "extend": {}, "fetch": {idempotent: true},
 		"run": {destructive: true, openWorld: true}, "stop": {destructive: true, idempotent: true},
 		"again": {destructive: true, openWorld: true}, "change": {idempotent: true}, "requeue": {destructive: true},
 	}

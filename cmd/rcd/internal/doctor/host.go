@@ -26,7 +26,15 @@ func (h *host) cgroups(context.Context) Line {
 	if id, alive := proc.ReadPIDFile(filepath.Join(h.config.DataDir, state.PIDFile)); alive {
 		pid = id.PID
 	}
-	return sharesLine(proc.CheckShares(pid))
+	return h.withoutSystemd(sharesLine(proc.CheckShares(pid)), "use --mem for jobs")
+}
+
+// withoutSystemd replaces a fix that needs units or another kernel, on a machine such as a rented container.
+func (h *host) withoutSystemd(line Line, instead string) Line {
+	if _, err := os.Stat(filepath.Join(h.root, "run/systemd/system")); err != nil && line.Fix != "" {
+		line.Fix = instead + `; see "Without systemd" in docs/reference/install.md`
+	}
+	return line
 }
 
 func sharesLine(e proc.Enforcement) Line {
@@ -44,11 +52,12 @@ func (h *host) filter(context.Context) Line {
 	if gpus, _ := h.scan(); len(gpus) == 0 && !h.needsGPUs() {
 		return ok("not needed: no device is a GPU")
 	}
+	if h.config.NoDeviceFilter {
+		return Line{Status: Warning, Text: "a job can open the GPUs of other jobs: agent.yaml has device_filter: false", Fix: "remove that line when jobs no longer need it"}
+	}
 	if err := gpu.CheckFilter(h.config.DataDir); err != nil {
-		return Line{
-			Status: Warning, Text: "a job can open the GPUs of other jobs: " + err.Error(),
-			Fix: "run the agent and this command as root, on a kernel with cgroup v2 and CONFIG_CGROUP_BPF",
-		}
+		const fix = "run the agent and this command as root, on a kernel with cgroup v2 and CONFIG_CGROUP_BPF"
+		return h.withoutSystemd(Line{Status: Warning, Text: "a job can open the GPUs of other jobs: " + err.Error(), Fix: fix}, fix)
 	}
 	return ok("a job can open only its own GPUs")
 }

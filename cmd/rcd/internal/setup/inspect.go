@@ -34,7 +34,7 @@ const dataDropIn = unitDir + "/rcd-serve.service.d/data.conf"
 // inspect reads the state of the machine, and decides whether it creates a cluster. It changes nothing.
 func (s *setup) inspect(ctx context.Context) error {
 	if !exists(s.path("/run/systemd/system")) {
-		return errors.New("rcd init needs systemd, which does not manage this machine; for a cluster without it, run: rcd dev")
+		return errors.New(`rcd init needs systemd, which does not manage this machine; start rcd serve and rcd agent yourself, as in "Without systemd" in docs/reference/install.md, or for a trial run: rcd dev`)
 	}
 	if s.UID != 0 {
 		return errors.New("rcd init needs root; run it with sudo, or for a cluster without root, run: rcd dev")

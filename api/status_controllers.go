@@ -1,0 +1,137 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"rcd/wire"
+)
+
+// leaderWithoutSelf returns the leader of a majority that works on while this controller cannot use its
+// disk or its link to that leader, or "".
+func leaderWithoutSelf(peers []wire.RaftPeer) string {
+	at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Leader && p.Working() })
+	failed := func(p wire.RaftPeer) bool { return p.Self && (p.DiskFailed() || !p.LinkedWith(peers[at])) }
+	if at < 0 || !slices.ContainsFunc(peers, failed) || !wire.QuorumOf(peers, "").Kept() {
+		return ""
+	}
+	return peers[at].ID
+}
+
+// noDecisions describes why the cluster accepts no changes.
+func (s *server) noDecisions(out *wire.Status) wire.Problem {
+	q := out.Controllers
+	p := wire.Problem{Code: "no_leader", Command: "rc raft peers", Message: "the controllers have no leader, so no job can start and no request is accepted; jobs that run continue"}
+	if q.Reachable < q.Needed {
+		p.Message = fmt.Sprintf("from %s, only %d of %d controllers are reachable and %d are needed. If %[1]s is cut off, the others may be working, so run rc status on their machines first. "+
+			`Otherwise no job can start, but jobs that run continue. Start the others; if they are lost for good, follow docs/operate/repair-controller.md`,
+			s.NodeID, q.Reachable, q.Voters, q.Needed)
+	}
+	if q.Voters == 1 {
+		p.Message = "the only controller does not work, so no job can start and no request is accepted; jobs that run continue"
+	}
+	return p
+}
+
+// controllerProblems lists what is wrong with controllers.
+func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Problem) {
+	alarms := map[string]bool{}
+	for _, p := range peers {
+		next, remove := "start it again", ""
+		if q.Kept() { // otherwise no controller can be removed
+			next, remove = next+", or remove it if it will not return", "rc raft remove "+p.ID
+		}
+		switch {
+		case p.Halted != "":
+			out = append(out, wire.Problem{Code: "controller_halted", Controller: p.ID, Message: fmt.Sprintf("controller %s has stopped permanently: %s", p.ID, p.Halted), Command: remove})
+		case p.OtherCluster:
+			out = append(out, wire.Problem{Code: "controller_in_other_cluster", Controller: p.ID, Command: remove, Message: fmt.Sprintf(
+				"another cluster responds at %s, the address of controller %s, which has probably lost its data directory; "+
+					"stop it so that no user reaches it, remove it, empty that directory, and join it again with a new code", p.Address, p.ID)})
+		case !p.Reachable:
+			out = append(out, wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID, Message: fmt.Sprintf("controller %s is unreachable; %s", p.ID, next), Command: remove})
+		}
+		for _, a := range p.Alarms {
+			key := a.Message
+			if a.Code == wire.AlarmClocks { // each controller has its own measurements
+				key = a.Code
+			}
+			if !alarms[key] { // several controllers can report the same
+				alarms[key] = true
+				out = append(out, alarmProblem(a, p.ID, q))
+			}
+		}
+	}
+	return out
+}
+
+// linkProblems lists the failed links between controllers that work.
+func linkProblems(peers []wire.RaftPeer) (out []wire.Problem) {
+	for _, pair := range wire.FailedLinks(peers) {
+		a, b := pair[0], pair[1]
+		out = append(out, wire.Problem{Code: wire.ProblemLink, Controller: a.ID, Peer: b.ID, Command: "rc raft peers", Message: fmt.Sprintf(
+			"the link between controllers %s and %s has failed; check the network and firewalls between %s and %s, in both directions, before you stop a controller",
+			a.ID, b.ID, a.Address, b.Address)})
+	}
+	return out
+}
+
+// ownAlarms are those about the controller that reports them. The others are about the cluster.
+var ownAlarms = []string{
+	wire.AlarmDisk, wire.AlarmDiskFull, wire.AlarmDiskSlow, wire.AlarmSnapshot, wire.AlarmGaveUp, wire.AlarmBackup,
+	wire.AlarmOutputCopies, wire.AlarmBundlesNotStored,
+}
+
+// alarmProblem returns the problem for an alarm that a controller reports.
+func alarmProblem(a wire.Alarm, id string, q wire.Quorum) wire.Problem {
+	p := wire.Problem{Code: a.Code, Message: a.Message, Since: &a.Since, Command: alarmCommand(a.Code, id)}
+	if slices.Contains(ownAlarms, a.Code) {
+		p.Controller = id
+	}
+	if a.Code == wire.AlarmDiskSlow && q.Reachable > 1 {
+		p.Command = "rc raft transfer"
+	}
+	return p
+}
+
+// alarmCommand returns a command that shows more about an alarm of a controller, or "".
+func alarmCommand(code, id string) string {
+	switch code {
+	case wire.AlarmWriteOffWithheld, wire.AlarmHostClocks, wire.AlarmDuplicateHost:
+		return "rc hosts"
+	case wire.AlarmBundlesAtRisk:
+		return "rc raft peers"
+	case wire.AlarmMemberBehind:
+		return "rc version"
+	case wire.AlarmDisk, wire.AlarmSnapshot, wire.AlarmGaveUp, wire.AlarmNoMajority, wire.AlarmOutputCopies:
+		return "rc raft status --node " + id
+	}
+	return ""
+}
+
+// followerProblems lists the controllers that run, but could not replace the leader.
+func (s *server) followerProblems(ctx context.Context, peers []wire.RaftPeer) (out []wire.Problem) {
+	var last uint64 // a committed entry
+	for _, p := range peers {
+		last = max(last, p.Applied)
+	}
+	for _, p := range peers {
+		switch {
+		case !p.Reachable || p.Halted != "":
+		case p.LacksSnapshot(peers): // the alarm of the leader has the cause
+		case !p.Voter:
+			text, waiting := "", s.backend.RaftStatus(ctx).NonVoters
+			if i := slices.IndexFunc(waiting, func(n wire.NonVoter) bool { return n.ID == p.ID }); i >= 0 && waiting[i].Waiting != "" {
+				text = ": " + waiting[i].Waiting
+			}
+			out = append(out, wire.Problem{Code: "controller_without_vote", Controller: p.ID, Message: fmt.Sprintf("controller %s has no vote yet%s", p.ID, text), Command: "rc raft status"})
+		case p.LastLog+lagEntries < last:
+			out = append(out, wire.Problem{
+				Code: "controller_behind", Controller: p.ID, Command: "rc raft peers",
+				Message: fmt.Sprintf("controller %s lacks %d entries of the log; it catches up by itself, unless its disk or its network is too slow", p.ID, last-p.LastLog),
+			})
+		}
+	}
+	return out
+}

@@ -1,0 +1,22 @@
+package api
+
+import (
+	"testing"
+
+	"rcd/wire"
+)
+
+func TestAFailedLinkAndASlowLeaderAreProblemsWithANextStep(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.nodes["c1"].peer = &wire.RaftPeer{ID: "c1", Voter: true, Leader: true, Alarms: []wire.Alarm{{Code: wire.AlarmDiskSlow, Message: "slow"}}}
+		c.nodes["c2"].peer = &wire.RaftPeer{ID: "c2", Voter: true, Self: true, Unreachable: []string{"c3"}}
+		c.nodes["c3"].peer = &wire.RaftPeer{ID: "c3", Voter: true, Through: "c1"}
+		n := c.nodes["c2"]
+		s := decode[wire.Status](t, n.ask("GET", "/v1/status", "", 200))
+		if s.Health != wire.Degraded || s.Controllers.Spare() != 0 || len(s.Problems) != 2 {
+			t.Fatalf("%+v", s)
+		}
+		wantSame(t, []string{s.Problems[0].Command, s.Problems[1].Controller, s.Problems[1].Peer}, []string{"rc raft transfer", "c2", "c3"})
+		wantSame(t, len(wire.FailedLinks(decode[wire.RaftPeers](t, n.ask("GET", "/v1/raft/peers", "", 200)).Peers)), 1)
+	})
+}

@@ -1,0 +1,124 @@
+package webhook
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/api"
+	"rcd/fsm/command"
+	"rcd/internal/clock"
+	"rcd/model"
+)
+
+const (
+	// problemsEvery is the interval at which the leader looks for problems.
+	problemsEvery = 5 * time.Second
+	// goneAfter is how long a problem must be absent, so that one check without it ends nothing.
+	goneAfter = 8 * time.Second
+	// rediscovery is how long a new leader may need to find a problem of the cluster. webhookAlarm and the
+	// following pause take longest.
+	rediscovery = 150 * time.Second
+)
+
+// Inspector is a Leader that can find problems.
+type Inspector interface {
+	Leader
+	Findings(ctx context.Context) (api.Findings, error)
+	// Now returns the cluster time.
+	Now() time.Time
+}
+
+// WatchProblems records the problems of rc status in the lease table while that has webhooks, until ctx ends.
+func (w *Sender) WatchProblems(ctx context.Context, c Inspector) {
+	watch := problemWatch{began: time.Now(), seen: map[string]time.Time{}}
+	for clock.Tick(ctx, problemsEvery) == nil {
+		if v := c.View(); !v.SendsWebhooks() || v.FeatureLevel() < command.LevelProblems {
+			continue
+		}
+		found, err := c.Findings(ctx)
+		if err != nil {
+			continue // this controller is losing its leadership
+		}
+		v := c.View()
+		for _, change := range watch.changes(v.Problems(), found, c.Now().UnixMilli(), v.Settings().WriteOffAfterMS) {
+			if err := c.Propose(ctx, &change); err != nil {
+				w.log.Info("problem not recorded yet", "err", err)
+				break
+			}
+		}
+	}
+}
+
+// problemWatch is what one leader knows beyond the lease table.
+type problemWatch struct {
+	began time.Time
+	seen  map[string]time.Time // when each problem was last found, by its key
+}
+
+// changes returns the commands that bring the stored problems up to date. A problem is posted after afterMS.
+func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowMS, afterMS int64) (out []command.ProblemSet) {
+	rows := map[string]*model.Problem{}
+	for _, p := range stored {
+		rows[p.Key()] = p
+	}
+	for _, p := range found.Problems {
+		w.seen[p.Key()] = time.Now()
+		switch old := rows[p.Key()]; {
+		case old != nil && old.Posted:
+			continue
+		case old == nil || old.SeenMS > nowMS: // the time may have been set back
+			p.SeenMS = nowMS
+		case nowMS-old.SeenMS >= afterMS:
+			p.SeenMS, p.Posted = old.SeenMS, true
+		default:
+			continue
+		}
+		rows[p.Key()] = &p
+		out = append(out, command.ProblemSet{Problem: p})
+	}
+	for _, p := range stored {
+		if slices.ContainsFunc(machinesOf(p), func(name string) bool { return found.Silent[name] }) {
+			w.seen[p.Key()] = time.Now()
+		}
+		if w.isGone(p) {
+			delete(w.seen, p.Key())
+			out = append(out, command.ProblemSet{Problem: *p, Ended: true})
+		}
+	}
+	return out
+}
+
+// machinesOf returns words among which are the controllers and hosts of a problem.
+func machinesOf(p *model.Problem) []string {
+	if p.Subject == "" && strings.HasPrefix(p.Code, "host_") { // an alarm has its hosts only in the message
+		return strings.FieldsFunc(p.Message, func(r rune) bool { return strings.ContainsRune(" ,;:", r) })
+	}
+	return strings.Fields(p.Subject)
+}
+
+func (w *problemWatch) isGone(p *model.Problem) bool {
+	if at, seen := w.seen[p.Key()]; seen {
+		return time.Since(at) >= goneAfter
+	}
+	if p.Subject == "" {
+		return time.Since(w.began) >= rediscovery
+	}
+	return time.Since(w.began) >= goneAfter
+}
+
+// problemSentence returns the text of a webhook about a problem.
+func problemSentence(w *model.Webhook) string {
+	p := w.Problem
+	if w.Kind == model.WebhookProblemEnded {
+		condition, _, _ := strings.Cut(p.Message, "; ") // without the advice
+		condition, _, _ = strings.Cut(condition, ". ")
+		return "resolved: " + condition
+	}
+	text := strings.TrimSuffix(p.Message, ".")
+	if p.Command == "" {
+		return text + ". Details: rc status"
+	}
+	return text + ": " + p.Command
+}

@@ -1,0 +1,56 @@
+package webhook
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"rcd/api"
+	"rcd/model"
+)
+
+func TestALastingProblemAndItsEndArePostedOnce(t *testing.T) {
+	backup := api.Findings{Problems: []model.Problem{{Code: "backup_failed", Subject: "c2", Message: "c2 has no backup; check it", Command: "rc raft status"}}}
+	clocks := api.Findings{Problems: []model.Problem{{Code: "clocks_differ", Message: "the clocks differ. Set them."}}}
+	faulty := api.Findings{Problems: []model.Problem{{Code: "device_quarantined", Subject: "box:gpu0", Message: "it is faulty", Posted: true}}}
+	synctest.Test(t, func(t *testing.T) {
+		table := newWebhookTable(t)
+		var watch problemWatch
+		for i, step := range []struct {
+			newLeader bool
+			found     api.Findings
+			minutes   time.Duration
+			want      []string
+		}{
+			{true, backup, 4, nil}, {false, api.Findings{}, 1, nil}, // too short
+			{false, backup, 3, nil}, {true, backup, 3, []string{"c2 has no backup; check it: rc raft status"}},
+			{true, backup, 10, nil},
+			{true, api.Findings{Silent: map[string]bool{"c2": true}}, 10, nil},
+			{true, api.Findings{}, 1, []string{"resolved: c2 has no backup"}},
+			{false, clocks, 6, []string{"the clocks differ. Set them. Details: rc status"}},
+			{true, api.Findings{}, 1, nil}, {false, clocks, 10, nil}, // a new leader needs time to find it
+			{false, faulty, 10, []string{"resolved: the clocks differ"}},
+			{false, api.Findings{}, 1, []string{"resolved: it is faulty"}},
+		} {
+			if step.newLeader {
+				watch = problemWatch{began: time.Now(), seen: map[string]time.Time{}}
+			}
+			last := table.last
+			for range step.minutes * time.Minute / problemsEvery {
+				time.Sleep(problemsEvery)
+				for _, change := range watch.changes(table.machine.View().Problems(), step.found, time.Now().UnixMilli(), 300_000) {
+					table.apply(0, &change)
+				}
+			}
+			var got []string
+			v := table.machine.View()
+			for w := v.NextWebhook(last); w != nil; w = v.NextWebhook(w.Number) {
+				got = append(got, bodyOf(w, nil).Text)
+			}
+			if !slices.Equal(got, step.want) {
+				t.Errorf("step %d: got %q, want %q", i, got, step.want)
+			}
+		}
+	})
+}

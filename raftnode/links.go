@@ -1,0 +1,82 @@
+package raftnode
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"rcd/internal/mux"
+)
+
+const (
+	// silentAfter is how long a failed request must have waited, so that its link counts as silent.
+	silentAfter = time.Second
+	// silentWait limits further connections on such a link. Gossip waits longer, so it clears a link that is only slow.
+	silentWait = 400 * time.Millisecond
+)
+
+// linkState is the result of the last request to another controller.
+type linkState int
+
+const (
+	linkWorks linkState = iota
+	linkRefused
+	linkSilent
+)
+
+// links contains the state of the link to each address. The zero value is ready for use.
+type links struct {
+	mu     sync.Mutex // guards states
+	states map[string]linkState
+}
+
+func (l *links) state(address string) linkState {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.states[address]
+}
+
+// record stores the result of a request that began at a time. A caller that stopped waiting early proves nothing.
+func (l *links) record(ctx context.Context, address string, began time.Time, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.states == nil {
+		l.states = map[string]linkState{}
+	}
+	switch {
+	case err == nil:
+		delete(l.states, address)
+	case time.Since(began) >= silentAfter:
+		l.states[address] = linkSilent
+	case ctx.Err() == nil:
+		l.states[address] = linkRefused
+	}
+}
+
+// Reach runs a request that shows whether the link to a member works. It waits only briefly for a member that was
+// silent last time. After any failure it also needs a new connection, as an election does: a firewall may still
+// pass the established ones.
+func (n *Node) Reach(ctx context.Context, id string, request func(context.Context) error) (err error) {
+	address, began := n.Address(id), time.Now()
+	state := n.links.state(address)
+	dialing := ctx
+	if state == linkSilent {
+		var cancel context.CancelFunc
+		dialing, cancel = context.WithTimeout(ctx, n.config.scaled(silentWait))
+		defer cancel()
+	}
+	if state != linkWorks {
+		conn, err := n.deps.Dialer.Dial(dialing, address, mux.Forward)
+		if err != nil {
+			n.links.record(dialing, address, began, err)
+			return err
+		}
+		_ = conn.Close() // nothing was sent
+	}
+	err = request(ctx)
+	n.links.record(ctx, address, began, err)
+	return err
+}
+
+// IsSilent reports whether the last request to a member has timed out.
+func (n *Node) IsSilent(id string) bool { return n.links.state(n.Address(id)) == linkSilent }
