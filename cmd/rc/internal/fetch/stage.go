@@ -10,9 +10,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"rcd/cmd/rc/internal/filelock"
 	"rcd/filecopy"
 	"rcd/internal/clock"
+	"rcd/internal/filelock"
 )
 
 // lockPoll is how often a fetch checks whether another one of the same job has ended.

@@ -16,9 +16,9 @@ import (
 	"strings"
 	"time"
 
-	"rcd/cmd/rc/internal/filelock"
 	"rcd/internal/clock"
 	"rcd/internal/durable"
+	"rcd/internal/filelock"
 	"rcd/internal/worktree"
 	"rcd/wire"
 )
