@@ -13,6 +13,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/proc"
 	"rcd/agent/script"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -34,6 +35,9 @@ func (a *agent) userOf(j *job, start *wire.StartJob, devices []string) (config.A
 	}
 	if runAs != config.RunAsSubmitter {
 		return as, nil
+	}
+	if start.Account == "" && start.Identity == model.UserScope(start.Submitter) {
+		return config.Account{}, fmt.Errorf("%w, whose name the sign-in does not prove; an administrator confirms it with: rc issuer bind %s", config.ErrNoAccount, start.Submitter)
 	}
 	// The account may be new, so it is not cached.
 	found, account := make(chan config.Account, 1), start.Account

@@ -119,7 +119,7 @@ func (a *agent) accountSource() facts.Source {
 // markSharedAccount sets the variable that keeps rc from storing a login where other users can read it.
 func (a *agent) markSharedAccount(env map[string]string, start *wire.StartJob, device string) {
 	delete(env, jobtoken.SharedAccountEnv) // sbatch and --env may have passed that of another job
-	if a.accountKind(device).Shared(start.Account != "") {
+	if a.accountKind(device).Shared(start.Account != "" || start.Identity == model.UserScope(start.Submitter)) {
 		env[jobtoken.SharedAccountEnv] = "1"
 	}
 }

@@ -34,13 +34,18 @@ func (s *server) groupRoutes() []route {
 // viewWithGroups returns the lease table, or a refusal that names a feature if the level is below that of
 // groups and hard limits.
 func (s *server) viewWithGroups(ctx context.Context, feature string) (*view, error) {
+	return s.viewAtLevel(ctx, command.LevelGroups, feature)
+}
+
+// viewAtLevel is viewWithGroups for any level.
+func (s *server) viewAtLevel(ctx context.Context, level uint32, feature string) (*view, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
 		return nil, err
 	}
-	if v.FeatureLevel() < command.LevelGroups {
+	if v.FeatureLevel() < level {
 		return nil, refuse(string(command.FeatureRefused), "%s need %s and the cluster has %d; %s",
-			feature, version.OfLevel(command.LevelGroups), v.FeatureLevel(), cmp.Or(s.heldLevel(ctx), "upgrade all controllers, see: rc version"))
+			feature, version.OfLevel(level), v.FeatureLevel(), cmp.Or(s.heldLevel(ctx), "upgrade all controllers, see: rc version"))
 	}
 	return v, nil
 }
@@ -57,7 +62,17 @@ func (s *server) setGroup(ctx context.Context, c *call, in wire.GroupRequest) (a
 	if in.Hosts != nil {
 		body.SetHosts, body.Hosts = true, *in.Hosts
 	}
-	if _, err := s.viewWithGroups(ctx, "groups"); err != nil {
+	if in.Claim != nil {
+		body.SetClaim, body.Claim, body.Issuer = true, *in.Claim, in.Issuer
+	} else if in.Issuer != "" {
+		return nil, badRequest("an issuer needs a claim; add it, such as groups=vision")
+	}
+	body.Add, body.Remove = *cmp.Or(in.Add, new([]string)), *cmp.Or(in.Remove, new([]string))
+	level, feature := uint32(command.LevelGroups), "groups"
+	if body.SetClaim || len(body.Add)+len(body.Remove) > 0 {
+		level, feature = command.LevelSignIn, "claims and changes of single members"
+	}
+	if _, err := s.viewAtLevel(ctx, level, feature); err != nil {
 		return nil, err
 	}
 	if _, err := s.propose(ctx, c, body); err != nil {
@@ -104,12 +119,16 @@ func (v *view) submitters(who Identity) map[string]bool {
 			names[t.Name] = true
 		}
 	}
+	for _, p := range v.People() {
+		names[p.Name] = names[p.Name] || !p.Blocked
+	}
 	return names
 }
 
 // groupView describes a group. With nil submitters, it does not reveal who has a token.
 func (v *view) groupView(g *model.Group, submitters map[string]bool) wire.Group {
 	out := wire.Group{Name: g.Name, Members: append([]string{}, g.Members...), Hosts: append([]string{}, g.Hosts...), Guests: guestsOf(g.NoGuests)}
+	out.Issuer, out.Claim, out.SignedIn = g.Issuer, g.Claim, g.SignedIn
 	for _, host := range g.Hosts {
 		if v.Agent(host) == nil {
 			out.NotJoined = append(out.NotJoined, host)

@@ -188,6 +188,13 @@ func targetOf(cmd command.Command) (target, claimed string) {
 		}
 		return oneLine(strings.Join(settings, " "), maxSummary), ""
 	}
+	if b, ok := cmd.Body.(*command.SignIn); ok {
+		return b.Issuer, ""
+	}
+	if b, ok := cmd.Body.(*command.IssuerSet); ok {
+		i := b.Issuer
+		return oneLine(fmt.Sprintf("%s %s require=%s fixed_names=%t", i.Name, i.URL, strings.Join(i.Require, ","), i.FixedNames), maxSummary), ""
+	}
 	if b, ok := cmd.Body.(*command.GroupSet); ok {
 		return groupTarget(b), ""
 	}
@@ -199,7 +206,7 @@ func targetOf(cmd command.Command) (target, claimed string) {
 	if by := body.FieldByName("By"); by.IsValid() {
 		claimed = by.String()
 	}
-	for _, name := range []string{"By", "Admin", "Detached", "Hash", "Code", "FromJob"} {
+	for _, name := range []string{"By", "Admin", "Detached", "Hash", "Code", "FromJob", "Subject"} {
 		if field := body.FieldByName(name); field.IsValid() {
 			field.SetZero()
 		}

@@ -56,6 +56,8 @@ type cluster struct {
 // node is one controller with two in-memory listeners. The hooks change the responses of its
 // backend.
 type node struct {
+	config *Config
+
 	id      string
 	cluster *cluster
 	api     *pipeListener // for clients
@@ -133,6 +135,8 @@ func newCluster(t *testing.T, ids ...string) *cluster {
 		c.nodes[id] = n
 		config := Config{NodeID: id, Instance: "instance-of-" + id, Access: NewAccess(tokens, c.machine.View, slog.New(slog.DiscardHandler)), Logger: slog.New(slog.DiscardHandler), Streams: new(Streams)}
 		config.OwnMachine = func(a *model.Agent) bool { return a.Host == id }
+		config.Issuers = plainIssuers{}
+		n.config = &config
 		n.journal = n.newJournal()
 		config.Journal = n.journal
 		serving.Go(func() { config.Access.Run(ctx) })

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"rcd/api/internal/auth"
-	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/pki"
 	"rcd/internal/progress"
@@ -29,7 +28,13 @@ func (s *server) createToken(ctx context.Context, c *call, in wire.TokenRequest)
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.propose(ctx, c, &command.TokenCreate{Hash: hash, Name: in.Name, Role: role, TTLMS: in.TTLSeconds * 1000, Join: in.Join, By: c.who.Name})
+	if in.ValidSeconds != 0 {
+		if _, err := s.viewAtLevel(ctx, command.LevelSignIn, "join codes with another lifetime"); err != nil {
+			return nil, err
+		}
+	}
+	validMS := min(max(in.ValidSeconds, -1), longestRuntime) * 1000 // the lease table checks the range
+	_, err = s.propose(ctx, c, &command.TokenCreate{Hash: hash, Name: in.Name, Role: role, TTLMS: in.TTLSeconds * 1000, Join: in.Join, By: c.who.Name, ValidMS: validMS})
 	if err != nil {
 		return nil, err
 	}
@@ -61,6 +66,8 @@ func (s *server) revokeToken(ctx context.Context, c *call) (any, error) {
 	return nil, err
 }
 
+const invalidJoinCode = "the join code is unknown, used or expired; create a new one with rc token create"
+
 // join exchanges the join code of the caller for a token.
 func (s *server) join(ctx context.Context, c *call, in wire.JoinRequest) (any, error) {
 	hash, err := hashIn(in.Hash)
@@ -77,7 +84,7 @@ func (s *server) join(ctx context.Context, c *call, in wire.JoinRequest) (any, e
 	// Codes that have no use left must not fill the log.
 	table := auth.Table(s.Access)
 	if code := table.JoinCode(auth.Hash(c.who)); code == nil || code.Uses == 0 && table.Token(hash) == nil {
-		return nil, refuse(string(command.InvalidJoinCode), "%s", fsm.InvalidJoinCode)
+		return nil, refuse(string(command.InvalidJoinCode), "%s", invalidJoinCode)
 	}
 	if _, err := s.propose(ctx, c, &command.TokenExchange{Code: auth.Hash(c.who), Hash: hash}); err != nil {
 		return nil, err
@@ -102,6 +109,10 @@ func (v *view) listTokens(*http.Request, Identity) (any, error) {
 // if the cluster has no leader for a time.
 func (v *view) wireToken(t *model.Token) wire.Token {
 	out := wire.Token{ID: t.ID(), Name: t.Name, Role: t.Role.String(), CreatedAt: wireTime(t.CreatedAtMS), CreatedBy: t.By, Uses: int(t.Uses)}
+	out.Issuer, out.BesideSignIn = t.Issuer, t.Issuer == "" && v.Person(t.Name) != nil
+	if t.UsedDay != 0 {
+		out.LastUsed = time.UnixMilli(t.UsedDay * usageDay.Milliseconds()).UTC().Format(time.DateOnly)
+	}
 	if t.ExpiryUptimeMS != 0 {
 		at := wireTime(v.NowMS()).Add(time.Duration(t.ExpiryUptimeMS-v.UptimeMS()) * time.Millisecond)
 		out.ExpiresAt = &at

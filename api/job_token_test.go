@@ -87,6 +87,7 @@ func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 		for number := range uint64(5) {
 			c.start(4 + number)
 		}
+		c.addIssuer()
 		send := func(r route, id string) (*http.Response, string) {
 			method, path, body, headers := sample(r)
 			if r.pattern == "POST /v1/jobs" {

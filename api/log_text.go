@@ -24,6 +24,7 @@ const maxClauses = 4
 var routineKinds = []command.Kind{
 	command.KindLabelsReplace, command.KindSheetPut, command.KindSweep, command.KindRecover, command.KindCheckpoint,
 	command.KindJobPrune, command.KindWebhooksSent, command.KindMemberPut, command.KindBackupPart, command.KindProblemSet,
+	command.KindSignIn, command.KindTokenUse,
 }
 
 // notable reports whether an event adds something to the words for its command.
@@ -263,6 +264,12 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		return "set group " + groupTarget(b), ""
 	case *command.GroupRemove:
 		return "removed group " + b.Name, ""
+	case *command.IssuerSet:
+		return "set issuer " + b.Issuer.Name, ""
+	case *command.IssuerRemove:
+		return "removed issuer " + b.Name, ""
+	case *command.PersonSet:
+		return "changed the sign-in of " + b.Name, ""
 	case *command.TokenCreate:
 		what := "token"
 		if b.Join {
@@ -363,6 +370,10 @@ func reportWords(body any) string {
 		return "controller " + b.ID + " reported its version " + b.Build
 	case *command.MemberRemove:
 		return "controller " + b.ID + " was removed"
+	case *command.SignIn:
+		return "issuer " + b.Issuer + " confirmed " + b.Name
+	case *command.TokenUse:
+		return "the leader recorded the use of tokens"
 	case *command.TokenExchange:
 		return "a join code was exchanged for a token"
 	case *command.BackupPart:
@@ -441,6 +452,15 @@ func groupTarget(b *command.GroupSet) string {
 	text := b.Name
 	if b.SetGuests {
 		text += " guests=" + string(guestsOf(b.NoGuests))
+	}
+	if b.SetClaim {
+		text += " claim=" + cmp.Or(b.Claim, `""`)
+	}
+	if len(b.Add) > 0 {
+		text += " add=" + strings.Join(b.Add, ",")
+	}
+	if len(b.Remove) > 0 {
+		text += " remove=" + strings.Join(b.Remove, ",")
 	}
 	if b.SetHosts {
 		text += " hosts=" + cmp.Or(strings.Join(b.Hosts, ","), `""`)

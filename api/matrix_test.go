@@ -142,6 +142,11 @@ POST   /v1/quotas                      role   role   role   role   role   role  
 GET    /v1/groups                      ok     ok     ok     role   role   role   ok
 PATCH  /v1/groups/{id}                 role   role   role   role   role   role   ok
 DELETE /v1/groups/{id}                 role   role   role   role   role   role   ok
+GET    /v1/issuers                     ok     ok     ok     role   role   role   ok
+PUT    /v1/issuers/{id}                role   role   role   role   role   role   ok
+DELETE /v1/issuers/{id}                role   role   role   role   role   role   ok
+GET    /v1/people                      role   role   role   role   role   role   ok
+PATCH  /v1/people/{id}                 role   role   role   role   role   role   ok
 GET    /v1/usage                       ok     ok     ok     role   role   role   ok
 GET    /v1/members                     ok     ok     ok     role   role   role   ok
 DELETE /v1/members/{id}                role   role   role   role   role   role   ok
@@ -172,8 +177,8 @@ var streamJobs = map[string]string{
 	"copy":    `{"kind":"copy","job":"j-2","stdio":"pipe"}`,
 }
 
-// openRoutes need no credential.
-var openRoutes = []string{"GET /v1/ca", "GET /healthz", "GET /readyz", "GET /openapi.json", "GET /{$}"}
+// openRoutes need no credential of rc.
+var openRoutes = []string{"GET /v1/ca", "GET /healthz", "GET /readyz", "GET /openapi.json", "GET /{$}", "GET /v1/sign-in/{id}", "POST /v1/sign-in/{id}"}
 
 // refusedAs contains the status and the code for each cell except ok.
 var refusedAs = map[string]struct {
@@ -319,6 +324,9 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 		c.allowServiceChanges()
 		a.renew = func() { n.setService("rc_ann", "qwen", "") }
 		a.renew()
+	}
+	if isSignInRoute(r) {
+		c.addIssuer()
 	}
 	if strings.HasPrefix(a.path, "/v1/groups") {
 		c.allowGroups()

@@ -121,7 +121,7 @@ func (r route) operation(method, path string, types *schemas) object {
 		"operationId": operationID(method, path),
 		"responses":   r.responses(types),
 	}
-	if r.plain != nil {
+	if r.plain != nil || r.anonymous {
 		op["security"] = []any{}
 	} else if r.role == 0 {
 		op["description"] = "Requires a join code instead of a token."

@@ -35,6 +35,8 @@ func sample(r route) (method, path, body string, headers []string) {
 		id = "qwen"
 	case strings.HasPrefix(path, "/v1/groups"):
 		id = "vision"
+	case isSignInRoute(r):
+		id = "staff"
 	case path == "/v1/explain":
 		path += "?selector=rack"
 	case strings.HasPrefix(path, "/v1/bundles"):
@@ -64,6 +66,9 @@ func sample(r route) (method, path, body string, headers []string) {
 			"PATCH /v1/settings":          `{"aging_ms":1}`,
 			"POST /v1/quotas":             `{"user":"ann","devices":4}`,
 			"PATCH /v1/groups/{id}":       `{"members":["ann"]}`,
+			"PUT /v1/issuers/{id}":        staffIssuer,
+			"PATCH /v1/people/{id}":       `{"issuer":"staff","subject":"7"}`,
+			"POST /v1/sign-in/{id}":       signInBody("new", "1 zoe groups=gpu", ""),
 			"PUT /v1/ca":                  `{"secret":"a new cluster key of sufficient length"}`,
 			"POST /v1/tokens":             `{"hash":"` + hashOf("new") + `","name":"ann","role":"client"}`,
 			"POST /v1/join":               `{"hash":"` + hashOf("new") + `"}`,
@@ -210,6 +215,9 @@ func (c *cluster) credential(r route) string {
 	}
 	if strings.HasPrefix(r.pattern, "PATCH /v1/groups") || strings.HasPrefix(r.pattern, "DELETE /v1/groups") {
 		c.allowGroups()
+	}
+	if isSignInRoute(r) {
+		c.addIssuer()
 	}
 	switch r.pattern {
 	case saveRoute, awaitSaveRoute:

@@ -28,6 +28,8 @@ type route struct {
 	hosts bool
 	// callers, for a read: tokens with the role caller can use it too.
 	callers bool
+	// anonymous, for a write: its body has the credential.
+	anonymous bool
 	// edge: only for clients, never forwarded.
 	edge bool
 	// local: served without the lease table, so also without a leader and after a halt, and never
@@ -80,7 +82,7 @@ var (
 // routes lists all routes.
 func (s *server) routes() []route {
 	return slices.Concat(s.jobRoutes(), s.arrayRoutes(), s.againRoutes(), s.changeRoutes(), s.bundleRoutes(), s.resultsRoutes(), s.uploadRoutes(),
-		s.servedRoutes(), s.releaseRoutes(), s.deleteResultsRoutes(), s.serviceRoutes(), s.fleetRoutes(), s.groupRoutes(), s.backupRoutes(), s.edgeRoutes())
+		s.servedRoutes(), s.releaseRoutes(), s.deleteResultsRoutes(), s.serviceRoutes(), s.fleetRoutes(), s.groupRoutes(), s.issuerRoutes(), s.signInRoutes(), s.backupRoutes(), s.edgeRoutes())
 }
 
 func (s *server) jobRoutes() []route {
@@ -309,7 +311,7 @@ func (s *server) fleetRoutes() []route {
 		}, {
 			pattern: "POST /v1/tokens", role: model.RoleAdmin, write: change(s.createToken),
 			summary: "Create a token or a join code. The client generates the secret and sends only its hash.",
-			request: wire.TokenRequest{}, status: http.StatusCreated, response: wire.TokenCreated{}, codes: []command.Code{command.LimitExceeded},
+			request: wire.TokenRequest{}, status: http.StatusCreated, response: wire.TokenCreated{}, codes: []command.Code{command.LimitExceeded, command.FeatureRefused},
 		}, {
 			pattern: "DELETE /v1/tokens/{id}", role: model.RoleAdmin, write: s.revokeToken,
 			summary: "Revoke a token or a join code by its ID, or all with a name. Their requests and sessions end within 5 seconds.",
@@ -331,9 +333,9 @@ func (s *server) fleetRoutes() []route {
 			request: wire.QuotaChange{}, codes: []command.Code{command.LimitExceeded, wire.CodeNotFound, command.FeatureRefused},
 		}, {
 			pattern: "GET /v1/usage", role: model.RoleViewer, show: (*view).usage,
-			summary: "Show how much device time each user or host has used, how long jobs have waited in the queue, and how many were lost.",
+			summary: "Show how much device time each user, group or host has used, how long jobs have waited in the queue, and how many were lost.",
 			query: append([]parameter{
-				{"by", "user (the default) or host", ""},
+				{"by", "user (the default), group or host", ""},
 				{"since", "a time in RFC 3339, or a duration, such as 7d (default 30d); the report begins with that day in UTC", ""},
 				{"until", "a time or a duration, as for since, whose default is then 30 days earlier; the report has the days that begin before it", ""},
 				{"daily", "include the device time of each day", false},
@@ -488,6 +490,8 @@ func (s *server) register() {
 		}
 		h := r.plain
 		switch {
+		case r.anonymous && !s.internal:
+			h = s.handleAnonymous(s.write(r))
 		case r.write != nil:
 			h = s.handle(r.role, s.write(r))
 		case r.show != nil:
@@ -500,5 +504,8 @@ func (s *server) register() {
 			h = s.handle(r.role, r.read)
 		}
 		s.mux.HandleFunc(r.pattern, h)
+	}
+	if s.internal {
+		s.mux.HandleFunc("POST "+pathTokenUse, s.handle(model.RoleController, s.write(route{write: change(s.recordUse), request: tokenUse{}, large: true})))
 	}
 }

@@ -84,6 +84,9 @@ type Config struct {
 	OwnMachine func(*model.Agent) bool
 	// Journal has the entries that are older than the Raft log; nil: there are none.
 	Journal *Journal
+
+	// Issuers contacts the providers of OpenID Connect. If it is nil, nobody can sign in.
+	Issuers Issuers
 }
 
 func (c *Config) isTieBreaker() bool { return c.TieBreaker != nil && c.TieBreaker() }

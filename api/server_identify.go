@@ -11,7 +11,6 @@ import (
 
 	"rcd/api/internal/auth"
 	"rcd/api/internal/peer"
-	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/jobtoken"
 	"rcd/internal/textfile"
@@ -76,7 +75,7 @@ func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 		who, ok = find(secret)
 	}
 	if !ok && role == 0 {
-		return Identity{}, refuse(wire.CodeUnauthorized, "%s", fsm.InvalidJoinCode)
+		return Identity{}, refuse(wire.CodeUnauthorized, "%s", invalidJoinCode)
 	}
 	if !ok && s.isCall(r) {
 		return Identity{}, refuse(wire.CodeUnauthorized, "the token is missing, invalid, revoked or expired; "+

@@ -15,6 +15,7 @@ import (
 const (
 	usageDay           = 24 * time.Hour
 	defaultUsagePeriod = 30 * usageDay
+	usageByGroup       = "group"
 )
 
 // usage responds with the usage of each user or host. Hosts without jobs are included, because they
@@ -23,8 +24,10 @@ func (v *view) usage(r *http.Request, _ Identity) (any, error) {
 	query := queryOf(r)
 	name := cmp.Or(query.Get("by"), model.UsageByUser.String())
 	by, ok := model.ParseUsageBy(name)
-	if !ok {
-		return nil, badRequest("by is %q; use user or host", name)
+	if name == usageByGroup {
+		by = model.UsageByUser
+	} else if !ok {
+		return nil, badRequest("by is %q; use user, group or host", name)
 	}
 	since, until, err := usagePeriod(query, v.now)
 	daily := query.bool("daily", false)
@@ -61,6 +64,11 @@ func (v *view) usage(r *http.Request, _ Identity) (any, error) {
 	var total model.Usage
 	for _, u := range rows {
 		total.Add(u)
+	}
+	if name == usageByGroup {
+		rows, days = v.usageOfGroups(rows, days)
+	}
+	for _, u := range rows {
 		row := wireUsage(u)
 		if row.CapacitySeconds = capacity.TotalMS / 1000; by == model.UsageByHost {
 			row.CapacitySeconds = capacity.HostMS[u.Name] / 1000
@@ -76,6 +84,36 @@ func (v *view) usage(r *http.Request, _ Identity) (any, error) {
 	out.Total = wireUsage(total)
 	out.Total.CapacitySeconds = capacity.TotalMS / 1000
 	return out, nil
+}
+
+// usageOfGroups adds up the usage of the present members of each group, and that of all other users.
+func (v *view) usageOfGroups(users []model.Usage, userDays map[string][]int64) ([]model.Usage, map[string][]int64) {
+	var rows []model.Usage
+	days, groups := map[string][]int64{}, v.Groups()
+	add := func(name string, has func(user string) bool) {
+		sum := model.Usage{Name: name}
+		for _, u := range users {
+			if !has(u.Name) {
+				continue
+			}
+			sum.Add(u)
+			for i, ms := range userDays[u.Name] {
+				if i == len(days[name]) {
+					days[name] = append(days[name], 0)
+				}
+				days[name][i] += ms
+			}
+		}
+		rows = append(rows, sum)
+	}
+	for _, g := range groups {
+		add(g.Name, g.Has)
+	}
+	slices.SortStableFunc(rows, func(a, b model.Usage) int { return cmp.Compare(b.DeviceMS, a.DeviceMS) })
+	add("(none)", func(user string) bool {
+		return !slices.ContainsFunc(groups, func(g *model.Group) bool { return g.Has(user) })
+	})
+	return rows, days
 }
 
 // usagePeriod returns the period of a report. until is the start of a day in UTC, or nil for no end.

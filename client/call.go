@@ -110,8 +110,8 @@ func checkPath(path string) error {
 	return nil
 }
 
-// answer sends a request to any node, with retries.
-func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
+// search sends a request to any node, with retries.
+func (c *Client) search(ctx context.Context, r *call) (answer, error) {
 	if err := checkPath(r.path); err != nil {
 		return answer{}, err
 	}
@@ -125,7 +125,6 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 				Message: fmt.Sprintf("the request has %d bytes, the limit is %d; put large input into a file on the device host", len(r.body), wire.MaxBody)}
 		}
 	}
-	c.stale.prepare(r)
 	nodes, hedge := c.inOrder(), readHedge
 	if r.requestID != "" {
 		hedge = writeHedge
@@ -291,6 +290,9 @@ func (r *call) wrote(written *atomic.Bool) func() {
 
 // request creates the HTTP request of r to n.
 func (c *Client) request(ctx context.Context, n *node, r *call) (*http.Request, error) {
+	if err := c.refresher.ensure(ctx, false); err != nil {
+		return nil, err
+	}
 	req, err := http.NewRequestWithContext(ctx, r.method, n.url.String()+r.path, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err

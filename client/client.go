@@ -102,12 +102,17 @@ type Options struct {
 	//
 	// Deprecated: Use RetryTimeout and LongRetryTimeout.
 	Patience, LongPatience time.Duration
+
+	// LoginsFile is the file of rc login, or "". If Token is that of a sign-in there, the process refreshes it
+	// from the first request on.
+	LoginsFile string
 }
 
 // Client sends requests to controllers. All methods can be called concurrently. Each returns the
 // error of its context soon after that ends.
 type Client struct {
 	token            string
+	refresher        *refresher // may be nil
 	submitter        string
 	pinned           *tls.Config // nil without a pin
 	nodes            []*node
@@ -153,7 +158,7 @@ func New(o Options) (*Client, error) {
 	c := &Client{
 		token: o.Token, submitter: o.Submitter, dial: o.Dial, notify: o.Notify, clock: o.Clock,
 		retryTimeout: cmp.Or(o.RetryTimeout, o.Patience), longRetryTimeout: cmp.Or(o.LongRetryTimeout, o.LongPatience),
-		waitForNetwork: o.WaitForNetwork,
+		waitForNetwork: o.WaitForNetwork, refresher: refresherFor(o),
 	}
 	c.dialController = o.DialController
 	c.members.known, c.members.changed = slices.Sorted(slices.Values(addresses)), o.ControllersChanged

@@ -51,7 +51,7 @@ func LoadOptions(context string) (Options, error) {
 	stored := login.NewUpdater(os.Getenv, conf.Pin, conf.Controllers)
 	return Options{
 		Controllers: conf.Controllers, Token: conf.Token, Pin: conf.Pin, Submitter: conf.Submitter,
-		PinChanged: stored.SetPin, ControllersChanged: stored.SetControllers,
+		PinChanged: stored.SetPin, ControllersChanged: stored.SetControllers, LoginsFile: login.LoginsPath(os.Getenv),
 	}, nil
 }
 

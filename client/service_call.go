@@ -141,7 +141,7 @@ func (t *ServiceTransport) trust(n *node) {
 // send sends a request to one controller. The request and its response end when that no longer responds.
 func (t *ServiceTransport) send(r *http.Request, body io.ReadCloser, n *node) (*http.Response, error) {
 	target, err := url.Parse(n.url.String() + wire.ServicePrefix + t.name + "/" + strings.TrimPrefix(r.URL.EscapedPath(), "/"))
-	if err != nil {
+	if err = cmp.Or(err, t.client.refresher.ensure(r.Context(), false)); err != nil {
 		return nil, errors.Join(err, body.Close())
 	}
 	target.RawQuery, target.ForceQuery = r.URL.RawQuery, r.URL.ForceQuery

@@ -298,7 +298,7 @@ func (s *stream) dial(ctx context.Context, offset int64) (relay.Conn, error) {
 // returns the offset at which the output begins.
 func (s *stream) open(ctx context.Context, offset int64) (relay.Conn, int64, error) {
 	link, err := connect(ctx, &s.reconnector, func(ctx context.Context, n *node, connected func()) (openedStream, error) {
-		return s.client.openStream(ctx, n, s.path(offset), connected)
+		return withRefresh(ctx, s.client, func() (openedStream, error) { return s.client.openStream(ctx, n, s.path(offset), connected) })
 	})
 	if err != nil {
 		return nil, 0, err

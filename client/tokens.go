@@ -30,13 +30,16 @@ type TokenOptions struct {
 	// Join creates a join code, which is valid for an hour. It is exchanged for a token with these
 	// properties.
 	Join bool
+
+	// Valid replaces that hour, with up to a week.
+	Valid time.Duration
 }
 
 // CreateToken creates a token or a join code and returns its secret; for admins.
 func (c *Client) CreateToken(ctx context.Context, o TokenOptions) (secret string, created *wire.TokenCreated, err error) {
 	secret, hash := NewSecret()
 	created, err = change[wire.TokenCreated](ctx, c, http.MethodPost, "/v1/tokens",
-		wire.TokenRequest{Hash: hash, Name: o.Name, Role: o.Role, TTLSeconds: seconds(o.TTL), Join: o.Join})
+		wire.TokenRequest{Hash: hash, Name: o.Name, Role: o.Role, TTLSeconds: seconds(o.TTL), Join: o.Join, ValidSeconds: seconds(o.Valid)})
 	if refused, ok := errors.AsType[*APIError](err); ok && refused.Code == wire.CodeBadRequest && o.Role == "caller" {
 		if members, err := c.Members(ctx); err == nil && members.FeatureLevel < callerLevel {
 			refused.Message += "; the role caller needs a newer version of rcd: upgrade all controllers"

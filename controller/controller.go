@@ -18,6 +18,7 @@ import (
 	"rcd/api"
 	"rcd/controller/internal/bundling"
 	"rcd/controller/internal/copying"
+	"rcd/controller/internal/idtoken"
 	"rcd/controller/internal/webhook"
 	"rcd/fsm"
 	"rcd/fsm/command"
@@ -224,7 +225,10 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.serve(api.Config{
 		NodeID: config.NodeID, Instance: ident.New(), Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
 		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.node.Addresses,
-		Journal: c.journal, OwnMachine: ownMachine(),
+		Journal: c.journal, OwnMachine: ownMachine(), Issuers: new(idtoken.Verifier),
+	})
+	c.spawn(func() {
+		api.RecordTokenUse(c.life.ctx, api.Config{NodeID: config.NodeID, Access: c.access, Logger: log}, c.backend())
 	})
 	if deps.Listener == nil { // otherwise there is no socket, see openPorts
 		c.spawn(func() { c.keepAdminKey(c.life.ctx) })

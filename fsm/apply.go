@@ -158,6 +158,16 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.serviceWake(b)
 	case *command.ProblemSet:
 		return t.problemSet(b)
+	case *command.IssuerSet:
+		return t.issuerSet(b)
+	case *command.IssuerRemove:
+		return t.issuerRemove(b)
+	case *command.SignIn:
+		return t.signIn(b)
+	case *command.PersonSet:
+		return t.personSet(b)
+	case *command.TokenUse:
+		return t.tokenUse(b)
 	}
 	broken("a command kind without a handler")
 	return outcome{}
@@ -176,6 +186,7 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 	outageMS := t.passIdle(min(b.LedUntilMS, wall))
 	outageMS += t.advanceTime(wall)
 	t.passOutage(outageMS)
+	t.ageSignIns(outageMS)
 	cause, details := b.Failover.ClauseParts(t.meta.EpochNode, outageMS)
 	t.meta.Term = t.raftTerm
 	t.meta.EpochNode = b.Node

@@ -33,6 +33,9 @@ func (v *View) AuditRecords() iter.Seq2[uint64, *AuditRecord] { return v.audit.s
 func (t *txn) dispatchAndRecord(c command.Command) outcome {
 	body := t.auditedBody(c)
 	result := t.dispatch(c)
+	if result.Code == command.OK {
+		t.reserveName(c.Caller.Name) // it may have no token
+	}
 	if body == nil || result.Code != command.OK {
 		return result
 	}
@@ -71,6 +74,13 @@ func (v *View) auditedBody(c command.Command) any {
 			return nil // any user could displace all records by repeating an exchange
 		}
 		return &command.TokenExchange{}
+	case *command.SignIn:
+		if v.PersonWith(b.Subject) != nil {
+			return nil // for the same reason
+		}
+		return &command.SignIn{Name: b.Name, Issuer: b.Issuer}
+	case *command.IssuerSet, *command.IssuerRemove, *command.PersonSet:
+		return b
 	case *command.TokenRevoke, *command.ConfigSet, *command.QuotaSet, *command.GroupSet, *command.GroupRemove, *command.CARotate, *command.BackupRestore:
 		return b
 	}

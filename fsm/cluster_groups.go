@@ -51,6 +51,9 @@ func (t *txn) groupSet(b *command.GroupSet) outcome {
 	if b.SetMembers {
 		g.Members = slices.Compact(slices.Sorted(slices.Values(b.Members)))
 	}
+	if a := t.editMembers(&g, b); a.Code != command.OK {
+		return a
+	}
 	if b.SetHosts {
 		g.Hosts = slices.Compact(slices.Sorted(slices.Values(b.Hosts)))
 	}
@@ -63,6 +66,48 @@ func (t *txn) groupSet(b *command.GroupSet) outcome {
 	t.changeGroups(func() { t.groups.put(g) })
 	t.emit(command.Event{Kind: command.EventSettings, Reason: "group " + g.Name + " was set"})
 	return outcome{}
+}
+
+// editMembers applies the fields of a command for single members and for the claim.
+func (v *View) editMembers(g *model.Group, b *command.GroupSet) outcome {
+	if len(b.Add) > 0 {
+		g.Members = slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Members, b.Add))))
+	}
+	for _, name := range b.Remove {
+		if !g.Has(name) {
+			return reject(command.BadRequest, "%q is not a member of %s; see: rc group", short(name), short(g.Name))
+		}
+		g.Members, g.SignedIn = withMember(g.Members, name, false), withMember(g.SignedIn, name, false)
+	}
+	if !b.SetClaim {
+		return outcome{}
+	}
+	issuer := b.Issuer
+	if issuer == "" && v.issuers.len() == 1 {
+		issuer = v.Issuers()[0].Name
+	}
+	switch {
+	case b.Claim == "":
+		g.Issuer, g.Claim, g.SignedIn = "", "", nil
+	case badCondition(b.Claim):
+		return reject(command.BadRequest, "invalid claim %q; use CLAIM=VALUE, such as groups=vision", short(b.Claim))
+	case v.Issuer(issuer) == nil:
+		return reject(command.BadRequest, "a claim needs its issuer; use --issuer with a name from: rc issuer")
+	case g.Issuer != issuer || g.Claim != b.Claim:
+		g.Issuer, g.Claim, g.SignedIn = issuer, b.Claim, nil
+	}
+	return outcome{}
+}
+
+// withMember returns sorted names with or without one. It does not change the list.
+func withMember(names []string, name string, member bool) []string {
+	switch at, found := slices.BinarySearch(names, name); {
+	case member && !found:
+		return slices.Concat(names[:at], []string{name}, names[at:])
+	case !member && found:
+		return slices.Concat(names[:at], names[at+1:])
+	}
+	return names
 }
 
 // maxGroupName is the length of the name of a group in bytes.

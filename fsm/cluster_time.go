@@ -248,6 +248,7 @@ func (t *txn) moveTimes(to func(atMS int64) int64) {
 	moveRows(m, t.tokens.all(), m.token, func(k model.Token) { t.tokens.put(k) })
 	moveRows(m, t.audit.all(), m.audit, func(r AuditRecord) { t.audit.put(r) })
 	moveRows(m, t.problems.all(), m.problem, func(p model.Problem) { t.problems.put(p) })
+	moveRows(m, t.people.all(), m.person, func(p model.Person) { t.people.put(p) })
 	t.moveUsage(to)
 	t.sched = newScheduler(t.View) // it has the old rows
 }
@@ -264,6 +265,7 @@ func (m *mover) webhook(w *model.Webhook) {
 	}
 }
 
+func (m *mover) person(p *model.Person)   { m.move(&p.SeenMS) }
 func (m *mover) problem(p *model.Problem) { m.move(&p.SeenMS) }
 func (m *mover) token(k *model.Token)     { m.move(&k.CreatedAtMS) }
 func (m *mover) audit(r *AuditRecord)     { m.move(&r.AtMS) }

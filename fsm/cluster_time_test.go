@@ -181,7 +181,7 @@ func TestClockSetMovesEveryClusterTime(t *testing.T) {
 	checked := []string{
 		checkMover(t, m.job), checkMover(t, m.lease), checkMover(t, m.device), checkMover(t, m.agent), checkMover(t, m.service),
 		checkMover(t, m.sheet), checkMover(t, m.member), checkMover(t, m.webhook), checkMover(t, m.token), checkMover(t, m.audit),
-		checkMover(t, m.problem),
+		checkMover(t, m.problem), checkMover(t, m.person), checkMover(t, func(*model.Issuer) {}),
 		checkMover(t, func(*model.Request) {}), checkMover(t, func(*model.Quota) {}), checkMover(t, func(*model.Usage) {}),
 		checkMover(t, func(*model.BackupPart) {}), checkMover(t, func(*model.Array) {}), checkMover(t, func(*model.Turn) {}),
 		checkMover(t, func(*model.Group) {}),

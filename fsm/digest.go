@@ -65,8 +65,10 @@ const (
 	tableServices tableID = 18
 	tableGroups   tableID = 19
 	tableProblems tableID = 20
+	tableIssuers  tableID = 21
+	tablePeople   tableID = 22
 
-	lastTable = tableProblems
+	lastTable = tablePeople
 )
 
 // rowSum returns the share of one row in the digest.

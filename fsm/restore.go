@@ -90,11 +90,19 @@ func (t *txn) restoreDeleted(backup *View) {
 		t.quotas.put(*q)
 	}
 	t.changeGroups(func() {
+		present := t.Groups()
 		for _, g := range t.Groups() {
 			t.groups.remove(g.Name)
 		}
 		for _, g := range backup.Groups() {
-			t.groups.put(*g)
+			row := *g
+			row.SignedIn = nil // the issuer's last word counts
+			for _, now := range present {
+				if now.Issuer == g.Issuer && now.Claim == g.Claim && now.Name == g.Name {
+					row.SignedIn = now.SignedIn
+				}
+			}
+			t.groups.put(row)
 		}
 	})
 	for _, j := range backup.jobs.scan {
@@ -129,6 +137,10 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 	t.meta, t.index, t.members, t.webhooks, t.parts = meta, now.index, now.members, now.webhooks, now.parts
 	t.problems = now.problems
 	for _, row := range now.Tokens() {
+		if row.Issuer != "" {
+			continue // the backup may bind its name to another person
+		}
+		t.reserveName(row.Name)
 		t.meta.LastToken++ // the backup has another token with the same number
 		own := *row
 		own.Number, own.CreatedUptimeMS = t.meta.LastToken, own.CreatedUptimeMS+passedMS
@@ -136,6 +148,11 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 			own.ExpiryUptimeMS += passedMS
 		}
 		t.tokens.put(own)
+	}
+	for _, p := range now.people.scan {
+		if t.reserveName(p.Name); p.Blocked {
+			t.block(p.Name)
+		}
 	}
 	t.addGap(backup.NowMS())
 	t.mergeAudit(&now, passedMS)

@@ -12,10 +12,11 @@ import (
 	"rcd/model"
 )
 
-// Join codes are typed or pasted on other hosts, so they are valid only for an hour. The code for
+// Join codes are typed or pasted on other hosts, so by default they last an hour. The code for
 // controllers has two uses, because a cluster of one grows to three.
 const (
 	joinCodeMS       = hourMS
+	maxJoinCodeMS    = 7 * dayMS
 	controllerUses   = 2
 	maxTokenTTLMS    = maxRuntimeS * secondMS
 	tokenNameInvalid = "the name of a token needs 1 to 256 bytes without spaces and control characters, and cannot be the ID of a token"
@@ -47,6 +48,8 @@ func (t *txn) tokenCreate(b *command.TokenCreate) outcome {
 		return reject(command.BadRequest, "a controller needs a join code, not a token")
 	case b.TTLMS < 0 || b.TTLMS > maxTokenTTLMS:
 		return reject(command.BadRequest, "the lifetime of a token must be from 0s to 3650d")
+	case b.ValidMS < 0 || b.ValidMS > maxJoinCodeMS || b.ValidMS != 0 && !b.Join:
+		return reject(command.BadRequest, "a join code can be valid for up to 7d; for the lifetime of a token, use --ttl")
 	case len(b.Hash) != sha256.Size || t.tokens.get(string(b.Hash)) != nil:
 		return reject(command.BadRequest, "the hash of the secret is not a SHA-256, or already in use; generate a new secret")
 	}
@@ -58,7 +61,7 @@ func (t *txn) tokenCreate(b *command.TokenCreate) outcome {
 	if b.Role == model.RoleController {
 		row.Uses = controllerUses
 	}
-	return t.addToken(row, joinCodeMS)
+	return t.addToken(row, cmp.Or(b.ValidMS, joinCodeMS))
 }
 
 // addToken stores a new row that expires after ttlMS, or never if that is 0.
@@ -72,6 +75,7 @@ func (t *txn) addToken(row model.Token, ttlMS int64) outcome {
 		row.ExpiryUptimeMS = t.UptimeMS() + ttlMS
 	}
 	t.tokens.put(row)
+	t.reserveName(row.Name)
 	return outcome{}
 }
 
@@ -114,15 +118,29 @@ const InvalidJoinCode = "the join code is unknown, used or older than an hour; c
 // sessions and streams.
 func (t *txn) tokenRevoke(b *command.TokenRevoke) outcome {
 	number, isID := model.ParseTokenID(b.Target)
-	found := false
+	found := !isID && t.block(b.Target) // also while all tokens of the person have expired
 	for _, row := range t.Tokens() {
 		if isID && row.Number == number || !isID && row.Name == b.Target {
 			t.tokens.remove(string(row.Hash))
 			found = true
+			if row.Issuer != "" {
+				t.block(row.Name)
+			}
 		}
 	}
 	if !found {
 		return reject(command.NotFound, "no such token %q; see: rc token list", short(b.Target))
+	}
+	return outcome{}
+}
+
+func (t *txn) tokenUse(b *command.TokenUse) outcome {
+	for _, row := range t.tokens.all() {
+		if _, listed := slices.BinarySearch(b.Tokens, row.Number); listed {
+			used := *row
+			used.UsedDay = t.NowMS() / dayMS
+			t.tokens.put(used)
+		}
 	}
 	return outcome{}
 }

@@ -32,6 +32,8 @@ type View struct {
 	services table[string, model.Service] // by name
 	groups   table[string, model.Group]   // by name
 	problems table[string, model.Problem]
+	issuers  table[string, model.Issuer] // by name
+	people   table[string, model.Person] // by name
 
 	groupOf map[string]*model.Group // by host; replaced as a whole, and never iterated
 
@@ -181,6 +183,8 @@ func emptyView() *View {
 		services: newTable(tableServices, func(s *model.Service) string { return s.Name }),
 		groups:   newTable(tableGroups, func(g *model.Group) string { return g.Name }),
 		problems: newTable(tableProblems, (*model.Problem).Key),
+		issuers:  newTable(tableIssuers, func(i *model.Issuer) string { return i.Name }),
+		people:   newTable(tablePeople, func(p *model.Person) string { return p.Name }),
 	}
 	v.jobs.stored = storedJob
 	for _, x := range v.indexes() {
@@ -204,7 +208,7 @@ func (v *View) publishPass(s *scheduler.Scheduler) {
 
 // tables lists every table, in the order of snapshots and of their IDs.
 func (v *View) tables() []rows {
-	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays, &v.turns, &v.audit, &v.services, &v.groups, &v.problems}
+	return []rows{&v.jobs, &v.leases, &v.devices, &v.agents, &v.requests, &v.sheets, &v.members, &v.webhooks, &v.tokens, &v.quotas, &v.usage, &v.parts, &v.arrays, &v.turns, &v.audit, &v.services, &v.groups, &v.problems, &v.issuers, &v.people}
 }
 
 // indexes lists every index.

@@ -20,6 +20,11 @@ type Group struct {
 	Hosts   []string `cbor:"3,keyasint"` // sorted; they need not have joined
 	// NoGuests: other users cannot run preemptible jobs on the hosts either.
 	NoGuests bool `cbor:"4,keyasint"`
+
+	// Claim, as CLAIM=VALUE, makes the people of Issuer members who have it. SignedIn has their names, sorted.
+	Issuer   string   `cbor:"993,keyasint,omitempty"`
+	Claim    string   `cbor:"994,keyasint,omitempty"`
+	SignedIn []string `cbor:"995,keyasint,omitempty"`
 }
 
 // Has reports whether an account, as Job.Account returns it, is a member. g can be nil.
@@ -28,7 +33,8 @@ func (g *Group) Has(account string) bool {
 		return false
 	}
 	_, found := slices.BinarySearch(g.Members, account)
-	return found
+	_, claimed := slices.BinarySearch(g.SignedIn, account)
+	return found || claimed
 }
 
 // Access is how a job can use a host. A job prefers the lower values.

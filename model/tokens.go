@@ -57,6 +57,11 @@ type Token struct {
 	TTLMS int64 `cbor:"10,keyasint,omitempty"`
 	// Code is the hash of the join code that the token was exchanged for, or empty.
 	Code []byte `cbor:"11,keyasint,omitempty"`
+
+	// Issuer is the name of the issuer whose sign-in has created the token, or "".
+	Issuer string `cbor:"991,keyasint,omitempty"`
+	// UsedDay is the day of its last use, since 1970-01-01 UTC; 0: none is recorded.
+	UsedDay int64 `cbor:"992,keyasint,omitempty"`
 }
 
 // ID returns the public ID.

@@ -88,6 +88,9 @@ func DesiredOutlines(view JobTable, host string, term uint64, age time.Duration)
 		d.Start.HeldAfter = j.HeldAfter
 		d.Start.ConfinedBy = j.ConfinedBy
 		d.Start.Identity = j.Identity
+		if names, ok := view.(nameTable); ok && names.IsSelfChosen(d.Start.Account) {
+			d.Start.Account = "" // so agents of all versions refuse it with run_as: submitter
+		}
 		d.Start.LostAttempt = j.LostAttempt()
 		d.Start.Workdir = workdirOf(view, j)
 		if j.Bundle != nil || d.Start.Workdir != nil {
@@ -295,3 +298,6 @@ func (d *Desired) kill() model.Kill {
 	}
 	return d.Kill
 }
+
+// nameTable is a JobTable that knows who has signed in.
+type nameTable interface{ IsSelfChosen(name string) bool }

@@ -437,6 +437,11 @@ type Token struct {
 	ExpiresAt *time.Time `json:"expires_at,omitempty"` // omitted: never
 	CreatedBy string     `json:"created_by"`           // name of the administrator, or ""
 	Uses      int        `json:"uses,omitempty"`       // remaining uses of a join code
+
+	LastUsed string `json:"last_used,omitempty"` // a day in UTC, such as 2026-03-01
+	Issuer   string `json:"issuer,omitempty"`    // whose sign-in has created it
+	// BesideSignIn: a person signs in with its name, but this token stays when they leave the issuer.
+	BesideSignIn bool `json:"beside_sign_in,omitempty"`
 }
 
 // TokenRequest is the body of POST /v1/tokens.
@@ -446,6 +451,8 @@ type TokenRequest struct {
 	Role       string `json:"role"`
 	TTLSeconds int64  `json:"ttl_seconds,omitempty"` // lifetime of the token; 0: unlimited
 	Join       bool   `json:"join,omitempty"`        // create a join code for such a token
+
+	ValidSeconds int64 `json:"valid_seconds,omitempty"` // lifetime of the join code, up to a week; 0: an hour
 }
 
 // TokenCreated is the response to POST /v1/tokens. With the secret, pin and addresses are an
@@ -648,7 +655,7 @@ type Settings struct {
 type Usage struct {
 	From  time.Time  `json:"from"` // the start of a day, not before the first record
 	To    time.Time  `json:"to"`
-	By    string     `json:"by"`    // user or host
+	By    string     `json:"by"`    // user, group or host
 	Rows  []UsageRow `json:"rows"`  // most device time first
 	Total UsageRow   `json:"total"` // without a name
 	// CapacityFrom is the first day whose capacity is known, if that is after From. All

@@ -1,6 +1,9 @@
 package wire
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // LevelGroups is the feature level from which on a cluster has groups and hard limits.
 const LevelGroups = 5
@@ -26,6 +29,11 @@ type Group struct {
 	WithoutToken []string `json:"without_token,omitempty"`
 	// Foreign are the jobs, holds and services on its hosts that could not start there now. They continue.
 	Foreign []ForeignJob `json:"foreign,omitempty"`
+
+	// Claim, as CLAIM=VALUE, makes the people of Issuer members who have it. SignedIn has these further members.
+	Issuer   string   `json:"issuer,omitempty"`
+	Claim    string   `json:"claim,omitempty"`
+	SignedIn []string `json:"signed_in,omitempty"`
 }
 
 // ForeignJob is a job that had started on a host before a change of groups forbade that.
@@ -50,6 +58,11 @@ type GroupRequest struct {
 	Members *[]string `json:"members,omitempty"` // names of tokens
 	Hosts   *[]string `json:"hosts,omitempty"`   // they need not have joined
 	Guests  Guests    `json:"guests,omitempty"`
+
+	Add    *[]string `json:"add,omitempty"`    // members
+	Remove *[]string `json:"remove,omitempty"` // members
+	Claim  *string   `json:"claim,omitempty"`  // see Group; "" removes it
+	Issuer string    `json:"issuer,omitempty"` // of Claim; omitted: the only one
 }
 
 // GroupRemoved is the response to DELETE /v1/groups/{id}.
@@ -57,4 +70,9 @@ type GroupRemoved struct {
 	Removed string `json:"removed"`
 	// Hosts have become common. The response to a repeated request omits them.
 	Hosts []string `json:"hosts,omitempty"`
+}
+
+// AllMembers returns Members and SignedIn, sorted.
+func (g Group) AllMembers() []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Members, g.SignedIn))))
 }

@@ -119,6 +119,9 @@ func newController(host string) *controller {
 	mux.HandleFunc("PATCH /v1/settings", setSettings)
 	mux.HandleFunc("POST /v1/quotas", setQuota)
 	c.serveServices(mux)
+	mux.HandleFunc("PUT /v1/issuers/staff", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(staffIssuer)) })
+	mux.HandleFunc("DELETE /v1/issuers/staff", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("PATCH /v1/people/ann", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("POST /v1/tokens", createToken)
 	mux.HandleFunc("DELETE /v1/tokens/{id}", func(w http.ResponseWriter, r *http.Request) {
 		if id := r.PathValue("id"); id != "ann" {

@@ -10,6 +10,9 @@ var fixtures = map[string]string{
 	"/v1/raft/peers?admin": `{"peers":[{"id":"c1","leader":true,"voter":true,"self":true,"reachable":true}]}`,
 	"/v1/debug/profile?":   "a profile",
 
+	"/v1/issuers": "[" + staffIssuer + "]",
+	"/v1/people":  `[{"name":"ann","issuer":"staff","access":"lapsed","seen_at":"2026-01-01T12:00:00Z","jobs":["j-4","j-5","j-6"],"services":["qwen"]}]`,
+
 	"/v1/tokens": `[{"id":"t-2","name":"ann","role":"client","created_at":"2026-01-01T03:00:00Z","created_by":"root"},
 {"id":"t-3","name":"box","role":"agent","created_at":"2026-01-02T03:00:00Z","expires_at":"2026-01-02T04:00:00Z","created_by":"","uses":1}]`,
 
@@ -148,3 +151,5 @@ const (
 	eventEnded  = `{"kind":"jobs","at":"2026-01-02T03:04:07Z","payload":{"job_id":"j-41","state":"failed","reason":"start: no such file"},"event":"job.ended"}`
 	eventReset  = `{"kind":"reset","at":"2026-01-02T03:04:07Z","payload":{"from":"1-3-0","reason":"too long ago"},"event":"reset"}`
 )
+
+const staffIssuer = `{"name":"staff","url":"https://id.test","client":"rc","name_claim":"email","require":["groups=gpu"],"link":"rcj1_link"}`

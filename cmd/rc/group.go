@@ -46,18 +46,25 @@ func (a *app) showGroup(f format, g *wire.Group) error {
 }
 
 type groupSetCmd struct {
-	Group   string  `arg:"" help:"Name of the group."`
-	Members *string `placeholder:"NAMES" help:"All its members: names of tokens, separated by commas."`
-	Hosts   *string `placeholder:"HOSTS" help:"All its hosts, separated by commas. They need not have joined."`
-	Guests  *string `placeholder:"RULE" help:"What others can run on the hosts: preemptible (in a new group) or none."`
+	Group   string   `arg:"" help:"Name of the group."`
+	Members *string  `placeholder:"NAMES" help:"All its members: names of tokens, separated by commas."`
+	Add     []string `placeholder:"NAMES" help:"Add these members, and keep the others."`
+	Remove  []string `placeholder:"NAMES" help:"Remove these members, and keep the others."`
+	Claim   *string  `placeholder:"CLAIM=VALUE" help:"Also make members of those who sign in with it, such as groups=vision."`
+	Issuer  string   `placeholder:"NAME" help:"Issuer of --claim, if there are several."`
+	Hosts   *string  `placeholder:"HOSTS" help:"All its hosts, separated by commas. They need not have joined."`
+	Guests  *string  `placeholder:"RULE" help:"What others can run on the hosts: preemptible (in a new group) or none."`
 	format
 }
 
 func (v *groupSetCmd) Run(a *app) error {
-	if v.Members == nil && v.Hosts == nil && v.Guests == nil {
-		return &failure.Usage{Text: "nothing to set; use --members, --hosts or --guests"}
+	if v.Members == nil && v.Hosts == nil && v.Guests == nil && v.Claim == nil && len(v.Add)+len(v.Remove) == 0 {
+		return &failure.Usage{Text: "nothing to set; use --members, --add, --remove, --claim, --hosts or --guests"}
 	}
-	in := wire.GroupRequest{Members: namesIn(v.Members), Hosts: namesIn(v.Hosts)}
+	in := wire.GroupRequest{Members: namesIn(v.Members), Hosts: namesIn(v.Hosts), Claim: v.Claim, Issuer: v.Issuer}
+	if len(v.Add)+len(v.Remove) > 0 {
+		in.Add, in.Remove = namesIn(new(strings.Join(v.Add, ","))), namesIn(new(strings.Join(v.Remove, ",")))
+	}
 	if v.Guests != nil {
 		if in.Guests = wire.Guests(strings.ToLower(*v.Guests)); in.Guests != wire.GuestsPreemptible && in.Guests != wire.GuestsNone {
 			return &failure.Usage{Text: fmt.Sprintf("--guests is %q; use preemptible or none", *v.Guests)}
@@ -126,7 +133,7 @@ func (a *app) groupsOf(c *client.Client, who *wire.Whoami) (names []string) {
 	defer cancel()
 	groups, _ := c.Groups(ctx)
 	for _, g := range groups {
-		if slices.Contains(g.Members, who.Name) {
+		if slices.Contains(g.AllMembers(), who.Name) {
 			names = append(names, g.Name)
 		}
 	}

@@ -20,7 +20,8 @@ import (
 const moveTimeout = 10 * time.Second
 
 type loginCmd struct {
-	Code string `arg:"" name:"code" help:"Join code, from rc token create; or the new HOST:PORT of a controller."`
+	Code string `arg:"" optional:"" name:"code" help:"Join code, link for the sign-in, or the new HOST:PORT of a controller. Without it, you sign in again."`
+	Flow string `default:"auto" enum:"auto,browser,device" placeholder:"FLOW" help:"How to sign in: browser, or device for a code that you confirm on any machine."`
 	As   string `name:"name" placeholder:"NAME" help:"Name of the context; a new one is named \"default\"."`
 	resultFlag
 }
@@ -36,7 +37,7 @@ func (v *loginCmd) Run(a *app) error {
 	if isAddress(v.Code) {
 		return v.move(a, path)
 	}
-	invitation, err := pki.ParseInvitation(v.Code)
+	invitation, err := v.invitation(a, path)
 	if err != nil {
 		return &failure.Usage{Text: err.Error(), Verb: "login"}
 	}
@@ -52,6 +53,9 @@ func (v *loginCmd) Run(a *app) error {
 	if err := login.Store(path, logins); err != nil {
 		return err
 	}
+	if _, isLink := invitation.Issuer(); isLink {
+		return v.signIn(a, path, invitation, logins.Contexts[v.As].Token)
+	}
 	secret, hash := client.NewSecret()
 	c, err := client.New(client.Options{Controllers: invitation.Addresses, Pin: invitation.Pin, Token: invitation.Code,
 		Notify: func(n client.Notice) { a.logf("%s; %s", n, invitation.Advice()) }})
@@ -63,10 +67,15 @@ func (v *loginCmd) Run(a *app) error {
 	if err != nil {
 		return joinFailure(invitation, err)
 	}
+	return v.store(a, path, logins, login.Cluster{Controllers: joined.Addresses, Token: secret, CAPin: invitation.Pin.String(), Owner: joined.Name}, joined.Role)
+}
+
+// store adds a login, which becomes the current context.
+func (v *loginCmd) store(a *app, path string, logins login.File, cluster login.Cluster, role string) error {
 	if logins.Contexts == nil {
 		logins.Contexts = map[string]login.Cluster{}
 	}
-	logins.Contexts[v.As] = login.Cluster{Controllers: joined.Addresses, Token: secret, CAPin: invitation.Pin.String(), Owner: joined.Name}
+	logins.Contexts[v.As] = cluster
 	logins.CurrentContext = v.As
 	if err := login.Store(path, logins); err != nil {
 		return err
@@ -74,7 +83,7 @@ func (v *loginCmd) Run(a *app) error {
 	if conf := config.Load("", a.env, a.stderr); conf.Context != v.As {
 		a.logf("%s overrides this login; use rc --context %s", cmp.Or(conf.From.Context, conf.From.Controllers), v.As)
 	}
-	return a.done("logged in as %s (%s)", joined.Name, joined.Role)
+	return a.done("logged in as %s (%s)", cluster.Owner, role)
 }
 
 // isAddress reports whether a text is HOST:PORT.
@@ -98,7 +107,7 @@ func (v *loginCmd) move(a *app, path string) error {
 	}
 	stored.Controller, stored.Controllers = "", []string{v.Code}
 	c, err := client.New(client.Options{
-		Controllers: stored.Controllers, Pin: pin, Token: stored.Token, RetryTimeout: moveTimeout,
+		Controllers: stored.Controllers, Pin: pin, Token: stored.Token, RetryTimeout: moveTimeout, LoginsFile: path,
 		Dial:               new(net.Dialer).DialContext, // no other address may respond instead
 		PinChanged:         func(now pki.Pin) { stored.CAPin = now.String() },
 		ControllersChanged: func(all []string) { stored.Controllers = all },

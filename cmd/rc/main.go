@@ -71,13 +71,14 @@ type cli struct {
 	Settings settingsCmd `cmd:"" group:"Administer" help:"Show the cluster settings, or change one (admin)."`
 	Quota    quotaCmd    `cmd:"" group:"Administer" help:"Show quotas and hard limits, or change them (admin)."`
 	Group    groupCmd    `cmd:"" group:"Administer" help:"Show the teams that own hosts, or change them (admin)."`
+	Issuer   issuerCmd   `cmd:"" group:"Administer" help:"Let people sign in with OpenID Connect (admin)."`
 	Token    tokenCmd    `cmd:"" group:"Administer" help:"Create, list and revoke tokens (admin)."`
 	Audit    auditCmd    `cmd:"" group:"Administer" help:"List who changed what, and when (admin)."`
 	Raft     raftCmd     `cmd:"" group:"Administer" help:"Inspect the controllers and the replicated log."`
 	Debug    debugCmd    `cmd:"" group:"Administer" help:"Write an archive for a bug report (admin)."`
 	Ca       caCmd       `cmd:"" group:"Administer" help:"Print the certificate of the cluster, or its pin."`
 
-	Login      loginCmd      `cmd:"" group:"Set up" help:"Store access to a cluster, with a join code."`
+	Login      loginCmd      `cmd:"" group:"Set up" help:"Store access to a cluster, with a join code or a link."`
 	Init       initCmd       `cmd:"" group:"Set up" help:"Write the .rc.yaml of this project, with its set-up."`
 	Context    contextCmd    `cmd:"" group:"Set up" help:"List the configured clusters, and select one."`
 	Whoami     whoamiCmd     `cmd:"" group:"Set up" help:"Show the role of your token and your submitter name."`

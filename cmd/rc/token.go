@@ -29,6 +29,7 @@ type tokenCreateCmd struct {
 	Role   string        `required:"" enum:"client,agent,viewer,caller,admin,controller" placeholder:"ROLE" help:"client, agent, viewer, caller, admin or controller."`
 	Name   string        `required:"" placeholder:"NAME" help:"Owner of the jobs, or the host of an agent."`
 	TTL    time.Duration `name:"ttl" placeholder:"D" help:"Lifetime of the token, such as 30d; default: unlimited."`
+	Valid  time.Duration `placeholder:"D" help:"Time to use the join code, up to 7d; default: 1h."`
 	Secret bool          `help:"Print a token instead of a join code, for programs that read RC_TOKEN."`
 	format
 }
@@ -41,9 +42,12 @@ type createdToken struct {
 }
 
 func (v *tokenCreateCmd) Run(a *app, c *client.Client) error {
-	secret, created, err := c.CreateToken(a.ctx, client.TokenOptions{Name: v.Name, Role: v.Role, TTL: v.TTL, Join: !v.Secret})
+	secret, created, err := c.CreateToken(a.ctx, client.TokenOptions{Name: v.Name, Role: v.Role, TTL: v.TTL, Join: !v.Secret, Valid: v.Valid})
 	if err != nil {
 		return err
+	}
+	if created.BesideSignIn {
+		a.logf("warning: a person signs in as %s; this token shares that name, and stays when they leave", v.Name)
 	}
 	out := createdToken{Token: created.Token, Secret: secret}
 	if !v.Secret {
@@ -68,13 +72,17 @@ func (v *tokenCreateCmd) Run(a *app, c *client.Client) error {
 
 // hint returns what to type with the join code.
 func (v *tokenCreateCmd) hint() string {
+	within := "within an hour"
+	if v.Valid > 0 {
+		within = "within " + model.Seconds(int64(v.Valid/time.Second))
+	}
 	switch v.Role {
 	case "agent":
-		return "within an hour, run on the host " + v.Name + ": sudo rcd init CODE"
+		return within + ", run on the host " + v.Name + ": sudo rcd init CODE"
 	case "controller":
-		return "within an hour, run on up to two machines: sudo rcd init CODE"
+		return within + ", run on up to two machines: sudo rcd init CODE"
 	}
-	return "within an hour, " + v.Name + " logs in with: rc login CODE"
+	return within + ", " + v.Name + " logs in with: rc login CODE"
 }
 
 type tokenListCmd struct {
@@ -103,7 +111,10 @@ func (v *tokenRevokeCmd) Run(a *app, c *client.Client) error {
 	if err := c.RevokeToken(a.ctx, v.Token); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(tokens, v.revokesOwner); i >= 0 {
+	if name := admin.BlockedBy(tokens, v.Token); name != "" {
+		a.logf("%s is signed out everywhere, and blocked. To lift that, first end their sessions at the issuer, or a stolen login works again. Then run: rc issuer unblock %s", name, textfmt.ShellWord(name))
+		a.warnOfRemainingWork(a.cluster(c), name)
+	} else if i := slices.IndexFunc(tokens, v.revokesOwner); i >= 0 {
 		a.warnOfRemainingWork(a.cluster(c), tokens[i].Name)
 	}
 	if name := admin.NameWithoutTokens(tokens, v.Token); name != "" {

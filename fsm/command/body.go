@@ -366,6 +366,8 @@ type TokenCreate struct {
 	TTLMS int64      `cbor:"4,keyasint"` // lifetime of the token; 0: unlimited
 	Join  bool       `cbor:"5,keyasint"` // create a join code for such a token
 	By    string     `cbor:"6,keyasint"` // name of the administrator, for display
+
+	ValidMS int64 `cbor:"996,keyasint,omitempty"` // lifetime of the join code; 0: an hour
 }
 
 // TokenExchange exchanges a join code for a token. Repeating it changes nothing.

@@ -12,6 +12,12 @@ type GroupSet struct {
 	Hosts      []string `cbor:"5,keyasint"` // in any order
 	SetGuests  bool     `cbor:"6,keyasint"`
 	NoGuests   bool     `cbor:"7,keyasint"`
+
+	Add      []string `cbor:"997,keyasint,omitempty"` // members, after Members
+	Remove   []string `cbor:"998,keyasint,omitempty"`
+	SetClaim bool     `cbor:"999,keyasint,omitempty"`
+	Issuer   string   `cbor:"993,keyasint,omitempty"` // "": the only one
+	Claim    string   `cbor:"994,keyasint,omitempty"`
 }
 
 // GroupRemove deletes a group. Its hosts become common.

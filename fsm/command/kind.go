@@ -63,8 +63,13 @@ const (
 
 	KindResultsDelete Kind = 58
 
-	KindClockSet   Kind = 59
-	KindProblemSet Kind = 60
+	KindClockSet     Kind = 59
+	KindProblemSet   Kind = 60
+	KindIssuerSet    Kind = 61
+	KindIssuerRemove Kind = 62
+	KindSignIn       Kind = 63
+	KindPersonSet    Kind = 64
+	KindTokenUse     Kind = 65
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -168,6 +173,16 @@ func (k Kind) String() string {
 		return "group.remove"
 	case KindProblemSet:
 		return "problem.set"
+	case KindIssuerSet:
+		return "issuer.set"
+	case KindIssuerRemove:
+		return "issuer.remove"
+	case KindSignIn:
+		return "token.sign-in"
+	case KindPersonSet:
+		return "person.set"
+	case KindTokenUse:
+		return "token.use"
 	}
 	return "kind-" + strconv.Itoa(int(k))
 }
@@ -270,6 +285,16 @@ func newBody(k Kind) any {
 		return new(GroupRemove)
 	case KindProblemSet:
 		return new(ProblemSet)
+	case KindIssuerSet:
+		return new(IssuerSet)
+	case KindIssuerRemove:
+		return new(IssuerRemove)
+	case KindSignIn:
+		return new(SignIn)
+	case KindPersonSet:
+		return new(PersonSet)
+	case KindTokenUse:
+		return new(TokenUse)
 	}
 	return nil
 }
@@ -372,6 +397,16 @@ func kindOf(body any) (Kind, bool) {
 		return KindGroupRemove, true
 	case *ProblemSet:
 		return KindProblemSet, true
+	case *IssuerSet:
+		return KindIssuerSet, true
+	case *IssuerRemove:
+		return KindIssuerRemove, true
+	case *SignIn:
+		return KindSignIn, true
+	case *PersonSet:
+		return KindPersonSet, true
+	case *TokenUse:
+		return KindTokenUse, true
 	}
 	return 0, false
 }

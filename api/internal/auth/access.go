@@ -25,6 +25,7 @@ type Access struct {
 	tokens atomic.Pointer[Tokens] // of RC_TOKENS
 	table  func() *fsm.View
 	logger *slog.Logger
+	use    *Use
 
 	mu   sync.Mutex // guards the fields below
 	open map[*access]struct{}
@@ -42,6 +43,7 @@ type access struct {
 // table. table returns the current view of this controller; it must not block.
 func NewAccess(tokens Tokens, table func() *fsm.View, logger *slog.Logger) *Access {
 	a := &Access{table: table, logger: logger, open: map[*access]struct{}{}, refused: map[netip.Prefix]*refusals{}}
+	a.use = &Use{turn: make(chan struct{}, 1), pending: map[uint64]bool{}}
 	a.SetTokens(tokens)
 	return a
 }
@@ -76,6 +78,7 @@ func (a *Access) find(secret string, in func(view *fsm.View, hash []byte) *model
 	if row == nil || row.Expired(view.UptimeMS()) {
 		return Identity{}, false
 	}
+	a.use.note(view, row)
 	who := Named(row)
 	who.hash = string(sum[:])
 	return who, true
@@ -120,7 +123,11 @@ func (a *Access) invalid() (ends []func()) {
 			return runs
 		}
 		row := view.Token([]byte(who.hash))
-		return row != nil && !row.Expired(view.UptimeMS())
+		if row == nil || row.Expired(view.UptimeMS()) {
+			return false
+		}
+		a.use.note(view, row) // a session can last for months
+		return true
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -150,11 +157,18 @@ type refusals struct {
 	since   time.Time // when the log last showed it
 	count   int       // since then
 	delayed int
+
+	explained bool // the log has shown a reason since then
 }
 
 // Refused records a refused credential from an address, and waits before the caller may respond. It
 // returns false if the caller must close the connection without a response.
 func (a *Access) Refused(ctx context.Context, address string) bool {
+	return RefusedFor(ctx, a, address, "")
+}
+
+// RefusedFor is Access.Refused with a reason for the log.
+func RefusedFor(ctx context.Context, a *Access, address, reason string) bool {
 	from, now := network(address), time.Now()
 	a.mu.Lock()
 	r := a.refused[from]
@@ -171,8 +185,12 @@ func (a *Access) Refused(ctx context.Context, address string) bool {
 			r = &refusals{}
 			a.refused[from] = r
 		}
-		r.since, r.count = now, 0
+		r.since, r.count, r.explained = now, 0, false
 		a.logger.Warn("refused a credential", "address", address, "earlier", earlier)
+	}
+	if reason != "" && !r.explained {
+		r.explained = true
+		a.logger.Warn("refused a sign-in", "address", address, "reason", reason)
 	}
 	r.count++
 	wait, closes := r.count > freeRefusals, r.delayed >= maxDelayed

@@ -30,5 +30,12 @@ var TokenListing = table.Listing[wire.Token]{
 		}},
 		{Heading: "CREATED", In: table.WideOnly, Cell: func(t wire.Token) string { return t.CreatedAt.Local().Format(time.DateTime) }},
 		{Heading: "BY", In: table.WideOnly, Cell: func(t wire.Token) string { return human.Clean(t.CreatedBy) }},
+		{Heading: "LAST USED", In: table.AllTables, Cell: func(t wire.Token) string { return t.LastUsed }},
+		{Heading: "SIGN-IN", In: table.AllTables, Cell: func(t wire.Token) string {
+			if t.BesideSignIn {
+				return "bypassed"
+			}
+			return t.Issuer
+		}},
 	},
 }

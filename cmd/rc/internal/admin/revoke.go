@@ -36,9 +36,14 @@ func MembershipWarnings(name string, groups []wire.Group) (warnings []string) {
 		if len(others) == len(g.Members) {
 			continue
 		}
+		const shortList = 5 // which also works with older controllers
+		change := "--remove " + textfmt.ShellWord(name)
+		if len(others) <= shortList {
+			change = "--members " + textfmt.ShellWord(strings.Join(others, ","))
+		}
 		warnings = append(warnings, fmt.Sprintf(
-			"%s stays a member of %s, as does anyone who gets that name later. Remove it: rc group set %s --members %s",
-			name, g.Name, textfmt.ShellWord(g.Name), textfmt.ShellWord(strings.Join(others, ","))))
+			"%s stays a member of %s, as does anyone who gets that name later. Remove it: rc group set %s %s",
+			name, g.Name, textfmt.ShellWord(g.Name), change))
 	}
 	return warnings
 }

@@ -70,11 +70,11 @@ var GroupListing = table.Listing[wire.Group]{
 			return textfmt.Count(len(g.Foreign), "job")
 		}},
 		{Heading: "HOSTS", In: table.AllTables, Cell: func(g wire.Group) string { return strings.Join(g.Hosts, ",") }},
-		{Heading: "MEMBERS", In: table.AllTables, Cell: func(g wire.Group) string { return strings.Join(g.Members, ",") }},
+		{Heading: "MEMBERS", In: table.AllTables, Cell: func(g wire.Group) string { return strings.Join(g.AllMembers(), ",") }},
 	},
 	Short: func(g wire.Group) (map[string]string, string) {
-		return map[string]string{"HOSTS": strconv.Itoa(len(g.Hosts)), "MEMBERS": strconv.Itoa(len(g.Members))},
-			"hosts: " + listText(g.Hosts) + "; members: " + listText(g.Members)
+		return map[string]string{"HOSTS": strconv.Itoa(len(g.Hosts)), "MEMBERS": strconv.Itoa(len(g.AllMembers()))},
+			"hosts: " + listText(g.Hosts) + "; members: " + listText(g.AllMembers())
 	},
 }
 
@@ -88,6 +88,9 @@ func PrintGroup(w io.Writer, g *wire.Group, now time.Time) error {
 	}
 	table.PrintWrapped(w, "group    ", human.Clean(g.Name))
 	table.PrintWrapped(w, "members  ", listText(g.Members))
+	if g.Claim != "" {
+		table.PrintWrapped(w, "claim    ", human.Clean(g.Claim+" at "+g.Issuer+"; members by it: ")+listText(g.SignedIn))
+	}
 	table.PrintWrapped(w, "hosts    ", listText(g.Hosts))
 	table.PrintWrapped(w, "guests   ", guests)
 	for _, note := range groupNotes(g) {
@@ -119,7 +122,7 @@ func groupNotes(g *wire.Group) (notes []string) {
 	if len(g.WithoutToken) > 0 {
 		notes = append(notes, withoutToken(g.WithoutToken...))
 	}
-	if len(g.Members) == 0 && len(g.Hosts) > 0 {
+	if len(g.Members) == 0 && g.Claim == "" && len(g.Hosts) > 0 {
 		notes = append(notes, "the group has no members, so no user can run an ordinary job on its hosts")
 	}
 	return notes

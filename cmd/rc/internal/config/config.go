@@ -76,6 +76,9 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 	o.Controllers, o.Token, o.Pin = conf.Controllers, conf.Token, conf.Pin
 	stored := login.NewUpdater(conf.Env, conf.Pin, conf.Controllers)
 	o.PinChanged, o.ControllersChanged = stored.SetPin, stored.SetControllers
+	if conf.Env != nil {
+		o.LoginsFile = login.LoginsPath(conf.Env)
+	}
 	if o.Clock == nil {
 		o.Clock = conf.Clock
 	}

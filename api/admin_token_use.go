@@ -1,0 +1,69 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"time"
+
+	"rcd/api/internal/auth"
+	"rcd/fsm/command"
+	"rcd/internal/clock"
+	"rcd/model"
+)
+
+// pathTokenUse is where followers report to the leader. Clients cannot reach it.
+const pathTokenUse = "/v1/tokens/use"
+
+type tokenUse struct {
+	Tokens []uint64 `json:"tokens"`
+}
+
+// RecordTokenUse stores the day of the use of tokens at this controller, once a minute and until ctx ends.
+func RecordTokenUse(ctx context.Context, config Config, backend Backend) {
+	s := newServer(config, backend)
+	for clock.Sleep(ctx, time.Minute) == nil {
+		if used := auth.UseOf(s.Access).Pending(); len(used) > 0 && s.reportUse(ctx, tokenUse{used}) {
+			auth.UseOf(s.Access).Forget(used)
+		}
+	}
+}
+
+// reportUse reports whether the leader has recorded a use.
+func (s *server) reportUse(ctx context.Context, in tokenUse) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestDeadline)
+	defer cancel()
+	leader := s.backend.Leader()
+	if leader.Self || leader.ID == "" {
+		_, err := s.recordUse(ctx, nil, in)
+		return err == nil
+	}
+	body, _ := json.Marshal(in) // it has only numbers
+	c := &call{who: Identity{Role: model.RoleController, Scope: s.NodeID}, method: http.MethodPost, path: pathTokenUse, body: body}
+	rep, err := s.forward(ctx, leader, c, time.Now().Add(requestDeadline))
+	return err == nil && rep.status == http.StatusOK
+}
+
+// recordUse writes only for tokens that have no record of today, also if several controllers report one.
+func (s *server) recordUse(ctx context.Context, _ *call, in tokenUse) (any, error) {
+	done, err := auth.UseOf(s.Access).Turn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	var b command.TokenUse
+	for _, t := range v.Tokens() {
+		if t.UsedDay != auth.Day(v.now) && slices.Contains(in.Tokens, t.Number) {
+			b.Tokens = append(b.Tokens, t.Number)
+		}
+	}
+	if len(b.Tokens) > 0 {
+		_, err = s.proposeBoth(ctx, new(call), command.Request{}, command.Request{}, &b)
+	}
+	return nil, err
+}

@@ -1,0 +1,171 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/api/internal/auth"
+	"rcd/fsm/command"
+	"rcd/internal/progress"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// Issuers contacts providers of OpenID Connect.
+type Issuers interface {
+	// Check returns an error unless the provider describes itself as this issuer.
+	Check(ctx context.Context, issuer *model.Issuer) error
+	// Verify returns what a valid ID token states, with the claims that have these names. An error other than
+	// ErrIssuerUnavailable is the reason for a refusal.
+	Verify(ctx context.Context, issuer *model.Issuer, in wire.SignInRequest, names []string) (Claims, error)
+}
+
+// Claims are what an issuer has stated about a person.
+type Claims struct {
+	Subject, Name string
+	IssuedAt      time.Time
+	Values        []string // as CLAIM=VALUE
+}
+
+// ErrIssuerUnavailable means that an issuer has not responded as it must.
+var ErrIssuerUnavailable = errors.New("the controller cannot use the issuer")
+
+// issuerWithin is how long the requests to an issuer can extend the deadline of a call.
+const issuerWithin = 20 * time.Second
+
+func (s *server) signInRoutes() []route {
+	return []route{{
+		pattern: "GET /v1/sign-in/{id}", plain: s.handleAnonymous(s.showProvider), edge: true,
+		summary: "Show where the people of an issuer get an ID token.", response: wire.Provider{},
+		codes: []command.Code{wire.CodeNotFound, wire.CodeNoLeader},
+	}, {
+		pattern: "POST /v1/sign-in/{id}", write: change(s.signIn), anonymous: true, unlogged: true,
+		summary: "Exchange an ID token of an issuer for a token with the role client, or extend that token. It can be repeated.",
+		request: wire.SignInRequest{}, response: wire.SignedIn{},
+		codes: []command.Code{wire.CodeNotFound, wire.CodeForbidden, wire.CodeIssuerUnavailable, command.NameTaken, command.SignInBlocked, command.LimitExceeded},
+	}}
+}
+
+// handleAnonymous serves a caller without a token. Its connection keeps the limits of such callers.
+func (s *server) handleAnonymous(h handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		// A forwarded request needs a role and a scope. These own nothing.
+		if err := h(w, r, Identity{Role: model.RoleCaller, Scope: "sign-in", Address: addressOf(r.RemoteAddr)}); err != nil {
+			s.fail(w, r, err)
+		}
+	}
+}
+
+func noIssuer(name string) error {
+	return refuse(wire.CodeNotFound, "the cluster has no issuer %q; an administrator sees the present ones and their links with: rc issuer", oneLine(name, maxShownText))
+}
+
+func (s *server) showProvider(w http.ResponseWriter, r *http.Request, _ Identity) error {
+	v, err := s.viewWithin(r.Context(), statusWithin, ReadOptions{})
+	if err != nil {
+		return refuse(wire.CodeNoLeader, "this controller has no leader; try again")
+	}
+	issuer := v.Issuer(r.PathValue("id"))
+	if issuer == nil {
+		return noIssuer(r.PathValue("id"))
+	}
+	return s.send(w, reply{status: http.StatusOK, body: providerOf(issuer)})
+}
+
+func (s *server) signIn(ctx context.Context, c *call, in wire.SignInRequest) (any, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	b, name, err := s.admitSignIn(ctx, v, c.target, in)
+	if err != nil {
+		auth.RefusedFor(ctx, s.Access, c.who.Address, err.Error())
+		return nil, err
+	}
+	by := call{} // without a caller, the audit list omits it
+	if !in.Refresh || v.PersonWith(b.Subject) == nil {
+		by.who = Identity{Role: model.RoleClient, Name: name, Address: c.who.Address}
+	}
+	_, err = s.proposeBoth(ctx, &by, command.Request{}, command.Request{}, b)
+	c.index = by.index
+	return wire.SignedIn{Name: name, TTLSeconds: b.TTLMS / 1000, Addresses: s.backend.Cluster().Addresses}, err
+}
+
+// admitSignIn returns the command for a request and the person's name. A refusal does not reach the log of Raft.
+func (s *server) admitSignIn(ctx context.Context, v *view, issuerName string, in wire.SignInRequest) (*command.SignIn, string, error) {
+	issuer := v.Issuer(issuerName)
+	if issuer == nil || s.Issuers == nil {
+		return nil, "", noIssuer(issuerName)
+	}
+	var ofGroups []string
+	for _, g := range v.Groups() {
+		if g.Issuer == issuer.Name {
+			ofGroups = append(ofGroups, g.Claim)
+		}
+	}
+	claims, err := s.verify(ctx, issuer, in, ofGroups)
+	if err != nil {
+		return nil, "", err
+	}
+	b := &command.SignIn{
+		Name: oneLine(claims.Name, maxSummary), Issuer: issuer.Name, Subject: model.SubjectAt(issuer.URL, claims.Subject),
+		TTLMS:  (model.SignInLifetime - max(time.Since(claims.IssuedAt), 0)).Milliseconds(),
+		Claims: slices.DeleteFunc(ofGroups, func(claim string) bool { return !slices.Contains(claims.Values, claim) }),
+	}
+	if b.Hash, err = hashIn(in.Hash); err != nil {
+		return nil, "", err
+	}
+	if in.EarlierToken != "" {
+		sum := sha256.Sum256([]byte(in.EarlierToken))
+		if v.Token(sum[:]) != nil {
+			b.Earlier = sum[:]
+		}
+	}
+	name, result := v.PreviewSignIn(b)
+	if result.Code == command.NameTaken {
+		result.Message += fmt.Sprintf("; if it is yours, sign in where your earlier login works. Or an administrator gives you a name: rc issuer bind NAME --issuer %s --subject=%s",
+			issuer.Name, textfmt.ShellWord(claims.Subject))
+	}
+	if refused := rejected(result); refused != nil {
+		return nil, "", refused
+	}
+	if in.Name != "" && in.Name != name {
+		return nil, "", refuse(wire.CodeUnauthorized, "the ID token is that of %s now; sign in again with: rc login", name)
+	}
+	return b, name, nil
+}
+
+// verify returns the claims of a person who meets the conditions of an issuer.
+func (s *server) verify(ctx context.Context, issuer *model.Issuer, in wire.SignInRequest, ofGroups []string) (Claims, error) {
+	defer progress.Busy(ctx, issuerWithin)()
+	var names []string
+	for _, condition := range slices.Concat(issuer.Require, ofGroups) {
+		name, _, _ := strings.Cut(condition, "=")
+		names = append(names, name)
+	}
+	claims, err := s.Issuers.Verify(ctx, issuer, in, names)
+	if errors.Is(err, ErrIssuerUnavailable) {
+		return claims, refuse(wire.CodeIssuerUnavailable, "%s; try again later, or tell an administrator", textfmt.Ellipsis(err.Error(), reasonBytes))
+	} else if err != nil {
+		return claims, refuse(wire.CodeUnauthorized, "the ID token was refused: %s", textfmt.Ellipsis(err.Error(), reasonBytes))
+	}
+	for _, name := range names[:len(issuer.Require)] {
+		accepted := slices.DeleteFunc(slices.Clone(issuer.Require), func(condition string) bool { return !strings.HasPrefix(condition, name+"=") })
+		if !slices.ContainsFunc(accepted, func(condition string) bool { return slices.Contains(claims.Values, condition) }) {
+			return claims, refuse(wire.CodeForbidden, "this cluster requires %s, which %s does not state for %s; ask its administrators",
+				strings.Join(accepted, " or "), issuer.URL, cmp.Or(oneLine(claims.Name, maxShownText), "you"))
+		}
+	}
+	return claims, nil
+}
+
+// reasonBytes cuts a reason that may quote a token or the response of an issuer.
+const reasonBytes = 400

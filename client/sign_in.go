@@ -1,0 +1,66 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+
+	"rcd/wire"
+)
+
+// Issuers returns the providers of OpenID Connect whose people can sign in.
+func (c *Client) Issuers(ctx context.Context) ([]wire.Issuer, error) {
+	list, err := get[[]wire.Issuer](ctx, c, "/v1/issuers")
+	if err != nil {
+		return nil, needsIssuers(err)
+	}
+	return *list, nil
+}
+
+// SetIssuer creates or replaces an issuer; for admins.
+func (c *Client) SetIssuer(ctx context.Context, name string, in wire.IssuerRequest) (*wire.Issuer, error) {
+	issuer, err := change[wire.Issuer](ctx, c, http.MethodPut, "/v1/issuers/"+url.PathEscape(name), in)
+	return issuer, needsIssuers(err)
+}
+
+// RemoveIssuer removes an issuer and revokes its tokens; for admins.
+func (c *Client) RemoveIssuer(ctx context.Context, name string) error {
+	return c.change(ctx, http.MethodDelete, "/v1/issuers/"+url.PathEscape(name), nil)
+}
+
+// People returns the names that are bound to accounts at issuers; for admins.
+func (c *Client) People(ctx context.Context) ([]wire.Person, error) {
+	list, err := get[[]wire.Person](ctx, c, "/v1/people")
+	if err != nil {
+		return nil, needsIssuers(err)
+	}
+	return *list, nil
+}
+
+// SetPerson binds, confirms or unblocks a name; for admins.
+func (c *Client) SetPerson(ctx context.Context, name string, in wire.PersonRequest) error {
+	return c.change(ctx, http.MethodPatch, "/v1/people/"+url.PathEscape(name), in)
+}
+
+// needsIssuers explains the 404 of a route that has none of its own.
+func needsIssuers(err error) error {
+	if refused, ok := errors.AsType[*APIError](err); ok && refused.Status == http.StatusNotFound {
+		refused.Message = "issuers need a newer version of rcd; upgrade all controllers, see: rc version"
+	}
+	return err
+}
+
+// Provider returns where the people of an issuer get an ID token. It needs no token.
+func (c *Client) Provider(ctx context.Context, issuer string) (*wire.Provider, error) {
+	return get[wire.Provider](ctx, c, "/v1/sign-in/"+url.PathEscape(issuer))
+}
+
+// SignIn exchanges an ID token for a token with the hash of NewSecret, or extends that. It needs no token.
+func (c *Client) SignIn(ctx context.Context, issuer string, in wire.SignInRequest) (*wire.SignedIn, error) {
+	out, err := change[wire.SignedIn](ctx, c, http.MethodPost, "/v1/sign-in/"+url.PathEscape(issuer), in)
+	if err == nil {
+		out.Addresses = c.UsableAddresses(out.Addresses)
+	}
+	return out, err
+}

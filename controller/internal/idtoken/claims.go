@@ -1,0 +1,93 @@
+package idtoken
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/model"
+)
+
+type claims map[string]json.RawMessage
+
+// object returns a claim that contains others, or nil.
+func (c claims) object(name string) (inner claims) {
+	_ = json.Unmarshal(c[name], &inner) // other types contain nothing
+	return inner
+}
+
+// values returns the texts of a claim or of its elements, and whether it exists. A dot can lead into an object.
+func (c claims) values(name string) (texts []string, found bool) {
+	raw, found := c[name]
+	if outer, rest, nested := strings.Cut(name, "."); !found && nested {
+		return c.object(outer).values(rest)
+	}
+	var list []json.RawMessage
+	if found && json.Unmarshal(raw, &list) != nil {
+		list = []json.RawMessage{raw}
+	}
+	for _, element := range list {
+		text := string(element)
+		_ = json.Unmarshal(element, &text) // true and numbers stay as they are
+		texts = append(texts, text)
+	}
+	return texts, list != nil
+}
+
+func (c claims) is(name, value string) bool {
+	values, _ := c.values(name)
+	return slices.Equal(values, []string{value})
+}
+
+// overflows reports whether the issuer has left out a claim because of its size.
+func (c claims) overflows(name string) bool {
+	return c.object("_claim_names")[name] != nil || name == "groups" && c.is("hasgroups", "true")
+}
+
+// sources are the claims of an ID token, and the request for those that it lacks.
+type sources struct {
+	token    claims
+	userInfo func() (claims, error)
+}
+
+var errUnverified = errors.New("the issuer has not verified your address; verify it there")
+
+func (s sources) values(name string) (_ []string, err error) {
+	from := s.token
+	if _, found := from.values(name); !found || name == "email" && from["email_verified"] == nil {
+		if from, err = s.userInfo(); err != nil && !s.token.overflows(name) {
+			return nil, err
+		}
+	}
+	values, found := from.values(name)
+	switch {
+	case !found && (s.token.overflows(name) || from.overflows(name)):
+		return nil, fmt.Errorf("the issuer has left out the claim %s, because you have too many values; its administrators can limit the claim to those that rc needs", name)
+	case name == "email" && !from.is("email_verified", "true"):
+		return nil, errUnverified
+	}
+	return values, nil
+}
+
+// name returns the name of the person. If people can edit it, an address in it must be their verified one.
+func (s sources) name(issuer *model.Issuer) (string, error) {
+	names, err := s.values(issuer.NameClaim)
+	if err != nil {
+		return "", err
+	}
+	if len(names) != 1 {
+		return "", fmt.Errorf("the claim %s has no single name; an administrator can correct --name-claim or add a --scope", issuer.NameClaim)
+	}
+	if strings.Contains(names[0], "@") && !issuer.FixedNames {
+		addresses, err := s.values("email")
+		if err != nil {
+			return "", err
+		}
+		if len(addresses) != 1 || !strings.EqualFold(addresses[0], names[0]) {
+			return "", errUnverified
+		}
+	}
+	return names[0], nil
+}

@@ -1,0 +1,139 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// This file decides who has a name. A name owns jobs, files and a Unix account, so no sign-in gets one that was in use.
+
+// Person returns the person who is bound to a name, or nil.
+func (v *View) Person(name string) *model.Person {
+	if p := v.people.get(name); p != nil && p.Subject != "" {
+		return p
+	}
+	return nil
+}
+
+// People returns those who are bound to a name, by name. The caller owns the slice.
+func (v *View) People() []*model.Person {
+	return slices.DeleteFunc(v.people.all(), func(p *model.Person) bool { return p.Subject == "" })
+}
+
+// PersonWith returns the person with a result of model.SubjectAt, or nil.
+func (v *View) PersonWith(subject string) *model.Person {
+	for _, p := range v.people.scan {
+		if p.Subject == subject && subject != "" {
+			return p
+		}
+	}
+	return nil
+}
+
+// IsSelfChosen reports whether a person may have chosen a name, so that it proves no Unix account.
+func (v *View) IsSelfChosen(name string) bool {
+	p := v.people.get(name)
+	return p != nil && p.Issuer != "" && !p.Vouched && !p.Fixed
+}
+
+// eachUsedName calls use with the names in all records, many of them repeatedly.
+func (v *View) eachUsedName(use func(string)) {
+	use("root") // the administrators of a controller's machine need no token
+	use("rcd")
+	for _, row := range v.tokens.scan {
+		use(row.Name)
+	}
+	for _, j := range v.jobs.scan {
+		use(j.Submitter)
+	}
+	for _, s := range v.services.scan {
+		use(s.Spec.Submitter)
+	}
+	for _, u := range v.usage.scan {
+		if u.By == model.UsageByUser {
+			use(u.Name)
+		}
+	}
+	for _, record := range v.audit.scan {
+		c, _ := command.Decode(record.Command) // dispatchAndRecord has encoded it
+		use(c.Caller.Name)
+		switch b := c.Body.(type) {
+		case *command.TokenCreate:
+			use(b.Name)
+		case *command.TokenRevoke:
+			use(b.Target)
+		}
+	}
+}
+
+// reserveName keeps a name taken after its records are gone, if the cluster has ever had an issuer.
+func (t *txn) reserveName(name string) {
+	if t.issuers.len()+t.people.len() > 0 && isPlainName(name) && t.people.get(name) == nil {
+		t.people.put(model.Person{Name: name})
+	}
+}
+
+// isTaken ignores case, as some user databases do. A member of a group may not have come yet, so only
+// an issuer with fixed names can give that name.
+func (v *View) isTaken(name string, issuer *model.Issuer) (taken bool) {
+	same := func(other string) bool { return strings.EqualFold(name, other) }
+	v.eachUsedName(func(other string) { taken = taken || same(other) })
+	for other := range v.people.scan {
+		taken = taken || same(other)
+	}
+	for _, g := range v.groups.scan {
+		taken = taken || !issuer.FixedNames && slices.ContainsFunc(g.Members, same)
+	}
+	return taken
+}
+
+// block ends the sign-ins of a person, and refuses further ones. It reports whether the name is bound.
+func (t *txn) block(name string) bool {
+	p := t.Person(name)
+	if p != nil {
+		row := *p
+		row.Blocked = true
+		t.people.put(row)
+		t.keepSignIns(name, 0)
+	}
+	return p != nil
+}
+
+func (t *txn) personSet(b *command.PersonSet) outcome {
+	old, other := t.Person(b.Name), t.PersonWith(b.Subject)
+	switch {
+	case badTokenName(b.Name):
+		return reject(command.BadRequest, tokenNameInvalid)
+	case b.Subject == "" && old == nil:
+		return reject(command.NotFound, "nobody has signed in as %s; see: rc issuer people", b.Name)
+	case b.Subject == "" || old != nil && old.Subject == b.Subject:
+	case t.Issuer(b.Issuer) == nil:
+		return noIssuer(b.Issuer)
+	case old != nil && !b.Replace:
+		return reject(command.NameTaken, "%s is bound to another subject; to give this one the name with its jobs and files, add --replace", b.Name)
+	case other != nil && !b.Replace:
+		return reject(command.NameTaken, "this subject has the name %s; to take that name and its files from it, add --replace", other.Name)
+	default:
+		t.unbind(old)
+		t.unbind(other)
+		blocked := old != nil && old.Blocked || other != nil && other.Blocked
+		old = &model.Person{Name: b.Name, Subject: b.Subject, Issuer: b.Issuer, Blocked: blocked}
+	}
+	row := *old
+	row.Vouched, row.Blocked = row.Vouched || b.Vouch, row.Blocked && !b.Unblock
+	t.people.put(row)
+	return outcome{}
+}
+
+// unbind leaves the name of a person taken. p can be nil.
+func (t *txn) unbind(p *model.Person) {
+	if p != nil {
+		row := *p
+		row.Subject = ""
+		t.people.put(row)
+		t.keepSignIns(p.Name, 0)
+	}
+}

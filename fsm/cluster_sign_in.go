@@ -1,0 +1,107 @@
+package fsm
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"slices"
+	"strings"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+// PreviewSignIn returns the name that a sign-in would get, or its refusal.
+func (v *View) PreviewSignIn(b *command.SignIn) (string, command.Result) {
+	p, a := v.personFor(b)
+	return p.Name, a.Result
+}
+
+// personFor returns the row of the person who signs in, which may be new.
+func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
+	p = model.Person{Name: b.Name, Subject: b.Subject}
+	switch issuer, known := v.Issuer(b.Issuer), v.PersonWith(b.Subject); {
+	case issuer == nil:
+		return p, noIssuer(b.Issuer)
+	case known != nil && known.Blocked:
+		return p, reject(command.SignInBlocked, "an administrator has revoked the access of %s, and can lift that with: rc issuer unblock %[1]s", known.Name)
+	case known != nil:
+		p = *known
+	case len(v.People()) >= model.MaxPeople:
+		return p, reject(command.LimitExceeded, "%d people have signed in, which is the limit; ask an administrator for a join code", model.MaxPeople)
+	case v.Person(b.Name) == nil && v.provesName(b.Earlier, b.Name):
+		p.Vouched = true
+	case !isPlainName(b.Name):
+		return p, reject(command.NameTaken, "%q cannot be a name, which has only ASCII letters, digits and . _ - + @", short(b.Name))
+	case v.isTaken(b.Name, issuer):
+		return p, reject(command.NameTaken, "the name %s is taken", b.Name)
+	}
+	old := v.tokens.get(string(b.Hash))
+	if len(b.Hash) != sha256.Size || old != nil && (old.Name != p.Name || old.Issuer != b.Issuer) {
+		return p, reject(command.BadRequest, "the hash of the secret is not a SHA-256, or already in use; generate a new secret")
+	}
+	if b.Subject == "" || b.TTLMS <= 0 || b.TTLMS > model.SignInLifetime.Milliseconds() {
+		return p, reject(command.BadRequest, "the sign-in has no subject or an invalid lifetime; sign in again")
+	}
+	return p, outcome{}
+}
+
+// provesName reports whether the token with a hash can submit jobs under a name.
+func (v *View) provesName(hash []byte, name string) bool {
+	t := v.Token(hash)
+	return t != nil && t.Name == name && !t.Expired(v.UptimeMS()) && (t.Role == model.RoleClient || t.Role == model.RoleAdmin)
+}
+
+// isPlainName excludes names that look like another one, or that a shell or a list would split.
+func isPlainName(name string) bool {
+	return !badTokenName(name) && isGroupName(strings.NewReplacer("@", ".", "+", ".").Replace(name))
+}
+
+func (t *txn) signIn(b *command.SignIn) outcome {
+	p, a := t.personFor(b)
+	if a.Code != command.OK {
+		return a
+	}
+	if old := t.Token(b.Hash); old != nil {
+		row := *old
+		row.ExpiryUptimeMS = max(row.ExpiryUptimeMS, t.UptimeMS()+b.TTLMS)
+		t.tokens.put(row)
+	} else if a := t.addToken(model.Token{Hash: b.Hash, Name: p.Name, Role: model.RoleClient, Issuer: b.Issuer}, b.TTLMS); a.Code != command.OK {
+		return a
+	}
+	t.keepSignIns(p.Name, model.MaxSignIns)
+	p.Issuer, p.SeenMS = b.Issuer, t.NowMS()
+	p.Fixed = p.Fixed || t.Issuer(b.Issuer).FixedNames && b.Name == p.Name
+	t.people.put(p)
+	for _, g := range t.Groups() {
+		row := *g
+		row.SignedIn = withMember(g.SignedIn, p.Name, g.Issuer == b.Issuer && slices.Contains(b.Claims, g.Claim))
+		if len(row.SignedIn) != len(g.SignedIn) {
+			t.changeGroups(func() { t.groups.put(row) })
+			t.emit(command.Event{Kind: command.EventSettings, Reason: "group " + g.Name + " has followed its claim"})
+		}
+	}
+	return outcome{}
+}
+
+// keepSignIns deletes the signed-in tokens of a name, except the n that last longest.
+func (t *txn) keepSignIns(name string, n int) {
+	own := slices.DeleteFunc(t.Tokens(), func(row *model.Token) bool { return row.Name != name || row.Issuer == "" })
+	slices.SortStableFunc(own, func(a, b *model.Token) int { return cmp.Compare(a.ExpiryUptimeMS, b.ExpiryUptimeMS) })
+	for _, row := range own[:max(len(own)-n, 0)] {
+		t.tokens.remove(string(row.Hash))
+	}
+}
+
+// ageSignIns counts a time without a leader, which uptime does not include, against signed-in tokens.
+func (t *txn) ageSignIns(ms int64) {
+	for _, old := range t.tokens.all() {
+		if old.Issuer != "" && ms > 0 {
+			row := *old
+			if row.ExpiryUptimeMS -= ms; row.ExpiryUptimeMS > t.UptimeMS() {
+				t.tokens.put(row)
+			} else {
+				t.tokens.remove(string(row.Hash))
+			}
+		}
+	}
+}

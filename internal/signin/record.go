@@ -1,0 +1,150 @@
+package signin
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/oauth2"
+
+	"rcd/internal/clock"
+	"rcd/internal/durable"
+	"rcd/internal/filelock"
+	"rcd/wire"
+)
+
+const (
+	// refreshAfter leaves most of a token's lifetime for an outage of the provider.
+	refreshAfter = time.Hour
+	// retryAfter keeps such an outage from delaying each command.
+	retryAfter = 10 * time.Minute
+	// margin is how long before the end of a token each use tries a refresh.
+	margin   = 5 * time.Minute
+	lockPoll = 50 * time.Millisecond
+)
+
+// Record is what the refresh of one token needs. It has a file of its own, because older versions of rc
+// rewrite the file of logins without a lock and without unknown keys.
+type Record struct {
+	Issuer  string    `json:"issuer"` // its name in the cluster
+	URL     string    `json:"url"`
+	Name    string    `json:"name"`
+	Hash    string    `json:"hash"` // of the token of rc
+	Refresh string    `json:"refresh_token"`
+	Due     time.Time `json:"due"`
+	Expires time.Time `json:"expires"`
+}
+
+// Path returns the place of the record of a token, beside the file of logins.
+func Path(logins, token string) string {
+	sum := sha256.Sum256([]byte(token))
+	return filepath.Join(filepath.Dir(logins), "sign-in-"+hex.EncodeToString(sum[:8])+".json")
+}
+
+// Read reads a record.
+func Read(path string) (r Record, _ error) {
+	data, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(data, &r)
+	}
+	return r, err
+}
+
+// Sweep deletes the records of other tokens than these, once no running command has extended them for a week.
+func Sweep(logins string, tokens []string) {
+	entries, _ := os.ReadDir(filepath.Dir(logins)) // the next login tries again
+	for _, e := range entries {
+		path := filepath.Join(filepath.Dir(logins), e.Name())
+		if !strings.HasPrefix(e.Name(), "sign-in-") || slices.ContainsFunc(tokens, func(token string) bool { return Path(logins, token) == path }) {
+			continue
+		}
+		if r, err := Read(path); err == nil && r.Hash != "" && time.Since(r.Expires) > 7*24*time.Hour {
+			_, _ = os.Remove(path), os.Remove(path+".lock")
+		}
+	}
+}
+
+func (r *Record) write(path string) error {
+	data, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(path, data, 0o600)
+}
+
+// Store writes the record of a token that the cluster has just created or extended.
+func (r *Record) Store(path string, in *wire.SignedIn) error {
+	now, ttl := time.Now().Round(0), time.Duration(in.TTLSeconds)*time.Second // the monotonic clock stops during sleep
+	r.Name = cmp.Or(r.Name, in.Name)
+	r.Due, r.Expires = now.Add(min(refreshAfter, ttl/2)), now.Add(ttl)
+	return r.write(path)
+}
+
+// IsDue reports whether it is time for Renew.
+func (r *Record) IsDue() bool { return time.Now().After(r.Due) || time.Until(r.Expires) < margin }
+
+// Cluster is the part of a client that a refresh needs.
+type Cluster interface {
+	Provider(ctx context.Context, issuer string) (*wire.Provider, error)
+	SignIn(ctx context.Context, issuer string, in wire.SignInRequest) (*wire.SignedIn, error)
+}
+
+// Renew extends the token, unless another process has done that since r was read. It updates r.
+func (r *Record) Renew(ctx context.Context, path string, cluster Cluster) error {
+	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lock.Close() }()
+	for !filelock.Try(lock) {
+		if err := clock.Sleep(ctx, lockPoll); err != nil {
+			return fmt.Errorf("another rc is refreshing it: %w", err)
+		}
+	}
+	stored, err := Read(path) // a refresh token may work only once
+	if err != nil {
+		return err
+	}
+	changed := !stored.Due.Equal(r.Due)
+	if *r = stored; changed && !r.IsDue() {
+		return nil
+	}
+	r.Due = time.Now().Round(0).Add(retryAfter)
+	if err := r.write(path); err != nil { // also so that a full disk does not cost the refresh token
+		return err
+	}
+	return r.refresh(ctx, path, cluster)
+}
+
+func (r *Record) refresh(ctx context.Context, path string, cluster Cluster) error {
+	from, err := cluster.Provider(ctx, r.Issuer)
+	if err != nil {
+		return err
+	}
+	if r.Refresh == "" || from.URL != r.URL {
+		return fmt.Errorf("%w a refresh, or was replaced", ErrRefused)
+	}
+	p, err := Discover(ctx, from)
+	if err != nil {
+		return err
+	}
+	// A cancelled request could lose the next refresh token.
+	tokens, err := tokensOf(p.config.TokenSource(p.context(context.WithoutCancel(ctx)), &oauth2.Token{RefreshToken: r.Refresh}).Token())
+	r.Refresh = cmp.Or(tokens.Refresh, r.Refresh)
+	if err := cmp.Or(r.write(path), err); err != nil {
+		return err
+	}
+	in, err := cluster.SignIn(ctx, r.Issuer, wire.SignInRequest{Hash: r.Hash, IDToken: tokens.ID, AccessToken: tokens.Access, Refresh: true, Name: r.Name})
+	if err != nil {
+		return err
+	}
+	return r.Store(path, in)
+}

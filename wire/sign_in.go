@@ -1,0 +1,81 @@
+package wire
+
+import "time"
+
+// CodeIssuerUnavailable means that the leader has no valid response from an issuer.
+const CodeIssuerUnavailable = "issuer_unavailable"
+
+// Provider is the response to GET /v1/sign-in/{id}: what a client needs to get an ID token.
+type Provider struct {
+	URL    string   `json:"url"`
+	Client string   `json:"client"`           // the ID of a public client
+	Scopes []string `json:"scopes,omitempty"` // beyond openid, profile, email and offline_access
+	CA     string   `json:"ca,omitempty"`     // certificates in PEM; omitted: those of the system
+}
+
+// IssuerRequest is the body of PUT /v1/issuers/{id}.
+type IssuerRequest struct {
+	Provider
+	NameClaim string `json:"name_claim"`
+	// Require has conditions as CLAIM=VALUE. A person needs one of the values of each claim.
+	Require []string `json:"require"`
+	// FixedNames declares that people cannot edit NameClaim.
+	FixedNames bool `json:"fixed_names,omitempty"`
+}
+
+// Issuer is a provider of OpenID Connect whose people can sign in.
+type Issuer struct {
+	Name string `json:"name"`
+	IssuerRequest
+	Link string `json:"link"` // for rc login; it has no secret
+}
+
+// SignInRequest is the body of POST /v1/sign-in/{id}.
+type SignInRequest struct {
+	Hash        string `json:"hash"` // SHA-256 of the secret of the token to create or extend
+	IDToken     string `json:"id_token"`
+	AccessToken string `json:"access_token,omitempty"` // for the claims that only UserInfo has
+	// EarlierToken is a token of rc that proves that a taken name is the person's.
+	EarlierToken string `json:"earlier_token,omitempty"`
+	Refresh      bool   `json:"refresh,omitempty"` // the audit list omits it
+	Name         string `json:"name,omitempty"`    // that the token has had; another person is refused
+}
+
+// SignedIn is the response to POST /v1/sign-in/{id}.
+type SignedIn struct {
+	Name       string   `json:"name"`
+	TTLSeconds int64    `json:"ttl_seconds"`
+	Addresses  []string `json:"addresses"`
+}
+
+// Access is whether a person can use the cluster by a sign-in.
+type Access string
+
+// The values of Access.
+const (
+	AccessActive  Access = "active"
+	AccessLapsed  Access = "lapsed" // no token is valid: the person has left, or has not used rc for 12 hours
+	AccessBlocked Access = "blocked"
+)
+
+// Person is a name that is bound to an account at an issuer.
+type Person struct {
+	Name   string `json:"name"`
+	Issuer string `json:"issuer"`
+	Access Access `json:"access"`
+	// Confirmed: hosts with run_as: submitter accept the name.
+	Confirmed bool       `json:"confirmed"`
+	SeenAt    *time.Time `json:"seen_at,omitempty"` // the last sign-in or refresh
+	Jobs      []string   `json:"jobs"`              // that have not ended
+	Services  []string   `json:"services"`
+}
+
+// PersonRequest is the body of PATCH /v1/people/{id}.
+type PersonRequest struct {
+	// Issuer and Subject, the claim sub, bind the name. Replace permits that if either has another binding.
+	Issuer  string `json:"issuer,omitempty"`
+	Subject string `json:"subject,omitempty"`
+	Replace bool   `json:"replace,omitempty"`
+	Confirm bool   `json:"confirm,omitempty"` // see Person
+	Unblock bool   `json:"unblock,omitempty"`
+}
