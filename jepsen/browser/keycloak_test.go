@@ -1,0 +1,132 @@
+package browser
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"rcd/internal/signin"
+	"rcd/jepsen/e2e"
+	"rcd/wire"
+)
+
+const keycloakVersion = "26.7.3"
+
+// staffRealm has the client of the guide. Its refresh tokens work once, and it requires PKCE.
+const staffRealm = `{"realm": "staff", "enabled": true, "revokeRefreshToken": true, "groups": [{"name": "gpu"}, {"name": "vision"}],
+"clients": [{"clientId": "rc", "publicClient": true, "standardFlowEnabled": true, "redirectUris": ["http://127.0.0.1/callback"],
+  "attributes": {"oauth2.device.authorization.grant.enabled": "true", "pkce.code.challenge.method": "S256"},
+  "protocolMappers": [{"name": "groups", "protocol": "openid-connect", "protocolMapper": "oidc-group-membership-mapper",
+    "config": {"claim.name": "groups", "full.path": "false", "id.token.claim": "true", "userinfo.token.claim": "true"}}]}],
+"users": [{"username": "zoe", "enabled": true, "email": "zoe@example.org", "firstName": "Z", "lastName": "Z", "groups": ["gpu", "vision"],
+  "realmRoles": ["default-roles-staff"], "credentials": [{"type": "password", "value": "secret"}]}]}`
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startKeycloak returns the origin of a Keycloak with staffRealm.
+func startKeycloak(t *testing.T, c *e2e.Cluster) string {
+	dir := t.TempDir()
+	unpack := exec.Command("sh", "-ec", `archive=~/.m2/repository/org/keycloak/keycloak-quarkus-dist/$0/keycloak-quarkus-dist-$0.tar.gz
+test -f $archive || mvn -q dependency:get -Dartifact=org.keycloak:keycloak-quarkus-dist:$0:tar.gz -Dtransitive=false
+tar xzf $archive --strip-components 1; mkdir -p data/import; cat >data/import/staff-realm.json`, keycloakVersion)
+	unpack.Dir, unpack.Stdin, unpack.Stdout, unpack.Stderr = dir, strings.NewReader(staffRealm), t.Output(), t.Output()
+	must(t, unpack.Run())
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	must(t, free.Close())
+	_, port, _ := net.SplitHostPort(free.Addr().String())
+	server := exec.CommandContext(t.Context(), filepath.Join(dir, "bin/kc.sh"), "start-dev", "--http-host", "127.0.0.1", "--http-port", port, "--import-realm")
+	server.Stdout, server.Stderr, server.SysProcAttr = t.Output(), t.Output(), &syscall.SysProcAttr{Setpgid: true}
+	server.Cancel = func() error { return syscall.Kill(-server.Process.Pid, syscall.SIGKILL) }
+	must(t, server.Start())
+	t.Cleanup(func() { _ = server.Wait() })
+	origin := "http://" + free.Addr().String()
+	c.Timeout = 5 * time.Minute
+	c.Eventually("the start of Keycloak", func() error {
+		resp, err := http.Get(origin + "/realms/staff")
+		if err != nil {
+			return err
+		}
+		if _ = resp.Body.Close(); resp.StatusCode != http.StatusOK {
+			return fmt.Errorf("status %d", resp.StatusCode)
+		}
+		return nil
+	})
+	return origin
+}
+
+func TestTheGuideForTheSignInWorksWithKeycloak(t *testing.T) {
+	findBrowser(t)
+	programs, err := e2e.Build(t.TempDir())
+	must(t, err)
+	c := e2e.Start(t, programs, e2e.Options{Controllers: 1, Devices: 1})
+	origin := startKeycloak(t, c)
+	guide, err := os.ReadFile("../../docs/operate/sign-in.md")
+	must(t, err)
+	var printed string
+	for _, line := range regexp.MustCompile(`(?m)^rc (issuer|group) set .*`).FindAllString(string(guide), -1) {
+		printed += c.MustRC(strings.Fields(strings.Replace(line, "https://id.example.org", origin, 1))[1:]...) + "\n"
+	}
+	t.Log(printed)
+	for _, flow := range []string{"browser", "device"} {
+		t.Run(flow, func(t *testing.T) {
+			home := t.TempDir()
+			rc := func(args ...string) *exec.Cmd {
+				cmd := exec.CommandContext(t.Context(), programs.RC, args...)
+				cmd.Env = []string{"RC_CONFIG=" + filepath.Join(home, "config.yaml"), "HOME=" + home}
+				return cmd
+			}
+			signInWith(t, rc("login", regexp.MustCompile(`rcj1_\S+`).FindString(printed), "--flow", flow), flow == "device")
+			records, _ := filepath.Glob(filepath.Join(home, "sign-in-*.json"))
+			for range 2 { // the second refresh needs the token from the first
+				record, err := signin.Read(records[0])
+				must(t, err)
+				must(t, record.Store(records[0], &wire.SignedIn{TTLSeconds: -1}))
+				if out, err := rc("whoami").CombinedOutput(); err != nil || !regexp.MustCompile(`(?s)zoe.*vision`).Match(out) {
+					t.Fatalf("%v: %s", err, out)
+				}
+			}
+			must(t, rc("run", "-n", "--", "true").Run())
+		})
+	}
+	t.Log("\n" + c.MustRC("token", "list") + "\n" + c.MustRC("issuer", "people"))
+}
+
+// signInWith runs rc login, and signs in on the page that it prints.
+func signInWith(t *testing.T, login *exec.Cmd, asksConsent bool) {
+	stderr, err := login.StderrPipe()
+	must(t, err)
+	must(t, login.Start())
+	b := open(t, "")
+	b.expectErrors(true) // the pages are not ours
+	for lines := bufio.NewScanner(io.TeeReader(stderr, t.Output())); lines.Scan(); {
+		if strings.HasPrefix(lines.Text(), "http") {
+			b.do(chromedp.Navigate(lines.Text()))
+			b.waitsFor("the form", `(username.value = "zoe", password.value = "secret", true)`)
+			b.click("#kc-login")
+			if asksConsent {
+				b.click("[name=accept]")
+			} else {
+				b.waits("the last page", "body", "return to rc")
+			}
+		}
+	}
+	must(t, login.Wait())
+}
