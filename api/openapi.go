@@ -201,7 +201,11 @@ func (r route) responses(types *schemas) object {
 	case nil:
 	case contentType:
 		media, _, _ := strings.Cut(string(body), ";")
-		success["content"] = object{media: object{"schema": object{"type": "string"}}}
+		kind := "string"
+		if media == "application/json" { // this document
+			kind = "object"
+		}
+		success["content"] = object{media: object{"schema": object{"type": kind}}}
 	default:
 		success["content"] = object{"application/json": object{"schema": types.of(body)}}
 		if r.request != nil && reflect.TypeOf(r.request).Kind() == reflect.Struct { // see withWarnings
