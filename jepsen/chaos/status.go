@@ -12,7 +12,8 @@ import (
 )
 
 // statusLimit is how long the status may need to follow a fault or its repair, on a busy machine.
-const statusLimit = time.Minute
+// Some alarms stay for 30 s after their cause, and the measurement of a clock counts for a minute.
+const statusLimit = 2 * time.Minute
 
 // namedAs has the faults that the status must name, by the codes of the problems that can do so. The other faults
 // leave nothing broken, or only make the cluster slow.
@@ -40,7 +41,7 @@ func (l *load) awaitNamed() {
 		expected = expected || slices.Contains(faults, f.Name)
 	}
 	if expected && len(l.c.Nodes) >= 3 { // otherwise there may be no status
-		l.awaitStatus("does not name "+f.Name+" "+f.Target, func(s *wire.Status) bool {
+		l.awaitStatus("names "+f.Name+" "+f.Target, func(s *wire.Status) bool {
 			return s.Health != wire.Healthy && slices.ContainsFunc(s.Problems, func(p wire.Problem) bool { return names(p, f) })
 		})
 	}
@@ -48,7 +49,7 @@ func (l *load) awaitNamed() {
 
 // awaitHealthy waits until the status has no problem but a service in the queue, which the load causes.
 func (l *load) awaitHealthy() {
-	l.awaitStatus("is not healthy after the repair of "+l.lastFault().Name, func(s *wire.Status) bool {
+	l.awaitStatus("is healthy after the repair of "+l.lastFault().Name, func(s *wire.Status) bool {
 		l.clearSuspects()
 		return !slices.ContainsFunc(s.Problems, func(p wire.Problem) bool {
 			return !p.Minor() && p.Code != wire.ProblemServiceWaits
@@ -62,16 +63,17 @@ func (l *load) lastFault() (f history.Fault) {
 }
 
 // awaitStatus records a violation unless rc status is right within statusLimit.
-func (l *load) awaitStatus(wrong string, right func(*wire.Status) bool) {
+func (l *load) awaitStatus(claim string, right func(*wire.Status) bool) {
 	for began := time.Now(); l.ctx.Err() == nil; l.pause(500 * time.Millisecond) {
 		var s wire.Status
 		cmd, stdout, stderr := l.c.RC(l.ctx, "status", "-o", "json")
 		_ = cmd.Run() // it fails unless the cluster is healthy
 		if json.Unmarshal(stdout.Bytes(), &s) == nil && right(&s) {
+			l.log("%6.1f s  rc status %s (waited %.1f s)", l.now().Seconds(), claim, time.Since(began).Seconds())
 			return
 		}
 		if time.Since(began) > statusLimit {
-			l.problem(fmt.Sprintf("for %v, rc status %s: %+v %s", statusLimit, wrong, s.Problems, stderr))
+			l.problem(fmt.Sprintf("timed out after %v waiting until rc status %s: %+v %s", statusLimit, claim, s.Problems, stderr))
 			return
 		}
 	}
