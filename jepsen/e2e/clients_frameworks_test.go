@@ -64,7 +64,7 @@ func TestRayAndJAXRunOnTwoHostsAndEndWithTheFirstRank(t *testing.T) {
 			c := startWithFrameworks(t, bin, Options{Controllers: 1, Devices: 1})
 			c.AddHost("far", 2)
 			d := c.recipeDesk(t, "on_"+name+".py")
-			d.write("ray.sh", recipeWith(t, reference, "ray start"))
+			d.write("ray.sh", page(t, "jepsen/e2e/testdata/recipes/ray_offline.sh")+recipeWith(t, reference, "ray start"))
 			d.write("recipe.py", recipeWith(t, reference, "jax.distributed"))
 			for _, code := range []string{"0", "3"} {
 				out := d.runRecipe(strings.TrimSpace(recipeWith(t, reference, command)) + " " + code + " && echo exit 0 || echo exit $?")
