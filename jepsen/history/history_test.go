@@ -372,3 +372,18 @@ func TestALongOutageIsAnError(t *testing.T) {
 		t.Errorf("violations: %v, want only the long outage", found)
 	}
 }
+
+func TestAHoldEndsBeforeItsReleaseOnlyIfAFaultKilledItsShim(t *testing.T) {
+	for host, want := range map[string]int{"box": 0, "other": 1} {
+		h := &History{
+			Length:   time.Second,
+			Faults:   []Fault{{Target: host, Ends: true, Start: 10 * ms, End: 20 * ms}},
+			Jobs:     []Job{{ID: "j-1", Code: "supervisor_died", Lease: 1, Devices: []string{"box:gpu0"}}},
+			Reads:    []Read{{Call: 30 * ms, Return: 40 * ms, Devices: []Device{{ID: "box:gpu0", Job: "j-2", Lease: 2}}}},
+			Releases: []Release{{"j-1", 50 * ms}},
+		}
+		if found := checkLeases(h); len(found) != want {
+			t.Errorf("with a fault on %s: %+v, want %d violations", host, found, want)
+		}
+	}
+}

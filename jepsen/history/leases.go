@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -164,6 +165,9 @@ func (h *History) periods() map[string][]period {
 		if at, ok := released[j.Inherits]; ok && submitted[j.ID] != nil { // a takeover ends the hold, too
 			released[j.Inherits] = min(at, submitted[j.ID].Call)
 		}
+		if at, ok := released[j.ID]; ok && j.Code == "supervisor_died" {
+			released[j.ID] = min(at, h.shimKilledFrom(j))
+		}
 	}
 	lists := map[string][]period{}
 	for _, t := range known {
@@ -183,6 +187,19 @@ func (h *History) periods() map[string][]period {
 		}
 	}
 	return lists
+}
+
+// shimKilledFrom returns the start of the first fault that has killed the shims on a job's host, or forever.
+// That ends a hold without a release.
+func (h *History) shimKilledFrom(j Job) time.Duration {
+	for _, f := range h.Faults {
+		for _, device := range j.Devices {
+			if host, _, _ := strings.Cut(device, ":"); f.Ends && h.Affects(f, host) {
+				return f.Start
+			}
+		}
+	}
+	return forever
 }
 
 // legal reports whether there is an order of all operations in which each response is correct.
