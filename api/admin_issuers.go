@@ -62,7 +62,7 @@ func (s *server) setIssuer(ctx context.Context, c *call, in wire.IssuerRequest) 
 		return nil, badRequest("this controller cannot contact issuers; use join codes")
 	}
 	if strings.Contains(in.CA, "PRIVATE KEY") {
-		return nil, badRequest("the CA includes a private key, which everybody could read; pass only its certificate")
+		return nil, badRequest("the CA includes a private key, which would become public; pass only its certificate")
 	}
 	issuer := model.Issuer{Name: c.target, URL: in.URL, Client: in.Client, NameClaim: in.NameClaim, Require: in.Require, Scopes: in.Scopes, CA: in.CA, FixedNames: in.FixedNames}
 	stop := progress.Busy(ctx, issuerWithin)

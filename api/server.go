@@ -85,7 +85,7 @@ type Config struct {
 	// Journal has the entries that are older than the Raft log; nil: there are none.
 	Journal *Journal
 
-	// Issuers contacts the providers of OpenID Connect. If it is nil, nobody can sign in.
+	// Issuers contacts the providers of OpenID Connect. If it is nil, sign-ins are refused.
 	Issuers Issuers
 }
 

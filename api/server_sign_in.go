@@ -153,7 +153,7 @@ func (s *server) verify(ctx context.Context, issuer *model.Issuer, in wire.SignI
 	}
 	claims, err := s.Issuers.Verify(ctx, issuer, in, names)
 	if errors.Is(err, ErrIssuerUnavailable) {
-		return claims, refuse(wire.CodeIssuerUnavailable, "%s; try again later, or tell an administrator", textfmt.Ellipsis(err.Error(), reasonBytes))
+		return claims, refuse(wire.CodeIssuerUnavailable, "%s; try again later, or ask an administrator", textfmt.Ellipsis(err.Error(), reasonBytes))
 	} else if err != nil {
 		return claims, refuse(wire.CodeUnauthorized, "the ID token was refused: %s", textfmt.Ellipsis(err.Error(), reasonBytes))
 	}

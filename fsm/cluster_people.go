@@ -76,7 +76,7 @@ func (t *txn) reserveName(name string) {
 	}
 }
 
-// isTaken ignores case, as some user databases do. A member of a group may not have come yet, so only
+// isTaken ignores case, as some user databases do. A member of a group may not have a token yet, so only
 // an issuer with fixed names can give that name.
 func (v *View) isTaken(name string, issuer *model.Issuer) (taken bool) {
 	same := func(other string) bool { return strings.EqualFold(name, other) }
@@ -108,7 +108,7 @@ func (t *txn) personSet(b *command.PersonSet) outcome {
 	case badTokenName(b.Name):
 		return reject(command.BadRequest, tokenNameInvalid)
 	case b.Subject == "" && old == nil:
-		return reject(command.NotFound, "nobody has signed in as %s; see: rc issuer people", b.Name)
+		return reject(command.NotFound, "no person has signed in as %s; see: rc issuer people", b.Name)
 	case b.Subject == "" || old != nil && old.Subject == b.Subject:
 	case t.Issuer(b.Issuer) == nil:
 		return noIssuer(b.Issuer)

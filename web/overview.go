@@ -144,7 +144,7 @@ func (v *visit) myJobs(ctx context.Context) (mine []jobRow, _ error) {
 	return mine, nil
 }
 
-// expectStart sets when a new job would start. The next free device does not tell: the job may preempt, or queue
+// expectStart sets when a new job would start. The next free device is not enough: the job may preempt, or queue
 // behind others.
 func (v *visit) expectStart(p *overviewPage) {
 	if p.Free > 0 || v.stale {

@@ -25,7 +25,7 @@ func (s Spec) graceTime(cause model.KillCause) time.Duration {
 	return s.stopSignal().Before
 }
 
-// interruption is an interrupt in progress. The zero value is none. Only for the supervisor's goroutine.
+// interruption is an interrupt in progress. The zero value means no interrupt. Only for the supervisor's goroutine.
 type interruption struct {
 	recipients []proc.ID
 	check      <-chan time.Time // nil without recipients

@@ -84,7 +84,7 @@ func (v *loginCmd) signIn(a *app, path string, link pki.Invitation, earlier stri
 	return v.store(a, path, logins, login.Cluster{Controllers: in.Addresses, Token: secret, CAPin: pin.Load().String(), Owner: in.Name}, model.RoleClient.String())
 }
 
-// retire makes room for a sign-in. It keeps a token from a join code, which may be an administrator's.
+// retire handles the login that a sign-in replaces. It keeps a token from a join code, which may be an administrator's.
 func (v *loginCmd) retire(a *app, path string, logins login.File) {
 	var tokens []string
 	for _, c := range logins.Contexts {

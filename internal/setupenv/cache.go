@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// The caches of pip and uv have downloads beside compiled packages, and know nothing about GPUs or compiler
+// The caches of pip and uv have downloads beside compiled packages, and do not distinguish GPUs or compiler
 // flags. So each variant has its own caches, in which the parts with downloads are links to common ones.
 //
 //	cache/KIND-1/common/uv/archive-v0

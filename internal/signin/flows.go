@@ -19,7 +19,7 @@ import (
 // ErrNoDeviceFlow means that the provider does not offer the device flow to rc.
 var ErrNoDeviceFlow = errors.New("the issuer does not permit a sign-in with a code")
 
-// WithCode signs in by the device flow. show tells the person where to enter a code, on any machine.
+// WithCode signs in by the device flow. show prints where to enter a code, on any machine.
 func (p *Provider) WithCode(ctx context.Context, show func(address, code string)) (Tokens, error) {
 	if p.config.Endpoint.DeviceAuthURL == "" {
 		return Tokens{}, ErrNoDeviceFlow
@@ -39,7 +39,7 @@ func (p *Provider) WithCode(ctx context.Context, show func(address, code string)
 func (p *Provider) WithBrowser(ctx context.Context, open func(address string, port int)) (Tokens, error) {
 	tokens, err := p.authorize(ctx, open)
 	if err == nil && tokens.Refresh == "" && slices.Contains(p.config.Scopes, "offline_access") {
-		// Some providers need this for a refresh, and others would refuse it to everybody but administrators.
+		// Some providers need this for a refresh, and others permit it only for administrators.
 		if again, err := p.authorize(ctx, open, oauth2.SetAuthURLParam("prompt", "consent")); err == nil {
 			return again, nil
 		}

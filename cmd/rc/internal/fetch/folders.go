@@ -213,7 +213,7 @@ func (t *transfer) divertFolder(f *folder) {
 	}
 }
 
-// clearAside removes what is left of a folder in the directory of the job: links, and empty directories.
+// clearAside removes the rest of a folder in the directory of the job: links, and empty directories.
 func (t *transfer) clearAside(f *folder) {
 	if !slices.ContainsFunc(f.lacking, func(r *result) bool { return r.diverted }) {
 		return
