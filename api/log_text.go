@@ -261,7 +261,9 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 	case *command.QuotaSet:
 		return quotaText(b), ""
 	case *command.GroupSet:
-		return "set group " + groupTarget(b), ""
+		names := *b
+		names.SetClaim = false // free text
+		return "set group " + groupTarget(&names), ""
 	case *command.GroupRemove:
 		return "removed group " + b.Name, ""
 	case *command.IssuerSet:

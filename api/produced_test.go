@@ -150,6 +150,9 @@ func empty(value any) bool {
 
 // unseen lists what no test of this package can cover, with the reason.
 var unseen = map[string]string{
+	"TokenCreated.issuer":    "only a sign-in creates such a token",
+	"TokenCreated.last_used": "a new token has not been used",
+
 	"WaitReason.whole_fleet":         "never set, because jobs_ahead is exact",
 	"Work.on_hosts":                  "set by the client",
 	"GET /v1/whoami 500":             "it calls nothing that could fail or panic",

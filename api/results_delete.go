@@ -111,6 +111,9 @@ func (s *server) purge(ctx context.Context, c *call, ranks []*model.Job, by stri
 	if !ok {
 		return &wire.Purge{}, nil // it stores nothing
 	}
+	if _, err := s.viewAtLevel(ctx, command.LevelPurge, "purges"); err != nil {
+		return nil, err
+	}
 	if !job.WorkState().Purged {
 		request := command.Request{Scope: c.request().Scope, ID: storedRequestID("p:", job.ID()+" "+by)}
 		if _, err := s.proposeBoth(ctx, c, request, command.Request{}, &command.ResultsDelete{Job: job.Number, By: by, Purge: true}); err != nil {

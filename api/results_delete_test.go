@@ -95,6 +95,9 @@ func TestOnlyTheOwnerAndAdministratorsPurge(t *testing.T) {
 		const path = "/v1/jobs/j-1/results/delete"
 		n.submit(submitResults)
 		c.runMember(1, "", 0)
+		n.refuses(command.FeatureRefused, "POST", path, adminToken, `{"purge":true}`)
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelPurge})
+		c.must(&command.FeatureRaise{Level: command.LevelPurge})
 		n.refuses(command.NotJobOwner, "POST", path, clientToken, `{"submitter":"bob","purge":true}`)
 		if got := fetchAs[wire.ResultsDeletion](n, adminToken, "POST", path, `{"purge":true}`); got.Purge == nil || got.Purge.Controllers == nil {
 			t.Errorf("the response lacks what remains: %+v", got)

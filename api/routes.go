@@ -484,7 +484,11 @@ func ownedCodes(more ...command.Code) []command.Code {
 
 // register adds the routes to the mux. The internal handler gets only those that followers forward.
 func (s *server) register() {
-	for _, r := range s.routes() {
+	routes := s.routes()
+	if s.internal {
+		routes = append(routes, route{pattern: "POST " + pathTokenUse, role: model.RoleController, write: change(s.recordUse), request: tokenUse{}, large: true})
+	}
+	for _, r := range routes {
 		if r.edge && s.internal {
 			continue
 		}
@@ -504,8 +508,5 @@ func (s *server) register() {
 			h = s.handle(r.role, r.read)
 		}
 		s.mux.HandleFunc(r.pattern, h)
-	}
-	if s.internal {
-		s.mux.HandleFunc("POST "+pathTokenUse, s.handle(model.RoleController, s.write(route{write: change(s.recordUse), request: tokenUse{}, large: true})))
 	}
 }

@@ -145,6 +145,8 @@ func TestOnlyAFixedClaimConfirmsAName(t *testing.T) {
 
 func TestARevocationBlocksTheSignIn(t *testing.T) {
 	withIssuer(t, func(t *testing.T, c *cluster, n *node) {
+		c.protocol = wire.PurgeProtocol // for the service
+		c.register()
 		for i := range 2 * model.MaxSignIns {
 			n.signIn("rc_"+strconv.Itoa(i), "1 zoe", "")
 		}
@@ -157,7 +159,10 @@ func TestARevocationBlocksTheSignIn(t *testing.T) {
 			n.ask("PATCH", "/v1/people/zoe", `{"unblock":true}`, 200)
 		}
 		n.signIn("rc_zoe", "1 zoe", "")
+		n.setService("rc_zoe", "qwen", "")
+		wantSame(t, fetchAs[wire.TokenCreated](n, adminToken, "POST", "/v1/tokens", `{"hash":"`+hashOf("new")+`","name":"zoe","role":"client"}`).BesideSignIn, true)
 		n.ask("DELETE", "/v1/issuers/staff", "", 200)
+		wantSame(t, n.firstPerson().Services, []string{"qwen"})
 		n.refuses(wire.CodeUnauthorized, "GET", "/v1/whoami", "rc_zoe", "")
 		n.refusesSignIn(wire.CodeNotFound, "1 zoe", "")
 	})

@@ -102,7 +102,7 @@ func (r *refresher) renew(ctx context.Context, within time.Duration) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
 	defer r.client.Close()
-	err := r.record.Renew(own, r.path, r.client)
+	err := r.record.Renew(own, r.path, r)
 	r.expires.Store(r.record.Expires.Unix())
 	switch refused, ok := errors.AsType[*APIError](err); {
 	case err == nil:
@@ -115,6 +115,21 @@ func (r *refresher) renew(ctx context.Context, within time.Duration) error {
 		return &APIError{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Message: "your sign-in has ended: " + refused.Message}
 	}
 	return fmt.Errorf("refresh your sign-in: %w", err)
+}
+
+// Issuer implements signin.Cluster.
+func (r *refresher) Issuer(ctx context.Context, name string) (*signin.Issuer, error) {
+	p, err := r.client.Provider(ctx, name)
+	return (*signin.Issuer)(p), err
+}
+
+// Extend implements signin.Cluster.
+func (r *refresher) Extend(ctx context.Context, of *signin.Record, tokens signin.Tokens) (int64, error) {
+	in, err := r.client.SignIn(ctx, of.Issuer, wire.SignInRequest{Hash: of.Hash, IDToken: tokens.ID, AccessToken: tokens.Access, Refresh: true, Name: of.Name})
+	if err != nil {
+		return 0, err
+	}
+	return in.TTLSeconds, nil
 }
 
 // answer sends a request to any node, with retries, and with a refresh of the sign-in where it needs one.

@@ -58,7 +58,7 @@ func TestAChangeOfAGroupKeepsWhatItOmits(t *testing.T) {
 	l.ok(vision("later", "a", "a"))
 	l.ok(withoutGuests())
 	l.ok(&command.GroupSet{Name: "vision", SetMembers: true, Members: []string{"eve", "bob"}})
-	if got := fmt.Sprint(*restored(t, l.m).View().GroupOf("later")); got != "{vision [bob eve] [a later] true}" {
+	if got := fmt.Sprint(*restored(t, l.m).View().GroupOf("later")); got != "{vision [bob eve] [a later] true   []}" {
 		t.Errorf("the group is %s", got)
 	}
 	l.refused(command.HostOfGroup, &command.GroupSet{Name: "nlp", SetHosts: true, Hosts: []string{"later"}})

@@ -69,8 +69,8 @@ func (v *loginCmd) signIn(a *app, path string, link pki.Invitation, earlier stri
 	if err != nil {
 		return err
 	}
-	record := signin.Record{Issuer: issuer, URL: from.URL, Hash: hash, Refresh: tokens.Refresh}
-	if err := record.Store(signin.Path(path, secret), in); err != nil {
+	record := signin.Record{Issuer: issuer, URL: from.URL, Name: in.Name, Hash: hash, Refresh: tokens.Refresh}
+	if err := record.Store(signin.Path(path, secret), in.TTLSeconds); err != nil {
 		return err
 	}
 	if tokens.Refresh == "" {
@@ -101,7 +101,7 @@ func (v *loginCmd) retire(a *app, path string, logins login.File) {
 func (v *loginCmd) askIssuer(a *app, from *wire.Provider) (signin.Tokens, error) {
 	ctx, cancel := context.WithTimeout(a.ctx, signInWithin)
 	defer cancel()
-	p, err := signin.Discover(ctx, from)
+	p, err := signin.Discover(ctx, (*signin.Issuer)(from))
 	if err != nil {
 		return signin.Tokens{}, fmt.Errorf("%w; check your network, or ask an administrator for a join code", err)
 	}

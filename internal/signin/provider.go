@@ -15,8 +15,6 @@ import (
 	"time"
 
 	"golang.org/x/oauth2"
-
-	"rcd/wire"
 )
 
 const (
@@ -68,6 +66,13 @@ func (g guarded) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
+// Issuer has the fields of wire.Provider.
+type Issuer struct {
+	URL, Client string
+	Scopes      []string
+	CA          string
+}
+
 // Provider is an issuer whose endpoints are known.
 type Provider struct {
 	url    string
@@ -76,7 +81,7 @@ type Provider struct {
 }
 
 // Discover requests the endpoints of an issuer.
-func Discover(ctx context.Context, from *wire.Provider) (*Provider, error) {
+func Discover(ctx context.Context, from *Issuer) (*Provider, error) {
 	client, err := HTTPClient(from.URL, from.CA)
 	if err != nil {
 		return nil, err

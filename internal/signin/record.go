@@ -18,7 +18,6 @@ import (
 	"rcd/internal/clock"
 	"rcd/internal/durable"
 	"rcd/internal/filelock"
-	"rcd/wire"
 )
 
 const (
@@ -81,9 +80,8 @@ func (r *Record) write(path string) error {
 }
 
 // Store writes the record of a token that the cluster has just created or extended.
-func (r *Record) Store(path string, in *wire.SignedIn) error {
-	now, ttl := time.Now().Round(0), time.Duration(in.TTLSeconds)*time.Second // the monotonic clock stops during sleep
-	r.Name = cmp.Or(r.Name, in.Name)
+func (r *Record) Store(path string, ttlSeconds int64) error {
+	now, ttl := time.Now().Round(0), time.Duration(ttlSeconds)*time.Second // the monotonic clock stops during sleep
 	r.Due, r.Expires = now.Add(min(refreshAfter, ttl/2)), now.Add(ttl)
 	return r.write(path)
 }
@@ -93,8 +91,8 @@ func (r *Record) IsDue() bool { return time.Now().After(r.Due) || time.Until(r.E
 
 // Cluster is the part of a client that a refresh needs.
 type Cluster interface {
-	Provider(ctx context.Context, issuer string) (*wire.Provider, error)
-	SignIn(ctx context.Context, issuer string, in wire.SignInRequest) (*wire.SignedIn, error)
+	Issuer(ctx context.Context, name string) (*Issuer, error)
+	Extend(ctx context.Context, r *Record, tokens Tokens) (ttlSeconds int64, err error)
 }
 
 // Renew extends the token, unless another process has done that since r was read. It updates r.
@@ -125,7 +123,7 @@ func (r *Record) Renew(ctx context.Context, path string, cluster Cluster) error 
 }
 
 func (r *Record) refresh(ctx context.Context, path string, cluster Cluster) error {
-	from, err := cluster.Provider(ctx, r.Issuer)
+	from, err := cluster.Issuer(ctx, r.Issuer)
 	if err != nil {
 		return err
 	}
@@ -142,9 +140,9 @@ func (r *Record) refresh(ctx context.Context, path string, cluster Cluster) erro
 	if err := cmp.Or(r.write(path), err); err != nil {
 		return err
 	}
-	in, err := cluster.SignIn(ctx, r.Issuer, wire.SignInRequest{Hash: r.Hash, IDToken: tokens.ID, AccessToken: tokens.Access, Refresh: true, Name: r.Name})
+	ttlSeconds, err := cluster.Extend(ctx, r, tokens)
 	if err != nil {
 		return err
 	}
-	return r.Store(path, in)
+	return r.Store(path, ttlSeconds)
 }

@@ -19,7 +19,6 @@ import (
 
 	"rcd/internal/signin"
 	"rcd/jepsen/e2e"
-	"rcd/wire"
 )
 
 const keycloakVersion = "26.7.3"
@@ -98,7 +97,7 @@ func TestTheGuideForTheSignInWorksWithKeycloak(t *testing.T) {
 			for range 2 { // the second refresh needs the token from the first
 				record, err := signin.Read(records[0])
 				must(t, err)
-				must(t, record.Store(records[0], &wire.SignedIn{TTLSeconds: -1}))
+				must(t, record.Store(records[0], -1))
 				if out, err := rc("whoami").CombinedOutput(); err != nil || !regexp.MustCompile(`(?s)zoe.*vision`).Match(out) {
 					t.Fatalf("%v: %s", err, out)
 				}

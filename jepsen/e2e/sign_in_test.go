@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"rcd/internal/signin"
-	"rcd/wire"
 )
 
 // ownMachine returns a desk that has only what rc login stores.
@@ -61,7 +60,7 @@ func (d *desk) ageSignIn(left time.Duration) {
 	paths, _ := filepath.Glob(filepath.Join(d.dir, "sign-in-*.json"))
 	record, err := signin.Read(paths[0])
 	if err == nil {
-		err = record.Store(paths[0], &wire.SignedIn{TTLSeconds: int64(left.Seconds())})
+		err = record.Store(paths[0], int64(left.Seconds()))
 	}
 	if err != nil {
 		d.t.Fatal(err)

@@ -13,7 +13,8 @@ import (
 func TestALastingProblemAndItsEndArePostedOnce(t *testing.T) {
 	backup := api.Findings{Problems: []model.Problem{{Code: "backup_failed", Subject: "c2", Message: "c2 has no backup; check it", Command: "rc raft status"}}}
 	clocks := api.Findings{Problems: []model.Problem{{Code: "clocks_differ", Message: "the clocks differ. Set them."}}}
-	faulty := api.Findings{Problems: []model.Problem{{Code: "device_quarantined", Subject: "box:gpu0", Message: "it is faulty", Posted: true}}}
+	faulty := api.Findings{Problems: []model.Problem{{Code: "device_quarantined", Subject: "far:gpu0", Message: "it is faulty", Posted: true}}}
+	returned := api.Findings{Problems: []model.Problem{{Code: "device_quarantined", Subject: "box:gpu0", Posted: true}}}
 	synctest.Test(t, func(t *testing.T) {
 		table := newWebhookTable(t)
 		var watch problemWatch
@@ -32,6 +33,7 @@ func TestALastingProblemAndItsEndArePostedOnce(t *testing.T) {
 			{true, api.Findings{}, 1, nil}, {false, clocks, 10, nil}, // a new leader needs time to find it
 			{false, faulty, 10, []string{"resolved: the clocks differ"}},
 			{false, api.Findings{}, 1, []string{"resolved: it is faulty"}},
+			{false, returned, 1, nil}, {false, api.Findings{}, 1, nil}, // the table has it in service
 		} {
 			if step.newLeader {
 				watch = problemWatch{began: time.Now(), seen: map[string]time.Time{}}

@@ -125,7 +125,7 @@ func newPage(w io.Writer, command *kong.Node, summary string) *page {
 		}
 		usage += " [flags] [-- <command> ...]"
 	}
-	p.block("Usage: rc " + usage)
+	p.prose("Usage: rc " + usage)
 	p.prose(summary)
 	return p
 }

@@ -1,0 +1,56 @@
+package wire
+
+import "time"
+
+// Token is a token or a join code. Its secret is not stored.
+type Token struct {
+	ID        string     `json:"id"`
+	Name      string     `json:"name"` // owner of the jobs, or the host of an agent
+	Role      string     `json:"role"`
+	CreatedAt time.Time  `json:"created_at"`
+	ExpiresAt *time.Time `json:"expires_at,omitempty"` // omitted: never
+	CreatedBy string     `json:"created_by"`           // name of the administrator, or ""
+	Uses      int        `json:"uses,omitempty"`       // remaining uses of a join code
+
+	LastUsed string `json:"last_used,omitempty"` // a day in UTC, such as 2026-03-01
+	Issuer   string `json:"issuer,omitempty"`    // whose sign-in has created it
+	// BesideSignIn: a person signs in with its name, but this token stays when they leave the issuer.
+	BesideSignIn bool `json:"beside_sign_in,omitempty"`
+}
+
+// TokenRequest is the body of POST /v1/tokens.
+type TokenRequest struct {
+	Hash       string `json:"hash"` // SHA-256 of the secret, 64 hexadecimal digits
+	Name       string `json:"name"`
+	Role       string `json:"role"`
+	TTLSeconds int64  `json:"ttl_seconds,omitempty"` // lifetime of the token; 0: unlimited
+	Join       bool   `json:"join,omitempty"`        // create a join code for such a token
+
+	ValidSeconds int64 `json:"valid_seconds,omitempty"` // lifetime of the join code, up to a week; 0: an hour
+}
+
+// TokenCreated is the response to POST /v1/tokens. With the secret, pin and addresses are an
+// invitation to the cluster.
+type TokenCreated struct {
+	Token
+	Pin       string   `json:"pin"` // of the CA
+	Addresses []string `json:"addresses"`
+}
+
+// JoinRequest is the body of POST /v1/join.
+type JoinRequest struct {
+	Hash string `json:"hash"` // SHA-256 of the secret of the new token, 64 hexadecimal digits
+	// Roles are the roles that the client can use. A code for another role keeps its use.
+	Roles []string `json:"roles,omitempty"`
+}
+
+// Joined is the response to POST /v1/join.
+type Joined struct {
+	Role      string   `json:"role"`
+	Name      string   `json:"name"`
+	ClusterID string   `json:"cluster_id"`
+	Addresses []string `json:"addresses"`
+	Secret    string   `json:"secret,omitempty"` // of the cluster, for a controller
+	// Links connect the CA of the cluster to those that it has replaced, for a controller.
+	Links [][]byte `json:"links,omitempty"`
+}
