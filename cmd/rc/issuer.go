@@ -70,6 +70,9 @@ func (v *issuerSetCmd) Run(a *app, c *client.Client) error {
 		if err != nil {
 			return &failure.Usage{Text: "--ca: " + err.Error()}
 		}
+		if len(data) == 0 {
+			return &failure.Usage{Text: "--ca: " + v.CA + " is empty; it needs a certificate in PEM"}
+		}
 		in.CA = string(data)
 	}
 	issuer, err := c.SetIssuer(a.ctx, v.Issuer, in)

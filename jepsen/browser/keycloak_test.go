@@ -103,9 +103,27 @@ func TestTheGuideForTheSignInWorksWithKeycloak(t *testing.T) {
 				}
 			}
 			must(t, rc("run", "-n", "--", "true").Run())
+			if flow == "device" {
+				refreshesInTheBackground(t, c, rc("events"), records[0])
+			}
 		})
 	}
 	t.Log("\n" + c.MustRC("token", "list") + "\n" + c.MustRC("issuer", "people"))
+}
+
+// refreshesInTheBackground starts a command that sends no further request, shortly before a refresh is due.
+func refreshesInTheBackground(t *testing.T, c *e2e.Cluster, stream *exec.Cmd, path string) {
+	record, err := signin.Read(path)
+	must(t, err)
+	must(t, record.Store(path, 330))
+	must(t, stream.Start())
+	t.Cleanup(func() { _ = stream.Wait() })
+	c.Eventually("a refresh during a stream", func() error {
+		if record, _ := signin.Read(path); time.Until(record.Expires) < time.Hour {
+			return fmt.Errorf("the token ends at %s", record.Expires)
+		}
+		return nil
+	})
 }
 
 // signInWith runs rc login, and signs in on the page that it prints.

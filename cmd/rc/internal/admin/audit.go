@@ -23,6 +23,7 @@ var changeWords = map[string]string{
 	"quota.set": "set quota", "group.set": "set group", "group.remove": "remove group",
 	"backup.restore": "restore backup", "files.ready": "finish files of", "results.save": "save results of",
 	"results.delete": "delete files of",
+	"issuer.set":     "set issuer", "issuer.remove": "remove issuer", "person.set": "set person", "token.sign-in": "sign in at",
 }
 
 // submitWords describes the submits that users do not know as such, by the kind of their job.
