@@ -58,7 +58,8 @@ func TestDeviceFilesOfGPUs(t *testing.T) {
 		}
 	}
 	want[0].nodes = []proc.DeviceNode{{Major: 1, Minor: 9}} // the numbers of the file are used
-	want = append(want, card{number: 2, nodes: []proc.DeviceNode{{Major: 1, Minor: 9}}})
+	want[0].inDev = true
+	want = append(want, card{number: 2, inDev: true, nodes: []proc.DeviceNode{{Major: 1, Minor: 9}}})
 	if got := findCards(root); !reflect.DeepEqual(got, want) {
 		t.Errorf("with device files:\ngot  %+v\nwant %+v", got, want)
 	}
