@@ -93,8 +93,12 @@ func (v *loginCmd) retire(a *app, path string, logins login.File) {
 	signin.Sweep(path, tokens)
 	old, exists := logins.Contexts[v.As]
 	if _, err := signin.Read(signin.Path(path, old.Token)); err != nil && exists {
-		logins.Contexts[v.As+"-earlier"] = old
-		a.logf("your earlier login stays as: rc --context %s-earlier", v.As)
+		name := v.As + "-earlier"
+		for n := 2; logins.Contexts[name].Token != ""; n++ {
+			name = fmt.Sprintf("%s-earlier%d", v.As, n)
+		}
+		logins.Contexts[name] = old
+		a.logf("your earlier login stays as: rc --context %s", name)
 	}
 }
 
