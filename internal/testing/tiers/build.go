@@ -38,7 +38,7 @@ func (w workspace) test2json() string {
 func (w workspace) program(r run) string {
 	kind := fmt.Sprint("race-", r.race)
 	if r.fuzz {
-		kind = "fuzz"
+		kind = "fuzzers" // the name of the tier is that of the directory with its logs
 	}
 	return filepath.Join(w.dir, kind, r.pkg, path.Base(r.pkg)+".test")
 }

@@ -67,3 +67,10 @@ func TestOnlyTheEndOfTheTimeOfAFuzzTargetIsNoFailure(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFuzzersAreNotBuiltWhereTheLogsOfTheirTierGo(t *testing.T) {
+	program := workspace{dir: "work"}.program(run{pkg: "model", fuzz: true})
+	if logs := "work/" + tierNames[fuzzing] + "/"; strings.HasPrefix(program, logs) {
+		t.Errorf("the program is %s, so that the runner cannot create %s", program, logs)
+	}
+}
