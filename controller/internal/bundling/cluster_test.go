@@ -9,9 +9,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -101,6 +103,7 @@ type condition struct {
 	frozen   bool // never responds
 	behind   bool // has an empty lease table, and no leader
 	full     bool // has no free space
+	old      bool // lacks the route copy
 	nonVoter bool
 	tie      bool          // is a tie-breaker
 	delay    time.Duration // of each response
@@ -115,6 +118,7 @@ type node struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	wait    sync.WaitGroup
+	sent    atomic.Int64 // objects, to other controllers
 }
 
 // inCluster runs a test with the voters c1, which leads, c2 and c3.
@@ -365,6 +369,16 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	r.Header.Del("Connection") // a recorder would take a signal of progress for the response
 	w := httptest.NewRecorder()
+	switch path.Base(r.URL.Path) {
+	case "put":
+		l.from.sent.Add(1)
+	case "get":
+		l.to.sent.Add(1)
+	case "copy":
+		if to.old {
+			r.URL.Path = "/unknown"
+		}
+	}
 	l.to.Handler(http.NotFoundHandler()).ServeHTTP(w, r)
 	return w.Result(), nil
 }

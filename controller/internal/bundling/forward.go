@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/store"
@@ -15,7 +16,7 @@ import (
 const forwardWithin = fetchWithin / 2
 
 // forwarder sends the objects of an upload to as many voters as complete a majority, while the upload continues.
-// More would only share the leader's link.
+// They form a chain: each gets the objects from the one before it, so that no link carries an object twice.
 //
 // It reads the objects from the disk, so the upload never waits for a voter, and a slow one costs no memory.
 // Nothing depends on its success: in StoreBundle, each voter fetches what it still lacks. It also ends when
@@ -24,6 +25,9 @@ type forwarder struct {
 	k      *Keeper
 	key    store.Key
 	upload []bundle.Sum // what this controller lacked at the start
+
+	begun     time.Time
+	delivered chan struct{} // receives when a sender ends; capacity 1
 
 	aborted context.Context // ends the transfers in progress
 	abort   context.CancelFunc
@@ -53,12 +57,13 @@ type recipient struct {
 	next    int // index in forwarder.arrived
 	senders int // goroutines
 	failed  bool
+	direct  bool // it cannot copy from other voters, so it gets the objects from this controller
 }
 
 // newForwarder returns a forwarder for an upload. begun are the responses of all voters to begin. The first ones to
 // respond are the recipients, because they are probably near and healthy.
 func (k *Keeper) newForwarder(key store.Key, upload []bundle.Sum, begun []response[[]bundle.Sum]) *forwarder {
-	f := &forwarder{k: k, key: key, upload: upload, awaited: sumsOf(upload)}
+	f := &forwarder{k: k, key: key, upload: upload, awaited: sumsOf(upload), begun: time.Now(), delivered: make(chan struct{}, 1)}
 	f.aborted, f.abort = context.WithCancel(context.Background())
 	var last []response[[]bundle.Sum]
 	for _, r := range begun {
@@ -96,9 +101,44 @@ func (f *forwarder) add(sum bundle.Sum) {
 	}
 	delete(f.awaited, sum)
 	f.arrived = append(f.arrived, sum)
+	f.wake()
+}
+
+// wake starts the transfers that have become possible. It needs mu.
+func (f *forwarder) wake() {
 	for _, r := range f.recipients {
 		f.startSenders(r)
 	}
+}
+
+// behind returns how many objects of the upload the last recipient lacks.
+func (f *forwarder) behind() (most int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, r := range f.recipients {
+		if !f.stopped {
+			most = max(most, len(f.arrived)-r.next+r.senders)
+		}
+	}
+	return most
+}
+
+// await gives the chain a moment after the upload, because fetches of all voters would share the leader's link. It
+// returns the number of objects that are still worth waiting for: 0 if the chain has less than half the upload's pace.
+func (f *forwarder) await(ctx context.Context) (left int) {
+	before := f.behind()
+	ctx, cancel := context.WithTimeout(ctx, min(time.Since(f.begun)*2*pullWorkers/time.Duration(len(f.upload)), storeWait))
+	defer cancel()
+	for left = before; left > 0 && left <= len(f.upload)/2 && ctx.Err() == nil; left = f.behind() {
+		select {
+		case <-f.delivered:
+		case <-ctx.Done():
+		}
+	}
+	if before-left < pullWorkers {
+		return 0
+	}
+	return left
 }
 
 // stop starts no further transfer. It reports whether the recipients are about to have the whole bundle, but only
@@ -106,7 +146,7 @@ func (f *forwarder) add(sum bundle.Sum) {
 func (f *forwarder) stop() (nearlyDone bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	isBehind := func(r *recipient) bool { return r.failed || len(r.lacks) > min(2*pullWorkers, len(f.upload)/2) }
+	isBehind := func(r *recipient) bool { return len(r.lacks) > min(2*pullWorkers, len(f.upload)/2) }
 	nearlyDone = !f.stopped && len(f.recipients) >= majority(len(f.k.c.Voters()))-1 && !slices.ContainsFunc(f.recipients, isBehind)
 	f.stopped = true
 	if !nearlyDone {
@@ -123,27 +163,51 @@ func (f *forwarder) startSenders(r *recipient) {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			defer context.AfterFunc(f.aborted, cancel)()
-			for sum, ok := f.take(r); ok; sum, ok = f.take(r) {
-				f.record(r, sum, f.send(ctx, r.node, sum))
+			for sum, from, ok := f.take(r); ok; sum, from, ok = f.take(r) {
+				f.record(r, sum, f.deliver(ctx, r, sum, from))
 			}
 		})
 	}
 }
 
-// take returns the next object for a recipient. Without one, the caller no longer counts as a sender.
-func (f *forwarder) take(r *recipient) (sum bundle.Sum, ok bool) {
+// take returns the next object for a recipient, and the voter that has it; "": this controller. Without an
+// object, the caller no longer counts as a sender.
+func (f *forwarder) take(r *recipient) (sum bundle.Sum, from string, ok bool) {
 	isCurrent := f.k.forwarderOf(f.key) == f
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for isCurrent && !f.stopped && !r.failed && r.next < len(f.arrived) {
+	source := &recipient{}
+	if i := slices.Index(f.recipients, r); i > 0 && !r.direct {
+		source = f.recipients[i-1]
+	}
+	for isCurrent && !f.stopped && !r.failed && r.next < len(f.arrived) && !source.lacks[f.arrived[r.next]] {
 		sum = f.arrived[r.next]
 		r.next++
 		if r.lacks[sum] {
-			return sum, true
+			return sum, source.node, true
 		}
 	}
 	r.senders--
-	return sum, false
+	select {
+	case f.delivered <- struct{}{}:
+	default:
+	}
+	return sum, "", false
+}
+
+// deliver gives a recipient an object. One that is older than 0.7.0, or cannot reach the other voter, cannot copy it.
+func (f *forwarder) deliver(ctx context.Context, r *recipient, sum bundle.Sum, from string) error {
+	if from != "" {
+		ctx, cancel := progress.WithTimeout(ctx, forwardWithin)
+		defer cancel()
+		if f.k.member(r.node).copy(ctx, f.key, sum, from) == nil {
+			return nil
+		}
+		f.mu.Lock()
+		r.direct = true
+		f.mu.Unlock()
+	}
+	return f.send(ctx, r.node, sum)
 }
 
 func (f *forwarder) send(ctx context.Context, node string, sum bundle.Sum) error {
@@ -169,6 +233,7 @@ func (f *forwarder) send(ctx context.Context, node string, sum bundle.Sum) error
 func (f *forwarder) record(r *recipient, sum bundle.Sum, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	defer f.wake()
 	if err == nil {
 		delete(r.lacks, sum)
 		return
@@ -178,9 +243,8 @@ func (f *forwarder) record(r *recipient, sum bundle.Sum, err error) {
 	}
 	r.failed = true
 	f.k.config.Logger.Debug("upload not forwarded", "bundle", f.key.ID, "node", r.node, "err", err)
+	f.recipients = slices.DeleteFunc(f.recipients, func(other *recipient) bool { return other == r })
 	if len(f.standby) > 0 {
-		successor := f.nextRecipient()
-		f.recipients[slices.Index(f.recipients, r)] = successor
-		f.startSenders(successor)
+		f.recipients = append(f.recipients, f.nextRecipient())
 	}
 }

@@ -44,6 +44,70 @@ func TestAnUploadReachesTheNearestMajorityWhileItArrives(t *testing.T) {
 	})
 }
 
+func TestFiveControllersPassAnUploadAlongAChain(t *testing.T) {
+	const objects = int64(len(alphabet))
+	for name, test := range map[string]struct {
+		first, second condition
+		fromLeader    int64
+		on            []string
+	}{
+		"healthy":           {fromLeader: objects, on: []string{"c1", "c2", "c3"}},
+		"the second is old": {second: condition{old: true}, fromLeader: 2 * objects, on: []string{"c1", "c2", "c3"}},
+		"the first fails":   {first: condition{down: true}, fromLeader: objects, on: []string{"c1", "c3", "c4"}},
+		"the second fails":  {second: condition{down: true}, fromLeader: objects, on: []string{"c1", "c2", "c4"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				c.set("c3", condition{delay: time.Millisecond})
+				c.start("c4", t.TempDir(), distant)
+				c.start("c5", t.TempDir(), distant)
+				b := treeOf("ann", alphabet)
+				_, err := c.leader().BeginBundle(t.Context(), b.owner, b.manifest)
+				c.must(err)
+				time.Sleep(time.Second)
+				c.set("c2", test.first)
+				c.set("c3", test.second)
+
+				c.put(b, alphabet)
+				time.Sleep(time.Second)
+
+				c.on(b, test.on...)
+				if got := c.leader().sent.Load(); got != test.fromLeader {
+					t.Errorf("the leader has sent %d objects, want %d", got, test.fromLeader)
+				}
+			})
+		})
+	}
+}
+
+func TestNoVoterFetchesWhileTheChainKeepsUp(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		const perObject = 10 * time.Millisecond
+		c.set("c2", distant)
+		b := treeOf("ann", alphabet)
+		_, err := c.leader().BeginBundle(t.Context(), b.owner, b.manifest)
+		c.must(err)
+		c.set("c2", condition{down: true})
+		c.set("c3", condition{delay: pullWorkers * perObject})
+		c.set("c1", condition{delay: time.Minute}) // for a fetch
+		for _, letter := range alphabet[:20] {
+			time.Sleep(perObject)
+			c.put(b, string(letter))
+		}
+		c.put(b, alphabet[20:25])
+		time.Sleep(perObject)
+		c.put(b, alphabet[25:])
+
+		began := time.Now()
+		for stored := false; !stored && time.Since(began) < time.Second; {
+			p, err := c.leader().StoreBundle(t.Context(), b.owner, b.id)
+			c.must(err)
+			stored = p.Stored
+		}
+		c.on(b, "c1", "c3")
+	})
+}
+
 func TestAnotherVoterReplacesARecipientThatFails(t *testing.T) {
 	for name, fault := range map[string]condition{"killed": {down: true}, "frozen": {frozen: true}, "full": {full: true}} {
 		t.Run(name, func(t *testing.T) {

@@ -129,6 +129,7 @@ type need struct {
 	results bool          // it has the results of that job
 	serves  *model.Serves // of that job, which may have ended long ago
 	outputs bool          // it is a submit with outputs of earlier jobs, of which its owner has a copy
+	offered bool          // no job names it; see offers
 	value   value
 	spare   bool      // see fsm.NeededBundle
 	since   time.Time // unless inUse: when its time on the controllers has begun

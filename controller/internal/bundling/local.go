@@ -16,10 +16,14 @@ type member interface {
 	// begin is store.Store.Begin, and starts a lease.
 	begin(ctx context.Context, key store.Key, manifest []byte, o terms) ([]bundle.Sum, error)
 	put(ctx context.Context, key store.Key, sum bundle.Sum, object []byte) error
+	// copy is put for an object that the controller gets from another one.
+	copy(ctx context.Context, key store.Key, sum bundle.Sum, from string) error
 	// get returns store.ErrMissing unless the controller has the object, or knows that it is not listed.
 	get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error)
 	// keep renews the lease of a bundle, and reports whether that is on the disk.
 	keep(ctx context.Context, key store.Key, o terms) (keepState, error)
+	// offer starts to fetch a bundle into free room, and does not wait for that.
+	offer(ctx context.Context, key store.Key, from string) error
 	// count returns how much the controller has of each bundle, without reading its disk.
 	count(ctx context.Context, keys []store.Key) ([]holding, error)
 	// purge deletes the bundles of an owner that are not in use, except some.
@@ -96,16 +100,33 @@ func (l local) begin(ctx context.Context, key store.Key, manifest []byte, o term
 }
 
 func (l local) put(ctx context.Context, key store.Key, sum bundle.Sum, object []byte) error {
+	return l.receive(ctx, key, func(s *store.Store) error { return s.Put(ctx, key, sum, object) })
+}
+
+// receive calls put, and renews the lease of the bundle.
+func (l local) receive(ctx context.Context, key store.Key, put func(*store.Store) error) error {
 	s, err := l.k.open(ctx)
 	if err != nil {
 		return err
 	}
-	if err := s.Put(ctx, key, sum, object); err != nil {
+	if err := put(s); err != nil {
 		return err
 	}
 	l.k.renew(key, 0)
 	s.Touch(key) // a long upload is not abandoned
 	return nil
+}
+
+func (l local) copy(ctx context.Context, key store.Key, sum bundle.Sum, from string) error {
+	if err := l.k.forwards.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer l.k.forwards.Release(1)
+	object, err := l.k.member(from).get(ctx, key, sum)
+	if err != nil {
+		return err
+	}
+	return l.receive(ctx, key, func(s *store.Store) error { return s.PutChecked(ctx, key, sum, object) })
 }
 
 func (l local) get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error) {

@@ -6,6 +6,7 @@ import (
 
 	"rcd/api"
 	"rcd/internal/bundle"
+	"rcd/internal/bundle/store"
 )
 
 var _ api.OfferBackend = (*Keeper)(nil)
@@ -13,7 +14,8 @@ var _ api.OfferBackend = (*Keeper)(nil)
 // Offers implements api.OfferBackend.
 func (k *Keeper) Offers() api.BundleBackend { return offers{k} }
 
-// offers stores bundles on this controller alone. They have no lease, and are the first to be evicted.
+// offers stores bundles on this controller, from which the other voters copy them afterwards. So the submit that
+// has the same objects waits for no copy. They have no lease, and are the first to be evicted.
 type offers struct{ *Keeper }
 
 func (o offers) BeginBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, _ error) {
@@ -47,6 +49,28 @@ func (o offers) PutBundleObject(ctx context.Context, owner string, id, sum bundl
 	return nil
 }
 
-func (offers) StoreBundle(context.Context, string, bundle.Sum) (api.BundleProgress, error) {
+func (o offers) StoreBundle(_ context.Context, owner string, id bundle.Sum) (api.BundleProgress, error) {
+	for _, node := range o.c.Voters() {
+		if node != o.config.NodeID && !o.c.IsTieBreaker(node) {
+			o.c.Spawn(func(ctx context.Context) {
+				ctx, cancel := context.WithTimeout(ctx, askWithin)
+				defer cancel()
+				_ = o.member(node).offer(ctx, keyOf(owner, id), o.config.NodeID) // otherwise it fetches at the submit
+			})
+		}
+	}
 	return api.BundleProgress{Stored: true}, nil
+}
+
+func (l local) offer(ctx context.Context, key store.Key, from string) error {
+	s, err := l.k.open(ctx)
+	if err == nil && !s.Has(key, key.ID) {
+		l.k.startPull(s, need{key: key, offered: true}, from, 1)
+	}
+	return err
+}
+
+func (m remote) offer(ctx context.Context, key store.Key, from string) error {
+	_, err := m.call(ctx, "offer", request{key: key, terms: terms{from: from}})
+	return err
 }

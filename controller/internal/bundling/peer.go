@@ -49,8 +49,10 @@ func (k *Keeper) Handler(next http.Handler) http.Handler {
 			}
 			return out, err
 		},
-		pathPrefix + "put": func(ctx context.Context, r request) ([]byte, error) { return nil, l.put(ctx, r.key, r.sum, r.body) },
-		pathPrefix + "get": func(ctx context.Context, r request) ([]byte, error) { return l.get(ctx, r.key, r.sum) },
+		pathPrefix + "put":   func(ctx context.Context, r request) ([]byte, error) { return nil, l.put(ctx, r.key, r.sum, r.body) },
+		pathPrefix + "copy":  func(ctx context.Context, r request) ([]byte, error) { return nil, l.copy(ctx, r.key, r.sum, r.from) },
+		pathPrefix + "offer": func(ctx context.Context, r request) ([]byte, error) { return nil, l.offer(ctx, r.key, r.from) },
+		pathPrefix + "get":   func(ctx context.Context, r request) ([]byte, error) { return l.get(ctx, r.key, r.sum) },
 		pathPrefix + "keep": func(ctx context.Context, r request) ([]byte, error) {
 			p, err := l.keep(ctx, r.key, r.terms)
 			if err != nil {
@@ -190,6 +192,11 @@ func (m remote) begin(ctx context.Context, key store.Key, manifest []byte, o ter
 
 func (m remote) put(ctx context.Context, key store.Key, sum bundle.Sum, object []byte) error {
 	_, err := m.call(compress.WithObject(ctx, object), "put", request{key: key, sum: sum, body: object})
+	return err
+}
+
+func (m remote) copy(ctx context.Context, key store.Key, sum bundle.Sum, from string) error {
+	_, err := m.call(ctx, "copy", request{key: key, sum: sum, terms: terms{from: from}})
 	return err
 }
 

@@ -210,6 +210,9 @@ func (k *Keeper) StoreBundle(ctx context.Context, owner string, id bundle.Sum) (
 	k.renew(key, o.after)
 	o.from = target
 	if f := k.forwarderOf(key); f != nil {
+		if left := int64(f.await(ctx)); left > 0 {
+			return api.BundleProgress{Bytes: source.Total - source.Total*left/int64(len(f.upload)), Total: source.Total}, nil
+		}
 		o.unhurried = f.stop()
 	}
 	all := k.keepOn(ctx, k.c.Voters(), key, o)
