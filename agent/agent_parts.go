@@ -169,6 +169,8 @@ type transferHost struct{ *agent }
 
 func (a transferHost) Dial() (transfer.Controllers, error) { return a.controllers() }
 
+func (a transferHost) DialFollower() (transfer.Controllers, error) { return a.dialFollower() }
+
 // MayUpload reports whether the directory of an upload is as its attempt has left it, or rc save requests it. The
 // lease table can end an attempt before its host does, and learns of the start of the next one after it.
 func (a transferHost) MayUpload(order wire.Upload) bool {

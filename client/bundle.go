@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -134,7 +135,7 @@ func (u *bundleUpload) round(ctx context.Context) error {
 	if err != nil {
 		return uploadError(err)
 	}
-	if len(state.Missing) >= leaderFrom {
+	if len(state.Missing) >= leaderFrom || slices.ContainsFunc(state.Missing, u.isFull) {
 		u.c.preferLeader(ctx)
 	}
 	if err := u.sendAll(ctx, state.Missing); err != nil {
@@ -164,6 +165,9 @@ func (u *bundleUpload) round(ctx context.Context) error {
 	}
 	return nil
 }
+
+// isFull reports whether an object is a part of a large file, which a slow follower would delay by seconds.
+func (u *bundleUpload) isFull(sum string) bool { return u.objects[sum].Size == bundle.MaxObject }
 
 // call returns a step of the upload. The request ID only makes it a change for the retries.
 func (u *bundleUpload) call(method, path string, object []byte, waits time.Duration) *call {

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,8 +130,9 @@ type Link struct {
 
 	services serviceLink
 
-	mu   sync.Mutex // guards seen
-	seen Position
+	mu    sync.Mutex // guards the fields below
+	seen  Position
+	route Route // of the last session
 }
 
 // NewLink returns a link, which is inactive until Run.
@@ -192,6 +194,14 @@ func (l *Link) Run(ctx context.Context) {
 		l.sleep(ctx, pause)
 		pause = min(2*pause, backoffMax)
 	}
+}
+
+// Contact returns the address to which the last session was connected: that of the leader, or of the follower
+// through which this host reaches it. It is "" before the first session.
+func (l *Link) Contact() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return cmp.Or(l.route.Through, l.route.Addr)
 }
 
 // sleep waits for up to d, or until a new leader is announced.

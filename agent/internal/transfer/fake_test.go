@@ -65,6 +65,8 @@ func (s *fakeHost) setBusy(busy bool) {
 	})
 }
 
+func (*fakeHost) DialFollower() (Controllers, error) { return nil, client.ErrUnreachable }
+
 func (s *fakeHost) Dial() (Controllers, error)   { return s, nil }
 func (s *fakeHost) LeaderSilence() time.Duration { return s.silence }
 func (*fakeHost) Close()                         {}

@@ -31,7 +31,6 @@ func (m *Manager) Offer(job model.JobRef, directory uint64) {
 		return
 	}
 	defer sink.Close()
-	object := func(sum [32]byte) ([]byte, error) { return snapshot.Object(sum) }
-	err = sink.OfferResults(m.ctx, job, client.BundleSource{Manifest: snapshot.Manifest, Object: object})
+	err = sink.OfferResults(m.ctx, job, client.BundleSource{Manifest: snapshot.Manifest, Object: snapshot.Caching(m.ctx)})
 	m.log.Debug("offered the results of a job", "job", job.Job, "err", err)
 }

@@ -50,6 +50,8 @@ func TestEnvironmentsAreDeletedLikeCachesButNotInUse(t *testing.T) {
 	h.wantEnvironments(store, "old recent running")
 	h.squeeze(5 * gib)
 	h.wantEnvironments(store, "recent running")
+	h.squeeze(2*gib - 1) // takes the recent bundles
+	h.wantEnvironments(store, "recent running")
 	h.squeeze(2*gib - 1)
 	h.wantEnvironments(store, "running")
 	h.wantFiles("j-1/result j-2/result j-3/result j-4/data j-4/result")

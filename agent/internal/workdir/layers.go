@@ -82,7 +82,7 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 	group.SetLimit(fetchers)
 	if p.job.ID != (bundle.Sum{}) {
 		submit.Parts = make([]unpack.Part, 1)
-		p.loadBundle(ctx, group, &submit.Parts[0], p.job.ID, p.job.Fetch)
+		p.loadBundle(ctx, group, &submit.Parts[0], model.LayerPart{}, p.job.ID, p.job.Fetch)
 	}
 	p.layers = []unpack.Layer{submit}
 	for _, l := range more.Layers {
@@ -141,15 +141,18 @@ func (p *plan) loadPart(ctx context.Context, group *errgroup.Group, into *unpack
 		group.Go(func() error { return named(fmt.Errorf("%w: %w", bundle.ErrInvalid, err)) })
 		return
 	}
-	p.loadBundle(ctx, group, into, id, func(ctx context.Context, sum bundle.Sum) ([]byte, error) {
+	p.loadBundle(ctx, group, into, part, id, func(ctx context.Context, sum bundle.Sum) ([]byte, error) {
 		object, err := p.job.FetchResults(ctx, part, sum)
 		return object, named(err)
 	})
 }
 
 // loadBundle sets a part in the background.
-func (p *plan) loadBundle(ctx context.Context, group *errgroup.Group, into *unpack.Part, id bundle.Sum, fetch fetchFunc) {
+func (p *plan) loadBundle(ctx context.Context, group *errgroup.Group, into *unpack.Part, part model.LayerPart, id bundle.Sum, fetch fetchFunc) {
 	s := &source{dirs: p.dirs, key: cacheKey(p.job.Cluster, p.job.Owner, id), fetchObject: fetch}
+	if p.job.FetchElsewhere != nil {
+		s.elsewhere = func(ctx context.Context, sum bundle.Sum) ([]byte, error) { return p.job.FetchElsewhere(ctx, part, sum) }
+	}
 	p.sources[into] = s
 	group.Go(func() (err error) {
 		into.Source = s.open

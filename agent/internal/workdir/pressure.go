@@ -18,6 +18,9 @@ import (
 const (
 	// wantedShare is the part of a disk that a host keeps free, as long as that costs no work.
 	wantedShare = 10
+	// cacheSpared is how long a bundle stays after its last use while the disk has its reserve. Otherwise each
+	// job on a disk that is always nine tenths full would fetch all of its files.
+	cacheSpared = time.Hour
 	// recheckAfter is how long Relieve does not list the directories again, while the disk gets no fuller.
 	recheckAfter = 10 * time.Second
 	// settleTime is how long after its end a job may delay the loss of other results, because its upload or
@@ -112,12 +115,13 @@ func (r *relief) helps(ctx context.Context, c Claim, settling []entry, lack room
 	return sum.Covers(lack)
 }
 
-// freeCache deletes what can be fetched again: bundles, and then the files of interrupted fetches.
-func (r *relief) freeCache(ctx context.Context, goal room.Space) {
+// freeCache deletes what can be fetched again: bundles that were not used for some time, and then the files of
+// interrupted fetches.
+func (r *relief) freeCache(ctx context.Context, goal room.Space, unused time.Duration) {
 	defer r.freeStaged(goal)
 	// The cache may free less than it counts, because directories share its blocks.
 	for r.cached && r.short(goal) {
-		if freed, _ := r.cache.Free(ctx, max(r.lack(goal).Bytes, 1)); freed == 0 { // it has no error without Options.Needed
+		if freed, _ := r.cache.FreeUnused(ctx, max(r.lack(goal).Bytes, 1), unused); freed == 0 { // it has no error without Options.Needed
 			return
 		}
 	}
@@ -183,7 +187,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	defer unlock()
 	r := d.newRelief(ctx, disk)
 	goal := need.Plus(keep)
-	r.freeCache(ctx, goal)
+	r.freeCache(ctx, goal, 0)
 	r.freeEnvironments(ctx, goal, 0)
 	if r.helps(ctx, c, nil, r.lack(need.Plus(disk.Keeping(r.floor(ctx, c)).Reserve()))) { // otherwise the files do not fit anyway
 		r.freeSpare(ctx, goal)
@@ -242,7 +246,8 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	defer unlock()
 	w.checked = time.Now()
 	r := d.newRelief(ctx, disk)
-	r.freeCache(ctx, wanted(disk))
+	r.freeCache(ctx, wanted(disk), cacheSpared)
+	r.freeCache(ctx, disk.HostReserve(), 0)
 	r.freeEnvironments(ctx, wanted(disk), environmentSpared)
 	r.freeSpare(ctx, wanted(disk))
 	r.freeEnvironments(ctx, disk.HostReserve(), 0)

@@ -105,6 +105,8 @@ func TestALargeDiskKeepsResultsDownToTheReserve(t *testing.T) {
 	if low := h.LowDisk(); low == nil || low.Reserve != 2<<30 || low.Jobs != 1 || low.AtRisk/unit != 3 {
 		t.Errorf("the warning is %+v", low)
 	}
+	h.squeeze(2*gib - 1) // takes the recent bundle
+	h.wantFiles("j-1/result")
 	h.squeeze(2*gib - 1)
 	h.want("")
 }

@@ -103,6 +103,26 @@ func (s *Snapshot) Verify(ctx context.Context) error {
 	return err
 }
 
+// Caching returns Object with a copy into the free room of the cache, so that this host need not fetch its own
+// results when the next submit has them.
+func (s *Snapshot) Caching(ctx context.Context) func(sum [32]byte) ([]byte, error) {
+	o, cache := readOrigin(s.dir), s.dirs.cache
+	key := cacheKey(o.Cluster, o.Owner, bundle.SumOf(s.Manifest))
+	s.dirs.updateOrigin(numberOf(s.dir), func(now *origin) {
+		if now.sameJob(o) {
+			now.Cached = key.ID.String()
+		}
+	})
+	_, _ = cache.BeginOffer(ctx, key.Owner, s.Manifest, 0) // without room, it refuses each object
+	return func(sum [32]byte) ([]byte, error) {
+		object, err := s.Object(sum)
+		if err == nil {
+			_ = cache.PutChecked(ctx, key, sum, object)
+		}
+		return object, err
+	}
+}
+
 // MarkStored records that the cluster has the snapshot as the results of an attempt that has ended.
 func (s *Snapshot) MarkStored() error { return s.dirs.markStored(s.dir, s.version) }
 

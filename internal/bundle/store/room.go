@@ -337,6 +337,11 @@ func (s *Store) Sweep(ctx context.Context) error {
 // Free evicts bundles that are not in use, the least recently used first, until that has freed n bytes on
 // the disk. It returns the bytes that it has freed.
 func (s *Store) Free(ctx context.Context, n int64) (freed int64, err error) {
+	return s.FreeUnused(ctx, n, 0)
+}
+
+// FreeUnused is Free for the bundles that were not used for some time.
+func (s *Store) FreeUnused(ctx context.Context, n int64, unused time.Duration) (freed int64, err error) {
 	inUse, err := s.inUse(ctx)
 	if err != nil {
 		return 0, err
@@ -344,7 +349,7 @@ func (s *Store) Free(ctx context.Context, n int64) (freed int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.idle(inUse) {
-		if freed < n {
+		if freed < n && time.Since(e.used).Abs() >= unused {
 			freed += s.remove(e)
 		}
 	}

@@ -1,0 +1,108 @@
+package workdir
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/room"
+	"rcd/model"
+	"rcd/wire"
+)
+
+func TestALargeFetchWaitsOnlyForTheFasterOfTwoControllers(t *testing.T) {
+	const rounds = twoSourcesFrom / fetchers
+	for name, test := range map[string]struct {
+		leader, follower time.Duration // for an object
+		err              error         // of the follower
+		want             time.Duration
+	}{
+		"both are fast":      {time.Second, time.Second + 1, nil, rounds / 2 * time.Second},
+		"a slow follower":    {time.Second, time.Hour, nil, rounds * time.Second},
+		"a failing follower": {time.Second, 0, io.ErrUnexpectedEOF, rounds * time.Second},
+		"a slow leader":      {time.Hour, time.Second, nil, rounds * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := newHost(t, 1000)
+				b := h.bundle(1, "a", twoSourcesFrom)
+				fetch, begun := b.Fetch, time.Now()
+				var lastRequest atomic.Int64 // its end
+				after := func(ctx context.Context, delay time.Duration, sum bundle.Sum) ([]byte, error) {
+					if object, _ := fetch(ctx, sum); len(object) == unit {
+						select {
+						case <-time.After(delay):
+						case <-ctx.Done():
+						}
+					}
+					lastRequest.Store(int64(time.Since(begun)))
+					return fetch(ctx, sum)
+				}
+				b.Fetch = func(ctx context.Context, sum bundle.Sum) ([]byte, error) { return after(ctx, test.leader, sum) }
+				b.FetchElsewhere = func(ctx context.Context, _ model.LayerPart, sum bundle.Sum) ([]byte, error) {
+					object, err := after(ctx, test.follower, sum)
+					return object, errors.Join(err, test.err)
+				}
+
+				h.run(b, "a", twoSourcesFrom)
+
+				if took := time.Duration(lastRequest.Load()).Round(time.Second); took != test.want {
+					t.Errorf("the fetch took %v, want %v", took, test.want)
+				}
+			})
+		})
+	}
+}
+
+func TestOfferedResultsStayInTheCacheUntilTheirOwnerDeletesThem(t *testing.T) {
+	h := newHost(t, 1000)
+	b, written := h.bundle(1, "a", 1), contents("model", 8)
+	h.run(b, "a", 1)
+	h.must(os.WriteFile(filepath.Join(h.Path(b.Job), "model"), written, 0o644))
+	s, err := h.Snapshot(t.Context(), Attempt{Cluster: "c", Number: 1, AnyOwner: true}, Selection{}, 1<<30)
+	h.must(err)
+	key, sum := cacheKey("c", "ann", bundle.SumOf(s.Manifest)), bundle.SumOf(written)
+
+	_, err = s.Caching(t.Context())(sum)
+	if err != nil || !h.cache.Has(key, sum) {
+		t.Fatalf("the cache lacks the result; error %v", err)
+	}
+
+	if state, _ := h.Delete(t.Context(), wire.DeleteOrder{Directory: 1, Owner: "ann"}); h.cache.Has(key, sum) {
+		t.Errorf("the cache has the result after the deletion, which is %q", state)
+	}
+}
+
+func TestTheNextJobFindsItsFilesOnALargeDiskThatIsNineTenthsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t, 1000)
+		b, free := h.bundle(1, "a", 2), int64(0)
+		h.run(b, "a", 2)
+		h.Stat = func(dir string) (room.Disk, error) {
+			return room.Disk{Dir: dir, Size: room.Space{Bytes: 1000 << 30, Files: 1000}, Free: room.Space{Bytes: free, Files: 900}}, nil
+		}
+		for i, step := range []struct {
+			free  int64
+			after time.Duration
+			stays bool
+		}{{50 << 30, time.Minute, true}, {50 << 30, cacheSpared, false}, {1 << 30, time.Minute, false}} {
+			free = 500 << 30
+			h.run(h.bundle(uint64(2+i), "a", 2), "a", 2)
+			time.Sleep(step.after)
+			free = step.free
+
+			h.Relieve(t.Context())
+
+			if got := h.cache.Complete(cacheKey("c", "ann", b.ID)); got != step.stays {
+				t.Errorf("%+v: cached is %v", step, got)
+			}
+		}
+	})
+}
