@@ -2,6 +2,7 @@ package setupenv
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -11,9 +12,13 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 )
 
 // A clone of an environment has its own directories, and hard links to its read-only files. Installers replace
@@ -25,6 +30,8 @@ const (
 	venvName = ".venv"
 	// maxRewritten is more than the size of a script or an import hook that has a path of the build.
 	maxRewritten = 1 << 20
+	// cloners limits the threads of a clone, which share the locks of one file system.
+	cloners = 8
 )
 
 // errOverwritten means that a job has written into a linked file, as root can.
@@ -43,36 +50,87 @@ func (b *built) canClone(store string) bool {
 // clone copies the environment of a build to a new directory. Its users know that as env, and their project as project.
 func (b *built) clone(store, to, env, project string) error {
 	from := filepath.Join(store, b.name, envDir)
-	paths := strings.NewReplacer(from, env, filepath.Join(store, b.name, projectDir), project)
-	return filepath.Walk(from, func(name string, info fs.FileInfo, err error) error {
+	c := &cloner{from: from, to: to, built: b.At, paths: strings.NewReplacer(from, env, filepath.Join(store, b.name, projectDir), project)}
+	c.helpers.SetLimit(min(runtime.NumCPU(), cloners))
+	return cmp.Or(c.directory(""), c.helpers.Wait())
+}
+
+// cloner makes a clone. Each job waits for that, and torch has 30,000 files. So it works on several directories
+// at once, and resolves only their paths, not that of each file.
+type cloner struct {
+	from, to string
+	built    time.Time
+	paths    *strings.Replacer
+	helpers  errgroup.Group
+}
+
+// directory clones the one at a relative path, of which helpers may complete a part.
+func (c *cloner) directory(dir string) error {
+	from, err := os.Open(filepath.Join(c.from, dir))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = from.Close() }()
+	info, err := from.Stat()
+	if err != nil {
+		return err
+	}
+	if err := os.Mkdir(filepath.Join(c.to, dir), info.Mode().Perm()|0o700); err != nil {
+		return err
+	}
+	to, err := os.Open(filepath.Join(c.to, dir))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = to.Close() }()
+	entries, err := from.ReadDir(-1)
+	for _, e := range entries {
+		below := func() error { return c.directory(filepath.Join(dir, e.Name())) }
+		switch {
+		case err != nil:
+		case !e.IsDir():
+			err = c.file(int(from.Fd()), int(to.Fd()), dir, e)
+		case !c.helpers.TryGo(below):
+			err = below()
+		}
+	}
+	return err
+}
+
+// file clones an entry of dir, which is open as from and to.
+func (c *cloner) file(from, to int, dir string, e fs.DirEntry) error {
+	name := e.Name()
+	if e.Type() == fs.ModeSymlink {
+		target, err := os.Readlink(filepath.Join(c.from, dir, name))
 		if err != nil {
 			return err
 		}
-		twin := to + name[len(from):]
-		switch {
-		case info.IsDir():
-			return os.Mkdir(twin, info.Mode().Perm()|0o700)
-		case info.Mode().Type() == fs.ModeSymlink:
-			target, err := os.Readlink(name)
-			if err != nil {
-				return err
-			}
-			return os.Symlink(paths.Replace(target), twin)
-		case info.ModTime().After(b.At) && info.ModTime().Before(time.Now()) && !strings.HasSuffix(name, ".pyc"):
-			return fmt.Errorf("%w %s", errOverwritten, name[len(from)+1:])
-		case info.Size() <= maxRewritten && mayHavePaths(name, from):
-			return copyWithPaths(name, twin, info, paths)
+		return os.Symlink(c.paths.Replace(target), filepath.Join(c.to, dir, name))
+	}
+	if !strings.HasSuffix(name, ".pyc") {
+		var stat unix.Stat_t
+		if err := unix.Fstatat(from, name, &stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+			return os.NewSyscallError("stat", err)
 		}
-		return os.Link(name, twin)
-	})
+		if at := time.Unix(stat.Mtim.Unix()); at.After(c.built) && at.Before(time.Now()) {
+			return fmt.Errorf("%w %s", errOverwritten, filepath.Join(dir, name))
+		}
+		if stat.Size <= maxRewritten && mayHavePaths(dir) {
+			return copyWithPaths(filepath.Join(c.from, dir, name), filepath.Join(c.to, dir, name), c.paths)
+		}
+	}
+	return os.NewSyscallError("link", unix.Linkat(from, name, to, name, 0))
 }
 
-func mayHavePaths(name, env string) bool {
-	dir := filepath.Dir(name)
-	return dir == env || slices.Contains([]string{"bin", "site-packages"}, filepath.Base(dir))
+func mayHavePaths(dir string) bool {
+	return slices.Contains([]string{".", "bin", "site-packages"}, filepath.Base(dir))
 }
 
-func copyWithPaths(from, to string, info fs.FileInfo, paths *strings.Replacer) error {
+func copyWithPaths(from, to string, paths *strings.Replacer) error {
+	info, err := os.Lstat(from)
+	if err != nil {
+		return err
+	}
 	data, err := os.ReadFile(from)
 	if err != nil {
 		return err
