@@ -109,10 +109,19 @@ func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) s
 		// The host can have an absolute path, and a word such as "train" is a directory by chance.
 		at = slices.IndexFunc(files, func(f localFile) bool { return !f.isDir && !f.absolute })
 	}
+	if (at >= 0 && !files[at].absolute || j.ProgramMissing) && needsInit(j) {
+		return "the host has neither the files nor the packages of this project; run rc init, and then your command again"
+	}
 	if at < 0 {
 		return ""
 	}
 	return syncAdvice(j, array, files[at])
+}
+
+// needsInit reports whether a job would still fail with --sync, because this directory lists packages.
+func needsInit(j *wire.Job) bool {
+	lists := []string{"requirements.txt", "pyproject.toml", "environment.yml", "pixi.toml"}
+	return j.Image == "" && j.Hold == "" && !exists(".rc.yaml") && slices.ContainsFunc(lists, exists)
 }
 
 func syncAdvice(j *wire.Job, array *wire.Array, file localFile) string {
