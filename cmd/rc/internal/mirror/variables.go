@@ -77,12 +77,27 @@ func UnsentVariables(tree *worktree.Tree, environ []string, sent map[string]stri
 	return names
 }
 
+// reads applies the pattern only around the places at which a name is quoted or expanded. With a short name, a
+// search of all code would take seconds.
 func reads(code []byte, pattern, name string) bool {
-	if !bytes.Contains(code, []byte(name)) {
-		return false
+	const around = 80
+	for from := 1; from < len(code); {
+		at := bytes.Index(code[from:], []byte(name))
+		if at < 0 {
+			break
+		}
+		before := from + at - 1
+		from += at + len(name)
+		quoted := strings.IndexByte(`"'`, code[before]) >= 0 && bytes.HasPrefix(code[from:], code[before:before+1])
+		if !quoted && strings.IndexByte("${:", code[before]) < 0 {
+			continue
+		}
+		near := code[max(before-around, 0):min(from+around, len(code))]
+		if found, _ := regexp.Match(strings.ReplaceAll(pattern, "NAME", regexp.QuoteMeta(name)), near); found { // fails for a name that is no text
+			return true
+		}
 	}
-	found, _ := regexp.Match(strings.ReplaceAll(pattern, "NAME", regexp.QuoteMeta(name)), code) // fails for a name that is no text
-	return found
+	return false
 }
 
 // readPattern returns how the language of a file reads the variable NAME, or "".
