@@ -44,3 +44,20 @@ func (c *Client) preferLeader(ctx context.Context) {
 	}
 	probes.Wait()
 }
+
+// Prepare opens connections to the leader, so that the next n streams or copies need no handshake. They stay
+// open for half a minute.
+func (c *Client) Prepare(ctx context.Context, n int) {
+	c.preferLeader(ctx)
+	for range min(n, objectsAtOnce) {
+		// The connection is not reused until its response is read.
+		resp, err := c.open(ctx, ctx, c.preferred(), &call{method: http.MethodGet, path: pathHealth}, func() {})
+		if err != nil {
+			return
+		}
+		defer func() {
+			_, _ = resp.readAll()
+			_ = resp.Close()
+		}()
+	}
+}

@@ -205,13 +205,22 @@ func (a *app) addFetched(report *fetch.Report) {
 	a.outcome.fetched = &all
 }
 
+// prepareFetch begins what fetchAtEnd can do while the job runs.
+func (r *runner) prepareFetch() (release func()) {
+	if !r.app.fetches {
+		return func() {}
+	}
+	r.app.ahead = fetch.Prepare(r.app.ctx, r.Cluster, r.Job.ID, r.Submitter)
+	return r.app.ahead.Close
+}
+
 // fetchAtEnd is --fetch for a job or an array that has ended. It returns the exit code of rc for that
 // of the job.
 func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
 	a.choice.Store(nil) // Ctrl-C ends the copy
 	show := newMeter(a, a.outcome != nil)
 	defer show.close()
-	report, err := fetch.Run(a.ctx, a.cluster(c), id, a.fetchOptions(show, fetch.Options{Submitter: submitter, Limit: fetch.AutomaticLimit}))
+	report, err := a.ahead.Run(a.ctx, a.cluster(c), id, a.fetchOptions(show, fetch.Options{Submitter: submitter, Limit: fetch.AutomaticLimit}))
 	if report != nil && len(report.Written) > 0 && a.outcome == nil {
 		a.logRoutine(report.Summary())
 	}

@@ -21,6 +21,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/help"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/slurm"
@@ -109,6 +110,7 @@ type app struct {
 	stale          bool             // --stale was given
 	command        []string         // the words behind -- of a command that runs a program
 	fetches        bool             // --fetch: the results of a job are fetched at its end
+	ahead          *fetch.Ahead     // of that fetch; may be nil
 	outcome        *outcome         // for the final object of -o json; may be nil
 	routine        routineLine
 	interactive    bool // --interactive was requested where it can apply

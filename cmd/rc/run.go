@@ -358,6 +358,7 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 		r.app.logRoutine(fmt.Sprintf("job %s assigned to %s", r.Job.ID, describe.DevicesWithCards(r.Job)))
 	}
 	r.app.endRoutine()
+	defer r.prepareFetch()()
 	defer r.WatchContact()()
 	defer r.offerChoice(o.Env)()
 	show := r.follow
@@ -482,6 +483,10 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			}
 		case job.ResultsKept, job.ArrayKept:
 			if a.outcome != nil || a.fetches {
+				return
+			}
+		case job.ResultsProtected:
+			if a.fetches {
 				return
 			}
 		case job.Noted, job.ArrayNote:

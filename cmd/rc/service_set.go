@@ -20,7 +20,7 @@ type serviceSetCmd struct {
 	Device string `short:"d" placeholder:"DEV" help:"Device ID, HOST:NAME, or several separated by commas."`
 	placementFlags
 	Sync   string `placeholder:"DIR" help:"Send a local directory as it is now, and start each job in a fresh copy of it."`
-	Mirror bool   `negatable:"" help:"Send the project, and run at the same path; ignored outputs need --from."`
+	Mirror bool   `negatable:"" help:"Send the project with its fetched outputs, and run at the same path."`
 	Setup  string `placeholder:"COMMANDS" help:"Build an environment with these commands, once on each host, and run each job in it."`
 	projectFlags
 	Cwd     string   `placeholder:"DIR" help:"Working directory on the device host; with --sync, a relative one is in the copy."`

@@ -53,6 +53,8 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.must(u.says(0, "rc run true", "without the outputs of "+id+`.*Fetch: (.*)`))
 	u.wants("rc again "+id+" --mirror; rc again last --resume; cat out/step", "5\n6\n6")
 	u.says(0, "rc run --each n=1 sh step && cat a-*/*/out/step", `(?s)an array gets no ignored outputs: out/.*\n1\n`)
+	u.must("echo '!/out' >.rcignore; rc run --each n=1 grep 6 out/step; rm .rcignore")
+	u.says(0, "rc service set model --detach -- sleep {port} && rc service rm model", "with earlier outputs: out/")
 	u.wants("rm -r out; rc run sh step", "1")
 
 	u.says(0, "rc run --explain", `5 B  !/data/`)

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -109,10 +111,18 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 	if r.bundle != nil || r.Copies {
 		return nil
 	}
-	err := r.checkPlace(o)
+	placed := sync.OnceValue(func() error { return r.checkPlace(o) })
+	var err error
+	if r.Mirror { // git needs as long as these requests, and the upload then has two connections
+		go r.sizeLimit()
+		go func() { _ = placed() }()
+	} else {
+		err = placed()
+	}
 	if err == nil {
 		begun := time.Now()
-		err = r.storeUnchanged(o)
+		err = r.storeUnchanged(o, placed)
+		err = cmp.Or(placed(), err)
 		r.begun = r.begun.Add(time.Since(begun))
 	}
 	switch {
@@ -191,11 +201,12 @@ func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) err
 	return rejection(failure.CodeNoMatch, fmt.Sprintf("no registered device matches %q; see: rc devices", o.Selector))
 }
 
-// storeUnchanged stores the files, and begins again if one changes between reading and sending it.
-func (r *Tracker) storeUnchanged(o client.SubmitOptions) error {
+// storeUnchanged stores the files, and begins again if one changes between reading and sending it. placed
+// returns the result of checkPlace.
+func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) error {
 	begun := time.Now()
 	options := pack.Options{
-		Check: r.checkSize,
+		Check: func(files, bytes int64) error { return cmp.Or(placed(), r.checkSize(files, bytes)) },
 		Note:  func(line string) { r.emit(Warning{Text: line}) },
 		Progress: func(done, total int64) {
 			r.progress(filecopy.Progress{Step: stepReading, Done: done, Sent: done, Total: total})
@@ -236,12 +247,24 @@ func (r *Tracker) checkSize(_, bytes int64) error {
 	if bytes <= quickToRead {
 		return nil
 	}
-	if s, err := r.Client.Settings(r.ctx); err == nil {
-		if limit := s.Settings["max_bundle_bytes"]; limit > 0 && bytes > limit {
-			return rejection(wire.CodeBundleTooLarge, fmt.Sprintf("the files total %s, and max_bundle_bytes is %s", human.BytesText(bytes), human.BytesText(limit)))
-		}
+	if limit := r.sizeLimit(); limit > 0 && bytes > limit {
+		return rejection(wire.CodeBundleTooLarge, fmt.Sprintf("the files total %s, and max_bundle_bytes is %s", human.BytesText(bytes), human.BytesText(limit)))
 	}
 	return nil
+}
+
+// readSizeLimit returns the setting max_bundle_bytes, or 0 if that is not known.
+func (c Cluster) readSizeLimit(ctx context.Context) int64 {
+	if c.Client == nil {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	s, err := c.Client.Settings(ctx)
+	if err != nil {
+		return 0
+	}
+	return s.Settings["max_bundle_bytes"]
 }
 
 // store sends what the cluster lacks of a tree, and sets r.bundle.

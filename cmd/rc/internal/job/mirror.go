@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,24 +43,10 @@ func (e Routine) String() string { return e.Text }
 
 // newOutgoing returns the selection for a job with these sources.
 func (r *Tracker) newOutgoing(sources []string) *mirror.Outgoing {
-	out := &mirror.Outgoing{Sources: sources, Limit: sync.OnceValue(func() int64 {
-		limit, _ := model.Settings{}.BundleLimits()
-		ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
-		defer cancel()
-		if r.Client == nil {
-			return limit
-		}
-		if s, err := r.Client.Settings(ctx); err == nil && s.Settings["max_bundle_bytes"] > 0 { // the controllers check it again
-			return s.Settings["max_bundle_bytes"]
-		}
-		return limit
-	})}
-	if r.Members != nil {
-		out.Kind = "an array"
-	} else if r.Service != nil {
-		out.Kind = "a service"
-	}
-	return out
+	return &mirror.Outgoing{Array: r.Members != nil, Sources: sources, Limit: func() int64 {
+		usual, _ := model.Settings{}.BundleLimits()
+		return cmp.Or(r.sizeLimit(), usual)
+	}}
 }
 
 // snapshot is pack.Tree for Files. With Mirror, it sets r.outgoing.
@@ -129,7 +116,7 @@ func (r *Tracker) nameUnfetched(open []mirror.Job) {
 	ids := make([]string, len(open))
 	var requests sync.WaitGroup
 	for i, each := range open {
-		if r.outgoing.Kind != "" || slices.Contains(model.SourceIDs(r.outgoing.Sources), each.ID) {
+		if r.outgoing.Array || slices.Contains(model.SourceIDs(r.outgoing.Sources), each.ID) {
 			continue
 		}
 		requests.Go(func() {

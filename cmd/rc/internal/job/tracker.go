@@ -101,6 +101,7 @@ type Tracker struct {
 
 	bundle          *wire.Bundle     // Files, after they have been stored
 	outgoing        *mirror.Outgoing // of Files, with Mirror
+	sizeLimit       func() int64     // readSizeLimit, once
 	keptQueued      bool             // see KeepQueued
 	warnedOfCwd     bool
 	warnedOfResults bool
@@ -119,7 +120,7 @@ type Tracker struct {
 // Track returns a tracker whose Timeout starts now. ctx ends all of its waits; with the cause
 // ErrInterrupted, they call Interrupt.
 func (c Cluster) Track(ctx context.Context, submitter string) *Tracker {
-	return &Tracker{Cluster: c, Submitter: submitter, ctx: ctx, begun: time.Now()}
+	return &Tracker{Cluster: c, Submitter: submitter, ctx: ctx, begun: time.Now(), sizeLimit: sync.OnceValue(func() int64 { return c.readSizeLimit(ctx) })}
 }
 
 func (r *Tracker) interrupted() bool { return errors.Is(context.Cause(r.ctx), ErrInterrupted) }

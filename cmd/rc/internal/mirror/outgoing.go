@@ -24,8 +24,8 @@ var nativeSources = strings.Fields(".c .cc .cpp .cxx .c++ .h .hh .hpp .hxx .inc 
 
 // Outgoing is one submit.
 type Outgoing struct {
-	// Kind is "an array" or "a service" if the submit gets no ignored outputs; "": it is a job.
-	Kind string
+	// Array: the submit gets no ignored outputs.
+	Array bool
 	// Sources are the values of --from, and the job of --resume.
 	Sources []string
 	// Limit returns the size that the files may have.
@@ -63,9 +63,10 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 	}
 	_, offset := time.Now().Zone()
 	o.Notes, o.Mirror = nil, model.Mirror{Path: tree.Dir, Zone: zoneName(), OffsetS: int32(offset)}
-	if o.Kind != "" {
+	if o.Array {
 		if left := r.foldersOf(tree, func(e worktree.Entry) bool { return e.Mirrored }); len(left) > 0 {
-			o.Notes = append(o.Notes, fmt.Sprintf("%s gets no ignored outputs: %s; send some with --from ID, or with !PATH in .rcignore", o.Kind, describe(left)))
+			o.Notes = append(o.Notes, "an array gets no ignored outputs: "+describe(left)+
+				", so that no job resumes an earlier run; to send an input, add a line such as !/data to .rcignore")
 		}
 		drop(tree, func(e worktree.Entry) bool { return e.Mirrored })
 		return tree, nil

@@ -1,0 +1,67 @@
+package fetch
+
+import (
+	"context"
+	"time"
+
+	"rcd/cmd/rc/internal/job"
+)
+
+const (
+	// aheadFor is how long a prepared Fetcher is used. Its connections then close, and the project may have moved.
+	aheadFor = 25 * time.Second
+	// copiesOfAFetch are the list and the files, each of which takes a connection.
+	copiesOfAFetch = 2
+)
+
+// Ahead prepares the fetch of a job while that runs. Over a distant link, this halves the wait after its end.
+type Ahead struct {
+	id      string
+	begun   time.Time
+	cancel  context.CancelFunc
+	fetcher chan *Fetcher // receives one, or is closed
+}
+
+// Prepare returns at once. The caller closes the result.
+func Prepare(ctx context.Context, cluster job.Cluster, id, submitter string) *Ahead {
+	ctx, cancel := context.WithCancel(ctx)
+	a := &Ahead{id: id, begun: time.Now(), cancel: cancel, fetcher: make(chan *Fetcher, 1)}
+	go func() {
+		defer close(a.fetcher)
+		f, err := New(ctx, cluster, id, Options{Submitter: submitter})
+		if err != nil {
+			return // Run tries again, and reports it
+		}
+		if ctx.Err() != nil { // it may lack its sources
+			f.Close()
+			return
+		}
+		if _, err := f.owner.Job(ctx, id); err == nil { // the response names the leader
+			f.owner.Prepare(ctx, copiesOfAFetch)
+		}
+		a.fetcher <- f
+		cluster.Client.Prepare(ctx, 1) // for the request of the job's end
+	}()
+	return a
+}
+
+// Close releases what Run has not used.
+func (a *Ahead) Close() {
+	a.cancel()
+	for f := range a.fetcher {
+		f.Close()
+	}
+}
+
+// Run is the function Run, with what has been prepared so far. a may be nil.
+func (a *Ahead) Run(ctx context.Context, cluster job.Cluster, id string, o Options) (*Report, error) {
+	if a != nil && a.id == id && time.Since(a.begun) < aheadFor {
+		a.cancel()
+		if f := <-a.fetcher; f != nil {
+			defer f.Close()
+			f.Limit, f.Progress, f.Note = o.Limit, o.Progress, o.Note
+			return f.Run(ctx)
+		}
+	}
+	return Run(ctx, cluster, id, o)
+}
