@@ -36,7 +36,7 @@ func (l *load) tools() string { return filepath.Join(l.locks, "tools") }
 // linkTools fills the directory of tools.
 func (l *load) linkTools() error {
 	err := os.Mkdir(l.tools(), 0o755)
-	for _, name := range []string{"cp", "env", "find", "flock", "mv", "sh", "sha256sum", "sleep"} {
+	for _, name := range []string{"cp", "env", "find", "flock", "mkdir", "mv", "sh", "sha256sum", "sleep"} {
 		program, missing := exec.LookPath(name)
 		err = cmp.Or(err, missing, os.Symlink(program, filepath.Join(l.tools(), name)))
 	}
@@ -46,13 +46,16 @@ func (l *load) linkTools() error {
 func (l *load) submitProject(u *user, kind string, flags ...string) bool {
 	dir := filepath.Join(l.c.Dir, fmt.Sprintf("project-%d", u.number))
 	sums, err := writeProject(dir, u.round)
+	if err == nil && kind == history.KindMirror {
+		err = addOutputs(dir, sums)
+	}
 	if err != nil {
 		l.problem(err.Error())
 		return false
 	}
 	args := slices.Concat([]string{"run", "--detach", "--sync", dir, "--gpus", "1", "--hosts", strconv.Itoa(1 + u.rand.IntN(4)/3),
 		"--request-id", client.NewRequestID(), "--env", "SUMS=1"}, flags, []string{"--"}, l.command(u, 1, 0))
-	if kind == history.KindSetup {
+	if kind == history.KindSetup || kind == history.KindMirror {
 		sums["built"] = sums["./lib/model.py"]
 	}
 	s := history.Submit{Client: u.number, Mark: u.mark(), Kind: kind, Call: l.now(), Files: sums}
@@ -79,7 +82,13 @@ func (l *load) submitProject(u *user, kind string, flags ...string) bool {
 		l.unlessEnded("submit of "+s.Mark, err)
 		return false
 	}
-	return l.ended(u, id)
+	if ended := l.ended(u, id); !ended || kind != history.KindMirror {
+		return ended
+	}
+	if err = l.fetchOutput(u, dir, id); err != nil {
+		l.problem(err.Error())
+	}
+	return err == nil
 }
 
 // writeProject changes the files in dir to those of a round, and returns their checksums by path. The files

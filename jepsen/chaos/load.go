@@ -73,6 +73,7 @@ var tasks = []task{
 	{"member", 1, (*load).member},
 	{"outsider", 1, (*load).outsider},
 	{"setup", 1, (*load).setup},
+	{"mirror", 1, (*load).mirror},
 }
 
 // user is one client.
@@ -516,7 +517,7 @@ func (l *load) devices() []string {
 
 // script locks its devices, records in a file and in its output when it has them and when it ends, and prints numbers. The locks
 // last until the last process of the job has ended. It prints its secret to stdout, and in two pieces to stderr.
-// With SUMS, it also records the checksums of the files in its directory, and of what --setup has built.
+// With SUMS, it also records the checksums of the files in its directory, and of what --setup has built. With OUTPUT, it writes files.
 // With STEPS, it works in steps that later attempts do not repeat, and exits with 0 at its grace signal.
 // With COUNT, its steps increase a counter in its directory, and it calls the rc in SAVE after the second. The
 // counter starts at the sum of those of an array. With SERVER, it becomes that program.
@@ -529,6 +530,7 @@ s=$CHAOS_SECRET; [ -z "$s" ] || { echo "secret $s"; printf 'secret %s' "${s%-*}"
 [ -z "$SERVER" ] || exec "$SERVER"
 [ -z "$SUMS" ] || find . -type f -exec sha256sum {} + >"$USES/$RC_JOB_ID.sums"
 [ -z "$RC_ENV" ] || (cd "$RC_ENV" && sha256sum built) >>"$USES/$RC_JOB_ID.sums"
+[ -z "$OUTPUT" ] || { mkdir -p out && cp data/large out/model && echo "$1" >>out/model && echo "$1" >out/last && : >"$USES/$RC_JOB_ID.wrote"; } 2>/dev/null
 if [ -n "$STEPS" ]; then
 	trap 'write signal; exit 0' USR1; done="$USES/$RC_JOB_ID.steps"; : >>"$done"
 	while [ "$(wc -l <"$done")" -lt $STEPS ]; do sleep 0.1; echo >>"$done"; done 2>/dev/null

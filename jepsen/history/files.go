@@ -12,6 +12,9 @@ const KindUpload = "upload"
 // KindSetup is the Submit.Kind of a job with --setup. Its Files include what the build writes to the environment.
 const KindSetup = "setup"
 
+// KindMirror is KindSetup with --mirror. Its Files also include the fetched outputs of earlier jobs.
+const KindMirror = "mirror"
+
 // checkFiles checks that each job found exactly the files of its submit (law 2). A process that did not
 // exit by itself may have recorded only a part of them.
 func checkFiles(h *History) (found []Violation) {
