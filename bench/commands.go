@@ -87,6 +87,7 @@ func growthCommand(args []string) int {
 func linksCommand(args []string) int {
 	var o links.Options
 	flags := newFlags("links", "Measure --sync beside rc cp, between machines with equal links. It needs root and iproute2.", &o.Programs)
+	flags.IntVar(&o.Controllers, "controllers", 3, "`number` of controllers: 3 or 5")
 	flags.IntVar(&o.Mbit, "rate", 200, "`Mbit/s` of each link, in each direction")
 	flags.IntVar(&o.MB, "size", 160, "`MB` of the file")
 	flags.Func("only", "measure only these `rows`, separated by commas: "+strings.Join(links.Rows(), ", "), func(text string) error {

@@ -71,12 +71,13 @@ func TestSyncOnASlowLink(t *testing.T) {
 	for _, n := range c.Nodes {
 		controllers = append(controllers, n.Addr)
 	}
+	slow := shape{rate: 5_000_000 / 8, delay: 40 * time.Millisecond}
 	sync := func(dir string) (time.Duration, int) {
-		return overSlowLink(t, controllers, func(addresses string) { rcAt(t, c, addresses, "run", "--detach", "--sync", dir, "--", "true") })
+		return overSlowLink(t, slow, controllers, func(addresses string) { rcAt(t, c, addresses, "run", "--detach", "--sync", dir, "--", "true") })
 	}
 
 	tree := localTree(t, fmt.Sprintf("git -C %q archive HEAD | tar x", root))
-	theirs, theirBytes := overSlowLink(t, []string{startRsync(t, c)}, func(address string) {
+	theirs, theirBytes := overSlowLink(t, slow, []string{startRsync(t, c)}, func(address string) {
 		if out, err := exec.CommandContext(t.Context(), "rsync", "-az", tree+"/", "rsync://"+address+"/files").CombinedOutput(); err != nil {
 			t.Fatalf("rsync: %v\n%s", err, out)
 		}

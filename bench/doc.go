@@ -15,6 +15,7 @@
 //
 // The tests of this package print further figures:
 //
+//	go test -exec "$PWD/scripts/frameworks" ./bench -run TheLoop -bench.loop 5 -v
 //	go test ./bench -run BusyHost -bench.host 60s -v
 //	go test ./bench -run StartOfRc -bench.rc 50 -v
 //	go test ./bench -run Results -bench.results 3 -v -timeout 0

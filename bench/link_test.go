@@ -8,14 +8,19 @@ import (
 	"time"
 )
 
-const (
-	linkRate  = 5_000_000 / 8         // bytes per second
-	linkDelay = 40 * time.Millisecond // in each direction
-	linkQueue = 20 * time.Millisecond // keeps the link busy if a goroutine wakes up late
-)
+// linkQueue keeps a link busy if a goroutine wakes up late.
+const linkQueue = 20 * time.Millisecond
+
+// shape describes each direction of a link.
+type shape struct {
+	rate  int // bytes per second
+	delay time.Duration
+}
 
 // lane is one direction of a slow link. All connections share its rate.
 type lane struct {
+	shape
+
 	mu    sync.Mutex // guards the fields below
 	free  time.Time  // when all bytes so far have left
 	bytes int
@@ -25,7 +30,7 @@ type lane struct {
 func (l *lane) reserve(n int) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.free = time.Now().Add(max(time.Until(l.free), 0) + time.Duration(n)*time.Second/linkRate)
+	l.free = time.Now().Add(max(time.Until(l.free), 0) + time.Duration(n)*time.Second/time.Duration(l.rate))
 	l.bytes += n
 	return l.free
 }
@@ -46,7 +51,7 @@ func (l *lane) carry(to, from net.Conn) {
 				return
 			}
 			left := l.reserve(n)
-			flying <- packet{data[:n], left.Add(linkDelay)}
+			flying <- packet{data[:n], left.Add(l.delay)}
 			time.Sleep(time.Until(left) - linkQueue)
 		}
 	}()
@@ -71,7 +76,7 @@ func (l *link) forward(listener net.Listener, target string) {
 			return
 		}
 		l.work.Go(func() {
-			time.Sleep(2 * linkDelay) // the handshake of TCP
+			time.Sleep(2 * l.up.delay) // the handshake of TCP
 			far, err := net.Dial("tcp", target)
 			if err != nil {
 				_ = near.Close()
@@ -85,8 +90,8 @@ func (l *link) forward(listener net.Listener, target string) {
 
 // overSlowLink calls use with addresses that lead to the targets, separated by commas. It returns the
 // time of that call, and the bytes in both directions.
-func overSlowLink(t *testing.T, targets []string, use func(addresses string)) (time.Duration, int) {
-	var l link
+func overSlowLink(t *testing.T, s shape, targets []string, use func(addresses string)) (time.Duration, int) {
+	l := link{up: lane{shape: s}, down: lane{shape: s}}
 	var listeners []net.Listener
 	var addresses []string
 	for _, target := range targets {

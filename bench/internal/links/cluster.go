@@ -21,7 +21,7 @@ const (
 )
 
 var (
-	controllers = []string{"c1", "c2", "c3"}
+	controllers = []string{"c1", "c2", "c3", "c4", "c5"}
 	// hosts have names with which they fetch their files from different controllers.
 	hosts    = []string{"box1", "box4", "box8"}
 	machines = slices.Concat(controllers, hosts, []string{client})
@@ -34,10 +34,11 @@ func on(machine string, argv ...string) []string {
 	return append([]string{"nsenter", "--net=/run/netns/" + machine}, argv...)
 }
 
-// cluster has three controllers and three hosts with one device each.
+// cluster has three hosts with one device each.
 type cluster struct {
 	site     *sandbox.Site
 	programs string
+	voters   []string // the controllers that run
 	servers  map[string]*sandbox.Server
 }
 
@@ -81,13 +82,13 @@ func (c *cluster) startServers(ctx context.Context) error {
 		secrets[name] = value
 	}
 	var addresses, members []string
-	for _, id := range controllers {
+	for _, id := range c.voters {
 		addresses, members = append(addresses, ipOf(id)+":7400"), append(members, id+"="+ipOf(id)+":7400")
 	}
-	for i, id := range controllers {
+	for i, id := range c.voters {
 		err = errors.Join(err, c.serve(id, "serve", fmt.Sprintf(
-			"id: %s\ndata: %s\nlisten: %q\nbootstrap_expect: 3\njoin: ['%s']\ncluster_key: %q\ntokens: ['%s:admin', '%s:agent']\n",
-			id, c.site.Path(id), addresses[i], strings.Join(members, "', '"), secrets["RCD_CLUSTER_KEY"], adminToken, agentToken)))
+			"id: %s\ndata: %s\nlisten: %q\nbootstrap_expect: %d\njoin: ['%s']\ncluster_key: %q\ntokens: ['%s:admin', '%s:agent']\n",
+			id, c.site.Path(id), addresses[i], len(c.voters), strings.Join(members, "', '"), secrets["RCD_CLUSTER_KEY"], adminToken, agentToken)))
 	}
 	for _, name := range hosts {
 		err = errors.Join(err, c.serve(name, "agent", fmt.Sprintf(
@@ -134,7 +135,7 @@ func (c *cluster) rc(ctx context.Context, args ...string) (string, error) {
 
 // followers waits until all controllers are voters, and returns those that do not lead.
 func (c *cluster) followers(ctx context.Context) (ids []string, err error) {
-	err = sandbox.Until(ctx, "two followers", func(ctx context.Context) error {
+	err = sandbox.Until(ctx, "the followers", func(ctx context.Context) error {
 		out, err := c.rc(ctx, "raft", "peers", "-o", "json")
 		var peers []wire.RaftPeer
 		if err = errors.Join(err, json.Unmarshal([]byte(out), &peers)); err != nil {
@@ -146,7 +147,7 @@ func (c *cluster) followers(ctx context.Context) (ids []string, err error) {
 				ids = append(ids, p.ID)
 			}
 		}
-		if len(ids) != len(controllers)-1 {
+		if len(ids) != len(c.voters)-1 {
 			return errors.New(out)
 		}
 		return nil

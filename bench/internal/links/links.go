@@ -23,14 +23,16 @@ import (
 const (
 	submitGoal = 1.3
 	startGoal  = 2.5
+	fiveAdd    = 0.2 // to both, with five controllers
 )
 
 // Options configure Run.
 type Options struct {
-	Programs string   // directory of rc and rcd
-	Mbit     int      // rate of each link, per second
-	MB       int      // size of the file
-	Rows     []string // of Rows; nil: all
+	Programs    string   // directory of rc and rcd
+	Controllers int      // 3 or 5
+	Mbit        int      // rate of each link, per second
+	MB          int      // size of the file
+	Rows        []string // of Rows; nil: all
 }
 
 // row is one situation in which files are stored.
@@ -45,6 +47,8 @@ type times struct{ stored, start time.Duration }
 
 var rows = []row{
 	{"sync", "first `--sync`, the slowest of three hosts", true, (*bench).syncToEachHost},
+	{"all", "first `--sync` for all three hosts at once", false, (*bench).syncToAllHosts},
+	{"behind", "first `--sync`, the slowest of three hosts, one follower at 10 Mbit/s", false, (*bench).syncBehindEachSlowFollower},
 	{"save", "`rc save`", true, (*bench).save},
 	{"slow", "first `--sync`, the receiving follower slowed to a tenth", false, (*bench).syncBesideSlowFollower},
 	{"frozen", "first `--sync`, the receiving follower frozen", false, (*bench).syncBesideFrozenFollower},
@@ -75,11 +79,14 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) (err error) {
 			return fmt.Errorf("there is no row %q; choose from %q", key, Rows())
 		}
 	}
+	if o.Controllers != 3 && o.Controllers != 5 {
+		return errors.New("choose 3 or 5 controllers")
+	}
 	site, err := sandbox.NewSite("links")
 	if err != nil {
 		return err
 	}
-	b := &bench{cluster: cluster{site: site, programs: o.Programs, servers: map[string]*sandbox.Server{}}, Options: o, progress: progress}
+	b := &bench{cluster: cluster{site: site, programs: o.Programs, voters: controllers[:o.Controllers], servers: map[string]*sandbox.Server{}}, Options: o, progress: progress}
 	if err := b.start(ctx, o.Mbit); err != nil {
 		return site.Abort(err)
 	}
@@ -89,6 +96,7 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) (err error) {
 	}
 	table := [][]string{{"command", "until a majority has the files", "until the job starts"}}
 	var missed error
+	add := fiveAdd * float64(o.Controllers/5)
 	for _, r := range rows {
 		if o.Rows != nil && !slices.Contains(o.Rows, r.key) {
 			continue
@@ -99,8 +107,8 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) (err error) {
 			return fmt.Errorf("%s: %w", r.key, err)
 		}
 		table = append(table, []string{r.title, b.cell(took.stored), b.cell(took.start)})
-		if r.hasGoals && (b.ratio(took.stored) > submitGoal || b.ratio(took.start) > startGoal) {
-			missed = fmt.Errorf("the row %s misses a goal: %v for the files, and %v for the start", r.key, submitGoal, startGoal)
+		if r.hasGoals && (b.ratio(took.stored) > submitGoal+add || b.ratio(took.start) > startGoal+add) {
+			missed = fmt.Errorf("the row %s misses a goal: %.1f for the files, and %.1f for the start", r.key, submitGoal+add, startGoal+add)
 		}
 	}
 	_, err = fmt.Fprintf(out, "\n%s\nThe figures are multiples of the %s s that rc cp needs for %d MB at %d Mbit/s.\n",
@@ -190,6 +198,30 @@ func (b *bench) slowest(ctx context.Context, names []string, measure func(machin
 
 func (b *bench) syncToEachHost(ctx context.Context) (times, error) {
 	return b.slowest(ctx, hosts, func(host string) (times, error) { return b.sync(ctx, host) })
+}
+
+func (b *bench) syncToAllHosts(ctx context.Context) (t times, err error) {
+	dir, err := b.newProject()
+	if err == nil {
+		t.start, _, err = b.timed(ctx, "run", "--sync", dir, "--hosts", strconv.Itoa(len(hosts)), "--", "true")
+	}
+	return t, errors.Join(err, b.awaitQuiet(ctx))
+}
+
+// syncBehindEachSlowFollower slows a follower before the submit. The client or a host may prefer any of them.
+func (b *bench) syncBehindEachSlowFollower(ctx context.Context) (times, error) {
+	const slowMbit = 10
+	followers, err := b.followers(ctx)
+	if err != nil {
+		return times{}, err
+	}
+	return b.slowest(ctx, followers, func(follower string) (times, error) {
+		return b.slowest(ctx, hosts, func(host string) (times, error) {
+			limitErr := b.limit(ctx, follower, slowMbit)
+			t, err := b.sync(ctx, host)
+			return t, errors.Join(limitErr, err, b.limit(ctx, follower, b.Mbit))
+		})
+	})
 }
 
 func (b *bench) save(ctx context.Context) (times, error) {
