@@ -106,6 +106,7 @@ func (r *Report) Line() string {
 		switch {
 		case o.LeftOut != "":
 			left.add(o.LeftOut, o.Key)
+		case o.Key == keySetup && strings.HasPrefix(o.Value, "#") && !strings.Contains(o.Value, "\n"): // it runs nothing
 		case o.Key == keySetup && o.From != Flags && o.Value != "":
 			parts = append(parts, "set-up "+strconv.Quote(o.Value))
 		case o.Key == keyImage && o.From != Flags && o.Value != "":
