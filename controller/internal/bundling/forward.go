@@ -57,7 +57,7 @@ type recipient struct {
 	next    int // index in forwarder.arrived
 	senders int // goroutines
 	failed  bool
-	direct  bool // it cannot copy from other voters, so it gets the objects from this controller
+	direct  bool // this controller sends to it, because a copy has failed, or the voter before it has half the upload's pace
 }
 
 // newForwarder returns a forwarder for an upload. begun are the responses of all voters to begin. The first ones to
@@ -111,14 +111,16 @@ func (f *forwarder) wake() {
 	}
 }
 
-// behind returns how many objects of the upload the last recipient lacks.
-func (f *forwarder) behind() (most int) {
+// behind returns how many objects of the upload the end of the chain lacks; 0: there is no chain.
+func (f *forwarder) behind() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.stopped || len(f.recipients) < 2 {
+		return 0
+	}
+	most := 0
 	for _, r := range f.recipients {
-		if !f.stopped {
-			most = max(most, len(f.arrived)-r.next+r.senders)
-		}
+		most = max(most, len(f.arrived)-r.next+r.senders)
 	}
 	return most
 }
@@ -178,7 +180,10 @@ func (f *forwarder) take(r *recipient) (sum bundle.Sum, from string, ok bool) {
 	defer f.mu.Unlock()
 	source := &recipient{}
 	if i := slices.Index(f.recipients, r); i > 0 && !r.direct {
-		source = f.recipients[i-1]
+		before := f.recipients[i-1]
+		if r.direct = len(f.arrived)-before.next > max(2*pullWorkers, before.next); !r.direct {
+			source = before
+		}
 	}
 	for isCurrent && !f.stopped && !r.failed && r.next < len(f.arrived) && !source.lacks[f.arrived[r.next]] {
 		sum = f.arrived[r.next]

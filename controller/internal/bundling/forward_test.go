@@ -53,6 +53,7 @@ func TestFiveControllersPassAnUploadAlongAChain(t *testing.T) {
 	}{
 		"healthy":           {fromLeader: objects, on: []string{"c1", "c2", "c3"}},
 		"the second is old": {second: condition{old: true}, fromLeader: 2 * objects, on: []string{"c1", "c2", "c3"}},
+		"the first is slow": {first: condition{delay: 10 * time.Second}, fromLeader: objects, on: []string{"c1", "c3"}},
 		"the first fails":   {first: condition{down: true}, fromLeader: objects, on: []string{"c1", "c3", "c4"}},
 		"the second fails":  {second: condition{down: true}, fromLeader: objects, on: []string{"c1", "c2", "c4"}},
 	} {
@@ -68,7 +69,9 @@ func TestFiveControllersPassAnUploadAlongAChain(t *testing.T) {
 				c.set("c2", test.first)
 				c.set("c3", test.second)
 
-				c.put(b, alphabet)
+				for _, letter := range alphabet {
+					c.put(b, string(letter))
+				}
 				time.Sleep(time.Second)
 
 				c.on(b, test.on...)
@@ -83,28 +86,23 @@ func TestFiveControllersPassAnUploadAlongAChain(t *testing.T) {
 func TestNoVoterFetchesWhileTheChainKeepsUp(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		const perObject = 10 * time.Millisecond
-		c.set("c2", distant)
+		c.start("c4", t.TempDir(), distant)
+		c.start("c5", t.TempDir(), distant)
 		b := treeOf("ann", alphabet)
 		_, err := c.leader().BeginBundle(t.Context(), b.owner, b.manifest)
 		c.must(err)
-		c.set("c2", condition{down: true})
-		c.set("c3", condition{delay: pullWorkers * perObject})
-		c.set("c1", condition{delay: time.Minute}) // for a fetch
-		for _, letter := range alphabet[:20] {
+		c.set("c2", condition{delay: 3 * perObject})
+		c.set("c3", condition{delay: 3 * perObject})
+		for _, letter := range alphabet {
 			time.Sleep(perObject)
 			c.put(b, string(letter))
 		}
-		c.put(b, alphabet[20:25])
-		time.Sleep(perObject)
-		c.put(b, alphabet[25:])
 
-		began := time.Now()
-		for stored := false; !stored && time.Since(began) < time.Second; {
-			p, err := c.leader().StoreBundle(t.Context(), b.owner, b.id)
-			c.must(err)
-			stored = p.Stored
+		p, err := c.leader().StoreBundle(t.Context(), b.owner, b.id)
+
+		if sent := c.leader().sent.Load(); err != nil || !p.Stored || sent != int64(len(alphabet)) {
+			t.Errorf("%+v after the leader has sent %d objects, want each once; error %v", p, sent, err)
 		}
-		c.on(b, "c1", "c3")
 	})
 }
 

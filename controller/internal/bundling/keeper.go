@@ -101,6 +101,7 @@ type Keeper struct {
 	needed    atomic.Pointer[[]need] // as of the last tick; never nil
 	kept      atomic.Pointer[[]need] // see keptOf; some ticks older; never nil
 	evicting  *semaphore.Weighted    // 1, held from a plan until its room is taken
+	offering  *semaphore.Weighted    // 1, held while an offer is fetched
 	atRisk    atomic.Int64           // the needed bundles without a majority at the last census of this leader
 
 	mu     sync.Mutex // guards the fields below
@@ -140,7 +141,7 @@ func New(c Controller, config Config) *Keeper {
 	k := &Keeper{
 		c: c, config: config, opening: semaphore.NewWeighted(1), transfers: semaphore.NewWeighted(maxTransfers),
 		leases: map[store.Key]lease{}, pulls: map[store.Key]*pull{}, evicting: semaphore.NewWeighted(1),
-		received: map[string]*progress.Mark{}, forwards: semaphore.NewWeighted(maxTransfers),
+		received: map[string]*progress.Mark{}, forwards: semaphore.NewWeighted(maxTransfers), offering: semaphore.NewWeighted(1),
 	}
 	k.source.Store(new(string))
 	k.needed.Store(new([]need))
@@ -303,7 +304,7 @@ func keyOf(owner string, id bundle.Sum) store.Key {
 func needsOf(table Table) (list []need) {
 	for _, b := range table.NeededBundles() {
 		if id, err := bundle.ParseSum(b.ID); err == nil { // the lease table has checked it
-			outputs := !b.Results && b.Job.Mirror != nil && b.Job.Mirror.Outputs
+			outputs := !b.Results && b.Job.Serves == nil && b.Job.Mirror != nil && b.Job.Mirror.Outputs
 			list = append(list, need{key: keyOf(b.Owner, id), job: b.Job.Number, results: b.Results, outputs: outputs, spare: b.Spare, serves: b.Job.Serves})
 		}
 	}

@@ -3,6 +3,8 @@ package bundling
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
+	"time"
 
 	"rcd/api"
 	"rcd/internal/bundle"
@@ -62,12 +64,27 @@ func (o offers) StoreBundle(_ context.Context, owner string, id bundle.Sum) (api
 	return api.BundleProgress{Stored: true}, nil
 }
 
+// offerWait is how long an offer waits for the earlier ones. A slow follower then omits it.
+const offerWait = time.Minute
+
 func (l local) offer(ctx context.Context, key store.Key, from string) error {
 	s, err := l.k.open(ctx)
-	if err == nil && !s.Has(key, key.ID) {
-		l.k.startPull(s, need{key: key, offered: true}, from, 1)
+	if err != nil {
+		return err
 	}
-	return err
+	l.k.c.Spawn(func(ctx context.Context) {
+		turn, cancel := context.WithTimeout(ctx, offerWait)
+		defer cancel()
+		if l.k.offering.Acquire(turn, 1) != nil {
+			return
+		}
+		defer l.k.offering.Release(1)
+		var unhurried atomic.Int64
+		if unhurried.Store(1); !s.Has(key, key.ID) {
+			_ = l.k.pull(ctx, s, need{key: key, offered: true}, from, &unhurried) // otherwise it fetches at the submit
+		}
+	})
+	return nil
 }
 
 func (m remote) offer(ctx context.Context, key store.Key, from string) error {
