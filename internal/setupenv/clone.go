@@ -110,7 +110,7 @@ func (c *cloner) file(from, to int, dir string, e fs.DirEntry) error {
 	if !strings.HasSuffix(name, ".pyc") {
 		var stat unix.Stat_t
 		if err := unix.Fstatat(from, name, &stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-			return os.NewSyscallError("stat", err)
+			return &fs.PathError{Op: "stat", Path: filepath.Join(dir, name), Err: err}
 		}
 		if at := time.Unix(stat.Mtim.Unix()); at.After(c.built) && at.Before(time.Now()) {
 			return fmt.Errorf("%w %s", errOverwritten, filepath.Join(dir, name))
@@ -119,7 +119,10 @@ func (c *cloner) file(from, to int, dir string, e fs.DirEntry) error {
 			return copyWithPaths(filepath.Join(c.from, dir, name), filepath.Join(c.to, dir, name), c.paths)
 		}
 	}
-	return os.NewSyscallError("link", unix.Linkat(from, name, to, name, 0))
+	if err := unix.Linkat(from, name, to, name, 0); err != nil {
+		return &fs.PathError{Op: "link", Path: filepath.Join(dir, name), Err: err}
+	}
+	return nil
 }
 
 func mayHavePaths(dir string) bool {

@@ -208,8 +208,6 @@ type origin struct {
 	Succeeded   bool    `json:"succeeded,omitempty"` // see Dirs.Succeeded
 	// Store is the name of the directory with the environment of --setup; "": the job has none.
 	Store string `json:"store,omitempty"`
-	// Cached is the bundle in the cache that has the results; see Snapshot.Caching.
-	Cached string `json:"cached,omitempty"`
 
 	// For a bundle:
 	Generation uint64 `json:"generation,omitempty"`

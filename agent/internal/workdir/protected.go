@@ -48,14 +48,6 @@ func protectedJobs(bytes map[uint64]int64) *wire.ProtectedJobs {
 	return all
 }
 
-// uncache deletes a bundle from the cache, unless its ID is "".
-func (d *Dirs) uncache(ctx context.Context, owner, id string) {
-	if sum, err := bundle.ParseSum(id); err == nil {
-		cached := cacheKey(d.Table().Cluster, owner, sum)
-		_ = d.cache.Delete(ctx, func(key store.Key) bool { return key == cached }) // it has no error without Options.Needed
-	}
-}
-
 // Delete removes the directories of all attempts of a job, as its owner or an administrator has requested. It
 // returns one of the states of wire.HostDeletion, and the bytes that it has freed. It needs no room on the disk,
 // and can take minutes.
@@ -65,7 +57,12 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 		return wire.DeletionFailed, 0
 	}
 	defer unlock()
-	d.uncache(ctx, order.Owner, order.Bundle)
+	if id, err := bundle.ParseSum(order.Bundle); err == nil {
+		cached := cacheKey(d.Table().Cluster, order.Owner, id)
+		_ = d.cache.Delete(ctx, func(key store.Key) bool { return key == cached }) // it has no error without Options.Needed
+	}
+	// The cache may have the results of any attempt. After the directories, so that no offer can read them again.
+	defer d.cache.DeleteOffers(cacheKey(d.Table().Cluster, order.Owner, bundle.Sum{}).Owner)
 	dirs := d.directoriesOf(order)
 	switch {
 	case len(dirs) == 0:
@@ -82,8 +79,6 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 	for _, e := range dirs {
 		// What the controllers have becomes a last copy. Their failure must not keep the disk full.
 		_ = d.release(ctx, e)
-		o := readOrigin(e.path)
-		d.uncache(ctx, o.Owner, o.Cached)
 		size := sizeBelow(ctx, e.path)
 		switch {
 		case !isDir(e.path): // another deletion has ended during the release

@@ -108,12 +108,9 @@ func (s *Snapshot) Verify(ctx context.Context) error {
 func (s *Snapshot) Caching(ctx context.Context) func(sum [32]byte) ([]byte, error) {
 	o, cache := readOrigin(s.dir), s.dirs.cache
 	key := cacheKey(o.Cluster, o.Owner, bundle.SumOf(s.Manifest))
-	s.dirs.updateOrigin(numberOf(s.dir), func(now *origin) {
-		if now.sameJob(o) {
-			now.Cached = key.ID.String()
-		}
-	})
-	_, _ = cache.BeginOffer(ctx, key.Owner, s.Manifest, 0) // without room, it refuses each object
+	if !cache.Has(key, key.ID) {
+		_, _ = cache.BeginOffer(ctx, key.Owner, s.Manifest, 0) // without room, it refuses each object
+	}
 	return func(sum [32]byte) ([]byte, error) {
 		object, err := s.Object(sum)
 		if err == nil {

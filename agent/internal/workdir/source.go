@@ -75,7 +75,7 @@ func (s *source) fill(ctx context.Context) error {
 }
 
 // twoSourcesFrom is the number of objects from which it matters little that the last ones are requested twice.
-const twoSourcesFrom = 8 * fetchers
+const twoSourcesFrom = 4 * fetchers
 
 // cacheFromBothEnds is cacheAll with two controllers, of which the second begins at the end. Each continues until
 // the cache has everything, so neither is waited for if it is slow.

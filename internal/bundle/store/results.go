@@ -91,6 +91,17 @@ func (s *Store) BeginOffer(ctx context.Context, owner Owner, manifest []byte, sh
 	return missing, err
 }
 
+// DeleteOffers deletes the offers of an owner from a store without Options.Needed.
+func (s *Store) DeleteOffers(owner Owner) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key, e := range s.bundles {
+		if key.Owner == owner && e.offered {
+			s.remove(e)
+		}
+	}
+}
+
 // offeredMode is the mode of an offer's manifest, which older builds ignore.
 const offeredMode = 0o400
 
