@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -135,7 +134,7 @@ func (u *bundleUpload) round(ctx context.Context) error {
 	if err != nil {
 		return uploadError(err)
 	}
-	if len(state.Missing) >= leaderFrom || slices.ContainsFunc(state.Missing, u.isFull) {
+	if u.isLarge(state.Missing) {
 		u.c.preferLeader(ctx)
 	}
 	if err := u.sendAll(ctx, state.Missing); err != nil {
@@ -166,8 +165,15 @@ func (u *bundleUpload) round(ctx context.Context) error {
 	return nil
 }
 
-// isFull reports whether an object is a part of a large file, which a slow follower would delay by seconds.
-func (u *bundleUpload) isFull(sum string) bool { return u.objects[sum].Size == bundle.MaxObject }
+// isLarge reports whether some objects are worth a connection to the leader. A slow follower would delay a
+// megabyte by a second.
+func (u *bundleUpload) isLarge(sums []string) bool {
+	var bytes int64
+	for _, sum := range sums {
+		bytes += u.objects[sum].Size
+	}
+	return len(sums) >= leaderFrom || bytes >= bundle.MaxObject
+}
 
 // call returns a step of the upload. The request ID only makes it a change for the retries.
 func (u *bundleUpload) call(method, path string, object []byte, waits time.Duration) *call {

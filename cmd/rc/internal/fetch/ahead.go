@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// aheadFor is how long a prepared Fetcher is used. Its connections then close, and the project may have moved.
+	// aheadFor is how long a prepared Fetcher is used. Its connections then close.
 	aheadFor = 25 * time.Second
 	// copiesOfAFetch are the list and the files, each of which takes a connection.
 	copiesOfAFetch = 2
@@ -19,28 +19,26 @@ type Ahead struct {
 	id      string
 	begun   time.Time
 	cancel  context.CancelFunc
-	fetcher chan *Fetcher // receives one, or is closed
+	hurry   context.CancelFunc // ends only the opening of connections
+	fetcher chan *Fetcher      // receives one, or is closed
 }
 
 // Prepare returns at once. The caller closes the result.
 func Prepare(ctx context.Context, cluster job.Cluster, id, submitter string) *Ahead {
 	ctx, cancel := context.WithCancel(ctx)
-	a := &Ahead{id: id, begun: time.Now(), cancel: cancel, fetcher: make(chan *Fetcher, 1)}
+	idle, hurry := context.WithCancel(ctx)
+	a := &Ahead{id: id, begun: time.Now(), cancel: cancel, hurry: hurry, fetcher: make(chan *Fetcher, 1)}
 	go func() {
 		defer close(a.fetcher)
 		f, err := New(ctx, cluster, id, Options{Submitter: submitter})
 		if err != nil {
 			return // Run tries again, and reports it
 		}
-		if ctx.Err() != nil { // it may lack its sources
-			f.Close()
-			return
-		}
-		if _, err := f.owner.Job(ctx, id); err == nil { // the response names the leader
-			f.owner.Prepare(ctx, copiesOfAFetch)
+		if _, err := f.owner.Job(idle, id); err == nil { // the response names the leader
+			f.owner.Prepare(idle, copiesOfAFetch)
 		}
 		a.fetcher <- f
-		cluster.Client.Prepare(ctx, 1) // for the request of the job's end
+		cluster.Client.Prepare(idle, 1) // for the request of the job's end
 	}()
 	return a
 }
@@ -56,9 +54,10 @@ func (a *Ahead) Close() {
 // Run is the function Run, with what has been prepared so far. a may be nil.
 func (a *Ahead) Run(ctx context.Context, cluster job.Cluster, id string, o Options) (*Report, error) {
 	if a != nil && a.id == id && time.Since(a.begun) < aheadFor {
-		a.cancel()
+		a.hurry()
 		if f := <-a.fetcher; f != nil {
 			defer f.Close()
+			f.origin = job.PlaceOf(f.job) // the project may have moved
 			f.Limit, f.Progress, f.Note = o.Limit, o.Progress, o.Note
 			return f.Run(ctx)
 		}

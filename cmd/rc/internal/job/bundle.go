@@ -114,7 +114,14 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 	placed := sync.OnceValue(func() error { return r.checkPlace(o) })
 	var err error
 	if r.Mirror { // git needs as long as these requests, and the upload then has two connections
-		go r.sizeLimit()
+		early := r.sizeLimit
+		r.sizeLimit = sync.OnceValue(func() int64 {
+			if limit := early(); limit > 0 || placed() != nil {
+				return limit
+			}
+			return r.readSizeLimit(r.ctx) // an outage has ended
+		})
+		go early()
 		go func() { _ = placed() }()
 	} else {
 		err = placed()
