@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -101,9 +102,11 @@ func TestSyncBetweenMachinesMeetsItsGoals(t *testing.T) {
 	if !*equalLinks || os.Geteuid() != 0 {
 		t.Skip("measures only with -bench.links, as root")
 	}
-	out, err := exec.CommandContext(t.Context(), "go", "run", ".", "links", "-only", "sync,save").CombinedOutput()
-	if t.Logf("%s", out); err != nil {
-		t.Error(err)
+	for _, flags := range []string{"-only sync,save", "-only sync -controllers 5", "-only behind -size 10 -rate 1000"} {
+		out, err := exec.CommandContext(t.Context(), "go", strings.Fields("run . links "+flags)...).CombinedOutput()
+		if t.Logf("%s", out); err != nil {
+			t.Error(err)
+		}
 	}
 }
 

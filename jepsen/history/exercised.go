@@ -43,6 +43,7 @@ func (h *History) ExercisedByKind() (common, rare []Count) {
 	common = []Count{
 		{"jobs whose files were compared with those of their submit", h.FileComparisons()},
 		{"jobs in an environment of --setup", ran(func(_ Job, s *Submit) bool { return s.Kind == KindSetup })},
+		{"jobs with earlier outputs of --mirror", ran(func(_ Job, s *Submit) bool { return s.Kind == KindMirror && s.Files["./out/last"] != "" })},
 		{"members of arrays that ran", ran(func(j Job, _ *Submit) bool { return j.Member })},
 		{"steps that started after their parents", ran(func(_ Job, s *Submit) bool { return len(s.parents()) > 0 })},
 		{"jobs in slots", ran(func(j Job, _ *Submit) bool { return len(j.Devices) > 0 && strings.Contains(j.Devices[0], "/") })},
@@ -57,7 +58,6 @@ func (h *History) ExercisedByKind() (common, rare []Count) {
 	}
 	rare = []Count{
 		{"jobs whose upload met the start of a fault", ran(func(_ Job, s *Submit) bool { return s.Kind == KindUpload })},
-		{"jobs with earlier outputs of --mirror", ran(func(_ Job, s *Submit) bool { return s.Kind == KindMirror && s.Files["./out/last"] != "" })},
 		{"steps with the results of an array", ran(func(_ Job, s *Submit) bool { return len(s.Members) > 0 })},
 		{"steps that were cancelled with a parent", count(h.Jobs, func(j Job) bool { return j.Code == "dependency_failed" })},
 		{"jobs on several hosts that were preempted", ran(func(j Job, _ *Submit) bool { return j.Rank == 1 && j.Preemptions > 0 })},

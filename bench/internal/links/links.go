@@ -215,13 +215,18 @@ func (b *bench) syncBehindEachSlowFollower(ctx context.Context) (times, error) {
 	if err != nil {
 		return times{}, err
 	}
-	return b.slowest(ctx, followers, func(follower string) (times, error) {
+	most, err := b.slowest(ctx, followers, func(follower string) (times, error) {
 		return b.slowest(ctx, hosts, func(host string) (times, error) {
 			limitErr := b.limit(ctx, follower, slowMbit)
 			t, err := b.sync(ctx, host)
 			return t, errors.Join(limitErr, err, b.limit(ctx, follower, b.Mbit))
 		})
 	})
+	// If the file had passed the slow link, that alone would take twice as long.
+	if half := time.Duration(b.MB*8) * time.Second / slowMbit / 2; err == nil && most.start > half {
+		err = fmt.Errorf("a job has started after %v, and the goal is at most %v", most.start, half)
+	}
+	return most, err
 }
 
 func (b *bench) save(ctx context.Context) (times, error) {
