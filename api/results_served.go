@@ -81,6 +81,7 @@ func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 		return output{}, refuse(wire.CodeResultsChanged, "no host serves these files to job %s; list its layers again", job.ID())
 	}
 	read.Owner = job.OwnerKey()
+	read.Part.Attempt = 0 // only the reader needs it, and a source of 0.6.0 rejects the field
 	return output{job: job, index: v.Index(), served: read, query: r.URL.Query()}, nil
 }
 

@@ -41,6 +41,10 @@ func TestAFollowerPassesOnServedResultsUntilTheJobRuns(t *testing.T) {
 		fetchAs[wire.Job](n, clientToken, "POST", "/v1/jobs/j-1/again", ofAnn(`"resume":true`))
 		part := fetchAs[wire.Layers](n, "rc_box", "GET", "/v1/jobs/j-2/layers", "").Layers[0].Parts[0]
 		path := fmt.Sprintf("/v1/jobs/j-2/served?of=j-1&lease=%d&part=%d", part.Lease, part.Part)
+		if part.Attempt == 0 {
+			t.Error("the reader does not learn the attempt")
+		}
+		part.Attempt = 0 // for the source, which may be of 0.6.0
 		upgrade := []string{"Connection", "Upgrade", "Upgrade", relay.UpgradeProtocol}
 		wantStream := func(text string, headers ...string) {
 			t.Helper()
