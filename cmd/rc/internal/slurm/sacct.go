@@ -32,6 +32,9 @@ func sacctSubset() subset {
 			{option{"uid", 0, needsValue}, "USERS", translated, "the same as `--user`"},
 			{option{"allusers", 'a', noValue}, "", translated, "the jobs of all users"},
 			{option{"name", 0, needsValue}, "NAMES", translated, "only jobs with these names"},
+			{option{"starttime", 'S', needsValue}, "TIME", translated, "the jobs since `YYYY-MM-DD[THH:MM[:SS]]` instead of midnight"},
+			{option{"endtime", 'E', needsValue}, "now", translated, "the default; no other time"},
+			{option{"clusters", 'M', needsValue}, "all", translated, "the current cluster; for another, use `rc --context NAME sacct`"},
 			{option{"format", 'o', needsValue}, "FIELDS", translated, "the columns, such as `JobID%20,State`, from " + sacctNames()},
 			{option{"brief", 'b', noValue}, "", translated, "the columns JobID, State and ExitCode"},
 			{option{"parsable2", 'P', noValue}, "", translated, "separate the columns with a vertical bar"},
@@ -52,11 +55,9 @@ func sacctSubset() subset {
 			{option{"allclusters", 'L', noValue}, "", refused, oneCluster},
 			{option{"associations", 'x', needsValue}, "", refused, byID},
 			{option{"batch-script", 'B', noValue}, "", refused, "`rc again` runs the stored script again"},
-			{option{"clusters", 'M', needsValue}, "", refused, oneCluster},
 			{option{"completion", 'c', noValue}, "", refused, "leave it out, because there is only one history"},
 			{option{"constraints", 'C', needsValue}, "", refused, byID},
 			{option{"duplicates", 'D', noValue}, "", refused, "`rc describe` shows the earlier attempts of a job"},
-			{option{"endtime", 'E', needsValue}, "", refused, byTime},
 			{option{"env-vars", 0, noValue}, "", refused, "print the environment in the script"},
 			{option{"federation", 0, noValue}, "", refused, oneCluster},
 			{option{"file", 'f', needsValue}, "", refused, "leave it out, because the controllers have the history"},
@@ -72,7 +73,6 @@ func sacctSubset() subset {
 			{option{"partition", 'r', needsValue}, "", refused, byID},
 			{option{"qos", 'q', needsValue}, "", refused, byID},
 			{option{"reason", 'R', needsValue}, "", refused, byID},
-			{option{"starttime", 'S', needsValue}, "", refused, byTime},
 			{option{"state", 's', needsValue}, "", refused, "use `rc jobs --state STATE`"},
 			{option{"timelimit-max", 'K', needsValue}, "", refused, byID},
 			{option{"timelimit-min", 'k', needsValue}, "", refused, byID},
@@ -84,6 +84,15 @@ func sacctSubset() subset {
 	}
 }
 
+func parseStartTime(text string) (time.Time, error) {
+	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
+			return at, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf("invalid --starttime %q; write it as 2026-03-31 or 2026-03-31T14:00", text)
+}
+
 func (c *Call) sacct(ctx context.Context) error {
 	options, words, err := c.readQuery(sacctSubset())
 	if err != nil {
@@ -93,6 +102,7 @@ func (c *Call) sacct(ctx context.Context) error {
 		return fmt.Errorf("unexpected argument %q; name jobs with -j, separated by commas", words[0])
 	}
 	var selection jobSelection
+	var since time.Time
 	table, format, allUsers := sacctTable{header: true, delimiter: "|"}, "", false
 	for _, o := range options {
 		switch o.long {
@@ -108,6 +118,14 @@ func (c *Call) sacct(ctx context.Context) error {
 			table.header = false
 		case "allusers":
 			allUsers = true
+		case "starttime":
+			if since, err = parseStartTime(o.value); err != nil {
+				return err
+			}
+		case "endtime", "clusters":
+			if only := map[string]string{"endtime": "now", "clusters": "all"}[o.long]; !strings.EqualFold(o.value, only) {
+				return fmt.Errorf("--%s supports only the value %s; see: sacct --help", o.long, only)
+			}
 		case "allocations":
 		default:
 			if err := selection.add(c, o); err != nil {
@@ -127,6 +145,9 @@ func (c *Call) sacct(ctx context.Context) error {
 		now := cluster.Now().Local()
 		selection.endedWithin = now.Sub(time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.Local))
 		selection.mine = selection.mine || selection.users == nil && !allUsers
+	}
+	if !since.IsZero() {
+		selection.endedWithin = max(cluster.Now().Sub(since), time.Nanosecond)
 	}
 	records, err := selection.records(ctx, cluster)
 	if err != nil && !errors.Is(err, errUnknownJob) { // as in Slurm, an unknown job only has no line
