@@ -25,6 +25,7 @@ import (
 	"rcd/internal/pki"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/history"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -621,7 +622,7 @@ func (l *load) jobs(ctx context.Context, api *client.Client) (all []history.Job,
 	all = []history.Job{}
 	err = api.EachJob(ctx, client.JobsOptions{Limit: 200}, func(j *wire.Job) bool {
 		job := history.Job{ID: j.ID, Mark: markOf(j), User: j.Submitter, State: j.State, Code: j.Code, Exit: j.ExitCode, Hosts: j.Hosts, Rank: j.Rank, Lease: leaseNumber(j.Lease), Ended: client.Terminal(j)}
-		if job.Devices = slices.Clone(j.Devices); len(job.Devices) == 0 && j.DeviceID != "" {
+		if job.Devices = slices.Clone(j.Devices); len(job.Devices) == 0 && j.DeviceID != "" && j.Kind != model.KindCopy.String() { // the device of a copy only names its host
 			job.Devices = []string{j.DeviceID}
 		}
 		if j.SetupFailed { // the exit code is not that of its program, and only a full disk excuses it
