@@ -31,6 +31,7 @@ import torch
 plt.plot(torch.randn(1000).cumsum(0))
 plt.savefig("out/plot.png")
 END
+echo 'TIMEFORMAT=%Rs; { time "$1" plot.py 2>&3; } 3>&2 2>&1' >timed
 printf 'torch\nmatplotlib\n' >requirements.txt
 cp "$PINS" pins.txt
 echo out/ >.gitignore
@@ -90,7 +91,7 @@ func TestTheLoop(t *testing.T) {
 	}
 	const (
 		goal  = 1.5
-		pause = 8 * time.Second // for the edit; meanwhile, the host cleans up
+		pause = 6 * time.Second // before each run, for the edit; meanwhile, the host cleans up
 	)
 	link := shape{rate: 20_000_000 / 8, delay: 15 * time.Millisecond}
 	pins, err := filepath.Abs("../internal/testing/frameworks/requirements.txt")
@@ -119,26 +120,27 @@ func TestTheLoop(t *testing.T) {
 		servers      []string
 		times        figures
 	}{
-		{name: "locally", script: python + " plot.py"},
+		{name: "locally", script: "bash timed " + python},
 		{name: "rsync; ssh; rsync", servers: []string{sshd}, script: `export RSYNC_RSH="$SSH -p ${AT#*:}"; host=${AT%:*}
 			rsync -az --exclude .git --exclude .rc . $host:$COPY
-			$RSYNC_RSH $host "cd $COPY && ` + python + ` plot.py"
+			$RSYNC_RSH $host "cd $COPY && bash timed ` + python + `"
 			rsync -az $host:$COPY/out .`},
-		{name: "rc run", servers: controllers, script: "$RC run python plot.py"},
+		{name: "rc run", servers: controllers, script: "$RC run bash timed python"},
 	}
 	l.run("", ways[0].script)
 	l.run(sshd, ways[1].script)
 	for range *loopRuns {
-		time.Sleep(pause)
 		for i := range ways {
 			w := &ways[i]
 			before := l.run("", "echo pass >>plot.py; cksum out/plot.png")
+			time.Sleep(pause)
 			syscall.Sync()
-			took, bytes := overSlowLink(t, link, w.servers, func(at string) { l.run(at, w.script) })
+			var own string
+			took, bytes := overSlowLink(t, link, w.servers, func(at string) { own = l.run(at, w.script) })
 			if l.run("", "cksum out/plot.png") == before {
 				t.Fatalf("%s: there is no new plot", w.name)
 			}
-			t.Logf("%s: %v, %d kB", w.name, took.Round(time.Millisecond), bytes/1000)
+			t.Logf("%s: %v, of which the program %s; %d kB", w.name, took.Round(time.Millisecond), own, bytes/1000)
 			w.times = append(w.times, took)
 		}
 	}
