@@ -20,9 +20,9 @@ func TestEachFuzzTargetRunsForAMinute(t *testing.T) {
 		got = append(got, cmd.Args[0]+" "+strings.Join(slices.DeleteFunc(cmd.Args[1:], func(arg string) bool { return !strings.HasPrefix(arg, "-test.fuzz") }), " "))
 	}
 	want := []string{
-		"/w/fuzz/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOne$ -test.fuzztime=1m0s",
-		"/w/fuzz/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOneMore$ -test.fuzztime=1m0s",
-		"/w/fuzz/b/b.test -test.fuzzcachedir=/w/corpus/b -test.fuzz=^FuzzOne$ -test.fuzztime=1m0s",
+		"/w/fuzzers/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOne$ -test.fuzztime=1m0s",
+		"/w/fuzzers/a/a.test -test.fuzzcachedir=/w/corpus/a -test.fuzz=^FuzzOneMore$ -test.fuzztime=1m0s",
+		"/w/fuzzers/b/b.test -test.fuzzcachedir=/w/corpus/b -test.fuzz=^FuzzOne$ -test.fuzztime=1m0s",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
