@@ -15,9 +15,9 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
 
@@ -51,8 +51,10 @@ func (b *built) canClone(store string) bool {
 func (b *built) clone(store, to, env, project string) error {
 	from := filepath.Join(store, b.name, envDir)
 	c := &cloner{from: from, to: to, built: b.At, paths: strings.NewReplacer(from, env, filepath.Join(store, b.name, projectDir), project)}
-	c.helpers.SetLimit(min(runtime.NumCPU(), cloners))
-	return cmp.Or(c.directory(""), c.helpers.Wait())
+	c.turns = make(chan struct{}, min(runtime.NumCPU(), cloners))
+	err := c.directory("")
+	c.helpers.Wait()
+	return cmp.Or(err, c.err)
 }
 
 // cloner makes a clone. Each job waits for that, and torch has 30,000 files. So it works on several directories
@@ -61,7 +63,27 @@ type cloner struct {
 	from, to string
 	built    time.Time
 	paths    *strings.Replacer
-	helpers  errgroup.Group
+
+	turns   chan struct{} // has an element for each helper
+	helpers sync.WaitGroup
+	failed  sync.Once
+	err     error // the first of a helper
+}
+
+// delegate lets a helper clone a directory, or does that itself if all are busy.
+func (c *cloner) delegate(dir string) error {
+	select {
+	case c.turns <- struct{}{}:
+	default:
+		return c.directory(dir)
+	}
+	c.helpers.Go(func() {
+		if err := c.directory(dir); err != nil {
+			c.failed.Do(func() { c.err = err })
+		}
+		<-c.turns
+	})
+	return nil
 }
 
 // directory clones the one at a relative path, of which helpers may complete a part.
@@ -85,13 +107,12 @@ func (c *cloner) directory(dir string) error {
 	defer func() { _ = to.Close() }()
 	entries, err := from.ReadDir(-1)
 	for _, e := range entries {
-		below := func() error { return c.directory(filepath.Join(dir, e.Name())) }
 		switch {
 		case err != nil:
 		case !e.IsDir():
 			err = c.file(int(from.Fd()), int(to.Fd()), dir, e)
-		case !c.helpers.TryGo(below):
-			err = below()
+		default:
+			err = c.delegate(filepath.Join(dir, e.Name()))
 		}
 	}
 	return err
