@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rcd/internal/clock"
@@ -130,9 +131,10 @@ type Link struct {
 
 	services serviceLink
 
-	mu    sync.Mutex // guards the fields below
-	seen  Position
-	route Route // of the last session
+	route atomic.Pointer[Route] // of the last session
+
+	mu   sync.Mutex // guards seen
+	seen Position
 }
 
 // NewLink returns a link, which is inactive until Run.
@@ -199,9 +201,10 @@ func (l *Link) Run(ctx context.Context) {
 // Contact returns the address to which the last session was connected: that of the leader, or of the follower
 // through which this host reaches it. It is "" before the first session.
 func (l *Link) Contact() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return cmp.Or(l.route.Through, l.route.Addr)
+	if route := l.route.Load(); route != nil {
+		return cmp.Or(route.Through, route.Addr)
+	}
+	return ""
 }
 
 // sleep waits for up to d, or until a new leader is announced.

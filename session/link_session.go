@@ -261,9 +261,7 @@ func (s *linkSession) handleWelcome(w wire.Welcome) error {
 	why := s.link.book.welcomed(s.to)
 	s.link.watches.welcomed(wire.Announcement{Generation: w.Generation, Term: w.Term, Leader: w.Leader, Addr: addressOf(w, s.to.Addr)})
 	s.controllers(w.Controllers)
-	s.link.mu.Lock()
-	s.link.route = s.to
-	s.link.mu.Unlock()
+	s.link.route.Store(new(s.to))
 	s.link.handler.Welcomed(w)
 	s.facts.Start(s.link.handler.Facts(), w.Facts)
 	s.link.log.Info("attached", "leader", w.Leader, "controller", s.to, "term", w.Term)
