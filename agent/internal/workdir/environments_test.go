@@ -48,6 +48,8 @@ func TestEnvironmentsAreDeletedLikeCachesButNotInUse(t *testing.T) {
 	h.running.Store(uint64(4), true)
 	h.Sweep(t.Context(), time.Time{})
 	h.wantEnvironments(store, "old recent running")
+	h.squeeze(10*gib - 1) // the recent bundles take what is missing
+	h.wantEnvironments(store, "old recent running")
 	h.squeeze(5 * gib)
 	h.wantEnvironments(store, "recent running")
 	h.squeeze(2*gib - 1) // takes the recent bundles

@@ -33,7 +33,7 @@ func (h *host) train(jobs uint64, units int) {
 		h.Succeeded(job)
 	}
 	h.ExpireInputs(h.t.Context(), time.Now())
-	_, err := h.cache.Free(h.t.Context(), 1<<40)
+	_, err := h.cache.Free(h.t.Context(), 1<<40, 0)
 	h.must(err)
 }
 

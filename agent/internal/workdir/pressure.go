@@ -115,13 +115,21 @@ func (r *relief) helps(ctx context.Context, c Claim, settling []entry, lack room
 	return sum.Covers(lack)
 }
 
+// cacheSize returns what the bundles take of this disk.
+func (r *relief) cacheSize() room.Space {
+	if !r.cached {
+		return room.Space{}
+	}
+	return room.Space{Bytes: r.cache.Usage().Bytes}
+}
+
 // freeCache deletes what can be fetched again: bundles that were not used for some time, and then the files of
 // interrupted fetches.
 func (r *relief) freeCache(ctx context.Context, goal room.Space, unused time.Duration) {
 	defer r.freeStaged(goal)
 	// The cache may free less than it counts, because directories share its blocks.
 	for r.cached && r.short(goal) {
-		if freed, _ := r.cache.FreeUnused(ctx, max(r.lack(goal).Bytes, 1), unused); freed == 0 { // it has no error without Options.Needed
+		if freed, _ := r.cache.Free(ctx, max(r.lack(goal).Bytes, 1), unused); freed == 0 { // it has no error without Options.Needed
 			return
 		}
 	}
@@ -248,7 +256,7 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r := d.newRelief(ctx, disk)
 	r.freeCache(ctx, wanted(disk), cacheSpared)
 	r.freeCache(ctx, disk.HostReserve(), 0)
-	r.freeEnvironments(ctx, wanted(disk), environmentSpared)
+	r.freeEnvironments(ctx, wanted(disk).Minus(r.cacheSize()), environmentSpared) // a build costs more than a fetch
 	r.freeSpare(ctx, wanted(disk))
 	r.freeEnvironments(ctx, disk.HostReserve(), 0)
 	if !r.mustWait(ctx, disk.HostReserve(), claimAll) {
@@ -260,11 +268,8 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 
 // warning returns nil unless results are in danger or protected, or files of jobs are on a disk that stays below the reserve.
 func (r *relief) warning(ctx context.Context) *wire.LowDisk {
-	lack := r.lack(comfortable(r.disk))
+	lack := r.lack(comfortable(r.disk)).Minus(r.cacheSize())
 	low := &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Reserve: r.disk.HostReserve().Bytes, Stalled: r.isStalled()}
-	if r.cached {
-		lack.Bytes -= r.cache.Usage().Bytes
-	}
 	protected := map[uint64]int64{}
 	for i, e := range slices.Concat(r.finished, r.settling) {
 		if (room.Space{}).Covers(lack) {

@@ -334,14 +334,9 @@ func (s *Store) Sweep(ctx context.Context) error {
 	return nil
 }
 
-// Free evicts bundles that are not in use, the least recently used first, until that has freed n bytes on
-// the disk. It returns the bytes that it has freed.
-func (s *Store) Free(ctx context.Context, n int64) (freed int64, err error) {
-	return s.FreeUnused(ctx, n, 0)
-}
-
-// FreeUnused is Free for the bundles that were not used for some time.
-func (s *Store) FreeUnused(ctx context.Context, n int64, unused time.Duration) (freed int64, err error) {
+// Free evicts bundles that were not used for some time, the least recently used first, until that has freed n bytes
+// on the disk. It returns the bytes that it has freed.
+func (s *Store) Free(ctx context.Context, n int64, unused time.Duration) (freed int64, err error) {
 	inUse, err := s.inUse(ctx)
 	if err != nil {
 		return 0, err

@@ -388,7 +388,7 @@ func TestFreeEvictsNoMoreThanRequested(t *testing.T) {
 	a, b := treeOf(ann, "a"), treeOf(ann, "b")
 	f.add(a)
 	f.add(b)
-	if freed, err := f.Free(t.Context(), 1); err != nil || freed != unit+block {
+	if freed, err := f.Free(t.Context(), 1, 0); err != nil || freed != unit+block {
 		t.Errorf("freed %d: %v", freed, err)
 	}
 	f.has("01", a, b)
