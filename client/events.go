@@ -71,7 +71,9 @@ func (c *Client) Events(ctx context.Context, o EventsOptions, take func(Event) e
 	idle := backoffMin
 	for {
 		body, err := connect(ctx, &e.reconnector, func(try context.Context, n *node, connected func()) (*response, error) {
-			return c.open(try, ctx, n, &call{method: http.MethodGet, path: path, headers: e.resume}, connected)
+			return withRefresh(try, c, func() (*response, error) {
+				return c.open(try, ctx, n, &call{method: http.MethodGet, path: path, headers: e.resume}, connected)
+			})
 		})
 		if err != nil {
 			return e.last, err
