@@ -203,5 +203,13 @@ func TestALargeUploadGoesToTheLeader(t *testing.T) {
 				t.Errorf("after an upload of %d objects, the follower has passed on %d", objects, got)
 			}
 		}
+		l.stored = false
+		c, _ = n.client(t, Options{Submitter: "ann & co"})
+		full := make([]byte, bundle.MaxObject)
+		m := bundle.Manifest{Data: []bundle.Ref{{Sum: bundle.SumOf(full), Size: bundle.MaxObject}}}
+		_, err := c.StoreBundle(t.Context(), BundleSource{Manifest: m.Encode(), Object: func([32]byte) ([]byte, error) { return full, nil }}, BundleOptions{})
+		if got := throughFollower.Load(); err != nil || got != leaderFrom-1 {
+			t.Errorf("after one full object, the follower has passed on %d; error %v", got, err)
+		}
 	})
 }

@@ -4,8 +4,10 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"rcd/wire"
 )
@@ -51,4 +53,23 @@ func TestACopyUsesTheLeaderIfItCanReachIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRequestsAfterPrepareNeedNoNewConnections(t *testing.T) {
+	bubble(t, func(t *testing.T, n *network) {
+		n.serve(t, "a:1", "c1", func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(time.Millisecond)
+			_, _ = io.WriteString(w, "{}")
+		})
+		c, _ := n.client(t, Options{})
+		c.Prepare(t.Context(), 2)
+		prepared := n.dialled("a:1")
+		var requests sync.WaitGroup
+		for range 2 {
+			requests.Go(func() { _, _ = c.Settings(t.Context()) })
+		}
+		if requests.Wait(); prepared != 2 || n.dialled("a:1") != 2 {
+			t.Errorf("%d connections before two requests and %d after them, want 2", prepared, n.dialled("a:1"))
+		}
+	})
 }

@@ -100,6 +100,8 @@ func TestSlurmQueriesShowAndChangeJobs(t *testing.T) {
 		me.await(account+first, first+"|CANCELLED|0:15")
 		me.want("squeue -h; squeue -h -j "+first+"; squeue --noheader -o '%i %t' -t all", first+" CA "+second+" CA")
 		me.want("sacct -n -P -o JobID", second)
+		me.want("sacct -n -P -o JobID --clusters all --starttime 2020-01-01T00:00 --endtime now", second)
+		me.want("sacct -n -P -o JobID --starttime 2200-01-01", "")
 		me.fails("squeue -j 999", "Invalid job id specified")
 		bob.fails("scontrol requeue "+first, "rc again j-"+first)
 	})
