@@ -180,6 +180,9 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 		g := group{host: d.Host, reason: d.Suspect, slots: d.IsSlot()}
 		if d.State == model.DeviceUnhealthy {
 			g.reason, g.returns = cmp.Or(d.Detail, d.Reason.String()), v.returnsByItself(d)
+			if d.Reason == model.ReasonWorkerLost {
+				g.reason += "; the host has contact again"
+			}
 		}
 		if g.reason == "" || d.State != model.DeviceUnhealthy && d.SuspectWithoutAlarm() {
 			continue

@@ -86,6 +86,17 @@ func TestStatusNamesWhatNeedsAnOperator(t *testing.T) {
 	})
 }
 
+func TestStatusSaysThatTheHostOfAWrittenOffDeviceIsBack(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.advance(10 * time.Minute)
+		c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Silent: []command.AgentSilence{{Host: "box", Instance: "agent-1", SilenceMS: 400_000, DetachedMS: 400_000}}})
+		c.must(&command.Recover{Host: "box", Instance: "agent-1", Proof: model.Proof{SurvivorsChecked: true, SurvivorsFound: true}})
+		if _, body := c.nodes["c1"].do("GET", "/v1/status", adminToken, ""); !strings.Contains(body, "no contact with its host; the host has contact again") {
+			t.Errorf("%s", body)
+		}
+	})
+}
+
 // TestStatusNamesControllersThatCouldNotReplaceTheLeader: they respond, but lack a part of the log or a vote.
 func TestStatusNamesControllersThatCouldNotReplaceTheLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
