@@ -118,7 +118,7 @@ func TestTheLoop(t *testing.T) {
 	ways := []struct {
 		name, script string
 		servers      []string
-		times        figures
+		times, added figures
 	}{
 		{name: "locally", script: "bash timed " + python},
 		{name: "rsync; ssh; rsync", servers: []string{sshd}, script: `export RSYNC_RSH="$SSH -p ${AT#*:}"; host=${AT%:*}
@@ -141,7 +141,11 @@ func TestTheLoop(t *testing.T) {
 				t.Fatalf("%s: there is no new plot", w.name)
 			}
 			t.Logf("%s: %v, of which the program %s; %d kB", w.name, took.Round(time.Millisecond), own, bytes/1000)
-			w.times = append(w.times, took)
+			program, err := time.ParseDuration(own)
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.times, w.added = append(w.times, took), append(w.added, took-program)
 		}
 	}
 	t.Logf("machine: %s", machine(t))
@@ -149,7 +153,7 @@ func TestTheLoop(t *testing.T) {
 	for _, w := range ways {
 		slices.Sort(w.times)
 		ratio = w.times[*loopRuns/2].Seconds() / ways[0].times[*loopRuns/2].Seconds()
-		t.Logf("%s: %s; %.2f times the local run", w.name, w.times, ratio)
+		t.Logf("%s: %s; %.2f times the local run; without the program: %s", w.name, w.times, ratio, w.added)
 	}
 	if ratio > goal {
 		t.Errorf("the goal for rc is at most %v", goal)
