@@ -40,6 +40,10 @@ func newFlags(name, usage string, programs *string) *flag.FlagSet {
 func peersCommand(args []string) int {
 	var o peers.Options
 	flags := newFlags("peers", "Measure rc beside Slurm and etcd, if they are installed. Slurm needs root.", &o.Programs)
+	flags.Func("against", "compare with the rc and rcd in this `directory` instead", func(dir string) (err error) {
+		o.Against, err = filepath.Abs(dir)
+		return err
+	})
 	flags.BoolVar(&o.Small, "small", false, "use small sizes, only to see that the rows work")
 	flags.Func("only", "measure only these `rows`, separated by commas: "+strings.Join(peers.Rows(), ", "), func(text string) error {
 		o.Rows = strings.Split(text, ",")

@@ -279,7 +279,7 @@ func (c *comparison) output(ctx context.Context) error {
 		if int(received) != size {
 			return 0, fmt.Errorf("%d of %d bytes have arrived", received, size)
 		}
-		if s.Name() == system.NameRC { // its copies must not slow the next sample
+		if s.Name() != system.NameSlurm { // the copies of rc must not slow the next sample
 			return rate, clock.Sleep(ctx, time.Duration(size)*time.Second/copyRate)
 		}
 		return rate, nil

@@ -70,6 +70,7 @@ func CheckRows(names []string) error {
 // Options configure Run.
 type Options struct {
 	Programs string   // directory of rc and rcd
+	Against  string   // that of another build, which replaces the peers; may be ""
 	Rows     []string // none: all
 	Small    bool     // only try the rows
 }
@@ -77,6 +78,7 @@ type Options struct {
 // comparison is the state of one run.
 type comparison struct {
 	programs string
+	against  string
 	sizes    sizes
 	missing  map[system.Name]error // why a peer is left out
 	versions map[system.Name]string
@@ -90,6 +92,10 @@ type comparison struct {
 func Run(ctx context.Context, o Options, out, progress io.Writer) error {
 	c := &comparison{programs: o.Programs, sizes: fullSizes, versions: map[system.Name]string{},
 		missing: map[system.Name]error{system.NameSlurm: slurm.Check(), system.NameEtcd: system.CheckEtcd()}}
+	if o.Against != "" { // builds differ less than systems, so they need more samples
+		c.against, c.missing = o.Against, nil
+		c.sizes.rounds, c.sizes.runs, c.sizes.lists, c.sizes.handovers, c.sizes.faults = 7, 101, 31, 21, 9
+	}
 	if o.Small {
 		c.sizes, c.notes = smallSizes, []string{"The sizes are those of -small, so the figures are not for comparison."}
 	}
@@ -139,6 +145,7 @@ func (c *comparison) settings() (lines []string) {
 		text string
 	}{
 		{system.NameRC, fmt.Sprintf("%d controllers and one host with %d GPUs, TLS, default settings", system.Members, gpus)},
+		{nameOther, "the same"},
 		{system.NameSlurm, fmt.Sprintf("one controller and one node with %d GPUs, %s", gpus, strings.Join(system.SlurmSettings, " "))},
 		{system.NameEtcd, fmt.Sprintf("%d members, no TLS, default timeouts, values of %d bytes", system.Members, system.EtcdValueBytes)},
 	} {
@@ -149,9 +156,23 @@ func (c *comparison) settings() (lines []string) {
 	return lines
 }
 
+const nameOther system.Name = "other build"
+
+// otherBuild is rc in the place of a peer.
+type otherBuild struct{ *system.RC }
+
+func (otherBuild) Name() system.Name { return nameOther }
+
 // start starts a system, which runs until stopAll.
 func (c *comparison) start(ctx context.Context, name system.Name) (s system.System, err error) {
+	if c.against != "" && name != system.NameRC {
+		name = nameOther
+	}
 	switch name {
+	case nameOther:
+		var other otherBuild
+		other.RC, err = system.StartRC(ctx, c.against, gpus)
+		s = other
 	case system.NameRC:
 		s, err = system.StartRC(ctx, c.programs, gpus)
 	case system.NameSlurm:
