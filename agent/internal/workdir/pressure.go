@@ -256,8 +256,10 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r := d.newRelief(ctx, disk)
 	r.freeCache(ctx, wanted(disk), cacheSpared)
 	r.freeCache(ctx, disk.HostReserve(), 0)
-	r.freeEnvironments(ctx, wanted(disk).Minus(r.cacheSize()), environmentSpared) // a build costs more than a fetch
-	r.freeSpare(ctx, wanted(disk))
+	goal := wanted(disk).Minus(r.cacheSize()) // the spared bundles displace nothing, because they cost the least
+	goal.Bytes = max(goal.Bytes, disk.HostReserve().Bytes)
+	r.freeEnvironments(ctx, goal, environmentSpared)
+	r.freeSpare(ctx, goal)
 	r.freeEnvironments(ctx, disk.HostReserve(), 0)
 	if !r.mustWait(ctx, disk.HostReserve(), claimAll) {
 		r.freeLastCopies(ctx, disk.HostReserve(), claimAll)

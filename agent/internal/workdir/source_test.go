@@ -63,20 +63,25 @@ func TestALargeFetchWaitsOnlyForTheFasterOfTwoControllers(t *testing.T) {
 
 func TestOfferedResultsStayInTheCacheUntilTheirOwnerDeletesThem(t *testing.T) {
 	h := newHost(t, 1000)
-	b, written := h.bundle(1, "a", 1), contents("model", 8)
-	h.run(b, "a", 1)
-	h.must(os.WriteFile(filepath.Join(h.Path(b.Job), "model"), written, 0o644))
-	s, err := h.Snapshot(t.Context(), Attempt{Cluster: "c", Number: 1, AnyOwner: true}, Selection{}, 1<<30)
-	h.must(err)
-	key, sum := cacheKey("c", "ann", bundle.SumOf(s.Manifest)), bundle.SumOf(written)
-
-	_, err = s.Caching(t.Context())(sum)
-	if err != nil || !h.cache.Has(key, sum) {
-		t.Fatalf("the cache lacks the result; error %v", err)
+	offer := func(job uint64, owner, text string) (isCached func() bool) {
+		written := contents(text, 8)
+		h.must(os.WriteFile(filepath.Join(h.dir(job), "model"), written, 0o644))
+		s, err := h.Snapshot(t.Context(), Attempt{Cluster: "c", Number: job, AnyOwner: true}, Selection{}, 1<<30)
+		h.must(err)
+		key, sum := cacheKey("c", owner, bundle.SumOf(s.Manifest)), bundle.SumOf(written)
+		if _, err = s.Caching(t.Context())(sum); err != nil || !h.cache.Has(key, sum) {
+			t.Fatalf("the cache lacks the result; error %v", err)
+		}
+		return func() bool { return h.cache.Has(key, sum) }
 	}
+	h.finish(1, "ann", 1, 1)
+	h.finish(2, "bob", 1, 1)
+	first, second, other := offer(1, "ann", "first"), offer(1, "ann", "later"), offer(2, "bob", "first")
 
-	if state, _ := h.Delete(t.Context(), wire.DeleteOrder{Directory: 1, Owner: "ann"}); h.cache.Has(key, sum) {
-		t.Errorf("the cache has the result after the deletion, which is %q", state)
+	state, _ := h.Delete(t.Context(), wire.DeleteOrder{Directory: 1, Owner: "ann"})
+
+	if first() || second() || !other() {
+		t.Errorf("after the deletion, which is %q, the cache has ann's offers: %v, %v; bob's: %v", state, first(), second(), other())
 	}
 }
 
