@@ -32,7 +32,7 @@ func sacctSubset() subset {
 			{option{"uid", 0, needsValue}, "USERS", translated, "the same as `--user`"},
 			{option{"allusers", 'a', noValue}, "", translated, "the jobs of all users"},
 			{option{"name", 0, needsValue}, "NAMES", translated, "only jobs with these names"},
-			{option{"starttime", 'S', needsValue}, "TIME", translated, "the jobs since `YYYY-MM-DD[THH:MM[:SS]]` instead of midnight"},
+			{option{"starttime", 'S', needsValue}, "TIME", translated, "the jobs since `YYYY-MM-DD[THH:MM[:SS]]`, at most 7 days ago, instead of midnight"},
 			{option{"endtime", 'E', needsValue}, "now", translated, "the default; no other time"},
 			{option{"clusters", 'M', needsValue}, "all", translated, "the current cluster; for another, use `rc --context NAME sacct`"},
 			{option{"format", 'o', needsValue}, "FIELDS", translated, "the columns, such as `JobID%20,State`, from " + sacctNames()},
@@ -83,6 +83,9 @@ func sacctSubset() subset {
 		notes: []string{"`SACCT_FORMAT` is the default of `--format`. Other `SACCT_*` variables are named as ignored."},
 	}
 }
+
+// longestListed is the limit of the controllers for wire.RowQuery.EndedWithin.
+const longestListed = 7 * 24 * time.Hour
 
 func parseStartTime(text string) (time.Time, error) {
 	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
@@ -148,6 +151,9 @@ func (c *Call) sacct(ctx context.Context) error {
 	}
 	if !since.IsZero() {
 		selection.endedWithin = max(cluster.Now().Sub(since), time.Nanosecond)
+	}
+	if selection.refs == nil && selection.endedWithin > longestListed {
+		return errors.New("--starttime can be at most 7 days ago; for older jobs, use -j, or see: rc jobs")
 	}
 	records, err := selection.records(ctx, cluster)
 	if err != nil && !errors.Is(err, errUnknownJob) { // as in Slurm, an unknown job only has no line
