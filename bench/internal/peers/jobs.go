@@ -88,7 +88,11 @@ func occupy(ctx context.Context, s system.Scheduler, n int) error {
 // array measures the time from the submit of an array to the end of its last job. Each system runs alone.
 func (c *comparison) array(ctx context.Context) error {
 	f := figure{name: fmt.Sprintf("array of %s `true` on %d GPUs", report.Count(c.sizes.array), gpus), unit: "s"}
-	for _, name := range []system.Name{system.NameRC, system.NameSlurm} {
+	turns := []system.Name{system.NameRC, system.NameSlurm}
+	if c.against != "" {
+		turns = append(turns, nameOther, system.NameRC, system.NameRC, nameOther)
+	}
+	for _, name := range turns {
 		systems, err := c.schedulers(ctx, 0, name)
 		if err != nil {
 			return err
