@@ -68,8 +68,8 @@ func (h *host) wantJobOn(name, account string) {
 func (h *host) wantLastingCluster(command string) {
 	h.t.Helper()
 	out := h.want(command+"\n"+firstJob, "gpu3", "port 7400", "CUDA test: passed", "Backups are on", "trained on box as rc-ann with 0")
-	if strings.Count(out, "warning:") != 1 || !strings.Contains(out, "warning: containers") {
-		h.t.Error("want only the doctor's warning that the machine has no container engine")
+	if strings.Count(out, "warning:") != 2 || !strings.Contains(out, "warning: containers") || !strings.Contains(out, "need Python.h") {
+		h.t.Error("want only the doctor's warnings that the machine has no container engine and no compiler")
 	}
 	if foreign := h.run("find ~ ! -user ann"); foreign != "" {
 		h.t.Errorf("ann does not own:\n%s", foreign)
