@@ -181,7 +181,7 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 		if d.State == model.DeviceUnhealthy {
 			g.reason, g.returns = cmp.Or(d.Detail, d.Reason.String()), v.returnsByItself(d)
 			if d.Reason == model.ReasonWorkerLost {
-				g.reason += "; the host has contact again"
+				g.reason = "earlier, " + g.reason + "; the host is back"
 			}
 		}
 		if g.reason == "" || d.State != model.DeviceUnhealthy && d.SuspectWithoutAlarm() {

@@ -91,7 +91,7 @@ func TestStatusSaysThatTheHostOfAWrittenOffDeviceIsBack(t *testing.T) {
 		c.advance(10 * time.Minute)
 		c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Silent: []command.AgentSilence{{Host: "box", Instance: "agent-1", SilenceMS: 400_000, DetachedMS: 400_000}}})
 		c.must(&command.Recover{Host: "box", Instance: "agent-1", Proof: model.Proof{SurvivorsChecked: true, SurvivorsFound: true}})
-		if _, body := c.nodes["c1"].do("GET", "/v1/status", adminToken, ""); !strings.Contains(body, "no contact with its host; the host has contact again") {
+		if _, body := c.nodes["c1"].do("GET", "/v1/status", adminToken, ""); !strings.Contains(body, "earlier, no contact with its host; the host is back") {
 			t.Errorf("%s", body)
 		}
 	})
