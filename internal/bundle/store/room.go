@@ -334,8 +334,8 @@ func (s *Store) Sweep(ctx context.Context) error {
 	return nil
 }
 
-// Free evicts bundles that were not used for some time, the least recently used first, until that has freed n bytes
-// on the disk. It returns the bytes that it has freed.
+// Free evicts bundles that are not in use and were not used for some time, the least recently used first, until that
+// has freed n bytes on the disk. It returns the bytes that it has freed.
 func (s *Store) Free(ctx context.Context, n int64, unused time.Duration) (freed int64, err error) {
 	inUse, err := s.inUse(ctx)
 	if err != nil {
