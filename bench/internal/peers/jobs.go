@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -90,7 +91,7 @@ func (c *comparison) array(ctx context.Context) error {
 	f := figure{name: fmt.Sprintf("array of %s `true` on %d GPUs", report.Count(c.sizes.array), gpus), unit: "s"}
 	turns := []system.Name{system.NameRC, system.NameSlurm}
 	if c.against != "" {
-		turns = append(turns, nameOther, system.NameRC, system.NameRC, nameOther)
+		turns = slices.Repeat([]system.Name{system.NameRC, nameOther, nameOther, system.NameRC}, 3)
 	}
 	for _, name := range turns {
 		systems, err := c.schedulers(ctx, 0, name)
