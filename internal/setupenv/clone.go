@@ -47,7 +47,8 @@ func (b *built) canClone(store string) bool {
 	return b.Project != "" && exists(filepath.Join(store, b.name, envDir, "pyvenv.cfg"))
 }
 
-// clone copies the environment of a build to a new directory. Its users know that as env, and their project as project.
+// clone copies the environment of a build to a directory, which is new or a spare. Its users know that as env, and
+// their project as project.
 func (b *built) clone(store, to, env, project string) error {
 	from := filepath.Join(store, b.name, envDir)
 	c := &cloner{from: from, to: to, built: b.At, paths: strings.NewReplacer(from, env, filepath.Join(store, b.name, projectDir), project)}
@@ -97,18 +98,26 @@ func (c *cloner) directory(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.Mkdir(filepath.Join(c.to, dir), info.Mode().Perm()|0o700); err != nil {
+	err = os.Mkdir(filepath.Join(c.to, dir), info.Mode().Perm()|0o700)
+	used := errors.Is(err, fs.ErrExist)
+	if err != nil && !used {
 		return err
 	}
-	to, err := os.Open(filepath.Join(c.to, dir))
+	to, err := os.OpenFile(filepath.Join(c.to, dir), os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = to.Close() }()
+	var linked map[string]bool
+	if used {
+		if linked, err = c.undoChanges(from, to); err != nil {
+			return err
+		}
+	}
 	entries, err := from.ReadDir(-1)
 	for _, e := range entries {
 		switch {
-		case err != nil:
+		case err != nil, linked[e.Name()]:
 		case !e.IsDir():
 			err = c.file(int(from.Fd()), int(to.Fd()), dir, e)
 		default:
@@ -133,7 +142,7 @@ func (c *cloner) file(from, to int, dir string, e fs.DirEntry) error {
 		if err := unix.Fstatat(from, name, &stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 			return &fs.PathError{Op: "stat", Path: filepath.Join(dir, name), Err: err}
 		}
-		if at := time.Unix(stat.Mtim.Unix()); at.After(c.built) && at.Before(time.Now()) {
+		if c.isOverwritten(&stat) {
 			return fmt.Errorf("%w %s", errOverwritten, filepath.Join(dir, name))
 		}
 		if stat.Size <= maxRewritten && mayHavePaths(dir) {
@@ -144,6 +153,11 @@ func (c *cloner) file(from, to int, dir string, e fs.DirEntry) error {
 		return &fs.PathError{Op: "link", Path: filepath.Join(dir, name), Err: err}
 	}
 	return nil
+}
+
+func (c *cloner) isOverwritten(file *unix.Stat_t) bool {
+	at := time.Unix(file.Mtim.Unix())
+	return at.After(c.built) && at.Before(time.Now())
 }
 
 func mayHavePaths(dir string) bool {
@@ -210,7 +224,11 @@ func (j *job) ownClone(b *built) error {
 	if err := j.saveUse(); err != nil {
 		return err
 	}
+	isSpare := j.store.takeSpare(b.name, j.use.Clone)
 	err := b.clone(j.Store, dir, j.use.Venv, project)
+	if isSpare && err != nil && j.store.root.Rename(j.use.Clone, randomName(j.name)) == nil { // the agent deletes it
+		err = b.clone(j.Store, dir, j.use.Venv, project)
+	}
 	switch {
 	case errors.Is(err, errOverwritten):
 		return err

@@ -25,6 +25,7 @@ import (
 //	KEY-RANDOM/tools      uv, if the host has none
 //	KEY-RANDOM/built      the record of the build, which is written last
 //	j-12-RANDOM           the clone of a job, which counts as a stopped build when that has ended
+//	spare-KEY-RANDOM      see spare.go; it counts as a cache while its environment exists
 //	cache                 see cache.go; it counts as an environment that each build uses
 //	jobs/j-12             the Use of the job with this directory
 //	jobs/j-12.submitted   the paths of its submit, if the directory has other files too
@@ -36,6 +37,7 @@ const (
 	builtFile       = "built"
 	toolsDir        = "tools"
 	cacheDir        = "cache"
+	sparePrefix     = "spare-"
 	jobsDir         = "jobs"
 	submittedSuffix = ".submitted"
 )
@@ -181,13 +183,15 @@ type Environment struct {
 	Built bool      // otherwise its build is running, or was stopped
 }
 
-// IsCache reports whether the directory has the caches of builds.
-func (e Environment) IsCache() bool { return e.Name == cacheDir }
+// IsCache reports whether the directory has the caches of builds, or is a spare.
+func (e Environment) IsCache() bool {
+	return e.Name == cacheDir || strings.HasPrefix(e.Name, sparePrefix)
+}
 
 func (s *Store) environments() (all []Environment) {
 	for _, e := range s.list(".") {
 		if e.IsDir() && e.Name() != jobsDir {
-			_, err := s.root.Lstat(path.Join(e.Name(), builtFile))
+			_, err := s.root.Lstat(path.Join(strings.TrimPrefix(e.Name(), sparePrefix), builtFile))
 			all = append(all, Environment{Name: e.Name(), Used: e.ModTime(), Built: err == nil || e.Name() == cacheDir})
 		}
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 // Each owner has a store for the environments of --setup in each account, beside the directories of
-// the jobs. The jobs write it, and the agent only deletes from it.
+// the jobs. The jobs write it, and the agent only renames and deletes in it.
 
 const (
 	storePrefix = "envs-"
@@ -64,6 +64,7 @@ func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool
 		return "", err
 	}
 	defer store.Close()
+	store.KeepSpares(d.runs) // the last job may have ended since the last sweep
 	return path, user.Do(func() error { return store.SetSubmitted(filepath.Base(dir), submitted) })
 }
 
@@ -225,6 +226,7 @@ func (r *relief) freeEnvironments(ctx context.Context, goal room.Space, unused t
 // holds removing.
 func (d *Dirs) sweepStores(ctx context.Context) {
 	roots := d.Roots()
+	eachStore(roots[:], func(_ string, store *setupenv.Store) { store.KeepSpares(d.runs) })
 	d.removeEnvironments(ctx, roots[:], cacheKept, func() bool { return true })
 	for _, root := range roots {
 		present := map[string]bool{}

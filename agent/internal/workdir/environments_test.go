@@ -67,6 +67,40 @@ func TestEnvironmentsAreDeletedLikeCachesButNotInUse(t *testing.T) {
 	}
 }
 
+func TestOneCloneOfAnEndedJobStaysWhileThereIsRoom(t *testing.T) {
+	const gib = 1 << 30 / unit
+	h := newHost(t, 100*gib)
+	h.finish(1, "ann", 1, 1)
+	store := h.environment(1, "torch", time.Hour)
+	clone := func(job string) {
+		h.must(os.MkdirAll(filepath.Join(store, job+"-x", "env"), 0o700))
+		h.must(os.WriteFile(filepath.Join(store, "jobs", job), []byte(`{"environment": "torch", "clone": "`+job+`-x"}`), 0o600))
+	}
+	sweep := func(want string) {
+		t.Helper()
+		h.Sweep(t.Context(), time.Time{})
+		h.wantEnvironments(store, want)
+	}
+	clone("j-1")
+	h.running.Store(uint64(1), true)
+	sweep("j-1-x torch")
+	clone("j-2")
+	h.running.Clear()
+	sweep("spare-torch torch")
+	sweep("spare-torch torch")
+
+	clone("j-3")
+	h.squeeze(5 * gib)
+	h.wantEnvironments(store, "torch")
+
+	clone("j-4")
+	_, err := h.OpenStore(t.Context(), Job{Cluster: "c", Number: 1}, "ann", true)
+	h.must(err)
+	h.wantEnvironments(store, "spare-torch torch")
+	h.must(os.Remove(store + "/torch/built"))
+	sweep("")
+}
+
 func TestWithoutTheCacheABuildStillGetsNoResults(t *testing.T) {
 	h := newHost(t, 1000)
 	j := h.submit(1, "mkdir src; touch src/a.c config")
