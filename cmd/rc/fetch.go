@@ -254,6 +254,7 @@ func (a *app) afterJob(c *client.Client, submitter string, j *wire.Job, code int
 	switch {
 	case !describe.HasDirectory(j) || !client.Terminal(j):
 	case a.fetches:
+		a.ahead.Ended(j)
 		return a.fetchAtEnd(c, submitter, j.ID, code)
 	case a.speaksToPerson():
 		a.hint(a.cluster(c).WroteText(a.ctx, j))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/job"
+	"rcd/wire"
 )
 
 const (
@@ -21,6 +22,7 @@ type Ahead struct {
 	cancel  context.CancelFunc
 	hurry   context.CancelFunc // ends only the opening of connections
 	fetcher chan *Fetcher      // receives one, or is closed
+	end     *wire.JobView
 }
 
 // Prepare returns at once. The caller closes the result.
@@ -51,6 +53,13 @@ func (a *Ahead) Close() {
 	}
 }
 
+// Ended saves Run the request for a job that the caller has just received. a may be nil.
+func (a *Ahead) Ended(j *wire.Job) {
+	if a != nil && a.id == j.ID && j.Hosts <= 1 { // only the view has the other ranks
+		a.end = &wire.JobView{Job: *j}
+	}
+}
+
 // Run is the function Run, with what has been prepared so far. a may be nil.
 func (a *Ahead) Run(ctx context.Context, cluster job.Cluster, id string, o Options) (*Report, error) {
 	if a != nil && a.id == id && time.Since(a.begun) < aheadFor {
@@ -58,7 +67,7 @@ func (a *Ahead) Run(ctx context.Context, cluster job.Cluster, id string, o Optio
 		if f := <-a.fetcher; f != nil {
 			defer f.Close()
 			f.origin = job.PlaceOf(f.job) // the project may have moved
-			f.Limit, f.Progress, f.Note = o.Limit, o.Progress, o.Note
+			f.Limit, f.Progress, f.Note, f.end = o.Limit, o.Progress, o.Note, a.end
 			return f.Run(ctx)
 		}
 	}

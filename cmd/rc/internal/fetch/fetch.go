@@ -58,6 +58,7 @@ type Fetcher struct {
 	Options
 	id       string
 	job      *wire.Job      // the job, or a member of the array
+	end      *wire.JobView  // the job after its end; nil: each run requests it
 	owner    *client.Client // it sends the submitter
 	origin   job.Place
 	sources  []string // see sourcesOf
@@ -291,9 +292,11 @@ func (t *transfer) add(f files.File, chosen bool) {
 
 func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err error) {
 	if !t.isArray() {
-		view, err := t.owner.JobView(ctx, t.id)
-		if err != nil {
-			return nil, err
+		view := t.end
+		if view == nil {
+			if view, err = t.owner.JobView(ctx, t.id); err != nil {
+				return nil, err
+			}
 		}
 		t.ended, t.succeeded = client.Terminal(&view.Job), view.Job.State == model.JobSucceeded.String()
 		t.listsAll = len(view.Job.EarlierAttempts) == 0

@@ -307,3 +307,15 @@ func TestTheAdviceToDeleteSparesTheUsersFiles(t *testing.T) {
 		t.Errorf("got %v, want only the mark deleted", err)
 	}
 }
+
+func TestASmallLimitAppliesToTheOutputs(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "out/model", strings.Repeat("1", 2000)).fetch()
+	err := mirror.View(p.dir, func(record *mirror.Record) error {
+		_, err := (&mirror.Outgoing{Limit: func() int64 { return 1000 }}).List(t.Context(), record)
+		return err
+	})
+	if !strings.Contains(fmt.Sprint(err), "the files exceed the limit") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}

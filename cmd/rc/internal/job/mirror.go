@@ -61,9 +61,16 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 	first := r.outgoing == nil
 	r.outgoing = r.newOutgoing(append(slices.Clip(sources), o.Resume))
 	var open []mirror.Job
+	var unsent func() []string
 	err = mirror.Update(r.ctx, r.Files, r.note, func(record *mirror.Record) error {
 		open = slices.DeleteFunc(record.Recent(recentJobs), func(j mirror.Job) bool { return record.Jobs[j].Tried })
-		options.List = func(ctx context.Context, _ string) (*worktree.Tree, error) { return r.outgoing.List(ctx, record) }
+		options.List = func(ctx context.Context, _ string) (*worktree.Tree, error) {
+			listed, err := r.outgoing.List(ctx, record)
+			if err == nil && first && unsent == nil {
+				unsent = r.searchVariables(listed, o.Env)
+			}
+			return listed, err
+		}
 		if tree, err = pack.Tree(r.ctx, r.Files, options); err == nil {
 			record.Commit(tree.ID.String(), tree.Listed())
 		}
@@ -78,17 +85,23 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 			}
 		}
 		r.nameUnfetched(open)
-		r.nameUnsentVariables(tree.Listed(), o.Env)
+		r.nameUnsentVariables(unsent())
 	}
 	return tree, explainRefusal(err)
 }
 
-// nameUnsentVariables names the variables of rc that the job would read, and does not get.
-func (r *Tracker) nameUnsentVariables(tree *worktree.Tree, sent map[string]string) {
+// searchVariables begins to look for the variables of rc that the job would read, and does not get.
+func (r *Tracker) searchVariables(tree *worktree.Tree, sent map[string]string) (await func() []string) {
 	if r.Elsewhere || r.again != nil { // the variables of this process are not meant for the job
-		return
+		return func() []string { return nil }
 	}
-	names := mirror.UnsentVariables(tree, os.Environ(), sent)
+	own := &worktree.Tree{Dir: tree.Dir, Entries: slices.Clone(tree.Entries)}
+	await = sync.OnceValue(func() []string { return mirror.UnsentVariables(own, os.Environ(), sent) })
+	go await()
+	return await
+}
+
+func (r *Tracker) nameUnsentVariables(names []string) {
 	var flags strings.Builder
 	for _, name := range names {
 		flag := " --env "

@@ -108,7 +108,7 @@ func (o *Outgoing) checkFetched(r *Record, tree *worktree.Tree) error {
 // fit returns the folders that go along. If not all fit, those with a source stay here.
 func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) {
 	for _, f := range r.foldersOf(tree, r.IsOutput) {
-		if tree.Bytes <= o.Limit() || !o.names(f) {
+		if o.fits(tree) || !o.names(f) {
 			going = append(going, f)
 			continue
 		}
@@ -119,7 +119,7 @@ func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) 
 	for _, f := range going {
 		code -= f.bytes
 	}
-	if len(going) == 0 || tree.Bytes <= o.Limit() || code > o.Limit() { // the submit reports the last
+	if len(going) == 0 || o.fits(tree) || code > o.Limit() { // the submit reports the last
 		return going, nil
 	}
 	why := fmt.Sprintf("with %s, the files exceed the limit of %s", describe(going[:1]), textfmt.Size(o.Limit()))

@@ -34,12 +34,27 @@ type Outgoing struct {
 	// Notes and Mirror are set by Select. Notes are lines for the user.
 	Notes  []string
 	Mirror model.Mirror
+
+	assumed int64 // a size that counts as within Limit
 }
 
 // List is Select for a submit that follows. It reads the new files, and adds the small .git.
 func (o *Outgoing) List(ctx context.Context, r *Record) (*worktree.Tree, error) {
+	o.assumed = quickToRead // git works while Limit waits for the cluster
+	tree, err := o.list(ctx, r)
+	if o.assumed = 0; err == nil && !o.fits(tree) {
+		return o.list(ctx, r)
+	}
+	return tree, err
+}
+
+func (o *Outgoing) fits(tree *worktree.Tree) bool {
+	return tree.Bytes <= o.assumed || tree.Bytes <= o.Limit()
+}
+
+func (o *Outgoing) list(ctx context.Context, r *Record) (*worktree.Tree, error) {
 	tree, err := o.Select(ctx, r)
-	if err != nil || tree.Bytes > quickToRead && tree.Bytes > o.Limit() { // the caller refuses that
+	if err != nil || tree.Bytes > quickToRead && !o.fits(tree) { // the caller refuses that
 		return tree, err
 	}
 	if o.Mirror.Sources, err = r.identify(ctx, tree); err != nil {
@@ -52,8 +67,8 @@ func (o *Outgoing) List(ctx context.Context, r *Record) (*worktree.Tree, error) 
 	return tree, nil
 }
 
-// quickToRead is the size of files that are read in about the time of a request.
-const quickToRead = 16 << 20
+// quickToRead is the size of files that are read in about a second.
+const quickToRead = 512 << 20
 
 // Select returns the code, and the folders of outputs that go along. The error can be a *Refusal.
 func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error) {
