@@ -42,7 +42,7 @@ type Outgoing struct {
 func (o *Outgoing) List(ctx context.Context, r *Record) (*worktree.Tree, error) {
 	o.assumed = quickToRead // git works while Limit waits for the cluster
 	tree, err := o.list(ctx, r)
-	if o.assumed = 0; err == nil && !o.fits(tree) {
+	if o.assumed = 0; err == nil && o.Mirror.Outputs && !o.fits(tree) {
 		return o.list(ctx, r)
 	}
 	return tree, err
