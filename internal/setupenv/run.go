@@ -120,7 +120,7 @@ func (j *job) run() (err error) {
 	return cmp.Or(j.awaitRanks(), j.activate())
 }
 
-// restoreClone makes a new clone if the agent has deleted that of a failed job before its hold began.
+// restoreClone makes a new clone if that of a failed job was deleted, or became a spare, before its hold began.
 func (j *job) restoreClone() error {
 	if j.use.Clone == "" || exists(filepath.Join(j.Store, j.use.Clone)) {
 		return nil

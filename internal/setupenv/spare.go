@@ -1,6 +1,9 @@
 package setupenv
 
 import (
+	"cmp"
+	"crypto/rand"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +18,10 @@ import (
 func (s *Store) KeepSpares(runs func(job string) bool) {
 	for _, e := range s.environments() {
 		job := e.Name[:max(strings.LastIndexByte(e.Name, '-'), 0)]
-		if u := s.UseOf(job); u.Clone == e.Name && !runs(job) {
+		if runs(job) {
+			continue
+		}
+		if u := s.UseOf(job); u.Clone == e.Name {
 			s.touch(e.Name)
 			_ = s.root.Rename(e.Name, sparePrefix+u.Environment) // fails if it has one
 		}
@@ -35,20 +41,36 @@ func (s *Store) takeSpare(environment, as string) bool {
 // undoChanges leaves in a directory of a spare only the subdirectories of the original, and the links to its
 // files. It returns the names of those links.
 func (c *cloner) undoChanges(original, spare *os.File) (linked map[string]bool, err error) {
+	from, to := int(original.Fd()), int(spare.Fd())
+	var want, has unix.Stat_t
+	if spare.Name() == c.to && (unix.Fstat(from, &want) != nil || unix.Fstat(to, &has) != nil || !isSameDirectory(&want, &has)) {
+		return nil, errors.New("the spare has other permissions")
+	}
 	names, err := spare.Readdirnames(-1)
 	linked = make(map[string]bool, len(names))
-	from, to := int(original.Fd()), int(spare.Fd())
 	for _, name := range names {
-		var want, has unix.Stat_t
 		inBoth := unix.Fstatat(from, name, &want, unix.AT_SYMLINK_NOFOLLOW) == nil && unix.Fstatat(to, name, &has, unix.AT_SYMLINK_NOFOLLOW) == nil
 		switch {
 		case err != nil:
-		case inBoth && has.Mode&unix.S_IFMT == unix.S_IFDIR && has.Mode == want.Mode|0o700:
+		case inBoth && isSameDirectory(&want, &has):
 		case inBoth && has.Dev == want.Dev && has.Ino == want.Ino && !c.isOverwritten(&has):
 			linked[name] = true
 		default:
-			err = os.RemoveAll(filepath.Join(spare.Name(), name))
+			err = c.setAside(filepath.Join(spare.Name(), name))
 		}
 	}
 	return linked, err
+}
+
+func isSameDirectory(want, has *unix.Stat_t) bool {
+	return has.Mode&unix.S_IFMT == unix.S_IFDIR && has.Mode == want.Mode|0o700 && has.Uid == want.Uid && has.Gid == want.Gid
+}
+
+// setAside removes an entry of a spare. A directory can be large, so it goes where the agent deletes it later.
+func (c *cloner) setAside(name string) error {
+	if os.Remove(name) == nil {
+		return nil
+	}
+	aside := c.to + "-undone"
+	return cmp.Or(os.MkdirAll(aside, 0o700), os.Rename(name, filepath.Join(aside, rand.Text())))
 }

@@ -9,19 +9,23 @@ import (
 func TestNoChangeOfASpareReachesTheNextJob(t *testing.T) {
 	const (
 		build = install + `; cd "$RC_ENV"; mkdir lib/p; echo c >lib/p/c; echo "$RC_ENV" >bin/tool; ln -s "$RC_ENV/lib/a" lib/link`
-		check = `[ "$(cat .venv/bin/tool)" = "$PWD/.venv" ] && cd .venv/lib && set -- $(ls -ld p) && echo ${1%${1#????}} * p/* $(cat a b link p/c)`
+		check = `[ "$(cat .venv/bin/tool)" = "$PWD/.venv" ] && [ ! -g .venv ] && cd .venv/lib && set -- $(ls -ld p) && echo ${1%${1#????}} * p/* $(cat a b link p/c)`
 	)
-	for name, c := range map[string]struct{ change, reason string }{
+	for name, c := range map[string]struct {
+		change, reason string
+		anew           bool // the next job may need a new clone
+	}{
 		"nothing":             {change: ":"},
 		"added":               {change: "mkdir -p q/r; : >q/r/s; : >p/d"},
 		"removed":             {change: "mv a p $FILES"},
 		"replaced":            {change: "echo x >new; mv -f new p/c"},
 		"swapped":             {change: "mv a x; mv b a; mv x b"},
 		"another type":        {change: "mv a x; mv p a; mv x p"},
-		"read-only":           {change: "chmod a-w p"},
+		"read-only":           {change: "chmod a-w p", anew: true},
+		"another mode on top": {change: "chmod g+s ..", anew: true},
 		"link to the files":   {change: "mv p $FILES; ln -s $FILES p"},
-		"the spare is a link": {change: "cd -P ../..; for e in */built; do ln -s $FILES spare-${e%/*}; done"},
-		"written in a link":   {change: "/bin/sleep 0.02; chmod +w a; echo x >a", reason: "a job has overwritten lib/a"},
+		"the spare is a link": {change: "cd -P ../..; for e in */built; do ln -s $FILES spare-${e%/*}; done", anew: true},
+		"written in a link":   {change: "/bin/sleep 0.02; chmod +w a; echo x >a", reason: "a job has overwritten lib/a", anew: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t)
@@ -37,7 +41,7 @@ func TestNoChangeOfASpareReachesTheNextJob(t *testing.T) {
 			if !exists(filepath.Join(h.dir, "j-1", "list")) {
 				t.Error("a file outside of the spare is gone")
 			}
-			if after, _ := os.Lstat(filepath.Join(h.store, store.UseOf("j-2").Clone)); name == "added" && !os.SameFile(before, after) {
+			if after, _ := os.Lstat(filepath.Join(h.store, store.UseOf("j-2").Clone)); !c.anew && !os.SameFile(before, after) {
 				t.Error("the job has not taken the spare")
 			}
 		})

@@ -166,7 +166,7 @@ func eachStore(roots []string, do func(path string, store *setupenv.Store)) {
 // runs reports whether a job or a hold has the directory with a name.
 func (d *Dirs) runs(name string) bool {
 	number, ok := model.ParseJobID(name)
-	return ok && d.InUse(number)
+	return ok && (d.InUse(number) || d.Unacked(number)) // a kept hold begins only when the leader has the outcome
 }
 
 // removeEnvironments removes those that no job has used for some time, the oldest first, while more
