@@ -81,9 +81,9 @@ func TestAMirrorNeverMixesAFolder(t *testing.T) {
 	u.says(1, "rc run sh -c 'head -c 3M /dev/zero >out/big; false'", "fetched")
 	u.wants("rc run "+way("Use it in the cluster")+" sh -c 'rm out/big; sh step'; echo out/*; rc run sh step", "2\nout/at-2 out/step\n3")
 
-	u.says(0, "rc run sh -c 'head -c 1M /dev/urandom >out/big'", "fetched")
+	number := u.says(0, "rc run sh -c 'head -c 1M /dev/urandom >out/big'", `fetched .* from job j-(\d+)`)
 	c.Eventually("the offer", func() error {
-		_, err := u.try("test $(grep -c 'offered the results.*err=<nil>' " + c.Dir + "/agent.log) = 1")
+		_, err := u.try("grep 'offered the results.* job=" + number + " err=<nil>' " + c.Dir + "/agent.log")
 		return err
 	})
 	u.says(0, "rc run true", `only [\d.]+ k?B was new`)
