@@ -57,6 +57,15 @@ func (p *piece) isRacy(now time.Time) bool {
 	return false
 }
 
+// UserIndexDir returns the directory for the indexes of this user, or "" if there is none.
+func UserIndexDir() string {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(cache, "rc", "index")
+}
+
 // indexFile returns the name of the index of a tree, or "" if there is no directory for indexes.
 func indexFile(indexDir, tree string) string {
 	if indexDir == "" {

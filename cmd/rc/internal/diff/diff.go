@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -213,13 +212,11 @@ func (c *comparison) local(ctx context.Context) (*subject, error) {
 		return &subject{Side: Side{Directory: dir}}, nil
 	}
 	options := pack.Options{
-		Check: func(_, bytes int64) error { return c.checkSize(ctx, dir, bytes) },
+		IndexDir: pack.UserIndexDir(),
+		Check:    func(_, bytes int64) error { return c.checkSize(ctx, dir, bytes) },
 		Progress: func(done, total int64) {
 			c.Progress(filecopy.Progress{Step: "reading", Done: done, Sent: done, Total: total})
 		},
-	}
-	if cache, err := os.UserCacheDir(); err == nil { // the index of --sync; without it, all files are read
-		options.IndexDir = filepath.Join(cache, "rc", "index")
 	}
 	tree, err := pack.Tree(ctx, dir, options)
 	if err != nil {

@@ -10,11 +10,13 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/bundle/pack"
 	"rcd/internal/bundle/resultfs"
 )
 
@@ -29,6 +31,8 @@ type destination struct {
 	ledger    *ledger
 	// given reports whether --mirror may replace the contents of a local path; nil without that flag.
 	given func(local, contents string) bool
+	// arrivals prepares the next submit, which sends the results back; nil without --mirror.
+	arrivals *pack.Arrivals
 
 	dirs    map[string]string   // the local path of each directory of the results that exists
 	created map[string]bool     // by local path
@@ -171,8 +175,13 @@ func (d *destination) place(r *result, staged string) (local string, err error) 
 	if err != nil {
 		return "", err
 	}
+	var reading sync.WaitGroup
+	renamed := func(string) {}
+	if d.arrivals != nil && r.name == r.Path {
+		reading.Go(func() { renamed = d.arrivals.Read(staged, r.Bytes) })
+	}
 	arrived, err := d.contentsOf(staged)
-	if err != nil {
+	if reading.Wait(); err != nil {
 		return "", err
 	}
 	for n := firstCandidate(r.name); ; n++ {
@@ -180,8 +189,11 @@ func (d *destination) place(r *result, staged string) (local string, err error) 
 		if d.breaksDatabase(r, local) && n < maxCandidates {
 			continue
 		}
-		if placed, err := d.tryPlace(r, staged, arrived, local); placed || err != nil {
+		if placed, err := d.tryPlace(r, staged, arrived, local); err != nil {
 			return local, err
+		} else if placed {
+			renamed(local)
+			return local, nil
 		}
 	}
 }

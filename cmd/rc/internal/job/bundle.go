@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -213,14 +212,12 @@ func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) err
 func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) error {
 	begun := time.Now()
 	options := pack.Options{
-		Check: func(files, bytes int64) error { return cmp.Or(placed(), r.checkSize(files, bytes)) },
-		Note:  func(line string) { r.emit(Warning{Text: line}) },
+		IndexDir: pack.UserIndexDir(),
+		Check:    func(files, bytes int64) error { return cmp.Or(placed(), r.checkSize(files, bytes)) },
+		Note:     func(line string) { r.emit(Warning{Text: line}) },
 		Progress: func(done, total int64) {
 			r.progress(filecopy.Progress{Step: stepReading, Done: done, Sent: done, Total: total})
 		},
-	}
-	if cache, err := os.UserCacheDir(); err == nil { // without an index, all files are read
-		options.IndexDir = filepath.Join(cache, "rc", "index")
 	}
 	for stores := 1; ; stores++ {
 		tree, err := r.snapshot(o, options)
