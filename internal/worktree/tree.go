@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/internal/textfile"
 )
@@ -54,6 +55,8 @@ type Tree struct {
 	Private []string // the paths of the credentials and the .git directories that are left out
 	// Commit is the HEAD of the repository, or "" if git has none for Dir.
 	Commit string
+	// At is the end of the listing.
+	At time.Time
 	// Notes are messages for the user, for example that the tree is empty.
 	Notes []string
 	// Unread has an error for each file or directory that could not be listed.
@@ -104,6 +107,7 @@ func ListWith(ctx context.Context, dir string, outputs map[string]bool) (*Tree, 
 	if err := walk(ctx, t, outputs); err != nil {
 		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, err)
 	}
+	t.At = time.Now()
 	slices.SortFunc(t.Unread, func(a, b *ReadError) int { return strings.Compare(a.Path, b.Path) })
 	t.Unread = slices.CompactFunc(t.Unread, func(a, b *ReadError) bool { return a.Path == b.Path })
 	slices.Sort(t.Notes)

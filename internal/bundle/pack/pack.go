@@ -161,7 +161,6 @@ type packer struct {
 
 // snapshot is one attempt. The tree has just been listed.
 func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, error) {
-	listed := time.Now()
 	p.leaveOutIndexes(tree)
 	if err := p.check(tree); err != nil {
 		return nil, err
@@ -195,7 +194,7 @@ func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, 
 	if unknown {
 		wg.Go(func() { s.Modified = tree.Modified(ctx) })
 	}
-	err := p.hash(ctx, tree, listed, pieces, keys, m.Data)
+	err := p.hash(ctx, tree, pieces, keys, m.Data)
 	if wg.Wait(); err != nil {
 		return nil, err
 	}
@@ -267,7 +266,7 @@ func (p *packer) check(tree *worktree.Tree) error {
 }
 
 // hash sets the references of all pieces. It reads those that are not in the index, and adds them.
-func (p *packer) hash(ctx context.Context, tree *worktree.Tree, listed time.Time, pieces []piece, keys []bundle.Sum, refs []bundle.Ref) error {
+func (p *packer) hash(ctx context.Context, tree *worktree.Tree, pieces []piece, keys []bundle.Sum, refs []bundle.Ref) error {
 	var todo []int
 	var done, total int64
 	for i := range pieces {
@@ -279,7 +278,7 @@ func (p *packer) hash(ctx context.Context, tree *worktree.Tree, listed time.Time
 	if len(todo) == 0 {
 		return nil
 	}
-	time.Sleep(tick - time.Since(listed))
+	time.Sleep(tick - time.Since(tree.At))
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var changed error // does not stop the others, so that the next attempt has little to read
@@ -308,10 +307,10 @@ func (p *packer) hash(ctx context.Context, tree *worktree.Tree, listed time.Time
 		defer p.mu.Unlock()
 		if differs != nil {
 			changed = differs
-		} else if stable && !pieces[i].isRacy(listed) {
+		} else if stable && !pieces[i].isRacy(tree.At) {
 			p.known[keys[i]] = refs[i].Sum
 		}
-		recent := func(e *worktree.Entry) bool { return listed.Sub(time.Unix(0, e.Changed)) < keptAge }
+		recent := func(e *worktree.Entry) bool { return tree.At.Sub(time.Unix(0, e.Changed)) < keptAge }
 		if differs == nil && p.keptBytes+pieces[i].size <= maxKept && slices.ContainsFunc(pieces[i].files, recent) {
 			p.kept[refs[i].Sum] = slices.Clone(object)
 			p.keptBytes += pieces[i].size
