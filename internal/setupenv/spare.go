@@ -4,15 +4,19 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// The clone of an ended job becomes the spare of its environment, and the next job takes that. To compare a link
-// takes half as long as to create it, and the host need not delete it.
+// The clone of an ended job becomes the spare of its environment, and the next job takes that. To check it is
+// much faster than to link each file, and the host need not delete it.
 
 // KeepSpares gives each environment without a spare the clone of an ended job. runs is as for Unused.
 func (s *Store) KeepSpares(runs func(job string) bool) {
@@ -38,6 +42,40 @@ func (s *Store) takeSpare(environment, as string) bool {
 	return s.root.Rename(sparePrefix+environment, as) == nil
 }
 
+// markOf returns the time that a complete clone of a directory gets. Each change of its entries sets a later one.
+func markOf(original fs.FileInfo) time.Time { return original.ModTime().Add(-time.Minute) }
+
+func (c *cloner) mark() {
+	for dir, at := range c.marks {
+		_ = os.Chtimes(dir, time.Time{}, at) // else the next job compares each entry
+	}
+}
+
+// untouched reports whether a directory of a spare needs no change, apart from the contents of its subdirectories.
+func (c *cloner) untouched(dir string, original, spare *os.File, mark time.Time) (subdirectories []string, ok bool) {
+	if info, err := spare.Stat(); err != nil || !info.ModTime().Equal(mark) || mayHavePaths(dir) {
+		return nil, false
+	}
+	entries, err := spare.ReadDir(-1)
+	from, to := int(original.Fd()), int(spare.Fd())
+	var want, has unix.Stat_t
+	differs := func(e fs.DirEntry) bool {
+		switch name := e.Name(); {
+		case e.Type().IsRegular() && strings.HasSuffix(name, ".pyc"):
+			return false
+		case unix.Fstatat(to, name, &has, unix.AT_SYMLINK_NOFOLLOW) != nil:
+			return true
+		case e.IsDir():
+			subdirectories = append(subdirectories, name)
+			return unix.Fstatat(from, name, &want, unix.AT_SYMLINK_NOFOLLOW) != nil || !isSameDirectory(&want, &has)
+		default: // cp -a keeps the mark, but not the links
+			return !e.Type().IsRegular() || has.Nlink < 2 || c.isOverwritten(&has)
+		}
+	}
+	ok = err == nil && !slices.ContainsFunc(entries, differs)
+	return subdirectories, ok
+}
+
 // undoChanges leaves in a directory of a spare only the subdirectories of the original, and the links to its
 // files. It returns the names of those links.
 func (c *cloner) undoChanges(original, spare *os.File) (linked map[string]bool, err error) {
@@ -45,6 +83,9 @@ func (c *cloner) undoChanges(original, spare *os.File) (linked map[string]bool, 
 	var want, has unix.Stat_t
 	if spare.Name() == c.to && (unix.Fstat(from, &want) != nil || unix.Fstat(to, &has) != nil || !isSameDirectory(&want, &has)) {
 		return nil, errors.New("the spare has other permissions")
+	}
+	if _, err := spare.Seek(0, io.SeekStart); err != nil {
+		return nil, err
 	}
 	names, err := spare.Readdirnames(-1)
 	linked = make(map[string]bool, len(names))
