@@ -29,6 +29,8 @@ type Set struct {
 	filter  [1 << filterBits]uint8 // 1 for the hash of each place
 	buckets [1 << bucketBits]int32 // the first place of each; 0: none
 	places  []place                // the first one is not used
+
+	hasEscape bool // in one of the values
 }
 
 // place is where a value has a gram.
@@ -78,6 +80,7 @@ func exact(values []string) *Set {
 	s := &Set{stride: maxStride, places: make([]place, 1)}
 	for _, value := range slices.Compact(values) {
 		s.values = append(s.values, []byte(value))
+		s.hasEscape = s.hasEscape || strings.IndexByte(value, escape) >= 0
 		s.stride = min(s.stride, len(value)-gramBytes+1)
 	}
 	for _, value := range s.values {

@@ -1,6 +1,9 @@
 package mask
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 const (
 	escape = 0x1b
@@ -31,7 +34,14 @@ func (m *Styled) Next(part []byte) []byte {
 	if m.raw.set == nil {
 		return part
 	}
-	return m.raw.Next(m.add(part)) // the first byte of a value can also end a sequence
+	if m.inside != 0 || slices.Contains(m.isText, false) || bytes.IndexByte(part, escape) >= 0 {
+		return m.raw.Next(m.add(part)) // the first byte of a value can also end a sequence
+	}
+	decided := m.addPlain(part)
+	if len(m.raw.tail) > 0 || m.raw.set.hasEscape { // else raw would find nothing more
+		return m.raw.Next(decided)
+	}
+	return decided
 }
 
 // End is Stream.End.
@@ -41,14 +51,18 @@ func (m *Styled) End() []byte {
 	return append(rest, m.raw.End()...)
 }
 
-func (m *Styled) add(part []byte) []byte {
-	if len(m.held) == 0 && m.inside == 0 && bytes.IndexByte(part, escape) < 0 {
-		decided := m.visible.Next(part)
-		for _, b := range part[len(decided):] {
-			m.held, m.isText = append(m.held, b), append(m.isText, true)
-		}
-		return decided
+// addPlain is add if neither the part nor held has a sequence. release overwrites text, so only its length counts.
+func (m *Styled) addPlain(part []byte) []byte {
+	decided := m.visible.Next(part)
+	undecided := len(m.held) + len(part) - len(decided)
+	m.held, m.isText = m.held[:0], m.isText[:0]
+	for range undecided {
+		m.held, m.isText = append(m.held, '*'), append(m.isText, true)
 	}
+	return decided
+}
+
+func (m *Styled) add(part []byte) []byte {
 	m.held, m.text, m.out = append(m.held, part...), m.text[:0], m.out[:0]
 	for _, b := range part {
 		shown := m.shows(b)

@@ -3,6 +3,8 @@ package mask
 import (
 	"slices"
 	"testing"
+
+	"rcd/internal/testing/seed"
 )
 
 func TestAValueIsMaskedWithColoursInside(t *testing.T) {
@@ -22,6 +24,27 @@ func TestAValueIsMaskedWithColoursInside(t *testing.T) {
 			}
 			if got = append(got, m.End()...); string(got) != want || len(m.End()) > 0 {
 				t.Errorf("in parts of %d: %q, want %q", size, got, want)
+			}
+		}
+	}
+}
+
+func TestTheShortcutForPlainTextChangesNothing(t *testing.T) {
+	random := seed.Rand(t, 0)
+	words := []string{"sk-1234-AbCd", "sk-12", "34-AbCd", "\x1b[", "1m", "\x1b[0m", " ", "*", "*abc\x1b[1mdef"}
+	for _, set := range []*Set{New(words[:1]), New(words)} {
+		for range 5000 {
+			var text, got, want []byte
+			for range 8 {
+				text = append(text, words[random.IntN(len(words))]...)
+			}
+			short, long := set.Styled(), set.Styled()
+			for part := range slices.Chunk(slices.Clone(text), 1+random.IntN(20)) {
+				want = append(want, long.raw.Next(long.add(slices.Clone(part)))...)
+				got = append(got, short.Next(part)...)
+			}
+			if got, want = append(got, short.End()...), append(want, long.End()...); !slices.Equal(got, want) {
+				t.Fatalf("%q becomes %q, want %q", text, got, want)
 			}
 		}
 	}
