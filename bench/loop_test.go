@@ -112,8 +112,7 @@ func TestTheLoop(t *testing.T) {
 			controllers = slices.Insert(controllers, 0, n.Addr)
 		}
 	}
-	python := l.run(controllers[0], `$RC run sh -ec 'mkdir out; for i in 1 2 3 4; do head -c 50000000 /dev/urandom >out/$i.pt; done
-		python plot.py; echo $(dirname $(readlink .venv))/*/env/bin/python'`)
+	python := l.run(controllers[0], `$RC run sh -ec 'mkdir out; python plot.py; echo $(dirname $(readlink .venv))/*/env/bin/python'`)
 	sshd := l.startSSH(c)
 	ways := []struct {
 		name, script string
@@ -128,8 +127,10 @@ func TestTheLoop(t *testing.T) {
 		{name: "rc run", servers: controllers, script: "$RC run bash timed python"},
 	}
 	l.run("", ways[0].script)
-	l.run(sshd, ways[1].script)
 	for range *loopRuns {
+		// Each measured run is the first one with these outputs, which is the slowest.
+		l.run(controllers[0], `$RC run sh -ec 'for i in 1 2 3 4; do head -c 50000000 /dev/urandom >out/$i.pt; done'`)
+		l.run(sshd, ways[1].script)
 		for i := range ways {
 			w := &ways[i]
 			before := l.run("", "echo pass >>plot.py; cksum out/plot.png")
