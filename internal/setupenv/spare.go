@@ -59,21 +59,25 @@ func (c *cloner) untouched(dir string, original, spare *os.File, mark time.Time)
 	entries, err := spare.ReadDir(-1)
 	from, to := int(original.Fd()), int(spare.Fd())
 	var want, has unix.Stat_t
-	differs := func(e fs.DirEntry) bool {
+	inBoth := func(name string) bool { return statAt(from, name, &want) && statAt(to, name, &has) }
+	// A copy or a renamed neighbour can have the same mark, but it has other files.
+	first := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Type().IsRegular() })
+	ok = err == nil && first >= 0 && inBoth(entries[first].Name()) && has.Ino == want.Ino
+	for _, e := range entries {
 		switch name := e.Name(); {
-		case e.Type().IsRegular() && strings.HasSuffix(name, ".pyc"):
-			return false
-		case unix.Fstatat(to, name, &has, unix.AT_SYMLINK_NOFOLLOW) != nil:
-			return true
+		case !ok, !e.IsDir() && !e.Type().IsRegular():
+			return nil, false
 		case e.IsDir():
-			subdirectories = append(subdirectories, name)
-			return unix.Fstatat(from, name, &want, unix.AT_SYMLINK_NOFOLLOW) != nil || !isSameDirectory(&want, &has)
-		default: // cp -a keeps the mark, but not the links
-			return !e.Type().IsRegular() || has.Nlink < 2 || c.isOverwritten(&has)
+			subdirectories, ok = append(subdirectories, name), inBoth(name) && isSameDirectory(&want, &has)
+		case !strings.HasSuffix(name, ".pyc"):
+			ok = statAt(to, name, &has) && !c.isOverwritten(&has)
 		}
 	}
-	ok = err == nil && !slices.ContainsFunc(entries, differs)
 	return subdirectories, ok
+}
+
+func statAt(dir int, name string, stat *unix.Stat_t) bool {
+	return unix.Fstatat(dir, name, stat, unix.AT_SYMLINK_NOFOLLOW) == nil
 }
 
 // undoChanges leaves in a directory of a spare only the subdirectories of the original, and the links to its
@@ -90,7 +94,7 @@ func (c *cloner) undoChanges(original, spare *os.File) (linked map[string]bool, 
 	names, err := spare.Readdirnames(-1)
 	linked = make(map[string]bool, len(names))
 	for _, name := range names {
-		inBoth := unix.Fstatat(from, name, &want, unix.AT_SYMLINK_NOFOLLOW) == nil && unix.Fstatat(to, name, &has, unix.AT_SYMLINK_NOFOLLOW) == nil
+		inBoth := statAt(from, name, &want) && statAt(to, name, &has)
 		switch {
 		case err != nil:
 		case inBoth && isSameDirectory(&want, &has):

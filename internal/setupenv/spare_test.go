@@ -8,7 +8,8 @@ import (
 
 func TestNoChangeOfASpareReachesTheNextJob(t *testing.T) {
 	const (
-		build = install + `; cd "$RC_ENV"; mkdir lib/p; echo c >lib/p/c; echo "$RC_ENV" >bin/tool; ln -s "$RC_ENV/lib/a" lib/link`
+		build = install + `; cd "$RC_ENV"; mkdir lib/p twin; echo c >lib/p/c; : >lib/p/e; echo x >twin/c; /bin/touch -r lib/p twin
+			echo "$RC_ENV" >bin/tool; ln -s "$RC_ENV/lib/a" lib/link`
 		check = `[ "$(cat .venv/bin/tool)" = "$PWD/.venv" ] && [ ! -g .venv ] && cd .venv/lib && set -- $(ls -ld p) && echo ${1%${1#????}} * p/* $(cat a b link p/c)`
 	)
 	for name, c := range map[string]struct {
@@ -20,6 +21,7 @@ func TestNoChangeOfASpareReachesTheNextJob(t *testing.T) {
 		"removed":             {change: "mv a p $FILES"},
 		"replaced":            {change: "echo x >new; mv -f new p/c"},
 		"swapped":             {change: "mv a x; mv b a; mv x b"},
+		"swapped directories": {change: "mv p x; mv ../twin p; mv x ../twin"},
 		"removed inside":      {change: "mv p/c $FILES"},
 		"an edited copy":      {change: "/bin/cp -a p q; mv p $FILES; mv q p; chmod +w p/c; echo x >p/c; /bin/touch -r a p/c"},
 		"written inside":      {change: "/bin/sleep 0.02; chmod +w p/c; echo x >p/c", reason: "a job has overwritten lib/p/c", anew: true},
@@ -40,7 +42,7 @@ func TestNoChangeOfASpareReachesTheNextJob(t *testing.T) {
 			before, err := os.Lstat(filepath.Join(h.store, store.UseOf("j-1").Clone))
 			must(t, err)
 			store.KeepSpares(func(string) bool { return false })
-			h.want(h.command(p, files, check), "drwx a b link p p/c a b a c\n", c.reason)
+			h.want(h.command(p, files, check), "drwx a b link p p/c p/e a b a c\n", c.reason)
 			if !exists(filepath.Join(h.dir, "j-1", "list")) {
 				t.Error("a file outside of the spare is gone")
 			}
