@@ -2,6 +2,7 @@ package pack
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -16,12 +17,15 @@ type Arrivals struct {
 	known index
 }
 
-// NewArrivals returns the arrivals in a directory, whose path is absolute and has no links.
+// NewArrivals returns the arrivals in a directory, whose path is absolute.
 func NewArrivals(dir string) *Arrivals {
+	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+		dir = resolved
+	}
 	return &Arrivals{tree: worktree.Tree{Dir: dir}, known: index{}}
 }
 
-// Read reads a file of about some size at a temporary path in the tree. The caller passes its final path to renamed.
+// Read hashes a file at a temporary path in the tree, unless size is small. Call renamed with its final path.
 func (a *Arrivals) Read(name string, size int64) (renamed func(to string)) {
 	if size < largeFile {
 		return func(string) {}
@@ -61,7 +65,8 @@ func (a *Arrivals) Save(indexDir string) {
 	if len(a.known) > 0 {
 		file := indexFile(indexDir, a.tree.Dir)
 		old := readIndex(file)
-		maps.Copy(a.known, old)
-		a.known.replace(file, old)
+		all := maps.Clone(old)
+		maps.Copy(all, a.known)
+		all.replace(file, old)
 	}
 }

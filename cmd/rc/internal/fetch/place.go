@@ -177,7 +177,7 @@ func (d *destination) place(r *result, staged string) (local string, err error) 
 	}
 	var reading sync.WaitGroup
 	renamed := func(string) {}
-	if d.arrivals != nil && r.name == r.Path {
+	if d.arrivals != nil && r.name == r.Path && r.Bytes <= AutomaticLimit { // a larger file seldom goes back
 		reading.Go(func() { renamed = d.arrivals.Read(staged, r.Bytes) })
 	}
 	arrived, err := d.contentsOf(staged)
