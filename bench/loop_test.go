@@ -126,11 +126,11 @@ func TestTheLoop(t *testing.T) {
 			rsync -az $host:$COPY/out .`},
 		{name: "rc run", servers: controllers, script: "$RC run bash timed python"},
 	}
-	l.run("", ways[0].script)
 	for range *loopRuns {
 		// Each measured run is the first one with these outputs, which is the slowest.
 		l.run(controllers[0], `$RC run sh -ec 'for i in 1 2 3 4; do head -c 50000000 /dev/urandom >out/$i.pt; done'`)
 		l.run(sshd, ways[1].script)
+		l.run("", ways[0].script) // so that no way finds the packages evicted from memory
 		for i := range ways {
 			w := &ways[i]
 			before := l.run("", "echo pass >>plot.py; cksum out/plot.png")
