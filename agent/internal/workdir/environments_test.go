@@ -84,8 +84,11 @@ func TestOneCloneOfAnEndedJobStaysWhileThereIsRoom(t *testing.T) {
 	clone("j-1")
 	h.running.Store(uint64(1), true)
 	sweep("j-1-x torch")
-	clone("j-2")
 	h.running.Clear()
+	h.unacked.Store(uint64(1), true)
+	sweep("j-1-x torch")
+	h.unacked.Clear()
+	clone("j-2")
 	sweep("spare-torch torch")
 	sweep("spare-torch torch")
 
