@@ -51,7 +51,7 @@ func (m *Styled) End() []byte {
 	return append(rest, m.raw.End()...)
 }
 
-// addPlain is add if neither the part nor held has a sequence. held gets placeholders, which release overwrites.
+// addPlain is add if neither the part nor held has a sequence. held gets asterisks, which release overwrites.
 func (m *Styled) addPlain(part []byte) []byte {
 	decided := m.visible.Next(part)
 	undecided := len(m.held) + len(part) - len(decided)

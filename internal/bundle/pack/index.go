@@ -57,7 +57,7 @@ func (p *piece) isRacy(now time.Time) bool {
 	return false
 }
 
-// UserIndexDir returns the directory for the indexes of this user, or "" if there is none.
+// UserIndexDir returns the directory for the indexes of this user, or "" without a cache directory.
 func UserIndexDir() string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
