@@ -13,7 +13,7 @@ import (
 )
 
 // nextVersion is that of the packages in docs/operate/maintenance.md.
-const nextVersion = "0.7.0"
+const nextVersion = "0.8.0"
 
 func packageFile(name, version, arch string) string {
 	return fmt.Sprintf("%s_%s_%s.deb", name, version, arch)
