@@ -373,17 +373,46 @@ func TestALongOutageIsAnError(t *testing.T) {
 	}
 }
 
+// earlyEnd returns a history in which a hold is submitted at 2,000 s and released at 4,000 s, but another
+// job has its device at 3,000 s. The fault lasts for a second.
+func earlyEnd(code string, f Fault) *History {
+	f.End = f.Start + time.Second
+	return &History{
+		Length:   5000 * time.Second,
+		Faults:   []Fault{f},
+		Submits:  []Submit{{Mark: "a", IDs: []string{"j-1"}, Call: 2000 * time.Second, Return: 2001 * time.Second}},
+		Jobs:     []Job{{ID: "j-1", Mark: "a", Code: code, Lease: 1, Devices: []string{"box:gpu0"}}},
+		Reads:    []Read{{Call: 3000 * time.Second, Return: 3001 * time.Second, Devices: []Device{{ID: "box:gpu0", Job: "j-2", Lease: 2}}}},
+		Releases: []Release{{"j-1", 4000 * time.Second}},
+	}
+}
+
+// earlyEndFaults lists where and when a fault occurs, and the expected number of violations in earlyEnd.
+var earlyEndFaults = []struct {
+	host  string
+	start time.Duration
+	want  int
+}{
+	{"box", 2500 * time.Second, 0},
+	{"other", 2500 * time.Second, 1},
+	{"box", 10 * time.Second, 1},
+	{"box", 3500 * time.Second, 1},
+}
+
 func TestAHoldEndsBeforeItsReleaseOnlyIfAFaultKilledItsShim(t *testing.T) {
-	for host, want := range map[string]int{"box": 0, "other": 1} {
-		h := &History{
-			Length:   time.Second,
-			Faults:   []Fault{{Target: host, Ends: true, Start: 10 * ms, End: 20 * ms}},
-			Jobs:     []Job{{ID: "j-1", Code: "supervisor_died", Lease: 1, Devices: []string{"box:gpu0"}}},
-			Reads:    []Read{{Call: 30 * ms, Return: 40 * ms, Devices: []Device{{ID: "box:gpu0", Job: "j-2", Lease: 2}}}},
-			Releases: []Release{{"j-1", 50 * ms}},
+	for _, c := range earlyEndFaults {
+		h := earlyEnd("supervisor_died", Fault{Target: c.host, Start: c.start, Ends: true})
+		if found := checkLeases(h); len(found) != c.want {
+			t.Errorf("with a fault on %s at %v: %+v, want %d violations", c.host, c.start, found, c.want)
 		}
-		if found := checkLeases(h); len(found) != want {
-			t.Errorf("with a fault on %s: %+v, want %d violations", host, found, want)
+	}
+}
+
+func TestAHoldFailsToStartOnlyDuringAFaultOfItsHost(t *testing.T) {
+	for _, c := range earlyEndFaults {
+		h := earlyEnd("not_started", Fault{Target: c.host, Start: c.start, DiskFull: true})
+		if found := checkLeases(h); len(found) != c.want {
+			t.Errorf("with a full disk on %s at %v: %+v, want %d violations", c.host, c.start, found, c.want)
 		}
 	}
 }

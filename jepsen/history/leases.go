@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -146,9 +145,7 @@ func (h *History) periods() map[string][]period {
 		}
 	}
 	for _, j := range h.Jobs {
-		if j.Code != "not_started" { // a hold on a full disk ends without a release
-			last[j.ID] = j.Lease
-		}
+		last[j.ID] = j.Lease
 		at, ok := ended[j.ID]
 		if !ok {
 			at = h.Length
@@ -165,8 +162,8 @@ func (h *History) periods() map[string][]period {
 		if at, ok := released[j.Inherits]; ok && submitted[j.ID] != nil { // a takeover ends the hold, too
 			released[j.Inherits] = min(at, submitted[j.ID].Call)
 		}
-		if at, ok := released[j.ID]; ok && j.Code == "supervisor_died" {
-			released[j.ID] = min(at, h.shimKilledFrom(j))
+		if at, ok := released[j.ID]; ok && submitted[j.ID] != nil {
+			released[j.ID] = h.earliestEnd(j, submitted[j.ID].Call, at)
 		}
 	}
 	lists := map[string][]period{}
@@ -189,17 +186,27 @@ func (h *History) periods() map[string][]period {
 	return lists
 }
 
-// shimKilledFrom returns the start of the first fault that has killed the shims on a job's host, or forever.
-// That ends a hold without a release.
-func (h *History) shimKilledFrom(j Job) time.Duration {
+// earliestEnd returns the time from which a hold may have ended. That is its release, unless a fault on
+// its host, between the submission and the release, explains how it ended.
+func (h *History) earliestEnd(hold Job, submitted, released time.Duration) time.Duration {
+	var hosts []string
+	for _, device := range hold.Devices {
+		hosts = append(hosts, hostOf(device))
+	}
+	end := released
 	for _, f := range h.Faults {
-		for _, device := range j.Devices {
-			if host, _, _ := strings.Cut(device, ":"); f.Ends && h.Affects(f, host) {
-				return f.Start
-			}
+		explains := false
+		switch hold.Code {
+		case "supervisor_died":
+			explains = f.Ends && f.canEnd(submitted, released)
+		case "not_started":
+			explains = f.fillsDisk(submitted, released) || f.canEnd(submitted, released)
+		}
+		if explains && h.affectsAny(f, hosts) {
+			end = min(end, max(f.Start, submitted))
 		}
 	}
-	return forever
+	return end
 }
 
 // legal reports whether there is an order of all operations in which each response is correct.
