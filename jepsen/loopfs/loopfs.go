@@ -5,7 +5,6 @@ package loopfs
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,19 +22,22 @@ type FS struct {
 	image string
 
 	repairs int
+	// stopFilling ends the goroutine of Fill and waits for it.
+	stopFilling func()
 }
 
 // Mount mounts a new file system of a size in MiB over dir, until the test ends. Processes that use it must have ended
 // then. It skips the test where that is not possible; it needs root and loop devices.
 func Mount(t testing.TB, dir string, size int64) *FS {
 	t.Helper()
-	f := &FS{t: t, dir: dir, image: NewImage(t, size)}
+	f := &FS{t: t, dir: dir, image: NewImage(t, size), stopFilling: func() {}}
 	f.watch()
 	if out, err := f.mount(); err != nil {
 		t.Skipf("file systems cannot be mounted here: %v\n%s", err, out)
 	}
 	t.Cleanup(func() {
 		f.Thaw()
+		f.stopFilling()
 		f.run("umount", dir)
 	})
 	return f
@@ -105,50 +107,6 @@ func (f *FS) Freeze() {
 
 // Thaw ends Freeze. It does nothing if the file system is not frozen.
 func (f *FS) Thaw() { _ = exec.Command("fsfreeze", "-u", f.dir).Run() }
-
-func (f *FS) filler() string { return filepath.Join(f.dir, "filler") }
-
-// Fill uses all free space until Empty.
-func (f *FS) Fill() {
-	f.t.Helper()
-	Fill(f.t, f.filler())
-}
-
-// Fill creates a file that uses all free space of its file system.
-func Fill(t testing.TB, path string) {
-	t.Helper()
-	file, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	// Allocating is much faster than writing. The writes use the rest.
-	const step = 16 << 20
-	for at := int64(0); unix.Fallocate(int(file.Fd()), 0, at, step) == nil; {
-		at += step
-	}
-	if _, err := file.Seek(0, io.SeekEnd); err != nil {
-		t.Fatal(err)
-	}
-	for _, size := range []int{1 << 20, 4 << 10, 1 << 10} {
-		for block := make([]byte, size); err == nil; {
-			_, err = file.Write(block)
-		}
-		if !errors.Is(err, unix.ENOSPC) {
-			t.Fatal(err)
-		}
-		err = nil
-	}
-	_ = file.Sync()
-}
-
-// Empty ends Fill.
-func (f *FS) Empty() {
-	f.t.Helper()
-	if err := os.Remove(f.filler()); err != nil {
-		f.t.Error(err)
-	}
-}
 
 // Break makes the file system read-only, as the kernel does after an error of the disk. It lasts until Repair.
 func (f *FS) Break() {
