@@ -148,7 +148,7 @@ func runTiers(ctx context.Context, tiers []tier, o options) (err error) {
 		if t == full && !w.race {
 			results = append(results, result{pkg: "race", test: "detector", outcome: skipped, output: "it needs a C compiler; install gcc"})
 		}
-		strict := inCI() && t != frameworks // there, each scenario that is known to differ is a skip
+		strict := skipsAreFailures() && t != frameworks // there, each scenario that is known to differ is a skip
 		r := report{tier: t, results: results, took: time.Since(begun), slowest: o.slowest, strict: strict, explained: explained}
 		text, tierOK := r.text()
 		out.Print(text)
@@ -195,7 +195,9 @@ func seedOf(t tier) string {
 	return strconv.FormatUint(2+rand.Uint64N(1e9), 10)
 }
 
-func inCI() bool {
-	set, _ := strconv.ParseBool(os.Getenv("CI")) // false if it is unset
+// skipsAreFailures reports whether the caller has provided everything that the tests need, as .ci/run does.
+// The variable CI does not imply that: hosted runners set it without offering root or user namespaces.
+func skipsAreFailures() bool {
+	set, _ := strconv.ParseBool(os.Getenv("RC_TEST_STRICT")) // false if it is unset
 	return set
 }
