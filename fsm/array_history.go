@@ -49,8 +49,8 @@ func (v *View) history(x *index[namedKey], name string) list {
 
 // lastMember returns the highest number of a member that is not above atMost, or 0.
 func (v *View) lastMember(a *model.Array, atMost uint64) (number uint64) {
-	v.jobs.tree.Descend(min(atMost, a.Number+uint64(a.Size)-1), func(n uint64, c *cell[model.Job]) bool {
-		if c.row.Array == a.Number { // see ArrayMembers
+	v.jobs.tree.Descend(min(atMost, a.Number+uint64(a.Size)-1), func(n uint64, c any) bool {
+		if c.(*cell[model.Job]).row.Array == a.Number { // see ArrayMembers
 			number = n
 		}
 		return number == 0 && n > a.Number

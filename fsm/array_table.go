@@ -5,9 +5,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/tidwall/btree"
-
 	"rcd/internal/codec"
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -106,15 +105,15 @@ func tallyOf(j *model.Job) (t tally) {
 
 // tallies is the index of the arrays that have members.
 type tallies struct {
-	all  *btree.Map[uint64, tally]
-	open *btree.Map[uint64, struct{}] // those that have not ended
+	all  sorted.Map[uint64, tally]
+	open sorted.Map[uint64, struct{}] // those that have not ended
 }
 
 func (x *tallies) clear() {
-	*x = tallies{btree.NewMap[uint64, tally](treeDegree), btree.NewMap[uint64, struct{}](treeDegree)}
+	*x = tallies{sorted.NewMap[uint64, tally](treeDegree), sorted.NewMap[uint64, struct{}](treeDegree)}
 }
 
-func (x *tallies) fork() { x.all, x.open = x.all.IsoCopy(), x.open.IsoCopy() }
+func (x *tallies) fork() { x.all, x.open = x.all.Clone(), x.open.Clone() }
 
 func (x *tallies) equal(other keys) bool {
 	o := other.(*tallies)

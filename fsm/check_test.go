@@ -20,21 +20,25 @@ func TestCheckFindsWhatIsBroken(t *testing.T) {
 		{"a row modified in place", func(v *View) { v.jobs.get(1).Note = "changed" }, "modified in place"},
 		{"the digest", func(v *View) { v.digest.low++ }, "computed from the rows"},
 		{"the meta row", func(v *View) { v.meta.LastJob++ }, "computed from the rows"},
-		{"a queue key", func(v *View) { v.queue.tree.PopMax() }, "index 0 "},
-		{"a state", func(v *View) { v.byState.tree.PopMax() }, "index 1 "},
-		{"an ended job's age", func(v *View) { v.byEnd.tree.Clear() }, "index 2 "},
-		{"a pinned job", func(v *View) { v.pinned.tree.PopMax() }, "index 6 "},
-		{"a job with a selector", func(v *View) { v.bySelector.tree.PopMax() }, "index 7 "},
-		{"a device's history", func(v *View) { v.byDevice.tree.PopMax() }, "index 8 "},
-		{"a submitter's history", func(v *View) { v.bySubmitter.tree.PopMax() }, "index 9 "},
-		{"a request's age", func(v *View) { v.requestAge.tree.PopMax() }, "index 10 "},
+		{"a queue key", func(v *View) { dropLast(&v.queue) }, "index 0 "},
+		{"a state", func(v *View) { dropLast(&v.byState) }, "index 1 "},
+		{"an ended job's age", func(v *View) { v.byEnd.clear() }, "index 2 "},
+		{"a pinned job", func(v *View) { dropLast(&v.pinned) }, "index 6 "},
+		{"a job with a selector", func(v *View) { dropLast(&v.bySelector) }, "index 7 "},
+		{"a device's history", func(v *View) { dropLast(&v.byDevice) }, "index 8 "},
+		{"a submitter's history", func(v *View) { dropLast(&v.bySubmitter) }, "index 9 "},
+		{"a request's age", func(v *View) { dropLast(&v.requestAge) }, "index 10 "},
 		{"queued bytes", func(v *View) { v.queuedBytes++ }, "the counters are"},
 		{"finished bytes", func(v *View) { v.finishedBytes++ }, "the counters are"},
 		{"a counter", func(v *View) { v.meta.LastJob = 1 }, "above its counter"},
-		{"a lease gone", func(v *View) { v.leases.tree.PopMax() }, "does not hold lease"},
+		{"a lease gone", func(v *View) { last, _, _ := v.leases.tree.Max(); v.leases.tree.Delete(last) }, "does not hold lease"},
 		{"a device gone", func(v *View) { v.devices.tree.Delete("box:gpu0") }, "names device box:gpu0"},
 		{"an agent gone", func(v *View) { v.agents.tree.Delete("box") }, "has no agent"},
-		{"a request under another key", func(v *View) { _, q, _ := v.requests.tree.PopMax(); v.requests.tree.Set("zz", q) }, "another key"},
+		{"a request under another key", func(v *View) {
+			last, q, _ := v.requests.tree.Max()
+			v.requests.tree.Delete(last)
+			v.requests.tree.Set("zz", q)
+		}, "another key"},
 		{"a ready device beside a waiting job", func(v *View) {
 			d := *v.devices.get("box:gpu0")
 			v.leases.tree.Delete(d.Lease)
@@ -108,4 +112,9 @@ func TestCheckEntryFindsAMissedPlacement(t *testing.T) {
 	if err := l.m.CheckEntry(); err == nil || !strings.Contains(err.Error(), "could start on [box:gpu0]") {
 		t.Errorf("found %v", err)
 	}
+}
+
+func dropLast[K key[K]](x *index[K]) {
+	last, _ := x.tree.GetAt(x.len() - 1)
+	x.drop(last)
 }

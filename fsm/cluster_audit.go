@@ -98,11 +98,11 @@ func (t *txn) appendAudit(row AuditRecord) {
 // pruneAudit deletes the oldest records beyond the limits.
 func (t *txn) pruneAudit() {
 	for {
-		number, oldest, ok := t.audit.tree.Min()
+		number, _, ok := t.audit.tree.Min()
 		if !ok {
 			return
 		}
-		if t.audit.len() <= maxAuditRecords && t.UptimeMS()-oldest.row.UptimeMS <= auditDays*dayMS {
+		if t.audit.len() <= maxAuditRecords && t.UptimeMS()-t.audit.get(number).UptimeMS <= auditDays*dayMS {
 			return
 		}
 		t.audit.remove(number)

@@ -117,7 +117,7 @@ func (v *View) lists(f *JobFilter) []list {
 }
 
 func (v *View) allJobs(atMost uint64) (number uint64, ok bool) {
-	v.jobs.tree.Descend(atMost, func(n uint64, _ *cell[model.Job]) bool {
+	v.jobs.tree.Descend(atMost, func(n uint64, _ any) bool {
 		number, ok = n, true
 		return false
 	})

@@ -12,8 +12,8 @@ import (
 // naiveJobs is Jobs with a scan of every row.
 func naiveJobs(v *View, f JobFilter) (rows []*model.Job) {
 	limit := min(max(f.Limit, 1), MaxListed)
-	v.jobs.tree.Reverse(func(number uint64, c *cell[model.Job]) bool {
-		j := &c.row
+	v.jobs.tree.Descend(^uint64(0), func(number uint64, c any) bool {
+		j := &c.(*cell[model.Job]).row
 		if (f.Submitter == "" || j.Submitter == f.Submitter) && (f.State == nil || j.State == *f.State) &&
 			(f.Device == "" || slices.Contains(historyDevices(j), f.Device)) && (f.Before == 0 || number < f.Before) {
 			rows = append(rows, j)

@@ -7,10 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"rcd/fsm/command"
 	"rcd/internal/defect"
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -287,17 +286,17 @@ func (v *View) afterReason(j *model.Job) WaitReason {
 // specification have one entry together, with the number of the array.
 type dependents struct {
 	byParent index[scheduler.Order]    // parentKey, and the number of the entry
-	jobs     *btree.Map[uint64, int64] // how many jobs each entry stands for
+	jobs     sorted.Map[uint64, int64] // how many jobs each entry stands for
 }
 
 func (x *dependents) clear() {
 	x.byParent.clear()
-	x.jobs = btree.NewMap[uint64, int64](treeDegree)
+	x.jobs = sorted.NewMap[uint64, int64](treeDegree)
 }
 
 func (x *dependents) fork() {
 	x.byParent.fork()
-	x.jobs = x.jobs.IsoCopy()
+	x.jobs = x.jobs.Clone()
 }
 
 func (x *dependents) equal(other keys) bool {

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"rcd/fsm/command"
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -131,7 +130,7 @@ func (v *View) lineHeads(yield func(lineKey) bool) {
 // cursor is a line with the position of its next job.
 type cursor struct {
 	line
-	at btree.IterG[lineKey]
+	at sorted.Cursor[lineKey]
 }
 
 // cursors is a heap with the next job on top.
@@ -156,8 +155,7 @@ func (v *View) inTurns(yield func(*model.Job) bool) {
 func (v *View) keysInTurns(yield func(lineKey) bool) {
 	var next cursors
 	for head := range v.lineHeads {
-		c := &cursor{line: v.lineOf(head.party), at: v.lines.tree.Iter()}
-		c.at.Seek(head)
+		c := &cursor{line: v.lineOf(head.party), at: v.lines.tree.CursorAt(head)}
 		c.start(&head)
 		next = append(next, c)
 	}

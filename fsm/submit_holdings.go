@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"rcd/fsm/command"
+	"rcd/internal/sorted"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/scheduler"
@@ -35,19 +34,19 @@ type amounts [resources]int64
 
 // holdings is an index of what each submitter holds, so that a submit need not read the queue.
 type holdings struct {
-	users     *btree.Map[string, amounts] // without users that hold nothing
-	selectors *btree.Map[string, int64]   // number of queued jobs, by submitter and selector
-	gated     *btree.Map[string, int64]   // number of jobs at gates, by selector
+	users     sorted.Map[string, amounts] // without users that hold nothing
+	selectors sorted.Map[string, int64]   // number of queued jobs, by submitter and selector
+	gated     sorted.Map[string, int64]   // number of jobs at gates, by selector
 	total     amounts
 }
 
 func (h *holdings) clear() {
-	*h = holdings{users: btree.NewMap[string, amounts](treeDegree), selectors: btree.NewMap[string, int64](treeDegree)}
-	h.gated = btree.NewMap[string, int64](treeDegree)
+	*h = holdings{users: sorted.NewMap[string, amounts](treeDegree), selectors: sorted.NewMap[string, int64](treeDegree)}
+	h.gated = sorted.NewMap[string, int64](treeDegree)
 }
 
 func (h *holdings) fork() {
-	h.users, h.selectors, h.gated = h.users.IsoCopy(), h.selectors.IsoCopy(), h.gated.IsoCopy()
+	h.users, h.selectors, h.gated = h.users.Clone(), h.selectors.Clone(), h.gated.Clone()
 }
 
 func (h *holdings) equal(other keys) bool {
@@ -55,7 +54,7 @@ func (h *holdings) equal(other keys) bool {
 	return h.total == o.total && sameMap(h.users, o.users) && sameMap(h.selectors, o.selectors) && sameMap(h.gated, o.gated)
 }
 
-func sameMap[V comparable](a, b *btree.Map[string, V]) bool {
+func sameMap[V comparable](a, b sorted.Map[string, V]) bool {
 	return slices.Equal(a.Keys(), b.Keys()) && slices.Equal(a.Values(), b.Values())
 }
 
@@ -114,7 +113,7 @@ func (h *holdings) countJob(j *model.Job, sign int64) {
 }
 
 // countKey adds sign to a counter, and reports whether that has created or deleted it.
-func countKey[K string | uint64](counters *btree.Map[K, int64], key K, sign int64) bool {
+func countKey[K string | uint64](counters sorted.Map[K, int64], key K, sign int64) bool {
 	was, _ := counters.Get(key)
 	if was+sign == 0 {
 		counters.Delete(key)

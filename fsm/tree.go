@@ -6,9 +6,9 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"rcd/internal/codec"
+	"rcd/internal/sorted"
+	"rcd/scheduler"
 )
 
 // treeDegree is half of the maximum number of keys in a node. An entry copies the path to every key
@@ -32,9 +32,9 @@ type rows interface {
 type table[K cmp.Ordered, V any] struct {
 	id    tableID
 	key   func(*V) K
-	tree  *btree.Map[K, *cell[V]]
-	sum   Digest // of the sealed rows
-	dirty []K    // keys that the current or last entry changed, with duplicates
+	tree  sorted.Map[K, any] // of *cell[V]; a tree type for each row type would be slow to compile
+	sum   Digest             // of the sealed rows
+	dirty []K                // keys that the current or last entry changed, with duplicates
 	// stored returns a row as digests and snapshots contain it, possibly in scratch; nil: the whole row.
 	stored func(row, scratch *V) *V
 }
@@ -48,12 +48,12 @@ type cell[V any] struct {
 }
 
 func newTable[K cmp.Ordered, V any](id tableID, key func(*V) K) table[K, V] {
-	return table[K, V]{id: id, key: key, tree: btree.NewMap[K, *cell[V]](treeDegree)}
+	return table[K, V]{id: id, key: key, tree: sorted.NewMap[K, any](treeDegree)}
 }
 
 // fork replaces the tree of a copied table, so that the original and the copy can change
 // independently. They share the nodes that neither has changed.
-func (t *table[K, V]) fork() { t.tree, t.dirty = t.tree.IsoCopy(), nil }
+func (t *table[K, V]) fork() { t.tree, t.dirty = t.tree.Clone(), nil }
 
 // get returns a row or nil. The caller must not modify it.
 func (t *table[K, V]) get(key K) *V {
@@ -61,7 +61,7 @@ func (t *table[K, V]) get(key K) *V {
 	if !ok {
 		return nil
 	}
-	return &c.row
+	return &c.(*cell[V]).row
 }
 
 func (t *table[K, V]) len() int { return t.tree.Len() }
@@ -69,13 +69,13 @@ func (t *table[K, V]) len() int { return t.tree.Len() }
 // scan calls visit for the rows in the order of their keys, until visit returns false. It can be
 // used in a range clause. The loop must not change the table.
 func (t *table[K, V]) scan(visit func(K, *V) bool) {
-	t.tree.Scan(func(k K, c *cell[V]) bool { return visit(k, &c.row) })
+	t.tree.Scan(func(k K, c any) bool { return visit(k, &c.(*cell[V]).row) })
 }
 
 // from is scan from the first key that is at least first.
 func (t *table[K, V]) from(first K) iter.Seq2[K, *V] {
 	return func(yield func(K, *V) bool) {
-		t.tree.Ascend(first, func(k K, c *cell[V]) bool { return yield(k, &c.row) })
+		t.tree.Ascend(first, func(k K, c any) bool { return yield(k, &c.(*cell[V]).row) })
 	}
 }
 
@@ -98,7 +98,8 @@ func (t *table[K, V]) put(row V) (now, old *V) {
 func (t *table[K, V]) putAt(key K, row V) { t.set(key, &cell[V]{row: row}) }
 
 func (t *table[K, V]) set(key K, c *cell[V]) (now, old *V) {
-	was, replaced := t.tree.Set(key, c)
+	value, _ := t.tree.Set(key, c)
+	was, replaced := value.(*cell[V])
 	t.touch(key, was)
 	if replaced {
 		old = &was.row
@@ -108,7 +109,8 @@ func (t *table[K, V]) set(key K, c *cell[V]) (now, old *V) {
 
 // remove deletes a row and returns it, or nil.
 func (t *table[K, V]) remove(key K) *V {
-	was, ok := t.tree.Delete(key)
+	value, _ := t.tree.Delete(key)
+	was, ok := value.(*cell[V])
 	if !ok {
 		return nil
 	}
@@ -140,7 +142,8 @@ func (t *table[K, V]) seal(h *hasher) {
 	}
 	stored := t.storedForm()
 	for _, key := range t.dirty {
-		c, ok := t.tree.Get(key)
+		value, _ := t.tree.Get(key)
+		c, ok := value.(*cell[V])
 		if !ok || c.sealed {
 			continue
 		}
@@ -190,7 +193,8 @@ func (t *table[K, V]) load(body []byte) error {
 // check returns the sum over all rows, computed from their encoding.
 func (t *table[K, V]) check(c *checker) (sum Digest) {
 	stored := t.storedForm()
-	t.tree.Scan(func(key K, row *cell[V]) bool {
+	t.tree.Scan(func(key K, value any) bool {
+		row := value.(*cell[V])
 		s := rowSum(t.id, keyBytes(key), codec.MustMarshal(stored(&row.row)))
 		if s != row.sum || key != t.key(&row.row) {
 			c.found("table %d, key %v: the row was modified in place, or is stored under another key", t.id, key)
@@ -211,8 +215,8 @@ type keys interface {
 // index is a sorted set of keys that are derived from rows. Digests and snapshots do not contain
 // it.
 type index[K key[K]] struct {
-	tree *btree.BTreeG[K]
-	hint btree.PathHint // of the last change; the members of an array are neighbours
+	tree sorted.Set[K]
+	hint sorted.Hint // of the last change; the members of an array are neighbours
 }
 
 type key[K any] interface {
@@ -221,11 +225,28 @@ type key[K any] interface {
 }
 
 func (x *index[K]) clear() {
-	x.tree = btree.NewBTreeGOptions(K.Less, btree.Options{NoLocks: true, Degree: treeDegree})
+	clearIndex(x)
+}
+
+// clearIndex gives an index an empty tree. It is not generic, so that importers of this package do
+// not compile the trees; see package sorted.
+func clearIndex(x keys) {
+	switch x := x.(type) {
+	case *index[scheduler.Order]:
+		x.tree = sorted.NewSet(treeDegree, scheduler.Order.Less)
+	case *index[namedKey]:
+		x.tree = sorted.NewSet(treeDegree, namedKey.Less)
+	case *index[lineKey]:
+		x.tree = sorted.NewSet(treeDegree, lineKey.Less)
+	case *index[requestKey]:
+		x.tree = sorted.NewSet(treeDegree, requestKey.Less)
+	default:
+		broken("clearIndex lacks a key type")
+	}
 }
 
 // fork is table.fork for an index.
-func (x *index[K]) fork() { x.tree = x.tree.IsoCopy() }
+func (x *index[K]) fork() { x.tree = x.tree.Clone() }
 
 func (x *index[K]) equal(other keys) bool {
 	return slices.Equal(x.tree.Items(), other.(*index[K]).tree.Items())
@@ -235,14 +256,14 @@ func (x *index[K]) len() int { return x.tree.Len() }
 
 // add panics with an invariant if the key exists.
 func (x *index[K]) add(key K) {
-	if _, replaced := x.tree.SetHint(key, &x.hint); replaced {
+	if added := x.tree.Add(key, &x.hint); !added {
 		broken("index key added twice")
 	}
 }
 
 // drop panics with an invariant if the key does not exist.
 func (x *index[K]) drop(key K) {
-	if _, deleted := x.tree.DeleteHint(key, &x.hint); !deleted {
+	if deleted := x.tree.Delete(key, &x.hint); !deleted {
 		broken("index key missing")
 	}
 }
@@ -262,15 +283,4 @@ func (x *index[K]) move(was, is K) {
 }
 
 // rank returns the number of keys below key in logarithmic time.
-func (x *index[K]) rank(key K) int {
-	low, high := 0, x.tree.Len()
-	for low < high {
-		middle := (low + high) / 2
-		if k, _ := x.tree.GetAt(middle); x.tree.Less(k, key) {
-			low = middle + 1
-		} else {
-			high = middle
-		}
-	}
-	return low
-}
+func (x *index[K]) rank(key K) int { return x.tree.Rank(key) }

@@ -128,8 +128,8 @@ func (v *View) Usage(by model.UsageBy, sinceMS, nowMS int64) (rows []model.Usage
 func (v *View) UsageBetween(by model.UsageBy, sinceMS, untilMS, nowMS int64) (rows []model.Usage, fromMS int64) {
 	nowMS = max(nowMS, v.NowMS())
 	since, first := max(sinceMS, 0)/dayMS, nowMS/dayMS
-	if _, oldest, ok := v.usage.tree.Min(); ok {
-		first = min(first, oldest.row.Day)
+	if oldest, _, ok := v.usage.tree.Min(); ok {
+		first = min(first, v.usage.get(oldest).Day)
 	}
 	totals := map[string]model.Usage{}
 	v.eachUsage(by, nowMS, since, func(u model.Usage, name string) {

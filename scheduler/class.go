@@ -4,8 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tidwall/btree"
-
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/model/selector"
 )
@@ -137,7 +136,7 @@ type lane struct {
 	head      Order // of the first job, like the next two
 	ranking   Ranking
 	startByMS int64
-	jobs      *btree.BTreeG[place]
+	jobs      sorted.Set[place]
 }
 
 type place struct {
@@ -192,9 +191,9 @@ func (c *class) add(p place, edge int64) bool {
 	b := c.bands[i]
 	n, ok := b.find(p.owner)
 	if !ok {
-		b.lanes = slices.Insert(b.lanes, n, lane{owner: p.owner, jobs: btree.NewBTreeGOptions(place.less, btree.Options{NoLocks: true})})
+		b.lanes = slices.Insert(b.lanes, n, lane{owner: p.owner, jobs: sorted.NewSet(sorted.DefaultDegree, place.less)})
 	}
-	if _, replaced := b.lanes[n].jobs.Load(p); replaced { // like Set, and faster for the last place
+	if added := b.lanes[n].jobs.Load(p); !added { // like Add, and faster for the last place
 		return false
 	}
 	b.lanes[n].updateHead()
@@ -214,7 +213,7 @@ func (c *class) remove(p place, edge int64) bool {
 		return false
 	}
 	l := &b.lanes[n]
-	if _, deleted := l.jobs.Delete(p); !deleted {
+	if deleted := l.jobs.Delete(p, nil); !deleted {
 		return false
 	}
 	if l.updateHead(); l.jobs.Len() == 0 {

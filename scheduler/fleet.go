@@ -6,8 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
+	"rcd/internal/sorted"
 	"rcd/model"
 )
 
@@ -18,7 +17,7 @@ type fleet struct {
 	paused bitset // slots whose cost is at least restingCost
 	unused []int  // slots of removed devices
 	byID   []int  // used slots by device ID
-	hosts  btree.Map[string, *host]
+	hosts  sorted.Map[string, *host]
 	known  labels
 
 	rackKeys bool        // see Scheduler.UseRackKeys

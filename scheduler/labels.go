@@ -4,8 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/model/selector"
 )
@@ -14,8 +13,8 @@ import (
 // of which there are few, and not with each device: one request can contain a thousand selectors,
 // and it must not delay the goroutine that applies entries.
 type labels struct {
-	keys btree.Map[string, *btree.Map[string, *labelValue]] // by key and text
-	live bitset                                             // slots of all devices
+	keys sorted.Map[string, sorted.Map[string, *labelValue]] // by key and text; nil until the first label
+	live bitset                                              // slots of all devices
 }
 
 // labelValue is a value of a label, and the devices with this value.
@@ -75,9 +74,12 @@ func effective(d *model.Device, visit func(*model.Label)) {
 }
 
 func (x *labels) add(slot int, l *model.Label) *labelValue {
+	if x.keys == nil {
+		x.keys = sorted.NewMap[string, sorted.Map[string, *labelValue]](sorted.DefaultDegree)
+	}
 	values, ok := x.keys.Get(l.Key)
 	if !ok {
-		values = new(btree.Map[string, *labelValue])
+		values = sorted.NewMap[string, *labelValue](sorted.DefaultDegree)
 		x.keys.Set(l.Key, values)
 	}
 	v, ok := values.Get(l.Value)
@@ -108,6 +110,9 @@ func (x *labels) holding(t *selector.Term) bitset {
 	without := t.Holds(nil)
 	if without {
 		holds = slices.Clone(x.live)
+	}
+	if x.keys == nil {
+		return holds
 	}
 	values, ok := x.keys.Get(t.Key())
 	if !ok {

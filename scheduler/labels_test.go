@@ -90,7 +90,8 @@ func TestTheIndexAgreesWithAScan(t *testing.T) {
 		for id := range ids {
 			s.RemoveDevice(fmt.Sprintf("h:%04d", id))
 		}
-		if s.fleet.known.keys.Len() != 0 || len(s.fleet.unused) != len(s.fleet.slots) || len(s.fleet.slots) > ids {
+		hasLabels := s.fleet.known.keys != nil && s.fleet.known.keys.Len() != 0
+		if hasLabels || len(s.fleet.unused) != len(s.fleet.slots) || len(s.fleet.slots) > ids {
 			t.Fatalf("seed %d: the index is not empty without devices", seed)
 		}
 	}

@@ -4,8 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidwall/btree"
-
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/model/selector"
 )
@@ -101,9 +100,9 @@ type Scheduler struct {
 	PreemptAfterMS int64
 
 	fleet   fleet
-	targets btree.Map[string, *target] // of selectors and sets of named devices, by targetText
-	pinned  btree.Map[string, *target] // by device ID; none without jobs
-	bound   int                        // targets with a host
+	targets sorted.Map[string, *target] // of selectors and sets of named devices, by targetText
+	pinned  sorted.Map[string, *target] // by device ID; none without jobs
+	bound   int                         // targets with a host
 	queued  int
 	edges   []int64 // of bands, ascending: the steps of limits and the different ceilings
 	users   users
@@ -112,7 +111,7 @@ type Scheduler struct {
 	reserve reservation
 	nowMS   int64 // uptime of the last pass
 
-	shunned btree.Map[uint64, []string] // hosts by array; see Shun
+	shunned sorted.Map[uint64, []string] // hosts by array; see Shun
 
 	promised uint64 // the job with the promise, or 0
 	lending  bool   // see Lends
@@ -131,6 +130,10 @@ type Scheduler struct {
 func New(quotas []*model.Quota) *Scheduler {
 	s := &Scheduler{edges: slices.Clone(steps[:]), users: newUsers(quotas), claimants: map[uint64]*model.Job{}}
 	s.limits = limits{exist: slices.ContainsFunc(quotas, hasMax), charges: map[string]Charge{}}
+	s.targets = sorted.NewMap[string, *target](sorted.DefaultDegree)
+	s.pinned = sorted.NewMap[string, *target](sorted.DefaultDegree)
+	s.shunned = sorted.NewMap[uint64, []string](sorted.DefaultDegree)
+	s.fleet.hosts = sorted.NewMap[string, *host](sorted.DefaultDegree)
 	return s
 }
 

@@ -6,8 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
+	"rcd/internal/sorted"
 	"rcd/model"
 )
 
@@ -135,8 +134,8 @@ func UserOf(party string) (user string, slots bool) {
 type turns struct {
 	on      bool
 	agingMS int64
-	owners  map[string]*owner     // never iterated
-	waiting *btree.BTreeG[*owner] // those with queued jobs, by owner.least
+	owners  map[string]*owner  // never iterated
+	waiting sorted.Set[*owner] // those with queued jobs, by owner.least
 	kept    Kept
 	// keeper is the owner of the kept job, and keptAt its place; nil if the job is not queued.
 	keeper    *owner
@@ -159,14 +158,14 @@ type owner struct {
 type level struct {
 	Ranking
 	head Order
-	jobs *btree.BTreeG[Order]
+	jobs sorted.Set[Order]
 }
 
 // TakeTurns switches fair turns on. Call it before the first job or call of Use.
 func (s *Scheduler) TakeTurns(agingMS int64, kept Kept) {
 	s.turns = turns{on: true, agingMS: agingMS, owners: map[string]*owner{}, kept: kept}
 	less := func(a, b *owner) bool { return a.least < b.least || a.least == b.least && a.name < b.name }
-	s.turns.waiting = btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
+	s.turns.waiting = sorted.NewSet(sorted.DefaultDegree, less)
 	s.reserve.stale = kept.Job != 0
 }
 
@@ -209,10 +208,10 @@ func (t *turns) update(o *owner) {
 	}
 	if least != o.least || waits != o.listed {
 		if o.listed {
-			t.waiting.Delete(o)
+			t.waiting.Delete(o, nil)
 		}
 		if o.least, o.listed = least, waits; waits {
-			t.waiting.Set(o)
+			t.waiting.Add(o, nil)
 		}
 	}
 	if !waits && o.Standing == (Standing{}) {
@@ -246,7 +245,7 @@ func (s *Scheduler) join(p place) {
 	}
 	i, ok := o.find(p.ranking)
 	if !ok {
-		o.levels = slices.Insert(o.levels, i, level{Ranking: p.ranking, jobs: btree.NewBTreeGOptions(Order.Less, btree.Options{NoLocks: true})})
+		o.levels = slices.Insert(o.levels, i, level{Ranking: p.ranking, jobs: sorted.NewSet(sorted.DefaultDegree, Order.Less)})
 	}
 	l := &o.levels[i]
 	l.jobs.Load(p.order)
@@ -271,7 +270,7 @@ func (s *Scheduler) leave(p place) {
 	if l.head == p.order && (i < len(o.levels)-1 || !l.SkipsTurns && slices.ContainsFunc(o.levels, skips)) {
 		t.advanced, s.reserve.reordered = true, true
 	}
-	l.jobs.Delete(p.order)
+	l.jobs.Delete(p.order, nil)
 	if l.head, _ = l.jobs.Min(); l.jobs.Len() == 0 {
 		o.levels = slices.Delete(o.levels, i, i+1)
 	}
