@@ -453,3 +453,16 @@ func TestAFileThatDoesNotFitLeavesSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestALinkInTheStagingDirectoryIsNotFollowed(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir+"/src/sub/model", "weights", 0o644)
+	write(t, dir+"/.dst.rc-part/other/planted", "x", 0o644)
+	if err := os.Symlink("other", dir+"/.dst.rc-part/sub"); err != nil {
+		t.Fatal(err)
+	}
+	mustCopy(t, "pull", dir+"/src", dir+"/dst", Options{})
+	if got, want := describe(t, dir+"/dst"), describe(t, dir+"/src"); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}

@@ -63,6 +63,9 @@ func (r *Result) countLinks(list []entry, d done) {
 // It removes a broken relative link, as a copy without FollowLinks leaves it, and returns nil. An
 // absolute one may lead to a disk that is not mounted.
 func (r *receiver) linkedDir(e *entry, dir *os.Root, name string) (fs.FileInfo, error) {
+	if r.target.resumed { // the link was left or planted in the staging directory
+		return nil, dir.Remove(name)
+	}
 	info, err := r.target.root.Stat(string(e.Path))
 	if err == nil {
 		return info, nil

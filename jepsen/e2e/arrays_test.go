@@ -87,6 +87,11 @@ func TestTheIDOfAnArrayWorksInEachCommand(t *testing.T) {
 			t.Errorf("result of %s: %q, %v", id, text, err)
 		}
 	}
+	linked := t.TempDir()
+	if err := os.Symlink(t.TempDir(), filepath.Join(linked, "j-2")); err != nil {
+		t.Fatal(err)
+	}
+	c.exits(t, 2, "cp", "a-1:result", linked)
 	c.MustRC("cp", "a-1:@sync", filepath.Join(results, "files"))
 	if _, err := os.Stat(filepath.Join(results, "files", "train.py")); err != nil {
 		t.Error(err)

@@ -148,12 +148,27 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 	if push && !slices.ContainsFunc(sources, exists) {
 		return nil, failure.NotFound("no such file or directory: " + sources[0])
 	}
+	if !push && filepath.Clean(destination) == copies[0].JobID { // as in the commands that rc prints
+		if err := checkJobDirectory(copies[0].JobID); err != nil {
+			return nil, err
+		}
+	}
 	if len(copies) > 1 {
 		for i := range copies {
 			copies[i].To = asDirectory(destination)
 		}
 	}
 	return copies, nil
+}
+
+// checkJobDirectory refuses a symlink in place of a directory that rc names after a job or an array.
+// Those names are predictable, so a cloned repository could redirect the copy.
+func checkJobDirectory(dir string) error {
+	target, err := os.Readlink(dir)
+	if err != nil {
+		return nil // the copy reports other problems
+	}
+	return &failure.Usage{Text: fmt.Sprintf("%q is a symbolic link to %q; remove the link, or choose another destination", dir, target)}
 }
 
 // NewDirectoryOfJob returns the destination of the copies if it is new and named after their job or array, as in

@@ -3,6 +3,7 @@ package job
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -78,6 +79,18 @@ func TestAnOldHostGetsOneLiteralSourceAtATime(t *testing.T) {
 		}
 		if c.follow && !errors.Is(err, filecopy.ErrOldHost) {
 			t.Errorf("%q: %v", c.paths, err)
+		}
+	}
+}
+
+func TestALinkNamedAfterTheJobIsNoDestination(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for link, refused := range map[string]bool{"j-12": true, "disk": false} {
+		if err := os.Symlink(t.TempDir(), link); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := PlanCopies([]string{"j-12:.", link + "/"}, client.CopyOptions{}, known); (err != nil) != refused {
+			t.Errorf("%s: got %v, want refused = %v", link, err, refused)
 		}
 	}
 }

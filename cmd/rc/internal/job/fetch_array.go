@@ -36,6 +36,11 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 	if len(members) == 0 {
 		return "", filecopy.Result{}, failure.NotFound(fmt.Sprintf("no job of array %s has started, so it has no files; see: rc describe %[1]s", id))
 	}
+	for _, m := range members {
+		if err := checkJobDirectory(filepath.Join(o.To, m.JobID)); err != nil {
+			return "", filecopy.Result{}, err
+		}
+	}
 	if left := list.Array.Size - len(members); left > 0 {
 		o.Note(fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id))
 	}

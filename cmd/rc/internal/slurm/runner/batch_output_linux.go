@@ -43,7 +43,13 @@ func (c *Process) openScriptOutput(b *Batch, env variables, secrets *mask.Set) (
 		if b.Attached {
 			return &scriptStream{log: newLogWriter(log, secrets), report: c.Logf}
 		}
-		file, err := openOutput(patternValuesOf(env.get).expand(cmp.Or(pattern, usual)), env["SLURM_OPEN_MODE"] == "a")
+		path := patternValuesOf(env.get).expand(cmp.Or(pattern, usual))
+		// The default name is predictable, so a cloned repository could redirect it to any file.
+		if _, err := os.Readlink(path); pattern == "" && err == nil {
+			c.Logf("error: %q is a symbolic link; the output is only in rc logs %s", path, env["RC_JOB_ID"])
+			return &scriptStream{log: newLogWriter(log, secrets), report: c.Logf}
+		}
+		file, err := openOutput(path, env["SLURM_OPEN_MODE"] == "a")
 		if pattern != "" {
 			failed = cmp.Or(failed, err)
 		} else if err != nil {

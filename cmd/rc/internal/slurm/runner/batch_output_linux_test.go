@@ -22,3 +22,19 @@ func TestOnlyAFileThatAnOptionNamesIsNeededForAScriptToRun(t *testing.T) {
 		}
 	}
 }
+
+func TestTheDefaultOutputFileIsNotWrittenThroughALink(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.Symlink("target", "slurm-1.out"); err != nil {
+		t.Fatal(err)
+	}
+	b := &Batch{Script: []byte("#!/bin/sh\necho worked\n"), Dir: os.Getenv("PWD")}
+	cmd := &exec.Cmd{Path: "/proc/self/exe", Args: []string{"rc", "slurm", "batch"},
+		Env: []string{PayloadEnv + "=" + b.Encode(), "RC_JOB_ID=j-1", "RC_DEVICE=box:gpu0"}}
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "worked") {
+		t.Errorf("got %v and %q, want the script's output", err, out)
+	}
+	if _, err := os.Lstat("target"); err == nil {
+		t.Error("the link's target was written")
+	}
+}
