@@ -2,6 +2,7 @@ package worktree
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -39,7 +40,33 @@ var usualPlaces = map[secrecy][]string{
 		".kaggle/kaggle.json", ".config/kaggle/kaggle.json", ".claude/.credentials.json", ".codex/auth.json",
 		".local/share/rcd/",
 	},
-	ownLogin: {".config/rc/", "rc/logins.yaml", "rc/ssh/id_ecdsa", "rcd/credentials.json"},
+	ownLogin: {".config/rc/", "rc/logins.yaml", "rc/ssh/id_ecdsa", "rcd/credentials.json", "rcd/admin-key.json"},
+}
+
+// signInPattern matches the files with refresh tokens, and their lock and temporary files. The names
+// are distinctive enough to apply in any directory.
+var signInPattern = "sign-in-" + strings.Repeat("[0-9a-f]", 16) + ".json*"
+
+func isSignIn(name string) bool {
+	matches, _ := path.Match(signInPattern, name) // the pattern is valid
+	return matches
+}
+
+// originalOf returns the path of the file that a temporary file of package durable or an editor's
+// backup is a copy of. It returns other paths unchanged.
+func originalOf(file string) string {
+	dir, name := path.Split(file)
+	ext := path.Ext(name)
+	stem := strings.TrimSuffix(name, ext)
+	switch ext {
+	case ".tmp":
+		return dir + strings.TrimSuffix(strings.TrimRight(stem, "0123456789"), ".")
+	case ".swp":
+		return dir + strings.TrimPrefix(stem, ".")
+	case ".bak":
+		return dir + stem
+	}
+	return strings.TrimSuffix(file, "~")
 }
 
 // settingsFiles often contain secrets, but programs read them from the directory of their project. They count as
@@ -104,6 +131,30 @@ func findPlaces() *places {
 			p.addResolved(filepath.Dir(file), filepath.Base(file), false, credential)
 		}
 	}
+	p.addLogins()
+	return p
+}
+
+// LoginMatcher returns a function that reports whether rc reads its configuration or credentials from
+// a path, which is absolute and without links. The file need not exist.
+func LoginMatcher() func(full string) bool {
+	p := &places{byName: map[string][]place{}}
+	p.addLogins()
+	return func(full string) bool {
+		for _, named := range p.byName {
+			if slices.ContainsFunc(named, func(at place) bool { return strings.EqualFold(at.path, filepath.ToSlash(full)) }) {
+				return true
+			}
+		}
+		return false
+	}
+}
+
+// addLogins adds the files in which rc and rcd are configured to keep credentials.
+func (p *places) addLogins() {
+	for _, name := range []string{"credentials.json", "admin-key.json"} {
+		p.addResolved(os.Getenv("RCD_DATA"), name, false, ownLogin)
+	}
 	// These are the paths of package login, which is in a higher layer. Its tests compare them.
 	configs := []string{os.Getenv("RC_CONFIG")}
 	if dir, err := os.UserConfigDir(); err == nil {
@@ -113,11 +164,17 @@ func findPlaces() *places {
 		if config == "" {
 			continue
 		}
-		for _, name := range []string{filepath.Base(config), "logins.yaml", "ssh/id_ecdsa"} {
-			p.addResolved(filepath.Dir(config), name, false, ownLogin)
+		dir, err := absolute(filepath.Dir(config))
+		if err != nil {
+			continue
+		}
+		signIns, _ := fs.Glob(os.DirFS(dir), signInPattern) // the pattern is valid
+		for _, name := range append(signIns, filepath.Base(config), "logins.yaml", "ssh/id_ecdsa", "ssh/config") {
+			// A missing file can still have a temporary copy or a committed version.
+			p.add(place{path: filepath.ToSlash(filepath.Join(dir, name)), whole: true, secrecy: ownLogin})
+			p.addResolved(dir, name, false, ownLogin)
 		}
 	}
-	return p
 }
 
 func (p *places) add(at place) {
@@ -145,8 +202,26 @@ func (p *places) addResolved(dir, name string, isDir bool, kind secrecy) {
 
 // secrecyOf returns the secrecy of a file or a directory by its path, which is absolute and without links.
 func (p *places) secrecyOf(full string, isDir bool) secrecy {
-	kind := ordinary
 	full = filepath.ToSlash(full)
+	if !isDir && (isSignIn(path.Base(full)) || p.lookUp(originalOf(full), false) == ownLogin) {
+		return ownLogin
+	}
+	return p.lookUp(full, isDir)
+}
+
+// mayBeSecret reports whether a file of the tree, which need not exist, is in a place for credentials.
+func (t *Tree) mayBeSecret(name string) bool {
+	secret := t.places.secrecyOf(t.full(name), false) != ordinary
+	for !secret && name != "." {
+		name = path.Dir(name)
+		secret = t.places.secrecyOf(t.full(name), true) != ordinary
+	}
+	return secret
+}
+
+// lookUp returns the strictest secrecy of the places that match a path with slashes.
+func (p *places) lookUp(full string, isDir bool) secrecy {
+	kind := ordinary
 	for _, at := range p.byName[path.Base(full)] {
 		matches := full == at.path || !at.whole && strings.HasSuffix(full, at.path)
 		if matches && at.isDir == isDir {

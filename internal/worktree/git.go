@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -204,4 +205,23 @@ func (r *repository) stopChecker() error {
 func hasGit(dir string) bool {
 	_, err := os.Lstat(dir + string(os.PathSeparator) + gitDir)
 	return err == nil
+}
+
+// checkNotEmbedded returns an error if git would find a bare repository on the way from dir up to
+// the top of its work tree. A job or a clone can create one from ordinary files, and its index and
+// configuration would then decide which files count as tracked or ignored.
+func checkNotEmbedded(dir string) (err error) {
+	has := func(name string) bool {
+		_, err := os.Lstat(filepath.Join(dir, name))
+		return err == nil
+	}
+	for ; !hasGit(dir); dir = filepath.Dir(dir) {
+		if dir == filepath.Dir(dir) {
+			return nil // outside of a work tree, git does not select the files
+		}
+		if has("HEAD") && (has("refs") || has("commondir")) {
+			err = fmt.Errorf("%q makes git treat its directory as a separate repository, which would override your ignore rules; rename or delete that file", filepath.Join(dir, "HEAD"))
+		}
+	}
+	return err
 }

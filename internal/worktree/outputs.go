@@ -1,6 +1,7 @@
 package worktree
 
 import (
+	"context"
 	"errors"
 	"io"
 	"os"
@@ -25,6 +26,18 @@ func (w *walker) isRecord(c *child) bool {
 	}
 	_, err := os.Lstat(filepath.Join(filepath.Dir(w.full(c.Path)), RecordLock))
 	return err == nil
+}
+
+// TracksRecord reports whether git tracks RecordFile in dir, or RecordDir as a submodule. It ignores
+// case, as some file systems do. It returns false if git cannot read a repository there.
+func TracksRecord(ctx context.Context, dir string) (bool, error) {
+	names, _ := runGit(ctx, dir, "ls-files", "-z", "--", ":(icase)"+RecordDir)
+	for name := range strings.SplitSeq(names, "\x00") {
+		if strings.EqualFold(name, RecordFile) || strings.EqualFold(name, RecordDir) {
+			return true, nil
+		}
+	}
+	return false, context.Cause(ctx)
 }
 
 // mirrors reports whether --mirror sends a child that git ignores.

@@ -12,8 +12,8 @@ import (
 	"rcd/internal/textfile"
 )
 
-// maxIgnoreFile limits the size of a file with patterns.
-const maxIgnoreFile = 1 << 20
+// MaxIgnoreFile limits the size of a file with patterns.
+const MaxIgnoreFile = 1 << 20
 
 // patterns are the lines of one .gitignore or .rcignore file, and those of the directories above it. They match
 // a path itself, and not its parents, so that a file can be added from a directory that is removed. nil has none.
@@ -32,8 +32,8 @@ func readPatterns(file string) ([]byte, error) {
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case info.Size() > maxIgnoreFile:
-		return nil, fmt.Errorf("it has more than %d bytes of patterns", maxIgnoreFile)
+	case info.Size() > MaxIgnoreFile:
+		return nil, fmt.Errorf("it has more than %d bytes of patterns", MaxIgnoreFile)
 	}
 	return os.ReadFile(file)
 }

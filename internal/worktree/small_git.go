@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -33,6 +34,7 @@ type smallGit struct {
 	temp    string            // a directory
 	files   map[string][]byte // below .git
 	objects []string
+	ignored func() map[string]bool // listIgnored, cached
 	err     error
 }
 
@@ -49,6 +51,7 @@ func (t *Tree) AddGit(ctx context.Context) error {
 	}
 	defer func() { _ = os.RemoveAll(temp) }()
 	g := &smallGit{ctx: ctx, tree: t, top: filepath.Join(t.Dir, t.wayUp()), temp: temp, files: map[string][]byte{}}
+	g.ignored = sync.OnceValue(g.listIgnored)
 	g.addHistory()
 	g.addIndex()
 	g.addPack()
@@ -192,7 +195,7 @@ func (g *smallGit) addIndex() {
 		case len(fields) < 3:
 		case fields[1] == "tree":
 			g.objects = append(g.objects, fields[2])
-		case !sent[name] && (!differs[name] || g.leavesOut(name)):
+		case !sent[name] && (!differs[name] || g.leavesOut(name)), differs[name] && g.mayBeSecret(name):
 			skipped.WriteString(name + "\x00")
 		case fields[1] == "blob" && differs[name]:
 			blobs.WriteString(fields[2] + "\n")
@@ -208,10 +211,29 @@ func (g *smallGit) addIndex() {
 	g.addFile("index", index)
 }
 
-// leavesOut reports whether the tree would lack a tracked file even if that existed.
+// leavesOut reports whether the tree would lack a committed file even if that existed.
 func (g *smallGit) leavesOut(tracked string) bool {
 	name, inside := strings.CutPrefix(tracked, join(g.tree.prefix, ""))
-	return !inside || g.tree.isRemoved(name) || g.tree.Excludes(name, false)
+	if !inside || g.tree.isRemoved(name) || g.tree.Excludes(name, false) {
+		return true
+	}
+	_, err := os.Lstat(g.tree.full(name)) // it remains after git rm --cached
+	return err == nil || g.ignored()[tracked]
+}
+
+// listIgnored returns the committed files that match git's ignore rules.
+func (g *smallGit) listIgnored() map[string]bool {
+	ignored := map[string]bool{}
+	for name := range strings.SplitSeq(g.run("", "ls-files", "-z", "--cached", "--ignored", "--exclude-standard"), "\x00") {
+		ignored[name] = true
+	}
+	return ignored
+}
+
+// mayBeSecret reports whether the committed version of a file may contain a secret that the user has
+// since removed.
+func (g *smallGit) mayBeSecret(tracked string) bool {
+	return g.tree.mayBeSecret(strings.TrimPrefix(tracked, join(g.tree.prefix, "")))
 }
 
 func (g *smallGit) addFile(name, from string) {

@@ -62,6 +62,7 @@ type Tree struct {
 	// Unread has an error for each file or directory that could not be listed.
 	Unread []*ReadError
 
+	places    *places
 	prefix    string               // the path of Dir in its repository
 	rcignores map[string]*patterns // for the top, and each directory with such a file
 	untracked bool                 // a file is sent that git would add

@@ -67,11 +67,15 @@ func join(dir, name string) string {
 
 // walk fills a tree that has only its Dir.
 func walk(ctx context.Context, t *Tree, outputs map[string]bool) error {
+	if err := checkNotEmbedded(t.Dir); err != nil {
+		return err
+	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	w := &walker{ctx: ctx, fail: fail, tree: t, slots: make(chan struct{}, walkers-1), places: findPlaces(), outputs: outputs}
 	s, at := w.rootScope()
 	t.prefix = at
+	t.places = w.places
 	s.secrecy = w.places.secrecyOf(t.Dir, true)
 	if s.git != nil {
 		t.Commit = s.git.commit
