@@ -112,6 +112,13 @@ func Exists(dir string) bool {
 
 // View calls look with the record of a project, which may be empty. It takes no lock, and writes nothing.
 func View(dir string, look func(*Record) error) error {
+	if err := checkTrusted(context.Background(), dir); err != nil {
+		return err
+	}
+	return viewTrusted(dir, look)
+}
+
+func viewTrusted(dir string, look func(*Record) error) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -155,6 +162,9 @@ func (r *Record) forgetDeleted() {
 // Update calls change under the project's lock, and then saves the record unless change has failed. note
 // receives a line about a long wait.
 func Update(ctx context.Context, dir string, note func(string), change func(*Record) error) error {
+	if err := checkTrusted(ctx, dir); err != nil {
+		return err
+	}
 	lock, err := openLock(dir)
 	if err != nil {
 		return fmt.Errorf("--mirror cannot keep its record in %q: %w; make that possible, or use --no-mirror", dir, err)
@@ -168,7 +178,7 @@ func Update(ctx context.Context, dir string, note func(string), change func(*Rec
 			return err
 		}
 	}
-	return View(dir, func(r *Record) error {
+	return viewTrusted(dir, func(r *Record) error {
 		if err := change(r); err != nil {
 			return err
 		}
