@@ -137,7 +137,7 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 	}
 	defer func() { _ = root.Close() }()
 	t.report.Directory = root.Name()
-	t.to = newDestination(root, f.ledger, t.results)
+	t.to = newDestination(ctx, root, f.ledger, t.results)
 	t.to.submit, t.to.submitted = fmt.Sprint(f.id, ".", f.job.SubmittedAt.UnixMilli()), f.origin.Submitted
 	t.to.sent = sync.OnceValue(func() *resultfs.Results { return f.sentFiles(ctx) })
 	if err := t.bring(ctx); err != nil {

@@ -150,7 +150,8 @@ func (t *transfer) isMissing(r *result) bool {
 // arrivedAt returns where a file is before it gets its place.
 func (t *transfer) arrivedAt(r *result) string {
 	if r.diverted {
-		return t.aside(r).name
+		name := t.aside(r).name
+		return cmp.Or(t.to.locals[name], name) // an ignore file may have been renamed there
 	}
 	return t.stage.of(r.JobID, r.Path)
 }
@@ -294,7 +295,10 @@ func (t *transfer) remove(removals map[string]string) {
 	for folder, names := range gone {
 		t.record.Settle(folder, func(name string, by mirror.Job) bool { return names[name] && t.isSource(by.ID, name) })
 	}
-	for _, name := range slices.Backward(slices.Sorted(maps.Keys(removals))) {
+	for _, name := range slices.SortedFunc(maps.Keys(removals), compareRemovals) {
+		if t.to.protectsFiles(name) {
+			continue
+		}
 		isDir := removals[name] == ""
 		if now, _ := t.to.contentsOf(name); stays[mirror.FolderOf(name, isDir)] || now != removals[name] {
 			continue

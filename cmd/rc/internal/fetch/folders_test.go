@@ -103,7 +103,7 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 		_, target, _ := strings.Cut(r.wrote[name], "->")
 		t.add(files.File{JobID: f.id, Path: name, Bytes: int64(len(r.wrote[name])), Modified: r.job.SubmittedAt, Target: target}, true)
 	}
-	t.to = newDestination(root, f.ledger, t.results)
+	t.to = newDestination(r.t.Context(), root, f.ledger, t.results)
 	t.to.submit, t.to.sent = f.id, func() *resultfs.Results { return nil }
 	t.copy = func(_ context.Context, wanted []*result) {
 		for _, each := range wanted {

@@ -21,6 +21,8 @@ type record struct {
 	At       time.Time `json:"at"`       // by the clock of this machine
 	// Stamps has the size, time and mode of the result and of its copy, which differ on a disk such as exFAT.
 	Stamps string `json:"stamps,omitempty"`
+	// Original is set if the user's file already had these contents, and the job only touched it.
+	Original bool `json:"original,omitempty"`
 }
 
 // records are those of one directory, by the quoted name, because JSON needs UTF-8.

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/bundle/pack"
 	"rcd/internal/bundle/resultfs"
+	"rcd/internal/worktree"
 )
 
 // destination is the local directory of a fetch.
@@ -34,6 +36,9 @@ type destination struct {
 	// arrivals prepares the next submit, which sends the results back; nil without --mirror.
 	arrivals *pack.Arrivals
 
+	ruleSources func() ([]fs.FileInfo, error) // worktree.RuleSources, cached
+	isLogin     func(absolute string) bool    // see worktree.LoginMatcher
+
 	dirs    map[string]string   // the local path of each directory of the results that exists
 	created map[string]bool     // by local path
 	locals  map[string]string   // the local path of each result; "": none yet
@@ -41,8 +46,10 @@ type destination struct {
 }
 
 // newDestination returns the destination of some results, without what it knows about their submit.
-func newDestination(root *os.Root, ledger *ledger, results []*result) *destination {
+func newDestination(ctx context.Context, root *os.Root, ledger *ledger, results []*result) *destination {
 	d := &destination{root: root, ledger: ledger, dirs: map[string]string{}, created: map[string]bool{}, locals: map[string]string{}, read: map[string]readFile{}}
+	d.ruleSources = sync.OnceValues(func() ([]fs.FileInfo, error) { return worktree.RuleSources(ctx, root.Name()) })
+	d.isLogin = worktree.LoginMatcher()
 	for _, r := range results {
 		d.locals[r.name] = ""
 	}
@@ -61,9 +68,9 @@ type result struct {
 	unseen    string // the job whose version it has replaced without being sent that, or ""
 }
 
-// isData reports whether a result is a file that can have its own name.
+// isData reports whether a result is a file that gets its own name whenever its folder is in place.
 func (r *result) isData() bool {
-	return !r.Mode.IsDir() && r.Target == "" && firstCandidate(r.name) == 0
+	return !r.Mode.IsDir() && r.Target == "" && firstCandidate(r.name) == 0 && !isGitignore(r.name)
 }
 
 // directory returns the local path for a directory of the results. If a file or a link has its name,
@@ -114,7 +121,7 @@ func (d *destination) has(r *result) bool {
 			return true
 		}
 		database, _ := databaseOf(local) // a journal follows its database, also past free names
-		if !d.exists(local) && !d.exists(database) {
+		if !d.exists(local) && !d.exists(database) && !isGitignore(local) {
 			return false
 		}
 	}
@@ -125,7 +132,7 @@ func (d *destination) exists(local string) bool {
 	return err == nil
 }
 
-// isInPlace is has for --mirror, where only a link or a reserved name can be beside its place.
+// isInPlace is has for --mirror, where only a link, a .gitignore or a reserved name can be beside its place.
 func (d *destination) isInPlace(r *result) bool {
 	if !r.isData() {
 		return d.has(r)
@@ -189,6 +196,9 @@ func (d *destination) place(r *result, staged string) (local string, err error) 
 		if d.breaksDatabase(r, local) && n < maxCandidates {
 			continue
 		}
+		if n == 0 && (d.weakensGitignore(staged, local) || d.isLogin(d.absolute(local))) {
+			continue
+		}
 		if placed, err := d.tryPlace(r, staged, arrived, local); err != nil {
 			return local, err
 		} else if placed {
@@ -214,10 +224,16 @@ func (d *destination) tryPlace(r *result, staged, arrived, local string) (placed
 		}
 		last := d.ledger.get(absolute)
 		fetched := last.Contents == present
+		cameFromJob := fetched && !last.Original // replacing such a file needs no listing
+		next.Original = present == arrived && !cameFromJob
 		switch {
 		case present == arrived && fetched:
 			next.At = last.At
 		case present == arrived:
+		case r.Target != "" && local == r.name && worktree.UsuallySecret(local):
+			return false, nil // --env-file would follow the link, and send an ignored file's variables
+		case !cameFromJob && d.suppliesRules(local):
+			return false, nil
 		case fetched && last.Submit == d.submit:
 			if start, _ := mirror.ContentsOf(d.root, staged, before.Size()); start == present {
 				move = d.extend

@@ -70,7 +70,7 @@ func (p *project) submit(id string) (fetch func(name, text string)) {
 		p.t.Helper()
 		root, err := os.OpenRoot(p.dir)
 		must(p.t, err)
-		d := newDestination(root, newLedger(), nil)
+		d := newDestination(p.t.Context(), root, newLedger(), nil)
 		d.submit, d.submitted, d.sent = id, submitted, sent
 		p.write("staged", text)
 		_, err = d.place(&result{File: files.File{JobID: id, Path: name}, name: name}, "staged")

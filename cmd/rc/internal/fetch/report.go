@@ -145,6 +145,8 @@ func (r *Report) Notes() (lines []string) {
 	for _, b := range r.Beside[:min(len(r.Beside), maxNamed)] {
 		if isReserved(path.Base(b.Path)) {
 			lines = append(lines, fmt.Sprintf("rc never writes %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
+		} else if isGitignore(b.Path) {
+			lines = append(lines, fmt.Sprintf("saved the job's %s as %s, because it could change which files rc sends; review it before you use it", r.shown(b.Path), r.shown(b.As)))
 		} else {
 			lines = append(lines, fmt.Sprintf("kept your %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
 		}

@@ -34,8 +34,10 @@ func openStage(ctx context.Context, root *os.Root, id string, waiting func()) (*
 		if locked, err := s.tryLock(); err != nil {
 			return nil, err
 		} else if locked {
-			// Neither git nor --sync must pick up what an interrupted fetch leaves.
-			return s, root.WriteFile(path.Join(s.name, ".gitignore"), []byte("*\n"), 0o600)
+			if err := s.prepare(); err != nil {
+				return nil, errors.Join(err, s.lock.Close())
+			}
+			return s, nil
 		}
 		if !waited {
 			waiting()
@@ -51,6 +53,11 @@ func (s *stage) tryLock() (bool, error) {
 		return false, err
 	}
 	name := path.Join(s.name, "lock")
+	if info, err := s.root.Lstat(name); err == nil && !info.Mode().IsRegular() {
+		if err := s.root.RemoveAll(name); err != nil {
+			return false, err
+		}
+	}
 	f, err := s.root.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if errors.Is(err, fs.ErrNotExist) { // the other process has just removed the stage
 		return false, nil
@@ -66,6 +73,36 @@ func (s *stage) tryLock() (bool, error) {
 		}
 	}
 	return false, f.Close()
+}
+
+// prepare deletes everything but regular files and directories from the locked stage. Its name is
+// predictable, so a cloned repository can contain one whose symlinks would redirect the download.
+func (s *stage) prepare() error {
+	// Unlike fs.WalkDir, this accepts names that are not UTF-8.
+	err := filepath.WalkDir(filepath.Join(s.root.Name(), s.name), func(name string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() || e.Type().IsRegular() {
+			return err
+		}
+		if name, err = filepath.Rel(s.root.Name(), name); err != nil {
+			return err
+		}
+		return s.root.Remove(name)
+	})
+	if err != nil {
+		return err
+	}
+	// Neither git nor --sync must pick up what an interrupted fetch leaves.
+	return s.writeFile(gitignore, []byte("*\n"), 0o600)
+}
+
+// writeFile creates a file at the top of the stage. It never writes to an existing one, which could
+// be a hard link.
+func (s *stage) writeFile(name string, data []byte, mode fs.FileMode) error {
+	name = path.Join(s.name, name)
+	if err := s.root.RemoveAll(name); err != nil {
+		return err
+	}
+	return s.root.WriteFile(name, data, mode)
 }
 
 // makeRealDirectory creates a directory, unless it exists. A link to one is an error.

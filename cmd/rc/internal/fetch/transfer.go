@@ -102,7 +102,10 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	if t.members != nil {
 		t.failed = cmp.Or(t.failed, t.placeTable())
 	} else if mirror.Exists(t.origin.Dir) { // other jobs of the project have --mirror
-		return mirror.Update(ctx, t.origin.Dir, t.Note, t.recordPlain)
+		err := mirror.Update(ctx, t.origin.Dir, t.Note, t.recordPlain)
+		if !errors.Is(err, mirror.ErrUntrusted) { // this fetch does not need the record
+			return err
+		}
 	}
 	return nil
 }
@@ -295,7 +298,7 @@ func lacksLinks(err error) bool {
 }
 
 func (t *transfer) stageLink(r *result, staged string) error {
-	_ = t.to.root.Remove(staged) // of an interrupted fetch
+	_ = t.to.root.RemoveAll(staged) // of an interrupted fetch
 	if err := t.to.root.Symlink(filepath.FromSlash(r.Target), staged); err != nil {
 		return err
 	}
@@ -313,7 +316,7 @@ func (t *transfer) placeTable() error {
 		return err
 	}
 	r, staged := &result{File: files.File{JobID: t.id, Path: membersFile}, name: membersFile}, t.stage.of("", membersFile)
-	if err := t.to.root.WriteFile(staged, table.Bytes(), fs.FileMode(0o666)); err != nil {
+	if err := t.stage.writeFile(membersFile, table.Bytes(), fs.FileMode(0o666)); err != nil {
 		return err
 	}
 	local, err := t.to.place(r, staged)

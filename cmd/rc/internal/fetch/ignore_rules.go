@@ -1,0 +1,88 @@
+package fetch
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"rcd/internal/worktree"
+)
+
+// This file keeps a job's results from making later submissions send files that the user ignores.
+
+const gitignore = ".gitignore"
+
+// harmlessNegations only keep a placeholder in an otherwise ignored directory.
+var harmlessNegations = []string{"!.gitignore", "!/.gitignore", "!.gitkeep", "!/.gitkeep"}
+
+// isGitignore reports whether any file system treats a path as a .gitignore file.
+func isGitignore(name string) bool { return spelling(path.Base(name)) == gitignore }
+
+// weakensGitignore reports whether moving a staged entry to local could stop a file from being
+// ignored. That includes files that the user creates later, so only the patterns are compared.
+func (d *destination) weakensGitignore(staged, local string) bool {
+	if path.Base(local) != gitignore {
+		return isGitignore(local)
+	}
+	var before []string
+	after, ok := d.readPatterns(staged)
+	if ok && d.exists(local) {
+		before, ok = d.readPatterns(local)
+	}
+	onlyAppends := ok && len(after) >= len(before) && slices.Equal(after[:len(before)], before)
+	if !onlyAppends {
+		return true
+	}
+	return slices.ContainsFunc(after[len(before):], func(line string) bool {
+		return strings.Contains(line, "!") && !slices.Contains(harmlessNegations, line)
+	})
+}
+
+// readPatterns returns the lines of an ignore file, without comments and empty lines. ok is false if
+// git and rc might not both read it that way, for example because it is a symlink or UTF-16.
+func (d *destination) readPatterns(name string) (lines []string, ok bool) {
+	info, err := d.root.Lstat(name)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > worktree.MaxIgnoreFile {
+		return nil, false
+	}
+	data, err := d.root.ReadFile(name)
+	if err != nil || !utf8.Valid(data) || slices.Contains(data, 0) {
+		return nil, false
+	}
+	lines = strings.Split(strings.TrimPrefix(string(data), "\ufeff"), "\n")
+	return slices.DeleteFunc(lines, func(line string) bool { return line == "" || line[0] == '#' }), true
+}
+
+// suppliesRules reports whether an existing file selects what is sent although its name does not show
+// that, like a .dockerignore to which .rcignore links. The first call lists the project.
+func (d *destination) suppliesRules(local string) bool {
+	info, err := os.Stat(d.absolute(local))
+	if err != nil {
+		return false
+	}
+	sources, err := d.ruleSources()
+	return err != nil || slices.ContainsFunc(sources, func(source fs.FileInfo) bool { return os.SameFile(source, info) })
+}
+
+// protectsFiles reports whether deleting an output could stop other files from being ignored.
+func (d *destination) protectsFiles(name string) bool {
+	if !isGitignore(name) {
+		return isReserved(path.Base(name))
+	}
+	entries, err := os.ReadDir(d.absolute(path.Dir(name)))
+	return err != nil || len(entries) > 1
+}
+
+// compareRemovals sorts the contents of a directory first, then its .gitignore, then the directory.
+func compareRemovals(a, b string) int {
+	key := func(name string) string {
+		if isGitignore(name) {
+			name, _ = path.Split(name)
+		}
+		return name
+	}
+	return strings.Compare(key(b), key(a))
+}
