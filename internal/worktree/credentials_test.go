@@ -24,7 +24,7 @@ func TestCredentialsAreLeftOutAndNamed(t *testing.T) {
 		{name: "named by a variable", script: `mk a k.yaml`, env: "KUBECONFIG=k.yaml", want: "a", named: "k.yaml"},
 		{name: "a login that is tracked and added", script: `new; lines .rcignore '!*'; mk a my.yaml logins.yaml ssh/id_ecdsa; save`, env: "RC_CONFIG=my.yaml", want: "a ssh/", named: "my.yaml logins.yaml ssh/id_ecdsa"},
 		{name: "a login behind links", script: `mk a soft; mkdir ~/rc; ln -s "$PWD/soft" ~/rc/config.yaml; echo x > ~/rc/logins.yaml; ln ~/rc/logins.yaml hard`, want: "a", named: "soft hard"},
-		{name: "refresh tokens", script: `s=c/sign-in-0123456789abcdef.json; mk $s $s.lock $s.42.tmp sign-in-page.json; ln $s hard`, env: "RC_CONFIG=c/my.yaml", want: "c/ sign-in-page.json", named: "hard c/sign-in-0123456789abcdef.json"},
+		{name: "refresh tokens", script: `s=c/sign-in-0123456789abcdef.json; mk $s $s.lock $s.42.tmp sign-in-fedcba9876543210.json sign-in-page.json; ln $s hard`, env: "RC_CONFIG=c/my.yaml", want: "c/ sign-in-page.json", named: "hard c/sign-in-0123456789abcdef.json"},
 		{name: "copies of a login", script: `mk a.1.tmp my.yaml.1.tmp logins.yaml.23.tmp logins.yaml~ logins.yaml.bak .my.yaml.swp ssh/id_ecdsa.4.tmp`, env: "RC_CONFIG=my.yaml", want: "a.1.tmp ssh/", named: "logins.yaml.23.tmp"},
 		{name: "the data of rcd", script: `mk credentials.json d/credentials.json d/admin-key.json`, env: "RCD_DATA=d", want: "credentials.json d/", named: "d/admin-key.json"},
 		{name: "among many notes", script: `mk .netrc; for i in $(seq 30); do mkfifo p$i; done`, named: ".netrc"},
