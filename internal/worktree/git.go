@@ -207,6 +207,12 @@ func hasGit(dir string) bool {
 	return err == nil
 }
 
+// inWorkTree reports whether an absolute directory or one of its parents has a .git.
+func inWorkTree(dir string) bool {
+	parent := filepath.Dir(dir)
+	return hasGit(dir) || parent != dir && inWorkTree(parent)
+}
+
 // checkNotEmbedded returns an error if git would find a bare repository on the way from dir up to
 // the top of its work tree. A job or a clone can create one from ordinary files, and its index and
 // configuration would then decide which files count as tracked or ignored.

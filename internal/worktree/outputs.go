@@ -31,6 +31,9 @@ func (w *walker) isRecord(c *child) bool {
 // TracksRecord reports whether git tracks RecordFile in dir, or RecordDir as a submodule. It ignores
 // case, as some file systems do. It returns false if git cannot read a repository there.
 func TracksRecord(ctx context.Context, dir string) (bool, error) {
+	if full, err := absolute(dir); err != nil || !inWorkTree(full) {
+		return false, err
+	}
 	names, _ := runGit(ctx, dir, "ls-files", "-z", "--", ":(icase)"+RecordDir)
 	for name := range strings.SplitSeq(names, "\x00") {
 		if strings.EqualFold(name, RecordFile) || strings.EqualFold(name, RecordDir) {
