@@ -16,5 +16,6 @@
 // Start with stored_test.go. write_test.go defines what the data contains, unfinished_test.go the jobs
 // that need feature level 3, pipeline_test.go the jobs and services that need level 4, team_test.go
 // the groups, hard limits, served results and journal of level 5, and project_test.go the environments
-// and records of fetches of level 6.
+// and records of fetches of level 6. For level 7, sign_in_test.go adds issuers, people and their saved
+// logins, and mirror_test.go a project's .rc directory.
 package stored

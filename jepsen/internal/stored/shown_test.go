@@ -46,6 +46,8 @@ type shown struct {
 	Teams      []team       `json:"teams,omitempty"`      // from feature level 5 on
 	Journal    string       `json:"journal,omitempty"`    // the response to journalPath, from feature level 5 on
 	Projects   []project    `json:"projects,omitempty"`   // from feature level 6 on
+	Issuers    []issuer     `json:"issuers,omitempty"`    // from feature level 7 on
+	Mirrors    []mirrored   `json:"mirrors,omitempty"`    // from feature level 7 on
 }
 
 type exchange struct {
@@ -76,6 +78,8 @@ var notStored = []string{
 	"to", "capacity_seconds", "rows[0].device_seconds", "total.device_seconds",
 	// Each start adds entries to the log, and signs the certificate for the same pin again.
 	"next_index", "certificate",
+	// A sign-in link contains the current addresses of the controllers.
+	"link",
 }
 
 // compare requires each value in the JSON documents of old at the same place in those of current, which may have

@@ -58,9 +58,9 @@ func newSite(t *testing.T, bin e2e.Binaries, dir string) *site {
 	for i, id := range controllers {
 		s.listen[id], s.plain[id] = free[2*i], free[2*i+1]
 	}
-	// The PATH has only what jobs need, so that agents find no container engine.
+	// The PATH has only what jobs and rc need, so that agents find no container engine.
 	must(t, os.Mkdir(s.path("path"), 0o700))
-	for _, name := range []string{"sh", "sleep"} {
+	for _, name := range []string{"sh", "sleep", "mkdir", "rm", "git"} {
 		program, err := exec.LookPath(name)
 		must(t, err)
 		must(t, os.Symlink(program, s.path("path", name)))

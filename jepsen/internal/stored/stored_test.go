@@ -27,18 +27,13 @@ import (
 
 var write = flag.String("stored.write", "", "write the data of this commit with its own programs, and then test it")
 
+// TestStoredDataOpensWhole opens the data of the newest release, or of the commit in -stored.write.
 func TestStoredDataOpensWhole(t *testing.T) {
 	if programs := os.Getenv(programsVariable); programs != "" {
 		writeArchive(t, *write, programs)
 		return
 	}
-	commits, err := base.Released()
-	must(t, err)
-	oldest, err := base.Oldest()
-	must(t, err)
-	if !slices.Contains(commits, oldest) {
-		commits = append(commits, oldest)
-	}
+	commits := storedCommits(t)
 	if *write != "" {
 		i := slices.IndexFunc(commits, func(commit string) bool { return strings.HasPrefix(commit, *write) })
 		if i < 0 {
@@ -49,6 +44,24 @@ func TestStoredDataOpensWhole(t *testing.T) {
 		must(t, isolate(programs, "-test.run=^"+t.Name()+"$", "-stored.write="+commits[i]))
 		commits = commits[i : i+1]
 	}
+	testArchives(t, commits[len(commits)-1:])
+}
+
+func TestStoredDataOfOlderReleasesOpensWhole(t *testing.T) {
+	commits := storedCommits(t)
+	testArchives(t, commits[:len(commits)-1])
+}
+
+// storedCommits returns the base and the released commits, oldest first.
+func storedCommits(t *testing.T) []string {
+	oldest, err := base.Oldest()
+	must(t, err)
+	released, err := base.Released()
+	must(t, err)
+	return append([]string{oldest}, released...)
+}
+
+func testArchives(t *testing.T, commits []string) {
 	bin := currentPrograms(t)
 	for _, commit := range commits {
 		for name, test := range map[string]func(*opened){
@@ -124,6 +137,10 @@ func (o *opened) testControllers() {
 			case strings.HasPrefix(path, "/v1/audit") && o.asked != "c2": // each controller has its own part of the log
 			case path == "/v1/members": // upgraded controllers report again
 				compare(o.t, o.asked+": "+path, old, o.get(path), "supports", "build", "since", "feature_level")
+			case path == "/v1/tokens":
+				compare(o.t, o.asked+": "+path, o.withoutSignIns(old), o.withoutSignIns(o.get(path)), "last_used")
+			case path == "/v1/people":
+				o.comparePeople(old)
 			default:
 				compare(o.t, o.asked+": "+path, old, o.get(path))
 			}
@@ -259,6 +276,7 @@ func (o *opened) testAgent() {
 	}
 	o.useTeams()
 	o.useProjects()
+	o.useMirrors()
 	o.runNewJob("box:gpu0")
 	if log := o.log(agentDir); strings.Contains(log, "level=ERROR") {
 		o.t.Errorf("the agent has logged an error:\n%s", log)
@@ -333,6 +351,8 @@ func (o *opened) testBackup() {
 		case path == "/v1/members" || strings.HasPrefix(path, "/v1/audit"): // they belong to the new cluster
 		case path == "/v1/tokens":
 			o.compareLastingTokens(decode[[]wire.Token](o.t, old))
+		case path == "/v1/people":
+			o.comparePeople(old)
 		case expired && (strings.HasPrefix(path, "/v1/jobs") || strings.HasSuffix(path, "/describe")): // undoDeletion still restores them
 		case strings.HasPrefix(path, "/v1/services/"): // a restore stops a service without a running job
 			current := o.get(path)
@@ -356,7 +376,11 @@ func (o *opened) testBackup() {
 func (o *opened) compareLastingTokens(old []wire.Token) {
 	current := read[[]wire.Token](o.site, "/v1/tokens")
 	for _, token := range old {
-		if token.ExpiresAt == nil && !slices.Contains(current, token) {
+		same := func(other wire.Token) bool {
+			other.LastUsed = min(other.LastUsed, token.LastUsed) // this test may have used it since
+			return other == token
+		}
+		if token.ExpiresAt == nil && !slices.ContainsFunc(current, same) {
 			o.t.Errorf("the token %+v is missing in %+v", token, current)
 		}
 	}
@@ -371,4 +395,5 @@ func (o *opened) testLogin() {
 	}
 	o.ann("kill", o.old.Jobs.Queued) // only its owner may
 	o.waitJob(o.old.Jobs.Queued, "killed")
+	o.useSignIns()
 }

@@ -42,6 +42,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	must(t, err)
 	w := &writer{site: newSite(t, enterMachine(t, programs), storedDir), shown: shown{Written: time.Now().UTC()}}
 	w.listen = storedAddresses
+	provider := startProvider(t)
 
 	w.found()
 	w.configure("1h")
@@ -51,6 +52,8 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.leavePipeline("snapshot")
 	w.leaveTeam("snapshot")
 	w.leaveProject("snapshot")
+	w.leaveMirror("snapshot")
+	w.leaveIssuer(provider, "snapshot")
 	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
 	// A controller writes a snapshot after 8,192 entries. Those that join afterwards have no earlier ones.
 	w.fillLog("a snapshot", 8200, func() bool { return w.status().LastSnapshot > 0 })
@@ -61,6 +64,8 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.leavePipeline("log")
 	w.leaveTeam("log")
 	w.leaveProject("log")
+	w.leaveMirror("log")
+	w.leaveIssuer(provider, "log")
 	w.admin("drain", "spare", "--reason", "new disks", "--deadline", "2h", "--detach")
 	w.leaveUnfinished("log", "box:gpu7", "box:gpu8")
 	w.leaveWork()
@@ -79,6 +84,9 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.showStopped()
 	// The shims of running jobs are not stopped, so their files are as after a power cut.
 	files := readFiles(t, w.dir, append([]string{agentDir, loginDir, backupFile}, controllers...)...)
+	if len(w.Issuers) > 0 {
+		files = append(files, readFiles(t, w.dir, peopleDir)...)
+	}
 	w.showWebhooks()
 
 	text, err := json.MarshalIndent(w.shown, "", " ")
@@ -278,6 +286,9 @@ func (w *writer) showRunning() {
 	}
 	if len(w.Teams) > 0 {
 		paths = append(paths, "/v1/groups")
+	}
+	if len(w.Issuers) > 0 {
+		paths = append(paths, "/v1/issuers", "/v1/people")
 	}
 	w.API = map[string]string{}
 	for _, path := range paths {
