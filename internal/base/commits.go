@@ -32,16 +32,19 @@ func Released() ([]string, error) {
 	return commits, err
 }
 
-// Latest returns the last commit of Released.
-func Latest() (string, error) {
+// recentReleases is the number of releases whose programs CI mixes with the current ones.
+const recentReleases = 2
+
+// Recent returns the last commits of Released, oldest first.
+func Recent() ([]string, error) {
 	commits, err := Released()
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	return commits[len(commits)-1], nil
+	return commits[max(0, len(commits)-recentReleases):], nil
 }
 
-// Earlier returns the base and each commit of Released but the last, oldest first.
+// Earlier returns the base and the released commits before Recent, oldest first.
 func Earlier() ([]string, error) {
 	oldest, err := Oldest()
 	if err != nil {
@@ -51,7 +54,7 @@ func Earlier() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append([]string{oldest}, commits[:len(commits)-1]...), nil
+	return append([]string{oldest}, commits[:max(0, len(commits)-recentReleases)]...), nil
 }
 
 // InterfacesOnly returns the commits in scripts/released of which only the commands, the API and package

@@ -31,6 +31,9 @@ const lastWithoutSetup = "6f61377a3515684b4beeb20b8e219bbf71e149bc"
 // lastOfLevel6 is the last released commit below feature level 7.
 const lastOfLevel6 = "97368f83bc93e4b308b141521555353fc32fbf31"
 
+// lastOfLevel7 is the last released commit below feature level 8.
+const lastOfLevel7 = "6a4482d3ffdb5dfc9815548a7a7c653978c8d8c5"
+
 // upgrade is a cluster of one of these commits, whose operator follows docs/operate/maintenance.md.
 type upgrade struct {
 	*versions
@@ -103,7 +106,7 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.sameTables("at the end")
 		u.checkNoCrash()
 		u.returnByBackup(backup)
-	}, lastWithoutResults, lastWithoutServing, lastWithoutSetup, lastOfLevel6)
+	}, lastWithoutResults, lastWithoutServing, lastWithoutSetup, lastOfLevel6, lastOfLevel7)
 }
 
 func startUpgrade(t *testing.T, old Binaries) *upgrade {
@@ -368,7 +371,7 @@ func (u *upgrade) wantRefusals() {
 	u.before.MustRC("wait", job)
 	var refused [][]string
 	switch {
-	case u.hadSetup(): // no option needs level 7
+	case u.hadSetup(): // no option is refused at level 6 or above
 	case u.hadServing():
 		setup := []string{"--sync", filepath.Dir(table), "--setup", "echo built >>" + u.shared + "/starts"}
 		refused = [][]string{

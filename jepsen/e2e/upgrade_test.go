@@ -35,16 +35,16 @@ func withCommits(t *testing.T, test func(t *testing.T, old Binaries), commits ..
 	}
 }
 
-// withLatest runs a test with the programs of the last commit in scripts/released.
-func withLatest(t *testing.T, test func(t *testing.T, old Binaries)) {
-	commit, err := base.Latest()
+// withRecent runs a test with the programs of the last two commits in scripts/released.
+func withRecent(t *testing.T, test func(t *testing.T, old Binaries)) {
+	commits, err := base.Recent()
 	if err != nil {
 		t.Fatal(err)
 	}
-	withCommits(t, test, commit)
+	withCommits(t, test, commits...)
 }
 
-// withEarlier runs a test with the programs of scripts/compat-base, and of each released commit before the last.
+// withEarlier runs a test with the programs of scripts/compat-base, and of each released commit before the last two.
 func withEarlier(t *testing.T, test func(t *testing.T, old Binaries)) {
 	commits, err := base.Earlier()
 	if err != nil {
@@ -53,9 +53,9 @@ func withEarlier(t *testing.T, test func(t *testing.T, old Binaries)) {
 	withCommits(t, test, commits...)
 }
 
-func TestVersionsWorkTogether(t *testing.T) { withLatest(t, mixVersions) }
+func TestVersionsWorkTogether(t *testing.T) { withRecent(t, mixVersions) }
 
-func TestAnAgentStartsJobsWithTheInstalledProgram(t *testing.T) { withLatest(t, mixAgentAndShims) }
+func TestAnAgentStartsJobsWithTheInstalledProgram(t *testing.T) { withRecent(t, mixAgentAndShims) }
 
 func TestEarlierBuildsWorkWithThisOne(t *testing.T) { withEarlier(t, mixVersions) }
 

@@ -217,11 +217,10 @@ func (w workspace) buildRelease(ctx context.Context) error {
 // buildOldCommits fills the cache of package base.
 func buildOldCommits(t tier) error {
 	defer showProgress(func() string { return "the programs of older versions" })()
-	latest, err := base.Latest()
+	commits, err := base.Recent()
 	if err != nil {
 		return err
 	}
-	commits := []string{latest}
 	if t == long {
 		earlier, err := base.Earlier()
 		if err != nil {
