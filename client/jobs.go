@@ -354,7 +354,7 @@ func (c *Client) KillWith(ctx context.Context, id string, o KillOptions) error {
 func (c *Client) sendKill(o KillOptions, send func(wire.KillRequest) error) error {
 	in := wire.KillRequest{Submitter: cmp.Or(o.Submitter, c.submitter), Reason: o.Reason, Interrupt: o.Interrupt}
 	err := send(in)
-	if refused, ok := errors.AsType[*APIError](err); ok && in.Interrupt && refused.Status == http.StatusBadRequest {
+	if refused, ok := errors.AsType[*APIError](err); ok && in.Interrupt && refused.Code == wire.CodeBadRequest {
 		in.Interrupt = false
 		return send(in)
 	}

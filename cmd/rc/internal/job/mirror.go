@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -149,21 +148,12 @@ func mayHaveResults(j *wire.Job) bool {
 	return describe.LastHosts(j) != nil && j.Work != nil && !j.Work.Gone()
 }
 
-// submitMirrored is submit with the mirror of the stored files, if they have one and the controllers know that field.
+// submitMirrored submits the job with the mirror of the stored files, if they have one.
 func (r *Tracker) submitMirrored(o client.SubmitOptions) error {
-	if r.outgoing == nil || r.Copies {
-		return r.submit(o)
+	if r.outgoing != nil && !r.Copies {
+		o.Mirror = &r.outgoing.Mirror
 	}
-	mirrored := o
-	mirrored.Mirror = &r.outgoing.Mirror
-	err := r.submit(mirrored)
-	if refused, ok := errors.AsType[*client.APIError](err); !ok || refused.Status != http.StatusBadRequest {
-		return err
-	}
-	if err = r.submit(o); err == nil {
-		r.emit(Warning{Text: "the controllers do not support --mirror yet; " + otherPath})
-	}
-	return err
+	return r.submitWithFallback(o)
 }
 
 // recordMirror adds the submitted job to the record of its project.

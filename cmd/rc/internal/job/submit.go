@@ -95,7 +95,7 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 	if r.Files != "" {
 		return r.submitWithFiles(o)
 	}
-	return r.submit(o)
+	return r.submitWithFallback(o)
 }
 
 func (r *Tracker) submit(o client.SubmitOptions) error {
