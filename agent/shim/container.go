@@ -135,7 +135,9 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	p := s.program()
 	p.Image, p.Dir, p.Mounts, p.Env, p.Resources = image.ID, in.dir, mounts, f.Env, s.placeContainer(ctx, c)
 	if f.Project != nil {
-		if err := f.addProject(&p, in); err != nil {
+		point, err := f.addProject(&p, in)
+		s.mount.Store(point)
+		if err != nil {
 			_, _ = io.WriteString(output, f.pathNotice(err))
 		}
 		mounts = p.Mounts

@@ -35,7 +35,7 @@ func (s Spec) samePath() samepath.Plan {
 	if s.Environment != nil {
 		needed[s.Environment.Plan.Store] = "its environment"
 	}
-	return samepath.Plan{Directory: s.Directory, Path: s.Project.Path, Needed: needed}
+	return samepath.Plan{Directory: s.Directory, Path: s.Project.Path, Needed: needed, AsAccount: s.User.Do}
 }
 
 // inDirectory returns where the shim finds a path of the job.
@@ -76,7 +76,8 @@ func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.Pro
 			plan.Needed[filepath.Join(dir, "python")] = "the active environment"
 		}
 	}
-	pid, err := plan.Start(samepath.Helper{Program: spec.Project.Program, Env: s.order.marks(), Fork: s.fork}, path, argv, attr)
+	pid, mount, err := plan.Start(samepath.Helper{Program: spec.Project.Program, Env: s.order.marks(), Fork: s.fork}, path, argv, attr)
+	s.mount.Store(mount)
 	if !errors.As(err, new(samepath.RefusedError)) || over() {
 		return pid, err
 	}
@@ -85,8 +86,8 @@ func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.Pro
 }
 
 // addProject gives a container the job's directory at the path of its project. The caller closes the last mount,
-// unless there is an error.
-func (s Spec) addProject(p *container.Program, in *setting) error {
+// unless there is an error. It also closes point, which is nil unless there is a mount point on the host.
+func (s Spec) addProject(p *container.Program, in *setting) (point *samepath.Mount, err error) {
 	plan := s.samePath()
 	for _, m := range p.Mounts {
 		plan.Needed[m.Target] = m.Target
@@ -100,37 +101,29 @@ func (s Spec) addProject(p *container.Program, in *setting) error {
 		}
 	}
 	if err := plan.Check(); err != nil {
-		return err
+		return nil, err
 	}
-	var project container.Mount
-	err := s.User.Do(func() (err error) {
-		for _, m := range p.Mounts {
-			if err := makeMountPoint(plan.Path, m); err != nil {
-				return err
-			}
+	var project, above container.Mount
+	for _, m := range p.Mounts {
+		if samepath.Within(plan.Path, m.Target) && (above.Dir == nil || samepath.Within(above.Target, m.Target)) {
+			above = m // the outermost, because the others are mounted into it
 		}
-		project, err = openMount(s.Directory, false)
+	}
+	if above.Dir != nil {
+		plan.RemoveLeftovers()
+	}
+	err = s.User.Do(func() (err error) {
+		if project, err = openMount(s.Directory, false); err == nil && above.Dir != nil {
+			point, err = plan.MountPointBelow(above.Path(), above.Target)
+		}
 		return err
 	})
 	if err != nil {
-		return err
+		_ = project.Dir.Close() // may be nil
+		return nil, err
 	}
 	project.Target, project.Moved = plan.Path, true
 	p.Mounts, p.Dir = append(slices.Clip(p.Mounts), project), samepath.Moved(p.Dir, s.Directory, plan.Path)
 	p.Env[hostenv.MirrorEnv] = plan.Path
-	return nil
-}
-
-// makeMountPoint creates a path if it is below a mount. The engine would do that as root.
-func makeMountPoint(path string, m container.Mount) error {
-	if !samepath.Within(path, m.Target) {
-		return nil
-	}
-	if err := os.MkdirAll(path, 0o777); err != nil {
-		return err
-	}
-	if resolved, _ := filepath.EvalSymlinks(path); resolved != samepath.Moved(path, m.Target, m.Path()) {
-		return errors.New("that leads through a link on the host")
-	}
-	return nil
+	return point, nil
 }

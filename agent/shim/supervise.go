@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/agent/internal/samepath"
 	"rcd/agent/proc"
 	"rcd/agent/spool"
 	"rcd/internal/defect"
@@ -64,6 +65,8 @@ type supervisor struct {
 	containerStarted time.Time
 	setting          *setting  // of its container; nil until that exists
 	stopFile         *stopFile // nil if the job has none
+	// mount is the project mount until watchMount takes it. A launch that has timed out may still set it.
+	mount atomic.Pointer[samepath.Mount]
 	// mayHaveForked: launchJob was called, which decides whether garbage is collected.
 	mayHaveForked bool
 	// terminated: the shim has received SIGTERM during a shutdown of the host, like all processes.
@@ -166,6 +169,7 @@ func (s *supervisor) supervise(started func()) Result {
 	}
 	job, failed := start()
 	if failed != nil {
+		s.releaseMount()
 		_ = writer.Close()
 		if from := s.order.Spec.OutputStart; uint64(writer.Length()) > from {
 			failed.setOutput(s.dir, from, writer.Length(), writer.Digest())
@@ -173,6 +177,7 @@ func (s *supervisor) supervise(started func()) Result {
 		return *failed
 	}
 	_ = proc.SetOOMScore(0, oomScore)
+	finishMount := s.watchMount(job.id)
 	p.start(job.streams)
 	if s.attached != nil {
 		s.attached.feeder.start(job.stdin)
@@ -185,6 +190,7 @@ func (s *supervisor) supervise(started func()) Result {
 	result := s.watch(job.id, p, started)
 	job.hangUp()
 	p.finish()
+	finishMount(writer)
 	s.adviseOnContainer(writer, result)
 	s.writeLastLine(result)
 	if err := closeOutput(s.dir, writer); err != nil {

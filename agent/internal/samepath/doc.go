@@ -1,9 +1,14 @@
-// Package samepath shows the directory of a job with --mirror at the path that its project has on the
+// Package samepath mounts the directory of a --mirror job at the path that its project has on the
 // submitter's machine.
 //
-// The submitter chooses that path, so no code with the agent's rights may resolve it. A helper process does.
-// It has the job's account, a mount namespace of its own and the right to mount, but none of the job's variables.
-// It then gives up that right and all means to gain others, and replaces itself with the job's program.
+// The submitter chooses that path, so it is never resolved with the agent's permissions. A helper
+// process mounts it. The helper runs as the job's account in a new mount namespace, without the job's
+// environment variables. It then drops its privileges and executes the job's program.
 //
-// Start with Plan.Start in start.go. mount.go runs in the helper, and rules.go has the paths that are refused.
+// Linux lets processes outside a namespace rename or delete its mount points. To keep other users
+// from doing so, the helper covers each directory in which they could (exposure.go, mount.go). The
+// account itself still can, so the shim watches the path and remounts it (watch.go, remount.go).
+//
+// Start with Plan.Start in start.go. rules.go lists the refused paths, and mountpoint.go creates and
+// removes mount points on the host.
 package samepath

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,74 +15,110 @@ import (
 // maxSiblings limits the entries of a directory that is covered. Each takes a mount, and about 0.1 ms.
 const maxSiblings = 5000
 
-// mount shows the directory at its path, in the mount namespace of this process.
-func (p Plan) mount() error {
-	p = p.existing()
-	if err := p.Check(); err != nil {
-		return err
-	}
-	parent, rest, err := resolve(p.Path)
-	if err != nil {
-		return err
-	}
-	p.Path = filepath.Join(parent, rest)
-	if err := p.Check(); err != nil {
+// coverBytes is the size of a cover's tmpfs, by which isCover recognizes it.
+const coverBytes = 1 << 20
+
+// tempDirs must stay writable, so they are never covered.
+var tempDirs = []string{"/tmp", "/var/tmp"}
+
+// mounter carries out a plan in the helper.
+type mounter struct {
+	Plan
+	owners   owners
+	claims   claims
+	readOnly []string // see Mount.ReadOnly
+}
+
+// mount shows the directory at its path, in the mount namespace of this thread.
+func (m *mounter) mount() error {
+	m.Plan = m.existing()
+	if err := m.Check(); err != nil {
 		return err
 	}
 	// Later mounts of the host arrive, and ours never leave.
 	if unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "") != nil {
 		return errNoRight
 	}
-	switch {
-	case rest == "":
-	case unix.Access(parent, unix.W_OK|unix.X_OK) == nil:
-		// A cover would be read-only. The mount point stays, because its removal would detach other jobs.
-		err = os.MkdirAll(p.Path, 0o777)
-	default:
-		err = p.cover(parent, rest)
+	point, err := walk("", m.Path, m.secure)
+	if err != nil {
+		return err
+	}
+	if err := m.checkAt(point); err != nil {
+		return err
+	}
+	m.unbind(point)
+	return bind(m.Directory, point)
+}
+
+// checkAt is Check for the place to which symbolic links lead.
+func (p Plan) checkAt(path string) error {
+	p.Path = path
+	return p.Check()
+}
+
+// secure ensures that an entry of the path exists, and that no other user can replace it.
+func (m *mounter) secure(entry, rest string) error {
+	if _, err := os.Lstat(entry); err != nil {
+		if err := m.checkAt(filepath.Join(entry, rest)); err != nil {
+			return err
+		}
+	}
+	err := m.claims.claimUnexposed(entry, m.owners)
+	// ENOENT occurs in a directory that a cover still shows after its deletion on the host.
+	cannotCreate := errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) || errors.Is(err, unix.ENOENT)
+	if cannotCreate || errors.Is(err, errExposed) {
+		if dir := filepath.Dir(entry); unix.Access(dir, unix.W_OK|unix.X_OK) == nil {
+			if m.needsWritableParent(entry) {
+				return err
+			}
+			m.readOnly = append(m.readOnly, dir)
+		}
+		err = m.cover(entry, rest)
 	}
 	if err != nil {
 		return err
 	}
-	return bind(p.Directory, p.Path)
+	if info, err := os.Stat(entry); err != nil || !info.IsDir() {
+		return fmt.Errorf("%s is no directory on the host", entry)
+	}
+	return nil
+}
+
+// needsWritableParent reports whether the job is better off without its path than with a cover over
+// the entry's directory. A scratch directory is covered only to get past another job's mount point.
+func (p Plan) needsWritableParent(entry string) bool {
+	const scratch = fs.ModeSticky | 0o002
+	dir := filepath.Dir(entry)
+	if p.Needed[dir] != "" || slices.Contains(tempDirs, dir) {
+		return true
+	}
+	return modeOf(dir)&scratch == scratch && !isTemporary(entry)
 }
 
 func bind(from, to string) error {
 	return os.NewSyscallError("mount", unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, ""))
 }
 
-// resolve divides a path into the deepest directory that the account can find, without links, and the rest.
-func resolve(path string) (dir, rest string, err error) {
-	dir, rest = "/", path[1:]
-	for rest != "" {
-		name, below, _ := strings.Cut(rest, "/")
-		next := filepath.Join(dir, name)
-		if _, err := os.Lstat(next); err != nil {
-			break
-		}
-		if isPlanted(next) {
-			return "", "", fmt.Errorf("another account of the host could replace %s", next)
-		}
-		if dir, err = filepath.EvalSymlinks(next + "/."); err != nil {
-			return "", "", fmt.Errorf("%s is no directory on the host", next)
-		}
-		rest = below
-	}
-	return dir, rest, nil
+func isCover(dir string) bool {
+	var disk unix.Statfs_t
+	isTmpfs := unix.Statfs(dir, &disk) == nil && disk.Type == unix.TMPFS_MAGIC
+	return isTmpfs && disk.Flags&unix.ST_RDONLY != 0 && disk.Blocks*uint64(disk.Bsize) == coverBytes
 }
 
-// isPlanted reports whether another user has created an entry in a directory such as /tmp. That user could
-// remove the mount point, and give the job other files. The owner of the directory is trusted.
-func isPlanted(path string) bool {
-	var dir, entry unix.Stat_t
-	if unix.Stat(filepath.Dir(path), &dir) != nil || unix.Lstat(path, &entry) != nil {
-		return true
+// unbind removes a host directory from a cover, so that the next mount attaches to the cover itself.
+// Otherwise deleting the host directory would detach that mount.
+func (p Plan) unbind(dir string) {
+	own, _ := filepath.EvalSymlinks(p.Directory)
+	// An ancestor of the job's directory is still needed, and is never empty enough to be deleted.
+	if isCover(filepath.Dir(dir)) && !Within(own, dir) {
+		_ = unix.Unmount(dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) // fails for the cover's own directories
 	}
-	return dir.Mode&unix.S_IWOTH != 0 && !slices.Contains([]uint32{0, dir.Uid, uint32(os.Getuid())}, entry.Uid)
 }
 
-// cover replaces a directory by a read-only one with the same entries, and with the directories of rest.
-func (p Plan) cover(dir, rest string) error {
+// cover replaces the directory of an entry by a read-only one, in which the same entries are bind
+// mounts that nobody on the host can redirect. It adds the entry and rest if they are missing.
+func (p Plan) cover(entry, rest string) (err error) {
+	dir, next := filepath.Dir(entry), filepath.Base(entry)
 	entries, err := siblings(dir)
 	if err != nil {
 		return err
@@ -91,17 +126,30 @@ func (p Plan) cover(dir, rest string) error {
 	// The cover is built on the one directory that exists for sure, and that the account cannot replace. While it
 	// is unbindable, the mounts of the entries do not copy it.
 	stage := p.Directory
-	if err := unix.Mount("rc", stage, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=755,size=1m"); err != nil {
+	if err := unix.Mount("rc", stage, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, fmt.Sprint("mode=755,size=", coverBytes)); err != nil {
 		return errNoRight
 	}
-	if err := cmp.Or(unix.Mount("", stage, "", unix.MS_UNBINDABLE, ""), os.MkdirAll(filepath.Join(stage, rest), 0o755)); err != nil {
+	defer func() {
+		if err != nil { // after a failed remount, the job still uses this namespace
+			_ = unix.Unmount(stage, unix.MNT_DETACH)
+		}
+	}()
+	if err := unix.Mount("", stage, "", unix.MS_UNBINDABLE, ""); err != nil {
 		return err
 	}
 	for _, e := range entries {
 		name := e.Name()
+		if name == next && !leadsOn(entry, rest) {
+			continue
+		}
 		err := repeat(filepath.Join(dir, name), filepath.Join(stage, name), e.Type())
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.EACCES) {
 			return fmt.Errorf("that would hide %s: %w", filepath.Join(dir, name), err)
+		}
+	}
+	if _, err := os.Lstat(filepath.Join(stage, next)); err != nil {
+		if err := os.MkdirAll(filepath.Join(stage, next, filepath.Join("/", rest)), 0o755); err != nil {
+			return err
 		}
 	}
 	const readOnly = unix.MS_REMOUNT | unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV
@@ -109,9 +157,17 @@ func (p Plan) cover(dir, rest string) error {
 		return os.NewSyscallError("mount", err)
 	}
 	if dir != "/" {
+		p.unbind(dir)
 		return os.NewSyscallError("mount", unix.Mount(stage, dir, "", unix.MS_MOVE, ""))
 	}
 	return changeRoot(stage)
+}
+
+// leadsOn reports whether the path continues through the host's entry. A cover ignores anything else
+// of that name, so that other users cannot block the path with a file or redirect its last entry.
+func leadsOn(entry, rest string) bool {
+	info, err := os.Stat(entry)
+	return rest != "" && err == nil && info.IsDir()
 }
 
 // siblings returns the entries of a directory, or none if the account cannot enter it.
@@ -121,7 +177,7 @@ func siblings(dir string) ([]fs.DirEntry, error) {
 		return nil, fmt.Errorf("that would hide the automounter of %s", dir)
 	}
 	switch entries, err := os.ReadDir(dir); {
-	case unix.Access(dir, unix.X_OK) != nil:
+	case unix.Access(dir, unix.X_OK) != nil, errors.Is(err, fs.ErrNotExist):
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("that would hide the entries of %s, which its account cannot list", dir)

@@ -15,6 +15,8 @@ type Plan struct {
 	Path      string // as in model.Mirror
 	// Needed has the paths that must stay visible, and what each is, for a message.
 	Needed map[string]string
+	// AsAccount calls a function with the file permissions of the job's account.
+	AsAccount func(func() error) error
 }
 
 var (

@@ -1,11 +1,13 @@
 package samepath
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,7 +19,7 @@ var nobody = &syscall.Credential{Uid: 65534, Gid: 65534}
 
 func TestMain(m *testing.M) {
 	switch {
-	case len(os.Args) == 3 && os.Args[2] == Verb:
+	case len(os.Args) >= 3 && os.Args[2] == Verb:
 		os.Exit(Main())
 	case len(os.Args) == 4 && os.Args[1] == "agent":
 		runJob(os.Args[2], os.Args[3])
@@ -26,6 +28,11 @@ func TestMain(m *testing.M) {
 	}
 }
 
+// accountEnv is the user ID for the job of runJob. The default is nobody.
+const accountEnv = "RC_TEST_ACCOUNT"
+
+func asCaller(f func() error) error { return f() }
+
 // runJob stands for an agent whose working directory is the top of a host.
 func runJob(path, script string) {
 	top, _ := os.Getwd()
@@ -33,10 +40,23 @@ func runJob(path, script string) {
 	attr := &syscall.ProcAttr{Dir: plan.Directory, Env: []string{"T=" + top}, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{}}
 	if os.Getuid() == 0 {
 		attr.Sys.Credential = nobody
+		if uid, err := strconv.Atoi(os.Getenv(accountEnv)); err == nil {
+			attr.Sys.Credential = credential(uint32(uid))
+		}
 	}
-	pid, err := plan.Start(Helper{Program: top + "/rcd", Fork: syscall.ForkExec}, "/bin/sh", []string{"sh", "-ec", script}, attr)
+	plan.AsAccount = asCaller
+	pid, mount, err := plan.Start(Helper{Program: top + "/rcd", Fork: syscall.ForkExec}, "/bin/sh", []string{"sh", "-ec", script}, attr)
 	if err == nil {
-		_, err = syscall.Wait4(pid, nil, 0, nil)
+		defer mount.Close()
+		ctx, cancel := context.WithCancel(context.Background())
+		go func() {
+			defer cancel()
+			_, _ = syscall.Wait4(pid, nil, 0, nil)
+		}()
+		for err == nil && mount.AwaitLoss(ctx) {
+			err = mount.Remount(ctx)
+			fmt.Println("remount:", err)
+		}
 	}
 	if errors.As(err, new(RefusedError)) {
 		fmt.Println(err)
@@ -89,7 +109,7 @@ func TestAJobSeesOnlyWhatItsAccountCould(t *testing.T) {
 func startAs(t *testing.T, agent *syscall.Credential, top, path, script string) string {
 	t.Helper()
 	cmd := exec.Command(top+"/rcd", "agent", strings.ReplaceAll(path, "$T", top), script)
-	cmd.Dir, cmd.SysProcAttr = top, &syscall.SysProcAttr{Credential: agent}
+	cmd.Dir, cmd.SysProcAttr = top, &syscall.SysProcAttr{Credential: agent, Unshareflags: syscall.CLONE_NEWNS}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -35,12 +35,17 @@ type order struct {
 	Program   string            `cbor:"5,keyasint"`
 	Args      []string          `cbor:"6,keyasint"`
 	Env       []string          `cbor:"7,keyasint"`
+	Owners    owners            `cbor:"8,keyasint,omitempty"`
+	// Remount makes the helper join the namespace at namespaceFD, and start no program.
+	Remount bool `cbor:"9,keyasint,omitempty"`
 }
 
 // report is sent by the helper after the mounts, and again if the program cannot start.
+// A successful mount is followed by files: the namespace, its root, the mounted directory and the claims.
 type report struct {
-	Refusal []byte `cbor:"1,keyasint,omitempty"`
-	Errno   int    `cbor:"2,keyasint,omitempty"`
+	Refusal  []byte   `cbor:"1,keyasint,omitempty"`
+	Errno    int      `cbor:"2,keyasint,omitempty"`
+	ReadOnly []string `cbor:"3,keyasint,omitempty"`
 }
 
 // RefusedError means that no program has started, and that the job can still run in its own directory.
@@ -56,32 +61,41 @@ type Helper struct {
 }
 
 // Start is syscall.ForkExec for a program that sees the plan. The error can be a RefusedError.
-func (p Plan) Start(h Helper, program string, args []string, attr *syscall.ProcAttr) (int, error) {
-	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+// The caller closes the mount after the job has ended.
+func (p Plan) Start(h Helper, program string, args []string, attr *syscall.ProcAttr) (int, *Mount, error) {
+	p.RemoveLeftovers()
+	conn, theirs, err := socketPair()
 	if err != nil {
-		return 0, RefusedError{err}
+		return 0, nil, RefusedError{err}
 	}
-	conn := os.NewFile(uintptr(ends[0]), "helper")
 	defer func() { _ = conn.Close() }()
 	pid, err := h.Fork(h.Program, []string{h.Program, "shim", Verb}, &syscall.ProcAttr{
-		Dir: "/", Env: h.Env, Files: append(slices.Clip(attr.Files), uintptr(ends[1])), Sys: withNamespace(*attr.Sys),
+		Dir: "/", Env: h.Env, Files: append(slices.Clip(attr.Files), theirs.Fd()), Sys: withNamespace(*attr.Sys),
 	})
-	_ = unix.Close(ends[1])
+	closeAll(theirs)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOSPC) { // the latter with user.max_user_namespaces=0
-		return 0, RefusedError{errNoRight}
+		return 0, nil, RefusedError{errNoRight}
 	} else if err != nil {
-		return 0, RefusedError{fmt.Errorf("its account cannot start %s: %w", h.Program, err)}
+		return 0, nil, RefusedError{fmt.Errorf("its account cannot start %s: %w", h.Program, err)}
 	}
-	err = exchange(conn, order{
-		Directory: p.Directory, Path: p.Path, Needed: p.Needed, Args: args, Env: append(slices.Clip(attr.Env), hostenv.MirrorEnv+"="+p.Path),
+	m := &Mount{plan: p, path: p.Path, account: attr.Sys.Credential, env: h.Env}
+	err = m.request(conn, order{
+		Args: args, Env: append(slices.Clip(attr.Env), hostenv.MirrorEnv+"="+p.Path),
 		Cwd: Moved(attr.Dir, p.Directory, p.Path), Program: Moved(program, p.Directory, p.Path),
 	})
-	if err == nil {
-		return pid, nil
+	var failed report
+	switch {
+	case err != nil:
+		err = RefusedError{err}
+	case codec.ReadMessage(conn, &failed, maxOrder) == nil:
+		err = syscall.Errno(failed.Errno)
+	default:
+		return pid, m, nil
 	}
 	_ = conn.Close()                    // so that the helper ends
 	_, _ = unix.Wait4(pid, nil, 0, nil) // or else the shim reaps it later
-	return 0, err
+	m.Close()
+	return 0, nil, err
 }
 
 func withNamespace(sys syscall.SysProcAttr) *syscall.SysProcAttr {
@@ -95,46 +109,87 @@ func withNamespace(sys syscall.SysProcAttr) *syscall.SysProcAttr {
 	return &sys
 }
 
-// exchange returns nil if the program may have started.
-func exchange(conn io.ReadWriter, o order) error {
-	var mounted, failed report
+// request has a helper mount the plan, and takes over its files.
+func (m *Mount) request(conn *os.File, o order) error {
+	o.Directory, o.Path, o.Needed = m.plan.Directory, m.plan.Path, m.plan.Needed
+	if os.Getuid() != 0 {
+		o.Owners = ownersAlong(o.Path)
+	}
+	var mounted report
 	err := codec.WriteMessage(conn, o, maxOrder)
 	if err == nil {
 		err = codec.ReadMessage(conn, &mounted, maxOrder)
 	}
 	switch {
 	case err != nil:
-		return RefusedError{fmt.Errorf("the mount has failed: %w", err)}
+		return fmt.Errorf("the mount has failed: %w", err)
 	case mounted.Refusal != nil:
-		return RefusedError{errors.New(string(mounted.Refusal))}
-	case codec.ReadMessage(conn, &failed, maxOrder) == nil:
-		return syscall.Errno(failed.Errno)
+		return errors.New(string(mounted.Refusal))
 	}
-	return nil
+	files, err := receiveFiles(conn)
+	if err != nil || len(files) < 3 {
+		closeAll(files...)
+		return fmt.Errorf("the mount has failed: %w", cmp.Or(err, io.ErrUnexpectedEOF))
+	}
+	closeAll(m.namespace, m.root, m.target)
+	m.namespace, m.root, m.target = files[0], files[1], files[2]
+	m.claims = append(m.claims, files[3:]...)
+	m.ReadOnly = append(m.ReadOnly, mounted.ReadOnly...)
+	// The program starts only after this confirmation, so an error above cannot make it run twice.
+	return codec.WriteMessage(conn, report{}, maxOrder)
 }
 
-// Main is the helper. It returns only after a failure, with the exit code.
+// Main is the helper. It returns its exit code, unless it becomes the job's program.
 func Main() int {
 	runtime.LockOSThread() // each thread has its own privileges
+	if os.Args[len(os.Args)-1] == joinArg {
+		if restartInUserNamespace() != nil {
+			return 1
+		}
+		return 0
+	}
 	unix.CloseOnExec(orderFD)
 	conn := os.NewFile(orderFD, "shim")
 	var o order
 	if unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) != nil || codec.ReadMessage(conn, &o, maxOrder) != nil {
 		return 2
 	}
-	err := Plan{Directory: o.Directory, Path: o.Path, Needed: o.Needed}.mount()
-	if err == nil {
+	mounted, files, err := o.mount()
+	if err == nil && !o.Remount {
 		err = cmp.Or(os.Chdir(o.Cwd), dropPrivileges())
 	}
 	if err != nil {
 		_ = codec.WriteMessage(conn, report{Refusal: []byte(err.Error())}, maxOrder) // silence is a refusal too
 		return 1
 	}
-	if codec.WriteMessage(conn, report{}, maxOrder) == nil {
-		errno, _ := errors.AsType[syscall.Errno](syscall.Exec(o.Program, o.Args, o.Env))
-		_ = codec.WriteMessage(conn, report{Errno: int(errno)}, maxOrder) // or else the job has failed
+	sent := codec.WriteMessage(conn, mounted, maxOrder) == nil && sendFiles(conn, files) == nil
+	if !sent || codec.ReadMessage(conn, new(report), maxOrder) != nil {
+		return 1
 	}
+	if o.Remount {
+		return 0
+	}
+	errno, _ := errors.AsType[syscall.Errno](syscall.Exec(o.Program, o.Args, o.Env))
+	_ = codec.WriteMessage(conn, report{Errno: int(errno)}, maxOrder) // or else the job has failed
 	return 1
+}
+
+// mount carries out the order, and returns what the helper sends to the shim.
+func (o order) mount() (report, []*os.File, error) {
+	if o.Remount {
+		if err := joinMountNamespace(); err != nil {
+			return report{}, nil, err
+		}
+	}
+	m := mounter{Plan: Plan{Directory: o.Directory, Path: o.Path, Needed: o.Needed}, owners: o.Owners}
+	if err := m.mount(); err != nil {
+		return report{}, nil, err
+	}
+	namespace, errNamespace := os.Open("/proc/thread-self/ns/mnt")
+	root, errRoot := openPath("/")
+	target, errTarget := openPath(o.Directory)
+	files := append([]*os.File{namespace, root, target}, m.claims...)
+	return report{ReadOnly: m.readOnly}, files, cmp.Or(errNamespace, errRoot, errTarget)
 }
 
 // dropPrivileges applies to the next program of this thread. A setuid program must not trust these mounts.

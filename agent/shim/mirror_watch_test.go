@@ -1,0 +1,89 @@
+package shim
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	poll "rcd/internal/await"
+	"rcd/model"
+)
+
+// mirrored returns a job whose project path is in a new directory with the given mode.
+func mirrored(t *testing.T, mode os.FileMode, line string) (cfg Config, path string) {
+	t.Helper()
+	if os.Getuid() != 0 {
+		t.Skip("only root can mount: run the tests as root")
+	}
+	cfg, parent := job(t, line), t.TempDir()
+	if err := errors.Join(os.Chmod(parent, mode), os.Chmod(filepath.Dir(parent), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	path = filepath.Join(parent, "project")
+	cfg.Spec.Directory = t.TempDir()
+	cfg.Spec.Cwd = cfg.Spec.Directory
+	cfg.Spec.Project = &Project{Mirror: model.Mirror{Path: path}, Program: cfg.Exec}
+	return cfg, path
+}
+
+func wantFileAndMessage(t *testing.T, h *Handle, cfg Config, message string) {
+	t.Helper()
+	if _, err := os.Stat(filepath.Join(cfg.Spec.Directory, "saved")); err != nil {
+		t.Errorf("want the result in the job's directory: %v", err)
+	}
+	if all, _, _ := output(t, h); !strings.Contains(all, message) {
+		t.Errorf("got %q, want it to contain %q", all, message)
+	}
+}
+
+func TestAJobIsPausedAndRemountedWithoutItsAgent(t *testing.T) {
+	cfg, path := mirrored(t, 0o755, `echo ready; until [ -e go ]; do :; done; touch $RC_MIRROR/saved`)
+	h := start(t, cfg)
+	pid := awaitOutput(t, h, 6).Job.PID
+	letGo(h)
+	t.Cleanup(func() { adopt(t, cfg) })
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	poll.True(t, "the job is paused", func() bool {
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		return strings.Contains(string(stat), ") T ")
+	})
+	if err := errors.Join(os.WriteFile(cfg.Spec.Directory+"/go", nil, 0o644), os.MkdirAll(path, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	h = adopt(t, cfg)
+	wantEnd(t, await(t, h), model.EndExited, 0, "")
+	wantFileAndMessage(t, h, cfg, "was remounted")
+}
+
+func TestAJobThatCannotBeRemountedGetsItsGracePeriod(t *testing.T) {
+	cfg, path := mirrored(t, 0o755, `trap ': >saved; exit 0' TERM; echo ready; while :; do :; done`)
+	h := start(t, cfg)
+	awaitOutput(t, h, 6)
+	if err := errors.Join(os.Remove(path), os.WriteFile(path, nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	wantEnd(t, await(t, h), model.EndKilled, 0, killMountLost.Reason)
+	wantFileAndMessage(t, h, cfg, "could not be remounted")
+}
+
+func TestAFailedWriteToACoveredDirectoryIsExplained(t *testing.T) {
+	cfg, _ := mirrored(t, 0o777, `touch saved ../new`)
+	h := start(t, cfg)
+	wantEnd(t, await(t, h), model.EndExited, 1, "")
+	wantFileAndMessage(t, h, cfg, "--no-mirror")
+}
+
+func TestAJobLeavesNoMountPointInAStickyDirectory(t *testing.T) {
+	cfg, path := mirrored(t, os.ModeSticky|0o777, `touch saved; pwd`)
+	h := start(t, cfg)
+	wantEnd(t, await(t, h), model.EndExited, 0, "")
+	wantFileAndMessage(t, h, cfg, path+"\n")
+	if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("want no mount point: %v", err)
+	}
+}
