@@ -32,9 +32,10 @@ func (a *agent) prepareMirror(j *job, spec *shim.Spec, ordered *wire.StartJob) {
 	if m != nil && j.directory != "" {
 		spec.Project = &shim.Project{Mirror: *m, Offers: len(ordered.Results) == 0 && !ordered.NoResults && chosen[model.ArrayIDEnv] == ""}
 	} else if j.hold != 0 {
-		outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
+		outerDir := a.dirOf(key{j.hold, j.lease})
+		outer, err := shim.Load(outerDir)
 		if err == nil && outer.Project != nil && outer.Directory == j.directory {
-			spec.Project, chosen = &shim.Project{Mirror: outer.Project.Mirror, Inherited: true}, spec.Env
+			spec.Project, chosen = outer.Project.Inherit(outerDir), spec.Env
 		}
 	}
 	p := spec.Project

@@ -27,6 +27,17 @@ type Project struct {
 	Inherited bool `cbor:"4,keyasint,omitempty"`
 	// Offers: the next submit has the job's results, and nothing else stores them.
 	Offers bool `cbor:"5,keyasint,omitempty"`
+	// OuterMounted means that the outer job got its path, so an Inherited job must report a refusal itself.
+	OuterMounted bool `cbor:"6,keyasint,omitempty"`
+}
+
+// mountedName is an empty file in the shim's directory, which exists if the job got its path.
+const mountedName = "mounted"
+
+// Inherit returns the Project for a job inside the one whose shim has the directory dir.
+func (p Project) Inherit(dir string) *Project {
+	_, err := os.Stat(filepath.Join(dir, mountedName))
+	return &Project{Mirror: p.Mirror, Inherited: true, OuterMounted: err == nil}
 }
 
 // samePath returns the plan of a job with a Project, without what it needs only on the host or in a container.
@@ -48,7 +59,7 @@ func (s Spec) inDirectory(path string) string {
 
 // pathNotice returns the output for a job that cannot have its path.
 func (s Spec) pathNotice(why error) string {
-	if s.Project.Inherited {
+	if s.Project.Inherited && !s.Project.OuterMounted {
 		return ""
 	}
 	return "rc: " + oneLine(s.samePath().Notice(why)) + "\n"

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -19,10 +20,7 @@ import (
 const mountTimeout = 2 * time.Second
 
 // killMountLost omits the path, because all users can read a job's reason.
-var killMountLost = model.Kill{
-	Reason: "the project's path was replaced on the host and could not be remounted; fetch the results, then submit the job again",
-	Cause:  model.KillByHost,
-}
+var killMountLost = model.Kill{Reason: "its project path was replaced on the host", Cause: model.KillByHost}
 
 // watchMount keeps the job's directory mounted at the project's path. Call finish after the job's
 // output has ended: it releases the mount point and appends any warnings.
@@ -31,6 +29,7 @@ func (s *supervisor) watchMount(job proc.ID) (finish func(*spool.Writer)) {
 	if m == nil {
 		return func(*spool.Writer) {}
 	}
+	_ = os.WriteFile(filepath.Join(s.dir, mountedName), nil, 0o600) // only a notice depends on it
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan string, 1)
 	go func() {
@@ -71,7 +70,7 @@ func (s *supervisor) keepMounted(ctx context.Context, m *samepath.Mount, job pro
 	const advice = "check that path on the host for files that the job wrote in the meantime"
 	for m.AwaitLoss(ctx) {
 		if err := s.remountOrStop(ctx, m, job); err != nil {
-			return fmt.Sprintf("%s, and could not be remounted because %v; %s", replaced, err, advice)
+			return fmt.Sprintf("%s, and could not be remounted because %v; %s, fetch its results, and submit it again", replaced, err, advice)
 		}
 		warning = replaced + ", and was remounted; " + advice
 	}

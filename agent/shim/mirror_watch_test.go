@@ -15,17 +15,14 @@ import (
 // mirrored returns a job whose project path is in a new directory with the given mode.
 func mirrored(t *testing.T, mode os.FileMode, line string) (cfg Config, path string) {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("only root can mount: run the tests as root")
-	}
-	cfg, parent := job(t, line), t.TempDir()
-	if err := errors.Join(os.Chmod(parent, mode), os.Chmod(filepath.Dir(parent), 0o755)); err != nil {
+	cfg, parent := asUser(t, job(t, line)), t.TempDir()
+	user := cfg.Spec.User
+	if err := errors.Join(os.Chown(parent, int(user.UID), int(user.GID)), os.Chmod(parent, mode)); err != nil {
 		t.Fatal(err)
 	}
 	path = filepath.Join(parent, "project")
-	cfg.Spec.Directory = t.TempDir()
-	cfg.Spec.Cwd = cfg.Spec.Directory
-	cfg.Spec.Project = &Project{Mirror: model.Mirror{Path: path}, Program: cfg.Exec}
+	cfg.Spec.Directory = cfg.Spec.Cwd
+	cfg.Spec.Project = &Project{Mirror: model.Mirror{Path: path}, Program: "/proc/self/exe"}
 	return cfg, path
 }
 
@@ -86,4 +83,18 @@ func TestAJobLeavesNoMountPointInAStickyDirectory(t *testing.T) {
 	if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("want no mount point: %v", err)
 	}
+}
+
+func TestACommandInsideAJobReportsThatOnlyItLacksThePath(t *testing.T) {
+	outer, path := mirrored(t, 0o755, "true")
+	wantEnd(t, await(t, start(t, outer)), model.EndExited, 0, "")
+	if err := errors.Join(os.Remove(path), os.WriteFile(path, nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	inner, _ := mirrored(t, 0o755, "touch saved")
+	inner.Spec.Project = outer.Spec.Project.Inherit(outer.Dir)
+	inner.Spec.Project.Program = outer.Spec.Project.Program
+	h := start(t, inner)
+	wantEnd(t, await(t, h), model.EndExited, 0, "")
+	wantFileAndMessage(t, h, inner, "cannot run at "+path)
 }
