@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"rcd/internal/testing/tiers"
 )
 
 var whole = flag.Bool("api.whole", false, "-test.run selects all tests, so check that they cover the OpenAPI document")
@@ -20,7 +22,7 @@ var whole = flag.Bool("api.whole", false, "-test.run selects all tests, so check
 // TestMain checks, after a run of all tests, that they have covered the OpenAPI document: each
 // status and code of each operation, and a non-empty value of each response field.
 func TestMain(m *testing.M) {
-	code := m.Run()
+	code := tiers.Run(m)
 	if code == 0 && (*whole || everyTestRan()) {
 		if holes := produced.holes(theDocument()); len(holes) > 0 {
 			fmt.Printf("the OpenAPI document declares what no test of this package has seen:\n  %s\n", strings.Join(holes, "\n  "))

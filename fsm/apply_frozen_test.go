@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"compress/gzip"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -20,6 +21,8 @@ import (
 //	log TEST#N LEVEL           begins the log of a new cluster, which ends at this feature level
 //	INDEX TERM ENTRY DIGEST    an entry in hexadecimal, and the first 8 digits of the digest after it
 const frozenFolder = "testdata/frozen"
+
+var frozenStep = flag.Int("fsm.frozen-step", 1, "replay only every Nth frozen log")
 
 // frozenRelease is a file in frozenFolder.
 type frozenRelease struct {
@@ -48,12 +51,15 @@ func TestTheFrozenLogsOfEachReleaseGiveTheirDigests(t *testing.T) {
 			t.Parallel()
 			release := readFrozen(t, commit)
 			atItsLevel := 0
-			for _, l := range release.logs {
-				if err := l.replay(t); err != nil {
-					t.Errorf("log %s of level %d: %v", l.name, l.level, err)
-				}
+			for i, l := range release.logs {
 				if l.level == release.level {
 					atItsLevel++
+				}
+				if i%*frozenStep != 0 {
+					continue
+				}
+				if err := l.replay(t); err != nil {
+					t.Errorf("log %s of level %d: %v", l.name, l.level, err)
 				}
 			}
 			if atItsLevel < 100 { // each release has more stories and tests

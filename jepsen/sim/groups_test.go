@@ -14,7 +14,7 @@ var withGroups = Options{groups: true, served: true, services: true}
 // minGroups is the number of seeds from which on each of expectedGroups must have occurred.
 const minGroups = 300
 
-// expectedGroupsEarly must occur in the first seeds, which the quick tier runs.
+// expectedGroupsEarly must occur in the first seeds, which the full tier runs.
 var expectedGroupsEarly = []string{
 	"member on an own host", "guest on the host of a group", "submit refused for a group", "submit refused for a limit",
 	"foreign job continues", "limit reached", "job waits for a limit beside a free device",

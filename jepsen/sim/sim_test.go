@@ -65,7 +65,7 @@ var expected = []string{
 	"job cancelled by its parent", "order changed by turns", "job started with a note about a source", "job.enqueue source_gone",
 }
 
-// quickSeeds is the number of seeds that the quick tier runs. They must reach each case of expectedEarly.
+// quickSeeds is the number of seeds, from the first one, that must reach each case of expectedEarly.
 const quickSeeds = 100
 
 var expectedEarly = []string{
