@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -35,7 +36,7 @@ func (v *View) history(x *index[namedKey], name string) list {
 		if !ok {
 			number = 0
 		}
-		x.tree.Descend(namedKey{name, scheduler.Order{At: wholeArray, Number: atMost}}, func(k namedKey) bool {
+		sorted.SetTree(x.tree).Descend(namedKey{name, scheduler.Order{At: wholeArray, Number: atMost}}, func(k namedKey) bool {
 			if k.name != name || k.At != wholeArray {
 				return false
 			}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -117,7 +118,7 @@ func (v *View) lists(f *JobFilter) []list {
 }
 
 func (v *View) allJobs(atMost uint64) (number uint64, ok bool) {
-	v.jobs.tree.Descend(atMost, func(n uint64, _ any) bool {
+	sorted.MapTree(v.jobs.tree).Descend(atMost, func(n uint64, _ any) bool {
 		number, ok = n, true
 		return false
 	})
@@ -127,7 +128,7 @@ func (v *View) allJobs(atMost uint64) (number uint64, ok bool) {
 // numbered returns the list of the jobs with this value in an index.
 func numbered(x *index[scheduler.Order], at int64) list {
 	return func(atMost uint64) (number uint64, ok bool) {
-		x.tree.Descend(scheduler.Order{At: at, Number: atMost}, func(k scheduler.Order) bool {
+		sorted.SetTree(x.tree).Descend(scheduler.Order{At: at, Number: atMost}, func(k scheduler.Order) bool {
 			number, ok = k.Number, k.At == at
 			return false
 		})
@@ -138,7 +139,7 @@ func numbered(x *index[scheduler.Order], at int64) list {
 // named returns the list of the jobs with this name in an index.
 func named(x *index[namedKey], name string) list {
 	return func(atMost uint64) (number uint64, ok bool) {
-		x.tree.Descend(namedKey{name, scheduler.Order{Number: atMost}}, func(k namedKey) bool {
+		sorted.SetTree(x.tree).Descend(namedKey{name, scheduler.Order{Number: atMost}}, func(k namedKey) bool {
 			number, ok = k.Number, k.name == name
 			return false
 		})

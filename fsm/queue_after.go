@@ -350,7 +350,7 @@ func (x *dependents) count(j *model.Job, shared bool, parents []model.Dependency
 
 // any reports whether a job waits for a parent.
 func (x *dependents) any(parent model.Dependency) (found bool) {
-	x.byParent.tree.Ascend(scheduler.Order{At: parentKey(parent)}, func(k scheduler.Order) bool {
+	sorted.SetTree(x.byParent.tree).Ascend(scheduler.Order{At: parentKey(parent)}, func(k scheduler.Order) bool {
 		found = k.At == parentKey(parent)
 		return false
 	})
@@ -359,7 +359,7 @@ func (x *dependents) any(parent model.Dependency) (found bool) {
 
 // of returns the entries that wait for a parent, by number.
 func (x *dependents) of(parent model.Dependency) (numbers []uint64) {
-	x.byParent.tree.Ascend(scheduler.Order{At: parentKey(parent)}, func(k scheduler.Order) bool {
+	sorted.SetTree(x.byParent.tree).Ascend(scheduler.Order{At: parentKey(parent)}, func(k scheduler.Order) bool {
 		if k.At == parentKey(parent) {
 			numbers = append(numbers, k.Number)
 		}

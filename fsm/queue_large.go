@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -41,9 +42,10 @@ func (v *View) fitsTwice(j *model.Job) bool {
 	unfit := func(d *model.Device) bool {
 		return d.Absent || whole && scheduler.IsSlice(d) || scheduler.SkipsDisplay(parsed, d) || !parsed.MatchStable(d.Label)
 	}
+	needed := 2 * j.PerHost() // capturing j below would move each submitted job to the heap
 	// A match costs far more than a count, so only hosts with enough devices get one.
 	enough := func(devices []*model.Device) bool {
-		return len(devices) >= 2*j.PerHost() && len(slices.DeleteFunc(devices, unfit)) >= 2*j.PerHost()
+		return len(devices) >= needed && len(slices.DeleteFunc(devices, unfit)) >= needed
 	}
 	var ofHost []*model.Device
 	for _, d := range v.devices.scan {
@@ -60,7 +62,7 @@ func (v *View) fitsTwice(j *model.Job) bool {
 
 func (v *View) isOneOfMany(j *model.Job, uptimeMS int64, replaces uint64) (many bool) {
 	read, queued := 0, 0
-	v.bySubmitter.tree.Descend(namedKey{j.Submitter, lastOrder}, func(k namedKey) bool {
+	sorted.SetTree(v.bySubmitter.tree).Descend(namedKey{j.Submitter, lastOrder}, func(k namedKey) bool {
 		if k.name != j.Submitter {
 			return false
 		}

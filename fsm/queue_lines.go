@@ -120,7 +120,7 @@ func (l *line) skip(k *lineKey) {
 func (v *View) lineHeads(yield func(lineKey) bool) {
 	for head, ok := v.lines.tree.Min(); ok && yield(head); {
 		ok = false
-		v.lines.tree.Ascend(lineKey{party: head.party, order: lastOrder}, func(k lineKey) bool {
+		sorted.SetTree(v.lines.tree).Ascend(lineKey{party: head.party, order: lastOrder}, func(k lineKey) bool {
 			head, ok = k, true
 			return false
 		})
@@ -193,7 +193,7 @@ const forecastJob = math.MaxUint64
 func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead jobsAhead) {
 	var k lineKey // outside the loop, because it escapes
 	scan := func(party string, l *line, end scheduler.Order, visit func(scheduler.Turn) bool) {
-		v.lines.tree.Ascend(lineKey{party: party, order: firstOrder}, func(next lineKey) bool {
+		sorted.SetTree(v.lines.tree).Ascend(lineKey{party: party, order: firstOrder}, func(next lineKey) bool {
 			if k = next; k.party != party || !k.order.Less(end) {
 				return false
 			}

@@ -7,6 +7,7 @@ import (
 
 	"rcd/fsm/command"
 	"rcd/internal/defect"
+	"rcd/internal/sorted"
 	"rcd/model"
 )
 
@@ -151,7 +152,7 @@ func (t *txn) evictable(ids []namedRequest, bound int64) (oldest []requestKey, e
 	case over > maxPruneRows:
 		return nil, false
 	}
-	t.requestAge.tree.Scan(func(k requestKey) bool {
+	sorted.SetTree(t.requestAge.tree).Scan(func(k requestKey) bool {
 		if t.UptimeMS()-k.uptime < t.settings.RequestMinAgeMS {
 			return false
 		}

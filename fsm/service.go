@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
+	"rcd/internal/sorted"
 	"rcd/model"
 )
 
@@ -260,4 +261,11 @@ func (c *checker) serves(j *model.Job) {
 	} else if !j.State.Terminal() && !j.KillRequested {
 		c.found("job %d is not the job of service %s, and is not being killed", j.Number, j.Serves.Service)
 	}
+}
+
+// eachService is services.scan without allocations, for the loops that run after every entry.
+func (v *View) eachService(visit func(string, *model.Service) bool) {
+	sorted.MapTree(v.services.tree).Scan(func(name string, c any) bool {
+		return visit(name, &c.(*cell[model.Service]).row)
+	})
 }

@@ -22,7 +22,7 @@ func (t *txn) beginLeaving(j *model.Job) {
 // there was one. A pass must follow then, and also if one was pending.
 func (t *txn) moveLeaving() (moved bool) {
 	var leaving []string
-	for name, s := range t.services.scan {
+	for name, s := range t.eachService {
 		if s.Leaving {
 			leaving = append(leaving, name)
 		}

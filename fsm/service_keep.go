@@ -187,7 +187,7 @@ func (t *txn) updatePermanent(j *model.Job) {
 
 // beginPermanent marks the devices of the services that were placed at an earlier feature level.
 func (t *txn) beginPermanent() {
-	for _, s := range t.services.scan {
+	for _, s := range t.eachService {
 		if s.State.HasJob() {
 			t.updatePermanent(t.mustJob(s.Job))
 		}

@@ -63,7 +63,7 @@ func staysLent(s *scheduler.Scheduler, l *model.Lease, device func(id string) *m
 
 // endLoans makes ordinary jobs of the services whose devices are no longer reserved. It reports whether there was one.
 func (t *txn) endLoans() (ended bool) {
-	for _, s := range t.services.scan {
+	for _, s := range t.eachService {
 		j := t.jobs.get(s.Job)
 		if j == nil || !t.IsLent(j) || j.KillRequested {
 			continue

@@ -186,7 +186,7 @@ func (v *View) isQueued(job uint64) bool {
 // startWoken queues the jobs of woken services that have left their devices. It runs after a pass of the scheduler.
 func (t *txn) startWoken() {
 	var woken []*model.Service
-	for _, s := range t.services.scan {
+	for _, s := range t.eachService {
 		if s.State == model.ServiceRestarting && s.SleptFor != 0 {
 			woken = append(woken, s)
 		}

@@ -257,7 +257,7 @@ func (s *Scheduler) set(r *request) []int {
 	if !t.matched.meets(pool) { // as for all other candidates when a job has got the last free host
 		return nil
 	}
-	for _, h := range f.hosts.Scan {
+	for _, h := range f.eachHost {
 		if r.roomOn(h) < needs.perHost || !r.amongOpen && h.free < needs.perHost {
 			continue
 		}

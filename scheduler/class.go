@@ -280,6 +280,6 @@ func (s *Scheduler) addEdge(ceiling int64) {
 		}
 		return true
 	}
-	s.targets.Scan(split)
+	s.eachTarget(split)
 	s.pinned.Scan(split)
 }

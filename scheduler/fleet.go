@@ -33,6 +33,9 @@ type fleet struct {
 	marked   map[uint64]int // number of claimed devices, by their victim; never iterated
 }
 
+// eachHost visits the hosts by name, without allocating. It can be used in a range clause.
+func (f *fleet) eachHost(visit func(string, *host) bool) { sorted.MapTree(f.hosts).Scan(visit) }
+
 type slot struct {
 	device  *model.Device // the row is shared and immutable
 	host    *host

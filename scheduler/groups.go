@@ -79,7 +79,7 @@ func (f *fleet) owns(c *class, h *host) bool {
 func (s *Scheduler) SuitableHosts(spec *model.JobSpec) iter.Seq[string] {
 	t := s.keptTarget(spec)
 	return func(yield func(string) bool) {
-		for _, h := range s.fleet.hosts.Scan {
+		for _, h := range s.fleet.eachHost {
 			if s.stableOn(h, t, spec.MaxRuntimeS) >= spec.PerHost() && !yield(s.fleet.slots[h.slots[0]].device.Host) {
 				return
 			}

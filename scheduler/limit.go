@@ -287,7 +287,7 @@ func (s *Scheduler) updateLimits() {
 			}
 			return true
 		}
-		s.targets.Scan(changed)
+		s.eachTarget(changed)
 		s.pinned.Scan(changed)
 	}
 	for _, u := range s.limits.stale {

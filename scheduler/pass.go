@@ -244,7 +244,7 @@ func (s *Scheduler) addCandidates(found candidates) candidates {
 			}
 		}
 	}
-	s.targets.Scan(func(_ string, t *target) bool {
+	s.eachTarget(func(_ string, t *target) bool {
 		if t.jobs > 0 && t.matched.meets(freed) {
 			for _, c := range t.classes {
 				add(c)

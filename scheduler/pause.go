@@ -39,7 +39,7 @@ func (s *Scheduler) separate(name string) {
 		}
 		return true
 	}
-	s.targets.Scan(split)
+	s.eachTarget(split)
 	s.pinned.Scan(split)
 }
 

@@ -222,7 +222,7 @@ func (s *Scheduler) bestVictim(r *request) int {
 func (s *Scheduler) openHosts(r *request) (hosts [][]int) {
 	f, perHost := &s.fleet, r.class.needs.perHost
 	var slots []int
-	for _, h := range f.hosts.Scan {
+	for _, h := range f.eachHost {
 		if h.open < perHost {
 			continue
 		}

@@ -105,7 +105,7 @@ func (s *Scheduler) waitsFor(devices []string, counts func(*band) bool) (found b
 			return true
 		}
 	}
-	s.targets.Scan(func(_ string, t *target) bool {
+	s.eachTarget(func(_ string, t *target) bool {
 		found = t.jobs > 0 && t.matched.meets(reserved) && waits(t)
 		return !found
 	})

@@ -21,7 +21,7 @@ func ProtocolOf(d *model.Device) int {
 func (s *Scheduler) EnoughHostsSupport(spec *model.JobSpec) bool {
 	t, _ := s.targets.Get(spec.Selector)
 	missing := max(spec.Hosts, 1)
-	for _, h := range s.fleet.hosts.Scan {
+	for _, h := range s.fleet.eachHost {
 		n := 0
 		for _, slot := range h.slots {
 			if d := s.fleet.slots[slot].device; t.stable.has(slot) && max(spec.MaxRuntimeS, 0) <= allowedBy(d) && Supports(d, spec) {

@@ -200,7 +200,7 @@ func (s *Scheduler) updateFirst() {
 		r.choice = r.class != nil && s.hasChoice(r.class, r.band)
 		r.other = r.class != nil && s.hasOtherHost(r.class, r.band)
 		if !r.needsSame(&was) || r.choice != was.choice || r.other != was.other {
-			for _, h := range s.fleet.hosts.Scan {
+			for _, h := range s.fleet.eachHost {
 				r.hostChanged(h)
 			}
 		}
@@ -378,7 +378,7 @@ func (f *fleet) enough(needs needs, counts func(slot int) bool) bool {
 
 // countHosts returns how many hosts have enough devices that satisfy a condition, up to the number that a job needs.
 func (f *fleet) countHosts(needs needs, counts func(slot int) bool) (hosts int) {
-	for _, h := range f.hosts.Scan {
+	for _, h := range f.eachHost {
 		n := 0
 		for _, slot := range h.slots {
 			if counts(slot) {
@@ -481,7 +481,7 @@ func (s *Scheduler) reservedHosts() []*host {
 // firstHosts returns the n hosts with the lowest ranks, except those that satisfy a condition, which can be nil.
 func (s *Scheduler) firstHosts(n int, except func(*host) bool) []*host {
 	first := make([]*host, 0, n+1)
-	for _, h := range s.fleet.hosts.Scan {
+	for _, h := range s.fleet.eachHost {
 		if h.rank.vacant.latestMS != 0 {
 			h.rank.untilMS = h.rank.openMS
 			if s.reserve.binds() {

@@ -141,7 +141,7 @@ func (s *Scheduler) Shun(array uint64, hosts []string, members func() []*model.J
 		s.recheck(to)
 	}
 	s.reserve.poolChanged()
-	for _, h := range s.fleet.hosts.Scan {
+	for _, h := range s.fleet.eachHost {
 		s.reserve.hostChanged(h)
 	}
 	s.Recheck()

@@ -137,6 +137,11 @@ func New(quotas []*model.Quota) *Scheduler {
 	return s
 }
 
+// eachTarget visits s.targets in order, without allocating.
+func (s *Scheduler) eachTarget(visit func(string, *target) bool) {
+	sorted.MapTree(s.targets).Scan(visit)
+}
+
 // Queued returns the number of queued jobs without a claim.
 func (s *Scheduler) Queued() int { return s.queued }
 
@@ -263,7 +268,7 @@ func (s *Scheduler) PutDevice(d *model.Device) {
 	}
 	what := s.fleet.put(d, s.Hardware)
 	slot := what.slot
-	s.targets.Scan(func(_ string, t *target) bool {
+	s.eachTarget(func(_ string, t *target) bool {
 		was := t.stable.has(slot)
 		is := was
 		if what.concerns(t) {
@@ -324,7 +329,7 @@ func (s *Scheduler) Recheck() {
 	if !s.Promises {
 		return
 	}
-	for _, h := range s.fleet.hosts.Scan {
+	for _, h := range s.fleet.eachHost {
 		if h.rank.vacant.latestMS != 0 { // it depends on PreemptAfterMS
 			s.reserve.hostChanged(h)
 		}
@@ -366,7 +371,7 @@ func (s *Scheduler) RemoveDevice(id string) {
 	s.fleet.remove(id)
 	s.Charge(id, Charge{})
 	s.claimsStale = len(s.claiming) > 0
-	s.targets.Scan(func(_ string, t *target) bool {
+	s.eachTarget(func(_ string, t *target) bool {
 		t.stale = t.stale || t.stable.has(slot)
 		t.matched.set(slot, false)
 		t.stable.set(slot, false)

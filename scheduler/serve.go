@@ -102,7 +102,7 @@ func (s *Scheduler) HostsFor(text string, runtimeS int64, perHost int) (hosts, m
 }
 
 func (s *Scheduler) hostsFor(t *target, runtimeS int64, perHost int) (hosts, most int) {
-	for _, h := range s.fleet.hosts.Scan {
+	for _, h := range s.fleet.eachHost {
 		n := s.stableOn(h, t, runtimeS)
 		most = max(most, n)
 		if n >= perHost {

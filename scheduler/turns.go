@@ -330,7 +330,7 @@ func (t *turns) first(b *band) (first *lane, turn Turn) {
 		if t.keeper != nil {
 			search(t.keeper)
 		}
-		t.waiting.Scan(func(o *owner) bool {
+		sorted.SetTree(t.waiting).Scan(func(o *owner) bool {
 			if found = first != nil && turn.Key < o.least; found || searches == 0 {
 				return false
 			}
