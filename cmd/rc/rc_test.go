@@ -79,6 +79,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("RC_SUBMITTER", "ann@box")
 			e.Setenv("RC_CONFIG", e.WorkDir+"/absent.yaml")
 			e.Setenv("COLUMNS", "100")
+			e.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 			e.Setenv("RC_TEST_NOW", "2026-01-02T03:14:06Z")
 			return nil
 		},

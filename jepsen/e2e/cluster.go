@@ -518,7 +518,8 @@ func (c *Cluster) Env(token string) []string {
 	for _, n := range c.Nodes {
 		urls = append(urls, n.URL)
 	}
-	return []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.Dir, "USER=ann", "RC_CONTROLLER=" + strings.Join(urls, ","), "RC_TOKEN=" + token}
+	return []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.Dir, "USER=ann", "GIT_CONFIG_NOSYSTEM=1",
+		"RC_CONTROLLER=" + strings.Join(urls, ","), "RC_TOKEN=" + token}
 }
 
 // RC returns the command `rc args…`, not started, with buffers for its output.

@@ -307,7 +307,6 @@ func TestAnUnreadableFileIsAnErrorThatNamesRcignore(t *testing.T) {
 
 func TestTheCommitAndItsModificationAreNeverStale(t *testing.T) {
 	dir, indexDir := t.TempDir(), t.TempDir()
-	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	git := func(args ...string) string {
 		out, err := exec.Command("git", append([]string{"-C", dir, "-c", "user.name=Ann", "-c", "user.email=ann@example.org"}, args...)...).Output()
 		must(t, err)

@@ -89,7 +89,7 @@ func (s *site) write(name, text string) {
 func (s *site) command(ctx context.Context, env []string, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir = s.dir
-	cmd.Env = append([]string{"PATH=" + s.path("path"), "HOME=" + s.dir, "TZ=UTC", "RCD_CONFIG=" + os.DevNull}, env...)
+	cmd.Env = append([]string{"PATH=" + s.path("path"), "HOME=" + s.dir, "TZ=UTC", "GIT_CONFIG_NOSYSTEM=1", "RCD_CONFIG=" + os.DevNull}, env...)
 	return cmd
 }
 

@@ -1,7 +1,6 @@
 package fetch
 
 import (
-	"os"
 	"os/exec"
 	"testing"
 )
@@ -10,8 +9,6 @@ import (
 func (p *project) shell(script string) {
 	p.t.Helper()
 	p.t.Setenv("XDG_CONFIG_HOME", "")
-	p.t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
-	p.t.Setenv("GIT_CONFIG_NOSYSTEM", "1")
 	cmd := exec.Command("sh", "-ec", script)
 	cmd.Dir = p.dir
 	if out, err := cmd.CombinedOutput(); err != nil {
