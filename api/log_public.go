@@ -38,7 +38,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[command.IssuerRemove]():   "Name",
 	reflect.TypeFor[command.IssuerSet]():      "Issuer",
 	reflect.TypeFor[command.PersonSet]():      "Name Issuer Replace Vouch Unblock",
-	reflect.TypeFor[command.SignIn]():         "Name Issuer TTLMS Claims",
+	reflect.TypeFor[command.SignIn]():         "Name Issuer TTLMS Claims Refresh",
 	reflect.TypeFor[command.TokenUse]():       "Tokens",
 	reflect.TypeFor[model.Issuer]():           "Name URL Client NameClaim Require Scopes FixedNames",
 	reflect.TypeFor[command.HostDrain]():      "Host Off By Reason DeadlineMS Shutdown Rack",

@@ -120,6 +120,7 @@ func (s *server) admitSignIn(ctx context.Context, v *view, issuerName string, in
 		TTLMS:  (model.SignInLifetime - max(time.Since(claims.IssuedAt), 0)).Milliseconds(),
 		Claims: slices.DeleteFunc(ofGroups, func(claim string) bool { return !slices.Contains(claims.Values, claim) }),
 	}
+	b.Refresh = in.Refresh && v.FeatureLevel() >= command.LevelFinalRevocation
 	if b.Hash, err = hashIn(in.Hash); err != nil {
 		return nil, "", err
 	}

@@ -168,6 +168,20 @@ func TestARevocationBlocksTheSignIn(t *testing.T) {
 	})
 }
 
+func TestUnblockingDoesNotRestoreARevokedToken(t *testing.T) {
+	withIssuer(t, func(_ *testing.T, c *cluster, n *node) {
+		n.signIn("rc_leaked", "1 zoe", "")
+		n.ask("DELETE", "/v1/tokens/zoe", "", 200)
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelFinalRevocation})
+		c.must(&command.FeatureRaise{Level: command.LevelFinalRevocation})
+		n.ask("PATCH", "/v1/people/zoe", `{"unblock":true}`, 200)
+		n.refuses(command.SignInBlocked, "POST", signInPath, "", signInBody("rc_leaked", "1 zoe groups=gpu", `,"refresh":true`))
+		n.signIn("rc_new", "1 zoe", "")
+		n.signIn("rc_new", "1 zoe", `,"refresh":true`)
+		n.refuses(wire.CodeUnauthorized, "GET", "/v1/whoami", "rc_leaked", "")
+	})
+}
+
 func TestGroupsFollowAClaimAndHaveUsage(t *testing.T) {
 	withIssuer(t, func(t *testing.T, c *cluster, n *node) {
 		members := func(change string) string {

@@ -35,6 +35,9 @@ func (t *txn) issuerSet(b *command.IssuerSet) outcome {
 	case t.Issuer(i.Name) == nil && t.issuers.len() >= model.MaxIssuers:
 		return reject(command.LimitExceeded, "there are already %d issuers; remove one with: rc issuer rm NAME", model.MaxIssuers)
 	}
+	if t.Issuer(b.Issuer.Name) == nil { // it may have been removed at a feature level that recorded no history
+		t.revokeIssuerTokens(b.Issuer.Name)
+	}
 	t.issuers.put(b.Issuer)
 	t.eachUsedName(t.reserveName)
 	for _, p := range t.people.all() {
@@ -51,10 +54,6 @@ func (t *txn) issuerRemove(b *command.IssuerRemove) outcome {
 	if t.issuers.remove(b.Name) == nil {
 		return noIssuer(b.Name)
 	}
-	for _, row := range t.tokens.all() {
-		if row.Issuer == b.Name {
-			t.tokens.remove(string(row.Hash))
-		}
-	}
+	t.revokeIssuerTokens(b.Name)
 	return outcome{}
 }

@@ -96,8 +96,7 @@ func (t *txn) block(name string) bool {
 	if p != nil {
 		row := *p
 		row.Blocked = true
-		t.people.put(row)
-		t.keepSignIns(name, 0)
+		t.revokeSignIns(row)
 	}
 	return p != nil
 }
@@ -120,9 +119,17 @@ func (t *txn) personSet(b *command.PersonSet) outcome {
 		t.unbind(old)
 		t.unbind(other)
 		blocked := old != nil && old.Blocked || other != nil && other.Blocked
-		old = &model.Person{Name: b.Name, Subject: b.Subject, Issuer: b.Issuer, Blocked: blocked}
+		old = &model.Person{Name: b.Name, Subject: b.Subject, Issuer: b.Issuer, Blocked: blocked, History: t.historyOfName(b.Name)}
+		previous := t.people.get(b.Name)
+		nameWasBound := previous != nil && previous.Issuer != ""
+		if nameWasBound || other != nil { // no token of an earlier binding may return under this one
+			t.recordRevocation(old, nil)
+		}
 	}
 	row := *old
+	if row.Blocked { // the block may date from a feature level that recorded no history
+		t.recordRevocation(&row, nil)
+	}
 	row.Vouched, row.Blocked = row.Vouched || b.Vouch, row.Blocked && !b.Unblock
 	t.people.put(row)
 	return outcome{}
@@ -133,7 +140,6 @@ func (t *txn) unbind(p *model.Person) {
 	if p != nil {
 		row := *p
 		row.Subject = ""
-		t.people.put(row)
-		t.keepSignIns(p.Name, 0)
+		t.revokeSignIns(row)
 	}
 }

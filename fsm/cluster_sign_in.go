@@ -18,7 +18,7 @@ func (v *View) PreviewSignIn(b *command.SignIn) (string, command.Result) {
 
 // personFor returns the row of the person who signs in, which may be new.
 func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
-	p = model.Person{Name: b.Name, Subject: b.Subject}
+	p = model.Person{Name: b.Name, Subject: b.Subject, History: v.historyOfName(b.Name)}
 	switch issuer, known := v.Issuer(b.Issuer), v.PersonWith(b.Subject); {
 	case issuer == nil:
 		return p, noIssuer(b.Issuer)
@@ -38,6 +38,9 @@ func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
 	old := v.tokens.get(string(b.Hash))
 	if len(b.Hash) != sha256.Size || old != nil && (old.Name != p.Name || old.Issuer != b.Issuer) {
 		return p, reject(command.BadRequest, "the hash of the secret is not a SHA-256, or already in use; generate a new secret")
+	}
+	if old == nil && restoresRevoked(&p, b) {
+		return p, reject(command.SignInBlocked, "this token was revoked; sign in again with: rc login")
 	}
 	if b.Subject == "" || b.TTLMS <= 0 || b.TTLMS > model.SignInLifetime.Milliseconds() {
 		return p, reject(command.BadRequest, "the sign-in has no subject or an invalid lifetime; sign in again")
@@ -71,6 +74,7 @@ func (t *txn) signIn(b *command.SignIn) outcome {
 	t.keepSignIns(p.Name, model.MaxSignIns)
 	p.Issuer, p.SeenMS = b.Issuer, t.NowMS()
 	p.Fixed = p.Fixed || t.Issuer(b.Issuer).FixedNames && b.Name == p.Name
+	t.recordSignIn(&p, b.Hash)
 	t.people.put(p)
 	for _, g := range t.Groups() {
 		row := *g
@@ -83,9 +87,14 @@ func (t *txn) signIn(b *command.SignIn) outcome {
 	return outcome{}
 }
 
+// signInsOf returns the sign-in tokens of a name, by number. The caller owns the slice.
+func (v *View) signInsOf(name string) []*model.Token {
+	return slices.DeleteFunc(v.Tokens(), func(row *model.Token) bool { return row.Name != name || row.Issuer == "" })
+}
+
 // keepSignIns deletes the signed-in tokens of a name, except the n that last longest.
 func (t *txn) keepSignIns(name string, n int) {
-	own := slices.DeleteFunc(t.Tokens(), func(row *model.Token) bool { return row.Name != name || row.Issuer == "" })
+	own := t.signInsOf(name)
 	slices.SortStableFunc(own, func(a, b *model.Token) int { return cmp.Compare(a.ExpiryUptimeMS, b.ExpiryUptimeMS) })
 	for _, row := range own[:max(len(own)-n, 0)] {
 		t.tokens.remove(string(row.Hash))

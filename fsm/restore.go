@@ -152,6 +152,8 @@ func (t *txn) restoreLost(backup *View, b *command.BackupRestore) {
 	for _, p := range now.people.scan {
 		if t.reserveName(p.Name); p.Blocked {
 			t.block(p.Name)
+		} else if restored := t.Person(p.Name); restored != nil && signInHistory(p).EverRevoked {
+			t.revokeSignIns(*restored)
 		}
 	}
 	t.addGap(backup.NowMS())

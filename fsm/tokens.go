@@ -121,11 +121,11 @@ func (t *txn) tokenRevoke(b *command.TokenRevoke) outcome {
 	found := !isID && t.block(b.Target) // also while all tokens of the person have expired
 	for _, row := range t.Tokens() {
 		if isID && row.Number == number || !isID && row.Name == b.Target {
+			if row.Issuer != "" {
+				t.block(row.Name) // first, so that it records this token
+			}
 			t.tokens.remove(string(row.Hash))
 			found = true
-			if row.Issuer != "" {
-				t.block(row.Name)
-			}
 		}
 	}
 	if !found {

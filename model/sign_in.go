@@ -43,6 +43,19 @@ type Person struct {
 	Blocked bool `cbor:"6,keyasint"`
 	// SeenMS is the cluster time of the last sign-in or refresh, or 0.
 	SeenMS int64 `cbor:"7,keyasint"`
+
+	// History is recorded from feature level 8. It is nil until then.
+	History *SignInHistory `cbor:"8,keyasint,omitempty"`
+}
+
+// SignInHistory distinguishes a person's expired tokens, which a refresh can restore, from revoked
+// ones. Both lists contain token hash prefixes, oldest first.
+type SignInHistory struct {
+	// Renewable lists the tokens that were created or refreshed since the last revocation.
+	Renewable []uint64 `cbor:"1,keyasint,omitempty"`
+	Revoked   []uint64 `cbor:"2,keyasint,omitempty"`
+	// EverRevoked is true after any revocation, even if the affected tokens were no longer known.
+	EverRevoked bool `cbor:"3,keyasint,omitempty"`
 }
 
 // SubjectAt identifies an account at the issuer with a URL, without revealing it.

@@ -37,7 +37,7 @@ type SignInRequest struct {
 	AccessToken string `json:"access_token,omitempty"` // for the claims that only UserInfo has
 	// EarlierToken is a token of rc that proves that a taken name is the person's.
 	EarlierToken string `json:"earlier_token,omitempty"`
-	Refresh      bool   `json:"refresh,omitempty"` // the audit list omits it
+	Refresh      bool   `json:"refresh,omitempty"` // set when extending a token; the audit list omits it
 	Name         string `json:"name,omitempty"`    // that the token has had; another person is refused
 }
 

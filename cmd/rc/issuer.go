@@ -135,5 +135,5 @@ func (v *issuerUnblockCmd) Run(a *app, c *client.Client) error {
 	if err := c.SetPerson(a.ctx, v.Person, wire.PersonRequest{Unblock: true}); err != nil {
 		return err
 	}
-	return a.done("%s can sign in again", v.Person)
+	return a.done("%s can sign in again with: rc login", v.Person)
 }

@@ -112,7 +112,7 @@ func (v *tokenRevokeCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	if name := admin.BlockedBy(tokens, v.Token); name != "" {
-		a.logf("%s is signed out everywhere, and blocked. To lift that, first end their sessions at the issuer, or a stolen login works again. Then run: rc issuer unblock %s", name, textfmt.ShellWord(name))
+		a.logf("%s is signed out everywhere, and blocked. To lift that, first end their sessions at the issuer, or a stolen machine can sign in again. Then run: rc issuer unblock %s", name, textfmt.ShellWord(name))
 		a.warnOfRemainingWork(a.cluster(c), name)
 	} else if i := slices.IndexFunc(tokens, v.revokesOwner); i >= 0 {
 		a.warnOfRemainingWork(a.cluster(c), tokens[i].Name)
@@ -152,7 +152,7 @@ func (a *app) warnOfRemainingWork(cluster job.Cluster, user string) {
 	services, servicesErr := cluster.StartedServicesOf(ctx, user, "")
 	kill := "rc kill --user " + textfmt.ShellWord(user)
 	if jobsErr != nil || servicesErr != nil { // the caller may have revoked its own token
-		a.logf("warning: could not check whether %s has jobs or services, which would continue. Stop them: %s", user, kill)
+		a.logf("warning: could not check whether %s has jobs or services, which would continue. Their job tokens stay valid until you run: %s", user, kill)
 		return
 	}
 	var work []string
@@ -163,7 +163,7 @@ func (a *app) warnOfRemainingWork(cluster job.Cluster, user string) {
 		work = append(work, "services ("+firstNames(services)+")")
 	}
 	if len(work) > 0 {
-		a.logf("warning: %s still has %s, which continue without the token. Stop them: %s", user, strings.Join(work, " and "), kill)
+		a.logf("warning: %s still has %s, which continue. Their job tokens stay valid until you run: %s", user, strings.Join(work, " and "), kill)
 	}
 }
 

@@ -61,7 +61,7 @@ func fill(v reflect.Value, n *int, level uint32) {
 func isLater(f reflect.StructField) bool { return strings.HasSuffix(f.Tag.Get("cbor"), ",omitempty") }
 
 // lastLevel is the highest feature level of a field.
-const lastLevel = levelCauses
+const lastLevel = LevelFinalRevocation
 
 var fieldLevels = map[string]uint32{
 	"JobEnqueue.FromJob": 3, "JobRequeue.FromJob": 3, "JobStart.TokenHash": 3,
@@ -79,6 +79,7 @@ var fieldLevels = map[string]uint32{
 	"Fault.Cause": 7, "DeviceFault.Cause": 7, "JobKill.Interrupt": 7,
 	"JobSpec.Mirror": 7, "Mirror.Path": 7, "Mirror.Zone": 7, "Mirror.OffsetS": 7, "Mirror.Sources": 7, "Mirror.Outputs": 7, "Mirror.Project": 7,
 	"JobSpec.Screen": 7, "JobChange.Typed": 7, "MemberRemove.Removed": 7, "ResultsDelete.Purge": 7,
+	"SignIn.Refresh":      8,
 	"TokenCreate.ValidMS": 7, "GroupSet.Add": 7, "GroupSet.Remove": 7, "GroupSet.SetClaim": 7, "GroupSet.Issuer": 7, "GroupSet.Claim": 7,
 	"Resources.GPUs":   4,
 	"JobEnqueue.Again": 4, "Repeat.Number": 4, "Repeat.Array": 4, "Repeat.Failed": 4,

@@ -104,6 +104,7 @@ var additions = levelTable{
 	kindAt[PersonSet](LevelSignIn),
 	kindAt[TokenUse](LevelSignIn),
 
+	fieldAt(LevelFinalRevocation, func(b *SignIn) bool { return b.Refresh }),
 	fieldAt(LevelSignIn, func(b *TokenCreate) bool { return b.ValidMS != 0 }),
 	fieldAt(LevelSignIn, func(b *GroupSet) bool { return len(b.Add)+len(b.Remove) > 0 || b.SetClaim || b.Issuer+b.Claim != "" }),
 	fieldAt(LevelPurge, func(b *ResultsDelete) bool { return b.Purge }),

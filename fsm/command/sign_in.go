@@ -6,6 +6,9 @@ import "rcd/model"
 // fields of GroupSet for single members and claims.
 const LevelSignIn = 7
 
+// LevelFinalRevocation is the feature level from which a revoked sign-in token cannot be restored.
+const LevelFinalRevocation = 8
+
 // The refusals of a sign-in or a binding.
 const (
 	NameTaken     Code = "name_taken"
@@ -31,6 +34,8 @@ type SignIn struct {
 	Earlier []byte   `cbor:"5,keyasint"` // SHA-256 of a token that the person has shown, or empty
 	TTLMS   int64    `cbor:"6,keyasint"`
 	Claims  []string `cbor:"7,keyasint"` // those of groups that the person has
+	// Refresh is true if the client already had this token, instead of generating a new secret.
+	Refresh bool `cbor:"8,keyasint,omitempty"`
 }
 
 // PersonSet changes the binding of a name.

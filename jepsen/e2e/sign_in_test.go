@@ -58,12 +58,17 @@ func (d *desk) signIn(p *provider, account, want string, args ...string) {
 // ageSignIn lets rc believe that its token ends after a time.
 func (d *desk) ageSignIn(left time.Duration) {
 	paths, _ := filepath.Glob(filepath.Join(d.dir, "sign-in-*.json"))
-	record, err := signin.Read(paths[0])
-	if err == nil {
-		err = record.Store(paths[0], int64(left.Seconds()))
+	if len(paths) == 0 {
+		d.t.Fatal("no sign-in is stored")
 	}
-	if err != nil {
-		d.t.Fatal(err)
+	for _, path := range paths {
+		record, err := signin.Read(path)
+		if err == nil {
+			err = record.Store(path, int64(left.Seconds()))
+		}
+		if err != nil {
+			d.t.Fatal(err)
+		}
 	}
 }
 
@@ -98,12 +103,15 @@ func TestPeopleSignInAndLeave(t *testing.T) {
 	zoe.rc(0, "", "run", "--detach", "--", "sleep", "600")
 	p.down.Store(false)
 	admin.rc(0, "rc issuer unblock zoe", "token", "revoke", "zoe")
+	admin.rc(0, "job tokens stay valid until you run: rc kill --user zoe", "token", "revoke", "zoe")
 	if list := admin.rc(0, "", "issuer", "people", "--lapsed"); !strings.Contains(list, "j-2") || strings.Contains(list, "bob") {
 		t.Errorf("want only the job of zoe:\n%s", list)
 	}
 	zoe.signIn(p, "zoe", "has revoked the access of zoe")
 	admin.rc(0, "", "issuer", "unblock", "zoe")
 	zoe.ageSignIn(12 * time.Hour) // only the controller knows that the token is gone
+	zoe.rc(77, "this token was revoked", "kill", "j-2")
+	zoe.signIn(p, "zoe", "logged in as zoe (client)")
 	zoe.rc(0, "", "kill", "j-2")
 
 	p.removed.Store(true)
