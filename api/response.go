@@ -227,6 +227,7 @@ var statuses = map[command.Code]int{
 
 	wire.CodeUnauthorized:      http.StatusUnauthorized,
 	command.InvalidJoinCode:    http.StatusUnauthorized,
+	wire.CodeAccessTokenNeeded: http.StatusUnauthorized,
 	command.SignInBlocked:      http.StatusForbidden,
 	command.NameTaken:          http.StatusConflict,
 	wire.CodeIssuerUnavailable: http.StatusFailedDependency, // clients would repeat a 502

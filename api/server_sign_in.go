@@ -24,7 +24,7 @@ type Issuers interface {
 	// Check returns an error unless the provider describes itself as this issuer.
 	Check(ctx context.Context, issuer *model.Issuer) error
 	// Verify returns what a valid ID token states, with the claims that have these names. An error other than
-	// ErrIssuerUnavailable is the reason for a refusal.
+	// ErrIssuerUnavailable and ErrAccessTokenNeeded is the reason for a refusal.
 	Verify(ctx context.Context, issuer *model.Issuer, in wire.SignInRequest, names []string) (Claims, error)
 }
 
@@ -38,6 +38,10 @@ type Claims struct {
 // ErrIssuerUnavailable means that an issuer has not responded as it must.
 var ErrIssuerUnavailable = errors.New("the controller cannot use the issuer")
 
+// ErrAccessTokenNeeded means that a valid ID token lacks a claim, and that UserInfo cannot be
+// queried because the request contains no access token.
+var ErrAccessTokenNeeded = errors.New("the ID token lacks a claim")
+
 // issuerWithin is how long the requests to an issuer can extend the deadline of a call.
 const issuerWithin = 20 * time.Second
 
@@ -50,7 +54,7 @@ func (s *server) signInRoutes() []route {
 		pattern: "POST /v1/sign-in/{id}", write: change(s.signIn), anonymous: true, unlogged: true,
 		summary: "Exchange an ID token of an issuer for a token with the role client, or extend that token. It can be repeated.",
 		request: wire.SignInRequest{}, response: wire.SignedIn{},
-		codes: []command.Code{wire.CodeNotFound, wire.CodeForbidden, wire.CodeIssuerUnavailable, command.NameTaken, command.SignInBlocked, command.LimitExceeded},
+		codes: []command.Code{wire.CodeNotFound, wire.CodeForbidden, wire.CodeIssuerUnavailable, wire.CodeAccessTokenNeeded, command.NameTaken, command.SignInBlocked, command.LimitExceeded},
 	}}
 }
 
@@ -86,6 +90,9 @@ func (s *server) signIn(ctx context.Context, c *call, in wire.SignInRequest) (an
 		return nil, err
 	}
 	b, name, err := s.admitSignIn(ctx, v, c.target, in)
+	if errors.Is(err, ErrAccessTokenNeeded) { // a normal step, so it is neither logged nor throttled
+		return nil, refuse(wire.CodeAccessTokenNeeded, "%s; repeat the request with access_token", err)
+	}
 	if err != nil {
 		auth.RefusedFor(ctx, s.Access, c.who.Address, err.Error())
 		return nil, err
@@ -153,6 +160,9 @@ func (s *server) verify(ctx context.Context, issuer *model.Issuer, in wire.SignI
 		names = append(names, name)
 	}
 	claims, err := s.Issuers.Verify(ctx, issuer, in, names)
+	if errors.Is(err, ErrAccessTokenNeeded) {
+		return claims, err
+	}
 	if errors.Is(err, ErrIssuerUnavailable) {
 		return claims, refuse(wire.CodeIssuerUnavailable, "%s; try again later, or ask an administrator", textfmt.Ellipsis(err.Error(), reasonBytes))
 	} else if err != nil {

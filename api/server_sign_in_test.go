@@ -33,6 +33,8 @@ func (plainIssuers) Verify(_ context.Context, _ *model.Issuer, in wire.SignInReq
 	switch words := strings.Fields(in.IDToken); {
 	case in.IDToken == "down":
 		return Claims{}, ErrIssuerUnavailable
+	case in.IDToken == "incomplete":
+		return Claims{}, ErrAccessTokenNeeded
 	case len(words) < 2:
 		return Claims{}, errors.New("bad signature")
 	default:
@@ -179,6 +181,16 @@ func TestUnblockingDoesNotRestoreARevokedToken(t *testing.T) {
 		n.signIn("rc_new", "1 zoe", "")
 		n.signIn("rc_new", "1 zoe", `,"refresh":true`)
 		n.refuses(wire.CodeUnauthorized, "GET", "/v1/whoami", "rc_leaked", "")
+	})
+}
+
+func TestAskingForTheAccessTokenIsNotThrottled(t *testing.T) {
+	withIssuer(t, func(t *testing.T, _ *cluster, n *node) {
+		began := time.Now() // simulated time
+		for range 10 {
+			n.refuses(wire.CodeAccessTokenNeeded, "POST", signInPath, "", `{"hash":"`+hashOf("rc_zoe")+`","id_token":"incomplete"}`)
+		}
+		wantSame(t, time.Since(began), 0)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"rcd/internal/oldtext"
 	"rcd/wire"
 )
 
@@ -57,10 +58,23 @@ func (c *Client) Provider(ctx context.Context, issuer string) (*wire.Provider, e
 }
 
 // SignIn exchanges an ID token for a token with the hash of NewSecret, or extends that. It needs no token.
+// An access token may grant access to other services, so SignIn sends in.AccessToken only if the
+// controller reports that the ID token lacks a claim.
 func (c *Client) SignIn(ctx context.Context, issuer string, in wire.SignInRequest) (*wire.SignedIn, error) {
-	out, err := change[wire.SignedIn](ctx, c, http.MethodPost, "/v1/sign-in/"+url.PathEscape(issuer), in)
+	path := "/v1/sign-in/" + url.PathEscape(issuer)
+	withoutAccessToken := in
+	withoutAccessToken.AccessToken = ""
+	out, err := change[wire.SignedIn](ctx, c, http.MethodPost, path, withoutAccessToken)
+	if in.AccessToken != "" && needsAccessToken(err) {
+		out, err = change[wire.SignedIn](ctx, c, http.MethodPost, path, in)
+	}
 	if err == nil {
 		out.Addresses = c.UsableAddresses(out.Addresses)
 	}
 	return out, err
+}
+
+func needsAccessToken(err error) bool {
+	refused, ok := errors.AsType[*APIError](err)
+	return ok && (refused.Code == wire.CodeAccessTokenNeeded || oldtext.LacksClaim(refused.Message))
 }

@@ -5,6 +5,9 @@ import "time"
 // CodeIssuerUnavailable means that the leader has no valid response from an issuer.
 const CodeIssuerUnavailable = "issuer_unavailable"
 
+// CodeAccessTokenNeeded means that the ID token lacks a claim. Repeat the sign-in with the access token.
+const CodeAccessTokenNeeded = "access_token_needed"
+
 // Provider is the response to GET /v1/sign-in/{id}: what a client needs to get an ID token.
 type Provider struct {
 	URL    string   `json:"url"`
@@ -34,7 +37,7 @@ type Issuer struct {
 type SignInRequest struct {
 	Hash        string `json:"hash"` // SHA-256 of the secret of the token to create or extend
 	IDToken     string `json:"id_token"`
-	AccessToken string `json:"access_token,omitempty"` // for the claims that only UserInfo has
+	AccessToken string `json:"access_token,omitempty"` // for UserInfo; send it only after access_token_needed
 	// EarlierToken is a token of rc that proves that a taken name is the person's.
 	EarlierToken string `json:"earlier_token,omitempty"`
 	Refresh      bool   `json:"refresh,omitempty"` // set when extending a token; the audit list omits it

@@ -1,4 +1,4 @@
-// Package oldtext extracts fields from the sentences of versions up to 0.6.0, which stored and sent
+// Package oldtext extracts fields from the sentences of older versions, which stored and sent
 // only the sentences. A cluster below feature level 7 still stores them in that way.
 //
 // A field that is set always wins. The patterns describe released versions, so they never follow a

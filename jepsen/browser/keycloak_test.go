@@ -2,10 +2,12 @@ package browser
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,12 +26,17 @@ import (
 const keycloakVersion = "26.7.3"
 
 // staffRealm has the client of the guide. Its refresh tokens work once, and it requires PKCE.
-const staffRealm = `{"realm": "staff", "enabled": true, "revokeRefreshToken": true, "groups": [{"name": "gpu"}, {"name": "vision"}],
-"clients": [{"clientId": "rc", "publicClient": true, "standardFlowEnabled": true, "redirectUris": ["http://127.0.0.1/callback"],
+// zoe is a realm administrator, and guest belongs to another group named gpu.
+const staffRealm = `{"realm": "staff", "enabled": true, "revokeRefreshToken": true, "groups": [{"name": "gpu"}, {"name": "vision"},
+  {"name": "guests", "subGroups": [{"name": "gpu"}]}],
+"clients": [{"clientId": "rc", "publicClient": true, "fullScopeAllowed": false, "standardFlowEnabled": true, "redirectUris": ["http://127.0.0.1/callback"],
   "attributes": {"oauth2.device.authorization.grant.enabled": "true", "pkce.code.challenge.method": "S256"},
   "protocolMappers": [{"name": "groups", "protocol": "openid-connect", "protocolMapper": "oidc-group-membership-mapper",
-    "config": {"claim.name": "groups", "full.path": "false", "id.token.claim": "true", "userinfo.token.claim": "true"}}]}],
-"users": [{"username": "zoe", "enabled": true, "email": "zoe@example.org", "firstName": "Z", "lastName": "Z", "groups": ["gpu", "vision"],
+    "config": {"claim.name": "groups", "full.path": "true", "id.token.claim": "true", "userinfo.token.claim": "true"}}]}],
+"users": [{"username": "zoe", "enabled": true, "email": "zoe@example.org", "firstName": "Z", "lastName": "Z", "groups": ["/gpu", "/vision"],
+  "clientRoles": {"realm-management": ["realm-admin"]},
+  "realmRoles": ["default-roles-staff"], "credentials": [{"type": "password", "value": "secret"}]},
+  {"username": "guest", "enabled": true, "email": "guest@example.org", "firstName": "G", "lastName": "G", "groups": ["/guests/gpu"],
   "realmRoles": ["default-roles-staff"], "credentials": [{"type": "password", "value": "secret"}]}]}`
 
 func must(t *testing.T, err error) {
@@ -92,7 +99,12 @@ func TestTheGuideForTheSignInWorksWithKeycloak(t *testing.T) {
 				cmd.Env = []string{"RC_CONFIG=" + filepath.Join(home, "config.yaml"), "HOME=" + home}
 				return cmd
 			}
-			signInWith(t, rc("login", regexp.MustCompile(`rcj1_\S+`).FindString(printed), "--flow", flow), flow == "device")
+			login := []string{"login", regexp.MustCompile(`rcj1_\S+`).FindString(printed), "--flow", flow}
+			if out, err := signInWith(t, rc(login...), "guest", flow == "device"); err == nil || !strings.Contains(out, "requires groups=/gpu") {
+				t.Fatalf("a member of /guests/gpu got %v, want a refusal that names the required group", err)
+			}
+			_, err := signInWith(t, rc(login...), "zoe", flow == "device")
+			must(t, err)
 			records, _ := filepath.Glob(filepath.Join(home, "sign-in-*.json"))
 			for range 2 { // the second refresh needs the token from the first
 				record, err := signin.Read(records[0])
@@ -106,9 +118,33 @@ func TestTheGuideForTheSignInWorksWithKeycloak(t *testing.T) {
 			if flow == "device" {
 				refreshesInTheBackground(t, c, rc("events"), records[0])
 			}
+			wantNoAdminAccess(t, origin, records[0])
 		})
 	}
 	t.Log("\n" + c.MustRC("token", "list") + "\n" + c.MustRC("issuer", "people"))
+}
+
+// wantNoAdminAccess checks that a stored sign-in does not open Keycloak's admin API. It consumes the refresh token.
+func wantNoAdminAccess(t *testing.T, origin, path string) {
+	record, err := signin.Read(path)
+	must(t, err)
+	resp, err := http.PostForm(origin+"/realms/staff/protocol/openid-connect/token",
+		url.Values{"grant_type": {"refresh_token"}, "client_id": {"rc"}, "refresh_token": {record.Refresh}})
+	must(t, err)
+	var tokens struct {
+		Access string `json:"access_token"`
+	}
+	must(t, json.NewDecoder(resp.Body).Decode(&tokens))
+	must(t, resp.Body.Close())
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, origin+"/admin/realms/staff/users", nil)
+	must(t, err)
+	request.Header.Set("Authorization", "Bearer "+tokens.Access)
+	resp, err = http.DefaultClient.Do(request)
+	must(t, err)
+	must(t, resp.Body.Close())
+	if resp.StatusCode != http.StatusForbidden { // an invalid token would get 401
+		t.Errorf("the admin API responded with status %d, want 403", resp.StatusCode)
+	}
 }
 
 // refreshesInTheBackground starts a command that sends no further request, shortly before a refresh is due.
@@ -126,17 +162,18 @@ func refreshesInTheBackground(t *testing.T, c *e2e.Cluster, stream *exec.Cmd, pa
 	})
 }
 
-// signInWith runs rc login, and signs in on the page that it prints.
-func signInWith(t *testing.T, login *exec.Cmd, asksConsent bool) {
+// signInWith runs rc login, and signs in on the page that it prints. It returns the command's stderr and error.
+func signInWith(t *testing.T, login *exec.Cmd, user string, asksConsent bool) (string, error) {
+	var out strings.Builder
 	stderr, err := login.StderrPipe()
 	must(t, err)
 	must(t, login.Start())
 	b := open(t, "")
 	b.expectErrors(true) // the pages are not ours
-	for lines := bufio.NewScanner(io.TeeReader(stderr, t.Output())); lines.Scan(); {
+	for lines := bufio.NewScanner(io.TeeReader(stderr, io.MultiWriter(&out, t.Output()))); lines.Scan(); {
 		if strings.HasPrefix(lines.Text(), "http") {
 			b.do(chromedp.Navigate(lines.Text()))
-			b.waitsFor("the form", `(username.value = "zoe", password.value = "secret", true)`)
+			b.waitsFor("the form", `(username.value = "`+user+`", password.value = "secret", true)`)
 			b.click("#kc-login")
 			if asksConsent {
 				b.click("[name=accept]")
@@ -145,5 +182,5 @@ func signInWith(t *testing.T, login *exec.Cmd, asksConsent bool) {
 			}
 		}
 	}
-	must(t, login.Wait())
+	return out.String(), login.Wait()
 }

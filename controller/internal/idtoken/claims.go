@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/api"
 	"rcd/model"
 )
 
@@ -57,7 +58,9 @@ var errUnverified = errors.New("the issuer has not verified your address; verify
 func (s sources) values(name string) (_ []string, err error) {
 	from := s.token
 	if _, found := from.values(name); !found || name == "email" && from["email_verified"] == nil {
-		if from, err = s.userInfo(); err != nil && !s.token.overflows(name) {
+		from, err = s.userInfo()
+		reportOverflow := s.token.overflows(name) && !errors.Is(err, api.ErrAccessTokenNeeded)
+		if err != nil && !reportOverflow {
 			return nil, err
 		}
 	}

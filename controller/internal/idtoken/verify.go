@@ -138,7 +138,7 @@ func (p provider) userInfo(ctx context.Context, accessToken string, token *oidc.
 		return c, nil
 	}
 	if accessToken == "" {
-		return nil, errors.New("it lacks a claim, and the request has no access token for UserInfo")
+		return nil, api.ErrAccessTokenNeeded
 	}
 	if token.AccessTokenHash != "" && token.VerifyAccessToken(accessToken) != nil {
 		return nil, errors.New("the access token was not issued with it")

@@ -85,6 +85,18 @@ func TestEachRuleForAnIDToken(t *testing.T) {
 			t.Errorf("case %d: got %s, want %s", i, got, c.want)
 		}
 	}
+	for change, want := range map[string]error{
+		``:                                nil,
+		`,"groups":[]`:                    nil,
+		`,"groups":null`:                  api.ErrAccessTokenNeeded,
+		`,"groups":null,"hasgroups":true`: api.ErrAccessTokenNeeded,
+		`,"name":null`:                    api.ErrAccessTokenNeeded,
+		`,"name":"a@b","email":"a@b"`:     api.ErrAccessTokenNeeded,
+	} {
+		if _, err := v.Verify(t.Context(), issuer, wire.SignInRequest{IDToken: signed(change)}, []string{"groups"}); !errors.Is(err, want) {
+			t.Errorf("claims %q without an access token: got %v, want %v", change, err, want)
+		}
+	}
 	for url, want := range map[string]string{issuer.URL: "certificate", "http://id.test": "https://"} {
 		if err := v.Check(t.Context(), &model.Issuer{URL: url}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s without a CA: %v", url, err)
