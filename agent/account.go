@@ -37,7 +37,9 @@ func (a *agent) userOf(j *job, start *wire.StartJob, devices []string) (config.A
 		return as, nil
 	}
 	if start.Account == "" && start.Identity == model.UserScope(start.Submitter) {
-		return config.Account{}, fmt.Errorf("%w, whose name the sign-in does not prove; an administrator confirms it with: rc issuer bind %s", config.ErrNoAccount, start.Submitter)
+		return config.Account{}, fmt.Errorf("%w, whose name the sign-in does not prove; "+
+			"an administrator must look up the ID of the host account's owner at the identity provider, then run: "+
+			"rc issuer bind %s --issuer ISSUER --subject ID", config.ErrNoAccount, start.Submitter)
 	}
 	// The account may be new, so it is not cached.
 	found, account := make(chan config.Account, 1), start.Account

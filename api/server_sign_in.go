@@ -139,7 +139,8 @@ func (s *server) admitSignIn(ctx context.Context, v *view, issuerName string, in
 	}
 	name, result := v.PreviewSignIn(b)
 	if result.Code == command.NameTaken {
-		result.Message += fmt.Sprintf("; if it is yours, sign in where your earlier login works. Or an administrator gives you a name: rc issuer bind NAME --issuer %s --subject=%s",
+		result.Message += fmt.Sprintf("; if it is yours, sign in where your earlier login works. "+
+			"Otherwise, an administrator must check at the identity provider who this subject is, then assign a name: rc issuer bind NAME --issuer %s --subject=%s",
 			issuer.Name, textfmt.ShellWord(claims.Subject))
 	}
 	if refused := rejected(result); refused != nil {

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/pki"
 	"rcd/internal/textfile"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -120,8 +121,18 @@ type issuerBindCmd struct {
 }
 
 func (v *issuerBindCmd) Run(a *app, c *client.Client) error {
-	if err := c.SetPerson(a.ctx, v.Person, wire.PersonRequest{Issuer: v.Issuer, Subject: v.Subject, Replace: v.Replace, Confirm: true}); err != nil {
+	name := textfmt.ShellWord(v.Person)
+	err := c.SetPerson(a.ctx, v.Person, wire.PersonRequest{Issuer: v.Issuer, Subject: v.Subject, Replace: v.Replace, Confirm: true})
+	if failure.HasCode(err, "name_taken") {
+		a.logf("warning: if someone else signed in as %s, --replace would let their queued jobs and services use that Unix account. "+
+			"In that case, first run: rc token revoke %[1]s && rc kill --user %[1]s", name)
+	}
+	if err != nil {
 		return err
+	}
+	if v.Subject == "" {
+		a.logf("warning: this trusts whoever signed in as %s, who may be a stranger. "+
+			"To verify, look up the right person's ID at the identity provider, then run: rc issuer bind %[1]s --issuer ISSUER --subject ID", name)
 	}
 	return a.done("bound the name %s, with its jobs, files and Unix account", v.Person)
 }

@@ -133,11 +133,27 @@ func TestASignedInNameNeedsAConfirmationToBeAUnixAccount(t *testing.T) {
 	writeText(t, config, strings.Replace(string(text), "name: gpu1,", "name: gpu1, run_as: submitter,", 1))
 	c.Agent.End(syscall.SIGTERM)
 	c.Agent.Start(t)
-	admin, person := c.desk(t), c.ownMachine(t)
+	admin, person, stranger := c.desk(t), c.ownMachine(t), c.ownMachine(t)
 	p, link := admin.addIssuer()
-	person.signIn(p, "no-such-account", "logged in", link)
+	stranger.signIn(p, "no-such-account/2", "logged in", link)
 	job := []string{"run", "-n", "--device", "box:gpu1", "--", "true"}
-	person.rc(126, "rc issuer bind no-such-account", job...)
-	admin.rc(0, "", "issuer", "bind", "no-such-account")
+	bind := []string{"issuer", "bind", "no-such-account", "--issuer", "staff", "--subject", "no-such-account"}
+	admin.rc(125, "rc token revoke no-such-account && rc kill --user no-such-account", bind...)
+	stranger.rc(126, "rc issuer bind no-such-account --issuer ISSUER --subject ID", job...)
+
+	admin.rc(0, "", "token", "revoke", "no-such-account")
+	admin.rc(0, "", "kill", "--user", "no-such-account")
+	admin.rc(0, "", append(bind, "--replace")...)
+	admin.rc(0, "", "issuer", "unblock", "no-such-account")
+	stranger.rc(77, "is taken", "whoami")
+	person.signIn(p, "no-such-account", "logged in", link)
 	person.rc(126, "its host has no account", job...)
+
+	// A name that its owner already holds only needs to be confirmed.
+	for name, flags := range map[string][]string{"checked": {"--issuer", "staff", "--subject", "checked"}, "unchecked": nil} {
+		owner := c.ownMachine(t)
+		owner.signIn(p, name, "logged in", link)
+		admin.rc(0, "", append([]string{"issuer", "bind", name}, flags...)...)
+		owner.rc(126, "its host has no account", job...)
+	}
 }

@@ -27,7 +27,7 @@ func IssuerListing() table.Listing[wire.Issuer] {
 
 // PrintIssuer prints one issuer, and the command with which people sign in.
 func PrintIssuer(w io.Writer, i *wire.Issuer) error {
-	names := i.NameClaim + "; with run_as: submitter, each needs rc issuer bind"
+	names := i.NameClaim + "; with run_as: submitter, each needs rc issuer bind --subject"
 	if i.FixedNames {
 		names = i.NameClaim + ", which people cannot edit"
 	}
