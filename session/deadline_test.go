@@ -62,6 +62,30 @@ func TestARankIsToldTheTimeOfTheEarliestOne(t *testing.T) {
 	})
 }
 
+func TestTimeLimitCountsFromTheEarliestRankOfTheCurrentAttempt(t *testing.T) {
+	others := []*model.Job{{Number: 2, Lease: 12, Host: "b"}, {Number: 3, Lease: 13, Host: "c"}}
+	report := func(job, lease uint64, ran time.Duration) (r wire.ReportedJob) {
+		r.Job, r.Lease, r.RanMS = job, lease, ran.Milliseconds()
+		return r
+	}
+	for name, reports := range map[string][2]wire.ReportedJob{
+		"b started first":              {report(2, 12, time.Minute), report(3, 13, time.Second)},
+		"c started first":              {report(2, 12, time.Second), report(3, 13, time.Minute)},
+		"c has not started":            {report(2, 12, time.Minute), report(3, 13, 0)},
+		"c reports an earlier attempt": {report(2, 12, time.Minute), report(3, 3, time.Hour)},
+		"c reports another job":        {report(2, 12, time.Minute), report(4, 13, time.Hour)},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := &Hub{hosts: map[string]*hostEntry{}}
+			h.noteStart("b", reports[0])
+			h.noteStart("c", reports[1])
+			if got := h.aligned([]Desired{{others: others}}, "a")[0].ran; got != time.Minute {
+				t.Errorf("%s: the job has used %v, want %v", name, got, time.Minute)
+			}
+		})
+	}
+}
+
 func TestARankCountsAsWarnedOnlyIfAnotherWas(t *testing.T) {
 	for name, c := range map[string]struct {
 		own, other      wire.GraceStep
