@@ -207,10 +207,29 @@ func hasGit(dir string) bool {
 	return err == nil
 }
 
-// inWorkTree reports whether an absolute directory or one of its parents has a .git.
-func inWorkTree(dir string) bool {
-	parent := filepath.Dir(dir)
-	return hasGit(dir) || parent != dir && inWorkTree(parent)
+// workTreeOf returns the nearest directory with a .git at or above an absolute one, or "".
+func workTreeOf(dir string) string {
+	for ; !hasGit(dir); dir = filepath.Dir(dir) {
+		if dir == filepath.Dir(dir) {
+			return ""
+		}
+	}
+	return dir
+}
+
+// indexMentions searches the index of the work tree at top for a file's path, ignoring case. It is
+// a fallback for when git cannot run, and can miss paths in a split or version 4 index.
+func indexMentions(top, file string) bool {
+	dir := filepath.Join(top, gitDir)
+	if link, err := os.ReadFile(dir); err == nil { // a submodule or a linked work tree
+		dir = strings.TrimSpace(strings.TrimPrefix(string(link), "gitdir:"))
+		if !filepath.IsAbs(dir) {
+			dir = filepath.Join(top, dir)
+		}
+	}
+	index, _ := os.ReadFile(filepath.Join(dir, "index")) // a new repository has none
+	name, err := filepath.Rel(top, file)
+	return err == nil && bytes.Contains(bytes.ToLower(index), bytes.ToLower([]byte(filepath.ToSlash(name)+"\x00")))
 }
 
 // checkNotEmbedded returns an error if git would find a bare repository on the way from dir up to

@@ -35,3 +35,13 @@ func TestAnEmbeddedRepositoryCannotOverrideIgnoreRules(t *testing.T) {
 		t.Errorf("got %q, want no ignored file", got)
 	}
 }
+
+func TestATrackedRecordIsFoundWithoutGit(t *testing.T) {
+	dir := build(t, `new r; cd r; mk p/.rc/mirror q/.rc/mirror.lock; save; mk q/.rc/mirror s/.rc/.git; git worktree add -q ../w`)
+	t.Setenv("PATH", t.TempDir())
+	for project, want := range map[string]bool{"r/p": true, "w/p": true, "r/s": true, "r/q": false} {
+		if got, err := TracksRecord(t.Context(), filepath.Join(dir, project)); got != want || err != nil {
+			t.Errorf("%s: got %v and %v, want %v", project, got, err, want)
+		}
+	}
+}

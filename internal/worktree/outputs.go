@@ -29,12 +29,21 @@ func (w *walker) isRecord(c *child) bool {
 }
 
 // TracksRecord reports whether git tracks RecordFile in dir, or RecordDir as a submodule. It ignores
-// case, as some file systems do. It returns false if git cannot read a repository there.
+// case, as some file systems do.
 func TracksRecord(ctx context.Context, dir string) (bool, error) {
-	if full, err := absolute(dir); err != nil || !inWorkTree(full) {
+	dir, err := absolute(dir)
+	if err != nil {
 		return false, err
 	}
-	names, _ := runGit(ctx, dir, "ls-files", "-z", "--", ":(icase)"+RecordDir)
+	top := workTreeOf(dir)
+	if top == "" {
+		return false, nil
+	}
+	names, err := runGit(ctx, dir, "ls-files", "-z", "--", ":(icase)"+RecordDir)
+	if err != nil { // git is not installed, or refuses another user's repository
+		isSubmodule := hasGit(filepath.Join(dir, RecordDir))
+		return isSubmodule || indexMentions(top, filepath.Join(dir, RecordFile)), context.Cause(ctx)
+	}
 	for name := range strings.SplitSeq(names, "\x00") {
 		if strings.EqualFold(name, RecordFile) || strings.EqualFold(name, RecordDir) {
 			return true, nil

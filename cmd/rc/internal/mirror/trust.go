@@ -34,5 +34,5 @@ func checkTrusted(ctx context.Context, dir string) error {
 	if _, err := os.Lstat(filepath.Join(dir, worktree.RecordDir, ".git")); err == nil {
 		remove = worktree.RecordDir
 	}
-	return fmt.Errorf("%w, because git tracks %q. Delete it: git -C %s rm -f %[2]s", ErrUntrusted, remove, word(dir))
+	return fmt.Errorf("%w, because git tracks %q. Use --no-mirror, or delete it: git -C %s rm -f %[2]s", ErrUntrusted, remove, word(dir))
 }
