@@ -13,20 +13,40 @@ import (
 // ruleFiles are the names of the files that select what is sent.
 var ruleFiles = []string{".gitignore", ".rcignore", ".rc.yaml"}
 
-// RuleSources returns the files that select what is sent from dir under another name: the targets
-// of symlinked ignore files and project files, and git's configuration and exclude files.
-func RuleSources(ctx context.Context, dir string) ([]fs.FileInfo, error) {
-	t, err := List(ctx, dir)
-	if err != nil {
-		return nil, err
+// IsRuleFile reports whether a file with this base name selects what is sent. It ignores case, as
+// some file systems do.
+func IsRuleFile(name string) bool { return slices.Contains(ruleFiles, strings.ToLower(name)) }
+
+// CouldExpose reports whether adding lines to the .gitignore in dir would ignore an untracked
+// directory that contains ignored files. If --sync or .rcignore names an ignored directory, the
+// outer rules no longer apply to its contents, so those files would be sent.
+func (t *Tree) CouldExpose(dir string, lines []string) bool {
+	parents := map[string]bool{}
+	for _, name := range t.Left {
+		for name = path.Dir(name); name != "."; name = path.Dir(name) {
+			parents[name] = true
+		}
 	}
-	paths := t.Left
+	added := (*patterns)(nil).with([]byte(strings.Join(lines, "\n")), "")
+	return slices.ContainsFunc(t.Entries, func(e Entry) bool {
+		if !parents[e.Path] || e.Tracked || e.Ignored {
+			return false
+		}
+		name, below := strings.CutPrefix(e.Path, dir+"/")
+		return (below || dir == ".") && added.removesPath(name)
+	})
+}
+
+// RuleSources returns the files that select what is sent under another name: the targets
+// of symlinked ignore files and project files, and git's configuration and exclude files.
+func (t *Tree) RuleSources(ctx context.Context) ([]fs.FileInfo, error) {
+	paths := slices.Clone(t.Left)
 	for _, e := range t.Entries {
 		paths = append(paths, e.Path)
 	}
 	files := gitRuleFiles(ctx, filepath.Join(t.Dir, t.wayUp()))
 	for _, name := range paths {
-		if slices.Contains(ruleFiles, path.Base(name)) {
+		if IsRuleFile(path.Base(name)) {
 			if _, err := os.Readlink(t.full(name)); err == nil {
 				files = append(files, t.full(name))
 			}

@@ -186,7 +186,7 @@ func (t *transfer) addOutputs(record *mirror.Record, results []*result) {
 		case r.placed != "":
 			record.Add(r.name, mirror.JobOf(t.job), r.placed)
 		case known.Modified == r.Modified.UnixNano() && known.Size == r.Bytes:
-		case t.to.isInPlace(r) && t.to.isAt(r, r.name): // a fetch was killed before it saved the record
+		case t.to.isInPlace(r) && t.to.isAt(r, r.name): // the record was deleted or not saved
 			if contents, err := t.to.contentsOf(r.name); err == nil {
 				record.Add(r.name, mirror.JobOf(t.job), contents)
 			}

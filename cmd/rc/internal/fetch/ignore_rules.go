@@ -22,10 +22,14 @@ var harmlessNegations = []string{"!.gitignore", "!/.gitignore", "!.gitkeep", "!/
 func isGitignore(name string) bool { return spelling(path.Base(name)) == gitignore }
 
 // weakensGitignore reports whether moving a staged entry to local could stop a file from being
-// ignored. That includes files that the user creates later, so only the patterns are compared.
+// ignored. That includes files that the user creates later, so no pattern may be removed or negated.
 func (d *destination) weakensGitignore(staged, local string) bool {
 	if path.Base(local) != gitignore {
 		return isGitignore(local)
+	}
+	present, err := d.contentsOf(local)
+	if arrived, _ := d.contentsOf(staged); err == nil && arrived == present {
+		return false
 	}
 	var before []string
 	after, ok := d.readPatterns(staged)
@@ -36,9 +40,15 @@ func (d *destination) weakensGitignore(staged, local string) bool {
 	if !onlyAppends {
 		return true
 	}
-	return slices.ContainsFunc(after[len(before):], func(line string) bool {
+	added := after[len(before):]
+	negates := slices.ContainsFunc(added, func(line string) bool {
 		return strings.Contains(line, "!") && !slices.Contains(harmlessNegations, line)
 	})
+	if negates {
+		return true
+	}
+	tree, err := d.tree()
+	return err != nil || tree.CouldExpose(path.Dir(local), added)
 }
 
 // readPatterns returns the lines of an ignore file, without comments and empty lines. ok is false if
@@ -52,7 +62,8 @@ func (d *destination) readPatterns(name string) (lines []string, ok bool) {
 	if err != nil || !utf8.Valid(data) || slices.Contains(data, 0) {
 		return nil, false
 	}
-	lines = strings.Split(strings.TrimPrefix(string(data), "\ufeff"), "\n")
+	text := strings.TrimPrefix(string(data), "\ufeff")
+	lines = strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n")
 	return slices.DeleteFunc(lines, func(line string) bool { return line == "" || line[0] == '#' }), true
 }
 

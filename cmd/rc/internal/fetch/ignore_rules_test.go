@@ -1,10 +1,12 @@
 package fetch
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestAJobCannotUnignoreFiles(t *testing.T) {
@@ -19,6 +21,8 @@ func TestAJobCannotUnignoreFiles(t *testing.T) {
 		{"UTF-16", ignore, "sub/.gitignore", "#\x00\n\x00!\x00*\x00\n\x00"},
 		{"another case", ignore, "sub/.GitIgnore", "!*\n"},
 		{"replaced by a link", ignore, ".gitignore", "->missing"},
+		{"allowed directory ignored", ignore + `; printf '/*\n!/sub\n!/.gitignore\n' >.rcignore`, ".gitignore", "private\nsub\n"},
+		{"untracked directory ignored", git + ignore, ".gitignore", "private\nsub/\n"},
 		{"rcignore", ignore, "sub/.rcignore", "!private\n"},
 		{"link target", "echo private >.dockerignore; ln -s ../.dockerignore sub/.rcignore", ".dockerignore", "x\n"},
 		{"excludes file", git + "echo private >skip; git config core.excludesFile skip", "skip", "x\n"},
@@ -100,4 +104,41 @@ func TestAJobCannotPointAnEnvFileAtAnIgnoredOne(t *testing.T) {
 	p.write("train.env", "LR=1")
 	p.start(1, "train.env", "->out/keys").fetch()
 	p.has("train.env:LR=1 train.j-1.env:->out/keys")
+}
+
+func TestRewritingTheSamePatternsIsSilent(t *testing.T) {
+	for mine, jobs := range map[string]string{"a\r\n\r\nb\r\n": "a\n\nb\nc\n", "# caf\xe9\na\n": "# caf\xe9\na\n"} {
+		p := newProject(t)
+		p.write(".gitignore", mine)
+		if notes := p.start(1, ".gitignore", jobs).fetch().Notes(); notes != nil {
+			t.Errorf("%q: got %q, want no notes", mine, notes)
+		}
+	}
+}
+
+func TestMatchingSizeAndTimeDoNotMakeAFileAnOutput(t *testing.T) {
+	for _, plain := range []bool{false, true} {
+		p := newMirror(t)
+		r := p.start(1, "copied.db", "result", "out/key", "xxxxxx")
+		r.plain = plain
+		for name, text := range map[string]string{"copied.db": "result", "out/key": "secret"} {
+			p.write(name, text)
+			must(t, os.Chtimes(filepath.Join(p.dir, name), time.Time{}, r.job.SubmittedAt))
+		}
+		r.fetch()
+		if given := p.start(2).given; given["out/key"] != "" || given["copied.db"] == "" {
+			t.Errorf("plain = %v: the next job receives %v, want only copied.db", plain, given)
+		}
+	}
+}
+
+func TestCancelingDuringTheRenamesDoesNotMixAFolder(t *testing.T) {
+	p := newProject(t)
+	p.write("model/weights", "mine")
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	p.start(1, "model/config", "1", "model/weights", "1").fetch(func(fetch *transfer) {
+		fetch.to.ruleSources = newDestination(ctx, fetch.to.root, fetch.ledger, nil).ruleSources
+	})
+	p.has("model/config:1 model/weights:1")
 }

@@ -36,8 +36,13 @@ type destination struct {
 	// arrivals prepares the next submit, which sends the results back; nil without --mirror.
 	arrivals *pack.Arrivals
 
-	ruleSources func() ([]fs.FileInfo, error) // worktree.RuleSources, cached
-	isLogin     func(absolute string) bool    // see worktree.LoginMatcher
+	// verifies is set if results become outputs, which later submissions send. A job could guess the
+	// size and time of an ignored file, so these identify only files that rc has fetched.
+	verifies bool
+
+	tree        func() (*worktree.Tree, error) // worktree.List, cached
+	ruleSources func() ([]fs.FileInfo, error)  // Tree.RuleSources, cached
+	isLogin     func(absolute string) bool     // see worktree.LoginMatcher
 
 	dirs    map[string]string   // the local path of each directory of the results that exists
 	created map[string]bool     // by local path
@@ -48,7 +53,15 @@ type destination struct {
 // newDestination returns the destination of some results, without what it knows about their submit.
 func newDestination(ctx context.Context, root *os.Root, ledger *ledger, results []*result) *destination {
 	d := &destination{root: root, ledger: ledger, dirs: map[string]string{}, created: map[string]bool{}, locals: map[string]string{}, read: map[string]readFile{}}
-	d.ruleSources = sync.OnceValues(func() ([]fs.FileInfo, error) { return worktree.RuleSources(ctx, root.Name()) })
+	ctx = context.WithoutCancel(ctx) // a canceled listing would leave a folder half replaced
+	d.tree = sync.OnceValues(func() (*worktree.Tree, error) { return worktree.List(ctx, root.Name()) })
+	d.ruleSources = sync.OnceValues(func() ([]fs.FileInfo, error) {
+		tree, err := d.tree()
+		if err != nil {
+			return nil, err
+		}
+		return tree.RuleSources(ctx)
+	})
 	d.isLogin = worktree.LoginMatcher()
 	for _, r := range results {
 		d.locals[r.name] = ""
@@ -152,6 +165,9 @@ func (d *destination) isAt(r *result, local string) bool {
 		return false
 	}
 	same := info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode)
+	if same && d.verifies {
+		same = d.ledger.get(d.absolute(local)).Contents != ""
+	}
 	if info.Size() == r.Bytes && (same || d.ledger.get(d.absolute(local)).Stamps == stampsOf(r, info)) {
 		return true
 	}

@@ -69,6 +69,7 @@ type transfer struct {
 // bring copies and places what the destination lacks. It returns an error only if that could not
 // begin, or ctx has ended.
 func (t *transfer) bring(ctx context.Context) (err error) {
+	t.to.verifies = t.mirrors() || !t.isArray() && mirror.Exists(t.origin.Dir)
 	wanted := t.choose()
 	if len(wanted) > 0 || t.members != nil || t.mirrors() {
 		waited := false
@@ -84,6 +85,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 			t.stage.close(t.failed != nil || ctx.Err() != nil || len(t.Paths) > 0 || t.report.Postponed > 0)
 		}()
 		if waited { // the other fetch has brought some
+			clear(t.ledger.known)
 			wanted = t.choose()
 		}
 	}
