@@ -28,6 +28,8 @@ type Arrival struct {
 	Target   string    // of a link
 	// Unchanged: the job has started with it, and has not changed it. Older hosts never report that.
 	Unchanged bool
+	// Path is Name with its directories below the source, separated by slashes.
+	Path string
 }
 
 // guarded reports whether the entry with index i must not replace what the destination has under its name.
@@ -50,7 +52,7 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 	} else if sameSizeAndTime(e, there) && permissions(there)|addedMode == e.Mode {
 		return false
 	}
-	return r.guard.Protects(Arrival{Name: path.Base(source), Size: e.Size, Modified: time.Unix(0, e.Modified), Target: string(e.Target), Unchanged: e.Unchanged})
+	return r.guard.Protects(Arrival{Name: path.Base(source), Path: source, Size: e.Size, Modified: time.Unix(0, e.Modified), Target: string(e.Target), Unchanged: e.Unchanged})
 }
 
 // spare leaves a guarded file as it is. If it may have the contents of the entry, the other side compares its

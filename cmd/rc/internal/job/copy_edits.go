@@ -42,7 +42,7 @@ func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
 		}
 		edits := &editGuard{job: job, submitted: sync.OnceValue(func() map[submittedFile]bool { return c.submittedFiles(ctx, job, o.Submitter) })}
 		o.Guard = edits
-		id, result, err := run(ctx, o)
+		id, result, err := keepingRules(run, originOf(job).Sync)(ctx, o)
 		if note := edits.note(); note != "" {
 			o.Note(note)
 		}
@@ -162,10 +162,15 @@ func (g *editGuard) note() string {
 	if len(g.kept) == 0 {
 		return ""
 	}
-	slices.Sort(g.kept)
-	names := strings.Join(g.kept[:min(len(g.kept), maxKeptNames)], ", ")
-	if more := len(g.kept) - maxKeptNames; more > 0 {
+	return fmt.Sprintf("kept your %s, because %s has only the submitted version; to replace a file, name it as the source", listKept(g.kept), g.job.ID)
+}
+
+// listKept sorts the names of kept files and joins the first few.
+func listKept(kept []string) string {
+	slices.Sort(kept)
+	names := strings.Join(kept[:min(len(kept), maxKeptNames)], ", ")
+	if more := len(kept) - maxKeptNames; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	return fmt.Sprintf("kept your %s, because %s has only the submitted version; to replace a file, name it as the source", names, g.job.ID)
+	return names
 }
