@@ -87,7 +87,7 @@ func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.Pro
 			plan.Needed[filepath.Join(dir, "python")] = "the active environment"
 		}
 	}
-	pid, mount, err := plan.Start(samepath.Helper{Program: spec.Project.Program, Env: s.order.marks(), Fork: s.fork}, path, argv, attr)
+	pid, mount, err := plan.Start(samepath.Helper{Env: s.order.marks(), Fork: s.fork}, path, argv, attr)
 	s.mount.Store(mount)
 	if !errors.As(err, new(samepath.RefusedError)) || over() {
 		return pid, err

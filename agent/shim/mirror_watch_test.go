@@ -22,7 +22,7 @@ func mirrored(t *testing.T, mode os.FileMode, line string) (cfg Config, path str
 	}
 	path = filepath.Join(parent, "project")
 	cfg.Spec.Directory = cfg.Spec.Cwd
-	cfg.Spec.Project = &Project{Mirror: model.Mirror{Path: path}, Program: "/proc/self/exe"}
+	cfg.Spec.Project = &Project{Mirror: model.Mirror{Path: path}, Program: "/bin/false"} // the installed rcd may be any version
 	return cfg, path
 }
 

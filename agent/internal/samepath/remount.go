@@ -27,8 +27,6 @@ const (
 	namespaceFD = orderFD + 1
 	// joinArg follows Verb if the helper must first join the job's user namespace.
 	joinArg = "join"
-	// ownProgram remains valid after an upgrade has replaced the file.
-	ownProgram = "/proc/self/exe"
 )
 
 // Remount restores a lost mount, under the same rules as at the start. The job should be paused

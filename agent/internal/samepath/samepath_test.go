@@ -45,7 +45,7 @@ func runJob(path, script string) {
 		}
 	}
 	plan.AsAccount = asCaller
-	pid, mount, err := plan.Start(Helper{Program: top + "/rcd", Fork: syscall.ForkExec}, "/bin/sh", []string{"sh", "-ec", script}, attr)
+	pid, mount, err := plan.Start(Helper{Fork: syscall.ForkExec}, "/bin/sh", []string{"sh", "-ec", script}, attr)
 	if err == nil {
 		defer mount.Close()
 		ctx, cancel := context.WithCancel(context.Background())

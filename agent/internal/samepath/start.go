@@ -24,6 +24,8 @@ const (
 	orderFD = 3
 	// maxOrder is more than the kernel accepts as arguments and variables.
 	maxOrder = 8 << 20
+	// ownProgram gives the helper the shim's version, even after another rcd has been installed.
+	ownProgram = "/proc/self/exe"
 )
 
 // order is what the helper receives.
@@ -38,6 +40,8 @@ type order struct {
 	Owners    owners            `cbor:"8,keyasint,omitempty"`
 	// Remount makes the helper join the namespace at namespaceFD, and start no program.
 	Remount bool `cbor:"9,keyasint,omitempty"`
+	// TakesFiles is false for a 0.7.0 shim, which starts the installed rcd as its helper.
+	TakesFiles bool `cbor:"10,keyasint,omitempty"`
 }
 
 // report is sent by the helper after the mounts, and again if the program cannot start.
@@ -48,6 +52,9 @@ type report struct {
 	ReadOnly []string `cbor:"3,keyasint,omitempty"`
 }
 
+// firstClaim is the position of the claims among the files that follow a report.
+const firstClaim = 3
+
 // RefusedError means that no program has started, and that the job can still run in its own directory.
 type RefusedError struct{ error }
 
@@ -55,9 +62,8 @@ var errNoRight = errors.New("the host's agent has no right to mount")
 
 // Helper is how the helper process starts.
 type Helper struct {
-	Program string   // rcd
-	Env     []string // must have nothing that the submitter chooses
-	Fork    func(path string, argv []string, attr *syscall.ProcAttr) (pid int, err error)
+	Env  []string // must have nothing that the submitter chooses
+	Fork func(path string, argv []string, attr *syscall.ProcAttr) (pid int, err error)
 }
 
 // Start is syscall.ForkExec for a program that sees the plan. The error can be a RefusedError.
@@ -69,14 +75,14 @@ func (p Plan) Start(h Helper, program string, args []string, attr *syscall.ProcA
 		return 0, nil, RefusedError{err}
 	}
 	defer func() { _ = conn.Close() }()
-	pid, err := h.Fork(h.Program, []string{h.Program, "shim", Verb}, &syscall.ProcAttr{
+	pid, err := h.Fork(ownProgram, []string{"rcd", "shim", Verb}, &syscall.ProcAttr{
 		Dir: "/", Env: h.Env, Files: append(slices.Clip(attr.Files), theirs.Fd()), Sys: withNamespace(*attr.Sys),
 	})
 	closeAll(theirs)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOSPC) { // the latter with user.max_user_namespaces=0
 		return 0, nil, RefusedError{errNoRight}
 	} else if err != nil {
-		return 0, nil, RefusedError{fmt.Errorf("its account cannot start %s: %w", h.Program, err)}
+		return 0, nil, RefusedError{fmt.Errorf("its account cannot start rcd: %w", err)}
 	}
 	m := &Mount{plan: p, path: p.Path, account: attr.Sys.Credential, env: h.Env}
 	err = m.request(conn, order{
@@ -112,6 +118,7 @@ func withNamespace(sys syscall.SysProcAttr) *syscall.SysProcAttr {
 // request has a helper mount the plan, and takes over its files.
 func (m *Mount) request(conn *os.File, o order) error {
 	o.Directory, o.Path, o.Needed = m.plan.Directory, m.plan.Path, m.plan.Needed
+	o.TakesFiles = true
 	if os.Getuid() != 0 {
 		o.Owners = ownersAlong(o.Path)
 	}
@@ -127,13 +134,13 @@ func (m *Mount) request(conn *os.File, o order) error {
 		return errors.New(string(mounted.Refusal))
 	}
 	files, err := receiveFiles(conn)
-	if err != nil || len(files) < 3 {
+	if err != nil || len(files) < firstClaim {
 		closeAll(files...)
 		return fmt.Errorf("the mount has failed: %w", cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	closeAll(m.namespace, m.root, m.target)
 	m.namespace, m.root, m.target = files[0], files[1], files[2]
-	m.claims = append(m.claims, files[3:]...)
+	m.claims = append(m.claims, files[firstClaim:]...)
 	m.ReadOnly = append(m.ReadOnly, mounted.ReadOnly...)
 	// The program starts only after this confirmation, so an error above cannot make it run twice.
 	return codec.WriteMessage(conn, report{}, maxOrder)
@@ -162,8 +169,7 @@ func Main() int {
 		_ = codec.WriteMessage(conn, report{Refusal: []byte(err.Error())}, maxOrder) // silence is a refusal too
 		return 1
 	}
-	sent := codec.WriteMessage(conn, mounted, maxOrder) == nil && sendFiles(conn, files) == nil
-	if !sent || codec.ReadMessage(conn, new(report), maxOrder) != nil {
+	if codec.WriteMessage(conn, mounted, maxOrder) != nil || o.handOver(conn, files) != nil {
 		return 1
 	}
 	if o.Remount {
@@ -172,6 +178,21 @@ func Main() int {
 	errno, _ := errors.AsType[syscall.Errno](syscall.Exec(o.Program, o.Args, o.Env))
 	_ = codec.WriteMessage(conn, report{Errno: int(errno)}, maxOrder) // or else the job has failed
 	return 1
+}
+
+// handOver sends the files to the shim and waits for its confirmation. If the shim takes no files,
+// the job inherits the claims, so that its mount point still counts as in use.
+func (o order) handOver(conn *os.File, files []*os.File) error {
+	if !o.TakesFiles {
+		for _, claim := range files[firstClaim:] {
+			_, _ = unix.Dup(int(claim.Fd())) // the copy survives exec; the job can also run without it
+		}
+		return nil
+	}
+	if err := sendFiles(conn, files); err != nil {
+		return err
+	}
+	return codec.ReadMessage(conn, new(report), maxOrder)
 }
 
 // mount carries out the order, and returns what the helper sends to the shim.
