@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -98,28 +97,36 @@ func othersMay(permission uint32, dir string, stat unix.Stat_t) bool {
 	}
 	_, err := unix.Getxattr(dir, "system.posix_acl_access", nil)
 	hasACL := err == nil
-	return hasACL || int(stat.Gid) != os.Getegid() || !hasPrivateGroup()
-}
-
-// hasPrivateGroup reports whether the account is alone in its primary group. Such accounts often have
-// umask 002, which makes all their directories group-writable.
-func hasPrivateGroup() bool {
-	account := user.User{Uid: strconv.Itoa(os.Geteuid()), Gid: strconv.Itoa(os.Getegid())}
-	if known, err := user.LookupId(account.Uid); err == nil {
-		account.Username = known.Username
+	if hasACL || int(stat.Gid) != os.Getegid() {
+		return true
 	}
-	groups, _ := os.ReadFile("/etc/group") // os/user does not list members
-	return isPrivateGroup(account, string(groups))
+	// os/user could load NSS modules from the job's mount namespace into the privileged helper.
+	users, _ := os.ReadFile("/etc/passwd")
+	groups, _ := os.ReadFile("/etc/group")
+	return !hasPrivateGroup(stat, os.Geteuid(), string(users), string(groups))
 }
 
-func isPrivateGroup(account user.User, groupFile string) bool {
-	for line := range strings.Lines(groupFile) {
-		if fields := strings.Split(strings.TrimSpace(line), ":"); len(fields) == 4 && fields[2] == account.Gid {
-			name, members := fields[0], fields[3]
-			return name == account.Username && (members == "" || members == name)
+// hasPrivateGroup reports whether an account is alone in a directory's group, which is its primary
+// group. Such accounts often have umask 002, which makes all their directories group-writable.
+func hasPrivateGroup(dir unix.Stat_t, uid int, passwdFile, groupFile string) bool {
+	gid, account := strconv.Itoa(int(dir.Gid)), ""
+	for line := range strings.Lines(passwdFile) {
+		if fields := strings.Split(line, ":"); len(fields) > 3 && fields[3] == gid {
+			if fields[2] != strconv.Itoa(uid) {
+				return false // /etc/group omits the users whose primary group it is
+			}
+			account = fields[0]
 		}
 	}
-	return account.Uid == account.Gid // the convention of directory services
+	for line := range strings.Lines(groupFile) {
+		if fields := strings.Split(strings.TrimSpace(line), ":"); len(fields) == 4 && fields[2] == gid {
+			name, members := fields[0], fields[3]
+			return name == account && (members == "" || members == name)
+		}
+	}
+	// Directory services give a private group its user's ID, but a shared group can have that number too.
+	isTeamDir := int(dir.Uid) != uid || dir.Mode&unix.S_ISGID != 0
+	return int(dir.Gid) == uid && !isTeamDir
 }
 
 var errExposed = errors.New("another account of the host could replace")

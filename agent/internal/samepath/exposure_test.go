@@ -1,24 +1,31 @@
 package samepath
 
 import (
-	"os/user"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 func TestAGroupIsPrivateOnlyWithoutOtherMembers(t *testing.T) {
-	for _, c := range []struct {
-		gid, file string
-		want      bool
+	const annEntry = "ann:x:1000:1000:::\n"
+	own := unix.Stat_t{Uid: 1000, Gid: 1000}
+	for name, c := range map[string]struct {
+		dir           unix.Stat_t
+		users, groups string
+		want          bool
 	}{
-		{"1001", "root:x:0:\nann:x:1001:\n", true},
-		{"1000", "ann:x:1000:ann\n", true},
-		{"1000", "ann:x:1000:bob\n", false},
-		{"1000", "users:x:1000:\n", false},
-		{"1000", "", true},
-		{"513", "", false},
+		"different IDs":          {unix.Stat_t{Uid: 1000, Gid: 1001}, "ann:x:1000:1001:::\n", "root:x:0:\nann:x:1001:\n", true},
+		"only member":            {own, annEntry, "ann:x:1000:ann\n", true},
+		"other member":           {own, annEntry, "ann:x:1000:bob\n", false},
+		"other primary member":   {own, "bob:x:1001:1000:::\n" + annEntry, "ann:x:1000:\n", false},
+		"other name":             {own, annEntry, "users:x:1000:\n", false},
+		"LDAP":                   {own, "", "", true},
+		"LDAP, shared group":     {unix.Stat_t{Uid: 1000, Gid: 513}, "", "", false},
+		"LDAP, root's directory": {unix.Stat_t{Gid: 1000}, "", "", false},
+		"LDAP, setgid directory": {unix.Stat_t{Uid: 1000, Gid: 1000, Mode: unix.S_ISGID}, "", "", false},
 	} {
-		if got := isPrivateGroup(user.User{Username: "ann", Uid: "1000", Gid: c.gid}, c.file); got != c.want {
-			t.Errorf("group %s in %q: got %v, want %v", c.gid, c.file, got, c.want)
+		if got := hasPrivateGroup(c.dir, 1000, c.users, c.groups); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

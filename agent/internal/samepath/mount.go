@@ -47,7 +47,7 @@ func (m *mounter) mount() error {
 		return err
 	}
 	m.unbind(point)
-	return bind(m.Directory, point)
+	return attach(m.Directory, point, unix.MS_BIND|unix.MS_REC)
 }
 
 // checkAt is Check for the place to which symbolic links lead.
@@ -93,6 +93,17 @@ func (p Plan) needsWritableParent(entry string) bool {
 		return true
 	}
 	return modeOf(dir)&scratch == scratch && !isTemporary(entry)
+}
+
+// attach mounts at a resolved path, and fails if a symbolic link has appeared in it since. The account
+// could otherwise mount over /proc or /etc, which the privileged helper trusts.
+func attach(from, point string, flags uintptr) error {
+	dir, err := openWithoutLinks(point)
+	if err != nil {
+		return err
+	}
+	defer closeAll(dir)
+	return os.NewSyscallError("mount", unix.Mount(from, fdPath(dir), "", flags, ""))
 }
 
 func bind(from, to string) error {
@@ -158,7 +169,7 @@ func (p Plan) cover(entry, rest string) (err error) {
 	}
 	if dir != "/" {
 		p.unbind(dir)
-		return os.NewSyscallError("mount", unix.Mount(stage, dir, "", unix.MS_MOVE, ""))
+		return attach(stage, dir, unix.MS_MOVE)
 	}
 	return changeRoot(stage)
 }

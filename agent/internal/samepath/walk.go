@@ -56,6 +56,23 @@ func fdPath(f *os.File) string { return "/proc/self/fd/" + strconv.Itoa(int(f.Fd
 // openPath opens a directory without requiring permission to list it.
 func openPath(dir string) (*os.File, error) { return os.OpenFile(dir, unix.O_PATH|unix.O_DIRECTORY, 0) }
 
+// openWithoutLinks is openPath for a clean, absolute path that must contain no symbolic links.
+func openWithoutLinks(dir string) (*os.File, error) {
+	if dir == "/" {
+		return openPath(dir)
+	}
+	parent, err := openWithoutLinks(filepath.Dir(dir))
+	if err != nil {
+		return nil, err
+	}
+	defer closeAll(parent)
+	fd, err := unix.Openat(int(parent.Fd()), filepath.Base(dir), unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: dir, Err: err}
+	}
+	return os.NewFile(uintptr(fd), dir), nil
+}
+
 func closeAll(files ...*os.File) {
 	for _, f := range files {
 		_ = f.Close() // nothing was written, and nil is allowed
