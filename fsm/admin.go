@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"rcd/fsm/command"
+	"rcd/internal/sorted"
 	"rcd/model"
 	"rcd/scheduler"
 )
@@ -54,7 +55,7 @@ func (v *View) prunableJob(from scheduler.Order) (oldest scheduler.Order, ok boo
 		rows, bytes = rows-v.transfers.len(), bytes-v.transferBytes
 	}
 	exceeded := v.exceedsHistory(rows, bytes)
-	v.byEnd.tree.Ascend(from, func(k scheduler.Order) bool {
+	sorted.SetTree(v.byEnd.tree).Ascend(from, func(k scheduler.Order) bool {
 		if tooOld := v.UptimeMS()-k.At > v.settings.FinishedAgeMS; !exceeded && !tooOld {
 			return false
 		}

@@ -26,11 +26,10 @@ func (v *View) Array(number uint64) *model.ArraySummary {
 		s.Array = *row
 	}
 	s.ArrayCounts = own.Plus(s.Pruned, 1)
-	for _, s.First = range v.jobs.from(number) {
-		if s.First.Array == number { // see ArrayMembers
-			break
-		}
-	}
+	sorted.MapTree(v.jobs.tree).Ascend(number, func(_ uint64, c any) bool {
+		s.First = &c.(*cell[model.Job]).row
+		return s.First.Array != number // see ArrayMembers
+	})
 	return s
 }
 
@@ -191,7 +190,7 @@ func begins(was, is bool) int64 {
 func (v *View) firstUnended(from uint64) *model.Job {
 	first := v.meta.LastJob
 	for _, state := range []model.JobState{model.JobQueued, model.JobAssigned, model.JobRunning} {
-		v.byState.tree.Ascend(scheduler.Order{At: int64(state), Number: from}, func(k scheduler.Order) bool {
+		sorted.SetTree(v.byState.tree).Ascend(scheduler.Order{At: int64(state), Number: from}, func(k scheduler.Order) bool {
 			if k.At == int64(state) {
 				first = min(first, k.Number)
 			}

@@ -1,5 +1,7 @@
 package fsm
 
+import "rcd/internal/sorted"
+
 // From levelTransfers on, transfers (model.JobSpec.IsTransfer) use only the room that jobs leave in the history.
 // The client of a transfer reads its last data and its result after the end, so the newest ones stay
 // for a moment even without room.
@@ -89,7 +91,7 @@ func (v *View) jobToPrune(oldest uint64, r resource, largest []holder) uint64 {
 	for _, h := range largest {
 		if own := v.held.of(h.user)[r]; own > most {
 			most = own
-			v.byUserEnd.tree.Ascend(namedKey{h.user, firstOrder}, func(k namedKey) bool {
+			sorted.SetTree(v.byUserEnd.tree).Ascend(namedKey{h.user, firstOrder}, func(k namedKey) bool {
 				if k.name == h.user { // all of its jobs may be spared
 					oldest = k.Number
 				}

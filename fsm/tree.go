@@ -217,6 +217,9 @@ type keys interface {
 type index[K key[K]] struct {
 	tree sorted.Set[K]
 	hint sorted.Hint // of the last change; the members of an array are neighbours
+	// exclusive points to true while no other view uses tree. It is a pointer so that fork, which runs
+	// on the copy of an index, can also reset it for the original.
+	exclusive *bool
 }
 
 type key[K any] interface {
@@ -226,6 +229,7 @@ type key[K any] interface {
 
 func (x *index[K]) clear() {
 	clearIndex(x)
+	x.exclusive = nil
 }
 
 // clearIndex gives an index an empty tree. It is not generic, so that importers of this package do
@@ -245,8 +249,22 @@ func clearIndex(x keys) {
 	}
 }
 
-// fork is table.fork for an index.
-func (x *index[K]) fork() { x.tree = x.tree.Clone() }
+// fork is table.fork for an index. An entry changes few indexes, so the tree is only cloned by the
+// next write.
+func (x *index[K]) fork() {
+	if x.exclusive != nil {
+		*x.exclusive = false
+		x.exclusive = nil
+	}
+}
+
+// unshare must precede each change of the tree.
+func (x *index[K]) unshare() {
+	if x.exclusive == nil || !*x.exclusive {
+		x.tree = x.tree.Clone()
+		x.exclusive = new(true)
+	}
+}
 
 func (x *index[K]) equal(other keys) bool {
 	return slices.Equal(x.tree.Items(), other.(*index[K]).tree.Items())
@@ -256,6 +274,7 @@ func (x *index[K]) len() int { return x.tree.Len() }
 
 // add panics with an invariant if the key exists.
 func (x *index[K]) add(key K) {
+	x.unshare()
 	if added := x.tree.Add(key, &x.hint); !added {
 		broken("index key added twice")
 	}
@@ -263,6 +282,7 @@ func (x *index[K]) add(key K) {
 
 // drop panics with an invariant if the key does not exist.
 func (x *index[K]) drop(key K) {
+	x.unshare()
 	if deleted := x.tree.Delete(key, &x.hint); !deleted {
 		broken("index key missing")
 	}
