@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/sorted"
 	"rcd/model"
 )
 
@@ -150,7 +151,7 @@ func (s *Scheduler) Shun(array uint64, hosts []string, members func() []*model.J
 // noteShunned makes the next pass consider the hosts that arrays avoid, because the last other one may have
 // left the pool.
 func (s *Scheduler) noteShunned() {
-	for _, hosts := range s.shunned.Scan {
+	for _, hosts := range sorted.MapTree(s.shunned).Scan {
 		for _, name := range hosts {
 			s.noteHost(name)
 			s.noteHost(name + slotsSuffix)
