@@ -12,7 +12,7 @@ import (
 // files can contain one, and because the directory itself can still be sent.
 const fetchedMark = ".rc-fetched"
 
-// MarkFetched makes List ignore a directory in the trees that contain it, while it is named after a job or an array.
+// MarkFetched makes List and git ignore a directory in the trees that contain it, while it is named after a job or an array.
 func MarkFetched(dir string) error {
 	const text = "rc has created this directory, and --sync leaves it out. Delete this file to send it.\n"
 	// The job may have written a link with this name.
@@ -21,22 +21,30 @@ func MarkFetched(dir string) error {
 		return err
 	}
 	_, _ = file.WriteString(text) // an empty mark also works
+	if hasFetchedName(dir) {
+		_ = hideFromGit(dir) // a read-only repository must not fail the fetch
+	}
 	return file.Close()
 }
 
 // RemoveFetched removes a directory that has nothing but its mark.
 func RemoveFetched(root *os.Root, dir string) {
 	if entries, _ := fs.ReadDir(root.FS(), dir); len(entries) == 1 && root.Remove(path.Join(dir, fetchedMark)) == nil {
+		revealUnmarked(root.Name())
 		_ = root.Remove(dir) // an empty directory does no harm
 	}
 }
 
-// isFetched reports whether a child has the mark. The test of the name saves a system call for other directories.
-func (w *walker) isFetched(c *child) bool {
-	name := path.Base(c.Path)
-	if !c.isDir || !strings.HasPrefix(name, "j-") && !strings.HasPrefix(name, "a-") {
+// IsFetched reports whether MarkFetched applies to a directory.
+func IsFetched(dir string) bool {
+	if !hasFetchedName(dir) {
 		return false
 	}
-	_, err := os.Lstat(filepath.Join(w.full(c.Path), fetchedMark))
+	_, err := os.Lstat(filepath.Join(dir, fetchedMark))
 	return err == nil
+}
+
+func hasFetchedName(dir string) bool {
+	name := filepath.Base(dir)
+	return strings.HasPrefix(name, "j-") || strings.HasPrefix(name, "a-")
 }

@@ -70,6 +70,7 @@ func walk(ctx context.Context, t *Tree, outputs map[string]bool) error {
 	if err := checkNotEmbedded(t.Dir); err != nil {
 		return err
 	}
+	revealUnmarked(t.Dir)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	w := &walker{ctx: ctx, fail: fail, tree: t, slots: make(chan struct{}, walkers-1), places: findPlaces(), outputs: outputs}
@@ -261,7 +262,7 @@ func (w *walker) markIgnored(children []child, s scope) {
 		case c.isGit:
 			c.ignored = true
 		case c.tracked, c.verdict == removed, c.verdict == unmatched && s.fallback != unmatched:
-		case s.ignore.match(c.Path, c.isDir) == removed, w.isFetched(c):
+		case s.ignore.match(c.Path, c.isDir) == removed, c.isDir && IsFetched(w.full(c.Path)):
 			c.ignored = true
 		case s.git != nil:
 			open, names = append(open, c), append(names, c.Path)
