@@ -139,6 +139,9 @@ func (r *Record) waysAround(f *folder, tree *worktree.Tree) []string {
 	cover := r.coverOf(tree)
 	var from, patterns, paths []string
 	for _, j := range f.jobs() {
+		if j.SubmittedMS == 0 { // renamed or copied, so the cluster does not have these paths
+			continue
+		}
 		own := maps.Clone(f.files)
 		maps.DeleteFunc(own, func(_ string, by Job) bool { return by != j })
 		for _, name := range cover(own) {
@@ -161,11 +164,14 @@ func (r *Record) waysAround(f *folder, tree *worktree.Tree) []string {
 	for _, name := range slices.DeleteFunc(cover(all), r.lacks) {
 		paths = append(paths, word(filepath.Join(tree.Dir, name)))
 	}
-	return []string{
-		"Use it in the cluster: " + strings.Join(from, " "),
+	ways := []string{
 		"Run without it: " + AppendCommand(tree.Dir, patterns...),
 		"Delete it: rm -r " + strings.Join(paths, " "),
 	}
+	if len(from) > 0 {
+		ways = slices.Insert(ways, 0, "Use it in the cluster: "+strings.Join(from, " "))
+	}
+	return ways
 }
 
 // coverOf returns a function that finds the fewest paths which contain some outputs, and no file of the user.

@@ -72,10 +72,11 @@ const quickToRead = 512 << 20
 
 // Select returns the code, and the folders of outputs that go along. The error can be a *Refusal.
 func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error) {
-	tree, err := r.List(ctx)
+	tree, err := r.listAdopting(ctx)
 	if err != nil {
 		return nil, err
 	}
+	r.warnOfFilledIn(tree)
 	_, offset := time.Now().Zone()
 	o.Notes, o.Mirror = nil, model.Mirror{Path: tree.Dir, Zone: zoneName(), OffsetS: int32(offset)}
 	if o.Array {

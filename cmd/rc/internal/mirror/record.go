@@ -55,8 +55,10 @@ type Progress struct {
 	Failed  bool // it has ended without success
 }
 
-// Output is an entry as a fetch has written it.
+// Output is an entry as a fetch has written it, or the user's renamed or copied version of one.
 type Output struct {
+	// By contains only the ID if the user chose the path. It then equals no job, because the entry's
+	// absence from that job's results must not be mistaken for a deletion.
 	By             Job
 	Contents       string // see ContentsOf; "": a directory
 	Size, Modified int64  // of the local file
@@ -96,12 +98,18 @@ type state struct {
 	Outputs map[string]Output
 	// Unfetched has the job with the newest version of each file that has not arrived.
 	Unfetched map[string]Job
+
+	Origins    map[string]origin     // by contents
+	OutputDirs map[string]int64      // top-level directories that jobs write to; values as origin.Seen
+	Hashed     map[string]hashedFile // the files that the last search for renamed outputs compared
 }
 
 // Record is what a project has sent and fetched. It is not safe for concurrent use.
 type Record struct {
 	state
 	root *os.Root
+
+	setAside map[string]bool // IDs of the jobs passed to Remember
 }
 
 // Exists reports whether a directory has been used with --mirror.
@@ -124,9 +132,10 @@ func viewTrusted(dir string, look func(*Record) error) error {
 		return err
 	}
 	defer func() { _ = root.Close() }()
-	r := &Record{root: root, state: state{
+	r := &Record{root: root, setAside: map[string]bool{}, state: state{
 		Format: format, Bundles: map[string]submit{}, Sent: map[string]*sentFile{},
 		Jobs: map[Job]Progress{}, Outputs: map[string]Output{}, Unfetched: map[string]Job{},
+		Origins: map[string]origin{}, OutputDirs: map[string]int64{},
 	}}
 	f, err := root.Open(worktree.RecordFile)
 	if err == nil {
@@ -139,6 +148,9 @@ func viewTrusted(dir string, look func(*Record) error) error {
 		return fmt.Errorf("a newer rc has written %q; upgrade this one", file)
 	}
 	r.forgetDeleted()
+	for name, o := range r.Outputs {
+		r.rememberOutput(name, o)
+	}
 	return look(r)
 }
 
@@ -216,6 +228,8 @@ func (r *Record) lacks(name string) bool {
 
 // Save writes the record. It is only for the function that Update calls.
 func (r *Record) Save() error {
+	r.rememberAsideDirs()
+	r.expireOrigins()
 	maps.DeleteFunc(r.Bundles, func(_ string, s submit) bool { return time.Since(s.At) > kept })
 	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > kept })
 	return durable.Write(filepath.Join(r.root.Name(), worktree.RecordFile), 0o644, func(w io.Writer) error {
@@ -246,6 +260,7 @@ func (r *Record) Add(name string, by Job, contents string) {
 	earlier, known := r.Outputs[name]
 	code := earlier.Code || !known && r.Sent[name] != nil && !r.Sent[name].Ignored
 	r.Outputs[name] = Output{By: by, Contents: contents, Size: info.Size(), Modified: info.ModTime().UnixNano(), Code: code}
+	r.rememberOutput(name, r.Outputs[name])
 }
 
 // Outdate makes the files that have changed since a bundle newer than what its job has built. make would
@@ -314,6 +329,7 @@ func (r *Record) List(ctx context.Context) (*worktree.Tree, error) {
 	for name := range r.Unfetched {
 		wanted[FolderOf(name, false)] = true
 	}
+	maps.DeleteFunc(wanted, func(name string, _ bool) bool { return r.isFilledIn(name) })
 	return worktree.ListWith(ctx, r.root.Name(), wanted)
 }
 

@@ -1,0 +1,144 @@
+package mirror
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/internal/worktree"
+	"rcd/model"
+)
+
+// This file chooses the .rcignore lines that send an ignored path.
+
+// SendAdvice returns the shell command that makes later jobs receive the ignored path name, which
+// is relative to the project dir and uses slashes. The command names the path's directory, unless
+// that directory contains source code or is too large to send. SendAdvice lists the project.
+func SendAdvice(dir, name string) string {
+	tree, err := worktree.List(context.Background(), dir)
+	if err != nil { // the next submission reports it
+		return AppendCommand(dir, "!"+worktree.Pattern(name))
+	}
+	return AppendCommand(tree.Dir, sendLines(tree, name)...)
+}
+
+// IsLeft reports whether a path is ignored in a tree, or is below an ignored path.
+func IsLeft(tree *worktree.Tree, name string) bool {
+	return slices.ContainsFunc(tree.Left, func(left string) bool { return name == left || strings.HasPrefix(name, left+"/") })
+}
+
+// InFetchedDir reports whether a path of the project dir is in a directory such as j-12/ or a-12/.
+func InFetchedDir(dir, name string) bool {
+	return slices.ContainsFunc(lineage(name), func(at string) bool { return worktree.IsFetched(filepath.Join(dir, at)) })
+}
+
+// lineage returns a, a/b and a/b/c for a/b/c.
+func lineage(name string) (paths []string) {
+	for i, c := range name {
+		if c == '/' {
+			paths = append(paths, name[:i])
+		}
+	}
+	return append(paths, name)
+}
+
+func sendLines(tree *worktree.Tree, name string) []string {
+	for _, at := range lineage(name) {
+		if _, err := os.Readlink(filepath.Join(tree.Dir, at)); err == nil {
+			return linkLines(tree, at, name)
+		}
+	}
+	return pathLines(tree, name)
+}
+
+// linkLines sends the link through which name leads, because patterns never match below a link.
+// It also sends the target if that is an ignored part of the project.
+func linkLines(tree *worktree.Tree, link, name string) []string {
+	lines := pathLines(tree, link)
+	full, _ := filepath.EvalSymlinks(filepath.Join(tree.Dir, name)) // "" fails below
+	target, err := filepath.Rel(tree.Dir, full)
+	if target = filepath.ToSlash(target); err != nil || !IsLeft(tree, target) {
+		return lines
+	}
+	if more := pathLines(tree, target); !slices.Equal(lines, more) {
+		return append(lines, more...)
+	}
+	return lines
+}
+
+// pathLines sends the highest suitable directory of a path, or else the files of the same type
+// beside it, or else only the path.
+func pathLines(tree *worktree.Tree, name string) []string {
+	exact := []string{"!" + worktree.Pattern(name)}
+	if looksSecret(name) {
+		return exact
+	}
+	excluded := tree.Excludes(name, false)
+	for _, dir := range lineage(name) {
+		ineffective := excluded && !tree.Excludes(dir, true) // the more specific pattern would win
+		if dir != name && (ineffective || containsCode(tree, dir) || containsOtherResults(tree, dir, name)) {
+			continue
+		}
+		if lines := directoryLines(tree, dir); lines != nil {
+			return lines
+		}
+	}
+	dir, ext := path.Dir(name), path.Ext(name)
+	if containsCode(tree, dir) && !slices.Contains(settingsExtensions, ext) {
+		return []string{"!" + worktree.Pattern(dir) + "/*" + strings.TrimPrefix(worktree.Pattern(ext), "/")}
+	}
+	return exact
+}
+
+// containsCode reports whether a directory below the top contains more than data and placeholders.
+func containsCode(tree *worktree.Tree, dir string) bool {
+	return slices.ContainsFunc(tree.Entries, func(e worktree.Entry) bool {
+		if e.Mode.IsDir() || e.Ignored || !strings.HasPrefix(e.Path, dir+"/") {
+			return false
+		}
+		base := path.Base(e.Path)
+		placeholder := strings.HasPrefix(base, ".") || strings.HasPrefix(base, "README")
+		return e.Tracked && !placeholder || path.Ext(base) == ".py"
+	})
+}
+
+// containsOtherResults reports whether dir is too broad for a fetched path. A user who picks one
+// model from a sweep does not want to upload the others.
+func containsOtherResults(tree *worktree.Tree, dir, name string) bool {
+	if !InFetchedDir(tree.Dir, name) {
+		return false
+	}
+	info, err := os.Lstat(filepath.Join(tree.Dir, name))
+	return err != nil || info.IsDir() || dir != path.Dir(name) || worktree.IsFetched(filepath.Join(tree.Dir, dir))
+}
+
+// directoryLines sends a directory except for its secrets, which a "!" line would otherwise include.
+// It returns nil if dir is not a directory, or exceeds the default size limit.
+func directoryLines(tree *worktree.Tree, dir string) []string {
+	if info, err := os.Lstat(filepath.Join(tree.Dir, dir)); err != nil || !info.IsDir() {
+		return nil
+	}
+	lines := []string{"!" + worktree.Pattern(dir+"/")}
+	room, _ := model.Settings{}.BundleLimits()
+	count := 0
+	_ = fs.WalkDir(os.DirFS(tree.Dir), dir, func(name string, e fs.DirEntry, err error) error { // the submission reports errors
+		if err != nil || e.IsDir() {
+			return nil
+		}
+		if looksSecret(name) && (IsLeft(tree, name) || worktree.UsuallySecret(name)) {
+			lines = append(lines, worktree.Pattern(name))
+		} else if info, err := e.Info(); err == nil {
+			room -= info.Size()
+		}
+		if count++; room < 0 || count > maxCounted {
+			lines = nil
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return lines
+}
