@@ -62,6 +62,21 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.wants("id=$(rc run --detach sh step); mv ../project ../moved; rc wait --fetch $id >&2; cat out/step", "2")
 }
 
+func TestAMirrorSendsRenamedOutputsAndAdvisesOnIgnoredPaths(t *testing.T) {
+	t.Parallel()
+	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
+	u.wants("rc run sh step; mv out/at-1 out/baseline; echo mine >out/notes; rc run ls out", "1\nbaseline\nstep")
+	u.wants("rc run rm -r out/baseline; ls out", "notes\nstep")
+
+	u.wants("rc run --each n=1 sh step >&2; git status --short", "")
+	const advice = `will not receive it. Send it: (.*)`
+	u.must(u.says(0, "rc service set model --detach -- echo {port} a-*/j-*/out && rc service rm model", advice))
+	u.wants("rc run cat a-*/j-*/out/step", "1")
+
+	u.must("mv data ../shared; ln -s $(cd ../shared; pwd) data; echo data >>.gitignore")
+	u.wants(u.says(1, "rc run cat data/mine.csv", advice)+"; rc run cat data/mine.csv", "mine")
+}
+
 func TestAMirrorNeverMixesAFolder(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})

@@ -16,7 +16,6 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/bundle"
 	"rcd/internal/bundle/pack"
 	"rcd/internal/mask"
 	"rcd/internal/textfmt"
@@ -235,8 +234,8 @@ func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
 		return err
 	})
 	for _, name := range missing {
-		if err == nil && slices.ContainsFunc(tree.Left, func(left string) bool { return bundle.Within(name, left) }) {
-			return fmt.Sprintf("%q is ignored, so the job did not get it. Send it: %s", name, mirror.AppendCommand(place.Dir, "!"+worktree.Pattern(name)))
+		if err == nil && mirror.IsLeft(tree, name) {
+			return fmt.Sprintf("%q is ignored, so the job did not get it. Send it: %s", name, mirror.SendAdvice(place.Dir, name))
 		}
 	}
 	return ""

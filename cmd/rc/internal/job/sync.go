@@ -31,7 +31,7 @@ func CheckSync(dir string) error {
 	return nil
 }
 
-// ListFiles returns what would be sent of the directory of --sync, or nil without one. It reads no file.
+// ListFiles returns what would be sent of the directory of --sync, or nil without one.
 func (r *Tracker) ListFiles(sources ...string) (*describe.FileList, error) {
 	if r.Files == "" {
 		return nil, nil

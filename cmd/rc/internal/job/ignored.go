@@ -1,0 +1,117 @@
+package job
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/bundle"
+	"rcd/internal/script"
+	"rcd/internal/worktree"
+)
+
+// This file warns before a submission whose command refers to files that are not sent.
+
+// maxIgnoredWarnings limits the paths that one submission warns about. A wildcard can match thousands.
+const maxIgnoredWarnings = 5
+
+// warnOfIgnoredPaths reports the ignored paths that a job's command or environment refers to.
+func (r *Tracker) warnOfIgnoredPaths(tree *worktree.Tree, o client.SubmitOptions) {
+	if r.again != nil && len(r.again.Changes.Command) > 0 {
+		o.Command = r.again.Changes.Command
+	}
+	var names, advised []string
+	for _, name := range r.mentionedPaths(tree.Dir, o) {
+		if len(names) < maxIgnoredWarnings && !slices.Contains(names, name) && r.willMiss(tree, name, o) {
+			names = append(names, name)
+		}
+	}
+	for _, name := range names {
+		if advice := mirror.SendAdvice(tree.Dir, name); !slices.Contains(advised, advice) {
+			advised = append(advised, advice)
+			r.emit(Warning{Text: fmt.Sprintf("%q is ignored, so the job will not receive it. Send it: %s", name, advice)})
+		}
+	}
+}
+
+// willMiss reports whether a job will lack a local path, although the user may expect it there.
+func (r *Tracker) willMiss(tree *worktree.Tree, name string, o client.SubmitOptions) bool {
+	if !mirror.IsLeft(tree, name) || tree.Excludes(name, true) {
+		return false
+	}
+	if mirror.InFetchedDir(tree.Dir, name) {
+		return true
+	}
+	top, _, _ := strings.Cut(name, "/")
+	isEnvironment := exists(filepath.Join(tree.Dir, top, "pyvenv.cfg")) // the host builds its own
+	fromOtherJob := o.Resume != "" || slices.ContainsFunc(o.From, func(source string) bool {
+		_, only, _ := strings.Cut(source, ":")
+		only = path.Clean(only)
+		return only == "." || bundle.Within(name, only) || bundle.Within(only, name)
+	})
+	// Without --mirror, an ignored path is usually just where the previous job's results were fetched.
+	return r.Mirror && !isEnvironment && !fromOtherJob
+}
+
+// mentionedPaths returns the existing paths in a job's command and environment, relative to dir.
+func (r *Tracker) mentionedPaths(dir string, o client.SubmitOptions) (names []string) {
+	if outsideFiles(o.Cwd) {
+		return nil
+	}
+	add := func(cd, word string) {
+		for _, word := range r.expandAxes(word) {
+			full := script.Call{File: word, Dir: cd}.Path(filepath.Join(dir, o.Cwd))
+			if name, err := filepath.Rel(dir, full); err == nil && word != "" && filepath.IsLocal(name) {
+				if _, err := os.Lstat(full); err == nil {
+					names = append(names, filepath.ToSlash(name))
+				}
+			}
+		}
+	}
+	for _, call := range script.Calls(o.Command) {
+		if call.ByShell || strings.Contains(call.File, "/") { // others are found in PATH
+			add(call.Dir, call.File)
+		}
+		for i, word := range call.Args {
+			// In "make build" and "python -m wandb", the word matches a directory only by chance.
+			isSubcommand := (i == 0 && !call.ByShell || i > 0 && call.Args[i-1] == "-m") && !strings.ContainsAny(word, "./{")
+			if !isSubcommand {
+				add(call.Dir, word)
+			}
+			_, value, _ := strings.Cut(word, "=")
+			add(call.Dir, value)
+		}
+	}
+	for _, word := range o.Command { // Calls skips the assignments in "env MODEL=path serve"
+		_, value, _ := strings.Cut(word, "=")
+		add("", value)
+	}
+	for _, variable := range slices.Sorted(maps.Keys(o.Env)) {
+		if !slices.Contains(o.Secrets, variable) {
+			add("", o.Env[variable])
+		}
+	}
+	return names
+}
+
+// expandAxes returns a word, and its variants with the placeholder of one --each axis replaced.
+func (r *Tracker) expandAxes(word string) []string {
+	words := []string{word}
+	if r.Members == nil {
+		return words
+	}
+	for _, axis := range r.Members.Each {
+		if placeholder := "{" + axis.Name + "}"; strings.Contains(word, placeholder) {
+			for _, value := range axis.Values {
+				words = append(words, strings.ReplaceAll(word, placeholder, value))
+			}
+		}
+	}
+	return words
+}
