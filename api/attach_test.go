@@ -36,6 +36,10 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		go serveSize(there, open.ResultsOf)
 		return here, nil
 	}
+	if open.Fetched != nil {
+		n.fetchedOrder.Store(open.Fetched)
+		return here, there.Close()
+	}
 	if open.Delete != nil {
 		go func() {
 			_ = wire.WriteFrame(there, wire.HostResultsFrame(wire.HostResults{State: wire.DeletionDone, Bytes: 1500}))

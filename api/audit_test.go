@@ -83,6 +83,7 @@ var audited = map[string]string{
 	beginResultsRoute:              "- not in the log",
 	putResultsRoute:                "- not in the log",
 	storeResultsRoute:              "- not in the log",
+	fetchedRoute:                   "- not in the log",
 	deleteResultsRoute:             "- it needs feature level 6; see TestADeletionIsAuditedOnceForEachCaller",
 	releaseResultsRoute:            "- it is the report of a host",
 	reportRoute:                    "- it is the report of a host",

@@ -95,6 +95,8 @@ type node struct {
 	disk        error  // of CheckDisk
 	// tokenInURL is Config.EventsTokenInURL.
 	tokenInURL atomic.Bool
+
+	fetchedOrder atomic.Pointer[wire.FetchedOrder] // the last one that a host received
 }
 
 func newCluster(t *testing.T, ids ...string) *cluster {

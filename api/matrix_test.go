@@ -109,6 +109,7 @@ PUT    /v1/jobs/{id}/uploads/{bundle}/objects/{sum} role role role ok upload rol
 POST   /v1/jobs/{id}/uploads/{bundle}/store role role role   ok     upload role   upload
 POST   /v1/jobs/{id}/results           role   role   role   ok     upload role   upload
 POST   /v1/jobs/{id}/results/release   role   role   role   ok     unkept role   unkept
+POST   /v1/jobs/{id}/results/fetched   ok     owner  role   role   role   role   owner
 POST   /v1/jobs/{id}/results/delete    ok     owner  role   role   role   role   ok
 POST   /v1/streams/{id}                ok     none   none   role   role   role   none
 GET    /v1/devices                     ok     ok     ok     role   role   role   ok
@@ -348,7 +349,7 @@ func (c *cluster) arrangeAccess(r route, special string) *accessCheck {
 		n.step("PUT", objectPath, "rc_ann", "", sampleObject)
 		n.submitAs("rc_ann", strings.Replace(submitBundle, `"device_id":"box:gpu1"`, `"hold":"j-1"`, 1))
 		a.path = strings.Replace(a.path, "j-1", "j-3", 1)
-	case beginResultsRoute, putResultsRoute, storeResultsRoute, reportRoute, deleteResultsRoute:
+	case beginResultsRoute, putResultsRoute, storeResultsRoute, reportRoute, deleteResultsRoute, fetchedRoute:
 		c.wantUpload("rc_ann")
 	case releaseResultsRoute:
 		c.wantRelease("rc_ann")

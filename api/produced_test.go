@@ -183,6 +183,9 @@ var unseen = map[string]string{
 	"GET /v1/jobs/{id}/fetch 504":                           "see above",
 	"GET /v1/jobs/{id}/fetch 504 outcome_unknown":           "see above",
 
+	fetchedRoute + " 504":                 "see above",
+	fetchedRoute + " 504 outcome_unknown": "see above",
+
 	"POST /v1/jobs/{id}/heartbeat 504":                 "only if the leader changes while a follower forwards the request",
 	"POST /v1/jobs/{id}/heartbeat 504 outcome_unknown": "see above",
 }

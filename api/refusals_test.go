@@ -45,7 +45,7 @@ func sample(r route) (method, path, body string, headers []string) {
 	case strings.Contains(path, "/uploads"):
 		id, path = "j-3", path+"?lease=3"
 		body = map[string]string{beginResultsRoute: firstResults, putResultsRoute: sampleObject}[r.pattern]
-	case r.pattern == reportRoute, r.pattern == releaseResultsRoute, r.pattern == deleteResultsRoute:
+	case r.pattern == reportRoute, r.pattern == releaseResultsRoute, r.pattern == deleteResultsRoute, r.pattern == fetchedRoute:
 		id = "j-3"
 	}
 	path = strings.NewReplacer("{id}", id, "{bundle}", idOf(firstResults), "{sum}", sampleSum.String(), "{$}", "").Replace(path)

@@ -62,7 +62,7 @@ func (s *server) sizeOnHost(ctx context.Context, v *view, job *model.Job) (wire.
 
 // sumOfSizes adds the sizes of ranks. A rank without a state is not known.
 func sumOfSizes(sizes []wire.HostResults) wire.HostResults {
-	var sum wire.HostResults
+	sum := wire.HostResults{Unchanged: len(sizes) > 0}
 	counted, deleted := 0, 0
 	for _, size := range sizes {
 		switch size.State {
@@ -71,6 +71,7 @@ func sumOfSizes(sizes []wire.HostResults) wire.HostResults {
 		case wire.ResultsDeleted:
 			deleted++
 		}
+		sum.Unchanged = sum.Unchanged && size.Unchanged
 		sum.Files += size.Files
 		sum.Bytes += size.Bytes
 		if p := size.Protected; p != nil {

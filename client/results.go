@@ -148,6 +148,11 @@ func UnsavedOf(err error) model.Unsaved {
 	return 0
 }
 
+// ResultsSize asks the hosts of a job for the size of its results.
+func (c *Client) ResultsSize(ctx context.Context, jobID string) (*wire.HostResults, error) {
+	return get[wire.HostResults](ctx, c, jobPath(jobID, "/results/size"))
+}
+
 // AddResultsSize sets Work.OnHosts of a job with results that only its hosts have. It leaves other jobs unchanged.
 func (c *Client) AddResultsSize(ctx context.Context, job *wire.Job) (err error) {
 	w := job.Work
@@ -155,7 +160,7 @@ func (c *Client) AddResultsSize(ctx context.Context, job *wire.Job) (err error) 
 		return nil
 	}
 	if w.Stored == nil || !w.Stored.Complete || w.LacksRest() {
-		w.OnHosts, err = get[wire.HostResults](ctx, c, jobPath(job.ID, "/results/size"))
+		w.OnHosts, err = c.ResultsSize(ctx, job.ID)
 	}
 	return err
 }

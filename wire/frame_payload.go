@@ -51,6 +51,8 @@ type StreamOpen struct {
 	Fetch  bool        `cbor:"531,keyasint,omitempty"`
 	// Delete requests the deletion of directories in place of the output. From DeleteProtocol on.
 	Delete *DeleteOrder `cbor:"840,keyasint,omitempty"`
+	// Fetched reports downloaded results instead of requesting output. It requires FetchedProtocol.
+	Fetched *FetchedOrder `cbor:"841,keyasint,omitempty"`
 }
 
 // GPUUse is the current use of one GPU of a job, as its driver reports it.

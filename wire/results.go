@@ -97,6 +97,9 @@ type HostResults struct {
 	Until *time.Time `cbor:"-" json:"until,omitempty"`
 	// Protected is set while hosts keep the results of a job that has not succeeded even on a full disk.
 	Protected *ProtectedResults `cbor:"840,keyasint,omitempty" json:"protected,omitempty"`
+	// Unchanged is set if the job has finished without writing a result or, with a mirror, deleting a
+	// file. Older hosts never set it.
+	Unchanged bool `cbor:"841,keyasint,omitempty" json:"unchanged,omitempty"`
 }
 
 // ProtectedResults is the size of all that a job has written, also outside of its paths of results.

@@ -10,7 +10,8 @@ import (
 // A host rejects a StreamOpen with an unknown field, also in a type that other messages share.
 func TestANewFieldOfStreamOpenIsKeptFromOlderHosts(t *testing.T) {
 	for of, known := range map[reflect.Type]int{
-		reflect.TypeFor[StreamOpen]():      16,
+		reflect.TypeFor[StreamOpen]():      17,
+		reflect.TypeFor[FetchedOrder]():    4,
 		reflect.TypeFor[ServedRead]():      7,
 		reflect.TypeFor[model.LayerPart](): 8,
 		reflect.TypeFor[DeleteOrder]():     4,

@@ -1,0 +1,67 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"rcd/fsm/command"
+	"rcd/model"
+	"rcd/raftnode"
+	"rcd/wire"
+)
+
+func (s *server) fetchedRoutes() []route {
+	return []route{{
+		pattern: "POST /v1/jobs/{id}/results/fetched", role: model.RoleClient, write: change(s.resultsFetched), unlogged: true,
+		summary: "Report that you have downloaded the results of your finished job, so that its hosts delete them first when they need " +
+			"disk space. Unreachable hosts are skipped. The format of the digests is internal to rc.",
+		request: wire.FetchedRequest{}, optional: true, codes: ownedCodes(),
+	}}
+}
+
+// resultsFetched writes no log entry, because rc run waits for the response, and a lost report only
+// keeps a directory for longer.
+func (s *server) resultsFetched(ctx context.Context, c *call, in wire.FetchedRequest) (any, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	job, err := v.exactJob(c.target)
+	if err != nil {
+		return nil, err
+	}
+	c.index = v.Index()
+	if !job.OwnedBy(c.who.Scope, submitterOf(c.who, in.Submitter)) {
+		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s; only its owner, with the same token, can report its results as fetched", job.ID(), job.Submitter)
+	}
+	ranks := v.Ranks(job)
+	failed := slices.ContainsFunc(ranks, func(rank *model.Job) bool { return rank.State != model.JobSucceeded })
+	errs := make([]error, len(ranks))
+	var requests sync.WaitGroup
+	for i, rank := range ranks {
+		there := *rank
+		there.Host = rank.WorkState().Run.Host
+		if !rank.State.Terminal() || !v.acceptsFetched(there.Host) {
+			continue
+		}
+		order := &wire.FetchedOrder{
+			Directory: rank.DirectoryNumber(there.Host), Owner: job.OwnerKey(),
+			Digest: cmp.Or(in.Hosts[there.Host], in.Stored), RanksSucceeded: len(ranks) > 1 && !failed,
+		}
+		requests.Go(func() { _, errs[i] = s.frameOfHost(ctx, &there, wire.StreamOpen{Job: rank.ID(), Fetched: order}) })
+	}
+	requests.Wait()
+	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
+		return nil, err
+	}
+	return nil, nil
+}
+
+// acceptsFetched reports whether a host is reachable and supports wire.FetchedOrder.
+func (v *view) acceptsFetched(host string) bool {
+	agent := v.Agent(host)
+	return agent != nil && !agent.Silent && !hasAgentBelow(v.DevicesOn(host), wire.FetchedProtocol)
+}
