@@ -296,6 +296,11 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		a.sendResultsSize(ctx, conn, open.ResultsOf)
 		return
 	}
+	if open.Fetched != nil {
+		_ = conn.Close() // first, so that rc does not wait while the directory is listed
+		a.files.MarkFetched(a.ctx, *open.Fetched)
+		return
+	}
 	if open.Delete != nil {
 		a.deleteResults(conn, *open.Delete)
 		return

@@ -23,8 +23,9 @@ const (
 	// keptCopies limits the records of copies, which a client only reads to their end. Otherwise a night of
 	// rc fetch --watch would displace the output of all jobs. It is three times the copies that can run at once.
 	keptCopies = 100
-	// largeCopy is the size from which the record of a copy is worth its removal. It has all bytes of a fetch.
-	largeCopy = 1 << 20
+	// largeCopy is the size from which the record of a copy is worth its removal. It contains downloaded data.
+	// The smaller records total at most 13 MB.
+	largeCopy = 128 << 10
 )
 
 // AckedFile in a record means that the leader has the outcome. Its mtime is the time of the ack.
@@ -289,7 +290,7 @@ func (g *Janitor) excessCopies() (out []model.JobRef) {
 	return out
 }
 
-// RemoveLargeCopies deletes the large records of copies that no client reads, for a user who frees room.
+// RemoveLargeCopies deletes the large records of copies that no client reads, to free disk space.
 func (g *Janitor) RemoveLargeCopies(ctx context.Context) {
 	var large []model.JobRef
 	g.mu.Lock()

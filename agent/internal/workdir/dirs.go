@@ -64,6 +64,8 @@ type Config struct {
 	// WrittenOutside returns, by job, the size of the files on a disk that running jobs have open for writing
 	// outside of these directories; nil: none.
 	WrittenOutside func(device uint64) map[uint64]int64
+	// RemoveCopyRecords deletes the data that finished copies have left in DataDir. It may be nil.
+	RemoveCopyRecords func(context.Context)
 }
 
 // Dirs are the directories of a host. Its methods may be called concurrently, and wait for the disk.
@@ -206,6 +208,8 @@ type origin struct {
 	RunBefore   lastRun `json:"run_before,omitzero"` // see Dirs.NotRun
 	KeepsAll    bool    `json:"keeps_all,omitempty"` // as in model.Job
 	Succeeded   bool    `json:"succeeded,omitempty"` // see Dirs.Succeeded
+	// Fetched is the Version.Stamps of the results that the owner has downloaded; see Dirs.MarkFetched.
+	Fetched string `json:"fetched,omitempty"`
 	// Store is the name of the directory with the environment of --setup; "": the job has none.
 	Store string `json:"store,omitempty"`
 

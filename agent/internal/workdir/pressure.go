@@ -12,8 +12,9 @@ import (
 	"rcd/wire"
 )
 
-// A disk that lacks room first loses what costs no work: the cache, then all but the results of finished jobs,
-// then results that the cluster has, then fallbacks. Last copies (last_copy.go) go only after these.
+// A disk that lacks room first loses what costs no work: records of copies, fetched directories (fetched.go), the
+// cache, then all but the results of finished jobs, then results that the cluster has, then fallbacks.
+// Last copies (last_copy.go) go only after these.
 
 const (
 	// wantedShare is the part of a disk that a host keeps free, as long as that costs no work.
@@ -58,6 +59,9 @@ func (d *Dirs) newRelief(ctx context.Context, disk room.Disk) *relief {
 	}
 	d.endStalls()
 	r := &relief{Dirs: d, disk: disk, cached: onDisk(d.cacheDir()), uninformed: !d.informed()}
+	if d.RemoveCopyRecords != nil && onDisk(d.DataDir) {
+		d.RemoveCopyRecords(ctx)
+	}
 	for _, root := range d.Roots() {
 		if !onDisk(root) {
 			continue
@@ -90,7 +94,7 @@ func (r *relief) short(goal room.Space) bool { return !(room.Space{}).Covers(r.l
 // spare returns how much of a directory can be deleted without a loss of work.
 func (r *relief) spare(ctx context.Context, e entry) room.Space {
 	switch u := r.measure(ctx, e); {
-	case u.unstarted, u.isSpare(), u.results.Files == 0, r.isReplaced(e.path):
+	case u.unstarted, u.isSpare(), u.results.Files == 0, r.isReplaced(e.path), isFetched(e):
 		return u.total
 	case u.inputs:
 		return u.total.Minus(u.results)
@@ -137,6 +141,7 @@ func (r *relief) freeCache(ctx context.Context, goal room.Space, unused time.Dur
 
 // freeSpare deletes files of finished jobs that cost no work.
 func (r *relief) freeSpare(ctx context.Context, goal room.Space) {
+	r.freeFetched(ctx, goal)
 	r.each(ctx, goal, func(e entry) (removed bool) {
 		u := r.measure(ctx, e)
 		if u.unstarted {
@@ -195,6 +200,9 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	defer unlock()
 	r := d.newRelief(ctx, disk)
 	goal := need.Plus(keep)
+	if r.helps(ctx, c, nil, r.lack(goal).Minus(r.cacheSize())) {
+		r.freeFetched(ctx, need.Plus(comfortable(disk)))
+	}
 	r.freeCache(ctx, goal, 0)
 	r.freeEnvironments(ctx, goal, 0)
 	if r.helps(ctx, c, nil, r.lack(need.Plus(disk.Keeping(r.floor(ctx, c)).Reserve()))) { // otherwise the files do not fit anyway
@@ -254,6 +262,7 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	defer unlock()
 	w.checked = time.Now()
 	r := d.newRelief(ctx, disk)
+	r.freeFetched(ctx, comfortable(disk)) // early, because running jobs need space for their output
 	r.freeCache(ctx, wanted(disk), cacheSpared)
 	r.freeCache(ctx, disk.HostReserve(), 0)
 	goal := wanted(disk).Minus(r.cacheSize()) // the spared bundles displace nothing, because they cost the least

@@ -69,8 +69,12 @@ func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 			continue
 		}
 		o, size := readOrigin(dir), wire.HostResults{State: wire.ResultsCounted}
+		size.Unchanged = !d.InUse(number) && len(deletionsOf(dir)) == 0
 		for f, err := range d.results(ctx, dir, Selection{Paths: o.resultPaths()}) {
 			size.AtLeast = err != nil
+			if err != nil || f.Type != bundle.Dir {
+				size.Unchanged = false
+			}
 			if f.Type == bundle.File {
 				size.Files++
 				size.Bytes += f.Size

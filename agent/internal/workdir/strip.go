@@ -16,7 +16,6 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/room"
-	"rcd/model"
 )
 
 // To strip a directory is to delete all but its results. It can still be copied and uploaded, but no job starts in it.
@@ -34,6 +33,7 @@ func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 			o.Owner, o.Results, o.Cwd = cmp.Or(o.Owner, owner), strings.Join(results, "\x00"), below
 			o.Groups, o.Serves = strings.Trim(fmt.Sprint(j.Groups), "[]"), j.Serves
 			o.KeepsAll, o.Succeeded = j.KeepsAll, false
+			o.Fetched = ""
 			if j.Mirror != nil {
 				o.Mirror, o.Outputs = j.Mirror.Path, j.Mirror.Outputs
 			}
@@ -93,7 +93,7 @@ func (d *Dirs) measure(ctx context.Context, e entry) usage {
 		return last
 	}
 	o := readOrigin(e.path)
-	now.total, now.work = sizeBelow(ctx, e.path), Selection{Paths: o.resultPaths(), Part: model.PartAll}
+	now.total, now.work = sizeBelow(ctx, e.path), o.allWork()
 	now.stored, now.unstarted = d.isStored(ctx, e.path, now.work.Part), o.Unstarted
 	var err error
 	if now.results, err = d.sizeOfResults(ctx, e.path, now.work); err != nil { // what cannot be read may be a result

@@ -30,6 +30,7 @@ const (
 	causeExpired   cause = "expired"   // its time is over
 	causeUnstarted cause = "unstarted" // room was needed, and no program has run in it
 	causeStored    cause = "stored"    // room was needed, and the cluster has received the results
+	causeFetched   cause = "fetched"   // space was needed, and the owner has downloaded the results
 	causeFull      cause = "full"      // the disk was below the reserve
 	causeRoom      cause = "room"      // a job without another host needed the room
 	causeReplaced  cause = "replaced"  // a later attempt has got the files
@@ -119,6 +120,8 @@ func (c cause) text() string {
 		return "the time for which it keeps those of finished jobs was over (keep_directories)"
 	case causeStored:
 		return "its disk was nearly full and the controllers had stored the results"
+	case causeFetched:
+		return "it needed disk space and the owner had fetched all the results"
 	case causeRoom:
 		return "its disk was full, and a job that had no other host needed the room"
 	case causeReplaced:

@@ -1,0 +1,67 @@
+package workdir
+
+import (
+	"context"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/resultlist"
+	"rcd/internal/room"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// MarkFetched records that the owner has downloaded everything that a job wrote, provided that the
+// order's digest matches the directory. It lists the directory, which can take a long time.
+func (d *Dirs) MarkFetched(ctx context.Context, order wire.FetchedOrder) {
+	dir, err := d.find(Attempt{Cluster: d.Table().Cluster, Number: order.Directory, Owner: order.Owner})
+	if err != nil {
+		return
+	}
+	listed := readOrigin(dir)
+	var digest resultlist.Digest
+	stamps, err := hashStamps(mapFiles(d.results(ctx, dir, listed.allWork()), func(f *file) error {
+		if f.Type != bundle.Dir {
+			digest = digest.With(string(f.Path), f.Size, f.Modified)
+		}
+		return nil
+	}))
+	if err != nil || digest.String() != order.Digest {
+		return
+	}
+	d.updateOrigin(order.Directory, func(o *origin) {
+		if *o != (origin{}) && o.Run == listed.Run {
+			o.Fetched = stamps
+			o.Succeeded = o.Succeeded || order.RanksSucceeded
+		}
+	})
+	d.released.Store(time.Now().UnixNano())
+}
+
+// allWork selects everything that the job wrote, including files outside of --results.
+func (o *origin) allWork() Selection { return Selection{Paths: o.resultPaths(), Part: model.PartAll} }
+
+// isFetched reports whether a directory is marked as fetched and not protected. Its files may have
+// changed since; removeFetched checks that. A directory that was set aside never counts.
+func isFetched(e entry) bool {
+	return e.job != 0 && readOrigin(e.path).Fetched != "" && !isProtected(e)
+}
+
+// freeFetched removes fetched directories, oldest first, until the goal is reached.
+func (r *relief) freeFetched(ctx context.Context, goal room.Space) {
+	r.each(ctx, goal, func(e entry) bool { return r.informed() && isFetched(e) && r.removeFetched(ctx, e) })
+}
+
+// removeFetched removes a fetched directory. If a hold or a copy has changed the results since the
+// fetch, it clears the mark instead.
+func (r *relief) removeFetched(ctx context.Context, e entry) (removed bool) {
+	_ = r.confirm(ctx, e) // the controllers should know if their copy becomes the cluster's last
+	o := readOrigin(e.path)
+	if r.hasVersion(ctx, e.path, Version{o.allWork(), o.Fetched}) {
+		return r.remove(e, causeFetched)
+	}
+	if ctx.Err() == nil {
+		r.updateOrigin(e.job, func(o *origin) { o.Fetched = "" })
+	}
+	return false
+}
