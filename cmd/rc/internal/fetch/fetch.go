@@ -148,6 +148,7 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 			f.complete[m.JobID] = m.FinishedAt != nil
 		}
 	}
+	t.sendReceipts(ctx, err)
 	return t.report, err
 }
 

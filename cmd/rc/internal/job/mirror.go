@@ -13,7 +13,6 @@ import (
 	"sync"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/bundle/pack"
@@ -118,33 +117,6 @@ func explainRefusal(err error) error {
 		return &failure.State{Exit: failure.ExitUsage, Code: "outputs_not_sent", Text: refusal.Error()}
 	}
 	return err
-}
-
-// nameUnfetched names those of some jobs that have ended, and whose outputs the new job lacks.
-func (r *Tracker) nameUnfetched(open []mirror.Job) {
-	ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
-	defer cancel()
-	ids := make([]string, len(open))
-	var requests sync.WaitGroup
-	for i, each := range open {
-		if r.outgoing.Array || slices.Contains(model.SourceIDs(r.outgoing.Sources), each.ID) {
-			continue
-		}
-		requests.Go(func() {
-			j, err := r.Client.Job(ctx, each.ID)
-			if err == nil && mirror.JobOf(j) == each && client.Terminal(j) && mayHaveResults(j) {
-				ids[i] = j.ID
-			}
-		})
-	}
-	requests.Wait()
-	if ids = strings.Fields(strings.Join(ids, " ")); len(ids) > 0 {
-		r.note(fmt.Sprintf("without the outputs of %s, which you have not fetched. Fetch: rc fetch %s", strings.Join(ids, ", "), strings.Join(ids, " && rc fetch ")))
-	}
-}
-
-func mayHaveResults(j *wire.Job) bool {
-	return describe.LastHosts(j) != nil && j.Work != nil && !j.Work.Gone()
 }
 
 // submitMirrored submits the job with the mirror of the stored files, if they have one.

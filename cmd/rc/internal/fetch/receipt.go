@@ -1,0 +1,93 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/files"
+	"rcd/internal/bundle/resultlist"
+	"rcd/wire"
+)
+
+// A receipt tells the hosts of a finished job which results have arrived. Each host compares it with
+// the job's directory, so a receipt for only some of the results has no effect.
+
+const (
+	// receiptTimeout limits how long an unresponsive cluster can delay a finished fetch.
+	receiptTimeout = 2 * time.Second
+	// parallelReceipts is the number of concurrent requests for an array.
+	parallelReceipts = 8
+)
+
+// sendReceipts reports a fetch that ended with fetchErr. It gives up silently at the first failure,
+// because a host without a receipt only keeps the directory for longer.
+func (t *transfer) sendReceipts(ctx context.Context, fetchErr error) {
+	if !t.hasAllListedFiles(fetchErr) {
+		return
+	}
+	requests, ctx := errgroup.WithContext(ctx)
+	requests.SetLimit(parallelReceipts)
+	for id, fetched := range t.filesOfFinishedJobs() {
+		requests.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, receiptTimeout)
+			defer cancel()
+			return t.owner.ReportFetched(ctx, id, receiptFor(fetched))
+		})
+	}
+	_ = requests.Wait()
+}
+
+// hasAllListedFiles reports whether every selected file is now on this machine.
+func (t *transfer) hasAllListedFiles(fetchErr error) bool {
+	if t.report.Postponed+t.report.Missing+t.report.Refused > 0 {
+		return false
+	}
+	if fetchErr == nil {
+		return true
+	}
+	// A member that cannot be listed, perhaps because it was fetched and evicted, does not affect the others.
+	lacksMembers := t.members != nil && t.incomplete
+	return lacksMembers && failure.Of(fetchErr).Code == "incomplete"
+}
+
+// filesOfFinishedJobs returns the files and links of the jobs that finished before they were listed.
+func (t *transfer) filesOfFinishedJobs() map[string][]files.File {
+	finished := map[string]bool{}
+	if t.members != nil {
+		for _, m := range t.members.Members {
+			finished[m.JobID] = m.FinishedAt != nil
+		}
+	}
+	byJob := map[string][]files.File{}
+	for _, r := range t.results {
+		if f := r.File; !f.Mode.IsDir() && (t.ended || finished[f.JobID]) {
+			byJob[f.JobID] = append(byJob[f.JobID], f)
+		}
+	}
+	return byJob
+}
+
+// receiptFor returns the receipt for the files of one job.
+func receiptFor(fetched []files.File) wire.FetchedRequest {
+	var stored resultlist.Digest
+	for _, f := range fetched {
+		if f.Host == "" {
+			stored = stored.With(f.Path, f.Bytes, f.Modified.UnixNano())
+		}
+	}
+	byHost := map[string]resultlist.Digest{}
+	for _, f := range fetched {
+		if f.Host != "" {
+			byHost[f.Host] = cmp.Or(byHost[f.Host], stored).With(f.Path, f.Bytes, f.Modified.UnixNano())
+		}
+	}
+	receipt := wire.FetchedRequest{Stored: stored.String(), Hosts: map[string]string{}}
+	for host, digest := range byHost {
+		receipt.Hosts[host] = digest.String()
+	}
+	return receipt
+}

@@ -1,0 +1,54 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// nameUnfetched warns about the finished jobs in open whose outputs the new job will not see.
+func (r *Tracker) nameUnfetched(open []mirror.Job) {
+	ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
+	defer cancel()
+	ids := make([]string, len(open))
+	var requests sync.WaitGroup
+	for i, each := range open {
+		if r.outgoing.Array || slices.Contains(model.SourceIDs(r.outgoing.Sources), each.ID) {
+			continue
+		}
+		requests.Go(func() {
+			j, err := r.Client.Job(ctx, each.ID)
+			if err == nil && mirror.JobOf(j) == each && client.Terminal(j) && r.mayHaveResults(ctx, j) {
+				ids[i] = j.ID
+			}
+		})
+	}
+	requests.Wait()
+	if ids = strings.Fields(strings.Join(ids, " ")); len(ids) > 0 {
+		r.note(fmt.Sprintf("without the outputs of %s, which you have not fetched. Fetch: rc fetch %s", strings.Join(ids, ", "), strings.Join(ids, " && rc fetch ")))
+	}
+}
+
+// mayHaveResults reports whether fetching a finished job could change the project. If a host does not
+// respond, it assumes so.
+func (r *Tracker) mayHaveResults(ctx context.Context, j *wire.Job) bool {
+	if describe.LastHosts(j) == nil || j.Work == nil || j.Work.Gone() {
+		return false
+	}
+	if stored := j.Work.StoredVersion(); stored != nil && stored.Files > 0 {
+		return true
+	}
+	onHosts, err := r.Client.ResultsSize(ctx, j.ID)
+	if err != nil {
+		return true
+	}
+	return !onHosts.Unchanged && onHosts.State != wire.ResultsDeleted
+}
