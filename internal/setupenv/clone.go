@@ -53,13 +53,9 @@ func (b *built) clone(store, to, env, project string) error {
 	from := filepath.Join(store, b.name, envDir)
 	c := &cloner{from: from, to: to, built: b.At, paths: strings.NewReplacer(from, env, filepath.Join(store, b.name, projectDir), project)}
 	c.turns = make(chan struct{}, min(runtime.NumCPU(), cloners))
-	c.marks = map[string]time.Time{}
 	err := c.directory("")
 	c.helpers.Wait()
-	if err = cmp.Or(err, c.err); err == nil {
-		c.mark()
-	}
-	return err
+	return cmp.Or(err, c.err)
 }
 
 // cloner makes a clone. Each job waits for that, and torch has 30,000 files. So it works on several directories
@@ -73,9 +69,6 @@ type cloner struct {
 	helpers sync.WaitGroup
 	failed  sync.Once
 	err     error // the first of a helper
-
-	mu    sync.Mutex
-	marks map[string]time.Time // for the directories that it has filled, by absolute path
 }
 
 // delegate lets a helper clone a directory, or does that itself if all are busy.
@@ -117,19 +110,10 @@ func (c *cloner) directory(dir string) error {
 	defer func() { _ = to.Close() }()
 	var linked map[string]bool
 	if used {
-		if subdirectories, ok := c.untouched(dir, from, to, markOf(info)); ok {
-			for _, name := range subdirectories {
-				err = cmp.Or(err, c.delegate(filepath.Join(dir, name)))
-			}
-			return err
-		}
 		if linked, err = c.undoChanges(from, to); err != nil {
 			return err
 		}
 	}
-	c.mu.Lock()
-	c.marks[to.Name()] = markOf(info)
-	c.mu.Unlock()
 	entries, err := from.ReadDir(-1)
 	for _, e := range entries {
 		switch {

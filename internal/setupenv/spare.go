@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -42,40 +38,6 @@ func (s *Store) takeSpare(environment, as string) bool {
 	return s.root.Rename(sparePrefix+environment, as) == nil
 }
 
-// markOf returns the time that a complete clone of a directory gets. Each change of its entries sets a later one.
-func markOf(original fs.FileInfo) time.Time { return original.ModTime().Add(-time.Minute) }
-
-func (c *cloner) mark() {
-	for dir, at := range c.marks {
-		_ = os.Chtimes(dir, time.Time{}, at) // else the next job compares each entry
-	}
-}
-
-// untouched reports whether a directory of a spare needs no change, apart from the contents of its subdirectories.
-func (c *cloner) untouched(dir string, original, spare *os.File, mark time.Time) (subdirectories []string, ok bool) {
-	if info, err := spare.Stat(); err != nil || !info.ModTime().Equal(mark) || mayHavePaths(dir) {
-		return nil, false
-	}
-	entries, err := spare.ReadDir(-1)
-	from, to := int(original.Fd()), int(spare.Fd())
-	var want, has unix.Stat_t
-	inBoth := func(name string) bool { return statAt(from, name, &want) && statAt(to, name, &has) }
-	// A copy or a renamed neighbour can have the same mark, but it has other files.
-	first := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Type().IsRegular() })
-	ok = err == nil && first >= 0 && inBoth(entries[first].Name()) && has.Ino == want.Ino
-	for _, e := range entries {
-		switch name := e.Name(); {
-		case !ok, !e.IsDir() && !e.Type().IsRegular():
-			return nil, false
-		case e.IsDir():
-			subdirectories, ok = append(subdirectories, name), inBoth(name) && isSameDirectory(&want, &has)
-		case !strings.HasSuffix(name, ".pyc"):
-			ok = statAt(to, name, &has) && !c.isOverwritten(&has)
-		}
-	}
-	return subdirectories, ok
-}
-
 func statAt(dir int, name string, stat *unix.Stat_t) bool {
 	return unix.Fstatat(dir, name, stat, unix.AT_SYMLINK_NOFOLLOW) == nil
 }
@@ -87,9 +49,6 @@ func (c *cloner) undoChanges(original, spare *os.File) (linked map[string]bool, 
 	var want, has unix.Stat_t
 	if spare.Name() == c.to && (unix.Fstat(from, &want) != nil || unix.Fstat(to, &has) != nil || !isSameDirectory(&want, &has)) {
 		return nil, errors.New("the spare has other permissions")
-	}
-	if _, err := spare.Seek(0, io.SeekStart); err != nil {
-		return nil, err
 	}
 	names, err := spare.Readdirnames(-1)
 	linked = make(map[string]bool, len(names))

@@ -24,6 +24,7 @@ func TestNoChangeOfASpareReachesTheNextJob(t *testing.T) {
 		"swapped directories": {change: "mv p x; mv ../twin p; mv x ../twin"},
 		"removed inside":      {change: "mv p/c $FILES"},
 		"an edited copy":      {change: "/bin/cp -a p q; mv p $FILES; mv q p; chmod +w p/c; echo x >p/c; /bin/touch -r a p/c"},
+		"backdated":           {change: "/bin/touch -r p $FILES/time; mv p/e $FILES; /bin/touch -r $FILES/time p"},
 		"written inside":      {change: "/bin/sleep 0.02; chmod +w p/c; echo x >p/c", reason: "a job has overwritten lib/p/c", anew: true},
 		"another type":        {change: "mv a x; mv p a; mv x p"},
 		"read-only":           {change: "chmod a-w p", anew: true},
