@@ -89,10 +89,7 @@ func TestTheLoop(t *testing.T) {
 	if *loopRuns == 0 {
 		t.Skip("measures only with -bench.loop N")
 	}
-	const (
-		goal  = 1.5
-		pause = 6 * time.Second // before each run, for the edit; meanwhile, the host cleans up
-	)
+	const pause = 6 * time.Second // before each run, for the edit; meanwhile, the host cleans up
 	link := shape{rate: 20_000_000 / 8, delay: 15 * time.Millisecond}
 	pins, err := filepath.Abs("../internal/testing/frameworks/requirements.txt")
 	if err != nil {
@@ -150,13 +147,14 @@ func TestTheLoop(t *testing.T) {
 		}
 	}
 	t.Logf("machine: %s", machine(t))
-	var ratio float64
+	var medians []time.Duration
 	for _, w := range ways {
 		slices.Sort(w.times)
-		ratio = w.times[*loopRuns/2].Seconds() / ways[0].times[*loopRuns/2].Seconds()
-		t.Logf("%s: %s; %.2f times the local run; without the program: %s", w.name, w.times, ratio, w.added)
+		median := w.times[*loopRuns/2]
+		medians = append(medians, median)
+		t.Logf("%s: %s; %.2f times the local run; without the program: %s", w.name, w.times, median.Seconds()/medians[0].Seconds(), w.added)
 	}
-	if ratio > goal {
-		t.Errorf("the goal for rc is at most %v", goal)
+	if rsync, rc := medians[1], medians[2]; rc >= rsync {
+		t.Errorf("rc run took %v, want less than the %v of rsync; ssh; rsync", rc, rsync)
 	}
 }
