@@ -127,8 +127,8 @@ func walk(dir string, visit func(name string, info fs.FileInfo) error) error {
 	})
 }
 
-// receive copies the products of a build from its project. What the job itself has written to one of
-// their paths stays. It returns all entries that the job was given, also after an error.
+// receive copies the products of a build from its project. What a job has written to one of their paths
+// stays; see removeOutdated. It returns all entries that the job was given, also after an error.
 func (f *files) receive(products []product, project string) (given []Stamp, err error) {
 	for _, p := range products {
 		name := string(p.Path)

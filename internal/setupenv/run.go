@@ -145,6 +145,9 @@ func (j *job) prepare() (err error) {
 	if err != nil {
 		return err
 	}
+	if err := j.removeOutdated(b); err != nil {
+		return err
+	}
 	given, err := j.files.receive(b.Products, filepath.Join(j.Store, j.use.Environment, projectDir))
 	j.use.Given, j.use.UV = given, b.UV || j.Project != ""
 	if err == nil {
@@ -247,6 +250,8 @@ func (j *job) awaitTurn() (*os.File, error) {
 // The variables of a job that Main reads.
 const (
 	jobIDEnv = "RC_JOB_ID"
+	// attemptEnv counts from 1.
+	attemptEnv = "RC_ATTEMPT"
 	// submitEnv has the ID of the array, or else that of the job.
 	submitEnv = "RC_ARRAY_ID"
 )
