@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"rcd/internal/rankcopy"
 )
 
 // A pull from several sides has two steps. Request gets the list of each, so that the caller can replace a side that
@@ -17,6 +19,10 @@ import (
 
 // Offer is the list of files that one side has sent for a pull. It must be passed to PullOffers, or closed.
 type Offer struct {
+	// Attempt is the job attempt that left the files. Set it if the offers of a pull come from
+	// different attempts, and pass those of the latest attempt first.
+	Attempt uint32
+
 	link   *link
 	note   func(string)
 	list   []entry
@@ -79,8 +85,12 @@ type offered struct {
 	index int // in its list
 }
 
-// mergeLists returns one list for those of the offers, parents first. Of the entries with one path, the first that is
-// not Unchanged wins, or else the first. A file or link that wins hides the contents of a directory.
+func (o *Offer) copyOf(e entry) rankcopy.Copy {
+	return rankcopy.Copy{Received: e.Unchanged, Modified: e.Modified, Attempt: o.Attempt}
+}
+
+// mergeLists returns one list for those of the offers, parents first. Of the entries with one path, package rankcopy
+// chooses one. A file or link that wins hides the contents of a directory.
 func mergeLists(offers []*Offer) []offered {
 	first := offers[0].list[0]
 	several := slices.ContainsFunc(offers, func(o *Offer) bool { return o.list[0].Several || string(o.list[0].Name) != string(first.Name) })
@@ -103,7 +113,7 @@ func mergeLists(offers []*Offer) []offered {
 			if at, taken := places[string(e.Path)]; !taken {
 				places[string(e.Path)] = len(all)
 				all = append(all, offered{e, by, index})
-			} else if all[at].Unchanged && !e.Unchanged {
+			} else if o.copyOf(e).Replaces(offers[all[at].by].copyOf(all[at].entry)) {
 				all[at] = offered{e, by, index}
 			}
 		}
@@ -120,7 +130,8 @@ func mergeLists(offers []*Offer) []offered {
 }
 
 // PullOffers is Pull from several sides, at least one. Of the files with one path, the first that its job has changed
-// is copied, or else the first. from and o are as for Request, except that a name can have another directory in
+// is copied, or else the newest. A file from an earlier Offer.Attempt never replaces a newer one.
+// from and o are as for Request, except that a name can have another directory in
 // front of it there. It closes the offers.
 func PullOffers(ctx context.Context, offers []*Offer, from, to string, o Options) (Result, error) {
 	here, there := net.Pipe()

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"rcd/internal/bundle"
+	"rcd/internal/rankcopy"
 )
 
 // Part is a bundle. If a layer has several, the entries of each must be in the order of bundle.ComparePaths,
@@ -21,23 +22,7 @@ type Part struct {
 }
 
 // Copy is one rank's version of a file that several ranks have.
-type Copy struct {
-	Received bool   // as in bundle.Entry
-	Modified int64  // as in bundle.Entry
-	Attempt  uint32 // as in Part
-}
-
-// Replaces reports whether c wins over the copy in an earlier part. The clocks of hosts can differ, so
-// times decide only if neither copy was changed in the last attempt.
-func (c Copy) Replaces(earlier Copy) bool {
-	switch {
-	case !earlier.Received:
-		return false
-	case !c.Received && c.Attempt >= earlier.Attempt:
-		return true
-	}
-	return c.Modified > earlier.Modified
-}
+type Copy = rankcopy.Copy
 
 // Entries yields the entries of all parts, parents first. Of several with one path, Copy.Replaces
 // chooses one. It reads only the lists, one of each part at a time. An error is last.

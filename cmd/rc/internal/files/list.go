@@ -9,7 +9,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -19,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/internal/bundle"
+	"rcd/internal/rankcopy"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -79,8 +79,9 @@ type Place struct {
 	// Until is how long it stays there if there is room; omitted while a job needs it.
 	Until time.Time `json:"until,omitzero"`
 
-	stored *stored.Results // without Host
-	rank   *wire.Job       // with Host
+	stored  *stored.Results // without Host
+	rank    *wire.Job       // with Host
+	attempt uint32          // the attempt that left the file
 }
 
 // add adds an entry, unless it is outside of the paths.
@@ -174,7 +175,7 @@ func checkJob(job *wire.Job) error {
 		return failure.NotFound(fmt.Sprintf("%s is a %s, which has no results; name a job", job.ID, job.Kind))
 	case !describe.HasDirectory(job):
 		return failure.NotFound(fmt.Sprintf("job %s has no directory of its own, so it has no results; submit jobs with --sync or --results, or copy what this one wrote with: rc cp %[1]s:PATH .", job.ID))
-	case hasRun(job):
+	case stored.HasRun(job):
 		return nil
 	case client.Terminal(job):
 		return notStarted{failure.NotFound(fmt.Sprintf("job %s has never started, so it has no results; see: rc why %[1]s", job.ID))}
@@ -189,9 +190,6 @@ func (e notStarted) Unwrap() error { return e.error }
 
 // IsNotStarted reports whether a list has failed because the job or array has not started.
 func IsNotStarted(err error) bool { return errors.As(err, new(notStarted)) }
-
-// hasRun reports whether the program of a job has started in any attempt. Older controllers report no Work.
-func hasRun(job *wire.Job) bool { return describe.LastHosts(job) != nil || job.StartedAt != nil }
 
 // finish completes a list, or returns the error for a path without results.
 func (l *List) finish(q Query) (*List, error) {
@@ -210,18 +208,31 @@ func (l *List) finish(q Query) (*List, error) {
 	return l, nil
 }
 
-// merge sorts the files of the ranks, and keeps one for each path: the first that a rank has changed, or else the first.
+// merge sorts the files of the ranks, and keeps the copy of each path that package rankcopy chooses.
+// A file or link that wins hides the contents of another rank's directory.
 func (l *List) merge() {
-	order := func(f File) int {
-		if f.received {
-			return 1
-		}
-		return 0
-	}
 	slices.SortStableFunc(l.Files, func(a, b File) int {
-		return cmp.Or(bundle.ComparePaths([]byte(a.Path), []byte(b.Path)), order(a)-order(b))
+		return cmp.Or(bundle.ComparePaths([]byte(a.Path), []byte(b.Path)), cmp.Compare(b.attempt, a.attempt))
 	})
-	l.Files = slices.CompactFunc(l.Files, func(a, b File) bool { return a.Path == b.Path })
+	if len(l.Files) == 0 {
+		return
+	}
+	merged := l.Files[:1]
+	for _, f := range l.Files[1:] {
+		switch last := &merged[len(merged)-1]; {
+		case f.Path == last.Path:
+			if f.rankCopy().Replaces(last.rankCopy()) {
+				*last = f
+			}
+		case last.Mode.IsDir() || !bundle.Within(f.Path, last.Path):
+			merged = append(merged, f)
+		}
+	}
+	l.Files = merged
+}
+
+func (f *File) rankCopy() rankcopy.Copy {
+	return rankcopy.Copy{Received: f.received, Modified: f.Modified.UnixNano(), Attempt: f.attempt}
 }
 
 // OfArray is OfJob for the members of an array that have started.
@@ -314,9 +325,4 @@ func affectsAll(err error) bool {
 		return false
 	}
 	return errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrForbidden) || failure.Of(err).Code == codeNotOwner
-}
-
-// hostOf returns the host on which the program of a rank has last started.
-func hostOf(rank *wire.Job) string {
-	return cmp.Or(strings.Join(describe.LastHosts(rank), ", "), rank.Host())
 }

@@ -24,17 +24,16 @@ import (
 
 // addJob adds the results of a job that has run.
 func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView) error {
-	// The owner can change the directory in a kept hold, after the upload.
-	if s := describe.StoredVersion(&view.Job); s != nil && s.Complete && !l.needsRest(&view.Job) && view.Job.KeptBy == "" {
+	if stored.SourceOf(&view.Job, l.scope(&view.Job)) == stored.ControllersFirst {
 		// If the controllers have evicted them, or the job has started again, its hosts have them.
-		if err := l.addStored(ctx, stored.All{Client: c}, s, namedRanks(view)...); err == nil || affectsAll(err) {
+		if err := l.addStored(ctx, stored.All{Client: c}, describe.StoredVersion(&view.Job), namedRanks(view)...); err == nil || affectsAll(err) {
 			if err == nil && l.needsHosts {
-				l.addDeleted(ctx, c, ranksOf(view))
+				l.addDeleted(ctx, c, stored.Ranks(view))
 			}
 			return err
 		}
 	}
-	ranks := ranksOf(view)
+	ranks := stored.Ranks(view)
 	err := l.addEach(ctx, len(ranks), func(ctx context.Context, i int) (*List, error) {
 		part := &List{ID: l.ID, path: l.path, only: l.only}
 		return part, part.addRank(ctx, c, &ranks[i])
@@ -43,17 +42,6 @@ func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView)
 		l.merge()
 	}
 	return err
-}
-
-// ranksOf returns the ranks with the results of a job.
-func ranksOf(view *wire.JobView) []wire.Job {
-	ranks := slices.DeleteFunc(slices.Clone(view.Ranks), func(rank wire.Job) bool {
-		return !hasRun(&rank) || view.Job.Rank > 0 && rank.ID != view.Job.ID
-	})
-	if len(ranks) == 0 {
-		return []wire.Job{view.Job}
-	}
-	return ranks
 }
 
 // addDeleted adds what the ranks have deleted, which only their hosts know.
@@ -76,10 +64,13 @@ func namedRanks(view *wire.JobView) []string {
 	return nil
 }
 
-// needsRest reports whether the list can have files outside of --results that the controllers lack.
-func (l *List) needsRest(job *wire.Job) bool {
+// scope returns which results of a job the list can contain.
+func (l *List) scope(job *wire.Job) stored.Scope {
 	outside := func(name string) bool { return !Covers(job.Results, name) }
-	return describe.LacksRest(job.Work) && outside(l.path) && (len(l.only) == 0 || slices.ContainsFunc(l.only, outside))
+	if outside(l.path) && (len(l.only) == 0 || slices.ContainsFunc(l.only, outside)) {
+		return stored.AllResults
+	}
+	return stored.NamedResults
 }
 
 // addSaved adds the version of the last rc save.
@@ -92,12 +83,15 @@ func (l *List) addSaved(ctx context.Context, c *client.Client, view *wire.JobVie
 
 // addStoredRank adds all that the controllers have of a rank. It describes what they lack outside of --results.
 func (l *List) addStoredRank(ctx context.Context, c *client.Client, rank *wire.Job) (missing string, err error) {
-	version := describe.StoredVersion(rank)
-	err = l.addStored(ctx, stored.All{Client: c}, version, rank.ID)
-	if errors.Is(err, client.ErrBundleLost) && rank.Work.Rest != nil && rank.Work.Stored != nil { // the rest can expire first
-		return "the controllers no longer have the files outside of --results", l.addStored(ctx, c, version, rank.ID)
+	results, restExpired, err := stored.OpenRank(ctx, c, rank)
+	if err != nil {
+		return "", err
 	}
-	return describe.MissingRest(rank.Work), err
+	l.addVersion(results, describe.StoredVersion(rank))
+	if restExpired {
+		return stored.RestExpiredText, nil
+	}
+	return describe.MissingRest(rank.Work), nil
 }
 
 // preferStored lets the stored paths of --results replace those in the list of a host, which then has only the files
@@ -112,8 +106,7 @@ func (l *List) preferStored(ctx context.Context, c *client.Client, rank *wire.Jo
 
 // addRank adds what the host of a rank has, or else the last version that it has stored.
 func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) error {
-	version := describe.StoredVersion(rank)
-	onlyRest := version != nil && version.Complete && rank.KeptBy == "" && describe.LacksRest(rank.Work)
+	onlyRest := stored.SourceOf(rank, stored.NamedResults) == stored.ControllersFirst && describe.LacksRest(rank.Work)
 	err := l.addHost(ctx, c, rank)
 	if err == nil && onlyRest {
 		l.preferStored(ctx, c, rank)
@@ -159,15 +152,15 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 func whyNotOnHost(ctx context.Context, c *client.Client, rank *wire.Job, err error) string {
 	switch {
 	case errors.Is(err, filecopy.ErrOldHost):
-		return fmt.Sprintf("rcd on host %s is too old to list results; upgrade it, or copy the files with: rc cp %s:. DIR", hostOf(rank), rank.ID)
-	case failure.HasCode(err, codeHostSilent) && isRetired(ctx, c, hostOf(rank)):
-		return fmt.Sprintf("host %s was retired", hostOf(rank))
+		return fmt.Sprintf("rcd on host %s is too old to list results; upgrade it, or copy the files with: rc cp %s:. DIR", stored.Host(rank), rank.ID)
+	case failure.HasCode(err, codeHostSilent) && isRetired(ctx, c, stored.Host(rank)):
+		return fmt.Sprintf("host %s was retired", stored.Host(rank))
 	case failure.HasCode(err, codeHostSilent):
-		return fmt.Sprintf("host %s is not in contact; try again when it is back, see: rc hosts", hostOf(rank))
+		return fmt.Sprintf("host %s is not in contact; try again when it is back, see: rc hosts", stored.Host(rank))
 	case errors.Is(err, filecopy.ErrDeleted):
 		return err.Error()
 	}
-	return fmt.Sprintf("the request to host %s has failed: %s", hostOf(rank), failure.Of(err).Message)
+	return fmt.Sprintf("the request to host %s has failed: %s", stored.Host(rank), failure.Of(err).Message)
 }
 
 // isRetired reports whether the cluster no longer has a host; false if that is not known.
@@ -185,14 +178,18 @@ func (l *List) addStored(ctx context.Context, c stored.Cluster, version *wire.St
 	if err != nil {
 		return err
 	}
-	at := Place{stored: results}
+	l.addVersion(results, version)
+	return nil
+}
+
+func (l *List) addVersion(results *stored.Results, version *wire.StoredResults) {
+	at := Place{stored: results, attempt: version.Attempt}
 	if version.Until != nil {
 		at.Until = *version.Until
 	}
 	for e := range results.List(l.path) {
 		l.add(e, at)
 	}
-	return nil
 }
 
 // addHost adds what the directory of a rank has now.
@@ -201,7 +198,7 @@ func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) er
 	if err := c.HostResults(ctx, rank.ID, &list); err != nil {
 		return err
 	}
-	at := Place{Host: hostOf(rank), rank: rank}
+	at := Place{Host: stored.Host(rank), rank: rank, attempt: stored.HostAttempt(rank)}
 	kept, err := resultlist.ReadAll(&list, func(e bundle.Entry) { l.add(e, at) }, func(name string) { l.Deleted = append(l.Deleted, name) })
 	if end := lastEnd(rank); client.Terminal(rank) && !end.IsZero() {
 		for i := range l.Files {

@@ -61,14 +61,7 @@ func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored fu
 	if err != nil {
 		return "", filecopy.Result{}, err
 	}
-	ranks := []wire.Job{view.Job}
-	switch {
-	case len(view.Ranks) == 0:
-	case view.Job.Rank == 0:
-		ranks = view.Ranks
-	default: // the ID of a later rank names only its own files
-		ranks = slices.DeleteFunc(view.Ranks, func(j wire.Job) bool { return j.ID != view.Job.ID })
-	}
+	ranks := stored.Ranks(view)
 	if len(ranks) == 1 && !f.saved && !hasStored(&ranks[0], o) {
 		return f.fromHostOnly(ctx, &ranks[0], o)
 	}
@@ -104,7 +97,7 @@ func (f *fetcher) fromHostOnly(ctx context.Context, job *wire.Job, o client.Copy
 		return id, result, failure.NotFound(stored.EvictedText)
 	}
 	if failure.HasCode(err, codeHostSilent) {
-		err = unreadable(job, f.awayError(hostOfFiles(job)))
+		err = unreadable(job, f.awayError(stored.Host(job)))
 	}
 	return id, result, err
 }
@@ -122,7 +115,7 @@ func removedError(job *wire.Job) error {
 type side struct {
 	offer   *filecopy.Offer     // nil: see err
 	copy    *client.OpenedCopy  // nil: the files come from the controllers
-	attempt int                 // that has left the files
+	attempt uint32              // that has left the files
 	note    string              // why they come from the controllers
 	version *wire.StoredResults // that the controllers have
 	err     error
@@ -161,10 +154,11 @@ func (f *fetcher) pullRanks(ctx context.Context, ranks []wire.Job, o client.Copy
 		return "", filecopy.Result{}, cmp.Or(slices.Concat([]error{fatal}, failed, []error{absent})...)
 	}
 	// As at the start of a job, a version of an earlier attempt comes last.
-	slices.SortStableFunc(open, func(a, b side) int { return b.attempt - a.attempt })
+	slices.SortStableFunc(open, func(a, b side) int { return cmp.Compare(b.attempt, a.attempt) })
 	id := ranks[0].ID
 	var offers []*filecopy.Offer
 	for _, s := range open {
+		s.offer.Attempt = s.attempt
 		offers = append(offers, s.offer)
 		if s.copy != nil && id == ranks[0].ID {
 			id = s.copy.JobID
@@ -256,7 +250,7 @@ func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOpt
 
 // openHost gets the list from the host of a rank. See awaitAway for patience.
 func (f *fetcher) openHost(ctx context.Context, rank *wire.Job, o client.CopyOptions, patience time.Duration) side {
-	host := hostOfFiles(rank)
+	host := stored.Host(rank)
 	if err, known := f.away.Load(host); known && patience > 0 {
 		return side{err: err.(error)}
 	}
@@ -287,7 +281,7 @@ func (f *fetcher) openHost(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	case err != nil:
 		return side{err: f.orAway(ctx, host, opened.Explain(ctx, err))}
 	}
-	return side{offer: offer, copy: opened, attempt: lastStarted(rank)}
+	return side{offer: offer, copy: opened, attempt: stored.HostAttempt(rank)}
 }
 
 // orAway returns the error of a copy, or why its host is away if that is the cause. The controllers can end the copy
@@ -332,11 +326,10 @@ func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyO
 	version := describe.StoredVersion(rank)
 	names, _ := storedNames(rank, o)
 	o.More = names[1:]
-	results, err := stored.Open(ctx, stored.All{Client: f.owner}, rank.ID, rank.ID)
+	results, restExpired, err := stored.OpenRank(ctx, f.owner, rank)
 	missingRest := describe.MissingRest(rank.Work)
-	if errors.Is(err, client.ErrBundleLost) && rank.Work.Rest != nil && rank.Work.Stored != nil { // the rest can expire first
-		results, err = stored.Open(ctx, f.owner, rank.ID, rank.ID)
-		missingRest = "the controllers no longer have the files outside of --results"
+	if restExpired {
+		missingRest = stored.RestExpiredText
 	}
 	if errors.Is(err, client.ErrBundleLost) {
 		return side{err: withCause(cause, "the controllers no longer have the results either")}
@@ -365,7 +358,7 @@ func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyO
 	if missingRest != "" && slices.ContainsFunc(names, func(name string) bool { return !isWanted(rank.Results, name) }) {
 		note += "; " + missingRest
 	}
-	return side{offer: offer, err: err, attempt: int(version.Attempt), note: note, version: version}
+	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version}
 }
 
 // hostAway means that a host starts no copy.
@@ -415,7 +408,7 @@ func (e *notStored) Unwrap() error { return filecopy.ErrNotFound }
 // hasStored reports whether the controllers have results of a rank, and a source of a copy can be among them.
 func hasStored(rank *wire.Job, o client.CopyOptions) bool {
 	_, inside := storedNames(rank, o)
-	return inside && describe.StoredVersion(rank) != nil
+	return inside && stored.SourceOf(rank, stored.Directory) != stored.HostOnly
 }
 
 // storedNames returns the sources of a copy as paths from the top of the directory of a rank, as far as they are in
@@ -443,31 +436,4 @@ func storedNames(rank *wire.Job, o client.CopyOptions) (names []string, inside b
 // isWanted reports whether a file with this name would be stored for the paths of --results.
 func isWanted(results []string, name string) bool {
 	return len(results) == 0 || slices.ContainsFunc(results, func(p string) bool { return p == "." || bundle.Within(path.Clean(name), p) })
-}
-
-// hostOfFiles returns the host from which the controllers let a copy read the files of a rank.
-func hostOfFiles(rank *wire.Job) string {
-	device := rank.DeviceID
-	switch {
-	case rank.Work != nil && len(rank.Work.Hosts) > 0:
-		return rank.Work.Hosts[0]
-	case device == "" && len(rank.EarlierAttempts) > 0:
-		device = rank.EarlierAttempts[len(rank.EarlierAttempts)-1].DeviceID
-	}
-	host, _ := model.SplitDeviceID(device)
-	return host
-}
-
-// lastStarted returns the number of the last attempt of a rank whose program has started, or 0.
-func lastStarted(rank *wire.Job) (started int) {
-	next := 1
-	for _, a := range rank.EarlierAttempts {
-		if next = a.Number + 1; a.StartedAt != nil {
-			started = a.Number
-		}
-	}
-	if rank.StartedAt != nil {
-		return next
-	}
-	return started
 }

@@ -44,7 +44,7 @@ func (f *fetcher) openSaved(ctx context.Context, rank *wire.Job, o client.CopyOp
 	}
 	version := rank.Work.Saved
 	note := fmt.Sprintf("copying what rc save stored %s, in attempt %d", human.Ago(&version.At, f.Now()), version.Attempt)
-	return side{offer: offer, err: err, attempt: int(version.Attempt), note: note, version: version}
+	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version}
 }
 
 // checkSaved refuses to resume a job or an array without a version of rc save. An older controller would ignore the

@@ -1,5 +1,6 @@
-// Package stored reads the results that the controllers have of a job, merged over its ranks. It needs no host,
-// and writes nothing to a disk.
+// Package stored reads the job results that the controllers store. It also decides, for rc cp and
+// rc fetch, which ranks to read and whether to ask their hosts instead. It never contacts a host or
+// writes to disk.
 //
-// Start with Open in results.go.
+// Start with Open in results.go, and SourceOf in source.go.
 package stored
