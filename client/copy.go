@@ -56,7 +56,7 @@ func (e *CopyError) Error() string { return e.Err.Error() }
 func (e *CopyError) Unwrap() error { return e.Err }
 
 // Copy copies files between this machine and a host. It needs no device. It returns the ID of the copy,
-// which is a job. While the host has too many copies, it waits for its turn.
+// which is a job. While the host has too many copies, it waits for its turn. It retries as ResumeCopy does.
 //
 // After an error, the same copy continues where this one stopped. Before the copy has started, the error is
 // that of any request or of the local source; after that, it is a *CopyError.
@@ -67,6 +67,10 @@ func (c *Client) Copy(ctx context.Context, o CopyOptions) (string, filecopy.Resu
 	if o.Note != nil {
 		o.Options.Note = o.Note
 	}
+	return ResumeCopy(ctx, o, func() (string, filecopy.Result, error) { return c.copyOnce(ctx, o) })
+}
+
+func (c *Client) copyOnce(ctx context.Context, o CopyOptions) (string, filecopy.Result, error) {
 	job, err := c.submitCopy(ctx, o)
 	if err != nil {
 		return "", filecopy.Result{}, err
@@ -88,6 +92,9 @@ func (c *Client) Copy(ctx context.Context, o CopyOptions) (string, filecopy.Resu
 // explains the failure.
 func (c *Client) explainCopy(ctx context.Context, id, submitter string, pipe *Pipe, err error) error {
 	interrupted := ctx.Err() != nil
+	if pipe.inputLost.Load() && !interrupted {
+		err = ErrInputLost // a write may have failed first, with a less specific error
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), copyEnd)
 	defer cancel()
 	pipe.Close()

@@ -14,13 +14,15 @@ import (
 const pipeEnd = 5 * time.Second
 
 // Pipe is a connection to the stdin and stdout of a job with Stdio pipe. It survives the loss of
-// controllers, like Attach. Read returns io.EOF when the job has ended.
+// controllers, like Attach. Read returns io.EOF when the job has ended, and ErrInputLost if the
+// host no longer accepts input from this pipe.
 type Pipe struct {
 	fromJob, toJob *io.PipeReader
 	jobOut, input  *io.PipeWriter
 	cancel         context.CancelFunc
 	ended          chan struct{} // closed at the end of the job or of the connection
 	keepReading    atomic.Bool
+	inputLost      atomic.Bool // the pipe has failed with ErrInputLost
 
 	mu     sync.Mutex
 	closed bool
@@ -48,7 +50,8 @@ func (c *Client) OpenPipe(ctx context.Context, id, submitter string) *Pipe {
 				if p.keepReading.Load() {
 					return
 				}
-				p.jobOut.CloseWithError(errors.New("another client has attached to the job"))
+				p.inputLost.Store(true)
+				p.jobOut.CloseWithError(ErrInputLost)
 				p.cancel()
 			},
 		})

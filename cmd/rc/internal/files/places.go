@@ -195,7 +195,11 @@ func (l *List) addVersion(results *stored.Results, version *wire.StoredResults) 
 // addHost adds what the directory of a rank has now.
 func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) error {
 	var list bytes.Buffer
-	if err := c.HostResults(ctx, rank.ID, &list); err != nil {
+	_, _, err := client.ResumeCopy(ctx, client.CopyOptions{}, func() (string, filecopy.Result, error) {
+		list.Reset()
+		return "", filecopy.Result{}, c.HostResults(ctx, rank.ID, &list)
+	})
+	if err != nil {
 		return err
 	}
 	at := Place{Host: stored.Host(rank), rank: rank, attempt: stored.HostAttempt(rank)}

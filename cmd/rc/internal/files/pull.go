@@ -37,10 +37,15 @@ func Pull(ctx context.Context, c *client.Client, submitter string, wanted []File
 	o.Silence = client.DefaultCopySilence
 	o.Progress = func(p filecopy.Progress) { report(filecopy.Progress{Done: done + p.Done, Sent: sent + p.Sent}) }
 	for from, paths := range bySource {
-		result, err := from.pull(ctx, c, submitter, paths, to, o)
-		if done, sent = done+result.Bytes, sent+result.Sent; err != nil {
+		_, result, err := client.ResumeCopy(ctx, client.CopyOptions{Options: o}, func() (string, filecopy.Result, error) {
+			result, err := from.pull(ctx, c, submitter, paths, to, o)
+			sent += result.Sent
+			return "", result, err
+		})
+		if err != nil {
 			return sent, err
 		}
+		done += result.Bytes
 	}
 	return sent, nil
 }

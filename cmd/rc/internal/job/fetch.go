@@ -125,6 +125,10 @@ type side struct {
 
 // pullRanks copies the files of all ranks. One that cannot be read counts as unread, unless no other has files.
 func (f *fetcher) pullRanks(ctx context.Context, ranks []wire.Job, o client.CopyOptions, fromStored func(string)) (string, filecopy.Result, error) {
+	return client.ResumeCopy(ctx, o, func() (string, filecopy.Result, error) { return f.pullRanksOnce(ctx, ranks, o, fromStored) })
+}
+
+func (f *fetcher) pullRanksOnce(ctx context.Context, ranks []wire.Job, o client.CopyOptions, fromStored func(string)) (string, filecopy.Result, error) {
 	o.Options.Silence, o.Options.Note = cmp.Or(o.Silence, client.DefaultCopySilence), o.Note
 	sides := make([]side, len(ranks))
 	var work sync.WaitGroup
@@ -141,7 +145,7 @@ func (f *fetcher) pullRanks(ctx context.Context, ranks []wire.Job, o client.Copy
 			open = append(open, s)
 		case s.absent:
 			absent = cmp.Or(absent, s.err)
-		case ctx.Err() != nil, errors.Is(s.err, filecopy.ErrOldHost):
+		case ctx.Err() != nil, errors.Is(s.err, filecopy.ErrOldHost), errors.Is(s.err, client.ErrInputLost):
 			fatal = cmp.Or(fatal, s.err)
 		default:
 			failed = append(failed, s.err)
@@ -168,11 +172,11 @@ func (f *fetcher) pullRanks(ctx context.Context, ranks []wire.Job, o client.Copy
 		fromStored(line)
 	}
 	result, err := filecopy.PullOffers(ctx, offers, o.From, o.To, o.Options)
+	result.Unread += len(failed)
 	if err != nil {
 		return id, result, explainPull(ctx, open, err)
 	}
 	for _, err := range failed {
-		result.Unread++
 		o.Note("the files of one rank are missing: " + failure.Text(err))
 	}
 	return id, result, nil
@@ -235,7 +239,7 @@ func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	_, begun := errors.AsType[*client.CopyError](s.err)
 	_, away := errors.AsType[*hostAway](s.err)
 	switch {
-	case s.err == nil, ctx.Err() != nil, errors.Is(s.err, filecopy.ErrOldHost):
+	case s.err == nil, ctx.Err() != nil, errors.Is(s.err, filecopy.ErrOldHost), errors.Is(s.err, client.ErrInputLost):
 	case patience > 0 && (away || errors.Is(s.err, filecopy.ErrDeleted) || begun && !fromHost):
 		return f.openStored(ctx, rank, o, s.err)
 	case stored.Evicted(rank) && (away || errors.Is(s.err, filecopy.ErrDeleted)):
