@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"rcd/agent/state"
 )
 
 func TestFetchedResultsDoNotFillAHost(t *testing.T) {
@@ -70,4 +72,14 @@ func TestOnlyJobsThatChangedFilesAreListedAsUnfetched(t *testing.T) {
 	}
 	id := u.must("id=$(rc run --detach rm out/step); rc wait $id >&2; echo $id")
 	u.must(u.says(0, "rc run true", "without the outputs of "+id+`, which.*Fetch: (.*)`))
+}
+
+func TestADownloadLeavesNoSecondCopyOnItsHost(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	u := c.inProject("ann")
+	u.must("rc run --no-mirror --sync . --fetch sh -c 'head -c 80M /dev/urandom >model; cksum model >sum'; cksum model | cmp - sum")
+	if used := state.Size(filepath.Join(c.Agent.DataDir, "jobs")); used > 40<<20 {
+		t.Errorf("job records use %d MiB after a download of 80 MiB, want at most 40", used>>20)
+	}
 }
