@@ -73,7 +73,9 @@ func TestAMirrorSendsRenamedOutputsAndAdvisesOnIgnoredPaths(t *testing.T) {
 	u.must(u.says(0, "rc service set model --detach -- echo {port} a-*/j-*/out && rc service rm model", advice))
 	u.wants("rc run cat a-*/j-*/out/step", "1")
 
-	u.must("mv data ../shared; ln -s $(cd ../shared; pwd) data; echo data >>.gitignore")
+	disk := t.TempDir() // the host has its own /tmp, so a job creates the same file there
+	u.must("rc run sh -c 'mkdir -p " + disk + "; echo mine >" + disk + "/mine.csv'")
+	u.must("mv data/* " + disk + "; rmdir data; ln -s " + disk + " data; echo data >>.gitignore")
 	u.wants(u.says(1, "rc run cat data/mine.csv", advice)+"; rc run cat data/mine.csv", "mine")
 }
 
