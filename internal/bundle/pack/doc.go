@@ -5,5 +5,5 @@
 // objects, so that only changed files are read. Losing it only costs time.
 //
 // Start with Tree in pack.go. layout.go decides where objects end, and index.go when a file counts as unchanged.
-// arrivals.go adds fetched files to the index. listing.go is for hosts, which make bundles of results with little memory.
+// listing.go is for hosts, which make bundles of results with little memory.
 package pack

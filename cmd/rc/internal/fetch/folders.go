@@ -12,7 +12,6 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/bundle/pack"
 	"rcd/internal/worktree"
 )
 
@@ -99,8 +98,7 @@ func (t *transfer) chooseFolders() (wanted []*result) {
 
 // placeFolders moves what has arrived, under the lock of the record. Ctrl-C does not end it within a folder.
 func (t *transfer) placeFolders(ctx context.Context, record *mirror.Record) error {
-	t.record, t.to.given, t.to.arrivals = record, t.wasGiven, pack.NewArrivals(t.to.root.Name())
-	defer t.to.arrivals.Save(pack.UserIndexDir())
+	t.record, t.to.given = record, t.wasGiven
 	self, arrived := mirror.JobOf(t.job), t.failed == nil && ctx.Err() == nil
 	progress := record.Jobs[self]
 	final := t.ended && !t.Saved && !progress.Fetched

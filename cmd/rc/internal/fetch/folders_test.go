@@ -18,8 +18,6 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/bundle"
-	"rcd/internal/bundle/pack"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/testing/seed"
 	"rcd/wire"
@@ -319,19 +317,5 @@ func TestASmallLimitAppliesToTheOutputs(t *testing.T) {
 	})
 	if !strings.Contains(fmt.Sprint(err), "the files exceed the limit") {
 		t.Errorf("got %v, want a refusal", err)
-	}
-}
-
-func TestTheNextSubmitDoesNotReadALargeResultAgain(t *testing.T) {
-	p, model := newProject(t), strings.Repeat("abc", bundle.MaxObject/2)
-	p.start(1, "out/edited.pt", model, "out/kept.pt", model).fetch()
-	p.write("out/edited.pt", strings.ToUpper(model))
-	var read int64
-	got, err := pack.Tree(t.Context(), p.dir, pack.Options{IndexDir: pack.UserIndexDir(), Progress: func(done, _ int64) { read = done }})
-	must(t, err)
-	want, err := pack.Tree(t.Context(), p.dir, pack.Options{})
-	must(t, err)
-	if got.ID != want.ID || read != int64(len(model)) {
-		t.Errorf("bundle %s after reading %d bytes, want %s after %d", got.ID, read, want.ID, len(model))
 	}
 }

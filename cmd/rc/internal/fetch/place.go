@@ -17,7 +17,6 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/mirror"
-	"rcd/internal/bundle/pack"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/worktree"
 )
@@ -33,8 +32,6 @@ type destination struct {
 	ledger    *ledger
 	// given reports whether --mirror may replace the contents of a local path; nil without that flag.
 	given func(local, contents string) bool
-	// arrivals prepares the next submit, which sends the results back; nil without --mirror.
-	arrivals *pack.Arrivals
 
 	// verifies is set if results become outputs, which later submissions send. A job could guess the
 	// size and time of an ignored file, so these identify only files that rc has fetched.
@@ -198,13 +195,8 @@ func (d *destination) place(r *result, staged string) (local string, err error) 
 	if err != nil {
 		return "", err
 	}
-	var reading sync.WaitGroup
-	renamed := func(string) {}
-	if d.arrivals != nil && r.name == r.Path && r.Bytes <= AutomaticLimit { // a larger file seldom goes back
-		reading.Go(func() { renamed = d.arrivals.Read(staged, r.Bytes) })
-	}
 	arrived, err := d.contentsOf(staged)
-	if reading.Wait(); err != nil {
+	if err != nil {
 		return "", err
 	}
 	for n := firstCandidate(r.name); ; n++ {
@@ -218,7 +210,6 @@ func (d *destination) place(r *result, staged string) (local string, err error) 
 		if placed, err := d.tryPlace(r, staged, arrived, local); err != nil {
 			return local, err
 		} else if placed {
-			renamed(local)
 			return local, nil
 		}
 	}
