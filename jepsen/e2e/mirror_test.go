@@ -120,3 +120,9 @@ func TestAMirrorBuildsWhatWasEditedWhileAJobWaited(t *testing.T) {
 		t.Errorf("torch builds the old source in %s, and the new one in %s", old, now)
 	}
 }
+
+func TestAProjectWhosePathCannotBeMirroredStillRuns(t *testing.T) {
+	t.Parallel()
+	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).colleague("ann")
+	u.says(0, "mkdir 'a\tb'; cd 'a\tb'; rc run --mirror true", "control character")
+}

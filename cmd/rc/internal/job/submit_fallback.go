@@ -2,6 +2,8 @@ package job
 
 import (
 	"slices"
+	"strings"
+	"unicode"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
@@ -33,6 +35,10 @@ var droppableOptions = []droppableOption{{
 // submitWithFallback submits a job, an array or a service. After a rejection, it retries once without
 // the droppable options that are above the cluster's feature level.
 func (r *Tracker) submitWithFallback(o client.SubmitOptions) error {
+	if o.Mirror != nil && strings.ContainsFunc(o.Mirror.Path, unicode.IsControl) { // every leader rejects that
+		o.Mirror = nil
+		r.emit(Warning{Text: "the project's path contains a control character; " + otherPath})
+	}
 	err := r.submit(o)
 	// A leader that knows an option reports the feature level. An older one reports an unknown field,
 	// with the same code as for any invalid request, so only the level identifies the option.
