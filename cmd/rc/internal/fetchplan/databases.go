@@ -1,0 +1,70 @@
+package fetchplan
+
+import (
+	"path"
+	"strings"
+)
+
+// SQLite applies a journal to whichever database is next to it, so a journal from one run corrupts
+// the database from another.
+
+// dataJournals are the suffixes of the journals that contain data. SQLite rebuilds the -shm file.
+var (
+	dataJournals = []string{"-wal", "-journal"}
+	allJournals  = []string{"-wal", "-journal", "-shm"}
+)
+
+// DatabaseOf returns the database to which a journal belongs, or "" for other names.
+func DatabaseOf(name string) string {
+	for _, suffix := range allJournals {
+		if database, found := strings.CutSuffix(name, suffix); found && path.Base(name) != suffix {
+			return database
+		}
+	}
+	return ""
+}
+
+// journalsOf returns the local journals of a database that contain data.
+func (p *planner) journalsOf(database string) (names []string) {
+	for _, suffix := range dataJournals {
+		if journal := p.local(database + suffix); journal.Kind == File && journal.Size > 0 {
+			names = append(names, database+suffix)
+		}
+	}
+	return names
+}
+
+// splitsDatabase reports whether writing a result to at would pair a database with a foreign journal.
+func (p *planner) splitsDatabase(r Result, at string) bool {
+	if neighbor := DatabaseOf(at); neighbor != "" {
+		own := DatabaseOf(r.Name)
+		if ownAt := p.placed[own]; ownAt != "" {
+			return ownAt != neighbor
+		}
+		isOwn := neighbor == own && p.wasGiven(own)
+		return p.local(neighbor).Kind == File && !isOwn
+	}
+	for _, journal := range p.journalsOf(at) {
+		replacement := Result{Name: r.Name + strings.TrimPrefix(journal, at), Kind: File}
+		if _, replaceable := p.mayOverwrite(replacement, journal); !replaceable || !p.written[replacement.Name] {
+			return true
+		}
+	}
+	return false
+}
+
+// foreignParts returns the local databases and journals that would be paired with a result, although
+// they come from elsewhere.
+func (p *planner) foreignParts(r Result) (names []string) {
+	if database := DatabaseOf(r.Name); database != "" && !p.written[database] {
+		if p.local(database).Contents != "" && !p.wasGiven(database) {
+			names = append(names, database)
+		}
+	}
+	for _, journal := range p.journalsOf(r.Name) {
+		if !p.written[journal] && !p.deleting[journal] {
+			names = append(names, journal)
+		}
+	}
+	return names
+}

@@ -1,0 +1,56 @@
+package fetchplan
+
+import (
+	"maps"
+	"slices"
+
+	"rcd/cmd/rc/internal/mirror"
+)
+
+// planDisplacements clears the way for a folder's results. It displaces the entries that conflict with
+// them, and the other outputs of the runs that wrote those entries. Otherwise, a later checkpoint of
+// the competing run would stay, and the next job would resume from it.
+func (p *planner) planDisplacements(folder string, results []Result) {
+	competitors := map[mirror.Job]bool{}
+	for _, r := range results {
+		if r.Kind == Dir {
+			continue
+		}
+		for _, name := range p.conflictsOf(r) {
+			// Independent runs often share a link such as "latest", which does not make them compete.
+			if r.IsData() {
+				p.addWithPredecessors(competitors, p.Outputs[name].By)
+			}
+			p.displace(folder, name, p.whyForeign(name))
+		}
+	}
+	for _, name := range slices.SortedFunc(maps.Keys(p.Outputs), compareRemovals) {
+		output := p.Outputs[name]
+		isDir := output.Contents == ""
+		competes := competitors[output.By] && mirror.FolderOf(name, isDir) == folder
+		if !competes || p.written[name] || IsGitignore(name) || p.whyNotRemovable(name) != "" {
+			continue
+		}
+		if isDir {
+			p.add(folder, Step{Path: name, Action: Delete, Reason: OtherRun})
+		} else if !p.wasGiven(name) {
+			p.displace(folder, name, OtherRun)
+		}
+	}
+}
+
+func (p *planner) displace(folder, name string, reason Reason) {
+	p.add(folder, Step{Path: name, Action: Displace, Reason: reason})
+	p.displaced[name] = true
+}
+
+// addWithPredecessors adds a job and those that it continued, because a run can consist of several jobs.
+func (p *planner) addWithPredecessors(jobs map[mirror.Job]bool, j mirror.Job) {
+	if jobs[j] {
+		return
+	}
+	jobs[j] = true
+	for _, earlier := range p.Predecessors[j] {
+		p.addWithPredecessors(jobs, earlier)
+	}
+}

@@ -1,0 +1,140 @@
+package fetchplan
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/bundle"
+)
+
+// Input is everything that a plan depends on. Paths use slashes, and are relative to the destination.
+// Contents are identified as by mirror.ContentsOf.
+type Input struct {
+	Job Job
+	// Results and Deleted are what the job produced. A directory precedes its contents, and a database
+	// its journals.
+	Results []Result
+	Deleted []string
+
+	// Local is what exists locally. Make reports the paths that it needs and does not find here.
+	Local map[string]Entry
+	// Untracked contains the project's entries that git does not track. It is only needed if MayRemove is true.
+	Untracked map[string]bool
+
+	// Sent contains the paths of Local whose current contents were uploaded with the job.
+	Sent map[string]bool
+
+	// Fetched describes the last download to each path of Local. Outputs, Unfetched and Predecessors
+	// come from the project's mirror.Record, and are nil without --mirror.
+	Fetched      map[string]Download
+	Outputs      map[string]mirror.Output
+	Unfetched    map[string]mirror.Job
+	Predecessors map[mirror.Job][]mirror.Job
+
+	// Started contains the folders that an earlier plan of this fetch has begun to write in place.
+	Started map[string]bool
+}
+
+// Job describes the job, and how it is being fetched.
+type Job struct {
+	mirror.Job
+	Sources []string // the results that it started with, as values of --from
+	Mirror  bool
+	Force   bool // local files yield to the job's
+
+	Ended bool
+	Lost  bool // its host failed, so a missing file does not prove a deletion
+	// ListsAll is set if Results covers everything that the job wrote and did not delete. An earlier
+	// attempt may have lost files.
+	ListsAll bool
+	// Final is set if these are the job's last results, and they have never been in place completely.
+	Final bool
+	Scope []string // the requested paths; empty for all
+
+	Incomplete  bool // a host could not be listed
+	Interrupted bool // the download failed or was canceled
+}
+
+// StartedFrom reports whether the job started with another job's version of a path.
+func (j Job) StartedFrom(other mirror.Job, name string) bool {
+	return slices.ContainsFunc(j.Sources, func(source string) bool {
+		id, only, _ := strings.Cut(source, ":")
+		return id == other.ID && within(name, path.Clean(only))
+	})
+}
+
+// Inherits reports whether the job wrote an output, or started from a job that wrote or replaced it.
+func (j Job) Inherits(name string, o mirror.Output) bool {
+	related := func(other mirror.Job) bool { return other == j.Job || j.StartedFrom(other, name) }
+	return related(o.By) || slices.ContainsFunc(o.Heirs, related)
+}
+
+// InScope reports whether a path was requested.
+func (j Job) InScope(name string) bool {
+	return len(j.Scope) == 0 || slices.ContainsFunc(j.Scope, func(dir string) bool { return within(name, dir) })
+}
+
+func within(name, dir string) bool { return dir == "." || bundle.Within(name, dir) }
+
+// Kind is the type of a directory entry.
+type Kind int
+
+// The kinds of entries.
+const (
+	Absent Kind = iota
+	File
+	Link
+	Dir
+	Other // a special file, or one that is unreadable or changed during the fetch
+)
+
+// State tells how far a result has traveled.
+type State int
+
+// The states of a result.
+const (
+	Missing     State = iota // not downloaded
+	Postponed                // too large for an automatic fetch
+	Staged                   // downloaded by this fetch; directories always are
+	Aside                    // in the job's own directory, such as j-12/
+	Present                  // already delivered
+	Unrequested              // outside the requested paths, or impossible to store
+)
+
+// Result is a file, link or directory that the job wrote.
+type Result struct {
+	JobID    string // differs between the members of an array
+	Name     string // where it belongs
+	Kind     Kind
+	State    State
+	At       string // where it is now; "" if it is not on this machine
+	Contents string // if it is Staged or Aside
+	// SafeIgnore is set for a .gitignore that keeps all of the user's ignored files ignored.
+	SafeIgnore bool
+}
+
+// IsData reports whether the result is a regular file with an ordinary name. Only a conflict of such a
+// file keeps its whole folder out of place.
+func (r Result) IsData() bool { return r.Kind == File && !selectsFiles(r.Name) }
+
+func (r Result) downloaded() bool { return r.State == Staged || r.State == Aside }
+
+// Entry is what exists at a local path.
+type Entry struct {
+	Kind     Kind
+	Contents string // of a File or a Link
+	Size     int64
+
+	Login         bool // rc keeps its configuration or credentials at this path
+	Secret        bool // the name suggests credentials, as .env does
+	SuppliesRules bool // it selects the files to send, like the target of a symlinked .rcignore
+}
+
+// Download is the version of a file that rc last wrote.
+type Download struct {
+	Contents     string
+	SameJob      bool // it came from the job that is being fetched
+	BeforeSubmit bool // it arrived before that job was submitted
+}

@@ -1,0 +1,71 @@
+package fetchplan
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Spelling returns one form for all names that some disk treats as the same. macOS ignores invisible
+// characters, and Windows dots and spaces at the end.
+func Spelling(name string) string {
+	return strings.TrimRight(strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Cf, r) {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, name), ". ")
+}
+
+// IsReserved reports whether a file decides what later jobs send and run. A fetch never writes such a
+// file, even if it does not exist yet.
+func IsReserved(name string) bool {
+	return slices.Contains([]string{".rc.yaml", ".rcignore", ".rc-fetched"}, Spelling(path.Base(name)))
+}
+
+// IsGitignore reports whether any file system treats a path as a .gitignore file.
+func IsGitignore(name string) bool { return Spelling(path.Base(name)) == ".gitignore" }
+
+func selectsFiles(name string) bool { return IsReserved(name) || IsGitignore(name) }
+
+// FirstCandidate returns the lowest n for which a result can be written to Candidate.
+func FirstCandidate(name string) int {
+	if IsReserved(name) {
+		return 1
+	}
+	return 0
+}
+
+// maxName is the longest name of a file on common disks, in bytes.
+const maxName = 255
+
+// Candidate returns the nth choice for the name of a result: loss.png, then
+// loss.j-12.png, then loss.j-12.2.png.
+func Candidate(name, jobID string, n int) string {
+	if n == 0 {
+		return name
+	}
+	if database := DatabaseOf(name); database != "" && len(name) < maxName/2 {
+		return Candidate(database, jobID, n) + name[len(database):]
+	}
+	mark := "." + jobID
+	if n > 1 {
+		mark += fmt.Sprint(".", n)
+	}
+	ext := path.Ext(name)
+	if strings.HasSuffix(name, ".tar"+ext) {
+		ext = ".tar" + ext
+	}
+	if ext == name || len(ext) > maxName/2 {
+		ext = ""
+	}
+	stem := strings.TrimSuffix(name, ext)
+	for len(stem)+len(mark)+len(ext) > maxName {
+		_, last := utf8.DecodeLastRuneInString(stem)
+		stem = stem[:len(stem)-last]
+	}
+	return stem + mark + ext
+}
