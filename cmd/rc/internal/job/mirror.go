@@ -81,6 +81,9 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 				r.note(line)
 			}
 		}
+		for _, line := range r.outgoing.Warnings {
+			r.emit(Warning{Text: line})
+		}
 		r.nameUnfetched(open)
 		r.nameUnsentVariables(unsent())
 	}

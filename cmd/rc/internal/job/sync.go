@@ -57,7 +57,7 @@ func (r *Tracker) ListFiles(sources ...string) (*describe.FileList, error) {
 		r.emit(Warning{Text: note})
 	}
 	list := &describe.FileList{Directory: tree.Dir, Files: []describe.ListedFile{}, Bytes: tree.Bytes, Ignored: int(tree.Ignored), Commit: tree.Commit, Modified: tree.Modified(r.ctx)}
-	list.Left, list.Notes = mirror.LeftBehind(tree), out.Notes
+	list.Left, list.Notes = mirror.LeftBehind(tree), append(out.Notes, out.Warnings...)
 	for _, e := range tree.Entries {
 		if !e.Mode.IsDir() {
 			list.Files = append(list.Files, describe.ListedFile{Path: e.Path, Bytes: e.Size, Target: e.Target})

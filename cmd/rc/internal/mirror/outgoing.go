@@ -31,9 +31,10 @@ type Outgoing struct {
 	// Limit returns the size that the files may have.
 	Limit func() int64
 
-	// Notes and Mirror are set by Select. Notes are lines for the user.
-	Notes  []string
-	Mirror model.Mirror
+	// Select sets the following fields. Warnings and Notes are lines for the user.
+	Warnings []string
+	Notes    []string
+	Mirror   model.Mirror
 
 	assumed int64 // a size that counts as within Limit
 }
@@ -77,6 +78,7 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 		return nil, err
 	}
 	r.warnOfFilledIn(tree)
+	o.Warnings = r.asideWarnings(o.Sources)
 	_, offset := time.Now().Zone()
 	o.Notes, o.Mirror = nil, model.Mirror{Path: tree.Dir, Zone: zoneName(), OffsetS: int32(offset)}
 	if o.Array {

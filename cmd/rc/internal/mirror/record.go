@@ -53,6 +53,8 @@ type Progress struct {
 	Tried   bool // a fetch after its end has brought its results, or has recorded them as unfetched
 	Fetched bool // all of its results were in place once, after its end
 	Failed  bool // it has ended without success
+	// TracksAside is set if Record.Aside is accurate for the job.
+	TracksAside bool
 }
 
 // Output is an entry as a fetch has written it, or the user's renamed or copied version of one.
@@ -98,6 +100,9 @@ type state struct {
 	Outputs map[string]Output
 	// Unfetched has the job with the newest version of each file that has not arrived.
 	Unfetched map[string]Job
+	Aside     map[Job]Aside
+	// Predecessors lists, for each job, the jobs whose outputs it replaced.
+	Predecessors map[Job][]Job
 
 	Origins    map[string]origin     // by contents
 	OutputDirs map[string]int64      // top-level directories that jobs write to; values as origin.Seen
@@ -135,6 +140,7 @@ func viewTrusted(dir string, look func(*Record) error) error {
 	r := &Record{root: root, setAside: map[string]bool{}, state: state{
 		Format: format, Bundles: map[string]submit{}, Sent: map[string]*sentFile{},
 		Jobs: map[Job]Progress{}, Outputs: map[string]Output{}, Unfetched: map[string]Job{},
+		Aside: map[Job]Aside{}, Predecessors: map[Job][]Job{},
 		Origins: map[string]origin{}, OutputDirs: map[string]int64{},
 	}}
 	f, err := root.Open(worktree.RecordFile)
@@ -148,6 +154,7 @@ func viewTrusted(dir string, look func(*Record) error) error {
 		return fmt.Errorf("a newer rc has written %q; upgrade this one", file)
 	}
 	r.forgetDeleted()
+	r.forgetResolved()
 	for name, o := range r.Outputs {
 		r.rememberOutput(name, o)
 	}
@@ -230,7 +237,8 @@ func (r *Record) lacks(name string) bool {
 func (r *Record) Save() error {
 	r.rememberAsideDirs()
 	r.expireOrigins()
-	maps.DeleteFunc(r.Bundles, func(_ string, s submit) bool { return time.Since(s.At) > kept })
+	maps.DeleteFunc(r.Bundles, func(id string, s submit) bool { return time.Since(s.At) > kept && !r.isAwaited(id) })
+	maps.DeleteFunc(r.Predecessors, func(j Job, _ []Job) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > kept })
 	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > kept })
 	return durable.Write(filepath.Join(r.root.Name(), worktree.RecordFile), 0o644, func(w io.Writer) error {
 		return gob.NewEncoder(w).Encode(r.state)

@@ -1,0 +1,101 @@
+package mirror
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/internal/bundle"
+)
+
+// Aside describes the results of a job that wait in its own directory, such as j-12/, because they
+// could not go in place. It contains everything that is needed to put them there without the cluster.
+type Aside struct {
+	Entries map[string]AsideEntry // by the path at which they belong
+	Bundle  string
+	Sources []string // the job's values of --from
+
+	// Complete is set if none of the job's results is left to download. Only then are the next fields valid.
+	Complete bool
+	Deleted  []string // the paths that the job deleted
+	Lost     bool
+}
+
+// AsideEntry is either a file or link, or a directory.
+type AsideEntry struct {
+	At   string      // where the file or link is
+	Mode fs.FileMode // of the directory
+}
+
+// forgetResolved drops each Aside whose files have all been moved or deleted.
+func (r *Record) forgetResolved() {
+	maps.DeleteFunc(r.Aside, func(_ Job, aside Aside) bool {
+		for _, entry := range aside.Entries {
+			if entry.At != "" && !r.lacks(entry.At) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// isAwaited reports whether results that are waiting came from a bundle. The record then keeps it at any age.
+func (r *Record) isAwaited(bundle string) bool {
+	for _, aside := range r.Aside {
+		if aside.Bundle == bundle {
+			return true
+		}
+	}
+	return false
+}
+
+// ForceAdvice returns the label and command that put a job's results in place.
+func ForceAdvice(id string) string { return "Put them in place: rc fetch " + id + " --force" }
+
+// asideWarnings returns a warning for each job whose results are not in place, oldest first. sources
+// is as in Outgoing.
+func (r *Record) asideWarnings(sources []string) (warnings []string) {
+	jobs := slices.Collect(maps.Keys(r.Aside))
+	// rc 0.7 records no Aside, and drops them all if it rewrites the record.
+	for j, progress := range r.Jobs {
+		if progress.Tried && !progress.Fetched && !progress.TracksAside && !r.lacks(j.ID) {
+			jobs = append(jobs, j)
+		}
+	}
+	slices.SortFunc(jobs, Job.compare)
+	for _, j := range slices.Compact(jobs) {
+		if !r.receivesAside(j, sources) {
+			dir := word(filepath.Join(r.root.Name(), j.ID))
+			warnings = append(warnings, fmt.Sprintf("this job will not see the results in %s/; delete that directory if you do not need them. %s", dir, ForceAdvice(j.ID)))
+		}
+	}
+	return warnings
+}
+
+// receivesAside reports whether sources supply all of a job's waiting files from the cluster.
+func (r *Record) receivesAside(j Job, sources []string) bool {
+	if slices.Contains(sources, j.ID) {
+		return true
+	}
+	for name, entry := range r.Aside[j].Entries {
+		supplied := slices.ContainsFunc(sources, func(source string) bool {
+			id, dir, _ := strings.Cut(source, ":")
+			return id == j.ID && bundle.Within(name, path.Clean(dir))
+		})
+		if entry.At != "" && !supplied {
+			return false
+		}
+	}
+	return len(r.Aside[j].Entries) > 0
+}
+
+// AddPredecessor records that a job replaced an output of an earlier one, and so continued its run.
+func (r *Record) AddPredecessor(j, earlier Job) {
+	if j != earlier && !slices.Contains(r.Predecessors[j], earlier) {
+		r.Predecessors[j] = append(r.Predecessors[j], earlier)
+	}
+}
