@@ -14,6 +14,12 @@ type Fetched struct {
 	// outputs of earlier jobs that this one has deleted.
 	Diverted []Diverted `json:"diverted,omitempty"`
 	Deleted  []string   `json:"deleted,omitempty"`
+	// Trash is the directory that now contains Deleted, and TrashBytes the size of the whole trash.
+	Trash      string `json:"trash,omitempty"`
+	TrashBytes int64  `json:"trash_bytes,omitempty"`
+	// Displaced lists the local entries that --force moved to the directory DisplacedTo.
+	Displaced   []string `json:"displaced,omitempty"`
+	DisplacedTo string   `json:"displaced_to,omitempty"`
 	// Postponed are the large files that --fetch has left in the cluster.
 	Postponed      int   `json:"postponed,omitempty"`
 	PostponedBytes int64 `json:"postponed_bytes,omitempty"`

@@ -1,12 +1,9 @@
-// Package fetch brings the results of a job to where a local run would have put them.
+// Package fetch downloads a job's results to where a local run would have written them.
 //
-// It never destroys work: a local file is replaced only if the job was sent its contents, or rc has
-// fetched them from this job or before its submit. It deletes nothing, and trusts no name that a
-// host sends.
+// It must never destroy the user's work, and trusts no name that a host sends. A fetch lists the
+// results (fetch.go), downloads the new ones (choose.go) to a staging directory, and inspects the
+// local files (observe.go). Package fetchplan then decides about each path, and apply.go carries
+// that out.
 //
-// A fetch lists the results, copies those that differ into a private directory of the destination,
-// and only then decides about each local file, directly before it replaces it.
-//
-// Start with Fetcher.Run in fetch.go. names.go has the rules for names, stage.go the private
-// directory, place.go the decision, and ledger.go the record of earlier fetches.
+// Start with DESIGN.md, and then transfer.bring.
 package fetch

@@ -17,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/filecopy"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/worktree"
@@ -37,6 +38,8 @@ type Options struct {
 	// the job's --results are fetched, or else all results.
 	Paths []string
 	Saved bool // the version of the last rc save
+	// Force puts the results of a job with --mirror in place, and moves conflicting files to .rc/displaced.
+	Force bool
 	// Repeats: the caller fetches until the end, so a queued member of an array is no reason for a warning.
 	Repeats bool
 	// Limit, unless it is 0, is the size of the missing files above which only small ones are fetched.
@@ -92,13 +95,9 @@ func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fet
 	if err != nil {
 		return nil, err
 	}
-	if f.job, err = cluster.JobOrMember(ctx, id); err != nil {
+	if err := f.findJob(ctx, cluster); err != nil {
 		return nil, err
 	}
-	if !f.isArray() {
-		f.id = f.job.ID
-	}
-	f.origin = job.PlaceOf(f.job)
 	if f.Submitter, err = cluster.Config.Owner(ctx, cluster.Client, cmp.Or(f.Submitter, cluster.Config.Submitter)); err != nil {
 		return nil, err
 	}
@@ -107,6 +106,25 @@ func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fet
 		f.oldHost = cluster.OldHostText(ctx, f.job)
 	}
 	return f, err
+}
+
+// findJob sets the job, its complete ID and its origin.
+func (f *Fetcher) findJob(ctx context.Context, cluster job.Cluster) (err error) {
+	f.job, err = cluster.JobOrMember(ctx, f.id)
+	if err == nil {
+		f.origin = job.PlaceOf(f.job)
+	} else if !f.Force || failure.CodeOf(err) != failure.ExitNotFound {
+		return err
+	} else if f.job = f.forgottenJob(); f.job == nil {
+		return err
+	}
+	if !f.isArray() {
+		f.id = f.job.ID
+	}
+	if f.Force {
+		return f.checkForce()
+	}
+	return nil
 }
 
 // Close releases the connections.
@@ -137,7 +155,7 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 	}
 	defer func() { _ = root.Close() }()
 	t.report.Directory = root.Name()
-	t.to = newDestination(ctx, root, f.ledger, t.results)
+	t.to = newDestination(ctx, root, f.ledger)
 	t.to.submit, t.to.submitted = fmt.Sprint(f.id, ".", f.job.SubmittedAt.UnixMilli()), f.origin.Submitted
 	t.to.sent = sync.OnceValue(func() *resultfs.Results { return f.sentFiles(ctx) })
 	if err := t.bring(ctx); err != nil {
@@ -226,7 +244,12 @@ func (f *Fetcher) meanings(typed string) (paths []string, err error) {
 
 // list sets the results and the report.
 func (t *transfer) list(ctx context.Context) error {
-	q := files.Query{Path: ".", Saved: t.Saved, Only: t.job.Results, Directories: true, AwaitsQueued: t.Repeats}
+	if t.Force {
+		if err := mirror.View(t.origin.Dir, t.listAside); err != nil || t.fromRecord {
+			return err
+		}
+	}
+	q := files.Query{Path: ".", Saved: t.Saved, Only: slices.Concat(t.job.Results, t.alsoWanted), Directories: true, AwaitsQueued: t.Repeats}
 	meanings := make([][]string, len(t.Paths))
 	for i, typed := range t.Paths {
 		var err error
@@ -238,7 +261,7 @@ func (t *transfer) list(ctx context.Context) error {
 	case len(t.Paths) == 0:
 	case !t.mirrors():
 		q.Only = slices.Concat(meanings...)
-	case q.Only != nil: // the other files show whether a folder is whole
+	case len(q.Only) > 0: // the other files show whether a folder is whole
 		q.Only = append(slices.Concat(meanings...), q.Only...)
 	}
 	list, err := t.query(ctx, q)
@@ -300,8 +323,9 @@ func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err
 			}
 		}
 		t.ended, t.succeeded = client.Terminal(&view.Job), view.Job.State == model.JobSucceeded.String()
+		t.lost = slices.ContainsFunc(append(slices.Clip(view.Ranks), view.Job), func(rank wire.Job) bool { return rank.State == model.JobLost.String() })
 		t.listsAll = len(view.Job.EarlierAttempts) == 0
-		q.Deleted = t.succeeded && t.job.Mirror != nil && (t.job.Mirror.Outputs || t.sources != nil)
+		q.Deleted = t.ended && !t.lost && t.job.Mirror != nil && (t.job.Mirror.Outputs || t.sources != nil)
 		defer t.watchSilence(describe.LastHosts(&view.Job)).Stop()
 		return files.OfJob(ctx, t.owner, view, q)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"path"
 	"path/filepath"
@@ -19,7 +18,6 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/bundle/resultfs"
-	"rcd/internal/testing/seed"
 	"rcd/wire"
 )
 
@@ -29,8 +27,12 @@ type run struct {
 	job          wire.Job
 	given, wrote map[string]string
 	deleted      []string
-	failed       bool
+	failed, lost bool
 	plain        bool // without --mirror
+
+	warnings   string   // of its submission
+	unfetched  []string // the jobs whose results its submission would check
+	fromRecord bool     // its last fetch did not use the cluster
 }
 
 // contents returns the files and links of the project, without those of rc and git.
@@ -67,11 +69,19 @@ func (p *project) start(number int, wrote ...string) *run {
 		r.wrote[pair[0]] = pair[1]
 	}
 	err := mirror.Update(p.t.Context(), p.dir, nil, func(record *mirror.Record) error {
-		tree, err := (&mirror.Outgoing{Limit: func() int64 { return 1 << 30 }}).List(p.t.Context(), record)
+		outgoing := &mirror.Outgoing{Limit: func() int64 { return 1 << 30 }}
+		tree, err := outgoing.List(p.t.Context(), record)
 		if err != nil {
 			return err
 		}
 		record.Commit(id, tree)
+		r.warnings = strings.Join(outgoing.Warnings, "\n")
+		for j, progress := range record.Jobs {
+			if !progress.Tried {
+				r.unfetched = append(r.unfetched, j.ID)
+			}
+		}
+		record.Jobs[mirror.JobOf(&r.job)] = mirror.Progress{}
 		here := p.contents()
 		for _, e := range tree.Entries {
 			if text := here[e.Path]; text != "" {
@@ -93,7 +103,7 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 	must(r.t, err)
 	defer func() { must(r.t, root.Close()) }()
 	f := &Fetcher{id: r.job.ID, job: &r.job, origin: job.Place{Dir: r.dir, Mirror: !r.plain}, ledger: newLedger()}
-	t := &transfer{Fetcher: f, report: &Report{}, ended: true, succeeded: !r.failed, deleted: r.deleted}
+	t := &transfer{Fetcher: f, report: &Report{}, ended: true, succeeded: !r.failed, lost: r.lost, listsAll: true, deleted: r.deleted}
 	for _, name := range slices.Sorted(maps.Keys(r.wrote)) {
 		if dir := path.Dir(name); dir != "." && !slices.ContainsFunc(t.results, func(r *result) bool { return r.name == dir }) {
 			t.add(files.File{JobID: f.id, Path: dir, Mode: fs.ModeDir | 0o755}, true)
@@ -101,7 +111,7 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 		_, target, _ := strings.Cut(r.wrote[name], "->")
 		t.add(files.File{JobID: f.id, Path: name, Bytes: int64(len(r.wrote[name])), Modified: r.job.SubmittedAt, Target: target}, true)
 	}
-	t.to = newDestination(r.t.Context(), root, f.ledger, t.results)
+	t.to = newDestination(r.t.Context(), root, f.ledger)
 	t.to.submit, t.to.sent = f.id, func() *resultfs.Results { return nil }
 	t.copy = func(_ context.Context, wanted []*result) {
 		for _, each := range wanted {
@@ -114,7 +124,11 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 	for _, change := range disturb {
 		change(t)
 	}
+	if t.Force {
+		must(r.t, mirror.View(r.dir, t.listAside))
+	}
 	must(r.t, t.bring(r.t.Context()))
+	r.fromRecord = t.fromRecord
 	return t.report
 }
 
@@ -128,6 +142,25 @@ func cutOff(t *transfer) {
 }
 
 func tooLarge(t *transfer) { t.Limit = 8 }
+
+func forced(t *transfer) { t.Force = true }
+
+// only requests one path.
+func only(name string) func(*transfer) {
+	return func(t *transfer) {
+		all := t.results
+		t.results, t.Paths, t.scope = nil, []string{name}, []string{name}
+		for _, r := range all {
+			t.add(r.File, files.Covers(t.scope, r.Path))
+		}
+	}
+}
+
+// read returns the text of a file in a directory of the project, or "".
+func (p *project) read(dir, name string) string {
+	text, _ := os.ReadFile(filepath.Join(p.dir, dir, name))
+	return string(text)
+}
 
 func newMirror(t *testing.T) *project {
 	p := newProject(t)
@@ -190,85 +223,6 @@ func TestADiskWithoutExactTimesAndModesKeepsWhatWasFetched(t *testing.T) {
 	}
 }
 
-var randomNames = []string{"code", "top.db", "out/a", "out/b", "out/c", "logs/a", "logs/b"}
-
-// history is a project in which each text is written once.
-type history struct {
-	*project
-	*rand.Rand
-	runs []*run
-}
-
-func TestNothingIsLostOrMixed(t *testing.T) {
-	for stream := range uint64(20) {
-		h := &history{project: newMirror(t), Rand: seed.Rand(t, stream)}
-		for step := range 60 {
-			switch name := randomNames[h.IntN(len(randomNames))]; h.IntN(10) {
-			case 0:
-				h.write(name, fmt.Sprint("user", step))
-			case 1:
-				must(t, os.RemoveAll(filepath.Join(h.dir, []string{name, "out", "logs"}[h.IntN(3)])))
-			case 2, 3, 4:
-				h.submit(step)
-			default:
-				h.fetchAny()
-			}
-			if t.Failed() {
-				t.Fatalf("stream %d, step %d", stream, step)
-			}
-		}
-	}
-}
-
-func (h *history) submit(step int) {
-	r := h.start(step)
-	if r == nil {
-		return
-	}
-	r.failed, h.runs = h.IntN(4) == 0, append(h.runs, r)
-	here := h.contents()
-	for i, name := range randomNames {
-		if strings.HasPrefix(here[name], "j") && r.given[name] != here[name] {
-			h.t.Errorf("the output %s has not gone out", name)
-		}
-		if choice := h.IntN(5); choice < 2 {
-			r.wrote[name] = fmt.Sprint("j", step, ".", i)
-		} else if choice == 2 && r.given[name] != "" {
-			r.deleted = append(r.deleted, name)
-		}
-	}
-}
-
-func (h *history) fetchAny() {
-	if len(h.runs) == 0 {
-		return
-	}
-	r, before := h.runs[max(len(h.runs)-1-h.IntN(4), 0)], h.contents()
-	disturb := [][]func(*transfer){nil, nil, nil, {cutOff}, {tooLarge}}[h.IntN(5)]
-	r.fetch(disturb...)
-	after := h.contents()
-	texts := slices.Collect(maps.Values(after))
-	for name, text := range before {
-		replaced := r.wrote[name] != "" && after[name] == r.wrote[name]
-		deleted := !r.failed && slices.Contains(r.deleted, name) && strings.HasPrefix(text, "j")
-		if byJob := r.given[name] == text && (replaced || deleted); !byJob && !slices.Contains(texts, text) {
-			h.t.Errorf("%s has lost %s=%s", r.job.ID, name, text)
-		}
-	}
-	changed := map[string]bool{}
-	for _, name := range randomNames {
-		changed[path.Dir(name)] = changed[path.Dir(name)] || before[name] != after[name]
-	}
-	for name, text := range r.wrote {
-		if changed[path.Dir(name)] && after[name] != text {
-			h.t.Errorf("%s has changed a folder without %s", r.job.ID, name)
-		}
-		if disturb == nil && !slices.Contains(texts, text) {
-			h.t.Errorf("%s of %s has not arrived", name, r.job.ID)
-		}
-	}
-}
-
 func TestAChainOfPostponedJobsNeverGoesBack(t *testing.T) {
 	p := newMirror(t)
 	p.start(1, "out/weights", "1").fetch()
@@ -285,11 +239,11 @@ func TestAChainOfPostponedJobsNeverGoesBack(t *testing.T) {
 	}
 }
 
-func TestAFailedJobDeletesOnlyTheJournalOfItsDatabase(t *testing.T) {
+func TestALostJobDeletesOnlyTheJournalOfItsDatabase(t *testing.T) {
 	p := newMirror(t)
 	p.start(1, "log", "1", "study.db", "1", "study.db-wal", "1").fetch()
 	r := p.start(2, "study.db", "2")
-	r.failed, r.deleted = true, []string{"log", "study.db-wal"}
+	r.lost, r.deleted = true, []string{"log", "study.db-wal"}
 	r.fetch()
 	p.has("log:1 study.db:2")
 }

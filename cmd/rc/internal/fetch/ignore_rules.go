@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/internal/worktree"
 )
 
@@ -18,14 +19,11 @@ const gitignore = ".gitignore"
 // harmlessNegations only keep a placeholder in an otherwise ignored directory.
 var harmlessNegations = []string{"!.gitignore", "!/.gitignore", "!.gitkeep", "!/.gitkeep"}
 
-// isGitignore reports whether any file system treats a path as a .gitignore file.
-func isGitignore(name string) bool { return spelling(path.Base(name)) == gitignore }
-
 // weakensGitignore reports whether moving a staged entry to local could stop a file from being
 // ignored. That includes files that the user creates later, so no pattern may be removed or negated.
 func (d *destination) weakensGitignore(staged, local string) bool {
 	if path.Base(local) != gitignore {
-		return isGitignore(local)
+		return fetchplan.IsGitignore(local)
 	}
 	present, err := d.contentsOf(local)
 	if arrived, _ := d.contentsOf(staged); err == nil && arrived == present {
@@ -78,22 +76,12 @@ func (d *destination) suppliesRules(local string) bool {
 	return err != nil || slices.ContainsFunc(sources, func(source fs.FileInfo) bool { return os.SameFile(source, info) })
 }
 
-// protectsFiles reports whether deleting an output could stop other files from being ignored.
-func (d *destination) protectsFiles(name string) bool {
-	if !isGitignore(name) {
-		return isReserved(path.Base(name))
+// ignoresOthers reports whether a file is a .gitignore whose directory has other entries, which its
+// deletion could expose.
+func (d *destination) ignoresOthers(name string) bool {
+	if !fetchplan.IsGitignore(name) {
+		return false
 	}
 	entries, err := os.ReadDir(d.absolute(path.Dir(name)))
 	return err != nil || len(entries) > 1
-}
-
-// compareRemovals sorts the contents of a directory first, then its .gitignore, then the directory.
-func compareRemovals(a, b string) int {
-	key := func(name string) string {
-		if isGitignore(name) {
-			name, _ = path.Split(name)
-		}
-		return name
-	}
-	return strings.Compare(key(b), key(a))
 }

@@ -138,7 +138,7 @@ func TestCancelingDuringTheRenamesDoesNotMixAFolder(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	p.start(1, "model/config", "1", "model/weights", "1").fetch(func(fetch *transfer) {
-		fetch.to.ruleSources = newDestination(ctx, fetch.to.root, fetch.ledger, nil).ruleSources
+		fetch.to.ruleSources = newDestination(ctx, fetch.to.root, fetch.ledger).ruleSources
 	})
 	p.has("model/config:1 model/weights:1")
 }

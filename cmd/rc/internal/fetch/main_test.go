@@ -5,9 +5,10 @@ import (
 	"testing"
 
 	"rcd/internal/testing/gitenv"
+	"rcd/internal/testing/tiers"
 )
 
 func TestMain(m *testing.M) {
 	gitenv.Isolate()
-	os.Exit(m.Run())
+	os.Exit(tiers.Run(m))
 }

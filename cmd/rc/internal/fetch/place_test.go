@@ -12,10 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/pack"
 	"rcd/internal/bundle/resultfs"
+	"rcd/wire"
 )
 
 func must(t *testing.T, err error) {
@@ -68,15 +69,8 @@ func (p *project) submit(id string) (fetch func(name, text string)) {
 	})
 	return func(name, text string) {
 		p.t.Helper()
-		root, err := os.OpenRoot(p.dir)
-		must(p.t, err)
-		d := newDestination(p.t.Context(), root, newLedger(), nil)
-		d.submit, d.submitted, d.sent = id, submitted, sent
-		p.write("staged", text)
-		_, err = d.place(&result{File: files.File{JobID: id, Path: name}, name: name}, "staged")
-		must(p.t, err)
-		d.ledger.save()
-		must(p.t, root.Close())
+		r := &run{project: p, job: wire.Job{ID: id, SubmittedAt: time.Now()}, wrote: map[string]string{name: text}, plain: true}
+		r.fetch(func(t *transfer) { t.to.submitted, t.to.sent = submitted, sent })
 	}
 }
 
@@ -157,7 +151,7 @@ func TestNothingIsWrittenThroughALinkOrOverTheFilesOfRc(t *testing.T) {
 
 func TestNamesThatAreNeverWritten(t *testing.T) {
 	for _, name := range []string{"", "/etc/x", "../x", "a/../../x", "a//b", "./a", "a\x00", ".git", ".git/hooks/pre-commit", "sub/.GIT/config",
-		".git./x", ".g\u200cit/x", "GIT~1/x", ".j-2.rc-part/x"} {
+		".git./x", ".g\u200cit/x", "GIT~1/x", ".j-2.rc-part/x", ".rc/trash/x", ".rc/Displaced/x"} {
 		if refusal(name) == "" {
 			t.Errorf("%q is accepted", name)
 		}
@@ -167,7 +161,7 @@ func TestNamesThatAreNeverWritten(t *testing.T) {
 			t.Errorf("%q is refused, because %s", name, why)
 		}
 	}
-	if name := candidate(strings.Repeat("ü", 125)+".png", "j-12", 1); len(name) > maxName || !strings.HasSuffix(name, "ü.j-12.png") {
+	if name := fetchplan.Candidate(strings.Repeat("ü", 125)+".png", "j-12", 1); len(name) > 255 || !strings.HasSuffix(name, "ü.j-12.png") {
 		t.Errorf("the second name of a long one is %q", name)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/human"
 	"rcd/internal/textfmt"
@@ -54,13 +55,19 @@ func (r *Report) refuse(f files.File, why string) {
 	r.Refused++
 }
 
-func (r *Report) add(result *result, local string, info fs.FileInfo) {
-	r.Written = append(r.Written, local)
-	if info.Mode().IsRegular() {
-		r.Bytes += info.Size()
+// add reports a result that has just been moved.
+func (r *Report) add(result *result, info fs.FileInfo) {
+	name, local := result.name, result.at
+	if !result.isTable {
+		r.Written = append(r.Written, local)
+		if info.Mode().IsRegular() {
+			r.Bytes += info.Size()
+		}
+	}
+	if result.state == fetchplan.Aside {
+		name = path.Join(result.JobID, name)
 	}
 	// The files of a directory that is beside its place count as one.
-	name := result.name
 	for name != local && path.Base(name) == path.Base(local) {
 		name, local = path.Dir(name), path.Dir(local)
 	}
@@ -143,9 +150,9 @@ func andMore(first string, count int) string {
 // Notes returns lines about the results that are not where a local run would have put them.
 func (r *Report) Notes() (lines []string) {
 	for _, b := range r.Beside[:min(len(r.Beside), maxNamed)] {
-		if isReserved(path.Base(b.Path)) {
+		if fetchplan.IsReserved(b.Path) {
 			lines = append(lines, fmt.Sprintf("rc never writes %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
-		} else if isGitignore(b.Path) {
+		} else if fetchplan.IsGitignore(b.Path) {
 			lines = append(lines, fmt.Sprintf("saved the job's %s as %s, because it could change which files rc sends; review it before you use it", r.shown(b.Path), r.shown(b.As)))
 		} else {
 			lines = append(lines, fmt.Sprintf("kept your %s; the job's version is %s", r.shown(b.Path), r.shown(b.As)))
@@ -159,6 +166,14 @@ func (r *Report) Notes() (lines []string) {
 	}
 	if len(r.Deleted) > 0 {
 		lines = append(lines, r.DeletedNote())
+	}
+	if r.TrashBytes > largeTrash {
+		lines = append(lines, fmt.Sprintf("the trash holds %s of deleted outputs, which expire after seven days. Empty it now: rm -rf %s",
+			human.BytesText(r.TrashBytes), textfmt.ShellWord(r.relative(trashDir))))
+	}
+	if len(r.Displaced) > 0 {
+		lines = append(lines, fmt.Sprintf("moved %s to %s, which rc never deletes",
+			andMore(r.shown(r.Displaced[0]), len(r.Displaced)), files.Quoted(r.relative(r.DisplacedTo)+"/")))
 	}
 	if len(r.unseen) > 0 {
 		var jobs []string
@@ -183,5 +198,5 @@ func (r *Report) Notes() (lines []string) {
 
 // DeletedNote returns the note about Deleted, which must not be empty.
 func (r *Report) DeletedNote() string {
-	return fmt.Sprintf("deleted %s, as the job did", andMore(r.shown(r.Deleted[0]), len(r.Deleted)))
+	return fmt.Sprintf("moved %s to %s (deleted by the job)", andMore(r.shown(r.Deleted[0]), len(r.Deleted)), files.Quoted(r.relative(trashDir)+"/"))
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"path"
 	"path/filepath"
 	"slices"
@@ -20,6 +19,7 @@ import (
 
 	"rcd/cmd/rc/internal/array"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/filecopy"
@@ -51,14 +51,23 @@ type transfer struct {
 	stage      *stage
 	copy       func(context.Context, []*result) // pull, except in tests
 
+	input    fetchplan.Input        // its first results are those of results, in the same order
+	observed map[string]fs.FileInfo // of the entries in input.Local
+
 	// Only for --mirror:
 	record    *mirror.Record // while it is locked
-	folders   []*folder
-	unchosen  []*result // outside of Paths
-	scope     []string  // the paths in which the job's deletions count; none: all
-	deleted   []string  // by the job
+	unchosen  []*result      // outside of Paths
+	scope     []string       // the paths in which the job's deletions count; none: all
+	deleted   []string       // by the job
 	succeeded bool
-	listsAll  bool // a file that the list lacks was deleted, and not lost
+	lost      bool
+	listsAll  bool            // a file that the list lacks was deleted, and not lost
+	broken    map[string]bool // folders in which a step failed
+	vacated   map[string]bool // directories in j-12/ from which files were moved
+
+	// Only for --force:
+	fromRecord bool     // results lists the files in j-12/, not those in the cluster
+	alsoWanted []string // paths to fetch in addition to the job's --results
 
 	mu       sync.Mutex // guards the fields below
 	progress filecopy.Progress
@@ -90,20 +99,21 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 		}
 	}
 	t.copy(ctx, wanted)
+	t.collect(ctx)
+	defer t.count()
 	if t.mirrors() {
-		err := mirror.Update(ctx, t.origin.Dir, t.Note, func(record *mirror.Record) error { return t.placeFolders(ctx, record) })
+		err := mirror.Update(ctx, t.origin.Dir, t.Note, func(record *mirror.Record) error { return t.deliverMirrored(ctx, record) })
 		return cmp.Or(context.Cause(ctx), t.cannotWrite(t.origin.Dir, err))
 	}
-	for _, r := range wanted {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		t.place(r)
-	}
-	t.finishDirectories(t.results)
 	if t.members != nil {
-		t.failed = cmp.Or(t.failed, t.placeTable())
-	} else if mirror.Exists(t.origin.Dir) { // other jobs of the project have --mirror
+		t.failed = cmp.Or(t.failed, t.stageTable())
+	}
+	if err := cmp.Or(context.Cause(ctx), t.prepareInput(ctx)); err != nil {
+		return err
+	}
+	t.apply(t.makePlan())
+	t.results = slices.DeleteFunc(t.results, func(r *result) bool { return r.isTable })
+	if mirror.Exists(t.origin.Dir) { // other jobs of the project have --mirror
 		err := mirror.Update(ctx, t.origin.Dir, t.Note, t.recordPlain)
 		if !errors.Is(err, mirror.ErrUntrusted) { // this fetch does not need the record
 			return err
@@ -112,76 +122,20 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	return nil
 }
 
-// recordPlain records a fetch without --mirror.
-func (t *transfer) recordPlain(record *mirror.Record) (err error) {
-	t.addOutputs(record, t.results)
-	t.outdate(record)
-	self, postponed, here := mirror.JobOf(t.job), map[string][]string{}, map[string]bool{}
+// count adds the files that this fetch did not move to the report.
+func (t *transfer) count() {
 	for _, r := range t.results {
-		folder := mirror.FolderOf(r.name, r.Mode.IsDir())
-		here[r.name] = t.to.locals[r.name] != ""
-		if r.postponed {
-			postponed[folder] = append(postponed[folder], r.name)
-		} else if postponed[folder] == nil {
-			postponed[folder] = []string{}
-		}
-	}
-	for folder, names := range postponed {
-		record.Settle(folder, func(name string, by mirror.Job) bool { return by == self && here[name] })
-		err = cmp.Or(err, record.Await(self, folder, names))
-	}
-	return err
-}
-
-func (t *transfer) finishDirectories(results []*result) {
-	for _, r := range slices.Backward(results) {
-		if r.Mode.IsDir() {
-			_, err := t.to.directory(r.name, r.JobID, true)
-			t.failed = cmp.Or(t.failed, err)
-			t.to.finishDirectory(r)
-		}
-	}
-}
-
-// choose returns the files and links that this run brings.
-func (t *transfer) choose() (wanted []*result) {
-	t.report.Unchanged, t.report.Postponed, t.report.PostponedBytes = 0, 0, 0
-	for _, r := range t.results {
-		r.postponed, r.diverted = false, false
-	}
-	if t.mirrors() {
-		return t.chooseFolders()
-	}
-	for _, r := range t.results {
-		if r.Mode.IsDir() {
+		if r.moved || r.isTable || r.Mode.IsDir() {
 			continue
 		}
-		if t.to.has(r) {
+		switch r.state {
+		case fetchplan.Present, fetchplan.Aside:
 			t.report.Unchanged++
-			continue
-		}
-		wanted = append(wanted, r)
-	}
-	return t.postpone(wanted, cmp.Or(t.Limit, math.MaxInt64))
-}
-
-// postpone returns all results if they fit, or else the small ones that do.
-func (t *transfer) postpone(wanted []*result, room int64) []*result {
-	var size int64
-	for _, r := range wanted {
-		size += r.Bytes
-	}
-	if size <= room {
-		return wanted
-	}
-	for _, r := range slices.SortedStableFunc(slices.Values(wanted), func(a, b *result) int { return cmp.Compare(a.Bytes, b.Bytes) }) {
-		if room -= r.Bytes; r.Bytes > smallFile || room < 0 {
-			r.postponed = true
-			t.report.Postponed++
-			t.report.PostponedBytes += r.Bytes
+		case fetchplan.Missing, fetchplan.Staged:
+			t.report.Missing++
+		case fetchplan.Postponed, fetchplan.Unrequested: // counted when they got that state
 		}
 	}
-	return slices.DeleteFunc(wanted, func(r *result) bool { return r.postponed })
 }
 
 // pull copies the regular files to the stage.
@@ -260,39 +214,6 @@ func (t *transfer) advance(last *filecopy.Progress, now filecopy.Progress) {
 	t.Progress(t.progress)
 }
 
-// place moves a result to the destination, and adds it to the report.
-func (t *transfer) place(r *result) { t.placeFrom(r, t.stage.of(r.JobID, r.Path)) }
-
-// placeFrom is place for a file that is at staged.
-func (t *transfer) placeFrom(r *result, staged string) {
-	if r.Target != "" {
-		staged = t.stage.of("", "link")
-		if err := t.stageLink(r, staged); lacksLinks(err) {
-			t.report.refuse(r.File, "this disk or account cannot create links")
-			return
-		} else if err != nil {
-			t.report.Missing++
-			t.note(fmt.Sprintf("cannot create the link %s: %v", files.Quoted(r.name), errors.Unwrap(err)))
-			return
-		}
-	}
-	info, err := t.to.root.Lstat(staged)
-	if err != nil || info.IsDir() {
-		t.report.Missing++
-		return
-	}
-	local, err := t.to.place(r, staged)
-	if err != nil {
-		t.report.Missing++
-		t.failed = cmp.Or(t.failed, t.cannotWrite(filepath.Join(t.to.root.Name(), r.name), fmt.Errorf("write %s: %w", files.Quoted(r.name), err)))
-		return
-	}
-	t.report.add(r, local, info)
-	if r.unseen != "" && !t.isSource(r.unseen, r.Path) {
-		t.report.unseen = append(t.report.unseen, r)
-	}
-}
-
 // lacksLinks reports whether another attempt to create a link would fail too.
 func lacksLinks(err error) bool {
 	const invalidFunction, privilegeNotHeld = syscall.Errno(1), syscall.Errno(1314) // of Windows
@@ -311,21 +232,19 @@ func (t *transfer) stageLink(r *result, staged string) error {
 	return nil
 }
 
-// placeTable writes the values and states of the members, under the rules for a result.
-func (t *transfer) placeTable() error {
+// stageTable adds the values and states of the members as another result, so that the same rules apply.
+func (t *transfer) stageTable() error {
 	var table bytes.Buffer
 	if err := array.PrintCSV(&table, t.members); err != nil {
 		return err
 	}
-	r, staged := &result{File: files.File{JobID: t.id, Path: membersFile}, name: membersFile}, t.stage.of("", membersFile)
 	if err := t.stage.writeFile(membersFile, table.Bytes(), fs.FileMode(0o666)); err != nil {
 		return err
 	}
-	local, err := t.to.place(r, staged)
-	if err == nil && local != r.name {
-		t.report.Beside = append(t.report.Beside, failure.Beside{Path: r.name, As: local})
-	}
-	return err
+	r := &result{File: files.File{JobID: t.id, Path: membersFile}, name: membersFile, isTable: true}
+	t.collectStaged(r, t.stage.of("", membersFile))
+	t.results = append(t.results, r)
+	return nil
 }
 
 // err returns why the fetch is not complete. A job that still runs may delete a file after the list.

@@ -1,0 +1,226 @@
+package fetch
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/mirror"
+)
+
+// This file applies a plan. It is the only code that replaces or removes the user's files, and it only
+// does so if they are still what the planner saw.
+
+// changedError reports a path that no longer matches the input of the plan.
+type changedError struct{ path string }
+
+func (e *changedError) Error() string { return files.Quoted(e.path) + " changed during the fetch" }
+
+// apply carries out a plan, and returns the one that was in effect at the end.
+//
+// A path can change after it was observed: the user saves it, or the disk treats two results as one
+// name. That entry is then preserved, and the remaining work is planned again.
+func (t *transfer) apply(plan fetchplan.Plan) fetchplan.Plan {
+	clear(t.to.dirs) // they were seen before the download
+	t.broken, t.vacated = map[string]bool{}, map[string]bool{}
+	for {
+		changed := t.applySteps(plan.Steps)
+		if changed == nil {
+			break
+		}
+		t.input.Local[changed.path] = fetchplan.Entry{Kind: fetchplan.Other}
+		t.input.Sent[changed.path] = false
+		plan = t.makePlan()
+	}
+	for _, r := range slices.Backward(t.results) {
+		if r.Mode.IsDir() {
+			t.to.finishDirectory(r)
+		}
+	}
+	return plan
+}
+
+// applySteps stops at the first path that has changed. Other errors are stored in t.failed.
+func (t *transfer) applySteps(steps []fetchplan.Step) *changedError {
+	blocked := map[string]bool{} // folders in which a conflicting entry could not be displaced
+	for _, step := range steps {
+		folder := step.Folder
+		if blocked[folder] {
+			continue
+		}
+		var err error
+		switch step.Action {
+		case fetchplan.Write, fetchplan.SaveAlongside:
+			err = t.write(step)
+		case fetchplan.Delete:
+			if !t.broken[folder] { // the old checkpoint stays until the new one is complete
+				err = t.discard(step.Path)
+			}
+		case fetchplan.Displace:
+			err = t.displace(step.Path)
+			blocked[folder] = err != nil
+		case fetchplan.Skip:
+		}
+		if changed, ok := errors.AsType[*changedError](err); ok {
+			return changed
+		}
+		if err != nil {
+			t.broken[folder] = true
+			err = fmt.Errorf("%s %s: %w", step.Action, files.Quoted(step.Path), err)
+			t.failed = cmp.Or(t.failed, t.cannotWrite(t.to.absolute(step.Path), err))
+		}
+	}
+	return nil
+}
+
+// write moves a result to step.To.
+func (t *transfer) write(step fetchplan.Step) error {
+	r := t.results[step.Result]
+	if r.Mode.IsDir() {
+		r.at = step.To
+		return t.to.makeDirectories(step.To)
+	}
+	if step.Diverted {
+		if err := makeMarked(t.to.root, t.id); err != nil {
+			return err
+		}
+	}
+	if err := t.to.makeDirectories(path.Dir(step.To)); err != nil {
+		return err
+	}
+	move := t.to.move
+	if step.Replaces == fetchplan.OwnVersion && t.hasOnlyGrown(r, step.To) {
+		move = t.to.extend
+	}
+	if err := t.verify(step.To, step.Replaces != fetchplan.New); err != nil {
+		return err
+	}
+	if err := move(r.at, step.To); err != nil {
+		return err
+	}
+	if r.state == fetchplan.Aside {
+		t.vacated[path.Dir(r.at)] = true
+	}
+	r.state, r.at, r.moved = fetchplan.Present, step.To, true
+	if step.Diverted {
+		r.state = fetchplan.Aside
+	} else {
+		t.input.Started[step.Folder] = true
+	}
+	t.input.Results[step.Result] = r.planned()
+	t.noteWritten(r, step.Replaces)
+	return nil
+}
+
+// hasOnlyGrown reports whether a result begins with the contents of a local file.
+func (t *transfer) hasOnlyGrown(r *result, name string) bool {
+	local := t.input.Local[name]
+	start, _ := mirror.ContentsOf(t.to.root, r.at, local.Size)
+	return start == local.Contents
+}
+
+// verify returns a *changedError if there is an entry at name, unless it is expected and unchanged.
+func (t *transfer) verify(name string, expected bool) error {
+	now, err := t.to.root.Lstat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if !expected || !unchanged(t.observed[name], now) {
+		return &changedError{name}
+	}
+	return nil
+}
+
+// noteWritten adds a file that has just been moved to the ledger and the report.
+func (t *transfer) noteWritten(r *result, replaced fetchplan.Reason) {
+	absolute := t.to.absolute(r.at)
+	last := t.ledger.get(absolute)
+	next := record{Contents: r.contents, Submit: t.to.submit, At: time.Now()}
+	if replaced == fetchplan.Identical {
+		next.Original = true
+		if last.Contents == r.contents {
+			next.Original, next.At = last.Original, last.At
+		}
+	}
+	if replaced == fetchplan.Superseded {
+		r.unseen, _, _ = strings.Cut(last.Submit, ".")
+		if !t.input.Job.StartedFrom(mirror.Job{ID: r.unseen}, r.Path) {
+			t.report.unseen = append(t.report.unseen, r)
+		}
+	}
+	if info, err := t.to.root.Lstat(r.at); err == nil {
+		next.Stamps = stampsOf(r, info)
+		t.report.add(r, info)
+	}
+	t.ledger.put(absolute, next)
+}
+
+// discard moves a file to the trash, or removes a directory if it is empty.
+func (t *transfer) discard(name string) error {
+	now, err := t.to.root.Lstat(name)
+	if err != nil {
+		return nil // it is already gone
+	}
+	if now.IsDir() {
+		if t.to.root.Remove(name) == nil {
+			t.forget(name)
+		}
+		return nil
+	}
+	if !unchanged(t.observed[name], now) || t.to.ignoresOthers(name) {
+		return nil
+	}
+	if err := t.moveToBin(&t.report.Trash, trashDir, name); err != nil {
+		return err
+	}
+	t.report.Deleted = append(t.report.Deleted, name)
+	t.forget(name)
+	return nil
+}
+
+// displace moves a local entry out of the way.
+func (t *transfer) displace(name string) error {
+	if err := t.moveToBin(&t.report.DisplacedTo, displacedDir, name); err != nil {
+		return err
+	}
+	t.report.Displaced = append(t.report.Displaced, name)
+	t.forget(name)
+	return nil
+}
+
+// forget drops what is known about an entry that was removed.
+func (t *transfer) forget(name string) {
+	delete(t.record.Outputs, name)
+	delete(t.input.Local, name)
+	delete(t.to.dirs, name)
+}
+
+// makeDirectories creates a directory and its parents. It never follows a link.
+func (d *destination) makeDirectories(name string) error {
+	if name == "." || d.dirs[name] {
+		return nil
+	}
+	if err := d.makeDirectories(path.Dir(name)); err != nil {
+		return err
+	}
+	err := d.root.Mkdir(name, 0o777)
+	if err == nil {
+		d.created[name] = true
+	} else if info, statErr := d.root.Lstat(name); statErr != nil {
+		return err
+	} else if !info.IsDir() {
+		return &changedError{name}
+	}
+	d.dirs[name] = true
+	return nil
+}

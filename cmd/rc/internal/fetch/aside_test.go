@@ -1,0 +1,97 @@
+package fetch
+
+import (
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"rcd/cmd/rc/internal/mirror"
+)
+
+func TestAConflictIsReportedUntilItIsResolved(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "out/model", "1", "out/old", "1").fetch()
+	p.write("out/plot", "mine")
+	r := p.start(2, "out/model", "2", "out/plot", "2")
+	r.deleted = []string{"out/old"}
+	r.job.SubmittedAt = time.Now().AddDate(-1, 0, 0) // older than the record keeps jobs
+	r.fetch()
+	for number := 3; number < 5; number++ {
+		if got := p.start(number).warnings; !strings.HasSuffix(got, "rc fetch j-2 --force") {
+			t.Errorf("j-%d has the warnings %q, want the command", number, got)
+		}
+	}
+	r.wrote, r.deleted = nil, nil // the cluster no longer has the results
+	report := r.fetch(forced)
+	p.has("out/model:2 out/plot:2")
+	if p.read(report.DisplacedTo, "out/plot") != "mine" || p.read(report.Trash, "out/old") != "1" {
+		t.Errorf("a local file was not preserved: %+v", report.Fetched)
+	}
+	p.shell("test ! -e j-2")
+	if next := p.start(5); next.warnings != "" || next.given["out/plot"] != "2" {
+		t.Errorf("the next job gets %v with the warnings %q, want the new files and none", next.given, next.warnings)
+	}
+}
+
+func TestDeletingTheJobsDirectoryEndsTheWarning(t *testing.T) {
+	for _, olderRC := range []bool{false, true} {
+		p := newMirror(t)
+		p.write("out/plot", "mine")
+		r := p.start(1, "out/plot", "1")
+		r.fetch()
+		if olderRC {
+			must(t, mirror.Update(t.Context(), p.dir, nil, func(record *mirror.Record) error {
+				clear(record.Aside)
+				record.Jobs[mirror.JobOf(&r.job)] = mirror.Progress{Tried: true}
+				return nil
+			}))
+		}
+		before := p.start(2).warnings
+		p.shell("rm -r j-1")
+		if after := p.start(3).warnings; before == "" || after != "" {
+			t.Errorf("older rc = %v: the warnings are %q and then %q, want only the first", olderRC, before, after)
+		}
+	}
+}
+
+func TestForceDisplacesEveryJobOfACompetingRun(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "out/vocabulary", "1").fetch()
+	r := p.start(2, "out/at-1/w", "2", "out/model", "2")
+	p.start(3, "out/at-8/w", "3", "out/model", "3").fetch()
+	p.start(4, "out/at-9/w", "4", "out/model", "4").fetch()
+	p.start(5, "out/unrelated", "5").fetch()
+	r.fetch()
+	r.fetch(forced)
+	p.has("out/at-1/w:2 out/model:2 out/unrelated:5 out/vocabulary:1")
+	p.shell("test ! -e out/at-9; cat .rc/displaced/*/out/at-8/w")
+}
+
+func TestAWatchedDirectoryKeepsUpdatingBesideACheckpoint(t *testing.T) {
+	p := newMirror(t)
+	r := p.start(1, "out/runs/events", "1")
+	running := func(t *transfer) { t.ended = false }
+	r.fetch(only("out/runs"), running)
+	r.wrote = map[string]string{"out/runs/events": "12", "out/runs/more": "2", "out/weights": "2"}
+	r.fetch(only("out/runs"), running)
+	p.has("out/runs/events:12 out/runs/more:2")
+}
+
+func TestAFileThatIsSavedAfterThePlanIsPreserved(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "edited", "1", "logs/deleted", "1").fetch()
+	r := p.start(2, "a", "2", "created", "2", "edited", "2", "out/a", "2", "z/last", "2")
+	r.deleted = []string{"logs/deleted"}
+	r.fetch(func(fetch *transfer) {
+		save := sync.OnceFunc(func() { p.shell("for f in created edited logs/deleted; do printf mine >$f; done; ln -s logs out") })
+		fetch.to.isLogin = func(name string) bool { // called when a path is observed
+			if filepath.Base(name) == "last" {
+				save()
+			}
+			return false
+		}
+	})
+	p.has("a:2 created:mine created.j-2:2 edited:mine edited.j-2:2 j-2/out/a:2 logs/deleted:mine out:->logs z/last:2")
+}

@@ -1,0 +1,179 @@
+package fetch
+
+import (
+	"cmp"
+	"io/fs"
+	"maps"
+	"math"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/files"
+)
+
+// This file chooses what to download. It compares only sizes and times, and changes nothing.
+
+// result is an entry of the job's results, and its progress during a fetch.
+type result struct {
+	files.File
+	name     string // where it belongs in the destination
+	state    fetchplan.State
+	at       string // where it is now, or ""
+	contents string // set once it is downloaded
+	isTable  bool   // it is the members.csv of an array
+	moved    bool   // this fetch moved it to at
+	earlier  string // a local file that may be an earlier version, or ""
+	unseen   string // the job whose version it replaced without having received that, or ""
+}
+
+// planned returns the result as the planner sees it.
+func (r *result) planned() fetchplan.Result {
+	kind := fetchplan.File
+	if r.Mode.IsDir() {
+		kind = fetchplan.Dir
+	} else if r.Target != "" {
+		kind = fetchplan.Link
+	}
+	return fetchplan.Result{JobID: r.JobID, Name: r.name, Kind: kind, State: r.state, At: r.at, Contents: r.contents}
+}
+
+// choose sets the state of each result, and returns the files and links to download.
+func (t *transfer) choose() (wanted []*result) {
+	t.report.Postponed, t.report.PostponedBytes = 0, 0
+	for _, r := range t.unchosen {
+		r.state, r.at = fetchplan.Unrequested, t.find(r, r.name)
+	}
+	groups := map[string][]*result{}
+	for _, r := range t.results {
+		r.state, r.at = t.locate(r)
+		if r.state != fetchplan.Missing {
+			continue
+		}
+		group := ""
+		if t.mirrors() {
+			group = r.planned().Folder()
+		}
+		groups[group] = append(groups[group], r)
+	}
+	// The smallest folders come first, so that as many as possible arrive complete.
+	smallerFirst := func(a, b []*result) int {
+		return cmp.Or(cmp.Compare(sizeOf(a), sizeOf(b)), cmp.Compare(a[0].name, b[0].name))
+	}
+	room := cmp.Or(t.Limit, math.MaxInt64)
+	for _, group := range slices.SortedFunc(maps.Values(groups), smallerFirst) {
+		fitting := t.postpone(group, room)
+		wanted = append(wanted, fitting...)
+		room -= sizeOf(fitting)
+	}
+	return wanted
+}
+
+func sizeOf(results []*result) (size int64) {
+	for _, r := range results {
+		size += r.Bytes
+	}
+	return size
+}
+
+// postpone returns all results if they fit, or else the small ones that do.
+func (t *transfer) postpone(wanted []*result, room int64) []*result {
+	if sizeOf(wanted) <= room {
+		return wanted
+	}
+	for _, r := range slices.SortedStableFunc(slices.Values(wanted), func(a, b *result) int { return cmp.Compare(a.Bytes, b.Bytes) }) {
+		room -= r.Bytes
+		if r.Bytes > smallFile || room < 0 {
+			r.state = fetchplan.Postponed
+			t.report.Postponed++
+			t.report.PostponedBytes += r.Bytes
+		}
+	}
+	return slices.DeleteFunc(wanted, func(r *result) bool { return r.state == fetchplan.Postponed })
+}
+
+// locate looks for a result that an earlier fetch has downloaded.
+func (t *transfer) locate(r *result) (state fetchplan.State, at string) {
+	if r.Mode.IsDir() {
+		return fetchplan.Staged, ""
+	}
+	if t.fromRecord {
+		return fetchplan.Aside, r.at
+	}
+	at = t.find(r, r.name)
+	// With --mirror, only links and special names count as delivered under another name.
+	mustBeInPlace := t.mirrors() && (r.planned().IsData() || t.Force)
+	if at == r.name || (at != "" && !mustBeInPlace) {
+		return fetchplan.Present, at
+	}
+	if t.mirrors() {
+		if at := t.find(r, path.Join(t.id, r.name)); at != "" {
+			return fetchplan.Aside, at
+		}
+	}
+	return fetchplan.Missing, ""
+}
+
+// find returns the path that holds a result, among name and its alternatives, or "". It sets r.earlier
+// if it comes across another file.
+func (t *transfer) find(r *result, name string) string {
+	parent := t.to.findDirectory(path.Dir(name), r.JobID)
+	if parent == "" {
+		return ""
+	}
+	for n := fetchplan.FirstCandidate(name); ; n++ {
+		local := path.Join(parent, fetchplan.Candidate(path.Base(name), r.JobID, n))
+		info, err := t.to.root.Lstat(local)
+		if err == nil && t.to.holds(local, info, r) {
+			return local
+		}
+		if err == nil && info.Mode().IsRegular() {
+			r.earlier = local
+		}
+		// Journals and ignore files can skip a free name.
+		if err != nil && !t.to.exists(fetchplan.DatabaseOf(local)) && !fetchplan.IsGitignore(local) {
+			return ""
+		}
+	}
+}
+
+// findDirectory returns the existing local directory for one of the results, or "".
+func (d *destination) findDirectory(name, jobID string) string {
+	if name == "." || d.dirs[name] {
+		return name
+	}
+	parent := d.findDirectory(path.Dir(name), jobID)
+	if parent == "" {
+		return ""
+	}
+	for n := fetchplan.FirstCandidate(name); ; n++ {
+		local := path.Join(parent, fetchplan.Candidate(path.Base(name), jobID, n))
+		info, err := d.root.Lstat(local)
+		if err != nil {
+			return ""
+		}
+		if info.IsDir() {
+			d.dirs[local] = true
+			return local
+		}
+	}
+}
+
+// holds reports whether a local entry is a result. Like rc cp, it compares size and time.
+func (d *destination) holds(local string, info fs.FileInfo, r *result) bool {
+	if r.Target != "" {
+		target, _ := d.root.Readlink(local)
+		return filepath.ToSlash(target) == r.Target
+	}
+	if !info.Mode().IsRegular() || info.Size() != r.Bytes {
+		return false
+	}
+	last := d.ledger.get(d.absolute(local))
+	if d.verifies && last.Contents == "" {
+		return false
+	}
+	same := info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode)
+	return same || last.Stamps == stampsOf(r, info)
+}

@@ -1,0 +1,120 @@
+package fetch
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/bundle/resultfs"
+	"rcd/internal/worktree"
+)
+
+// destination is the local directory of a fetch.
+type destination struct {
+	root *os.Root // its name is absolute
+	// submit identifies the job or array among those of all clusters. submitted is by the clock of
+	// this machine, and zero if the submit came from another one.
+	submit    string
+	submitted time.Time
+	sent      func() *resultfs.Results // the files of --sync; it returns nil if they are not known
+	ledger    *ledger
+
+	// verifies is set if results become outputs, which later submissions send. A job could guess the
+	// size and time of an ignored file, so these identify only files that rc has fetched.
+	verifies bool
+
+	tree        func() (*worktree.Tree, error) // worktree.List, cached
+	ruleSources func() ([]fs.FileInfo, error)  // Tree.RuleSources, cached
+	isLogin     func(absolute string) bool     // see worktree.LoginMatcher
+
+	dirs    map[string]bool     // local paths that are known to be real directories
+	created map[string]bool     // the directories that this fetch created
+	read    map[string]readFile // by local path
+}
+
+// newDestination returns a destination. The caller adds what it knows about the submission.
+func newDestination(ctx context.Context, root *os.Root, ledger *ledger) *destination {
+	d := &destination{root: root, ledger: ledger, dirs: map[string]bool{}, created: map[string]bool{}, read: map[string]readFile{}}
+	ctx = context.WithoutCancel(ctx) // a canceled listing would leave a folder half replaced
+	d.tree = sync.OnceValues(func() (*worktree.Tree, error) { return worktree.List(ctx, root.Name()) })
+	d.ruleSources = sync.OnceValues(func() ([]fs.FileInfo, error) {
+		tree, err := d.tree()
+		if err != nil {
+			return nil, err
+		}
+		return tree.RuleSources(ctx)
+	})
+	d.isLogin = worktree.LoginMatcher()
+	return d
+}
+
+func (d *destination) exists(local string) bool {
+	_, err := d.root.Lstat(local)
+	return err == nil
+}
+
+func stampsOf(r *result, local fs.FileInfo) string {
+	return fmt.Sprint(r.Bytes, r.Modified.UnixNano(), r.Mode, local.ModTime().UnixNano(), local.Mode())
+}
+
+func (d *destination) absolute(local string) string {
+	return filepath.Join(d.root.Name(), filepath.FromSlash(local))
+}
+
+// sameUse reports whether a local file can be run if the result can. A job may change nothing else.
+func sameUse(local, result fs.FileMode) bool {
+	return filepath.Separator != '/' || local&0o100 == result&0o100
+}
+
+// readFile is a result of contentsOf.
+type readFile struct {
+	info     fs.FileInfo
+	contents string
+}
+
+func unchanged(before, now fs.FileInfo) bool {
+	return os.SameFile(before, now) && before.Size() == now.Size() && before.ModTime().Equal(now.ModTime())
+}
+
+// contentsOf is mirror.ContentsOf. It reads a large file again only after a change.
+func (d *destination) contentsOf(name string) (string, error) {
+	info, err := d.root.Lstat(name)
+	if err != nil {
+		return "", err
+	}
+	if last, known := d.read[name]; known && unchanged(last.info, info) {
+		return last.contents, nil
+	}
+	contents, err := mirror.ContentsOf(d.root, name, math.MaxInt64)
+	if err == nil && info.Size() > smallFile {
+		d.read[name] = readFile{info, contents}
+	}
+	return contents, err
+}
+
+// matchesUpload reports whether a local file or link equals the one in the job's upload.
+func (d *destination) matchesUpload(name string) bool {
+	sent := d.sent()
+	info, err := d.root.Lstat(name)
+	if sent == nil || err != nil {
+		return false
+	}
+	if !info.Mode().IsRegular() {
+		then, errThen := sent.ReadLink(name)
+		now, errNow := d.root.Readlink(name)
+		return errThen == nil && errNow == nil && then == filepath.ToSlash(now)
+	}
+	f, err := d.root.Open(name)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	equal, _ := sent.Equal(name, f, info.Size()) // in doubt, it stays
+	return equal
+}

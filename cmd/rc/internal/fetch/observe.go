@@ -1,0 +1,174 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/worktree"
+)
+
+// This file gathers the input of a plan. It changes nothing outside the staging directory.
+
+// collect identifies the contents of the downloaded results, and creates the links among them.
+func (t *transfer) collect(ctx context.Context) {
+	for i, r := range t.results {
+		if ctx.Err() != nil {
+			return
+		}
+		switch {
+		case r.state == fetchplan.Aside:
+			t.collectAside(r)
+		case r.state != fetchplan.Missing:
+		case r.Target != "":
+			t.collectLink(r, t.stage.of("", fmt.Sprint("link-", i)))
+		default:
+			t.collectStaged(r, t.stage.of(r.JobID, r.Path))
+		}
+	}
+}
+
+func (t *transfer) collectStaged(r *result, staged string) {
+	contents, err := t.to.contentsOf(staged)
+	if err == nil {
+		r.state, r.at, r.contents = fetchplan.Staged, staged, contents
+	} else if !errors.Is(err, fs.ErrNotExist) { // the download has reported that
+		t.note(fmt.Sprintf("cannot read %s: %v", files.Quoted(r.name), err))
+	}
+}
+
+// collectAside prefers the ledger, so that --watch does not read a checkpoint in every round.
+func (t *transfer) collectAside(r *result) {
+	last := t.ledger.get(t.to.absolute(r.at))
+	info, err := t.to.root.Lstat(r.at)
+	if err == nil && last.Stamps == stampsOf(r, info) {
+		r.contents = last.Contents
+	} else if r.contents, err = t.to.contentsOf(r.at); err != nil {
+		r.state = fetchplan.Missing
+	}
+}
+
+func (t *transfer) collectLink(r *result, staged string) {
+	switch err := t.stageLink(r, staged); {
+	case err == nil:
+		t.collectStaged(r, staged)
+	case lacksLinks(err):
+		r.state = fetchplan.Unrequested
+		t.report.refuse(r.File, "this disk or account cannot create links")
+	default:
+		t.note(fmt.Sprintf("cannot create the link %s: %v", files.Quoted(r.name), errors.Unwrap(err)))
+	}
+}
+
+// prepareInput sets t.input, except for the local entries that only the planner can name.
+func (t *transfer) prepareInput(ctx context.Context) error {
+	t.observed = map[string]fs.FileInfo{}
+	t.input = fetchplan.Input{
+		Job: fetchplan.Job{
+			Job: mirror.JobOf(t.job), Sources: t.sources, Mirror: t.mirrors(), Force: t.Force,
+			Ended: t.ended, Lost: t.lost, ListsAll: t.listsAll, Scope: t.scope,
+			Incomplete: t.incomplete, Interrupted: t.failed != nil || ctx.Err() != nil,
+		},
+		Deleted: t.deleted,
+		Local:   map[string]fetchplan.Entry{},
+		Sent:    map[string]bool{},
+		Fetched: map[string]fetchplan.Download{},
+		Started: map[string]bool{},
+	}
+	in := &t.input
+	if t.record != nil {
+		in.Outputs, in.Unfetched, in.Predecessors = t.record.Outputs, t.record.Unfetched, t.record.Predecessors
+		in.Job.Final = t.ended && !t.Saved && !t.record.Jobs[in.Job.Job].Fetched
+	}
+	for _, r := range slices.Concat(t.results, t.unchosen) {
+		planned := r.planned()
+		if r.contents != "" && fetchplan.IsGitignore(r.name) {
+			t.observe(r.name) // first, so that apply notices a later edit
+			planned.SafeIgnore = !t.to.weakensGitignore(r.at, r.name)
+		}
+		in.Results = append(in.Results, planned)
+	}
+	if !in.MayRemove() {
+		return nil
+	}
+	tree, err := t.record.List(ctx)
+	if err != nil {
+		return err
+	}
+	in.Untracked = map[string]bool{}
+	for _, e := range tree.Entries {
+		in.Untracked[e.Path] = !e.Tracked
+	}
+	return nil
+}
+
+// makePlan observes the paths that the planner asks for, until it can decide.
+func (t *transfer) makePlan() fetchplan.Plan {
+	for {
+		plan, unknown := fetchplan.Make(t.input)
+		if len(unknown) == 0 {
+			return plan
+		}
+		for _, name := range unknown {
+			t.observe(name)
+		}
+	}
+}
+
+// observe adds a local path to t.input, unless it is known. A path below a link counts as absent.
+func (t *transfer) observe(name string) fetchplan.Entry {
+	entry, known := t.input.Local[name]
+	if known {
+		return entry
+	}
+	if parent := path.Dir(name); parent == "." || t.observe(parent).Kind == fetchplan.Dir {
+		entry, t.observed[name] = t.to.inspect(name)
+	}
+	entry.Login = t.to.isLogin(t.to.absolute(name))
+	t.input.Sent[name] = false
+	if entry.Contents != "" {
+		last := t.ledger.get(t.to.absolute(name))
+		sameJob := last.Submit == t.to.submit
+		t.input.Fetched[name] = fetchplan.Download{Contents: last.Contents, SameJob: sameJob, BeforeSubmit: last.At.Before(t.to.submitted)}
+		// The last checks list the project and ask the cluster, so they are skipped where possible.
+		fromJob := last.Contents == entry.Contents && !last.Original
+		entry.Secret = worktree.UsuallySecret(name)
+		entry.SuppliesRules = !fromJob && t.to.suppliesRules(name)
+		if !fromJob || !sameJob {
+			t.input.Sent[name] = t.wasSent(name, entry.Contents)
+		}
+	}
+	t.input.Local[name] = entry
+	return entry
+}
+
+// inspect describes a local entry. The FileInfo is from before the contents were read.
+func (d *destination) inspect(name string) (fetchplan.Entry, fs.FileInfo) {
+	info, err := d.root.Lstat(name)
+	if err != nil {
+		return fetchplan.Entry{}, nil // apply checks again, and reports any error but a missing file
+	}
+	if info.IsDir() {
+		return fetchplan.Entry{Kind: fetchplan.Dir}, info
+	}
+	contents, err := d.contentsOf(name)
+	if err != nil {
+		return fetchplan.Entry{Kind: fetchplan.Other}, info
+	}
+	if !info.Mode().IsRegular() {
+		return fetchplan.Entry{Kind: fetchplan.Link, Contents: contents}, info
+	}
+	return fetchplan.Entry{Kind: fetchplan.File, Contents: contents, Size: info.Size()}, info
+}
+
+// wasSent reports whether the current contents of a local file were uploaded with the job.
+func (t *transfer) wasSent(name, contents string) bool {
+	recorded := t.record != nil && t.record.WasGiven(t.bundleID(), name, contents)
+	return recorded || t.to.matchesUpload(name)
+}

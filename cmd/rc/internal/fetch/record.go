@@ -1,0 +1,201 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/mirror"
+)
+
+// This file keeps the project's mirror.Record in step with a fetch.
+
+// deliverMirrored plans and applies a fetch under the lock of the record. Once files are being moved,
+// Ctrl-C no longer interrupts it.
+func (t *transfer) deliverMirrored(ctx context.Context, record *mirror.Record) error {
+	t.record = record
+	if err := t.prepareInput(ctx); err != nil {
+		return err
+	}
+	plan, gone := t.makePlan(), t.input.Gone()
+	if err := t.recordIntent(plan); err != nil || t.input.Job.Interrupted {
+		return err
+	}
+	plan = t.apply(plan)
+	t.recordOutcome(plan, gone)
+	t.reportFolders(plan)
+	slices.Sort(t.report.Deleted)
+	expireTrash(t.to.root, time.Now())
+	if len(t.report.Deleted) > 0 {
+		t.report.TrashBytes = trashSize(t.to.root)
+	}
+	return nil
+}
+
+// recordIntent marks the folders that are about to change or remain incomplete, and saves the record.
+// If rc is killed while it moves files, the mark keeps half a folder from being sent.
+func (t *transfer) recordIntent(plan fetchplan.Plan) error {
+	self := t.input.Job
+	pending := map[string][]string{}
+	for _, r := range t.input.Results {
+		if r.Kind != fetchplan.Dir && r.State != fetchplan.Present && r.State != fetchplan.Unrequested {
+			pending[r.Folder()] = append(pending[r.Folder()], r.Name)
+		}
+	}
+	for _, f := range plan.Folders {
+		switch {
+		case len(pending[f.Name]) == 0, fetchplan.IsReserved(f.Name):
+			continue
+		case f.Diverted == "":
+			_ = t.to.makeDirectories(f.Name) // before Await, so that it gets the job's mode; apply reports an error
+		case f.Behind && self.Final:
+			t.addHeir(pending[f.Name])
+		default:
+			continue
+		}
+		if err := t.record.Await(self.Job, f.Name, pending[f.Name]); err != nil {
+			return err
+		}
+	}
+	t.outdate(t.record)
+	progress := t.record.Jobs[self.Job]
+	progress.Failed = t.ended && !t.succeeded
+	t.record.Jobs[self.Job] = progress
+	return t.record.Save()
+}
+
+// addHeir records that the job has a newer version of some outputs, so that jobs that start from it
+// with --from can replace them too.
+func (t *transfer) addHeir(names []string) {
+	self := t.input.Job
+	for _, name := range names {
+		output, known := t.record.Outputs[name]
+		if !known || slices.Contains(output.Heirs, self.Job) {
+			continue
+		}
+		if self.Inherits(name, output) || t.wasSent(name, output.Contents) {
+			output.Heirs = append(output.Heirs, self.Job)
+			t.record.Outputs[name] = output
+		}
+	}
+}
+
+// recordOutcome records what apply has done. gone lists the paths that the job deleted.
+func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
+	t.addOutputs(t.record)
+	t.settle(plan, gone)
+	everything := t.ended && !t.Saved && len(t.Paths) == 0 && !t.incomplete && t.failed == nil
+	behind := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Behind })
+	diverted := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Diverted != "" })
+	t.recordAside(plan, gone, everything && !behind)
+
+	progress := t.record.Jobs[t.input.Job.Job]
+	if everything {
+		progress.Tried, progress.TracksAside = true, true
+	}
+	if everything && !diverted && len(t.report.Warnings) == 0 {
+		progress.Fetched = true
+	}
+	t.record.Jobs[t.input.Job.Job] = progress
+}
+
+// settle clears the marks of recordIntent, and those of earlier fetches that this one has caught up with.
+func (t *transfer) settle(plan fetchplan.Plan, gone []string) {
+	self := t.input.Job
+	folders := map[string]fetchplan.Folder{}
+	superseded, omitted := map[string]bool{}, map[string]bool{}
+	for _, name := range gone {
+		superseded[name] = self.InScope(name) && !self.Lost
+		folders[mirror.FolderOf(name, false)] = fetchplan.Folder{}
+	}
+	for _, r := range t.results {
+		superseded[r.name] = true
+	}
+	for _, r := range t.unchosen {
+		omitted[r.name] = true
+	}
+	for _, f := range plan.Folders {
+		folders[f.Name] = f
+	}
+	for folder, f := range folders {
+		if f.Behind || f.Diverted == fetchplan.PartOfFolder || t.broken[folder] {
+			continue
+		}
+		t.record.Settle(folder, func(name string, by mirror.Job) bool {
+			if by == self.Job {
+				return !omitted[name]
+			}
+			return f.Diverted == "" && superseded[name] && self.StartedFrom(by, name)
+		})
+	}
+}
+
+// addOutputs records the results that are in place as outputs, and remembers the contents of the others.
+func (t *transfer) addOutputs(record *mirror.Record) {
+	self := mirror.JobOf(t.job)
+	for _, r := range t.results {
+		known := record.Outputs[r.name]
+		switch {
+		case r.at != r.name:
+			if r.moved {
+				record.Remember(self, r.contents, r.Bytes)
+			}
+		case r.Mode.IsDir():
+			record.Add(r.name, self, "")
+		case r.moved:
+			if r.planned().IsData() && known.Contents != "" {
+				record.AddPredecessor(self, known.By)
+			}
+			record.Add(r.name, self, r.contents)
+		case known.Modified != r.Modified.UnixNano() || known.Size != r.Bytes: // the record was deleted or not saved
+			if contents, err := t.to.contentsOf(r.name); err == nil {
+				record.Add(r.name, self, contents)
+			}
+		}
+	}
+}
+
+// outdate is Record.Outdate for all results, because --from can also supply those that are not in place.
+func (t *transfer) outdate(record *mirror.Record) {
+	var built time.Time
+	for _, r := range t.results {
+		if r.planned().IsData() && r.Modified.After(built) {
+			built = r.Modified
+		}
+	}
+	if !built.IsZero() {
+		record.Outdate(t.bundleID(), built)
+	}
+}
+
+// recordPlain records a fetch without --mirror, in a project whose other jobs use it.
+func (t *transfer) recordPlain(record *mirror.Record) (err error) {
+	self := mirror.JobOf(t.job)
+	if t.isArray() { // its files become outputs if the user copies them into place
+		for _, r := range t.results {
+			if r.moved {
+				record.Remember(mirror.Job{ID: r.JobID, SubmittedMS: self.SubmittedMS}, r.contents, r.Bytes)
+			}
+		}
+		return nil
+	}
+	t.addOutputs(record)
+	t.outdate(record)
+	postponed, here := map[string][]string{}, map[string]bool{}
+	for _, r := range t.results {
+		folder := r.planned().Folder()
+		here[r.name] = r.state == fetchplan.Present
+		if r.state == fetchplan.Postponed {
+			postponed[folder] = append(postponed[folder], r.name)
+		} else if postponed[folder] == nil {
+			postponed[folder] = []string{}
+		}
+	}
+	for folder, names := range postponed {
+		record.Settle(folder, func(name string, by mirror.Job) bool { return by == self && here[name] })
+		err = cmp.Or(err, record.Await(self, folder, names))
+	}
+	return err
+}
