@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ type fetchCmd struct {
 	Paths []string `arg:"" optional:"" name:"path" help:"Fetch only these files and directories."`
 	Watch bool     `short:"w" help:"Fetch again and again, until the job has ended."`
 	Saved bool     `help:"Fetch the version of the job's last rc save."`
+	Force bool     `help:"Put the results of a --mirror job in place, and move conflicting files to .rc/displaced."`
 	As    string   `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
 	resultFlag
 }
@@ -47,7 +49,7 @@ func (v *fetchCmd) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
-	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Submitter: v.As, Repeats: v.Watch}))
+	f, err := fetch.New(a.ctx, a.cluster(c), v.Job, a.fetchOptions(show, fetch.Options{Paths: v.Paths, Saved: v.Saved, Force: v.Force, Submitter: v.As, Repeats: v.Watch}))
 	if err != nil && failure.CodeOf(err) == failure.ExitNotFound && !describe.JobID.MatchString(v.Job) && !describe.IsArrayID(v.Job) {
 		return failure.NotFound(fmt.Sprintf("no such job %.100q; for a path, name the job first: rc fetch last %s", v.Job, human.WholeCommand([]string{v.Job})))
 	} else if err != nil {
@@ -75,6 +77,9 @@ func (v *fetchCmd) failed(a *app, id string, err error) error {
 	}
 	if v.Saved {
 		words = append(words, "--saved")
+	}
+	if v.Force {
+		words = append(words, "--force")
 	}
 	if v.Watch {
 		words = append(words, "--watch")
@@ -198,6 +203,8 @@ func (a *app) addFetched(report *fetch.Report) {
 		all.Written = slices.Concat(earlier.Written, all.Written)
 		slices.Sort(all.Written)
 		all.Written = append([]string{}, slices.Compact(all.Written)...) // not null in JSON
+		all.Deleted = slices.Concat(earlier.Deleted, all.Deleted)
+		all.Trash = cmp.Or(all.Trash, earlier.Trash)
 		all.Bytes += earlier.Bytes
 		all.Sent += earlier.Sent
 		all.Beside = append(slices.DeleteFunc(earlier.Beside, func(b failure.Beside) bool { return slices.Contains(all.Beside, b) }), all.Beside...)

@@ -26,6 +26,7 @@ type FetchArgs struct {
 	Job   string   `json:"job" jsonschema:"ID of a job or an array of yours."`
 	Paths []string `json:"paths,omitempty" jsonschema:"Only these files and directories, such as out. Default: those of its argument results, or all that it has written."`
 	Saved bool     `json:"saved,omitempty" jsonschema:"Of its last rc save."`
+	Force bool     `json:"force,omitempty" jsonschema:"With mirror: set conflicting local files aside."`
 	Dir   string   `json:"dir,omitempty" jsonschema:"Absolute path of your working directory. It gets a directory with the ID, for an array or a job that had no sync on this machine."`
 	WaitArgs
 }
@@ -76,7 +77,7 @@ func (t *Tools) fetch(ctx context.Context, in FetchArgs, limit int64, progress f
 	if err != nil {
 		return nil, err
 	}
-	d := t.startDownload(string(arguments), in.Job, fetch.Options{Paths: in.Paths, Saved: in.Saved, Limit: limit, Here: here})
+	d := t.startDownload(string(arguments), in.Job, fetch.Options{Paths: in.Paths, Saved: in.Saved, Force: in.Force, Limit: limit, Here: here})
 	pace := time.NewTicker(time.Second)
 	defer pace.Stop()
 	for {
