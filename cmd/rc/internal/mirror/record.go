@@ -46,7 +46,10 @@ type Job struct {
 // JobOf returns the identity of a job.
 func JobOf(j *wire.Job) Job { return Job{j.ID, j.SubmittedAt.UnixMilli()} }
 
-func (j Job) compare(other Job) int { return cmp.Compare(j.SubmittedMS, other.SubmittedMS) }
+// compare orders jobs by submission. The number in the ID separates those with the same time.
+func (j Job) compare(other Job) int {
+	return cmp.Or(cmp.Compare(j.SubmittedMS, other.SubmittedMS), cmp.Compare(len(j.ID), len(other.ID)), cmp.Compare(j.ID, other.ID))
+}
 
 // Progress is what a project knows about one of its jobs.
 type Progress struct {
