@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
 )
 
@@ -94,4 +95,19 @@ func TestAFileThatIsSavedAfterThePlanIsPreserved(t *testing.T) {
 		}
 	})
 	p.has("a:2 created:mine created.j-2:2 edited:mine edited.j-2:2 j-2/out/a:2 logs/deleted:mine out:->logs z/last:2")
+}
+
+func TestForceDownloadsWhatIsMissingOrElseWarns(t *testing.T) {
+	for want, listError := range map[string]error{"out/model:1 out/plot:1": nil, "out/model:1 out/plot:mine": failure.NotFound("evicted")} {
+		p := newMirror(t)
+		p.write("out/plot", "mine")
+		r := p.start(1, "out/model", "1", "out/plot", "1")
+		r.fetch()
+		p.shell("rm j-1/out/plot")
+		r.listError = listError
+		if warnings := r.fetch(forced).Warnings; (warnings != nil) != (listError != nil) {
+			t.Errorf("after the error %v, the warnings are %q", listError, warnings)
+		}
+		p.has(want)
+	}
 }

@@ -17,7 +17,6 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
-	"rcd/cmd/rc/internal/mirror"
 	"rcd/filecopy"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/worktree"
@@ -245,10 +244,12 @@ func (f *Fetcher) meanings(typed string) (paths []string, err error) {
 // list sets the results and the report.
 func (t *transfer) list(ctx context.Context) error {
 	if t.Force {
-		if err := mirror.View(t.origin.Dir, t.listAside); err != nil || t.fromRecord {
-			return err
-		}
+		return t.listForced(func() error { return t.listCluster(ctx) })
 	}
+	return t.listCluster(ctx)
+}
+
+func (t *transfer) listCluster(ctx context.Context) error {
 	q := files.Query{Path: ".", Saved: t.Saved, Only: slices.Concat(t.job.Results, t.alsoWanted), Directories: true, AwaitsQueued: t.Repeats}
 	meanings := make([][]string, len(t.Paths))
 	for i, typed := range t.Paths {

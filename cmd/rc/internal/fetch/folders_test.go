@@ -30,6 +30,7 @@ type run struct {
 	failed, lost bool
 	plain        bool // without --mirror
 
+	listError  error    // of the cluster, for --force
 	warnings   string   // of its submission
 	unfetched  []string // the jobs whose results its submission would check
 	fromRecord bool     // its last fetch did not use the cluster
@@ -125,7 +126,7 @@ func (r *run) fetch(disturb ...func(*transfer)) *Report {
 		change(t)
 	}
 	if t.Force {
-		must(r.t, mirror.View(r.dir, t.listAside))
+		must(r.t, t.listForced(func() error { return r.listError }))
 	}
 	must(r.t, t.bring(r.t.Context()))
 	r.fromRecord = t.fromRecord

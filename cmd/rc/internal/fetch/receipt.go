@@ -26,7 +26,7 @@ const (
 // sendReceipts reports a fetch that ended with fetchErr. It gives up silently at the first failure,
 // because a host without a receipt only keeps the directory for longer.
 func (t *transfer) sendReceipts(ctx context.Context, fetchErr error) {
-	if !t.hasAllListedFiles(fetchErr) {
+	if t.fromRecord || !t.hasAllListedFiles(fetchErr) {
 		return
 	}
 	requests, ctx := errgroup.WithContext(ctx)

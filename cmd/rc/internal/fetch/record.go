@@ -89,7 +89,7 @@ func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 	everything := t.ended && !t.Saved && len(t.Paths) == 0 && !t.incomplete && t.failed == nil
 	behind := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Behind })
 	diverted := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Diverted != "" })
-	t.recordAside(plan, gone, everything && !behind)
+	t.recordAside(gone, everything && !behind)
 
 	progress := t.record.Jobs[t.input.Job.Job]
 	if everything {

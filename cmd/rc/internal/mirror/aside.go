@@ -25,10 +25,12 @@ type Aside struct {
 	Lost     bool
 }
 
-// AsideEntry is either a file or link, or a directory.
+// AsideEntry is a result in a folder that is not in place. One of its fields is set.
 type AsideEntry struct {
-	At   string      // where the file or link is
-	Mode fs.FileMode // of the directory
+	At   string      // where a file or link is waiting
+	Mode fs.FileMode // of a directory
+	// Placed identifies the contents of a file that was already in place, for example after --watch.
+	Placed string
 }
 
 // forgetResolved drops each Aside whose files have all been moved or deleted.

@@ -1,0 +1,106 @@
+package fetch
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/wire"
+)
+
+// This file finds the job and the results for --force.
+
+// checkForce rejects --force where it does not apply.
+func (f *Fetcher) checkForce() error {
+	if len(f.Paths) > 0 || f.Repeats {
+		return &failure.Usage{Text: "--force cannot be combined with paths or --watch; run: rc fetch " + f.id + " --force"}
+	}
+	if !f.mirrors() {
+		return &failure.Usage{Text: "--force requires a single job that was submitted with --mirror from this machine; omit the flag"}
+	}
+	return nil
+}
+
+// forgottenJob describes a job that has left the cluster's history, if its results are waiting in the
+// project around the working directory. Otherwise it returns nil.
+func (f *Fetcher) forgottenJob() (found *wire.Job) {
+	for dir := f.Here; found == nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if !mirror.Exists(dir) {
+			continue
+		}
+		_ = mirror.View(dir, func(record *mirror.Record) error { // the caller reports the unknown job
+			for j, aside := range record.Aside {
+				if j.ID == f.id {
+					found = &wire.Job{ID: j.ID, SubmittedAt: time.UnixMilli(j.SubmittedMS), Bundle: &wire.Bundle{ID: aside.Bundle}}
+					f.origin = job.Place{Dir: dir, Mirror: true}
+				}
+			}
+			return nil
+		})
+	}
+	return found
+}
+
+// listForced lists the results for --force. It calls listCluster only if some are not on this machine.
+func (t *transfer) listForced(listCluster func() error) error {
+	return mirror.View(t.origin.Dir, func(record *mirror.Record) error {
+		self := mirror.JobOf(t.job)
+		aside := record.Aside[self]
+		for name, entry := range aside.Entries {
+			if entry.At != "" && len(t.job.Results) > 0 && !files.Covers(t.job.Results, name) {
+				t.alsoWanted = append(t.alsoWanted, name)
+			}
+		}
+		if !aside.Complete || t.Saved {
+			return listCluster()
+		}
+		results, missing := t.resultsOf(aside, record)
+		var warnings []string
+		if len(missing) > 0 {
+			if err := listCluster(); err == nil || failure.CodeOf(err) != failure.ExitNotFound {
+				return err
+			}
+			warnings = []string{fmt.Sprintf("the job's version of %s is no longer here or in the cluster", andMore(files.Quoted(missing[0]), len(missing)))}
+		}
+		t.fromRecord, t.ended = true, true
+		t.listsAll = false // the results that are already in place are not listed
+		t.results, t.deleted, t.sources = results, aside.Deleted, aside.Sources
+		t.lost, t.succeeded = aside.Lost, !record.Jobs[self].Failed
+		t.report = &Report{Fetched: failure.Fetched{Written: []string{}}, ID: t.id, Warnings: warnings, ended: true, here: t.Here}
+		return nil
+	})
+}
+
+// resultsOf returns the results that are waiting, and the names of those that were removed or replaced.
+func (t *transfer) resultsOf(aside mirror.Aside, record *mirror.Record) (results []*result, missing []string) {
+	for _, name := range slices.Sorted(maps.Keys(aside.Entries)) {
+		entry := aside.Entries[name]
+		r := &result{File: files.File{JobID: t.id, Path: name, Mode: entry.Mode}, name: name, at: entry.At}
+		local := filepath.Join(t.origin.Dir, cmp.Or(entry.At, name))
+		info, err := os.Lstat(local)
+		switch {
+		case entry.Mode.IsDir():
+			results = append(results, r)
+		case err != nil:
+			missing = append(missing, name)
+		case entry.At != "":
+			r.Bytes, r.Modified, r.Mode = info.Size(), info.ModTime(), info.Mode().Perm()
+			r.Target, _ = os.Readlink(local)
+			results = append(results, r)
+		default:
+			output := record.Outputs[name]
+			if output.Contents != entry.Placed || output.Size != info.Size() || output.Modified != info.ModTime().UnixNano() {
+				missing = append(missing, name)
+			}
+		}
+	}
+	return results, missing
+}
