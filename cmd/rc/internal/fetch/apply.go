@@ -162,6 +162,9 @@ func (t *transfer) noteWritten(r *result, replaced fetchplan.Reason) {
 		next.Stamps = stampsOf(r, info)
 		t.report.add(r, info)
 	}
+	if r.wasEdited() {
+		next.Contents, next.Stamps = r.original, ""
+	}
 	t.ledger.put(absolute, next)
 }
 

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
@@ -29,11 +30,11 @@ func (t *transfer) recordAside(gone []string, complete bool) {
 	for _, r := range t.results {
 		switch {
 		case r.state == fetchplan.Aside:
-			waiting[r.name] = mirror.AsideEntry{At: r.at}
+			waiting[r.name] = mirror.AsideEntry{At: r.at, Contents: cmp.Or(r.original, r.contents)}
 		case r.Mode.IsDir():
 			waiting[r.name] = mirror.AsideEntry{Mode: r.Mode}
 		case r.at == r.name:
-			waiting[r.name] = mirror.AsideEntry{Placed: t.record.Outputs[r.name].Contents}
+			waiting[r.name] = mirror.AsideEntry{Contents: t.record.Outputs[r.name].Contents}
 		case r.at != "":
 			delete(waiting, r.name)
 		}
@@ -77,6 +78,11 @@ func (t *transfer) reportFolders(plan fetchplan.Plan) {
 	for _, r := range t.input.Results {
 		if r.State == fetchplan.Aside {
 			waiting[r.Folder()] = true
+		}
+	}
+	for _, step := range plan.Steps {
+		if step.Reason == fetchplan.Unrelated {
+			t.report.unrelated = append(t.report.unrelated, step.Path)
 		}
 	}
 	for _, f := range plan.Folders {

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -24,7 +25,9 @@ func TestAConflictIsReportedUntilItIsResolved(t *testing.T) {
 			t.Errorf("j-%d has the warnings %q, want the command", number, got)
 		}
 	}
-	r.wrote, r.deleted = nil, nil // the cluster no longer has the results
+	r.deleted = nil // the host has evicted the job
+	r.fetch()
+	r.wrote = nil // so have the controllers
 	report := r.fetch(forced)
 	p.has("out/model:2 out/plot:2")
 	if p.read(report.DisplacedTo, "out/plot") != "mine" || p.read(report.Trash, "out/old") != "1" {
@@ -61,11 +64,15 @@ func TestForceDisplacesEveryJobOfACompetingRun(t *testing.T) {
 	p := newMirror(t)
 	p.start(1, "out/vocabulary", "1").fetch()
 	r := p.start(2, "out/at-1/w", "2", "out/model", "2")
+	parallel := p.start(6, "out/unrelated", "5")
 	p.start(3, "out/at-8/w", "3", "out/model", "3").fetch()
 	p.start(4, "out/at-9/w", "4", "out/model", "4").fetch()
-	p.start(5, "out/unrelated", "5").fetch()
+	p.start(5, "out/at-10/w", "5").fetch()
+	parallel.fetch()
 	r.fetch()
-	r.fetch(forced)
+	if notes := fmt.Sprint(r.fetch(forced).Notes()); !strings.Contains(notes, "out/unrelated") {
+		t.Errorf("the notes %s do not mention the output that stayed", notes)
+	}
 	p.has("out/at-1/w:2 out/model:2 out/unrelated:5 out/vocabulary:1")
 	p.shell("test ! -e out/at-9; cat .rc/displaced/*/out/at-8/w")
 }
@@ -109,5 +116,29 @@ func TestForceDownloadsWhatIsMissingOrElseWarns(t *testing.T) {
 			t.Errorf("after the error %v, the warnings are %q", listError, warnings)
 		}
 		p.has(want)
+	}
+}
+
+func TestAnEditInTheJobsDirectorySurvivesLaterFetches(t *testing.T) {
+	p := newMirror(t)
+	p.write("out/config", "mine")
+	r := p.start(1, "out/config", "1")
+	r.fetch()
+	p.write("j-1/out/config", "merged")
+	r.fetch(forced)
+	r.fetch()
+	p.has("j-1/out/config:1 out/config:merged")
+}
+
+func TestAPartlyUpdatedFolderCausesAWarning(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "out/encoder/w", "1", "out/unet/w", "1").fetch()
+	r := p.start(2, "out/encoder/w", "2", "out/unet/w", "2")
+	running := func(t *transfer) { t.ended = false }
+	r.fetch(running, only("out/unet"))
+	before := p.start(3).warnings
+	r.fetch(running)
+	if after := p.start(4).warnings; !strings.HasSuffix(before, "rc fetch j-2") || after != "" {
+		t.Errorf("the warnings are %q and then %q, want only the first", before, after)
 	}
 }

@@ -23,11 +23,16 @@ type result struct {
 	state    fetchplan.State
 	at       string // where it is now, or ""
 	contents string // set once it is downloaded
+	original string // the contents that the job wrote, if the result was listed from the record
 	isTable  bool   // it is the members.csv of an array
 	moved    bool   // this fetch moved it to at
 	earlier  string // a local file that may be an earlier version, or ""
 	unseen   string // the job whose version it replaced without having received that, or ""
 }
+
+// wasEdited reports whether the user changed the result while it was in j-12/. It then goes in place as
+// an edited output, which no later fetch of this job overwrites.
+func (r *result) wasEdited() bool { return r.original != "" && r.original != r.contents }
 
 // planned returns the result as the planner sees it.
 func (r *result) planned() fetchplan.Result {

@@ -72,7 +72,7 @@ func (t *transfer) listForced(listCluster func() error) error {
 		}
 		t.fromRecord, t.ended = true, true
 		t.listsAll = false // the results that are already in place are not listed
-		t.results, t.deleted, t.sources = results, aside.Deleted, aside.Sources
+		t.results, t.deleted, t.sources = results, nil, aside.Sources
 		t.lost, t.succeeded = aside.Lost, !record.Jobs[self].Failed
 		t.report = &Report{Fetched: failure.Fetched{Written: []string{}}, ID: t.id, Warnings: warnings, ended: true, here: t.Here}
 		return nil
@@ -83,7 +83,7 @@ func (t *transfer) listForced(listCluster func() error) error {
 func (t *transfer) resultsOf(aside mirror.Aside, record *mirror.Record) (results []*result, missing []string) {
 	for _, name := range slices.Sorted(maps.Keys(aside.Entries)) {
 		entry := aside.Entries[name]
-		r := &result{File: files.File{JobID: t.id, Path: name, Mode: entry.Mode}, name: name, at: entry.At}
+		r := &result{File: files.File{JobID: t.id, Path: name, Mode: entry.Mode}, name: name, at: entry.At, original: entry.Contents}
 		local := filepath.Join(t.origin.Dir, cmp.Or(entry.At, name))
 		info, err := os.Lstat(local)
 		switch {
@@ -97,7 +97,7 @@ func (t *transfer) resultsOf(aside mirror.Aside, record *mirror.Record) (results
 			results = append(results, r)
 		default:
 			output := record.Outputs[name]
-			if output.Contents != entry.Placed || output.Size != info.Size() || output.Modified != info.ModTime().UnixNano() {
+			if output.Contents != entry.Contents || output.Size != info.Size() || output.Modified != info.ModTime().UnixNano() {
 				missing = append(missing, name)
 			}
 		}

@@ -64,7 +64,7 @@ func (h *history) step(step int) {
 	case 1:
 		h.remove([]string{name, "out", "logs"}[h.IntN(3)])
 	case 2:
-		h.rename(name, h.anyName())
+		h.rename(name, []string{"a", "b", "c", "baseline"}[h.IntN(4)])
 	case 3:
 		if h.tracked != nil && h.contents()[name] != "" {
 			h.shell("git add -f " + name)
@@ -88,8 +88,10 @@ func (h *history) remove(name string) {
 
 // rename moves an output within its directory.
 func (h *history) rename(from, to string) {
-	to = path.Join(path.Dir(from), path.Base(to))
-	if here := h.contents(); strings.HasPrefix(here[from], "j") && here[to] == "" && path.Dir(from) != "." {
+	to = path.Join(path.Dir(from), to)
+	here := h.contents()
+	isOutput := strings.HasPrefix(here[from], "j") && !h.tracked[from]
+	if isOutput && here[to] == "" && path.Dir(from) != "." {
 		must(h.t, os.Rename(filepath.Join(h.dir, from), filepath.Join(h.dir, to)))
 		h.seen["renamed"]++
 	}

@@ -75,15 +75,18 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 			Ended: t.ended, Lost: t.lost, ListsAll: t.listsAll, Scope: t.scope,
 			Incomplete: t.incomplete, Interrupted: t.failed != nil || ctx.Err() != nil,
 		},
-		Deleted: t.deleted,
-		Local:   map[string]fetchplan.Entry{},
-		Sent:    map[string]bool{},
-		Fetched: map[string]fetchplan.Download{},
-		Started: map[string]bool{},
+		Deleted:    t.deleted,
+		Local:      map[string]fetchplan.Entry{},
+		Sent:       map[string]bool{},
+		Fetched:    map[string]fetchplan.Download{},
+		Recipients: map[string][]mirror.Job{},
+		Started:    map[string]bool{},
 	}
 	in := &t.input
 	if t.record != nil {
 		in.Outputs, in.Unfetched, in.Predecessors = t.record.Outputs, t.record.Unfetched, t.record.Predecessors
+		// The host may have evicted its list of deletions since a conflict postponed them.
+		in.Deleted = slices.Concat(in.Deleted, t.record.Aside[in.Job.Job].Deleted)
 		in.Job.Final = t.ended && !t.Saved && !t.record.Jobs[in.Job.Job].Fetched
 	}
 	for _, r := range slices.Concat(t.results, t.unchosen) {
@@ -136,6 +139,9 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 		last := t.ledger.get(t.to.absolute(name))
 		sameJob := last.Submit == t.to.submit
 		t.input.Fetched[name] = fetchplan.Download{Contents: last.Contents, SameJob: sameJob, BeforeSubmit: last.At.Before(t.to.submitted)}
+		if t.Force {
+			t.input.Recipients[name] = t.record.RecipientsOf(name, entry.Contents)
+		}
 		// The last checks list the project and ask the cluster, so they are skipped where possible.
 		fromJob := last.Contents == entry.Contents && !last.Original
 		entry.Secret = worktree.UsuallySecret(name)

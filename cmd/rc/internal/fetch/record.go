@@ -62,6 +62,7 @@ func (t *transfer) recordIntent(plan fetchplan.Plan) error {
 	t.outdate(t.record)
 	progress := t.record.Jobs[self.Job]
 	progress.Failed = t.ended && !t.succeeded
+	progress.Bundle = t.bundleID()
 	t.record.Jobs[self.Job] = progress
 	return t.record.Save()
 }
@@ -92,13 +93,29 @@ func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 	t.recordAside(gone, everything && !behind)
 
 	progress := t.record.Jobs[t.input.Job.Job]
+	if name := t.leftOutdated(); name != "" {
+		progress.Outdated, progress.OutdatedContents = name, t.record.Outputs[name].Contents
+	}
 	if everything {
 		progress.Tried, progress.TracksAside = true, true
+		progress.Outdated = ""
 	}
 	if everything && !diverted && len(t.report.Warnings) == 0 {
 		progress.Fetched = true
 	}
 	t.record.Jobs[t.input.Job.Job] = progress
+}
+
+// leftOutdated returns an output that was not requested, although the job changed it and this fetch
+// wrote other files in its folder. It returns "" if there is none.
+func (t *transfer) leftOutdated() string {
+	for _, r := range t.unchosen {
+		isFile := t.record.Outputs[r.name].Contents != ""
+		if isFile && r.at == "" && t.input.Started[r.planned().Folder()] {
+			return r.name
+		}
+	}
+	return ""
 }
 
 // settle clears the marks of recordIntent, and those of earlier fetches that this one has caught up with.
@@ -144,6 +161,8 @@ func (t *transfer) addOutputs(record *mirror.Record) {
 			}
 		case r.Mode.IsDir():
 			record.Add(r.name, self, "")
+		case r.wasEdited():
+			record.Outputs[r.name] = mirror.Output{By: self, Contents: r.original, Code: known.Code}
 		case r.moved:
 			if r.planned().IsData() && known.Contents != "" {
 				record.AddPredecessor(self, known.By)

@@ -26,11 +26,12 @@ type Report struct {
 	ID       string
 	Warnings []string // about the list and the copy
 
-	none    string             // why there are no results
-	ended   bool               // the job or array will write no more
-	here    string             // Options.Here
-	refused map[string]refused // by the reason
-	unseen  []*result          // see result.unseen
+	none      string             // why there are no results
+	ended     bool               // the job or array will write no more
+	here      string             // Options.Here
+	refused   map[string]refused // by the reason
+	unseen    []*result          // see result.unseen
+	unrelated []string           // outputs of other jobs that --force left among the results
 }
 
 // refused are the files that are never written for one reason.
@@ -174,6 +175,10 @@ func (r *Report) Notes() (lines []string) {
 	if len(r.Displaced) > 0 {
 		lines = append(lines, fmt.Sprintf("moved %s to %s, which rc never deletes",
 			andMore(r.shown(r.Displaced[0]), len(r.Displaced)), files.Quoted(r.relative(r.DisplacedTo)+"/")))
+	}
+	if len(r.unrelated) > 0 {
+		lines = append(lines, fmt.Sprintf("kept %s, which %s neither had nor wrote; remove what belongs to a competing run",
+			andMore(r.shown(r.unrelated[0]), len(r.unrelated)), r.ID))
 	}
 	if len(r.unseen) > 0 {
 		var jobs []string

@@ -143,9 +143,13 @@ func (p *planner) unfetchedSource(folder string, results []Result) string {
 	if !replaces {
 		return ""
 	}
-	for _, name := range slices.Sorted(maps.Keys(p.Unfetched)) {
+	remaining := maps.Clone(p.Unfetched)
+	for _, name := range p.Deleted {
+		delete(remaining, name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(remaining)) {
 		received := mirror.FolderOf(name, false) == folder && p.Job.StartedFrom(p.Unfetched[name], name)
-		if received && !p.written[name] && !slices.Contains(p.Deleted, name) {
+		if received && !p.written[name] {
 			return name
 		}
 	}

@@ -19,7 +19,7 @@ func (p *planner) planDisplacements(folder string, results []Result) {
 		for _, name := range p.conflictsOf(r) {
 			// Independent runs often share a link such as "latest", which does not make them compete.
 			if r.IsData() {
-				p.addWithPredecessors(competitors, p.Outputs[name].By)
+				p.addCompetitors(competitors, name)
 			}
 			p.displace(folder, name, p.whyForeign(name))
 		}
@@ -27,14 +27,29 @@ func (p *planner) planDisplacements(folder string, results []Result) {
 	for _, name := range slices.SortedFunc(maps.Keys(p.Outputs), compareRemovals) {
 		output := p.Outputs[name]
 		isDir := output.Contents == ""
-		competes := competitors[output.By] && mirror.FolderOf(name, isDir) == folder
-		if !competes || p.written[name] || IsGitignore(name) || p.whyNotRemovable(name) != "" {
+		if mirror.FolderOf(name, isDir) != folder || p.written[name] || IsGitignore(name) {
 			continue
 		}
-		if isDir {
+		if p.whyNotRemovable(name) != "" || p.wasGiven(name) {
+			continue
+		}
+		switch competes := competitors[output.By]; {
+		case competes && isDir:
 			p.add(folder, Step{Path: name, Action: Delete, Reason: OtherRun})
-		} else if !p.wasGiven(name) {
+		case competes:
 			p.displace(folder, name, OtherRun)
+		case !isDir:
+			p.add(folder, Step{Path: name, Action: Skip, Reason: Unrelated})
+		}
+	}
+}
+
+// addCompetitors adds the job that wrote a conflicting file, and those that may have resumed from it.
+func (p *planner) addCompetitors(jobs map[mirror.Job]bool, name string) {
+	p.addWithPredecessors(jobs, p.Outputs[name].By)
+	if p.isUneditedOutput(name) {
+		for _, later := range p.Recipients[name] {
+			p.addWithPredecessors(jobs, later)
 		}
 	}
 }

@@ -25,6 +25,8 @@ type Input struct {
 
 	// Sent contains the paths of Local whose current contents were uploaded with the job.
 	Sent map[string]bool
+	// Recipients lists all jobs that were sent those contents. It is only needed for Job.Force.
+	Recipients map[string][]mirror.Job
 
 	// Fetched describes the last download to each path of Local. Outputs, Unfetched and Predecessors
 	// come from the project's mirror.Record, and are nil without --mirror.
@@ -68,7 +70,8 @@ func (j Job) StartedFrom(other mirror.Job, name string) bool {
 // Inherits reports whether the job wrote an output, or started from a job that wrote or replaced it.
 func (j Job) Inherits(name string, o mirror.Output) bool {
 	related := func(other mirror.Job) bool { return other == j.Job || j.StartedFrom(other, name) }
-	return related(o.By) || slices.ContainsFunc(o.Heirs, related)
+	wroteIt := related(o.By) && !o.IsAdopted()
+	return wroteIt || slices.ContainsFunc(o.Heirs, related)
 }
 
 // InScope reports whether a path was requested.

@@ -40,6 +40,7 @@ const (
 	Protected     Reason = "controls what rc sends"
 	SplitDatabase Reason = "would mix a database and a journal"
 	NotAnOutput   Reason = "not an untracked output"
+	Unrelated     Reason = "not known to be from a competing run"
 	LostAttempt   Reason = "may have been lost with the host"
 )
 

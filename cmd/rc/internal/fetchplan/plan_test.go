@@ -19,10 +19,10 @@ import (
 //	output PATH    the same, as an untracked output of j-1
 func scenario(t *testing.T, script string) Input {
 	in := Input{
-		Job:   Job{Job: mirror.Job{ID: "j-2"}, Ended: true, Final: true, ListsAll: true},
+		Job:   Job{Job: jobOf("j-2"), Ended: true, Final: true, ListsAll: true},
 		Local: map[string]Entry{}, Untracked: map[string]bool{}, Sent: map[string]bool{}, Started: map[string]bool{},
 		Fetched: map[string]Download{}, Outputs: map[string]mirror.Output{}, Unfetched: map[string]mirror.Job{},
-		Predecessors: map[mirror.Job][]mirror.Job{},
+		Predecessors: map[mirror.Job][]mirror.Job{}, Recipients: map[string][]mirror.Job{},
 	}
 	flags := map[string]*bool{
 		"mirror": &in.Job.Mirror, "force": &in.Job.Force, "lost": &in.Job.Lost, "ended": &in.Job.Ended, "final": &in.Job.Final,
@@ -44,17 +44,21 @@ func scenario(t *testing.T, script string) Input {
 		case "from":
 			in.Job.Sources = []string{name}
 		case "unfetched":
-			in.Unfetched[name] = mirror.Job{ID: "j-1"}
+			in.Unfetched[name] = jobOf("j-1")
 		case "started":
 			in.Started[name] = true
+		case "received":
+			in.Recipients[name] = []mirror.Job{jobOf(attributes[0])}
 		case "continued":
-			in.Predecessors[mirror.Job{ID: name}] = []mirror.Job{{ID: attributes[0]}}
+			in.Predecessors[jobOf(name)] = []mirror.Job{jobOf(attributes[0])}
 		default:
 			t.Fatalf("unknown statement %q", statement)
 		}
 	}
 	return in
 }
+
+func jobOf(id string) mirror.Job { return mirror.Job{ID: id, SubmittedMS: 1} }
 
 var (
 	kinds  = map[string]Kind{"link": Link, "dir": Dir, "unreadable": Other, "absent": Absent}
@@ -78,14 +82,14 @@ func resultWith(name string, attributes []string) Result {
 func addLocal(in Input, name string, attributes []string) {
 	has := func(word string) bool { return slices.Contains(attributes, word) }
 	entry := Entry{Kind: File, Contents: "old", Size: 3, Login: has("login"), Secret: has("secret"), SuppliesRules: has("rules")}
-	output := mirror.Output{By: mirror.Job{ID: "j-1"}, Contents: "old", Code: has("code")}
+	output := mirror.Output{By: jobOf("j-1"), Contents: "old", Code: has("code")}
 	for _, word := range attributes {
 		if kind, ok := kinds[word]; ok {
 			entry.Kind = kind
 		} else if id, ok := strings.CutPrefix(word, "by="); ok {
 			output.By.ID = id
 		} else if id, ok := strings.CutPrefix(word, "heir="); ok {
-			output.Heirs = []mirror.Job{{ID: id}}
+			output.Heirs = []mirror.Job{jobOf(id)}
 		}
 	}
 	switch {
@@ -97,6 +101,9 @@ func addLocal(in Input, name string, attributes []string) {
 		entry.Contents = "new"
 	case has("empty"):
 		entry.Size = 0
+	}
+	if has("renamed") {
+		output.By.SubmittedMS = 0
 	}
 	if has("output") {
 		in.Outputs[name] = output
@@ -224,6 +231,7 @@ func TestAMirroredFolderStaysTogether(t *testing.T) {
 		{"result a; output a; from j-1", "+a", Given},
 		{"result a; output a heir=j-3; from j-3:a", "+a", Given},
 		{"result a; output a; from j-1:b", ">j-2/a", OtherRun},
+		{"result a; output a renamed; from j-1", ">j-2/a", OtherRun},
 		{"result a; output a; from j-3", ">j-2/a", OtherRun},
 		{"result db-wal; local db", ">j-2/db-wal", NotSent},
 		{"result db; local db-wal", ">j-2/db", NotSent},
@@ -281,13 +289,14 @@ func TestOnlyUneditedOutputsThatTheJobHadAreDeleted(t *testing.T) {
 func TestForceDisplacesConflictsAndTheRestOfTheirRun(t *testing.T) {
 	const conflict = "result d/a aside; output d/a;"
 	check(t, "with mirror; with force;", []example{
-		{"result d/a; local d/a; local d/mine; output d/b", "<d/a +d/a", NotSent},
+		{"result d/a; local d/a; local d/mine; output d/b; received d/a j-1", "<d/a =d/b +d/a", NotSent},
 		{"result d dir; result d/a; result d/b; local d link", "<d +d +d/a +d/b", Obstructed},
 		{"result db; local db-wal", "<db-wal +db", NotSent},
-		{"result d/latest link; output d/latest link; output d/b", "<d/latest +d/latest", Obstructed},
+		{"result d/latest link; output d/latest link; output d/b", "<d/latest =d/b +d/latest", Obstructed},
 		{conflict + "output d/e dir; output d/e/b", "<d/a <d/e/b -d/e +d/a", OtherRun},
 		{conflict + "output d/b by=j-0; continued j-1 j-0; continued j-0 j-1", "<d/a <d/b +d/a", OtherRun},
-		{conflict + "output d/b by=j-3", "<d/a +d/a", OtherRun},
+		{conflict + "output d/b by=j-3; output d/e dir by=j-3", "<d/a =d/b +d/a", OtherRun},
+		{conflict + "output d/b by=j-3; received d/a j-3", "<d/a <d/b +d/a", OtherRun},
 		{conflict + "output e/b", "<d/a +d/a", OtherRun},
 		{conflict + "output d/b sent", "<d/a +d/a", OtherRun},
 		{conflict + "output d/b tracked; output d/c edited; output d/.gitignore", "<d/a +d/a", OtherRun},

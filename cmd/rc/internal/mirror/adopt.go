@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"fmt"
 	"io/fs"
 	"math"
 	"path"
@@ -47,6 +48,7 @@ type search struct {
 	sizes    map[int64]bool        // of all Origins
 	vanished map[version]bool      // outputs that are no longer at their recorded paths
 	cached   map[string]hashedFile // Hashed, as the previous search left it
+	notes    []string              // warnings for the user
 }
 
 // findings is the result of searching one ignored path.
@@ -54,6 +56,7 @@ type findings struct {
 	matches []candidate
 	blanks  []candidate     // empty files and directories, which say nothing about their origin
 	mixed   map[string]bool // directories that directly contain a file of the user
+	own     string          // one of those files
 	misses  int
 	strict  bool // a single file of the user disqualifies the whole path
 }
@@ -76,7 +79,10 @@ func (r *Record) listAdopting(ctx context.Context) (*worktree.Tree, error) {
 		r.adopt(c)
 	}
 	if len(ignored) > 0 {
-		return r.List(ctx)
+		if tree, err = r.List(ctx); err != nil {
+			return nil, err
+		}
+		tree.Notes = append(tree.Notes, s.notes...)
 	}
 	return tree, context.Cause(ctx)
 }
@@ -102,7 +108,8 @@ func (r *Record) newSearch(ctx context.Context, tree *worktree.Tree) *search {
 // adopt records a candidate and its parent directories as outputs.
 func (r *Record) adopt(c candidate) {
 	by := Job{ID: r.Origins[c.Contents].JobID}
-	r.Outputs[c.name] = Output{By: by, Contents: c.Contents, Size: c.Version.Size, Modified: c.Version.Modified}
+	outside := r.OutputDirs[FolderOf(c.name, true)] == 0
+	r.Outputs[c.name] = Output{By: by, Contents: c.Contents, Size: c.Version.Size, Modified: c.Version.Modified, Outside: outside}
 	for dir := path.Dir(c.name); dir != "."; dir = path.Dir(dir) {
 		if _, known := r.Outputs[dir]; !known {
 			r.Outputs[dir] = Output{By: by}
@@ -160,6 +167,9 @@ func (s *search) searchIgnored() (found []candidate) {
 			misses[folder] += len(f.blanks)
 			continue
 		}
+		if f.own != "" {
+			s.notes = append(s.notes, fmt.Sprintf("%q is sent without your own or edited files, such as %q. Send them: %s", name, f.own, SendAdvice(s.tree.Dir, f.own)))
+		}
 		found = append(found, f.matches...)
 		found = append(found, slices.DeleteFunc(f.blanks, func(c candidate) bool { return f.mixed[path.Dir(c.name)] })...)
 	}
@@ -184,6 +194,7 @@ func (s *search) visit(name string, f *findings) {
 	case !fromJob:
 		f.misses++
 		f.mixed[path.Dir(name)] = true
+		f.own = name
 	case s.isBlank(c):
 		f.blanks = append(f.blanks, c)
 	default:

@@ -209,3 +209,23 @@ func TestAFilledInPlaceholderStaysPrivate(t *testing.T) {
 	p.sh(advice)
 	p.sends(".env? out/tokenizer.json?")
 }
+
+func TestAnEditedCopyOutsideTheOutputDirectoriesStaysPrivate(t *testing.T) {
+	p := newSandbox(t)
+	p.sh("echo local.yaml >>.gitignore; put out/config.yaml lr")
+	p.fetched("out/config.yaml")
+	p.sh("cp out/config.yaml local.yaml")
+	p.sends("local.yaml out/config.yaml")
+	p.sh("echo KEY=mine >>local.yaml")
+	p.sends("out/config.yaml")
+}
+
+func TestARenamedDirectoryThatIsOnlyPartlySentCausesAWarning(t *testing.T) {
+	p := newSandbox(t)
+	p.sh("put out/run/config lr; put out/run/weights 1")
+	p.fetched("out/run/config", "out/run/weights")
+	p.sh("put out/run/config edited; mv out/run out/baseline")
+	if notes := p.sends("out/baseline/weights").Notes; len(notes) != 1 || !strings.Contains(notes[0], "out/baseline/config") {
+		t.Errorf("got the warnings %q, want one about the edited file", notes)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"rcd/internal/bundle"
+	"rcd/internal/textfmt"
 )
 
 // Aside describes the results of a job that wait in its own directory, such as j-12/, because they
@@ -25,12 +26,11 @@ type Aside struct {
 	Lost     bool
 }
 
-// AsideEntry is a result in a folder that is not in place. One of its fields is set.
+// AsideEntry is a result in a folder that is not in place.
 type AsideEntry struct {
-	At   string      // where a file or link is waiting
-	Mode fs.FileMode // of a directory
-	// Placed identifies the contents of a file that was already in place, for example after --watch.
-	Placed string
+	At       string      // where it is waiting; "" for a directory, and for a file that is already in place
+	Contents string      // of a file or link, as the job wrote it
+	Mode     fs.FileMode // of a directory
 }
 
 // forgetResolved drops each Aside whose files have all been moved or deleted.
@@ -76,6 +76,28 @@ func (r *Record) asideWarnings(sources []string) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// partialWarnings returns a warning for each job of which a fetch placed some files, but left an older
+// version of another.
+func (r *Record) partialWarnings() (warnings []string) {
+	for _, j := range slices.SortedFunc(maps.Keys(r.Jobs), Job.compare) {
+		name := r.Jobs[j].Outdated
+		if output, known := r.Outputs[name]; known && output.Contents == r.Jobs[j].OutdatedContents && !r.lacks(name) {
+			warnings = append(warnings, fmt.Sprintf("only part of %s was fetched, so this job gets an older %s. Fetch the rest: rc fetch %[1]s", j.ID, textfmt.Line(name)))
+		}
+	}
+	return warnings
+}
+
+// RecipientsOf returns the fetched jobs that were sent these contents of a path.
+func (r *Record) RecipientsOf(name, contents string) (jobs []Job) {
+	for j, progress := range r.Jobs {
+		if r.WasGiven(progress.Bundle, name, contents) {
+			jobs = append(jobs, j)
+		}
+	}
+	return jobs
 }
 
 // receivesAside reports whether sources supply all of a job's waiting files from the cluster.

@@ -78,7 +78,7 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 		return nil, err
 	}
 	r.warnOfFilledIn(tree)
-	o.Warnings = r.asideWarnings(o.Sources)
+	o.Warnings = append(r.asideWarnings(o.Sources), r.partialWarnings()...)
 	_, offset := time.Now().Zone()
 	o.Notes, o.Mirror = nil, model.Mirror{Path: tree.Dir, Zone: zoneName(), OffsetS: int32(offset)}
 	if o.Array {

@@ -58,6 +58,9 @@ type Progress struct {
 	Failed  bool // it has ended without success
 	// TracksAside is set if Record.Aside is accurate for the job.
 	TracksAside bool
+	Bundle      string // set by its first fetch
+	// Outdated is an output that a partial fetch left at the older version OutdatedContents.
+	Outdated, OutdatedContents string
 }
 
 // Output is an entry as a fetch has written it, or the user's renamed or copied version of one.
@@ -68,9 +71,14 @@ type Output struct {
 	Contents       string // see ContentsOf; "": a directory
 	Size, Modified int64  // of the local file
 	Code           bool   // the job has only edited a file of the user, which git does not ignore
+	// Outside is set for a copy that the user made outside the output directories.
+	Outside bool
 	// Heirs were given this version, and have written one that is not here. Their own heirs may replace it too.
 	Heirs []Job
 }
+
+// IsAdopted reports whether the user chose the path of an output, by renaming or copying one.
+func (o Output) IsAdopted() bool { return o.By.SubmittedMS == 0 }
 
 // sentFile is the last version of a file that a submit has sent.
 type sentFile struct {

@@ -32,13 +32,19 @@ func looksSecret(name string) bool {
 	return hasSecretWord && slices.Contains(settingsExtensions, ext)
 }
 
-// isFilledIn reports whether an output looks like a secrets file and differs from the job's version.
+// isFilledIn reports whether the user edited an output that may be meant for secrets: one with such a
+// name, or a private copy outside the output directories.
 func (r *Record) isFilledIn(name string) bool {
-	if !looksSecret(name) {
+	output, touchedCopy := r.Outputs[name], false
+	if output.Outside { // it may be a large model, so its version is compared first
+		info, err := r.root.Lstat(name)
+		touchedCopy = err == nil && (info.Size() != output.Size || info.ModTime().UnixNano() != output.Modified)
+	}
+	if !looksSecret(name) && !touchedCopy {
 		return false
 	}
 	contents, _ := ContentsOf(r.root, name, math.MaxInt64) // "" for a directory, as in Output
-	return contents != r.Outputs[name].Contents
+	return contents != output.Contents
 }
 
 // warnOfFilledIn adds a note to the tree for each output that List has withheld.
