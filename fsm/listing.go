@@ -36,13 +36,15 @@ func (v *View) Jobs(f JobFilter) []*model.Job {
 	limit := min(max(f.Limit, 1), MaxListed)
 	at := f.Before - 1 // with Before 0 the largest number
 	lists := v.lists(&f)
+	jobs := sorted.MapTree(v.jobs.tree)
 	var rows []*model.Job
 	for len(rows) < limit {
 		number, ok := common(lists, at)
 		if !ok {
 			break
 		}
-		j := v.jobs.get(number)
+		c, _ := jobs.Get(number)
+		j := &c.(*cell[model.Job]).row
 		listed := f.ByArray && j.InArray() && slices.ContainsFunc(rows, func(row *model.Job) bool { return row.Array == j.Array })
 		omitted := f.NoTransfers && j.IsTransfer()
 		if !listed && !omitted {
