@@ -276,6 +276,7 @@ func (t *transfer) listCluster(ctx context.Context) error {
 		t.report.none = t.id + " has written no files"
 	}
 	t.incomplete, t.deleted = list.Incomplete, list.Deleted
+	t.rankGone = list.PartlyDeleted && !t.isArray()
 	t.listsAll = t.listsAll && len(list.Warnings) == 0
 	t.scope = t.job.Results
 	if len(t.Paths) > 0 {

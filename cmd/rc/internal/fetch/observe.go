@@ -73,7 +73,7 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 		Job: fetchplan.Job{
 			Job: mirror.JobOf(t.job), Sources: t.sources, Mirror: t.mirrors(), Force: t.Force,
 			Ended: t.ended, Lost: t.lost, ListsAll: t.listsAll, Scope: t.scope,
-			Incomplete: t.incomplete, Interrupted: t.failed != nil || ctx.Err() != nil,
+			Incomplete: t.incomplete, RankGone: t.rankGone, Interrupted: t.failed != nil || ctx.Err() != nil,
 		},
 		Deleted:    t.deleted,
 		Local:      map[string]fetchplan.Entry{},

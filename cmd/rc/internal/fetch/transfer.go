@@ -46,6 +46,7 @@ type transfer struct {
 	members    *wire.ArrayMembers // nil for a job
 	ended      bool               // before the list was made
 	incomplete bool               // the list lacks a host or a member
+	rankGone   bool               // see fetchplan.Job
 	absent     []string           // the typed paths without results
 	to         *destination
 	stage      *stage

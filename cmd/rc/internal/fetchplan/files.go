@@ -105,6 +105,9 @@ func (p *planner) mayOverwrite(r Result, at string) (Reason, bool) {
 	}
 	asFetched := local.Contents == last.Contents
 	if asFetched && last.SameJob {
+		if p.Job.RankGone {
+			return DeletedRank, false
+		}
 		return OwnVersion, true
 	}
 	if inPlace && p.wasGiven(at) {

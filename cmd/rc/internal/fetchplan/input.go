@@ -56,6 +56,7 @@ type Job struct {
 	Scope []string // the requested paths; empty for all
 
 	Incomplete  bool // a host could not be listed
+	RankGone    bool // the cluster has deleted one rank's results, so local files may be their last copy
 	Interrupted bool // the download failed or was canceled
 }
 

@@ -35,6 +35,7 @@ const (
 const (
 	Obstructed    Reason = "not a regular file"
 	OtherRun      Reason = "from another run"
+	DeletedRank   Reason = "may be from a rank whose results were deleted"
 	Edited        Reason = "edited locally"
 	NotSent       Reason = "the job did not have this version"
 	Protected     Reason = "controls what rc sends"

@@ -27,6 +27,7 @@ func scenario(t *testing.T, script string) Input {
 	flags := map[string]*bool{
 		"mirror": &in.Job.Mirror, "force": &in.Job.Force, "lost": &in.Job.Lost, "ended": &in.Job.Ended, "final": &in.Job.Final,
 		"lists-all": &in.Job.ListsAll, "incomplete": &in.Job.Incomplete, "interrupted": &in.Job.Interrupted,
+		"rank-gone": &in.Job.RankGone,
 	}
 	for statement := range strings.SplitSeq(script, ";") {
 		words := strings.Fields(statement)
@@ -302,5 +303,13 @@ func TestForceDisplacesConflictsAndTheRestOfTheirRun(t *testing.T) {
 		{conflict + "output d/b tracked; output d/c edited; output d/.gitignore", "<d/a +d/a", OtherRun},
 		{conflict + "output d/b; result d/b present", "<d/a +d/a =d/b", OtherRun},
 		{conflict + "result d/b postponed", "=d/a =d/b", AwaitsRest},
+	})
+}
+
+func TestARemainingRankNeverOverwritesTheFileOfADeletedOne(t *testing.T) {
+	check(t, "with incomplete; with rank-gone;", []example{
+		{"result a; local a own", ">a.j-2", DeletedRank},
+		{"result a", "+a", New},
+		{"with mirror; result a; local j-2/a own", ">j-2/a.j-2", AwaitsRest},
 	})
 }

@@ -29,8 +29,10 @@ type List struct {
 	Files []File `json:"files"` // by job, and then by path
 	Bytes int64  `json:"bytes"`
 	// Incomplete: the results of a host or of a member could not be listed. Warnings has the cause.
-	Incomplete bool     `json:"incomplete,omitempty"`
-	Warnings   []string `json:"warnings,omitempty"`
+	Incomplete bool `json:"incomplete,omitempty"`
+	// PartlyDeleted is set if the results of a rank or member no longer exist.
+	PartlyDeleted bool     `json:"-"`
+	Warnings      []string `json:"warnings,omitempty"`
 
 	// Deleted has the paths that a job with --mirror has deleted, as far as the list is from its hosts.
 	Deleted []string `json:"-"`
@@ -307,6 +309,7 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 			}
 			l.warn(text, shared)
 			l.Incomplete = true
+			l.PartlyDeleted = l.PartlyDeleted || failure.CodeOf(err) == failure.ExitNotFound
 			continue
 		}
 		l.Files, l.Warnings = append(l.Files, lists[i].Files...), append(l.Warnings, lists[i].Warnings...)
