@@ -3,6 +3,7 @@ package fetch
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,7 +27,7 @@ const (
 // sendReceipts reports a fetch that ended with fetchErr. It gives up silently at the first failure,
 // because a host without a receipt only keeps the directory for longer.
 func (t *transfer) sendReceipts(ctx context.Context, fetchErr error) {
-	if t.fromRecord || !t.hasAllListedFiles(fetchErr) {
+	if t.fromRecord || !t.hasAllListedFiles(fetchErr) || t.leavesProjectBehind() {
 		return
 	}
 	requests, ctx := errgroup.WithContext(ctx)
@@ -90,4 +91,17 @@ func receiptFor(fetched []files.File) wire.FetchedRequest {
 		receipt.Hosts[host] = digest.String()
 	}
 	return receipt
+}
+
+// leavesProjectBehind reports whether the project of a job with --mirror still needs the job's
+// directory, because the files went elsewhere or the requested paths exclude a deletion.
+func (t *transfer) leavesProjectBehind() bool {
+	if !t.origin.Mirror || t.isArray() {
+		return false
+	}
+	if t.origin.Dir == "" {
+		return true
+	}
+	excluded := func(name string) bool { return !files.Covers(t.scope, name) }
+	return len(t.Paths) > 0 && slices.ContainsFunc(t.deleted, excluded)
 }
