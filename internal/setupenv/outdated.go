@@ -3,10 +3,12 @@ package setupenv
 import (
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -19,6 +21,7 @@ type conflict struct {
 	sourceIsNewer bool // an input of the build was modified after the job's version
 	buildIsNewer  bool // the build finished after the job's version
 	isRetry       bool // the job's version may come from an earlier attempt of this job
+	isCode        bool // see isCode
 	// built identifies the build's version, and builtBefore those of the other builds on this host
 	// that precede the job's version. See contentsOf.
 	built       string
@@ -32,10 +35,20 @@ func (c conflict) buildWins() bool {
 		return false // for example, downloaded weights that a job has fine-tuned
 	}
 	if c.sourceIsNewer {
-		return true
+		// Without an earlier build to compare, only code is assumed to depend on the sources. Replacing
+		// data could discard a job's work.
+		return productChanged || c.isCode
 	}
 	// A newer build alone proves nothing, because each host builds the same sources again.
 	return c.buildIsNewer && productChanged && !c.isRetry
+}
+
+// codeExtensions are those of compiled code and generated sources.
+var codeExtensions = strings.Fields(".a .c .cc .cpp .cu .cubin .cuh .fatbin .h .hpp .o .ptx .py .pyi .so")
+
+// isCode reports whether a build product is a program or a part of one.
+func isCode(name string, mode fs.FileMode) bool {
+	return mode&0o100 != 0 || slices.Contains(codeExtensions, path.Ext(name))
 }
 
 // removeOutdated removes the files of earlier jobs that the products of a build supersede.
@@ -50,7 +63,7 @@ func (j *job) removeOutdated(b *built) error {
 		if !ok || p.Mode.IsDir() {
 			continue
 		}
-		c := conflict{sourceIsNewer: edited.After(written), buildIsNewer: finished.After(written), isRetry: attempt > 1}
+		c := conflict{sourceIsNewer: edited.After(written), buildIsNewer: finished.After(written), isRetry: attempt > 1, isCode: isCode(name, p.Mode)}
 		if !c.sourceIsNewer && !c.buildIsNewer {
 			continue
 		}

@@ -53,3 +53,16 @@ func TestABuildReplacesOnlyOutdatedFilesOfEarlierJobs(t *testing.T) {
 		})
 	}
 }
+
+func TestANewHostKeepsWeightsThatAJobFineTuned(t *testing.T) {
+	h := newHost(t)
+	store, err := Open(h.store)
+	must(t, err)
+	defer store.Close()
+	cmd := h.command(Plan{Text: "cat list >weights.pt", Project: "p"}, submitted{"list": "base", "weights.pt": "tuned"}, "cat weights.pt")
+	must(t, store.SetSubmitted(filepath.Base(cmd.Dir), [][]byte{[]byte("list")}))
+	tuned, edited := time.Now().Add(-time.Hour), time.Now().Add(-time.Minute)
+	must(t, os.Chtimes(filepath.Join(cmd.Dir, "weights.pt"), tuned, tuned))
+	must(t, os.Chtimes(filepath.Join(cmd.Dir, "list"), edited, edited))
+	h.want(cmd, "tuned", "earlier run's version")
+}
