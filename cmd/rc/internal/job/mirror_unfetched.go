@@ -50,5 +50,5 @@ func (r *Tracker) mayHaveResults(ctx context.Context, j *wire.Job) bool {
 	if err != nil {
 		return true
 	}
-	return !onHosts.Unchanged && onHosts.State != wire.ResultsDeleted
+	return !onHosts.Unchanged
 }
