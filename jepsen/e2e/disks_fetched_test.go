@@ -39,7 +39,7 @@ func TestAHostEvictsOnlyWhatWasFetchedCompletely(t *testing.T) {
 	u.must("rc cp step " + changed + ":out/later")
 	run(withResults, "echo 3 >out/a; ln -s a out/link")
 	u.must("rc fetch " + run(withResults, "echo 4 >out/a; echo 4 >rest") + " .")
-	run(onBox+" --each n=1,2", "echo {n} >out/a")
+	sweep := run(onBox+" --each n=1,2", "echo {n} >out/a")
 	run("--hosts 2", "mktemp out/rank-XXXXXX")
 	c.Agent.End(syscall.SIGTERM)
 	c.Agent.Start(t)
@@ -61,6 +61,8 @@ func TestAHostEvictsOnlyWhatWasFetchedCompletely(t *testing.T) {
 		return err
 	})
 	u.must("rc cp " + partial + ":rest ..; rc cp " + changed + ":out/later ..")
+	u.says(0, "rc fetch "+sweep, "fetched earlier")
+	u.says(3, "rm -r "+sweep+"; rc fetch "+sweep, "deleted")
 }
 
 func TestOnlyJobsThatChangedFilesAreListedAsUnfetched(t *testing.T) {

@@ -132,6 +132,9 @@ func (f *Fetcher) Close() { f.owner.Close() }
 // ID returns the complete ID of the job or array.
 func (f *Fetcher) ID() string { return f.id }
 
+// submitID identifies the job or array among those of all clusters.
+func (f *Fetcher) submitID() string { return fmt.Sprint(f.id, ".", f.job.SubmittedAt.UnixMilli()) }
+
 func (f *Fetcher) isArray() bool { return describe.IsArrayID(f.id) }
 
 // mirrors reports whether the rules of --mirror apply.
@@ -155,15 +158,13 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 	defer func() { _ = root.Close() }()
 	t.report.Directory = root.Name()
 	t.to = newDestination(ctx, root, f.ledger)
-	t.to.submit, t.to.submitted = fmt.Sprint(f.id, ".", f.job.SubmittedAt.UnixMilli()), f.origin.Submitted
+	t.to.submit, t.to.submitted = f.submitID(), f.origin.Submitted
 	t.to.sent = sync.OnceValue(func() *resultfs.Results { return f.sentFiles(ctx) })
 	if err := t.bring(ctx); err != nil {
 		return t.report, err
 	}
 	if err = t.err(); err == nil && t.members != nil && t.report.Postponed == 0 {
-		for _, m := range t.members.Members {
-			f.complete[m.JobID] = m.FinishedAt != nil
-		}
+		t.recordMembers()
 	}
 	t.sendReceipts(ctx, err)
 	return t.report, err
@@ -275,6 +276,9 @@ func (t *transfer) listCluster(ctx context.Context) error {
 	} else if len(list.Files) > 0 { // they may all be directories
 		t.report.none = t.id + " has written no files"
 	}
+	if t.isArray() && len(list.Files) == 0 && len(t.fetchedMembers()) > 0 && len(list.Warnings) > 0 {
+		t.report.none = "fetched no files from array " + t.id
+	}
 	t.incomplete, t.deleted = list.Incomplete, list.Deleted
 	t.rankGone = list.PartlyDeleted && !t.isArray()
 	t.listsAll = t.listsAll && len(list.Warnings) == 0
@@ -336,5 +340,6 @@ func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err
 		return nil, err
 	}
 	t.ended, q.Except = t.members.Array.Ended(), t.complete
+	q.Fetched = t.fetchedMembers()
 	return files.OfArray(ctx, t.owner, t.id, q)
 }

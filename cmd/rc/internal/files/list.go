@@ -124,6 +124,8 @@ type Query struct {
 	Only        []string
 	Directories bool            // they are listed, too
 	Except      map[string]bool // the members of an array that are left out
+	// Fetched contains the members that the caller already has. They are skipped if their results were deleted.
+	Fetched map[string]bool
 	// AwaitsQueued: members that have not started cause no warning until their array has ended.
 	AwaitsQueued bool
 	Deleted      bool // List.Deleted is needed, also for stored results
@@ -264,12 +266,25 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, 
 		if err != nil {
 			return nil, err
 		}
-		return ofJob(ctx, c, view, q)
+		return ofMember(ctx, c, view, q)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return l.finish(q)
+}
+
+// ofMember is ofJob for a member of an array.
+func ofMember(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
+	l, err := ofJob(ctx, c, view, q)
+	deleted := (err == nil && l.PartlyDeleted) || (err != nil && failure.CodeOf(err) == failure.ExitNotFound)
+	if !deleted || !q.Fetched[view.Job.ID] {
+		return l, err
+	}
+	const text = "the results were fetched earlier, and are no longer in the cluster"
+	l = &List{}
+	l.warn("job "+view.Job.ID+": "+text, sharedWarning{view.Job.ID, text})
+	return l, nil
 }
 
 // parallel is how many jobs are listed at once: a small part of the 32 copies that a host allows for all users.

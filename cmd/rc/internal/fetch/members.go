@@ -1,0 +1,35 @@
+package fetch
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// A host may evict a fetched member while the rest of its array still runs. The ledger remembers
+// those members, so that later fetches of the array do not fail.
+
+func (t *transfer) memberDir(id string) string { return filepath.Join(t.Here, t.id, id) }
+
+// recordMembers notes the finished members after a fetch that left nothing behind.
+func (t *transfer) recordMembers() {
+	for _, m := range t.members.Members {
+		finished := m.FinishedAt != nil
+		t.complete[m.JobID] = finished
+		if finished && len(t.Paths) == 0 && !t.Saved {
+			t.ledger.put(t.memberDir(m.JobID), record{Submit: t.submitID()})
+		}
+	}
+	t.ledger.save()
+}
+
+// fetchedMembers returns the members that were fetched completely, and whose directories still exist.
+func (t *transfer) fetchedMembers() map[string]bool {
+	fetched := map[string]bool{}
+	for _, m := range t.members.Members {
+		dir := t.memberDir(m.JobID)
+		if _, err := os.Lstat(dir); err == nil && t.ledger.get(dir).Submit == t.submitID() {
+			fetched[m.JobID] = true
+		}
+	}
+	return fetched
+}
