@@ -6,6 +6,7 @@ import "rcd/wire"
 // an earlier build, which may run or adopt the job, rejects fields that it does not know.
 func orderForShim(start wire.StartJob) wire.StartJob {
 	start.Bundle, start.Mirror = nil, nil
+	start.Volumes, start.VolumeSubdir = nil, ""
 	start.Owner = ""
 	start.Identity = ""
 	start.LostAttempt = 0

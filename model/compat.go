@@ -28,6 +28,7 @@ func (s *JobSpec) HostProtocol() int {
 		{ProtocolSecrets, len(s.Secrets) > 0},
 		{ProtocolServices, s.Serves != nil},
 		{ProtocolSetup, s.Setup != "" || s.Rebuild},
+		{ProtocolVolumes, len(s.Volumes) > 0},
 	}
 	highest := 0
 	for _, o := range options {
@@ -41,8 +42,8 @@ func (s *JobSpec) HostProtocol() int {
 // protocolTerm is the beginning of the term that SelectHosts appends.
 const protocolTerm = "," + ProtocolLabel + ">="
 
-// SelectHosts restricts the selector of a job, if it has one, to hosts that support all its options and
-// meet its requirements. A job with NoGPU that names no slot gets a selector for slots, and one that names
+// SelectHosts restricts the selector of a job, if it has one, to hosts that support all its options, have its
+// volumes and meet its requirements. A job with NoGPU that names no slot gets a selector for slots, and one that names
 // a slot gets NoGPU.
 func (s *JobSpec) SelectHosts() {
 	s.NoGPU = s.NoGPU || s.Kind != KindCopy && IsSlot(s.Pinned)
@@ -52,11 +53,11 @@ func (s *JobSpec) SelectHosts() {
 		return
 	}
 	s.Selector = WithoutProtocol(s.Selector)
-	if s.HasRequirements() {
+	if hosts := s.Volumes.selectorTerm(); s.HasRequirements() || hosts != "" {
 		if s.Selector != "" {
 			s.Selector += ","
 		}
-		s.Selector += s.requirementTerms()
+		s.Selector += s.requirementTerms() + hosts
 	}
 	if version > 0 {
 		s.Selector += fmt.Sprint(protocolTerm, version)

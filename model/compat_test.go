@@ -13,13 +13,14 @@ import (
 var fieldProtocols = map[int][]string{
 	0: {"Kind", "Pinned", "Selector", "Command", "Cwd", "Env", "Submitter", "ClientKey", "Priority", "MaxRuntimeS",
 		"IdleTimeoutS", "Stdio", "Note", "NoWait", "Hold", "SessionS", "StartWithinMS", "SessionQueue", "ClientCwd",
-		"ClientVenv", "Count", "Hosts", "Retries", "Of", "Files", "Mounts", "Notify", "After", "Name", "NoGPU", "CPUs", "NoResults", "ResumeSaved", "Merge", "Mirror", "Screen"},
-	3: {"Image"},
-	4: {"Bundle"},
-	5: {"Entrypoint", "NoEntrypoint", "Pull", "MemoryBytes", "Requeue", "Preemptible", "KeepS"},
-	6: {"Results", "From", "Resume", "Secrets", "Serves"},
-	7: {"FromPaths"},
-	8: {"Setup", "Rebuild"},
+		"ClientVenv", "Count", "Hosts", "Retries", "Of", "Files", "Mounts", "Notify", "After", "Name", "NoGPU", "CPUs", "NoResults", "ResumeSaved", "Merge", "Mirror", "Screen", "VolumeSubdir"},
+	3:  {"Image"},
+	4:  {"Bundle"},
+	5:  {"Entrypoint", "NoEntrypoint", "Pull", "MemoryBytes", "Requeue", "Preemptible", "KeepS"},
+	6:  {"Results", "From", "Resume", "Secrets", "Serves"},
+	7:  {"FromPaths"},
+	8:  {"Setup", "Rebuild"},
+	10: {"Volumes"},
 }
 
 func TestAJobNeedsTheHighestProtocolOfItsFields(t *testing.T) {

@@ -131,6 +131,12 @@ type JobSpec struct {
 	// Screen requests a terminal for a job whose Stdio stays StdioLogs: its output is stored, and it does not
 	// depend on a client. A host may ignore it, as it may Merge.
 	Screen Screen `cbor:"984,keyasint,omitempty"`
+	// Volumes are host directories that are mounted into the job's project. The job never starts
+	// without them.
+	Volumes Volumes `cbor:"1010,keyasint,omitempty"`
+	// VolumeSubdir, if set, is mounted in place of the root of each output volume. The state machine
+	// sets it for array members, and for jobs that resume one. See MemberSubdir.
+	VolumeSubdir string `cbor:"1011,keyasint,omitempty"`
 }
 
 // MaxNotify is the maximum number of names in JobSpec.Notify.

@@ -57,6 +57,8 @@ const (
 	optRebuild
 	optMirror
 	optScreen
+	optVolumes
+	optVolumeSubdir
 )
 
 func (o option) when(set bool) option {
@@ -120,6 +122,8 @@ func (s *JobSpec) options() option {
 		optSetup.when(s.Setup != "") |
 		optRebuild.when(s.Rebuild) |
 		optMirror.when(s.Mirror != nil) |
+		optVolumes.when(len(s.Volumes) > 0) |
+		optVolumeSubdir.when(s.VolumeSubdir != "") |
 		optBundle.when(s.Bundle != nil)
 }
 
@@ -148,7 +152,7 @@ const (
 	optsOfSession   = optSession | optSessionQueue | optStartWithin
 	optsOfEnd       = optRequeue | optPreemptible | optKeep
 	optsOfResults   = optResults | optNoResults
-	optsOfBundle    = optBundle | optMirror
+	optsOfBundle    = optBundle | optMirror | optVolumes | optVolumeSubdir
 	optsOfSetup     = optSetup | optRebuild
 	optsOfSources   = optFrom | optFromPaths | optResume | optResumeSaved
 )

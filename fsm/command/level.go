@@ -78,6 +78,11 @@ const LevelRemoved = 7
 // LevelProblems is the feature level from which the problems of rc status have webhooks.
 const LevelProblems = 7
 
+// LevelVolumes is the first feature level at which a job can have volumes.
+const LevelVolumes = 8
+
+func usesVolumes(s *model.JobSpec) bool { return len(s.Volumes) > 0 || s.VolumeSubdir != "" }
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -104,6 +109,7 @@ var additions = levelTable{
 	kindAt[PersonSet](LevelSignIn),
 	kindAt[TokenUse](LevelSignIn),
 
+	fieldAt(LevelVolumes, func(b *ServiceSet) bool { return usesVolumes(&b.Spec) }),
 	fieldAt(LevelFinalRevocation, func(b *SignIn) bool { return b.Refresh }),
 	fieldAt(LevelSignIn, func(b *TokenCreate) bool { return b.ValidMS != 0 }),
 	fieldAt(LevelSignIn, func(b *GroupSet) bool { return len(b.Add)+len(b.Remove) > 0 || b.SetClaim || b.Issuer+b.Claim != "" }),
@@ -137,6 +143,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(LevelVolumes, usesVolumes),
 	optionAt(LevelScreen, func(s *model.JobSpec) bool { return s.Screen != "" }),
 	optionAt(LevelMirror, func(s *model.JobSpec) bool { return s.Mirror != nil }),
 	optionAt(LevelSetup, func(s *model.JobSpec) bool { return s.Setup != "" || s.Rebuild }),
