@@ -49,6 +49,7 @@ func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
 			row.Resume, row.KeepsAll = b.Resumes[i], t.meta.Feature >= command.LevelServed
 			t.readSources(&model.JobSpec{Resume: row.Resume})
 		}
+		row.VolumeSubdir = t.volumeSubdir(&row)
 		if array.AtOnce > 0 && i == array.AtOnce {
 			row.Gates |= model.GateAtOnce
 		}
@@ -86,6 +87,9 @@ func (t *txn) checkTemplate(template *model.Template, only []uint32, identity st
 	}
 	if len(only) > 0 {
 		size = len(only)
+	}
+	if a := checkArrayVolumes(&template.Spec); a.Code != command.OK {
+		return 0, a
 	}
 	return size, t.checkSpec(&template.Spec, identity)
 }

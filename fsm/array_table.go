@@ -241,6 +241,7 @@ func withOwn(s model.JobSpec, member *model.JobSpec) model.JobSpec {
 	s.MaxRuntimeS, s.IdleTimeoutS, s.StartWithinMS = member.MaxRuntimeS, member.IdleTimeoutS, member.StartWithinMS
 	s.Count, s.Hold, s.NoResults = member.Count, member.Hold, member.NoResults
 	s.Resume = member.Resume
+	s.VolumeSubdir = member.VolumeSubdir
 	return s
 }
 

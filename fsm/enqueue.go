@@ -80,6 +80,7 @@ func (t *txn) jobEnqueue(b *command.JobEnqueue, identity string) outcome {
 		if len(rows) > 1 {
 			row.Array = first
 		}
+		row.VolumeSubdir = t.volumeSubdir(&row)
 		a.jobs = append(a.jobs, row.Number)
 		t.emit(command.Event{Kind: command.EventJobQueued, Job: row.Number})
 		switch { // these are never queued
@@ -140,7 +141,7 @@ func (t *txn) checkSpec(s *model.JobSpec, identity string) outcome {
 		return t.checkInside(s, identity)
 	}
 	if a := t.checkDevices(s); a.Code != command.OK {
-		return a
+		return t.blameVolumes(s, a)
 	}
 	return t.checkAccess(s, identity)
 }
@@ -192,6 +193,9 @@ func (t *txn) checkPinned(s *model.JobSpec) outcome {
 	if a := t.checkHostSize(ids[0], s); a.Code != command.OK {
 		return a
 	}
+	if a := checkVolumeHost(t.mustDevice(ids[0]).Host, s); a.Code != command.OK {
+		return a
+	}
 	return t.checkProtocol(ids, s)
 }
 
@@ -201,6 +205,8 @@ func (t *txn) checkProtocol(devices []string, s *model.JobSpec) outcome {
 	switch {
 	case d == nil || s.HostProtocol() == 0 || scheduler.Supports(d, s):
 		return outcome{}
+	case len(s.Volumes) > 0:
+		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which cannot mount volumes; upgrade it", d.Host)
 	case s.Setup != "":
 		return reject(command.NoMatchingDevice, "host %s has an older version of rcd, which cannot run a set-up; upgrade it, or use another host", d.Host)
 	case len(s.Secrets) > 0:

@@ -56,6 +56,9 @@ func (t *txn) checkInside(s *model.JobSpec, identity string) outcome {
 	if a := t.checkRequirementsInside(s, h); a.Code != command.OK {
 		return a
 	}
+	if a := checkVolumeHost(h.Host, s); a.Code != command.OK {
+		return a
+	}
 	if a := t.checkProtocol(h.Devices, s); a.Code != command.OK {
 		return a
 	}

@@ -133,6 +133,7 @@ func (t *txn) holdAfter(j *model.Job, endByMS int64) model.Job {
 		MaxRuntimeS: min(j.KeepS, t.settings.MaxKeep()/secondMS), NoGPU: j.NoGPU, MemoryBytes: j.MemoryBytes, CPUs: j.CPUs,
 		Env: j.Env, Secrets: j.Secrets, Cwd: j.Cwd, ClientCwd: j.ClientCwd, ClientVenv: j.ClientVenv, Files: j.Directory != "",
 		Image: j.Image, Mounts: j.Mounts, NoEntrypoint: j.Image != "", Mirror: j.Mirror,
+		Volumes: j.Volumes, VolumeSubdir: j.VolumeSubdir,
 	}, j.Identity)
 	hold.HeldAfter, hold.EndByMS, hold.Directory, hold.UsedImage = j.Number, endByMS, j.Directory, j.UsedImage
 	if j.End == model.EndStartFailed && !j.ProgramMissing || j.HasDirectory() && !hold.Files {

@@ -13,7 +13,7 @@ import (
 // WaitCode identifies the reason why a job waits.
 type WaitCode string
 
-// A job has at most one of the first three codes, and then no other except WaitBound.
+// A job has at most one of the first three codes, and then no other except WaitBound or WaitVolume.
 const (
 	// WaitNoDevice: no registered device matches, ignoring volatile labels, or the pinned device no
 	// longer exists.
@@ -67,6 +67,8 @@ const (
 	WaitClaimed WaitCode = "claimed"
 	// WaitPreemptible: the job is preemptible, so it starts only on devices that no ordinary job can use.
 	WaitPreemptible WaitCode = "preemptible"
+	// WaitVolume means that suitable devices are idle on hosts without the job's volumes.
+	WaitVolume WaitCode = "volume"
 )
 
 // afterRanks is when a job on several hosts starts again.
@@ -163,7 +165,7 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 	if s.job.BoundTo() != "" {
 		return append([]WaitReason{v.boundReason(s.job)}, v.deviceReasons(s, nowMS)...)
 	}
-	return v.deviceReasons(s, nowMS)
+	return append(v.deviceReasons(s, nowMS), v.volumeReasons(s, nowMS)...)
 }
 
 // deviceReasons returns why a job that competes for devices gets none now.
@@ -233,6 +235,9 @@ func outdated(j *model.Job, hosts []string) WaitReason {
 	}
 	if j.Setup != "" {
 		lacks = "run a set-up"
+	}
+	if len(j.Volumes) > 0 {
+		lacks = "mount volumes"
 	}
 	r := WaitReason{Code: WaitHostOutdated, Message: "host " + hosts[0] + " has an older version of rcd, which does not " + lacks + "; upgrade it"}
 	if len(hosts) > 1 {
