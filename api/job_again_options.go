@@ -22,6 +22,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		Priority: int(j.Priority), Retries: int(j.Retries), IdleTimeoutSeconds: j.IdleTimeoutS,
 		Requeue: j.Requeue, Preemptible: j.Preemptible, KeepSeconds: j.KeepS,
 		Results: j.Results, NoResults: j.NoResults && len(j.Results) == 0, From: j.NamedSources(), Setup: j.Setup,
+		Volumes: j.Volumes, VolumeSubdir: j.VolumeSubdir,
 	}
 	_, in.AfterAny = model.DependencyIDs(j.From)
 	if j.RuntimeRequested { // otherwise it is the ceiling of the devices that the job had
@@ -77,6 +78,8 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	override(&in.Notify, by.Notify)
 	override(&in.Stdio, by.Stdio)
 	override(&in.Setup, by.Setup)
+	override(&in.Volumes, by.Volumes)
+	override(&in.VolumeSubdir, by.VolumeSubdir)
 	in.Rebuild = by.Rebuild
 	if len(by.Command) > 0 {
 		in.Command = by.Command

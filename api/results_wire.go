@@ -18,6 +18,7 @@ func addResults(out *wire.Job, who Identity, j *model.Job) {
 	}
 	if j.OwnedBy(who.Scope, "") {
 		out.Mirror = j.Mirror
+		out.Volumes, out.VolumeSubdir = j.Volumes, j.VolumeSubdir
 	}
 	if len(j.FromPaths) > 0 && j.OwnedBy(who.Scope, "") {
 		out.FromPaths = j.NamedSources()

@@ -35,7 +35,10 @@ type AgainOptions struct {
 	// Bundle or Files replace the files. Without them, ErrBundleMissing means that the earlier ones are gone.
 	Bundle *wire.Bundle
 	Mirror *model.Mirror // of Bundle
-	Files  bool
+	// Volumes replaces all volumes of the earlier job.
+	Volumes      *model.Volumes
+	VolumeSubdir *string
+	Files        bool
 	// Results and NoResults replace each other.
 	Results, From *[]string
 	NoResults     *bool
@@ -100,7 +103,8 @@ func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 // check is SubmitOptions.check.
 func (o AgainOptions) check() error {
 	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), valueOf(o.Results), valueOf(o.From), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
-	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Secrets: o.Secrets, Entrypoint: o.Entrypoint, Setup: valueOf(o.Setup), Screen: o.Screen, Command: texts}.check()
+	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Secrets: o.Secrets, Entrypoint: o.Entrypoint, Setup: valueOf(o.Setup), Screen: o.Screen, Command: texts,
+		Volumes: valueOf(o.Volumes), VolumeSubdir: valueOf(o.VolumeSubdir)}.check()
 }
 
 func valueOf[T any](p *T) (value T) {
@@ -112,6 +116,9 @@ func valueOf[T any](p *T) (value T) {
 
 // request is the body. submitter is that of the client.
 func (o AgainOptions) request(submitter string) wire.AgainRequest {
+	if o.Volumes != nil && *o.Volumes == nil { // null would keep the earlier volumes
+		o.Volumes = &model.Volumes{}
+	}
 	inSeconds := func(d *time.Duration) *int64 {
 		if d == nil {
 			return nil
@@ -133,5 +140,6 @@ func (o AgainOptions) request(submitter string) wire.AgainRequest {
 		Hold: o.Hold, Job: o.Job, After: o.After, AfterAny: o.AfterAny, NoWait: o.NoWait, SessionSeconds: seconds(o.Session),
 		Results: list(o.Results), NoResults: o.NoResults, From: list(o.From), Secrets: o.Secrets, Resume: o.Resume, ResumeSaved: o.ResumeSaved,
 		Setup: o.Setup, Rebuild: o.Rebuild, Mirror: o.Mirror,
+		Volumes: o.Volumes, VolumeSubdir: o.VolumeSubdir,
 	}
 }

@@ -78,6 +78,9 @@ type SubmitOptions struct {
 	Bundle *wire.Bundle
 	// Mirror is as in wire.SubmitRequest. Controllers below feature level 7 reject it.
 	Mirror *model.Mirror
+	// Volumes and VolumeSubdir are as in wire.SubmitRequest. They require feature level 8.
+	Volumes      model.Volumes
+	VolumeSubdir string
 	// Setup are the commands that build the environment of the job from the files of Bundle, and Rebuild forces
 	// that build; see wire.SubmitRequest.
 	Setup   string
@@ -197,6 +200,10 @@ func (c *Client) Hold(ctx context.Context, o HoldOptions) (*wire.Job, error) {
 // the name of another file.
 func (o SubmitOptions) check() error {
 	all := append([]string{o.DeviceID, o.Selector, o.Cwd, o.ClientCwd, o.ClientVenv, o.Submitter, o.Reason, o.Image, valueOf(o.Entrypoint), o.Name, o.Resume, o.Setup, string(o.Screen)}, slices.Concat(o.Command, o.Mounts, o.Notify, o.Results, o.From, o.Secrets)...)
+	all = append(all, o.VolumeSubdir)
+	for _, v := range o.Volumes {
+		all = append(all, v.String())
+	}
 	for key, value := range o.Env {
 		if slices.Contains(o.Secrets, key) && !utf8.ValidString(value) {
 			return &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
@@ -226,6 +233,7 @@ func (o SubmitOptions) request() wire.SubmitRequest {
 		Count: o.Count, Hosts: o.Hosts, Retries: o.Retries, Image: o.Image, Mounts: o.Mounts, Notify: o.Notify, Bundle: o.Bundle,
 		Entrypoint: o.Entrypoint, Pull: o.Pull, Requeue: o.Requeue, Preemptible: o.Preemptible, KeepSeconds: seconds(o.Keep),
 		Setup: o.Setup, Rebuild: o.Rebuild, Mirror: o.Mirror,
+		Volumes: o.Volumes, VolumeSubdir: o.VolumeSubdir,
 	}
 }
 

@@ -35,6 +35,9 @@ type AgainRequest struct {
 	Stdio *string `json:"stdio,omitempty"`
 	// Mirror belongs to Bundle, and is replaced with the files.
 	Mirror *model.Mirror `json:"mirror,omitempty"`
+	// Volumes replaces all volumes of the earlier job.
+	Volumes      *model.Volumes `json:"volumes,omitempty"`
+	VolumeSubdir *string        `json:"volume_subdir,omitempty"`
 	// Bundle or Files replace the files. One is needed if the earlier job had Files, or if its bundle is gone.
 	Bundle *Bundle `json:"bundle,omitempty"`
 	Files  bool    `json:"files,omitempty"`

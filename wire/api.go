@@ -79,6 +79,9 @@ type Job struct {
 	Rebuild bool   `json:"rebuild,omitempty"` // see SubmitRequest
 	// Mirror is as in SubmitRequest. Only the owner gets it.
 	Mirror *model.Mirror `json:"mirror,omitempty"`
+	// Volumes and VolumeSubdir are as in SubmitRequest. Only the owner sees them.
+	Volumes      model.Volumes `json:"volumes,omitempty"`
+	VolumeSubdir string        `json:"volume_subdir,omitempty"`
 	// Interactive: HeaderScreen was granted. The job has a terminal, unless its host is older.
 	Interactive bool `json:"interactive,omitempty"`
 	// SetupFailed: the build of its environment has failed, so the program has never started. ExitCode is that of
@@ -714,6 +717,7 @@ const (
 	WaitGroup          = "host_of_group"
 	WaitDeviceFull     = "device_full"
 	WaitDisplay        = "display_card"
+	WaitVolume         = "volume" // Devices are idle, but their hosts lack the job's volumes
 	WaitHostOutdated   = "host_outdated"
 	WaitRetrying       = "retrying"
 	WaitAfter          = "after"

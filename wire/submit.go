@@ -70,6 +70,12 @@ type SubmitRequest struct {
 	Bundle *Bundle `json:"bundle,omitempty"`
 	// Mirror gives the job the path and the time zone that Bundle has on the submitter's machine, if its host can.
 	Mirror *model.Mirror `json:"mirror,omitempty"`
+	// Volumes are host directories that are mounted into the job's project. They require Bundle or
+	// Files. The job runs only on hosts that have all of them.
+	Volumes model.Volumes `json:"volumes,omitempty"`
+	// VolumeSubdir selects an array member's subdirectory of the output volumes, such as a-12/j-13.
+	// The members of a new array get their own instead.
+	VolumeSubdir string `json:"volume_subdir,omitempty"`
 	// Setup are commands for sh -e that build the environment in which the job runs, in a copy of the files of Bundle.
 	// A host reuses the environment until the text, or a file that the build has read, changes. The text has at most
 	// 16 KiB, and all users can read it. CRLF becomes LF, and white space around it is removed.
@@ -216,6 +222,8 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 		Setup:        model.CleanSetup(in.Setup),
 		Rebuild:      in.Rebuild,
 		Mirror:       in.Mirror,
+		Volumes:      in.Volumes,
+		VolumeSubdir: in.VolumeSubdir,
 	}, nil
 }
 
