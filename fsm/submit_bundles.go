@@ -61,7 +61,7 @@ func bundleName(j *model.Job) string { return j.OwnerKey() + "/" + j.Bundle.ID }
 // checkBundleHosts rejects a job with a bundle and a valid selector if it would wait for an upgrade of hosts.
 // Its client can copy the files instead, unless another option needs the upgrade anyway.
 func (t *txn) checkBundleHosts(s *model.JobSpec) outcome {
-	needsUpgrade := s.UsesResults() || len(s.Secrets) > 0 || s.Serves != nil || s.Setup != ""
+	needsUpgrade := s.UsesResults() || len(s.Secrets) > 0 || s.Serves != nil || s.Setup != "" || len(s.Volumes) > 0
 	if s.Bundle == nil || needsUpgrade || t.sched.EnoughHostsSupport(s) {
 		return outcome{}
 	}
