@@ -121,7 +121,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		{"array", arrayText(job)},
 		{"command", command},
 		{"mirror of", human.Clean(cmp.Or(job.Mirror, &model.Mirror{}).Path)},
-	}, setupRows(job.Setup, job.Rebuild), [][2]string{
+	}, volumeRows(job), setupRows(job.Setup, job.Rebuild), [][2]string{
 		{"secrets", strings.Join(job.Secrets, ", ")},
 		{"image", human.WithNote(job.Image, strings.Join(job.Mounts, ", "))},
 		{"digest", job.ImageDigest},
@@ -153,6 +153,7 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 		}
 	}
 	PrintNotes(w, Notes(job))
+	printVolumeAdvice(w, &d.JobView)
 	if err == nil && len(d.Ranks) > 0 {
 		_, _ = fmt.Fprintln(w, "\nHOSTS")
 		err = rankListing(now).Table(w, d.Ranks, wide)

@@ -66,10 +66,10 @@ func (c *comparison) compareSettings(devices []wire.DeviceView) {
 }
 
 // notOptions are the fields of a submit that are compared in another way, or that only identify it.
-var notOptions = []string{"bundle", "device_id", "env", "files", "idempotency_key", "secrets", "submitter"}
+var notOptions = []string{"bundle", "device_id", "env", "files", "idempotency_key", "secrets", "submitter", "volume_subdir"}
 
 // flagNames has the fields whose flags have other names.
-var flagNames = map[string]string{"selector": "select", "memory": "mem", "mounts": "mount", "hold": "in", "resume_saved": "saved"}
+var flagNames = map[string]string{"selector": "select", "memory": "mem", "mounts": "mount", "volumes": "volume", "hold": "in", "resume_saved": "saved"}
 
 // optionVariables are the variables in which rc passes an option.
 var optionVariables = map[string]string{model.GraceSignalEnv: "grace-signal", model.DetachTimeoutEnv: "detach-timeout"}
