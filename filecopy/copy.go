@@ -20,6 +20,8 @@ type Options struct {
 	// Sync makes Push copy the contents of a directory without the files that git ignores. The
 	// other side keeps them, so that the next such copy sends only what has changed.
 	Sync bool
+	// MountPoints are the relative paths of volumes, which Sync skips.
+	MountPoints []string
 	// ConfineLinks makes Pull fail with ErrOutsideLink at a link that can lead out of the source.
 	ConfineLinks bool
 	// FollowLinks copies what the links in a directory point to, instead of the links.
@@ -134,6 +136,7 @@ func Push(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Optio
 	}
 	if o.Sync {
 		r.Name, source.sync = nil, true
+		source.mountPoints = o.MountPoints
 	}
 	l := newLink(conn)
 	ctx, stop := l.guard(ctx, o.Silence)

@@ -39,6 +39,8 @@ type source struct {
 	ignored int  // see Result.Ignored
 	follow  bool // Options.FollowLinks; Sync ignores it
 
+	mountPoints []string // Options.MountPoints
+
 	origins []*origin       // those that the user has named
 	named   map[string]bool // their paths
 	parents []fs.FileInfo   // the directories that are being listed

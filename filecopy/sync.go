@@ -16,7 +16,7 @@ func (s *source) walkWorktree(ctx context.Context, working func() error) error {
 	if !o.info.IsDir() {
 		return nil
 	}
-	tree, err := listWorktree(ctx, o.path, working)
+	tree, err := listWorktree(ctx, o.path, s.mountPoints, working)
 	if err != nil {
 		return err
 	}
@@ -44,13 +44,13 @@ func (s *source) walkWorktree(ctx context.Context, working func() error) error {
 }
 
 // listWorktree calls working while it lists, so that a slow disk does not look like a lost connection.
-func listWorktree(ctx context.Context, dir string, working func() error) (tree *worktree.Tree, err error) {
+func listWorktree(ctx context.Context, dir string, mountPoints []string, working func() error) (tree *worktree.Tree, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		tree, err = worktree.List(ctx, dir)
+		tree, err = worktree.ListExcept(ctx, dir, nil, mountPoints)
 	}()
 	for {
 		select {

@@ -28,6 +28,7 @@ type againCmd struct {
 	Saved  bool   `help:"With --resume: start with the version of its last rc save."`
 	setupFlags
 	resultsFlags
+	volumeFlag
 
 	Device string `short:"d" placeholder:"DEV" help:"Use this device instead, or several separated by commas."`
 	Select string `placeholder:"SEL" help:"Select the devices by these labels instead."`
@@ -130,7 +131,7 @@ func (v *againCmd) changes(a *app, env map[string]string) (*job.Again, error) {
 	if err != nil {
 		return nil, &failure.Usage{Text: "--mem: " + err.Error()}
 	}
-	again := &job.Again{ID: v.Job, Secret: job.SecretOfShell, ProjectFile: a.projectSecretFile, Changes: client.AgainOptions{
+	again := &job.Again{ID: v.Job, Volumes: v.Volume, Secret: job.SecretOfShell, ProjectFile: a.projectSecretFile, Changes: client.AgainOptions{
 		Name: ifGiven(a, "name", v.Name), Command: a.command, Cwd: ifGiven(a, "cwd", v.Cwd), Env: env, UnsetEnv: v.Unset, Secrets: v.Secret,
 		Priority: ifGiven(a, "priority", int(v.Priority)), Retries: ifGiven(a, "retries", v.Retries),
 		Requeue: ifGiven(a, "requeue", v.Requeue), Preemptible: ifGiven(a, "preemptible", v.Preemptible), Keep: ifGiven(a, "keep", v.Keep),

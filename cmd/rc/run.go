@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/term"
 	"rcd/model"
 	"rcd/wire"
@@ -237,6 +238,7 @@ func (v *runCmd) Run(a *app) error {
 	a.follow(func() *wire.Job { return r.Job })
 	a.fetches, r.Mirror = v.Fetch, v.Mirror
 	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
+	r.Volumes = v.volumes
 	if v.project != nil {
 		r.Here = v.project.Here
 	}
@@ -460,7 +462,7 @@ type runner struct {
 
 // cluster returns the access to jobs through c, and prints its events.
 func (a *app) cluster(c *client.Client) job.Cluster {
-	return job.Cluster{Client: c, Config: a.conf, Now: a.now, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
+	return job.Cluster{Client: c, Config: a.conf, Now: a.now, ProjectVolumes: project.DefaultVolumes, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
 		if _, assigned := e.(job.Assigned); assigned {
 			if m, copying := a.stderr.(*meter); copying {
 				m.restart() // the wait in the queue is not a part of the copy

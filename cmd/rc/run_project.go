@@ -9,13 +9,21 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/term"
+	"rcd/model"
 )
+
+// volumeFlag is the flag of rc run, rc again and rc service set that mounts volumes.
+type volumeFlag struct {
+	Volume []string `placeholder:"PATH=DIR" sep:"none" help:"Mount a host directory into the project: PATH=[HOST,...:]DIR[:ro|:outputs]; PATH= omits one. Can be repeated."`
+}
 
 // projectFlags choose what rc run takes from .rc.yaml.
 type projectFlags struct {
 	Profile string   `placeholder:"NAME" help:"Use this profile of .rc.yaml; none ignores the file."`
 	Without []string `placeholder:"KEY" help:"Leave out these keys of .rc.yaml, e.g. image,secret."`
+	volumeFlag
 
+	volumes model.Volumes   // set by useProject
 	project *project.Report // set by useProject; nil if no file applies
 	// defaultImage: only the defaults of the file can name a program. A bare rc run must not start what a
 	// repository chooses.
@@ -32,7 +40,7 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 	r := project.Request{
 		Dir: dir, Profile: v.Profile, Without: v.Without, Options: v.options(),
 		Zero: slices.DeleteFunc(project.Keys(), func(key string) bool { return !a.given(key) }),
-		Cwd:  v.Cwd, Env: env, Secrets: v.Secret,
+		Cwd:  v.Cwd, Env: env, Secrets: v.Secret, VolumeFlags: v.Volume,
 		In: v.In != "", Device: v.Device != "", TTY: v.TTY, Each: v.Each != nil, NoResults: v.NoResults,
 		Detach: v.Detach, From: v.From != nil,
 		Service: v.service != nil, YieldAfter: v.service != nil && v.service.Options.YieldAfter > 0,
@@ -43,6 +51,7 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
 	}
 	a.routine.on = (r.Mirror || r.Interactive) && a.speaksToPerson() && a.outcome == nil && !v.Explain && v.service == nil
+	v.volumes = r.Volumes
 	if report == nil {
 		v.Sync, v.Fetch = r.Sync, r.Fetch
 		return env, err

@@ -85,7 +85,7 @@ type repository struct {
 }
 
 // openRepository requests the tracked files in dir, whose path is at. It returns nil if dir is in no work tree.
-func openRepository(ctx context.Context, dir, at string) (*repository, error) {
+func openRepository(ctx context.Context, dir, at string, excludes []string) (*repository, error) {
 	var head string
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -99,7 +99,7 @@ func openRepository(ctx context.Context, dir, at string) (*repository, error) {
 	}
 	r := &repository{commit: commit, tracked: make(map[string]bool, strings.Count(files, "\x00"))}
 	r.untracked = sync.OnceValue(func() map[string]bool {
-		files, _ := runGit(ctx, dir, "ls-files", "-z", "--others", "--exclude-standard") // what is missing is checked by name
+		files, _ := runGit(ctx, dir, append([]string{"ls-files", "-z", "--others", "--exclude-standard"}, excludes...)...) // what is missing is checked by name
 		found := make(map[string]bool, strings.Count(files, "\x00"))
 		for name := range strings.SplitSeq(files, "\x00") {
 			found[join(at, name)] = true

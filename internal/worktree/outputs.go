@@ -71,8 +71,11 @@ func isEmpty(name string) bool {
 	return errors.Is(err, io.EOF)
 }
 
-// Excludes reports whether .rcignore leaves out a path, which need not exist.
+// Excludes reports whether .rcignore or a volume leaves out a path, which need not exist.
 func (t *Tree) Excludes(name string, isDir bool) bool {
+	if t.InVolume(name) {
+		return true
+	}
 	dir := path.Dir(name)
 	for dir != "." && t.rcignores[dir] == nil {
 		dir = path.Dir(dir)

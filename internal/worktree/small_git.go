@@ -272,6 +272,9 @@ func (g *smallGit) addSettings() {
 			exclude, last = append(exclude, Pattern(join(g.tree.prefix, e.Path))+"\n"...), e.Path+"/"
 		}
 	}
+	for _, name := range g.tree.Volumes {
+		exclude = append(exclude, Pattern(join(g.tree.prefix, name))+"\n"...)
+	}
 	g.files["info/exclude"] = exclude
 }
 

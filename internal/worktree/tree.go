@@ -53,6 +53,7 @@ type Tree struct {
 	Ignored int64
 	Left    []string // their paths
 	Private []string // the paths of the credentials and the .git directories that are left out
+	Volumes []string // the mount points, which are neither read nor counted as ignored
 	// Commit is the HEAD of the repository, or "" if git has none for Dir.
 	Commit string
 	// At is the end of the listing.
@@ -100,11 +101,16 @@ func List(ctx context.Context, dir string) (*Tree, error) { return ListWith(ctx,
 // ListWith is List for --mirror, unless outputs is nil. It adds the ignored entries whose paths are in outputs, and
 // the empty directories at the top. .rcignore and the rules for credentials apply to them.
 func ListWith(ctx context.Context, dir string, outputs map[string]bool) (*Tree, error) {
+	return ListExcept(ctx, dir, outputs, nil)
+}
+
+// ListExcept is ListWith for a project with volumes at these clean, relative paths.
+func ListExcept(ctx context.Context, dir string, outputs map[string]bool, volumes []string) (*Tree, error) {
 	full, err := resolve(dir)
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, readError(dir, err).Err)
 	}
-	t := &Tree{Dir: full, removed: map[string]bool{}, withheld: map[secrecy][]string{}, rcignores: map[string]*patterns{}}
+	t := &Tree{Dir: full, Volumes: volumes, removed: map[string]bool{}, withheld: map[secrecy][]string{}, rcignores: map[string]*patterns{}}
 	if err := walk(ctx, t, outputs); err != nil {
 		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, err)
 	}
@@ -171,6 +177,9 @@ func (t *Tree) breaks(link *Entry) bool {
 	if path.IsAbs(link.Target) || filepath.IsAbs(link.Target) || !filepath.IsLocal(path.Join(path.Dir(link.Path), link.Target)) {
 		return true
 	}
+	if t.InVolume(path.Join(path.Dir(link.Path), link.Target)) {
+		return false
+	}
 	target, err := filepath.EvalSymlinks(t.full(link.Path))
 	if err != nil {
 		return false // the job may create it
@@ -211,7 +220,7 @@ func (t *Tree) Modified(ctx context.Context) bool {
 
 func (t *Tree) isRemoved(name string) bool {
 	for ; name != "." && name != "/"; name = path.Dir(name) {
-		if t.removed[name] {
+		if t.removed[name] || t.InVolume(name) {
 			return true
 		}
 	}

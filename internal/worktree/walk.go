@@ -139,7 +139,7 @@ func (w *walker) rootScope() (s scope, at string) {
 
 // openRepository returns what git knows about a directory, or nil.
 func (w *walker) openRepository(at string) *repository {
-	r, err := openRepository(w.ctx, w.full(at), at)
+	r, err := openRepository(w.ctx, w.full(at), at, w.tree.volumeExcludes(w.full(at)))
 	if err != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -299,7 +299,7 @@ func (c *child) decide(fallback verdict) (selected bool, below verdict) {
 
 // visitChild completes a child of dir. A directory is complete after wg.Wait.
 func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup) {
-	if w.isRecord(c) {
+	if w.isRecord(c) || w.tree.InVolume(w.relative(c.Path)) {
 		c.Path = ""
 		return
 	}

@@ -169,7 +169,7 @@ func flagName(flag *kong.Flag) string {
 var topics = []struct{ title, flags string }{
 	{"Service", "ready yield-after share"},
 	{"Devices", "device select gpus count hosts mem cpus in explain"},
-	{"Environment", "sync setup rebuild cwd env env-file secret unset"},
+	{"Environment", "sync volume setup rebuild cwd env env-file secret unset"},
 	{"Project", "profile without"},
 	{"Results", "mirror fetch results no-results from resume saved"},
 	{"Container", "image mount entrypoint pull"},

@@ -28,7 +28,10 @@ type Again struct {
 
 	// Mirror, unless it is nil, sends the project anew, with or without --mirror.
 	Mirror *bool
+	// Volumes are the values of --volume.
+	Volumes []string
 
+	job     *wire.Job             // the earlier job, or a member of the array
 	sources []string              // the values of --from of the new job
 	origin  origin                // of the earlier job
 	secrets []string              // of the new job
@@ -63,6 +66,9 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	a.origin = originOf(earlier)
 	a.inheritMirror(r, earlier)
 	if err := r.checkSameTree(a, earlier); err != nil {
+		return nil, client.SubmitOptions{}, err
+	}
+	if err := r.inheritVolumes(a, earlier); err != nil {
 		return nil, client.SubmitOptions{}, err
 	}
 	if err := r.addSecrets(a, earlier); err != nil {

@@ -319,6 +319,8 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		needs = "of a service"
 	case r.outgoing != nil && r.outgoing.Mirror.Outputs:
 		needs = "with earlier outputs"
+	case len(MountPoints(r.Volumes)) < len(r.Volumes):
+		needs = "with a volume outside the project"
 	case o.Setup != "":
 		needs = "with a set-up"
 	case hasSources(o):
@@ -358,7 +360,7 @@ const maxLinks = 40
 
 // checkCwd returns an error if the job could not start in cwd, a directory of the tree.
 func (r *Tracker) checkCwd(tree *pack.Snapshot, cwd string) error {
-	if cwd == "" || outsideFiles(cwd) {
+	if cwd == "" || outsideFiles(cwd) || tree.Listed().InVolume(cwd) {
 		return nil
 	}
 	manifest, err := bundle.DecodeManifest(tree.Manifest)

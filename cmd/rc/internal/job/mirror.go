@@ -40,7 +40,7 @@ func (e Routine) String() string { return e.Text }
 
 // newOutgoing returns the selection for a job with these sources.
 func (r *Tracker) newOutgoing(sources []string) *mirror.Outgoing {
-	return &mirror.Outgoing{Array: r.Members != nil, Sources: sources, Limit: func() int64 {
+	return &mirror.Outgoing{Array: r.Members != nil, Sources: sources, MountPoints: MountPoints(r.Volumes), Limit: func() int64 {
 		usual, _ := model.Settings{}.BundleLimits()
 		return cmp.Or(r.sizeLimit(), usual)
 	}}
@@ -49,6 +49,7 @@ func (r *Tracker) newOutgoing(sources []string) *mirror.Outgoing {
 // snapshot is pack.Tree for Files. With Mirror, it sets r.outgoing.
 func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *pack.Snapshot, err error) {
 	if !r.Mirror {
+		options.List = r.listProject
 		return pack.Tree(r.ctx, r.Files, options)
 	}
 	sources := o.From
@@ -205,6 +206,7 @@ func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
 		if !place.Mirror || j.Array != "" {
 			clear(record.Outputs)
 		}
+		record.MountPoints = MountPoints(j.Volumes)
 		tree, err = record.List(ctx)
 		return err
 	})

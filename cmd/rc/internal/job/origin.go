@@ -28,6 +28,8 @@ type origin struct {
 	At time.Time `json:"at,omitzero"`
 	// Mirror: Sync was sent with --mirror. An older cluster does not record that.
 	Mirror bool `json:"mirror,omitempty"`
+	// Volumes were the defaults in .rc.yaml when Sync was sent, whether or not the job used them.
+	Volumes []string `json:"volumes,omitempty"`
 }
 
 // Place is where and when a job was submitted. It is the zero value if that was on another machine.
@@ -113,12 +115,15 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	r.origin = origin{Secrets: map[string]secretFile{}, At: time.Now(), Mirror: r.Mirror}
 	if r.again != nil {
 		r.origin.Sync, r.origin.Dir, secrets = r.again.origin.Sync, r.again.origin.Dir, r.again.secrets
+		r.origin.Volumes = r.again.origin.Volumes
 		maps.Copy(r.origin.Secrets, r.again.reread)
 	} else if r.Files == "" && usesResults(o) && !r.Elsewhere {
 		r.origin.Dir = realPath(".")
 	}
 	if r.Files != "" {
 		r.origin.Sync = realPath(r.Files)
+		defaults, _ := r.projectVolumes() // the job may have ignored an invalid file
+		r.origin.Volumes = volumeTexts(defaults)
 	}
 	for _, name := range secrets {
 		if path := r.VariableFiles[name]; path != "" {

@@ -160,6 +160,7 @@ func (r *Tracker) useAnyDevice() {
 // Explain returns the devices that match the selector, and when a job would start.
 func (r *Tracker) Explain(o client.ExplainOptions) (*wire.Explain, error) {
 	o.Submitter, o.After, o.AfterAny = r.Submitter, strings.Join(r.After, ","), strings.Join(r.AfterAny, ",")
+	o.Selector = r.onVolumeHosts(o.Selector)
 	e, err := r.Client.Explain(r.ctx, o)
 	if err == nil && len(e.Matching) == 0 && r.lacksHosts() {
 		r.emit(Warning{Text: NoHosts})
@@ -167,7 +168,7 @@ func (r *Tracker) Explain(o client.ExplainOptions) (*wire.Explain, error) {
 	}
 	if err == nil && r.AnyGPU && len(e.Matching) == 0 && r.lacksGPUs(r.ctx, o.Hosts > 1 || o.MemoryBytes != 0 || o.CPUs != 0) {
 		r.useAnyDevice()
-		o.Selector = withoutGPU
+		o.Selector = r.onVolumeHosts(withoutGPU)
 		e, err = r.Client.Explain(r.ctx, o)
 	}
 	if err == nil && (o.Count > 1 || o.Hosts > 1) {

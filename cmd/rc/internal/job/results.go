@@ -341,6 +341,7 @@ func (c Cluster) Save(ctx context.Context, every time.Duration) (string, wire.St
 	stored, err := c.Client.SaveResults(ctx, who.Job)
 	stop()
 	if err == nil {
+		c.warnOfUnsavedVolumes(ctx, who.Job)
 		c.emit(Saved{JobID: who.Job, Stored: stored})
 	}
 	return who.Job, stored, err

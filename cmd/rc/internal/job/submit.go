@@ -92,10 +92,20 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 		return err
 	}
 	r.warnOfScripts(o)
-	if r.Files != "" {
-		return r.submitWithFiles(o)
+	o, err := r.withVolumes(o)
+	if err != nil {
+		return err
 	}
-	return r.submitWithFallback(o)
+	awaitUnfinished := r.findUnfinished(o)
+	if r.Files != "" {
+		err = r.submitWithFiles(o)
+	} else {
+		err = r.submitWithFallback(o)
+	}
+	if unfinished := awaitUnfinished(); err == nil {
+		r.reportVolumes(o, unfinished)
+	}
+	return err
 }
 
 func (r *Tracker) submit(o client.SubmitOptions) error {

@@ -45,6 +45,9 @@ func (r *Tracker) submitWithFallback(o client.SubmitOptions) error {
 	if !failure.HasCode(err, string(command.FeatureRefused), wire.CodeBadRequest) {
 		return err
 	}
+	if err := r.checkVolumeLevel(o); err != nil {
+		return err
+	}
 	unsupported := r.unsupportedOptions(o)
 	if len(unsupported) == 0 {
 		return err

@@ -2,6 +2,7 @@ package job
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -31,10 +32,18 @@ func CheckSync(dir string) error {
 	return nil
 }
 
+// listProject lists a directory without the job's volumes.
+func (r *Tracker) listProject(ctx context.Context, dir string) (*worktree.Tree, error) {
+	return worktree.ListExcept(ctx, dir, nil, MountPoints(r.Volumes))
+}
+
 // ListFiles returns what would be sent of the directory of --sync, or nil without one.
 func (r *Tracker) ListFiles(sources ...string) (*describe.FileList, error) {
 	if r.Files == "" {
 		return nil, nil
+	}
+	if err := r.checkVolumes(); err != nil {
+		return nil, err
 	}
 	var tree *worktree.Tree
 	var err error
@@ -45,7 +54,7 @@ func (r *Tracker) ListFiles(sources ...string) (*describe.FileList, error) {
 			return err
 		})
 	} else {
-		tree, err = worktree.List(r.ctx, r.Files)
+		tree, err = r.listProject(r.ctx, r.Files)
 	}
 	if err != nil {
 		return nil, explainRefusal(err)
@@ -102,6 +111,7 @@ func (r *Tracker) SendFiles() error {
 func (r *Tracker) sync() error {
 	o := client.CopyOptions{JobID: r.Job.ID, Submitter: r.Submitter, Push: true, From: r.Files}
 	o.Sync, o.Progress, o.Note = true, r.Progress, func(line string) { r.emit(CopyNote{Text: line}) }
+	o.MountPoints = MountPoints(r.Volumes)
 	begun := time.Now()
 	_, result, err := r.Client.Copy(r.ctx, o)
 	if err == nil && result.Unread > 0 {

@@ -52,6 +52,8 @@ type Cluster struct {
 	Now    func() time.Time // for the time in events
 	// WaitForNetwork is that option of Client.
 	WaitForNetwork bool
+	// ProjectVolumes returns the default volumes in .rc.yaml for a synced directory; it may be nil.
+	ProjectVolumes func(conf config.Config, root string) (model.Volumes, error)
 }
 
 func (c Cluster) emit(e Event) {
@@ -77,6 +79,7 @@ type Tracker struct {
 	Screen          model.Screen  // of rc, if an interactive job is to get its keys
 	Files           string        // directory of --sync, or ""
 	Mirror          bool          // Files are sent as with --mirror
+	Volumes         model.Volumes // mounted into Files; Submit expands {user}
 	Here            string        // the current directory in Files, if the relative paths of the user begin there; or ""
 	Exec            bool          // the job ends with its client
 	Session         time.Duration // how long the job continues without contact with rc; 0: it does not depend on rc

@@ -36,6 +36,7 @@ type AgainArgs struct {
 	After      []string          `json:"after,omitempty" jsonschema:"As in run. The earlier ones do not apply."`
 	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"As in run."`
 	SetupArgs
+	VolumeArgs
 	ContainerArgs
 	EndArgs
 	ResultOptions
@@ -80,7 +81,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 		}
 		c.MemoryBytes = &size
 	}
-	return &job.Again{ID: in.Job, Changes: in.change(c), Members: client.AgainArrayOptions{Failed: in.Failed, AtOnce: in.AtOnce, MaxFails: in.MaxFails}}, nil
+	return &job.Again{ID: in.Job, Volumes: in.Volume, Changes: in.change(c), Members: client.AgainArrayOptions{Failed: in.Failed, AtOnce: in.AtOnce, MaxFails: in.MaxFails}}, nil
 }
 
 // check refuses a job that the tool run would not submit.

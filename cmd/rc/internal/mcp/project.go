@@ -16,6 +16,12 @@ import (
 type ProjectArgs struct {
 	Profile string   `json:"profile,omitempty" jsonschema:"Profile of the .rc.yaml in or above sync, whose defaults apply anyway. none ignores that file."`
 	Without []string `json:"without,omitempty" jsonschema:"Keys of that file to leave out, such as image."`
+	VolumeArgs
+}
+
+// VolumeArgs mount host directories into a job, as --volume does.
+type VolumeArgs struct {
+	Volume []string `json:"volume,omitempty" jsonschema:"Host directories to mount in sync: PATH=[HOST:]DIR[:ro|:outputs]. PATH= omits one."`
 }
 
 // plan is a job with the options of the arguments and of the file of the project.
@@ -34,7 +40,7 @@ func (t *Tools) plan(in RunArgs) (*plan, error) {
 		return nil, err
 	}
 	p := &plan{Request: project.Request{
-		Dir: in.Sync, Profile: in.Profile, Without: in.Without, Env: in.Env, Tool: true, Listed: t.secrets.names,
+		Dir: in.Sync, Profile: in.Profile, Without: in.Without, Env: in.Env, VolumeFlags: in.Volume, Tool: true, Listed: t.secrets.names,
 		In: in.In != "", Device: in.Device != "", Each: in.isArray(), NoResults: in.NoResults != nil && *in.NoResults,
 		Options: project.Options{
 			Sync: in.Sync, Results: in.Results, Fetch: in.Fetch != nil && *in.Fetch, GPUs: in.GPUs, Select: in.Select, Memory: memory, CPUs: in.CPUs, Image: in.Image, Pull: in.Pull,

@@ -98,7 +98,7 @@ func (r *Record) newSearch(ctx context.Context, tree *worktree.Tree) *search {
 		listed[e.Path] = true
 	}
 	for name, o := range r.Outputs {
-		if !listed[name] && r.lacks(name) {
+		if !listed[name] && !tree.InVolume(name) && r.lacks(name) {
 			s.vanished[version{o.Size, o.Modified}] = true
 		}
 	}

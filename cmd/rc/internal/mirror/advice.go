@@ -28,7 +28,7 @@ func SendAdvice(dir, name string) string {
 
 // IsLeft reports whether a path is ignored in a tree, or is below an ignored path.
 func IsLeft(tree *worktree.Tree, name string) bool {
-	return slices.ContainsFunc(tree.Left, func(left string) bool { return name == left || strings.HasPrefix(name, left+"/") })
+	return !tree.InVolume(name) && slices.ContainsFunc(tree.Left, func(left string) bool { return name == left || strings.HasPrefix(name, left+"/") })
 }
 
 // InFetchedDir reports whether a path of the project dir is in a directory such as j-12/ or a-12/.

@@ -11,6 +11,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
 )
 
 // Aside describes the results of a job that wait in its own directory, such as j-12/, because they
@@ -60,7 +61,7 @@ func ForceAdvice(id string) string { return "Put them in place: rc fetch " + id 
 
 // asideWarnings returns a warning for each job whose results are not in place, oldest first. sources
 // is as in Outgoing.
-func (r *Record) asideWarnings(sources []string) (warnings []string) {
+func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings []string) {
 	jobs := slices.Collect(maps.Keys(r.Aside))
 	// rc 0.7 records no Aside, and drops them all if it rewrites the record.
 	for j, progress := range r.Jobs {
@@ -70,7 +71,7 @@ func (r *Record) asideWarnings(sources []string) (warnings []string) {
 	}
 	slices.SortFunc(jobs, Job.compare)
 	for _, j := range slices.Compact(jobs) {
-		if !r.receivesAside(j, sources) {
+		if !r.receivesAside(tree, j, sources) {
 			dir := word(filepath.Join(r.root.Name(), j.ID))
 			warnings = append(warnings, fmt.Sprintf("this job will not see the results in %s/; delete that directory if you do not need them. %s", dir, ForceAdvice(j.ID)))
 		}
@@ -80,9 +81,12 @@ func (r *Record) asideWarnings(sources []string) (warnings []string) {
 
 // partialWarnings returns a warning for each job of which a fetch placed some files, but left an older
 // version of another.
-func (r *Record) partialWarnings() (warnings []string) {
+func (r *Record) partialWarnings(tree *worktree.Tree) (warnings []string) {
 	for _, j := range slices.SortedFunc(maps.Keys(r.Jobs), Job.compare) {
 		name := r.Jobs[j].Outdated
+		if tree.InVolume(name) {
+			continue
+		}
 		if output, known := r.Outputs[name]; known && output.Contents == r.Jobs[j].OutdatedContents && !r.lacks(name) {
 			warnings = append(warnings, fmt.Sprintf("only part of %s was fetched, so this job gets an older %s. Fetch the rest: rc fetch %[1]s", j.ID, textfmt.Line(name)))
 		}
@@ -100,8 +104,8 @@ func (r *Record) RecipientsOf(name, contents string) (jobs []Job) {
 	return jobs
 }
 
-// receivesAside reports whether sources supply all of a job's waiting files from the cluster.
-func (r *Record) receivesAside(j Job, sources []string) bool {
+// receivesAside reports whether sources or volumes supply all of a job's waiting files from the cluster.
+func (r *Record) receivesAside(tree *worktree.Tree, j Job, sources []string) bool {
 	if slices.Contains(sources, j.ID) {
 		return true
 	}
@@ -110,7 +114,7 @@ func (r *Record) receivesAside(j Job, sources []string) bool {
 			id, dir, _ := strings.Cut(source, ":")
 			return id == j.ID && bundle.Within(name, path.Clean(dir))
 		})
-		if entry.At != "" && !supplied {
+		if entry.At != "" && !supplied && !tree.InVolume(name) {
 			return false
 		}
 	}

@@ -187,7 +187,7 @@ func (r *Record) coverOf(tree *worktree.Tree) func(files map[string]Job) []strin
 			add(e.Path)
 		}
 	}
-	unknown := slices.Concat(tree.Left, tree.Private)
+	unknown := slices.Concat(tree.Left, tree.Private, tree.Volumes)
 	for _, name := range unknown {
 		add(name)
 	}

@@ -28,6 +28,8 @@ type Outgoing struct {
 	Array bool
 	// Sources are the values of --from, and the job of --resume.
 	Sources []string
+	// MountPoints are the paths of the job's volumes in the project.
+	MountPoints []string
 	// Limit returns the size that the files may have.
 	Limit func() int64
 
@@ -73,12 +75,13 @@ const quickToRead = 512 << 20
 
 // Select returns the code, and the folders of outputs that go along. The error can be a *Refusal.
 func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error) {
+	r.MountPoints = o.MountPoints
 	tree, err := r.listAdopting(ctx)
 	if err != nil {
 		return nil, err
 	}
 	r.warnOfFilledIn(tree)
-	o.Warnings = append(r.asideWarnings(o.Sources), r.partialWarnings()...)
+	o.Warnings = append(r.asideWarnings(tree, o.Sources), r.partialWarnings(tree)...)
 	_, offset := time.Now().Zone()
 	o.Notes, o.Mirror = nil, model.Mirror{Path: tree.Dir, Zone: zoneName(), OffsetS: int32(offset)}
 	if o.Array {
@@ -198,6 +201,6 @@ func (r *Record) Commit(bundle string, tree *worktree.Tree) {
 			f.Spans = append(f.Spans, [2]int{r.Submits, r.Submits})
 		}
 	}
-	maps.DeleteFunc(r.Sent, func(name string, _ *sentFile) bool { return !sent[name] && r.lacks(name) })
-	maps.DeleteFunc(r.Outputs, func(name string, _ Output) bool { return !sent[name] && r.lacks(name) })
+	maps.DeleteFunc(r.Sent, func(name string, _ *sentFile) bool { return tree.InVolume(name) || !sent[name] && r.lacks(name) })
+	maps.DeleteFunc(r.Outputs, func(name string, _ Output) bool { return !sent[name] && !tree.InVolume(name) && r.lacks(name) })
 }

@@ -124,6 +124,8 @@ type state struct {
 type Record struct {
 	state
 	root *os.Root
+	// MountPoints are the paths of the volumes, which List skips. They are not stored.
+	MountPoints []string
 
 	setAside map[string]bool // IDs of the jobs passed to Remember
 }
@@ -349,7 +351,7 @@ func (r *Record) List(ctx context.Context) (*worktree.Tree, error) {
 		wanted[FolderOf(name, false)] = true
 	}
 	maps.DeleteFunc(wanted, func(name string, _ bool) bool { return r.isFilledIn(name) })
-	return worktree.ListWith(ctx, r.root.Name(), wanted)
+	return worktree.ListExcept(ctx, r.root.Name(), wanted, r.MountPoints)
 }
 
 // IsOutput reports whether an entry of List is an output, and no code.

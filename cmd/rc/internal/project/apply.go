@@ -32,6 +32,10 @@ type Request struct {
 	Cwd     string
 	Env     map[string]string // with the variables of Options.EnvFiles
 	Secrets []string
+	// VolumeFlags are the values of --volume. Apply merges them with the file into Volumes, whose
+	// paths are relative to Sync.
+	VolumeFlags []string
+	Volumes     model.Volumes
 
 	// In, Device, TTY, Each and NoResults are set if the job has this flag, and Stdin if it reads stdin.
 	In, Device, TTY, Each, NoResults, Stdin bool
@@ -68,6 +72,9 @@ func (r *Request) Apply(conf config.Config) (report *Report, warnings []string, 
 		warnings = m.file.doc.Notices
 	} else {
 		m.implyByMirror()
+	}
+	if err == nil {
+		err = m.mergeVolumes()
 	}
 	if err != nil {
 		return nil, warnings, &failure.Usage{Text: err.Error()}

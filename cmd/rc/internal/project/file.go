@@ -30,6 +30,7 @@ type section struct {
 	Options
 	env     []entry
 	secrets []entry
+	volumes []volumeItem
 	lines   map[string]int // of the keys that it has; 0 for flags
 }
 
@@ -116,7 +117,7 @@ func (f *file) readSection(s *section, mapping yamlconf.Value) error {
 			return fmt.Errorf("%w; in braces, write KEY: VALUE with a space, and put a value with a comma in quotes", f.unknownKey(key))
 		case !known:
 			return f.unknownKey(key)
-		case value.IsNull() && (name == keyEnv || name == keySecret): // all its lines are comments
+		case value.IsNull() && (name == keyEnv || name == keySecret || name == keyVolume): // all its lines are comments
 			return nil
 		case value.IsNull():
 			return f.doc.Errorf(key.Line(), `%s has no value; write one, in quotes if it starts with ! or #, or write "" for none`, name)
@@ -173,6 +174,8 @@ func (f *file) readItem(s *section, key string, item yamlconf.Value, inList bool
 		return refuseSwitch(text)
 	case strings.ContainsFunc(text, textfmt.Hidden), strings.ContainsFunc(text, textfile.Invisible), strings.ContainsAny(text, curlyQuotes):
 		return fmt.Errorf("%+.100q has an invisible character or a typographic quote; remove it", text)
+	case key == keyVolume:
+		return s.readVolume(text, item.Line())
 	case (key == keyResults || key == keyEnvFile) && (!inList && strings.Contains(text, ",") || item.Quote() == 0 && strings.Contains(text, " ")),
 		key == keyNotify && item.Quote() == 0 && strings.Contains(strings.ReplaceAll(text, ", ", ","), " "):
 		return fmt.Errorf(`%.100q can be one value or several; write a list, such as [a, b] or ["a b"]`, text)

@@ -54,6 +54,7 @@ const (
 	keyEnv     = "env"
 	keyEnvFile = "env-file"
 	keySecret  = "secret"
+	keyVolume  = "volume"
 	keyGPUs    = "gpus"
 	keyCount   = "count"
 	keySelect  = "select"
@@ -103,7 +104,7 @@ var options = []option{
 
 // Keys returns the keys of defaults and of a profile.
 func Keys() []string {
-	keys := []string{keyEnv, keySecret}
+	keys := []string{keyEnv, keySecret, keyVolume}
 	for _, o := range options {
 		keys = append(keys, o.key)
 	}

@@ -104,6 +104,8 @@ func (r *Report) Line() string {
 	var sent, own, left groups
 	for _, o := range r.Options {
 		switch {
+		case o.LeftOut != "" && o.Key == keyVolume:
+			left.add(o.LeftOut, o.Key+" "+o.Value)
 		case o.LeftOut != "":
 			left.add(o.LeftOut, o.Key)
 		case o.Key == keySetup && strings.HasPrefix(o.Value, "#") && !strings.Contains(o.Value, "\n"): // it runs nothing

@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/slurm/runner"
 	"rcd/internal/jobtoken"
 	"rcd/internal/login"
@@ -120,6 +121,10 @@ func (c *Call) reportObstacles(ctx context.Context, cluster job.Cluster, o clien
 // submit submits the job or the array with a tracker.
 func (r *submission) submit(ctx context.Context, s *sbatchSettings, t *job.Tracker, o client.SubmitOptions) error {
 	t.Files, t.Members = r.sync, r.members()
+	t.ProjectVolumes = project.DefaultVolumes
+	if err := t.UseProjectVolumes(); err != nil {
+		return err
+	}
 	t.Target = describe.Requested(&wire.Job{Selector: o.Selector, NoGPU: o.NoGPU, Count: o.Count, Hosts: o.Hosts})
 	if r.notifySelf {
 		name, err := t.Config.Owner(ctx, t.Client, t.Submitter)

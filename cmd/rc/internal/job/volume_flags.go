@@ -1,0 +1,96 @@
+package job
+
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/model"
+)
+
+// ParseVolumeEntry parses a value of --volume or of the volume key. "PATH=" removes a volume, and
+// returns one without a Dir. The path is validated later, when it is relative to the project.
+func ParseVolumeEntry(text string) (model.Volume, error) {
+	name, source, found := strings.Cut(text, "=")
+	if found && name != "" && source == "" {
+		return model.Volume{Path: path.Clean(filepath.ToSlash(name))}, nil
+	}
+	v, err := model.ParseVolume("path=" + source)
+	if err != nil || name == "" {
+		return model.ParseVolume(text) // for an error that quotes the user's text
+	}
+	v.Path = path.Clean(filepath.ToSlash(name))
+	return v, nil
+}
+
+// MountPoint converts a path that is relative to base into a model.Volume.Path of the project at
+// root. Both directories are absolute. Symlinks inside the project are not followed.
+func MountPoint(root, base, name string) string {
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(name, "~/") {
+		name = filepath.Join(home, name[1:])
+	}
+	if !path.IsAbs(name) && !filepath.IsAbs(name) {
+		if relative, err := filepath.Rel(root, filepath.Join(base, name)); err == nil {
+			return filepath.ToSlash(relative)
+		}
+	}
+	for dir := filepath.Clean(name); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if relative, err := filepath.Rel(dir, name); err == nil && root != "" && realPath(dir) == root {
+			return filepath.ToSlash(relative)
+		}
+	}
+	return filepath.ToSlash(name)
+}
+
+// SetVolume returns a copy of all in which entry replaces or removes the volume at its path.
+func SetVolume(all model.Volumes, entry model.Volume) model.Volumes {
+	all = slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool { return v.Path == entry.Path })
+	if entry.Dir == "" {
+		return all
+	}
+	return append(all, entry)
+}
+
+// ApplyVolumeFlags merges values of --volume into the volumes of the project at root. Their paths
+// are relative to here if that is inside the project, and otherwise to root.
+func ApplyVolumeFlags(all model.Volumes, flags []string, root, here string) (model.Volumes, error) {
+	root, here = realPath(root), realPath(here)
+	if relative, err := filepath.Rel(root, here); err != nil || !filepath.IsLocal(relative) {
+		here = root
+	}
+	for _, text := range flags {
+		entry, err := ParseVolumeEntry(text)
+		if err != nil {
+			return nil, &failure.Usage{Text: err.Error()}
+		}
+		entry.Path = MountPoint(root, here, entry.Path)
+		// After a typo, the job would write to the volume that the user meant to protect.
+		if v, _ := all.At(entry.Path); entry.Dir == "" && len(all) > 0 && v.Path != entry.Path {
+			return nil, &failure.Usage{Text: "there is no volume at " + entry.Path + " to omit; the path is relative to the current directory, and the job has " + volumeList(all)}
+		}
+		all = SetVolume(all, entry)
+	}
+	return all, nil
+}
+
+// MountPoints returns the paths of the volumes that are inside the project.
+func MountPoints(all model.Volumes) (paths []string) {
+	for _, v := range all {
+		if v.InProject() {
+			paths = append(paths, v.Path)
+		}
+	}
+	return paths
+}
+
+func volumeTexts(all model.Volumes) (texts []string) {
+	for _, v := range all {
+		texts = append(texts, v.String())
+	}
+	return texts
+}
+
+func volumeList(all model.Volumes) string { return strings.Join(volumeTexts(all), ", ") }
