@@ -3,10 +3,13 @@ package agent
 import "rcd/wire"
 
 // orderForShim returns an order without the fields that only the agent uses. The shim stores the result, and
-// an earlier build, which may run or adopt the job, rejects fields that it does not know.
+// an earlier build, which may run or adopt the job, rejects fields that it does not know. Volumes stay
+// for that reason: an earlier shim must refuse the job instead of running it without them.
 func orderForShim(start wire.StartJob) wire.StartJob {
 	start.Bundle, start.Mirror = nil, nil
-	start.Volumes, start.VolumeSubdir = nil, ""
+	if len(start.Volumes) == 0 {
+		start.VolumeSubdir = ""
+	}
 	start.Owner = ""
 	start.Identity = ""
 	start.LostAttempt = 0

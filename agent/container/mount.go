@@ -18,7 +18,7 @@ type Mount struct {
 	Dir      *os.File
 	Target   string
 	ReadOnly bool
-	// Moved: Target is not a path of Dir on the host. It is above no other mount.
+	// Moved: Target is not a path of Dir on the host. It is mounted after the others, in the given order.
 	Moved bool
 }
 
@@ -62,7 +62,7 @@ func (c Container) stage(mounts []Mount) (staged []Mount, sources []string, err 
 	if err != nil {
 		return nil, nil, fmt.Errorf("mount the directories of a container: %w; the agent needs CAP_SYS_ADMIN", err)
 	}
-	s := stage{dir: dir, docker: !c.Engine.Podman}
+	s := stage{dir: dir, docker: !c.Engine.Podman, resolved: map[string]string{}}
 	var moved []placed
 	for _, m := range mounts {
 		if m.Moved {
@@ -93,6 +93,8 @@ type stage struct {
 	tops    []placed // those that are not mounted into others
 	staged  []Mount  // tops for the engine
 	sources []string // of staged
+	// resolved maps the Target of each mount in all to its path in the container, without links.
+	resolved map[string]string
 }
 
 // placed is a mount with the path of its directory at the start.
@@ -107,22 +109,31 @@ func below(path, dir string) bool {
 }
 
 func (s *stage) add(m placed) error {
+	requested := m.Target
 	// The path may lead through a link in another directory to a third place, where the container needs it.
 	if slices.ContainsFunc(s.all, func(o placed) bool { return below(m.Target, o.Target) && !below(m.path, o.path) }) {
 		m.Target = m.path
 	}
 	for i, top := range s.tops {
 		if below(m.Target, top.Target) && below(m.path, top.path) {
+			s.resolved[requested] = filepath.Join(top.Target, strings.TrimPrefix(m.path, top.path))
 			return m.mountInto(s.sources[i], filepath.Join(".", strings.TrimPrefix(m.path, top.path)))
 		}
 	}
 	if slices.ContainsFunc(s.tops, func(top placed) bool { return below(m.Target, top.Target) }) {
 		return errors.New("directories in its path were replaced; submit the job again")
 	}
+	s.resolved[requested] = m.Target
 	return s.addTop(m)
 }
 
 func (s *stage) addMoved(m placed) error {
+	for dir := m.Target; dir != "/"; dir = filepath.Dir(dir) {
+		if resolved, isMount := s.resolved[dir]; isMount {
+			m.Target = filepath.Join(resolved, strings.TrimPrefix(m.Target, dir))
+			break
+		}
+	}
 	for i, top := range s.tops {
 		if !below(m.Target, top.Target) {
 			continue

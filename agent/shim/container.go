@@ -46,7 +46,7 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 		select {
 		case err := <-created:
 			if waiting = false; err != nil {
-				failed = s.containerFailed(err)
+				failed = s.containerFailed(s.explainVolume(writer, err))
 			}
 		case kill := <-s.kills:
 			cancel()
@@ -58,7 +58,7 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 	}
 	mayRun := failed == nil
 	if failed == nil {
-		if job, failed = s.launchJob(); failed == nil {
+		if job, failed = s.launchJob(writer); failed == nil {
 			failed, mayRun = s.awaitProgram(ctx, c, job)
 		}
 	}
@@ -96,12 +96,20 @@ func (s *supervisor) adviseOnContainer(writer *spool.Writer, r Result) {
 func (s *supervisor) createContainer(ctx context.Context, c container.Container, writer *spool.Writer) error {
 	f := finder{Spec: s.order.Spec, waitFor: func(string) {}, fork: syscall.ForkExec}
 	var mounts []container.Mount
+	var volumes []openVolume
 	var notice string
 	var cwd *cwdOfImage
 	err := proc.Respond("a directory of the job", launchTimeout, ctx.Done(), func() error {
 		return f.User.Do(func() (err error) {
+			if volumes, err = f.openVolumes(); err != nil {
+				closeVolumes(volumes)
+				return err
+			}
 			if notice, cwd, err = f.findInContainer(); err == nil {
 				mounts, err = f.mounts()
+			}
+			if err != nil {
+				closeVolumes(volumes)
 			}
 			return err
 		})
@@ -109,6 +117,7 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	if err != nil {
 		return err
 	}
+	defer closeVolumes(volumes)
 	defer func() {
 		for _, m := range mounts {
 			_ = m.Dir.Close()
@@ -134,13 +143,21 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	}
 	p := s.program()
 	p.Image, p.Dir, p.Mounts, p.Env, p.Resources = image.ID, in.dir, mounts, f.Env, s.placeContainer(ctx, c)
+	roots := []string{f.Directory}
 	if f.Project != nil {
-		point, err := f.addProject(&p, in)
+		point, refusal := f.addProject(&p, in)
 		s.mount.Store(point)
-		if err != nil {
-			_, _ = io.WriteString(output, f.pathNotice(err))
-		}
 		mounts = p.Mounts
+		if refusal == nil {
+			roots = append(roots, f.Project.Path)
+		} else if err := f.requirePath(refusal); err != nil {
+			return err
+		} else {
+			_, _ = io.WriteString(output, f.pathNotice(refusal))
+		}
+	}
+	if err := s.addVolumes(&p, in, volumes, roots); err != nil {
+		return err
 	}
 	f.offerRC(&p, image)
 	if f.Environment != nil {
@@ -249,7 +266,7 @@ func (f *finder) mounts() (all []container.Mount, err error) {
 			return nil, err
 		}
 	}
-	if f.Cwd != "/" {
+	if _, inVolume := f.volumeSource(f.Cwd); f.Cwd != "/" && !inVolume {
 		if err := add(f.Cwd, false); err != nil {
 			return nil, err
 		}
@@ -394,6 +411,7 @@ func (s *supervisor) client() Spec {
 	}
 	spec.Command = spec.Container.Client(s.program())
 	spec.User, spec.Cwd, spec.ClientCwd, spec.ClientVenv, spec.Home = nil, "/", "", "", ""
+	spec.Volumes = nil
 	spec.Env = map[string]string{}
 	for _, entry := range spec.Container.Engine.Env {
 		name, value, _ := strings.Cut(entry, "=")

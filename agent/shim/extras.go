@@ -26,6 +26,7 @@ type extras struct {
 	OnePipe   bool            `cbor:"800,keyasint,omitempty"`
 	Project   *Project        `cbor:"983,keyasint,omitempty"`
 	Keyboard  bool            `cbor:"984,keyasint,omitempty"`
+	Site      Site            `cbor:"1010,keyasint,omitzero"`
 }
 
 // writeExtras stores the extras of a spec, before the spec itself.
@@ -36,7 +37,7 @@ func writeExtras(dir string, s Spec) error {
 	if !s.OnePipe && !s.Keyboard && s.Share == nil && s.Outer == nil && s.Environment == nil && s.Stop == (Stop{}) && len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC)+len(s.ContainerOptions) == 0 {
 		return nil
 	}
-	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared, Options: s.ContainerOptions, OnePipe: s.OnePipe, Keyboard: s.Keyboard, Setup: s.Environment, Project: s.Project}, replace)
+	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared, Options: s.ContainerOptions, OnePipe: s.OnePipe, Keyboard: s.Keyboard, Setup: s.Environment, Project: s.Project, Site: s.Site}, replace)
 }
 
 // readExtras adds the stored extras to a spec. An agent of an earlier build stores none, and a power cut may
@@ -48,6 +49,7 @@ func readExtras(dir string, s *Spec) {
 		s.Stop, s.RC, s.Prepared = e.Stop, e.RC, e.Prepared
 		s.ContainerOptions, s.OnePipe, s.Keyboard = e.Options, e.OnePipe, e.Keyboard
 		s.Environment, s.Project = e.Setup, e.Project
+		s.Site = e.Site
 	}
 	readLimits(dir, s)
 }

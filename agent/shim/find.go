@@ -46,7 +46,10 @@ func (f *finder) find() (notice string, err error) {
 	switch {
 	case f.Cwd != "":
 		f.waitFor("working directory " + f.Cwd)
-		err = f.enter(f.Cwd)
+		// On the host, the mount helper checks a directory in a volume, after the volume itself.
+		if source, inVolume := f.volumeSource(f.Cwd); !inVolume || f.Container != nil {
+			err = f.enter(source)
+		}
 	case f.ClientCwd != "":
 		f.waitFor("working directory " + f.ClientCwd)
 		if f.Cwd = f.ClientCwd; f.enter(f.Cwd) != nil {
@@ -165,9 +168,10 @@ func (f *finder) search(name, path string) string {
 		}
 		file := filepath.Join(dir, name)
 		f.waitFor("a directory in PATH")
-		info, err := os.Stat(file)
-		if err == nil && info.Mode().IsRegular() && unix.Faccessat(unix.AT_FDCWD, file, unix.X_OK, unix.AT_EACCESS) == nil ||
-			errors.Is(err, unix.EACCES) && errors.Is(f.chdir(file), unix.ENOTDIR) {
+		source, _ := f.volumeSource(file)
+		info, err := os.Stat(source)
+		if err == nil && info.Mode().IsRegular() && unix.Faccessat(unix.AT_FDCWD, source, unix.X_OK, unix.AT_EACCESS) == nil ||
+			errors.Is(err, unix.EACCES) && errors.Is(f.chdir(source), unix.ENOTDIR) {
 			return file
 		}
 	}

@@ -101,6 +101,8 @@ func (f *finder) findInContainer() (notice string, cwd *cwdOfImage, err error) {
 		cwd = &cwdOfImage{dir: dir}
 	} else if notice, err = f.find(); err == nil || f.Cwd == "" {
 		return notice, nil, err
+	} else if _, inVolume := f.volumeSource(f.Cwd); inVolume {
+		return "", nil, err
 	} else {
 		cwd = &cwdOfImage{dir: f.Cwd, onHost: err}
 	}

@@ -42,7 +42,7 @@ const forkTimeout = time.Second
 
 // launchJob starts the main process. If it does not start in time or is killed before it runs,
 // launchJob returns the result of the job.
-func (s *supervisor) launchJob() (launched, *Result) {
+func (s *supervisor) launchJob(writer *spool.Writer) (launched, *Result) {
 	var early model.Kill
 	if readRecord(s.dir, killName, kindKill, &early) == nil {
 		return launched{}, s.killedEarly(early)
@@ -86,7 +86,7 @@ func (s *supervisor) launchJob() (launched, *Result) {
 		if err == nil {
 			return job, nil
 		}
-		result = startFailed(s.dir, s.order.Spec.OutputStart, err)
+		result = startFailed(s.dir, s.order.Spec.OutputStart, s.explainVolume(writer, err))
 		return launched{}, &result
 	case <-timeout.C:
 		result = startFailed(s.dir, s.order.Spec.OutputStart, fmt.Errorf("%s %w", waitsFor.Load(), proc.ErrNoResponse))
@@ -152,6 +152,7 @@ func launch(spec Spec, marks []string, size Size, waitFor func(path string), for
 	// The streams belong to the job's user, so that the job can open /dev/stderr and its terminal
 	// by name.
 	err := spec.User.Do(func() error {
+		f.awaitVolumes()
 		notice, err := f.find()
 		if err != nil {
 			return err

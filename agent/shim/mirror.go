@@ -40,13 +40,17 @@ func (p Project) Inherit(dir string) *Project {
 	return &Project{Mirror: p.Mirror, Inherited: true, OuterMounted: err == nil}
 }
 
-// samePath returns the plan of a job with a Project, without what it needs only on the host or in a container.
+// samePath returns the plan of a job with a Project or volumes, without what it needs only on the host or in a container.
 func (s Spec) samePath() samepath.Plan {
 	needed := map[string]string{s.Home: "its home directory", s.Stop.File: "the agent's files"}
 	if s.Environment != nil {
 		needed[s.Environment.Plan.Store] = "its environment"
 	}
-	return samepath.Plan{Directory: s.Directory, Path: s.Project.Path, Needed: needed, AsAccount: s.User.Do}
+	plan := samepath.Plan{Directory: s.Directory, Volumes: s.volumes(), Needed: needed, AsAccount: s.User.Do}
+	if s.Project != nil {
+		plan.Path = s.Project.Path
+	}
+	return plan
 }
 
 // inDirectory returns where the shim finds a path of the job.
@@ -69,8 +73,11 @@ func (s Spec) pathNotice(why error) string {
 // whether the job has got its result meanwhile.
 func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.ProcAttr, over func() bool) (int, error) {
 	spec := s.order.Spec
-	if spec.Project == nil || spec.Container != nil || path == unexecutable {
+	if spec.Container != nil || path == unexecutable {
 		return s.fork(path, argv, attr)
+	}
+	if spec.Project == nil {
+		return s.forkInDirectory(path, argv, attr)
 	}
 	plan := spec.samePath()
 	plan.Needed[spec.Project.Program] = "the agent's files"
@@ -87,23 +94,69 @@ func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.Pro
 			plan.Needed[filepath.Join(dir, "python")] = "the active environment"
 		}
 	}
+	for _, used := range []string{attr.Dir, path} {
+		if _, inVolume := spec.volumeSource(spec.inDirectory(used)); inVolume {
+			delete(plan.Needed, used)
+		}
+	}
 	pid, mount, err := plan.Start(samepath.Helper{Env: s.order.marks(), Fork: s.fork}, path, argv, attr)
 	s.mount.Store(mount)
 	if !errors.As(err, new(samepath.RefusedError)) || over() {
 		return pid, err
 	}
+	if err := spec.requirePath(err); err != nil {
+		return 0, err
+	}
 	_, _ = unix.Write(int(attr.Files[2]), []byte(spec.pathNotice(err))) // a new pipe or terminal has room for it
-	return s.fork(path, argv, attr)
+	return s.forkInDirectory(path, argv, attr)
+}
+
+// forkInDirectory is fork for a job that runs without its project's path, but never without its volumes.
+func (s *supervisor) forkInDirectory(path string, argv []string, attr *syscall.ProcAttr) (int, error) {
+	if len(s.order.Spec.Volumes) == 0 {
+		return s.fork(path, argv, attr)
+	}
+	plan := s.order.Spec.samePath()
+	plan.Path = ""
+	pid, mount, err := plan.Start(samepath.Helper{Env: s.order.marks(), Fork: s.fork}, path, argv, attr)
+	if err == nil {
+		mount.Close() // there is no mount point on the host to watch
+	}
+	return pid, err
 }
 
 // addProject gives a container the job's directory at the path of its project. The caller closes the last mount,
 // unless there is an error. It also closes point, which is nil unless there is a mount point on the host.
 func (s Spec) addProject(p *container.Program, in *setting) (point *samepath.Mount, err error) {
+	var project container.Mount
+	err = s.User.Do(func() (err error) {
+		project, err = openMount(s.Directory, false)
+		return err
+	})
+	if err == nil {
+		point, err = s.mountPointInContainer(p, in, s.Project.Path)
+	}
+	if err != nil {
+		_ = project.Dir.Close() // may be nil
+		return nil, err
+	}
+	project.Target, project.Moved = s.Project.Path, true
+	p.Mounts, p.Dir = append(slices.Clip(p.Mounts), project), samepath.Moved(p.Dir, s.Directory, project.Target)
+	p.Env[hostenv.MirrorEnv] = project.Target
+	return point, nil
+}
+
+// mountPointInContainer checks that a mount at path hides nothing that a container needs. If the path is
+// in a host directory, it creates and returns the mount point.
+func (s Spec) mountPointInContainer(p *container.Program, in *setting, path string) (point *samepath.Mount, err error) {
 	plan := s.samePath()
+	plan.Path, plan.Volumes = path, nil
 	for _, m := range p.Mounts {
 		plan.Needed[m.Target] = m.Target
 	}
-	plan.Needed[p.Dir] = "its working directory"
+	if _, inVolume := s.volumeSource(p.Dir); !inVolume {
+		plan.Needed[p.Dir] = "its working directory"
+	}
 	for _, entry := range in.image.Env {
 		if list, isPath := strings.CutPrefix(entry, "PATH="); isPath {
 			for _, dir := range filepath.SplitList(list) {
@@ -114,27 +167,19 @@ func (s Spec) addProject(p *container.Program, in *setting) (point *samepath.Mou
 	if err := plan.Check(); err != nil {
 		return nil, err
 	}
-	var project, above container.Mount
+	var above container.Mount
 	for _, m := range p.Mounts {
 		if samepath.Within(plan.Path, m.Target) && (above.Dir == nil || samepath.Within(above.Target, m.Target)) {
 			above = m // the outermost, because the others are mounted into it
 		}
 	}
-	if above.Dir != nil {
-		plan.RemoveLeftovers()
+	if above.Dir == nil {
+		return nil, nil
 	}
+	plan.RemoveLeftovers()
 	err = s.User.Do(func() (err error) {
-		if project, err = openMount(s.Directory, false); err == nil && above.Dir != nil {
-			point, err = plan.MountPointBelow(above.Path(), above.Target)
-		}
+		point, err = plan.MountPointBelow(above.Path(), above.Target)
 		return err
 	})
-	if err != nil {
-		_ = project.Dir.Close() // may be nil
-		return nil, err
-	}
-	project.Target, project.Moved = plan.Path, true
-	p.Mounts, p.Dir = append(slices.Clip(p.Mounts), project), samepath.Moved(p.Dir, s.Directory, plan.Path)
-	p.Env[hostenv.MirrorEnv] = plan.Path
-	return point, nil
+	return point, err
 }

@@ -66,7 +66,13 @@ func (s *supervisor) releaseMount() {
 
 // keepMounted returns when ctx ends or it has stopped the job. It returns a warning if the mount was ever lost.
 func (s *supervisor) keepMounted(ctx context.Context, m *samepath.Mount, job proc.ID) (warning string) {
-	replaced := s.order.Spec.Project.Path + " was deleted or replaced on the host while the job ran"
+	paths := s.order.Spec.Project.Path
+	for _, v := range s.order.Spec.volumes() {
+		if !v.InProject() {
+			paths += " or " + v.Point(s.order.Spec.Project.Path)
+		}
+	}
+	replaced := paths + " was deleted or replaced on the host while the job ran"
 	const advice = "check that path on the host for files that the job wrote in the meantime"
 	for m.AwaitLoss(ctx) {
 		if err := s.remountOrStop(ctx, m, job); err != nil {

@@ -93,6 +93,9 @@ type Spec struct {
 	// Project is nil for a job without --mirror.
 	Project *Project `cbor:"-"`
 
+	// Site is zero for a job without volumes.
+	Site Site `cbor:"-"`
+
 	// OnePipe: the job's stderr is the pipe of its stdout. An earlier shim ignores it, and opens two.
 	OnePipe bool `cbor:"-"`
 	// Keyboard: the job has a terminal although its output is stored. An earlier shim ignores it, too.

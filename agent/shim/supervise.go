@@ -133,6 +133,10 @@ func (s *supervisor) supervise(started func()) Result {
 	if s.order.Spec.Kind == model.KindHold {
 		return s.hold(writer, started)
 	}
+	if err := s.order.Spec.checkVolumes(); err != nil {
+		_ = writer.Close()
+		return startFailed(s.dir, s.order.Spec.OutputStart, err)
+	}
 	p, err := newPump(writer, s.board, s.log)
 	if err != nil {
 		_ = writer.Close()
@@ -159,7 +163,7 @@ func (s *supervisor) supervise(started func()) Result {
 	defer s.stopFile.close()
 	// The job must inherit the normal score, so the shim's score is lowered after the fork.
 	_ = proc.SetOOMScore(0, 0)
-	start := s.launchJob
+	start := func() (launched, *Result) { return s.launchJob(writer) }
 	if s.order.Spec.Container != nil {
 		started() // the agent forwards the messages about the download
 		start = func() (launched, *Result) { return s.startContainer(writer) }

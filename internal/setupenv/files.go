@@ -38,6 +38,7 @@ type files struct {
 	submitted map[string]bool
 	given     map[string]Stamp
 	contents  map[string]string // results of contentsOf
+	volumes   []string          // see Plan.Volumes
 }
 
 func openFiles(dir string, store *Store, given []Stamp) (*files, error) {
@@ -68,6 +69,9 @@ func sameStamp(s Stamp, info fs.FileInfo) bool {
 func (f *files) close() { _ = f.root.Close() }
 
 func (f *files) isSubmitted(name string) bool {
+	if f.inVolume(name) {
+		return false
+	}
 	if f.submitted != nil {
 		return f.submitted[name]
 	}

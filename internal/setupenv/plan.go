@@ -30,6 +30,8 @@ type Plan struct {
 	OnePipe bool `json:"one_pipe,omitempty" cbor:"12,keyasint,omitempty"`
 	// Project identifies that of a job with --mirror, which gets a clone of its environment; "": another job.
 	Project string `json:"project,omitempty" cbor:"13,keyasint,omitempty"`
+	// Volumes are the mount points in Files, which the setup neither reads nor writes.
+	Volumes []string `json:"volumes,omitempty" cbor:"14,keyasint,omitempty"`
 }
 
 // HasCommands reports whether a text has more than comments. Without commands, the environment of a project

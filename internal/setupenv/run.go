@@ -137,6 +137,7 @@ func (j *job) prepare() (err error) {
 		return err
 	}
 	defer j.files.close()
+	j.files.volumes = j.Volumes
 	j.want = j.recipe()
 	b, err := j.find()
 	if b == nil && err == nil {
@@ -145,6 +146,7 @@ func (j *job) prepare() (err error) {
 	if err != nil {
 		return err
 	}
+	j.omitVolumeProducts(b)
 	if err := j.removeOutdated(b); err != nil {
 		return err
 	}

@@ -27,27 +27,55 @@ type mounter struct {
 	owners   owners
 	claims   claims
 	readOnly []string // see Mount.ReadOnly
+	outside  []mountedVolume
+	earlier  map[string]mountedVolume // see order.Earlier
 }
 
-// mount shows the directory at its path, in the mount namespace of this thread.
+// mount carries out the plan in the mount namespace of this thread.
 func (m *mounter) mount() error {
 	m.Plan = m.existing()
-	if err := m.Check(); err != nil {
-		return err
+	if m.Path != "" {
+		if err := m.Check(); err != nil {
+			return err
+		}
 	}
 	// Later mounts of the host arrive, and ours never leave.
 	if unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "") != nil {
-		return errNoRight
+		return m.cannotMount(errNoRight)
 	}
-	point, err := walk("", m.Path, m.secure)
+	inside, outside, err := m.cloneVolumes()
 	if err != nil {
 		return err
 	}
-	if err := m.checkAt(point); err != nil {
+	for _, t := range inside {
+		if err := m.mountInside(t); err != nil {
+			return err
+		}
+	}
+	if m.Path == "" {
+		return nil
+	}
+	project, err := m.mountProject()
+	if err != nil {
 		return err
 	}
+	return m.mountOutside(outside, project)
+}
+
+// mountProject shows the job's directory at its path, and returns that path without symbolic links.
+func (m *mounter) mountProject() (string, error) {
+	point, err := walk("", m.Path, m.secure)
+	if err != nil {
+		return "", err
+	}
+	if err := m.checkAt(point); err != nil {
+		return "", err
+	}
+	if onlyVolumeLost := len(m.earlier) > 0 && idOf(point) == idOf(m.Directory); onlyVolumeLost {
+		return point, nil
+	}
 	m.unbind(point)
-	return attach(m.Directory, point, unix.MS_BIND|unix.MS_REC)
+	return point, attach(m.Directory, point, unix.MS_BIND|unix.MS_REC)
 }
 
 // checkAt is Check for the place to which symbolic links lead.

@@ -116,10 +116,17 @@ func checkSame(dir *os.File, entry string) error {
 // RemoveLeftovers removes the empty temporary directories on the path that no job uses. If the agent
 // is root, that includes those that a crashed job of another account has left.
 func (p Plan) RemoveLeftovers() {
+	for _, v := range p.outsideVolumes() {
+		p.removeLeftoversOn(v.Point(p.Path))
+	}
+	p.removeLeftoversOn(p.Path)
+}
+
+func (p Plan) removeLeftoversOn(path string) {
 	var parent *os.File
 	var name string
 	_ = p.AsAccount(func() error { // an error means that there is nothing to remove
-		_, err := walk("", p.Path, func(entry, _ string) error {
+		_, err := walk("", path, func(entry, _ string) error {
 			if !isTemporary(entry) {
 				return nil
 			}

@@ -69,7 +69,12 @@ func (m *Mount) Remount(ctx context.Context) error {
 	if err := unix.SetsockoptTimeval(int(conn.Fd()), unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout); err != nil {
 		return err
 	}
-	return m.request(conn, order{Remount: true})
+	// Volumes inside the project are still mounted in the job's directory.
+	o := order{Remount: true, Volumes: m.plan.outsideVolumes(), Earlier: map[string]mountedVolume{}}
+	for _, v := range m.outside {
+		o.Earlier[v.Path] = v
+	}
+	return m.request(conn, o)
 }
 
 // joinMountNamespace moves the calling thread into the job's mount namespace.

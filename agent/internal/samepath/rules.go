@@ -12,7 +12,8 @@ import (
 // Plan is what a job should see.
 type Plan struct {
 	Directory string // the job's own
-	Path      string // as in model.Mirror
+	Path      string // as in model.Mirror; "" mounts only the volumes inside the project
+	Volumes   []Volume
 	// Needed has the paths that must stay visible, and what each is, for a message.
 	Needed map[string]string
 	// AsAccount calls a function with the file permissions of the job's account.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"runtime"
 	"slices"
@@ -41,24 +42,38 @@ type order struct {
 	// Remount makes the helper join the namespace at namespaceFD, and start no program.
 	Remount bool `cbor:"9,keyasint,omitempty"`
 	// TakesFiles is false for a 0.7.0 shim, which starts the installed rcd as its helper.
-	TakesFiles bool `cbor:"10,keyasint,omitempty"`
+	TakesFiles bool     `cbor:"10,keyasint,omitempty"`
+	Volumes    []Volume `cbor:"11,keyasint,omitempty"`
+	// Earlier has the volumes that a remount must restore, by their Path.
+	Earlier map[string]mountedVolume `cbor:"12,keyasint,omitempty"`
 }
 
 // report is sent by the helper after the mounts, and again if the program cannot start.
 // A successful mount is followed by files: the namespace, its root, the mounted directory and the claims.
 type report struct {
-	Refusal  []byte   `cbor:"1,keyasint,omitempty"`
-	Errno    int      `cbor:"2,keyasint,omitempty"`
-	ReadOnly []string `cbor:"3,keyasint,omitempty"`
+	Refusal  []byte          `cbor:"1,keyasint,omitempty"`
+	Errno    int             `cbor:"2,keyasint,omitempty"`
+	ReadOnly []string        `cbor:"3,keyasint,omitempty"`
+	Volume   *VolumeError    `cbor:"4,keyasint,omitempty"` // the cause of Refusal, if it is a volume
+	Outside  []mountedVolume `cbor:"5,keyasint,omitempty"`
 }
 
 // firstClaim is the position of the claims among the files that follow a report.
 const firstClaim = 3
 
-// RefusedError means that no program has started, and that the job can still run in its own directory.
+// RefusedError means that no program has started, and that the job can still run in its own directory,
+// provided that it gets its volumes there.
 type RefusedError struct{ error }
 
 var errNoRight = errors.New("the host's agent has no right to mount")
+
+// cannotMount returns the error for a host that mounts nothing, which is fatal for a job with volumes.
+func (p Plan) cannotMount(cause error) error {
+	if len(p.Volumes) > 0 {
+		return p.Volumes[0].Failure(CannotMount, cause)
+	}
+	return RefusedError{cause}
+}
 
 // Helper is how the helper process starts.
 type Helper struct {
@@ -66,8 +81,8 @@ type Helper struct {
 	Fork func(path string, argv []string, attr *syscall.ProcAttr) (pid int, err error)
 }
 
-// Start is syscall.ForkExec for a program that sees the plan. The error can be a RefusedError.
-// The caller closes the mount after the job has ended.
+// Start is syscall.ForkExec for a program that sees the plan. The error can be a RefusedError or a
+// *VolumeError. The caller closes the mount after the job has ended.
 func (p Plan) Start(h Helper, program string, args []string, attr *syscall.ProcAttr) (int, *Mount, error) {
 	p.RemoveLeftovers()
 	conn, theirs, err := socketPair()
@@ -80,17 +95,20 @@ func (p Plan) Start(h Helper, program string, args []string, attr *syscall.ProcA
 	})
 	closeAll(theirs)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOSPC) { // the latter with user.max_user_namespaces=0
-		return 0, nil, RefusedError{errNoRight}
+		return 0, nil, p.cannotMount(errNoRight)
 	} else if err != nil {
-		return 0, nil, RefusedError{fmt.Errorf("its account cannot start rcd: %w", err)}
+		return 0, nil, p.cannotMount(fmt.Errorf("its account cannot start rcd: %w", err))
 	}
 	m := &Mount{plan: p, path: p.Path, account: attr.Sys.Credential, env: h.Env}
-	err = m.request(conn, order{
-		Args: args, Env: append(slices.Clip(attr.Env), hostenv.MirrorEnv+"="+p.Path),
-		Cwd: Moved(attr.Dir, p.Directory, p.Path), Program: Moved(program, p.Directory, p.Path),
-	})
+	o := order{Args: args, Env: attr.Env, Cwd: attr.Dir, Program: program, Volumes: p.Volumes}
+	if p.Path != "" {
+		o.Env = append(slices.Clip(attr.Env), hostenv.MirrorEnv+"="+p.Path)
+		o.Cwd, o.Program = Moved(attr.Dir, p.Directory, p.Path), Moved(program, p.Directory, p.Path)
+	}
+	err = m.request(conn, o)
 	var failed report
 	switch {
+	case errors.As(err, new(*VolumeError)):
 	case err != nil:
 		err = RefusedError{err}
 	case codec.ReadMessage(conn, &failed, maxOrder) == nil:
@@ -121,6 +139,9 @@ func (m *Mount) request(conn *os.File, o order) error {
 	o.TakesFiles = true
 	if os.Getuid() != 0 {
 		o.Owners = ownersAlong(o.Path)
+		for _, v := range m.plan.outsideVolumes() {
+			maps.Copy(o.Owners, ownersAlong(v.Point(o.Path)))
+		}
 	}
 	var mounted report
 	err := codec.WriteMessage(conn, o, maxOrder)
@@ -130,6 +151,8 @@ func (m *Mount) request(conn *os.File, o order) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("the mount has failed: %w", err)
+	case mounted.Volume != nil:
+		return mounted.Volume
 	case mounted.Refusal != nil:
 		return errors.New(string(mounted.Refusal))
 	}
@@ -141,6 +164,7 @@ func (m *Mount) request(conn *os.File, o order) error {
 	closeAll(m.namespace, m.root, m.target)
 	m.namespace, m.root, m.target = files[0], files[1], files[2]
 	m.claims = append(m.claims, files[firstClaim:]...)
+	m.outside = mounted.Outside
 	m.ReadOnly = append(m.ReadOnly, mounted.ReadOnly...)
 	// The program starts only after this confirmation, so an error above cannot make it run twice.
 	return codec.WriteMessage(conn, report{}, maxOrder)
@@ -166,7 +190,8 @@ func Main() int {
 		err = cmp.Or(os.Chdir(o.Cwd), dropPrivileges())
 	}
 	if err != nil {
-		_ = codec.WriteMessage(conn, report{Refusal: []byte(err.Error())}, maxOrder) // silence is a refusal too
+		volume, _ := errors.AsType[*VolumeError](err)
+		_ = codec.WriteMessage(conn, report{Refusal: []byte(err.Error()), Volume: volume}, maxOrder) // silence is a refusal too
 		return 1
 	}
 	if codec.WriteMessage(conn, mounted, maxOrder) != nil || o.handOver(conn, files) != nil {
@@ -202,7 +227,7 @@ func (o order) mount() (report, []*os.File, error) {
 			return report{}, nil, err
 		}
 	}
-	m := mounter{Plan: Plan{Directory: o.Directory, Path: o.Path, Needed: o.Needed}, owners: o.Owners}
+	m := mounter{Plan: Plan{Directory: o.Directory, Path: o.Path, Needed: o.Needed, Volumes: o.Volumes}, owners: o.Owners, earlier: o.Earlier}
 	if err := m.mount(); err != nil {
 		return report{}, nil, err
 	}
@@ -210,7 +235,7 @@ func (o order) mount() (report, []*os.File, error) {
 	root, errRoot := openPath("/")
 	target, errTarget := openPath(o.Directory)
 	files := append([]*os.File{namespace, root, target}, m.claims...)
-	return report{ReadOnly: m.readOnly}, files, cmp.Or(errNamespace, errRoot, errTarget)
+	return report{ReadOnly: m.readOnly, Outside: m.outside}, files, cmp.Or(errNamespace, errRoot, errTarget)
 }
 
 // dropPrivileges applies to the next program of this thread. A setuid program must not trust these mounts.

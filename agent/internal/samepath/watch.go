@@ -2,6 +2,7 @@ package samepath
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -27,6 +28,8 @@ type Mount struct {
 	path         string
 	root, target *os.File
 	claims       claims
+	outside      []mountedVolume // must also stay in place
+	joined       []*Mount        // see Join
 
 	// These are for Remount, and unset for a container.
 	namespace *os.File
@@ -35,8 +38,20 @@ type Mount struct {
 	remounts  int
 }
 
+// Join combines two mount points of a container, to be watched and closed together. Either may be nil.
+func Join(m, other *Mount) *Mount {
+	if m == nil || other == nil {
+		return cmp.Or(m, other)
+	}
+	m.joined = append(m.joined, other)
+	return m
+}
+
 // Close releases the mount point after the job has ended.
 func (m *Mount) Close() {
+	for _, other := range m.joined {
+		other.Close()
+	}
 	m.closeFiles()
 	m.plan.RemoveLeftovers()
 }
@@ -54,20 +69,33 @@ const (
 	replaced
 )
 
-// inspect resolves the path as the job would, and calls visit before each lookup. An error that
-// proves nothing, such as an I/O error, counts as intact.
+// inspect returns the state of the first mount that is not intact, and calls visit before each lookup.
 func (m *Mount) inspect(visit func(entry string)) state {
+	isReplaced := func(dir string) bool { return errors.Is(checkSame(m.target, dir), fs.ErrNotExist) }
+	result := m.inspectPath(m.path, isReplaced, visit)
+	for _, v := range m.outside {
+		result = cmp.Or(result, m.inspectPath(v.Point, v.isReplacedAt, visit))
+	}
+	for _, other := range m.joined {
+		result = cmp.Or(result, other.inspect(visit))
+	}
+	return result
+}
+
+// inspectPath resolves a path as the job would. An error that proves nothing, such as an I/O error,
+// counts as intact.
+func (m *Mount) inspectPath(path string, isReplaced func(dir string) bool, visit func(entry string)) state {
 	result := intact
 	root := fdPath(m.root)
 	_ = m.plan.AsAccount(func() error {
-		dir, err := walk(root, m.path, func(entry, _ string) error {
+		dir, err := walk(root, path, func(entry, _ string) error {
 			visit(root + entry)
 			return nil
 		})
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 			result = missing
-		case errors.Is(err, unix.ENOTDIR), err == nil && errors.Is(checkSame(m.target, root+dir), fs.ErrNotExist):
+		case errors.Is(err, unix.ENOTDIR), err == nil && isReplaced(root+dir):
 			result = replaced
 		}
 		return nil
@@ -77,7 +105,7 @@ func (m *Mount) inspect(visit func(entry string)) state {
 
 func (m *Mount) state() state { return m.inspect(func(string) {}) }
 
-// IsLost reports whether the path no longer leads to the job's directory.
+// IsLost reports whether the path no longer leads to the job's directory, or an outside path to its volume.
 func (m *Mount) IsLost() bool { return m.state() != intact }
 
 // AwaitLoss returns true as soon as the mount is lost, or false when ctx ends.

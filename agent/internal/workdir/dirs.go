@@ -159,6 +159,8 @@ type Job struct {
 	Serves  bool          // it is the job of a service; only for Describe
 	Mirror  *model.Mirror // only for Describe
 	Claim   Claim
+	// MountPoints are the paths in the directory at which the job sees volumes.
+	MountPoints []string
 	// Ref is the attempt; only for Describe. KeepsAll is as in model.Job.
 	Ref      model.JobRef
 	KeepsAll bool
@@ -198,6 +200,8 @@ type origin struct {
 	// Mirror is model.Mirror.Path. Outputs is as in that type; the directory is then stripped as that of a service.
 	Mirror  string `json:"mirror,omitempty"`
 	Outputs bool   `json:"outputs,omitempty"`
+	// MountPoints is Job.MountPoints, separated by zeros.
+	MountPoints string `json:"mount_points,omitempty"`
 	// Stripped is when all but the results were deleted, and StrippedIn the generation of the lease table then.
 	Stripped    time.Time `json:"stripped,omitzero"`
 	StrippedIn  uint64    `json:"stripped_in,omitempty"`

@@ -105,7 +105,7 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 			return
 		}
 		defer closeBase()
-		base = addGiven(base, dir)
+		base = addMountPoints(addGiven(base, dir), dir)
 		names, mirror := namesOf(dir), readOrigin(dir).Mirror
 		if mirror != "" && !bundle.Within(dir, mirror) {
 			names = append(names, mirror)

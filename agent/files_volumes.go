@@ -1,0 +1,76 @@
+package agent
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rcd/agent/config"
+	"rcd/agent/internal/samepath"
+	"rcd/agent/shim"
+	"rcd/internal/volumedir"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// Volumes are mounted only in a job's own mount namespace. The agent sees empty mount points, so its
+// cleanup, eviction and result scans cannot enter a volume.
+
+// prepareVolumes completes the volumes of a job, and makes their directories absolute. A job that
+// uses the directory of another job inherits that job's volumes.
+func (a *agent) prepareVolumes(j *job, spec *shim.Spec, as config.Account) error {
+	if j.hold != 0 && j.directory != "" && spec.Kind == model.KindJob {
+		outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
+		if err != nil {
+			return err
+		}
+		if outer.Directory == j.directory {
+			spec.Volumes, spec.VolumeSubdir = outer.Volumes, outer.VolumeSubdir
+		}
+	}
+	if len(spec.Volumes) == 0 {
+		return nil
+	}
+	spec.Site = shim.Site{Host: a.config.Host, Account: cmp.Or(as.Name, strconv.Itoa(os.Getuid()))}
+	spec.Volumes = slices.Clone(spec.Volumes)
+	for i, v := range spec.Volumes {
+		if !v.IsOn(a.config.Host) {
+			return fmt.Errorf("volume %q is not on %s; submit the job to one of the volume's hosts", v.Path, a.config.Host)
+		}
+		spec.Volumes[i].Dir = volumedir.Resolve(spec.Home, v.Dir)
+		if spec.Project != nil {
+			spec.Volumes[i].Path = mountPath(v, &spec.Project.Mirror)
+		}
+	}
+	if spec.Environment != nil {
+		spec.Environment.Plan.Volumes = mountPoints(&spec.StartJob)
+	}
+	loadUnifiedMemory(a.ctx)
+	return spec.Volumes.Validate() // two spellings of a path can overlap
+}
+
+// mountPoints returns the paths at which volumes are mounted in a job's directory.
+func mountPoints(start *wire.StartJob) (paths []string) {
+	for _, v := range start.Volumes {
+		if path := mountPath(v, start.Mirror); filepath.IsLocal(path) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// mountPath returns the Path of a volume. A path that leads back into the project, such as an absolute
+// one, becomes relative to the project. mirror may be nil.
+func mountPath(v model.Volume, mirror *model.Mirror) string {
+	if mirror == nil {
+		return v.Path
+	}
+	if below, inside := strings.CutPrefix(samepath.Volume{Path: v.Path}.Point(mirror.Path), mirror.Path+"/"); inside {
+		return below
+	}
+	return v.Path
+}

@@ -1,0 +1,127 @@
+package shim
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"rcd/agent/internal/samepath"
+	"rcd/agent/spool"
+	"rcd/internal/textfmt"
+	"rcd/model"
+)
+
+// Site names the host and the account of a job with volumes, for error messages.
+type Site struct {
+	Host    string `cbor:"1,keyasint"`
+	Account string `cbor:"2,keyasint"`
+}
+
+// checkVolumes rejects volumes without a Directory or Project, which are lost if the extras are damaged.
+func (s Spec) checkVolumes() error {
+	for _, v := range s.Volumes {
+		if s.Directory == "" || !v.InProject() && s.Project == nil {
+			return fmt.Errorf("volume %q has no project to be mounted in; submit the job again with --mirror", v.Path)
+		}
+	}
+	return nil
+}
+
+// volumes returns what to mount. The agent has made the directories absolute.
+func (s Spec) volumes() (all []samepath.Volume) {
+	for _, v := range s.Volumes {
+		mount := samepath.Volume{Path: v.Path, Dir: v.Dir, Mode: v.Mode}
+		if v.Mode == model.VolumeOutputs {
+			mount.Subdir = s.VolumeSubdir
+		}
+		all = append(all, mount)
+	}
+	return all
+}
+
+// volumeSource returns where the shim, which does not see the job's mounts, finds a path of the job.
+func (s Spec) volumeSource(path string) (source string, inVolume bool) {
+	for _, v := range s.volumes() {
+		point := v.Point(s.Directory)
+		if !v.InProject() {
+			point = v.Point(s.Project.Path)
+		}
+		if samepath.Within(path, point) {
+			return samepath.Moved(path, point, filepath.Join(v.Dir, v.Subdir)), true
+		}
+	}
+	return path, false
+}
+
+// awaitVolumes waits for the file systems of the volumes. A helper that hangs in one might not be
+// killable, and would block the device.
+func (f *finder) awaitVolumes() {
+	for _, v := range f.volumes() {
+		f.waitFor(fmt.Sprintf("the directory of volume %q", v.Path))
+		_, _ = os.Stat(v.Dir + "/.") // the helper reports errors
+	}
+}
+
+// requirePath returns the error of a job that cannot have its project's path, if a volume depends on it.
+func (s Spec) requirePath(refusal error) error {
+	for _, v := range s.volumes() {
+		if !v.InProject() {
+			return v.Failure(samepath.BadMountPoint, fmt.Errorf("the job cannot run at %s, because %w", s.Project.Path, refusal))
+		}
+	}
+	return nil
+}
+
+// explainVolume replaces a samepath.VolumeError with advice, and returns other errors unchanged. All
+// users can read a job's reason, so the directory appears only in the job's output.
+func (s *supervisor) explainVolume(writer *spool.Writer, err error) error {
+	failure, ok := errors.AsType[*samepath.VolumeError](err)
+	if !ok {
+		return err
+	}
+	output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
+	_, _ = io.WriteString(output, "rc: "+oneLine(failure.Error())+"\n") // never fails
+	return s.order.Spec.volumeAdvice(failure)
+}
+
+func (s Spec) volumeAdvice(failure *samepath.VolumeError) error {
+	path, host := failure.Volume.Path, s.Site.Host
+	switch failure.Problem {
+	case samepath.DirMissing:
+		return fmt.Errorf("volume %q does not exist on %s; create it with: %s", path, host, s.addCommand(failure.Volume))
+	case samepath.DirDenied:
+		return fmt.Errorf("account %s is denied access to volume %q on %s; grant that account access to the directory, or ask an operator to set run_as: submitter",
+			s.Site.Account, path, host)
+	case samepath.BadMountPoint:
+		return fmt.Errorf("a volume cannot be mounted at %q on %s; choose another path; for the cause, see: rc logs %s", path, host, model.JobID(s.Job))
+	case samepath.CannotMount:
+		return fmt.Errorf("%s cannot mount volume %q; ask an operator to run rcd doctor there, or remove the volume and use an absolute path in your program, after: rc cp %s %[1]s:/ABSOLUTE/PATH",
+			host, path, textfmt.ShellWord(s.typedPath(path)+"/"))
+	}
+	return fmt.Errorf("the directory of volume %q is unusable on %s; repair it or choose another; for the cause, see: rc logs %s", path, host, model.JobID(s.Job))
+}
+
+// addCommand returns the command that creates a volume on this host.
+func (s Spec) addCommand(v samepath.Volume) string {
+	command := "rc volume add " + textfmt.ShellWord(s.typedPath(v.Path)) + " --on " + textfmt.ShellWord(s.Site.Host)
+	if v.Mode != model.VolumeReadWrite {
+		command += " --" + string(v.Mode)
+	}
+	return command
+}
+
+// typedPath returns a volume's path as an argument for a command in the submitter's working directory.
+func (s Spec) typedPath(path string) string {
+	if below, inside := strings.CutPrefix(s.Cwd, s.Directory+"/"); inside {
+		if relative, err := filepath.Rel(below, path); err == nil {
+			path = relative
+		}
+	}
+	if strings.HasPrefix(path, "-") {
+		return "./" + path
+	}
+	return path
+}
