@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/project"
 )
@@ -35,6 +37,20 @@ func meansRcdInit(args []string) string {
 		}
 	}
 	return ""
+}
+
+// suggestVolumes prints the commands for data that cannot be sent with each job.
+func (a *app) suggestVolumes(place *project.Place) {
+	var cluster job.Cluster // rc init also works without a login
+	if a.conf.Err == nil {
+		if c, err := a.conf.NewClient(client.Options{}); err == nil {
+			defer c.Close()
+			cluster.Client = c
+		}
+	}
+	for _, line := range cluster.Advisor(a.ctx, client.SubmitOptions{}).ForProject(place.Tree, place.Left) {
+		a.cluster(nil).Events(job.Warning{Text: line})
+	}
 }
 
 func (v *initCmd) Run(a *app) error {
@@ -71,6 +87,7 @@ func (v *initCmd) Run(a *app) error {
 	if left := mirror.LeftText(place.Left, namedByInit); left != "" && a.outcome == nil {
 		_, _ = fmt.Fprint(a.stderr, "rc: "+left)
 	}
+	a.suggestVolumes(place)
 	if a.conf.Err != nil {
 		a.logf("wrote %s. You have no login yet; use rc login CODE; %s", place.Name(), setsUpCluster)
 	} else {

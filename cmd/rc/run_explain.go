@@ -28,7 +28,7 @@ func (v *runCmd) explain(r *runner, env map[string]string) (err error) {
 	if v.each != nil {
 		r.Members = &client.ArrayOptions{}
 	}
-	if all.Sync, err = r.ListFiles(v.From...); err != nil {
+	if all.Sync, err = r.ListFiles(client.SubmitOptions{From: v.From, DeviceID: v.Device, Selector: v.Select, Count: int(v.Count)}); err != nil {
 		return err
 	}
 	if all.Sync != nil && v.Output != table.FormatJSON { // also if no controller responds

@@ -68,7 +68,7 @@ var notForServices = []struct{ flag, reason string }{
 	{"retries", "a service starts again after each failure anyway; remove the flag"},
 	{"timeout", "a service stays in the queue until it has its devices; use --detach to return at once"},
 	{"no-wait", "a service stays in the queue until it has its devices; use --detach to return at once"},
-	{"results", "each start of a service has a fresh copy and stores nothing; write to a directory of the host"},
+	{"results", "each start of a service has a fresh copy and stores nothing; write to a volume, see: rc help volume"},
 	{"name", "the jobs of a service have its name; remove the flag"},
 	{"rebuild", "each start of a service would build again; first use rc run --rebuild with the same set-up and device, or change the set-up"},
 	{"explain", "only rc run explains where a job could start; use rc run --explain with the same flags"},

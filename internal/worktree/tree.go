@@ -34,6 +34,11 @@ type Entry struct {
 	data string // of a file that is not on the disk
 }
 
+// LinkNote returns the line in Tree.Notes for a link whose target is not sent.
+func (e *Entry) LinkNote() string {
+	return fmt.Sprintf("%q is a link to %q, which is not copied", e.Path, e.Target)
+}
+
 // Stamp is what the file system reports about the content of a file. Each edit changes it, except within the
 // precision of the times.
 type Stamp struct {
@@ -124,7 +129,7 @@ func ListExcept(ctx context.Context, dir string, outputs map[string]bool, volume
 			t.Files++
 			t.Bytes += e.Size
 		case e.Target != "" && !outputs[e.Path] && t.breaks(e):
-			t.Notes = append(t.Notes, fmt.Sprintf("%q is a link to %q, which is not copied", e.Path, e.Target))
+			t.Notes = append(t.Notes, e.LinkNote())
 		}
 	}
 	if more := len(t.Notes) - maxNotes; more > 1 {

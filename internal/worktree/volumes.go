@@ -2,6 +2,7 @@ package worktree
 
 import (
 	"context"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -54,3 +55,6 @@ func HiddenBy(ctx context.Context, dir string, mountPoints ...string) (hidden []
 	}
 	return hidden
 }
+
+// UnsentTracked returns the tracked paths that the tree excludes.
+func (t *Tree) UnsentTracked() []string { return slices.Collect(maps.Keys(t.removed)) }

@@ -69,7 +69,7 @@ func TestAMirrorSendsRenamedOutputsAndAdvisesOnIgnoredPaths(t *testing.T) {
 	u.wants("rc run rm -r out/baseline; ls out", "notes\nstep")
 
 	u.wants("rc run --each n=1 sh step >&2; git status --short", "")
-	const advice = `will not receive it. Send it: (.*)`
+	const advice = `will not receive it. Send it: (.*?)(?:   |\n)`
 	u.must(u.says(0, "rc service set model --detach -- echo {port} a-*/j-*/out && rc service rm model", advice))
 	u.wants("rc run cat a-*/j-*/out/step", "1")
 

@@ -114,5 +114,5 @@ func (t *transfer) explain(f fetchplan.Folder) string {
 	if f.Diverted == fetchplan.Edited || t.record.Sent[f.Cause] != nil {
 		return fmt.Sprintf("you changed %s after the submission. %s", cause, force)
 	}
-	return fmt.Sprintf("the job did not receive your %s. Send it next time: %s   %s", cause, mirror.SendAdvice(t.origin.Dir, f.Cause), force)
+	return fmt.Sprintf("the job did not receive your %s. %s   %s", cause, t.sendAdvice(f.Cause), force)
 }

@@ -17,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/filecopy"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/worktree"
@@ -63,8 +64,10 @@ type Fetcher struct {
 	end      *wire.JobView  // the job after its end; nil: each run requests it
 	owner    *client.Client // it sends the submitter
 	origin   job.Place
-	sources  []string // see sourcesOf
-	oldHost  string   // see job.Cluster.OldHostText
+	sources  []string    // see sourcesOf
+	oldHost  string      // see job.Cluster.OldHostText
+	cluster  job.Cluster // for advice
+	advisor  mirror.Advisor
 	ledger   *ledger
 	complete map[string]bool // the members that were fetched after their end
 }
@@ -101,6 +104,7 @@ func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fet
 		return nil, err
 	}
 	if f.owner, err = cluster.Config.NewClient(client.Options{Submitter: f.Submitter}); err == nil {
+		f.cluster, f.advisor = cluster, cluster.AdvisorFor(ctx, f.job)
 		f.sources = f.sourcesOf(ctx, f.job)
 		f.oldHost = cluster.OldHostText(ctx, f.job)
 	}
@@ -161,13 +165,13 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 	t.to.submit, t.to.submitted = f.submitID(), f.origin.Submitted
 	t.to.sent = sync.OnceValue(func() *resultfs.Results { return f.sentFiles(ctx) })
 	if err := t.bring(ctx); err != nil {
-		return t.report, err
+		return t.report, t.suggestVolumes(ctx, err)
 	}
 	if err = t.err(); err == nil && t.members != nil && t.report.Postponed == 0 {
 		t.recordMembers()
 	}
 	t.sendReceipts(ctx, err)
-	return t.report, err
+	return t.report, t.suggestVolumes(ctx, err)
 }
 
 // ErrFull is wrapped by the error for a destination without room.

@@ -255,7 +255,7 @@ func TestTheAdviceToDeleteSparesTheUsersFiles(t *testing.T) {
 	p.start(1, "out/raw/images/cache", "111111111").fetch(tooLarge)
 	t.Chdir(p.dir)
 	err := mirror.View(p.dir, func(record *mirror.Record) error {
-		_, err := (&mirror.Outgoing{Sources: []string{"j-0:out/other"}}).Select(t.Context(), record)
+		_, err := (&mirror.Outgoing{Sources: []string{"j-0:out/other"}, Limit: func() int64 { return 1 << 30 }}).Select(t.Context(), record)
 		return err
 	})
 	if !strings.HasSuffix(fmt.Sprint(err), "rm -r out/.rc-unfetched") {

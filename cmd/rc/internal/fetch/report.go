@@ -30,6 +30,7 @@ type Report struct {
 	ended     bool               // the job or array will write no more
 	here      string             // Options.Here
 	refused   map[string]refused // by the reason
+	advice    string             // how later jobs avoid postponed files
 	unseen    []*result          // see result.unseen
 	unrelated []string           // outputs of other jobs that --force left among the results
 }
@@ -197,6 +198,9 @@ func (r *Report) Notes() (lines []string) {
 	if r.Postponed > 0 {
 		lines = append(lines, fmt.Sprintf("left %s (%s) in the cluster. Fetch the rest: rc fetch %s",
 			textfmt.Count(r.Postponed, "large file"), human.BytesText(r.PostponedBytes), r.ID))
+		if r.advice != "" {
+			lines = append(lines, "large files need not be downloaded between jobs. "+r.advice)
+		}
 	}
 	return lines
 }

@@ -311,6 +311,10 @@ func (r *Tracker) progress(p filecopy.Progress) {
 func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	f := failure.Of(reason)
 	why, remedy, _ := strings.Cut(f.Message, "; ")
+	advice := ""
+	if r.listed != nil && !errors.Is(reason, client.ErrBundleUnsupported) {
+		advice = r.advisor(o).ForSize(r.listed)
+	}
 	needs := ""
 	switch {
 	case r.Members != nil:
@@ -338,10 +342,10 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		if errors.Is(reason, client.ErrBundleUnsupported) {
 			remedy = "complete the upgrade of rcd, see: rc version"
 		} else if errors.Is(reason, pack.ErrTooLarge) || remedy == "" {
-			remedy = "exclude large files in .rcignore"
+			remedy = "exclude large files in .rcignore, or use a volume"
 		}
 		return &failure.State{Exit: failure.ExitUsage, Code: f.Code,
-			Text: fmt.Sprintf("a job %s needs its files stored in the cluster, but %s; %s", needs, why, remedy)}
+			Text: WithAdvice(fmt.Sprintf("a job %s needs its files stored in the cluster, but %s; %s", needs, why, remedy), advice)}
 	}
 	text := why + "; the files are read and copied when the job has its device, so keep rc running and do not edit them until then"
 	if o.Retries > 0 {
@@ -351,7 +355,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		text += "; " + otherPath
 	}
 	r.bundle, r.Copies = nil, true
-	r.emit(Warning{Text: text})
+	r.emit(Warning{Text: WithAdvice(text, advice)})
 	return nil
 }
 

@@ -32,10 +32,11 @@ func (r *Tracker) warnOfIgnoredPaths(tree *worktree.Tree, o client.SubmitOptions
 			names = append(names, name)
 		}
 	}
+	advisor := r.advisor(o)
 	for _, name := range names {
-		if advice := mirror.SendAdvice(tree.Dir, name); !slices.Contains(advised, advice) {
+		if advice := advisor.ForIgnored(tree, name, "Send it"); !slices.Contains(advised, advice) {
 			advised = append(advised, advice)
-			r.emit(Warning{Text: fmt.Sprintf("%q is ignored, so the job will not receive it. Send it: %s", name, advice)})
+			r.emit(Warning{Text: fmt.Sprintf("%q is ignored, so the job will not receive it. %s", name, advice)})
 		}
 	}
 }

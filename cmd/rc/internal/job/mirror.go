@@ -48,8 +48,16 @@ func (r *Tracker) newOutgoing(sources []string) *mirror.Outgoing {
 
 // snapshot is pack.Tree for Files. With Mirror, it sets r.outgoing.
 func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *pack.Snapshot, err error) {
+	advisor := r.advisor(o)
+	review := func(listed *worktree.Tree, err error) (*worktree.Tree, error) {
+		if err == nil {
+			r.listed = listed
+			adviseOnLinks(advisor, listed)
+		}
+		return listed, err
+	}
 	if !r.Mirror {
-		options.List = r.listProject
+		options.List = func(ctx context.Context, dir string) (*worktree.Tree, error) { return review(r.listProject(ctx, dir)) }
 		return pack.Tree(r.ctx, r.Files, options)
 	}
 	sources := o.From
@@ -58,12 +66,13 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 	}
 	first := r.outgoing == nil
 	r.outgoing = r.newOutgoing(append(slices.Clip(sources), o.Resume))
+	r.outgoing.Advisor = advisor
 	var open []mirror.Job
 	var unsent func() []string
 	err = mirror.Update(r.ctx, r.Files, r.note, func(record *mirror.Record) error {
 		open = slices.DeleteFunc(record.Recent(recentJobs), func(j mirror.Job) bool { return record.Jobs[j].Tried })
 		options.List = func(ctx context.Context, _ string) (*worktree.Tree, error) {
-			listed, err := r.outgoing.List(ctx, record)
+			listed, err := review(r.outgoing.List(ctx, record))
 			if err == nil && first && unsent == nil {
 				unsent = r.searchVariables(listed, o.Env)
 			}
@@ -187,19 +196,23 @@ func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
 	if j.State != model.JobFailed.String() || j.Bundle == nil || place.Dir == "" {
 		return ""
 	}
+	advisor := c.AdvisorFor(ctx, j)
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	var missing []string
+	outside := ""
 	for _, line := range c.missingLines(ctx, j) {
 		quoted := strings.FieldsFunc(line, func(r rune) bool { return r == '\'' || r == '"' })
 		for _, word := range append(quoted, strings.Fields(strings.ReplaceAll(line, ": ", " "))...) {
 			if name := inProject(word, j, place.Dir); name != "" && (strings.ContainsAny(word, "./") || slices.Contains(quoted, word)) {
 				missing = append(missing, name)
+			} else if outside == "" && strings.Contains(word, "/") {
+				outside = c.outsideHint(ctx, j, place.Dir, word)
 			}
 		}
 	}
 	if missing == nil {
-		return ""
+		return outside
 	}
 	var tree *worktree.Tree
 	err := mirror.View(place.Dir, func(record *mirror.Record) (err error) {
@@ -212,10 +225,10 @@ func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
 	})
 	for _, name := range missing {
 		if err == nil && mirror.IsLeft(tree, name) {
-			return fmt.Sprintf("%q is ignored, so the job did not get it. Send it: %s", name, mirror.SendAdvice(place.Dir, name))
+			return fmt.Sprintf("%q is ignored, so the job did not get it. %s", name, advisor.ForIgnored(tree, name, "Send it"))
 		}
 	}
-	return ""
+	return outside
 }
 
 // inProject returns the path in dir of an existing file that a job has named, or "".

@@ -199,6 +199,7 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 	if text := describe.RestText(job); text != "" && describe.StoresAtEnd(job) && !job.Work.Uploading {
 		c.emit(Noted{JobID: job.ID, Text: "outside of --results: " + text})
 	}
+	c.adviseOnUnsaved(ctx, job)
 	c.reportProtected(ctx, []wire.Job{*job})
 	return job
 }

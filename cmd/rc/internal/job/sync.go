@@ -38,7 +38,7 @@ func (r *Tracker) listProject(ctx context.Context, dir string) (*worktree.Tree, 
 }
 
 // ListFiles returns what would be sent of the directory of --sync, or nil without one.
-func (r *Tracker) ListFiles(sources ...string) (*describe.FileList, error) {
+func (r *Tracker) ListFiles(o client.SubmitOptions) (*describe.FileList, error) {
 	if r.Files == "" {
 		return nil, nil
 	}
@@ -47,7 +47,8 @@ func (r *Tracker) ListFiles(sources ...string) (*describe.FileList, error) {
 	}
 	var tree *worktree.Tree
 	var err error
-	out := r.newOutgoing(sources)
+	out := r.newOutgoing(o.From)
+	out.Advisor = r.advisor(o)
 	if r.Mirror {
 		err = mirror.View(r.Files, func(record *mirror.Record) (err error) {
 			tree, err = out.Select(r.ctx, record)
@@ -62,11 +63,13 @@ func (r *Tracker) ListFiles(sources ...string) (*describe.FileList, error) {
 	if len(tree.Unread) > 0 {
 		return nil, tree.Unread[0]
 	}
+	adviseOnLinks(out.Advisor, tree)
 	for _, note := range tree.Notes {
 		r.emit(Warning{Text: note})
 	}
 	list := &describe.FileList{Directory: tree.Dir, Files: []describe.ListedFile{}, Bytes: tree.Bytes, Ignored: int(tree.Ignored), Commit: tree.Commit, Modified: tree.Modified(r.ctx)}
 	list.Left, list.Notes = mirror.LeftBehind(tree), append(out.Notes, out.Warnings...)
+	list.Notes = append(list.Notes, out.Advisor.ForProject(tree, list.Left)...)
 	for _, e := range tree.Entries {
 		if !e.Mode.IsDir() {
 			list.Files = append(list.Files, describe.ListedFile{Path: e.Path, Bytes: e.Size, Target: e.Target})

@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/filecopy"
+	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -52,6 +53,8 @@ type Cluster struct {
 	Now    func() time.Time // for the time in events
 	// WaitForNetwork is that option of Client.
 	WaitForNetwork bool
+	// UnknownDirectory means that suggested commands will not run in the directory of this process.
+	UnknownDirectory bool
 	// ProjectVolumes returns the default volumes in .rc.yaml for a synced directory; it may be nil.
 	ProjectVolumes func(conf config.Config, root string) (model.Volumes, error)
 }
@@ -104,6 +107,7 @@ type Tracker struct {
 
 	bundle          *wire.Bundle     // Files, after they have been stored
 	outgoing        *mirror.Outgoing // of Files, with Mirror
+	listed          *worktree.Tree   // the last listing of Files
 	sizeLimit       func() int64     // readSizeLimit, once
 	keptQueued      bool             // see KeepQueued
 	warnedOfCwd     bool

@@ -122,7 +122,7 @@ func advice(err error) string {
 
 // cluster returns the access to jobs, whose events go to n. n may be nil.
 func (t *Tools) cluster(n *notes) job.Cluster {
-	c := job.Cluster{ProjectVolumes: project.DefaultVolumes, Client: t.client, Config: t.conf, Now: t.Now}
+	c := job.Cluster{UnknownDirectory: true, ProjectVolumes: project.DefaultVolumes, Client: t.client, Config: t.conf, Now: t.Now}
 	if n != nil {
 		c.Events = n.record
 	}

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"context"
 	"io/fs"
 	"os"
 	"path"
@@ -15,20 +14,15 @@ import (
 
 // This file chooses the .rcignore lines that send an ignored path.
 
-// SendAdvice returns the shell command that makes later jobs receive the ignored path name, which
-// is relative to the project dir and uses slashes. The command names the path's directory, unless
-// that directory contains source code or is too large to send. SendAdvice lists the project.
-func SendAdvice(dir, name string) string {
-	tree, err := worktree.List(context.Background(), dir)
-	if err != nil { // the next submission reports it
-		return AppendCommand(dir, "!"+worktree.Pattern(name))
-	}
+// SendAdvice returns the shell command that makes later jobs receive an ignored path of a tree. The
+// command names the path's directory, unless that contains source code or is too large to send.
+func SendAdvice(tree *worktree.Tree, name string) string {
 	return AppendCommand(tree.Dir, sendLines(tree, name)...)
 }
 
 // IsLeft reports whether a path is ignored in a tree, or is below an ignored path.
 func IsLeft(tree *worktree.Tree, name string) bool {
-	return !tree.InVolume(name) && slices.ContainsFunc(tree.Left, func(left string) bool { return name == left || strings.HasPrefix(name, left+"/") })
+	return !onlyVolumes(tree, name) && slices.ContainsFunc(tree.Left, func(left string) bool { return name == left || strings.HasPrefix(name, left+"/") })
 }
 
 // InFetchedDir reports whether a path of the project dir is in a directory such as j-12/ or a-12/.
@@ -126,6 +120,9 @@ func directoryLines(tree *worktree.Tree, dir string) []string {
 	room, _ := model.Settings{}.BundleLimits()
 	count := 0
 	_ = fs.WalkDir(os.DirFS(tree.Dir), dir, func(name string, e fs.DirEntry, err error) error { // the submission reports errors
+		if err == nil && e.IsDir() && tree.InVolume(name) {
+			return fs.SkipDir
+		}
 		if err != nil || e.IsDir() {
 			return nil
 		}

@@ -23,7 +23,7 @@ func TestOnePastedCommandSendsAnIgnoredPath(t *testing.T) {
 			t.Setenv("SHARED", t.TempDir())
 			p := newSandbox(t)
 			p.sh(c.script)
-			p.sh(SendAdvice(".", c.path))
+			p.sh(SendAdvice(p.list(), c.path))
 			p.sends(c.want)
 		})
 	}
@@ -33,6 +33,6 @@ func TestAdviceAvoidsADirectoryThatIsTooLarge(t *testing.T) {
 	p := newSandbox(t)
 	p.sh("put data/huge; put data/small/a; put data/small/b")
 	p.check(os.Truncate("data/huge", 3<<30))
-	p.sh(SendAdvice(".", "data/small/a"))
+	p.sh(SendAdvice(p.list(), "data/small/a"))
 	p.sends("data/small/a? data/small/b?")
 }

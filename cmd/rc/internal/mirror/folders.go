@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/bundle"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
@@ -86,29 +87,111 @@ func (f *folder) jobs() []Job {
 	return slices.Compact(slices.SortedFunc(maps.Values(f.files), Job.compare))
 }
 
-// checkFetched refuses a job that would get an older state of a folder.
-func (o *Outgoing) checkFetched(r *Record, tree *worktree.Tree) error {
-	var behind folders
+// unfetched returns the folders whose newest state is only in the cluster, with the missing files.
+func (r *Record) unfetched(tree *worktree.Tree) (behind folders) {
 	for _, name := range slices.Sorted(maps.Keys(r.Unfetched)) {
 		if !tree.Excludes(name, false) {
 			behind.add(name, r.Unfetched[name], 0)
 		}
 	}
-	if behind = slices.DeleteFunc(behind, o.names); len(behind) == 0 {
+	return behind
+}
+
+// newest returns a folder's local and unfetched files, each with the last job that wrote it.
+func (r *Record) newest(name string, tree *worktree.Tree) *folder {
+	merged := &folder{name: name, files: map[string]Job{}}
+	for _, f := range slices.Concat(r.foldersOf(tree, r.IsOutput), r.unfetched(tree)) {
+		if f.name == name {
+			maps.Copy(merged.files, f.files)
+		}
+	}
+	return merged
+}
+
+// unsendable returns the files that a job can only receive from the cluster.
+func (o *Outgoing) unsendable(r *Record, tree *worktree.Tree) (all folders) {
+	excess := tree.Bytes - o.Limit()
+	for _, behind := range r.unfetched(tree) {
+		f := r.newest(behind.name, tree)
+		if oldest := behind.jobs()[0]; excess <= 0 { // older files are sent; newer ones would be overwritten
+			maps.DeleteFunc(f.files, func(_ string, by Job) bool { return by.compare(oldest) < 0 })
+		}
+		all = append(all, f)
+	}
+	for _, f := range r.foldersOf(tree, r.IsOutput) {
+		if excess > 0 && !slices.ContainsFunc(all, func(other *folder) bool { return other.name == f.name }) {
+			all = append(all, f)
+		}
+		excess -= f.bytes
+	}
+	return all
+}
+
+// checkFetched refuses a job that would get an older state of a folder.
+func (o *Outgoing) checkFetched(r *Record, tree *worktree.Tree) error {
+	behind := slices.DeleteFunc(r.unfetched(tree), o.names)
+	if len(behind) == 0 {
 		return nil
 	}
 	var fetches []string
-	for _, j := range behind[0].jobs() {
+	for _, j := range behind.joined().jobs() {
 		fetches = append(fetches, "rc fetch "+j.ID)
 	}
-	ways := append([]string{"Fetch it: " + strings.Join(fetches, " && ")}, r.waysAround(behind[0], tree)...)
-	return &Refusal{Why: fmt.Sprintf("the newest state of %s is not fetched, so the job would not continue from it", behind[0]), Ways: ways}
+	why := fmt.Sprintf("the newest state of %s is not fetched, so the job would not continue from it", behind[0])
+	return o.refuse(r, tree, why, "Fetch it: "+strings.Join(fetches, " && "))
+}
+
+// joined returns the files of all folders as one.
+func (all folders) joined() *folder {
+	one := &folder{files: map[string]Job{}}
+	for _, f := range all {
+		maps.Copy(one.files, f.files)
+	}
+	return one
+}
+
+// warnOfStaleSources warns if Sources stand in for a folder, but do not add up to its newest state.
+// That happens when a command with --from is repeated after its job has written a new checkpoint.
+func (o *Outgoing) warnOfStaleSources(r *Record, tree *worktree.Tree) {
+	if strings.Join(o.Sources, "") == "" {
+		return
+	}
+	needed := o.unsendable(r, tree)
+	for _, f := range needed {
+		for _, name := range slices.Sorted(maps.Keys(f.files)) {
+			if by := f.files[name]; by.SubmittedMS != 0 && !o.delivers(r, name, by) {
+				o.Warnings = append(o.Warnings, fmt.Sprintf("this job may not get the newest %s, which %s wrote. For the newest files, replace --from with: %s",
+					textfmt.Line(name), by.ID, r.fromFlags(needed, tree)))
+				return
+			}
+		}
+	}
+}
+
+// delivers reports whether Sources provide a job's version of a file, or a newer one.
+func (o *Outgoing) delivers(r *Record, name string, by Job) bool {
+	for _, source := range slices.Backward(o.Sources) { // the last source wins
+		id, dir, _ := strings.Cut(source, ":")
+		if dir = path.Clean(dir); dir != "." && !bundle.Within(name, dir) {
+			continue
+		}
+		if id == by.ID {
+			return true
+		}
+		for j := range r.Jobs {
+			if j.ID == id && j.compare(by) < 0 {
+				return false
+			}
+		}
+	}
+	return false
 }
 
 // fit returns the folders that go along. If not all fit, those with a source stay here.
 func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) {
+	whole := *tree // drop replaces Entries
 	for _, f := range r.foldersOf(tree, r.IsOutput) {
-		if o.fits(tree) || !o.names(f) {
+		if o.fits(tree) || !o.names(r.newest(f.name, tree)) {
 			going = append(going, f)
 			continue
 		}
@@ -123,7 +206,7 @@ func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) 
 		return going, nil
 	}
 	why := fmt.Sprintf("with %s, the files exceed the limit of %s", describe(going[:1]), textfmt.Size(o.Limit()))
-	return nil, &Refusal{Why: why, Ways: r.waysAround(going[0], tree)}
+	return nil, o.refuse(r, &whole, why)
 }
 
 // Refusal is the error for a folder that cannot go out whole.
@@ -132,12 +215,30 @@ type Refusal struct {
 	Ways []string // each is a label, and a command or flags
 }
 
-func (e *Refusal) Error() string { return e.Why + ". " + strings.Join(e.Ways, "   ") }
+func (e *Refusal) Error() string { return e.Why + ". " + strings.Join(e.Ways, wayGap) }
 
-// waysAround returns how to submit a job without sending a folder.
-func (r *Record) waysAround(f *folder, tree *worktree.Tree) []string {
-	cover := r.coverOf(tree)
-	var from, patterns, paths []string
+// refuse returns a Refusal whose ways cover every folder that cannot be sent, so that following one
+// does not lead to the next refusal.
+func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...string) error {
+	needed := o.unsendable(r, tree)
+	plan := newVolumePlan(tree, r.IsOutput)
+	for _, name := range slices.Sorted(maps.Keys(r.unfetched(tree).joined().files)) {
+		plan.add(name, true)
+	}
+	plan.shrink(o.Limit())
+	writer := slices.MaxFunc(needed.joined().jobs(), Job.compare)
+	ways = slices.Insert(ways, 0, o.Advisor.ways(plan, writer.ID))
+	if from := r.fromFlags(needed, tree); from != "" {
+		ways = append(ways, "Use it in the cluster: "+from)
+	}
+	return &Refusal{Why: why, Ways: append(ways, r.waysWithout(needed, tree)...)}
+}
+
+// fromFlags returns the flags that provide some files from the cluster. The newest job is last,
+// because a later source replaces the files of an earlier one.
+func (r *Record) fromFlags(needed folders, tree *worktree.Tree) string {
+	cover, f := r.coverOf(tree), needed.joined()
+	var from []string
 	for _, j := range f.jobs() {
 		if j.SubmittedMS == 0 { // renamed or copied, so the cluster does not have these paths
 			continue
@@ -151,27 +252,27 @@ func (r *Record) waysAround(f *folder, tree *worktree.Tree) []string {
 			from = append(from, "--after-any "+j.ID)
 		}
 	}
-	all := maps.Clone(f.files)
-	for _, here := range r.foldersOf(tree, r.IsOutput) {
-		if here.name == f.name {
-			maps.Copy(all, here.files)
+	return strings.Join(from, " ")
+}
+
+// waysWithout returns how to submit a job without some folders.
+func (r *Record) waysWithout(needed folders, tree *worktree.Tree) []string {
+	cover := r.coverOf(tree)
+	var patterns, paths []string
+	for _, f := range needed {
+		all := r.newest(f.name, tree).files
+		for _, name := range cover(all) {
+			patterns = append(patterns, worktree.Pattern(name))
+		}
+		all[markOf(f.name)] = Job{}
+		for _, name := range slices.DeleteFunc(cover(all), r.lacks) {
+			paths = append(paths, word(filepath.Join(tree.Dir, name)))
 		}
 	}
-	for _, name := range cover(all) {
-		patterns = append(patterns, worktree.Pattern(name))
-	}
-	all[markOf(f.name)] = Job{}
-	for _, name := range slices.DeleteFunc(cover(all), r.lacks) {
-		paths = append(paths, word(filepath.Join(tree.Dir, name)))
-	}
-	ways := []string{
+	return []string{
 		"Run without it: " + AppendCommand(tree.Dir, patterns...),
 		"Delete it: rm -r " + strings.Join(paths, " "),
 	}
-	if len(from) > 0 {
-		ways = slices.Insert(ways, 0, "Use it in the cluster: "+strings.Join(from, " "))
-	}
-	return ways
 }
 
 // coverOf returns a function that finds the fewest paths which contain some outputs, and no file of the user.

@@ -28,28 +28,49 @@ type Left struct {
 // LeftBehind returns the ignored paths of a tree, the largest first. Python's bytecode is not worth a line.
 func LeftBehind(tree *worktree.Tree) (all []Left) {
 	for _, name := range tree.Left {
-		if path.Base(name) == "__pycache__" {
+		if path.Base(name) == "__pycache__" || onlyVolumes(tree, name) {
 			continue
 		}
-		left, count := Left{Path: name}, 0
-		_ = filepath.Walk(filepath.Join(tree.Dir, name), func(_ string, info fs.FileInfo, err error) error { // what cannot be read has no size
-			switch count++; {
-			case count > maxCounted:
-				left.More = true
-				return fs.SkipAll
-			case err != nil:
-			case info.IsDir():
-				left.Path = name + "/"
-			default:
-				left.Bytes += info.Size()
-			}
-			return nil
-		})
-		left.Line = "!" + worktree.Pattern(left.Path)
-		all = append(all, left)
+		all = append(all, measure(tree, name))
 	}
 	slices.SortStableFunc(all, func(a, b Left) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	return all
+}
+
+// measure returns the size of a path without its volumes.
+func measure(tree *worktree.Tree, name string) Left {
+	left, count := Left{Path: name}, 0
+	top := filepath.Join(tree.Dir, name)
+	_ = filepath.WalkDir(top, func(file string, e fs.DirEntry, err error) error { // what cannot be read has no size
+		switch count++; {
+		case count > maxCounted:
+			left.More = true
+			return fs.SkipAll
+		case err != nil:
+		case !e.IsDir():
+			if info, err := e.Info(); err == nil {
+				left.Bytes += info.Size()
+			}
+		case tree.InVolume(name + filepath.ToSlash(file[len(top):])):
+			return fs.SkipDir
+		default:
+			left.Path = name + "/"
+		}
+		return nil
+	})
+	left.Line = "!" + worktree.Pattern(left.Path)
+	return left
+}
+
+func (l Left) fits(room int64) bool { return !l.More && l.Bytes <= room }
+
+// onlyVolumes reports whether a path is in a volume, or is a directory with nothing but volumes.
+func onlyVolumes(tree *worktree.Tree, name string) bool {
+	if !slices.ContainsFunc(tree.Volumes, func(v string) bool { return strings.HasPrefix(v, name+"/") }) {
+		return tree.InVolume(name)
+	}
+	entries, _ := os.ReadDir(filepath.Join(tree.Dir, name)) // what cannot be read cannot be sent
+	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !onlyVolumes(tree, name+"/"+e.Name()) })
 }
 
 // LeftText returns whole lines about at most n paths, or "".

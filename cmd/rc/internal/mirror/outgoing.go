@@ -32,6 +32,8 @@ type Outgoing struct {
 	MountPoints []string
 	// Limit returns the size that the files may have.
 	Limit func() int64
+	// Advisor completes a Refusal.
+	Advisor Advisor
 
 	// Select sets the following fields. Warnings and Notes are lines for the user.
 	Warnings []string
@@ -95,6 +97,7 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 	if err := o.checkFetched(r, tree); err != nil {
 		return nil, err
 	}
+	o.warnOfStaleSources(r, tree)
 	going, err := o.fit(r, tree)
 	if len(going) > 0 {
 		o.Mirror.Outputs = true

@@ -74,7 +74,7 @@ func (r *Request) Apply(conf config.Config) (report *Report, warnings []string, 
 		m.implyByMirror()
 	}
 	if err == nil {
-		err = m.mergeVolumes()
+		err = m.mergeVolumes(conf)
 	}
 	if err != nil {
 		return nil, warnings, &failure.Usage{Text: err.Error()}

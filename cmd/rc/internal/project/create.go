@@ -28,6 +28,8 @@ type Place struct {
 	Home bool
 	// Left has the ignored paths, after Propose.
 	Left []mirror.Left
+	// Tree contains the files that a job would get, after Propose.
+	Tree *worktree.Tree
 
 	start, dir string // absolute, without links
 }
@@ -108,6 +110,7 @@ func (p *Place) Propose(ctx context.Context) (string, error) {
 		setup.commands = append([]string{"cd " + textfmt.ShellWord(here)}, setup.commands...)
 		why = "  # It is above the project, which installs packages from there.\n"
 	}
+	p.Tree = tree
 	p.Left = mirror.LeftBehind(tree)
 	return `# The defaults of rc run in this project. See: rc help run
 defaults:

@@ -66,6 +66,7 @@ const everyKey = `defaults:
   env: {A: no, B: 1.10, C: 007, D: "", E: größe}
   env-file: .env
   secret: TOKEN
+  volume: data=box,box2:sets/{user}:ro
   gpus: 08
   select: vram>=80G,rack=r3 # a comment
   mem: 64G

@@ -57,7 +57,7 @@ func resolved(dir string) string {
 }
 
 // mergeVolumes sets Volumes from the file, if there is one, and from the flags.
-func (m *merger) mergeVolumes() (err error) {
+func (m *merger) mergeVolumes(conf config.Config) (err error) {
 	root := m.Sync
 	if root != "" {
 		if !filepath.IsAbs(root) {
@@ -70,6 +70,10 @@ func (m *merger) mergeVolumes() (err error) {
 		cause := cmp.Or(valueIf(root == "", "no sync"), m.flag("without"))
 		m.reportVolumes(all, origins, cause)
 		all = nil
+	} else if m.file == nil && m.Profile != NoProfile && !m.Tool { // --sync names a project elsewhere
+		if all, err = DefaultVolumes(conf, root); err != nil {
+			return err
+		}
 	}
 	if m.Volumes, err = job.ApplyVolumeFlags(all, m.VolumeFlags, root, m.Dir); err != nil {
 		return err
@@ -79,7 +83,7 @@ func (m *merger) mergeVolumes() (err error) {
 	}
 	m.reportVolumes(m.Volumes, origins, "")
 	if err = m.Volumes.Validate(); err != nil && len(all) > 0 {
-		return fmt.Errorf("%w; to ignore the volumes in %s, use %s %s", err, m.report.name, m.flag("without"), keyVolume)
+		return fmt.Errorf("%w; to ignore the volumes in %s, use %s %s", err, FileName, m.flag("without"), keyVolume)
 	}
 	return err
 }

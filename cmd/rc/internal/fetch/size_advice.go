@@ -1,0 +1,38 @@
+package fetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/job"
+	"rcd/internal/worktree"
+)
+
+// suggestVolumes adds advice about the results that were too large to download: to err if the disk
+// is full, and otherwise to the report.
+func (t *transfer) suggestVolumes(ctx context.Context, err error) error {
+	full := errors.Is(err, ErrFull)
+	var names []string
+	for _, r := range t.results {
+		if r.state == fetchplan.Postponed || full && r.Bytes > smallFile {
+			names = append(names, r.Path)
+		}
+	}
+	advice := t.cluster.ResultsAdvice(ctx, t.job, names)
+	if full && advice != "" {
+		return fmt.Errorf("%w. %s", err, advice)
+	}
+	t.report.advice = advice
+	return err
+}
+
+// sendAdvice returns how later jobs can receive an ignored path of the project.
+func (t *transfer) sendAdvice(name string) string {
+	tree, err := worktree.ListExcept(context.Background(), t.origin.Dir, nil, job.MountPoints(t.job.Volumes))
+	if err != nil { // the next submission reports it
+		tree = &worktree.Tree{Dir: t.origin.Dir}
+	}
+	return t.advisor.ForIgnored(tree, name, "Send it next time")
+}

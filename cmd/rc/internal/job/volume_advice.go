@@ -1,0 +1,188 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/worktree"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// Advisor returns the volume advisor for a job with these devices and volumes. It contacts the
+// cluster only when it has advice to give, and also works without a Client.
+func (c Cluster) Advisor(ctx context.Context, o client.SubmitOptions) mirror.Advisor {
+	forLocalFiles := sync.OnceValue(func() mirror.VolumeHost { return c.volumeHost(ctx, o, "") })
+	return mirror.Advisor{
+		Elsewhere: c.UnknownDirectory,
+		Limit:     sync.OnceValue(func() int64 { return c.readSizeLimit(ctx) }),
+		Host: func(jobID string) mirror.VolumeHost {
+			if jobID == "" {
+				return forLocalFiles()
+			}
+			return c.volumeHost(ctx, o, jobID)
+		},
+	}
+}
+
+// AdvisorFor is Advisor for the successors of a job.
+func (c Cluster) AdvisorFor(ctx context.Context, j *wire.Job) mirror.Advisor {
+	return c.Advisor(ctx, client.SubmitOptions{DeviceID: j.DeviceID, Volumes: j.Volumes})
+}
+
+func (r *Tracker) advisor(o client.SubmitOptions) mirror.Advisor {
+	o.Volumes = r.Volumes
+	if r.again != nil {
+		o.DeviceID = cmp.Or(r.again.Changes.DeviceID, r.again.job.DeviceID)
+	}
+	a := r.Advisor(r.ctx, o)
+	a.Limit = r.sizeLimit
+	return a
+}
+
+// volumeHost narrows the hosts by each preference in turn, and skips those that no host meets.
+func (c Cluster) volumeHost(ctx context.Context, o client.SubmitOptions, writer string) mirror.VolumeHost {
+	if c.Client == nil {
+		return mirror.VolumeHost{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	defer cancel()
+	hosts, err := c.Client.Hosts(ctx)
+	if err != nil || len(hosts) == 0 {
+		return mirror.VolumeHost{}
+	}
+	if len(hosts) == 1 {
+		return mirror.VolumeHost{Local: isThisMachine(hosts[0])}
+	}
+	prefer := func(suits func(wire.Host) bool) {
+		if slices.ContainsFunc(hosts, suits) {
+			hosts = slices.DeleteFunc(hosts, func(h wire.Host) bool { return !suits(h) })
+		}
+	}
+	preferDevices := func(ids ...string) {
+		prefer(func(h wire.Host) bool {
+			return slices.ContainsFunc(ids, func(id string) bool { return strings.HasPrefix(id, h.Name+":") })
+		})
+	}
+	withVolumes, _ := o.Volumes.Hosts()
+	prefer(func(h wire.Host) bool { return slices.Contains(withVolumes, h.Name) })
+	preferDevices(o.DeviceID)
+	if id := cmp.Or(o.Hold, o.Job, writer); id != "" {
+		if j, err := c.Client.Job(ctx, id); err == nil {
+			preferDevices(j.DeviceID)
+		}
+	}
+	request := client.ExplainOptions{Selector: cmp.Or(o.Selector, describe.GPULabel), Count: o.Count, MemoryBytes: o.MemoryBytes, CPUs: o.CPUs}
+	if e, err := c.Client.Explain(ctx, request); err == nil {
+		preferDevices(e.Matching...)
+	}
+	prefer(func(h wire.Host) bool { return len(h.Devices) >= o.Count })
+	prefer(func(h wire.Host) bool { return h.State == wire.HostReady })
+	prefer(isThisMachine)
+	prefer(func(h wire.Host) bool { return h.Group == "" })
+	return mirror.VolumeHost{Name: hosts[0].Name, Local: isThisMachine(hosts[0])}
+}
+
+func isThisMachine(h wire.Host) bool {
+	name, _ := os.Hostname() // no host has an empty name
+	short, _, _ := strings.Cut(name, ".")
+	return strings.EqualFold(h.Name, name) || strings.EqualFold(h.Name, short)
+}
+
+// adviseOnLinks completes a tree's notes about links that leave the project.
+func adviseOnLinks(a mirror.Advisor, tree *worktree.Tree) {
+	for _, e := range tree.Entries {
+		if e.Target == "" || e.Ignored { // an ignored link is sent on purpose
+			continue
+		}
+		if at := slices.Index(tree.Notes, e.LinkNote()); at >= 0 {
+			tree.Notes[at] = WithAdvice(tree.Notes[at], a.ForLink(tree, e.Path))
+		}
+	}
+}
+
+// WithAdvice appends advice, which may be empty, to a message.
+func WithAdvice(message, advice string) string {
+	if advice == "" {
+		return message
+	}
+	return message + ". " + advice
+}
+
+// ResultsAdvice returns how later jobs can keep such results on their host, or "".
+func (c Cluster) ResultsAdvice(ctx context.Context, j *wire.Job, names []string) string {
+	dir := PlaceOf(j).Dir
+	hasProject := dir != "" && (j.Bundle != nil || j.Files)
+	if !hasProject || len(names) == 0 {
+		return ""
+	}
+	tree, err := worktree.ListExcept(ctx, dir, nil, MountPoints(j.Volumes))
+	if err != nil {
+		return ""
+	}
+	return c.AdvisorFor(ctx, j).ForResults(tree, j.ID, names)
+}
+
+// adviseOnUnsaved suggests volumes for --results that the controllers had no space for.
+func (c Cluster) adviseOnUnsaved(ctx context.Context, j *wire.Job) {
+	sizeLimits := []model.Unsaved{model.UnsavedTooLarge, model.UnsavedShareUsed, model.UnsavedNoRoom}
+	if j.Work == nil || !slices.Contains(sizeLimits, model.ParseUnsaved(j.Work.Unsaved)) {
+		return
+	}
+	var names []string
+	for _, name := range j.Results {
+		if path.Ext(name) == "" { // probably a directory
+			names = append(names, name+"/")
+		} else if name != "." {
+			names = append(names, name)
+		}
+	}
+	if advice := c.ResultsAdvice(ctx, j, names); advice != "" {
+		c.emit(Noted{JobID: j.ID, Text: WithAdvice("volumes have no size limit", advice)})
+	}
+}
+
+// systemDirs are the top-level directories whose contents belong to a machine, not to a project.
+var systemDirs = strings.Fields("bin dev etc lib lib64 opt proc run sbin sys usr var Applications Library System")
+
+// outsideHint advises on a path that a job with --mirror could not find, if it exists on this
+// machine outside the project in root. Otherwise it returns "".
+func (c Cluster) outsideHint(ctx context.Context, j *wire.Job, root, word string) string {
+	name := MountPoint(root, filepath.Join(root, j.Cwd), path.Clean(word))
+	if _, mounted := j.Volumes.At(name); mounted || j.Mirror == nil || filepath.IsLocal(name) {
+		return ""
+	}
+	source := name
+	if !path.IsAbs(name) {
+		source = filepath.Join(root, name)
+	}
+	info, err := os.Stat(source)
+	if err != nil || strings.Contains(source, "/bin/") {
+		return ""
+	}
+	if !info.IsDir() {
+		name, source = path.Dir(name), filepath.Dir(source)
+	}
+	// Take all of ../datasets, or the next job would fail at the next subdirectory.
+	for !path.IsAbs(name) && path.Base(name) != ".." && path.Base(path.Dir(name)) != ".." {
+		name, source = path.Dir(name), filepath.Dir(source)
+	}
+	top, _, _ := strings.Cut(strings.TrimPrefix(source, "/"), "/")
+	toProject, _ := filepath.Rel(source, root)
+	home, _ := os.UserHomeDir()
+	private := source == home || strings.Contains(filepath.ToSlash(source), "/.") // the job chose this path
+	if private || filepath.IsLocal(toProject) || path.IsAbs(name) && slices.Contains(systemDirs, top) {
+		return ""
+	}
+	return fmt.Sprintf("%q is outside the project, so the job did not get it. %s", word, c.AdvisorFor(ctx, j).ForOutside(root, name, source))
+}

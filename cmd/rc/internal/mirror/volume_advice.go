@@ -1,0 +1,348 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
+	"rcd/model"
+)
+
+// This file writes the rc volume add commands that size limits lead to.
+
+// wayGap separates the alternatives in a message.
+const wayGap = "   "
+
+// VolumeHost is where a new volume should be.
+type VolumeHost struct {
+	Name  string // "" if rc volume add needs no --on
+	Local bool   // the host is this machine
+}
+
+// Advisor suggests volumes. Its methods return labeled commands, or "" if they have no advice.
+// The zero value assumes a single remote host and the default size limit.
+type Advisor struct {
+	// Host chooses the host for the files of a job, or for local files if jobID is "".
+	Host func(jobID string) VolumeHost
+	// Limit returns the cluster's size limit for a project, or 0 if that is unknown.
+	Limit func() int64
+	// Elsewhere means that the user's working directory is unknown.
+	Elsewhere bool
+}
+
+func (a Advisor) limit() int64 {
+	usual, _ := model.Settings{}.BundleLimits()
+	if a.Limit == nil {
+		return usual
+	}
+	return cmp.Or(a.Limit(), usual)
+}
+
+func (a Advisor) host(jobID string) VolumeHost {
+	if a.Host == nil {
+		return VolumeHost{}
+	}
+	return a.Host(jobID)
+}
+
+// volumePlan collects the directories that should become volumes.
+type volumePlan struct {
+	tree     *worktree.Tree
+	isOutput func(worktree.Entry) bool
+	blocked  map[string]bool // directories that contain code, tracked files or a volume
+	dirs     map[string]bool // true if jobs write to the directory
+	stuck    string          // a large file that no volume can contain
+}
+
+func newVolumePlan(tree *worktree.Tree, isOutput func(worktree.Entry) bool) *volumePlan {
+	p := &volumePlan{tree: tree, isOutput: isOutput, blocked: map[string]bool{".": true}, dirs: map[string]bool{}}
+	block := func(name string) {
+		for dir := path.Dir(name); !p.blocked[dir]; dir = path.Dir(dir) {
+			p.blocked[dir] = true
+		}
+	}
+	for _, e := range tree.Entries {
+		tracked := e.Tracked && !worktree.IsPlaceholder(e.Path)
+		newCode := !e.Ignored && isSource(e.Path) && !isOutput(e)
+		if !e.Mode.IsDir() && (tracked || newCode) {
+			block(e.Path)
+		}
+	}
+	for _, name := range slices.Concat(tree.Volumes, tree.UnsentTracked()) {
+		if !worktree.IsPlaceholder(name) {
+			block(name)
+		}
+	}
+	return p
+}
+
+func noOutputs(worktree.Entry) bool { return false }
+
+func isSource(name string) bool {
+	ext := path.Ext(name)
+	return slices.Contains([]string{".py", ".sh", ".ipynb", ".jl", ".R"}, ext) || slices.Contains(nativeSources, ext)
+}
+
+// dirOf returns the highest directory of a path that can be a volume, or "". The path of a
+// directory ends with a slash.
+func (p *volumePlan) dirOf(name string) string {
+	for _, dir := range lineage(path.Dir(name)) {
+		if p.blocked[dir] {
+			continue
+		}
+		if _, known := p.dirs[dir]; !known && (model.Volume{Path: dir, Dir: dir}).Validate() != nil {
+			return ""
+		}
+		return dir
+	}
+	return ""
+}
+
+func (p *volumePlan) add(name string, written bool) {
+	if dir := p.dirOf(name); dir != "" {
+		p.dirs[dir] = p.dirs[dir] || written
+	} else if p.stuck == "" {
+		p.stuck = name
+	}
+}
+
+// shrink adds the largest directories until the rest of the tree is within a limit.
+func (p *volumePlan) shrink(limit int64) {
+	sizes, written := map[string]int64{}, map[string]bool{}
+	var rest int64
+	for _, e := range p.tree.Entries {
+		dir := p.dirOf(e.Path)
+		if _, chosen := p.dirs[dir]; chosen || !e.Mode.IsRegular() {
+			continue
+		}
+		part := e.Path
+		if dir != "" {
+			part = dir + "/"
+		}
+		rest += e.Size
+		sizes[part] += e.Size
+		written[part] = written[part] || p.isOutput(e)
+	}
+	largerFirst := func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) }
+	for _, part := range slices.SortedFunc(maps.Keys(sizes), largerFirst) {
+		if rest <= limit {
+			return
+		}
+		p.add(part, written[part])
+		rest -= sizes[part]
+	}
+}
+
+// command returns one shell command that adds volumes at paths of the project in root.
+func (a Advisor) command(root string, names []string, host VolumeHost, flags func(name string) string) string {
+	here, _ := os.Getwd() // without it, the command changes to the project
+	here, _ = filepath.EvalSymlinks(here)
+	position, err := filepath.Rel(root, here)
+	_, noFile := os.Lstat(".rc.yaml")
+	worksHere := !a.Elsewhere && err == nil && (filepath.IsLocal(position) || noFile == nil)
+	var steps []string
+	for _, name := range names {
+		typed := name
+		if relative, err := filepath.Rel(here, filepath.Join(root, name)); worksHere && err == nil && !path.IsAbs(name) {
+			typed = filepath.ToSlash(relative)
+		}
+		if strings.HasPrefix(typed, "-") {
+			typed = "./" + typed
+		}
+		step := "rc volume add " + textfmt.ShellWord(typed) + flags(name)
+		if host.Name != "" {
+			step += " --on " + textfmt.ShellWord(host.Name)
+		}
+		steps = append(steps, step)
+	}
+	if worksHere {
+		return strings.Join(steps, " && ")
+	}
+	return "(cd " + textfmt.ShellWord(root) + " && " + strings.Join(steps, " && ") + ")"
+}
+
+func noFlags(string) string { return "" }
+
+// ways returns the advice for a plan. rc cannot tell prepared data from checkpoints, so it offers
+// both forms, the likelier one first.
+func (a Advisor) ways(p *volumePlan, jobID string) string {
+	dirs := slices.Sorted(maps.Keys(p.dirs))
+	if len(dirs)+len(p.tree.Volumes) > model.MaxVolumes {
+		p.stuck, dirs = cmp.Or(p.stuck, dirs[0]), nil
+	}
+	if len(dirs) == 0 && p.stuck == "" {
+		return ""
+	}
+	host := a.host(jobID)
+	var ways []string
+	if len(dirs) > 0 {
+		ways = a.directoryWays(p, dirs, host)
+	}
+	if p.stuck != "" {
+		verb, example, flag := "move", "data", ""
+		if jobID != "" {
+			verb, example, flag = "write", "checkpoints", " --outputs"
+		}
+		for p.blocked[example] {
+			example += "/large"
+		}
+		command := ", then: " + a.command(p.tree.Dir, []string{example}, host, func(string) string { return flag })
+		if p.tree.InVolume(example) {
+			command = ", which is a volume; see: rc volume list"
+		}
+		ways = append(ways, fmt.Sprintf("A volume needs a directory without code or tracked files, so %s files like %q into %s/%s", verb, p.stuck, example, command))
+	}
+	return strings.Join(ways, wayGap)
+}
+
+func (a Advisor) directoryWays(p *volumePlan, dirs []string, host VolumeHost) []string {
+	root := p.tree.Dir
+	anyWritten := slices.ContainsFunc(dirs, func(dir string) bool { return p.dirs[dir] })
+	data := "Keep data on the host: " + a.command(root, dirs, host, noFlags)
+	checkpoints := "Keep checkpoints on the host: " + a.command(root, dirs, host, func(dir string) string {
+		if anyWritten && !p.dirs[dir] {
+			return ""
+		}
+		return " --outputs"
+	})
+	if anyWritten { // no --dir: the local directory may lack the newest checkpoint
+		return []string{checkpoints, data}
+	}
+	if !host.Local {
+		return []string{data, checkpoints}
+	}
+	inPlace := a.command(root, dirs, host, func(dir string) string { return readOnlyDir(filepath.Join(root, dir)) })
+	return []string{"Read it in place on this host: " + inPlace, data, checkpoints}
+}
+
+func readOnlyDir(dir string) string {
+	return " --dir " + textfmt.ShellWord(filepath.ToSlash(dir)) + " --ro"
+}
+
+// ForSize advises on a project that the cluster cannot store.
+func (a Advisor) ForSize(tree *worktree.Tree) string {
+	limit := a.limit()
+	if tree.Bytes <= limit { // a disk or the user's share is full
+		limit = max(tree.Bytes/2, worthAVolume)
+	}
+	p := newVolumePlan(tree, noOutputs)
+	p.shrink(limit)
+	return a.ways(p, "")
+}
+
+// worthAVolume is the size below which a project is probably just code.
+const worthAVolume = 16 << 20
+
+// ForResults advises on large files that a job wrote. The path of a directory ends with a slash.
+func (a Advisor) ForResults(tree *worktree.Tree, jobID string, names []string) string {
+	p := newVolumePlan(tree, noOutputs)
+	for _, name := range names {
+		if !tree.InVolume(name) {
+			p.add(name, true)
+		}
+	}
+	return a.ways(p, jobID)
+}
+
+// ForIgnored returns how a job can receive an ignored path: through .rcignore if the path's
+// directory fits, and otherwise through a volume. label introduces the command for .rcignore.
+func (a Advisor) ForIgnored(tree *worktree.Tree, name, label string) string {
+	send := label + ": " + SendAdvice(tree, name)
+	for _, at := range lineage(name) {
+		if ways := a.ForLink(tree, at); ways != "" {
+			return send + wayGap + ways
+		}
+	}
+	p := newVolumePlan(tree, noOutputs)
+	room := a.limit() - tree.Bytes
+	own := measure(tree, name)
+	whole := own
+	if dir := p.dirOf(own.Path); dir != "" && dir != name && !InFetchedDir(tree.Dir, name) {
+		whole = measure(tree, dir)
+	}
+	if whole.fits(room) || room < 0 {
+		return send
+	}
+	p.add(own.Path, false)
+	if !own.fits(room) {
+		return a.ways(p, "")
+	}
+	lines := directoryLines(tree, name)
+	if lines == nil {
+		lines = []string{own.Line}
+	}
+	return a.ways(p, "") + wayGap + "Send only this path: " + AppendCommand(tree.Dir, lines...)
+}
+
+// ForLink advises on a symlink to a directory outside the project.
+func (a Advisor) ForLink(tree *worktree.Tree, name string) string {
+	link := filepath.Join(tree.Dir, name)
+	if _, err := os.Readlink(link); err != nil {
+		return ""
+	}
+	target, _ := filepath.EvalSymlinks(link) // Stat fails too
+	relative, _ := filepath.Rel(tree.Dir, target)
+	if info, err := os.Stat(target); err != nil || !info.IsDir() || filepath.IsLocal(relative) {
+		return ""
+	}
+	return a.ForOutside(tree.Dir, name, target)
+}
+
+// ForOutside advises on the local directory source, which is outside the project in root, and which
+// jobs expect at mountPoint.
+func (a Advisor) ForOutside(root, mountPoint, source string) string {
+	names, host := []string{mountPoint}, a.host("")
+	label, owner := "Read it from a shared disk: ", VolumeHost{}
+	if host.Local {
+		label, owner = "Read it in place on this host: ", host
+	}
+	mount := a.command(root, names, owner, func(string) string { return readOnlyDir(source) })
+	return label + mount + wayGap + "Keep data on the host: " + a.command(root, names, host, noFlags)
+}
+
+// ForProject returns lines about the data of a project that only volumes can provide. left is the
+// result of LeftBehind.
+func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {
+	if tree.Bytes > worthAVolume && tree.Bytes > a.limit() {
+		lines = append(lines, fmt.Sprintf("the files exceed the limit of %s. %s", textfmt.Size(a.limit()), a.ForSize(tree)))
+	}
+	p := newVolumePlan(tree, noOutputs)
+	parts := map[string]Left{} // a pattern such as *.jpg ignores a data set file by file
+	for _, l := range left {
+		if isInstallation(tree.Dir, l.Path) || InFetchedDir(tree.Dir, l.Path) {
+			continue
+		}
+		if ways := a.ForLink(tree, l.Path); ways != "" {
+			lines = append(lines, fmt.Sprintf("%q links to a directory outside the project. %s", l.Path, ways))
+		}
+		if dir := p.dirOf(l.Path); dir != "" {
+			l.Path = dir + "/"
+		}
+		parts[l.Path] = Left{Bytes: parts[l.Path].Bytes + l.Bytes, More: parts[l.Path].More || l.More}
+	}
+	for _, name := range slices.Sorted(maps.Keys(parts)) {
+		if part := parts[name]; !part.fits(worthAVolume) && !part.fits(a.limit()) {
+			p.dirs, p.stuck = map[string]bool{}, ""
+			p.add(name, false)
+			lines = append(lines, fmt.Sprintf("%q is too large to send with each job. %s", name, a.ways(p, "")))
+		}
+	}
+	return lines[:min(len(lines), model.MaxVolumes)]
+}
+
+// isInstallation reports whether a path contains packages or a tool's cache, rather than data.
+func isInstallation(root, name string) bool {
+	has := func(file string) bool {
+		_, err := os.Lstat(filepath.Join(root, name, file))
+		return err == nil
+	}
+	base := path.Base(name)
+	return strings.HasPrefix(base, ".") || base == "node_modules" || has("pyvenv.cfg") || has("conda-meta") || has("CACHEDIR.TAG")
+}
