@@ -38,10 +38,10 @@ func ResumeCopy(ctx context.Context, o CopyOptions, try func() (jobID string, _ 
 
 // retryCouldDuplicate reports whether repeating an interrupted copy could deliver some data twice.
 func retryCouldDuplicate(o CopyOptions, sofar filecopy.Result) bool {
-	if !o.Push {
+	if !o.Push && o.Relay == nil {
 		return o.Out != nil && sofar.Bytes > 0
 	}
-	if o.Sync || len(o.More) > 0 || !isDirectory(o.From) {
+	if o.Sync || len(o.More) > 0 || o.Push && !isDirectory(o.From) {
 		return false
 	}
 	// If the host has completed a new directory, a retry would create a second one inside it.

@@ -36,6 +36,9 @@ type Options struct {
 	// Out, if not nil, receives the contents of the sources of a Pull, one after the other, in place of the
 	// destination. If one is a directory, Pull writes nothing and fails with ErrNotFile.
 	Out io.Writer
+	// Relay, if not nil, makes the destination of a Pull a path on another host. Nothing is stored on this
+	// machine. Guard and ConfineLinks do not apply.
+	Relay Relay
 	// Silence is the maximum time without progress, or zero for no limit.
 	Silence time.Duration
 	// Progress and Note, if not nil, receive the progress and messages for the user. Calls can be
@@ -171,6 +174,9 @@ func resultOf(list []entry, d done) Result {
 
 // Pull is Push in the other direction. The error can also match ErrOldHost.
 func Pull(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Options) (Result, error) {
+	if o.Relay != nil {
+		return pullRelayed(ctx, conn, from, to, o)
+	}
 	if o.Out != nil {
 		return pullOut(ctx, conn, from, o)
 	}

@@ -135,9 +135,9 @@ func mergeLists(offers []*Offer) []offered {
 // front of it there. It closes the offers.
 func PullOffers(ctx context.Context, offers []*Offer, from, to string, o Options) (Result, error) {
 	here, there := net.Pipe()
-	m := &merger{link: newLink(there), offers: offers, list: mergeLists(offers)}
+	m := &merger{link: newLink(there), offers: offers, list: mergeLists(offers), note: func(string) {}}
 	var work sync.WaitGroup
-	work.Go(m.run)
+	work.Go(func() { _, _ = m.run() }) // Pull has the same outcome
 	result, err := Pull(ctx, inProcess{here}, from, to, o)
 	work.Wait()
 	if err != nil && m.culprit != nil && ctx.Err() == nil {
@@ -146,11 +146,13 @@ func PullOffers(ctx context.Context, offers []*Offer, from, to string, o Options
 	return result, err
 }
 
-// merger is the sender of PullOffers.
+// merger is the sender of PullOffers, and of a relayed Pull.
 type merger struct {
 	link   *link
 	offers []*Offer
 	list   []offered
+	note   func(string) // for notes from the receiver
+	meter  *relayMeter  // or nil; guarded by sending
 
 	sending sync.Mutex // held from the begin of a file to its end
 
@@ -161,7 +163,7 @@ type merger struct {
 	cause   error
 }
 
-func (m *merger) run() {
+func (m *merger) run() (done, error) {
 	m.wanted = map[[2]int]int{}
 	var work sync.WaitGroup
 	for by, o := range m.offers {
@@ -183,6 +185,7 @@ func (m *merger) run() {
 	}
 	m.link.close(nil)
 	work.Wait()
+	return finished, err
 }
 
 // fail ends the copy after an error of an offer.
@@ -191,7 +194,7 @@ func (m *merger) fail(o *Offer, err error) {
 	defer m.mu.Unlock()
 	if !m.ended && m.culprit == nil {
 		m.culprit, m.cause = o, err
-		_ = m.link.conn.Close() // that of a net.Pipe cannot fail
+		_ = m.link.conn.Close() // cause is the error that matters
 	}
 }
 
@@ -219,7 +222,7 @@ func (m *merger) sendList() error {
 // forwardWants passes each request of the receiver to the offer with the file, until the receiver has ended.
 func (m *merger) forwardWants() (finished done, err error) {
 	for {
-		k, body, err := m.link.receive(func(string) {}) // the receiver of a Pull sends no notes
+		k, body, err := m.link.receive(m.note)
 		switch {
 		case err != nil:
 			return finished, err
@@ -231,6 +234,9 @@ func (m *merger) forwardWants() (finished done, err error) {
 		var w want
 		if err := decode(body, &w); err != nil {
 			return finished, err
+		}
+		if w.Index < 0 || w.Index >= len(m.list) {
+			return finished, fmt.Errorf("%w: request for entry %d", errMessage, w.Index)
 		}
 		e := &m.list[w.Index]
 		m.mu.Lock()
@@ -272,7 +278,9 @@ func (m *merger) forward(by int, k kind, body []byte) error {
 	var index *int
 	switch k {
 	case kindData:
-		_ = m.link.send(k, body)
+		if m.link.send(k, body) == nil && m.meter != nil {
+			m.meter.add(len(body))
+		}
 		return nil
 	case kindBegin:
 		b := &begin{}
@@ -293,6 +301,9 @@ func (m *merger) forward(by int, k kind, body []byte) error {
 		return fmt.Errorf("%w: data for entry %d", errMessage, *index)
 	}
 	*index = merged
+	if b, ok := message.(*begin); ok && m.meter != nil {
+		m.meter.begin(b)
+	}
 	_ = m.link.sendValue(k, message)
 	return nil
 }

@@ -69,10 +69,11 @@ func (v *cpCmd) Run(a *app) error {
 	if prints {
 		base.Out = a.stdout
 	}
-	copies, err := job.PlanCopies(paths, base, func(id string) bool {
+	isDevice := func(id string) bool {
 		all, _ := devices() // the copy reports the same error
 		return slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.ID == id })
-	})
+	}
+	copies, err := job.PlanCopies(paths, base, isDevice)
 	if err != nil {
 		return err
 	}
@@ -92,9 +93,17 @@ func (v *cpCmd) Run(a *app) error {
 	if v.Saved {
 		run = a.cluster(c).CopySaved
 	}
-	own := job.NewDirectoryOfJob(copies)
+	to, toHost := job.ParseRemote(paths[len(paths)-1], isDevice)
+	relayed := toHost && !copies[0].Push
+	own := ""
+	if relayed {
+		run = a.cluster(c).Relaying(run, to)
+	} else {
+		run = a.cluster(c).KeepingEdits(run)
+		own = job.NewDirectoryOfJob(copies)
+	}
 	begun := time.Now()
-	id, result, err := job.RunCopies(a.ctx, a.cluster(c).KeepingEdits(run), copies)
+	id, result, err := job.RunCopies(a.ctx, run, copies)
 	took := time.Since(begun)
 	show.close()
 	// Also after an error, because the command that continues the copy finds the directory.
@@ -116,9 +125,12 @@ func (v *cpCmd) Run(a *app) error {
 	local := result.Path
 	if o.Push {
 		local = o.From
-		result.Path = cmp.Or(o.DeviceID, o.JobID) + ":" + result.Path
 	}
-	if table.IsData(v.Output) && v.Output != table.FormatName && len(v.Paths) == 2 && !prints {
+	if toHost {
+		summary.DeviceID = to.Device
+		result.Path = cmp.Or(to.Device, to.Job) + ":" + result.Path
+	}
+	if table.IsData(v.Output) && v.Output != table.FormatName && len(v.Paths) == 2 && !prints && !relayed {
 		summary.SHA256 = filecopy.Checksum(a.ctx, local)
 	}
 	if a.outcome != nil {

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,7 @@ func ParseRemote(arg string, isDevice func(id string) bool) (Remote, bool) {
 }
 
 // NameDevices returns the paths of rc cp with each HOST:PATH replaced by that path on the first device of the host.
-// A source that exists on this machine stays local. The destination of a source on a host is refused if it names a host.
+// A source that exists on this machine stays local. The destination of a source on a host is refused if it only resembles HOST:PATH.
 func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]string, error) {
 	paths = slices.Clone(paths)
 	isRemote := func(arg string) bool {
@@ -79,13 +80,12 @@ func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]s
 				return nil, err
 			}
 			login := host[strings.LastIndex(host, "@")+1:] // USER@HOST, as for scp
-			if !source && pull && slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.Host == login }) {
-				return nil, betweenHosts(arg)
-			}
 			first := slices.IndexFunc(all, func(d wire.DeviceView) bool { return d.Device.Host == host })
 			// The ID of a device lacks the colon at its end, and is not meant as the name of a file.
 			if first >= 0 && !slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.ID == arg }) {
 				paths[i] = all[first].Device.ID + ":" + path
+			} else if !source && pull && slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.Host == login }) {
+				return nil, ambiguousDestination(arg, login)
 			}
 		}
 		pull = pull || isRemote(paths[i])
@@ -93,8 +93,8 @@ func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]s
 	return paths, nil
 }
 
-func betweenHosts(destination string) error {
-	text := fmt.Sprintf("the source and the destination are both on hosts; copy the files to this machine and then to the host, or write %s for a local file", textfmt.ShellWord("./"+destination))
+func ambiguousDestination(destination, host string) error {
+	text := fmt.Sprintf("the destination %q is ambiguous; write %s:PATH for a path on that host, or %s for a local file", destination, host, textfmt.ShellWord("./"+destination))
 	return &failure.Usage{Text: text, Verb: "cp"}
 }
 
@@ -103,7 +103,7 @@ func IsStdout(destination string) bool { return destination == "-" || destinatio
 
 // PlanCopies returns the copies for the paths of rc cp, of which the last is the destination: one to
 // a host, or one for each job or device with sources. base has their other options. The error is a
-// *failure.Usage, or that no local source exists.
+// *failure.Usage, or that no local source exists. If both sides are on hosts, run the copies with Relaying.
 func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string) bool) ([]client.CopyOptions, error) {
 	refuse := func(text string) error { return &failure.Usage{Text: text, Verb: "cp"} }
 	if len(paths) < 2 {
@@ -114,6 +114,9 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 	}
 	sources, destination := paths[:len(paths)-1], paths[len(paths)-1]
 	to, push := ParseRemote(destination, isDevice)
+	if push {
+		destination = to.Path
+	}
 	var copies []client.CopyOptions
 	for _, source := range sources {
 		from, pull := ParseRemote(source, isDevice)
@@ -122,19 +125,19 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 		}
 		o := base
 		switch {
-		case pull && push:
-			return nil, betweenHosts(destination)
+		case pull && push && from.Job != "" && IsSyncPath(from.Path):
+			return nil, refuse(fmt.Sprintf("%s can only be copied to this machine; name a local directory", source))
 		case push && source == "-" && !exists(source):
 			return nil, refuse("stdin cannot be a source; write it to a file first, or pipe it into rc exec")
 		case pull && base.Out != nil && from.Job != "" && IsSyncPath(from.Path):
 			return nil, refuse(fmt.Sprintf("%s is a directory, and only files can be printed; name a new directory as the destination", source))
-		case pull == push:
-			return nil, refuse("exactly one path must be on a device host: JOB:PATH, HOST:PATH or HOST:NAME:PATH (see rc hosts; write ./ before a local path with colons); several sources must all be local, or all on hosts")
+		case !pull && !push, len(copies) > 0 && copies[0].Push == pull:
+			return nil, refuse("the source or the destination must be on a device host: JOB:PATH, HOST:PATH or HOST:NAME:PATH (see rc hosts; write ./ before a local path with colons); several sources must all be local, or all on hosts")
 		case pull && from.Job != "" && IsSyncPath(from.Path) && len(sources) > 1:
 			return nil, refuse(fmt.Sprintf("%s must be the only source; for a file with this name, write %s:./%s", source, from.Job, SyncPath))
 		case pull && from.Job != "" && !IsSyncPath(from.Path) && strings.HasPrefix(from.Path, SyncPath+"/"):
 			return nil, refuse(fmt.Sprintf("%s:%s can only be copied whole; for a file with this name, write %[1]s:./%[3]s", from.Job, SyncPath, from.Path))
-		case push:
+		case !pull:
 			o.Push, o.DeviceID, o.JobID, o.From, o.To = true, to.Device, to.Job, source, to.Path
 		default:
 			o.Patterns, o.DeviceID, o.JobID, o.From, o.To = true, from.Device, from.Job, from.Path, destination
@@ -145,7 +148,7 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 			copies = append(copies, o)
 		}
 	}
-	if push && !slices.ContainsFunc(sources, exists) {
+	if copies[0].Push && !slices.ContainsFunc(sources, exists) {
 		return nil, failure.NotFound("no such file or directory: " + sources[0])
 	}
 	if !push && filepath.Clean(destination) == copies[0].JobID { // as in the commands that rc prints
@@ -186,7 +189,7 @@ func exists(name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func asDirectory(name string) string { return strings.TrimSuffix(name, "/") + "/" }
+func asDirectory(name string) string { return strings.TrimSuffix(cmp.Or(name, "."), "/") + "/" }
 
 // CopyFunc runs one copy, like (*client.Client).Copy.
 type CopyFunc func(context.Context, client.CopyOptions) (string, filecopy.Result, error)

@@ -62,7 +62,12 @@ func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored fu
 		return "", filecopy.Result{}, err
 	}
 	ranks := stored.Ranks(view)
-	if len(ranks) == 1 && !f.saved && !hasStored(&ranks[0], o) {
+	inVolume := readsVolume(&view.Job, o)
+	if inVolume && f.saved {
+		return "", filecopy.Result{}, &failure.Usage{Text: stored.NotSavedText}
+	}
+	noteOmittedVolumes(&view.Job, o, fromStored)
+	if len(ranks) == 1 && !inVolume && !f.saved && !hasStored(&ranks[0], o) {
 		return f.fromHostOnly(ctx, &ranks[0], o)
 	}
 	said := map[string]bool{}
@@ -74,7 +79,7 @@ func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored fu
 			}
 		})
 	}
-	if len(ranks) == 1 || len(o.More) == 0 {
+	if len(ranks) == 1 && !inVolume || len(o.More) == 0 {
 		return pull(ctx, o)
 	}
 	// A source is missing only if each rank lacks it, which one list for all sources would not show.
@@ -242,6 +247,8 @@ func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	case s.err == nil, ctx.Err() != nil, errors.Is(s.err, filecopy.ErrOldHost), errors.Is(s.err, client.ErrInputLost):
 	case patience > 0 && (away || errors.Is(s.err, filecopy.ErrDeleted) || begun && !fromHost):
 		return f.openStored(ctx, rank, o, s.err)
+	case away && readsVolume(rank, o):
+		s.err = withCause(s.err, "the volume is stored there")
 	case stored.Evicted(rank) && (away || errors.Is(s.err, filecopy.ErrDeleted)):
 		s.err = failure.NotFound(stored.EvictedText)
 	case away:
@@ -273,7 +280,7 @@ func (f *fetcher) openHost(ctx context.Context, rank *wire.Job, o client.CopyOpt
 			_ = opened.Abandon(ctx) // otherwise the copy ends because it has no client
 		}
 	})
-	offer, err := filecopy.Request(ctx, opened, o.From, o.Options)
+	offer, err := filecopy.Request(ctx, opened, redirected(rank, o.From), o.Options)
 	stop()
 	watch.Wait()
 	switch {
@@ -412,7 +419,7 @@ func (e *notStored) Unwrap() error { return filecopy.ErrNotFound }
 // hasStored reports whether the controllers have results of a rank, and a source of a copy can be among them.
 func hasStored(rank *wire.Job, o client.CopyOptions) bool {
 	_, inside := storedNames(rank, o)
-	return inside && stored.SourceOf(rank, stored.Directory) != stored.HostOnly
+	return inside && !readsVolume(rank, o) && stored.SourceOf(rank, stored.Directory) != stored.HostOnly
 }
 
 // storedNames returns the sources of a copy as paths from the top of the directory of a rank, as far as they are in

@@ -31,11 +31,13 @@ func IsSyncPath(path string) bool {
 // controllers SyncPath and the results that no host provides. o.Note must be set.
 func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	switch {
-	case o.Push && describe.IsArrayID(o.JobID):
-		return "", filecopy.Result{}, &failure.Usage{Text: fmt.Sprintf("files cannot be copied to array %s; name one of its jobs, or submit it with --sync", o.JobID), Verb: "cp"}
-	case o.Push && o.JobID != "" && IsSyncPath(o.To):
-		return "", filecopy.Result{}, &failure.Usage{Text: fmt.Sprintf("%s:%s cannot be changed; for a file with this name, write %[1]s:./%[2]s", o.JobID, SyncPath), Verb: "cp"}
-	case o.Push || o.JobID == "":
+	case o.Push && o.JobID != "":
+		var err error
+		if o.To, err = c.destinationInJob(ctx, o.JobID, o); err != nil {
+			return "", filecopy.Result{}, err
+		}
+		return c.Client.Copy(ctx, o)
+	case o.JobID == "":
 		return c.Client.Copy(ctx, o)
 	}
 	return c.copyFromJob(ctx, o, false)

@@ -1,0 +1,65 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/filecopy"
+)
+
+// largeRelay is the size from which the client's connection matters: a minute at 100 Mbit/s.
+const largeRelay = 750e6
+
+// Relaying returns run for downloads whose destination is on another host, not on this machine.
+func (c Cluster) Relaying(run CopyFunc, to Remote) CopyFunc {
+	var hint sync.Once
+	return func(ctx context.Context, o client.CopyOptions) (_ string, _ filecopy.Result, err error) {
+		o.Relay = func(ctx context.Context, push func(io.ReadWriteCloser) error) error {
+			opened, err := c.Client.OpenCopy(ctx, client.CopyOptions{DeviceID: to.Device, JobID: to.Job, Submitter: o.Submitter, Note: o.Note})
+			if err != nil {
+				// Without its code, which would be taken for a problem of the source's host.
+				return &failure.State{Exit: failure.CodeOf(err), Code: "incomplete", Text: "cannot copy to the destination: " + failure.Text(err)}
+			}
+			if err := push(opened); err != nil {
+				return opened.Explain(ctx, err)
+			}
+			return nil
+		}
+		if to.Job != "" {
+			if o.To, err = c.destinationInJob(ctx, to.Job, o); err != nil {
+				return "", filecopy.Result{}, err
+			}
+		}
+		report := o.Progress
+		o.Progress = func(p filecopy.Progress) {
+			if left := p.Total - p.Done; left >= largeRelay {
+				hint.Do(func() {
+					o.Note(fmt.Sprintf("%s will pass through this machine; if that is slow, press Ctrl-C and run the same command on a cluster machine", human.BytesText(left)))
+				})
+			}
+			report(p)
+		}
+		return run(ctx, o)
+	}
+}
+
+// destinationInJob checks the destination of a copy to a job, and returns its path on the host.
+func (c Cluster) destinationInJob(ctx context.Context, id string, o client.CopyOptions) (string, error) {
+	if describe.IsArrayID(id) {
+		return "", &failure.Usage{Text: fmt.Sprintf("files cannot be copied to array %s; name one of its jobs, or submit it with --sync", id), Verb: "cp"}
+	}
+	if IsSyncPath(o.To) {
+		return "", &failure.Usage{Text: fmt.Sprintf("%s:%s cannot be changed; for a file with this name, write %[1]s:./%[2]s", id, SyncPath), Verb: "cp"}
+	}
+	job, err := c.Client.Job(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	return redirectUpload(job, o)
+}

@@ -1,0 +1,147 @@
+package job
+
+import (
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/stored"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// A copy runs outside the job's mounts, where each volume is an empty directory. This file redirects
+// JOB:PATH to the volume's directory on the host.
+
+// projectPath returns the PATH of JOB:PATH in the notation of model.Volume.Path.
+func projectPath(job *wire.Job, typed string) string {
+	names, _ := storedNames(job, client.CopyOptions{From: typed})
+	return path.Clean(names[0])
+}
+
+// CopyArgument is the inverse of projectPath. It returns JOB:PATH as a shell word.
+func CopyArgument(job *wire.Job, name string) string {
+	if short, err := filepath.Rel(path.Clean(job.Cwd), name); err == nil {
+		name = filepath.ToSlash(short)
+	} else if !path.IsAbs(name) {
+		name = path.Join(job.Directory, name)
+	}
+	return textfmt.ShellWord(job.ID + ":" + name)
+}
+
+// namesContents reports whether a path of rc cp stands for a directory's contents.
+func namesContents(typed string) bool {
+	_, last := path.Split(filepath.ToSlash(typed))
+	return last == "" || last == "." || last == ".." || typed == "~"
+}
+
+// redirected returns where a path of a job is on its host.
+func redirected(job *wire.Job, typed string) string {
+	name := projectPath(job, typed)
+	v, found := job.Volumes.At(name)
+	if !found {
+		return typed
+	}
+	if name == v.Path || namesContents(typed) {
+		return asDirectory(stored.VolumePath(job, v, name))
+	}
+	return stored.VolumePath(job, v, name)
+}
+
+func sourcesOf(o client.CopyOptions) []string { return append([]string{o.From}, o.More...) }
+
+// readsVolume reports whether any source of a download is in a volume.
+func readsVolume(job *wire.Job, o client.CopyOptions) bool {
+	return slices.ContainsFunc(sourcesOf(o), func(source string) bool {
+		_, found := job.Volumes.At(projectPath(job, source))
+		return found
+	})
+}
+
+// mountBelow returns the path from a directory down to a volume's mount point, if there is one.
+func mountBelow(dir string, v model.Volume) (string, bool) {
+	if dir == "." {
+		return v.Path, v.InProject()
+	}
+	return strings.CutPrefix(v.Path, dir+"/")
+}
+
+// mayMatch reports whether a source of a download could select a name.
+func mayMatch(pattern, name string) bool {
+	matched, _ := path.Match(pattern, name)
+	return matched || pattern == name || strings.Contains(pattern, "{")
+}
+
+// noteOmittedVolumes names the volumes that a download passes over, as that of JOB:. or JOB:*/log does.
+func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) {
+	for _, v := range job.Volumes {
+		passesOver := func(source string) bool {
+			name := projectPath(job, source)
+			patterns, parts := strings.Split(name, "/"), strings.Split(v.Path, "/")
+			n := min(len(patterns), len(parts))
+			return name == "." || !v.Contains(name) && slices.EqualFunc(patterns[:n], parts[:n], mayMatch)
+		}
+		if v.InProject() && slices.ContainsFunc(sourcesOf(o), passesOver) {
+			note(fmt.Sprintf("volume %q is not included. Copy it: rc cp %s .", v.Path, CopyArgument(job, v.Path)))
+		}
+	}
+}
+
+// redirectUpload returns the destination of a copy to a job. It refuses a copy that would change a
+// read-only volume, or write underneath a mount.
+func redirectUpload(job *wire.Job, o client.CopyOptions) (string, error) {
+	name := projectPath(job, o.To)
+	if v, found := job.Volumes.At(name); found {
+		if !stored.HasRun(job) { // the volume may be missing, and must not be created half empty
+			return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("job %s has not mounted volume %q; see: rc why %[1]s", job.ID, v.Path)}
+		}
+		if v.Mode == model.VolumeReadOnly {
+			return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q is read-only in job %s. Write to its host instead: rc cp %s %s",
+				v.Path, job.ID, sourceWords(o, sourcesOf(o)...), textfmt.ShellWord(stored.Host(job)+":"+redirected(job, o.To)))}
+		}
+		return redirected(job, o.To), nil
+	}
+	for _, v := range job.Volumes {
+		below, found := mountBelow(name, v)
+		if !found {
+			continue
+		}
+		for _, source := range sourcesOf(o) {
+			if hidden := partAt(source, below); hidden != "" && (!o.Push || exists(hidden)) {
+				return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q of job %s would hide the copy of %q; name the other files individually. Copy into the volume: rc cp %s %s",
+					v.Path, job.ID, hidden, sourceWords(o, hidden+"/"), CopyArgument(job, v.Path))}
+			}
+		}
+	}
+	return o.To, nil
+}
+
+// partAt returns the part of a source that would be copied to a path below the destination
+// directory, or "". That part need not exist.
+func partAt(source, below string) string {
+	source = filepath.ToSlash(source)
+	if namesContents(source) {
+		return path.Join(source, below)
+	}
+	if top, _, _ := strings.Cut(below, "/"); mayMatch(path.Base(source), top) {
+		return path.Join(path.Dir(source), below)
+	}
+	return ""
+}
+
+// sourceWords returns sources of a copy as arguments of rc cp.
+func sourceWords(o client.CopyOptions, sources ...string) string {
+	var words []string
+	for _, source := range sources {
+		if !o.Push {
+			source = o.DeviceID + o.JobID + ":" + source
+		}
+		words = append(words, textfmt.ShellWord(source))
+	}
+	return strings.Join(words, " ")
+}
