@@ -250,6 +250,12 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		err = errMessage
 	case r.Operation == opPush && isConfined:
 		err = confined.noUpload()
+	case r.Operation == opPull && r.Parts != nil:
+		var parts *source
+		if parts, err = openVolumeParts(files, string(r.Path), r.Parts, o); err == nil {
+			defer parts.close()
+			return stop((&sender{link: l, source: parts, report: o.Progress}).run(ctx))
+		}
 	case deleted.refuses(&r):
 		err = deleted.refusal()
 	case r.Operation == opResults:

@@ -72,6 +72,9 @@ type request struct {
 	// Cached requests that the receiver keeps the contents for later copies.
 	Cached bool `cbor:"5,keyasint,omitempty"`
 
+	// Parts makes opPull read a volume, whose Dir is Path.
+	Parts *VolumeQuery `cbor:"20,keyasint,omitempty"`
+
 	// The fields below are those of Options, for opPull. Hosts with revision 0 reject them.
 	More        [][]byte `cbor:"6,keyasint,omitempty"`
 	Patterns    bool     `cbor:"7,keyasint,omitempty"`
@@ -113,6 +116,8 @@ type entry struct {
 	Several bool   `cbor:"10,keyasint,omitempty"`
 	// Unchanged: the job has started with this entry, and has not changed it. Older hosts never set it.
 	Unchanged bool `cbor:"11,keyasint,omitempty"`
+	// Top is set in the first entry, for request.Parts.
+	Top *volumeTop `cbor:"20,keyasint,omitempty"`
 
 	origin *origin // only in the sender
 }

@@ -35,10 +35,13 @@ type Offer struct {
 // Request starts a Pull, and returns when the other side has listed its files. After an error, which is as
 // for Pull, conn is closed.
 func Request(ctx context.Context, conn io.ReadWriteCloser, from string, o Options) (*Offer, error) {
+	return requestOffer(ctx, conn, pullRequest(from, o), o)
+}
+
+func requestOffer(ctx context.Context, conn io.ReadWriteCloser, ask *request, o Options) (*Offer, error) {
 	o.normalize()
 	offer := &Offer{link: newLink(conn), note: o.Note}
 	_, stop := offer.link.guard(ctx, o.Silence)
-	ask := pullRequest(from, o)
 	offer.link.acceptPacked()
 	err := offer.link.sendValue(kindRequest, ask)
 	if err == nil {

@@ -42,3 +42,5 @@ func noLinks(err error) bool { return errors.Is(err, windows.ERROR_PRIVILEGE_NOT
 
 // awaitRoom does nothing: no host runs Windows.
 func awaitRoom(context.Context, string, int64, int64, *cache) error { return nil }
+
+func inodeOf(fs.FileInfo) (inode uint64, disk string) { return 0, "" }

@@ -58,6 +58,9 @@ func (v *filesCmd) Run(a *app) error {
 	}
 	if !table.IsData(v.Output) && v.Output != table.FormatName {
 		a.logf("%s", list.Summary())
+		if hint := list.VolumeHint(); hint != "" {
+			a.logf("%s", hint)
+		}
 		if hint := list.CopyHint(); hint != "" {
 			a.logf("%s", hint)
 		}

@@ -25,6 +25,16 @@ type Fetched struct {
 	PostponedBytes int64 `json:"postponed_bytes,omitempty"`
 	Refused        int   `json:"refused,omitempty"` // files that rc never writes, as in .git
 	Missing        int   `json:"missing,omitempty"` // files that could not be copied
+	// Volumes lists the output volumes that were read. The other fields include their files.
+	Volumes []FetchedVolume `json:"volumes,omitempty"`
+}
+
+// FetchedVolume describes what a fetch left in an output volume. Its paths start at the project's root.
+type FetchedVolume struct {
+	Path       string   `json:"path"`
+	Large      int      `json:"large,omitempty"` // files that are downloaded only by name
+	LargeBytes int64    `json:"large_bytes,omitempty"`
+	Outdated   []string `json:"outdated,omitempty"` // those that have a different local copy
 }
 
 // Diverted is a folder of the results that is not in its place.

@@ -147,12 +147,21 @@ func (f *Fetcher) mirrors() bool { return f.origin.Mirror && f.origin.Dir != "" 
 // Run brings the results that differ from the local files. The report is nil only if nothing was
 // listed; otherwise an error means that some results are missing.
 func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
+	if len(f.job.Volumes) > 0 {
+		return f.runWithVolumes(ctx)
+	}
+	return f.runResults(ctx)
+}
+
+// runResults is Run for the job's own directory.
+func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 	t := &transfer{Fetcher: f}
 	t.copy = t.pull
 	if err := t.list(ctx); err != nil {
 		return nil, err
 	}
-	if len(t.results) == 0 && !f.mirrors() {
+	needsTable := f.isArray() && f.job.Volumes.HasOutputs()
+	if len(t.results) == 0 && !f.mirrors() && !needsTable {
 		return t.report, t.err()
 	}
 	root, err := f.openDestination()
@@ -296,7 +305,7 @@ func (t *transfer) listCluster(ctx context.Context) error {
 	var chosen []string
 	for i, paths := range meanings {
 		exists := func(p string) bool {
-			return slices.ContainsFunc(list.Files, func(f files.File) bool { return files.Covers([]string{p}, f.Path) })
+			return t.containsOutputVolume(p) || slices.ContainsFunc(list.Files, func(f files.File) bool { return files.Covers([]string{p}, f.Path) })
 		}
 		if at := slices.IndexFunc(paths, exists); at >= 0 {
 			chosen = append(chosen, paths[at])

@@ -23,6 +23,8 @@ type record struct {
 	Stamps string `json:"stamps,omitempty"`
 	// Original is set if the user's file already had these contents, and the job only touched it.
 	Original bool `json:"original,omitempty"`
+	// Uploaded is set if rc volume add has uploaded the file since.
+	Uploaded upload `json:"uploaded,omitzero"`
 }
 
 // records are those of one directory, by the quoted name, because JSON needs UTF-8.

@@ -27,7 +27,9 @@ func (t *transfer) fetchedMembers() map[string]bool {
 	fetched := map[string]bool{}
 	for _, m := range t.members.Members {
 		dir := t.memberDir(m.JobID)
-		if _, err := os.Lstat(dir); err == nil && t.ledger.get(dir).Submit == t.submitID() {
+		_, err := os.Lstat(dir)
+		present := err == nil || t.job.Volumes.HasOutputs() // a member that writes only to a volume has no directory
+		if present && t.ledger.get(dir).Submit == t.submitID() {
 			fetched[m.JobID] = true
 		}
 	}

@@ -106,7 +106,8 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	}
 	in.Untracked = map[string]bool{}
 	for _, e := range tree.Entries {
-		in.Untracked[e.Path] = !e.Tracked
+		_, inVolume := t.job.Volumes.At(e.Path) // it may be an output from before the volume existed
+		in.Untracked[e.Path] = !e.Tracked && !inVolume
 	}
 	return nil
 }
@@ -137,7 +138,7 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 	t.input.Sent[name] = false
 	if entry.Contents != "" {
 		last := t.ledger.get(t.to.absolute(name))
-		sameJob := last.Submit == t.to.submit
+		sameJob := last.Submit == t.to.submit || t.fromVolume // a volume continues the work of all earlier jobs
 		t.input.Fetched[name] = fetchplan.Download{Contents: last.Contents, SameJob: sameJob, BeforeSubmit: last.At.Before(t.to.submitted)}
 		if t.Force {
 			t.input.Recipients[name] = t.record.RecipientsOf(name, entry.Contents)
@@ -173,8 +174,11 @@ func (d *destination) inspect(name string) (fetchplan.Entry, fs.FileInfo) {
 	return fetchplan.Entry{Kind: fetchplan.File, Contents: contents, Size: info.Size()}, info
 }
 
-// wasSent reports whether the current contents of a local file were uploaded with the job.
+// wasSent reports whether the current contents of a local file were uploaded with the job, or to its volume.
 func (t *transfer) wasSent(name, contents string) bool {
+	if t.fromVolume {
+		return t.ledger.get(t.to.absolute(name)).Uploaded.matches(t.observed[name], contents)
+	}
 	recorded := t.record != nil && t.record.WasGiven(t.bundleID(), name, contents)
 	return recorded || t.to.matchesUpload(name)
 }

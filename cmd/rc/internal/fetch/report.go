@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -33,6 +34,8 @@ type Report struct {
 	advice    string             // how later jobs avoid postponed files
 	unseen    []*result          // see result.unseen
 	unrelated []string           // outputs of other jobs that --force left among the results
+
+	volumeNotes []string
 }
 
 // refused are the files that are never written for one reason.
@@ -131,7 +134,7 @@ func (r *Report) shown(name string) string { return files.Quoted(r.relative(name
 // shownTop is shown for the first directory of a path that is not above the user.
 func (r *Report) shownTop(name string) string {
 	for top := range len(name) + 1 {
-		if top > 0 && (top == len(name) || name[top] != '/') {
+		if top > 0 && (top == len(name) || name[top] != '/') || strings.HasPrefix(name, "../") && top == 0 {
 			continue
 		}
 		if dir := r.relative(name[:top]); dir != "." && path.Base(dir) != ".." {
@@ -202,10 +205,43 @@ func (r *Report) Notes() (lines []string) {
 			lines = append(lines, "large files need not be downloaded between jobs. "+r.advice)
 		}
 	}
-	return lines
+	return append(lines, r.volumeNotes...)
 }
 
 // DeletedNote returns the note about Deleted, which must not be empty.
 func (r *Report) DeletedNote() string {
 	return fmt.Sprintf("moved %s to %s (deleted by the job)", andMore(r.shown(r.Deleted[0]), len(r.Deleted)), files.Quoted(r.relative(trashDir)+"/"))
+}
+
+// include adds the report of a volume. Its paths start in the project, but those of an array's
+// results start in a-12/.
+func (r *Report) include(volume *Report) {
+	r.Directory = cmp.Or(r.Directory, volume.Directory)
+	prefix, err := filepath.Rel(r.Directory, volume.Directory)
+	if err != nil { // on another drive
+		prefix = volume.Directory
+	}
+	moved := func(name string) string { return path.Join(filepath.ToSlash(prefix), name) }
+	for _, name := range volume.Written {
+		r.Written = append(r.Written, moved(name))
+	}
+	for _, b := range volume.Beside {
+		r.Beside = append(r.Beside, failure.Beside{Path: moved(b.Path), As: moved(b.As)})
+	}
+	if r.refused == nil {
+		r.refused = map[string]refused{}
+	}
+	for why, more := range volume.refused {
+		r.refused[why] = refused{more.first, more.count + r.refused[why].count}
+	}
+	r.Bytes += volume.Bytes
+	r.Sent += volume.Sent
+	r.Unchanged += volume.Unchanged
+	r.Postponed += volume.Postponed
+	r.PostponedBytes += volume.PostponedBytes
+	r.Refused += volume.Refused
+	r.Missing += volume.Missing
+	r.Volumes = append(r.Volumes, volume.Volumes...)
+	r.Warnings = append(r.Warnings, volume.Warnings...)
+	r.volumeNotes = append(r.volumeNotes, volume.volumeNotes...)
 }

@@ -47,6 +47,7 @@ type transfer struct {
 	ended      bool               // before the list was made
 	incomplete bool               // the list lacks a host or a member
 	rankGone   bool               // see fetchplan.Job
+	fromVolume bool               // the results are the files of an output volume
 	absent     []string           // the typed paths without results
 	to         *destination
 	stage      *stage
@@ -141,6 +142,22 @@ func (t *transfer) count() {
 
 // pull copies the regular files to the stage.
 func (t *transfer) pull(ctx context.Context, wanted []*result) {
+	var copies errgroup.Group
+	copies.SetLimit(parallelJobs)
+	for id, list := range t.prepareDownloads(ctx, wanted) {
+		copies.Go(func() error {
+			return t.download(list, func(o filecopy.Options) error {
+				_, err := files.Pull(ctx, t.owner, t.Submitter, list, filepath.Join(t.to.root.Name(), t.stage.of(id, ".")), o)
+				return err
+			})
+		})
+	}
+	t.failed = t.cannotWrite(t.to.root.Name(), copies.Wait())
+	t.report.Sent = t.progress.Sent
+}
+
+// prepareDownloads seeds the stage with earlier versions, and returns the regular files by job.
+func (t *transfer) prepareDownloads(ctx context.Context, wanted []*result) map[string][]files.File {
 	byJob := map[string][]files.File{}
 	t.progress.Step = filecopy.StepCopying
 	for _, r := range wanted {
@@ -153,27 +170,23 @@ func (t *transfer) pull(ctx context.Context, wanted []*result) {
 			t.stage.seed(r)
 		}
 	}
-	var copies errgroup.Group
-	copies.SetLimit(parallelJobs)
-	for id, list := range byJob {
-		copies.Go(func() error {
-			var last filecopy.Progress
-			silence := t.watchSilence(hostsOf(list))
-			defer silence.Stop()
-			_, err := files.Pull(ctx, t.owner, t.Submitter, list, filepath.Join(t.to.root.Name(), t.stage.of(id, ".")), filecopy.Options{
-				Note: t.note,
-				Progress: func(p filecopy.Progress) {
-					if p != last {
-						silence.Reset(longSilence)
-					}
-					t.advance(&last, p)
-				},
-			})
-			return err
-		})
-	}
-	t.failed = t.cannotWrite(t.to.root.Name(), copies.Wait())
-	t.report.Sent = t.progress.Sent
+	return byJob
+}
+
+// download runs the copy of some files, and reports its progress and any long silence.
+func (t *transfer) download(list []files.File, pull func(filecopy.Options) error) error {
+	var last filecopy.Progress
+	silence := t.watchSilence(hostsOf(list))
+	defer silence.Stop()
+	return pull(filecopy.Options{
+		Note: t.note,
+		Progress: func(p filecopy.Progress) {
+			if p != last {
+				silence.Reset(longSilence)
+			}
+			t.advance(&last, p)
+		},
+	})
 }
 
 // longSilence is the time without data after which a fetch names the host. A change of the leader is shorter.

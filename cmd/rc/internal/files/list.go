@@ -20,6 +20,7 @@ import (
 	"rcd/internal/bundle"
 	"rcd/internal/rankcopy"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -37,10 +38,11 @@ type List struct {
 	// Deleted has the paths that a job with --mirror has deleted, as far as the list is from its hosts.
 	Deleted []string `json:"-"`
 
-	path       string    // as requested
-	only       []string  // as in Query
-	needsHosts bool      // Query.Deleted
-	job        *wire.Job // nil for an array
+	path       string        // as requested
+	only       []string      // as in Query
+	needsHosts bool          // Query.Deleted
+	job        *wire.Job     // nil for an array
+	volumes    model.Volumes // of the job, or of a member
 	// shared has Warnings in words that do not differ between the members of an array.
 	shared []sharedWarning
 }
@@ -158,12 +160,21 @@ func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
-	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job, needsHosts: q.Deleted}
+	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job, needsHosts: q.Deleted, volumes: job.Volumes}
 	add := l.addJob
-	if q.Saved {
+	_, inVolume := job.Volumes.At(q.Path)
+	switch {
+	case inVolume && q.Saved:
+		return nil, &failure.Usage{Text: stored.NotSavedText}
+	case inVolume:
+		add = l.addVolume
+	case q.Saved:
 		add = l.addSaved
 	}
 	err := add(ctx, c, view)
+	if !inVolume {
+		l.omitVolumes()
+	}
 	if failure.HasCode(err, codeNotOwner) {
 		err = failure.Forbidden(fmt.Sprintf("job %s belongs to %s, and only its owner can list its results, with the same token", job.ID, job.Submitter))
 	}
@@ -200,7 +211,11 @@ func (l *List) finish(q Query) (*List, error) {
 	if !q.Directories {
 		l.Files = slices.DeleteFunc(l.Files, func(f File) bool { return f.Mode.IsDir() })
 	}
-	if len(l.Files) == 0 && l.path != "." && !l.Incomplete {
+	hasVolume := slices.ContainsFunc(l.volumes, func(v model.Volume) bool { return bundle.Within(v.Path, l.path) })
+	if len(l.Files) == 0 && l.path != "." && !l.Incomplete && !hasVolume {
+		if v, found := l.volumes.At(l.path); found {
+			return nil, NotInVolume(l.ID, v, l.path)
+		}
 		return nil, failure.NotFound(fmt.Sprintf("%s has no results at %.100q; paths begin at the top of the job's directory, and are not patterns; list all: rc files %[1]s", l.ID, l.path))
 	}
 	if l.Files == nil {
@@ -328,6 +343,9 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 			continue
 		}
 		l.Files, l.Warnings = append(l.Files, lists[i].Files...), append(l.Warnings, lists[i].Warnings...)
+		if l.volumes == nil {
+			l.volumes = lists[i].volumes
+		}
 		l.Deleted = append(l.Deleted, lists[i].Deleted...)
 		l.shared, l.Incomplete = append(l.shared, lists[i].shared...), l.Incomplete || lists[i].Incomplete
 	}

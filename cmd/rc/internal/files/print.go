@@ -130,7 +130,7 @@ func (l *List) whyNone() string {
 	switch job := l.job; {
 	case l.Incomplete:
 		return " that could be listed"
-	case job == nil:
+	case job == nil, len(l.volumes) > 0:
 		return ""
 	case !client.Terminal(job):
 		return " so far"

@@ -79,6 +79,9 @@ func (s source) pull(ctx context.Context, c *client.Client, submitter string, pa
 
 // pathOnHost returns a path of the results as the source of a copy, which starts in the working directory.
 func pathOnHost(rank *wire.Job, name string) string {
+	if v, found := rank.Volumes.At(name); found {
+		return stored.VolumePath(rank, v, name)
+	}
 	if rank.Cwd != "" {
 		return rank.Directory + "/" + name
 	}

@@ -37,8 +37,12 @@ func (c Cluster) ArrayWroteText(ctx context.Context, list *wire.ArrayMembers) st
 	if !list.Array.Ended() || !slices.ContainsFunc(ran, hasRun) {
 		return ""
 	}
-	if member := c.firstMember(ctx, &list.Array); member == nil || len(member.Results) > 0 {
+	member := c.firstMember(ctx, &list.Array)
+	if member == nil || len(member.Results) > 0 {
 		return ""
+	}
+	for i := range ran {
+		ran[i].Volumes = member.Volumes
 	}
 	return c.wroteText(ctx, "array "+list.Array.ID, list.Array.ID, ran)
 }
@@ -72,6 +76,7 @@ func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.
 	var files, bytes int64
 	exact := len(counted) == len(jobs)
 	for _, job := range counted {
+		exact = exact && !job.Volumes.HasOutputs() // hosts do not count these
 		switch w := job.Work; {
 		case w.Stored != nil && w.Stored.Complete:
 			files, bytes = files+w.Stored.Files, bytes+w.Stored.Bytes

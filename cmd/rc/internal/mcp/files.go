@@ -67,6 +67,9 @@ func (t *Tools) listOrRead(ctx context.Context, in FilesArgs, scale bool) (*Answ
 	} else {
 		err = t.showFiles(a, list)
 	}
+	if hint := list.VolumeHint(); hint != "" {
+		a.Message += "\nNote: " + human.Clean(hint)
+	}
 	for _, warning := range list.ShortWarnings() {
 		a.Message += "\nWarning: " + human.Clean(warning)
 	}

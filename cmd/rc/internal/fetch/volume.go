@@ -1,0 +1,283 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"slices"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/job"
+	"rcd/filecopy"
+	"rcd/internal/bundle/resultfs"
+	"rcd/internal/textfmt"
+	"rcd/model"
+)
+
+// This file updates the local copies of output volumes. Each is a separate transfer under the plain
+// rules, which never touches the project's mirror.Record and sends no receipt.
+
+const (
+	// volumeMark replaces the job ID in the stage's name and in names such as loss.volume.png. Jobs
+	// share a volume, so their fetches take turns, and a conflict leaves one extra copy in total.
+	volumeMark = "volume"
+	// largeStage is for large files, so that their download neither delays automatic fetches nor is
+	// discarded by them.
+	largeStage = "volume-large"
+)
+
+// runWithVolumes is Run for a job that has volumes.
+func (f *Fetcher) runWithVolumes(ctx context.Context) (report *Report, err error) {
+	s, err := f.selection()
+	if err != nil {
+		return nil, err
+	}
+	if len(s.scanned) > 0 {
+		results := *f
+		results.Paths = s.results
+		report, err = results.runResults(ctx)
+		// Any other failure, such as an evicted directory, does not affect the volumes.
+		hopeless := ctx.Err() != nil || files.IsNotStarted(err) || errors.Is(err, client.ErrUnreachable) || errors.As(err, new(*failure.Usage))
+		if hopeless || f.Saved || !f.job.Volumes.HasOutputs() {
+			return report, err
+		}
+	}
+	if report == nil {
+		report = &Report{Fetched: failure.Fetched{Written: []string{}}, ID: f.id, here: f.Here}
+	}
+	report.none = f.id + " has no files to fetch"
+	return report, cmp.Or(f.fetchVolumes(ctx, s, report), err)
+}
+
+// fetchVolumes fetches the selected parts of all output volumes, and adds them to a report.
+func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report) (failed error) {
+	ranks, ended, err := f.startedRanks(ctx)
+	if err != nil {
+		return err
+	}
+	report.ended = ended
+	open := f.openDestination
+	if f.origin.Dir != "" { // for an array too
+		open = func() (*os.Root, error) { return os.OpenRoot(f.origin.Dir) }
+	}
+	root, err := open()
+	if err != nil {
+		return f.cannotWrite(f.Here, err)
+	}
+	defer func() { _ = root.Close() }()
+	found := map[string]bool{}
+	for _, v := range f.job.Volumes {
+		scope := s.scopeOf(v, ranks)
+		if len(scope.requests) == 0 {
+			continue
+		}
+		_, _, err := client.ResumeCopy(ctx, client.CopyOptions{}, func() (string, filecopy.Result, error) {
+			t := f.newVolumeTransfer(ctx, root, scope, report.Bytes)
+			err := t.run(ctx)
+			maps.Copy(found, t.found)
+			report.include(t.report)
+			return "", filecopy.Result{}, err
+		})
+		failed = cmp.Or(failed, err)
+	}
+	for _, name := range s.named {
+		if v, _ := f.job.Volumes.At(name); failed == nil && !found[name] && name != v.Path {
+			return &absentError{files.NotInVolume(f.id, v, name)}
+		}
+	}
+	return failed
+}
+
+// volumeTransfer is the transfer of one volume.
+type volumeTransfer struct {
+	*transfer
+	volume volumeScope
+	found  map[string]bool // the entries of selection.named that exist
+}
+
+// newVolumeTransfer prepares a transfer, in a fetch that has already written some bytes.
+func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope volumeScope, written int64) *volumeTransfer {
+	plain := *f
+	plain.origin.Mirror, plain.Force = false, false
+	if f.Limit > 0 {
+		plain.Limit = max(f.Limit-written, 1) // 0 would be unlimited
+	}
+	t := &transfer{Fetcher: &plain, fromVolume: true, report: &Report{ID: f.id, here: f.Here}}
+	t.report.Directory = root.Name()
+	t.to = newDestination(ctx, root, f.ledger)
+	t.to.submit = f.submitID()
+	t.to.sent = func() *resultfs.Results { return nil }
+	return &volumeTransfer{transfer: t, volume: scope, found: map[string]bool{}}
+}
+
+func (t *volumeTransfer) run(ctx context.Context) error {
+	local := t.to.absolute(t.volume.Path)
+	before, _ := os.Stat(local)
+	silence := t.watchSilence(slices.Sorted(maps.Keys(t.volume.requests)))
+	v := files.OpenVolume(ctx, t.owner, t.volume.Volume, t.volume.requests, client.CopyOptions{Submitter: t.Submitter, Options: filecopy.Options{Note: t.note}})
+	defer v.Close()
+	silence.Stop()
+	for _, f := range v.Files {
+		for _, name := range t.volume.namesFor(f.Path) {
+			t.found[name] = true
+		}
+	}
+	if after, _ := os.Stat(local); v.IsLocal(before) || v.IsLocal(after) {
+		t.tell("volume %q is your local directory, so its files are already here", v.Path)
+		return v.Err
+	}
+	if v.NotAdded {
+		t.warn("output volume %q is not fetched, because you have not added it. If %s is yours, run: %s", v.Path, v.Location(), t.addCommand(v.Volume))
+	} else if v.Err == nil {
+		t.tell("showing the current contents of volume %q, which other jobs may have changed", v.Path)
+	}
+	t.copy = func(ctx context.Context, wanted []*result) { t.pullFrom(ctx, v, wanted) }
+	err := t.update(ctx, v.Files)
+	if err == nil && t.report.Missing+v.Unread > 0 {
+		t.report.Warnings = append(t.report.Warnings, t.notes...)
+		// Otherwise it is no error, because another job may be rotating its checkpoints.
+		if len(t.volume.named) > 0 {
+			err = &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: fmt.Sprintf("some files in volume %q could not be fetched", v.Path)}
+		}
+	}
+	return cmp.Or(err, v.Err)
+}
+
+// update brings the local copy up to date with a listing of the volume.
+func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error {
+	if obstacle := t.obstacle(); obstacle != "" && len(listed) > 0 {
+		text := fmt.Sprintf("output volume %q is not fetched, because your %s is a link or a file; make it a directory. Copy the volume elsewhere: rc cp %s DIR",
+			t.volume.Path, t.report.shown(obstacle), job.CopyArgument(t.job, t.volume.Path))
+		if len(t.volume.named) > 0 {
+			return errors.New(text)
+		}
+		t.warn("%s", text)
+		return nil
+	}
+	clear(t.ledger.known)
+	t.selectChanged(listed)
+	if len(t.results) == 0 {
+		return nil
+	}
+	name := volumeMark
+	if slices.ContainsFunc(t.results, func(r *result) bool { return r.Bytes > smallFile }) {
+		name = largeStage
+	}
+	var err error
+	if t.stage, err = openStage(ctx, t.to.root, name, func() { t.Note("waiting for another fetch from a volume") }); err != nil {
+		return t.cannotWrite(t.to.root.Name(), err)
+	}
+	defer func() {
+		t.ledger.save()
+		t.stage.close(t.failed != nil || ctx.Err() != nil || name == largeStage)
+	}()
+	clear(t.ledger.known) // another fetch may have held the stage
+	t.copy(ctx, t.choose())
+	t.collect(ctx)
+	defer t.count()
+	if err := cmp.Or(context.Cause(ctx), t.prepareInput(ctx)); err != nil {
+		return err
+	}
+	t.apply(t.makePlan())
+	return t.failed
+}
+
+// obstacle returns a local entry that keeps the mount point from being a real directory, or "". The
+// planner would save the whole volume next to it, from where the next submission would upload it.
+func (t *volumeTransfer) obstacle() (found string) {
+	for name := t.volume.Path; name != "."; name = path.Dir(name) {
+		if info, err := t.to.root.Lstat(name); err == nil && !info.IsDir() {
+			found = name
+		}
+	}
+	return found
+}
+
+// selectChanged sets the results to the files that need a download, and their directories.
+func (t *volumeTransfer) selectChanged(listed []files.File) {
+	summary := failure.FetchedVolume{Path: t.volume.Path}
+	needed := map[string]bool{}
+	for _, f := range slices.Backward(listed) { // contents before their directory
+		f.JobID = volumeMark
+		r := &result{File: f, name: f.Path}
+		if why := refusal(f.Path); why != "" {
+			t.report.refuse(f, why)
+			continue
+		}
+		named := len(t.volume.namesFor(r.name)) > 0
+		switch state, _ := t.locate(r); {
+		case f.Mode.IsDir() && !needed[r.name]:
+		case state == fetchplan.Present, !named && t.changedOnlyLocally(r):
+			t.report.Unchanged++
+		case !named && f.Bytes > smallFile:
+			summary.Large++
+			summary.LargeBytes += f.Bytes
+			if r.earlier != "" {
+				summary.Outdated = append(summary.Outdated, r.name)
+			}
+		default:
+			needed[path.Dir(r.name)] = true
+			t.results = append(t.results, r)
+		}
+	}
+	slices.Reverse(t.results)
+	slices.Reverse(summary.Outdated)
+	t.report.Volumes = []failure.FetchedVolume{summary}
+	if n := len(summary.Outdated); n > 0 {
+		first := summary.Outdated[0]
+		t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf("your copy of %s is outdated, because large files stay in the volume. Download: rc fetch %s %s",
+			andMore(t.report.shown(first), n), t.id, t.pathWord(first)))
+	} else if summary.Large > 0 {
+		t.tell("left %s in volume %q; name a file to download it. List: rc files %s %s",
+			textfmt.Count(summary.Large, "large file"), t.volume.Path, t.id, textfmt.ShellWord(t.volume.Path))
+	}
+}
+
+// changedOnlyLocally reports whether the volume still has the version that rc last transferred, of a
+// file that the user has since edited.
+func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
+	return r.earlier != "" && t.ledger.get(t.to.absolute(r.name)).isOfVersion(r.Bytes, r.Modified)
+}
+
+func (t *volumeTransfer) pullFrom(ctx context.Context, v *files.Volume, wanted []*result) {
+	list := t.prepareDownloads(ctx, wanted)[volumeMark]
+	err := t.download(list, func(o filecopy.Options) error {
+		return v.Pull(ctx, list, t.to.absolute(t.stage.of(volumeMark, v.Path)), o)
+	})
+	t.failed = t.cannotWrite(t.to.root.Name(), err)
+	t.report.Sent = t.progress.Sent
+}
+
+func (t *volumeTransfer) warn(format string, args ...any) {
+	t.report.Warnings = append(t.report.Warnings, fmt.Sprintf(format, args...))
+}
+
+// tell adds a note that would be noise after every run, so only rc fetch prints it.
+func (t *volumeTransfer) tell(format string, args ...any) {
+	if t.Limit == 0 {
+		t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf(format, args...))
+	}
+}
+
+// pathWord returns a path of the project as an argument for a command in the user's directory.
+func (t *volumeTransfer) pathWord(name string) string {
+	if t.origin.Dir != "" {
+		name = t.report.relative(name)
+	}
+	if name[0] == '-' {
+		name = "./" + name
+	}
+	return textfmt.ShellWord(name)
+}
+
+// addCommand returns the rc volume add that accepts an existing volume.
+func (t *volumeTransfer) addCommand(v model.Volume) string {
+	return "rc volume add " + t.pathWord(v.Path)
+}

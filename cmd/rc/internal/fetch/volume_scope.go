@@ -1,0 +1,162 @@
+package fetch
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/stored"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file decides which parts of which output volumes a fetch covers.
+
+// selection divides the typed paths between a job's results and its volumes.
+type selection struct {
+	results []string // as typed
+	named   []string // in output volumes, from the project's root; files of any size are fetched
+	scanned []string // the volumes below these directories supply their small files
+}
+
+func (f *Fetcher) selection() (s selection, err error) {
+	if len(f.Paths) == 0 {
+		s.scanned = []string{"."}
+	}
+	for _, typed := range f.Paths {
+		meanings, err := f.meanings(typed)
+		if err != nil { // it can still be in a volume outside the project; otherwise the listing reports it
+			meanings = []string{path.Clean(filepath.ToSlash(typed)), path.Join(f.job.Cwd, filepath.ToSlash(typed))}
+		}
+		v, name := f.volumeAt(meanings)
+		switch {
+		case name == "":
+			s.results = append(s.results, typed)
+			s.scanned = append(s.scanned, meanings[0])
+		case f.Saved:
+			return s, &failure.Usage{Text: stored.NotSavedText}
+		case v.Mode != model.VolumeOutputs:
+			return s, &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is not an output volume, so rc fetch does not read it. Copy from it: rc cp %s .", v.Path, job.CopyArgument(f.job, name))}
+		default:
+			s.named = append(s.named, name)
+		}
+	}
+	return s, nil
+}
+
+// volumeAt returns the first of some paths that is in a volume, or "".
+func (f *Fetcher) volumeAt(names []string) (model.Volume, string) {
+	for _, name := range names {
+		if v, found := f.job.Volumes.At(name); found {
+			return v, name
+		}
+	}
+	return model.Volume{}, ""
+}
+
+// containsOutputVolume reports whether a path of the project is above an output volume.
+func (f *Fetcher) containsOutputVolume(name string) bool {
+	return slices.ContainsFunc(f.job.Volumes, func(v model.Volume) bool {
+		return v.Mode == model.VolumeOutputs && files.Covers([]string{name}, v.Path)
+	})
+}
+
+// startedRanks returns the ranks of the job, or of the array's members, that have run.
+func (f *Fetcher) startedRanks(ctx context.Context) (ranks []wire.Job, ended bool, err error) {
+	views := []*wire.JobView{f.end}
+	if f.isArray() {
+		views, ended, err = f.memberViews(ctx)
+	} else if f.end == nil {
+		views[0], err = f.owner.JobView(ctx, f.id)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	if !f.isArray() {
+		ended = client.Terminal(&views[0].Job)
+	}
+	for _, view := range views {
+		ranks = append(ranks, stored.Ranks(view)...)
+	}
+	return slices.DeleteFunc(ranks, func(rank wire.Job) bool { return !stored.HasRun(&rank) }), ended, nil
+}
+
+func (f *Fetcher) memberViews(ctx context.Context) (views []*wire.JobView, ended bool, err error) {
+	list, err := f.owner.ArrayMembers(ctx, f.id, client.MembersOptions{})
+	if err != nil {
+		return nil, false, err
+	}
+	members := slices.DeleteFunc(list.Members, func(m wire.ArrayMember) bool { return !describe.HasStarted(&m) })
+	views = make([]*wire.JobView, len(members))
+	requests, ctx := errgroup.WithContext(ctx)
+	requests.SetLimit(parallelReceipts)
+	for i, m := range members {
+		requests.Go(func() (err error) {
+			views[i], err = f.owner.JobView(ctx, m.JobID)
+			return err
+		})
+	}
+	return views, list.Array.Ended(), requests.Wait()
+}
+
+// volumeScope is what a fetch covers in one volume.
+type volumeScope struct {
+	model.Volume
+	requests map[string]*files.VolumeRequest // by host
+	named    map[string][]string             // for a local path, the entries of selection.named that mean it
+}
+
+func (s selection) scopeOf(v model.Volume, ranks []wire.Job) volumeScope {
+	scope := volumeScope{Volume: v, requests: map[string]*files.VolumeRequest{}, named: map[string][]string{}}
+	scanned := files.Covers(s.scanned, v.Path)
+	if v.Mode != model.VolumeOutputs || !scanned && !slices.ContainsFunc(s.named, v.Contains) {
+		return scope
+	}
+	for i := range ranks {
+		rank := &ranks[i]
+		host, top := stored.Host(rank), stored.InVolume(rank, v, v.Path)
+		if scope.requests[host] == nil {
+			scope.requests[host] = &files.VolumeRequest{Rank: rank}
+		}
+		request := scope.requests[host]
+		if scanned {
+			request.Scanned = append(request.Scanned, []byte(top))
+		}
+		for _, name := range s.named {
+			if !v.Contains(name) {
+				continue
+			}
+			// A member's file can be named as the member sees it, or by its local path.
+			inside := stored.InVolume(rank, v, name)
+			switch local := strings.TrimPrefix(name, v.Path+"/"); {
+			case top == ".":
+			case local == path.Dir(top):
+				inside = top
+			case files.Covers([]string{top}, local):
+				inside = local
+			}
+			request.Named = append(request.Named, []byte(inside))
+			local := path.Join(v.Path, inside)
+			scope.named[local] = append(scope.named[local], name)
+		}
+	}
+	return scope
+}
+
+// namesFor returns the entries of selection.named that cover a local path.
+func (s volumeScope) namesFor(local string) (names []string) {
+	for ; len(s.named) > 0 && local != "."; local = path.Dir(local) {
+		names = append(names, s.named[local]...)
+	}
+	return names
+}

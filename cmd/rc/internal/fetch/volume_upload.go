@@ -1,0 +1,78 @@
+package fetch
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/mirror"
+)
+
+// upload is the version of a local file that rc volume add has copied into a volume.
+type upload struct {
+	Version  string `json:"version"`            // see versionOf
+	Contents string `json:"contents,omitempty"` // omitted for a large file, to avoid reading it twice
+}
+
+// versionOf returns a size and a time, in the form with which record.Stamps begins.
+func versionOf(size int64, modified time.Time) string { return fmt.Sprint(size, modified.UnixNano()) }
+
+// isOfVersion reports whether the last transfer of a file, in either direction, had this size and time.
+func (r record) isOfVersion(size int64, modified time.Time) bool {
+	version := versionOf(size, modified)
+	return r.Uploaded.Version == version || strings.HasPrefix(r.Stamps, version+" ")
+}
+
+// matches reports whether a local file is still as it was uploaded.
+func (u upload) matches(info fs.FileInfo, contents string) bool {
+	if u.Contents != "" {
+		return u.Contents == contents
+	}
+	return u.Version == versionOf(info.Size(), info.ModTime())
+}
+
+// PrepareUpload notes the files in an absolute local directory that is about to seed an output
+// volume. Call commit once they are all in the volume: fetches may then replace these versions.
+// Errors are ignored, because an unrecorded file only counts as the user's own.
+func PrepareUpload(ctx context.Context, dir string) (commit func()) {
+	uploads := map[string]upload{}
+	dir, _ = filepath.EvalSymlinks(dir)
+	if root, err := os.OpenRoot(dir); err == nil {
+		defer func() { _ = root.Close() }()
+		_ = filepath.WalkDir(dir, func(name string, e fs.DirEntry, err error) error {
+			if err != nil || e.IsDir() {
+				return nil
+			}
+			if u, err := describeUpload(root, name[len(dir)+1:]); err == nil {
+				uploads[name] = u
+			}
+			return ctx.Err()
+		})
+	}
+	return func() {
+		l := newLedger()
+		for name, u := range uploads {
+			r := l.get(name)
+			r.Uploaded = u
+			l.put(name, r)
+		}
+		l.save()
+	}
+}
+
+func describeUpload(root *os.Root, name string) (upload, error) {
+	info, err := root.Lstat(name)
+	if err != nil {
+		return upload{}, err
+	}
+	u := upload{Version: versionOf(info.Size(), info.ModTime())}
+	if info.Size() <= smallFile {
+		u.Contents, err = mirror.ContentsOf(root, name, math.MaxInt64)
+	}
+	return u, err
+}

@@ -1,0 +1,203 @@
+package files
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/stored"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// VolumeRequest selects parts of a volume on one host.
+type VolumeRequest struct {
+	Rank *wire.Job // any job that used the volume there; the copy runs under its account
+	filecopy.VolumeQuery
+}
+
+// Volume is the current contents of a volume. It keeps a copy running on each host until Pull or
+// Close, so that a download needs no second one.
+type Volume struct {
+	model.Volume
+	// Files are sorted, with the newest version of each path. Their paths are the mount point
+	// followed by the path in the volume, as in out/a-12/j-13/log.
+	Files    []File
+	NotAdded bool  // see filecopy.Offer.NotAdded
+	Unread   int   // files and directories that could not be listed
+	Err      error // of a host that could not be listed
+
+	open map[string]volumeCopy // by host
+}
+
+type volumeCopy struct {
+	*client.OpenedCopy
+	offer *filecopy.Offer
+}
+
+// OpenVolume lists a volume on the hosts that are the keys of requests. The caller closes the result.
+func OpenVolume(ctx context.Context, c *client.Client, volume model.Volume, requests map[string]*VolumeRequest, o client.CopyOptions) *Volume {
+	v := &Volume{Volume: volume, open: map[string]volumeCopy{}}
+	var all List
+	o.Options.Silence = client.DefaultCopySilence
+	for _, host := range slices.Sorted(maps.Keys(requests)) {
+		request := requests[host]
+		o.JobID = request.Rank.ID
+		_, _, err := client.ResumeCopy(ctx, o, func() (string, filecopy.Result, error) {
+			return "", filecopy.Result{}, v.connect(ctx, c, host, request.VolumeQuery, o)
+		})
+		if err != nil {
+			v.Err = fmt.Errorf("cannot read volume %q on %s: %w", v.Path, host, err)
+			continue
+		}
+		offer := v.open[host].offer
+		v.NotAdded = v.NotAdded || offer.NotAdded()
+		v.Unread += offer.Unread()
+		for f := range offer.Files() {
+			if f.Modified.IsZero() {
+				f.Modified = request.Rank.SubmittedAt
+			}
+			// Among received files, merge chooses the newest.
+			all.Files = append(all.Files, File{
+				Path: v.Path + "/" + f.Path, Bytes: f.Size, Modified: f.Modified, Target: f.Target, Mode: f.Mode,
+				Place: Place{Host: host, rank: request.Rank}, received: true,
+			})
+		}
+	}
+	if len(v.open) > 1 {
+		all.merge()
+	}
+	v.Files = all.Files
+	return v
+}
+
+func (v *Volume) connect(ctx context.Context, c *client.Client, host string, q filecopy.VolumeQuery, o client.CopyOptions) error {
+	opened, err := c.OpenCopy(ctx, o)
+	if err != nil {
+		return err
+	}
+	offer, err := filecopy.RequestVolume(ctx, opened, v.Dir, q, o.Options)
+	if err != nil {
+		return opened.Explain(ctx, err)
+	}
+	v.open[host] = volumeCopy{opened, offer}
+	return nil
+}
+
+// IsLocal reports whether the volume is the given directory of this machine, which may be nil.
+func (v *Volume) IsLocal(dir fs.FileInfo) bool {
+	for _, each := range v.open {
+		if dir != nil && each.offer.IsLocal(dir) {
+			return true
+		}
+	}
+	return false
+}
+
+// Pull copies some of the regular files into to, which corresponds to the volume's top. It can be
+// called once, and reports only Done and Sent as its progress.
+func (v *Volume) Pull(ctx context.Context, wanted []File, to string, o filecopy.Options) error {
+	byHost := map[string]map[string]bool{}
+	for _, f := range wanted {
+		if byHost[f.Host] == nil {
+			byHost[f.Host] = map[string]bool{}
+		}
+		byHost[f.Host][strings.TrimPrefix(f.Path, v.Path+"/")] = true
+	}
+	if err := os.MkdirAll(to, 0o700); err != nil {
+		return err
+	}
+	var done, sent int64
+	report := o.Progress
+	o.Silence = client.DefaultCopySilence
+	o.Progress = func(p filecopy.Progress) { report(filecopy.Progress{Done: done + p.Done, Sent: sent + p.Sent}) }
+	for host, paths := range byHost {
+		from := v.open[host]
+		delete(v.open, host)
+		from.offer.Select(func(name string) bool { return paths[name] })
+		result, err := filecopy.PullOffers(ctx, []*filecopy.Offer{from.offer}, ".", to, o)
+		if err != nil {
+			return from.Explain(ctx, err)
+		}
+		done += result.Bytes
+		sent += result.Sent
+	}
+	return nil
+}
+
+// Close ends the remaining copies.
+func (v *Volume) Close() {
+	for _, each := range v.open {
+		each.offer.Finish()
+	}
+	clear(v.open)
+}
+
+// addVolume adds what is now at the list's path, which is in a volume, under the names that the job sees.
+func (l *List) addVolume(ctx context.Context, c *client.Client, view *wire.JobView) error {
+	volume, _ := l.job.Volumes.At(l.path)
+	inside := stored.InVolume(l.job, volume, l.path)
+	requests := map[string]*VolumeRequest{}
+	for _, rank := range stored.Ranks(view) {
+		requests[stored.Host(&rank)] = &VolumeRequest{&rank, filecopy.VolumeQuery{Named: [][]byte{[]byte(inside)}}}
+	}
+	v := OpenVolume(ctx, c, volume, requests, client.CopyOptions{})
+	defer v.Close()
+	if errors.Is(v.Err, filecopy.ErrNotFound) {
+		return failure.NotFound(v.Err.Error())
+	}
+	if v.Unread > 0 {
+		text := fmt.Sprintf("the job's account cannot read %s in volume %q", textfmt.Count(v.Unread, "path"), v.Path)
+		l.warn(text, sharedWarning{l.ID, text})
+	}
+	for _, f := range v.Files {
+		if rest, found := strings.CutPrefix(f.Path, path.Join(v.Path, inside)); found && !f.Mode.IsDir() {
+			l.add(bundle.Entry{Path: []byte(l.path + rest), Size: f.Bytes, Modified: f.Modified.UnixNano(), Target: []byte(f.Target)}, f.Place)
+		}
+	}
+	return v.Err
+}
+
+// omitVolumes drops what the job's directory has or lacks underneath its mounts.
+func (l *List) omitVolumes() {
+	hidden := func(name string) bool {
+		_, found := l.job.Volumes.At(name)
+		return found
+	}
+	l.Files = slices.DeleteFunc(l.Files, func(f File) bool { return hidden(f.Path) })
+	l.Deleted = slices.DeleteFunc(l.Deleted, hidden)
+}
+
+// VolumeHint returns a sentence about the volume that the list shows or omits, or "".
+func (l *List) VolumeHint() string {
+	if v, found := l.volumes.At(l.path); found {
+		return fmt.Sprintf("these are the current contents of volume %q, which other jobs may have changed", v.Path)
+	}
+	var commands []string
+	for _, v := range l.volumes {
+		if v.Mode != model.VolumeReadOnly && v.InProject() && Covers([]string{l.path}, v.Path) {
+			commands = append(commands, "rc files "+l.ID+" "+textfmt.ShellWord(v.Path))
+		}
+	}
+	if len(commands) == 0 {
+		return ""
+	}
+	return "files in volumes are not included. List them: " + strings.Join(commands, "; ")
+}
+
+// NotInVolume returns the error for a path at which a volume of a job or an array has no files.
+func NotInVolume(id string, v model.Volume, name string) error {
+	return failure.NotFound(fmt.Sprintf("volume %q has no files at %.100q; name a file or a directory, not a pattern. List: rc files %s %s",
+		v.Path, name, id, textfmt.ShellWord(v.Path)))
+}

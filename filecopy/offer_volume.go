@@ -1,0 +1,139 @@
+package filecopy
+
+import (
+	"context"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"slices"
+	"time"
+
+	"rcd/internal/volumedir"
+)
+
+// This file offers parts of a volume, so that one copy both lists and downloads its files.
+
+// VolumeQuery selects parts of a volume, by clean paths from its top. "." is the whole volume. A
+// path that does not exist, or leads through a link, selects nothing.
+type VolumeQuery struct {
+	// Named are the paths that the user asked for.
+	Named [][]byte `cbor:"1,keyasint,omitempty"`
+	// Scanned are listed only if the user has run rc volume add for the directory.
+	Scanned [][]byte `cbor:"2,keyasint,omitempty"`
+}
+
+// volumeTop describes the directory of a volume.
+type volumeTop struct {
+	NotAdded bool   `cbor:"1,keyasint,omitempty"`
+	Inode    uint64 `cbor:"2,keyasint,omitempty"`
+	Disk     string `cbor:"3,keyasint,omitempty"` // see inodeOf
+}
+
+// RequestVolume is Request for parts of the volume with the given model.Volume.Dir.
+func RequestVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, q VolumeQuery, o Options) (*Offer, error) {
+	return requestOffer(ctx, conn, &request{Version: version, Operation: opPull, Path: []byte(dir), Parts: &q}, o)
+}
+
+// OfferedFile is a file, link or directory in an offer.
+type OfferedFile struct {
+	Path     string // from the source, with slashes
+	Size     int64
+	Modified time.Time   // zero for a link
+	Mode     fs.FileMode // permissions, and fs.ModeDir
+	Target   string      // of a link
+}
+
+// Files returns what is below the source, parents first.
+func (o *Offer) Files() iter.Seq[OfferedFile] {
+	return func(yield func(OfferedFile) bool) {
+		for _, e := range o.list[1:] {
+			f := OfferedFile{Path: string(e.Path), Size: e.Size, Mode: fs.FileMode(e.Mode), Target: string(e.Target)}
+			if e.Type != typeLink {
+				f.Modified = time.Unix(0, e.Modified)
+			}
+			if e.Type == typeDir {
+				f.Mode |= fs.ModeDir
+			}
+			if !yield(f) {
+				return
+			}
+		}
+	}
+}
+
+// Unread returns the number of files and directories that could not be listed.
+func (o *Offer) Unread() int { return o.listed.Unread }
+
+// NotAdded reports whether the host ignored VolumeQuery.Scanned.
+func (o *Offer) NotAdded() bool { return o.list[0].Top != nil && o.list[0].Top.NotAdded }
+
+// IsLocal reports whether the volume is the given directory of this machine. A network file system
+// has a different device number on each machine, so the modification time identifies it instead.
+func (o *Offer) IsLocal(dir fs.FileInfo) bool {
+	top := o.list[0].Top
+	inode, disk := inodeOf(dir)
+	if top == nil || inode == 0 || inode != top.Inode {
+		return false
+	}
+	return disk != "" && disk == top.Disk || dir.ModTime().UnixNano() == o.list[0].Modified
+}
+
+// Finish ends an offer from which nothing is needed. Unlike Close, it lets the copy succeed.
+func (o *Offer) Finish() {
+	_ = o.link.sendValue(kindDone, done{Revision: revision}) // the caller already has the list
+	o.link.close(nil)
+}
+
+// openVolumeParts returns the source for a RequestVolume.
+func openVolumeParts(files fileSystem, dir string, q *VolumeQuery, o Options) (*source, error) {
+	owner, err := volumedir.Current()
+	if err != nil {
+		return nil, err
+	}
+	parts := &partialFiles{fileSystem: files, whole: map[string]bool{}, visible: map[string]bool{}}
+	s, err := openSources(parts, []string{volumedir.Resolve(owner.Home, dir) + string(os.PathSeparator)}, false, o)
+	if err != nil {
+		return nil, err
+	}
+	record, err := owner.Lookup(dir)
+	if err != nil {
+		s.close()
+		return nil, err
+	}
+	parts.include(q.Named)
+	if record != nil {
+		parts.include(q.Scanned)
+	}
+	top := &volumeTop{NotAdded: record == nil && len(q.Scanned) > 0}
+	top.Inode, top.Disk = inodeOf(s.origins[0].info)
+	s.list[0].Top = top
+	return s, nil
+}
+
+// partialFiles hides everything below an origin but some paths and their parents.
+type partialFiles struct {
+	fileSystem
+	whole   map[string]bool // included with their contents
+	visible map[string]bool // those paths and their parents
+}
+
+func (p *partialFiles) include(names [][]byte) {
+	for _, name := range names {
+		p.whole[string(name)] = true
+		for at := string(name); !p.visible[at]; at = path.Dir(at) {
+			p.visible[at] = true
+		}
+	}
+}
+
+func (p *partialFiles) readDirIn(o *origin, below string) ([]fs.DirEntry, error) {
+	entries, err := p.fileSystem.readDirIn(o, below)
+	for at := below; !p.whole[at]; at = path.Dir(at) {
+		if at == "." {
+			return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return !p.visible[path.Join(below, e.Name())] }), err
+		}
+	}
+	return entries, err
+}
