@@ -73,7 +73,7 @@ type request struct {
 	Cached bool `cbor:"5,keyasint,omitempty"`
 
 	// Parts makes opPull read a volume, whose Dir is Path.
-	Parts *VolumeQuery `cbor:"20,keyasint,omitempty"`
+	Parts *VolumeParts `cbor:"20,keyasint,omitempty"`
 
 	// The fields below are those of Options, for opPull. Hosts with revision 0 reject them.
 	More        [][]byte `cbor:"6,keyasint,omitempty"`

@@ -15,9 +15,9 @@ import (
 
 // This file offers parts of a volume, so that one copy both lists and downloads its files.
 
-// VolumeQuery selects parts of a volume, by clean paths from its top. "." is the whole volume. A
+// VolumeParts selects parts of a volume, by clean paths from its top. "." is the whole volume. A
 // path that does not exist, or leads through a link, selects nothing.
-type VolumeQuery struct {
+type VolumeParts struct {
 	// Named are the paths that the user asked for.
 	Named [][]byte `cbor:"1,keyasint,omitempty"`
 	// Scanned are listed only if the user has run rc volume add for the directory.
@@ -32,7 +32,7 @@ type volumeTop struct {
 }
 
 // RequestVolume is Request for parts of the volume with the given model.Volume.Dir.
-func RequestVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, q VolumeQuery, o Options) (*Offer, error) {
+func RequestVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, q VolumeParts, o Options) (*Offer, error) {
 	return requestOffer(ctx, conn, &request{Version: version, Operation: opPull, Path: []byte(dir), Parts: &q}, o)
 }
 
@@ -66,7 +66,7 @@ func (o *Offer) Files() iter.Seq[OfferedFile] {
 // Unread returns the number of files and directories that could not be listed.
 func (o *Offer) Unread() int { return o.listed.Unread }
 
-// NotAdded reports whether the host ignored VolumeQuery.Scanned.
+// NotAdded reports whether the host ignored VolumeParts.Scanned.
 func (o *Offer) NotAdded() bool { return o.list[0].Top != nil && o.list[0].Top.NotAdded }
 
 // IsLocal reports whether the volume is the given directory of this machine. A network file system
@@ -87,7 +87,7 @@ func (o *Offer) Finish() {
 }
 
 // openVolumeParts returns the source for a RequestVolume.
-func openVolumeParts(files fileSystem, dir string, q *VolumeQuery, o Options) (*source, error) {
+func openVolumeParts(files fileSystem, dir string, q *VolumeParts, o Options) (*source, error) {
 	owner, err := volumedir.Current()
 	if err != nil {
 		return nil, err

@@ -29,7 +29,7 @@ func TestAVolumeIsScannedOnlyForItsUserAndNeverThroughALink(t *testing.T) {
 		{"bob", "out", "a/log", ".", "a a/log not added"},
 	} {
 		t.Setenv("RC_SUBMITTER", c.user)
-		q := VolumeQuery{Named: bytes.Fields([]byte(c.named)), Scanned: bytes.Fields([]byte(c.scanned))}
+		q := VolumeParts{Named: bytes.Fields([]byte(c.named)), Scanned: bytes.Fields([]byte(c.scanned))}
 		offer, err := RequestVolume(t.Context(), served(t), c.dir, q, Options{})
 		must(t, err)
 		var got []string

@@ -24,7 +24,7 @@ import (
 // VolumeRequest selects parts of a volume on one host.
 type VolumeRequest struct {
 	Rank *wire.Job // any job that used the volume there; the copy runs under its account
-	filecopy.VolumeQuery
+	filecopy.VolumeParts
 }
 
 // Volume is the current contents of a volume. It keeps a copy running on each host until Pull or
@@ -55,7 +55,7 @@ func OpenVolume(ctx context.Context, c *client.Client, volume model.Volume, requ
 		request := requests[host]
 		o.JobID = request.Rank.ID
 		_, _, err := client.ResumeCopy(ctx, o, func() (string, filecopy.Result, error) {
-			return "", filecopy.Result{}, v.connect(ctx, c, host, request.VolumeQuery, o)
+			return "", filecopy.Result{}, v.connect(ctx, c, host, request.VolumeParts, o)
 		})
 		if err != nil {
 			v.Err = fmt.Errorf("cannot read volume %q on %s: %w", v.Path, host, err)
@@ -82,7 +82,7 @@ func OpenVolume(ctx context.Context, c *client.Client, volume model.Volume, requ
 	return v
 }
 
-func (v *Volume) connect(ctx context.Context, c *client.Client, host string, q filecopy.VolumeQuery, o client.CopyOptions) error {
+func (v *Volume) connect(ctx context.Context, c *client.Client, host string, q filecopy.VolumeParts, o client.CopyOptions) error {
 	opened, err := c.OpenCopy(ctx, o)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (l *List) addVolume(ctx context.Context, c *client.Client, view *wire.JobVi
 	inside := stored.InVolume(l.job, volume, l.path)
 	requests := map[string]*VolumeRequest{}
 	for _, rank := range stored.Ranks(view) {
-		requests[stored.Host(&rank)] = &VolumeRequest{&rank, filecopy.VolumeQuery{Named: [][]byte{[]byte(inside)}}}
+		requests[stored.Host(&rank)] = &VolumeRequest{&rank, filecopy.VolumeParts{Named: [][]byte{[]byte(inside)}}}
 	}
 	v := OpenVolume(ctx, c, volume, requests, client.CopyOptions{})
 	defer v.Close()
