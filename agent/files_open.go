@@ -30,10 +30,17 @@ func (a *agent) writtenOutside(device uint64) map[uint64]int64 {
 		if p := h.Spec().Project; p != nil {
 			inside = append(inside, p.Path)
 		}
+		var volumes []string
+		for _, v := range h.Spec().Volumes {
+			volumes = append(volumes, filepath.Join(h.Spec().Directory, v.Path))
+			if p := h.Spec().Project; p != nil {
+				volumes = append(volumes, filepath.Join(p.Path, v.Path))
+			}
+		}
 		for _, p := range members {
 			links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.PID))
 			for _, link := range links {
-				if file := writtenFile(link, inside); file != nil && unix.Mkdev(file.Dev_major, file.Dev_minor) == device && !seen[file.Ino] {
+				if file := writtenFile(link, inside, volumes); file != nil && unix.Mkdev(file.Dev_major, file.Dev_minor) == device && !seen[file.Ino] {
 					seen[file.Ino] = true
 					bytes[job] += int64(file.Blocks) * 512
 				}
@@ -44,13 +51,14 @@ func (a *agent) writtenOutside(device uint64) map[uint64]int64 {
 }
 
 // writtenFile returns the file behind a link in /proc/PID/fd, or nil unless it is a regular file outside of
-// the roots that is open for writing.
-func writtenFile(link string, roots []string) *unix.Statx_t {
+// the roots that is open for writing. The mount points in volumes lead out of the roots.
+func writtenFile(link string, roots, volumes []string) *unix.Statx_t {
 	if mode, err := os.Lstat(link); err != nil || mode.Mode()&0o200 == 0 {
 		return nil
 	}
 	path, err := proc.Inspect(link, os.Readlink)
-	if err != nil || slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(path, root+"/") }) {
+	contains := func(dir string) bool { return strings.HasPrefix(path, dir+"/") }
+	if err != nil || slices.ContainsFunc(roots, contains) && !slices.ContainsFunc(volumes, contains) {
 		return nil
 	}
 	// The cached attributes are enough, and a file server that hangs is not asked.

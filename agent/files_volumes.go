@@ -11,6 +11,7 @@ import (
 
 	"rcd/agent/config"
 	"rcd/agent/internal/samepath"
+	"rcd/agent/internal/workdir"
 	"rcd/agent/shim"
 	"rcd/internal/volumedir"
 	"rcd/model"
@@ -46,12 +47,19 @@ func (a *agent) prepareVolumes(j *job, spec *shim.Spec, as config.Account) error
 			spec.Volumes[i].Path = mountPath(v, &spec.Project.Mirror)
 		}
 	}
+	points := mountPoints(&spec.StartJob)
+	if ownsDirectory := j.kind == model.KindJob && j.filesOf != 0; ownsDirectory {
+		spec.Warnings = append(spec.Warnings, workdir.HiddenFiles(a.ctx, j.directory, points)...)
+	}
 	if spec.Environment != nil {
-		spec.Environment.Plan.Volumes = mountPoints(&spec.StartJob)
+		spec.Environment.Plan.Volumes = points
 	}
 	loadUnifiedMemory(a.ctx)
 	return spec.Volumes.Validate() // two spellings of a path can overlap
 }
+
+// TryMount returns why an agent with the privileges of this process could not mount volumes, or nil.
+func TryMount() error { return samepath.Try() }
 
 // mountPoints returns the paths at which volumes are mounted in a job's directory.
 func mountPoints(start *wire.StartJob) (paths []string) {

@@ -46,6 +46,7 @@ func (f *finder) find() (notice string, err error) {
 	switch {
 	case f.Cwd != "":
 		f.waitFor("working directory " + f.Cwd)
+		f.createCwdForVolumes()
 		// On the host, the mount helper checks a directory in a volume, after the volume itself.
 		if source, inVolume := f.volumeSource(f.Cwd); !inVolume || f.Container != nil {
 			err = f.enter(source)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"rcd/agent/internal/samepath"
@@ -65,6 +66,17 @@ func (f *finder) awaitVolumes() {
 	}
 }
 
+// createCwdForVolumes creates a working directory that exists only because of a volume: above its mount
+// point, or inside it. Copies of the job's results also start there, and do not see the volume.
+func (f *finder) createCwdForVolumes() {
+	cwd, inProject := strings.CutPrefix(filepath.Clean(f.Cwd), f.Directory+"/")
+	isRelated := func(v model.Volume) bool { return v.Contains(cwd) || samepath.Within(v.Path, cwd) }
+	if inProject && slices.ContainsFunc(f.Volumes, isRelated) {
+		dir, _ := f.samePath().OpenMountPoint(cwd) // the mount reports errors
+		_ = dir.Close()
+	}
+}
+
 // requirePath returns the error of a job that cannot have its project's path, if a volume depends on it.
 func (s Spec) requirePath(refusal error) error {
 	for _, v := range s.volumes() {
@@ -91,22 +103,26 @@ func (s Spec) volumeAdvice(failure *samepath.VolumeError) error {
 	path, host := failure.Volume.Path, s.Site.Host
 	switch failure.Problem {
 	case samepath.DirMissing:
-		return fmt.Errorf("volume %q does not exist on %s; create it with: %s", path, host, s.addCommand(failure.Volume))
+		return fmt.Errorf("volume %q does not exist on %s; correct its directory, or create it with: %s", path, host, s.addCommand(path))
 	case samepath.DirDenied:
 		return fmt.Errorf("account %s is denied access to volume %q on %s; grant that account access to the directory, or ask an operator to set run_as: submitter",
 			s.Site.Account, path, host)
 	case samepath.BadMountPoint:
 		return fmt.Errorf("a volume cannot be mounted at %q on %s; choose another path; for the cause, see: rc logs %s", path, host, model.JobID(s.Job))
 	case samepath.CannotMount:
-		return fmt.Errorf("%s cannot mount volume %q; ask an operator to run rcd doctor there, or remove the volume and use an absolute path in your program, after: rc cp %s %[1]s:/ABSOLUTE/PATH",
+		return fmt.Errorf("%s cannot mount volume %q; ask an operator to run rcd agent doctor there, or remove the volume and use an absolute path in your program, after: rc cp %s %[1]s:/ABSOLUTE/PATH",
 			host, path, textfmt.ShellWord(s.typedPath(path)+"/"))
 	}
 	return fmt.Errorf("the directory of volume %q is unusable on %s; repair it or choose another; for the cause, see: rc logs %s", path, host, model.JobID(s.Job))
 }
 
-// addCommand returns the command that creates a volume on this host.
-func (s Spec) addCommand(v samepath.Volume) string {
-	command := "rc volume add " + textfmt.ShellWord(s.typedPath(v.Path)) + " --on " + textfmt.ShellWord(s.Site.Host)
+// addCommand returns the command that creates a volume. It lists all hosts, because --on replaces them.
+func (s Spec) addCommand(path string) string {
+	v, _ := s.Volumes.At(path)
+	command := "rc volume add " + textfmt.ShellWord(s.typedPath(path))
+	if len(v.Hosts) > 0 {
+		command += " --on " + textfmt.ShellWord(strings.Join(v.Hosts, ","))
+	}
 	if v.Mode != model.VolumeReadWrite {
 		command += " --" + string(v.Mode)
 	}

@@ -38,7 +38,7 @@ func (f *finder) openVolumes() (all []openVolume, err error) {
 			}
 		}
 		if v.InProject() {
-			point, err := plan.OpenMountPoint(v)
+			point, err := plan.OpenMountPoint(v.Path)
 			if err != nil {
 				return all, v.Failure(samepath.BadMountPoint, err)
 			}

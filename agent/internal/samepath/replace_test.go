@@ -26,6 +26,7 @@ type host struct {
 	*testing.T
 	top      string
 	rootless bool
+	volumes  string // see volumesEnv
 }
 
 func newHost(t *testing.T) host {
@@ -92,7 +93,7 @@ func (h host) submit(uid uint32, path string) shell {
 		agent = uid
 	}
 	cmd := h.command(agent, h.top+"/rcd", "agent", h.top+"/"+path, `echo started; while read -r line; do echo $(eval "$line" 2>&1); done`)
-	cmd.Env, cmd.Stderr = []string{fmt.Sprint(accountEnv, "=", uid)}, os.Stderr
+	cmd.Env, cmd.Stderr = []string{fmt.Sprint(accountEnv, "=", uid), volumesEnv + "=" + h.volumes}, os.Stderr
 	in, errIn := cmd.StdinPipe()
 	out, errOut := cmd.StdoutPipe()
 	if err := errors.Join(errIn, errOut, cmd.Start()); err != nil {

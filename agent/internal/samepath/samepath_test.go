@@ -23,6 +23,8 @@ func TestMain(m *testing.M) {
 		os.Exit(Main())
 	case len(os.Args) == 4 && os.Args[1] == "agent":
 		runJob(os.Args[2], os.Args[3])
+	case len(os.Args) == 2 && os.Args[1] == "try":
+		fmt.Println(Try() == nil)
 	default:
 		os.Exit(tiers.Run(m))
 	}
@@ -45,6 +47,7 @@ func runJob(path, script string) {
 		}
 	}
 	plan.AsAccount = asCaller
+	plan.Volumes = volumesOfJob(top)
 	pid, mount, err := plan.Start(Helper{Fork: syscall.ForkExec}, "/bin/sh", []string{"sh", "-ec", script}, attr)
 	if err == nil {
 		defer mount.Close()
@@ -57,6 +60,9 @@ func runJob(path, script string) {
 			err = mount.Remount(ctx)
 			fmt.Println("remount:", err)
 		}
+	}
+	if failure, ok := errors.AsType[*VolumeError](err); ok {
+		fmt.Println("volume problem", failure.Problem)
 	}
 	if errors.As(err, new(RefusedError)) {
 		fmt.Println(err)

@@ -82,8 +82,8 @@ func (p Plan) openVolume(v Volume) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if jobs, err := filepath.EvalSymlinks(filepath.Dir(p.Directory)); err == nil && Within(resolved, jobs) {
-		return nil, fmt.Errorf("%s is among the job directories, which rc deletes", v.Dir)
+	if p.inJobDirectory(resolved) {
+		return nil, fmt.Errorf("%s is in a job's directory, which rc deletes", v.Dir)
 	}
 	dir, err := openWithoutLinks(resolved)
 	if err != nil {
@@ -106,15 +106,23 @@ func (p Plan) openVolume(v Volume) (*os.File, error) {
 	return dir, nil
 }
 
-// OpenMountPoint opens the mount point of a volume inside the project, and creates it if necessary.
+// inJobDirectory reports whether a resolved path is in the directory of this job or another.
+func (p Plan) inJobDirectory(path string) bool {
+	jobs, err := filepath.EvalSymlinks(filepath.Dir(p.Directory))
+	name, _, _ := strings.Cut(strings.TrimPrefix(path, jobs+"/"), "/")
+	_, isJob := model.ParseJobID(name)
+	return err == nil && isJob
+}
+
+// OpenMountPoint opens a directory below the job's directory, and creates it if necessary.
 // The caller must run as the job's account.
-func (p Plan) OpenMountPoint(v Volume) (*os.File, error) {
+func (p Plan) OpenMountPoint(path string) (*os.File, error) {
 	dir, err := openPath(p.Directory)
 	if err != nil {
 		return nil, err
 	}
 	defer closeAll(dir)
-	return makeBelow(dir, v.Path)
+	return makeBelow(dir, path)
 }
 
 // makeBelow creates and opens a local path in a directory, without following symbolic links.

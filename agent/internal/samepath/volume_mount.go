@@ -82,7 +82,7 @@ func (m *mounter) clone(v Volume) (tree, error) {
 
 // mountInside mounts a volume in the job's directory, from where each mount of the project copies it.
 func (m *mounter) mountInside(t tree) error {
-	point, err := m.OpenMountPoint(t.Volume)
+	point, err := m.OpenMountPoint(t.Path)
 	if err != nil {
 		return t.Failure(BadMountPoint, err)
 	}
@@ -92,7 +92,7 @@ func (m *mounter) mountInside(t tree) error {
 
 // mountOutside mounts volumes under the same rules as the project, which is at the resolved path project.
 func (m *mounter) mountOutside(trees []tree, project string) error {
-	taken := map[string]string{project: "the project"}
+	taken := map[string]string{project: "the project", m.Path: "the project"}
 	for _, t := range trees {
 		maps.Copy(m.Needed, taken)
 		path := t.Point(project)

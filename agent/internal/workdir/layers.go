@@ -48,6 +48,7 @@ type plan struct {
 	own       pathSet // the entries that own layers have written
 	replaced  uint32  // the files of the submit that other layers have hidden
 	continued uint32  // those of them that had no edit which the job's own results lack
+	hidden    error   // see noteHidden
 
 	mu    sync.Mutex // guards unpin during load
 	unpin []func()   // for the directories of this host that are read
@@ -91,8 +92,9 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 		}
 		layer := unpack.Layer{Path: l.Path, Within: l.Only, Parts: make([]unpack.Part, len(l.Parts))}
 		layer.Skip = func(e bundle.Entry) bool { return e.Submitted != 0 && index().hasEdited(e) }
-		if l.Own {
-			layer.Written = func(e bundle.Entry) {
+		layer.Written = func(e bundle.Entry) {
+			p.noteHidden(l.Source, e)
+			if l.Own {
 				if p.own.add(e.Path); e.Type != bundle.Dir && index().hasSourceOf(e) {
 					p.continued++
 				}

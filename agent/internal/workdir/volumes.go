@@ -1,12 +1,19 @@
 package workdir
 
 import (
+	"context"
+	"fmt"
+	"io/fs"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/bundle"
+	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
 )
 
-// withMountPoints is a baseline in which the mount points of volumes and their parents are inputs,
+// withMountPoints is a baseline in which the directories at, above and below mount points are inputs,
 // although they are created when the job starts.
 type withMountPoints struct {
 	baseline
@@ -22,8 +29,72 @@ func addMountPoints(base baseline, dir string) baseline {
 }
 
 func (b withMountPoints) provenanceOf(path string, s stamp) provenance {
-	if s.mode&unix.S_IFMT == unix.S_IFDIR && leadsTo(path, b.points) {
+	if s.mode&unix.S_IFMT == unix.S_IFDIR && (leadsTo(path, b.points) || covers(b.points, path)) {
 		return input
 	}
 	return b.baseline.provenanceOf(path, s)
 }
+
+// HiddenError means that a volume would hide results that a job has requested with --from or --resume.
+type HiddenError struct {
+	Source     string // as in model.Layer
+	MountPoint string
+}
+
+func (e *HiddenError) Error() string {
+	return fmt.Sprintf("volume %q would hide results of %s; to use those results, drop the volume with --volume %s; "+
+		"to use the volume, omit --from and --resume, or select other results with --from %[2]s:PATH",
+		e.MountPoint, e.Source, textfmt.ShellWord(e.MountPoint+"="))
+}
+
+// hidingPoint returns the mount point that hides a file, or "". Placeholders do not count.
+func hidingPoint(points []string, file string) string {
+	for _, point := range points {
+		if bundle.Within(file, point) && !worktree.IsPlaceholder(file) {
+			return point
+		}
+	}
+	return ""
+}
+
+// noteHidden records whether a volume would hide an entry of another job's results. A job that has
+// already run continues with the warning of HiddenFiles instead.
+func (p *plan) noteHidden(source string, e bundle.Entry) {
+	if e.Type == bundle.Dir || p.job.Attempt > 0 {
+		return
+	}
+	if point := hidingPoint(p.job.MountPoints, string(e.Path)); point != "" {
+		p.hidden = &HiddenError{Source: source, MountPoint: point}
+	}
+}
+
+// HiddenFiles returns a warning for each mount point that has files in a job's directory.
+func HiddenFiles(ctx context.Context, dir string, points []string) (warnings []string) {
+	for _, point := range points {
+		search := &hiddenSearch{points: []string{point}}
+		_ = walk(ctx, dir, search) // the mount reports an unreadable directory
+		if search.found != "" {
+			warnings = append(warnings, fmt.Sprintf("volume %q hides files in the job's directory, such as %q; to use them, copy them to the volume with rc cp", point, search.found))
+		}
+	}
+	return warnings
+}
+
+// hiddenSearch is the visitor of HiddenFiles.
+type hiddenSearch struct {
+	points []string
+	found  string
+}
+
+func (s *hiddenSearch) enter(n *node) (bool, error) {
+	if n.isDir() {
+		return leadsTo(n.path, s.points) || covers(s.points, n.path), nil
+	}
+	if hidingPoint(s.points, n.path) == "" {
+		return false, nil
+	}
+	s.found = n.path
+	return false, fs.SkipAll
+}
+
+func (*hiddenSearch) leave(*node) error { return nil }
