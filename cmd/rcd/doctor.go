@@ -25,7 +25,7 @@ type agentDoctorCmd struct {
 func (agentDoctorCmd) Help() string {
 	return `Checks the driver, the GPUs, their fabric, cgroups, the device filter, logind's
 RemoveIPC, the container engine, the disk, home directories, the memlock limit,
-CUDA and Python. Each line is ok, or says what will not work and how to fix it.
+CUDA, Python and mounts. Each line is ok, or gives the problem and its fix.
 The exit code is 1 if a line is an error: then some devices cannot run jobs.
 
 For CUDA, a process without privileges allocates memory on each free GPU, as a

@@ -92,7 +92,10 @@ func Run(ctx context.Context, c config.Config, lib probe.Library) []Line {
 	})
 	line := h.cuda(ctx) // it has its own time limits, and must stop its processes before it returns
 	line.Check = CheckCUDA
-	return slices.Concat(lines, []Line{line}, runAll(ctx, []check{{"Python", h.python, "check the file system of python3"}}))
+	return slices.Concat(lines, []Line{line}, runAll(ctx, []check{
+		{"Python", h.python, "check the file system of python3"},
+		{"mounts", h.mounts, "check dmesg"},
+	}))
 }
 
 func newHost(ctx context.Context, c config.Config, lib probe.Library, root string) *host {

@@ -1,0 +1,23 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"rcd/agent"
+)
+
+func (h *host) mounts(context.Context) Line { return mountsLine(agent.TryMount(), os.Getuid()) }
+
+func mountsLine(refusal error, uid int) Line {
+	if refusal == nil {
+		return ok("jobs can mount volumes and their project's path")
+	}
+	fix := "use Linux 5.2 or later, and give the agent CAP_SYS_ADMIN; in a container, its security profile must also allow mount"
+	if uid != 0 {
+		fix = "use Linux 5.2 or later, and run the agent as root or allow user namespaces; on Ubuntu: sysctl kernel.apparmor_restrict_unprivileged_userns=0"
+	}
+	text := fmt.Sprintf("with an agent of user %d, jobs with volumes fail, and --mirror may use another path: %v", uid, refusal)
+	return Line{Status: Warning, Text: text, Fix: fix}
+}
