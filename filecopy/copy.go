@@ -122,7 +122,8 @@ func (o *Options) normalize() {
 //
 // Files appear at the destination when they are complete, and new directories when all of their files
 // are. If a copy was interrupted, the next one continues it. Files with the same size and time are not
-// copied again. Permissions, times and links are kept; owners are not.
+// copied again. Permissions, times and links are kept; owners are not. Except with Sync, the other side
+// flushes the files to its disk before it reports success.
 //
 // The error can be a *RemoteError, and match ErrNotFound, ErrTarget and ErrSilent.
 func Push(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Options) (Result, error) {
@@ -248,7 +249,7 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		err = fmt.Errorf("rc and rcd have different versions (protocol %d and %d); install the same version", r.Version, version)
 	case len(r.Path) > maxPath || len(r.Name) > 0 && (len(r.Name) > maxPath || !isLocal(string(r.Name)) || strings.Contains(string(r.Name), "/")):
 		err = errMessage
-	case r.Operation == opPush && isConfined:
+	case (r.Operation == opPush || r.Operation == opVolume) && isConfined:
 		err = confined.noUpload()
 	case r.Operation == opPull && r.Parts != nil:
 		var parts *source
@@ -260,6 +261,8 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		err = deleted.refusal()
 	case r.Operation == opResults:
 		err = sendResults(l)
+	case r.Operation == opVolume && r.Volume != nil:
+		return stop(serveVolume(ctx, l, string(r.Path), *r.Volume, o))
 	case r.Operation == opPull:
 		names := []string{string(r.Path)}
 		for _, more := range r.More {
@@ -273,7 +276,7 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		}
 	case r.Operation == opPush:
 		l.acceptPacked()
-		receiver := &receiver{link: l, to: string(r.Path), name: string(r.Name), onHost: true, note: o.Note, report: o.Progress}
+		receiver := &receiver{link: l, to: string(r.Path), name: string(r.Name), onHost: true, durable: !r.Cached, note: o.Note, report: o.Progress}
 		if r.Cached {
 			receiver.cache = openCache()
 		}

@@ -57,7 +57,7 @@ func (r *receiver) takeEntries(body []byte) error {
 		if err := e.check(len(r.list) == 0 && i == 0); err != nil {
 			return err
 		}
-		if r.memory += entryCost + len(e.Path) + len(e.Target); r.memory > maxList {
+		if r.memory += entryCost + len(e.Path) + len(e.Target) + len(e.HostPath); r.memory > maxList {
 			return errors.New("too many files; copy the directories one by one, or an archive")
 		}
 		r.now.Total += e.Size

@@ -12,7 +12,7 @@ import (
 const version = 1
 
 // revision counts the additions to the protocol that the other side may have to know about.
-const revision = 2
+const revision = 3
 
 // kind is the type of a message.
 type kind byte
@@ -60,6 +60,7 @@ const (
 	opPush    operation = iota + 1 // the client is the sender
 	opPull                         // the client is the receiver
 	opResults                      // the client receives the list of the results of the job, as data and then done
+	opVolume                       // see volume.go
 )
 
 type request struct {
@@ -79,6 +80,8 @@ type request struct {
 	More        [][]byte `cbor:"6,keyasint,omitempty"`
 	Patterns    bool     `cbor:"7,keyasint,omitempty"`
 	FollowLinks bool     `cbor:"8,keyasint,omitempty"`
+
+	Volume *volumeRequest `cbor:"12,keyasint,omitempty"` // for opVolume
 }
 
 // linkState is whether the target of a link exists at the source.
@@ -118,6 +121,8 @@ type entry struct {
 	Unchanged bool `cbor:"11,keyasint,omitempty"`
 	// Top is set in the first entry, for request.Parts.
 	Top *volumeTop `cbor:"20,keyasint,omitempty"`
+	// HostPath is a file on the host from which SeedVolume copies the contents. Other receivers ignore it.
+	HostPath []byte `cbor:"12,keyasint,omitempty"`
 
 	origin *origin // only in the sender
 }

@@ -34,11 +34,13 @@ type receiver struct {
 	confine bool   // Options.ConfineLinks
 	to      string // see openTarget
 	name    string
-	sources []string // of a Pull
-	selects bool     // the other side finds the names of the sources
-	onHost  bool     // it serves a Push
-	cache   *cache   // or nil
-	guard   Guard    // or nil
+	sources []string    // of a Pull
+	selects bool        // the other side finds the names of the sources
+	onHost  bool        // it serves a Push
+	durable bool        // it flushes the files before it reports success
+	volume  *hostVolume // the volume that it seeds, or nil
+	cache   *cache      // or nil
+	guard   Guard       // or nil
 	note    func(string)
 	report  func(Progress)
 
@@ -179,7 +181,7 @@ func (r *receiver) compare(ctx context.Context) error {
 		case e == nil:
 			return nil
 		case i == 0:
-			if err := r.open(e); err != nil {
+			if err := r.open(ctx, e); err != nil {
 				return err
 			}
 			if r.selects && e.Several {
@@ -206,7 +208,10 @@ func (r *receiver) compare(ctx context.Context) error {
 }
 
 // open opens the destination for the first entry.
-func (r *receiver) open(first *entry) (err error) {
+func (r *receiver) open(ctx context.Context, first *entry) (err error) {
+	if r.volume != nil {
+		return r.openVolume(ctx, first)
+	}
 	name, named := r.name, string(first.Name)
 	switch {
 	case !r.selects:
@@ -230,6 +235,9 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 		r.missing("left out " + string(e.Path) + ": " + problem)
 		r.leaveOut(e)
 		return nil
+	}
+	if r.volume != nil && e.Type == typeFile && len(e.HostPath) > 0 {
+		return r.copyHostFile(ctx, e)
 	}
 	if e.Type == typeFile && r.cache == nil && e.Size <= maxSmall && r.made[path.Dir(string(e.Path))] {
 		return r.request(ctx, &incoming{entry: e, want: want{Index: i}}, nil)
@@ -468,9 +476,13 @@ func (r *receiver) finish(ctx context.Context) error {
 		return err
 	}
 	if r.target.file != "" {
-		return nil
+		return r.flush(ctx)
 	}
-	if r.target.interrupted() {
+	if r.volume != nil {
+		if err := r.finishVolume(ctx); err != nil {
+			return err
+		}
+	} else if r.target.interrupted() {
 		err := r.prune()
 		share(r.target.using)
 		if err != nil {
@@ -493,7 +505,13 @@ func (r *receiver) finish(ctx context.Context) error {
 	// released all files, and does not open another one.
 	r.old.close()
 	r.out.close()
-	return r.target.commit()
+	if err := r.flush(ctx); err != nil {
+		return err
+	}
+	if err := r.target.commit(); err != nil {
+		return err
+	}
+	return r.flushName()
 }
 
 // prune deletes what an interrupted copy has left in the new directory, if the source does not have

@@ -104,7 +104,7 @@ func (s *sender) sendList(ctx context.Context) error {
 			s.now.Done += e.Size
 			s.report(s.now)
 		}
-		size += entryCost + len(e.Path) + len(e.Target)
+		size += entryCost + len(e.Path) + len(e.Target) + len(e.HostPath)
 		if size >= maxBatch || i == len(list)-1 {
 			if err := s.link.sendValue(kindEntries, list[first:i+1]); err != nil {
 				return err

@@ -47,8 +47,6 @@ func Current() (Owner, error) {
 type Record struct {
 	// Created is false if the directory already existed.
 	Created bool `json:"created,omitempty"`
-	// Project contains identifiers of the project that added the volume.
-	Project []string `json:"project,omitempty"`
 }
 
 // Lookup returns the owner's record for a volume's Dir, or nil if there is none. Records belong to

@@ -1,0 +1,27 @@
+package filecopy
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/internal/room"
+)
+
+// syncFileSystem flushes the file system that contains f.
+func syncFileSystem(f *os.File) error { return unix.Syncfs(int(f.Fd())) }
+
+// checkHostReserve returns an error if new files would reach into the reserve, where the agent
+// begins to evict results that exist nowhere else.
+func checkHostReserve(dir string, bytes, files int64) error {
+	d, err := room.Stat(dir)
+	if err != nil {
+		return err
+	}
+	return d.Keeping(d.HostReserve()).Check(room.Space{Bytes: bytes + files*fileOverhead, Files: files})
+}
+
+// directoryAccess reports whether this process can list a directory, and create files in it.
+func directoryAccess(dir string) (readable, writable bool) {
+	return unix.Access(dir, unix.R_OK|unix.X_OK) == nil, unix.Access(dir, unix.W_OK|unix.X_OK) == nil
+}

@@ -1,0 +1,16 @@
+//go:build !linux
+
+package filecopy
+
+import (
+	"errors"
+	"os"
+)
+
+// Only hosts need these functions, and hosts run Linux.
+
+func syncFileSystem(*os.File) error { return errors.ErrUnsupported }
+
+func checkHostReserve(string, int64, int64) error { return nil }
+
+func directoryAccess(string) (readable, writable bool) { return true, true }

@@ -1,0 +1,95 @@
+package filecopy
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+)
+
+// maxSyncedEntries is the size of a copy up to which each entry is flushed separately. Flushing the
+// whole file system takes only one call, but also waits for whatever running jobs have written.
+const maxSyncedEntries = 64
+
+// Tests replace these, because a flush has no visible effect.
+var (
+	syncFile = (*os.File).Sync
+	syncDisk = syncFileSystem
+)
+
+// flush writes the received files to the disk, because the user may delete the source next.
+func (r *receiver) flush(ctx context.Context) error {
+	if !r.durable {
+		return nil
+	}
+	err := r.link.whileWorking(ctx, func() error {
+		if len(r.list) <= maxSyncedEntries {
+			if err := r.syncEntries(); !isRefused(err) {
+				return err
+			}
+		}
+		return syncAt(r.target.root, ".", syncDisk)
+	})
+	return r.flushError(err)
+}
+
+func (r *receiver) syncEntries() error {
+	var names []string
+	if r.target.file != "" {
+		names = append(names, r.target.file)
+	}
+	for _, e := range r.list {
+		if e.Type != typeLink && !r.names.omitted[string(e.Path)] {
+			names = append(names, string(e.Path))
+		}
+	}
+	for _, name := range names {
+		// A file that has not arrived was already reported.
+		if err := syncAt(r.target.root, name, syncFile); err != nil && !os.IsNotExist(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// flushName makes the rename of a new directory durable.
+func (r *receiver) flushName() error {
+	if !r.durable || r.target.parent == nil {
+		return nil
+	}
+	return r.flushError(syncAt(r.target.parent, ".", syncFile))
+}
+
+func (r *receiver) flushError(err error) error {
+	if err == nil || isRefused(err) { // some network file systems cannot flush directories
+		return nil
+	}
+	return fmt.Errorf("cannot flush %q to the disk: %w; keep the source, and check the host's disk", r.target.path, reason(err))
+}
+
+func syncAt(root *os.Root, name string, sync func(*os.File) error) error {
+	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	return sync(f)
+}
+
+// whileWorking runs a slow disk operation to its end, and keeps the other side from timing out.
+func (l *link) whileWorking(ctx context.Context, operation func() error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	result := make(chan error, 1)
+	go func() { result <- operation() }()
+	for {
+		select {
+		case err := <-result:
+			return err
+		case <-time.After(time.Second):
+			_ = l.working() // the next message reports a broken connection
+		}
+	}
+}

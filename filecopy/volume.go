@@ -1,0 +1,236 @@
+package filecopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"time"
+)
+
+// This file is the client's side of rc volume. Each function takes the Dir of a model.Volume, needs
+// Serve on the other side of conn, and closes conn. Errors can be a *RemoteError, and match ErrOldHost.
+
+// revisionVolumeActions is the first revision with opVolume.
+const revisionVolumeActions = 3
+
+// volumeAction is what opVolume does. The host answers volumeSeed like a push, and the others with
+// any entries and then a VolumeStatus in place of done.
+type volumeAction uint8
+
+const (
+	volumeInspect volumeAction = iota + 1
+	volumeAdopt
+	volumeSeed
+	volumeClear
+)
+
+type volumeRequest struct {
+	Action volumeAction `cbor:"1,keyasint"`
+	List   bool         `cbor:"2,keyasint,omitempty"` // volumeInspect sends the entries
+	Chosen bool         `cbor:"3,keyasint,omitempty"` // see AdoptVolume
+	Below  []byte       `cbor:"4,keyasint,omitempty"` // see ClearVolume
+	Count  bool         `cbor:"5,keyasint,omitempty"` // volumeInspect measures the volume
+}
+
+// VolumeStatus describes a volume's directory as the job's account sees it.
+type VolumeStatus struct {
+	Path     string `cbor:"1,keyasint"`           // absolute
+	Hostname string `cbor:"2,keyasint,omitempty"` // according to the operating system
+	Account  string `cbor:"3,keyasint,omitempty"`
+	Exists   bool   `cbor:"4,keyasint,omitempty"`
+	// Incomplete is set if the directory does not exist yet, but a copy to it has begun.
+	Incomplete bool `cbor:"5,keyasint,omitempty"`
+	// Denied is set if the account cannot reach or list the directory.
+	Denied   bool `cbor:"6,keyasint,omitempty"`
+	Writable bool `cbor:"7,keyasint,omitempty"`
+	// Added is set if this user has seeded or adopted the directory, and Created only for the former.
+	Added    bool  `cbor:"8,keyasint,omitempty"`
+	Created  bool  `cbor:"9,keyasint,omitempty"`
+	Modified int64 `cbor:"10,keyasint,omitempty"` // of the directory, in Unix nanoseconds
+	// Files and Bytes count the regular files, if a VolumeQuery requests that.
+	Files int   `cbor:"11,keyasint,omitempty"`
+	Bytes int64 `cbor:"12,keyasint,omitempty"`
+}
+
+// VolumeEntry is a file, directory or symbolic link of a volume.
+type VolumeEntry struct {
+	Mode     fs.FileMode // permissions, and fs.ModeDir
+	Size     int64
+	Modified int64  // in Unix nanoseconds
+	Target   string // of a link
+	// HostPath is the absolute path on the host from which SeedVolume copies a file. If it is empty,
+	// the file is uploaded.
+	HostPath string
+}
+
+// IsFile reports whether the entry is a regular file.
+func (e VolumeEntry) IsFile() bool { return !e.Mode.IsDir() && e.Target == "" }
+
+// VolumeTree maps slash-separated paths below a volume to their entries.
+type VolumeTree map[string]VolumeEntry
+
+func (t VolumeTree) add(entries []entry) {
+	for _, e := range entries {
+		mode := fs.FileMode(e.Mode)
+		if e.Type == typeDir {
+			mode |= fs.ModeDir
+		}
+		if name := string(e.Path); name != "." {
+			t[name] = VolumeEntry{Mode: mode, Size: e.Size, Modified: e.Modified, Target: string(e.Target)}
+		}
+	}
+}
+
+// ReadVolumeTree lists a local directory. It fails if anything is unreadable.
+func ReadVolumeTree(ctx context.Context, dir string, o Options) (VolumeTree, error) {
+	o.normalize()
+	s, err := openSources(&localFiles{}, []string{dir}, false, Options{Note: o.Note})
+	if err != nil {
+		return nil, err
+	}
+	defer s.close()
+	if err := s.walkAll(ctx, func() error { return context.Cause(ctx) }); err != nil {
+		return nil, err
+	}
+	if s.unread > 0 {
+		return nil, fmt.Errorf("cannot read everything in %q; fix the permissions, or move those files elsewhere", dir)
+	}
+	tree := make(VolumeTree, len(s.list))
+	tree.add(s.list)
+	return tree, nil
+}
+
+// VolumeQuery selects the parts of InspectVolume that require a scan of the whole volume.
+type VolumeQuery struct {
+	Count bool
+	Tree  VolumeTree // if not nil, it receives the entries
+}
+
+// InspectVolume returns the status of a volume, and changes nothing.
+func InspectVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, q VolumeQuery, o Options) (VolumeStatus, error) {
+	return askVolume(ctx, conn, dir, volumeRequest{Action: volumeInspect, Count: q.Count, List: q.Tree != nil}, q.Tree, o)
+}
+
+// AdoptVolume records that the user has added an existing directory. Unless the user has chosen the
+// directory explicitly, it must be one that SeedVolume would accept.
+func AdoptVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, chosen bool, o Options) error {
+	_, err := askVolume(ctx, conn, dir, volumeRequest{Action: volumeAdopt, Chosen: chosen}, nil, o)
+	return err
+}
+
+// ClearVolume deletes a clean path below a volume that SeedVolume created for this user. For ".", it
+// empties the volume, or discards an incomplete one. It follows no links. The error can match ErrNotFound.
+func ClearVolume(ctx context.Context, conn io.ReadWriteCloser, dir, below string, o Options) error {
+	_, err := askVolume(ctx, conn, dir, volumeRequest{Action: volumeClear, Below: []byte(below)}, nil, o)
+	return err
+}
+
+func askVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, ask volumeRequest, tree VolumeTree, o Options) (status VolumeStatus, err error) {
+	o.normalize()
+	l := newLink(conn)
+	_, stop := l.guard(ctx, o.Silence)
+	err = l.sendValue(kindRequest, request{Version: version, Operation: opVolume, Path: []byte(dir), Volume: &ask})
+	if err == nil {
+		status, err = receiveVolumeStatus(l, tree, o.Note)
+	}
+	l.close(nil)
+	return status, explainOldVolumeHost(stop(err))
+}
+
+func receiveVolumeStatus(l *link, tree VolumeTree, note func(string)) (status VolumeStatus, _ error) {
+	for memory := 0; memory <= maxList; {
+		k, body, err := l.receive(note)
+		switch {
+		case err != nil:
+			return status, err
+		case k == kindDone:
+			err := decode(body, &status)
+			return status, err
+		case k == kindEntries && tree != nil:
+			var entries []entry
+			if err := decode(body, &entries); err != nil {
+				return status, err
+			}
+			memory += len(body) + len(entries)*entryCost
+			tree.add(entries)
+		case k != kindListed:
+			return status, fmt.Errorf("%w: type %d in the status of a volume", errMessage, k)
+		}
+	}
+	return status, errors.New("the volume has too many files to list")
+}
+
+func explainOldVolumeHost(err error) error {
+	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision < revisionVolumeActions {
+		return ErrOldHost
+	}
+	return err
+}
+
+// SeedVolume creates a volume with exactly the entries of tree and their parents. It uploads files from
+// the directory local, which can be "" if tree needs none. dir must have the form
+// rc-volumes/USER/PROJECT/NAME, and appears only when it is complete and flushed. Another call resumes
+// an interrupted one. If dir exists, nothing is written, and the error matches ErrTarget.
+func SeedVolume(ctx context.Context, conn io.ReadWriteCloser, dir, local string, tree VolumeTree, o Options) (Result, error) {
+	o.normalize()
+	source, err := seedSource(local, tree, o.Note)
+	if err != nil {
+		_ = conn.Close()
+		return Result{}, err
+	}
+	defer source.close()
+	l := newLink(conn)
+	ctx, stop := l.guard(ctx, o.Silence)
+	ask := request{Version: version, Operation: opVolume, Path: []byte(dir), Volume: &volumeRequest{Action: volumeSeed}}
+	if err := l.sendValue(kindRequest, ask); err != nil {
+		l.close(nil)
+		return Result{}, stop(err)
+	}
+	s := &sender{link: l, source: source, report: o.Progress}
+	err = explainOldVolumeHost(stop(s.run(ctx)))
+	return s.result(s.done), err
+}
+
+// seedSource returns a source whose list is already complete.
+func seedSource(local string, tree VolumeTree, note func(string)) (*source, error) {
+	s := &source{files: &localFiles{}, note: note}
+	implied := entry{Path: []byte("."), Type: typeDir, Mode: 0o755, Modified: time.Now().UnixNano()}
+	s.add(implied)
+	var from *origin
+	if local != "" {
+		info, err := s.files.stat(local)
+		if err != nil {
+			return nil, err
+		}
+		from = &origin{path: local, name: ".", info: info}
+		s.list[0].Mode = permissions(info) | uint32(ownerBits)
+	}
+	entries := make(map[string]entry, len(tree))
+	for name, v := range tree {
+		e := entry{Path: []byte(name), Mode: uint32(v.Mode.Perm()), Modified: v.Modified, origin: from}
+		switch {
+		case !isLocal(name), v.IsFile() && v.HostPath == "" && from == nil:
+			return nil, fmt.Errorf("invalid volume entry %q", name)
+		case v.Mode.IsDir():
+			e.Type = typeDir
+		case v.Target != "":
+			e.Type, e.Target = typeLink, []byte(v.Target)
+		default:
+			e.Type, e.Size, e.HostPath = typeFile, v.Size, []byte(v.HostPath)
+		}
+		entries[name] = e
+		for parent := path.Dir(name); parent != "." && entries[parent].Path == nil; parent = path.Dir(parent) {
+			implied.Path = []byte(parent)
+			entries[parent] = implied
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		s.add(entries[name])
+	}
+	return s, nil
+}

@@ -1,0 +1,223 @@
+package filecopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"rcd/internal/volumedir"
+)
+
+// hostVolume is the directory of a volume on this host.
+type hostVolume struct {
+	owner volumedir.Owner
+	dir   string // as in model.Volume
+	path  string // absolute
+}
+
+// stage is where the volume is assembled. rc cp uses the same name for a new directory.
+func (v *hostVolume) stage() string {
+	return filepath.Join(filepath.Dir(v.path), partName(filepath.Base(v.path), 0))
+}
+
+// serveVolume handles opVolume, and closes the link.
+func serveVolume(ctx context.Context, l *link, dir string, ask volumeRequest, o Options) error {
+	owner, err := volumedir.Current()
+	v := &hostVolume{owner: owner, dir: dir, path: volumedir.Resolve(owner.Home, dir)}
+	var status VolumeStatus
+	switch {
+	case err != nil:
+	case ask.Action == volumeSeed:
+		return v.seed(ctx, l, o)
+	case ask.Action == volumeInspect:
+		status, err = v.status()
+		if hasFiles := status.Exists || status.Incomplete; hasFiles && !status.Denied && err == nil {
+			err = v.scan(ctx, l, ask, &status)
+		}
+	case ask.Action == volumeAdopt:
+		err = v.adopt(ask.Chosen)
+	case ask.Action == volumeClear:
+		err = l.whileWorking(ctx, func() error { return v.clear(string(ask.Below)) })
+	default:
+		err = errMessage
+	}
+	if err == nil {
+		err = l.sendValue(kindDone, status)
+	}
+	l.close(err)
+	return err
+}
+
+func (v *hostVolume) status() (VolumeStatus, error) {
+	status := VolumeStatus{Path: printable(v.path), Account: cmp.Or(os.Getenv("USER"), fmt.Sprint(os.Getuid()))}
+	status.Hostname, _ = os.Hostname() // only used for advice
+	info, err := os.Stat(v.path)
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		status.Denied = true
+		return status, nil
+	case errors.Is(err, fs.ErrNotExist):
+		staged, err := os.Lstat(v.stage())
+		status.Incomplete = err == nil && staged.IsDir()
+		return status, nil
+	case err != nil:
+		return status, err
+	case !info.IsDir():
+		return status, fmt.Errorf("%q is not a directory; choose one with --dir", v.path)
+	}
+	readable, writable := directoryAccess(v.path)
+	status.Exists, status.Modified = true, info.ModTime().UnixNano()
+	status.Denied, status.Writable = !readable, writable
+	record, err := v.owner.Lookup(v.dir)
+	if record != nil {
+		status.Added, status.Created = true, record.Created
+	}
+	return status, err
+}
+
+// scan lists or measures the volume, if that was requested. It skips what the account cannot read.
+func (v *hostVolume) scan(ctx context.Context, l *link, ask volumeRequest, status *VolumeStatus) error {
+	dir := v.path
+	if status.Incomplete {
+		dir = v.stage()
+	}
+	if ask.List && status.Exists {
+		source, err := openSources(&localFiles{}, []string{dir}, false, Options{Note: func(string) {}})
+		if err != nil {
+			return err
+		}
+		defer source.close()
+		if err := (&sender{link: l, source: source}).sendList(ctx); err != nil {
+			return err
+		}
+	}
+	if !ask.Count {
+		return nil
+	}
+	return filepath.Walk(dir+"/", func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && info.Mode().IsRegular() {
+			status.Files++
+			status.Bytes += info.Size()
+		}
+		return cmp.Or(context.Cause(ctx), l.working())
+	})
+}
+
+func (v *hostVolume) adopt(chosen bool) error {
+	check := v.owner.CheckManaged
+	if chosen {
+		check = v.owner.CheckNotHome
+	}
+	if err := check(v.dir); err != nil {
+		return err
+	}
+	status, err := v.status()
+	if err != nil || status.Added {
+		return err
+	}
+	if !status.Exists {
+		return &userError{"no such directory: " + v.path, ErrNotFound}
+	}
+	return v.owner.Save(v.dir, volumedir.Record{})
+}
+
+// clear only deletes, so that it works on a full disk.
+func (v *hostVolume) clear(below string) error {
+	if below != "." && !isLocal(below) {
+		return errMessage
+	}
+	status, err := v.status()
+	if err != nil {
+		return err
+	}
+	if status.Incomplete && below == "." {
+		return v.discardStage()
+	}
+	if !status.Created {
+		return fmt.Errorf("rc volume add did not create %q for you, so rc does not delete files in it", v.path)
+	}
+	root, err := os.OpenRoot(v.path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = root.Close() }()
+	if below == "." {
+		return removeContents(root, ".")
+	}
+	reached := "."
+	for element := range strings.SplitSeq(below, "/") {
+		reached = path.Join(reached, element)
+		info, err := root.Lstat(reached)
+		if errors.Is(err, fs.ErrNotExist) {
+			return &userError{fmt.Sprintf("the volume does not contain %q", below), ErrNotFound}
+		}
+		if err != nil {
+			return err
+		}
+		if reached != below && !info.IsDir() {
+			return fmt.Errorf("%q in the volume is a symbolic link or a file; use a path without links", reached)
+		}
+	}
+	return removeTree(root, below)
+}
+
+func (v *hostVolume) discardStage() error {
+	if err := v.owner.CheckManaged(v.dir); err != nil {
+		return err
+	}
+	t, err := v.tryLockStage()
+	if err != nil {
+		return err
+	}
+	if t == nil {
+		return errors.New("the volume is still being copied; stop that command first")
+	}
+	defer t.close()
+	return removeTree(t.parent, t.stage)
+}
+
+// removeTree is RemoveAll that also handles read-only directories, which data sets often contain.
+func removeTree(root *os.Root, name string) error {
+	err := root.RemoveAll(name)
+	if !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	makeWritable(root, path.Dir(name))
+	if info, err := root.Lstat(name); err == nil && info.IsDir() {
+		if err := removeContents(root, name); err != nil {
+			return err
+		}
+	}
+	return root.Remove(name)
+}
+
+func removeContents(root *os.Root, dir string) error {
+	makeWritable(root, dir)
+	found, err := readRootDir(root, dir)
+	for _, f := range found {
+		err = cmp.Or(err, removeTree(root, path.Join(dir, f.Name())))
+	}
+	return err
+}
+
+func makeWritable(root *os.Root, dir string) {
+	if info, err := root.Lstat(dir); err == nil && info.IsDir() && info.Mode()&ownerBits != ownerBits {
+		_ = root.Chmod(dir, info.Mode()|ownerBits) // the next access reports the error
+	}
+}
+
+// readRootDir does not use package io/fs, which rejects names that are not UTF-8.
+func readRootDir(root *os.Root, dir string) ([]fs.DirEntry, error) {
+	d, err := root.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = d.Close() }()
+	return d.ReadDir(-1)
+}
