@@ -35,6 +35,7 @@ type cli struct {
 	Again   againCmd   `cmd:"" group:"Run" help:"Submit a job or an array again, with the same files and options."`
 	Wait    waitCmd    `cmd:"" group:"Run" help:"Wait until jobs have finished, or have a device."`
 	Fetch   fetchCmd   `cmd:"" group:"Run" help:"Bring the files that a job has written to your directory."`
+	Volume  volumeCmd  `cmd:"" group:"Run" help:"Keep large data sets and checkpoints on a host."`
 	Change  changeCmd  `cmd:"" group:"Run" help:"Change the time limit, priority or name of a queued job."`
 	Extend  extendCmd  `cmd:"" group:"Run" help:"Extend the time limit of a job or a hold."`
 	Requeue requeueCmd `cmd:"" group:"Run" help:"Stop a job and queue it again, with the same ID and output."`

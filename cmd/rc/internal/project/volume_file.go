@@ -1,0 +1,181 @@
+package project
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/clock"
+	"rcd/internal/durable"
+	"rcd/internal/filelock"
+	"rcd/model"
+)
+
+// editPoll is how often an edit checks whether another rc has finished its own.
+const editPoll = 20 * time.Millisecond
+
+// VolumeFile is a project's file as rc volume sees it. The file does not have to exist.
+type VolumeFile struct {
+	// Root is the synced directory and Here the current one. Both are absolute, without symlinks.
+	Root, Here string
+	Name       string // of the file, for messages
+	// Syncs and Mirrors report whether the file turns on these options.
+	Syncs, Mirrors bool
+	// Entries lists the selected profile's volumes, then the defaults, then those of other profiles.
+	Entries []VolumeEntry
+
+	at *location
+}
+
+// VolumeEntry is a volume in the file. Its path is relative to VolumeFile.Root, and {user} is not expanded.
+type VolumeEntry struct {
+	model.Volume
+	Profile string // "" for the defaults
+}
+
+// OpenVolumeFile reads the file for the directory here. profile can be "".
+func OpenVolumeFile(here, profile string) (*VolumeFile, error) {
+	at, err := find(here)
+	if err != nil {
+		return nil, err
+	}
+	if at.path == "" && at.near != "" {
+		return nil, &failure.Usage{Text: fmt.Sprintf("rc ignores %q; rename it to %s", at.near, FileName)}
+	}
+	if at.path == "" {
+		at.path = filepath.Join(at.rootWithoutFile(), FileName)
+	}
+	v := &VolumeFile{Here: at.start, at: at}
+	v.Name, _ = below(at.start, at.path)
+	_, f, err := v.load()
+	if err != nil {
+		return nil, err
+	}
+	selected := f.section(profile)
+	if selected == nil {
+		return nil, &failure.Usage{Text: fmt.Sprintf("%s has no profile %.40q; add it, or omit --profile", v.Name, profile)}
+	}
+	synced := cmp.Or(selected.Sync, f.defaults.Sync)
+	if v.Root, err = at.resolve(synced); err != nil {
+		return nil, &failure.Usage{Text: fmt.Sprintf("%s: sync: %.100q %v; correct that", v.Name, synced, err)}
+	}
+	v.Mirrors = selected.Mirror || f.defaults.Mirror
+	v.Syncs = v.Mirrors || synced != ""
+	seen := map[string]bool{}
+	for _, name := range append([]string{profile, ""}, slices.Sorted(maps.Keys(f.profiles))...) {
+		for _, item := range f.section(name).volumes {
+			if item.Dir != "" && !seen[name] {
+				item.Path = job.MountPoint(v.Root, v.baseOf(f, name), item.Path)
+				v.Entries = append(v.Entries, VolumeEntry{item.Volume, name})
+			}
+		}
+		seen[name] = true
+	}
+	return v, nil
+}
+
+// rootWithoutFile returns the nearest directory that was used with --mirror, or else the current one.
+func (at *location) rootWithoutFile() string {
+	for dir := at.start; ; dir = filepath.Dir(dir) {
+		if mirror.Exists(dir) {
+			return dir
+		}
+		if dir == at.root {
+			return at.start
+		}
+	}
+}
+
+// section returns a profile, or the defaults for "".
+func (f *file) section(profile string) *section {
+	if profile == "" {
+		return f.defaults
+	}
+	return f.profiles[profile]
+}
+
+// baseOf returns the directory to which the volume paths of a section are relative.
+func (v *VolumeFile) baseOf(f *file, profile string) string {
+	return resolved(filepath.Join(filepath.Dir(v.at.path), cmp.Or(f.section(profile).Sync, f.defaults.Sync)))
+}
+
+func (v *VolumeFile) load() (data []byte, f *file, err error) {
+	if exists(v.at.path) {
+		if data, err = v.at.read(); err != nil {
+			return nil, nil, &failure.Usage{Text: fmt.Sprintf("%s %v; correct that", v.Name, err)}
+		}
+	}
+	if f, err = parse(v.Name, data); err != nil {
+		return nil, nil, &failure.Usage{Text: err.Error()}
+	}
+	return data, f, nil
+}
+
+// Check returns the error that Set would return for the file's current contents.
+func (v *VolumeFile) Check(entry VolumeEntry) error {
+	_, err := v.edited(entry)
+	return err
+}
+
+// edited returns the file's new contents, or nil if it already has the entry.
+func (v *VolumeFile) edited(entry VolumeEntry) ([]byte, error) {
+	data, f, err := v.load()
+	if err != nil {
+		return nil, err
+	}
+	s := f.section(entry.Profile)
+	if s == nil {
+		return nil, fmt.Errorf("%s no longer has the profile %.40q; run the command again", v.Name, entry.Profile)
+	}
+	base := v.baseOf(f, entry.Profile)
+	at := slices.IndexFunc(s.volumes, func(item volumeItem) bool { return job.MountPoint(v.Root, base, item.Path) == entry.Path })
+	if at < 0 {
+		entry.Path = job.MountPoint(base, v.Root, entry.Path)
+	} else if entry.Path = s.volumes[at].Path; entry.String() == s.volumes[at].String() {
+		return nil, nil
+	}
+	if err := newSection(Defaults).readVolume(entry.String(), 0); err != nil {
+		return nil, &failure.Usage{Text: fmt.Sprintf("%s cannot store this volume: %v", v.Name, err)}
+	}
+	edited, ok := setVolumeItem(data, f, entry.Profile, at, entry.String())
+	if !ok {
+		return nil, fmt.Errorf("cannot edit %s safely; put %q in its volume list, and run the command again", v.Name, entry.String())
+	}
+	return edited, nil
+}
+
+// Set adds an entry, or replaces the one at its path, and reports whether the file changed. It
+// rereads the file, which may have been edited during a long upload, and replaces it atomically.
+func (v *VolumeFile) Set(ctx context.Context, entry VolumeEntry) (changed bool, _ error) {
+	dir, err := os.Open(filepath.Dir(v.at.path))
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = dir.Close() }()
+	for !filelock.Try(dir) {
+		if err := clock.Sleep(ctx, editPoll); err != nil {
+			return false, err
+		}
+	}
+	data, err := v.edited(entry)
+	if data == nil {
+		return false, err
+	}
+	target, mode := resolved(v.at.path), fs.FileMode(0o644) // read has checked where a link leads
+	if info, err := os.Stat(target); err == nil {
+		mode = info.Mode().Perm()
+	}
+	if err := durable.WriteFile(target, data, mode); err != nil {
+		return false, fmt.Errorf("cannot write %s: %w; correct that, and run the command again", v.Name, err)
+	}
+	return true, nil
+}

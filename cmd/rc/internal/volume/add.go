@@ -1,0 +1,307 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"rcd/cmd/rc/internal/project"
+	"rcd/filecopy"
+	"rcd/internal/textfmt"
+	"rcd/model"
+)
+
+// AddOptions are the arguments of rc volume add.
+type AddOptions struct {
+	Path string // relative to the current directory
+	On   []string
+	Dir  string
+	Mode model.VolumeMode // the zero value keeps the mode of an existing entry
+	// From is the job whose results win conflicts. Jobs that it did not continue are ignored.
+	From      string
+	NoResults bool
+}
+
+// adder is one run of rc volume add.
+type adder struct {
+	*Session
+	AddOptions
+	entry    project.VolumeEntry
+	listed   *model.Volume // the entry before this command, or nil
+	dir      string        // entry.Dir with {user} expanded
+	local    string        // the absolute local path
+	contents func() (*seed, error)
+}
+
+// Add creates or adopts a volume, records it in the project's file, and returns a summary.
+// Repeating it after an error resumes the copy.
+func (s *Session) Add(ctx context.Context, o AddOptions) (string, error) {
+	a := &adder{Session: s, AddOptions: o}
+	a.contents = sync.OnceValues(func() (*seed, error) { return a.planSeed(ctx) })
+	for _, step := range []func(context.Context) error{a.chooseEntry, a.loadHosts, a.chooseHosts} {
+		if err := step(ctx); err != nil {
+			return "", err
+		}
+	}
+	if err := a.checkEntry(); err != nil {
+		return "", err
+	}
+	hosts := a.On
+	if len(hosts) == 0 {
+		hosts = a.hostsOf(a.entry.Volume)
+	}
+	for _, host := range hosts {
+		if err := a.addOn(ctx, host); err != nil {
+			return "", err
+		}
+	}
+	changed, err := a.File.Set(ctx, a.entry)
+	if err != nil {
+		return "", err
+	}
+	a.explainEntry(changed)
+	location := model.Volume{Hosts: a.entry.Hosts, Dir: a.dir}.Location()
+	return fmt.Sprintf("volume %s is at %s", a.shown(a.entry.Path), location), nil
+}
+
+// commandWith returns the user's command with changed options.
+func (a *adder) commandWith(change func(*AddOptions)) string {
+	o := a.AddOptions
+	change(&o)
+	var flags []string
+	for _, flag := range [][]string{{"--on", strings.Join(o.On, ",")}, {"--dir", o.Dir}, {"--from", o.From}} {
+		if flag[1] != "" {
+			flags = append(flags, flag...)
+		}
+	}
+	if o.Mode != model.VolumeReadWrite {
+		flags = append(flags, "--"+string(o.Mode))
+	}
+	if o.NoResults {
+		flags = append(flags, "--no-results")
+	}
+	return a.volumeCommand("add", a.entry.Path, flags...)
+}
+
+func (a *adder) commandWithoutResults() string {
+	return a.commandWith(func(o *AddOptions) { o.From, o.NoResults = "", true })
+}
+
+// copyCommand returns the rc cp command that copies the contents of source into the volume.
+func (a *adder) copyCommand(source, host string) string {
+	return command("cp", source+"/", host+":"+a.dir)
+}
+
+func (a *adder) addOn(ctx context.Context, host string) error {
+	status, err := a.inspect(ctx, host, a.dir, filecopy.VolumeQuery{})
+	switch {
+	case err != nil:
+		return err
+	case status.Denied:
+		return accessError(host, status, "read")
+	case status.Exists:
+		return a.adopt(ctx, host, status)
+	case !a.isManaged():
+		return a.missingDirError(host, status)
+	}
+	err = a.create(ctx, host, status)
+	if errors.Is(err, filecopy.ErrTarget) { // a concurrent command may have completed it
+		if status, _ := a.inspect(ctx, host, a.dir, filecopy.VolumeQuery{}); status.Exists {
+			return a.adopt(ctx, host, status)
+		}
+	}
+	return err
+}
+
+func accessError(host string, status filecopy.VolumeStatus, access string) error {
+	return refuse("your jobs on %s run as %s, which cannot %s %q; grant that account access, or have an administrator set run_as: submitter, so that jobs use your own account",
+		host, status.Account, access, status.Path)
+}
+
+func (a *adder) missingDirError(host string, status filecopy.VolumeStatus) error {
+	if a.Dir == "" {
+		return refuse("%s lists %q, which does not exist on %s, and rc creates only its own directories; create or mount it there, or remove the entry and run this command again",
+			a.File.Name, status.Path, host)
+	}
+	if path.IsAbs(a.dir) {
+		return refuse("%q does not exist on %s; create or mount it there, or omit --dir to create a new volume", status.Path, host)
+	}
+	return refuse("%q does not exist on %s; a relative --dir starts in the home of the job's account, so use an absolute path, or omit --dir to create a new volume", status.Path, host)
+}
+
+// adopt uses a directory that already exists, without writing to it.
+func (a *adder) adopt(ctx context.Context, host string, status filecopy.VolumeStatus) error {
+	if !status.Writable && a.entry.Mode == model.VolumeOutputs {
+		return accessError(host, status, "write to")
+	}
+	if !status.Writable && a.entry.Mode == model.VolumeReadWrite {
+		return refuse("%v. To only read it: %s", accessError(host, status, "write to"), a.commandWith(func(o *AddOptions) { o.Mode = model.VolumeReadOnly }))
+	}
+	switch {
+	case status.Added:
+	case a.isManaged() || a.Dir != "":
+		err := a.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+			return filecopy.AdoptVolume(ctx, conn, a.dir, a.Dir != "", o)
+		})
+		if err != nil {
+			return err
+		}
+	case a.entry.Mode == model.VolumeOutputs: // deliberately without a command to paste
+		return refuse("%s lists %q on %s, which rc did not create; if you want rc to download files from there, name that directory with --dir", a.File.Name, status.Path, host)
+	default: // jobs can use it without a record
+		a.Note(fmt.Sprintf("%s lists the existing directory %q on %s; nothing was copied", a.File.Name, status.Path, host))
+		return nil
+	}
+	a.explainExisting(ctx, host, status)
+	return context.Cause(ctx)
+}
+
+// create seeds the volume on a host that does not have it.
+func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeStatus) error {
+	if err := a.checkNoOtherCopy(ctx, host); err != nil {
+		return err
+	}
+	seed, err := a.contents()
+	if err != nil {
+		return err
+	}
+	if err := a.checkResults(seed, host); err != nil {
+		return err
+	}
+	if err := a.confirmOutsideSource(host); err != nil {
+		return err
+	}
+	a.announce(seed, host, status)
+	var result filecopy.Result
+	err = a.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		result, err = filecopy.SeedVolume(ctx, conn, a.dir, seed.localDir, seed.tree, o)
+		return err
+	})
+	if errors.Is(err, filecopy.ErrNotFound) && len(seed.results) > 0 {
+		return refuse("%v. Download the results first: %s   Omit them: %s", err, a.fetchCommand(seed.sources()), a.commandWithoutResults())
+	}
+	if err != nil {
+		return err
+	}
+	a.Note(fmt.Sprintf("created the volume on %s with %s (%s; uploaded %s)", host, textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
+	if result.OutsideLinks > 0 {
+		link := path.Join(a.entry.Path, result.Link)
+		a.Warn(fmt.Sprintf("the volume has %s to outside paths, which jobs may not find, such as %q. Copy its target instead: %s && %s", textfmt.Count(result.OutsideLinks, "symbolic link"),
+			result.Link, a.volumeCommand("clear", link, "--yes"), command("cp", "-L", a.shown(link), host+":"+path.Join(a.dir, result.Link))))
+	}
+	a.Note("local edits and deletions no longer affect jobs. To empty the volume: " + a.volumeCommand("clear", a.entry.Path))
+	return nil
+}
+
+// checkNoOtherCopy keeps outdated local files from replacing a volume that exists on another host.
+func (a *adder) checkNoOtherCopy(ctx context.Context, host string) error {
+	others := a.hostsOf(a.entry.Volume)
+	if a.listed != nil {
+		others = slices.Concat(others, a.hostsOf(*a.listed))
+	}
+	for _, other := range slices.Compact(slices.Sorted(slices.Values(others))) {
+		if other == host {
+			continue
+		}
+		there := filecopy.VolumeTree{}
+		status, err := a.inspect(ctx, other, a.dir, filecopy.VolumeQuery{Tree: there})
+		isLeaving := !a.entry.IsOn(other)
+		switch {
+		case isLeaving && errors.Is(err, errUnknownHost):
+			a.Warn(fmt.Sprintf("%s is not in the cluster, so the new volume lacks any files that were stored there", other))
+		case isLeaving && errors.Is(err, errUnreachable):
+			return refuse("%s may have newer files, but is unreachable; wait for it, or remove the entry from %s to start from your local files", other, a.File.Name)
+		case err != nil:
+			return err
+		case status.Exists && !a.canReproduce(there):
+			return refuse("the volume already exists on %s, and your local files may be outdated. Copy it: %s && %s",
+				other, a.copyCommand(other+":"+a.dir, host), a.commandWith(func(*AddOptions) {}))
+		}
+	}
+	return nil
+}
+
+// canReproduce reports whether uploading the local files would give an identical read-only copy.
+func (a *adder) canReproduce(existing filecopy.VolumeTree) bool {
+	if a.entry.Mode != model.VolumeReadOnly {
+		return false
+	}
+	seed, err := a.contents()
+	return err == nil && len(seed.results) == 0 && len(notIn(existing, seed.tree)) == 0 && len(notIn(seed.tree, existing)) == 0
+}
+
+// checkResults refuses a seed whose results conflict, or are on another host.
+func (a *adder) checkResults(seed *seed, host string) error {
+	if c := seed.conflict; c != nil {
+		choice := func(id string) string {
+			return fmt.Sprintf("Use %s: %s   ", id, a.commandWith(func(o *AddOptions) { o.From = id }))
+		}
+		other, choices := "your local copy", choice(c.job)
+		if c.otherJob != "" {
+			other, choices = c.otherJob, choices+choice(c.otherJob)
+		}
+		return refuse("%s and %s have conflicting versions of %q. %sUse only local files: %s", c.job, other, a.shown(path.Join(a.entry.Path, c.name)), choices, a.commandWithoutResults())
+	}
+	sources := seed.sources()
+	elsewhere := slices.DeleteFunc(slices.Clone(sources), func(s source) bool { return s.host == host })
+	if len(elsewhere) == 0 {
+		return nil
+	}
+	first, there := elsewhere[0], ""
+	allThere := !slices.ContainsFunc(sources, func(s source) bool { return s.host != first.host })
+	if shared, restricted := a.otherVolumes().Hosts(); allThere && (!restricted || slices.Contains(shared, first.host)) {
+		there = "Create it there: " + a.commandWith(func(o *AddOptions) { o.On = []string{first.host} }) + "   "
+	}
+	return refuse("unfetched results of %s are on %s, not on %s. %sDownload them first: %s   Omit them: %s",
+		first.job.id, first.host, host, there, a.fetchCommand(elsewhere), a.commandWithoutResults())
+}
+
+// fetchCommand downloads the results of sources, the oldest first, and then repeats this command.
+func (a *adder) fetchCommand(sources []source) string {
+	var steps []string
+	for _, s := range slices.Backward(sources) {
+		steps = append(steps, command("fetch", s.job.id))
+	}
+	return strings.Join(append(slices.Compact(steps), a.commandWith(func(*AddOptions) {})), " && ")
+}
+
+// announce says what is about to be copied.
+func (a *adder) announce(seed *seed, host string, status filecopy.VolumeStatus) {
+	for _, s := range slices.Backward(seed.sources()) {
+		a.Note(fmt.Sprintf("including the results of %s, directly on %s", s.job.id, host))
+	}
+	name, _ := os.Hostname() // only used for advice
+	if name == status.Hostname && len(seed.tree) > 0 && len(seed.results) == 0 && len(a.entry.Hosts) == 1 {
+		a.Note(fmt.Sprintf("%s is this machine. To avoid a second copy: %s", host, a.commandWith(func(o *AddOptions) { o.Dir = filepath.ToSlash(a.local) })))
+	}
+}
+
+// explainEntry reports the consequences of the recorded entry.
+func (a *adder) explainEntry(changed bool) {
+	if len(a.On) > 0 && len(a.On) < len(a.entry.Hosts) {
+		a.Note(fmt.Sprintf("the volume keeps its other hosts; to remove one, edit %s", a.File.Name))
+	}
+	if !changed {
+		return
+	}
+	a.Note("recorded the volume in " + a.File.Name)
+	if old := a.listed; old != nil {
+		leftHost := slices.ContainsFunc(old.Hosts, func(host string) bool { return !a.entry.IsOn(host) })
+		if leftHost || old.Dir != a.entry.Dir {
+			a.Note("any files at the previous location were kept: " + old.Location())
+		}
+	}
+	switch {
+	case !a.entry.InProject() && !a.File.Mirrors:
+		a.Warn(fmt.Sprintf("a volume outside the project requires --mirror; use that flag, or add mirror: true to %s", a.File.Name))
+	case !a.File.Syncs:
+		a.Note("jobs get the volume when you run them with --sync or --mirror")
+	}
+}

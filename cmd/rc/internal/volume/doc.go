@@ -1,0 +1,8 @@
+// Package volume implements rc volume add, list and clear.
+//
+// The cluster has no registry of volumes: the project's .rc.yaml lists them, and package filecopy works
+// on their directories as the job's account. Adding a volume never changes its sources, and never
+// writes to a volume that is already complete.
+//
+// Start with add.go. results.go finds the unfetched job results, and merge.go chooses between versions.
+package volume

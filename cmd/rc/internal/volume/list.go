@@ -1,0 +1,119 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"golang.org/x/sync/errgroup"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/table"
+	"rcd/filecopy"
+	"rcd/internal/textfmt"
+	"rcd/internal/volumedir"
+	"rcd/model"
+)
+
+// parallelScans is a small part of the 32 concurrent copies that a host allows.
+const parallelScans = 4
+
+// State is the state of a volume on one host.
+type State string
+
+// The states of a volume.
+const (
+	Ready       State = "ready"
+	Missing     State = "missing"
+	Incomplete  State = "incomplete"
+	Denied      State = "denied"
+	Unreachable State = "unreachable"
+	Unknown     State = "unknown" // see Row.Message
+)
+
+// Row describes a volume on one host.
+type Row struct {
+	Path    string `json:"path"` // relative to the current directory, or absolute
+	Profile string `json:"profile,omitempty"`
+	Mode    string `json:"mode"` // rw, ro or outputs
+	Host    string `json:"host"`
+	Dir     string `json:"dir"`
+	State   State  `json:"state"`
+	Files   int    `json:"files"`
+	Bytes   int64  `json:"bytes"`
+	Message string `json:"message,omitempty"` // the problem and the next step
+}
+
+// List returns a row for each volume of the project on each of its hosts.
+func (s *Session) List(ctx context.Context) (rows []Row, _ error) {
+	if err := s.loadHosts(ctx); err != nil {
+		return nil, err
+	}
+	for _, entry := range s.File.Entries {
+		dir, err := s.dirOf(ctx, entry.Volume)
+		if err != nil {
+			return nil, err
+		}
+		mode := string(entry.Mode)
+		if entry.Mode == model.VolumeReadWrite {
+			mode = "rw"
+		}
+		for _, host := range s.hostsOf(entry.Volume) {
+			rows = append(rows, Row{Path: s.shown(entry.Path), Profile: entry.Profile, Mode: mode, Host: host, Dir: dir})
+		}
+	}
+	var scans errgroup.Group
+	scans.SetLimit(parallelScans)
+	for i := range rows {
+		scans.Go(func() error {
+			rows[i].fill(s.inspect(ctx, rows[i].Host, rows[i].Dir, filecopy.VolumeQuery{Count: true}))
+			return context.Cause(ctx)
+		})
+	}
+	return rows, scans.Wait()
+}
+
+func (r *Row) fill(status filecopy.VolumeStatus, err error) {
+	r.Files, r.Bytes = status.Files, status.Bytes
+	add := []string{"volume", "add", r.Path}
+	if r.Profile != "" {
+		add = append(add, "--profile", r.Profile)
+	}
+	switch {
+	case errors.Is(err, errUnreachable):
+		r.State, r.Message = Unreachable, err.Error()
+	case err != nil:
+		r.State, r.Message = Unknown, failure.Text(err)
+	case status.Denied:
+		r.State, r.Message = Denied, accessError(r.Host, status, "read").Error()
+	case status.Exists:
+		r.State = Ready
+	case status.Incomplete:
+		r.State, r.Message = Incomplete, fmt.Sprintf("%s is incomplete on %s. Resume: %s", r.Path, r.Host, command(add...))
+	case volumedir.IsManaged(r.Dir):
+		r.State, r.Message = Missing, fmt.Sprintf("%s is missing on %s. Create it: %s", r.Path, r.Host, command(add...))
+	default:
+		r.State, r.Message = Missing, fmt.Sprintf("%q does not exist on %s; create or mount it there", status.Path, r.Host)
+	}
+}
+
+// Listing returns the table of rc volume list.
+func Listing() table.Listing[Row] {
+	measured := func(r Row, text string) string {
+		if r.State == Ready || r.State == Incomplete {
+			return text
+		}
+		return ""
+	}
+	return table.Listing[Row]{Name: func(r Row) string { return r.Path }, Columns: []table.Column[Row]{
+		{Heading: "PATH", Cell: func(r Row) string { return r.Path }},
+		{Heading: "PROFILE", OmitEmpty: true, Cell: func(r Row) string { return r.Profile }},
+		{Heading: "MODE", Cell: func(r Row) string { return r.Mode }},
+		{Heading: "HOST", Cell: func(r Row) string { return r.Host }},
+		{Heading: "STATE", Cell: func(r Row) string { return string(r.State) }},
+		{Heading: "FILES", Cell: func(r Row) string { return measured(r, strconv.Itoa(r.Files)) }},
+		{Heading: "SIZE", Cell: func(r Row) string { return measured(r, textfmt.Size(r.Bytes)) }},
+		{Heading: "DIRECTORY", In: table.WideOnly, Cell: func(r Row) string { return r.Dir }},
+	}}
+}

@@ -1,0 +1,154 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/project"
+	"rcd/filecopy"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// Session runs the commands for one project and user.
+type Session struct {
+	Cluster   job.Cluster
+	File      *project.VolumeFile
+	Profile   string
+	Submitter string
+	// Note, Warn and Progress can be called concurrently.
+	Note, Warn func(line string)
+	Progress   func(filecopy.Progress)
+	// Confirm returns nil if the user agrees to an action, such as "delete out".
+	Confirm func(action string) error
+
+	hosts []wire.Host
+}
+
+var (
+	errUnreachable = errors.New("is unreachable; try again when it is back. See: rc hosts")
+	errUnknownHost = errors.New("is not in the cluster. See: rc hosts")
+)
+
+func refuse(format string, args ...any) error {
+	return &failure.State{Exit: failure.ExitFailed, Code: "volume_refused", Text: fmt.Sprintf(format, args...)}
+}
+
+func (s *Session) loadHosts(ctx context.Context) (err error) {
+	s.hosts, err = s.Cluster.Client.Hosts(ctx)
+	return err
+}
+
+// hostsOf returns the hosts that a volume lists, or else all hosts that can run jobs.
+func (s *Session) hostsOf(v model.Volume) (names []string) {
+	if len(v.Hosts) > 0 {
+		return v.Hosts
+	}
+	for _, h := range s.hosts {
+		if len(h.Devices) > 0 {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
+
+// dirOf returns a volume's directory with {user} expanded.
+func (s *Session) dirOf(ctx context.Context, v model.Volume) (string, error) {
+	expanded, err := s.Cluster.ExpandVolumes(ctx, s.Submitter, model.Volumes{v})
+	if err != nil {
+		return "", err
+	}
+	return expanded[0].Dir, nil
+}
+
+// onHost runs an operation of package filecopy on a host. The operation must be safe to repeat.
+func (s *Session) onHost(ctx context.Context, host string, operation func(io.ReadWriteCloser, filecopy.Options) error) error {
+	at := slices.IndexFunc(s.hosts, func(h wire.Host) bool { return h.Name == host && len(h.Devices) > 0 })
+	if at < 0 {
+		return fmt.Errorf("host %q %w", host, errUnknownHost)
+	}
+	if s.hosts[at].State == wire.HostUnreachable {
+		return fmt.Errorf("host %q %w", host, errUnreachable)
+	}
+	o := client.CopyOptions{DeviceID: s.hosts[at].Devices[0], Submitter: s.Submitter}
+	o.Options = filecopy.Options{Silence: client.DefaultCopySilence, Note: s.Note, Progress: s.Progress}
+	_, _, err := client.ResumeCopy(ctx, o, func() (string, filecopy.Result, error) {
+		opened, err := s.Cluster.Client.OpenCopy(ctx, o)
+		if err != nil {
+			return "", filecopy.Result{}, err
+		}
+		if err = operation(opened, o.Options); err != nil {
+			err = opened.Explain(ctx, err)
+		}
+		return opened.JobID, filecopy.Result{}, err
+	})
+	switch {
+	case err == nil:
+		return nil
+	case failure.HasCode(err, "host_silent"):
+		return fmt.Errorf("host %q %w", host, errUnreachable)
+	case errors.Is(err, filecopy.ErrOldHost):
+		return refuse("rcd on %s is too old for volumes; upgrade it, or choose another host", host)
+	}
+	return fmt.Errorf("%s: %w", host, err)
+}
+
+func (s *Session) inspect(ctx context.Context, host, dir string, q filecopy.VolumeQuery) (status filecopy.VolumeStatus, err error) {
+	err = s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		status, err = filecopy.InspectVolume(ctx, conn, dir, q, o)
+		return err
+	})
+	return status, err
+}
+
+// localPath returns the absolute path on this machine for a path in the notation of model.Volume.
+func (s *Session) localPath(name string) string {
+	if name = filepath.FromSlash(name); filepath.IsAbs(name) {
+		return name
+	}
+	return filepath.Join(s.File.Root, name)
+}
+
+// shown returns such a path as the user would type it in the current directory.
+func (s *Session) shown(name string) string {
+	if relative, err := filepath.Rel(s.File.Here, s.localPath(name)); err == nil && !filepath.IsAbs(name) {
+		name = filepath.ToSlash(relative)
+	}
+	if strings.HasPrefix(name, "-") {
+		return "./" + name
+	}
+	return name
+}
+
+// command returns an rc command line that can be pasted into a shell.
+func command(words ...string) string {
+	line := "rc"
+	for _, word := range words {
+		line += " " + textfmt.ShellWord(word)
+	}
+	return line
+}
+
+// volumeCommand returns an rc volume command for a path, with the session's profile.
+func (s *Session) volumeCommand(verb, name string, flags ...string) string {
+	words := []string{"volume", verb, s.shown(name)}
+	if s.Profile != "" {
+		words = append(words, "--profile", s.Profile)
+	}
+	return command(append(words, flags...)...)
+}
+
+// isWithin reports whether an absolute local path is dir or below it.
+func isWithin(name, dir string) bool {
+	relative, err := filepath.Rel(dir, name)
+	return err == nil && filepath.IsLocal(relative)
+}

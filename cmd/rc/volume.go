@@ -1,0 +1,167 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/term"
+	"rcd/cmd/rc/internal/volume"
+	"rcd/filecopy"
+	"rcd/model"
+)
+
+type volumeCmd struct {
+	List  volumeListCmd  `cmd:"" default:"withargs" help:"List this project's volumes, with their hosts and sizes."`
+	Add   volumeAddCmd   `cmd:"" help:"Keep a directory on a host, and mount it into jobs."`
+	Clear volumeClearCmd `cmd:"" help:"Delete a path in a volume, or empty the volume."`
+}
+
+// volumeFlags are the flags of the commands that change a volume.
+type volumeFlags struct {
+	Profile string `placeholder:"NAME" help:"Use the entry in this profile of .rc.yaml."`
+	Yes     bool   `help:"Do not ask for confirmation."`
+	resultFlag
+}
+
+// volumeSession opens the project in the current directory. The caller closes the session's client.
+func (a *app) volumeSession(flags volumeFlags) (*volume.Session, error) {
+	here, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	s := &volume.Session{Profile: flags.Profile}
+	if s.File, err = project.OpenVolumeFile(here, flags.Profile); err != nil {
+		return nil, err
+	}
+	c, err := a.client()
+	if err != nil {
+		return nil, err
+	}
+	if s.Submitter, err = a.conf.Owner(a.ctx, c, a.conf.Submitter); err != nil {
+		c.Close()
+		return nil, err
+	}
+	s.Cluster = a.cluster(c)
+	s.Note = func(line string) { a.logf("%s", line) }
+	s.Warn = func(line string) {
+		a.logf("warning: %s", line)
+		if a.outcome != nil {
+			a.outcome.warn(human.Clean(line))
+		}
+	}
+	s.Confirm = func(action string) error {
+		if flags.Yes {
+			return nil
+		}
+		if !term.CanAsk() || a.outcome != nil {
+			return &failure.Usage{Text: "this would " + action + "; add --yes to confirm"}
+		}
+		yes, err := term.Confirm(a.ctx, human.Clean("This will "+action+". Continue?"))
+		if err == nil && !yes {
+			return errors.New("canceled; nothing was changed")
+		}
+		return err
+	}
+	return s, nil
+}
+
+type volumeAddCmd struct {
+	Path      string   `arg:"" help:"Directory that jobs see, such as data or out."`
+	On        []string `placeholder:"HOST" help:"Host that stores the volume; several require --ro or --dir."`
+	Dir       string   `placeholder:"DIR" help:"Use this existing directory on the host, and copy nothing."`
+	Ro        bool     `xor:"mode" help:"Mount the volume read-only."`
+	Outputs   bool     `xor:"mode" help:"Fetch small files after each run, and give each job of an array its own subdirectory."`
+	From      string   `placeholder:"JOB" help:"Resolve conflicts with the results of this job and the jobs it continued."`
+	NoResults bool     `help:"Copy only local files, without unfetched job results."`
+	Quiet     bool     `short:"q" help:"Do not print the progress."`
+	volumeFlags
+}
+
+func (v *volumeAddCmd) Run(a *app) error {
+	switch {
+	case v.Path == "", a.given("dir") && v.Dir == "":
+		return &failure.Usage{Text: "the path is empty"}
+	case v.From != "" && (v.NoResults || v.Dir != ""):
+		return &failure.Usage{Text: "--from cannot be combined with --no-results or --dir"}
+	}
+	show := newMeter(a, v.Quiet || a.outcome != nil)
+	defer show.close()
+	s, err := a.volumeSession(v.volumeFlags)
+	if err != nil {
+		return err
+	}
+	defer s.Cluster.Client.Close()
+	s.Progress = show.update
+	o := volume.AddOptions{Path: v.Path, On: v.On, Dir: v.Dir, From: v.From, NoResults: v.NoResults}
+	if v.Ro {
+		o.Mode = model.VolumeReadOnly
+	} else if v.Outputs {
+		o.Mode = model.VolumeOutputs
+	}
+	summary, err := s.Add(a.ctx, o)
+	show.close()
+	const resume = "To resume, run the same command again"
+	_, begun := errors.AsType[*client.CopyError](err)
+	_, explained := errors.AsType[*filecopy.RemoteError](err)
+	switch {
+	case err == nil:
+		return a.done("%s", summary)
+	case a.interrupted():
+		return a.endInterrupted("interrupted", resume)
+	case begun && !explained:
+		return fmt.Errorf("%w. %s", err, resume)
+	}
+	return err
+}
+
+type volumeListCmd struct{ format }
+
+func (v *volumeListCmd) Run(a *app) error {
+	s, err := a.volumeSession(volumeFlags{})
+	if err != nil {
+		return err
+	}
+	defer s.Cluster.Client.Close()
+	rows, err := s.List(a.ctx)
+	if err != nil {
+		return err
+	}
+	if err := volume.Listing().Print(a.stdout, v.Output, rows, nil); err != nil || table.IsData(v.Output) {
+		return err
+	}
+	if len(rows) == 0 {
+		a.logf("this project has no volumes. See: rc volume add --help")
+	}
+	said := map[string]bool{"": true}
+	for _, row := range rows {
+		if !said[row.Message] {
+			said[row.Message] = true
+			a.logf("%s", row.Message)
+		}
+	}
+	return nil
+}
+
+type volumeClearCmd struct {
+	Path string `arg:"" help:"A volume, or a file or directory in one, such as out/run7."`
+	volumeFlags
+}
+
+func (v *volumeClearCmd) Run(a *app) error {
+	s, err := a.volumeSession(v.volumeFlags)
+	if err != nil {
+		return err
+	}
+	defer s.Cluster.Client.Close()
+	summary, err := s.Clear(a.ctx, v.Path)
+	if err != nil {
+		return err
+	}
+	return a.done("%s", summary)
+}
