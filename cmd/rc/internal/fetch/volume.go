@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
@@ -18,6 +19,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/textfmt"
+	"rcd/internal/volumedir"
 	"rcd/model"
 )
 
@@ -277,7 +279,15 @@ func (t *volumeTransfer) pathWord(name string) string {
 	return textfmt.ShellWord(name)
 }
 
-// addCommand returns the rc volume add that accepts an existing volume.
+// addCommand returns the rc volume add that accepts an existing volume. It does not
+// repeat a directory from the project's defaults, because --dir vouches for that directory.
 func (t *volumeTransfer) addCommand(v model.Volume) string {
-	return "rc volume add " + t.pathWord(v.Path)
+	command := "rc volume add " + t.pathWord(v.Path) + " --outputs"
+	if len(v.Hosts) > 0 {
+		command += " --on " + textfmt.ShellWord(strings.Join(v.Hosts, ","))
+	}
+	if job.AddedBySubmission(t.job, v.Path) && !strings.HasPrefix(v.Dir, volumedir.Parent+"/") {
+		command += " --dir " + textfmt.ShellWord(v.Dir)
+	}
+	return command
 }

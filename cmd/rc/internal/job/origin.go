@@ -211,3 +211,15 @@ func (r *Tracker) checkSameTree(a *Again, earlier *wire.Job) error {
 	}
 	return nil
 }
+
+// AddedBySubmission reports whether a job was submitted on this machine with a volume at a path
+// that the project's defaults did not list.
+func AddedBySubmission(j *wire.Job, mountPoint string) bool {
+	o := originOf(j)
+	for _, text := range o.Volumes {
+		if strings.HasPrefix(text, mountPoint+"=") {
+			return false
+		}
+	}
+	return o.Sync != ""
+}
