@@ -13,6 +13,7 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/filecopy"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -70,9 +71,10 @@ func TestAVolumeReplacesOnlyWhatRcTransferred(t *testing.T) {
 	v := newOutputVolume(t)
 	v.write("out/uploaded", "old")
 	v.write("out/edited", "old")
-	commit := PrepareUpload(t.Context(), filepath.Join(v.dir, "out"))
-	v.write("out/edited", "own")
 	v.write("out/mine", "own")
+	tree := filecopy.VolumeTree{"uploaded": {}, "edited": {}, "mine": {HostPath: "/job/out/mine"}}
+	commit := PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), tree)
+	v.write("out/edited", "own")
 	commit()
 	v.submit("j-100")("out/fetched", "old")
 	for _, text := range []string{"1", "12", "3"} {

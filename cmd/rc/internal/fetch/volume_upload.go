@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/filecopy"
 )
 
 // upload is the version of a local file that rc volume add has copied into a volume.
@@ -36,23 +37,26 @@ func (u upload) matches(info fs.FileInfo, contents string) bool {
 	return u.Version == versionOf(info.Size(), info.ModTime())
 }
 
-// PrepareUpload notes the files in an absolute local directory that is about to seed an output
-// volume. Call commit once they are all in the volume: fetches may then replace these versions.
+// PrepareUpload notes the local files that filecopy.SeedVolume will upload from the absolute path
+// dir. Call commit once they are all in the volume: fetches may then replace these versions.
 // Errors are ignored, because an unrecorded file only counts as the user's own.
-func PrepareUpload(ctx context.Context, dir string) (commit func()) {
+func PrepareUpload(ctx context.Context, dir string, tree filecopy.VolumeTree) (commit func()) {
 	uploads := map[string]upload{}
 	dir, _ = filepath.EvalSymlinks(dir)
 	if root, err := os.OpenRoot(dir); err == nil {
 		defer func() { _ = root.Close() }()
-		_ = filepath.WalkDir(dir, func(name string, e fs.DirEntry, err error) error {
-			if err != nil || e.IsDir() {
-				return nil
+		for name, e := range tree {
+			// A local file that lost to a job's result is not uploaded, so it stays the user's.
+			if e.Mode.IsDir() || e.HostPath != "" || ctx.Err() != nil {
+				continue
 			}
-			if u, err := describeUpload(root, name[len(dir)+1:]); err == nil {
-				uploads[name] = u
+			if target, _ := root.Readlink(name); filepath.ToSlash(target) != e.Target {
+				continue
 			}
-			return ctx.Err()
-		})
+			if u, err := describeUpload(root, name); err == nil {
+				uploads[filepath.Join(dir, name)] = u
+			}
+		}
 	}
 	return func() {
 		l := newLedger()

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -179,6 +180,10 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 		return err
 	}
 	a.announce(seed, host, status)
+	recordUpload := func() {}
+	if a.entry.Mode == model.VolumeOutputs {
+		recordUpload = fetch.PrepareUpload(ctx, a.local, seed.tree)
+	}
 	var result filecopy.Result
 	err = a.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
 		result, err = filecopy.SeedVolume(ctx, conn, a.dir, seed.localDir, seed.tree, o)
@@ -190,6 +195,7 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	if err != nil {
 		return err
 	}
+	recordUpload()
 	a.Note(fmt.Sprintf("created the volume on %s with %s (%s; uploaded %s)", host, textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
 	if result.OutsideLinks > 0 {
 		link := path.Join(a.entry.Path, result.Link)
