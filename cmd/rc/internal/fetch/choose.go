@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"maps"
 	"math"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -130,7 +131,7 @@ func (t *transfer) find(r *result, name string) string {
 	}
 	for n := fetchplan.FirstCandidate(name); ; n++ {
 		local := path.Join(parent, fetchplan.Candidate(path.Base(name), r.JobID, n))
-		info, err := t.to.root.Lstat(local)
+		info, err := os.Lstat(t.to.absolute(local)) // parent has no links, and root.Lstat would reopen it
 		if err == nil && t.to.holds(local, info, r) {
 			return local
 		}
@@ -175,10 +176,13 @@ func (d *destination) holds(local string, info fs.FileInfo, r *result) bool {
 	if !info.Mode().IsRegular() || info.Size() != r.Bytes {
 		return false
 	}
+	same := info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode)
+	if same && !d.verifies { // without reading the ledger, which is slow for a large volume
+		return true
+	}
 	last := d.ledger.get(d.absolute(local))
 	if d.verifies && last.Contents == "" {
 		return false
 	}
-	same := info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode)
 	return same || last.Stamps == stampsOf(r, info)
 }

@@ -17,19 +17,20 @@ func refusal(name string) string {
 	const ofRecord = "the name belongs to the record of --mirror"
 	parent := ""
 	for part := range strings.SplitSeq(name, "/") {
+		spelling := fetchplan.Spelling(part)
 		switch {
 		case part == "." || !filepath.IsLocal(part) || filepath.Base(part) != part || strings.Contains(part, "\x00"):
 			return "this machine cannot store the name"
-		case fetchplan.Spelling(part) == ".git" || fetchplan.Spelling(part) == "git~1":
+		case spelling == ".git" || spelling == "git~1":
 			return "rc never writes into .git"
-		case strings.HasSuffix(fetchplan.Spelling(part), partSuffix):
+		case strings.HasSuffix(spelling, partSuffix):
 			return "the name belongs to an unfinished copy"
-		case fetchplan.Spelling(part) == worktree.UnfetchedMark:
+		case spelling == worktree.UnfetchedMark:
 			return ofRecord
-		case fetchplan.Spelling(parent) == worktree.RecordDir && isRecordName(fetchplan.Spelling(part)):
+		case parent == worktree.RecordDir && isRecordName(spelling):
 			return ofRecord
 		}
-		parent = part
+		parent = spelling
 	}
 	return ""
 }
