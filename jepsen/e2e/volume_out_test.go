@@ -31,6 +31,8 @@ func TestSmallFilesComeBackFromAnOutputVolume(t *testing.T) {
 	u.must(u.says(2, "rc cp src/a last:data/", `instead: (.*)`) + "; rc run test -e data/a")
 	u.says(0, "rc cp last:. ../whole", `volume "out" is not included`)
 	u.wants("rc cp last:out/step last:data/mine.csv -", "3\nmine")
+	u.says(126, "rc run --volume gone=box:gone:outputs true", `rc volume add .*\n(?:rc: fetched.*\n)?exit`)
+	u.says(3, "rc cp src/a last:gone/", "does not exist on box")
 
 	u.says(0, "rc run --each n=1,2 sh step", `fetched 4 files .*: out/\n`)
 	u.wants("cat out/a-*/j-*/step; ls a-*", "1\n1\nmembers.csv")

@@ -140,6 +140,10 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 	} else if v.Err == nil {
 		t.tell("showing the current contents of volume %q, which other jobs may have changed", v.Path)
 	}
+	if errors.Is(v.Err, filecopy.ErrNotFound) && len(t.volume.named) == 0 { // the job's failure explains it
+		t.tell("%v", v.Err)
+		v.Err = nil
+	}
 	t.copy = func(ctx context.Context, wanted []*result) { t.pullFrom(ctx, v, wanted) }
 	err := t.update(ctx, v.Files)
 	if err == nil && t.report.Missing+v.Unread > 0 {

@@ -58,7 +58,9 @@ func OpenVolume(ctx context.Context, c *client.Client, volume model.Volume, requ
 			return "", filecopy.Result{}, v.connect(ctx, c, host, request.VolumeParts, o)
 		})
 		if err != nil {
-			v.Err = fmt.Errorf("cannot read volume %q on %s: %w", v.Path, host, err)
+			if v.Err == nil || !errors.Is(err, filecopy.ErrNotFound) { // a missing directory must not hide a failure
+				v.Err = fmt.Errorf("cannot read volume %q on %s: %w", v.Path, host, err)
+			}
 			continue
 		}
 		offer := v.open[host].offer

@@ -61,5 +61,10 @@ func (c Cluster) destinationInJob(ctx context.Context, id string, o client.CopyO
 	if err != nil {
 		return "", err
 	}
+	if v, found := job.Volumes.At(projectPath(job, o.To)); found {
+		if err := c.checkVolumeExists(ctx, job, v, o.Submitter); err != nil {
+			return "", err
+		}
+	}
 	return redirectUpload(job, o)
 }

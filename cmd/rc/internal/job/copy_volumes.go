@@ -1,6 +1,8 @@
 package job
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -10,6 +12,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/stored"
+	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -87,7 +90,11 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 			return name == "." || !v.Contains(name) && slices.EqualFunc(patterns[:n], parts[:n], mayMatch)
 		}
 		if v.InProject() && slices.ContainsFunc(sourcesOf(o), passesOver) {
-			note(fmt.Sprintf("volume %q is not included. Copy it: rc cp %s .", v.Path, CopyArgument(job, v.Path)))
+			advice := ". Copy it: rc cp " + CopyArgument(job, v.Path) + " ."
+			if job.Array != "" { // identical notes of members are printed once
+				advice = "; name it as the source to copy it"
+			}
+			note(fmt.Sprintf("volume %q is not included%s", v.Path, advice))
 		}
 	}
 }
@@ -97,9 +104,6 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 func redirectUpload(job *wire.Job, o client.CopyOptions) (string, error) {
 	name := projectPath(job, o.To)
 	if v, found := job.Volumes.At(name); found {
-		if !stored.HasRun(job) { // the volume may be missing, and must not be created half empty
-			return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("job %s has not mounted volume %q; see: rc why %[1]s", job.ID, v.Path)}
-		}
 		if v.Mode == model.VolumeReadOnly {
 			return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q is read-only in job %s. Write to its host instead: rc cp %s %s",
 				v.Path, job.ID, sourceWords(o, sourcesOf(o)...), textfmt.ShellWord(stored.Host(job)+":"+redirected(job, o.To)))}
@@ -119,6 +123,23 @@ func redirectUpload(job *wire.Job, o client.CopyOptions) (string, error) {
 		}
 	}
 	return o.To, nil
+}
+
+// checkVolumeExists keeps an upload from creating a volume, which would then count as complete.
+func (c Cluster) checkVolumeExists(ctx context.Context, job *wire.Job, v model.Volume, submitter string) error {
+	opened, err := c.Client.OpenCopy(ctx, client.CopyOptions{JobID: job.ID, Submitter: submitter})
+	if err != nil {
+		return err
+	}
+	offer, err := filecopy.RequestVolume(ctx, opened, v.Dir, filecopy.VolumeParts{}, filecopy.Options{Silence: client.DefaultCopySilence})
+	if errors.Is(err, filecopy.ErrNotFound) {
+		return failure.NotFound(fmt.Sprintf("volume %q does not exist on %s; create it with rc volume add first", v.Path, stored.Host(job)))
+	}
+	if err != nil {
+		return opened.Explain(ctx, err)
+	}
+	offer.Finish()
+	return nil
 }
 
 // partAt returns the part of a source that would be copied to a path below the destination

@@ -4,7 +4,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"rcd/client"
 	"rcd/model"
@@ -16,7 +15,7 @@ func TestAnUploadNeverLandsUnderneathAVolume(t *testing.T) {
 	if err := os.MkdirAll("tree/out", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	job := &wire.Job{ID: "j-3", DeviceID: "box:gpu0", StartedAt: &time.Time{}, Directory: "/jobs/3", VolumeSubdir: "a-2/j-3", Volumes: model.Volumes{
+	job := &wire.Job{ID: "j-3", DeviceID: "box:gpu0", Directory: "/jobs/3", VolumeSubdir: "a-2/j-3", Volumes: model.Volumes{
 		{Path: "out", Dir: "vol", Mode: model.VolumeOutputs},
 		{Path: "../cache", Dir: "/cache"},
 		{Path: "data", Dir: "/nfs", Mode: model.VolumeReadOnly},
