@@ -24,6 +24,9 @@ import (
 // prepareVolumes completes the volumes of a job, and makes their directories absolute. A job that
 // uses the directory of another job inherits that job's volumes.
 func (a *agent) prepareVolumes(j *job, spec *shim.Spec, as config.Account) error {
+	if spec.Kind == model.KindCopy {
+		a.reportMountRefusal(spec.Env)
+	}
 	if j.hold != 0 && j.directory != "" && spec.Kind == model.KindJob {
 		outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))
 		if err != nil {
@@ -56,6 +59,19 @@ func (a *agent) prepareVolumes(j *job, spec *shim.Spec, as config.Account) error
 	}
 	loadUnifiedMemory(a.ctx)
 	return spec.Volumes.Validate() // two spellings of a path can overlap
+}
+
+// reportMountRefusal tells a copy if the host cannot mount, so that rc volume add fails before it uploads
+// anything. Only success is cached, because an operator can fix the host while the agent runs.
+func (a *agent) reportMountRefusal(env map[string]string) {
+	if a.canMount.Load() {
+		return
+	}
+	if err := TryMount(); err != nil {
+		env[volumedir.CannotMountEnv] = err.Error()
+		return
+	}
+	a.canMount.Store(true)
 }
 
 // TryMount returns why an agent with the privileges of this process could not mount volumes, or nil.

@@ -55,6 +55,8 @@ type VolumeStatus struct {
 	// Files and Bytes count the regular files, if a VolumeQuery requests that.
 	Files int   `cbor:"11,keyasint,omitempty"`
 	Bytes int64 `cbor:"12,keyasint,omitempty"`
+	// CannotMount is why jobs on the host cannot mount volumes, or empty if they can.
+	CannotMount string `cbor:"20,keyasint,omitempty"`
 }
 
 // VolumeEntry is a file, directory or symbolic link of a volume.

@@ -56,6 +56,7 @@ func serveVolume(ctx context.Context, l *link, dir string, ask volumeRequest, o 
 
 func (v *hostVolume) status() (VolumeStatus, error) {
 	status := VolumeStatus{Path: printable(v.path), Account: cmp.Or(os.Getenv("USER"), fmt.Sprint(os.Getuid()))}
+	status.CannotMount = os.Getenv(volumedir.CannotMountEnv)
 	status.Hostname, _ = os.Hostname() // only used for advice
 	info, err := os.Stat(v.path)
 	switch {

@@ -19,6 +19,9 @@ const (
 	recordDir = ".rc-volumes"
 )
 
+// CannotMountEnv is set to the reason in the environment of a copy if its host cannot mount volumes.
+const CannotMountEnv = "RC_CANNOT_MOUNT"
+
 // Resolve returns the absolute path of a model.Volume's Dir for an account with the given home. It
 // does not access the disk.
 func Resolve(home, dir string) string {

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"os"
+	"syscall"
 	"testing"
 
 	"rcd/jepsen/image"
@@ -50,6 +51,9 @@ func TestAJobFailsBeforeItRunsWithoutAVolume(t *testing.T) {
 		return u.says(0, "! rc run "+options+" touch /tmp/ran", pattern)
 	}
 	fails("--retries 2 --volume data=missing", "rc volume add data")
+	u.must("rc volume add data --ro")
+	c.onHost(c.Hosts[0], "rm -r ~rc-ann/rc-volumes")
+	u.wants(fails("", "create it with: (.*)")+" >&2; rc run cat data/mine.csv", "mine")
 	fails("--volume data=/tmp/private", "account rc-ann is denied")
 	fails("--volume /usr=/tmp/set", "would hide system files")
 
@@ -63,6 +67,24 @@ func TestAJobFailsBeforeItRunsWithoutAVolume(t *testing.T) {
 	u.says(0, "rc run --volume data=/tmp/set cat data/x", "(?s)cannot run at.*row")
 	fails("--volume ../sets=/tmp/set", "cannot be mounted")
 	c.onHost(c.Hosts[0], "test ! -e /tmp/ran; test ! -e ~rc-ann/missing")
+}
+
+func TestAHostThatCannotMountRefusesVolumes(t *testing.T) {
+	t.Parallel()
+	if !canSeparate() {
+		t.Skip("only root can drop a capability: run the tests as root")
+	}
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	u, host := c.inProject("ann"), c.Hosts[0]
+	host.End(syscall.SIGTERM)
+	host.argv = append([]string{"setpriv", "--bounding-set", "-sys_admin"}, host.argv...)
+	host.Start(t)
+	c.WaitHosts()
+	for _, files := range []string{"--mirror", "--no-mirror --sync ."} {
+		u.says(0, "! rc run "+files+" --volume data=/tmp true", "cannot mount volume.*rc cp data/ box:/")
+	}
+	dir := u.says(0, "! rc volume add data", `cannot mount volumes.*rc cp data/ box:(/\S+)`)
+	u.wants("rc cp data/ box:"+dir+" >&2; rc run cat "+dir+"/mine.csv", "mine")
 }
 
 func TestAContainerMountsItsVolumes(t *testing.T) {

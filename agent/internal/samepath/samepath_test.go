@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"rcd/internal/testing/tiers"
 )
 
@@ -24,7 +26,8 @@ func TestMain(m *testing.M) {
 	case len(os.Args) == 4 && os.Args[1] == "agent":
 		runJob(os.Args[2], os.Args[3])
 	case len(os.Args) == 2 && os.Args[1] == "try":
-		fmt.Println(Try() == nil)
+		err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) // like an agent
+		fmt.Println(err == nil && Try() == nil)
 	default:
 		os.Exit(tiers.Run(m))
 	}

@@ -16,6 +16,7 @@ func Try() error {
 	// With Unshareflags, the child calls mount in its new namespace. If that succeeds, it fails at a
 	// program name that is too long.
 	sys := withNamespace(syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS})
+	sys.UidMappings, sys.GidMappings = nil, nil // unlike a shim, an agent is not dumpable, so it cannot write them
 	_, err := syscall.ForkExec(strings.Repeat("/", unix.PathMax+1), []string{""}, &syscall.ProcAttr{Sys: sys})
 	if errors.Is(err, unix.ENAMETOOLONG) {
 		return nil

@@ -105,6 +105,9 @@ func (a *adder) addOn(ctx context.Context, host string) error {
 	switch {
 	case err != nil:
 		return err
+	case status.CannotMount != "":
+		return refuse("%s cannot mount volumes, because %s; ask an operator to run rcd agent doctor there, or use an absolute path in your program, after: %s",
+			host, textfmt.Line(status.CannotMount), command("cp", a.shown(a.entry.Path)+"/", host+":"+status.Path))
 	case status.Denied:
 		return accessError(host, status, "read")
 	case status.Exists:
