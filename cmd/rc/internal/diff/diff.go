@@ -18,6 +18,7 @@ import (
 	"rcd/internal/bundle/pack"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -213,7 +214,10 @@ func (c *comparison) local(ctx context.Context) (*subject, error) {
 	}
 	options := pack.Options{
 		IndexDir: pack.UserIndexDir(),
-		Check:    func(_, bytes int64) error { return c.checkSize(ctx, dir, bytes) },
+		List: func(ctx context.Context, dir string) (*worktree.Tree, error) {
+			return worktree.ListExcept(ctx, dir, nil, job.MountPoints(c.old.job.Volumes))
+		},
+		Check: func(_, bytes int64) error { return c.checkSize(ctx, dir, bytes) },
 		Progress: func(done, total int64) {
 			c.Progress(filecopy.Progress{Step: "reading", Done: done, Sent: done, Total: total})
 		},
@@ -258,7 +262,7 @@ func (c *comparison) checkSize(ctx context.Context, dir string, bytes int64) err
 	}
 	if s, err := c.cluster.Client.Settings(ctx); err == nil { // else it only takes longer
 		if limit := s.Settings["max_bundle_bytes"]; limit > 0 && bytes > limit {
-			return &failure.Usage{Text: fmt.Sprintf("%s has %s of files, more than the cluster stores for a job; change to your project, or exclude large files in .rcignore", dir, human.BytesText(bytes))}
+			return &failure.Usage{Text: fmt.Sprintf("%s has %s of files, more than the cluster stores for a job; change to your project, or see how to exclude large files: rc run --explain", dir, human.BytesText(bytes))}
 		}
 	}
 	return nil
