@@ -30,6 +30,11 @@ func TestOnePastedCommandEndsEachSizeLimit(t *testing.T) {
 	u.must(u.says(0, "rc run grep 3 out/step", sendWay("data")))
 	u.must("rc run --each n=1 ls set/raw/big set/a.yaml")
 	u.says(2, "rc run --without volume --volume set=/tmp true", `would hide "set/a.yaml"`)
+	u.says(3, "rc run --volume out=typo:a --volume data= --volume set/raw=typo:b true", "no such host")
+
+	u.must("mkdir -p ../sets/a; echo 1 >../sets/a/x")
+	u.must(u.says(1, "rc run cat ../sets/a/x", sendWay("data")))
+	u.wants("rc run cat ../sets/a/x", "1")
 
 	u.must("rc hold far:gpu0 --detach --ttl 1h --reason test")
 	id := u.must("rc run -d far:gpu0 --detach true")

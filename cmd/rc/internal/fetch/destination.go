@@ -39,10 +39,10 @@ type destination struct {
 }
 
 // newDestination returns a destination. The caller adds what it knows about the submission.
-func newDestination(ctx context.Context, root *os.Root, ledger *ledger) *destination {
+func newDestination(ctx context.Context, root *os.Root, ledger *ledger, mountPoints ...string) *destination {
 	d := &destination{root: root, ledger: ledger, dirs: map[string]bool{}, created: map[string]bool{}, read: map[string]readFile{}}
 	ctx = context.WithoutCancel(ctx) // a canceled listing would leave a folder half replaced
-	d.tree = sync.OnceValues(func() (*worktree.Tree, error) { return worktree.List(ctx, root.Name()) })
+	d.tree = sync.OnceValues(func() (*worktree.Tree, error) { return worktree.ListExcept(ctx, root.Name(), nil, mountPoints) })
 	d.ruleSources = sync.OnceValues(func() ([]fs.FileInfo, error) {
 		tree, err := d.tree()
 		if err != nil {

@@ -141,6 +141,9 @@ func (f *Fetcher) submitID() string { return fmt.Sprint(f.id, ".", f.job.Submitt
 
 func (f *Fetcher) isArray() bool { return describe.IsArrayID(f.id) }
 
+// mountPoints returns the paths that a listing of the project skips.
+func (f *Fetcher) mountPoints() []string { return job.MountPoints(f.job.Volumes) }
+
 // mirrors reports whether the rules of --mirror apply.
 func (f *Fetcher) mirrors() bool { return f.origin.Mirror && f.origin.Dir != "" && !f.isArray() }
 
@@ -170,7 +173,7 @@ func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 	}
 	defer func() { _ = root.Close() }()
 	t.report.Directory = root.Name()
-	t.to = newDestination(ctx, root, f.ledger)
+	t.to = newDestination(ctx, root, f.ledger, f.mountPoints()...)
 	t.to.submit, t.to.submitted = f.submitID(), f.origin.Submitted
 	t.to.sent = sync.OnceValue(func() *resultfs.Results { return f.sentFiles(ctx) })
 	if err := t.bring(ctx); err != nil {

@@ -100,6 +100,7 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	if !in.MayRemove() {
 		return nil
 	}
+	t.record.MountPoints = t.mountPoints()
 	tree, err := t.record.List(ctx)
 	if err != nil {
 		return err

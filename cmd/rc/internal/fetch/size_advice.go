@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"rcd/cmd/rc/internal/fetchplan"
-	"rcd/cmd/rc/internal/job"
 	"rcd/internal/worktree"
 )
 
@@ -30,7 +29,7 @@ func (t *transfer) suggestVolumes(ctx context.Context, err error) error {
 
 // sendAdvice returns how later jobs can receive an ignored path of the project.
 func (t *transfer) sendAdvice(name string) string {
-	tree, err := worktree.ListExcept(context.Background(), t.origin.Dir, nil, job.MountPoints(t.job.Volumes))
+	tree, err := worktree.ListExcept(context.Background(), t.origin.Dir, nil, t.mountPoints())
 	if err != nil { // the next submission reports it
 		tree = &worktree.Tree{Dir: t.origin.Dir}
 	}

@@ -113,7 +113,7 @@ func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope vo
 	}
 	t := &transfer{Fetcher: &plain, fromVolume: true, report: &Report{ID: f.id, here: f.Here}}
 	t.report.Directory = root.Name()
-	t.to = newDestination(ctx, root, f.ledger)
+	t.to = newDestination(ctx, root, f.ledger, f.mountPoints()...)
 	t.to.submit = f.submitID()
 	t.to.sent = func() *resultfs.Results { return nil }
 	return &volumeTransfer{transfer: t, volume: scope, found: map[string]bool{}}

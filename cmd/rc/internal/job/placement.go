@@ -166,7 +166,7 @@ func (r *Tracker) Explain(o client.ExplainOptions) (*wire.Explain, error) {
 		r.emit(Warning{Text: NoHosts})
 		return e, nil
 	}
-	if err == nil && r.AnyGPU && len(e.Matching) == 0 && r.lacksGPUs(r.ctx, o.Hosts > 1 || o.MemoryBytes != 0 || o.CPUs != 0) {
+	if err == nil && r.AnyGPU && len(e.Matching) == 0 && r.lacksGPUs(r.ctx, o.Hosts > 1 || o.MemoryBytes != 0 || o.CPUs != 0 || len(r.Volumes) > 0) {
 		r.useAnyDevice()
 		o.Selector = r.onVolumeHosts(withoutGPU)
 		e, err = r.Client.Explain(r.ctx, o)

@@ -112,7 +112,7 @@ func (r *Tracker) submit(o client.SubmitOptions) error {
 	ctx, cancel := r.queueContext()
 	defer cancel()
 	job, err := r.send(ctx, o)
-	if r.AnyGPU && failure.HasCode(err, failure.CodeNoMatch, failure.CodeKeyReused) && r.lacksGPUs(ctx, o.Hosts > 1 || hasRequirements(o)) {
+	if r.AnyGPU && failure.HasCode(err, failure.CodeNoMatch, failure.CodeKeyReused) && r.lacksGPUs(ctx, o.Hosts > 1 || hasRequirements(o) || len(o.Volumes) > 0) {
 		// Without a GPU in the cluster, any device will do. An earlier run with the same request ID
 		// may have found none.
 		other := o
@@ -172,7 +172,7 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 		if refusal, ok := errors.AsType[*client.APIError](err); ok {
 			refusal.Message = fmt.Sprintf("no such device in %q; %s", o.DeviceID, describe.RangeAdvice(o.DeviceID))
 		}
-	case o.Image != "" && o.Selector != "" && !hasRequirements(o) && failure.HasCode(err, failure.CodeNoMatch):
+	case o.Image != "" && o.Selector != "" && !hasRequirements(o) && len(o.Volumes) == 0 && failure.HasCode(err, failure.CodeNoMatch):
 		return failure.NotFound(fmt.Sprintf("no device matches %s; those whose host has docker or podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel))
 	}
 	return err

@@ -76,6 +76,9 @@ func (r *Request) Apply(conf config.Config) (report *Report, warnings []string, 
 	if err == nil {
 		err = m.mergeVolumes(conf)
 	}
+	if usage, ok := errors.AsType[*failure.Usage](err); ok {
+		return nil, warnings, usage
+	}
 	if err != nil {
 		return nil, warnings, &failure.Usage{Text: err.Error()}
 	}
