@@ -144,9 +144,7 @@ func (p *volumePlan) shrink(limit int64) {
 func (a Advisor) command(root string, names []string, host VolumeHost, flags func(name string) string) string {
 	here, _ := os.Getwd() // without it, the command changes to the project
 	here, _ = filepath.EvalSymlinks(here)
-	position, err := filepath.Rel(root, here)
-	_, noFile := os.Lstat(".rc.yaml")
-	worksHere := !a.Elsewhere && err == nil && (filepath.IsLocal(position) || noFile == nil)
+	worksHere := !a.Elsewhere && (here == root || hasProjectFile(here))
 	var steps []string
 	for _, name := range names {
 		typed := name
@@ -166,6 +164,24 @@ func (a Advisor) command(root string, names []string, host VolumeHost, flags fun
 		return strings.Join(steps, " && ")
 	}
 	return "(cd " + textfmt.ShellWord(root) + " && " + strings.Join(steps, " && ") + ")"
+}
+
+// hasProjectFile reports whether a .rc.yaml applies to dir: its own, or one above it in the same
+// repository. Otherwise rc volume add would take dir for the project.
+func hasProjectFile(dir string) bool {
+	found := false
+	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
+		found = found || contains(at, ".rc.yaml")
+		if contains(at, ".git") {
+			return found
+		}
+	}
+	return contains(dir, ".rc.yaml")
+}
+
+func contains(dir, name string) bool {
+	_, err := os.Lstat(filepath.Join(dir, name))
+	return err == nil
 }
 
 func noFlags(string) string { return "" }
@@ -339,10 +355,7 @@ func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {
 
 // isInstallation reports whether a path contains packages or a tool's cache, rather than data.
 func isInstallation(root, name string) bool {
-	has := func(file string) bool {
-		_, err := os.Lstat(filepath.Join(root, name, file))
-		return err == nil
-	}
+	has := func(file string) bool { return contains(filepath.Join(root, name), file) }
 	base := path.Base(name)
 	return strings.HasPrefix(base, ".") || base == "node_modules" || has("pyvenv.cfg") || has("conda-meta") || has("CACHEDIR.TAG")
 }

@@ -71,6 +71,8 @@ func TestIgnoredDataLeadsToAVolumeFromAnyDirectory(t *testing.T) {
 		t.Error("a directory of volumes counts as missing")
 	}
 	t.Chdir("sub")
+	p.mentions(a.ForIgnored(tree, "data", "Send"), "(cd ")
+	p.sh("put ../.git; put ../.rc.yaml")
 	a.Host = func(string) VolumeHost { return VolumeHost{Local: true} }
 	p.mentions(a.ForIgnored(tree, "data", "Send"), ": rc volume add ../data --dir "+tree.Dir+"/data")
 	a.Elsewhere = true
@@ -96,7 +98,7 @@ func TestFromAdviceNeverYieldsAnOlderCheckpoint(t *testing.T) {
 	p.postponed(2, "model.pt")
 	const flags = ": --from j-1:vocab.pt --from j-2:model.pt   "
 	p.mentions(p.outcome(Outgoing{}), flags, `"model.pt" into checkpoints/`)
-	p.mentions(p.outcome(Outgoing{Sources: []string{"j-2:model.pt"}}), flags)
+	p.mentions(p.outcome(Outgoing{Sources: []string{"j-2:model.pt"}}), flags, "newest vocab.pt")
 	if got := p.outcome(Outgoing{Sources: []string{"j-1:vocab.pt", "j-2:model.pt"}}); got != "" {
 		t.Errorf("after following the advice: %s", got)
 	}
