@@ -39,7 +39,7 @@ func (a *app) volumeSession(flags volumeFlags) (*volume.Session, error) {
 	if s.File, err = project.OpenVolumeFile(here, flags.Profile); err != nil {
 		return nil, err
 	}
-	c, err := a.client()
+	c, err := a.clientAs(a.conf.Submitter)
 	if err != nil {
 		return nil, err
 	}
