@@ -67,7 +67,7 @@ func (s *Session) Add(ctx context.Context, o AddOptions) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	a.explainEntry(changed)
+	a.explainEntry(ctx, changed)
 	location := model.Volume{Hosts: a.entry.Hosts, Dir: a.dir}.Location()
 	return fmt.Sprintf("volume %s is at %s", a.shown(a.entry.Path), location), nil
 }
@@ -182,7 +182,7 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	if err := a.confirmOutsideSource(host); err != nil {
 		return err
 	}
-	a.announce(seed, host, status)
+	a.announce(ctx, seed, host, status)
 	recordUpload := func() {}
 	if a.entry.Mode == model.VolumeOutputs {
 		recordUpload = fetch.PrepareUpload(ctx, a.local, seed.tree)
@@ -282,18 +282,32 @@ func (a *adder) fetchCommand(sources []source) string {
 }
 
 // announce says what is about to be copied.
-func (a *adder) announce(seed *seed, host string, status filecopy.VolumeStatus) {
+func (a *adder) announce(ctx context.Context, seed *seed, host string, status filecopy.VolumeStatus) {
 	for _, s := range slices.Backward(seed.sources()) {
 		a.Note(fmt.Sprintf("including the results of %s, directly on %s", s.job.id, host))
 	}
 	name, _ := os.Hostname() // only used for advice
 	if name == status.Hostname && len(seed.tree) > 0 && len(seed.results) == 0 && len(a.entry.Hosts) == 1 {
-		a.Note(fmt.Sprintf("%s is this machine. To avoid a second copy: %s", host, a.commandWith(func(o *AddOptions) { o.Dir = filepath.ToSlash(a.local) })))
+		a.suggestLocalDir(ctx, host)
 	}
 }
 
+// suggestLocalDir suggests --dir if the host could use the local directory itself.
+func (a *adder) suggestLocalDir(ctx context.Context, host string) {
+	dir := filepath.ToSlash(a.local)
+	status, err := a.inspect(ctx, host, dir, filecopy.VolumeQuery{})
+	if err != nil || !status.Denied && !a.isLocalDirectory(status) {
+		return
+	}
+	if usable := !status.Denied && (status.Writable || a.entry.Mode == model.VolumeReadOnly); !usable {
+		a.Note(fmt.Sprintf("%s is this machine, so --dir could avoid a second copy, but that requires access for the account %s, or run_as: submitter", host, status.Account))
+		return
+	}
+	a.Note(fmt.Sprintf("%s is this machine. To avoid a second copy: %s", host, a.commandWith(func(o *AddOptions) { o.Dir = dir })))
+}
+
 // explainEntry reports the consequences of the recorded entry.
-func (a *adder) explainEntry(changed bool) {
+func (a *adder) explainEntry(ctx context.Context, changed bool) {
 	if len(a.On) > 0 && len(a.On) < len(a.entry.Hosts) {
 		a.Note(fmt.Sprintf("the volume keeps its other hosts; to remove one, edit %s", a.File.Name))
 	}
@@ -303,8 +317,8 @@ func (a *adder) explainEntry(changed bool) {
 	a.Note("recorded the volume in " + a.File.Name)
 	if old := a.listed; old != nil {
 		leftHost := slices.ContainsFunc(old.Hosts, func(host string) bool { return !a.entry.IsOn(host) })
-		if leftHost || old.Dir != a.entry.Dir {
-			a.Note("any files at the previous location were kept: " + old.Location())
+		if dir, err := a.dirOf(ctx, *old); err == nil && (leftHost || dir != a.dir) {
+			a.Note("any files at the previous location were kept: " + model.Volume{Hosts: old.Hosts, Dir: dir}.Location())
 		}
 	}
 	switch {
