@@ -24,6 +24,7 @@ func (a *agent) watchRoom() {
 				pause = fullEvery
 			}
 		}
+		a.refillBallast()
 		a.diskFull.Store(lack != nil)
 		a.reportInability(model.AbilityFiles, lack)
 	}
