@@ -127,6 +127,9 @@ func (r *receiver) run(ctx context.Context) error {
 		}
 		r.mu.Unlock()
 	}
+	if r.volume != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
+		err = fmt.Errorf("%w; free disk space on the host and run the command again, or use another disk with --dir", reason(err))
+	}
 	r.link.close(err)
 	<-received
 	r.closeAll(errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT))

@@ -111,7 +111,7 @@ func (r *receiver) openVolume(ctx context.Context, first *entry) (err error) {
 	}
 	if err := checkHostReserve(r.target.path, max(missing.bytes, 0), missing.files); err != nil {
 		_ = r.target.parent.Remove(r.target.stage) // only if it is empty
-		return fmt.Errorf("%w; free disk space on the host, or use a directory on another disk with --dir", err)
+		return err
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func TestVolumeAddContinuesFromUnfetchedResults(t *testing.T) {
 	ann.says(0, "rc volume add out", "uploaded 5 B")
 	ann.wants("rc run sh -c 'echo out/*; sh step'", "out/at-3 out/best out/notes out/step\n4")
 	ann.wants("cat out/step; rc cp "+second+":out/step -", "1\n3")
-	ann.says(0, "echo 0 >out/step; echo new >out/new; rc volume add out", `(?s)rc cp out/ far:.*warning: jobs will not see`)
+	ann.says(0, "echo 0 >out/step; echo new >out/new; rc volume add out", `(?s)rc cp out/ far:.*warning: jobs will not see.*lacks older results`)
 	ann.must(ann.says(125, "rc volume add out --on box --outputs", "Copy it"+addStep))
 	ann.wants("rm -r out; rc run sh -c 'echo $RC_DEVICE; sh step'; cat out/step", "box:gpu0\n5\n5")
 
@@ -132,6 +132,10 @@ func TestVolumeAddSurvivesFaultsAndAFullDisk(t *testing.T) {
 	})
 	u.wants("rc volume add data >&2; sha256sum data/*; rc run sh -c 'ls -A data; sha256sum data/*'", fmt.Sprintf("%s  data/set\nset\n%[1]s  data/set", want))
 
+	c.Eventually("the agent's ballast", func() error {
+		_, err := os.Stat(c.Agent.DataDir + "/ballast/127")
+		return err
+	})
 	c.Agent.FillDisk(t)
 	u.says(0, "rc volume list && rc volume clear data --yes && rc volume list", `data +rw +box +ready +0 `)
 }

@@ -41,16 +41,22 @@ func (a *adder) isLocalDirectory(status filecopy.VolumeStatus) bool {
 	return err == nil && os.SameFile(local, atHostPath) && local.ModTime().UnixNano() == status.Modified
 }
 
-// lacking returns the files of wanted that are missing or older in the volume on a host.
-func (a *adder) lacking(ctx context.Context, host string, wanted filecopy.VolumeTree) ([]string, error) {
+// lacking returns the files of wanted that are missing or older in the volume on a host, and the
+// modification time of the volume's newest file.
+func (a *adder) lacking(ctx context.Context, host string, wanted filecopy.VolumeTree) (names []string, newest int64, _ error) {
 	if len(wanted) == 0 {
-		return nil, nil
+		return nil, 0, nil
 	}
 	there := filecopy.VolumeTree{}
 	if _, err := a.inspect(ctx, host, a.dir, filecopy.VolumeQuery{Tree: there}); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return notIn(there, wanted), nil
+	for _, e := range there {
+		if e.IsFile() {
+			newest = max(newest, e.Modified)
+		}
+	}
+	return notIn(there, wanted), newest, nil
 }
 
 // notIn returns the sorted files and links of wanted for which have lacks the same or a newer version.
@@ -78,7 +84,7 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	names, err := a.lacking(ctx, host, seed.tree)
+	names, newest, err := a.lacking(ctx, host, seed.tree)
 	byJob := map[*jobResults][]string{}
 	for _, name := range names {
 		j := seed.results[name].job
@@ -89,7 +95,11 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 			command("cp", a.shown(path.Join(a.entry.Path, local[0])), host+":"+path.Join(a.dir, local[0]))))
 	}
 	for _, s := range slices.Backward(seed.sources()) {
-		if names := byJob[s.job]; len(names) > 0 {
+		names := byJob[s.job]
+		isAhead := slices.ContainsFunc(names, func(name string) bool { return seed.tree[name].Modified >= newest })
+		if !isAhead && len(names) > 0 { // copying them all could replace a later checkpoint
+			a.Warn(fmt.Sprintf("the volume lacks older results of %s, such as %q. List them: rc files %[1]s", s.job.id, names[0]))
+		} else if isAhead {
 			a.Warn(fmt.Sprintf("the volume lacks results of %s, such as %q. To overwrite its files with them: %s", s.job.id, names[0], a.copyCommand(s.job.copySource, host)))
 		}
 	}
@@ -110,7 +120,7 @@ func (a *adder) warnOfPreviousCopy(ctx context.Context, host string) error {
 	if err != nil || !status.Added {
 		return err
 	}
-	names, err := a.lacking(ctx, host, tree)
+	names, _, err := a.lacking(ctx, host, tree)
 	if len(names) > 0 {
 		a.Warn(fmt.Sprintf("the previous copy has newer or additional files, such as %q. Copy them: %s", names[0], a.copyCommand(previous+":"+dir, host)))
 	}

@@ -99,7 +99,21 @@ func merge(local filecopy.VolumeTree, jobs []*jobResults, supersedes func(j *job
 		s.apply(name, changes)
 	}
 	s.dropOrphans()
+	if c := s.conflict; c != nil {
+		c.job, c.otherJob = lastOfRun(jobs, c.job, c.otherJob), lastOfRun(jobs, c.otherJob, c.job)
+	}
 	return s
+}
+
+// lastOfRun returns the newest job that continued id but not rival, so that choosing a side of a
+// conflict never selects an older checkpoint.
+func lastOfRun(jobs []*jobResults, id, rival string) string {
+	for _, j := range slices.Backward(jobs) {
+		if j.ancestors[id] && !j.ancestors[rival] {
+			return j.id
+		}
+	}
+	return id
 }
 
 // changesAfter returns the changes that follow the local version, or all if no job wrote that version.

@@ -38,6 +38,8 @@ func TestASeedGetsTheNewestVersionsOrReportsAConflict(t *testing.T) {
 		{"", "x/w=1; <j1 -x/w x=2", "x=2@j2"},
 		{"", "last=1; last=2", "last=2@j2 {last j2 j1}"},
 		{"", "last=1; <j1 last=2; <j1 last=3", "last=3@j3 {last j3 j2}"},
+		{"", "a=1; <j1 -a b=2; a=3", "a=3@j3 b=2@j2 {a j3 j2}"},
+		{"a=7", "a=1; <j1 b=2", "a=1@j1 b=2@j2 {a j2 }"},
 		{"last=0", "last=1; -last", "{last j2 j1}"},
 		{"last=7", "last=1", "last=1@j1 {last j1 }"},
 		{"last=7", "-last", "{last j1 }"},
