@@ -43,11 +43,15 @@ func (a *app) volumeSession(flags volumeFlags) (*volume.Session, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer c.Close()
 	if s.Submitter, err = a.conf.Owner(a.ctx, c, a.conf.Submitter); err != nil {
-		c.Close()
 		return nil, err
 	}
-	s.Cluster = a.cluster(c)
+	owner, err := a.clientAs(s.Submitter) // with a shared token, listing results requires the name
+	if err != nil {
+		return nil, err
+	}
+	s.Cluster = a.cluster(owner)
 	s.Note = func(line string) { a.logf("%s", line) }
 	s.Warn = func(line string) {
 		a.logf("warning: %s", line)
