@@ -46,6 +46,22 @@ func TestVolumeAddContinuesFromUnfetchedResults(t *testing.T) {
 	eve.wants("rc run true; rc run --sync . sh -c 'echo out/*; sh step'; rc run --mirror sh step", "out/at-2 out/step\n3\n4")
 }
 
+func TestVolumeAddIncludesAPostponedCheckpoint(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	if !c.Separate() {
+		t.Skip("the host needs its own home: run the tests as root")
+	}
+	u := c.inProject("ann")
+	c.onHost(c.Agent, "mount -t tmpfs tmpfs ~root")
+	u.env = append(c.Env(ClientToken), u.env...) // a shared token, which has no name
+	// The large file postpones all of out/, but is outside the volume, which keeps the test fast.
+	u.says(0, "rc run sh -c 'mkdir out/run; cd out/run; sh ../../step'", "fetched")
+	u.says(0, "rc run --no-results sh -c 'truncate -s 1100M out/large; cd out/run; sh ../../step'", "left 1 large file")
+	u.says(0, "rc volume add out/run", "uploaded 0 B")
+	u.wants("rm -r out; rc run sh -c 'cd out/run; echo out/*; sh ../../step'", "out/at-2 out/step\n3")
+}
+
 func TestVolumeAddAndClearGuardTheUsersFiles(t *testing.T) {
 	t.Parallel()
 	c := startPerUser(t, "mkdir -m 700 /tmp/private; mkdir -m 755 /tmp/public", "far")
