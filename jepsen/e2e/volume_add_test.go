@@ -53,7 +53,6 @@ func TestVolumeAddIncludesAPostponedCheckpoint(t *testing.T) {
 		t.Skip("the host needs its own home: run the tests as root")
 	}
 	u := c.inProject("ann")
-	c.onHost(c.Agent, "mount -t tmpfs tmpfs ~root")
 	u.env = append(c.Env(ClientToken), u.env...) // a shared token, which has no name
 	// The large file postpones all of out/, but is outside the volume, which keeps the test fast.
 	u.says(0, "rc run sh -c 'mkdir out/run; cd out/run; sh ../../step'", "fetched")
