@@ -9,7 +9,7 @@ const maxLines = 800
 // Every package must be listed here or in beside.
 var layers = map[string]int{
 	"cmd/rcd": 10, "cmd/rc": 10, "agent/internal/rcd-shim": 10,
-	"cmd/rc/internal/mcp": 9, "cmd/rcd/internal/setup": 9,
+	"cmd/rc/internal/mcp": 9, "cmd/rc/internal/volume": 9, "cmd/rcd/internal/setup": 9,
 	"controller": 8, "cmd/rc/internal/project": 8, "cmd/rc/internal/fetch": 8, "cmd/rc/internal/diff": 8, "cmd/rc/internal/slurm": 8, "cmd/rcd/internal/firstformat": 8,
 	"controller/internal/webhook": 7, "controller/internal/idtoken": 7, "controller/internal/copying": 7, "controller/offline": 7, "cmd/rcd/internal/dev": 7, "cmd/rcd/internal/doctor": 7,
 	"cmd/rc/internal/mirror": 4, "cmd/rc/internal/fetchplan": 5, "cmd/rc/internal/job": 7, "cmd/rc/internal/forward": 7, "cmd/rc/internal/files": 7, "cmd/rc/internal/array": 7,
@@ -23,7 +23,7 @@ var layers = map[string]int{
 	"cmd/rc/internal/human": 2, "internal/mux": 2, "internal/dial": 2, "internal/yamlconf": 2, "filecopy": 2, "fsm/command": 2, "scheduler": 2, "wire": 2, "agent/record": 2, "agent/probe": 2, "agent/proc": 2, "agent/spool": 2, "agent/devlock": 2, "agent/container": 2, "agent/internal/peruser": 2,
 	"api/internal/catalog": 2, "internal/gpumodel": 1,
 	"model": 1, "model/selector": 1, "internal/compress": 1,
-	"internal/ages": 2, "internal/codec": 1, "internal/clock": 1, "internal/durable": 1, "internal/ident": 1, "internal/nearest": 1,
+	"internal/ages": 2, "internal/codec": 1, "internal/clock": 1, "internal/durable": 0, "internal/volumedir": 1, "internal/ident": 1, "internal/nearest": 1,
 	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1, "internal/typedflag": 1, "cmd/rc/internal/foreign": 1, "cmd/rc/internal/envfile": 1, "internal/filelock": 1,
 	"internal/worktree": 1, "internal/room": 1, "agent/internal/workdir": 4, "agent/internal/serving": 4, "internal/bundle": 2, "internal/setupenv": 2, "agent/internal/samepath": 2, "internal/bundle/pack": 3, "internal/bundle/resultlist": 3, "internal/bundle/store": 3, "internal/bundle/unpack": 3, "controller/internal/bundling": 7,
 	"cmd/rc/internal/slurm/layout": 0, "internal/rankcopy": 0, "internal/textfmt": 0, "internal/typed": 0, "internal/textfile": 0, "internal/script": 0, "internal/fair": 0, "internal/sorted": 0, "internal/hostenv": 0, "internal/jobtoken": 0, "internal/mask": 0, "internal/progress": 0, "internal/lastline": 0, "internal/version": 0, "deploy/systemd": 0,
@@ -55,7 +55,7 @@ var owners = map[string][]string{
 	"github.com/fxamacker/cbor/v2":             {"internal/codec"},
 	"github.com/klauspost/compress":            {"internal/compress"},
 	"github.com/tidwall/btree":                 {"internal/sorted"},
-	"golang.org/x/sync":                        {"api/internal/gateway", "cmd/rc/internal/fetch", "cmd/rc/internal/slurm/runner", "controller", "controller/internal/bundling", "internal/bundle/unpack", "agent/internal/workdir", "raftnode"},
+	"golang.org/x/sync":                        {"api/internal/gateway", "cmd/rc/internal/fetch", "cmd/rc/internal/volume", "cmd/rc/internal/slurm/runner", "controller", "controller/internal/bundling", "internal/bundle/unpack", "agent/internal/workdir", "raftnode"},
 	"github.com/google/uuid":                   {"internal/ident"},
 	"github.com/git-pkgs/gitignore":            {"internal/worktree"},
 	"github.com/pelletier/go-toml/v2":          {"cmd/rc/internal/project"},
