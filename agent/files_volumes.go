@@ -87,6 +87,18 @@ func mountPoints(start *wire.StartJob) (paths []string) {
 	return paths
 }
 
+// seededPoints returns the mount points of the volumes that rc volume add has seeded with the results of
+// earlier jobs. An array member's subdirectory was not seeded.
+func seededPoints(start *wire.StartJob) (paths []string) {
+	for _, v := range start.Volumes {
+		inSubdir := v.Mode == model.VolumeOutputs && start.VolumeSubdir != ""
+		if v.InProject() && volumedir.IsManaged(v.Dir) && !inSubdir {
+			paths = append(paths, v.Path)
+		}
+	}
+	return paths
+}
+
 // mountPath returns the Path of a volume. A path that leads back into the project, such as an absolute
 // one, becomes relative to the project. mirror may be nil.
 func mountPath(v model.Volume, mirror *model.Mirror) string {

@@ -161,6 +161,8 @@ type Job struct {
 	Claim   Claim
 	// MountPoints are the paths in the directory at which the job sees volumes.
 	MountPoints []string
+	// Seeded are the MountPoints whose volumes take the place of other jobs' results there.
+	Seeded []string
 	// Ref is the attempt; only for Describe. KeepsAll is as in model.Job.
 	Ref      model.JobRef
 	KeepsAll bool

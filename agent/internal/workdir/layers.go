@@ -91,7 +91,9 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 			l.Parts = nil
 		}
 		layer := unpack.Layer{Path: l.Path, Within: l.Only, Parts: make([]unpack.Part, len(l.Parts))}
-		layer.Skip = func(e bundle.Entry) bool { return e.Submitted != 0 && index().hasEdited(e) }
+		layer.Skip = func(e bundle.Entry) bool {
+			return p.isSeeded(e) || e.Submitted != 0 && index().hasEdited(e)
+		}
 		layer.Written = func(e bundle.Entry) {
 			p.noteHidden(l.Source, e)
 			if l.Own {

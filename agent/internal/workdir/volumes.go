@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -55,6 +56,11 @@ func hidingPoint(points []string, file string) string {
 		}
 	}
 	return ""
+}
+
+// isSeeded reports whether a volume takes the place of an entry of another job's results.
+func (p *plan) isSeeded(e bundle.Entry) bool {
+	return slices.ContainsFunc(p.job.Seeded, func(point string) bool { return bundle.Within(string(e.Path), point) })
 }
 
 // noteHidden records whether a volume would hide an entry of another job's results. A job that has
