@@ -473,7 +473,7 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			return
 		}
 		switch e.(type) {
-		case job.Warning, job.CopyNote:
+		case job.Warning, job.CopyNote, job.VolumeNote:
 			a.logAhead("%s", e)
 			return
 		case job.Routine:

@@ -15,7 +15,7 @@ func TestOnePastedCommandEndsEachSizeLimit(t *testing.T) {
 	const train = "rc run -d far:gpu0 --results out sh -c 'sh step; head -c 3M /dev/zero >out/big'"
 	u.wants(train, "1")
 	u.must(u.says(2, train, sendWay("checkpoints")))
-	u.says(0, train, `(?s)--results does not cover volume "out".*volumes: out=far:rc-volumes/ann/.*\n2\n`)
+	u.says(0, train, `(?s)--results does not cover volume "out".*far:rc-volumes/ann/.*volumes on far: out \(outputs\).*\n2\n`)
 	u.says(0, "rc again j-1 --mirror", `(?s)current contents.*\n3\n`)
 	u.says(2, "rc run --from j-1:out true", "does not cover volume")
 	u.says(0, "rc run --each n=1 sh step", "starts with an empty out/")

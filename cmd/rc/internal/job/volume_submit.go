@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"rcd/internal/bundle"
 	"rcd/internal/textfmt"
 	"rcd/internal/version"
+	"rcd/internal/volumedir"
 	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
@@ -96,10 +96,29 @@ func (r *Tracker) inheritVolumes(a *Again, earlier *wire.Job) error {
 	if r.Volumes, err = ApplyVolumeFlags(r.Volumes, a.Volumes, root, here); err != nil {
 		return err
 	}
+	r.warnOfNewerVolumes(a)
 	if len(a.Volumes) > 0 && r.Files == "" && root != "" {
 		return CheckTracked(r.ctx, root, r.Volumes)
 	}
 	return nil
+}
+
+// warnOfNewerVolumes warns if a repeat lacks a volume that the project has added or moved since. The
+// project's next job would not see the repeat's checkpoints.
+func (r *Tracker) warnOfNewerVolumes(a *Again) {
+	if r.Files != "" || r.ProjectVolumes == nil || a.origin.Sync == "" || len(a.Volumes) > 0 {
+		return
+	}
+	flag := "--mirror"
+	if !r.Mirror {
+		flag = "--sync " + pathWord(a.origin.Sync)
+	}
+	current, _ := r.ProjectVolumes(r.Config, a.origin.Sync) // this repeat does not depend on the file
+	for _, v := range current {
+		if !slices.Contains(a.origin.Volumes, v.String()) {
+			r.emit(Warning{Text: fmt.Sprintf("volume %q was added or changed after %s was submitted, and the new job ignores that; to apply it, add %s", v.Path, a.ID, flag)})
+		}
+	}
 }
 
 // withVolumes returns o with Volumes, after checking the options that do not cover them.
@@ -114,7 +133,7 @@ func (r *Tracker) withVolumes(o client.SubmitOptions) (client.SubmitOptions, err
 		return o, err
 	}
 	if r.again == nil {
-		o.Results = r.resultsOutsideVolumes(o.Results)
+		o.Results = r.resultsOutsideVolumes(o.Results, o.Volumes)
 		return o, r.checkSourceVolumes(o.From, o)
 	}
 	changes, earlier := &r.again.Changes, r.again.job
@@ -122,7 +141,7 @@ func (r *Tracker) withVolumes(o client.SubmitOptions) (client.SubmitOptions, err
 		changes.Volumes = new(o.Volumes)
 	}
 	results := *cmp.Or(changes.Results, &earlier.Results)
-	if rest := r.resultsOutsideVolumes(results); len(rest) < len(results) {
+	if rest := r.resultsOutsideVolumes(results, o.Volumes); len(rest) < len(results) {
 		changes.Results = &rest
 	}
 	return o, r.checkSourceVolumes(r.again.sources, o)
@@ -143,8 +162,8 @@ func (r *Tracker) checkVolumes() error {
 
 // resultsOutsideVolumes omits the result paths that are in volumes. That is only a warning, so that
 // a command with --results keeps working after rc volume add.
-func (r *Tracker) resultsOutsideVolumes(results []string) []string {
-	for _, v := range r.Volumes {
+func (r *Tracker) resultsOutsideVolumes(results []string, volumes model.Volumes) []string {
+	for _, v := range volumes {
 		overlaps := func(name string) bool { return v.Contains(name) || name == "." || bundle.Within(v.Path, name) }
 		if v.InProject() && slices.ContainsFunc(results, overlaps) {
 			r.emit(Warning{Text: fmt.Sprintf("--results does not cover volume %q; its files stay in %s, and the cluster stores no copy", v.Path, v.Location())})
@@ -152,49 +171,6 @@ func (r *Tracker) resultsOutsideVolumes(results []string) []string {
 		}
 	}
 	return results
-}
-
-// checkSourceVolumes reports the files that --from and --resume cannot deliver, because they are in
-// a volume of the source job or would be hidden by one of the new job.
-func (r *Tracker) checkSourceVolumes(sources []string, o client.SubmitOptions) error {
-	for _, source := range append(slices.Clip(sources), o.Resume) {
-		id, name, _ := strings.Cut(source, ":")
-		if id == "" {
-			continue
-		}
-		name = path.Clean(name)
-		var theirs model.Volumes
-		if j := r.sourceJob(id); j != nil {
-			theirs = j.Volumes
-		}
-		all := slices.Concat(theirs, o.Volumes)
-		if v, found := all.At(name); found {
-			return &failure.Usage{Text: fmt.Sprintf("--from %s does not cover volume %q; read the files from the volume, and use --after %s to wait for them", textfmt.Line(source), v.Path, id)}
-		}
-		for _, v := range all {
-			same := func(other model.Volume) bool { return other.Path == v.Path && other.Dir == v.Dir }
-			shared := slices.ContainsFunc(theirs, same) && slices.ContainsFunc(o.Volumes, same)
-			requested := name == "." || bundle.Within(v.Path, name)
-			startsEmpty := r.Members != nil && v.Mode == model.VolumeOutputs && source != o.Resume
-			if requested && v.Mode != model.VolumeReadOnly && (!shared || startsEmpty) {
-				r.emit(Warning{Text: fmt.Sprintf("results do not cover volumes, so what %s wrote to %q is not copied into this job", id, v.Path)})
-				break
-			}
-		}
-	}
-	return nil
-}
-
-// sourceJob returns a job or a member of an array. After an error, it returns nil and leaves the
-// report to the submission.
-func (r *Tracker) sourceJob(id string) *wire.Job {
-	if r.again != nil && r.again.job.ID == id {
-		return r.again.job
-	}
-	ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
-	defer cancel()
-	j, _ := r.Track(ctx, r.Submitter).earlier(id)
-	return j
 }
 
 // checkVolumeLevel returns an error if the cluster is known not to support the job's volumes.
@@ -247,22 +223,67 @@ func (r *Tracker) findUnfinished(o client.SubmitOptions) (await func() []wire.Jo
 	return await
 }
 
+// VolumeNote names the volumes of a submitted job.
+type VolumeNote struct{ Text string }
+
+func (e VolumeNote) String() string { return e.Text }
+
+// volumeSummary lists volumes in one line. It omits the directories that rc has chosen.
+func volumeSummary(all model.Volumes) string {
+	modes := map[model.VolumeMode]string{model.VolumeReadOnly: " (read-only)", model.VolumeOutputs: " (outputs)"}
+	var entries []string
+	for _, v := range all {
+		entry := v.Path
+		if !volumedir.IsManaged(v.Dir) {
+			entry += "=" + v.Dir
+		}
+		entries = append(entries, entry+modes[v.Mode])
+	}
+	label := "volumes"
+	if hosts, restricted := all.Hosts(); restricted {
+		label += " on " + strings.Join(hosts, ",")
+	}
+	return label + ": " + strings.Join(entries, ", ")
+}
+
+// warnOfSeparateCopies warns if the ranks of a multi-node job may write to different disks. An absolute
+// directory without hosts is the notation for a shared file system.
+func (r *Tracker) warnOfSeparateCopies(all model.Volumes) {
+	for _, v := range all {
+		shared := len(v.Hosts) == 0 && strings.HasPrefix(v.Dir, "/")
+		if v.Mode != model.VolumeReadOnly && !shared {
+			r.emit(Warning{Text: fmt.Sprintf("unless volume %q is on a shared file system, each host writes to its own copy, and ranks can resume from different checkpoints", v.Path)})
+		}
+	}
+}
+
 // reportVolumes names the volumes of a submitted job, and warns if another job may write to them.
 func (r *Tracker) reportVolumes(o client.SubmitOptions, unfinished []wire.Job) {
 	if len(o.Volumes) == 0 {
 		return
 	}
-	line := "volumes: " + volumeList(o.Volumes)
+	line := volumeSummary(o.Volumes)
 	if r.again != nil {
-		line += "; the job sees their current contents"
+		line += ", with their current contents"
 	}
+	r.emit(VolumeNote{Text: textfmt.Line(line)})
 	outputs := slices.DeleteFunc(slices.Clone(o.Volumes), func(v model.Volume) bool { return v.Mode != model.VolumeOutputs })
+	dirs := textfmt.Line(strings.Join(MountPoints(outputs), "/ and ") + "/")
 	if r.Array != nil && len(outputs) > 0 && o.Resume == "" {
-		line += fmt.Sprintf("; each member starts with an empty %s/, stored in the volume's %s/JOB/", strings.Join(MountPoints(outputs), "/ and "), r.Array.ID)
+		line = fmt.Sprintf("each member starts with an empty %s, stored in the volume's %s/JOB/", dirs, r.Array.ID)
+		if r.again != nil {
+			line += "; to continue from the earlier files, add --resume"
+		}
+		r.emit(VolumeNote{Text: line})
 	}
-	r.note(textfmt.Line(line))
 	if r.Job == nil {
 		return
+	}
+	if r.again != nil && r.Job.VolumeSubdir != "" && o.Resume == "" {
+		r.emit(Warning{Text: fmt.Sprintf("%s reuses the subdirectory %s/ of %s, so it can resume from or overwrite the files of %s", r.Job.ID, r.Job.VolumeSubdir, dirs, r.again.ID)})
+	}
+	if r.Job.Hosts > 1 {
+		r.warnOfSeparateCopies(o.Volumes)
 	}
 	related := slices.Concat([]string{r.Job.ID, r.hold, o.Resume}, client.Ranks(r.Job), o.After, o.AfterAny, model.SourceIDs(o.From))
 	for _, v := range outputs {

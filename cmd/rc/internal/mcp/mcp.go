@@ -150,18 +150,20 @@ func (n *notes) record(e job.Event) {
 	n.texts = append(n.texts, e.String())
 	switch e := e.(type) {
 	case job.Warning:
-		n.warnings = append(n.warnings, e.Text)
+		n.warnings = append(n.warnings, "Warning: "+e.Text)
 	case job.NoGPU, job.SlicesLeftOut, job.CopyNote:
-		n.warnings = append(n.warnings, e.String())
+		n.warnings = append(n.warnings, "Warning: "+e.String())
+	case job.VolumeNote:
+		n.warnings = append(n.warnings, "Note: "+e.Text)
 	}
 }
 
-// warningLines returns the warnings for the end of a message, each on a new line.
+// warningLines returns the warnings and volume notes for the end of a message, each on a new line.
 func (n *notes) warningLines() (lines string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, text := range n.warnings {
-		lines += "\nWarning: " + human.Clean(text)
+		lines += "\n" + human.Clean(text)
 	}
 	return lines
 }
