@@ -57,15 +57,12 @@ func TestAnOlderClientKeepsTheLocalCopiesOfVolumes(t *testing.T) {
 		c := startPerUser(t, "true")
 		c.awaitAccounts("per-user")
 		u := c.inProject("ann")
-		u.must("rc run sh step; echo mine >out/mine; rc volume add out --outputs; rc volume add data --ro")
+		u.must("rc run sh -c 'sh step; echo $RC_JOB_ID >note'; echo mine >out/mine; rc volume add out --outputs; rc volume add data --ro")
 		id := u.must("id=$(rc again j-1 --resume --mirror --detach); rc wait $id >&2; echo $id")
-		for _, command := range []string{"fetch " + id, "again " + id + " --resume", "again " + id + " --mirror"} {
-			u.says(0, old.RC+" "+command+" || true", "") // it may reject the volume key
+		for _, command := range []string{"fetch " + id, "again " + id + " --resume --fetch", "again " + id + " --mirror --fetch"} {
+			u.says(0, old.RC+" "+command, "fetched")
 			u.wants("cat out/mine out/step data/mine.csv", "mine\n1\nmine")
 		}
-		u.must("git checkout .rc.yaml")
-		u.says(0, old.RC+" again "+id+" --mirror --fetch -- grep mine data/mine.csv", "mine")
-		u.wants("cat out/mine out/step data/mine.csv", "mine\n1\nmine")
 	}, lastOfLevel7)
 }
 
