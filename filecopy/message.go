@@ -123,6 +123,8 @@ type entry struct {
 	Top *volumeTop `cbor:"20,keyasint,omitempty"`
 	// HostPath is a file on the host from which SeedVolume copies the contents. Other receivers ignore it.
 	HostPath []byte `cbor:"12,keyasint,omitempty"`
+	// Whole, in the first entry, keeps a new directory from appearing if any file is unreadable.
+	Whole bool `cbor:"13,keyasint,omitempty"`
 
 	origin *origin // only in the sender
 }

@@ -481,6 +481,10 @@ func (r *receiver) finish(ctx context.Context) error {
 	if r.target.file != "" {
 		return r.flush(ctx)
 	}
+	if isNew := r.target.parent != nil; isNew && r.list[0].Whole && r.unread > 0 {
+		return fmt.Errorf("%q was not created, because some files could not be copied; fix or remove them, and run the command again. The rest is kept in %q",
+			r.target.path, filepath.Join(filepath.Dir(r.target.path), r.target.stage))
+	}
 	if r.volume != nil {
 		if err := r.finishVolume(ctx); err != nil {
 			return err

@@ -31,6 +31,7 @@ func pullRelayed(ctx context.Context, conn io.ReadWriteCloser, from, to string, 
 	for i, e := range offer.list {
 		m.list = append(m.list, offered{entry: e, index: i})
 	}
+	m.list[0].Whole = !m.list[0].Several // a partial copy of a volume would look complete
 	var finished done
 	var sourceErr error
 	err = o.Relay(ctx, func(destination io.ReadWriteCloser) (err error) {
