@@ -247,9 +247,10 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 }
 
 // changedOnlyLocally reports whether the volume still has the version that rc last transferred, of a
-// file that the user has since edited.
+// file that the user has since edited or deleted. Only an explicit rc fetch restores a deleted file.
 func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
-	return r.earlier != "" && t.ledger.get(t.to.absolute(r.name)).isOfVersion(r.Bytes, r.Modified)
+	edited, automatic := r.earlier != "", t.Limit > 0
+	return (edited || automatic) && t.ledger.get(t.to.absolute(r.name)).isOfVersion(r.Bytes, r.Modified)
 }
 
 func (t *volumeTransfer) pullFrom(ctx context.Context, v *files.Volume, wanted []*result) {

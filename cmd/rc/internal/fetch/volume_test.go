@@ -131,3 +131,13 @@ func TestAJobNeverDeletesTheLocalCopyOfAVolume(t *testing.T) {
 	second.fetch()
 	p.has("out/log:1")
 }
+
+func TestADeletedCopyReturnsOnlyIfItChangesOrIsRequested(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("1", "out/changed", "out/named", "out/old")
+	v.fetch()
+	must(t, os.RemoveAll(filepath.Join(v.dir, "out")))
+	v.set("2", "out/changed")
+	v.fetch("out/named")
+	v.want("out/changed=2 out/named=1")
+}
