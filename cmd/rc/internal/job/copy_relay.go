@@ -65,6 +65,8 @@ func (c Cluster) destinationInJob(ctx context.Context, id string, o client.CopyO
 		if err := c.checkVolumeExists(ctx, job, v, o.Submitter); err != nil {
 			return "", err
 		}
+	} else if err := c.checkNoLinkToVolume(ctx, job, o); err != nil {
+		return "", err
 	}
 	return redirectUpload(job, o)
 }

@@ -127,18 +127,62 @@ func redirectUpload(job *wire.Job, o client.CopyOptions) (string, error) {
 
 // checkVolumeExists keeps an upload from creating a volume, which would then count as complete.
 func (c Cluster) checkVolumeExists(ctx context.Context, job *wire.Job, v model.Volume, submitter string) error {
-	opened, err := c.Client.OpenCopy(ctx, client.CopyOptions{JobID: job.ID, Submitter: submitter})
-	if err != nil {
-		return err
-	}
-	offer, err := filecopy.RequestVolume(ctx, opened, v.Dir, filecopy.VolumeParts{}, filecopy.Options{Silence: client.DefaultCopySilence})
+	_, err := c.listOnHost(ctx, job, v.Dir, filecopy.VolumeParts{}, submitter)
 	if errors.Is(err, filecopy.ErrNotFound) {
 		return failure.NotFound(fmt.Sprintf("volume %q does not exist on %s; create it with rc volume add first", v.Path, stored.Host(job)))
 	}
+	return err
+}
+
+// listOnHost lists parts of a directory on a job's host, with their parents.
+func (c Cluster) listOnHost(ctx context.Context, job *wire.Job, dir string, parts filecopy.VolumeParts, submitter string) ([]filecopy.OfferedFile, error) {
+	opened, err := c.Client.OpenCopy(ctx, client.CopyOptions{JobID: job.ID, Submitter: submitter})
 	if err != nil {
-		return opened.Explain(ctx, err)
+		return nil, err
 	}
-	offer.Finish()
+	offer, err := filecopy.RequestVolume(ctx, opened, dir, parts, filecopy.Options{Silence: client.DefaultCopySilence})
+	if errors.Is(err, filecopy.ErrNotFound) {
+		return nil, err
+	}
+	if err != nil {
+		return nil, opened.Explain(ctx, err)
+	}
+	defer offer.Finish()
+	return slices.Collect(offer.Files()), nil
+}
+
+// checkNoLinkToVolume refuses an upload that a symbolic link would lead underneath a mount.
+func (c Cluster) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o client.CopyOptions) error {
+	if len(job.Volumes) == 0 || job.Directory == "" {
+		return nil
+	}
+	const maxLinks = 40 // as in Linux
+	name := projectPath(job, o.To)
+	for n := 0; n < maxLinks && name != "." && filepath.IsLocal(name); n++ {
+		// Naming an impossible child lists the path without its contents.
+		parents, err := c.listOnHost(ctx, job, job.Directory, filecopy.VolumeParts{Named: [][]byte{[]byte(name + "/\x00")}}, o.Submitter)
+		if errors.Is(err, filecopy.ErrNotFound) {
+			return nil // the copy explains it
+		}
+		at := slices.IndexFunc(parents, func(f filecopy.OfferedFile) bool { return f.Target != "" })
+		if at < 0 {
+			return err
+		}
+		link := parents[at]
+		target := path.Join(path.Dir(link.Path), link.Target)
+		if path.IsAbs(link.Target) {
+			target = projectPath(job, link.Target)
+		}
+		name = path.Join(target, strings.TrimPrefix(name, link.Path))
+		if v, found := job.Volumes.At(name); found {
+			destination := CopyArgument(job, name)
+			if namesContents(o.To) {
+				destination += "/"
+			}
+			return &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is a symbolic link into volume %q. Copy into the volume: rc cp %s %s",
+				link.Path, v.Path, sourceWords(o, sourcesOf(o)...), destination)}
+		}
+	}
 	return nil
 }
 
