@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/durable"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
@@ -32,6 +33,8 @@ type Place struct {
 	Tree *worktree.Tree
 
 	start, dir string // absolute, without links
+	// extends is set by Propose if its text includes everything in the existing file.
+	extends bool
 }
 
 // topFiles are the names that mark the top of a project, also inside a larger repository.
@@ -86,7 +89,8 @@ func (p *Place) shown(name string) string {
 
 // Propose returns the text of a file for the project. It considers only the files that a job would get.
 func (p *Place) Propose(ctx context.Context) (string, error) {
-	tree, err := worktree.List(ctx, p.dir)
+	volumeKey, mountPoints := p.addedVolumes()
+	tree, err := worktree.ListExcept(ctx, p.dir, nil, mountPoints)
 	if err != nil {
 		return "", err
 	}
@@ -102,6 +106,7 @@ func (p *Place) Propose(ctx context.Context) (string, error) {
 	}
 	up, why := p.wayUp(files), ""
 	if up != "." {
+		volumeKey = "" // its paths are relative to the synced directory
 		top := filepath.Join(p.dir, up)
 		if tree, err = worktree.List(ctx, top); err != nil {
 			return "", err
@@ -110,6 +115,7 @@ func (p *Place) Propose(ctx context.Context) (string, error) {
 		setup.commands = append([]string{"cd " + textfmt.ShellWord(here)}, setup.commands...)
 		why = "  # It is above the project, which installs packages from there.\n"
 	}
+	p.extends = volumeKey != ""
 	p.Tree = tree
 	p.Left = mirror.LeftBehind(tree)
 	return `# The defaults of rc run in this project. See: rc help run
@@ -123,7 +129,30 @@ defaults:
   # On a terminal, give the job one too: colours, input() and breakpoint().
   interactive: true
   # Build an environment, once on each host, and again when its files change.
-` + setup.yaml(), nil
+` + setup.yaml() + volumeKey, nil
+}
+
+// addedVolumes returns the lines and paths of the volume key, if the project's file contains nothing
+// else, as when rc volume add has created it.
+func (p *Place) addedVolumes() (lines string, mountPoints []string) {
+	if info, err := os.Lstat(filepath.Join(p.dir, FileName)); err != nil || !info.Mode().IsRegular() {
+		return "", nil
+	}
+	file, err := OpenVolumeFile(p.dir, "")
+	if err != nil {
+		return "", nil
+	}
+	data, _, err := file.load()
+	match := regexp.MustCompile(`^defaults:\n(  volume:\n(?:    - .*\n)+)$`).FindSubmatch(data)
+	if err != nil || match == nil {
+		return "", nil
+	}
+	for _, e := range file.Entries {
+		if e.InProject() {
+			mountPoints = append(mountPoints, e.Path)
+		}
+	}
+	return string(match[1]), mountPoints
 }
 
 // upwardPath matches the start of a dependency such as "-e ../lib" or path = "../lib", outside of a comment.
@@ -151,8 +180,12 @@ func (p *Place) wayUp(files sentFiles) string {
 	return up
 }
 
-// Create writes the file. The error wraps ErrExists if there is one, also under one of the misnamed names.
+// Create writes the file. The error wraps ErrExists if there is one, also under one of the misnamed names,
+// unless it only lists volumes.
 func (p *Place) Create(text string) error {
+	if p.extends {
+		return durable.WriteFile(filepath.Join(p.dir, FileName), []byte(text), 0o644)
+	}
 	if name := p.first([]string{FileName}); name != "" {
 		return fmt.Errorf("%s %w; copy what you need from the proposal of rc init, or remove the file first", p.Name(), ErrExists)
 	}
