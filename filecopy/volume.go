@@ -27,6 +27,7 @@ const (
 	volumeAdopt
 	volumeSeed
 	volumeClear
+	volumeRemove
 )
 
 type volumeRequest struct {
@@ -48,13 +49,15 @@ type VolumeStatus struct {
 	// Denied is set if the account cannot reach or list the directory.
 	Denied   bool `cbor:"6,keyasint,omitempty"`
 	Writable bool `cbor:"7,keyasint,omitempty"`
-	// Added is set if this user has seeded or adopted the directory, and Created only for the former.
+	// Added is set if this user has seeded or adopted the directory, and Created unless they chose it.
 	Added    bool  `cbor:"8,keyasint,omitempty"`
 	Created  bool  `cbor:"9,keyasint,omitempty"`
 	Modified int64 `cbor:"10,keyasint,omitempty"` // of the directory, in Unix nanoseconds
 	// Files and Bytes count the regular files, if a VolumeQuery requests that.
 	Files int   `cbor:"11,keyasint,omitempty"`
 	Bytes int64 `cbor:"12,keyasint,omitempty"`
+	// Inode is the same on all hosts that share the directory.
+	Inode uint64 `cbor:"13,keyasint,omitempty"`
 	// CannotMount is why jobs on the host cannot mount volumes, or empty if they can.
 	CannotMount string `cbor:"20,keyasint,omitempty"`
 }
@@ -125,10 +128,16 @@ func AdoptVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, chose
 	return err
 }
 
-// ClearVolume deletes a clean path below a volume that SeedVolume created for this user. For ".", it
+// ClearVolume deletes a clean path below a volume with VolumeStatus.Created. For ".", it
 // empties the volume, or discards an incomplete one. It follows no links. The error can match ErrNotFound.
 func ClearVolume(ctx context.Context, conn io.ReadWriteCloser, dir, below string, o Options) error {
 	_, err := askVolume(ctx, conn, dir, volumeRequest{Action: volumeClear, Below: []byte(below)}, nil, o)
+	return err
+}
+
+// RemoveVolume is ClearVolume for ".", but also deletes the directory itself.
+func RemoveVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, o Options) error {
+	_, err := askVolume(ctx, conn, dir, volumeRequest{Action: volumeRemove}, nil, o)
 	return err
 }
 

@@ -44,6 +44,8 @@ func serveVolume(ctx context.Context, l *link, dir string, ask volumeRequest, o 
 		err = v.adopt(ask.Chosen)
 	case ask.Action == volumeClear:
 		err = l.whileWorking(ctx, func() error { return v.clear(string(ask.Below)) })
+	case ask.Action == volumeRemove:
+		err = l.whileWorking(ctx, v.remove)
 	default:
 		err = errMessage
 	}
@@ -75,6 +77,7 @@ func (v *hostVolume) status() (VolumeStatus, error) {
 	readable, writable := directoryAccess(v.path)
 	status.Exists, status.Modified = true, info.ModTime().UnixNano()
 	status.Denied, status.Writable = !readable, writable
+	status.Inode, _ = inodeOf(info)
 	record, err := v.owner.Lookup(v.dir)
 	if record != nil {
 		status.Added, status.Created = true, record.Created
@@ -125,7 +128,7 @@ func (v *hostVolume) adopt(chosen bool) error {
 	if !status.Exists {
 		return &userError{"no such directory: " + v.path, ErrNotFound}
 	}
-	return v.owner.Save(v.dir, volumedir.Record{})
+	return v.owner.Save(v.dir, volumedir.Record{Created: !chosen})
 }
 
 // clear only deletes, so that it works on a full disk.
@@ -166,6 +169,16 @@ func (v *hostVolume) clear(below string) error {
 		}
 	}
 	return removeTree(root, below)
+}
+
+func (v *hostVolume) remove() error {
+	if err := v.clear("."); err != nil {
+		return err
+	}
+	if err := os.Remove(v.path); !errors.Is(err, fs.ErrNotExist) { // an incomplete volume has no directory
+		return err
+	}
+	return nil
 }
 
 func (v *hostVolume) discardStage() error {

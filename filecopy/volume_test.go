@@ -144,7 +144,7 @@ func TestVolumesAreCreatedAndAdoptedOnlyInTheirOwnDirectory(t *testing.T) {
 		}
 	}
 	must(t, AdoptVolume(t.Context(), volumeHost(t), testVolume, false, Options{}))
-	if s := statusOf(t); !s.Added || s.Created {
+	if s := statusOf(t); !s.Added || !s.Created {
 		t.Errorf("an adopted volume has the status %+v", s)
 	}
 }

@@ -154,16 +154,20 @@ func (v *volumeListCmd) Run(a *app) error {
 
 type volumeClearCmd struct {
 	Path string `arg:"" help:"A volume, or a file or directory in one, such as out/run7."`
+	On   string `placeholder:"HOST" help:"Delete the old copy on a host that the volume no longer uses."`
 	volumeFlags
 }
 
 func (v *volumeClearCmd) Run(a *app) error {
+	if a.given("on") && v.On == "" {
+		return &failure.Usage{Text: "the host is empty"}
+	}
 	s, err := a.volumeSession(v.volumeFlags)
 	if err != nil {
 		return err
 	}
 	defer s.Cluster.Client.Close()
-	summary, err := s.Clear(a.ctx, v.Path)
+	summary, err := s.Clear(a.ctx, v.Path, v.On)
 	if err != nil {
 		return err
 	}

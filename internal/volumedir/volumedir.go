@@ -48,7 +48,7 @@ func Current() (Owner, error) {
 
 // Record states that a user has run rc volume add for a directory.
 type Record struct {
-	// Created is false if the directory already existed.
+	// Created is set for rc's own directories, including copies from another host, but not for --dir.
 	Created bool `json:"created,omitempty"`
 }
 

@@ -154,3 +154,30 @@ func TestVolumeAddSurvivesFaultsAndAFullDisk(t *testing.T) {
 	c.Agent.FillDisk(t)
 	u.says(0, "rc volume list && rc volume clear data --yes && rc volume list", `data +rw +box +ready +0 `)
 }
+
+func TestVolumeMovesKeepTheNewestCopy(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "true", "far")
+	c.awaitAccounts("per-user")
+	u := c.inProject("ann")
+	u.says(125, "rc volume add dta --on box --ro", "does not exist")
+	u.says(0, "rc volume add out --on box --outputs", "no files yet")
+	u.must("rc run sh step; rc run chmod 0 out/step")
+	move := u.says(125, "rc volume add out --on far", "Copy it"+addStep)
+	u.says(125, move, "was not created")
+	u.says(125, "rc volume add out --on far", "already exists on box")
+	deleteOld := u.says(0, "rc run chmod 644 out/step; "+move, `nothing was copied\nrc: recorded(?s:.*)old copy`+addStep) + " --yes"
+	u.wants("rc run sh step", "2")
+	u.says(125, "rc volume add out --on box", "previous copy has newer")
+
+	// Another checkout still lists the old host.
+	u.says(125, "sed -i s/=far:/=box:/ .rc.yaml; rc volume clear out --on far --yes", "has newer")
+	u.says(0, "rc volume add out --on far", "differs from the previous one")
+	u.must(deleteOld)
+	u.says(3, deleteOld, "has no copy")
+	u.wants("rc run sh step; rc volume clear out --yes >&2; rc run sh step", "3\n1")
+	u.wants("rm -r out; rc run true; test ! -e out/step && rc fetch && cat out/step", "1")
+
+	u.must(u.says(2, "ln -s out link; rc run true; rc cp data/mine.csv last:link/new/", "Copy into the volume"+addStep))
+	u.wants("rc cp step last:data/ >&2; rc run cat link/new/mine.csv", "mine")
+}

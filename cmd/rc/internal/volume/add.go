@@ -148,6 +148,9 @@ func (a *adder) adopt(ctx context.Context, host string, status filecopy.VolumeSt
 	if !status.Writable && a.entry.Mode == model.VolumeReadWrite {
 		return refuse("%v. To only read it: %s", accessError(host, status, "write to"), a.commandWith(func(o *AddOptions) { o.Mode = model.VolumeReadOnly }))
 	}
+	if err := a.checkMove(ctx, host); err != nil {
+		return err
+	}
 	switch {
 	case status.Added:
 	case a.isManaged() || a.Dir != "":
@@ -179,6 +182,9 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	if err := a.checkResults(seed, host); err != nil {
 		return err
 	}
+	if hasSource := seed.localDir != "" || len(seed.tree) > 0; !hasSource && a.entry.Mode == model.VolumeReadOnly {
+		return refuse("%q does not exist, so the read-only volume would be empty; check the path, put the data there, or name a directory on the host with --dir", a.shown(a.entry.Path))
+	}
 	if err := a.confirmOutsideSource(host); err != nil {
 		return err
 	}
@@ -199,7 +205,11 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 		return err
 	}
 	recordUpload()
-	a.Note(fmt.Sprintf("created the volume on %s with %s (%s; uploaded %s)", host, textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
+	if result.Files == 0 {
+		a.Note(fmt.Sprintf("created the volume on %s; it has no files yet", host))
+	} else {
+		a.Note(fmt.Sprintf("created the volume on %s with %s (%s; uploaded %s)", host, textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
+	}
 	if result.OutsideLinks > 0 {
 		link := path.Join(a.entry.Path, result.Link)
 		a.Warn(fmt.Sprintf("the volume has %s to outside paths, which jobs may not find, such as %q. Copy its target instead: %s && %s", textfmt.Count(result.OutsideLinks, "symbolic link"),
@@ -319,6 +329,11 @@ func (a *adder) explainEntry(ctx context.Context, changed bool) {
 		leftHost := slices.ContainsFunc(old.Hosts, func(host string) bool { return !a.entry.IsOn(host) })
 		if dir, err := a.dirOf(ctx, *old); err == nil && (leftHost || dir != a.dir) {
 			a.Note("any files at the previous location were kept: " + model.Volume{Hosts: old.Hosts, Dir: dir}.Location())
+		}
+		for _, host := range old.Hosts {
+			if a.isManaged() && !a.entry.IsOn(host) {
+				a.Note("to delete the old copy: " + a.volumeCommand("clear", a.entry.Path, "--on", host))
+			}
 		}
 	}
 	switch {

@@ -16,8 +16,9 @@ import (
 	"rcd/model"
 )
 
-// Clear deletes a path in a volume on all its hosts, or empties the volume. It returns a summary.
-func (s *Session) Clear(ctx context.Context, typed string) (string, error) {
+// Clear deletes a path in a volume on all its hosts, or empties the volume. With oldHost, it
+// deletes the copy that a move has left there instead. It returns a summary.
+func (s *Session) Clear(ctx context.Context, typed, oldHost string) (string, error) {
 	if typed == "" { // probably an unset shell variable
 		return "", &failure.Usage{Text: "the path is empty"}
 	}
@@ -32,8 +33,21 @@ func (s *Session) Clear(ctx context.Context, typed string) (string, error) {
 		return "", err
 	}
 	below = filepath.ToSlash(below)
+	usesOldHost := func(e project.VolumeEntry) bool { return e.Dir == v.Dir && e.IsOn(oldHost) }
+	if oldHost != "" && (below != "." || slices.ContainsFunc(s.File.Entries, usesOldHost)) {
+		return "", &failure.Usage{Text: fmt.Sprintf("--on deletes a whole volume from a host that %s no longer lists for it; omit --on to delete current files", s.File.Name)}
+	}
+	if err := s.loadHosts(ctx); err != nil {
+		return "", err
+	}
 	if v.Dir, err = s.dirOf(ctx, v); err != nil {
 		return "", err
+	}
+	if oldHost != "" {
+		if err := s.checkOldCopy(ctx, v, oldHost); err != nil {
+			return "", err
+		}
+		v.Hosts = []string{oldHost}
 	}
 	if v.Hosts, err = s.clearableHosts(ctx, v); err != nil {
 		return "", err
@@ -57,6 +71,9 @@ func (s *Session) Clear(ctx context.Context, typed string) (string, error) {
 	found := false
 	for _, host := range v.Hosts {
 		err := s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+			if oldHost != "" {
+				return filecopy.RemoveVolume(ctx, conn, v.Dir, o)
+			}
 			return filecopy.ClearVolume(ctx, conn, v.Dir, below, o)
 		})
 		if err != nil && !errors.Is(err, filecopy.ErrNotFound) {
@@ -70,12 +87,33 @@ func (s *Session) Clear(ctx context.Context, typed string) (string, error) {
 	return "deleted " + what + "; local files were kept", nil
 }
 
+// checkOldCopy refuses to delete a copy unless the volume's hosts have a separate, current one.
+func (s *Session) checkOldCopy(ctx context.Context, v model.Volume, oldHost string) error {
+	old, err := s.readCopy(ctx, oldHost, v.Dir)
+	if err != nil {
+		return err
+	}
+	if !old.Exists && !old.Incomplete {
+		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume. See: rc volume list", oldHost))
+	}
+	for _, host := range v.Hosts {
+		current, err := s.readCopy(ctx, host, v.Dir)
+		if err != nil {
+			return err
+		}
+		if err := old.checkReplacedBy(current, v.Dir); err != nil {
+			return err
+		}
+		if names := notIn(current.tree, old.tree); len(names) > 0 {
+			s.Warn(fmt.Sprintf("%s lacks some files of the old copy, such as %q", host, names[0]))
+		}
+	}
+	return nil
+}
+
 // clearableHosts returns the hosts that have the volume. It fails unless all of them would accept
 // the deletion, so that their copies stay identical.
 func (s *Session) clearableHosts(ctx context.Context, v model.Volume) (hosts []string, _ error) {
-	if err := s.loadHosts(ctx); err != nil {
-		return nil, err
-	}
 	for _, host := range s.hostsOf(v) {
 		status, err := s.inspect(ctx, host, v.Dir, filecopy.VolumeQuery{})
 		switch {

@@ -2,9 +2,7 @@ package volume
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path"
 	"slices"
@@ -17,16 +15,12 @@ import (
 // rc volume add never writes to an existing volume. This file tells the user what that leaves out.
 
 func (a *adder) explainExisting(ctx context.Context, host string, status filecopy.VolumeStatus) {
-	isLocal := a.isLocalDirectory(status)
-	note := fmt.Sprintf("the directory already exists on %s, so nothing was copied", host)
-	if isLocal {
+	if a.isLocalDirectory(status) {
 		a.Warn(fmt.Sprintf("the volume is %q itself, not a copy: deleting files there, including with git clean, deletes them for good", a.shown(a.entry.Path)))
-	} else if _, err := os.Stat(a.local); errors.Is(err, fs.ErrNotExist) {
-		a.Note(note)
 	} else {
-		a.Note(note + ". To overwrite its files with yours: " + a.copyCommand(a.shown(a.entry.Path), host))
+		a.Note(fmt.Sprintf("the directory already exists on %s, so nothing was copied", host))
 	}
-	if err := errors.Join(a.warnOfPreviousCopy(ctx, host), a.warnOfOmissions(ctx, host)); err != nil && ctx.Err() == nil {
+	if err := a.warnOfOmissions(ctx, host); err != nil && ctx.Err() == nil {
 		a.Warn("cannot check whether the volume lacks any files: " + err.Error())
 	}
 }
@@ -39,24 +33,6 @@ func (a *adder) isLocalDirectory(status filecopy.VolumeStatus) bool {
 	}
 	atHostPath, err := os.Stat(status.Path)
 	return err == nil && os.SameFile(local, atHostPath) && local.ModTime().UnixNano() == status.Modified
-}
-
-// lacking returns the files of wanted that are missing or older in the volume on a host, and the
-// modification time of the volume's newest file.
-func (a *adder) lacking(ctx context.Context, host string, wanted filecopy.VolumeTree) (names []string, newest int64, _ error) {
-	if len(wanted) == 0 {
-		return nil, 0, nil
-	}
-	there := filecopy.VolumeTree{}
-	if _, err := a.inspect(ctx, host, a.dir, filecopy.VolumeQuery{Tree: there}); err != nil {
-		return nil, 0, err
-	}
-	for _, e := range there {
-		if e.IsFile() {
-			newest = max(newest, e.Modified)
-		}
-	}
-	return notIn(there, wanted), newest, nil
 }
 
 // notIn returns the sorted files and links of wanted for which have lacks the same or a newer version.
@@ -81,10 +57,15 @@ func sameVersion(a, b filecopy.VolumeEntry) bool {
 
 func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 	seed, err := a.contents()
+	if err != nil || len(seed.tree) == 0 {
+		return err
+	}
+	there, err := a.readCopy(ctx, host, a.dir)
 	if err != nil {
 		return err
 	}
-	names, newest, err := a.lacking(ctx, host, seed.tree)
+	a.offerOverwrite(seed, there.tree, host)
+	names, newest := notIn(there.tree, seed.tree), there.newest()
 	byJob := map[*jobResults][]string{}
 	for _, name := range names {
 		j := seed.results[name].job
@@ -103,26 +84,26 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 			a.Warn(fmt.Sprintf("the volume lacks results of %s, such as %q. To overwrite its files with them: %s", s.job.id, names[0], a.copyCommand(s.job.copySource, host)))
 		}
 	}
-	return err
+	return nil
 }
 
-// warnOfPreviousCopy compares a newly registered location with the one that jobs have used so far.
-func (a *adder) warnOfPreviousCopy(ctx context.Context, host string) error {
-	if a.listed == nil {
-		return nil
+// offerOverwrite prints the command that uploads the local directory, if that would change anything.
+func (a *adder) offerOverwrite(seed *seed, there filecopy.VolumeTree, host string) {
+	differs, newer := false, 0
+	for name, local := range seed.tree {
+		remote, found := there[name]
+		if local.Mode.IsDir() || seed.results[name].job != nil || found && sameVersion(local, remote) {
+			continue
+		}
+		differs = true
+		if remote.Modified > local.Modified {
+			newer++
+		}
 	}
-	dir, err := a.dirOf(ctx, *a.listed)
-	if err != nil || dir == a.dir && a.listed.IsOn(host) {
-		return err
+	upload := a.copyCommand(a.shown(a.entry.Path), host)
+	if newer > 0 {
+		a.Note(fmt.Sprintf("the volume has %s. To discard that work and use your older files: %s", textfmt.Count(newer, "newer file"), upload))
+	} else if differs {
+		a.Note("your local files differ. To overwrite the volume's files with them: " + upload)
 	}
-	previous, tree := a.hostsOf(*a.listed)[0], filecopy.VolumeTree{}
-	status, err := a.inspect(ctx, previous, dir, filecopy.VolumeQuery{Tree: tree})
-	if err != nil || !status.Added {
-		return err
-	}
-	names, _, err := a.lacking(ctx, host, tree)
-	if len(names) > 0 {
-		a.Warn(fmt.Sprintf("the previous copy has newer or additional files, such as %q. Copy them: %s", names[0], a.copyCommand(previous+":"+dir, host)))
-	}
-	return err
 }
