@@ -9,6 +9,9 @@ import (
 // ProtocolMirror is the agent protocol from which on hosts apply JobSpec.Mirror. Older ones ignore it.
 const ProtocolMirror = 9
 
+// ProtocolMirrorHome is the first agent protocol whose hosts apply Mirror.Home. Older ones ignore it.
+const ProtocolMirrorHome = 10
+
 // Mirror describes the project from which the bundle of a job was made, so that the job sees it as its
 // submitter does. It is never modified.
 type Mirror struct {
@@ -24,6 +27,19 @@ type Mirror struct {
 	Outputs bool `json:"outputs,omitempty" cbor:"5,keyasint,omitempty"`
 	// Project is the same for all work trees of one directory of a repository; "": Path identifies the project.
 	Project string `json:"project,omitempty" cbor:"6,keyasint,omitempty"`
+	// Home is the submitter's home directory, in the same notation as Path. If the job's account cannot
+	// enter it, the host mounts the account's home there and sets HOME to match.
+	Home string `json:"home,omitempty" cbor:"7,keyasint,omitempty"`
+}
+
+// HostPath returns where a job sees one of the submitter's paths. A Windows path loses its drive:
+// C:\Users\ann becomes /Users/ann. Other paths are unchanged.
+func HostPath(path string) string {
+	hasDrive := len(path) > 2 && unicode.IsLetter(rune(path[0])) && path[1] == ':' && (path[2] == '\\' || path[2] == '/')
+	if !hasDrive {
+		return path
+	}
+	return strings.ReplaceAll(path[2:], `\`, "/")
 }
 
 const (
@@ -37,7 +53,7 @@ func (m *Mirror) Bytes() int {
 	if m == nil {
 		return 0
 	}
-	return len(m.Path) + len(m.Zone) + len(m.Sources) + len(m.Project)
+	return len(m.Path) + len(m.Zone) + len(m.Sources) + len(m.Project) + len(m.Home)
 }
 
 func (s *JobSpec) checkMirror() error {
@@ -47,6 +63,8 @@ func (s *JobSpec) checkMirror() error {
 		return errors.New("a mirror needs files that are stored in the cluster; add a bundle")
 	case m.Path == "", len(m.Path) > maxMirrorPath, strings.ContainsFunc(m.Path, unicode.IsControl):
 		return errors.New("the path of a mirror needs 1 to 4096 bytes without control characters; rename the directory")
+	case len(m.Home) > maxMirrorPath, strings.ContainsFunc(m.Home, unicode.IsControl):
+		return errors.New("the home of a mirror must be at most 4096 bytes, without control characters; use --no-mirror-home")
 	case max(len(m.Zone), len(m.Sources), len(m.Project)) > maxMirrorName:
 		return errors.New("the zone, sources and project of a mirror have at most 64 bytes; shorten them")
 	case m.OffsetS < -maxOffsetS, m.OffsetS > maxOffsetS:

@@ -83,6 +83,11 @@ const LevelVolumes = 8
 
 func usesVolumes(s *model.JobSpec) bool { return len(s.Volumes) > 0 || s.VolumeSubdir != "" }
 
+// LevelMirrorHome is the first feature level at which a model.Mirror can have a Home.
+const LevelMirrorHome = 8
+
+func usesMirrorHome(s *model.JobSpec) bool { return s.Mirror != nil && s.Mirror.Home != "" }
+
 // additions has a row for each kind and each field that the build in scripts/compat-base does not have, in any
 // order. A new row gets a level above that of every released commit.
 var additions = levelTable{
@@ -109,6 +114,7 @@ var additions = levelTable{
 	kindAt[PersonSet](LevelSignIn),
 	kindAt[TokenUse](LevelSignIn),
 
+	fieldAt(LevelMirrorHome, func(b *ServiceSet) bool { return usesMirrorHome(&b.Spec) }),
 	fieldAt(LevelVolumes, func(b *ServiceSet) bool { return usesVolumes(&b.Spec) }),
 	fieldAt(LevelFinalRevocation, func(b *SignIn) bool { return b.Refresh }),
 	fieldAt(LevelSignIn, func(b *TokenCreate) bool { return b.ValidMS != 0 }),
@@ -143,6 +149,7 @@ var additions = levelTable{
 	fieldAt(levelRacks, func(b *HostDrain) bool { return b.Rack != "" }),
 	fieldAt(levelHardware, func(b *HostDrain) bool { return b.Shutdown }),
 
+	optionAt(LevelMirrorHome, usesMirrorHome),
 	optionAt(LevelVolumes, usesVolumes),
 	optionAt(LevelScreen, func(s *model.JobSpec) bool { return s.Screen != "" }),
 	optionAt(LevelMirror, func(s *model.JobSpec) bool { return s.Mirror != nil }),
