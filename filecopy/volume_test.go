@@ -26,8 +26,11 @@ func volumeHome(t *testing.T) string {
 // volumeHost returns a connection to Serve, which may refuse the request.
 func volumeHost(t *testing.T) net.Conn {
 	here, there := net.Pipe()
-	ended := make(chan error, 1)
-	go func() { ended <- Serve(t.Context(), there) }()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = Serve(t.Context(), there) // the client receives the same error
+	}()
 	t.Cleanup(func() { <-ended })
 	return here
 }
@@ -45,8 +48,11 @@ func seedUntil(t *testing.T, cut bool, local string, tree VolumeTree, o Options)
 	if cut {
 		here = &cutting{here, 2e6}
 	}
-	ended := make(chan error)
-	go func() { ended <- Serve(t.Context(), there) }()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = Serve(t.Context(), there) // the client receives the same error
+	}()
 	defer func() { <-ended }()
 	return SeedVolume(t.Context(), here, testVolume, local, tree, o)
 }

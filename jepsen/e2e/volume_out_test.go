@@ -67,7 +67,9 @@ func TestACopyBetweenHostsSurvivesItsClientAndTheLeader(t *testing.T) {
 	p := start()
 	p.stopAt(size / 5)
 	signal(p, syscall.SIGKILL)
-	<-p.done
+	if err := <-p.done; err == nil {
+		t.Fatal("the copy finished before it was killed")
+	}
 	if _, err := os.Lstat(far.Path(parent + "/data")); err == nil {
 		t.Fatal("an interrupted copy created the directory")
 	}
