@@ -128,6 +128,7 @@ func (w *builder) begin(env, project string) error {
 	if w.base == nil {
 		return w.beginEmpty(env, project)
 	}
+	w.record.Fallback = w.base.Fallback
 	w.say("starting from a clone of the last environment; a removed requirement stays until --rebuild, unless your tool follows a lock exactly")
 	if err := w.base.clone(w.Store, env, env, project); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -255,6 +256,9 @@ func (j *job) base() *built {
 		return nil
 	}
 	for _, b := range j.store.builds("") {
+		if b.Fallback && !maps.Equal(b.Variables, j.want.Variables) {
+			continue // a new setting, such as a mirror, may provide the preferred Python
+		}
 		sameKind := b.Project == j.Project && b.variant() == j.want.variant() && b.Python == j.want.Python && HasCommands(b.Text)
 		samePython := b.Version == wantedVersion(filepath.Join(j.Files, j.startDir())) && b.hasPython(j.Store)
 		if sameKind && samePython && b.canClone(j.Store) && b.Indexes == j.indexesIn(b.Inputs) {

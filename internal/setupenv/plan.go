@@ -47,6 +47,10 @@ func HasCommands(text string) bool {
 
 // startDir returns the directory of the Python project, in which the text begins with cd, or "".
 func (p Plan) startDir() string {
+	if quoted, ok := strings.CutPrefix(p.Text, "cd '"); ok {
+		dir, _, _ := strings.Cut(quoted, "'")
+		return dir
+	}
 	if words := strings.Fields(p.Text); len(words) > 1 && words[0] == "cd" {
 		return strings.TrimSuffix(words[1], ";")
 	}

@@ -26,10 +26,10 @@ func FindPython(path string) string {
 	return ""
 }
 
-// identifyPython returns a text that changes with the Python of the job. Running it would add 20 ms to
+// identifyPython returns a text that changes with an interpreter. Running it would add 20 ms to
 // each start.
-func identifyPython() string {
-	program, _ := filepath.EvalSymlinks(FindPython(os.Getenv("PATH")))
+func identifyPython(path string) string {
+	program, _ := filepath.EvalSymlinks(path)
 	info, err := os.Stat(program)
 	if err != nil || info.IsDir() {
 		return ""

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -33,7 +34,11 @@ const nameCharacters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123
 func (j *job) recipe() recipe {
 	r := recipe{Text: j.Text, Image: j.Image, GPU: j.GPU, Project: j.Project, Variables: map[string]string{}}
 	if j.Image == "" {
-		r.Python = identifyPython()
+		r.Python = identifyPython(FindPython(os.Getenv("PATH")))
+	}
+	if version := j.preferredVersion(); version != "" {
+		installed, _ := exec.LookPath("python" + version) // installing it ends a fallback
+		r.Python += " " + version + " " + identifyPython(installed)
 	}
 	named := map[string]bool{}
 	for _, after := range strings.Split(j.Text, "$")[1:] {
@@ -93,10 +98,11 @@ type built struct {
 	recipe
 	Submit   string    `json:"submit"` // see submitID
 	At       time.Time `json:"at"`
-	Virtual  bool      `json:"virtual,omitempty"` // it has a Python
-	Version  string    `json:"version,omitempty"` // see wantedVersion
-	Indexes  string    `json:"indexes,omitempty"` // see indexesIn
-	UV       bool      `json:"uv,omitempty"`      // the host provides uv
+	Virtual  bool      `json:"virtual,omitempty"`  // it has a Python
+	Version  string    `json:"version,omitempty"`  // see wantedVersion
+	Indexes  string    `json:"indexes,omitempty"`  // see indexesIn
+	UV       bool      `json:"uv,omitempty"`       // the host provides uv
+	Fallback bool      `json:"fallback,omitempty"` // it lacks the preferredVersion
 	Inputs   []input   `json:"inputs,omitempty"`
 	Products []product `json:"products,omitempty"`
 

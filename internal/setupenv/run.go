@@ -82,6 +82,8 @@ type job struct {
 	want    recipe
 	command []string
 	damage  error // why the last environment was discarded; nil: it was not
+
+	warnedOfFallback bool
 }
 
 func (j *job) say(format string, args ...any) {
@@ -145,6 +147,9 @@ func (j *job) prepare() (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if b.Fallback {
+		j.warnOfFallback()
 	}
 	j.omitVolumeProducts(b)
 	if err := j.removeOutdated(b); err != nil {

@@ -22,7 +22,7 @@ func (j *job) needsUV() bool {
 		return callsUV(j.Text) || callsUV(strings.Join(j.command, " "))
 	}
 	_, missing := exec.LookPath("uv")
-	return missing != nil && regexp.MustCompile(`^((cd|echo) [^;&\n]*\n)*uvx? `).MatchString(j.Text)
+	return missing != nil && regexp.MustCompile(`^((cd|echo) [^;&\n]*\n|(#|export UV_DYNAMIC_).*\n)*((echo|sed) .* \| )?uvx? `).MatchString(j.Text)
 }
 
 // provideUV puts uv beside the environment, where uv sync cannot remove it, unless the host has one.
@@ -125,7 +125,7 @@ func (p Plan) indexVariables(forBuild bool) (env []string) {
 	if slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(pip["no-index"])) {
 		pip["index-url"], pip["extra-index-url"] = "file:///no-index", "" // uv has no variable for that
 	}
-	if !hasOwnIndex(filepath.Join(p.Files, p.startDir())) {
+	if !hasOwnIndex(filepath.Join(p.Files, p.startDir())) && !hasOwnIndex(p.Files) { // a workspace has its settings at the top
 		add("UV_INDEX_URL", pip["index-url"]) // UV_DEFAULT_INDEX would win over --index-url
 		add("UV_EXTRA_INDEX_URL", pip["extra-index-url"])
 	}

@@ -32,6 +32,9 @@ func (w *builder) dependOnVersion(p *project) {
 
 // beginEmpty makes an environment with the Python that the project asks for, or else with that of the host.
 func (w *builder) beginEmpty(env, project string) error {
+	if version := w.preferredVersion(); version != "" {
+		return w.beginPreferred(env, project, version)
+	}
 	shares := w.Image != "" || w.Project != "" && !HasCommands(w.Text)
 	wanted, differs := w.record.Version, false
 	if wanted != "" {
@@ -39,7 +42,7 @@ func (w *builder) beginEmpty(env, project string) error {
 		differs = err != nil || !strings.HasPrefix(wanted+".", p.Version+".")
 	}
 	switch {
-	case shares, strings.Contains(w.Text, `rm -r "$RC_ENV"`):
+	case shares, w.replacesEnvironment():
 		differs = differs && shares
 	case w.record.UV && callsUV(w.Text), differs && w.Project != "":
 		return w.beginWithUV(env)
@@ -51,14 +54,30 @@ func (w *builder) beginEmpty(env, project string) error {
 	return err
 }
 
-// beginWithUV lets uv find or download the Python. It adds pip without an index, if that Python can.
+// createWithUV runs uv venv with shell variable assignments and flags. It adds pip without an index if
+// that Python can, and otherwise only for commands that do not use uv.
+func (w *builder) createWithUV(env, assignments string, flags ...string) error {
+	otherwise := ":"
+	if !callsUV(w.Text) {
+		otherwise = `uv pip install --quiet --python "$0" pip || :`
+	}
+	script := `cd "./$1" 2>&- || :; shift; ` + assignments + ` uv venv --quiet "$@" "$0"
+		"$0/bin/python" -I -m ensurepip --default-pip >/dev/null 2>&1 && echo "seed = true" >>"$0/pyvenv.cfg" || ` + otherwise
+	return w.run("/bin/sh", append([]string{"-ec", script, env, w.startDir()}, flags...)...)
+}
+
+// beginWithUV lets uv find or download the Python.
 func (w *builder) beginWithUV(env string) error {
 	if err := w.provideUV(); err != nil {
 		return err
 	}
-	const script = `cd "./$1" 2>&- || :; uv venv --quiet "$0"
-		"$0/bin/python" -I -m ensurepip --default-pip >/dev/null 2>&1 && echo "seed = true" >>"$0/pyvenv.cfg" || :`
-	err := w.run("/bin/sh", "-ec", script, env, w.startDir())
+	err := w.createWithUV(env, "")
+	// pyenv writes a patch release, which few hosts have, or 3.12.1/envs/NAME, which uv rejects.
+	minor := regexp.MustCompile(`^(3\.\d+)\.\d+`).ReplaceAllString(w.record.Version, "$1")
+	if err != nil && !isSignal(err) && minor != w.record.Version {
+		w.say("warning: the exact Python in %s is not available; trying any Python %s", versionFile, minor)
+		err = w.createWithUV(env, failFast, "--python", minor)
+	}
 	if err == nil || isSignal(err) {
 		return err
 	}
