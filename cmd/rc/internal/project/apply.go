@@ -175,6 +175,7 @@ func (m *merger) merge() error {
 		m.sections = []*section{profile, m.file.defaults}
 	}
 	m.mergeOptions()
+	m.followVersionFile()
 	if err := m.placeSync(); err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/durable"
@@ -104,7 +103,7 @@ func (p *Place) Propose(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	up, why := p.wayUp(files), ""
+	up, why := setup.wayUp(p.dir), ""
 	if up != "." {
 		volumeKey = "" // its paths are relative to the synced directory
 		top := filepath.Join(p.dir, up)
@@ -115,6 +114,7 @@ func (p *Place) Propose(ctx context.Context) (string, error) {
 		setup.commands = append([]string{"cd " + textfmt.ShellWord(here)}, setup.commands...)
 		why = "  # It is above the project, which installs packages from there.\n"
 	}
+	setup.recordPython(p.dir)
 	p.extends = volumeKey != ""
 	p.Tree = tree
 	p.Left = mirror.LeftBehind(tree)
@@ -153,31 +153,6 @@ func (p *Place) addedVolumes() (lines string, mountPoints []string) {
 		}
 	}
 	return string(match[1]), mountPoints
-}
-
-// upwardPath matches the start of a dependency such as "-e ../lib" or path = "../lib", outside of a comment.
-var upwardPath = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(?m)^(?:[ \t-]*(?:(?:-[erc]|--editable)[ =]*)?|[^#\n]*(?:\bpath *= *["']|file:))((?:\.\./)*\.\.)(?:[/"'\s\[]|$)`)
-})
-
-// wayUp returns the path to the directory of the repository that has the project and its local dependencies.
-func (p *Place) wayUp(files sentFiles) string {
-	names, up := append([]string{pyprojectFile}, condaFiles...), "."
-	for _, l := range files.requirementLists() {
-		if !slices.Contains(developerParts, l.part) && !strings.Contains(l.file, "/") {
-			names = append(names, l.file)
-		}
-	}
-	for _, name := range names {
-		text, _ := files.read(name) // the build reports it
-		for _, m := range upwardPath().FindAllStringSubmatch(text, -1) {
-			top := filepath.Join(p.dir, m[1])
-			if _, inside := below(repositoryOf(p.dir), top); inside && !isHome(top) && len(m[1]) > len(up) {
-				up = m[1]
-			}
-		}
-	}
-	return up
 }
 
 // Create writes the file. The error wraps ErrExists if there is one, also under one of the misnamed names,

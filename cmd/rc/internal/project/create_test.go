@@ -21,6 +21,7 @@ func findPlace(t *testing.T, dir string) *Place {
 }
 
 func TestTheProposedSetupFitsTheFiles(t *testing.T) {
+	deactivate(t)
 	const (
 		project = "[project]\nname = 'a'\ndependencies = ['torch']\n"
 		extras  = "[project.optional-dependencies]\ndev = []\ntrain = []\n\"a\\nsetup: b\" = []\n"

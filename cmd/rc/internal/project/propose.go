@@ -53,7 +53,8 @@ var (
 // proposal is a set-up with the remarks for its reader.
 type proposal struct {
 	commands, notes []string
-	install         string // the command that installs packages
+	install         string   // the command that installs packages
+	needs           []string // the absolute paths that the commands use
 }
 
 // maxNamed limits the names in a note, to keep the file short.
@@ -115,6 +116,8 @@ type pyproject struct {
 		Requires []string `toml:"requires"`
 	} `toml:"build-system"`
 	Project *struct {
+		Name         string              `toml:"name"`
+		Python       string              `toml:"requires-python"`
 		Dependencies []string            `toml:"dependencies"`
 		Extras       map[string][]string `toml:"optional-dependencies"`
 	} `toml:"project"`
@@ -123,8 +126,8 @@ type pyproject struct {
 		Flit       *struct{} `toml:"flit"`
 		Pixi       *struct{} `toml:"pixi"`
 		UV         struct {
-			Package   *bool     `toml:"package"`
-			Workspace *struct{} `toml:"workspace"`
+			Package   *bool      `toml:"package"`
+			Workspace *workspace `toml:"workspace"`
 		} `toml:"uv"`
 		Poetry *struct {
 			Package *bool               `toml:"package-mode"`
@@ -142,7 +145,7 @@ type pythonProject struct {
 
 // proposeSetup returns the set-up for the files. A lock file comes first, because it has the exact versions.
 func (f sentFiles) proposeSetup() (*proposal, error) {
-	py, p := &pythonProject{sentFiles: f}, &proposal{install: "uv pip install"}
+	py, p := &pythonProject{sentFiles: f}, &proposal{install: "uv pip install", needs: f.declaredPaths()}
 	text, err := f.read(pyprojectFile)
 	if err != nil {
 		return nil, err
@@ -160,9 +163,9 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 	case f.has(pixiFile) || py.Tool.Pixi != nil:
 		p.notes = append(p.notes, "The hosts, or the image, must have pixi in their PATH. Jobs need no pixi run.")
 		p.commands = pixiCommands
-	case py.Tool.UV.Workspace != nil, py.Project != nil && exists(filepath.Join(f.dir, uvLock)):
+	case py.Tool.UV.Workspace != nil, workspaceOf(f.dir) != "", py.Project != nil && exists(filepath.Join(f.dir, uvLock)):
 		py.sync(p)
-		py.pretendVersion(p, text)
+		py.pretendVersion(p, text, ".")
 	case py.needsPoetry():
 		p.commands = []string{"uvx poetry install" + eachAfter(" --extras ", py.chooseExtras(p))}
 	case conda >= 0 && len(lists) == 0 && !declares:
@@ -171,6 +174,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 	default:
 		py.installWithoutLock(p, lists, text)
 	}
+	py.installLibrary(p)
 	py.addAdvice(p, text)
 	return p, nil
 }
@@ -200,7 +204,7 @@ func (py *pythonProject) installWithoutLock(p *proposal, lists []requirementList
 	switch {
 	case py.isInstallable():
 		py.install(p)
-		py.pretendVersion(p, declared)
+		py.pretendVersion(p, declared, ".")
 	case py.Project != nil && len(py.Project.Dependencies) > 0 && len(p.commands) == 0:
 		p.notes = append(p.notes, "This project is no package, so uv installs only its dependencies.")
 		p.commands = []string{"uv pip install -r " + pyprojectFile + eachAfter(" --extra ", py.chooseExtras(p))}
@@ -315,6 +319,11 @@ func (py *pythonProject) install(p *proposal) {
 	if extras := py.chooseExtras(p); extras != nil {
 		target = "'.[" + strings.Join(extras, ",") + "]'"
 	}
+	py.installEditable(p, target)
+}
+
+// installEditable adds the commands that install the project. target is its path and extras as a shell word.
+func (py *pythonProject) installEditable(p *proposal, target string) {
 	buildsWithTorch := py.Build != nil && slices.ContainsFunc(py.Build.Requires, func(name string) bool { return strings.HasPrefix(name, "torch") })
 	if importsTorch().MatchString(py.script) && !buildsWithTorch {
 		p.notes = append(p.notes, "setup.py imports torch, so the build must see the environment.")
@@ -325,13 +334,18 @@ func (py *pythonProject) install(p *proposal) {
 }
 
 // pretendVersion gives a version to the last command, which installs the project, if that would fail
-// without .git. declared is the text of pyproject.toml.
-func (py *pythonProject) pretendVersion(p *proposal, declared string) {
+// without .git. declared is the text of pyproject.toml, and dir the path from the command to the project.
+func (py *pythonProject) pretendVersion(p *proposal, declared, dir string) {
+	if strings.Contains(declared, "uv-dynamic-versioning") {
+		p.notes = append(p.notes, "The project takes its version from .git, which the build does not get.")
+		p.commands = slices.Insert(p.commands, len(p.commands)-1, "export UV_DYNAMIC_VERSIONING_BYPASS=0.0.0")
+	}
 	if versionFromGit().MatchString(declared+py.script) && !py.has(".git/HEAD") && !py.has("PKG-INFO") {
 		p.notes = append(p.notes, "The project takes its version from .git, which the build does not get.")
 		last := len(p.commands) - 1
+		archival := path.Join(dir, ".git_archival.txt")
 		// A variable would also apply to dependencies from git.
-		p.commands = append(p.commands[:last:last], "echo 'ref-names: tag: v0' > .git_archival.txt", p.commands[last], "rm .git_archival.txt")
+		p.commands = append(p.commands[:last:last], "echo 'ref-names: tag: v0' > "+archival, p.commands[last], "rm "+archival)
 	}
 }
 

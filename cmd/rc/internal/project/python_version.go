@@ -1,0 +1,189 @@
+package project
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rcd/internal/textfile"
+)
+
+// This file finds the Python version that a project uses on this machine. It never runs an
+// interpreter, because a cloned repository could supply its own.
+
+const (
+	versionFile = ".python-version"
+	// pythonDirective starts the setup line that requests a version. Package setupenv reads it. It is
+	// a shell comment, so hosts that do not support it run the same commands with their own Python.
+	pythonDirective = "# python: "
+)
+
+// localText returns the text of a file, even if git ignores it, or "" if it cannot be read.
+func localText(dir, name string) string {
+	text, _ := sentFiles{dir: dir, names: []string{name}}.read(name) // callers only look for hints
+	return text
+}
+
+// firstGroup returns the first group of the first match of a pattern, or "".
+func firstGroup(pattern, text string) string {
+	if m := regexp.MustCompile(pattern).FindStringSubmatch(text); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+// upTo returns dir and its parents, nearest first, up to and including top. With "", it returns all.
+func upTo(dir, top string) []string {
+	dirs := []string{dir}
+	for dir != top && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
+// upToRepository is upTo the repository root. A dotfiles repository in the home directory does not count.
+func upToRepository(dir string) []string {
+	if root := repositoryOf(dir); !isHome(root) {
+		return upTo(dir, root)
+	}
+	return []string{dir}
+}
+
+// pinnedVersion returns the minor version, such as 3.12, in the first versionFile in dirs, or "".
+func pinnedVersion(dirs []string) string {
+	at := slices.IndexFunc(dirs, func(dir string) bool { return exists(filepath.Join(dir, versionFile)) })
+	if at < 0 {
+		return ""
+	}
+	number := regexp.MustCompile(`^(?i:c?python[-@ ]?|==)?(3\.\d+)(?:\.\d+)?(t\b)?`)
+	home, _ := os.UserHomeDir() // without one, pyenv has no versions
+	pyenv := cmp.Or(os.Getenv("PYENV_ROOT"), filepath.Join(home, ".pyenv"))
+	for line := range strings.Lines(localText(dirs[at], versionFile)) {
+		line = strings.Trim(strings.TrimFunc(line, textfile.Blank), `"'`)
+		if m := number.FindStringSubmatch(line); m != nil {
+			return m[1] + m[2]
+		}
+		if line != "" && line[0] != '#' { // pyenv also accepts the name of an environment
+			return environmentVersion(filepath.Join(pyenv, "versions", line))
+		}
+	}
+	return ""
+}
+
+// environmentVersion returns the minor Python version of a virtual or conda environment, or "".
+func environmentVersion(dir string) string {
+	if dir == "" {
+		return ""
+	}
+	packages, _ := os.ReadDir(filepath.Join(dir, "conda-meta")) // only conda has it
+	for _, p := range packages {
+		if rest, isPython := strings.CutPrefix(p.Name(), "python-3."); isPython {
+			return "3." + firstGroup(`^(\d+)`, rest)
+		}
+	}
+	return firstGroup(`(?mi)^\s*version(?:_info)?\s*=\s*(3\.\d+)`, localText(dir, "pyvenv.cfg"))
+}
+
+// localVersion is a Python version, which may be empty, and where it was found.
+type localVersion struct{ version, source string }
+
+// localVersions returns the candidates for the project in dir, best first.
+func localVersions(dir string) []localVersion {
+	dirs := upToRepository(dir)
+	found := []localVersion{{pinnedVersion(dirs), versionFile}}
+	for _, parent := range dirs {
+		for _, name := range []string{".venv", "venv", "env", ".env", ".conda"} {
+			shown, _ := below(dir, filepath.Join(parent, name))
+			found = append(found, localVersion{environmentVersion(filepath.Join(parent, name)), shown})
+		}
+	}
+	found = append(found, localVersion{environmentVersion(os.Getenv("VIRTUAL_ENV")), "the active environment"})
+	if os.Getenv("CONDA_DEFAULT_ENV") != "base" { // conda activates base in every shell
+		found = append(found, localVersion{environmentVersion(os.Getenv("CONDA_PREFIX")), "the active conda environment"})
+	}
+	for _, name := range condaFiles {
+		found = append(found, localVersion{firstGroup(`(?m)^\s*- *["']?python *=+ *(3\.\d+)`, localText(dir, name)), name})
+	}
+	return append(found, localVersion{pinnedVersion(upTo(dir, "")), versionFile})
+}
+
+// supportsVersion reports whether the nearest requires-python allows some release of a minor version.
+func supportsVersion(dir, version string) bool {
+	for _, parent := range upToRepository(dir) {
+		if declared := localPyproject(parent).Project; declared != nil && declared.Python != "" {
+			return allowsMinor(declared.Python, version)
+		}
+	}
+	return true
+}
+
+// allowsMinor reports whether specifiers such as ">=3.10,<3.13" allow some release of a minor version.
+func allowsMinor(specifiers, version string) bool {
+	have, _ := strconv.Atoi(firstGroup(`^3\.(\d+)`, version))
+	for _, m := range regexp.MustCompile(`([<>=!~]+)\s*3\.(\d+)(?:\.(\d+|\*))?`).FindAllStringSubmatch(specifiers, -1) {
+		minor, _ := strconv.Atoi(m[2])
+		patch, allowed := m[3], true
+		switch m[1] {
+		case ">=", ">":
+			allowed = have >= minor
+		case "<=":
+			allowed = have <= minor
+		case "<":
+			allowed = have < minor || have == minor && patch != "" && patch != "0"
+		case "==", "===":
+			allowed = have == minor
+		case "~=":
+			allowed = have == minor || have > minor && patch == ""
+		case "!=":
+			allowed = have != minor || patch != "*"
+		}
+		if !allowed {
+			return false
+		}
+	}
+	return true
+}
+
+// bringsPython reports whether a setup replaces the virtual environment, as for conda and pixi.
+func bringsPython(setup string) bool { return strings.Contains(setup, `rm -r "$RC_ENV"`) }
+
+// recordPython adds the Python version of the project in dir. The directive comes last, because
+// hosts look for cd and uv at the start of a setup.
+func (p *proposal) recordPython(dir string) {
+	if len(p.commands) == 0 || bringsPython(strings.Join(p.commands, "\n")) {
+		return
+	}
+	for _, found := range localVersions(dir) {
+		if found.version == "" {
+			continue
+		}
+		if supportsVersion(dir, found.version) {
+			p.notes = append(p.notes, `The "# python" line selects the Python version. It comes from `+found.source+".")
+			p.commands = append(p.commands, pythonDirective+found.version)
+			return
+		}
+		if note := "requires-python excludes Python " + found.version + ", which " + found.source + " uses."; !slices.Contains(p.notes, note) {
+			p.notes = append(p.notes, note)
+		}
+	}
+}
+
+// followVersionFile makes the setup request the version that the versionFile contains now. The host
+// cannot read that file if git ignores it, or if it is above the synced directory.
+func (m *merger) followVersionFile() {
+	if m.ofFile(keySetup) == nil || m.Setup == "" || !m.Mirror || m.Image != "" || bringsPython(m.Setup) {
+		return
+	}
+	dir := filepath.Dir(m.path)
+	version := pinnedVersion(upToRepository(dir))
+	if version == "" || !supportsVersion(dir, version) {
+		return
+	}
+	commands := regexp.MustCompile(`(?m)^#\s*python:.*\n?`).ReplaceAllString(m.Setup, "")
+	m.Setup = strings.TrimRight(commands, "\n") + "\n" + pythonDirective + version
+}
