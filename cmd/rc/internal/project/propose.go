@@ -175,6 +175,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 		py.installWithoutLock(p, lists, text)
 	}
 	py.installLibrary(p)
+	p.noteInvalidParents(f.dir)
 	py.addAdvice(p, text)
 	return p, nil
 }

@@ -24,6 +24,16 @@ func localPyproject(dir string) (declared pyproject) {
 	return declared
 }
 
+// noteInvalidParents names each pyproject.toml above dir that cannot be parsed, and so may hide a workspace.
+func (p *proposal) noteInvalidParents(dir string) {
+	for _, parent := range upToRepository(dir)[1:] {
+		if toml.Unmarshal([]byte(localText(parent, pyprojectFile)), new(pyproject)) != nil {
+			shown, _ := below(dir, filepath.Join(parent, pyprojectFile))
+			p.notes = append(p.notes, shown+" is invalid. If this project needs it, fix it and run rc init again.")
+		}
+	}
+}
+
 // workspace is the table tool.uv.workspace.
 type workspace struct {
 	Members []string `toml:"members"`

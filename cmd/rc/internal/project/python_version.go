@@ -86,7 +86,7 @@ func environmentVersion(dir string) string {
 			return "3." + firstGroup(`^(\d+)`, rest)
 		}
 	}
-	return firstGroup(`(?mi)^\s*version(?:_info)?\s*=\s*(3\.\d+)`, localText(dir, "pyvenv.cfg"))
+	return firstGroup(`(?mi)^\s*version(?:_info)?\s*=\s*["']?(3\.\d+)`, localText(dir, "pyvenv.cfg"))
 }
 
 // localVersion is a Python version, which may be empty, and where it was found.
