@@ -13,6 +13,7 @@ import (
 	"rcd/agent/internal/samepath"
 	"rcd/agent/shim"
 	"rcd/internal/hostenv"
+	"rcd/internal/jobtoken"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -21,6 +22,8 @@ const (
 	zonesDir      = "/usr/share/zoneinfo"
 	zoneEnv       = "TZ"
 	extensionsEnv = "TORCH_EXTENSIONS_DIR"
+	// sharedHomes keeps the users of a shared account from mixing their ~/data.
+	sharedHomes = "rc-homes/" + model.VolumeUser
 	// modprobeTimeout limits the wait for the driver, which loads a module within a second.
 	modprobeTimeout = 10 * time.Second
 )
@@ -29,8 +32,12 @@ const (
 func (a *agent) prepareMirror(j *job, spec *shim.Spec, ordered *wire.StartJob) {
 	m, chosen := ordered.Mirror, ordered.Env
 	delete(spec.Env, hostenv.MirrorEnv) // of the job that has submitted this one
+	delete(spec.Env, hostenv.MirrorHomeEnv)
 	if m != nil && j.directory != "" {
 		spec.Project = &shim.Project{Mirror: *m, Offers: len(ordered.Results) == 0 && !ordered.NoResults && chosen[model.ArrayIDEnv] == ""}
+		if m.Home != "" && spec.Env[jobtoken.SharedAccountEnv] != "" {
+			spec.Project.HomeSubdir = model.Volume{Dir: sharedHomes}.ForUser(ordered.Submitter).Dir
+		}
 	} else if j.hold != 0 {
 		outerDir := a.dirOf(key{j.hold, j.lease})
 		outer, err := shim.Load(outerDir)
@@ -43,6 +50,8 @@ func (a *agent) prepareMirror(j *job, spec *shim.Spec, ordered *wire.StartJob) {
 		return
 	}
 	p.Program = a.deps.Exec
+	p.Path, p.Home = model.HostPath(p.Path), model.HostPath(p.Home)
+	spec.Site.Host = a.config.Host
 	if !samepath.Within(j.directory, p.Path) {
 		spec.Cwd = samepath.Moved(spec.Cwd, p.Path, j.directory)
 	}
@@ -51,9 +60,9 @@ func (a *agent) prepareMirror(j *job, spec *shim.Spec, ordered *wire.StartJob) {
 			spec.Env[name] = value
 		}
 	}
-	if info, err := os.Stat(filepath.Join(zonesDir, p.Zone)); filepath.IsLocal(p.Zone) && err == nil && !info.IsDir() {
+	if zone := namedZone(zonesDir, p.Mirror); zone != "" {
 		p.Zones = zonesDir
-		derive(zoneEnv, p.Zone)
+		derive(zoneEnv, zone)
 	} else {
 		derive(zoneEnv, fixedZone(int(p.OffsetS)))
 	}
@@ -61,6 +70,24 @@ func (a *agent) prepareMirror(j *job, spec *shim.Spec, ordered *wire.StartJob) {
 		derive(extensionsEnv, extensionsDir(spec))
 	}
 	loadUnifiedMemory(a.ctx)
+}
+
+// fractionalZones have constant offsets, in minutes, for which no Etc/GMT zone exists.
+var fractionalZones = map[int32]string{270: "Asia/Kabul", 330: "Asia/Kolkata", 345: "Asia/Kathmandu", 390: "Asia/Yangon", 570: "Australia/Darwin"}
+
+// namedZone returns the submitter's zone or one with the same offset, or "" if dir has neither.
+// Libraries such as tzlocal accept only names in TZ.
+func namedZone(dir string, m model.Mirror) string {
+	sameOffset := fractionalZones[m.OffsetS/60]
+	if m.OffsetS%3600 == 0 {
+		sameOffset = fmt.Sprintf("Etc/GMT%+d", -m.OffsetS/3600) // these names count to the west
+	}
+	for _, name := range []string{m.Zone, sameOffset} {
+		if info, err := os.Stat(filepath.Join(dir, name)); filepath.IsLocal(name) && err == nil && !info.IsDir() {
+			return name
+		}
+	}
+	return ""
 }
 
 // fixedZone returns a value of TZ that needs no file. POSIX counts to the west.

@@ -105,7 +105,8 @@ func mountPath(v model.Volume, mirror *model.Mirror) string {
 	if mirror == nil {
 		return v.Path
 	}
-	if below, inside := strings.CutPrefix(samepath.Volume{Path: v.Path}.Point(mirror.Path), mirror.Path+"/"); inside {
+	project := model.HostPath(mirror.Path)
+	if below, inside := strings.CutPrefix(samepath.Volume{Path: v.Path}.Point(project), project+"/"); inside {
 		return below
 	}
 	return v.Path

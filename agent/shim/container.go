@@ -145,6 +145,9 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	p.Image, p.Dir, p.Mounts, p.Env, p.Resources = image.ID, in.dir, mounts, f.Env, s.placeContainer(ctx, c)
 	roots := []string{f.Directory}
 	if f.Project != nil {
+		home, refusal := s.order.Spec.addHome(&p, in)
+		_, _ = io.WriteString(output, f.homeNotice(refusal))
+		s.recordNeighbors(home)
 		point, refusal := f.addProject(&p, in)
 		s.mount.Store(point)
 		mounts = p.Mounts

@@ -29,6 +29,8 @@ type Project struct {
 	Offers bool `cbor:"5,keyasint,omitempty"`
 	// OuterMounted means that the outer job got its path, so an Inherited job must report a refusal itself.
 	OuterMounted bool `cbor:"6,keyasint,omitempty"`
+	// HomeSubdir is the submitter's directory in the home of a shared account, which is mounted instead of that home.
+	HomeSubdir string `cbor:"7,keyasint,omitempty"`
 }
 
 // mountedName is an empty file in the shim's directory, which exists if the job got its path.
@@ -37,7 +39,7 @@ const mountedName = "mounted"
 // Inherit returns the Project for a job inside the one whose shim has the directory dir.
 func (p Project) Inherit(dir string) *Project {
 	_, err := os.Stat(filepath.Join(dir, mountedName))
-	return &Project{Mirror: p.Mirror, Inherited: true, OuterMounted: err == nil}
+	return &Project{Mirror: p.Mirror, HomeSubdir: p.HomeSubdir, Inherited: true, OuterMounted: err == nil}
 }
 
 // samePath returns the plan of a job with a Project or volumes, without what it needs only on the host or in a container.
@@ -99,7 +101,16 @@ func (s *supervisor) forkInProject(path string, argv []string, attr *syscall.Pro
 			delete(plan.Needed, used)
 		}
 	}
-	pid, mount, err := plan.Start(samepath.Helper{Env: s.order.marks(), Fork: s.fork}, path, argv, attr)
+	home, err := spec.homeOnHost()
+	plan.Home, plan.Warning = home, spec.homeNotice(err)
+	s.recordNeighbors(home)
+	helper := samepath.Helper{Env: s.order.marks(), Fork: s.fork}
+	pid, mount, err := plan.Start(helper, path, argv, attr)
+	if home.Path != "" && errors.As(err, new(samepath.RefusedError)) && !over() {
+		plan.Home, plan.Warning = samepath.Home{}, spec.homeNotice(err)
+		s.recordNeighbors(plan.Home)
+		pid, mount, err = plan.Start(helper, path, argv, attr)
+	}
 	s.mount.Store(mount)
 	if !errors.As(err, new(samepath.RefusedError)) || over() {
 		return pid, err

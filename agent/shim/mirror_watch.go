@@ -27,7 +27,7 @@ var killMountLost = model.Kill{Reason: "its project path was replaced on the hos
 func (s *supervisor) watchMount(job proc.ID) (finish func(*spool.Writer)) {
 	m := s.mount.Swap(nil)
 	if m == nil {
-		return func(*spool.Writer) {}
+		return s.reportNeighbors
 	}
 	_ = os.WriteFile(filepath.Join(s.dir, mountedName), nil, 0o600) // only a notice depends on it
 	ctx, cancel := context.WithCancel(context.Background())
@@ -48,6 +48,7 @@ func (s *supervisor) watchMount(job proc.ID) (finish func(*spool.Writer)) {
 					_, _ = io.WriteString(output, "rc: "+oneLine(line)+"\n") // never fails
 				}
 			}
+			s.reportNeighbors(writer)
 		case <-time.After(mountTimeout):
 			s.log.Warn("the project's path does not respond; leaving its mount point")
 		}
@@ -70,6 +71,13 @@ func (s *supervisor) keepMounted(ctx context.Context, m *samepath.Mount, job pro
 	for _, v := range s.order.Spec.volumes() {
 		if !v.InProject() {
 			paths += " or " + v.Point(s.order.Spec.Project.Path)
+		}
+	}
+	if home := m.Home(); home.Path != "" {
+		if samepath.Within(s.order.Spec.Project.Path, home.Path) {
+			paths += " (in " + home.Dir + ")"
+		} else {
+			paths += " or " + home.Path
 		}
 	}
 	replaced := paths + " was deleted or replaced on the host while the job ran"

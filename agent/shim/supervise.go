@@ -67,6 +67,8 @@ type supervisor struct {
 	stopFile         *stopFile // nil if the job has none
 	// mount is the project mount until watchMount takes it. A launch that has timed out may still set it.
 	mount atomic.Pointer[samepath.Mount]
+	// neighbors is set before the start of a job with --mirror-home.
+	neighbors atomic.Pointer[neighbors]
 	// mayHaveForked: launchJob was called, which decides whether garbage is collected.
 	mayHaveForked bool
 	// terminated: the shim has received SIGTERM during a shutdown of the host, like all processes.

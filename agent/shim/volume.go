@@ -15,7 +15,7 @@ import (
 	"rcd/model"
 )
 
-// Site names the host and the account of a job with volumes, for error messages.
+// Site names the host and the account of a job with volumes or a Project, for messages.
 type Site struct {
 	Host    string `cbor:"1,keyasint"`
 	Account string `cbor:"2,keyasint"`

@@ -6,6 +6,7 @@ import (
 
 	"rcd/agent/container"
 	"rcd/agent/internal/samepath"
+	"rcd/internal/hostenv"
 	"rcd/model"
 )
 
@@ -61,7 +62,8 @@ func (s *supervisor) addVolumes(p *container.Program, in *setting, volumes []ope
 		}
 		mount.Target = v.Point(s.order.Spec.Project.Path)
 		for _, other := range p.Mounts {
-			if other.Moved && samepath.Within(mount.Target, other.Target) {
+			isHome := other.Target == p.Env[hostenv.MirrorHomeEnv]
+			if other.Moved && !isHome && samepath.Within(mount.Target, other.Target) {
 				return v.Failure(samepath.BadMountPoint, fmt.Errorf("it overlaps %s", other.Target))
 			}
 		}

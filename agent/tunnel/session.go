@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/internal/hostenv"
 	"rcd/model"
 )
 
@@ -88,7 +89,7 @@ func startSession(server string) error {
 			return err
 		}
 		// scp sends ~/file as a relative path. Without a home, the directory of the job remains.
-		_ = os.Chdir(home)
+		_ = os.Chdir(cmp.Or(os.Getenv(hostenv.MirrorHomeEnv), home))
 		argv = []string{program}
 	case command != "":
 		argv = append(argv, "-c", command)

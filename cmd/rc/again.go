@@ -184,6 +184,7 @@ func (v *againCmd) Run(a *app) error {
 		again.Changes.Notify = &r.notify
 	}
 	again.Mirror = ifGiven(a, "mirror", v.Mirror)
+	again.MirrorHome = ifGiven(a, "mirror-home", v.MirrorHome)
 	earlier, o, err := r.Repeat(again)
 	v.Sync = r.Files
 	if err == nil {

@@ -13,11 +13,12 @@ import (
 
 // resultsFlags are the flags of rc run and rc again for the files that a job writes, and for those of other jobs.
 type resultsFlags struct {
-	Results   []string `placeholder:"PATH" sep:"none" help:"Store this path of what the job writes in the cluster at its end. Can be repeated."`
-	NoResults bool     `help:"Never store what the job writes, not even when it returns to the queue."`
-	From      []string `placeholder:"ID" sep:"none" help:"Start after this job or array, with its results; ID:PATH brings only that path. Can be repeated."`
-	Fetch     bool     `negatable:"" help:"When the job has ended, bring the files that it has written, as rc fetch does."`
-	Mirror    bool     `negatable:"" help:"Send the project with what you have fetched, run at the same path, and fetch."`
+	Results    []string `placeholder:"PATH" sep:"none" help:"Store this path of what the job writes in the cluster at its end. Can be repeated."`
+	NoResults  bool     `help:"Never store what the job writes, not even when it returns to the queue."`
+	From       []string `placeholder:"ID" sep:"none" help:"Start after this job or array, with its results; ID:PATH brings only that path. Can be repeated."`
+	Fetch      bool     `negatable:"" help:"When the job has ended, bring the files that it has written, as rc fetch does."`
+	Mirror     bool     `negatable:"" help:"Send the project with what you have fetched, run at the same path, and fetch."`
+	MirrorHome bool     `negatable:"" help:"Like --mirror, and make ../data and ~/data work by giving the job a home at your home's path."`
 }
 
 const (
@@ -78,7 +79,7 @@ func (v *againCmd) changeResults(a *app, c *client.AgainOptions) (err error) {
 
 // decideFetch sets a.fetches for the repeat of a job. Without a flag, the defaults of the project decide.
 func (v *againCmd) decideFetch(a *app, earlier *wire.Job, mirrors bool) error {
-	hasFiles := describe.HasDirectory(earlier) || v.Sync != "" || v.Mirror || v.Results != nil || v.From != nil
+	hasFiles := describe.HasDirectory(earlier) || v.Sync != "" || v.Mirror || v.MirrorHome || v.Results != nil || v.From != nil
 	if v.Fetch && (!hasFiles || earlier.Service != "") {
 		return &failure.Usage{Text: fetchNeedsFiles}
 	}

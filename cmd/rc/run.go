@@ -237,6 +237,7 @@ func (v *runCmd) Run(a *app) error {
 	}
 	a.follow(func() *wire.Job { return r.Job })
 	a.fetches, r.Mirror = v.Fetch, v.Mirror
+	r.MirrorHome = v.MirrorHome
 	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
 	r.Volumes = v.volumes
 	if v.project != nil {

@@ -53,7 +53,7 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 	a.routine.on = (r.Mirror || r.Interactive) && a.speaksToPerson() && a.outcome == nil && !v.Explain && v.service == nil
 	v.volumes = r.Volumes
 	if report == nil {
-		v.Sync, v.Fetch = r.Sync, r.Fetch
+		v.Sync, v.Fetch, v.Mirror = r.Sync, r.Fetch, r.Mirror
 		return env, err
 	}
 	if a.routine.on {
@@ -85,7 +85,7 @@ func (v *runCmd) options() project.Options {
 		GPUs: int(v.GPUs), Count: int(v.Count), Select: v.Select, Memory: int64(v.Mem), CPUs: int(v.CPUs), Hosts: int(v.Hosts),
 		Image: v.Image, Pull: v.Pull, MaxRuntime: v.MaxRuntime, GraceSignal: string(v.GraceSignal),
 		Retries: v.Retries, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
-		Priority: int(v.Priority), Notify: string(v.Notify), Merge: v.Merge, Mirror: v.Mirror, Interactive: v.Interactive,
+		Priority: int(v.Priority), Notify: string(v.Notify), Merge: v.Merge, Mirror: v.Mirror, MirrorHome: v.MirrorHome, Interactive: v.Interactive,
 	}
 }
 
@@ -100,6 +100,7 @@ func (v *runCmd) setOptions(o project.Options) {
 	v.Priority, v.Notify = priority(o.Priority), recipients(o.Notify)
 	v.Merge, v.Setup = o.Merge, o.Setup
 	v.Mirror, v.Interactive = o.Mirror, o.Interactive
+	v.MirrorHome = o.MirrorHome
 }
 
 // explainsNothing reports whether --explain has only devices to show, which --in and --device name already.

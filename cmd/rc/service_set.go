@@ -19,9 +19,10 @@ type serviceSetCmd struct {
 
 	Device string `short:"d" placeholder:"DEV" help:"Device ID, HOST:NAME, or several separated by commas."`
 	placementFlags
-	Sync   string `placeholder:"DIR" help:"Send a local directory as it is now, and start each job in a fresh copy of it."`
-	Mirror bool   `negatable:"" help:"Send the project with its fetched outputs, and run at the same path."`
-	Setup  string `placeholder:"COMMANDS" help:"Build an environment with these commands, once on each host, and run each job in it."`
+	Sync       string `placeholder:"DIR" help:"Send a local directory as it is now, and start each job in a fresh copy of it."`
+	Mirror     bool   `negatable:"" help:"Send the project with its fetched outputs, and run at the same path."`
+	MirrorHome bool   `negatable:"" help:"Like --mirror, and make ../data and ~/data work by giving the job a home at your home's path."`
+	Setup      string `placeholder:"COMMANDS" help:"Build an environment with these commands, once on each host, and run each job in it."`
 	projectFlags
 	Cwd     string   `placeholder:"DIR" help:"Working directory on the device host; with --sync, a relative one is in the copy."`
 	Env     []string `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; K alone copies yours. Can be repeated."`
@@ -103,7 +104,7 @@ func (v *serviceSetCmd) Run(a *app) error {
 			NoStdin: true, Cwd: v.Cwd, Env: v.Env, EnvFile: v.EnvFile, Secret: v.Secret, As: v.As,
 			MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, containerFlags: v.containerFlags, Command: v.Command,
 		},
-		resultsFlags: resultsFlags{From: v.From, Mirror: v.Mirror}, Priority: v.Priority, GraceSignal: v.GraceSignal,
+		resultsFlags: resultsFlags{From: v.From, Mirror: v.Mirror, MirrorHome: v.MirrorHome}, Priority: v.Priority, GraceSignal: v.GraceSignal,
 		endFlags: endFlags{Preemptible: v.Preemptible}, RequestID: v.RequestID, sessionFlags: sessionFlags{Detach: true, Notify: v.Notify},
 	}
 	run.service = &serviceRun{

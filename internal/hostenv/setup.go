@@ -8,6 +8,8 @@ const (
 	FilesEnv = "RC_FILES" // the directory of the job, to which editable installs lead
 	// MirrorEnv is the path at which a job with --mirror sees its directory. It is unset if the host has refused that.
 	MirrorEnv = "RC_MIRROR"
+	// MirrorHomeEnv is the path at which --mirror-home has mounted a home. It is unset without that mount.
+	MirrorHomeEnv = "RC_MIRROR_HOME"
 )
 
 // UseSetupOf makes variables that come from another machine use the environment of --setup that

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/internal/hostenv"
 	"rcd/internal/textfmt"
 )
 
@@ -60,6 +61,9 @@ const buildVariables = `CC CXX CFLAGS CXXFLAGS CPPFLAGS LDFLAGS CUDA_HOME CUDACX
 	PYTORCH_ROCM_ARCH UV_TORCH_BACKEND UV_PYTHON CMAKE_ SKBUILD_ NVCC_ FLASH_ATTENTION_ FLASH_ATTN_ DS_BUILD_`
 
 func isBuildVariable(name string) bool {
+	if name == hostenv.MirrorHomeEnv { // a build can link to files in the home, such as uv's Python
+		return true
+	}
 	for known := range strings.FieldsSeq(buildVariables) {
 		if name == known || strings.HasSuffix(known, "_") && strings.HasPrefix(name, known) {
 			return true

@@ -93,7 +93,7 @@ func TestAContainerMountsItsVolumes(t *testing.T) {
 	c.waitEngines("box")
 	u, set, out := c.inProject("ann"), t.TempDir(), t.TempDir()
 	u.must("mkdir " + set + "/sub; echo row >" + set + "/sub/x")
-	run := "rc run --env PATH=/usr/bin --image " + name + " --volume data=" + set + ":ro --volume out=" + out + ":outputs"
+	run := "rc run --no-mirror-home --env PATH=/usr/bin --image " + name + " --volume data=" + set + ":ro --volume out=" + out + ":outputs"
 	for _, dir := range []string{"/usr/bin", "/lib", "/lib64"} { // the image has no shell
 		if _, err := os.Stat(dir); err == nil {
 			run += " --mount " + dir + ":ro"

@@ -1,5 +1,6 @@
 // Package samepath mounts the directory of a --mirror job at the path that its project has on the
-// submitter's machine. It also mounts the volumes of a job (volume.go, volume_mount.go).
+// submitter's machine. It also mounts the volumes of a job (volume.go, volume_mount.go), and
+// its account's home at the path of the submitter's home (home.go).
 //
 // The submitter chooses that path, so it is never resolved with the agent's permissions. A helper
 // process mounts it. The helper runs as the job's account in a new mount namespace, without the job's

@@ -55,6 +55,9 @@ func (m *mounter) mount() error {
 	if m.Path == "" {
 		return nil
 	}
+	if err := m.mountHome(); err != nil {
+		return err
+	}
 	project, err := m.mountProject()
 	if err != nil {
 		return err

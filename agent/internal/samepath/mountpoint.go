@@ -120,6 +120,9 @@ func (p Plan) RemoveLeftovers() {
 		p.removeLeftoversOn(v.Point(p.Path))
 	}
 	p.removeLeftoversOn(p.Path)
+	if p.Home.Path != "" {
+		p.removeLeftoversOn(p.Home.Path)
+	}
 }
 
 func (p Plan) removeLeftoversOn(path string) {

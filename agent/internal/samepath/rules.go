@@ -14,6 +14,9 @@ type Plan struct {
 	Directory string // the job's own
 	Path      string // as in model.Mirror; "" mounts only the volumes inside the project
 	Volumes   []Volume
+	Home      Home // requires a Path
+	// Warning is written to the job's stderr if the mounts succeed.
+	Warning string
 	// Needed has the paths that must stay visible, and what each is, for a message.
 	Needed map[string]string
 	// AsAccount calls a function with the file permissions of the job's account.
@@ -84,6 +87,10 @@ func (p Plan) existing() Plan {
 
 // Notice returns the line for a job that runs in its own directory, because of an error.
 func (p Plan) Notice(why error) string {
-	return fmt.Sprintf("the job cannot run at %s, because %v; it runs at %s, so absolute paths in its outputs will not fit your machine or later jobs",
+	notice := fmt.Sprintf("the job cannot run at %s, because %v; it runs at %s, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not come back",
 		p.Path, why, p.Directory)
+	if errors.Is(why, errNoRight) {
+		notice += "; for the fix, run on the host: rcd agent doctor"
+	}
+	return notice
 }

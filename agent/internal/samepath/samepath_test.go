@@ -51,6 +51,9 @@ func runJob(path, script string) {
 	}
 	plan.AsAccount = asCaller
 	plan.Volumes = volumesOfJob(top)
+	if home, err := os.Readlink(homeLink); err == nil {
+		plan.Home = Home{Path: top + "/" + home, Dir: top + "/ann"}
+	}
 	pid, mount, err := plan.Start(Helper{Fork: syscall.ForkExec}, "/bin/sh", []string{"sh", "-ec", script}, attr)
 	if err == nil {
 		defer mount.Close()

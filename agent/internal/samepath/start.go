@@ -46,6 +46,8 @@ type order struct {
 	Volumes    []Volume `cbor:"11,keyasint,omitempty"`
 	// Earlier has the volumes that a remount must restore, by their Path.
 	Earlier map[string]mountedVolume `cbor:"12,keyasint,omitempty"`
+	Home    Home                     `cbor:"13,keyasint,omitzero"`
+	Warning string                   `cbor:"14,keyasint,omitempty"`
 }
 
 // report is sent by the helper after the mounts, and again if the program cannot start.
@@ -56,6 +58,7 @@ type report struct {
 	ReadOnly []string        `cbor:"3,keyasint,omitempty"`
 	Volume   *VolumeError    `cbor:"4,keyasint,omitempty"` // the cause of Refusal, if it is a volume
 	Outside  []mountedVolume `cbor:"5,keyasint,omitempty"`
+	NoRight  bool            `cbor:"6,keyasint,omitempty"` // Refusal is errNoRight
 }
 
 // firstClaim is the position of the claims among the files that follow a report.
@@ -64,6 +67,8 @@ const firstClaim = 3
 // RefusedError means that no program has started, and that the job can still run in its own directory,
 // provided that it gets its volumes there.
 type RefusedError struct{ error }
+
+func (e RefusedError) Unwrap() error { return e.error }
 
 var errNoRight = errors.New("the host's agent has no right to mount")
 
@@ -100,9 +105,9 @@ func (p Plan) Start(h Helper, program string, args []string, attr *syscall.ProcA
 		return 0, nil, p.cannotMount(fmt.Errorf("its account cannot start rcd: %w", err))
 	}
 	m := &Mount{plan: p, path: p.Path, account: attr.Sys.Credential, env: h.Env}
-	o := order{Args: args, Env: attr.Env, Cwd: attr.Dir, Program: program, Volumes: p.Volumes}
+	o := order{Args: args, Env: attr.Env, Cwd: attr.Dir, Program: program, Volumes: p.Volumes, Warning: p.Warning}
 	if p.Path != "" {
-		o.Env = append(slices.Clip(attr.Env), hostenv.MirrorEnv+"="+p.Path)
+		o.Env = append(p.Home.withVariables(attr.Env), hostenv.MirrorEnv+"="+p.Path)
 		o.Cwd, o.Program = Moved(attr.Dir, p.Directory, p.Path), Moved(program, p.Directory, p.Path)
 	}
 	err = m.request(conn, o)
@@ -136,9 +141,11 @@ func withNamespace(sys syscall.SysProcAttr) *syscall.SysProcAttr {
 // request has a helper mount the plan, and takes over its files.
 func (m *Mount) request(conn *os.File, o order) error {
 	o.Directory, o.Path, o.Needed = m.plan.Directory, m.plan.Path, m.plan.Needed
+	o.Home = m.plan.Home
 	o.TakesFiles = true
 	if os.Getuid() != 0 {
 		o.Owners = ownersAlong(o.Path)
+		maps.Copy(o.Owners, ownersAlong(o.Home.Path))
 		for _, v := range m.plan.outsideVolumes() {
 			maps.Copy(o.Owners, ownersAlong(v.Point(o.Path)))
 		}
@@ -153,6 +160,8 @@ func (m *Mount) request(conn *os.File, o order) error {
 		return fmt.Errorf("the mount has failed: %w", err)
 	case mounted.Volume != nil:
 		return mounted.Volume
+	case mounted.NoRight:
+		return errNoRight
 	case mounted.Refusal != nil:
 		return errors.New(string(mounted.Refusal))
 	}
@@ -191,7 +200,8 @@ func Main() int {
 	}
 	if err != nil {
 		volume, _ := errors.AsType[*VolumeError](err)
-		_ = codec.WriteMessage(conn, report{Refusal: []byte(err.Error()), Volume: volume}, maxOrder) // silence is a refusal too
+		noRight := o.TakesFiles && errors.Is(err, errNoRight)                                                          // a 0.7.0 shim does not know the field
+		_ = codec.WriteMessage(conn, report{Refusal: []byte(err.Error()), Volume: volume, NoRight: noRight}, maxOrder) // silence is a refusal too
 		return 1
 	}
 	if codec.WriteMessage(conn, mounted, maxOrder) != nil || o.handOver(conn, files) != nil {
@@ -199,6 +209,9 @@ func Main() int {
 	}
 	if o.Remount {
 		return 0
+	}
+	if o.Warning != "" {
+		_, _ = os.Stderr.WriteString(o.Warning) // a new pipe or terminal has room for it
 	}
 	errno, _ := errors.AsType[syscall.Errno](syscall.Exec(o.Program, o.Args, o.Env))
 	_ = codec.WriteMessage(conn, report{Errno: int(errno)}, maxOrder) // or else the job has failed
@@ -227,7 +240,7 @@ func (o order) mount() (report, []*os.File, error) {
 			return report{}, nil, err
 		}
 	}
-	m := mounter{Plan: Plan{Directory: o.Directory, Path: o.Path, Needed: o.Needed, Volumes: o.Volumes}, owners: o.Owners, earlier: o.Earlier}
+	m := mounter{Plan: Plan{Directory: o.Directory, Path: o.Path, Needed: o.Needed, Volumes: o.Volumes, Home: o.Home}, owners: o.Owners, earlier: o.Earlier}
 	if err := m.mount(); err != nil {
 		return report{}, nil, err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/room"
+	"rcd/model"
 )
 
 // To strip a directory is to delete all but its results. It can still be copied and uploaded, but no job starts in it.
@@ -36,7 +37,7 @@ func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 			o.Fetched = ""
 			o.MountPoints = strings.Join(j.MountPoints, "\x00")
 			if j.Mirror != nil {
-				o.Mirror, o.Outputs = j.Mirror.Path, j.Mirror.Outputs
+				o.Mirror, o.Outputs = model.HostPath(j.Mirror.Path), j.Mirror.Outputs
 			}
 			if o.Run != run {
 				o.RunBefore, o.Run = o.Run, run

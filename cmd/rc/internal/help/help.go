@@ -171,7 +171,7 @@ var topics = []struct{ title, flags string }{
 	{"Devices", "device select gpus count hosts mem cpus in explain"},
 	{"Environment", "sync volume setup rebuild cwd env env-file secret unset"},
 	{"Project", "profile without"},
-	{"Results", "mirror fetch results no-results from resume saved"},
+	{"Results", "mirror mirror-home fetch results no-results from resume saved"},
 	{"Container", "image mount entrypoint pull"},
 	{"Time limits", "ttl max-runtime idle-timeout grace-signal detach-timeout session session-timeout"},
 	{"Waiting", "priority after after-any timeout no-wait request-id"},

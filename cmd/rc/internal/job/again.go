@@ -28,6 +28,8 @@ type Again struct {
 
 	// Mirror, unless it is nil, sends the project anew, with or without --mirror.
 	Mirror *bool
+	// MirrorHome, unless it is nil, does the same for --mirror-home.
+	MirrorHome *bool
 	// Volumes are the values of --volume.
 	Volumes []string
 
@@ -114,6 +116,13 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 
 func (a *Again) inheritMirror(r *Tracker, earlier *wire.Job) {
 	r.Mirror = a.origin.Mirror || earlier.Mirror != nil
+	r.MirrorHome = earlier.Mirror != nil && earlier.Mirror.Home != ""
+	if a.MirrorHome != nil {
+		r.MirrorHome = *a.MirrorHome
+		if a.Mirror == nil && (r.Mirror || r.MirrorHome) {
+			a.Mirror = new(true)
+		}
+	}
 	if a.Mirror != nil {
 		r.Mirror = *a.Mirror
 	}

@@ -28,7 +28,8 @@ import (
 const (
 	// recentJobs is the number of a project's jobs that a submit checks for results that are not fetched.
 	recentJobs = 10
-	otherPath  = "the job runs at another path than your project, so absolute paths in its outputs will not fit your machine or later jobs"
+	otherPath  = "the job runs at another path than your project, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not come back"
+	noHome     = "HOME is unchanged, and paths such as ../data may be read-only"
 )
 
 func (r *Tracker) note(line string) { r.emit(CopyNote{Text: line}) }
@@ -136,8 +137,29 @@ func explainRefusal(err error) error {
 func (r *Tracker) submitMirrored(o client.SubmitOptions) error {
 	if r.outgoing != nil && !r.Copies {
 		o.Mirror = &r.outgoing.Mirror
+		if r.MirrorHome {
+			o.Mirror.Home = homeFor(o.Mirror.Path)
+		}
 	}
 	return r.submitWithFallback(o)
+}
+
+// homeFor returns the user's home directory, or "". If the project is inside it, symbolic links are
+// resolved, as in the project's path.
+func homeFor(project string) string {
+	home, err := os.UserHomeDir()
+	if err != nil || !filepath.IsAbs(home) {
+		return ""
+	}
+	if resolved := realPath(home); isBelow(project, resolved) {
+		return resolved
+	}
+	return filepath.Clean(home)
+}
+
+func isBelow(name, dir string) bool {
+	relative, err := filepath.Rel(dir, name)
+	return err == nil && filepath.IsLocal(relative)
 }
 
 // recordMirror adds the submitted job to the record of its project.
@@ -168,8 +190,12 @@ func (c Cluster) OldHostText(ctx context.Context, j *wire.Job) string {
 		return ""
 	}
 	for _, l := range device.Labels {
-		if version, _ := strconv.Atoi(l.Value); l.Key == model.ProtocolLabel && version < model.ProtocolMirror {
+		switch version, _ := strconv.Atoi(l.Value); {
+		case l.Key != model.ProtocolLabel:
+		case version < model.ProtocolMirror:
 			return fmt.Sprintf("rcd on host %s is too old for --mirror; %s", j.Host(), otherPath)
+		case version < model.ProtocolMirrorHome && j.Mirror.Home != "":
+			return fmt.Sprintf("rcd on host %s is too old for --mirror-home; %s", j.Host(), noHome)
 		}
 	}
 	return ""
@@ -201,13 +227,18 @@ func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
 	defer cancel()
 	var missing []string
 	outside := ""
-	for _, line := range c.missingLines(ctx, j) {
-		quoted := strings.FieldsFunc(line, func(r rune) bool { return r == '\'' || r == '"' })
+	for _, line := range c.linesWith(ctx, j, append([]string{readOnlyError, "permission denied"}, missingWords...)) {
+		quoted := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(`'"‘’`, r) })
 		for _, word := range append(quoted, strings.Fields(strings.ReplaceAll(line, ": ", " "))...) {
 			if name := inProject(word, j, place.Dir); name != "" && (strings.ContainsAny(word, "./") || slices.Contains(quoted, word)) {
-				missing = append(missing, name)
+				if mentions(line, missingWords...) {
+					missing = append(missing, name)
+				}
 			} else if outside == "" && strings.Contains(word, "/") {
 				outside = c.outsideHint(ctx, j, place.Dir, word)
+				if outside == "" && mentions(line, readOnlyError) {
+					outside = c.readOnlyHint(ctx, j, place.Dir, word)
+				}
 			}
 		}
 	}
@@ -235,7 +266,7 @@ func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
 func inProject(word string, j *wire.Job, dir string) string {
 	name := filepath.Join(j.Cwd, word)
 	if strings.HasPrefix(word, "/") {
-		name = filepath.Clean(strings.TrimPrefix(strings.TrimPrefix(word, j.Directory+"/"), dir+"/"))
+		name = filepath.Clean(strings.TrimPrefix(strings.TrimPrefix(word, j.Directory+"/"), model.HostPath(dir)+"/"))
 	}
 	if !filepath.IsLocal(name) || !exists(filepath.Join(dir, name)) {
 		return ""

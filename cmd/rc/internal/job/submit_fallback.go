@@ -25,6 +25,15 @@ type droppableOption struct {
 // other unsupported option fails the submission. Never list an option that a job needs in order to
 // find its inputs or keep its data.
 var droppableOptions = []droppableOption{{
+	flag:   "--mirror-home",
+	level:  command.LevelMirrorHome,
+	effect: noHome,
+	isSet:  func(o client.SubmitOptions) bool { return o.Mirror != nil && o.Mirror.Home != "" },
+	drop: func(o *client.SubmitOptions) { // runs before the mirror is dropped
+		o.Mirror = new(*o.Mirror)
+		o.Mirror.Home = ""
+	},
+}, {
 	flag:   "--mirror",
 	level:  command.LevelMirror,
 	effect: otherPath,

@@ -35,9 +35,9 @@ func TestOnlyUnsupportedDroppableOptionsAreDropped(t *testing.T) {
 		code    string // of its rejections
 		dropped string // "": the submission fails
 	}{
-		"held level":              {6, 6, held, "--mirror --name"},
-		"older leader":            {6, 6, invalid, "--mirror --name"},
-		"only the newer option":   {7, 7, held, "--name"},
+		"held level":              {6, 6, held, "--mirror-home --mirror --name"},
+		"older leader":            {6, 6, invalid, "--mirror-home --mirror --name"},
+		"only the newer option":   {7, 7, held, "--mirror-home --name"},
 		"setup is never dropped":  {5, 5, held, ""},
 		"supported, but invalid":  {8, 6, invalid, ""},
 		"another code with 400":   {6, 6, "limit_exceeded", ""},
@@ -53,7 +53,8 @@ func TestOnlyUnsupportedDroppableOptionsAreDropped(t *testing.T) {
 				case json.NewDecoder(r.Body).Decode(&in) != nil:
 					w.WriteHeader(http.StatusForbidden)
 					_, _ = fmt.Fprint(w, `{"error": "forbidden"}`)
-				case in.Setup != "" && tc.accepts < 6, in.Mirror != nil && tc.accepts < 7, in.Name != "" && tc.accepts < 8:
+				case in.Setup != "" && tc.accepts < 6, in.Mirror != nil && tc.accepts < 7, in.Name != "" && tc.accepts < 8,
+					in.Mirror != nil && in.Mirror.Home != "" && tc.accepts < 8:
 					w.WriteHeader(statuses[tc.code])
 					_, _ = fmt.Fprintf(w, `{"error": %q}`, tc.code)
 				default:
@@ -68,7 +69,7 @@ func TestOnlyUnsupportedDroppableOptionsAreDropped(t *testing.T) {
 			}}.Track(t.Context(), "ann")
 			err := r.submitWithFallback(WithSync(client.SubmitOptions{
 				Submitter: "ann", DeviceID: "box:gpu0", Command: []string{"true"},
-				Setup: "make", Name: "train", Mirror: &model.Mirror{Path: "/project"},
+				Setup: "make", Name: "train", Mirror: &model.Mirror{Path: "/project", Home: "/home/ann"},
 			}, "."))
 			if got := strings.Join(dropped, " "); got != tc.dropped {
 				t.Errorf("warnings for %q, want %q", got, tc.dropped)

@@ -82,6 +82,7 @@ type Tracker struct {
 	Screen          model.Screen  // of rc, if an interactive job is to get its keys
 	Files           string        // directory of --sync, or ""
 	Mirror          bool          // Files are sent as with --mirror
+	MirrorHome      bool          // applies only with Mirror
 	Volumes         model.Volumes // mounted into Files; Submit expands {user}
 	Here            string        // the current directory in Files, if the relative paths of the user begin there; or ""
 	Exec            bool          // the job ends with its client

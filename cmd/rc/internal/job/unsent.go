@@ -199,12 +199,22 @@ func (o *shortOutput) Write(p []byte) (int, error) {
 }
 
 // missingLines returns the last messages of a job or its host about missing files.
-func (c Cluster) missingLines(ctx context.Context, j *wire.Job) (lines []string) {
+func (c Cluster) missingLines(ctx context.Context, j *wire.Job) []string {
+	return c.linesWith(ctx, j, missingWords)
+}
+
+// mentions reports whether a line contains one of the lowercase phrases, ignoring case.
+func mentions(line string, phrases ...string) bool {
+	lower := strings.ToLower(line)
+	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(lower, phrase) })
+}
+
+// linesWith returns the last messages of a job or its host that mention one of the phrases.
+func (c Cluster) linesWith(ctx context.Context, j *wire.Job, phrases []string) (lines []string) {
 	var output shortOutput
 	_ = c.Client.LogsWith(ctx, j.ID, &output, client.LogsOptions{Tail: new(errorLines)}) // a terminal has no stored output
 	for line := range strings.Lines(j.Message + "\n" + string(output)) {
-		lower := strings.ToLower(line)
-		if slices.ContainsFunc(missingWords, func(words string) bool { return strings.Contains(lower, words) }) {
+		if mentions(line, phrases...) {
 			lines = append(lines, line)
 		}
 	}

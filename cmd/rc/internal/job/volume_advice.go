@@ -186,3 +186,29 @@ func (c Cluster) outsideHint(ctx context.Context, j *wire.Job, root, word string
 	}
 	return fmt.Sprintf("%q is outside the project, so the job did not get it. %s", word, c.AdvisorFor(ctx, j).ForOutside(root, name, source))
 }
+
+const readOnlyError = "read-only file system"
+
+// readOnlyHint advises on a path beside the project in root that a job with --mirror could not create.
+// For other paths, it returns "".
+func (c Cluster) readOnlyHint(ctx context.Context, j *wire.Job, root, word string) string {
+	name := MountPoint(root, filepath.Join(root, j.Cwd), path.Clean(word))
+	if _, mounted := j.Volumes.At(name); mounted || j.Mirror == nil || filepath.IsLocal(name) {
+		return ""
+	}
+	source := name
+	if !path.IsAbs(name) {
+		source = filepath.Join(root, name)
+	}
+	problem := fmt.Sprintf("the job cannot create %q outside the project. ", word)
+	isBeside := isBelow(root, filepath.Dir(source)) && !isBelow(root, source)
+	switch {
+	case !isBeside:
+		return ""
+	case j.Mirror.Home == "" && isBelow(source, homeFor(root)):
+		return problem + "To allow that, use --mirror-home, or add mirror-home: true to .rc.yaml"
+	case path.Ext(name) == "": // probably a directory, and not a hidden one
+		return problem + c.AdvisorFor(ctx, j).ForNew(root, name)
+	}
+	return ""
+}

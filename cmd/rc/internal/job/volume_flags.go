@@ -42,7 +42,7 @@ func MountPoint(root, base, name string) string {
 			return filepath.ToSlash(relative)
 		}
 	}
-	return filepath.ToSlash(name)
+	return model.HostPath(filepath.ToSlash(name))
 }
 
 // SetVolume returns a copy of all in which entry replaces or removes the volume at its path.

@@ -323,6 +323,11 @@ func (a Advisor) ForOutside(root, mountPoint, source string) string {
 	return label + mount + wayGap + "Keep data on the host: " + a.command(root, names, host, noFlags)
 }
 
+// ForNew advises on a directory that jobs need to create at mountPoint, outside the project in root.
+func (a Advisor) ForNew(root, mountPoint string) string {
+	return "Keep data on the host: " + a.command(root, []string{mountPoint}, a.host(""), noFlags)
+}
+
 // ForProject returns lines about the data of a project that only volumes can provide. left is the
 // result of LeftBehind.
 func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {

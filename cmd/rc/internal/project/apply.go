@@ -67,6 +67,9 @@ type merger struct {
 // warnings are for the user, also after an error. The error is a *failure.Usage.
 func (r *Request) Apply(conf config.Config) (report *Report, warnings []string, err error) {
 	m := &merger{Request: r, from: map[string]*section{}}
+	if r.MirrorHome && !slices.Contains(r.Zero, keyMirror) {
+		r.Mirror = true
+	}
 	if warnings, err = m.open(conf); err == nil && m.file != nil {
 		err = m.merge()
 		warnings = m.file.doc.Notices
@@ -231,6 +234,8 @@ func (m *merger) mergeOptions() {
 			m.leaveOut(o, s, "no image")
 		case (o.key == keySetup || o.key == keyMirror) && m.Sync == "", o.key == keyFetch && m.Sync == "" && m.Results == nil && !m.From:
 			m.leaveOut(o, s, "no sync")
+		case o.key == keyHome && !m.Mirror:
+			m.leaveOut(o, s, "no mirror")
 		case o.key == keyCount && m.Select == "" && decided[keySelect]: // else the submit names the mistake
 			m.leaveOut(o, s, "no select")
 		case o.key == keyGrace && hasKey(m.Env, model.GraceSignalEnv):

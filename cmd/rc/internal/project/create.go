@@ -126,6 +126,8 @@ defaults:
   fetch: true
   # Run at this path, with what earlier jobs have brought back. Needs rc 0.7.
   mirror: true
+  # Let jobs write to ../data and ~/data, which stay on the host. Needs rc 0.8.
+  mirror-home: true
   # On a terminal, give the job one too: colours, input() and breakpoint().
   interactive: true
   # Build an environment, once on each host, and again when its files change.

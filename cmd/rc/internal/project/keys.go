@@ -24,6 +24,7 @@ type Options struct {
 	Results     []string
 	Fetch       bool
 	Mirror      bool
+	MirrorHome  bool
 	EnvFiles    []string
 	GPUs        int // or job.NoGPUs
 	Count       int
@@ -51,6 +52,7 @@ const (
 	keyResults = "results"
 	keyFetch   = "fetch"
 	keyMirror  = "mirror"
+	keyHome    = "mirror-home"
 	keyEnv     = "env"
 	keyEnvFile = "env-file"
 	keySecret  = "secret"
@@ -81,6 +83,7 @@ var options = []option{
 	several(keyResults, func(o *Options) *[]string { return &o.Results }, parseResult),
 	single(keyFetch, func(o *Options) *bool { return &o.Fetch }, typed.Bool, strconv.FormatBool),
 	single(keyMirror, func(o *Options) *bool { return &o.Mirror }, typed.Bool, strconv.FormatBool),
+	single(keyHome, func(o *Options) *bool { return &o.MirrorHome }, typed.Bool, strconv.FormatBool),
 	several(keyEnvFile, func(o *Options) *[]string { return &o.EnvFiles }, parseLocalPath),
 	single(keyGPUs, func(o *Options) *int { return &o.GPUs }, job.ParseGPUs, func(n int) string { return strconv.Itoa(max(n, 0)) }),
 	single(keyCount, func(o *Options) *int { return &o.Count }, job.ParseAmount, strconv.Itoa),

@@ -1,0 +1,87 @@
+package shim
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/container"
+	"rcd/agent/internal/samepath"
+)
+
+// wantsHome reports whether the job has --mirror-home, and neither its project nor a volume provides that path.
+func (s Spec) wantsHome() bool {
+	p := s.Project
+	provides := func(v samepath.Volume) bool { return samepath.Within(p.Home, v.Point(p.Path)) }
+	return p.Home != "" && !samepath.Within(p.Home, p.Path) && !slices.ContainsFunc(s.volumes(), provides)
+}
+
+// makeHome returns the home to mount, and creates the submitter's directory in a shared account.
+// The caller must run as the job's account.
+func (s Spec) makeHome() (samepath.Home, error) {
+	if s.Home == "/" || unix.Faccessat(unix.AT_FDCWD, s.Home, unix.W_OK|unix.X_OK, unix.AT_EACCESS) != nil {
+		return samepath.Home{}, errors.New("its account has no writable home on the host")
+	}
+	dir := filepath.Join(s.Home, s.Project.HomeSubdir)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return samepath.Home{}, err
+	}
+	_, keep := s.Env["HOME"]
+	return samepath.Home{Path: s.Project.Home, Dir: dir, KeepVariable: keep}, nil
+}
+
+// homeOnHost returns the home to mount for a job without a container, or the zero value.
+func (s Spec) homeOnHost() (home samepath.Home, err error) {
+	if !s.wantsHome() {
+		return home, nil
+	}
+	err = s.User.Do(func() (err error) {
+		if !samepath.HostHasHome(s.Project.Home) {
+			home, err = s.makeHome()
+		}
+		return err
+	})
+	return home, err
+}
+
+// addHome mounts the home in a container, unless a host directory is mounted above or below its path.
+// It returns the zero value if it adds no mount. The caller closes the mount.
+func (s Spec) addHome(p *container.Program, in *setting) (home samepath.Home, err error) {
+	overlaps := func(m container.Mount) bool {
+		return samepath.Within(s.Project.Home, m.Target) || samepath.Within(m.Target, s.Project.Home)
+	}
+	if !s.wantsHome() || slices.ContainsFunc(p.Mounts, overlaps) {
+		return home, nil
+	}
+	if _, err := s.mountPointInContainer(p, in, s.Project.Home); err != nil {
+		return home, err
+	}
+	var mount container.Mount
+	err = s.User.Do(func() (err error) {
+		if home, err = s.makeHome(); err == nil {
+			mount, err = openMount(home.Dir, false)
+		}
+		return err
+	})
+	if err != nil {
+		return samepath.Home{}, err
+	}
+	mount.Target, mount.Moved = home.Path, true
+	p.Mounts = append(slices.Clip(p.Mounts), mount)
+	maps.Copy(p.Env, home.Variables())
+	return home, nil
+}
+
+// homeNotice returns the output for a job whose home cannot be mounted, or "" if why is nil.
+func (s Spec) homeNotice(why error) string {
+	if why == nil || s.Project.Inherited {
+		return ""
+	}
+	notice := fmt.Sprintf("the job has no home at %s, because %v; use volumes for paths outside the project, and --no-mirror-home to hide this warning", s.Project.Home, why)
+	return "rc: " + oneLine(notice) + "\n"
+}
