@@ -42,6 +42,7 @@ func TestEachKindOfJobGetsTheMirroredHome(t *testing.T) {
 
 	// The host has a home of that name, which the account can enter but not write to.
 	c.onHost(c.Hosts[0], "rm -rf "+filepath.Dir(home)+"; install -d "+home)
+	u.says(1, "rc run -d box:gpu0 --no-mirror-home mkdir ../new", "use --mirror-home")
 	u.must(u.says(1, "rc run -d box:gpu0 mkdir -p ../new/raw", addVolume) + "; rc run mkdir -p ../new/raw")
 }
 
@@ -58,6 +59,7 @@ func TestUsersOfASharedAccountGetSeparateHomes(t *testing.T) {
 	hold := ann.says(1, "rc run --keep 5m false", `rc ssh (\S+)`)
 	ann.wants("rc exec "+hold+" --"+write+"; rc release "+hold+" >&2", "ann\nann")
 	ann.wants("cd "+t.TempDir()+"; rc run --mirror-home cat ~/names", "ann\nann")
+	startAgentWith(t, ann.env).must("succeeded", "run", `{"command":"grep ann ../names","sync":%q,"max_runtime":"1h"}`, ann.home)
 
 	ann.must("rc run sh -c 'touch ~/blocked'; mkdir ../blocked")
 	ann.says(0, "cd ../blocked; rc run --mirror-home pwd", `(?s)the job has no home at .*\n/\S+/blocked\n`)

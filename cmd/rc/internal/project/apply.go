@@ -234,8 +234,6 @@ func (m *merger) mergeOptions() {
 			m.leaveOut(o, s, "no image")
 		case (o.key == keySetup || o.key == keyMirror) && m.Sync == "", o.key == keyFetch && m.Sync == "" && m.Results == nil && !m.From:
 			m.leaveOut(o, s, "no sync")
-		case o.key == keyHome && !m.Mirror:
-			m.leaveOut(o, s, "no mirror")
 		case o.key == keyCount && m.Select == "" && decided[keySelect]: // else the submit names the mistake
 			m.leaveOut(o, s, "no select")
 		case o.key == keyGrace && hasKey(m.Env, model.GraceSignalEnv):
