@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/internal/hostenv"
+	"rcd/internal/script"
 )
 
 // defaultPath is used to find the command if the job's environment has no PATH.
@@ -149,7 +150,7 @@ func (f *finder) missingAdvice(name string) string {
 	file := cmp.Or(f.search(name, ofHost), f.search(name, defaultPath))
 	switch {
 	case file == "":
-		return "install it on the host, or give its path"
+		return cmp.Or(script.StartAdvice(name, f.Cwd), "install it on the host, or give its path")
 	case ofHost != "" && strings.HasSuffix(f.path(), ofHost): // a Python environment comes before it
 		return fmt.Sprintf("the host's agent.yaml sets PATH; run %s, or ask an operator to add :%s there", file, filepath.Dir(file))
 	}

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/internal/script"
 )
 
 // The exit codes of a program that cannot start, as in a shell.
@@ -274,7 +276,8 @@ func (j *job) exec(command []string) error {
 			err = nil
 		}
 		if program = cmp.Or(found, j.Fallback); err != nil && j.Fallback == "" {
-			return &failure{exitNotFound, command[0] + ": command not found in the environment or in PATH; install it with --setup, or give its path"}
+			advice := cmp.Or(script.StartAdvice(command[0], "."), "install it with --setup, or give its path")
+			return &failure{exitNotFound, command[0] + ": command not found in the environment or in PATH; " + advice}
 		}
 	}
 	err := syscall.Exec(program, command, os.Environ())
@@ -286,6 +289,9 @@ func (j *job) exec(command []string) error {
 		advice = "; make it executable with chmod +x"
 	case errors.Is(err, unix.ENOEXEC):
 		advice = "; it needs a first line like #!/bin/sh, or was built for another architecture"
+	}
+	if other := script.StartAdvice(program, "."); advice != "" && other != "" {
+		advice += ", or " + other
 	}
 	return &failure{exitNotStarted, fmt.Sprintf("cannot run %s: %v%s", command[0], err, advice)}
 }

@@ -65,6 +65,7 @@ func TestAnEnvironmentServesJobsAndThoseInsideThem(t *testing.T) {
 	d.prints("ext two", "", "exec", "-n", id, "--", "tool") // in the kept hold
 	d.prints("end\nout", "", "files", id, "-o", "name")
 	d.rc(0, "", "release", id)
+	d.rc(127, "python3 train.py", run("--setup", toolSetup, "--", "train.py")...)
 	d.rc(127, "install it with --setup", run("--setup", toolSetup, "--", "absent")...)
 }
 

@@ -3,6 +3,7 @@ package describe
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"strings"
 	"time"
 
@@ -95,4 +96,17 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 		add("bound to", "host %s, since %s; see: rc why %s", w.BoundTo, human.Ago(w.BoundSince, now), job.ID)
 	}
 	return append(rows, servedRows(job, now)...)
+}
+
+// OneJobAdvice returns the commands to run if the paths given to rc VERB ID are really more IDs, or "".
+func OneJobAdvice(verb, id string, paths ...string) string {
+	commands := "rc " + verb + " " + id
+	for _, name := range paths {
+		other := path.Base(name) // in a subdirectory, the path has a prefix
+		if !JobID.MatchString(other) && !IsArrayID(other) {
+			return ""
+		}
+		commands += " && rc " + verb + " " + other
+	}
+	return "rc " + verb + " takes one job, followed by paths. For several jobs: " + commands
 }

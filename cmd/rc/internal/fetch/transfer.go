@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rcd/cmd/rc/internal/array"
+	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
@@ -274,6 +275,9 @@ func (t *transfer) err() error {
 	case t.report.Missing > 0 && t.ended:
 		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: textfmt.Count(t.report.Missing, "file") + " could not be fetched"}
 	case t.absent != nil:
+		if advice := describe.OneJobAdvice("fetch", t.id, t.absent...); advice != "" {
+			return &absentError{failure.NotFound(advice)}
+		}
 		return &absentError{failure.NotFound(fmt.Sprintf("%s has no results at %.100q; name a file or a directory, not a pattern. List: rc files %[1]s", t.id, t.absent[0]))}
 	}
 	return nil

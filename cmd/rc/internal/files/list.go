@@ -216,6 +216,9 @@ func (l *List) finish(q Query) (*List, error) {
 		if v, found := l.volumes.At(l.path); found {
 			return nil, NotInVolume(l.ID, v, l.path)
 		}
+		if advice := describe.OneJobAdvice("files", l.ID, l.path); advice != "" {
+			return nil, failure.NotFound(advice)
+		}
 		return nil, failure.NotFound(fmt.Sprintf("%s has no results at %.100q; paths begin at the top of the job's directory, and are not patterns; list all: rc files %[1]s", l.ID, l.path))
 	}
 	if l.Files == nil {

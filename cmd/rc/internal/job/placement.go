@@ -91,17 +91,31 @@ func ParseGPUs(text string) (int, error) {
 	if typed := typedGPUs.FindStringSubmatch(text); typed != nil {
 		return 0, fmt.Errorf("must be a number; use --gpus %s --select model=%s", typed[2], typed[1])
 	}
+	if fraction.MatchString(text) {
+		return 0, errors.New("must be a whole number; to share a GPU among your jobs, reserve it with rc hold and start them with rc run --in HOLD")
+	}
+	if indexList.MatchString(text) {
+		return 0, fmt.Errorf("must be a number, not a list; use --gpus %d, or choose specific GPUs with --device", strings.Count(text, ",")+1)
+	}
 	if text == "all" {
 		return 0, errors.New("must be a number; for a whole host, give the number of its devices, which rc hosts shows")
 	}
 	return 0, errors.New("must be a number, such as 2")
 }
 
+var (
+	fraction  = regexp.MustCompile(`^(\d*[./]\d+|\d+%)$`)
+	indexList = regexp.MustCompile(`^(device=)?\d+(,\d+)+$`)
+)
+
 // typedGPUs matches a model with a number, as Slurm takes it.
 var typedGPUs = regexp.MustCompile(`^(?:gpu:)?([A-Za-z][\w-]*):(\d+)$`)
 
 // ParseAmount parses a number from 1, such as that of the hosts of a job.
 func ParseAmount(text string) (int, error) {
+	if fraction.MatchString(text) {
+		return 0, errors.New("must be a whole number; round it up")
+	}
 	number, err := strconv.Atoi(text)
 	if err != nil || number < 1 {
 		return 0, errors.New("must be a number from 1")
