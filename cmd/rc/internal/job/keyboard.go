@@ -21,7 +21,12 @@ func (r *Tracker) streamScreen(stdout, stderr io.Writer, merge bool) (client.Str
 		if err != nil {
 			return client.StreamEnd{}, err
 		}
-		defer keys.Close()
+		defer func() {
+			keys.Close()
+			if display.TypedAhead() { // not quoted, because it may be a password
+				r.note("job " + r.Job.ID + " received what you typed, so your shell did not; to type ahead, use rc run -n")
+			}
+		}()
 		if !r.Watching {
 			display.AnswerFrom(0)
 		}
@@ -62,8 +67,13 @@ func (r *Tracker) sendKeys(id string, keys *term.Keyboard, display *term.Display
 
 // typeInto sends the keys to one attempt, and after its end drops them until ctx ends.
 func (r *Tracker) typeInto(ctx context.Context, c *client.Client, j *wire.Job, keys *term.Keyboard, display *term.Display, giveUp func()) {
+	read := func(ctx context.Context, p []byte) (int, error) {
+		n, err := keys.Read(ctx, p)
+		display.Typed(p[:n])
+		return n, err
+	}
 	o := client.AttachOptions{
-		In: keys.Read, InputOnly: true, KeysFor: j.Lease, Submitter: r.Submitter, Size: term.TerminalSize, Resized: keys.Resized,
+		In: read, InputOnly: true, KeysFor: j.Lease, Submitter: r.Submitter, Size: term.TerminalSize, Resized: keys.Resized,
 		TakenOver: func() {
 			r.note("another client has the keyboard now; the output continues")
 			giveUp()
@@ -78,6 +88,6 @@ func (r *Tracker) typeInto(ctx context.Context, c *client.Client, j *wire.Job, k
 		return
 	}
 	for dropped := make([]byte, 1<<10); ctx.Err() == nil; {
-		_, _ = keys.Read(ctx, dropped)
+		_, _ = read(ctx, dropped)
 	}
 }

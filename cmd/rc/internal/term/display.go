@@ -19,6 +19,7 @@ type Display struct {
 	replay Replay
 	last   []byte            // the end of the output, in which a sequence may have begun
 	undo   map[string]string // by the number of a mode
+	typing typing
 }
 
 // privateMode matches a sequence that sets or resets modes.
@@ -54,6 +55,7 @@ func (d *Display) Skip(to int64) {
 func (d *Display) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.typing.observe(p)
 	d.last = append(d.last[max(len(d.last)-maxMode, 0):], p...)
 	if bytes.IndexByte(p, '\x1b') >= 0 {
 		d.undo[""] = "\x1b[m" // colours

@@ -15,8 +15,9 @@ import (
 
 // Input reads stdin so that a context can end a read.
 type Input struct {
-	fd   int
-	wake [2]int // a pipe that ends a blocked read
+	fd     int
+	ownsFD bool
+	wake   [2]int // a pipe that ends a blocked read
 }
 
 // OpenInput opens stdin.
@@ -31,6 +32,9 @@ func OpenInput() (*Input, error) {
 }
 
 func (i *Input) Close() {
+	if i.ownsFD {
+		_ = unix.Close(i.fd)
+	}
 	_ = unix.Close(i.wake[0])
 	_ = unix.Close(i.wake[1])
 }

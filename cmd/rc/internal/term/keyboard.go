@@ -5,8 +5,6 @@ import (
 	"errors"
 	"os"
 	"time"
-
-	"golang.org/x/term"
 )
 
 // keyboardPoll is how often a Keyboard looks at the terminal. A running process gets no signal when the
@@ -28,7 +26,7 @@ type Keyboard struct {
 
 // OpenKeyboard returns the keyboard of stdin. The first Read changes the mode of the terminal.
 func OpenKeyboard() (*Keyboard, error) {
-	in, err := OpenInput()
+	in, err := openKeys()
 	return &Keyboard{in: in, Resized: make(chan os.Signal, 1)}, err
 }
 
@@ -63,11 +61,6 @@ func (k *Keyboard) take() error {
 		default:
 		}
 	}
-	state, err := term.GetState(int(os.Stdin.Fd()))
-	if err != nil {
-		return err
-	}
-	savedTerminal.CompareAndSwap(nil, state)
 	return passKeys()
 }
 

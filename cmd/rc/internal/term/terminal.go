@@ -36,9 +36,9 @@ func HasTerminal() bool {
 	return IsTerminal(int(os.Stdin.Fd())) || IsTerminal(int(os.Stderr.Fd()))
 }
 
-// savedTerminal is the state of the terminal on stdin before raw mode, or nil.
+// savedTerminal undoes this process's change to the terminal on stdin, or is nil.
 // restoreTerminal needs it before os.Exit, which runs no deferred functions.
-var savedTerminal atomic.Pointer[term.State]
+var savedTerminal atomic.Pointer[func()]
 
 func IsTerminal(fd int) bool { return term.IsTerminal(fd) }
 
@@ -48,7 +48,12 @@ func RawTerminal() error {
 	fd := int(os.Stdin.Fd())
 	state, err := term.GetState(fd)
 	if err == nil {
-		savedTerminal.Store(state)
+		restore := func() {
+			if !echoes() { // otherwise an overlapping rc has restored the original mode
+				_ = term.Restore(fd, state)
+			}
+		}
+		savedTerminal.Store(&restore)
 		_, err = term.MakeRaw(fd)
 	}
 	if err != nil {
@@ -59,8 +64,8 @@ func RawTerminal() error {
 
 // RestoreTerminal ends raw mode, if it is set.
 func RestoreTerminal() {
-	if state := savedTerminal.Swap(nil); state != nil {
-		_ = term.Restore(int(os.Stdin.Fd()), state)
+	if restore := savedTerminal.Swap(nil); restore != nil {
+		(*restore)()
 	}
 }
 
