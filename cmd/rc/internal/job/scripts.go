@@ -44,6 +44,11 @@ func (r *Tracker) warnOfScripts(o client.SubmitOptions) {
 		}
 	}
 	check(command, dir, stdin)
+	if r.Mirror && o.Image == "" {
+		if text := containerWarning(command, dir, realPath(r.Files)); text != "" {
+			r.emit(Warning{Text: text})
+		}
+	}
 	if o.Setup != "" && r.Files != "" {
 		check([]string{"sh", "-c", o.Setup}, r.Files, nil)
 	}

@@ -43,3 +43,34 @@ func TestASubmitWarnsOfAScriptThatTheHostWouldMisread(t *testing.T) {
 		}
 	}
 }
+
+func TestASubmitWarnsOfContainersThatCannotSeeTheMirror(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for text, warns := range map[string]bool{
+		"docker run -v $PWD:/w app":                                    true,
+		"sudo docker run --rm \\\n --volume=\"$(pwd)\"/src:/w app":     true,
+		"docker container run --mount type=bind,src=.,dst=/w app":      true,
+		"docker run -v " + realPath(".") + ":/w app":                   true,
+		"docker compose -f x.yml up":                                   true,
+		"podman run app":                                               true,
+		`run(["docker", "run", "-v", "./src:/w"])`:                     true,
+		"docker run -v /data:/data -v $HOME/.cache:/c -v named:/n app": false,
+		"docker build .":                                               false,
+		"true # podman run app":                                        false,
+	} {
+		if err := os.WriteFile("train.py", []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, command := range [][]string{{"sh", "-c", text}, {"./train.py"}, {"python", "train.py"}} {
+			for _, mirror := range []bool{true, false} {
+				got := ""
+				r := Cluster{Events: func(e Event) { got += e.String() }}.Track(t.Context(), "ann")
+				r.Files, r.Mirror = ".", mirror
+				r.warnOfScripts(client.SubmitOptions{Command: command})
+				if want := warns && mirror; strings.Contains(got, "--no-mirror") != want {
+					t.Errorf("%q with %q: got %q, want a warning: %v", command, text, got, want)
+				}
+			}
+		}
+	}
+}
