@@ -187,6 +187,7 @@ func (v *againCmd) Run(a *app) error {
 	again.MirrorHome = ifGiven(a, "mirror-home", v.MirrorHome)
 	earlier, o, err := r.Repeat(again)
 	v.Sync = r.Files
+	a.routine.quiet = r.Mirror
 	if err == nil {
 		err = cmp.Or(v.setInput(r, earlier, &again.Changes), v.decideFetch(a, earlier, r.Mirror))
 	}

@@ -94,6 +94,9 @@ func (v *runCmd) readEach(a *app, env map[string]string) (err error) {
 	for _, text := range v.each.Warnings {
 		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
 	}
+	for _, text := range v.each.UnusedWarnings(append(texts, v.Setup), v.Sync) {
+		a.warn(text)
+	}
 	switch {
 	case v.Explain || v.NoStdin || v.each.ReadStdin || !term.StdinIsData():
 	case term.StdinUnread():

@@ -36,6 +36,7 @@ func (a *app) waitsForNetwork() bool {
 // routineLine joins the messages that each run has, so that they do not bury the output of a short job.
 type routineLine struct {
 	on    bool
+	quiet bool // omit the details of the upload, which --explain shows
 	mu    sync.Mutex
 	parts []string // guarded by mu
 }

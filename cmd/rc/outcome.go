@@ -70,6 +70,15 @@ func (o *outcome) warn(text string) {
 	o.warnings = append(o.warnings, text)
 }
 
+// warn prints a warning, or adds it to the final object.
+func (a *app) warn(text string) {
+	if a.outcome != nil {
+		a.outcome.warn(human.Clean(text))
+		return
+	}
+	a.logAhead("warning: %s", text)
+}
+
 // advise stores the advice for the job, which the final object has unless the job has started.
 func (o *outcome) advise(advice []wire.Advice) {
 	o.mu.Lock()

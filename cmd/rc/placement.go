@@ -121,6 +121,7 @@ func (v *placementFlags) countFlag() string {
 
 // warnOfSelector prints a warning if the selector is probably not what the user means, also with -o json.
 func (v *placementFlags) warnOfSelector(a *app) {
+	a.warnOfRedirect()
 	if parsed, err := selector.Parse(v.Select); err == nil && parsed.Warning() != "" {
 		fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(parsed.Warning()))
 	}

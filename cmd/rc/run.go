@@ -473,16 +473,24 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			a.outcome.warn(human.Clean(w.Text))
 			return
 		}
+		if tip, ok := e.(job.Tip); ok {
+			if a.outcome == nil && markShown(tip.Topic) {
+				a.logAhead("%s", tip)
+			}
+			return
+		}
 		switch e.(type) {
 		case job.Warning, job.CopyNote, job.VolumeNote:
 			a.logAhead("%s", e)
 			return
 		case job.Routine:
-			a.logRoutine(e.String())
+			if !a.routine.quiet {
+				a.logRoutine(e.String())
+			}
 			return
 		case job.Stored:
-			if a.routine.on {
-				return // the meter has shown it
+			if a.routine.on || a.routine.quiet {
+				return // the meter shows a slow upload
 			}
 		case job.ResultsKept, job.ArrayKept:
 			if a.outcome != nil || a.fetches {

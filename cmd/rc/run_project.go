@@ -56,16 +56,33 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 		v.Sync, v.Fetch, v.Mirror = r.Sync, r.Fetch, r.Mirror
 		return env, err
 	}
-	if a.routine.on {
-		a.logRoutine(report.Line())
-	} else if !v.Explain { // it prints the whole report, and sends nothing
-		_, _ = fmt.Fprintf(a.stderr, "rc: %s\n", report.Line())
+	a.routine.quiet = r.Mirror || r.Interactive
+	if !v.Explain { // it prints the whole report, and sends nothing
+		a.announceProject(report, &r)
 	}
 	v.setOptions(r.Options)
 	maps.Copy(a.variableFiles, report.SecretFiles)
 	v.project, v.Cwd, v.Secret = report, r.Cwd, r.Secrets
 	v.defaultImage = v.Profile == "" && v.Entrypoint == nil && !a.given("image")
 	return r.Env, nil
+}
+
+// announceProject prints what the user should know about the project file before a submission.
+func (a *app) announceProject(report *project.Report, r *project.Request) {
+	// The file may come from a clone, and its setup can read the job's variables and secrets.
+	exposed := slices.Concat(slices.Sorted(maps.Keys(r.Env)), r.Secrets)
+	showSetup := false
+	if r.Setup != "" && len(exposed) > 0 {
+		showSetup = markShown(append([]string{report.File, r.Setup}, exposed...))
+	}
+	line, notable := report.Notice(r.Without, showSetup)
+	switch {
+	case a.routine.quiet && !notable:
+	case a.routine.on:
+		a.logRoutine(line)
+	default:
+		_, _ = fmt.Fprintf(a.stderr, "rc: %s\n", line)
+	}
 }
 
 // projectSecretFile is job.Again.ProjectFile. It uses the defaults, because a job does not record its profile.

@@ -53,8 +53,9 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.must(u.says(0, "rc run true", "without the outputs of "+id+`.*Fetch: (.*)`))
 	u.wants("rc again "+id+" --mirror; rc again last --resume; cat out/step", "5\n6\n6")
 	u.says(0, "rc run --each n=1 sh step && cat a-*/*/out/step", `(?s)an array gets no ignored outputs: out/.*\n1\n`)
+	u.says(0, "rc run --each n=1 true", `^rc: array a-`) // the rule is explained once
 	u.must("echo '!/out' >.rcignore; rc run --each n=1 grep 6 out/step; rm .rcignore")
-	u.says(0, "rc service set model --detach -- sleep {port} && rc service rm model", "with earlier outputs: out/")
+	u.says(0, "rc service set model --profile none --sync . --mirror --detach -- sleep {port} && rc service rm model", "with earlier outputs: out/")
 	u.wants("rm -r out; rc run sh step", "1")
 
 	u.says(0, "rc run --explain", `5 B  !/data/`)
@@ -103,7 +104,7 @@ func TestAMirrorNeverMixesAFolder(t *testing.T) {
 		_, err := u.try("grep 'offered the results.* job=" + number + " err=<nil>' " + c.Dir + "/agent.log")
 		return err
 	})
-	u.says(0, "rc run true", `only [\d.]+ k?B was new`)
+	u.says(0, "rc run --profile none --sync . --mirror true", `only [\d.]+ k?B was new`)
 	u.must("rm -r j-*; " + u.says(0, "rc run --no-mirror sh step", `never saw.*Get them back: (.*)`))
 	u.wants("cat out/step j-*/out/step", "1\n3")
 }

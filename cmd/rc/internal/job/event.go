@@ -144,6 +144,12 @@ type Warning struct{ Text string }
 
 func (e Warning) String() string { return "warning: " + e.Text }
 
+// Tip wraps an event that explains a rule. A person needs to see it only once for each Topic.
+type Tip struct {
+	Event
+	Topic []string
+}
+
 // CopyNote is a message of the copy of files.
 type CopyNote struct{ Text string }
 

@@ -88,6 +88,8 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 		for _, line := range r.outgoing.Notes {
 			if strings.HasPrefix(line, mirror.WithOutputs) {
 				r.emit(Routine{Text: line})
+			} else if withheld := r.outgoing.Withheld; withheld != nil {
+				r.emit(Tip{Event: CopyNote{Text: line}, Topic: append([]string{"array inputs", realPath(r.Files)}, withheld...)})
 			} else {
 				r.note(line)
 			}

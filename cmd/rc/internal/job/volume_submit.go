@@ -272,9 +272,10 @@ func (r *Tracker) reportVolumes(o client.SubmitOptions, unfinished []wire.Job) {
 	if r.Array != nil && len(outputs) > 0 && o.Resume == "" {
 		line = fmt.Sprintf("each member starts with an empty %s, stored in the volume's %s/JOB/", dirs, r.Array.ID)
 		if r.again != nil {
-			line += "; to continue from the earlier files, add --resume"
+			r.emit(VolumeNote{Text: line + "; to continue from the earlier files, add --resume"})
+		} else {
+			r.emit(Tip{Event: VolumeNote{Text: line}, Topic: []string{"array volumes", realPath(r.Files), dirs}})
 		}
-		r.emit(VolumeNote{Text: line})
 	}
 	if r.Job == nil {
 		return

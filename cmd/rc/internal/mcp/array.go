@@ -87,6 +87,7 @@ func (in RunArgs) members() (o *client.ArrayOptions, warnings string, err error)
 		}
 	}
 	each.CheckBraces(texts)
+	each.Warnings = append(each.Warnings, each.UnusedWarnings(texts, in.Sync)...)
 	for _, text := range each.Warnings {
 		warnings += "\nWarning: " + human.Clean(text)
 	}

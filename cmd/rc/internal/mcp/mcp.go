@@ -148,6 +148,9 @@ func (n *notes) record(e job.Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.texts = append(n.texts, e.String())
+	if tip, ok := e.(job.Tip); ok {
+		e = tip.Event
+	}
 	switch e := e.(type) {
 	case job.Warning:
 		n.warnings = append(n.warnings, "Warning: "+e.Text)

@@ -39,6 +39,8 @@ type Outgoing struct {
 	Warnings []string
 	Notes    []string
 	Mirror   model.Mirror
+	// Withheld lists the output directories that an array does not receive, sorted.
+	Withheld []string
 
 	assumed int64 // a size that counts as within Limit
 }
@@ -90,6 +92,11 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 		if left := r.foldersOf(tree, func(e worktree.Entry) bool { return e.Mirrored }); len(left) > 0 {
 			o.Notes = append(o.Notes, "an array gets no ignored outputs: "+describe(left)+
 				", so that no job resumes an earlier run; to send an input, add a line such as !/data to .rcignore")
+			o.Withheld = nil
+			for _, folder := range left {
+				o.Withheld = append(o.Withheld, folder.name)
+			}
+			slices.Sort(o.Withheld)
 		}
 		drop(tree, func(e worktree.Entry) bool { return e.Mirrored })
 		return tree, nil

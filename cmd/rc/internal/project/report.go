@@ -136,6 +136,20 @@ func (r *Report) Line() string {
 	return human.Clean(strings.Join(parts, "; "))
 }
 
+// Notice is Line without what the user expects: the keys in without, fetch for a job that rc does not
+// wait for, and the setup commands unless showSetup is set. notable is false if only the title remains.
+func (r *Report) Notice(without []string, showSetup bool) (line string, notable bool) {
+	brief := *r
+	brief.Options = slices.DeleteFunc(slices.Clone(r.Options), func(o Option) bool {
+		if o.LeftOut != "" {
+			return o.Key == keyFetch || slices.Contains(without, o.Key)
+		}
+		return o.Key == keySetup && !showSetup
+	})
+	title := Report{name: r.name, Profile: r.Profile}
+	return brief.Line(), brief.Line() != title.Line()
+}
+
 func (r *Report) title() string {
 	if r.Profile == "" {
 		return r.name
