@@ -25,16 +25,28 @@ type Left struct {
 	Line  string `json:"line"`           // for .rcignore, to send it
 }
 
-// LeftBehind returns the ignored paths of a tree, the largest first. Python's bytecode is not worth a line.
+// LeftBehind returns the ignored paths of a tree, the largest first. Python's bytecode is not worth a line,
+// and an environment works only on the machine that built it.
 func LeftBehind(tree *worktree.Tree) (all []Left) {
 	for _, name := range tree.Left {
-		if path.Base(name) == "__pycache__" || onlyVolumes(tree, name) {
+		if path.Base(name) == "__pycache__" || inEnvironment(tree.Dir, name) || onlyVolumes(tree, name) {
 			continue
 		}
 		all = append(all, measure(tree, name))
 	}
 	slices.SortStableFunc(all, func(a, b Left) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	return all
+}
+
+// inEnvironment reports whether a path is in a virtual or conda environment. uv ignores an
+// environment from inside, so the ignored paths can be its entries.
+func inEnvironment(root, name string) bool {
+	for name = path.Clean(name); name != "."; name = path.Dir(name) {
+		if dir := filepath.Join(root, name); contains(dir, "pyvenv.cfg") || contains(dir, "conda-meta") {
+			return true
+		}
+	}
+	return false
 }
 
 // measure returns the size of a path without its volumes.
