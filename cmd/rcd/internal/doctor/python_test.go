@@ -7,6 +7,18 @@ import (
 	"rcd/internal/exe"
 )
 
+func TestMissingVenvPackageIsNamed(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	if err := exe.Write(filepath.Join(dir, "python3"), "#!/bin/sh\n"+`echo '{"version": "3.12", "venv": true, "headers": true}'`); err != nil {
+		t.Fatal(err)
+	}
+	const want = "apt install python3.12-venv g++"
+	if line := new(host).python(t.Context()); line.Status != Warning || line.Fix != want { // rcd init prints warnings
+		t.Errorf("%+v, want a warning with the fix %q", line, want)
+	}
+}
+
 func TestAPythonThatCannotCompileIsNamed(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
