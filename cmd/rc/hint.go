@@ -33,7 +33,7 @@ func (a *app) hint(text string) {
 const maxCardHints = 5
 
 // hintAfterWait prints the advice for the first of the jobs that has failed because of its card, or else
-// job.Cluster.SyncHint for the first that has failed without files, or else job.UnusedGPUHint.
+// job.Cluster.SyncHint for the first that has failed without files or with a setup, or else job.UnusedGPUHint.
 func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 	failed := slices.DeleteFunc(slices.Clone(views), func(v *wire.JobView) bool { return v == nil || v.Job.State != model.JobFailed.String() })
 	for _, view := range failed[:min(len(failed), maxCardHints)] {
@@ -43,7 +43,7 @@ func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 		}
 	}
 	for _, view := range views {
-		if view != nil && job.FailedWithoutFiles(&view.Job) {
+		if view != nil && (job.FailedWithoutFiles(&view.Job) || view.Job.Setup != "" && slices.Contains(failed, view)) {
 			a.hint(a.cluster(c).SyncHint(a.ctx, &view.Job))
 			return
 		}

@@ -96,7 +96,10 @@ func (c Cluster) firstWith(ctx context.Context, array string, result wire.ArrayS
 // syncHint returns the hint for a job, or for its array if that is not nil.
 func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) string {
 	if !FailedWithoutFiles(j) {
-		return c.ignoredHint(ctx, j)
+		if hint := c.ignoredHint(ctx, j); hint != "" {
+			return hint
+		}
+		return c.packageHint(ctx, j)
 	}
 	files := localFiles(j)
 	if len(files) == 0 {

@@ -1,0 +1,204 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/internal/script"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file tells users where to declare the Python packages that their jobs lack.
+
+// distributions maps common modules to their packages, where the names differ.
+var distributions = map[string]string{
+	"cv2": "opencv-python-headless", "PIL": "pillow", "sklearn": "scikit-learn", "skimage": "scikit-image", "yaml": "pyyaml",
+	"bs4": "beautifulsoup4", "dotenv": "python-dotenv", "dateutil": "python-dateutil", "git": "gitpython", "absl": "absl-py",
+	"hydra": "hydra-core", "attr": "attrs", "google.protobuf": "protobuf", "pkg_resources": "setuptools<81", "faiss": "faiss-cpu",
+	"orbax.export": "orbax-export", "orbax.checkpoint": "orbax-checkpoint", "orbax": "orbax-checkpoint", "pynvml": "nvidia-ml-py",
+}
+
+// packageHint returns advice after a missing module, a failed setup, or an installation that does not last, or "".
+func (c Cluster) packageHint(ctx context.Context, j *wire.Job) string {
+	if j.Setup == "" && (j.Mirror == nil || j.Hold != "") {
+		return ""
+	}
+	var end outputEnd
+	switch j.State {
+	case model.JobSucceeded.String():
+		if installedBy(j.Command) == "" || j.Setup == "" {
+			return ""
+		}
+	case model.JobFailed.String():
+		ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+		defer cancel()
+		_ = c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(errorLines)}) // some advice needs no output
+	default:
+		return ""
+	}
+	return newPackageAdvisor(j, PlaceOf(j).Dir).advise(string(end))
+}
+
+// installedBy returns the arguments of pip install if the command ends with that step, or "".
+func installedBy(command []string) string {
+	calls := script.Calls(command)
+	if len(calls) == 0 {
+		return ""
+	}
+	last := calls[len(calls)-1]
+	words := append([]string{path.Base(last.File)}, last.Args...)
+	at := slices.Index(words, "install")
+	if at < 1 || strings.TrimRight(words[at-1], "0123456789.") != "pip" {
+		return ""
+	}
+	for i, word := range words {
+		words[i] = textfmt.ShellWord(word)
+	}
+	return strings.Join(words[at+1:], " ")
+}
+
+// packageAdvisor compares the setup of a job with its local project.
+type packageAdvisor struct {
+	job      *wire.Job
+	commands string // the setup without comment lines
+	top, dir string // the synced directory, and the one in which the setup runs; "" if unknown
+}
+
+func newPackageAdvisor(j *wire.Job, top string) packageAdvisor {
+	a := packageAdvisor{job: j, top: top, dir: top}
+	a.commands = strings.TrimSpace(regexp.MustCompile(`(?m)^\s*#.*`).ReplaceAllString(j.Setup, ""))
+	if m := regexp.MustCompile(`^cd '?([^'\n;&]*[^'\s;&])`).FindStringSubmatch(a.commands); m != nil && top != "" {
+		a.dir = filepath.Join(top, m[1])
+	}
+	return a
+}
+
+func (a packageAdvisor) has(name string) bool {
+	return a.dir != "" && exists(filepath.Join(a.dir, name))
+}
+
+// setupName returns where the user edits the setup.
+func (a packageAdvisor) setupName() string {
+	if a.dir != "" && !a.has(".rc.yaml") && !exists(filepath.Join(a.top, ".rc.yaml")) {
+		return "--setup"
+	}
+	return "setup in .rc.yaml"
+}
+
+// installer returns the command that the setup should use for more packages.
+func (a packageAdvisor) installer() string {
+	if a.job.Image == "" && (a.commands == "" || strings.Contains(a.commands, "uv ")) {
+		return "uv pip install"
+	}
+	return "pip install"
+}
+
+// addToSetup returns the step that adds an installation to the setup.
+func (a packageAdvisor) addToSetup(args string) string {
+	if a.commands == "" || strings.Contains(strings.TrimSpace(a.job.Setup), "\n") {
+		return fmt.Sprintf("add this line to %s: %s %s", a.setupName(), a.installer(), args)
+	}
+	return fmt.Sprintf("append this to %s: && %s %s", a.setupName(), a.installer(), args)
+}
+
+// declare returns the step that makes all later jobs install packages. args are as for pip install.
+func (a packageAdvisor) declare(args string) string {
+	list := regexp.MustCompile(`[\w./-]*(requirements[\w./-]*\.txt|environment\.ya?ml)`).FindString(a.commands)
+	switch {
+	case strings.Contains(" "+args, " -"), strings.HasPrefix(args, "."):
+	case strings.Contains(a.commands, "uv sync"):
+		return "run this locally: uv add " + args
+	case strings.Contains(a.commands, "poetry install"):
+		return "run this locally: poetry add " + args
+	case strings.Contains(a.commands, "pixi "):
+		return "run this locally: pixi add " + args
+	case list != "":
+		return "add " + strings.ReplaceAll(args, "'", "") + " to " + list
+	}
+	return a.addToSetup(args)
+}
+
+// unusedList returns a local file of dependencies if the setup installs from no file, or "".
+func (a packageAdvisor) unusedList() string {
+	readsList := regexp.MustCompile(`requirements|sync|poetry|pixi|env create`).MatchString(a.commands)
+	switch {
+	case !readsList && a.has("requirements.txt"):
+		return "requirements.txt"
+	case a.commands == "" && a.has("uv.lock"):
+		return "pyproject.toml"
+	}
+	return ""
+}
+
+// advise returns the advice for the end of the job's output, or "".
+func (a packageAdvisor) advise(output string) string {
+	module := ""
+	if all := regexp.MustCompile(`(?m)(?:Error|python[\d.]*)\S*: \S*No module named '?(\w[\w.]*)`).FindAllStringSubmatch(output, -1); all != nil {
+		module = all[len(all)-1][1]
+	}
+	if a.job.SetupFailed {
+		return a.afterFailedSetup(output, module)
+	}
+	if a.job.State == model.JobSucceeded.String() {
+		return "packages that a job installs last only for that job; to keep them, " + a.declare(installedBy(a.job.Command))
+	}
+	if module == "" {
+		return ""
+	}
+	return a.forModule(module)
+}
+
+func (a packageAdvisor) forModule(module string) string {
+	problem := fmt.Sprintf("the job's environment has no module %q; ", module)
+	parent, _, isSubmodule := strings.Cut(module, ".")
+	for _, source := range []string{".", "src"} {
+		code, _ := filepath.Glob(filepath.Join(a.dir, source, parent, "*.py")) // a bad pattern matches nothing
+		isLocal := a.dir != "" && code != nil || a.has(path.Join(source, parent+".py"))
+		if isLocal { // a published package with this name would be someone else's code
+			return problem + "it is part of your project, so check that git does not ignore it, and add --env PYTHONPATH=" + a.pathTo(source)
+		}
+	}
+	if list := a.unusedList(); list != "" {
+		return problem + "the setup does not install " + list + ", so " + a.addToSetup("-r "+list)
+	}
+	if isSubmodule && distributions[module] == "" {
+		return problem + "check the version and extras of " + parent + " that " + a.setupName() + " installs"
+	}
+	if name := distributions[module]; name != "" {
+		return problem + a.declare(textfmt.ShellWord(name))
+	}
+	return problem + "if its package has the same name, " + a.declare(module)
+}
+
+// pathTo returns the path from the job's working directory to a directory of the project.
+func (a packageAdvisor) pathTo(name string) string {
+	relative, _ := filepath.Rel(filepath.Join(a.top, a.job.Cwd), filepath.Join(a.dir, name)) // both are absolute
+	return textfmt.ShellWord(filepath.ToSlash(relative))
+}
+
+func (a packageAdvisor) afterFailedSetup(output, module string) string {
+	says := func(pattern string) bool { return regexp.MustCompile(pattern).MatchString(output) }
+	switch {
+	case module == "distutils", says(`(?i)requires a different python|current Python version|Python\s+(ABI|version|implementation)\s+tag|ImpImporter`):
+		return "a package does not support this Python version; change the package's version, or write a Python version that it supports to .python-version"
+	case module != "" && says(`(?i)failed to build|to build wheel|egg_info`):
+		name, _, _ := strings.Cut(module, ".")
+		return fmt.Sprintf("a package needs %q to build; edit %s: add --no-build-isolation to the failed command, and run this before it: %s setuptools wheel %s",
+			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(distributions[name], name)))
+	case says(`No solution found|No matching distribution|ResolutionImpossible`):
+		list := regexp.MustCompile(`[\w./-]*requirements[\w./-]*\.txt`).FindString(a.commands)
+		return "the requirements cannot be resolved; correct or unpin the package that the installer names, in " + cmp.Or(list, "your dependencies or "+a.setupName())
+	case a.has(".rc.yaml"):
+		return "to change the commands that failed, edit setup in .rc.yaml"
+	}
+	return ""
+}

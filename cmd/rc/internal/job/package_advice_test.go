@@ -1,0 +1,46 @@
+package job
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"rcd/model"
+	"rcd/wire"
+)
+
+func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{".rc.yaml", "requirements.txt", "own.py"} {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const list, missing = "uv pip install -r requirements.txt", "ModuleNotFoundError: No module named "
+	for _, c := range []struct {
+		setup, command, output, want string
+		inSetup                      bool
+	}{
+		{setup: list, command: "pip install six", want: "add six to requirements.txt"},
+		{setup: "uv sync", command: "python -m pip install six>1", want: "uv add 'six>1'"},
+		{setup: list, command: "uv pip install -e .", want: ".rc.yaml: && uv pip install -e ."},
+		{setup: "# none", output: missing + "'six'", want: ".rc.yaml: " + list},
+		{setup: list, output: missing + "'yaml'", want: "add pyyaml to requirements.txt"},
+		{setup: list, output: "\x1b[1;35mModuleNotFoundError\x1b[0m: \x1b[35mNo module named 'six'", want: "add six to"},
+		{setup: list, output: "/p/.venv/bin/python: No module named pytest", want: "add pytest to"},
+		{setup: list, output: missing + "'own'", want: "PYTHONPATH=."},
+		{setup: list, output: missing + "'torch._six'", want: "version and extras of torch"},
+		{setup: list, output: "ValueError"},
+		{setup: list, inSetup: true, output: "Failed to build\n" + missing + "'torch'", want: "--no-build-isolation"},
+		{setup: list, inSetup: true, output: "No solution found", want: "in requirements.txt"},
+	} {
+		j := &wire.Job{Setup: c.setup, Command: strings.Fields(c.command), State: model.JobFailed.String(), SetupFailed: c.inSetup}
+		if c.output == "" {
+			j.State = model.JobSucceeded.String()
+		}
+		if got := newPackageAdvisor(j, dir).advise(c.output); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
