@@ -109,7 +109,7 @@ func TestTheLoop(t *testing.T) {
 			controllers = slices.Insert(controllers, 0, n.Addr)
 		}
 	}
-	python := l.run(controllers[0], `$RC run sh -ec 'mkdir out; python plot.py; echo $(dirname $(readlink .venv))/*/env/bin/python'`)
+	python := l.run(controllers[0], `$RC run sh -ec 'mkdir out; python plot.py; echo $(grep -o "/[^\"]*/project" .venv/lib/*/*/_rc_files.py | xargs dirname)/env/bin/python'`)
 	sshd := l.startSSH(c)
 	ways := []struct {
 		name, script string

@@ -66,7 +66,7 @@ func (j *job) activate() error {
 	if j.use.Clone == "" {
 		env["UV_NO_SYNC"] = "1" // it could not write
 	} else {
-		dir = filepath.Join(j.Store, j.use.Clone)
+		dir = j.cloneDir()
 		if unix.Access(os.Getenv("HOME"), unix.W_OK) != nil {
 			env["UV_CACHE_DIR"] = filepath.Join(dir, ".cache")
 		}

@@ -27,7 +27,7 @@ import (
 
 const (
 	// venvName is the link to a job's clone, at the top of its directory. The clone is in the store, because hard
-	// links cannot leave a mount.
+	// links cannot leave a mount, unless moveCloneIn has replaced the link.
 	venvName = ".venv"
 	// maxRewritten is more than the size of a script or an import hook that has a path of the build.
 	maxRewritten = 1 << 20
@@ -206,6 +206,8 @@ func (j *job) ownClone(b *built) error {
 	if target, _ := os.Readlink(link); strings.HasPrefix(target, j.Store) {
 		_ = os.Remove(link) // of an earlier attempt; else the job has the clone's own path
 	}
+	j.store.Reclaim(j.Files) // of an earlier attempt
+	j.use.Moved = false
 	j.use.Clone, j.use.Venv = "", ""
 	if !b.canClone(j.Store) {
 		return nil
@@ -218,9 +220,7 @@ func (j *job) ownClone(b *built) error {
 	j.use.Venv = dir
 	if os.Symlink(dir, link) == nil { // else the submit has one
 		j.use.Venv = filepath.Join(project, venvName)
-		if info, err := os.Lstat(link); err == nil {
-			j.use.Given = append(j.use.Given, stampOf(venvName, info))
-		}
+		j.recordVenv()
 	}
 	if err := j.saveUse(); err != nil {
 		return err
@@ -239,6 +239,10 @@ func (j *job) ownClone(b *built) error {
 			_ = os.Remove(link) // it would only lead nowhere
 		}
 		j.use.Clone, j.use.Venv = "", ""
+	case j.use.Venv != dir && j.seenFiles() != j.Files:
+		if err := j.moveCloneIn(); err != nil {
+			return err
+		}
 	}
 	return j.saveUse()
 }

@@ -126,7 +126,7 @@ func (j *job) run() (err error) {
 
 // restoreClone makes a new clone if that of a failed job was deleted, or became a spare, before its hold began.
 func (j *job) restoreClone() error {
-	if j.use.Clone == "" || exists(filepath.Join(j.Store, j.use.Clone)) {
+	if j.use.Clone == "" || exists(j.cloneDir()) {
 		return nil
 	}
 	if found := j.store.builds(j.use.Environment); len(found) > 0 {

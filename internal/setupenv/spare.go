@@ -14,14 +14,19 @@ import (
 // The clone of an ended job becomes the spare of its environment, and the next job takes that. To check it is
 // much faster than to link each file, and the host need not delete it.
 
+// JobOf returns the job in the name of a clone.
+func JobOf(clone string) string { return clone[:max(strings.LastIndexByte(clone, '-'), 0)] }
+
 // KeepSpares gives each environment without a spare the clone of an ended job. runs is as for Unused.
-func (s *Store) KeepSpares(runs func(job string) bool) {
+// reclaim is called first with the name of each such clone; see Reclaim.
+func (s *Store) KeepSpares(runs func(job string) bool, reclaim func(clone string)) {
 	for _, e := range s.environments() {
-		job := e.Name[:max(strings.LastIndexByte(e.Name, '-'), 0)]
+		job := JobOf(e.Name)
 		if runs(job) {
 			continue
 		}
 		if u := s.UseOf(job); u.Clone == e.Name {
+			reclaim(e.Name)
 			s.touch(e.Name)
 			_ = s.root.Rename(e.Name, sparePrefix+u.Environment) // fails if it has one
 		}

@@ -71,6 +71,8 @@ type Use struct {
 	// Clone is the name of the job's own copy in the store, and Venv the path at which it uses that; "": it has none.
 	Clone string `json:"clone,omitempty"`
 	Venv  string `json:"venv,omitempty"`
+	// Moved means that the clone is in the job's directory until Reclaim.
+	Moved bool `json:"moved,omitempty"`
 	// Base is the environment that its build clones.
 	Base string `json:"base,omitempty"`
 	UV   bool   `json:"uv,omitempty"` // uv gets the index of pip

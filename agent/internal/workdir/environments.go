@@ -64,7 +64,7 @@ func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool
 		return "", err
 	}
 	defer store.Close()
-	store.KeepSpares(d.runs) // the last job may have ended since the last sweep
+	d.keepSpares(path, store) // the last job may have ended since the last sweep
 	return path, user.Do(func() error { return store.SetSubmitted(filepath.Base(dir), submitted) })
 }
 
@@ -163,6 +163,22 @@ func eachStore(roots []string, do func(path string, store *setupenv.Store)) {
 	}
 }
 
+// keepSpares reclaims the clones of ended jobs for the store at path, and keeps one per environment.
+func (d *Dirs) keepSpares(path string, store *setupenv.Store) {
+	store.KeepSpares(d.runs, func(clone string) { d.reclaim(path, store, clone) })
+}
+
+// reclaim moves a clone out of its job's directory, if that job has ended and has used the store at path.
+func (d *Dirs) reclaim(path string, store *setupenv.Store, clone string) {
+	job := setupenv.JobOf(clone)
+	if _, valid := model.ParseJobID(job); !valid || d.runs(job) {
+		return
+	}
+	if dir := filepath.Join(filepath.Dir(path), job); StoreOf(dir) == path {
+		store.Reclaim(dir)
+	}
+}
+
 // runs reports whether a job or a hold has the directory with a name.
 func (d *Dirs) runs(name string) bool {
 	number, ok := model.ParseJobID(name)
@@ -206,6 +222,7 @@ func (d *Dirs) removeEnvironment(path, name string) {
 	temp, release := d.temporary(path)
 	defer release()
 	store.Withdraw(name, d.runs, func() {
+		d.reclaim(path, store, name)
 		if err = os.Rename(filepath.Join(path, name), temp); err != nil { // a full disk may have no room for a name
 			err = removeAll(filepath.Join(path, name))
 		}
@@ -226,7 +243,7 @@ func (r *relief) freeEnvironments(ctx context.Context, goal room.Space, unused t
 // holds removing.
 func (d *Dirs) sweepStores(ctx context.Context) {
 	roots := d.Roots()
-	eachStore(roots[:], func(_ string, store *setupenv.Store) { store.KeepSpares(d.runs) })
+	eachStore(roots[:], d.keepSpares)
 	d.removeEnvironments(ctx, roots[:], cacheKept, func() bool { return true })
 	for _, root := range roots {
 		present := map[string]bool{}
