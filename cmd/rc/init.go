@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/project"
+	"rcd/internal/worktree"
 )
 
 type initCmd struct {
@@ -53,6 +54,16 @@ func (a *app) suggestVolumes(place *project.Place) {
 	}
 }
 
+// warnOfEnvironments names the local virtual environments that jobs would receive.
+func (a *app) warnOfEnvironments(place *project.Place) {
+	for _, e := range place.Tree.Entries {
+		if dir, found := strings.CutSuffix(e.Path, "/pyvenv.cfg"); found {
+			exclude := mirror.AppendCommand(place.Tree.Dir, worktree.Pattern(dir+"/"))
+			a.logf("%q is a virtual environment, which works only on this machine. Exclude it: %s", dir, exclude)
+		}
+	}
+}
+
 func (v *initCmd) Run(a *app) error {
 	// In a shell of sudo, the variable names that shell.
 	if strings.Contains(a.env("SUDO_COMMAND")+" ", "rc init ") {
@@ -87,6 +98,7 @@ func (v *initCmd) Run(a *app) error {
 	if left := mirror.LeftText(place.Left, namedByInit); left != "" && a.outcome == nil {
 		_, _ = fmt.Fprint(a.stderr, "rc: "+left)
 	}
+	a.warnOfEnvironments(place)
 	a.suggestVolumes(place)
 	if a.conf.Err != nil {
 		a.logf("wrote %s. You have no login yet; use rc login CODE; %s", place.Name(), setsUpCluster)

@@ -119,6 +119,7 @@ func ListExcept(ctx context.Context, dir string, outputs map[string]bool, volume
 	if err := walk(ctx, t, outputs); err != nil {
 		return nil, fmt.Errorf("cannot list the files of %q: %w", dir, err)
 	}
+	t.omitEmptyVenv()
 	t.At = time.Now()
 	slices.SortFunc(t.Unread, func(a, b *ReadError) int { return strings.Compare(a.Path, b.Path) })
 	t.Unread = slices.CompactFunc(t.Unread, func(a, b *ReadError) bool { return a.Path == b.Path })
@@ -146,6 +147,18 @@ func ListExcept(ctx context.Context, dir string, outputs map[string]bool, volume
 		t.Notes = append(t.Notes, fmt.Sprintf("no files are copied, because %q has none", dir))
 	}
 	return t, nil
+}
+
+// omitEmptyVenv drops a .venv that ignores its own contents, as those of uv and Python 3.13 do. The
+// empty directory would take the place of the job's environment.
+func (t *Tree) omitEmptyVenv() {
+	const venv = ".venv"
+	if _, err := os.Stat(t.full(venv + "/pyvenv.cfg")); err != nil {
+		return
+	}
+	if !slices.ContainsFunc(t.Entries, func(e Entry) bool { return strings.HasPrefix(e.Path, venv+"/") }) {
+		t.Entries = slices.DeleteFunc(t.Entries, func(e Entry) bool { return e.Path == venv && e.Mode.IsDir() })
+	}
 }
 
 // absolute returns the absolute path of an existing file, without links.
