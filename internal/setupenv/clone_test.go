@@ -88,3 +88,13 @@ func TestUVGetsTheIndexOfPip(t *testing.T) {
 		}
 	}
 }
+
+func TestEachAttemptGetsAFreshCloneInItsDirectory(t *testing.T) {
+	h := newHost(t)
+	p, mounted := Plan{Text: install, Project: "p", Files: filepath.Join(h.dir, "j-1")}, filepath.Join(h.dir, "mounted")
+	must(t, os.Symlink(p.Files, mounted))
+	for _, reason := range []string{"built", ""} {
+		const script = "[ ! -L .venv ] && mkdir .venv/lib/new && " + listPackages
+		h.want(h.command(p, submitted{"list": "a"}, script, "RC_MIRROR="+mounted), "a new\n", reason)
+	}
+}

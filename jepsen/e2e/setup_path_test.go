@@ -13,7 +13,6 @@ func TestTheEnvironmentHasTheSameRealPathInEveryJob(t *testing.T) {
 	want := u.home + "/.venv/bin"
 	u.wants(run+look, want)
 	u.wants(run+"--rebuild "+look, want)
-	u.wants(run+`--retries 1 sh -ec 'mkdir .venv/new; [ $RC_ATTEMPT = 2 ]; realpath "$RC_ENV/bin"'`, want)
 	u.wants(run+"--from last "+look, want)
 	hold := u.says(1, run+"--keep 5m false", `rc ssh (\S+)`)
 	u.wants("rc exec "+hold+" -- "+look+"; rc release "+hold+" >&2", want)
