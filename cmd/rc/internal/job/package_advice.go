@@ -27,6 +27,9 @@ var distributions = map[string]string{
 	"orbax.export": "orbax-export", "orbax.checkpoint": "orbax-checkpoint", "orbax": "orbax-checkpoint", "pynvml": "nvidia-ml-py",
 }
 
+// DistributionOf returns the requirement for a common module whose package has another name, or "".
+func DistributionOf(module string) string { return distributions[module] }
+
 // packageHint returns advice after a missing module, a failed setup, or an installation that does not last, or "".
 func (c Cluster) packageHint(ctx context.Context, j *wire.Job) string {
 	if j.Setup == "" && (j.Mirror == nil || j.Hold != "") {

@@ -128,32 +128,6 @@ func (p *proposal) wayUp(dir string) string {
 	return path.Clean(strings.Repeat("../", highest))
 }
 
-// foreignImports returns the top-level modules that scripts and notebooks import, except the project's own.
-func (f sentFiles) foreignImports() (modules []string) {
-	statement := regexp.MustCompile(`(?m)^[ \t"]*(?:from +(\w+)[\w.]* +import\b|import +(\w[\w., ]*))`)
-	for _, name := range f.names {
-		if ext := path.Ext(name); ext != ".py" && ext != ".ipynb" {
-			continue
-		}
-		for _, m := range statement.FindAllStringSubmatch(localText(f.dir, name), -1) {
-			for item := range strings.SplitSeq(m[1]+m[2], ",") {
-				module, _, _ := strings.Cut(strings.ReplaceAll(strings.TrimSpace(item), " ", "."), ".")
-				modules = append(modules, module)
-			}
-		}
-	}
-	own := map[string]bool{"": true}
-	for _, name := range f.names {
-		if module, isCode := strings.CutSuffix(name, ".py"); isCode {
-			for part := range strings.SplitSeq(module, "/") {
-				own[part] = true
-			}
-		}
-	}
-	slices.Sort(modules)
-	return slices.DeleteFunc(slices.Compact(modules), func(module string) bool { return own[module] })
-}
-
 // library is code in a parent directory that a project imports.
 type library struct {
 	pythonProject
@@ -169,9 +143,10 @@ func (f sentFiles) libraryAbove() *library {
 	}
 	modules := f.foreignImports()
 	for _, dir := range parents {
-		for _, layout := range []string{"src", ".", "python", "lib"} {
+		for _, layout := range sourceLayouts {
 			source := filepath.Join(dir, layout)
 			for _, module := range modules {
+				module, _, _ = strings.Cut(module, ".")
 				base := filepath.Join(source, module)
 				isNamespace := layout == "src" && exists(base)
 				if isNamespace || exists(base+".py") || exists(filepath.Join(base, "__init__.py")) {
@@ -248,6 +223,10 @@ func (py *pythonProject) installLibrary(p *proposal) {
 		case outdated && installsLists && strings.HasSuffix(lists, ".txt"):
 			p.notes = append(p.notes, "The requirements were pinned for "+name+" "+pin[2]+", so sed removes their versions.")
 			p.commands[i] = p.installUnpinned(strings.Split(lists, " -r "), spellings)
+			if missing := py.unlistedImports(requirements, lib); missing != nil {
+				p.notes = append(p.notes, "The code also imports packages that they omit: "+strings.Join(missing, ", "))
+				p.commands[i] += eachAfter(" ", missing)
+			}
 		case pin != nil && strings.HasPrefix(command, "uv pip install "):
 			// The library may not exist in the index. An override that never applies drops the requirement.
 			p.commands[i] = `echo "` + name + `; os_name == 'skip'" | ` + command + " --override -"

@@ -30,6 +30,16 @@ func TestInitSendsAndInstallsWhatASubdirectoryNeeds(t *testing.T) {
 			files{pyprojectFile: lib, "net/__init__.py": "__version__ = '0.12'", list: "my-net==0.1", code: "import net"}, ".",
 			"requirements.txt | uv pip install -r -\nuv pip install -e ../..",
 		},
+		"outdated list omits imports": {
+			files{
+				pyprojectFile:     lib + "[project.optional-dependencies]\nx = ['my-text>1', 'unused', 'private @ file:///p']",
+				"net/__init__.py": "", list: "my-net==0.1\nopencv_python==4\nPyYAML",
+				code: "import net, os, cv2, yaml, my_text, private, unknown\nif x:\n  from google import protobuf",
+			}, ".", "-r - protobuf my-text\nuv pip install -e ../..",
+		},
+		"submodule named after the library": {
+			files{pyprojectFile: lib, "net/__init__.py": "", "apps/a/configs/net.py": "", list: "", code: "import net"}, ".", "-e ../..",
+		},
 		"src layout":   {files{pyprojectFile: lib, "src/net/a.py": "", list: "my-net-x", code: "import os, net.a as n"}, ".", installList + "\nuv pip install -e ../.."},
 		"not imported": {files{pyprojectFile: lib, "net/__init__.py": "", list: "", code: "import network"}, "apps/a", installList},
 		"own module":   {files{"utils.py": "", "apps/a/utils.py": "", list: "", code: "import utils"}, "apps/a", installList},
