@@ -142,6 +142,37 @@ func (a packageAdvisor) unusedList() string {
 	return ""
 }
 
+// scriptDir returns the local directory of the job's Python script, or else its working directory.
+func (a packageAdvisor) scriptDir() string {
+	cwd := filepath.Join(a.top, a.job.Cwd)
+	for _, call := range script.Calls(a.job.Command) {
+		for _, word := range append([]string{call.File}, call.Args...) {
+			if path.Ext(word) == ".py" {
+				return filepath.Dir(filepath.Join(cwd, call.Dir, word))
+			}
+		}
+	}
+	return cwd
+}
+
+// subproject returns the nested project that contains the job's script, relative to a.dir. It returns
+// "" if there is none, or if the setup already installs it.
+func (a packageAdvisor) subproject() string {
+	dir, err := filepath.Rel(a.dir, a.scriptDir())
+	if err != nil || !filepath.IsLocal(dir) || strings.Contains(a.commands, "--all-packages") {
+		return ""
+	}
+	for dir = filepath.ToSlash(dir); dir != "."; dir = path.Dir(dir) {
+		if regexp.MustCompile(`[\s/'"=]` + regexp.QuoteMeta(dir) + `([\s/'";[]|$)`).MatchString(a.commands) {
+			return ""
+		}
+		if a.has(dir+"/requirements.txt") || a.has(dir+"/pyproject.toml") || a.has(dir+"/environment.yml") {
+			return dir
+		}
+	}
+	return ""
+}
+
 // advise returns the advice for the end of the job's output, or "".
 func (a packageAdvisor) advise(output string) string {
 	module := ""
@@ -169,6 +200,13 @@ func (a packageAdvisor) forModule(module string) string {
 		if isLocal { // a published package with this name would be someone else's code
 			return problem + "it is part of your project, so check that git does not ignore it, and add --env PYTHONPATH=" + a.pathTo(source)
 		}
+	}
+	if dir := a.subproject(); dir != "" {
+		step := "submit from that directory"
+		if !a.has(path.Join(dir, ".rc.yaml")) {
+			step = "run rc init in that directory and submit from there"
+		}
+		return problem + fmt.Sprintf("%q declares its own dependencies, so %s", dir, step)
 	}
 	if list := a.unusedList(); list != "" {
 		return problem + "the setup does not install " + list + ", so " + a.addToSetup("-r "+list)

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"rcd/model"
 	"rcd/wire"
@@ -40,6 +41,27 @@ func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
 			j.State = model.JobSucceeded.String()
 		}
 		if got := newPackageAdvisor(j, dir).advise(c.output); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestPackageAdviceFindsANestedProject(t *testing.T) {
+	dir := t.TempDir()
+	files := fstest.MapFS{"vae/requirements.txt": {}, "gan/pyproject.toml": {}, "gan/.rc.yaml": {}}
+	if err := os.CopyFS(dir, files); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ setup, cwd, script, want string }{
+		{"# none", "vae", "main.py", "run rc init"},
+		{"uv sync", "", "vae/tools/main.py", `"vae" declares`},
+		{"uv sync", "", "gan/main.py", "so submit from"},
+		{"uv sync", "vae", "../main.py", "uv add six"},
+		{"cd gan\nuv sync", "gan", "main.py", "uv add six"},
+		{"pip install -r vae/requirements.txt", "vae", "main.py", "add six to vae/requirements.txt"},
+	} {
+		j := &wire.Job{Setup: c.setup, Cwd: c.cwd, Command: []string{"python", c.script}}
+		if got := newPackageAdvisor(j, dir).forModule("six"); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
