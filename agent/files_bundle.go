@@ -53,6 +53,11 @@ func (a *agent) prepareDirectory(j *job, start *wire.StartJob, as config.Account
 			a.log.Warn("files that were copied for a job count as its results", "job", j.job, "err", err)
 		}
 	}
+	if err == nil && prepared.Reused {
+		if err := a.files.RevertPushes(a.workdirOf(start, as)); err != nil {
+			return cannotStart(err, model.OriginJob) // it may have made a directory read-only
+		}
+	}
 	if err == nil && start.Workdir != nil { // an older leader does not know the report
 		a.mu.Lock()
 		defer a.mu.Unlock()

@@ -249,7 +249,7 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		err = fmt.Errorf("rc and rcd have different versions (protocol %d and %d); install the same version", r.Version, version)
 	case len(r.Path) > maxPath || len(r.Name) > 0 && (len(r.Name) > maxPath || !isLocal(string(r.Name)) || strings.Contains(string(r.Name), "/")):
 		err = errMessage
-	case (r.Operation == opPush || r.Operation == opVolume) && isConfined:
+	case (r.Operation == opPush || r.Operation == opVolume || r.Operation == opEdits) && isConfined:
 		err = confined.noUpload()
 	case r.Operation == opPull && r.Parts != nil:
 		var parts *source
@@ -259,6 +259,8 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		}
 	case deleted.refuses(&r):
 		err = deleted.refusal()
+	case r.Operation == opEdits:
+		return stop(relayEdits(l))
 	case r.Operation == opResults:
 		err = sendResults(l)
 	case r.Operation == opVolume && r.Volume != nil:

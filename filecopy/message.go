@@ -12,7 +12,7 @@ import (
 const version = 1
 
 // revision counts the additions to the protocol that the other side may have to know about.
-const revision = 3
+const revision = 4
 
 // kind is the type of a message.
 type kind byte
@@ -61,6 +61,7 @@ const (
 	opPull                         // the client is the receiver
 	opResults                      // the client receives the list of the results of the job, as data and then done
 	opVolume                       // see volume.go
+	opEdits                        // see edits.go
 )
 
 type request struct {

@@ -32,13 +32,13 @@ const (
 // recordFiles returns the files about the results of a directory, which must be removed with it.
 func recordFiles(dir string) []string {
 	name := originFile(dir)
-	return []string{name + baselineSuffix, name + storedSuffix, name + deletedSuffix}
+	return []string{name + baselineSuffix, name + storedSuffix, name + deletedSuffix, name + pushedSuffix}
 }
 
 // removeRecords removes the recordFiles of a directory.
 func removeRecords(dir string) {
 	for _, file := range recordFiles(dir) {
-		_ = os.Remove(file) // it may have none
+		_ = os.RemoveAll(file) // it may have none
 	}
 }
 
@@ -196,11 +196,16 @@ func (r *baselineReader) advance() bool {
 	return !r.ended
 }
 
-func (r *baselineReader) provenanceOf(path string, s stamp) provenance {
+// seek advances to the record of a path, and reports whether there is one.
+func (r *baselineReader) seek(path string) bool {
 	for !r.ended && bundle.ComparePaths(r.path, []byte(path)) < 0 {
 		r.advance()
 	}
-	if r.ended || string(r.path) != path {
+	return !r.ended && string(r.path) == path
+}
+
+func (r *baselineReader) provenanceOf(path string, s stamp) provenance {
+	if !r.seek(path) {
 		return written
 	}
 	switch old, own := decodeStamp(r.record[1:]), r.record[0] == 1; {

@@ -77,6 +77,7 @@ type Dirs struct {
 	unsynced atomic.Bool   // a directory may wait for sync
 	keeper   keeper
 	counter  counter
+	journals journals
 	offers   sync.Map // see offerFor
 
 	watches  map[uint64]watch // by device; only for Relieve
@@ -315,6 +316,7 @@ func (d *Dirs) setAside(dir string) error {
 		// These distinguish its results from what costs no work. Without them, all its files count as results.
 		_ = os.Rename(originFile(dir), originFile(old))
 		_ = os.Rename(originFile(dir)+baselineSuffix, originFile(old)+baselineSuffix)
+		_ = os.Rename(originFile(dir)+pushedSuffix, originFile(old)+pushedSuffix)
 		removeRecords(dir)
 		d.Log.Warn("renamed a directory that a job cannot use, because it is of another job or may be damaged", "dir", dir, "to", old)
 	case !errors.Is(err, fs.ErrNotExist):

@@ -30,10 +30,14 @@ const (
 // ResultsPipe creates the pipe from which a copy can read the list of the results of a job.
 func (d *Dirs) ResultsPipe(j Job, copy uint64) (string, error) {
 	pipe := filepath.Join(filepath.Dir(d.Path(j)), pipePrefix+model.JobID(copy))
+	return pipe, makePipe(pipe, j)
+}
+
+func makePipe(pipe string, j Job) error {
 	if err := unix.Mkfifo(pipe, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", &fs.PathError{Op: "create the pipe", Path: pipe, Err: err}
+		return &fs.PathError{Op: "create the pipe", Path: pipe, Err: err}
 	}
-	return pipe, chown(pipe, j.User)
+	return chown(pipe, j.User)
 }
 
 // ServeResults writes the results in the directory with a number to the first reader of the pipe of a copy, and

@@ -105,7 +105,9 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 			return
 		}
 		defer closeBase()
-		base = addMountPoints(addGiven(base, dir), dir)
+		pushed, release := d.journals.open(dir)
+		defer release()
+		base = withPushed{addMountPoints(addGiven(base, dir), dir), pushed}
 		names, mirror := namesOf(dir), readOrigin(dir).Mirror
 		if mirror != "" && !bundle.Within(dir, mirror) {
 			names = append(names, mirror)

@@ -205,7 +205,7 @@ func (d *Dirs) removeLeftovers(ctx context.Context, root string) {
 }
 
 func (d *Dirs) isLeftover(path string) bool {
-	for _, prefix := range [...]string{requestPrefix, pipePrefix} {
+	for _, prefix := range [...]string{requestPrefix, pipePrefix, pushRequestsPrefix, pushResponsesPrefix} {
 		if id, ok := strings.CutPrefix(filepath.Base(path), prefix); ok {
 			job, _ := model.ParseJobID(id)
 			return !d.InUse(job)
