@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -187,26 +186,18 @@ func TestTheGuidesTensorBoardShowsARunningJob(t *testing.T) {
 	}
 }
 
-func TestTheGuidesJupyterRunsACellInAHold(t *testing.T) {
+func TestTheGuidesJupyterRunsACellInTheProject(t *testing.T) {
 	const address = "127.0.0.1:18888" // the laptop and the host share their ports here
 	d := startWithFrameworks(t, bin, Options{Controllers: 1, Devices: 1}).desk(t)
-	hold := d.runRecipe("rc hold --ttl 1h --reason notebook --detach")
-	here := strings.NewReplacer("j-48213 8888", hold+" 18888:8888", "j-48213", hold)
-	start, forward, _ := strings.Cut(here.Replace(recipeWith(t, "docs/run/shell.md", "jupyter lab")), "\n")
-	id := d.runRecipe(start + " --allow-root")
-	var token []string
-	d.Eventually("Jupyter's token", func() error {
-		stdout, stderr, _ := d.exitOf("", "logs", id)
-		if token = regexp.MustCompile(`token=(\w+)\s`).FindStringSubmatch(stdout + stderr); token == nil {
-			return fmt.Errorf("the output is:\n%s%s", stdout, stderr)
-		}
-		return nil
-	})
-	d.startRecipe(forward)
-	d.waitServes("http://"+address+"/lab?token="+token[1], "JupyterLab")
-	cell := exec.Command(frameworks.Python(t), "testdata/recipes/cell.py", address, token[1], "import os; os.environ['RC_DEVICE']")
+	d.write("model.py", "")
+	start, forward, _ := strings.Cut(recipeWith(t, "docs/run/shell.md", "jupyter lab"), "\nrc forward")
+	id, token, _ := strings.Cut(d.runRecipe(start+" --allow-root; echo $JUPYTER_TOKEN"), "\n")
+	d.waitJob(id, "running")
+	d.startRecipe("rc forward" + strings.Replace(forward, "j-48213 8888", id+" 18888:8888", 1))
+	d.waitServes("http://"+address+"/lab?token="+token, "JupyterLab")
+	cell := exec.Command(frameworks.Python(t), "testdata/recipes/cell.py", address, token, "import os; os.environ['RC_DEVICE']")
 	if out, err := cell.CombinedOutput(); err != nil || !strings.Contains(string(out), "box:gpu0") {
-		t.Errorf("want the hold's device from the cell: %v\n%s", err, out)
+		t.Errorf("want the job's device from the cell: %v\n%s", err, out)
 	}
 }
 
