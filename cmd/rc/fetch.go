@@ -22,7 +22,7 @@ import (
 )
 
 type fetchCmd struct {
-	Job   string   `arg:"" optional:"" default:"last" help:"ID of a job or an array of yours; by default last, your newest one."`
+	Job   string   `arg:"" optional:"" default:"last" help:"Your job, array or service; by default last, your newest job or array."`
 	Paths []string `arg:"" optional:"" name:"path" help:"Fetch only these files and directories."`
 	Watch bool     `short:"w" help:"Fetch again and again, until the job has ended."`
 	Saved bool     `help:"Fetch the version of the job's last rc save."`

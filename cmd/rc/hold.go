@@ -79,6 +79,9 @@ func (h *holder) run(detach bool, o client.SubmitOptions) error {
 	if h.Session > 0 {
 		defer h.KeepSession()()
 	}
+	if h.app.outcome == nil && (h.command == nil || h.ForSSH) {
+		h.app.logf("%s", job.ProjectAdvice(h.Job))
+	}
 	if detach {
 		next := "Use it: rc exec --tty %[1]s"
 		if h.Job.State == model.JobQueued.String() {

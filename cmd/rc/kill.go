@@ -176,6 +176,7 @@ func (v *releaseCmd) release(a *app, c *client.Client, id string) error {
 		return err
 	}
 	a.follow(func() *wire.Job { return job })
+	defer a.remindToFetch(c, job.ID, v.As)
 	switch {
 	case client.Terminal(job) && len(inside) > 0:
 		a.logf("released %s; its device is free when the jobs inside have stopped. Wait for them: rc wait %s", job.ID, strings.Join(inside, " "))

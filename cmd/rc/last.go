@@ -20,7 +20,7 @@ const lastWord = "last"
 
 // acceptsLast reports whether lastWord can be the first argument of a command.
 func acceptsLast(verb string) bool {
-	return slices.Contains([]string{"logs", "why", "describe", "files", "fetch", "diff", "wait", "again", "attach", "exec", "ssh", "forward", "jobs"}, verb)
+	return slices.Contains([]string{"logs", "why", "describe", "files", "fetch", "push", "diff", "wait", "again", "attach", "exec", "ssh", "forward", "jobs"}, verb)
 }
 
 // changesJob reports whether a command stops or changes a job. It needs the ID, because the user may have
@@ -158,7 +158,7 @@ func (n *numbers) lastIsTaken(v *kong.Value) (bool, error) {
 			return device, err
 		}
 	}
-	if !slices.Contains([]string{"why", "describe", "logs", "forward"}, verb) {
+	if !slices.Contains([]string{"why", "describe", "logs", "forward", "push"}, verb) {
 		return false, nil
 	}
 	_, err := n.client.Service(n.app.ctx, lastWord)

@@ -34,6 +34,7 @@ type cli struct {
 	Run     runCmd     `cmd:"" group:"Run" help:"Run a command on a device and exit with its exit code."`
 	Again   againCmd   `cmd:"" group:"Run" help:"Submit a job or an array again, with the same files and options."`
 	Wait    waitCmd    `cmd:"" group:"Run" help:"Wait until jobs have finished, or have a device."`
+	Push    pushCmd    `cmd:"" group:"Run" help:"Send local edits to a running job."`
 	Fetch   fetchCmd   `cmd:"" group:"Run" help:"Bring the files that a job has written to your directory."`
 	Volume  volumeCmd  `cmd:"" group:"Run" help:"Keep large data sets and checkpoints on a host."`
 	Change  changeCmd  `cmd:"" group:"Run" help:"Change the time limit, priority or name of a queued job."`

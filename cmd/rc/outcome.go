@@ -38,6 +38,7 @@ type outcome struct {
 	job         func() *wire.Job     // the last known state of the job; nil, or returns nil, without one
 	copy        *failure.Copied      // of rc cp; nil: nothing was copied
 	copySummary *failure.CopySummary // set with copy
+	pushed      *failure.Pushed      // nil: not rc push
 	fetched     *failure.Fetched     // nil: nothing was fetched
 
 	mu       sync.Mutex     // guards the fields below, because messages also come from the background
@@ -125,6 +126,7 @@ func (a *app) finish(code int) error {
 		f.JobID, f.Copy, f.CopySummary = o.copySummary.JobID, o.copy, o.copySummary
 	}
 	f.Fetch = o.fetched
+	f.Push = o.pushed
 	w := a.stdout
 	if o.onStderr || code != failure.ExitOK {
 		w = a.stderr

@@ -201,6 +201,7 @@ func (a *app) stopService(c *client.Client, name string, o client.KillOptions) e
 	default:
 		a.logf("stopped service %s", name)
 	}
+	a.remindToFetch(c, s.Job, o.Submitter)
 	return nil
 }
 
@@ -208,9 +209,11 @@ type serviceRmCmd struct{ serviceTargets }
 
 func (v *serviceRmCmd) Run(a *app, c *client.Client) error {
 	return v.each(a, func(name, by string) error {
+		last := a.jobOfService(c, name)
 		err := c.RemoveService(a.ctx, name, by)
 		if err == nil {
 			a.logf("removed service %s", name)
+			a.remindToFetch(c, last, by)
 		}
 		return err
 	})

@@ -123,6 +123,7 @@ type serviceRun struct {
 // run sets the service with the job o, and waits for it.
 func (v *serviceRun) run(r *runner, o client.SubmitOptions) error {
 	r.Service = &v.ServiceSetup
+	replaced := r.app.jobOfService(r.Client, v.Name)
 	if err := r.Submit(o); err != nil {
 		return err
 	}
@@ -132,6 +133,7 @@ func (v *serviceRun) run(r *runner, o client.SubmitOptions) error {
 	if old := v.Result.Replaces; old != "" && !table.IsData(v.Output) {
 		r.app.logf("this replaces %s. To set the service back: rc again %[1]s", old)
 	}
+	r.app.remindToFetch(r.Client, replaced, r.Submitter)
 	return v.await(r.app, r.Client, v.Result)
 }
 
@@ -142,6 +144,7 @@ func (v *againCmd) setBack(r *runner, name string, o client.SubmitOptions) error
 		return err
 	}
 	r.Service = &job.ServiceSetup{Name: name}
+	replaced := a.jobOfService(r.Client, name)
 	if err := r.Submit(o); err != nil {
 		return err
 	}
@@ -153,6 +156,7 @@ func (v *againCmd) setBack(r *runner, name string, o client.SubmitOptions) error
 		return err
 	}
 	a.logf("set back to %s; %s", v.Job, describe.ServiceOptions(s))
+	a.remindToFetch(r.Client, replaced, r.Submitter)
 	a.outcome = nil // the service replaces the final object
 	return startFlags{Detach: v.Detach, format: format{Output: v.Output}}.await(a, r.Client, s)
 }

@@ -106,6 +106,7 @@ type Result struct {
 	Warnings []string `json:"warnings,omitempty"`
 
 	Fetch *Fetched `json:"fetch,omitempty"` // of rc fetch and --fetch
+	Push  *Pushed  `json:"push,omitempty"`  // of rc push
 
 	Copy *Copied `json:"copy,omitempty"` // of rc cp
 	*CopySummary

@@ -114,6 +114,9 @@ func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fet
 // findJob sets the job, its complete ID and its origin.
 func (f *Fetcher) findJob(ctx context.Context, cluster job.Cluster) (err error) {
 	f.job, err = cluster.JobOrMember(ctx, f.id)
+	if service, _ := cluster.ServiceNamed(ctx, f.id, err); service != nil && service.Job != "" {
+		f.job, err = cluster.Client.Job(ctx, service.Job)
+	}
 	if err == nil {
 		f.origin = job.PlaceOf(f.job)
 	} else if !f.Force || failure.CodeOf(err) != failure.ExitNotFound {
@@ -346,6 +349,7 @@ func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err
 		}
 		t.ended, t.succeeded = client.Terminal(&view.Job), view.Job.State == model.JobSucceeded.String()
 		t.lost = slices.ContainsFunc(append(slices.Clip(view.Ranks), view.Job), func(rank wire.Job) bool { return rank.State == model.JobLost.String() })
+		t.attempt = &view.Job
 		t.listsAll = len(view.Job.EarlierAttempts) == 0
 		q.Deleted = t.ended && !t.lost && t.job.Mirror != nil && (t.job.Mirror.Outputs || t.sources != nil)
 		defer t.watchSilence(describe.LastHosts(&view.Job)).Stop()

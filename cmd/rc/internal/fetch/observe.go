@@ -175,10 +175,14 @@ func (d *destination) inspect(name string) (fetchplan.Entry, fs.FileInfo) {
 	return fetchplan.Entry{Kind: fetchplan.File, Contents: contents, Size: info.Size()}, info
 }
 
-// wasSent reports whether the current contents of a local file were uploaded with the job, or to its volume.
+// wasSent reports whether the current contents of a local file were uploaded with the job, pushed to it,
+// or uploaded to its volume.
 func (t *transfer) wasSent(name, contents string) bool {
 	if t.fromVolume {
 		return t.ledger.get(t.to.absolute(name)).Uploaded.matches(t.observed[name], contents)
+	}
+	if t.attempt != nil && contents != "" && t.ledger.get(pushedKey(t.attempt, t.to.absolute(name))).Contents == contents {
+		return true
 	}
 	recorded := t.record != nil && t.record.WasGiven(t.bundleID(), name, contents)
 	return recorded || t.to.matchesUpload(name)

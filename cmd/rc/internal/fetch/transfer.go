@@ -45,6 +45,7 @@ type transfer struct {
 	report     *Report
 	results    []*result          // parents first
 	members    *wire.ArrayMembers // nil for a job
+	attempt    *wire.Job          // the job when it was listed; nil for an array
 	ended      bool               // before the list was made
 	incomplete bool               // the list lacks a host or a member
 	rankGone   bool               // see fetchplan.Job

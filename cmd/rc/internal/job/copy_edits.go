@@ -41,6 +41,7 @@ func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
 			return run(ctx, o)
 		}
 		edits := &editGuard{job: job, submitted: sync.OnceValue(func() map[submittedFile]bool { return c.submittedFiles(ctx, job, o.Submitter) })}
+		edits.pushed = readPushLog(job)
 		o.Guard = edits
 		id, result, err := keepingRules(run, originOf(job).Sync)(ctx, o)
 		if note := edits.note(); note != "" {
@@ -130,6 +131,7 @@ func (c Cluster) submittedFiles(ctx context.Context, job *wire.Job, submitter st
 type editGuard struct {
 	job       *wire.Job
 	submitted func() map[submittedFile]bool
+	pushed    map[string]bool // see readPushLog
 
 	mu   sync.Mutex // guards kept
 	kept []string
@@ -140,6 +142,8 @@ type editGuard struct {
 func (g *editGuard) Protects(a filecopy.Arrival) bool {
 	files := g.submitted()
 	switch {
+	case g.pushed[pushLogLine(a.Name, a.Size)]: // the host chose its time
+		return true
 	case files == nil:
 		return a.Unchanged || a.Target == "" && a.Modified.Before(g.job.SubmittedAt)
 	case a.Target != "":

@@ -77,9 +77,17 @@ func originPath(id string, submitted time.Time) string {
 	return filepath.Join(cache, "rc", "origins", submitted.UTC().Format(time.DateOnly), name)
 }
 
+// serviceOrigin returns the key of the origin that a service's jobs share, since each restart has a new ID.
+func serviceOrigin(name string, files *wire.Bundle) (string, time.Time) {
+	return name + "." + files.ID, time.UnixMilli(0)
+}
+
 // originOf returns the origin of a job, which is empty if this machine does not know it.
 func originOf(j *wire.Job) (o origin) {
 	data, err := os.ReadFile(originPath(cmp.Or(j.Array, j.ID), j.SubmittedAt))
+	if err != nil && j.Service != "" && j.Bundle != nil {
+		data, err = os.ReadFile(originPath(serviceOrigin(j.Service, j.Bundle)))
+	}
 	if err != nil || json.Unmarshal(data, &o) != nil {
 		return origin{}
 	}
@@ -130,6 +138,10 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 			_, exported := os.LookupEnv(name)
 			r.origin.Secrets[name] = secretFile{Path: realPath(path), Overrides: exported}
 		}
+	}
+	if r.Service != nil && r.bundle != nil {
+		_ = os.Remove(originPath(serviceOrigin(r.Service.Name, r.bundle))) // the same files may come from another checkout
+		r.origin.write(serviceOrigin(r.Service.Name, r.bundle))
 	}
 	if r.Array != nil {
 		r.origin.write(r.Array.ID, r.Array.SubmittedAt)

@@ -1,0 +1,153 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/stored"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// PushTarget is where rc push reads and writes.
+type PushTarget struct {
+	Job   *wire.Job  // for a kept hold, the failed job
+	Ranks []wire.Job // the running jobs that receive the files
+	Dir   string     // the local project, absolute
+}
+
+// FindPushTarget resolves a job, a kept hold or a service name. dir is the project directory as
+// typed, or "".
+func (c Cluster) FindPushTarget(ctx context.Context, name, dir, submitter string) (*PushTarget, error) {
+	if err := cmp.Or(NoArray(name), CheckSync(dir)); err != nil {
+		return nil, err
+	}
+	view, err := c.jobOrServiceJob(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	live := &view.Job
+	target := &PushTarget{Job: live}
+	if live.HeldAfter != "" {
+		if target.Job, err = c.Client.Job(ctx, live.HeldAfter); err != nil {
+			return nil, err
+		}
+	} else if live.KeptBy != "" {
+		live = cmp.Or(c.liveHold(ctx, live.KeptBy), live)
+	}
+	me, err := c.Config.Owner(ctx, c.Client, cmp.Or(submitter, c.Config.Submitter))
+	switch {
+	case err != nil:
+		return nil, err
+	case me != "" && live.Submitter != "" && me != live.Submitter:
+		return nil, failure.Forbidden(fmt.Sprintf("%s belongs to %s, and only its owner can push to it; list your jobs with: rc ps --mine", live.ID, live.Submitter))
+	case target.Job.Bundle == nil && !target.Job.Files:
+		return nil, &failure.State{Exit: failure.ExitUsage, Code: "no_project", Text: ProjectAdvice(live)}
+	case client.Terminal(live):
+		return nil, notRunning("%s has ended; to run it again with your edits: rc again %s --sync %s", live.ID, target.Job.ID, pathWord(cmp.Or(PlaceOf(target.Job).Dir, ".")))
+	case live.State != model.JobRunning.String():
+		return nil, notRunning("%s has not started yet; push again when it is running, see: rc why %[1]s", live.ID)
+	}
+	for _, rank := range stored.Ranks(view) {
+		if !client.Terminal(&rank) {
+			target.Ranks = append(target.Ranks, rank)
+		}
+	}
+	if live.HeldAfter != "" {
+		target.Ranks = []wire.Job{*live}
+	}
+	target.Dir, err = pushSource(target.Job, dir)
+	return target, err
+}
+
+func notRunning(format string, args ...any) error {
+	return &failure.State{Exit: failure.ExitFailed, Code: "not_running", Text: fmt.Sprintf(format, args...)}
+}
+
+func (c Cluster) jobOrServiceJob(ctx context.Context, name string) (*wire.JobView, error) {
+	view, err := c.ResolveJob(ctx, name)
+	service, err := c.ServiceNamed(ctx, name, err)
+	if service == nil {
+		return view, err
+	}
+	if service.Job != "" {
+		if view, err = c.Client.JobView(ctx, service.Job); err != nil || !client.Terminal(&view.Job) {
+			return view, err
+		}
+	}
+	return nil, notRunning("service %s is not running; start it with: rc service start %[1]s", name)
+}
+
+// ProjectAdvice explains how to get the project, for a hold or a job that lacks it.
+func ProjectAdvice(j *wire.Job) string {
+	if j.Kind == model.KindHold.String() && !client.Terminal(j) {
+		return fmt.Sprintf("hold %s does not contain your project. For a shell that does, run locally: rc run --in %[1]s --mirror --tty", j.ID)
+	}
+	return j.ID + " was submitted without a project; submit a job with --sync or --mirror, or run rc init first"
+}
+
+// pushSource returns the directory to push. It refuses to mix two projects or checkouts.
+func pushSource(j *wire.Job, typed string) (string, error) {
+	submitted, here := PlaceOf(j).Dir, realPath(".")
+	text := fmt.Sprintf("%s was submitted from a different directory; to push that one: rc push %[1]s %s", j.ID, pathWord(submitted))
+	switch {
+	case typed != "":
+		if submitted == "" || submitted == realPath(typed) {
+			return realPath(typed), nil
+		}
+	case submitted == "":
+		text = fmt.Sprintf("%s was not submitted from a directory on this machine; name the project's root: rc push %[1]s DIR", j.ID)
+	case containsDir(submitted, here), containsDir(here, submitted):
+		return submitted, nil
+	}
+	return "", &failure.State{Exit: failure.ExitUsage, Code: "different_project", Text: text}
+}
+
+func containsDir(parent, dir string) bool {
+	below, err := filepath.Rel(parent, dir)
+	return err == nil && filepath.IsLocal(below)
+}
+
+// pushLog returns the file that lists the names and sizes of the files that this machine pushed to a job.
+func pushLog(j *wire.Job) string { return originPath(j.ID+".pushed", j.SubmittedAt) }
+
+func pushLogLine(name string, size int64) string {
+	return fmt.Sprintf("%q %d\n", path.Base(name), size)
+}
+
+// RecordPushed remembers the sizes of pushed files by path, so that KeepingEdits protects later edits.
+func RecordPushed(j *wire.Job, sizes map[string]int64) error {
+	if pushLog(j) == "" || len(sizes) == 0 {
+		return nil
+	}
+	if err := os.MkdirAll(filepath.Dir(pushLog(j)), 0o700); err != nil {
+		return err
+	}
+	log, err := os.OpenFile(pushLog(j), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	var lines []byte
+	for name, size := range sizes {
+		lines = append(lines, pushLogLine(name, size)...)
+	}
+	_, err = log.Write(lines)
+	return cmp.Or(err, log.Close())
+}
+
+// readPushLog returns the set of lines in pushLog.
+func readPushLog(j *wire.Job) map[string]bool {
+	data, _ := os.ReadFile(pushLog(j)) // most jobs have none
+	lines := map[string]bool{}
+	for line := range strings.Lines(string(data)) {
+		lines[line] = true
+	}
+	return lines
+}

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/files"
+	"rcd/internal/edits"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+type pushCmd struct {
+	Job string `arg:"" help:"ID of your running job or kept hold, or the name of your service."`
+	Dir string `arg:"" optional:"" help:"Root of the local project; by default, the directory that was submitted."`
+	As  string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	resultFlag
+}
+
+func (v *pushCmd) Run(a *app, c *client.Client) error {
+	target, err := a.cluster(c).FindPushTarget(a.ctx, v.Job, v.Dir, v.As)
+	if err != nil {
+		return err
+	}
+	a.follow(func() *wire.Job { return target.Job })
+	note := func(line string) { a.warnOfFetch(nil, []string{line}) }
+	report, err := fetch.Push(a.ctx, a.cluster(c), target, fetch.Options{Submitter: v.As, Note: note})
+	if a.outcome != nil {
+		a.outcome.pushed = report
+	}
+	if report != nil && (err == nil || len(report.Written) > 0) {
+		a.reportPush(target.Job.ID, report)
+	}
+	if err != nil && a.interrupted() {
+		return a.endInterrupted("interrupted; some files may not have been pushed", "Continue: rc push "+v.Job)
+	}
+	return err
+}
+
+func (a *app) reportPush(id string, report *failure.Pushed) {
+	for _, group := range []struct {
+		reason edits.Verdict
+		text   string
+	}{
+		{edits.Changed, "skipped %s that the job has changed: %s. Get the job's version: rc fetch " + id},
+		{edits.Deleted, "skipped %s that the job has deleted: %s. To restore a file, see: rc help push"},
+		{edits.Blocked, "skipped %s blocked by a directory, a symlink or permissions in the job: %s"},
+	} {
+		var names []string
+		for _, skipped := range report.Skipped {
+			if skipped.Reason == group.reason {
+				names = append(names, skipped.Path)
+			}
+		}
+		if len(names) > 0 {
+			a.warnOfFetch([]string{fmt.Sprintf(group.text, textfmt.Count(len(names), "file"), firstPaths(names))}, nil)
+		}
+	}
+	switch {
+	case len(report.Written) > 0:
+		a.logf("pushed %s to %s: %s", textfmt.Count(len(report.Written), "file"), id, firstPaths(report.Written))
+	case len(report.Skipped) > 0:
+		a.logf("pushed no files to %s", id)
+	default:
+		a.logf("%s is up to date", id)
+	}
+}
+
+// firstPaths abbreviates a list of paths to about one line.
+func firstPaths(names []string) string {
+	const shown = 5
+	var quoted []string
+	for _, name := range names {
+		if len(quoted) == shown {
+			return fmt.Sprintf("%s and %d more", strings.Join(quoted, ", "), len(names)-shown)
+		}
+		quoted = append(quoted, files.Quoted(name))
+	}
+	return strings.Join(quoted, ", ")
+}
