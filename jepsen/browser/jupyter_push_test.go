@@ -47,7 +47,7 @@ func TestJupyterLabReloadsPushedModules(t *testing.T) {
 	b.expectErrors(true) // Jupyter requests files that do not exist
 	b.do(chromedp.Navigate(access.Address), chromedp.Navigate(access.URL+"/lab/tree/work.ipynb?token="+jupyterToken))
 	b.waitsFor("the notebook", `!!document.querySelector(".jp-InputPrompt") && !document.querySelector("#jupyterlab-splash")`)
-	b.do(chromedp.Click(".jp-InputPrompt")) // commands apply to the focused widget
+	b.do(chromedp.MouseClickXY(700, 500)) // below the cell; commands apply to the focused widget
 	b.waitsFor("the kernel", `jupyterapp.shell.currentWidget?.sessionContext?.session?.kernel?.connectionStatus === "connected"`)
 	run := func(command string) {
 		b.waitsFor(command, fmt.Sprintf(`(window.done = false, jupyterapp.commands.execute(%q).then(() => window.done = true), true)`, command))
