@@ -17,6 +17,9 @@ var comparisonRest = sync.OnceValue(func() *regexp.Regexp {
 
 // warnOfRedirect warns if the shell has taken the > of a comparison for a redirection.
 func (a *app) warnOfRedirect() {
+	if a.line == nil {
+		return
+	}
 	typed := ""
 	for _, step := range a.line.Path {
 		if step.Flag != nil && step.Flag.Name == "select" {

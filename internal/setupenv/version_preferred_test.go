@@ -1,9 +1,10 @@
 package setupenv
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
+
+	"rcd/internal/exe"
 )
 
 // mockUV cannot download. Its environments contain the requested version, or "default".
@@ -15,14 +16,14 @@ mkdir -p "$RC_ENV"; echo $version >"$RC_ENV/pyvenv.cfg"`
 
 func TestFallbackPythonWarnsUntilTheVersionIsInstalled(t *testing.T) {
 	h := newHost(t)
-	must(t, os.WriteFile(filepath.Join(h.dir, "bin/uv"), []byte(mockUV), 0o755))
+	must(t, exe.Write(filepath.Join(h.dir, "bin/uv"), mockUV))
 	const show, warning = "cat .venv/pyvenv.cfg", "Python 3.12 is not installed"
 	p := Plan{Text: "uv sync; cat list\n# python: 3.12", Project: "p"}
 	for _, list := range []string{"a", "a", "b"} { // built, cached, and built from a clone
 		h.want(h.command(p, submitted{"list": list}, show), "default\n", warning)
 	}
 	files := submitted{"list": "b"}
-	must(t, os.WriteFile(filepath.Join(h.dir, "bin/python3.12"), nil, 0o755))
+	must(t, exe.Write(filepath.Join(h.dir, "bin/python3.12"), ""))
 	h.want(h.command(p, files, show), "3.12\n", "built")
 	h.want(h.command(p, files, show), "3.12\n", "")
 	// uv reads these two itself.

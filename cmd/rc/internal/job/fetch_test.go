@@ -51,6 +51,8 @@ func TestTheNameOfAHostStandsForItsFirstDevice(t *testing.T) {
 		"x box:":             "x box:gpu0:",
 		"box:/a:b j-1:c out": "box:gpu0:/a:b j-1:c out",
 		"box:here box:b":     "box:here box:gpu0:b",
+		"box:a box:b":        "box:gpu0:a box:gpu0:b",
+		"j-1:a box:b":        "j-1:a box:gpu0:b",
 		"j-1:a other:b":      "",
 		"x box:gpu1":         "",
 		"x box:gpu1:data":    "",
@@ -62,11 +64,6 @@ func TestTheNameOfAHostStandsForItsFirstDevice(t *testing.T) {
 		}
 		if got, err := NameDevices(strings.Fields(typed), devices); err != nil || strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q, %v; want %s", typed, got, err, want)
-		}
-	}
-	for _, typed := range []string{"box:a box:b", "j-1:a box:b"} {
-		if got, err := NameDevices(strings.Fields(typed), devices); err == nil {
-			t.Errorf("%s: got %q; want an error", typed, got)
 		}
 	}
 }

@@ -124,7 +124,7 @@ var refused = map[string]string{
 	`"cpus": 2`:                    "cpus",
 	"gpus:":                        "no value",
 	"sync: ~":                      "no value",
-	"gpus: 8.0":                    "a number",
+	"gpus: 8.0":                    "a whole number",
 	"gpus: [8]":                    "one value",
 	"gpus: {a: 8}":                 "indentation",
 	"priority: 1e1":                "a number",
