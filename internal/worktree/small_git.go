@@ -151,10 +151,21 @@ func (g *smallGit) addHistory() {
 		g.objects = append(g.objects, strings.TrimSpace(string(g.files[ref])))
 	}
 	g.objects = slices.Concat(g.objects, commits, ends)
+	if len(commits) > 0 {
+		roots := g.find(append([]string{"rev-list", "--max-parents=0", head}, since...)...)
+		g.addOldestTrees(append(strings.Fields(roots), ends...))
+	}
 	shallow, _ := os.ReadFile(g.ownFile("shallow")) // most repositories have none
 	if ends = append(ends, strings.Fields(string(shallow))...); len(ends) > 0 {
 		g.files["shallow"] = []byte(strings.Join(ends, "\n") + "\n")
 	}
+}
+
+// addOldestTrees adds the trees of the commits at which the history begins. git log reads them for
+// --simplify-by-decoration, which uv-dynamic-versioning and Poetry's equivalent use to find tags.
+func (g *smallGit) addOldestTrees(commits []string) {
+	args := []string{"rev-list", "--no-walk", "--objects", "--no-object-names", "--filter=blob:none", "--missing=allow-any"}
+	g.objects = append(g.objects, strings.Fields(g.find(append(args, commits...)...))...)
 }
 
 // commits returns those from HEAD back to a limit, and their other parents.

@@ -105,3 +105,14 @@ func TestRcignoreAndCredentialsWinOverOutputs(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestTheSmallGitListsDecoratedCommits(t *testing.T) {
+	for _, tag := range []string{"", "git tag v1; "} {
+		dir := t.TempDir()
+		withGit(t, dir, firstCommit+tag+"echo more >>sub/d; git add .; commit second")
+		const question = "git log --simplify-by-decoration --topo-order --format=%H"
+		if got, want := withGit(t, sendWithGit(t, dir), question), withGit(t, dir, question); got != want {
+			t.Errorf("%q: got %q, want %q", tag, got, want)
+		}
+	}
+}
