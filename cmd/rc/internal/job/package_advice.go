@@ -238,6 +238,8 @@ func (a packageAdvisor) afterFailedSetup(output, module string) string {
 	case says(`No solution found|No matching distribution|ResolutionImpossible`):
 		list := regexp.MustCompile(`[\w./-]*requirements[\w./-]*\.txt`).FindString(a.commands)
 		return "the requirements cannot be resolved; correct or unpin the package that the installer names, in " + cmp.Or(list, "your dependencies or "+a.setupName())
+	case says(`No interpreter found for Python.*\s*(\S*hint.*\s*)*(rc: .*\s*)*$`): // not the attempt before a fallback
+		return "this host lacks the required Python version; ask an operator to install it, or change .python-version, which may be in a parent directory"
 	case a.has(".rc.yaml"):
 		return "to change the commands that failed, edit setup in .rc.yaml"
 	}

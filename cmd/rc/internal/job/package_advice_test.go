@@ -34,6 +34,8 @@ func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
 		{setup: list, output: missing + "'torch._six'", want: "version and extras of torch"},
 		{setup: list, output: "ValueError"},
 		{setup: list, inSetup: true, output: "Failed to build\n" + missing + "'torch'", want: "--no-build-isolation"},
+		{setup: "uv sync", inSetup: true, output: "error: No interpreter found for Python 3.13\n\nhint: x\n", want: ".python-version"},
+		{setup: list, inSetup: true, output: "No interpreter found for Python 3.13\nrc: warning\nmake: not found", want: "edit setup"},
 		{setup: list, inSetup: true, output: "No solution found", want: "in requirements.txt"},
 	} {
 		j := &wire.Job{Setup: c.setup, Command: strings.Fields(c.command), State: model.JobFailed.String(), SetupFailed: c.inSetup}
