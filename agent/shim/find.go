@@ -65,6 +65,8 @@ func (f *finder) find() (notice string, err error) {
 		return "", fmt.Errorf("working directory: %s: %w for user %d that the job runs as; submit the job with another directory", f.Cwd, err, unix.Geteuid())
 	case errors.Is(err, unix.ENOTDIR):
 		return "", fmt.Errorf("working directory: %s is not a directory; submit the job with one that is", f.Cwd)
+	case err != nil && f.inMirroredHome(f.Cwd):
+		return "", markMissing(fmt.Errorf("working directory: %s: %w; --cwd does not see the mirrored home, so use cd in the job's command instead", f.Cwd, err))
 	case err != nil:
 		return "", markMissing(fmt.Errorf("working directory: %s: %w; submit the job with a directory that exists on the host", f.Cwd, err))
 	}

@@ -21,6 +21,11 @@ func (s Spec) wantsHome() bool {
 	return p.Home != "" && !samepath.Within(p.Home, p.Path) && !slices.ContainsFunc(s.volumes(), provides)
 }
 
+// inMirroredHome reports whether a path exists only through the home mount. The caller must run as the job's account.
+func (s Spec) inMirroredHome(path string) bool {
+	return s.Project != nil && s.wantsHome() && samepath.Within(path, s.Project.Home) && !samepath.HostHasHome(s.Project.Home)
+}
+
 // makeHome returns the home to mount, and creates the submitter's directory in a shared account.
 // The caller must run as the job's account.
 func (s Spec) makeHome() (samepath.Home, error) {
@@ -31,8 +36,25 @@ func (s Spec) makeHome() (samepath.Home, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return samepath.Home{}, err
 	}
+	if s.Project.HomeSubdir != "" {
+		linkIndexSettings(s.Home, dir)
+	}
 	_, keep := s.Env["HOME"]
 	return samepath.Home{Path: s.Project.Home, Dir: dir, KeepVariable: keep}, nil
+}
+
+// indexSettings are the files in a home that select a package index.
+var indexSettings = []string{".pip/pip.conf", ".config/pip/pip.conf", ".config/uv/uv.toml", ".condarc"}
+
+// linkIndexSettings links a shared account's indexSettings into a user's home. Without them, installers
+// would silently use the public index instead of the site's.
+func linkIndexSettings(account, home string) {
+	for _, name := range indexSettings {
+		target, link := filepath.Join(account, name), filepath.Join(home, name)
+		if _, err := os.Stat(target); err == nil && os.MkdirAll(filepath.Dir(link), 0o700) == nil {
+			_ = os.Symlink(target, link) // an existing file takes precedence
+		}
+	}
 }
 
 // homeOnHost returns the home to mount for a job without a container, or the zero value.

@@ -61,6 +61,11 @@ func TestUsersOfASharedAccountGetSeparateHomes(t *testing.T) {
 	ann.wants("cd "+t.TempDir()+"; rc run --mirror-home cat ~/names", "ann\nann")
 	startAgentWith(t, ann.env).must("succeeded", "run", `{"command":"grep ann ../names","sync":%q,"max_runtime":"1h"}`, ann.home)
 
+	ann.must("rc run --no-mirror-home sh -c 'mkdir -p ~/.config/pip; echo site >~/.config/pip/pip.conf'")
+	ann.wants("rc run sh -c 'cd ~/.config/pip; cat pip.conf; rm pip.conf; echo own >pip.conf'; rc run cat ~/.config/pip/pip.conf", "site\nown")
+	ann.must("rc run install -D /bin/true ~/bin/true; rc run ~/bin/true")
+	ann.says(126, "rc run --cwd ~/bin true", "use cd in the job's command")
+
 	ann.must("rc run sh -c 'touch ~/blocked'; mkdir ../blocked")
 	ann.says(0, "cd ../blocked; rc run --mirror-home pwd", `(?s)the job has no home at .*\n/\S+/blocked\n`)
 }
