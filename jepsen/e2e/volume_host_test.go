@@ -1,7 +1,10 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
+	"os/user"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -91,9 +94,19 @@ func TestAContainerMountsItsVolumes(t *testing.T) {
 	name, _ := image.Make(t)
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1, OneFileSystem: true})
 	c.waitEngines("box")
-	u, set, out := c.inProject("ann"), t.TempDir(), t.TempDir()
+	// The host shares this machine's file system, so the mirrored home is inside the tester's real one.
+	account, err := user.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	homes, submitter := filepath.Join(account.HomeDir, "rc-homes"), fmt.Sprint("rc-test-", os.Getpid())
+	t.Cleanup(func() {
+		_ = os.RemoveAll(filepath.Join(homes, submitter))
+		_ = os.Remove(homes) // only if it is empty
+	})
+	u, set, out := c.inProject(submitter), t.TempDir(), t.TempDir()
 	u.must("mkdir " + set + "/sub; echo row >" + set + "/sub/x")
-	run := "rc run --no-mirror-home --env PATH=/usr/bin --image " + name + " --volume data=" + set + ":ro --volume out=" + out + ":outputs"
+	run := "rc run --env PATH=/usr/bin --image " + name + " --volume data=" + set + ":ro --volume out=" + out + ":outputs"
 	for _, dir := range []string{"/usr/bin", "/lib", "/lib64"} { // the image has no shell
 		if _, err := os.Stat(dir); err == nil {
 			run += " --mount " + dir + ":ro"
@@ -104,6 +117,8 @@ func TestAContainerMountsItsVolumes(t *testing.T) {
 		u.wants(run+parent+" --volume ../sets="+set+":ro sh -c 'cat data/sub/x ../sets/sub/x; touch data/new ../sets/new; ls data'", "row\nrow\nsub")
 	}
 	u.wants("ls ../sets", "")
+	u.says(0, run+" sh -c 'mkdir ../kept; echo row >../kept/x'", "kept was created outside the project")
+	u.wants(run+" sh -c 'cat ~/kept/x; rm -r ~/kept; echo $HOME'", "row\n"+u.must("echo $HOME"))
 	u.wants(run+" --no-mirror --sync . --cwd data/sub cat x", "row")
 	u.wants(run+" --each n=1 sh step >&2; cat "+out+"/a-*/j-*/step", "1")
 	hold := u.says(1, run+" --keep 5m false", `rc ssh (\S+)`)
