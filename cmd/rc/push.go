@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -32,7 +33,7 @@ func (v *pushCmd) Run(a *app, c *client.Client) error {
 		a.outcome.pushed = report
 	}
 	if report != nil && (err == nil || len(report.Written) > 0) {
-		a.reportPush(target.Job.ID, report)
+		a.reportPush(cmp.Or(target.Job.Service, target.Job.ID), report)
 	}
 	if err != nil && a.interrupted() {
 		return a.endInterrupted("interrupted; some files may not have been pushed", "Continue: rc push "+v.Job)

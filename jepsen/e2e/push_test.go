@@ -39,6 +39,13 @@ func TestPushUpdatesRunningJobs(t *testing.T) {
 		u.says(125, "rc push $J", "has ended")
 	}
 
+	u.env = append(u.env, "J="+u.must("echo v1 >lib; rc run --detach -d box:gpu0 sh -c 'echo started; until grep v2 lib; do sleep 0.1; done'"))
+	eventually("rc logs $J | grep started")
+	u.must("echo v2 >lib; touch extra; rc push $J; rc wait $J; echo v1 >lib; rm extra")
+	for _, flags := range []string{"", "--from $J"} {
+		u.wants("rc run -d box:gpu0 "+flags+" sh -c 'test ! -e extra && cat lib'", "v1")
+	}
+
 	source := u.must("rc run --detach sh -c 'echo tuned >>step'")
 	start("--from " + source)
 	u.says(0, "rc push $J; rc release $J", "up to date")
@@ -71,6 +78,8 @@ func TestPushUpdatesRunningJobs(t *testing.T) {
 		eventually("rc logs lab | grep started | grep -vw " + id)
 		u.says(0, "echo more >>lib; rc push lab", "pushed 1 file")
 		id = u.says(0, end, `1 unfetched file.*Fetch: rc fetch (\S+)`)
-		u.must("rc wait " + id + " || true; rc fetch " + id + "; rm " + id + ".txt")
+		u.must("rc wait " + id + " || true; rc fetch " + id + "; rm " + id + "/" + id + ".txt")
 	}
+	u.must(set)
+	eventually("rc fetch lab; rm j-*.txt")
 }

@@ -66,7 +66,7 @@ func (a *Ahead) Run(ctx context.Context, cluster job.Cluster, id string, o Optio
 		a.hurry()
 		if f := <-a.fetcher; f != nil {
 			defer f.Close()
-			f.origin = job.PlaceOf(f.job) // the project may have moved
+			f.findOrigin() // the project may have moved
 			f.Limit, f.Progress, f.Note, f.end = o.Limit, o.Progress, o.Note, a.end
 			return f.Run(ctx)
 		}

@@ -53,6 +53,10 @@ type Options struct {
 	// be concurrent.
 	Progress func(filecopy.Progress)
 	Note     func(line string)
+
+	// serviceProject makes a service's job use the project from which the service was set. A fetch by
+	// job ID does not, because scripts expect its results in j-12/.
+	serviceProject bool
 }
 
 // Fetcher fetches the results of one job or array, any number of times. It is not safe for
@@ -116,9 +120,10 @@ func (f *Fetcher) findJob(ctx context.Context, cluster job.Cluster) (err error) 
 	f.job, err = cluster.JobOrMember(ctx, f.id)
 	if service, _ := cluster.ServiceNamed(ctx, f.id, err); service != nil && service.Job != "" {
 		f.job, err = cluster.Client.Job(ctx, service.Job)
+		f.serviceProject = true
 	}
 	if err == nil {
-		f.origin = job.PlaceOf(f.job)
+		f.findOrigin()
 	} else if !f.Force || failure.CodeOf(err) != failure.ExitNotFound {
 		return err
 	} else if f.job = f.forgottenJob(); f.job == nil {
@@ -131,6 +136,14 @@ func (f *Fetcher) findJob(ctx context.Context, cluster job.Cluster) (err error) 
 		return f.checkForce()
 	}
 	return nil
+}
+
+func (f *Fetcher) findOrigin() {
+	if f.serviceProject || f.Force {
+		f.origin = job.PlaceOf(f.job)
+	} else {
+		f.origin = job.OwnPlaceOf(f.job)
+	}
 }
 
 // Close releases the connections.

@@ -50,6 +50,7 @@ type version struct{ name, contents string }
 // Push sends local edits to a running job. It uses o.Submitter and o.Note. If the report is not nil, it
 // lists what was pushed even after an error.
 func Push(ctx context.Context, cluster job.Cluster, target *job.PushTarget, o Options) (*failure.Pushed, error) {
+	o.serviceProject = true
 	f, err := New(ctx, cluster, target.Job.ID, o)
 	if err != nil {
 		return nil, err

@@ -29,7 +29,9 @@ func UnfetchedText(ctx context.Context, cluster job.Cluster, id, submitter strin
 }
 
 func unfetched(ctx context.Context, cluster job.Cluster, id, submitter string) (missing []*result, err error) {
-	f, err := New(ctx, cluster, id, Options{Submitter: submitter})
+	_, err = os.Stat(id)
+	fetchedByID := err == nil
+	f, err := New(ctx, cluster, id, Options{Submitter: submitter, serviceProject: !fetchedByID})
 	if err != nil {
 		return nil, err
 	}

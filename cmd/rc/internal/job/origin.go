@@ -40,9 +40,13 @@ type Place struct {
 	Mirror    bool
 }
 
-// PlaceOf returns the place of a job, or of its array.
-func PlaceOf(j *wire.Job) Place {
-	o := originOf(j)
+// PlaceOf returns the place of a job, or of its array or service.
+func PlaceOf(j *wire.Job) Place { return originOf(j).place(j) }
+
+// OwnPlaceOf is like PlaceOf, but ignores where the job's service was set.
+func OwnPlaceOf(j *wire.Job) Place { return readOrigin(ownOriginPath(j)).place(j) }
+
+func (o origin) place(j *wire.Job) Place {
 	p := Place{Dir: cmp.Or(o.Sync, o.Dir), Submitted: o.At, Mirror: o.Mirror || j.Mirror != nil}
 	if p.Dir != "" && p.Submitted.IsZero() {
 		p.Submitted = j.SubmittedAt
@@ -83,11 +87,18 @@ func serviceOrigin(name string, files *wire.Bundle) (string, time.Time) {
 }
 
 // originOf returns the origin of a job, which is empty if this machine does not know it.
-func originOf(j *wire.Job) (o origin) {
-	data, err := os.ReadFile(originPath(cmp.Or(j.Array, j.ID), j.SubmittedAt))
-	if err != nil && j.Service != "" && j.Bundle != nil {
-		data, err = os.ReadFile(originPath(serviceOrigin(j.Service, j.Bundle)))
+func originOf(j *wire.Job) origin {
+	path := ownOriginPath(j)
+	if j.Service != "" && j.Bundle != nil && !exists(path) {
+		path = originPath(serviceOrigin(j.Service, j.Bundle))
 	}
+	return readOrigin(path)
+}
+
+func ownOriginPath(j *wire.Job) string { return originPath(cmp.Or(j.Array, j.ID), j.SubmittedAt) }
+
+func readOrigin(path string) (o origin) {
+	data, err := os.ReadFile(path)
 	if err != nil || json.Unmarshal(data, &o) != nil {
 		return origin{}
 	}
