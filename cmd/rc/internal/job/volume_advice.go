@@ -162,6 +162,13 @@ func (c Cluster) outsideHint(ctx context.Context, j *wire.Job, root, word string
 	if _, mounted := j.Volumes.At(name); mounted || j.Mirror == nil || filepath.IsLocal(name) {
 		return ""
 	}
+	// Programs often report ../datasets by its absolute path.
+	if sibling, found := strings.CutPrefix(name, filepath.Dir(root)+"/"); found {
+		name = "../" + sibling
+		if _, mounted := j.Volumes.At(name); mounted {
+			return ""
+		}
+	}
 	source := name
 	if !path.IsAbs(name) {
 		source = filepath.Join(root, name)
