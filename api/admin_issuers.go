@@ -35,7 +35,7 @@ func (s *server) issuerRoutes() []route {
 }
 
 func providerOf(i *model.Issuer) wire.Provider {
-	return wire.Provider{URL: i.URL, Client: i.Client, Scopes: i.Scopes, CA: i.CA}
+	return wire.Provider{URL: i.URL, Client: i.Client, Scopes: i.Scopes, CA: i.CA, ClientSecret: i.ClientSecret}
 }
 
 func (s *server) wireIssuer(i *model.Issuer) wire.Issuer {
@@ -58,13 +58,18 @@ func (s *server) setIssuer(ctx context.Context, c *call, in wire.IssuerRequest) 
 	if _, err := s.viewAtLevel(ctx, command.LevelSignIn, "issuers"); err != nil {
 		return nil, err
 	}
+	if in.ClientSecret != "" {
+		if _, err := s.viewAtLevel(ctx, command.LevelClientSecret, "client secrets"); err != nil {
+			return nil, err
+		}
+	}
 	if s.Issuers == nil {
 		return nil, badRequest("this controller cannot contact issuers; use join codes")
 	}
 	if strings.Contains(in.CA, "PRIVATE KEY") {
 		return nil, badRequest("the CA includes a private key, which would become public; pass only its certificate")
 	}
-	issuer := model.Issuer{Name: c.target, URL: in.URL, Client: in.Client, NameClaim: in.NameClaim, Require: in.Require, Scopes: in.Scopes, CA: in.CA, FixedNames: in.FixedNames}
+	issuer := model.Issuer{Name: c.target, URL: in.URL, Client: in.Client, NameClaim: in.NameClaim, Require: in.Require, Scopes: in.Scopes, CA: in.CA, FixedNames: in.FixedNames, ClientSecret: in.ClientSecret}
 	stop := progress.Busy(ctx, issuerWithin)
 	err := s.Issuers.Check(ctx, &issuer)
 	if stop(); err != nil {

@@ -30,6 +30,8 @@ func (t *txn) issuerSet(b *command.IssuerSet) outcome {
 		return reject(command.BadRequest, "invalid name %q for an issuer; use up to %d letters, digits, and . _ - after the first", short(i.Name), maxGroupName)
 	case slices.ContainsFunc([]string{i.URL, i.Client, i.NameClaim}, func(text string) bool { return text == "" || badName(text) }):
 		return reject(command.BadRequest, "an issuer needs a URL, a client and the claim with the name, each of up to 256 bytes")
+	case i.ClientSecret != "" && badName(i.ClientSecret):
+		return reject(command.BadRequest, "the client secret is longer than 256 bytes or contains control characters; copy it from the provider again")
 	case len(i.Require) == 0 || slices.ContainsFunc(i.Require, badCondition):
 		return reject(command.BadRequest, "an issuer needs to know who may sign in; use --require CLAIM=VALUE, such as groups=gpu")
 	case t.Issuer(i.Name) == nil && t.issuers.len() >= model.MaxIssuers:

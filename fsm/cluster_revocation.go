@@ -100,3 +100,23 @@ func (t *txn) revokeIssuerTokens(issuer string) {
 		}
 	}
 }
+
+// signOut permanently revokes one sign-in token. The person's other tokens stay valid and renewable.
+func (t *txn) signOut(number uint64) outcome {
+	for _, token := range t.tokens.all() {
+		if token.Number != number || token.Issuer == "" {
+			continue
+		}
+		t.tokens.remove(string(token.Hash))
+		if p := t.people.get(token.Name); p != nil {
+			history, prefix := signInHistory(p), hashPrefix(token.Hash)
+			history.Renewable = slices.DeleteFunc(slices.Clone(history.Renewable), func(other uint64) bool { return other == prefix })
+			history.Revoked = withNewest(history.Revoked, prefix)
+			row := *p
+			row.History = &history
+			t.people.put(row)
+		}
+		return outcome{}
+	}
+	return reject(command.NotFound, "this token is not from a sign-in; an administrator can revoke it with: rc token revoke ID")
+}

@@ -118,6 +118,9 @@ const InvalidJoinCode = "the join code is unknown, used or older than an hour; c
 // sessions and streams.
 func (t *txn) tokenRevoke(b *command.TokenRevoke) outcome {
 	number, isID := model.ParseTokenID(b.Target)
+	if b.SignOut {
+		return t.signOut(number)
+	}
 	found := !isID && t.block(b.Target) // also while all tokens of the person have expired
 	for _, row := range t.Tokens() {
 		if isID && row.Number == number || !isID && row.Name == b.Target {

@@ -28,6 +28,8 @@ type Issuer struct {
 	CA      string   `cbor:"7,keyasint"` // certificates in PEM; "": those of the system
 	// FixedNames: an administrator has declared that people cannot edit NameClaim.
 	FixedNames bool `cbor:"8,keyasint"`
+	// ClientSecret is public, because every user's rc sends it to the provider. It requires feature level 8.
+	ClientSecret string `cbor:"9,keyasint,omitempty"`
 }
 
 // Person binds a name to an account at an issuer. Rows are never deleted, because hosts keep the files of a name.

@@ -14,6 +14,8 @@ type Provider struct {
 	Client string   `json:"client"`           // the ID of a public client
 	Scopes []string `json:"scopes,omitempty"` // beyond openid, profile, email and offline_access
 	CA     string   `json:"ca,omitempty"`     // certificates in PEM; omitted: those of the system
+	// ClientSecret is for providers that require one even from public clients. It is not confidential.
+	ClientSecret string `json:"client_secret,omitempty"`
 }
 
 // IssuerRequest is the body of PUT /v1/issuers/{id}.

@@ -379,6 +379,8 @@ type TokenExchange struct {
 // TokenRevoke deletes one token or join code, or all with a name.
 type TokenRevoke struct {
 	Target string `cbor:"1,keyasint"` // ID or name
+	// SignOut revokes only the sign-in token whose ID is Target, and does not block its owner.
+	SignOut bool `cbor:"2,keyasint,omitempty"`
 }
 
 // CARotate records that an administrator replaces the certificate authority of the cluster. It

@@ -116,6 +116,8 @@ var additions = levelTable{
 
 	fieldAt(LevelMirrorHome, func(b *ServiceSet) bool { return usesMirrorHome(&b.Spec) }),
 	fieldAt(LevelVolumes, func(b *ServiceSet) bool { return usesVolumes(&b.Spec) }),
+	fieldAt(LevelClientSecret, func(b *IssuerSet) bool { return b.Issuer.ClientSecret != "" }),
+	fieldAt(LevelSignOut, func(b *TokenRevoke) bool { return b.SignOut }),
 	fieldAt(LevelFinalRevocation, func(b *SignIn) bool { return b.Refresh }),
 	fieldAt(LevelSignIn, func(b *TokenCreate) bool { return b.ValidMS != 0 }),
 	fieldAt(LevelSignIn, func(b *GroupSet) bool { return len(b.Add)+len(b.Remove) > 0 || b.SetClaim || b.Issuer+b.Claim != "" }),

@@ -9,6 +9,12 @@ const LevelSignIn = 7
 // LevelFinalRevocation is the feature level from which a revoked sign-in token cannot be restored.
 const LevelFinalRevocation = 8
 
+// LevelClientSecret is the feature level of model.Issuer.ClientSecret.
+const LevelClientSecret = 8
+
+// LevelSignOut is the feature level of TokenRevoke.SignOut.
+const LevelSignOut = 8
+
 // The refusals of a sign-in or a binding.
 const (
 	NameTaken     Code = "name_taken"

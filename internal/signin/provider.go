@@ -68,9 +68,10 @@ func (g guarded) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // Issuer has the fields of wire.Provider.
 type Issuer struct {
-	URL, Client string
-	Scopes      []string
-	CA          string
+	URL, Client  string
+	Scopes       []string
+	CA           string
+	ClientSecret string
 }
 
 // Provider is an issuer whose endpoints are known.
