@@ -2,6 +2,8 @@ module rcd
 
 go 1.26.0
 
+// raft v1.8.0 and memberlist v0.7.0 are waiting for a raft-boltdb release. They require go-metrics
+// v0.7.0, which lacks the compat package that raft-boltdb v2.3.1 imports.
 require (
 	github.com/NVIDIA/go-nvml v0.13.0-1 // later versions make go install print C warnings
 	github.com/alecthomas/kong v1.17.0
