@@ -12,6 +12,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/dial"
 	"rcd/internal/login"
 	"rcd/internal/pki"
 )
@@ -19,10 +20,13 @@ import (
 // moveTimeout limits the check of a new address, which may be mistyped. It allows for an election.
 const moveTimeout = 10 * time.Second
 
+var errNoLoginToChange = &failure.Usage{Text: "there is no login whose address could change; select one with --name, or log in with a join code", Verb: "login"}
+
 type loginCmd struct {
-	Code string `arg:"" optional:"" name:"code" help:"Join code, link for the sign-in, or the new HOST:PORT of a controller. Without it, you sign in again."`
-	Flow string `default:"auto" enum:"auto,browser,device" placeholder:"FLOW" help:"How to sign in: browser, or device for a code that you confirm on any machine."`
-	As   string `name:"name" placeholder:"NAME" help:"Name of the context; a new one is named \"default\"."`
+	Code string   `arg:"" optional:"" name:"code" help:"Join code, link for the sign-in, or the new HOST:PORT of a controller. Without it, you sign in again."`
+	Flow string   `default:"auto" enum:"auto,browser,device" placeholder:"FLOW" help:"How to sign in: browser, or device for a code that you confirm on any machine."`
+	As   string   `name:"name" placeholder:"NAME" help:"Name of the context; a new one is named \"default\"."`
+	Via  []string `placeholder:"HOST:PORT" help:"Addresses to try first, such as forwarded ports, separated by commas. The login keeps those that reach the cluster."`
 	resultFlag
 }
 
@@ -33,6 +37,12 @@ func (v *loginCmd) Run(a *app) error {
 	path := login.LoginsPath(a.env)
 	if path == "" {
 		return errors.New("no place for the token: set HOME or RC_CONFIG")
+	}
+	if err := v.normalizeVia(); err != nil {
+		return err
+	}
+	if v.Code == "" && len(v.Via) > 0 {
+		return v.replaceVia(a, path)
 	}
 	if isAddress(v.Code) {
 		return v.move(a, path)
@@ -53,12 +63,13 @@ func (v *loginCmd) Run(a *app) error {
 	if err := login.Store(path, logins); err != nil {
 		return err
 	}
+	route := v.findRoute(a, invitation, logins.Contexts[v.As].Via)
 	if _, isLink := invitation.Issuer(); isLink {
-		return v.signIn(a, path, invitation, logins.Contexts[v.As].Token)
+		return v.signIn(a, path, invitation, route, logins.Contexts[v.As].Token)
 	}
 	secret, hash := client.NewSecret()
-	c, err := client.New(client.Options{Controllers: invitation.Addresses, Pin: invitation.Pin, Token: invitation.Code,
-		Notify: func(n client.Notice) { a.logf("%s; %s", n, invitation.Advice()) }})
+	c, err := client.New(client.Options{Controllers: route.controllers, RetryTimeout: route.retryTimeout, Pin: invitation.Pin, Token: invitation.Code,
+		Notify: func(n client.Notice) { a.logf("%s; %s", n, loginAdvice(invitation)) }})
 	if err != nil {
 		return err
 	}
@@ -67,7 +78,7 @@ func (v *loginCmd) Run(a *app) error {
 	if err != nil {
 		return joinFailure(invitation, err)
 	}
-	return v.store(a, path, logins, login.Cluster{Controllers: joined.Addresses, Token: secret, CAPin: invitation.Pin.String(), Owner: joined.Name}, joined.Role)
+	return v.store(a, path, logins, login.Cluster{Controllers: joined.Addresses, Via: route.via, Token: secret, CAPin: invitation.Pin.String(), Owner: joined.Name}, joined.Role)
 }
 
 // store adds a login, which becomes the current context.
@@ -103,9 +114,13 @@ func (v *loginCmd) move(a *app, path string) error {
 	stored, ok := logins.Contexts[name]
 	pin, err := pki.ParsePin(stored.CAPin)
 	if !ok || err != nil {
-		return &failure.Usage{Text: "there is no login whose address could change; select one with --name, or log in with a join code", Verb: "login"}
+		return errNoLoginToChange
 	}
 	stored.Controller, stored.Controllers = "", []string{v.Code}
+	stored.Via = nil
+	if dial.IsLoopback(v.Code) { // a forwarded port, which the cluster does not advertise
+		stored.Via = []string{v.Code}
+	}
 	c, err := client.New(client.Options{
 		Controllers: stored.Controllers, Pin: pin, Token: stored.Token, RetryTimeout: moveTimeout, LoginsFile: path,
 		Dial:               new(net.Dialer).DialContext, // no other address may respond instead
@@ -131,11 +146,11 @@ func (v *loginCmd) move(a *app, path string) error {
 	return a.done("the login %s now uses %s", name, strings.Join(stored.Controllers, ", "))
 }
 
-// joinFailure replaces the advice of an outage, which names RC_CONTROLLER: rc login does not read that variable.
+// joinFailure replaces the advice of an outage, which assumes an existing login.
 func joinFailure(invitation pki.Invitation, err error) error {
 	outage, ok := errors.AsType[*client.OutageError](err)
 	if !ok || outage.Code() != "unreachable" {
 		return err
 	}
-	return &failure.State{Exit: failure.CodeOf(err), Code: outage.Code(), Text: outage.Message() + "; " + invitation.Advice()}
+	return &failure.State{Exit: failure.CodeOf(err), Code: outage.Code(), Text: outage.Message() + "; " + loginAdvice(invitation)}
 }

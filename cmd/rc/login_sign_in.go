@@ -39,15 +39,15 @@ func (v *loginCmd) invitation(a *app, path string) (pki.Invitation, error) {
 		return pki.Invitation{}, errors.New("expected a join code or a link; ask an administrator for it")
 	}
 	pin, err := pki.ParsePin(stored.CAPin)
-	return pki.SignInLink(pin, login.SplitAddresses(stored.Addresses()), record.Issuer), err
+	return pki.SignInLink(pin, login.MergeAddresses(stored.Controllers, login.SplitAddresses(stored.Controller)), record.Issuer), err
 }
 
 // signIn logs in with an account at the issuer of a link. earlier is the token of the login that it replaces, or "".
-func (v *loginCmd) signIn(a *app, path string, link pki.Invitation, earlier string) error {
+func (v *loginCmd) signIn(a *app, path string, link pki.Invitation, route loginRoute, earlier string) error {
 	var pin atomic.Pointer[pki.Pin] // a link on a wiki outlives a CA
 	pin.Store(&link.Pin)
-	c, err := client.New(client.Options{Controllers: link.Addresses, Pin: link.Pin, PinChanged: func(now pki.Pin) { pin.Store(&now) },
-		Notify: func(n client.Notice) { a.logf("%s", n) }})
+	c, err := client.New(client.Options{Controllers: route.controllers, RetryTimeout: route.retryTimeout, Pin: link.Pin, PinChanged: func(now pki.Pin) { pin.Store(&now) },
+		Notify: func(n client.Notice) { a.logf("%s; %s", n, loginAdvice(link)) }})
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (v *loginCmd) signIn(a *app, path string, link pki.Invitation, earlier stri
 		return err
 	}
 	v.retire(a, path, logins)
-	return v.store(a, path, logins, login.Cluster{Controllers: in.Addresses, Token: secret, CAPin: pin.Load().String(), Owner: in.Name}, model.RoleClient.String())
+	return v.store(a, path, logins, login.Cluster{Controllers: in.Addresses, Via: route.via, Token: secret, CAPin: pin.Load().String(), Owner: in.Name}, model.RoleClient.String())
 }
 
 // retire handles the login that a sign-in replaces. It keeps a token from a join code, which may be an administrator's.

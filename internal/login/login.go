@@ -65,6 +65,9 @@ type Cluster struct {
 	Submitter   string    `yaml:"submitter" json:"submitter,omitempty"`
 	// Owner is the name of the token of a login. Earlier versions have not stored it.
 	Owner string `yaml:"owner,omitempty" json:"owner,omitempty"`
+	// Via contains user-supplied addresses, such as forwarded ports. They are tried first, and remain when
+	// the advertised addresses replace Controllers.
+	Via addresses `yaml:"via,omitempty" json:"via,omitempty"`
 
 	byLogin bool // it is from LoginsPath
 }
@@ -102,9 +105,20 @@ func (a *addresses) UnmarshalYAML(decode func(any) error) error {
 	return nil
 }
 
-// Addresses returns the addresses of both keys in the format of RC_CONTROLLER.
+// Addresses returns the addresses of all keys in the format of RC_CONTROLLER.
 func (c Cluster) Addresses() string {
-	return strings.Join(SplitAddresses(strings.Join(append(slices.Clone(c.Controllers), c.Controller), ",")), ",")
+	all := strings.Join(slices.Concat(c.Via, c.Controllers, addresses{c.Controller}), ",")
+	return strings.Join(MergeAddresses(SplitAddresses(all)), ",")
+}
+
+// MergeAddresses concatenates lists, and keeps the first occurrence of each address.
+func MergeAddresses(lists ...[]string) (merged []string) {
+	for _, address := range slices.Concat(lists...) {
+		if !slices.Contains(merged, address) {
+			merged = append(merged, address)
+		}
+	}
+	return merged
 }
 
 // onePair returns the string that the parser has read as a map with one pair.
