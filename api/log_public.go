@@ -75,7 +75,7 @@ var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[command.Sweep]():          "Silent Missing Contacts Unordered EpochMS Sessions Idle Services",
 	reflect.TypeFor[command.TokenCreate]():    "Hash Name Role TTLMS Join By ValidMS",
 	reflect.TypeFor[command.TokenExchange]():  "Code Hash",
-	reflect.TypeFor[command.TokenRevoke]():    "Target",
+	reflect.TypeFor[command.TokenRevoke]():    "Target SignOut",
 	reflect.TypeFor[command.WebhooksSent]():   "Through",
 	reflect.TypeFor[model.Axis]():             "Name Values Table OmitEmpty",
 	reflect.TypeFor[model.Bundle]():           "ID Files Bytes Commit Modified",

@@ -146,6 +146,7 @@ DELETE /v1/groups/{id}                 role   role   role   role   role   role  
 GET    /v1/issuers                     ok     ok     ok     role   role   role   ok
 PUT    /v1/issuers/{id}                role   role   role   role   role   role   ok
 DELETE /v1/issuers/{id}                role   role   role   role   role   role   ok
+DELETE /v1/sign-in                     ok     ok     role   role   role   role   ok
 GET    /v1/people                      role   role   role   role   role   role   ok
 PATCH  /v1/people/{id}                 role   role   role   role   role   role   ok
 GET    /v1/usage                       ok     ok     ok     role   role   role   ok

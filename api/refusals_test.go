@@ -219,6 +219,9 @@ func (c *cluster) credential(r route) string {
 	if isSignInRoute(r) {
 		c.addIssuer()
 	}
+	if r.pattern == "DELETE /v1/sign-in" {
+		c.allowSignOuts()
+	}
 	switch r.pattern {
 	case saveRoute, awaitSaveRoute:
 		c.allowResults()

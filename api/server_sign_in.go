@@ -55,7 +55,24 @@ func (s *server) signInRoutes() []route {
 		summary: "Exchange an ID token of an issuer for a token with the role client, or extend that token. It can be repeated.",
 		request: wire.SignInRequest{}, response: wire.SignedIn{},
 		codes: []command.Code{wire.CodeNotFound, wire.CodeForbidden, wire.CodeIssuerUnavailable, wire.CodeAccessTokenNeeded, command.NameTaken, command.SignInBlocked, command.LimitExceeded},
+	}, {
+		pattern: "DELETE /v1/sign-in", role: model.RoleClient, write: s.signOut,
+		summary: "Revoke the caller's token, which must be from a sign-in. The caller's other tokens stay valid.",
+		codes:   []command.Code{wire.CodeNotFound, command.FeatureRefused},
 	}}
+}
+
+func (s *server) signOut(ctx context.Context, c *call) (any, error) {
+	v, err := s.viewAtLevel(ctx, command.LevelSignOut, "sign-outs")
+	if err != nil {
+		return nil, err
+	}
+	b := &command.TokenRevoke{SignOut: true}
+	if token := v.Token(auth.Hash(c.who)); token != nil {
+		b.Target = token.ID()
+	}
+	_, err = s.propose(ctx, c, b)
+	return nil, err
 }
 
 // handleAnonymous serves a caller without a token. Its connection keeps the limits of such callers.

@@ -286,3 +286,28 @@ func TestTheUseOfATokenCostsOneWriteADay(t *testing.T) {
 		wantSame(t, len(follower.audits("").Changes), 0)
 	})
 }
+
+func (c *cluster) allowSignOuts() {
+	c.must(&command.MemberPut{ID: "c1", Supports: command.LevelSignOut})
+	c.must(&command.FeatureRaise{Level: command.LevelSignOut})
+}
+
+func TestSignOutsAndClientSecretsNeedFeatureLevel8(t *testing.T) {
+	withIssuer(t, func(t *testing.T, c *cluster, n *node) {
+		withSecret := strings.Replace(staffIssuer, "{", `{"client_secret":"public",`, 1)
+		n.ask("POST", "/v1/sign-in/staff", signInBody("rc_zoe", "1 zoe groups=gpu", ""), 200)
+		n.refuses(command.FeatureRefused, "DELETE", "/v1/sign-in", "rc_zoe", "")
+		n.refuses(command.FeatureRefused, "PUT", "/v1/issuers/staff", adminToken, withSecret)
+
+		c.allowSignOuts()
+		n.ask("PUT", "/v1/issuers/staff", withSecret, 200)
+		if got := fetchAs[wire.Provider](n, "", "GET", "/v1/sign-in/staff", "").ClientSecret; got != "public" {
+			t.Errorf("got the client secret %q, want %q", got, "public")
+		}
+		n.refuses(wire.CodeNotFound, "DELETE", "/v1/sign-in", adminToken, "")
+		if resp, raw := n.do("DELETE", "/v1/sign-in", "rc_zoe", ""); resp.StatusCode != 200 {
+			t.Fatalf("status %d, want 200: %s", resp.StatusCode, raw)
+		}
+		n.refuses(wire.CodeUnauthorized, "GET", "/v1/whoami", "rc_zoe", "")
+	})
+}

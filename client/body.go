@@ -109,7 +109,9 @@ func (c *Client) upload(ctx context.Context, n *node, id string, conn *bodyConn)
 			return nil
 		}
 		path := "/v1/streams/" + id + "?at=" + strconv.Itoa(at)
-		_, err := c.exchange(ctx, n, &call{method: http.MethodPost, path: path, body: frames, waits: uploadWait}, func() {})
+		_, err := withRefresh(ctx, c, func() (answer, error) {
+			return c.exchange(ctx, n, &call{method: http.MethodPost, path: path, body: frames, waits: uploadWait}, func() {})
+		})
 		if proxy, ok := errors.AsType[*invalidResponseError](err); ok && (proxy.status < http.StatusBadGateway || proxy.status > http.StatusGatewayTimeout) {
 			return &UploadError{Address: n.base, Status: proxy.status}
 		}

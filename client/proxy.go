@@ -80,7 +80,9 @@ func (f *forwarding) RoundTrip(r *http.Request) (*http.Response, error) {
 		if err != nil {
 			return nil, err
 		}
-		resp, err := f.send(r, n, repeatable)
+		resp, err := f.client.sendWithRefresh(r.Context(), repeatable, isUnauthorized, func() (*http.Response, error) {
+			return f.send(r, n, repeatable)
+		})
 		if err == nil && (resp.StatusCode < http.StatusBadGateway || resp.StatusCode > http.StatusGatewayTimeout) {
 			return resp, nil
 		}

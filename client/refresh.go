@@ -153,3 +153,25 @@ func withRefresh[T any](ctx context.Context, c *Client, request func() (T, error
 	}
 	return request()
 }
+
+// sendWithRefresh is withRefresh for requests whose response is passed on unchanged. If the request
+// is not repeatable, the caller gets the 401, and the refresh benefits its next request.
+func (c *Client) sendWithRefresh(ctx context.Context, repeatable bool, tokenRefused func(*http.Response) bool, send func() (*http.Response, error)) (*http.Response, error) {
+	resp, err := send()
+	if err != nil || c.refresher == nil || !tokenRefused(resp) {
+		return resp, err
+	}
+	refreshed := c.refresher.ensure(ctx, true) == nil
+	if !refreshed || !repeatable {
+		return resp, nil
+	}
+	_ = resp.Body.Close()
+	return send()
+}
+
+func isUnauthorized(resp *http.Response) bool { return resp.StatusCode == http.StatusUnauthorized }
+
+// controllerRefusedToken distinguishes a controller's 401 from one that the service itself sent.
+func controllerRefusedToken(resp *http.Response) bool {
+	return isUnauthorized(resp) && resp.Header.Get(wire.ServiceErrorHeader) != ""
+}

@@ -24,7 +24,9 @@ func (c *Client) ReadServed(ctx context.Context, jobID string, read wire.ServedR
 	c.preferLeader(ctx)
 	r := &reconnector{client: c, silent: true, lostAt: time.Now()}
 	conn, err := connect(ctx, r, func(ctx context.Context, n *node, connected func()) (openedStream, error) {
-		return c.openStream(ctx, n, jobPath(jobID, "/served?")+query.Encode(), connected)
+		return withRefresh(ctx, c, func() (openedStream, error) {
+			return c.openStream(ctx, n, jobPath(jobID, "/served?")+query.Encode(), connected)
+		})
 	})
 	if err != nil {
 		return err

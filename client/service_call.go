@@ -81,7 +81,9 @@ func (t *ServiceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 			_ = body().Close()
 			return nil, err
 		}
-		resp, err := t.send(r, body(), n)
+		resp, err := t.client.sendWithRefresh(r.Context(), repeatable, controllerRefusedToken, func() (*http.Response, error) {
+			return t.send(r, body(), n)
+		})
 		if err == nil && !worthAnotherNode(resp) {
 			t.trust(n)
 			return resp, nil

@@ -74,6 +74,11 @@ func (c *Client) SignIn(ctx context.Context, issuer string, in wire.SignInReques
 	return out, err
 }
 
+// SignOut permanently revokes the client's own token, which must be from SignIn. It requires feature level 8.
+func (c *Client) SignOut(ctx context.Context) error {
+	return c.change(ctx, http.MethodDelete, "/v1/sign-in", nil)
+}
+
 func needsAccessToken(err error) bool {
 	refused, ok := errors.AsType[*APIError](err)
 	return ok && (refused.Code == wire.CodeAccessTokenNeeded || oldtext.LacksClaim(refused.Message))

@@ -154,3 +154,17 @@ func TestSignInTokensAcrossAnUpgrade(t *testing.T) {
 		}
 	})
 }
+
+func TestSignOutPermanentlyRevokesOnlyOneToken(t *testing.T) {
+	l := signedInAt(t, featureLevel)
+	l.ok(zoeSignsIn("other"))
+	l.refused(command.NotFound, &command.TokenRevoke{Target: "zoe", SignOut: true})
+	l.ok(&command.TokenRevoke{Target: "t-1", SignOut: true})
+	if v := l.m.View(); v.Token(secretHash("leaked")) != nil || v.Token(secretHash("other")) == nil {
+		t.Fatal("want only the other token to remain")
+	}
+	l.expireSignIns()
+	l.refused(command.SignInBlocked, zoeRefreshes("leaked"))
+	l.ok(zoeRefreshes("other"))
+	l.ok(zoeSignsIn("new"))
+}

@@ -51,20 +51,21 @@ func (a *app) showIssuer(f format, i *wire.Issuer) error {
 }
 
 type issuerSetCmd struct {
-	Issuer     string   `arg:"" help:"Name of the issuer in rc."`
-	URL        string   `arg:"" name:"url" help:"Its URL, exactly as in its tokens."`
-	Client     string   `required:"" placeholder:"ID" help:"ID of the public client that is registered there."`
-	NameClaim  string   `required:"" placeholder:"CLAIM" help:"Claim with a person's name in rc, such as preferred_username."`
-	Require    []string `required:"" sep:"none" placeholder:"CLAIM=VALUE" help:"Who may sign in, such as groups=gpu; repeatable."`
-	Scope      []string `placeholder:"SCOPE" help:"Further scope that a claim needs, such as groups; repeatable."`
-	CA         string   `name:"ca" placeholder:"FILE" help:"Certificate of its private CA, in PEM."`
-	FixedNames bool     `help:"Declare that people cannot edit the claim with their name."`
+	Issuer       string   `arg:"" help:"Name of the issuer in rc."`
+	URL          string   `arg:"" name:"url" help:"Its URL, exactly as in its tokens."`
+	Client       string   `required:"" placeholder:"ID" help:"ID of the public client that is registered there."`
+	ClientSecret string   `placeholder:"SECRET" help:"Client secret, if the provider requires one, as Google does. Users can read it."`
+	NameClaim    string   `required:"" placeholder:"CLAIM" help:"Claim with a person's name in rc, such as preferred_username."`
+	Require      []string `required:"" sep:"none" placeholder:"CLAIM=VALUE" help:"Who may sign in, such as groups=gpu; repeatable."`
+	Scope        []string `placeholder:"SCOPE" help:"Further scope that a claim needs, such as groups; repeatable."`
+	CA           string   `name:"ca" placeholder:"FILE" help:"Certificate of its private CA, in PEM."`
+	FixedNames   bool     `help:"Declare that people cannot edit the claim with their name."`
 	format
 }
 
 func (v *issuerSetCmd) Run(a *app, c *client.Client) error {
 	in := wire.IssuerRequest{
-		Provider: wire.Provider{URL: v.URL, Client: v.Client, Scopes: v.Scope}, NameClaim: v.NameClaim, Require: v.Require, FixedNames: v.FixedNames,
+		Provider: wire.Provider{URL: v.URL, Client: v.Client, ClientSecret: v.ClientSecret, Scopes: v.Scope}, NameClaim: v.NameClaim, Require: v.Require, FixedNames: v.FixedNames,
 	}
 	if v.CA != "" {
 		data, err := textfile.Read(v.CA)
@@ -79,6 +80,9 @@ func (v *issuerSetCmd) Run(a *app, c *client.Client) error {
 	issuer, err := c.SetIssuer(a.ctx, v.Issuer, in)
 	if err != nil {
 		return err
+	}
+	if v.ClientSecret != "" {
+		a.logf("warning: anyone who can reach a controller can read the client secret; use only the secret of a desktop client that is dedicated to rc")
 	}
 	return a.showIssuer(v.format, issuer)
 }

@@ -109,12 +109,13 @@ func (v *loginCmd) askIssuer(a *app, from *wire.Provider) (signin.Tokens, error)
 	if err != nil {
 		return signin.Tokens{}, fmt.Errorf("%w; check your network, or ask an administrator for a join code", err)
 	}
+	p.Notify = func(message string) { a.logf("%s", message) }
 	tokens, err := v.runFlow(ctx, a, p)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return tokens, errors.New("the sign-in was not completed in time; repeat this command")
 	case errors.Is(err, signin.ErrRefused), errors.Is(err, signin.ErrNoDeviceFlow):
-		return tokens, failure.Forbidden(err.Error() + "; try the other of --flow browser and --flow device, or ask an administrator")
+		return tokens, failure.Forbidden(err.Error() + "; " + signin.Advice(err))
 	}
 	return tokens, err
 }

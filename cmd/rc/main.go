@@ -82,6 +82,7 @@ type cli struct {
 	Ca       caCmd       `cmd:"" group:"Administer" help:"Print the certificate of the cluster, or its pin."`
 
 	Login      loginCmd      `cmd:"" group:"Set up" help:"Store access to a cluster, with a join code or a link."`
+	Logout     logoutCmd     `cmd:"" group:"Set up" help:"Remove a saved login from this machine."`
 	Init       initCmd       `cmd:"" group:"Set up" help:"Write the .rc.yaml of this project, with its set-up."`
 	Context    contextCmd    `cmd:"" group:"Set up" help:"List the configured clusters, and select one."`
 	Whoami     whoamiCmd     `cmd:"" group:"Set up" help:"Show the role of your token and your submitter name."`

@@ -80,6 +80,8 @@ var fieldLevels = map[string]uint32{
 	"JobSpec.Mirror": 7, "Mirror.Path": 7, "Mirror.Zone": 7, "Mirror.OffsetS": 7, "Mirror.Sources": 7, "Mirror.Outputs": 7, "Mirror.Project": 7,
 	"JobSpec.Screen": 7, "JobChange.Typed": 7, "MemberRemove.Removed": 7, "ResultsDelete.Purge": 7,
 	"JobSpec.Volumes": 8, "JobSpec.VolumeSubdir": 8, "Mirror.Home": 8,
+	"Issuer.ClientSecret": 8,
+	"TokenRevoke.SignOut": 8,
 	"SignIn.Refresh":      8,
 	"TokenCreate.ValidMS": 7, "GroupSet.Add": 7, "GroupSet.Remove": 7, "GroupSet.SetClaim": 7, "GroupSet.Issuer": 7, "GroupSet.Claim": 7,
 	"Resources.GPUs":   4,

@@ -2,6 +2,7 @@ package signin
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -66,5 +67,27 @@ func TestBrowserFlowAcceptsOnlyItsOwnIssuer(t *testing.T) {
 		if (err != nil) != wantErr {
 			t.Errorf("issuer %s: got %v, want an error: %t", issuer, err, wantErr)
 		}
+	}
+}
+
+func TestBusyRedirectPortsCauseAWarningAndARandomPort(t *testing.T) {
+	busy := httptest.NewServer(http.NotFoundHandler())
+	defer busy.Close()
+	address, _ := busy.Listener.Addr().(*net.TCPAddr)
+	warned := false
+	p := Provider{Notify: func(string) { warned = true }}
+	listener, err := p.listen([]int{address.Port})
+	if err != nil || !warned {
+		t.Fatalf("got error %v and warned=%t, want only a warning", err, warned)
+	}
+	_ = listener.Close()
+}
+
+func TestRevokeNeverContactsAnotherIssuer(t *testing.T) {
+	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the other issuer received a request") }))
+	defer other.Close()
+	r := Record{URL: other.URL + "/former", Refresh: "secret"}
+	if r.Revoke(t.Context(), &Issuer{URL: other.URL}) == nil {
+		t.Error("got no error")
 	}
 }

@@ -76,9 +76,13 @@ type Issuer struct {
 
 // Provider is an issuer whose endpoints are known.
 type Provider struct {
-	url    string
-	config oauth2.Config
-	client *http.Client
+	// Notify, if not nil, receives messages for the user during a sign-in.
+	Notify func(message string)
+
+	revokeURL string // "" if the provider has none
+	url       string
+	config    oauth2.Config
+	client    *http.Client
 }
 
 // Discover requests the endpoints of an issuer.
@@ -101,19 +105,31 @@ func Discover(ctx context.Context, from *Issuer) (*Provider, error) {
 		Auth   string   `json:"authorization_endpoint"`
 		Token  string   `json:"token_endpoint"`
 		Device string   `json:"device_authorization_endpoint"`
+		Revoke string   `json:"revocation_endpoint"`
 		Scopes []string `json:"scopes_supported"`
 	}
 	if err := json.NewDecoder(resp.Body).Decode(&found); err != nil || found.Issuer != from.URL {
 		return nil, fmt.Errorf("%s does not describe itself as that issuer (status %d)", from.URL, resp.StatusCode)
 	}
 	client.Timeout = tokenWithin
-	usual := slices.DeleteFunc([]string{"profile", "email", "offline_access"}, func(scope string) bool {
+	usual := slices.DeleteFunc([]string{"profile", "email", offlineScope}, func(scope string) bool {
 		return found.Scopes != nil && !slices.Contains(found.Scopes, scope)
 	})
-	return &Provider{url: from.URL, client: client, config: oauth2.Config{
-		ClientID: from.Client, Scopes: slices.Concat([]string{"openid"}, usual, from.Scopes),
+	return &Provider{url: from.URL, revokeURL: found.Revoke, client: client, config: oauth2.Config{
+		ClientID: from.Client, ClientSecret: from.ClientSecret, Scopes: slices.Concat([]string{"openid"}, usual, from.Scopes),
 		Endpoint: oauth2.Endpoint{AuthURL: found.Auth, TokenURL: found.Token, DeviceAuthURL: found.Device, AuthStyle: oauth2.AuthStyleInParams},
 	}}, nil
+}
+
+// offlineScope requests a refresh token that outlives the user's browser session.
+const offlineScope = "offline_access"
+
+func (p *Provider) usesOfflineScope() bool { return slices.Contains(p.config.Scopes, offlineScope) }
+
+func (p *Provider) notify(message string) {
+	if p.Notify != nil {
+		p.Notify(message)
+	}
 }
 
 func (p *Provider) context(ctx context.Context) context.Context {
@@ -150,6 +166,31 @@ func explained(err error) error {
 	return refusal(r.ErrorCode, r.ErrorDescription)
 }
 
-func refusal(code, description string) error {
-	return fmt.Errorf("%w: %q", ErrRefused, strings.TrimSuffix(code+": "+description, ": "))
+// refusalError is an OAuth error response. It matches ErrRefused.
+type refusalError struct{ code, description string }
+
+func refusal(code, description string) error { return &refusalError{code, description} }
+
+func (e *refusalError) Unwrap() error { return ErrRefused }
+
+func (e *refusalError) Error() string {
+	return fmt.Sprintf("%v: %q", ErrRefused, strings.TrimSuffix(e.code+": "+e.description, ": "))
+}
+
+func refusedWith(err error, codes ...string) bool {
+	refused, ok := errors.AsType[*refusalError](err)
+	return ok && slices.Contains(codes, refused.code)
+}
+
+// Advice returns the next step after a provider has refused a sign-in.
+func Advice(err error) string {
+	switch {
+	case refusedWith(err, "invalid_scope"):
+		return "ask an administrator to check --scope in rc issuer set"
+	case errors.Is(err, ErrNoDeviceFlow):
+		return "use --flow browser"
+	case refusedWith(err, "invalid_client", "invalid_request", "unauthorized_client"):
+		return "ask an administrator to check the client's registration, and --client and --client-secret in rc issuer set"
+	}
+	return "try again, or ask an administrator whether your account may use this application"
 }

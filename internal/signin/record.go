@@ -59,16 +59,42 @@ func Read(path string) (r Record, _ error) {
 
 // Sweep deletes the records of other tokens than these, once no running command has extended them for a week.
 func Sweep(logins string, tokens []string) {
-	entries, _ := os.ReadDir(filepath.Dir(logins)) // the next login tries again
+	for path, r := range recordsExcept(logins, tokens) {
+		if time.Since(r.Expires) > 7*24*time.Hour {
+			_, _ = os.Remove(path), os.Remove(path+".lock") // the next login tries again
+		}
+	}
+}
+
+// recordsExcept returns the readable records that belong to none of the tokens, by path.
+func recordsExcept(logins string, tokens []string) map[string]Record {
+	records := map[string]Record{}
+	entries, _ := os.ReadDir(filepath.Dir(logins))
 	for _, e := range entries {
 		path := filepath.Join(filepath.Dir(logins), e.Name())
 		if !strings.HasPrefix(e.Name(), "sign-in-") || slices.ContainsFunc(tokens, func(token string) bool { return Path(logins, token) == path }) {
 			continue
 		}
-		if r, err := Read(path); err == nil && r.Hash != "" && time.Since(r.Expires) > 7*24*time.Hour {
-			_, _ = os.Remove(path), os.Remove(path+".lock")
+		if r, err := Read(path); err == nil && r.Hash != "" {
+			records[path] = r
 		}
 	}
+	return records
+}
+
+// lockRecord waits for exclusive access to a record. Closing the file releases it.
+func lockRecord(ctx context.Context, path string) (*os.File, error) {
+	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	for !filelock.Try(lock) {
+		if err := clock.Sleep(ctx, lockPoll); err != nil {
+			_ = lock.Close()
+			return nil, fmt.Errorf("another rc is refreshing it: %w", err)
+		}
+	}
+	return lock, nil
 }
 
 func (r *Record) write(path string) error {
@@ -97,16 +123,11 @@ type Cluster interface {
 
 // Renew extends the token, unless another process has done that since r was read. It updates r.
 func (r *Record) Renew(ctx context.Context, path string, cluster Cluster) error {
-	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := lockRecord(ctx, path)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
-	for !filelock.Try(lock) {
-		if err := clock.Sleep(ctx, lockPoll); err != nil {
-			return fmt.Errorf("another rc is refreshing it: %w", err)
-		}
-	}
 	stored, err := Read(path) // a refresh token may work only once
 	if err != nil {
 		return err

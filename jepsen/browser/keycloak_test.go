@@ -87,7 +87,7 @@ func TestTheGuideForTheSignInWorksWithKeycloak(t *testing.T) {
 	guide, err := os.ReadFile("../../docs/operate/sign-in.md")
 	must(t, err)
 	var printed string
-	for _, line := range regexp.MustCompile(`(?m)^rc (issuer|group) set .*`).FindAllString(string(guide), -1) {
+	for _, line := range regexp.MustCompile(`(?m)^rc (issuer set staff|group set) .*`).FindAllString(string(guide), -1) {
 		printed += c.MustRC(strings.Fields(strings.Replace(line, "https://id.example.org", origin, 1))[1:]...) + "\n"
 	}
 	t.Log(printed)

@@ -30,8 +30,13 @@ func (d *desk) addIssuer() (*provider, string) {
 	return p, strings.TrimSpace(link)
 }
 
+// signInPage completes a sign-in on the page that rc login prints.
+type signInPage interface {
+	visit(ctx context.Context, page, account string) error
+}
+
 // signIn runs rc login for an account, and requires a text in its output.
-func (d *desk) signIn(p *provider, account, want string, args ...string) {
+func (d *desk) signIn(p signInPage, account, want string, args ...string) {
 	d.t.Helper()
 	ctx, cancel := context.WithTimeout(d.t.Context(), 2*time.Minute)
 	defer cancel()

@@ -55,6 +55,12 @@ type sources struct {
 
 var errUnverified = errors.New("the issuer has not verified your address; verify it there")
 
+// fixedNamesAdvice applies where users cannot verify the address themselves.
+const fixedNamesAdvice = "an administrator can run rc issuer set with --fixed-names and a --name-claim that users cannot edit"
+
+var errNeverVerified = errors.New("the issuer does not send email_verified, so rc cannot trust your address; " +
+	fixedNamesAdvice + " (for Microsoft Entra: --name-claim upn --require acct=0, and no condition on email)")
+
 func (s sources) values(name string) (_ []string, err error) {
 	from := s.token
 	if _, found := from.values(name); !found || name == "email" && from["email_verified"] == nil {
@@ -68,6 +74,8 @@ func (s sources) values(name string) (_ []string, err error) {
 	switch {
 	case !found && (s.token.overflows(name) || from.overflows(name)):
 		return nil, fmt.Errorf("the issuer has left out the claim %s, because you have too many values; its administrators can limit the claim to those that rc needs", name)
+	case name == "email" && from["email_verified"] == nil:
+		return nil, errNeverVerified
 	case name == "email" && !from.is("email_verified", "true"):
 		return nil, errUnverified
 	}
@@ -81,7 +89,7 @@ func (s sources) name(issuer *model.Issuer) (string, error) {
 		return "", err
 	}
 	if len(names) != 1 {
-		return "", fmt.Errorf("the claim %s has no single name; an administrator can correct --name-claim or add a --scope", issuer.NameClaim)
+		return "", fmt.Errorf("the claim %s has no single name; if you are not a guest at the issuer, an administrator can correct --name-claim or add a --scope", issuer.NameClaim)
 	}
 	if strings.Contains(names[0], "@") && !issuer.FixedNames {
 		addresses, err := s.values("email")
@@ -89,7 +97,7 @@ func (s sources) name(issuer *model.Issuer) (string, error) {
 			return "", err
 		}
 		if len(addresses) != 1 || !strings.EqualFold(addresses[0], names[0]) {
-			return "", errUnverified
+			return "", errors.New("your name is an address that the issuer has not verified as yours; " + fixedNamesAdvice)
 		}
 	}
 	return names[0], nil

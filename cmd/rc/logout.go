@@ -1,0 +1,127 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/internal/login"
+	"rcd/internal/pki"
+	"rcd/internal/signin"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// revokeTimeout limits each revocation, so that a logout also finishes offline. It allows for an election.
+const revokeTimeout = 5 * time.Second
+
+var errNoResponse = errors.New("the cluster did not respond")
+
+type logoutCmd struct {
+	As string `name:"name" placeholder:"NAME" help:"Name of the context; the default is the current one."`
+	resultFlag
+}
+
+func (v *logoutCmd) Run(a *app) error {
+	if login.InSharedAccount(a.env) {
+		return failure.Forbidden("other users share this account, so the login may not be yours; run rc logout outside of a job")
+	}
+	path := login.LoginsPath(a.env)
+	logins, err := login.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if a.env("RC_TOKEN") != "" {
+		a.logf("RC_TOKEN is set; unset it to stop using that token")
+	}
+	name := cmp.Or(v.As, a.conf.Context)
+	saved, found := logins.Contexts[name]
+	if !found {
+		return failure.NotFound("the selected context has no login that rc login saved; choose one with --name, see: rc context list")
+	}
+	delete(logins.Contexts, name)
+	if logins.CurrentContext == name {
+		logins.CurrentContext = "" // switching to another login could silently change the cluster or the role
+	}
+	var otherTokens []string
+	for _, other := range logins.Contexts {
+		otherTokens = append(otherTokens, other.Token)
+	}
+	records, err := signin.Remove(a.ctx, path, saved.Token, otherTokens)
+	if err != nil {
+		return fmt.Errorf("remove the refresh token: %w", err)
+	}
+	if err := login.Store(path, logins); err != nil {
+		return err
+	}
+	if len(records) == 0 {
+		a.logf("the token stays valid, because programs may use copies of it; an administrator can find it with rc token list, then run: rc token revoke ID")
+	} else if err := a.revokeSignIn(saved, records); err != nil {
+		a.logf("warning: nothing was revoked: %s; a copy of the token stays valid for up to 12 hours, and a copy of the refresh token until you end the session at %s",
+			human.Clean(err.Error()), human.Clean(records[0].URL))
+	}
+	for _, other := range slices.Sorted(maps.Keys(logins.Contexts)) {
+		if logins.Contexts[other].CAPin == saved.CAPin {
+			a.logf("another login to this cluster remains; remove it with: rc logout --name %s", textfmt.ShellWord(other))
+		}
+	}
+	return a.done("logged out of %s; your jobs and services keep running", name)
+}
+
+// revokeSignIn revokes a login's token and refresh tokens, and reports each result. It returns an
+// error if it cannot contact the cluster, which also has the issuer's settings.
+func (a *app) revokeSignIn(saved login.Cluster, records []signin.Record) error {
+	pin, err := pki.ParsePin(saved.CAPin)
+	if err != nil {
+		return err
+	}
+	addresses := login.SplitAddresses(saved.Addresses())
+	if a.conf.Token == saved.Token && a.conf.Pin == pin {
+		addresses = a.conf.Controllers // RC_CONTROLLER may name a forwarded port
+	}
+	c, err := client.New(client.Options{Controllers: addresses, Pin: pin, Token: saved.Token, RetryTimeout: revokeTimeout})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	switch err := c.SignOut(a.ctx); {
+	case err == nil, failure.HasCode(err, wire.CodeUnauthorized):
+		a.logf("the cluster no longer accepts this login's token")
+	case errors.As(err, new(*client.OutageError)):
+		return errNoResponse
+	default:
+		a.logf("warning: a copy of the token stays valid for up to 12 hours: %s", human.Clean(err.Error()))
+	}
+	records = slices.DeleteFunc(records, func(r signin.Record) bool { return r.Refresh == "" })
+	if len(records) == 0 {
+		return nil
+	}
+	issuer := human.Clean(records[0].URL)
+	if err := revokeRefreshTokens(a.ctx, c, records); err != nil {
+		a.logf("the refresh token was deleted but not revoked: %s; a copy stays valid until you end the session at %s", human.Clean(err.Error()), issuer)
+	} else {
+		a.logf("revoked the refresh token; your browser may still be signed in at %s", issuer)
+	}
+	return nil
+}
+
+// revokeRefreshTokens requires at least one record. All must have the same issuer.
+func revokeRefreshTokens(ctx context.Context, c *client.Client, records []signin.Record) error {
+	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
+	defer cancel()
+	from, err := c.Provider(ctx, records[0].Issuer)
+	if err != nil {
+		return err
+	}
+	for _, r := range records {
+		err = cmp.Or(err, r.Revoke(ctx, (*signin.Issuer)(from)))
+	}
+	return err
+}
