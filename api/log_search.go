@@ -33,13 +33,13 @@ func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFi
 }
 
 // addPage adds the lines of n entries from an index on, or for 0 those of the last n; the entries that
-// NoTransfers omits do not count. With another filter, it searches a page, and 0 is the start of the log.
+// NoTransfers or NoLabels omits do not count. With another filter, it searches a page, and 0 is the start of the log.
 func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilter, since uint64, n int) {
-	filtered := filter != LogFilter{NoTransfers: filter.NoTransfers}
+	filtered := filter != LogFilter{NoTransfers: filter.NoTransfers, NoLabels: filter.NoLabels}
 	switch {
 	case filtered:
 		n = maxEntries
-	case since == 0 && filter.NoTransfers:
+	case since == 0 && (filter.NoTransfers || filter.NoLabels):
 		since = firstOfLast(ctx, *w, filter, out.Last, n)
 	case since == 0:
 		since = out.Last - min(uint64(n), out.Last) + 1

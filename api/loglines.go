@@ -25,6 +25,7 @@ type LogFilter struct {
 
 	NoRoutine   bool // omit the lines that are routine, see wire.RaftEntry
 	NoTransfers bool // omit the steps of transfers, and the prunes that follow them in a full history
+	NoLabels    bool // omit routine label updates
 }
 
 // ParseJob sets Job to the number in a job ID, or to 0 for "".
@@ -100,8 +101,8 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 	return lines
 }
 
-// lines returns the selected commands of an entry with their effects, and the number that only NoTransfers omits.
-func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, transfers int) {
+// lines returns the selected commands of an entry with their effects, and the number that only NoTransfers or NoLabels omits.
+func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, hidden int) {
 	for i, printed := range entry.Lines {
 		if printed.Routine && f.NoRoutine {
 			continue
@@ -141,21 +142,23 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, trans
 			line.EffectHeadlines = nil
 		}
 		onlyPrunes := printed.Routine && printed.Kind == command.KindJobPrune.String()
+		onlyLabels := printed.Routine && printed.Kind == command.KindLabelsReplace.String()
 		switch {
 		case !wanted || !ofKind:
-		case f.NoTransfers && (printed.Transfer || onlyPrunes):
-			transfers++
+		case f.NoTransfers && (printed.Transfer || onlyPrunes), f.NoLabels && onlyLabels:
+			hidden++
 		default:
 			selected = append(selected, line)
 		}
 	}
-	return selected, transfers
+	return selected, hidden
 }
 
 // parseLogFilter reads the filter of a request, and the index at which the list starts.
 func parseLogFilter(q *query) (f LogFilter, start uint64, err error) {
 	f = LogFilter{Device: q.Get("device"), Host: q.Get("host"), NoRoutine: !q.bool("routine", true)}
 	f.NoTransfers = !q.bool("transfers", true)
+	f.NoLabels = !q.bool("labels", true)
 	start, err = f.ParseSince(q.Get("since"), time.Now())
 	if next := q.int("index", 0, math.MaxInt64, 0); next > 0 {
 		start = uint64(next)

@@ -82,6 +82,8 @@ func (s *server) viewAt(ctx context.Context, r *http.Request, o ReadOptions) (*v
 		case errors.Is(err, raftnode.ErrClosed):
 			return nil, refuse(wire.CodeNoLeader,
 				"controller %s is shutting down; use another controller", s.NodeID)
+		case o.Stale && errors.Is(err, raftnode.ErrNotReady) && s.backend.Leader().ID == "":
+			return nil, s.noLeader(ctx) // a stale read does not wait for an election
 		case !pause(ctx):
 			s.Logger.Debug("read timed out", "path", r.URL.Path, "err", err)
 			return nil, s.noLeader(ctx)

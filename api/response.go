@@ -118,6 +118,8 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.As(err, &refused):
 	case errors.Is(err, raftnode.ErrOverloaded):
 		refused = errOverloaded
+	case errors.Is(err, raftnode.ErrNotReady), errors.Is(err, raftnode.ErrNoLeader):
+		refused = errNoLeader // a restarted controller has no state until a leader commits its log
 	default:
 		level := slog.LevelError
 		if errors.Is(err, context.Canceled) && r.Context().Err() != nil { // the client has left

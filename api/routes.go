@@ -417,6 +417,7 @@ func (s *server) edgeRoutes() []route {
 				{"kind", "only commands of this kind, such as job.kill or job, or those of an operation: enqueue, schedule, allocate, sweep, auto-recover", ""},
 				{"routine", "false: omit routine commands, such as reports of labels", true},
 				{"transfers", "false: omit copies of files and connections, unless they fail, and job.prune; they do not count for n", true},
+				{"labels", "false: omit routine label updates; they do not count for n", true},
 				{"newest", "search a part of the log backwards for the last n commands before index that the filters select", false},
 			},
 			response: wire.RaftLog{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeNotInCluster},

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"rcd/api/internal/auth"
 	"rcd/api/internal/peer"
 	"rcd/internal/clock"
@@ -129,6 +131,8 @@ type server struct {
 	forecasts forecasts
 	readiness readiness
 	downloads compress.Link // of objects, by all clients
+
+	peerProbes singleflight.Group // see cannotVerify
 }
 
 func newServer(config Config, backend Backend) *server {

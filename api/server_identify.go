@@ -70,7 +70,7 @@ func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 		cancel()
 		if err != nil {
 			// After a restart, the lease table is incomplete until there is a leader.
-			return Identity{}, cmp.Or(s.ifHalted(), s.noLeader(r.Context()))
+			return Identity{}, s.cannotVerify(r)
 		}
 		who, ok = find(secret)
 	}

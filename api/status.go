@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"rcd/internal/oldtext"
 	"rcd/internal/textfmt"
 	"rcd/model"
+	"rcd/raftnode"
 	"rcd/wire"
 )
 
@@ -63,7 +65,11 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 
 	v, err := s.viewWithin(ctx, statusWithin, ReadOptions{Contacts: true})
 	if err != nil {
-		if v, err = s.viewOnce(r.Context(), ReadOptions{Contacts: true, Stale: true}); err != nil {
+		v, err = s.viewOnce(r.Context(), ReadOptions{Contacts: true, Stale: true})
+		if errors.Is(err, raftnode.ErrNotReady) {
+			return s.missingQuorum(peers, "load the cluster state")
+		}
+		if err != nil {
 			return err
 		}
 		out.AgeMS = max(v.info.Age.Milliseconds(), 1)

@@ -317,6 +317,9 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 			f.Title = "Not found"
 		}
 		f.Data = problem{Text: refused.Message, Back: backOf(r)}
+	case isOutage && outage.Code() == wire.CodeNoLeader:
+		status, f.Title = http.StatusServiceUnavailable, "The cluster has no leader"
+		f.Data = problem{Text: "A majority of the controllers must be running and connected. Run rc status to see which are missing.", Back: backOf(r)}
 	case errors.Is(err, client.ErrUnreachable), errors.Is(err, context.DeadlineExceeded):
 		status, f.Title = http.StatusServiceUnavailable, "No controller is responding"
 	default:

@@ -1,0 +1,47 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"rcd/wire"
+)
+
+// diagnosticPaths are the routes that people use to find the cause of an outage.
+var diagnosticPaths = []string{"/v1/status", "/v1/raft/status", "/v1/raft/peers"}
+
+// cannotVerify returns the refusal for a token that only a leader could confirm. After a power cut,
+// that can be every token, so the diagnostic routes still list the missing controllers.
+func (s *server) cannotVerify(r *http.Request) error {
+	err := cmp.Or(s.ifHalted(), s.noLeader(r.Context()))
+	if !errors.Is(err, errNoLeader) || !slices.Contains(diagnosticPaths, r.URL.Path) {
+		return err
+	}
+	// Unauthenticated callers share one probe, so they cannot flood the other controllers.
+	_, err, _ = s.peerProbes.Do("", func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), peersWithin)
+		defer cancel()
+		return nil, s.missingQuorum(s.backend.RaftPeers(ctx), "verify your token")
+	})
+	return err
+}
+
+// missingQuorum returns no_leader for an action that requires a leader. Unauthenticated callers read
+// the message, so it contains only controller IDs, and only if there is no quorum.
+func (s *server) missingQuorum(peers []wire.RaftPeer, action string) error {
+	var missing []string
+	for _, p := range peers {
+		if p.Voter && !p.Reachable {
+			missing = append(missing, p.ID)
+		}
+	}
+	if len(missing) == 0 || wire.QuorumOf(peers, "").Kept() {
+		return errNoLeader
+	}
+	return refuse(wire.CodeNoLeader, "%s is waiting for a quorum to %s; start or reconnect the missing controllers: %s",
+		s.NodeID, action, strings.Join(missing, ", "))
+}
