@@ -161,5 +161,6 @@ func (c *Client) UsageBetween(ctx context.Context, by, since, until string, dail
 // Members returns the feature level of the cluster and the version of each controller, as any
 // controller knows them. It needs no leader.
 func (c *Client) Members(ctx context.Context) (*wire.Members, error) {
-	return get[wire.Members](ctx, c, "/v1/members?stale=true")
+	members, _, err := fetch[wire.Members](ctx, c, &call{method: http.MethodGet, path: "/v1/members?stale=true", retryTimeout: c.retryTimeout, preferLed: true})
+	return members, err
 }

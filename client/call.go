@@ -7,13 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptrace"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -53,6 +51,11 @@ type call struct {
 	check func(body []byte) error
 	// enough is as in search.
 	enough func([]Failure) bool
+	// diagnostic: the read explains outages, so it reports no_leader instead of waiting for recovery.
+	diagnostic bool
+	// preferLed repeats a local read elsewhere if its node has no leader. warnUnled sends NoticeNoLeader
+	// if the final response still comes from such a node.
+	preferLed, warnUnled bool
 	// maybe is set if an attempt has failed but the change may have taken effect.
 	maybe atomic.Bool
 }
@@ -131,9 +134,14 @@ func (c *Client) search(ctx context.Context, r *call) (answer, error) {
 	}
 	begun, retryTimeout := time.Now(), r.retryTimeout+r.waits
 	waiting := c.waitingNotice(begun, retryTimeout, r.requestID == "")
-	monitor := c.monitor
+	monitor, discover := c.monitor, c.discoverLeader
 	if r.only != nil {
 		nodes, waiting, monitor = []*node{r.only}, nil, nil
+		discover = nil
+	}
+	waitAfter := c.waitAfter() + r.waits
+	if r.diagnostic {
+		waitAfter = max(waitAfter, electionWait+readHedge) // its diagnosis is due first
 	}
 	defer monitor.use()()
 	a, by, failures, err := (&search[answer]{
@@ -141,11 +149,18 @@ func (c *Client) search(ctx context.Context, r *call) (answer, error) {
 		try: func(ctx context.Context, n *node, connected func()) (answer, error) {
 			return c.exchange(ctx, n, r, connected)
 		},
-		waiting: waiting, waitAfter: c.waitAfter() + r.waits,
+		waiting: waiting, waitAfter: waitAfter,
 		settle: r.requestID != "", enough: r.enough, object: r.object, awaitRestore: c.awaitsRestore(),
+		discover: discover,
 	}).run(ctx)
 	if by == nil {
 		return answer{}, c.outage(ctx, begun, failures, r)
+	}
+	if err == nil && r.preferLed && r.only == nil && !a.led() {
+		a, by = c.readFromLed(ctx, r, a, by)
+	}
+	if err == nil && r.warnUnled {
+		c.warnIfUnled(a, by)
 	}
 	if r.only == nil {
 		c.preferResponder(by, failures)
@@ -153,7 +168,9 @@ func (c *Client) search(ctx context.Context, r *call) (answer, error) {
 	c.learnLeader(a.header)
 	c.stale.record(by, a.header)
 	c.clock.record(r, a.header)
-	c.members.record(a.header, by.address())
+	if !by.discovered { // a saved login must keep its own address, such as a forwarded port
+		c.members.record(a.header, by.address())
+	}
 	if refused, ok := errors.AsType[*APIError](err); ok {
 		refused.RequestID = r.requestID
 	}
@@ -395,359 +412,4 @@ func (r *response) readAll() ([]byte, error) {
 			return nil, &invalidResponseError{r.StatusCode, fmt.Sprintf("response larger than %d MiB", maxAnswer>>20)}
 		}
 	}
-}
-
-// After these times, the request is also sent to the next node. This is safe, because changes have
-// a request ID.
-const (
-	// connectHedge: no connection yet. An address that drops packets must cost less than 300 ms;
-	// most networks connect in a tenth of this time.
-	connectHedge = 200 * time.Millisecond
-	// readHedge: connected, but no byte moves. A stopped process still accepts connections.
-	readHedge = time.Second
-	// writeHedge is longer, because changes wait for a leader, and more requests would add load
-	// during an election.
-	writeHedge = 2 * time.Second
-)
-
-// Timeouts of one attempt at one node. They count from its last progress.
-const (
-	connectTimeout = 3 * time.Second
-	// answerTimeout: a node can wait for a leader for 5 s before it responds.
-	answerTimeout = 6 * time.Second
-	// bodyTimeout: maximum time between two parts of a response.
-	bodyTimeout = 5 * time.Second
-)
-
-// The delay before a retry at the same node doubles from backoffMin to backoffMax.
-const (
-	backoffMin = 50 * time.Millisecond
-	backoffMax = time.Second
-	// overloadedPause applies to all nodes, because they all depend on the leader.
-	overloadedPause = 500 * time.Millisecond
-)
-
-// class is how to continue after a failed attempt.
-type class int
-
-const (
-	final      class = iota // return the error: all nodes would respond the same
-	nextNode                // try the next node
-	overloaded              // pause, then retry
-)
-
-// search tries nodes until one responds. All attempts have ended when run returns.
-type search[T any] struct {
-	nodes        []*node
-	monitor      *monitor      // if it finds a node silent, the next attempt begins at once; may be nil
-	hedge        time.Duration // delay between the connection, or the last progress, and the next attempt
-	retryTimeout time.Duration
-	// object: the progress of other objects at the same node counts too. On a slow link, one of several
-	// connections can pause for seconds.
-	object bool
-
-	// try sends the request to one node, and calls connected when it is connected. That call blocks
-	// while another attempt makes progress. try returns soon after its context ends.
-	try func(ctx context.Context, n *node, connected func()) (T, error)
-	// discard, if not nil, closes an unused second response.
-	discard func(T)
-	// waiting, if not nil, is called once if no node has responded after waitAfter.
-	waiting   func(failures []Failure)
-	waitAfter time.Duration
-
-	// settle: after retryTimeout, wait for the current attempts, because the outcome of a cancelled
-	// change is unknown. answerTimeout limits each.
-	settle bool
-	// enough, if not nil, reports whether to stop retrying. It is called after each failure once
-	// all nodes have failed.
-	enough func(failures []Failure) bool
-	// awaitRestore: also retry nodes with the certificate of another cluster.
-	awaitRestore bool
-}
-
-// outcome is the result of one attempt.
-type outcome[T any] struct {
-	at     int
-	answer T
-	err    error
-}
-
-// nodeState is the state of one node in a search.
-type nodeState struct {
-	inFlight bool
-	failed   int // attempts
-	last     error
-	retryAt  time.Time
-	attempt  *attempt // the last one
-	held     bool     // it is connected, and waits for its turn
-	silent   bool     // the monitor has reported the node during it
-
-	fallback  bool      // see node
-	begun     time.Time // of the last attempt
-	connected bool      // the last attempt has got a connection
-}
-
-// attempt is the progress of one request to a node.
-type attempt struct {
-	turn  chan struct{} // receives when the request may be sent; capacity 1
-	sent  progress.Mark
-	moved progress.Mark // after it was sent
-}
-
-// tryOnce runs an attempt, and calls connected when it has a connection.
-func (c *search[T]) tryOnce(ctx context.Context, n *node, a *attempt, connected func()) (T, error) {
-	var sent atomic.Bool
-	observed := progress.Observe(progress.Unobserved(ctx), func() {
-		if !sent.Load() {
-			return // a stopped process accepts connections too
-		}
-		a.moved.Touch()
-		if c.object {
-			n.objects.Touch()
-		}
-		progress.Report(ctx)
-	})
-	return c.try(observed, n, func() {
-		connected()
-		select {
-		case <-a.turn:
-			sent.Store(true)
-		case <-ctx.Done():
-		}
-	})
-}
-
-// untilIdle returns the time until no attempt has moved bytes for idle, or was sent within fresh.
-func (c *search[T]) untilIdle(state []nodeState, fresh, idle time.Duration) (left time.Duration) {
-	for i, s := range state {
-		if !s.inFlight || s.held || s.silent {
-			continue
-		}
-		left = max(left, s.attempt.sent.Left(fresh), s.attempt.moved.Left(idle))
-		if c.object {
-			left = max(left, c.nodes[i].objects.Left(idle))
-		}
-	}
-	return left
-}
-
-// available reports whether an attempt can begin.
-func (s nodeState) available(now time.Time) bool { return !s.inFlight && !now.Before(s.retryAt) }
-
-// run returns the first response or final error, and its node. After retryTimeout or the end of
-// ctx, by is nil and failures contains the failure of each node.
-func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Failure, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	var attempts sync.WaitGroup
-	results := make(chan outcome[T], len(c.nodes)) // one per node, so that sending never blocks
-	connected, silent := make(chan int), make(chan int)
-	report := func(to chan<- int, at int) {
-		select {
-		case to <- at:
-		case <-ctx.Done():
-		}
-	}
-	defer func() {
-		cancel()
-		attempts.Wait()
-		for range len(results) {
-			if late := <-results; late.err == nil && c.discard != nil {
-				c.discard(late.answer)
-			}
-		}
-	}()
-	giveUp := time.NewTimer(c.retryTimeout)
-	defer giveUp.Stop()
-	notice := time.NewTimer(c.waitAfter)
-	defer notice.Stop()
-	next := time.NewTimer(0) // when to try another node
-	defer next.Stop()
-
-	state := make([]nodeState, len(c.nodes))
-	for i, n := range c.nodes {
-		state[i].fallback = n.fallback
-	}
-	newest, ending := -1, false
-	favoured := -1 // the node for the next attempt, if it is available
-	send := func(at int) {
-		newest, state[at].held = at, false
-		state[at].attempt.sent.Touch()
-		select {
-		case state[at].attempt.turn <- struct{}{}:
-		case <-ctx.Done():
-		}
-		next.Reset(c.hedge)
-	}
-	for {
-		if ending && !anyInFlight(state) {
-			return answer, nil, c.failures(state), ErrUnreachable
-		}
-		select {
-		case <-ctx.Done():
-			return answer, nil, c.failures(state), context.Cause(ctx)
-		case <-giveUp.C:
-			left := c.untilIdle(state, 0, bodyTimeout)
-			if left > 0 && !everyFailed(state) { // if this long transfer fails, another node can repeat it
-				giveUp.Reset(max(left, c.retryTimeout))
-				continue
-			}
-			if left > 0 {
-				giveUp.Reset(left)
-			} else if !c.settle {
-				return answer, nil, c.failures(state), ErrUnreachable
-			}
-			ending = true
-		case <-notice.C:
-			if left := c.untilIdle(state, 0, c.waitAfter); left > 0 {
-				notice.Reset(left)
-			} else if c.waiting != nil {
-				c.waiting(c.failures(state))
-			}
-		case <-next.C:
-			if left := c.untilIdle(state, c.hedge, c.hedge); left > 0 {
-				next.Reset(left)
-				continue
-			}
-			if at := slices.IndexFunc(state, func(s nodeState) bool { return s.held }); at >= 0 {
-				send(at)
-				continue
-			}
-			if ending {
-				continue
-			}
-			now := time.Now()
-			at := pick(state, now)
-			if favoured >= 0 && state[favoured].available(now) {
-				at = favoured
-			}
-			favoured = -1
-			if at < 0 {
-				next.Reset(untilRetry(state, now))
-				continue
-			}
-			if postponeFallback(state, at, now) {
-				next.Reset(0)
-				continue
-			}
-			newest = at
-			state[at].begun, state[at].connected = now, false
-			a := &attempt{turn: make(chan struct{}, 1)}
-			state[at].inFlight, state[at].silent = true, false
-			state[at].attempt = a
-			next.Reset(connectHedge)
-			stop := c.monitor.onSilent(c.nodes[at], func(error) { report(silent, at) })
-			attempts.Go(func() {
-				answer, err := c.tryOnce(ctx, c.nodes[at], a, func() { report(connected, at) })
-				stop()
-				results <- outcome[T]{at, answer, err}
-			})
-		case at := <-connected:
-			// On a distant link, several nodes connect. Only one gets the request.
-			state[at].held, state[at].connected = true, true
-			if left := c.untilIdle(state, c.hedge, c.hedge); left > 0 {
-				next.Reset(left)
-			} else {
-				send(at)
-			}
-		case at := <-silent:
-			// The attempt continues, because the node may still respond.
-			awaited := at == newest || c.untilIdle(state, c.hedge, c.hedge) > 0
-			state[at].silent = true
-			if awaited {
-				favoured = slices.Index(c.nodes, c.monitor.client.inOrder()[0])
-				next.Reset(0)
-			}
-		case r := <-results:
-			if r.err == nil {
-				return r.answer, c.nodes[r.at], c.failures(state), nil
-			}
-			if ctx.Err() != nil { // the error may be the cause of ctx, which is no response of this node
-				return answer, nil, c.failures(state), context.Cause(ctx)
-			}
-			awaited := r.at == newest || c.untilIdle(state, c.hedge, c.hedge) > 0
-			s := &state[r.at]
-			s.inFlight, s.last = false, r.err
-			s.failed++
-			s.retryAt = time.Now().Add(jitter(min(backoffMin<<min(s.failed-1, 10), backoffMax)))
-			switch classify(r.err) {
-			case final:
-				return answer, c.nodes[r.at], c.failures(state), r.err
-			case overloaded:
-				pause := time.Now().Add(jitter(overloadedPause))
-				for i := range state {
-					state[i].retryAt = pause
-				}
-				next.Reset(time.Until(pause))
-			default:
-				if len(c.nodes) == 1 && errors.Is(r.err, errors.ErrUnsupported) { // see Options.DialController
-					return answer, c.nodes[0], c.failures(state), fmt.Errorf("cannot use the controller at %s", listed(c.failures(state)))
-				}
-				if everyFailed(state) && (c.noneCanWork(state) || c.enough != nil && c.enough(c.failures(state))) {
-					return answer, nil, c.failures(state), ErrUnreachable
-				}
-				if awaited || !anyInFlight(state) {
-					next.Reset(0)
-				}
-			}
-		}
-	}
-}
-
-// pick returns the node for the next attempt: the available one with the fewest failures, the first
-// in order if equal. -1 means that none is available now.
-func pick(state []nodeState, now time.Time) int {
-	best := -1
-	for i, s := range state {
-		if !s.available(now) {
-			continue
-		}
-		if best < 0 || s.failed < state[best].failed {
-			best = i
-		}
-	}
-	return best
-}
-
-func anyInFlight(state []nodeState) bool {
-	return slices.ContainsFunc(state, func(s nodeState) bool { return s.inFlight })
-}
-
-func everyFailed(state []nodeState) bool {
-	return !slices.ContainsFunc(state, func(s nodeState) bool { return s.last == nil })
-}
-
-// noneCanWork reports whether a retry would fail at every node.
-func (c *search[T]) noneCanWork(state []nodeState) bool {
-	return !c.awaitRestore && !slices.ContainsFunc(state, func(s nodeState) bool { return !s.irrelevant() && remedyFor(s.last) == "" })
-}
-
-// untilRetry returns the time until a node is available again.
-func untilRetry(state []nodeState, now time.Time) time.Duration {
-	wait := answerTimeout
-	for _, s := range state {
-		if !s.inFlight {
-			wait = min(wait, s.retryAt.Sub(now))
-		}
-	}
-	return max(wait, time.Millisecond)
-}
-
-// jitter returns 75 to 125 % of d, so that clients do not retry at the same time.
-func jitter(d time.Duration) time.Duration {
-	return d*3/4 + rand.N(d/2+1)
-}
-
-// failures returns the nodes that have failed or have not responded yet.
-func (c *search[T]) failures(state []nodeState) []Failure {
-	var list []Failure
-	for i, s := range state {
-		switch {
-		case s.irrelevant():
-		case s.last != nil:
-			list = append(list, Failure{c.nodes[i].base, s.last})
-		case s.inFlight:
-			list = append(list, Failure{c.nodes[i].base, errNotYet})
-		}
-	}
-	return list
 }

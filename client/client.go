@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"rcd/internal/compress"
@@ -46,6 +47,7 @@ type Options struct {
 	// default is DefaultController. The client prefers the node that responded last. With several
 	// addresses, long calls leave a failed node as soon as the others have noticed the failure.
 	// With Pin and without Dial, it also tries their ports on 127.0.0.1 if no address accepts a connection.
+	// If an HTTPS node is cut off from the leader, the client also tries the leader's address.
 	Controllers []string
 
 	// Pin identifies the CA of the cluster. If it is zero, the certificates of controllers are checked
@@ -133,6 +135,8 @@ type Client struct {
 
 	members memberList
 
+	unled atomic.Bool // the last read of the log came from a controller without a leader
+
 	notifying sync.Mutex // held while notify runs
 	notify    func(Notice)
 
@@ -217,7 +221,8 @@ type node struct {
 	base string   // "http://host:port", without a final slash, or "unix:/path"
 	url  *url.URL // for requests
 
-	fallback bool // it is not configured, see fallbacksOf
+	fallback   bool // it is not configured, see fallbacksOf
+	discovered bool // a fallback that another controller reported as the leader
 
 	objects progress.Mark // when bytes of any object have last moved to or from it
 

@@ -7,6 +7,7 @@
 // gap. Options.RetryTimeout limits the retries, and the caller's context ends a call at once.
 //
 // Programs start with Connect, or with New if they have their own configuration. To read the code,
-// start with call.go (requests and retries), reconnect.go (connections that resume) and stream.go
+// start with call.go (requests), search.go (retries),
+// reconnect.go (connections that resume) and stream.go
 // (output).
 package client

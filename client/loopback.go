@@ -48,6 +48,9 @@ func (n *node) address() string {
 // and the others at the end.
 func (c *Client) withFallbacks(nodes []*node) []*node {
 	preferred := c.preferred()
+	if preferred.discovered {
+		nodes = slices.Insert(nodes, 0, preferred)
+	}
 	for _, n := range c.fallbacks {
 		if n == preferred {
 			nodes = slices.Insert(nodes, 0, n)

@@ -21,6 +21,9 @@ const (
 	// NoticeWaiting: no controller has responded for some time, and the client continues to retry.
 	// One per outage.
 	NoticeWaiting
+	// NoticeNoLeader: the log was read from the controller From, which has no leader and may lack recent
+	// changes. One per outage.
+	NoticeNoLeader
 )
 
 // Notice informs the user about the connection to the cluster. It can be ignored.
@@ -53,6 +56,8 @@ func (n Notice) String() string {
 		return fmt.Sprintf("no controller responds (%s); retrying for up to %s", listed(n.Failures), short(n.RetryTimeout))
 	}
 	switch {
+	case n.Kind == NoticeNoLeader:
+		return fmt.Sprintf("warning: controller %s has no leader, so recent changes may be missing; check rc status", n.From)
 	case n.Moved:
 		return fmt.Sprintf("the leader changed; reconnected to %s after %s", n.To, short(n.After))
 	case n.From == n.To:

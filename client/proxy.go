@@ -100,6 +100,9 @@ func (f *forwarding) RoundTrip(r *http.Request) (*http.Response, error) {
 			resp.Body.Close()
 		}
 		f.client.deprioritize(n)
+		if err == nil {
+			f.client.bypass(r.Context(), n)
+		}
 	}
 }
 

@@ -20,6 +20,8 @@ const (
 	lookupTimeout = 2 * time.Second
 	// peersTimeout is enough for a node that waits for silent members.
 	peersTimeout = 4 * time.Second
+	// electionWait is how long a diagnostic read retries no_leader. A controller's status waits as long.
+	electionWait = 3 * time.Second
 )
 
 // Status returns the condition of the cluster as the node sees it. For nodeID see RaftStatus; "" prefers a
@@ -35,7 +37,7 @@ func (c *Client) Status(ctx context.Context, nodeID string) (*wire.Status, error
 // outside a cluster rejects requests for members or log entries (not_in_cluster). Without nodeID,
 // the other nodes are tried then.
 func (c *Client) RaftStatus(ctx context.Context, nodeID string) (*wire.RaftStatus, error) {
-	return ask[wire.RaftStatus](ctx, c, nodeID, "/v1/raft/status")
+	return ask[wire.RaftStatus](ctx, c, nodeID, &call{path: "/v1/raft/status", diagnostic: true, preferLed: true})
 }
 
 // RaftPeers returns the members as the node sees them. nodeID is as for Status.
@@ -53,7 +55,7 @@ func hasLeader(seen *wire.RaftPeers) bool {
 
 // askLed is ask, but tries the other nodes if the first has no leader, because it may be cut off from them.
 func askLed[T any](ctx context.Context, c *Client, nodeID, path string, led func(*T) bool) (*T, error) {
-	first, err := ask[T](ctx, c, nodeID, path)
+	first, err := ask[T](ctx, c, nodeID, &call{path: path, diagnostic: true})
 	if err != nil || nodeID != "" || len(c.nodes) == 1 || led(first) {
 		return first, err
 	}
@@ -82,9 +84,12 @@ type LogOptions struct {
 	// NoTransfers omits the steps of copies and connections, and job.prune. They do not count for N. Controllers
 	// up to version 0.6.0 ignore it.
 	NoTransfers bool
+	// NoLabels omits routine label updates. They do not count for N. Older controllers ignore it.
+	NoLabels bool
 }
 
 // RaftLog returns entries of the node's log, oldest first. With a filter, it returns a page of them.
+// An empty nodeID prefers a node that has a leader. A node without one causes NoticeNoLeader.
 func (c *Client) RaftLog(ctx context.Context, nodeID string, o LogOptions) (*wire.RaftLog, error) {
 	q := url.Values{"index": {strconv.FormatUint(o.Index, 10)}}
 	for name, value := range map[string]string{"since": o.Since, "job": o.Job, "device": o.Device, "host": o.Host, "kind": o.Kind} {
@@ -101,10 +106,13 @@ func (c *Client) RaftLog(ctx context.Context, nodeID string, o LogOptions) (*wir
 	if o.NoTransfers {
 		q.Set("transfers", "false")
 	}
+	if o.NoLabels {
+		q.Set("labels", "false")
+	}
 	if o.Newest {
 		q.Set("newest", "true")
 	}
-	return ask[wire.RaftLog](ctx, c, nodeID, "/v1/raft/log?"+q.Encode())
+	return ask[wire.RaftLog](ctx, c, nodeID, &call{path: "/v1/raft/log?" + q.Encode(), preferLed: true, warnUnled: true})
 }
 
 // Why returns how a job or a device came into its state: the last n steps that the node knows. n = 0
@@ -114,7 +122,7 @@ func (c *Client) Why(ctx context.Context, nodeID, id string, n int) (*wire.Why, 
 	if n > 0 {
 		q.Set("n", strconv.Itoa(n))
 	}
-	why, err := ask[wire.Why](ctx, c, nodeID, "/v1/why/"+url.PathEscape(id)+"?"+q.Encode())
+	why, err := ask[wire.Why](ctx, c, nodeID, &call{path: "/v1/why/" + url.PathEscape(id) + "?" + q.Encode()})
 	return aboutJob(id, why, err, func() string { return why.ID })
 }
 
@@ -232,13 +240,17 @@ type AuditOptions struct {
 // Audit returns a page of the changes that clients requested, from the node's log, oldest first.
 func (c *Client) Audit(ctx context.Context, nodeID string, o AuditOptions) (*wire.Audit, error) {
 	q := url.Values{"who": {o.Who}, "since": {o.Since}, "index": {strconv.FormatUint(o.Index, 10)}}
-	return ask[wire.Audit](ctx, c, nodeID, "/v1/audit?"+q.Encode())
+	return ask[wire.Audit](ctx, c, nodeID, &call{path: "/v1/audit?" + q.Encode(), preferLed: true, warnUnled: true})
 }
 
 // ask is get from the selected node, or from any.
-func ask[T any](ctx context.Context, c *Client, nodeID, path string) (*T, error) {
-	r := &call{method: http.MethodGet, path: path, retryTimeout: c.retryTimeout}
-	r.enough = func(failures []Failure) bool { return inNoCluster(failures) || allHalted(failures) }
+func ask[T any](ctx context.Context, c *Client, nodeID string, r *call) (*T, error) {
+	r.method, r.retryTimeout = http.MethodGet, c.retryTimeout
+	begun := time.Now()
+	r.enough = func(failures []Failure) bool {
+		diagnosed := r.diagnostic && time.Since(begun) >= electionWait && slices.ContainsFunc(failures, lacksLeader)
+		return diagnosed || inNoCluster(failures) || allHalted(failures)
+	}
 	if nodeID != "" {
 		n, err := c.find(ctx, nodeID)
 		if err != nil {
@@ -263,6 +275,11 @@ func inNoCluster(failures []Failure) bool {
 		refusal, ok := errors.AsType[*APIError](f.Err)
 		return ok && refusal.Code == wire.CodeNotInCluster
 	})
+}
+
+func lacksLeader(f Failure) bool {
+	refusal, ok := errors.AsType[*APIError](f.Err)
+	return ok && refusal.Code == wire.CodeNoLeader
 }
 
 // allHalted reports whether each node has responded that it has halted, which is permanent.

@@ -53,7 +53,7 @@ func connect[T io.Closer](ctx context.Context, r *reconnector, try func(ctx cont
 	conn, by, failures, err := (&search[T]{
 		nodes: c.inOrder(), monitor: c.monitor, hedge: readHedge, retryTimeout: retryTimeout,
 		try: try, discard: func(conn T) { conn.Close() },
-		waiting: waiting, waitAfter: c.waitAfter(), awaitRestore: c.awaitsRestore(),
+		waiting: waiting, waitAfter: c.waitAfter(), awaitRestore: c.awaitsRestore(), discover: c.discoverLeader,
 	}).run(ctx)
 	switch {
 	case by == nil:

@@ -98,6 +98,7 @@ func (t *ServiceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		if err == nil {
 			_ = resp.Body.Close()
+			t.client.bypass(r.Context(), n)
 		}
 	}
 }

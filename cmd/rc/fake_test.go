@@ -136,6 +136,7 @@ func newController(host string) *controller {
 	c.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(wire.HeaderInstance, "00000000-0000-4000-8000-000000000000")
 		w.Header().Set(wire.HeaderNode, "c1")
+		w.Header().Set(wire.HeaderLeader, "c1")
 		if r.URL.Query().Get("stale") == "true" {
 			w.Header().Set(wire.HeaderAge, "12000")
 		}

@@ -110,7 +110,8 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 		o.Since, o.N = cmp.Or(o.Since, "1"), followN
 	}
 	o.NoTransfers = omitsTransfers(v.Output) && v.Job == "" && v.Kind == ""
-	note := sync.OnceFunc(func() { a.logf("copies, connections and job.prune are not listed; use -o wide") })
+	o.NoLabels = o.NoTransfers
+	note := sync.OnceFunc(func() { a.logf("label updates, copies, connections and job.prune are not listed; use -o wide") })
 	var gaps gapNotes
 	defer gaps.flush(a)
 	return printPages(a, admin.EntryListing, v.Output, v.Follow, func() ([]wire.RaftEntry, bool, error) {

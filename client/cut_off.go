@@ -1,0 +1,111 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"rcd/internal/dial"
+	"rcd/internal/progress"
+	"rcd/wire"
+)
+
+// A controller that is cut off from the leader still responds, but cannot serve most requests, and its
+// log is out of date. This file finds a better one.
+
+// maxDiscovered limits the leaders that one search adds: the other members of a cluster of five.
+const maxDiscovered = 4
+
+// discoverLeader returns the leader if from is cut off from it and its address is not configured, or
+// else nil. Both connections use TLS with the client's certificate check, which protects the token.
+func (c *Client) discoverLeader(ctx context.Context, from *node) *node {
+	if from.url.Scheme != "https" || c.dialController != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(progress.Unobserved(ctx), peersTimeout)
+	defer cancel()
+	a, err := c.exchange(ctx, from, &call{method: http.MethodGet, path: "/v1/raft/peers"}, func() {})
+	var seen wire.RaftPeers
+	if err != nil || json.Unmarshal(a.body, &seen) != nil {
+		return nil
+	}
+	at := slices.IndexFunc(seen.Peers, func(p wire.RaftPeer) bool { return p.Leader && !p.Self })
+	if at < 0 {
+		return nil
+	}
+	leader := seen.Peers[at]
+	follows := a.led() && slices.ContainsFunc(seen.Peers, func(p wire.RaftPeer) bool { return p.Self && p.LinkedWith(leader) })
+	remoteLoopback := dial.IsLoopback(leader.Address) && !dial.IsLoopback(from.url.Host)
+	if follows || remoteLoopback {
+		return nil
+	}
+	n, err := c.parseNode("https://" + leader.Address)
+	if err != nil || containsAddress(c.nodes, n) {
+		return nil
+	}
+	n.fallback, n.discovered = true, true
+	return n
+}
+
+func containsAddress(nodes []*node, n *node) bool {
+	return slices.ContainsFunc(nodes, func(m *node) bool { return m.base == n.base })
+}
+
+// dueForDiscovery returns the nodes that accept connections and were not recently asked for the leader.
+func (c *search[T]) dueForDiscovery(state []nodeState, askedAt map[*node]time.Time) (due []*node) {
+	if c.discover == nil {
+		return nil
+	}
+	for i, n := range c.nodes {
+		if state[i].connected && classify(state[i].last) != overloaded && time.Since(askedAt[n]) >= peersTimeout {
+			due = append(due, n)
+		}
+	}
+	return due
+}
+
+// bypass makes the next search begin with the leader, if n is cut off from it.
+func (c *Client) bypass(ctx context.Context, n *node) {
+	if leader := c.discoverLeader(ctx, n); leader != nil {
+		c.prefer(leader)
+	}
+}
+
+// led reports whether the responding controller has a leader.
+func (a answer) led() bool { return a.header.Get(wire.HeaderLeader) != "" }
+
+// readFromLed repeats a read once at each other node and at the leader. It returns the first response
+// from a controller that has a leader, or else the original response and its node.
+func (c *Client) readFromLed(ctx context.Context, r *call, original answer, from *node) (answer, *node) {
+	ctx, cancel := context.WithTimeout(ctx, peersTimeout)
+	defer cancel()
+	best, by := original, from
+	var first sync.Once
+	try := func(n *node) {
+		if n == nil || n == from {
+			return
+		}
+		if a, err := c.exchange(ctx, n, r, func() {}); err == nil && a.led() {
+			first.Do(func() { best, by = a, n })
+			cancel()
+		}
+	}
+	var reads sync.WaitGroup
+	for _, n := range c.nodes {
+		reads.Go(func() { try(n) })
+	}
+	reads.Go(func() { try(c.discoverLeader(ctx, from)) })
+	reads.Wait()
+	return best, by
+}
+
+// warnIfUnled sends NoticeNoLeader for the first of a series of responses without a leader.
+func (c *Client) warnIfUnled(a answer, by *node) {
+	warned := c.unled.Swap(!a.led())
+	if !a.led() && !warned {
+		c.sendNotice(Notice{Kind: NoticeNoLeader, From: by.label()})
+	}
+}
