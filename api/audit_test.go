@@ -68,7 +68,7 @@ var audited = map[string]string{
 	"POST /v1/members/{id}/lead":   "- the lease table does not change; each term begins with the name of its leader",
 	"POST /v1/join":                "ann|client||token.exchange||accepted",
 	"POST /v1/tokens":              "|admin||token.create|ann role=client|accepted",
-	"DELETE /v1/sign-in":           "|admin||token.revoke||not_found",
+	"DELETE /v1/sign-in":           "|admin||token.revoke|sign_out|not_found",
 	"DELETE /v1/tokens/{id}":       "|admin||token.revoke|j-1|not_found",
 	"POST /v1/quotas":              "|admin||quota.set|ann devices=4|accepted",
 	"PUT /v1/issuers/{id}":         "|admin||issuer.set|staff https://id.test require=groups=gpu fixed_names=false|accepted",
