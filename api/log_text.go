@@ -49,7 +49,9 @@ func (line logLine) inWords(records []*eventlog.Record) (text eventlog.Text, rou
 		return line.words, line.Routine
 	}
 	text, byClient := commandWords(line.cmd, records)
-	routine = slices.Contains(routineKinds, line.cmd.Kind) && !slices.ContainsFunc(records, notable)
+	clockSet, isClockSet := line.cmd.Body.(*command.ClockSet)
+	onlyUptime := isClockSet && clockSet.WallMS == 0
+	routine = (onlyUptime || slices.Contains(routineKinds, line.cmd.Kind)) && !slices.ContainsFunc(records, notable)
 	switch line.Decision {
 	case "", wire.DecisionAccepted:
 	case wire.DecisionRepeated:

@@ -24,7 +24,7 @@ type LogFilter struct {
 	After  time.Time // by the clock of the leader
 
 	NoRoutine   bool // omit the lines that are routine, see wire.RaftEntry
-	NoTransfers bool // omit the steps of transfers, and the prunes that follow them in a full history
+	NoTransfers bool // omit the steps of transfers, the prunes that follow them in a full history, and uptime records
 	NoLabels    bool // omit routine label updates
 }
 
@@ -143,9 +143,10 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, hidde
 		}
 		onlyPrunes := printed.Routine && printed.Kind == command.KindJobPrune.String()
 		onlyLabels := printed.Routine && printed.Kind == command.KindLabelsReplace.String()
+		onlyUptime := printed.Routine && printed.Kind == command.KindClockSet.String()
 		switch {
 		case !wanted || !ofKind:
-		case f.NoTransfers && (printed.Transfer || onlyPrunes), f.NoLabels && onlyLabels:
+		case f.NoTransfers && (printed.Transfer || onlyPrunes || onlyUptime), f.NoLabels && onlyLabels:
 			hidden++
 		default:
 			selected = append(selected, line)

@@ -20,6 +20,8 @@ const (
 	// A leader that stops records its uptime if the log has been idle for recordAtStop, and waits for recordWithin.
 	recordAtStop = 10 * time.Second
 	recordWithin = time.Second
+	// marksPerAlertDelay bounds the error in the duration of an outage: one minute by default.
+	marksPerAlertDelay = 5
 )
 
 // agreed returns the offset from the local clock of the time that a majority of the voters has, if there is one.
@@ -43,6 +45,15 @@ func (c *clocks) agreed(voters int) (time.Duration, bool) {
 func (c *Controller) recordUptime(ctx context.Context) {
 	if counts := c.machine.View().Counts(); counts.Queued+counts.Active > 0 {
 		c.endIdleLog(ctx, recordEvery)
+	}
+}
+
+// markAvailable writes to an idle log, so that the next leader can tell when an outage began even
+// if all controllers crash.
+func (c *Controller) markAvailable(ctx context.Context) {
+	if view := c.machine.View(); view.ReportsOutages() {
+		alertDelay := time.Duration(view.Settings().WriteOffAfterMS) * time.Millisecond
+		c.endIdleLog(ctx, alertDelay/marksPerAlertDelay)
 	}
 }
 

@@ -84,6 +84,7 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 		}
 		timeDiffers = c.correctTime(ctx, timeDiffers)
 		c.sweep(ctx, now, term)
+		c.markAvailable(ctx)
 		c.reportDuplicates(now)
 		alarmLog.log(c, now)
 		if c.moveAway(term) {

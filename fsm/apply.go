@@ -184,7 +184,8 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 		wall = b.WallMS
 	}
 	outageMS := t.passIdle(min(b.LedUntilMS, wall))
-	outageMS += t.advanceTime(wall)
+	leaderlessMS := t.advanceTime(wall)
+	outageMS += leaderlessMS
 	t.passOutage(outageMS)
 	t.ageSignIns(outageMS)
 	cause, details := b.Failover.ClauseParts(t.meta.EpochNode, outageMS)
@@ -193,8 +194,9 @@ func (t *txn) epochBegin(b *command.EpochBegin) outcome {
 	t.meta.EpochIndex = t.atIndex
 	t.meta.EpochUptime = t.meta.Uptime
 	t.meta.Stamp = t.entry.Stamp
-	t.switchWebhooks(b.Webhooks)
 	t.emit(command.Event{Kind: command.EventEpoch, Reason: b.Node, Failover: cause + details, Headline: cause, Details: details})
+	t.reportOutage(leaderlessMS)
+	t.switchWebhooks(b.Webhooks)
 	if b.Generation > max(t.meta.Recovered, 1) {
 		t.meta.Recovered = b.Generation
 		t.replaceLost(b.Generation, "controller "+b.Node+" was recovered without a majority")

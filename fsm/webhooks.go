@@ -71,6 +71,25 @@ func (t *txn) switchWebhooks(on bool) {
 	}
 }
 
+// levelOutages is the feature level from which a new epoch reports the outage before it.
+const levelOutages = 8
+
+// ReportsOutages reports whether the next epoch adds a webhook if it follows a long outage. The
+// leader must then write entries regularly: after all controllers crash, an idle log looks like an outage.
+func (v *View) ReportsOutages() bool { return v.meta.Webhooks && v.meta.Feature >= levelOutages }
+
+// reportOutage adds a webhook for a long period without a leader. It must run before
+// switchWebhooks, because the duration is only reliable if the previous leader sent webhooks.
+func (t *txn) reportOutage(leaderlessMS int64) {
+	if !t.ReportsOutages() || leaderlessMS < t.settings.WriteOffAfterMS {
+		return
+	}
+	t.addWebhook(model.Webhook{Kind: model.WebhookProblemEnded, Problem: &model.Problem{
+		Code: "no_leader", Command: "rc status", SeenMS: t.NowMS() - leaderlessMS, Posted: true,
+		Message: "the cluster had no quorum for about " + model.Seconds(leaderlessMS/secondMS) + " and could not start jobs",
+	}})
+}
+
 // problemSet needs no limit: the leader stores at most a few problems for each controller, device and service.
 func (t *txn) problemSet(b *command.ProblemSet) outcome {
 	p := b.Problem
