@@ -59,7 +59,7 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 			}
 			if !alarms[key] { // several controllers can report the same
 				alarms[key] = true
-				out = append(out, alarmProblem(a, p.ID, q))
+				out = append(out, alarmProblem(a, p, peers))
 			}
 		}
 	}
@@ -84,15 +84,22 @@ var ownAlarms = []string{
 }
 
 // alarmProblem returns the problem for an alarm that a controller reports.
-func alarmProblem(a wire.Alarm, id string, q wire.Quorum) wire.Problem {
+func alarmProblem(a wire.Alarm, from wire.RaftPeer, peers []wire.RaftPeer) wire.Problem {
+	id := from.ID
 	p := wire.Problem{Code: a.Code, Message: a.Message, Since: &a.Since, Command: alarmCommand(a.Code, id)}
 	if slices.Contains(ownAlarms, a.Code) {
 		p.Controller = id
 	}
-	if a.Code == wire.AlarmDiskSlow && q.Reachable > 1 {
+	if a.Code == wire.AlarmDiskSlow && from.Leader && slices.ContainsFunc(peers, isFastVoter) {
 		p.Command = "rc raft transfer"
 	}
 	return p
+}
+
+// isFastVoter reports whether a controller could take over from a leader with a slow disk.
+func isFastVoter(p wire.RaftPeer) bool {
+	slow := slices.ContainsFunc(p.Alarms, func(a wire.Alarm) bool { return a.Code == wire.AlarmDiskSlow })
+	return p.Voter && p.Working() && !slow
 }
 
 // alarmCommand returns a command that shows more about an alarm of a controller, or "".

@@ -20,3 +20,21 @@ func TestAFailedLinkAndASlowLeaderAreProblemsWithANextStep(t *testing.T) {
 		wantSame(t, len(wire.FailedLinks(decode[wire.RaftPeers](t, n.ask("GET", "/v1/raft/peers", "", 200)).Peers)), 1)
 	})
 }
+
+func TestASlowDiskSuggestsATransferOnlyIfThatHelps(t *testing.T) {
+	for _, slow := range [][]int{{1, 2}, {0, 1, 2}} {
+		peers := []wire.RaftPeer{{ID: "c1", Leader: true}, {ID: "c2"}, {ID: "c3"}}
+		for i := range peers {
+			peers[i].Voter, peers[i].Reachable = true, true
+		}
+		var got, want []string
+		for _, i := range slow {
+			peers[i].Alarms = []wire.Alarm{{Code: wire.AlarmDiskSlow, Message: peers[i].ID}}
+			want = append(want, peers[i].ID, "")
+		}
+		for _, p := range controllerProblems(peers, wire.QuorumOf(peers, "")) {
+			got = append(got, p.Controller, p.Command)
+		}
+		wantSame(t, got, want)
+	}
+}

@@ -35,7 +35,7 @@ func (c *Controller) reportHealth(h raftnode.Health, now time.Time) {
 	if h.SlowWrite == 0 || h.Disk != nil {
 		c.alarms.clear(wire.AlarmDiskSlow)
 	} else {
-		c.alarms.raise(wire.AlarmDiskSlow, shown, fmt.Sprintf("the disk of the leader %s needs %.1f s or more for each write, which delays every job. Check the disk of %s, and what else uses it.",
+		c.alarms.raise(wire.AlarmDiskSlow, shown, fmt.Sprintf("the disk of controller %s needs %.1f s or more for each write, which can delay every job. Check the disk of %s, and what else uses it.",
 			c.config.NodeID, h.SlowWrite.Seconds(), c.config.DataDir))
 	}
 	if h.Snapshot == nil {

@@ -216,6 +216,12 @@ func (d *disk) unused(now time.Time) time.Duration {
 	return now.Sub(d.written)
 }
 
+func (d *disk) lastWriteWasSlow() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.slow.count > 0
+}
+
 // slowSeries describes the latest writes, as far back as each was slow.
 type slowSeries struct {
 	count      int

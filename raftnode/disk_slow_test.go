@@ -1,8 +1,11 @@
 package raftnode
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
+
+	poll "rcd/internal/await"
 )
 
 func TestADiskIsSlowOnlyWhileEachWriteIs(t *testing.T) {
@@ -15,4 +18,34 @@ func TestADiskIsSlowOnlyWhileEachWriteIs(t *testing.T) {
 			t.Errorf("after write %d: %d ms, want %d", i, got, write.wantMS)
 		}
 	}
+}
+
+func TestAFollowerReportsItsSlowDiskUntilItRecovers(t *testing.T) {
+	slow := map[string]*atomic.Bool{}
+	for _, id := range three {
+		slow[id] = new(atomic.Bool)
+	}
+	virtual(t, func(c *Config, d *Deps) {
+		d.Disk = func(op func() error) error {
+			if slow[c.NodeID].Load() {
+				time.Sleep(2 * slowWrite)
+			}
+			return op()
+		}
+	}, three, func(t *testing.T, r *rig) {
+		r.startAll()
+		r.agree()
+		leader := r.leader()
+		for _, want := range []bool{true, false} {
+			for id := range slow {
+				slow[id].Store(want && id != leader.id)
+			}
+			for _, h := range r.hosts {
+				poll.True(t, "the disk report of "+h.id, func() bool {
+					time.Sleep(time.Second)
+					return (h.node.Health().SlowWrite > 0) == slow[h.id].Load()
+				})
+			}
+		}
+	})
 }

@@ -57,7 +57,7 @@ type Health struct {
 	// Snapshot is why this leader cannot read the snapshot that a follower needs, since SnapshotSince; nil if it can.
 	Snapshot      error
 	SnapshotSince time.Time
-	// SlowWrite is the least time that a write takes, if this node leads and its disk is slow; otherwise 0.
+	// SlowWrite is the least time that a write takes, if the disk is slow; otherwise 0.
 	SlowWrite time.Duration
 	// Paused: the others continue without this node.
 	Paused bool
@@ -69,11 +69,11 @@ func (n *Node) Health() Health {
 	var h Health
 	h.DiskSince, h.Disk = n.disk.failure(time.Now(), diskTimeout)
 	h.OnReserve = isFull(h.Disk) && n.store.reserve.inUse() && !n.store.reserve.failed.Load()
+	n.disk.update(func() { h.SlowWrite = n.disk.slow.delay() })
 	if r := n.running(); r != nil {
 		h.Paused = r.transport.streams.pausing() != nil
 		if r.raft.State() == raft.Leader {
 			h.SnapshotSince, h.Snapshot = n.snaps.unreadable(time.Now())
-			n.disk.update(func() { h.SlowWrite = n.disk.slow.delay() })
 		}
 		if last := r.gaveUp.Load(); last != nil {
 			h.GivenUp = *last
@@ -240,7 +240,8 @@ func (w *watchdog) beginEpoch(ctx context.Context) {
 func (w *watchdog) checkIdleDisk(now time.Time) {
 	n, r := w.node, w.instance
 	limit, write := idleCheck, writeAndRemove
-	if r.raft.State() == raft.Leader {
+	// A follower rechecks soon after a slow write, so that its alarm starts and ends promptly.
+	if r.raft.State() == raft.Leader || n.disk.lastWriteWasSlow() {
 		limit = idleTouch
 	}
 	if n.disk.unused(now) < limit {
