@@ -17,6 +17,8 @@ type Findings struct {
 	Problems []model.Problem
 	// Silent has the controllers that do not work, and the hosts without contact. Their other problems cannot be seen, but may last.
 	Silent map[string]bool
+	// All contains every problem of rc status, including those that Problems omits.
+	All []wire.Problem
 }
 
 // NewFinder returns a function that finds the present problems. It fails without a leader.
@@ -35,7 +37,7 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 	}
 	status := wire.Status{Controllers: wire.QuorumOf(peers, "")}
 	s.addProblems(ctx, &status, v, peers)
-	out := Findings{Problems: v.unableFindings(), Silent: map[string]bool{}}
+	out := Findings{Problems: v.unableFindings(), Silent: map[string]bool{}, All: status.Problems}
 	for _, p := range peers {
 		out.Silent[p.ID] = !p.Working()
 	}

@@ -109,6 +109,7 @@ func (c *Controller) Metrics(ready bool) http.Handler {
 		c.bundleMetrics(emit)
 		c.backupMetrics(emit)
 		c.callMetrics(emit)
+		c.problemMetrics(r.Context(), emit)
 		if c.Leader().Self {
 			c.clusterMetrics(emit)
 			c.rackMetrics(r.Context(), emit)

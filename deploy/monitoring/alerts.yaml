@@ -44,6 +44,18 @@ groups:
         annotations:
           summary: Controller {{ $labels.instance }} reports the alarm {{ $labels.code }}.
           description: Run `rc raft status`, which shows what to do.
+      - alert: RcProblem
+        # Every problem that makes rc status fail, except those that the other rules cover.
+        expr: >-
+          max by (code, subject) (rc_problems{impact="major", part_of="",
+          code!~"no_leader|rack_silent|rack_decisive|host_silent|host_unable|device_quarantined"})
+          unless on (code) rc_alarms
+          unless on (code) (rc_problems{code="controller_unreachable"} and on () up{job="rc"} == 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster reports the problem {{ $labels.code }} {{ $labels.subject }}.
+          description: Run `rc status`, which shows the cause and the next step.
       - alert: RcBackupOld
         # Two intervals of the scheduled backups, or two days without a schedule.
         expr: min(rc_backup_age_seconds) > (2 * min(rc_backup_interval_seconds) or vector(172800))
