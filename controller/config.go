@@ -50,7 +50,8 @@ type Config struct {
 	// WebhookSecret unless that is "". All controllers need the same values.
 	WebhookURL    string
 	WebhookSecret string
-	// WebhookFormat is "json" or "" for all fields, or "text" for a chat that accepts only the field text.
+	// WebhookFormat is "json" or "" for all fields, "text" for a chat that accepts only the field text,
+	// or "teams" for Microsoft Teams.
 	WebhookFormat string
 	// OutputCopies limits the size of the local output copies. The zero value disables them.
 	OutputCopies copies.Limit
@@ -252,13 +253,14 @@ const minWebhookSecret = 16
 var errWebhookSecret = errors.New("the webhook secret is too short; use at least 16 bytes, for example from: openssl rand -hex 32")
 
 func (c Config) webhookReceiver() webhook.Receiver {
-	return webhook.Receiver{URL: c.WebhookURL, Secret: c.WebhookSecret, TextOnly: strings.EqualFold(c.WebhookFormat, "text")}
+	format := strings.ToLower(c.WebhookFormat)
+	return webhook.Receiver{URL: c.WebhookURL, Secret: c.WebhookSecret, TextOnly: format == "text", Teams: format == "teams"}
 }
 
 // checkWebhooks validates the webhook options.
 func (c Config) checkWebhooks() error {
-	if !slices.Contains([]string{"", "json", "text"}, strings.ToLower(c.WebhookFormat)) {
-		return &FlagError{Flags: []string{"webhook-format"}, Err: fmt.Errorf("unknown format %q; use json or text", c.WebhookFormat)}
+	if !slices.Contains([]string{"", "json", "text", "teams"}, strings.ToLower(c.WebhookFormat)) {
+		return &FlagError{Flags: []string{"webhook-format"}, Err: fmt.Errorf("unknown format %q; use json, text or teams", c.WebhookFormat)}
 	}
 	if c.WebhookURL == "" {
 		return nil

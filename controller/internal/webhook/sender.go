@@ -69,6 +69,7 @@ type webhookTarget struct {
 	secret   []byte
 	chat     bool // see isChat
 	textOnly bool
+	teams    bool
 	replaced chan struct{} // closed when it is no longer the target
 }
 
@@ -93,13 +94,18 @@ type Receiver struct {
 	Secret string // for the signature; may be ""
 	// TextOnly: the receiver is a chat, and the body has only the field text.
 	TextOnly bool
+	// Teams: the receiver is a Microsoft Teams workflow, and the body is a card.
+	Teams bool
 }
 
 // Configure sets the receiver. A webhook that the previous one did not accept is sent again at once.
 func (w *Sender) Configure(to Receiver) {
 	var next *webhookTarget
 	if to.URL != "" {
-		next = &webhookTarget{url: to.URL, secret: []byte(to.Secret), chat: to.TextOnly || isChat(to.URL), textOnly: to.TextOnly, replaced: make(chan struct{})}
+		next = &webhookTarget{
+			url: to.URL, secret: []byte(to.Secret), replaced: make(chan struct{}),
+			chat: to.TextOnly || to.Teams || isChat(to.URL), textOnly: to.TextOnly, teams: to.Teams,
+		}
 	}
 	if old := w.target.Swap(next); old != nil {
 		close(old.replaced)
@@ -142,6 +148,7 @@ func (w *Sender) send(ctx context.Context, table func() *fsm.View, sent func(thr
 	report func(failing time.Duration, err error), dropped func(row *model.Webhook, why error)) {
 	var deleted uint64 // number
 	queue := newWebhookQueue(w.pause)
+	merged := mergedWebhooks{}
 	var receiver *webhookTarget // of the last attempt
 	pause, failing := w.pause, time.Time{}
 	for ctx.Err() == nil {
@@ -166,9 +173,12 @@ func (w *Sender) send(ctx context.Context, table func() *fsm.View, sent func(thr
 			receiver = to
 			queue.forgive()
 		}
-		if to.chat && repeatsRack(next) {
+		if to.chat && (repeatsRack(next) || merged.contains(next)) {
 			queue.finish(next.Number)
 			continue
+		}
+		if to.chat {
+			next = merged.byHost(table(), next)
 		}
 		err := w.post(ctx, to, next, jobOf(table(), next))
 		if ctx.Err() != nil && err != nil {
@@ -233,7 +243,7 @@ func raiseWebhookAlarm(c Leader, why error) {
 		return
 	}
 	c.RaiseAlarm(wire.AlarmWebhooks, time.UnixMilli(oldest.AtMS), fmt.Sprintf(
-		"%d webhooks are waiting because the receiver does not accept them (%v). Check the receiver or change --webhook-url; for a chat that refuses unknown fields, set --webhook-format text. Up to %d webhooks are kept; after that, the oldest are dropped.",
+		"%d webhooks are waiting because the receiver does not accept them (%v). Check the receiver or change --webhook-url; for a chat that refuses unknown fields, set --webhook-format text, or teams for Microsoft Teams. Up to %d webhooks are kept; after that, the oldest are dropped.",
 		view.WebhookCount(), why, fsm.MaxWebhooks))
 }
 
@@ -283,6 +293,9 @@ func bodyOf(w *model.Webhook, job *model.Job) wire.Webhook {
 
 // encode returns a body in the format of the receiver.
 func (to *webhookTarget) encode(body wire.Webhook) ([]byte, error) {
+	if to.teams {
+		return json.Marshal(teamsMessage(body.Text))
+	}
 	if to.textOnly {
 		return json.Marshal(map[string]string{"text": body.Text})
 	}

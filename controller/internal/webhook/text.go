@@ -54,6 +54,9 @@ func textOf(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 
 func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 	subject, details := subjectOf(w, body, job), ". Details: rc describe "+cmp.Or(body.Array, body.Job, w.Device)
+	if isAboutHost(w) {
+		return w.Reason + ". Details: rc status"
+	}
 	switch w.Kind {
 	case model.WebhookGap:
 		return body.Reason + ": rc status"

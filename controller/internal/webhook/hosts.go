@@ -1,0 +1,68 @@
+package webhook
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+
+	"rcd/fsm"
+	"rcd/model"
+)
+
+// mergedWebhooks contains the numbers of pending webhooks that an earlier chat message covers.
+type mergedWebhooks map[uint64]bool
+
+// contains also checks the kind, because a gap reuses the number of a dropped webhook.
+func (m mergedWebhooks) contains(w *model.Webhook) bool { return m[w.Number] && isServiceChange(w) }
+
+// byHost returns one webhook for all devices of a host that one log entry changed in the same way
+// as first, and records the later ones as merged. It returns first if there are no others.
+func (m mergedWebhooks) byHost(table *fsm.View, first *model.Webhook) *model.Webhook {
+	if !isServiceChange(first) {
+		return first
+	}
+	oldest := table.NextWebhook(0)
+	maps.DeleteFunc(m, func(number uint64, _ bool) bool { return oldest == nil || number < oldest.Number })
+	host, name, _ := strings.Cut(first.Device, ":")
+	names := []string{name}
+	for w := table.NextWebhook(first.Number); w != nil && w.Index == first.Index; w = table.NextWebhook(w.Number) {
+		name, sameHost := strings.CutPrefix(w.Device, host+":")
+		sameChange := w.Kind == first.Kind && w.Reason == first.Reason && w.Job == first.Job
+		if sameHost && sameChange {
+			names = append(names, name)
+			m[w.Number] = true
+		}
+	}
+	if len(names) == 1 {
+		return first
+	}
+	all := *first
+	all.Device = ""
+	all.Reason = hostSentence(first, host, names)
+	return &all
+}
+
+func hostSentence(w *model.Webhook, host string, names []string) string {
+	devices := fmt.Sprintf("%d devices (%s)", len(names), strings.Join(names, ", "))
+	switch {
+	case w.Kind == model.WebhookWorkerLost:
+		return fmt.Sprintf("host %s is unreachable: %s are out of service", host, devices)
+	case w.Kind == model.WebhookDeviceRecovered:
+		return fmt.Sprintf("host %s: %s are in service again after %s", host, devices, w.Reason)
+	case w.Job != 0:
+		return fmt.Sprintf("host %s: %s are out of service: %s (job %s)", host, devices, w.Reason, model.JobID(w.Job))
+	}
+	return fmt.Sprintf("host %s: %s are out of service: %s", host, devices, w.Reason)
+}
+
+// isServiceChange reports whether a webhook is about devices that leave or return to service.
+func isServiceChange(w *model.Webhook) bool {
+	switch w.Kind {
+	case model.WebhookWorkerLost, model.WebhookDeviceRecovered, model.WebhookDeviceUnhealthy, model.WebhookVerifyFailed:
+		return true
+	}
+	return false
+}
+
+// isAboutHost reports whether byHost built a webhook, whose reason is then the whole message.
+func isAboutHost(w *model.Webhook) bool { return isServiceChange(w) && w.Device == "" }
