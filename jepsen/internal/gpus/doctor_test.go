@@ -26,7 +26,7 @@ func TestTheDoctorNamesTheCauseAndFailsOnlyForAnError(t *testing.T) {
 		step.change()
 		out, err := h.RCD("agent", "doctor", "--config", h.Config, "-o", "json")
 		var lines []struct{ Check, Status, Text string }
-		if json.Unmarshal([]byte(out), &lines) != nil || len(lines) != 13 || (err != nil) != (step.status == "error") {
+		if json.Unmarshal([]byte(out), &lines) != nil || len(lines) != 14 || (err != nil) != (step.status == "error") {
 			t.Fatalf("%s: %v\n%s", step.text, err, out)
 		}
 		for _, l := range lines {
