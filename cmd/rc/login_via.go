@@ -72,7 +72,7 @@ func (v *loginCmd) findRoute(a *app, invitation pki.Invitation, earlier []string
 	if len(v.Via) > 0 && len(verified) > 0 {
 		route.via = verified
 	}
-	if len(supplied) > 0 && len(verified) == 0 {
+	if len(v.Via) > 0 && len(verified) == 0 {
 		route.retryTimeout = viaTimeout // the tunnel is probably down, and waiting does not help
 	}
 	route.controllers = login.MergeAddresses(route.via, invitation.Addresses)
