@@ -12,6 +12,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/term"
 	"rcd/internal/login"
 	"rcd/internal/pki"
 	"rcd/internal/signin"
@@ -25,7 +26,8 @@ const revokeTimeout = 5 * time.Second
 var errNoResponse = errors.New("the cluster did not respond")
 
 type logoutCmd struct {
-	As string `name:"name" placeholder:"NAME" help:"Name of the context; the default is the current one."`
+	As  string `name:"name" placeholder:"NAME" help:"Name of the context; the default is the current one."`
+	Yes bool   `help:"Do not ask before deleting a token from a join code."`
 	resultFlag
 }
 
@@ -46,6 +48,9 @@ func (v *logoutCmd) Run(a *app) error {
 	if !found {
 		return failure.NotFound("the selected context has no login that rc login saved; choose one with --name, see: rc context list")
 	}
+	if err := v.confirm(a.ctx, path, saved.Token); err != nil {
+		return err
+	}
 	delete(logins.Contexts, name)
 	if logins.CurrentContext == name {
 		logins.CurrentContext = "" // switching to another login could silently change the cluster or the role
@@ -64,8 +69,12 @@ func (v *logoutCmd) Run(a *app) error {
 	if len(records) == 0 {
 		a.logf("the token stays valid, because programs may use copies of it; an administrator can find it with rc token list, then run: rc token revoke ID")
 	} else if err := a.revokeSignIn(saved, records); err != nil {
-		a.logf("warning: nothing was revoked: %s; a copy of the token stays valid for up to 12 hours, and a copy of the refresh token until you end the session at %s",
+		a.logf("warning: could not confirm any revocation: %s; a copy of the token may stay valid for up to 12 hours, and a copy of the refresh token until you end the session at %s",
 			human.Clean(err.Error()), human.Clean(records[0].URL))
+	}
+	unexpired := func(r signin.Record) bool { return time.Now().Before(r.Expires) }
+	if len(records) > 1 && slices.ContainsFunc(records[1:], unexpired) {
+		a.logf("tokens from your earlier sign-ins on this machine stay valid for up to 12 hours")
 	}
 	for _, other := range slices.Sorted(maps.Keys(logins.Contexts)) {
 		if logins.Contexts[other].CAPin == saved.CAPin {
@@ -73,6 +82,19 @@ func (v *logoutCmd) Run(a *app) error {
 		}
 	}
 	return a.done("logged out of %s; your jobs and services keep running", name)
+}
+
+// confirm asks before the deletion of a token that the user cannot replace by signing in again.
+func (v *logoutCmd) confirm(ctx context.Context, logins, token string) error {
+	_, err := signin.Read(signin.Path(logins, token))
+	if fromSignIn := err == nil; fromSignIn || v.Yes || !term.CanAsk() {
+		return nil
+	}
+	yes, err := term.Confirm(ctx, "To log in again, you will need a new join code. Log out?")
+	if err == nil && !yes {
+		return errors.New("not confirmed, so you are still logged in")
+	}
+	return err
 }
 
 // revokeSignIn revokes a login's token and refresh tokens, and reports each result. It returns an

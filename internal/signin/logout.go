@@ -24,7 +24,9 @@ func Remove(ctx context.Context, logins, token string, keep []string) ([]Record,
 	}
 	removed := []Record{own}
 	for path, r := range recordsExcept(logins, keep) {
-		if sameUser := r.URL == own.URL && r.Issuer == own.Issuer && r.Name == own.Name; !sameUser {
+		sameUser := r.URL == own.URL && r.Issuer == own.Issuer && r.Name == own.Name
+		otherCluster := r.Client != "" && r.Client != own.Client
+		if !sameUser || otherCluster {
 			continue
 		}
 		if r, err = removeRecord(ctx, path); err != nil {

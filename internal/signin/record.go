@@ -35,6 +35,7 @@ const (
 type Record struct {
 	Issuer  string    `json:"issuer"` // its name in the cluster
 	URL     string    `json:"url"`
+	Client  string    `json:"client,omitempty"` // the client ID; empty in records of version 0.7
 	Name    string    `json:"name"`
 	Hash    string    `json:"hash"` // of the token of rc
 	Refresh string    `json:"refresh_token"`

@@ -57,7 +57,7 @@ func TestSignInRecipes(t *testing.T) {
 		v.server.Close()
 		laptop.logOut("deleted but not revoked")
 		c.Leader().End(syscall.SIGKILL)
-		server.logOut("nothing was revoked")
+		server.logOut("could not confirm any revocation")
 	})
 }
 
