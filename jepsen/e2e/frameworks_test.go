@@ -132,6 +132,7 @@ func TestTheGuidesTorchrunNeedsNoOptions(t *testing.T) {
 	c := startWithFrameworks(t, bin, Options{Controllers: 1, Devices: 4})
 	c.AddHost("far", 8)
 	d := c.recipeDesk(t, "ranks.py")
+	d.write(".rc.yaml", "defaults: {sync: .}\n") // the guide assumes rc init; the host has the packages
 	for _, text := range []string{"--gpus 4 -- torchrun", "--hosts 2"} {
 		// Sixteen processes would only take longer than four.
 		recipe := strings.Replace(recipeWith(t, "docs/run/gpus.md", text), "--gpus 8", "--gpus 2", 1)
