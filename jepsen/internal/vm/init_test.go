@@ -93,7 +93,7 @@ func (h *host) removeAll() {
 	}
 	for _, section := range docs.Sections(string(page)) {
 		for _, step := range section.Steps {
-			if section.Title == "Remove it all" && !step.Sentence {
+			if section.Title == "Uninstall rc" && !step.Sentence {
 				h.want(step.Text)
 			}
 		}

@@ -69,7 +69,7 @@ func (s *setup) readCode(ctx context.Context) (err error) {
 	if s.Code == nil {
 		return fmt.Errorf("this machine is in a cluster, but has begun to join another one; to stay, run: sudo rm %s", joiningFile)
 	}
-	return errors.New(`the join code is for another cluster than this machine is in; to move the machine, first follow "Remove it all" in docs/get-started.md`)
+	return errors.New(`the join code is for another cluster than this machine is in; to move the machine, first follow "Uninstall rc" in docs/get-started.md`)
 }
 
 // isOwnCluster reports whether the invitation is from the cluster of this machine. After rc ca rotate, the
