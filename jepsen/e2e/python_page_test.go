@@ -90,7 +90,7 @@ tar -ch --hard-dereference --ignore-failed-read --exclude='config-3*' --exclude=
 	wheels tmp /bin/sh /usr/bin/python3 "$lib" /usr/share/python-wheels $libraries`
 
 func TestTheImageOfThePythonPageRunsTheSyncedCode(t *testing.T) {
-	dockerfile, commands := pythonSection(t, "An image")
+	dockerfile, commands := pythonSection(t, "Run in a Docker container")
 	engine, err := container.Find(t.Context())
 	if err != nil {
 		t.Skipf("no container engine: %v", err)
@@ -121,7 +121,7 @@ func TestTheImageOfThePythonPageRunsTheSyncedCode(t *testing.T) {
 		"Dockerfile": "FROM " + base + "\n" + steps, "requirements.txt": "greeting==1.0\n", "train.py": printGreeting,
 	})
 	commands = strings.NewReplacer(
-		"docker build", engine.Program+" build --force-rm --network none", "docker push", ":", "--image", "--pull never --image",
+		"docker build", engine.Program+" build --force-rm --network none", "docker push", ":", "--image", "--sync . --pull never --image",
 		"registry.example.com/train:1", built,
 	).Replace(commands)
 	if out := run(dir, commands); !strings.HasSuffix(out, "\n1.0\n") {
