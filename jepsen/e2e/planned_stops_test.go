@@ -41,7 +41,7 @@ func (c *Cluster) slowLinks() {
 // guidesCommand returns the first command of the guide for a detached job whose signal is due after two seconds.
 func guidesCommand(t *testing.T, flags, program string) string {
 	t.Helper()
-	return strings.NewReplacer("4h", "5m2s", "-- python train.py", "--detach "+flags+" -- "+program).Replace(recipeWith(t, trainingsPage, "rc run"))
+	return strings.NewReplacer("4h", "5m2s", "-- python train.py", "--sync . --detach "+flags+" -- "+program).Replace(recipeWith(t, trainingsPage, "rc run"))
 }
 
 // survivesPlannedStops takes a training on two hosts through its time limit, a preemption, and a drain during
