@@ -25,7 +25,7 @@ func TestATeamSharesACacheAsTheGuideSays(t *testing.T) {
 	bob.wants("rc run -n -- id -un", "rc-bob")
 	for _, section := range docs.Sections(string(page)) {
 		for _, step := range section.Steps {
-			if section.Title == "Share files in a team" && !step.Sentence {
+			if section.Title == "Share a Hugging Face cache or team directory" && !step.Sentence {
 				c.onHost(c.Agent, strings.ReplaceAll(step.Text, "/data/", "/tmp/"))
 			}
 		}
