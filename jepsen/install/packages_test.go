@@ -12,8 +12,11 @@ import (
 	"testing"
 )
 
-// nextVersion is that of the packages in docs/operate/maintenance.md.
-const nextVersion = "0.8.0"
+// nextVersion replaces the version of the packages in docs/operate/maintenance.md. It must be above the installed one.
+const nextVersion = version + ".1"
+
+// earlierVersion is the version to which that page rolls back.
+const earlierVersion = "0.7.0"
 
 func packageFile(name, version, arch string) string {
 	return fmt.Sprintf("%s_%s_%s.deb", name, version, arch)
@@ -81,26 +84,34 @@ func (m *machine) repack() {
 // upgrade follows the pages about upgrades.
 func (s *site) upgrade(controllers, hosts []*machine) {
 	s.t.Helper()
-	g := s.open("operate/maintenance").between("Upgrade rc", "4. Keep the new version")
+	g := s.open("operate/maintenance", "_"+version, "_"+nextVersion, "_"+earlierVersion, "_"+version).between("Upgrade rc", "Roll back an upgrade")
 	rules, first := s.open("reference/upgrades"), controllers[0]
 	rules.mentions = []string{"rc why"}
 	g.follow("Upgrade rc", first)
 	for _, m := range controllers {
 		m.repack()
-		g.follow("1. Controllers, one after the other", m)
+		g.follow("1. Upgrade the controllers", m)
 		m.voters(len(controllers))
 		m.must("rc version")
 	}
 	for _, m := range hosts {
 		m.repack()
-		g.follow("2. Agents, in any order", m)
+		g.follow("2. Upgrade the agents", m)
 	}
+	g.follow("Roll back an upgrade", first, hosts[0])
+	first.voters(len(controllers))
+	for _, m := range []*machine{first, hosts[0]} {
+		m.expect("dpkg-query --show rcd", regexp.QuoteMeta("rcd 1:"+version))
+	}
+	g.follow("1. Upgrade the controllers", first)
+	first.voters(len(controllers))
+	g.follow("2. Upgrade the agents", hosts[0])
 	for _, m := range controllers {
-		g.follow("4. Keep the new version", m)
-		rules.follow("After the feature level has risen", m)
+		g.follow("4. Finalize the upgrade", m)
+		rules.follow("Enable new scheduling defaults", m)
 	}
-	rules.follow("While versions are mixed", first)
-	rules.follow("Go back", first)
+	rules.follow("Mixed-version clusters", first)
+	rules.follow("Rollback rules", first)
 	rules.follow("If the feature level does not rise", first)
 	g.complete()
 }

@@ -194,9 +194,11 @@ func TestRunbooks(t *testing.T) {
 	controllers := s.open("operate/controllers", "sudo ", "", "--name c2", "--name c9")
 	part("controllers", func() {
 		g := controllers
-		g.follow("Switch a controller off", c1)
-		g.follow("Change the configuration", c1)
-		g.follow("Move to new machines", c1)
+		g.follow("Test a failover", c2)
+		c1.voters(3)
+		g.follow("Shut down a controller", c1)
+		g.follow("Change a controller's configuration", c1)
+		g.follow("Move controllers to new machines", c1)
 		c4 := s.install(c1, "c4")
 		c1.voters(4)
 		g.follow("Remove a controller", c1)
@@ -212,7 +214,7 @@ func TestRunbooks(t *testing.T) {
 		g.follow("", c1)
 		g.mentions = nil
 		pin := c1.must("rc ca --pin")
-		g.follow("The machine is lost", c1)
+		g.follow("Replace a lost controller", c1)
 		if c1.must("rc ca --pin") == pin {
 			s.t.Error("the secret on the disk of the lost machine is still valid")
 		}
@@ -220,19 +222,19 @@ func TestRunbooks(t *testing.T) {
 		c1.voters(3)
 
 		c3.must("systemctl stop rcd-serve; rm -r /var/lib/rcd; systemctl start rcd-serve || true") // it must not found a cluster
-		g.follow("The machine is lost", c1)
-		g.follow("Only its disk is lost", c3)
+		g.follow("Replace a lost controller", c1)
+		g.follow("Rejoin after data loss", c3)
 		c1.voters(3)
 
 		c4 := s.install(c1, "c4")
 		c1.voters(4)
-		g.follow("The machine still works", c4, c4, c3)
+		g.follow("Replace a working controller", c4, c4, c3)
 		c1.voters(3)
 		c3.remove()
 		c3 = c4
 
 		c2.move()
-		s.open("reference/controllers").follow("One address changes", c2)
+		s.open("reference/controllers").follow("Change one controller's address", c2)
 		c1.voters(3)
 
 		all := []*machine{c1, c2, c3}
@@ -243,7 +245,7 @@ func TestRunbooks(t *testing.T) {
 			next := all[(i+1)%3]
 			at := s.open("reference/controllers", "c2=10.1.0.2", next.host+"="+next.address.String())
 			at.mentions = []string{"rc login HOST:PORT"} // for people with a login, which root does not need here
-			at.follow("All addresses change at once", m)
+			at.follow("Change all controller addresses", m)
 		}
 		for _, m := range []*machine{box, far} {
 			m.must("echo 'controllers: [" + c1.address.String() + ":7400]' >> /etc/rc/agent.yaml; systemctl restart rcd-agent")
@@ -261,7 +263,7 @@ func TestRunbooks(t *testing.T) {
 		c2.awaitOutput("rc logs "+running, "written")
 		// A reader's shell continues after rc wait has reported the kill.
 		repair.replace = s.open(repair.name, "rc wait j-12", "rc wait "+running+" || [ $? = 143 ]", "j-12", running).replace
-		repair.follow("Its disk is full, frozen or broken", c2)
+		repair.follow("Fix a full or failing disk", c2)
 		finished := writer("true")
 		c2.must("rc wait " + finished)
 		g := s.open("operate/repair-host", "j-12", finished)
@@ -276,7 +278,7 @@ func TestRunbooks(t *testing.T) {
 		c2.powerOff()
 		g.mentions = []string{"rc status"}
 		g.follow("", c3)
-		g.follow("The majority is lost", c3)
+		g.follow("Recover from quorum loss", c3)
 		g.answer = "yes"
 		g.follow("Recover from the remaining controller", c3)
 		g.answer = ""
@@ -288,10 +290,10 @@ func TestRunbooks(t *testing.T) {
 		c1.awaitOutput("rc raft status", "halted")
 		g.follow("An old controller returns", c1)
 		// The first has the repair for a lost disk. Package e2e runs the commands that a damaged controller prints.
-		g.complete("It has halted", "The only controller is damaged")
+		g.complete("Repair a halted controller", "The only controller is damaged")
 	})
 	part("backup", func() {
-		g := s.open("operate/monitoring").between("Back up the cluster", "Restore after the loss of all controllers")
+		g := s.open("operate/monitoring").between("Back up the cluster", "Restore a backup")
 		g.mentions = []string{"rc run --sync DIR", "rc raft snapshot now --node c1", "rm -f /var/lib/rcd-member/*", "rc ca rotate",
 			"systemctl restart rcd-agent", "rc service start", "rc requeue", "rcd init"}
 		c3.must("rc token create --role client --name eve --secret")
@@ -309,7 +311,7 @@ func TestRunbooks(t *testing.T) {
 		setup.follow(firstController, c3)
 		run(s.t, "", "docker", "cp", backup, c3.name+":/root/rc.backup")
 		g.fails = "rc raft snapshot restore rc.backup"
-		g.follow("Restore after the loss of all controllers", c3)
+		g.follow("Restore a backup", c3)
 		rules := s.open("reference/monitoring")
 		rules.mentions = g.mentions
 		rules.follow("Restore a backup with an old secret", c3)
@@ -332,11 +334,11 @@ func TestRunbooks(t *testing.T) {
 	part("rcd init", func() {
 		g, c9 := controllers, s.add("c9")
 		setup.follow(byHand, c9)
-		g.follow("", c3, c9)
+		g.follow("Add two controllers", c3, c9)
 		c3.voters(4)
 		g.mentions = []string{"rc status"} // TestRunbookOfRacks runs it
-		g.follow("Survive the loss of a rack", c9)
-		g.complete("The only controller has a new address") // jepsen/e2e/address_test.go has that case
+		g.follow("Survive a rack failure", c9)
+		g.complete("Reconnect after a single controller's address changes") // jepsen/e2e/address_test.go has that case
 	})
 }
 
@@ -356,7 +358,7 @@ func (s *site) moveHost(c1 *machine) {
 	g.follow("", c1)
 	g.follow("1. Start the new cluster", c1)
 	c1.voters(3)
-	g.follow("2. Reserve the devices of a host", c1)
+	g.follow("2. Reserve a host's GPUs", c1)
 	old.awaitOutput("rc ps", "moved:gpu0 running")
 	moved.must("rcd agent drain --kill; systemctl disable --now rcd-agent; rm -r /var/lib/rc-agent")
 	g.follow("3. Add the host to the new cluster", c1, moved, moved, c1)
