@@ -180,6 +180,9 @@ func (n *Node) answer(ctx context.Context, peer mux.Identity, q probeRequest) pr
 		}
 		return probeResponse{Index: reading.Index}
 	case opDisk:
+		if n.machine.current()+replayBacklog < q.Index {
+			return probeResponse{Refusal: n.config.NodeID + " is replaying its log"}
+		}
 		if err := cmp.Or(n.machine.wait(ctx, q.Index), n.canSupport(ctx, r)); err != nil {
 			return probeResponse{Refusal: err.Error()}
 		}

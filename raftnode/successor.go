@@ -15,6 +15,9 @@ import (
 const (
 	// successorTimeout is how long a leader waits for a voter that can lead at once.
 	successorTimeout = 200 * time.Millisecond
+	// replayBacklog is the number of unapplied entries above which a voter declines to become the
+	// leader. It could serve no request until it had applied them.
+	replayBacklog = 256
 
 	// handOverCheck is the interval at which a tie-breaker that leads looks for a successor. It also leads for at
 	// least this time, so that the requests that have waited for a leader complete.
@@ -80,7 +83,8 @@ func (r *instance) transfer(ctx context.Context) error {
 		return r.transferTo(ctx, found.ready)
 	}
 	others, _ := r.otherVoters()
-	if found.slow != "" && slices.ContainsFunc(others, r.isTieBreaker) { // which raft might choose
+	raftMayChooseWorse := found.declined || slices.ContainsFunc(others, r.isTieBreaker)
+	if found.slow != "" && raftMayChooseWorse {
 		if err := r.transferTo(ctx, found.slow); !errors.Is(err, ErrRefusedMember) {
 			return err
 		}
@@ -98,8 +102,10 @@ type successors struct {
 	ready string
 	// slow responds to heartbeats, but has not responded to the request in time.
 	slow string
-	// tieBreaker is like ready. The other two are no tie-breakers.
+	// tieBreaker is a ready or slow tie-breaker. The other two are never tie-breakers.
 	tieBreaker string
+	// declined reports that a voter is replaying its log or cannot write to its disk.
+	declined bool
 }
 
 // findSuccessors asks the other voters, and returns as soon as one is ready.
@@ -121,7 +127,12 @@ func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration) (f
 			case err == nil:
 				found.ready = cmp.Or(found.ready, id)
 				cancel()
-			case ctx.Err() != nil && !r.isTieBreaker(id) && r.responds(id):
+			case errors.Is(err, errRejected):
+				found.declined = true
+			case ctx.Err() == nil || !r.responds(id): // unreachable
+			case r.isTieBreaker(id):
+				found.tieBreaker = cmp.Or(found.tieBreaker, id)
+			default:
 				found.slow = id
 			}
 		})
