@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -281,9 +282,21 @@ func stopAgent(t *Target) Effect {
 	return Effect{On: hostName(id), Silent: true, Heal: func() { p.Signal(syscall.SIGCONT) }}
 }
 
-// restartAll restarts the controllers one after the other, as for an upgrade.
+// restartAll restarts the controllers one after the other, as for an upgrade. The upgrade guide waits
+// for each controller to replay its log. This fault only waits until one could take over as the leader.
 func restartAll(t *Target) Effect {
 	for _, n := range t.Nodes {
+		t.Eventually("a ready controller besides "+n.ID, func() error {
+			for _, other := range t.Nodes {
+				if other == n && len(t.Nodes) > 1 {
+					continue
+				}
+				if status, _, err := t.Get(other, "/readyz"); err == nil && status == http.StatusOK {
+					return nil
+				}
+			}
+			return errors.New("none is ready")
+		})
 		n.End(syscall.SIGTERM)
 		n.Start(t.T)
 		t.WaitVoters()
