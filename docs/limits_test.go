@@ -47,7 +47,7 @@ func TestEachFigureOfTheLimitsIsThatOfTheCode(t *testing.T) {
 	code, rows := constants{}, 0
 	for line := range strings.Lines(limitsPage(t)) {
 		row := limitRow.FindStringSubmatch(strings.TrimSpace(line))
-		if row == nil || row[1] == "what" {
+		if row == nil || row[1] == "Item" {
 			continue
 		}
 		rows++

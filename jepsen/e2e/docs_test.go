@@ -103,7 +103,7 @@ func TestDocumentedScriptsRun(t *testing.T) {
 // temporary directories.
 func TestAutomationGuideFormsCluster(t *testing.T) {
 	t.Parallel()
-	_, guide, _ := strings.Cut(page(t, "docs/reference/install.md"), "\n## Without join codes\n")
+	_, guide, _ := strings.Cut(page(t, "docs/reference/install.md"), "\n## Automated setup without join codes\n")
 	guide, _, _ = strings.Cut(guide, "\n## ")
 	dir := t.TempDir()
 	addrs := addr.Free(t, 3)

@@ -197,7 +197,7 @@ func TestPackagesKeepJobsAndDataFromInstallationToPurge(t *testing.T) {
 	m.expect(daemonPrograms, "/usr/bin/rcd /usr/bin/rcd")
 	job.mustRun("the upgrade")
 
-	page.follow("Remove the packages", m)
+	page.follow("Uninstall the packages", m)
 	m.expect(unitStates+"; ls /etc/systemd/system/multi-user.target.wants 2>/dev/null || true", "inactive inactive active")
 	m.expect("systemctl show --value --property OOMPolicy rcd-jobs", "continue")
 	job.mustRun("the removal")
@@ -236,7 +236,7 @@ func TestAMachineMovesFromAnArchiveToPackagesUnderAJob(t *testing.T) {
 	m.expect(unitStates+"; "+unitsAtBoot, "active active active enabled enabled")
 
 	page.follow(debianPackages, m)
-	page.follow("Move from an archive", m)
+	page.follow("Migrate from an archive to packages", m)
 	m.expect(daemonPrograms+"; command -v rc", "/usr/bin/rcd /usr/bin/rcd /usr/bin/rc")
 	m.expect("systemctl show --value --property ExecStop rcd-jobs", ".*path=/usr/bin/rcd .*")
 	if now := m.must(identity); now != before {

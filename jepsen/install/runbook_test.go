@@ -21,10 +21,10 @@ const firstCluster = "reference/install"
 // Its sections.
 const (
 	debianPackages   = "From Debian packages"
-	byHand           = "Setup by hand"
+	byHand           = "Manual setup"
 	firstController  = "1. Start the first controller"
-	otherControllers = "2. Add the other two"
-	deviceHosts      = "3. Add the device hosts"
+	otherControllers = "2. Add two more controllers"
+	deviceHosts      = "3. Add GPU hosts"
 )
 
 // exampleRack matches the racks of that page.
@@ -158,7 +158,7 @@ func TestRunbooks(t *testing.T) {
 	setup.follow(otherControllers, c1, c2)
 	setup.follow(otherControllers, c1, c3)
 	setup.follow(deviceHosts, c1, box)
-	s.open(firstCluster, "--name box", "--name far").follow("Add a host with checks", c1, far, far, far, far, c1, c1, far)
+	s.open(firstCluster, "--name box", "--name far").follow("Add and verify a host", c1, far, far, far, far, c1, c1, far)
 	c1.voters(3)
 	c1.awaitOutput("rc devices", "far:gpu1 free")
 	setup.follow("4. Run a job", c1)
