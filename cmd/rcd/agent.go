@@ -22,18 +22,18 @@ import (
 
 type agentCmd struct {
 	Run_    agentRunCmd     `cmd:"" name:"run" default:"withargs" help:"Run the agent (the default)."`
-	Status  agentStatusCmd  `cmd:"" help:"Show the state and the jobs of the agent on this host."`
-	Devices agentDevicesCmd `cmd:"" help:"List the devices that an agent would declare on this host."`
-	Doctor  agentDoctorCmd  `cmd:"" help:"Check whether this host can run jobs, and show how to fix it."`
+	Status  agentStatusCmd  `cmd:"" help:"Show the local agent's state and jobs."`
+	Devices agentDevicesCmd `cmd:"" help:"List the devices that an agent would register on this host."`
+	Doctor  agentDoctorCmd  `cmd:"" help:"Check whether this host can run jobs, and suggest fixes."`
 	Drain   agentDrainCmd   `cmd:"" help:"Drain this host before maintenance, and wait for its jobs."`
-	Witness agentWitnessCmd `cmd:"" help:"Check whether two leases were ever on one simulated device."`
+	Witness agentWitnessCmd `cmd:"" help:"Check simulated devices for overlapping leases."`
 
-	Shutdown agentShutdownCmd `cmd:"" help:"Stop the jobs if this host is shutting down; for rcd-jobs.service."`
+	Shutdown agentShutdownCmd `cmd:"" help:"Stop jobs during host shutdown (used by rcd-jobs.service)."`
 }
 
 // agentConfig is the flag of all agent commands.
 type agentConfig struct {
-	Config string `short:"c" type:"path" default:"/etc/rc/agent.yaml" placeholder:"FILE" help:"Configuration file of the agent."`
+	Config string `short:"c" type:"path" default:"/etc/rc/agent.yaml" placeholder:"FILE" help:"Agent configuration file."`
 }
 
 type agentRunCmd struct {
@@ -42,13 +42,15 @@ type agentRunCmd struct {
 
 // Help is shown by rcd agent --help.
 func (agentCmd) Help() string {
-	return `Run rcd join first: it stores the credentials of this host.
-Jobs continue when the agent stops, and the next start adopts them. If the host
-is shutting down, the agent stops its jobs first.
-SIGHUP reloads the configuration. The agent logs the changed keys, and which of
-them require a restart.
+	return `Run rcd join first to store this host's credentials.
 
-Example for a host on which all GPUs are devices, and each user gets an account:
+Jobs keep running when the agent stops, and the agent reattaches to them when it
+restarts. During a host shutdown, the agent stops its jobs first.
+
+Send SIGHUP to reload the configuration. The agent logs which keys changed and
+which require a restart.
+
+Example that detects all GPUs and creates an account for each user:
   run_as: per-user
   devices: auto
 
@@ -137,17 +139,18 @@ func (c *agentRunCmd) reloads(ctx context.Context, s *session, manager *sdnotify
 type agentDevicesCmd struct {
 	agentConfig
 	Output string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"Output format."`
-	Forget string `placeholder:"DEVICE" help:"Delete the stored GPU of DEVICE. The agent must not be running."`
+	Forget string `placeholder:"DEVICE" help:"Forget which physical GPU is recorded for DEVICE. Stop the agent first."`
 }
 
 // Help is shown by rcd agent devices --help.
 func (agentDevicesCmd) Help() string {
-	return `Prints the devices that an agent would declare, and the GPU of each. Does not
-need a running agent or controller, and changes nothing without --forget.
+	return `Shows which physical GPU each device name refers to. Requires no running agent or
+controller, and changes nothing unless you pass --forget.
 
-With devices: auto, a new card takes the name of the one in its slot. After you have
-replaced the GPU of a listed device: stop the agent, run rcd agent devices --forget
-DEVICE, start the agent, and return the device with rc clear.`
+With devices: auto, a replacement GPU inherits the name of the previous GPU in its
+slot. If you list devices explicitly, follow these steps after replacing a GPU:
+stop the agent, run rcd agent devices --forget DEVICE, start the agent, and return
+the device to service with rc clear.`
 }
 
 func (c *agentDevicesCmd) Run(s *session) error {
@@ -184,22 +187,22 @@ func (c *agentDevicesCmd) Run(s *session) error {
 
 type agentDrainCmd struct {
 	agentConfig
-	Wait       bool          `xor:"how" help:"Wait until the jobs have ended (default)."`
-	Kill       bool          `xor:"how" help:"Stop the jobs."`
-	Cancel     bool          `xor:"how" help:"End the drain."`
+	Wait       bool          `xor:"how" help:"Wait for this host's jobs to finish (default)."`
+	Kill       bool          `xor:"how" help:"Stop this host's jobs instead of letting them finish."`
+	Cancel     bool          `xor:"how" help:"Cancel the drain so that this host accepts jobs again."`
 	Timeout    time.Duration `placeholder:"D" help:"Stop waiting after this time; the host remains drained."`
-	Reason     string        `placeholder:"TEXT" help:"Reason, shown by rc devices."`
-	LeaderWait time.Duration `default:"15s" placeholder:"D" help:"How long to wait for a leader."`
-	Output     string        `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"With json, print the remaining jobs as one line."`
+	Reason     string        `placeholder:"TEXT" help:"Reason for the drain, shown by rc devices."`
+	LeaderWait time.Duration `default:"15s" placeholder:"D" help:"How long to wait for the cluster to have a leader."`
+	Output     string        `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"Output format; json prints the remaining jobs on one line."`
 }
 
 // Help is shown by rcd agent drain --help.
 func (agentDrainCmd) Help() string {
-	return `Drains this host like rc drain, but needs no admin token, because the agent sends
-the request. No new jobs start on the host, and the command returns when all jobs
-have ended. The host remains drained after Ctrl-C.
+	return `Prevents new jobs from starting on this host and waits for running jobs to finish.
+Unlike rc drain, this command needs no admin token, because the agent sends the
+request. The host remains drained after Ctrl-C.
 
-If no agent is running, --kill stops the remaining jobs.
+--kill stops the remaining jobs even if no agent is running.
 
 Examples:
   rcd agent drain --reason 'swap the power supply'
@@ -240,13 +243,13 @@ func (c *agentDrainCmd) Run(s *session) error {
 
 type agentStatusCmd struct {
 	agentConfig
-	Output string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"With json, print one line."`
+	Output string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"Output format; json prints the status on one line."`
 }
 
 // Help is shown by rcd agent status --help.
 func (agentStatusCmd) Help() string {
-	return `Reads the state from the agent on this host, not from the cluster. If no agent is
-running, prints the jobs that continue without it.
+	return `Queries the local agent instead of the cluster. If the agent is stopped, lists the
+jobs that are still running on this host.
 
 Examples:
   rcd agent status

@@ -35,9 +35,9 @@ type agentShutdownCmd struct {
 
 // Help is shown by rcd agent shutdown --help.
 func (agentShutdownCmd) Help() string {
-	return `During a reboot or poweroff, gives the jobs their grace time and waits for them, as
-a running agent does by itself. At other times it does nothing. To stop the jobs
-of a host that stays on, use rcd agent drain --kill.`
+	return `During a reboot or poweroff, gives jobs their grace period and waits for them to
+exit. A running agent does this automatically. At any other time, the command does
+nothing. To stop jobs without shutting down, use rcd agent drain --kill.`
 }
 
 func (c *agentShutdownCmd) Run(s *session) error {

@@ -14,10 +14,11 @@ type agentWitnessCmd struct {
 
 // Help is shown by rcd agent witness --help.
 func (agentWitnessCmd) Help() string {
-	return `Each job on a simulated device holds a lock, and is logged in the data directory.
-Reads these logs, and exits with 1 if two leases were ever on one device.
+	return `Each job on a simulated device takes a lock and is recorded in the data directory.
+This command reads the records and exits with code 1 if two leases ever used the
+same device concurrently.
 
-Example for the cluster of rcd dev --data DIR:
+Example for a cluster started with rcd dev --data DIR:
   rcd agent witness --config DIR/agent.yaml`
 }
 

@@ -20,26 +20,26 @@ import (
 )
 
 type configCmd struct {
-	Check configCheckCmd `cmd:"" help:"Check the configuration files of controllers and agents."`
+	Check configCheckCmd `cmd:"" help:"Validate controller and agent configuration files."`
 }
 
 type configCheckCmd struct {
-	Files  []string `arg:"" optional:"" name:"file" type:"path" help:"Configuration files. Default: those in /etc/rc."`
-	Output string   `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"With json, print one object per file."`
-	Strict bool     `help:"Accept only a file with which the daemon would start from this shell."`
+	Files  []string `arg:"" optional:"" name:"file" type:"path" help:"Files to check. Default: the configuration files in /etc/rc."`
+	Output string   `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"Output format; json prints one object per file."`
+	Strict bool     `help:"Fail on anything that would prevent the daemon from starting in this shell."`
 }
 
 // Help is shown by rcd config check --help.
 func (configCheckCmd) Help() string {
 	return `Checks whether rcd serve or rcd agent would accept each file on this host, and prints
-the values that they would use, without secrets. Starts and changes nothing. Like rcd serve,
-it uses the variables of this shell, which can differ from the service's variables.
+the effective settings without secrets. Nothing is started or changed. The check uses
+your shell's environment variables, which can differ from the systemd service's.
 
-Some obstacles may not exist for the service, or not at its start: missing credentials,
-a missing GPU driver, permissions, and a port that another controller uses. The check names
-each one and when the daemon starts nevertheless. They are errors only with --strict.
+Some problems may be temporary or affect only your shell: missing credentials, a missing
+GPU driver, insufficient permissions, or a port used by another controller. The check
+reports these problems, but treats them as errors only with --strict.
 
-The exit code is 1 if a file has an error, and 2 if there is no such file.
+The exit code is 1 if a file contains an error, and 2 if a file does not exist.
 
 Examples:
   rcd config check && systemctl reload rcd-serve

@@ -11,24 +11,23 @@ import (
 type devCmd struct {
 	Controllers int    `default:"3" placeholder:"N" help:"Number of controllers: 1, 3 or 5."`
 	Hosts       int    `default:"1" placeholder:"N" help:"Number of hosts, at most 16: dev, dev2, dev3, …"`
-	Devices     int    `default:"2" placeholder:"N" help:"Number of simulated devices of each host: dev:gpu0, dev:gpu1, …"`
+	Devices     int    `default:"2" placeholder:"N" help:"Number of simulated devices per host: dev:gpu0, dev:gpu1, …"`
 	Gpus        bool   `help:"Use the GPUs of this machine instead of simulated devices."`
-	Data        string `type:"path" placeholder:"DIR" help:"Store the data of the cluster in DIR, and reuse it at the next start."`
-	Output      string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"With json, print one line when the cluster is ready."`
+	Data        string `type:"path" placeholder:"DIR" help:"Store cluster data in DIR and reuse it at the next start."`
+	Output      string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"Output format; json prints one line when the cluster is ready."`
 }
 
 // Help is shown by rcd dev --help.
 func (devCmd) Help() string {
 	return `Starts controllers and agents as separate processes on the loopback interface,
 prints the environment variables for rc, and stays in the foreground. Ctrl-C or
-closing the terminal stops all jobs and processes. If you kill a process, it is not
-restarted.
+closing the terminal stops all jobs and processes. Killed processes are not restarted.
 
-Each host has its own agent and data directory, which has the files of --sync. All
-hosts see the other files of this machine. --gpus needs a single host.
+Each host runs its own agent and stores synced project files in its own data directory.
+All hosts share the rest of this machine's filesystem. --gpus requires a single host.
 
-RC_WEBHOOK_URL, RC_WEBHOOK_SECRET and RCD_WEBHOOK_FORMAT have the same effect as
-with rcd serve.
+RC_WEBHOOK_URL, RC_WEBHOOK_SECRET and RCD_WEBHOOK_FORMAT configure webhooks, as they
+do for rcd serve.
 
 Examples:
   rcd dev

@@ -23,16 +23,16 @@ type agentDoctorCmd struct {
 
 // Help is shown by rcd agent doctor --help.
 func (agentDoctorCmd) Help() string {
-	return `Checks the driver, the GPUs, their fabric, cgroups, the device filter, logind's
-RemoveIPC, the container engine, the disk, home directories, the memlock limit,
-CUDA, Python and mounts. Each line is ok, or gives the problem and its fix.
-The exit code is 1 if a line is an error: then some devices cannot run jobs.
+	return `Checks the driver, GPUs, GPU fabric, cgroups, device filter, logind's RemoveIPC
+setting, container engine, disk, home directories, memlock limit, CUDA, Python
+and mounts. Each check prints ok, or a problem and its fix. The exit code is 1
+if an error prevents any device from running jobs.
 
-For CUDA, a process without privileges allocates memory on each free GPU, as a
-job would. GPUs that are leased or in use are skipped.
+The CUDA check allocates memory on each free GPU from an unprivileged process,
+as a job would. GPUs that are leased or in use are skipped.
 
-Run it as the user of the agent. It needs no agent or controller, and changes
-nothing. Without a configuration, it assumes devices: auto.`
+Run this command as the agent's user. It requires no running agent or controller,
+and changes nothing. Without a configuration file, it assumes devices: auto.`
 }
 
 func (c *agentDoctorCmd) Run(s *session) error {

@@ -14,23 +14,25 @@ import (
 
 type initCmd struct {
 	Code      *string `arg:"" optional:"" name:"code" help:"Join code for an agent or a controller, from rc token create."`
-	RunAs     string  `placeholder:"USER" help:"Account of jobs: per-user, submitter, or a user name. Default: per-user."`
+	RunAs     string  `placeholder:"USER" help:"Unix account that runs jobs: per-user, submitter, or a username. Default: per-user."`
 	Advertise string  `placeholder:"HOST[:PORT]" help:"Address at which other machines reach this one."`
 	Rack      string  `placeholder:"NAME" help:"Rack of this machine, such as r7."`
-	DryRun    bool    `help:"Print the steps, and change nothing."`
+	DryRun    bool    `help:"Print the installation steps without running them."`
 }
 
 // Help is shown by rcd init --help.
 func (initCmd) Help() string {
-	return `Installs the programs and their systemd units, and starts them now and at each boot.
-Without a code, it creates a cluster, and logs in the user who has typed sudo. With a
-code, this machine joins as a device host or a controller. A controller with GPUs also
-gets an agent. A controller writes daily backups to /var/backups/rc.
+	return `Installs the binaries and systemd units, starts the services, and enables them at boot.
+Requires root and systemd. To try rc without either, use rcd dev.
 
-It ends with a test of CUDA on each free GPU. If that fails, the exit code is 1.
+Without a join code, creates a cluster and logs in the user who ran sudo. With a join
+code, adds this machine as a GPU host or controller. A controller with GPUs also runs
+an agent. Controllers write daily backups to /var/backups/rc.
 
-It skips each step whose result exists, and overwrites no configuration or data. After
-a failure, run it again. It needs root and systemd; rcd dev needs neither.
+The last step tests CUDA on each free GPU. If the test fails, the exit code is 1.
+
+You can safely rerun the command after a failure. It skips completed steps and never
+overwrites configuration or data.
 
 Examples:
   sudo rcd init

@@ -26,7 +26,8 @@ type joinCmd struct {
 
 // Help is shown by rcd join --help.
 func (joinCmd) Help() string {
-	return `Stores the credentials of this host, and exits. Then start rcd serve, or rcd agent on a device host. The join code determines which.
+	return `Stores this host's credentials and exits. Next, run rcd serve if the join code was for
+a controller, or rcd agent if it was for a GPU host.
 
 Examples:
   rcd join rcj1_9sKq… && rcd serve

@@ -20,24 +20,24 @@ import (
 )
 
 type logCmd struct {
-	Dump   logDumpCmd   `cmd:"" help:"List the entries in the log of a stopped controller."`
-	Replay logReplayCmd `cmd:"" help:"List the entries in the log of a stopped controller, and what they changed."`
+	Dump   logDumpCmd   `cmd:"" help:"List a stopped controller's Raft log entries."`
+	Replay logReplayCmd `cmd:"" help:"Replay a stopped controller's Raft log and show the effects."`
 	Verify logVerifyCmd `cmd:"" help:"Check the data directory of a stopped controller."`
 }
 
 // logDir is the argument of all log commands.
 type logDir struct {
 	Dir    string `arg:"" type:"path" help:"Data directory of the controller, or a copy of it."`
-	Output string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"With json, print one object per line."`
+	Output string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"Output format; json prints one object per line."`
 }
 
 // logFilter contains the flags that select entries.
 type logFilter struct {
-	Job    string `placeholder:"ID" help:"List only commands about this job."`
-	Device string `placeholder:"ID" help:"List only commands about this device."`
-	Host   string `placeholder:"HOST" help:"List only commands about this host, its devices and their jobs."`
-	Kind   string `placeholder:"KIND" help:"List only commands of this kind, such as job.kill or job, or the commands of an operation: enqueue, schedule, allocate, sweep, auto-recover."`
-	Since  string `placeholder:"INDEX|TIME" help:"Start at this index or time, or this long ago, such as 2h."`
+	Job    string `placeholder:"ID" help:"List only Raft commands about this job."`
+	Device string `placeholder:"ID" help:"List only Raft commands about this device."`
+	Host   string `placeholder:"HOST" help:"List only Raft commands about this host, its devices and their jobs."`
+	Kind   string `placeholder:"KIND" help:"Filter by command kind, such as job.kill or job, or by operation: enqueue, schedule, allocate, sweep, auto-recover."`
+	Since  string `placeholder:"INDEX|TIME" help:"Start at this log index, time or duration ago, e.g. 2h."`
 }
 
 type logDumpCmd struct {
@@ -47,8 +47,8 @@ type logDumpCmd struct {
 
 // Help is shown by rcd log dump --help.
 func (logDumpCmd) Help() string {
-	return `Reads the log without changing it. Environment variables and secrets are not printed.
-For a controller that runs, use: rc raft log
+	return `Reads the Raft log without changing it. Environment variables and secrets are omitted.
+For a running controller, use: rc raft log
 
 Examples:
   rcd log dump /var/lib/rcd
@@ -72,9 +72,9 @@ type logReplayCmd struct {
 
 // Help is shown by rcd log replay --help.
 func (logReplayCmd) Help() string {
-	return `Applies the log to the oldest snapshot that it continues, in memory, and prints below
-each command what it changed. The effects of entries before that snapshot are not
-known. The last entries may not be committed.
+	return `Replays the Raft log in memory from the oldest usable snapshot, and prints the changes
+that each command made. Changes cannot be shown for entries older than that snapshot.
+The newest entries may be uncommitted.
 
 Examples:
   rcd log replay /var/lib/rcd
@@ -170,9 +170,9 @@ type logVerifyCmd struct{ logDir }
 
 // Help is shown by rcd log verify --help.
 func (logVerifyCmd) Help() string {
-	return `Checks that each file can be read, that no entry is missing, and that a replay of the
-log results in the digests of the snapshots and of the checkpoints on which the
-controllers have agreed. Changes nothing. The exit code is 1 if something is wrong.
+	return `Checks that every file is readable and that no Raft log entry is missing. Then replays
+the log and compares the state digests with the snapshots and with the checkpoints that
+the controllers agreed on. Nothing is changed. The exit code is 1 if a check fails.
 
 Examples:
   rcd log verify /var/lib/rcd

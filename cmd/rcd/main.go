@@ -33,18 +33,18 @@ func build() string { return builds.Own(version).String() }
 type cli struct {
 	Init    initCmd    `cmd:"" group:"Set up:" help:"Install rc on this machine, and create or join a cluster."`
 	Dev     devCmd     `cmd:"" group:"Set up:" help:"Run a development cluster on this machine."`
-	Join    joinCmd    `cmd:"" group:"Set up:" help:"Store the credentials with which this host joins a cluster."`
-	Secrets secretsCmd `cmd:"" group:"Set up:" help:"Print new secrets for a cluster without join codes."`
+	Join    joinCmd    `cmd:"" group:"Set up:" help:"Exchange a join code for this host's cluster credentials."`
+	Secrets secretsCmd `cmd:"" group:"Set up:" help:"Generate secrets to set up a cluster without join codes."`
 	Serve   serveCmd   `cmd:"" group:"Run:" help:"Run a controller."`
-	Agent   agentCmd   `cmd:"" group:"Run:" help:"Run or inspect the agent of a device host."`
+	Agent   agentCmd   `cmd:"" group:"Run:" help:"Run or inspect the agent on a GPU host."`
 	Config  configCmd  `cmd:"" group:"Inspect and repair:" help:"Check configuration files."`
-	Log     logCmd     `cmd:"" group:"Inspect and repair:" help:"Read or check the log of a stopped controller."`
-	Recover recoverCmd `cmd:"" group:"Inspect and repair:" help:"Continue with one controller after the majority was lost for good."`
+	Log     logCmd     `cmd:"" group:"Inspect and repair:" help:"Read or verify a stopped controller's Raft log."`
+	Recover recoverCmd `cmd:"" group:"Inspect and repair:" help:"Recover from permanent quorum loss using one controller."`
 	Version versionCmd `cmd:"" group:"Inspect and repair:" help:"Print the version."`
 
 	LogLevel string `help:"Minimum log level: debug, info, warn or error." default:"info" enum:"debug,info,warn,error" env:"RCD_LOG_LEVEL" reload:""`
 	// LogFormat is only declared and checked here; see logFormatOf.
-	LogFormat string `help:"Format of the log of rcd serve and rcd agent: text, or json for one object per line." default:"text" enum:"text,json" env:"RCD_LOG_FORMAT"`
+	LogFormat string `help:"Log format for rcd serve and rcd agent: text, or json for one object per line." default:"text" enum:"text,json" env:"RCD_LOG_FORMAT"`
 }
 
 // session contains what all commands need.
@@ -108,7 +108,7 @@ func main() {
 func newParser(c *cli) (*kong.Kong, error) {
 	return kong.New(c, append(typedflag.Options(),
 		kong.Name("rcd"),
-		kong.Description("Daemons of rc: controllers manage the cluster, and agents run the jobs on device hosts.\n\nTo try a cluster on this machine: rcd dev\n\nTo set up one that starts at boot: sudo rcd init"),
+		kong.Description("Run the rc daemons: controllers manage the cluster, and agents run jobs on GPU hosts.\n\nTo try a cluster on this machine: rcd dev\n\nTo set up a cluster that starts at boot: sudo rcd init"),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
 		kong.UsageOnError(),
 		kong.PostBuild(nameVariables),

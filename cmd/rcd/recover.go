@@ -22,23 +22,24 @@ import (
 )
 
 type recoverCmd struct {
-	Config string `short:"c" type:"path" placeholder:"FILE" help:"Configuration file of rcd serve, if not the default."`
+	Config string `short:"c" type:"path" placeholder:"FILE" help:"Controller configuration file, if not the default."`
 	Data   string `type:"path" placeholder:"DIR" help:"Data directory of this controller, if not the default."`
-	Show   bool   `help:"Show the last entry of each controller, and change nothing."`
-	Yes    bool   `help:"Confirm that the other controllers are lost for good."`
+	Show   bool   `help:"Show each controller's last Raft log entry without changing anything."`
+	Yes    bool   `help:"Confirm that the other controllers are permanently lost."`
 	Output string `short:"o" default:"text" enum:"text,json" placeholder:"text|json" help:"Output format."`
 }
 
 // Help is shown by rcd recover --help.
 func (recoverCmd) Help() string {
-	return `If the majority of the controllers is lost for good, this makes one of the others
-the only controller of the cluster. Stop rcd serve on it first, and start it again
-afterwards. Jobs continue, and so do devices, tokens and settings.
+	return `Makes a surviving controller the cluster's only controller after quorum is permanently
+lost. Stop rcd serve on the survivor first, and restart it afterward. Jobs keep running,
+and devices, tokens and settings are preserved.
 
-Changes that only the lost controllers have are lost. A lost controller that returns
-halts, and can join again with an empty data directory.
+Changes stored only on the lost controllers are discarded. If a lost controller comes
+back, it halts. It can rejoin with an empty data directory.
 
-Fails if the available controllers are a majority, or if another one has a longer log.
+Recovery fails if the reachable controllers form a quorum, or if another reachable
+controller has a longer Raft log.
 
 Examples:
   rcd recover --show

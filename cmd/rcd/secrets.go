@@ -11,13 +11,13 @@ type secretsCmd struct{}
 
 // Help is shown by rcd secrets --help.
 func (secretsCmd) Help() string {
-	return `Prints variables for installations without join codes, such as deploy/compose.yaml:
+	return `Prints environment variables for installations without join codes, such as deploy/compose.yaml:
   RCD_CLUSTER_KEY   for all controllers
   RC_AGENT_TOKEN    for all controllers, as RC_TOKENS=TOKEN:agent, and for
                     agents, as RC_TOKEN=TOKEN
   RC_CA_PIN         for agents and rc; it is not secret
 
-Each call prints other secrets. Nothing is stored.
+Each run generates new secrets. Nothing is stored.
 
 Example:
   (umask 077; rcd secrets > .env)`

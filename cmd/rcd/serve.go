@@ -30,33 +30,33 @@ const serveRun = "serve"
 // serveCmd contains the settings of a controller; see setting for the tags.
 type serveCmd struct {
 	Config            string   `short:"c" type:"path" placeholder:"FILE" help:"Configuration file. Default: /etc/rc/controller.yaml, if it exists."`
-	Data              string   `type:"path" placeholder:"DIR" help:"Directory for the log, snapshots and credentials of this controller. Default: /var/lib/rcd for root, else ~/.local/share/rcd."`
+	Data              string   `type:"path" placeholder:"DIR" help:"Directory for this controller's Raft log, snapshots and credentials. Default: /var/lib/rcd for root, otherwise ~/.local/share/rcd."`
 	ID                string   `placeholder:"ID" help:"Permanent ID of this controller in the cluster, such as c1. Default: the host name at the first start."`
-	Rack              string   `reload:"" placeholder:"NAME" help:"Rack of this controller, such as r7. With racks, rc status shows whether the cluster survives the loss of one."`
-	Lead              bool     `default:"true" negatable:"" reload:"" help:"Let this controller lead like any other. With false, it is a tie-breaker: it votes and stores, but is the last choice as a leader and for data."`
-	Listen            string   `default:":7400" placeholder:"HOST:PORT" help:"Address for clients, agents and other controllers. Default: port 7400 on all addresses."`
+	Rack              string   `reload:"" placeholder:"NAME" help:"Rack that contains this controller, such as r7. Lets rc status report whether the cluster would survive a rack failure."`
+	Lead              bool     `default:"true" negatable:"" reload:"" help:"Make this controller a normal candidate for leader. If false, the controller is a tie-breaker: it votes and replicates state, but is the last choice to lead or store job data."`
+	Listen            string   `default:":7400" placeholder:"HOST:PORT" help:"Address to listen on for clients, agents and other controllers. Default: port 7400 on all addresses."`
 	Advertise         string   `placeholder:"HOST:PORT" help:"Address at which others reach this controller, if it differs from --listen."`
-	HTTP              string   `name:"http" placeholder:"HOST:PORT" help:"Additional address for clients only."`
-	HTTPCert          string   `name:"http-cert" type:"path" reload:"" placeholder:"FILE" help:"Certificate for --http (PEM), for example from a public CA. It is read again when the file changes."`
-	HTTPKey           string   `name:"http-key" type:"path" reload:"" placeholder:"FILE" help:"Private key of --http-cert. The service runs as the user rcd, which must be able to read it."`
-	PlainHTTP         string   `name:"plain-http" placeholder:"HOST:PORT" help:"Additional address for clients, without encryption."`
+	HTTP              string   `name:"http" placeholder:"HOST:PORT" help:"Additional listen address that serves only clients."`
+	HTTPCert          string   `name:"http-cert" type:"path" reload:"" placeholder:"FILE" help:"PEM certificate for --http, for example from a public CA. Reloaded when the file changes."`
+	HTTPKey           string   `name:"http-key" type:"path" reload:"" placeholder:"FILE" help:"Private key for --http-cert. Must be readable by the rcd user, which runs the service."`
+	PlainHTTP         string   `name:"plain-http" placeholder:"HOST:PORT" help:"Additional, unencrypted listen address for clients."`
 	BootstrapExpect   int      `default:"0" placeholder:"N" help:"Form a new cluster of N controllers if none exists (1, 3 or 5)."`
-	Join              []string `placeholder:"ID=HOST:PORT,…" help:"For a new cluster: all controllers, including this one; the same list on each. Otherwise: other controllers whose addresses have changed."`
+	Join              []string `placeholder:"ID=HOST:PORT,…" help:"Controller addresses. For a new cluster, give every controller the same complete list, including itself. For an existing cluster, list other controllers whose addresses have changed."`
 	EventsTokenURL    bool     `name:"events-token-in-url" reload:"" help:"Accept a token in the URL of /v1/events, for browsers. URLs can appear in logs and browser histories."`
-	WebhookURL        string   `name:"webhook-url" env:"RC_WEBHOOK_URL" reload:"" secret:"" placeholder:"URL" help:"Send the events of devices and jobs to this URL, which can be a webhook in Slack or Mattermost; the same on each controller."`
-	WebhookFormat     string   `name:"webhook-format" default:"json" reload:"" placeholder:"json|text|teams" help:"With text, a webhook has only the field text, for a chat that refuses other fields, such as Google Chat. With teams, it is a card for Microsoft Teams."`
-	WebhookSecretFile string   `name:"webhook-secret-file" type:"path" reload:"" placeholder:"FILE" help:"File with the secret for signing webhooks, at least 16 bytes."`
-	OutputCopies      string   `name:"output-copies" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for copies of job output in the data directory: a share (20%), a size (500G) or 0. The oldest copies are deleted first. Copying stops below 2 GiB or 10% of free space."`
-	BundleSpace       string   `name:"bundle-space" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for the files of rc run --sync in the data directory: a share (20%), a size (500G) or 0. Files that no job needs are deleted first. None are accepted below 2 GiB or 10% of free space."`
-	BackupDir         string   `name:"backup-dir" type:"path" placeholder:"DIR" help:"Write backups of the lease table to this directory. They contain the secret of the cluster and the environment of jobs."`
-	BackupEvery       string   `name:"backup-every" default:"24h" placeholder:"D" help:"Interval of the backups, at least 1m."`
-	BackupKeep        int      `name:"backup-keep" default:"14" placeholder:"N" help:"Number of backups of this controller to keep in --backup-dir."`
-	MaxFeatureLevel   int      `name:"max-feature-level" reload:"" placeholder:"N" help:"Do not raise the feature level of the cluster above N, so that an upgrade can be undone. One controller with this setting is enough. Default: no limit."`
-	RaftMultiplier    float64  `default:"1" placeholder:"X" help:"Factor for the Raft timeouts, which are 400 ms."`
+	WebhookURL        string   `name:"webhook-url" env:"RC_WEBHOOK_URL" reload:"" secret:"" placeholder:"URL" help:"Send device and job events to this URL, such as a Slack or Mattermost webhook. Use the same URL on every controller."`
+	WebhookFormat     string   `name:"webhook-format" default:"json" reload:"" placeholder:"json|text|teams" help:"Webhook payload format. Use text to send only the text field, as Google Chat requires. Use teams to send a Microsoft Teams card."`
+	WebhookSecretFile string   `name:"webhook-secret-file" type:"path" reload:"" placeholder:"FILE" help:"File containing the webhook signing secret (at least 16 bytes)."`
+	OutputCopies      string   `name:"output-copies" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for copies of job logs in the data directory: a percentage (20%), a size (500G) or 0. The oldest copies are deleted first. Copying stops when free space falls below 2 GiB or 10%."`
+	BundleSpace       string   `name:"bundle-space" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for uploaded project files in the data directory: a percentage (20%), a size (500G) or 0. Files that no job needs are deleted first. Uploads are rejected when free space falls below 2 GiB or 10%."`
+	BackupDir         string   `name:"backup-dir" type:"path" placeholder:"DIR" help:"Write cluster state backups to this directory. Backups contain the cluster secret and job environment variables."`
+	BackupEvery       string   `name:"backup-every" default:"24h" placeholder:"D" help:"Time between backups, at least 1m."`
+	BackupKeep        int      `name:"backup-keep" default:"14" placeholder:"N" help:"Number of backups that this controller keeps in --backup-dir."`
+	MaxFeatureLevel   int      `name:"max-feature-level" reload:"" placeholder:"N" help:"Cap the cluster's feature level at N so that you can roll back an upgrade. Setting the cap on one controller is enough. Default: no limit."`
+	RaftMultiplier    float64  `default:"1" placeholder:"X" help:"Multiply the 400 ms Raft timeouts by this factor."`
 
-	ClusterKey    string   `hidden:"" secret:"" help:"Secret of all controllers, at least 32 characters. It is used only without a join code."`
-	Tokens        []string `hidden:"" secret:"" sep:"none" env:"RC_TOKENS" reload:"" help:"Tokens for automated installations, as TOKEN:ROLE with the role client, agent, viewer, caller or admin. The variable contains them separated by commas."`
-	WebhookSecret string   `hidden:"" secret:"" env:"RC_WEBHOOK_SECRET" reload:"" help:"Secret for signing webhooks, unless there is a --webhook-secret-file."`
+	ClusterKey    string   `hidden:"" secret:"" help:"Secret shared by all controllers, at least 32 characters. Used only in setups without join codes."`
+	Tokens        []string `hidden:"" secret:"" sep:"none" env:"RC_TOKENS" reload:"" help:"Tokens for automated installations, as TOKEN:ROLE. The role is client, agent, viewer, caller or admin. In the environment variable, separate tokens with commas."`
+	WebhookSecret string   `hidden:"" secret:"" env:"RC_WEBHOOK_SECRET" reload:"" help:"Webhook signing secret, used unless --webhook-secret-file is set."`
 
 	file     string    // configuration file, which may not exist
 	settings []setting // with the current values
@@ -71,14 +71,14 @@ func (serveCmd) Help() string {
 code. To add a controller, run rcd join with the code on another host, and then rcd serve.
 A controller that has lost its data directory does not create another cluster.
 
-Root and the user of the controller are administrators on this host: rc needs no token.
+On this host, root and the controller's Unix user can run rc as admins without a token.
 
-Each flag is also a key of the configuration file: http_cert is --http-cert. A flag has
-priority over its variable, and the variable over the file. After a change of the file,
-send SIGHUP; the log shows which keys need a restart. To check it: rcd config check
+Each flag has a configuration file key, such as http_cert for --http-cert. Flags override
+environment variables, which override the file. Send SIGHUP to reload the file. The
+controller logs which keys require a restart. To validate the file: rcd config check
 
 These secrets have no flag, because other users can see the command line:
-  cluster_key     RCD_CLUSTER_KEY, the secret of all controllers (at least 32 characters);
+  cluster_key     RCD_CLUSTER_KEY, shared by all controllers (at least 32 characters);
                   only used without a join code
   tokens          RC_TOKENS, as TOKEN:ROLE,… (client, agent, viewer, caller or admin)
   webhook_secret  RC_WEBHOOK_SECRET, instead of --webhook-secret-file
@@ -87,7 +87,7 @@ Examples:
   rcd serve
   rcd serve --advertise gpu-1.example.com:7400
 
-  Three controllers with a shared key, the same list on each:
+  Three controllers with a shared key (use the same --join list on each):
     rcd serve --id c1 \
       --bootstrap-expect 3 --join c1=gpu-1:7400,c2=gpu-2:7400,c3=gpu-3:7400
 
