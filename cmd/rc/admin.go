@@ -21,7 +21,7 @@ import (
 )
 
 type clearCmd struct {
-	Devices []string `arg:"" name:"device" help:"Device IDs, HOST:NAME."`
+	Devices []string `arg:"" name:"device" help:"Devices to return to service, as HOST:NAME."`
 	resultFlag
 }
 
@@ -36,8 +36,8 @@ func (v *clearCmd) Run(a *app, c *client.Client) error {
 
 // drainTarget is the host or the rack of rc drain and rc undrain.
 type drainTarget struct {
-	Host string `arg:"" optional:"" help:"Host: the part of its device IDs before the last colon."`
-	Rack string `placeholder:"RACK" help:"All hosts of this rack, instead of one host."`
+	Host string `arg:"" optional:"" help:"Host name, such as box for the device box:gpu0."`
+	Rack string `placeholder:"RACK" help:"Select every host in this rack instead of a single host."`
 }
 
 // names returns the target for a message, and as arguments of rc.
@@ -68,10 +68,10 @@ func (t drainTarget) hosts(a *app, c *client.Client, verb string) (names []strin
 
 type drainCmd struct {
 	drainTarget
-	Reason   string         `placeholder:"TEXT" help:"Reason, shown by rc devices."`
-	Deadline *time.Duration `placeholder:"D" help:"Stop the remaining jobs after this time, with their grace signal; 0s stops them now."`
-	Detach   bool           `help:"Do not wait for the jobs on the host."`
-	Output   string         `short:"o" default:"" enum:"table,text,wide,json,jsonl,yaml,name," placeholder:"FORMAT" help:"Print the devices of the host at the end: table, wide, json, jsonl, yaml or name."`
+	Reason   string         `placeholder:"TEXT" help:"Reason for the drain, shown by rc devices."`
+	Deadline *time.Duration `placeholder:"D" help:"Stop any remaining jobs after this duration, using their grace signal; 0s stops them now."`
+	Detach   bool           `help:"Exit without waiting for the host's jobs to finish."`
+	Output   string         `short:"o" default:"" enum:"table,text,wide,json,jsonl,yaml,name," placeholder:"FORMAT" help:"Print the host's devices before exiting: table, wide, json, jsonl, yaml or name."`
 }
 
 const longestDeadline = 3650 * 24 * time.Hour
@@ -225,7 +225,7 @@ func (v *undrainCmd) Run(a *app, c *client.Client) error {
 }
 
 type retireCmd struct {
-	Device string `arg:"" optional:"" help:"Device ID, HOST:NAME."`
+	Device string `arg:"" optional:"" help:"Device to remove, as HOST:NAME."`
 	Host   string `placeholder:"HOST" help:"Remove a dead host with all its devices and jobs."`
 	Yes    bool   `help:"Confirm the removal."`
 	resultFlag
@@ -262,8 +262,8 @@ type settingsCmd struct {
 	Name string `arg:"" optional:"" help:"Name of the setting."`
 	// Value is nil if it is not given. An empty value, such as an unset variable in
 	// a script, is an error.
-	Value *string `arg:"" optional:"" help:"New value (admin)."`
-	Yes   bool    `help:"Do not ask before a change that deletes jobs or results."`
+	Value *string `arg:"" optional:"" help:"New value for the setting (admin)."`
+	Yes   bool    `help:"Skip confirmation when the change deletes jobs or results."`
 	format
 	staleFlag
 }

@@ -21,53 +21,53 @@ import (
 )
 
 type againCmd struct {
-	Job    string `arg:"" help:"Complete ID of a job or an array of yours; last: your newest job or array."`
-	Failed bool   `help:"Of an array: only the jobs that did not succeed."`
-	Sync   string `placeholder:"DIR" help:"Send a local directory as it is now, in place of the earlier files."`
-	Resume bool   `help:"Start with the results of the earlier job, such as its checkpoints."`
-	Saved  bool   `help:"With --resume: start with the version of its last rc save."`
+	Job    string `arg:"" help:"Full ID of your job or job array, or 'last' for your most recent one."`
+	Failed bool   `help:"Rerun only the array members that did not succeed."`
+	Sync   string `placeholder:"DIR" help:"Upload this local directory instead of reusing the original job's files."`
+	Resume bool   `help:"Start with the original job's result files, such as checkpoints."`
+	Saved  bool   `help:"With --resume, use the files stored by the job's last rc save."`
 	setupFlags
 	resultsFlags
 	volumeFlag
 
-	Device string `short:"d" placeholder:"DEV" help:"Use this device instead, or several separated by commas."`
-	Select string `placeholder:"SEL" help:"Select the devices by these labels instead."`
-	GPUs   int    `name:"gpus" placeholder:"N" help:"Use N GPUs of one host; 0: none."`
-	Count  amount `placeholder:"N" help:"Use N devices of one host."`
-	Hosts  amount `placeholder:"N" help:"Run the command on N hosts."`
-	Mem    string `placeholder:"SIZE" help:"Memory that the job needs and may use, e.g. 64G."`
-	CPUs   int    `name:"cpus" placeholder:"N" help:"Use a host with at least N CPUs."`
-	In     string `placeholder:"HOLD" help:"Run inside your hold, given by its ID or its device."`
+	Device string `short:"d" placeholder:"DEV" help:"Run on these devices (comma-separated) instead of the original selection."`
+	Select string `placeholder:"SEL" help:"Replace the original device selection with this label selector."`
+	GPUs   int    `name:"gpus" placeholder:"N" help:"Request N GPUs on one host, or 0 for a CPU-only job."`
+	Count  amount `placeholder:"N" help:"Request N devices on one host."`
+	Hosts  amount `placeholder:"N" help:"Run a multi-node job on N hosts."`
+	Mem    string `placeholder:"SIZE" help:"Memory requirement and limit for the job, e.g. 64G."`
+	CPUs   int    `name:"cpus" placeholder:"N" help:"Require a host with at least N CPUs."`
+	In     string `placeholder:"HOLD" help:"Run inside your hold (GPU reservation), given by hold ID or device."`
 
-	Name        string        `placeholder:"NAME" help:"Name of the job, which lists show and filter by."`
-	Cwd         string        `placeholder:"DIR" help:"Working directory on the device host, or in the files of the job."`
-	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Add or replace an environment variable; K alone copies yours. Can be repeated."`
-	EnvFile     []string      `placeholder:"FILE" sep:"none" help:"Add or replace the variables of a .env file; --env wins. Can be repeated."`
-	Secret      []string      `placeholder:"NAME" help:"Add a secret; the earlier ones are read again. Can be repeated."`
-	Unset       []string      `placeholder:"K" sep:"none" help:"Remove an environment variable. Can be repeated."`
-	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after this time, e.g. 90m."`
-	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job after this time without output."`
-	GraceSignal graceSignal   `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
-	Priority    priority      `placeholder:"N" help:"Priority from -10 to 10; higher starts sooner."`
-	Retries     int           `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times. Default: as for the earlier job."`
+	Name        string        `placeholder:"NAME" help:"Job name, for display and filtering in job lists."`
+	Cwd         string        `placeholder:"DIR" help:"Working directory on the host, or relative to the synced project."`
+	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Add or replace an environment variable; omit =V to use your local value. Repeatable."`
+	EnvFile     []string      `placeholder:"FILE" sep:"none" help:"Add or replace environment variables from a .env file; --env takes precedence. Repeatable."`
+	Secret      []string      `placeholder:"NAME" help:"Add a secret environment variable; rc also rereads the original job's secrets. Repeatable."`
+	Unset       []string      `placeholder:"K" sep:"none" help:"Remove an environment variable. Repeatable."`
+	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after it runs this long, e.g. 90m."`
+	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job if it prints nothing for this long."`
+	GraceSignal graceSignal   `placeholder:"S" help:"Signal the job before its time limit, e.g. USR1@2m. The flag alone means TERM@30s."`
+	Priority    priority      `placeholder:"N" help:"Queue priority from -10 to 10; higher starts sooner."`
+	Retries     int           `placeholder:"N" help:"Retry up to N times after a host or device failure. Default: the original job's setting."`
 	endFlags
 	containerFlags
 
-	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Of an array: use these values for NAME, or with @FILE alone this table. Can be repeated."`
-	AtOnce   int      `placeholder:"N" help:"Of an array: run at most N jobs at the same time."`
-	MaxFails int      `placeholder:"N" help:"Of an array: cancel the queued jobs when N have failed."`
+	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Replace the values of array parameter NAME, or pass only @FILE to use a CSV table. Repeatable."`
+	AtOnce   int      `placeholder:"N" help:"Run at most N array members concurrently."`
+	MaxFails int      `placeholder:"N" help:"Cancel the queued array members after N have failed."`
 
-	Timeout     time.Duration `placeholder:"D" help:"Cancel the job if it is still queued after this time."`
+	Timeout     time.Duration `placeholder:"D" help:"Cancel the job if it stays queued this long."`
 	NoWait      bool          `help:"Fail immediately if no device is free."`
-	NoStdin     bool          `short:"n" help:"Run a job that had a terminal or read stdin without them."`
-	Merge       bool          `help:"Give the job one pipe for stdout and stderr, which keeps their order, and print it to stdout."`
-	Interactive bool          `negatable:"" help:"On a terminal, give the job one too. Default: as for the earlier job."`
-	As          string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
-	RequestID   string        `placeholder:"ID" help:"Request ID; a second run with the same ID returns the same job."`
+	NoStdin     bool          `short:"n" help:"Run without a terminal or stdin, even if the original job used them."`
+	Merge       bool          `help:"Merge the job's stderr into stdout, preserving the order of writes."`
+	Interactive bool          `negatable:"" help:"Allocate a pseudo-terminal if rc runs in a terminal. Default: the original job's setting."`
+	As          string        `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
+	RequestID   string        `placeholder:"ID" help:"Idempotency key: submitting again with this ID returns the existing job."`
 	sessionFlags
-	NoNotify bool `help:"Send no notifications."`
+	NoNotify bool `help:"Disable notifications for the new job."`
 	runFormat
-	Command []string `arg:"" optional:"" passthrough:"" help:"Another command, after --."`
+	Command []string `arg:"" optional:"" passthrough:"" help:"Command to run instead of the original, after --."`
 }
 
 // ifGiven returns the value of a flag, or nil if the command line does not have it.

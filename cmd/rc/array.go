@@ -25,16 +25,16 @@ import (
 
 // arrayFlags make an array of the job of rc run.
 type arrayFlags struct {
-	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Run a job for each value: a,b,c or 0-9 or @FILE. @FILE alone: for each row of a CSV table. Repeat it for all combinations."`
-	AtOnce   amount   `placeholder:"N" help:"With --each: run at most N jobs at the same time."`
-	MaxFails amount   `placeholder:"N" help:"With --each: cancel the queued jobs when N have failed."`
+	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Run one job per value (a,b,c or 0-9 or @FILE), or per CSV row with only @FILE. Repeat to run all combinations."`
+	AtOnce   amount   `placeholder:"N" help:"With --each, run at most N jobs concurrently."`
+	MaxFails amount   `placeholder:"N" help:"With --each, cancel the queued jobs after N have failed."`
 
 	each *array.Each // set by readEach; nil without --each
 }
 
 // runFormat is resultFlag for commands that can also print the table of an array.
 type runFormat struct {
-	Output string `short:"o" default:"text" enum:"text,json,csv" placeholder:"FORMAT" help:"Output format: text; json for one final object instead of messages; json or csv for the table of an array."`
+	Output string `short:"o" default:"text" enum:"text,json,csv" placeholder:"FORMAT" help:"Output format: text, or json to replace messages with one final object. Job arrays print their table as json or csv."`
 }
 
 // runFormats is the enum of runFormat.

@@ -19,10 +19,10 @@ import (
 )
 
 type attachCmd struct {
-	Job      string `arg:"" help:"Job ID; last: your newest job."`
-	Merge    bool   `help:"Print the stderr of the job to stdout, in the original order."`
-	TakeOver bool   `help:"Control the terminal of the job, in place of the client that controls it now."`
-	As       string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	Job      string `arg:"" help:"Job ID, or 'last' for your most recent job."`
+	Merge    bool   `help:"Print the job's stderr to stdout, in the original order."`
+	TakeOver bool   `help:"Take control of the job's terminal from another client."`
+	As       string `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 
@@ -232,14 +232,14 @@ func (r *runner) attach() error {
 }
 
 type logsCmd struct {
-	Job    string `arg:"" help:"ID of a job or an array, or a service; last: your newest job or array."`
-	Follow bool   `short:"f" help:"Follow the output until the job has ended."`
-	Tail   *int   `placeholder:"N" help:"Begin with the last N lines. Only these are transferred."`
-	Since  string `placeholder:"TIME" help:"Begin with what was written since this time, or within this duration, such as 10m."`
-	Rank   *int   `placeholder:"N" help:"Print only the output of this rank of a job on several hosts, from 0."`
+	Job    string `arg:"" help:"Job ID, array ID, service name, or 'last' for your most recent job or array."`
+	Follow bool   `short:"f" help:"Stream the logs until the job finishes."`
+	Tail   *int   `placeholder:"N" help:"Start with the last N lines, without downloading earlier logs."`
+	Since  string `placeholder:"TIME" help:"Show logs written since this time or duration ago, e.g. 10m."`
+	Rank   *int   `placeholder:"N" help:"Show logs from only this rank of a multi-node job, counting from 0."`
 
-	Timestamps bool `help:"Print the time at which each line was written in front of it."`
-	Compact    bool `help:"Print only the last state of each redrawn line, such as a progress bar; the default with --tail on a terminal."`
+	Timestamps bool `help:"Prefix each line with the time it was written."`
+	Compact    bool `help:"Collapse progress bars and other redrawn lines to their final state (the default with --tail on a terminal)."`
 	staleFlag
 }
 

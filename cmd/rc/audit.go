@@ -10,8 +10,8 @@ import (
 )
 
 type auditCmd struct {
-	Who    string `placeholder:"NAME" help:"List only changes of this person, host or program."`
-	Since  string `placeholder:"TIME" help:"List only changes after this time, or within this duration, such as 7d."`
+	Who    string `placeholder:"NAME" help:"List only changes made by this user, host or program."`
+	Since  string `placeholder:"TIME" help:"List only changes since this time or duration ago, e.g. 7d."`
 	Follow bool   `short:"f" help:"Print new changes until Ctrl-C."`
 	nodeFlag
 	format

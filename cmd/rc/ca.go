@@ -11,12 +11,12 @@ import (
 )
 
 type caCmd struct {
-	Show   caShowCmd   `cmd:"" default:"withargs" help:"Print the certificate of the cluster, or its pin (the default)."`
-	Rotate caRotateCmd `cmd:"" help:"Replace the secret and the certificate of the cluster (admin)."`
+	Show   caShowCmd   `cmd:"" default:"withargs" help:"Print the cluster certificate or its pin (the default)."`
+	Rotate caRotateCmd `cmd:"" help:"Replace the cluster secret and certificate (admin)."`
 }
 
 type caShowCmd struct {
-	Pin bool `help:"Print the pin for RC_CA_PIN instead of the certificate."`
+	Pin bool `help:"Print only the certificate's pin (fingerprint), for RC_CA_PIN."`
 	format
 }
 
@@ -40,7 +40,7 @@ func (f format) printCA(a *app, ca *wire.CA, text string) error {
 }
 
 type caRotateCmd struct {
-	KeyFile string `placeholder:"FILE" help:"Use the cluster key in this file as the new secret; default: a random one."`
+	KeyFile string `placeholder:"FILE" help:"Read the new cluster secret from this file. Default: a random secret."`
 	format
 }
 

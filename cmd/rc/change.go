@@ -11,14 +11,14 @@ import (
 )
 
 type changeCmd struct {
-	Jobs        []string      `arg:"" name:"job" help:"Complete IDs of queued jobs, holds or arrays."`
-	MaxRuntime  time.Duration `placeholder:"D" help:"New time limit, e.g. 2h; 0 means the limit of the device."`
+	Jobs        []string      `arg:"" name:"job" help:"Full IDs of queued jobs, holds or arrays."`
+	MaxRuntime  time.Duration `placeholder:"D" help:"New time limit, e.g. 2h; 0 uses the device's limit."`
 	Priority    priority      `placeholder:"N" help:"New priority from -10 to 10; higher starts sooner."`
-	Name        string        `placeholder:"NAME" help:"New name; '' removes it."`
-	AtOnce      int           `placeholder:"N" help:"Of an array: run at most N jobs at the same time; 0 means no limit."`
-	StopWaiting bool          `help:"Start without the files that the job cannot get now; later results still follow it."`
-	NoResults   bool          `help:"Start on any host, without the results that the job waits for, and store no more."`
-	As          string        `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
+	Name        string        `placeholder:"NAME" help:"New job name; '' removes the name."`
+	AtOnce      int           `placeholder:"N" help:"Run at most N array members concurrently; 0 means no limit."`
+	StopWaiting bool          `help:"Let the job start without result files that are currently unavailable. Future results are still stored."`
+	NoResults   bool          `help:"Let the job start on any host without the result files it is waiting for, and stop storing its results."`
+	As          string        `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 

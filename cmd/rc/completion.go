@@ -32,7 +32,7 @@ import (
 var completionScripts embed.FS
 
 type completionCmd struct {
-	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"Shell to generate completions for: bash, zsh or fish."`
 }
 
 func (v *completionCmd) Run(a *app) error {

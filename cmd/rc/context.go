@@ -20,7 +20,7 @@ import (
 )
 
 type contextCmd struct {
-	List contextListCmd `cmd:"" help:"List the contexts of the configuration file."`
+	List contextListCmd `cmd:"" help:"List the contexts (saved cluster connections)."`
 	Show contextShowCmd `cmd:"" help:"Show the effective configuration and its sources."`
 	Use  contextUseCmd  `cmd:"" help:"Select the current context."`
 }
@@ -61,7 +61,7 @@ func (v *contextListCmd) Run(a *app) error {
 }
 
 type contextShowCmd struct {
-	Context string `arg:"" optional:"" name:"name" help:"Context; default: the one in use."`
+	Context string `arg:"" optional:"" name:"name" help:"Context to show. Default: the current context."`
 	format
 }
 
@@ -103,7 +103,7 @@ func (v *contextShowCmd) Run(a *app) error {
 }
 
 type contextUseCmd struct {
-	Context string `arg:"" name:"name" help:"Context of the configuration file."`
+	Context string `arg:"" name:"name" help:"Context to switch to, from rc context list."`
 	resultFlag
 }
 
@@ -139,7 +139,7 @@ func (v *contextUseCmd) Run(a *app) error {
 }
 
 type whoamiCmd struct {
-	Token bool `help:"Print your token instead, such as for the API key of a service."`
+	Token bool `help:"Print only your token, e.g. to use as a service's API key."`
 	format
 }
 

@@ -23,14 +23,14 @@ import (
 )
 
 type cpCmd struct {
-	Paths        []string      `arg:"" name:"path" help:"The sources, and then the destination: a local path, or JOB:PATH, HOST:PATH or HOST:NAME:PATH on a device host. The destination - is stdout."`
-	Dereference  bool          `short:"L" help:"Copy what links point to, instead of the links."`
-	Saved        bool          `help:"Copy from the version of the job's last rc save."`
-	As           string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
-	Timeout      time.Duration `placeholder:"D" help:"Fail if no data is transferred for this time (5m); the total time has no limit."`
-	Quiet        bool          `short:"q" help:"Do not print the progress."`
-	OutsideLinks bool          `help:"Accept links that lead out of the copy, even if they are broken at the destination."`
-	Output       string        `short:"o" default:"text" enum:"text,table,wide,json,jsonl,yaml,name" placeholder:"FORMAT" help:"Output format: text; json for one final object instead of messages; jsonl or yaml for a summary; name for the destination."`
+	Paths        []string      `arg:"" name:"path" help:"Source paths followed by the destination. Remote paths are JOB:PATH, HOST:PATH or HOST:NAME:PATH. Use - as the destination for stdout."`
+	Dereference  bool          `short:"L" help:"Follow symlinks and copy their targets."`
+	Saved        bool          `help:"Copy the files stored by the job's last rc save."`
+	As           string        `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
+	Timeout      time.Duration `placeholder:"D" help:"Fail if the transfer stalls for this long (default: 5m). Total time is unlimited."`
+	Quiet        bool          `short:"q" help:"Hide transfer progress."`
+	OutsideLinks bool          `help:"Allow symlinks that point outside the copied files, even if they break at the destination."`
+	Output       string        `short:"o" default:"text" enum:"text,table,wide,json,jsonl,yaml,name" placeholder:"FORMAT" help:"Output format: text, json (one final object, no messages), jsonl or yaml (a summary), or name (the destination)."`
 }
 
 func (v *cpCmd) Run(a *app) error {

@@ -20,8 +20,8 @@ import (
 )
 
 type debugCmd struct {
-	File    string `arg:"" optional:"" help:"New file for the archive; default: rc-debug-TIME.tar.gz."`
-	Seconds int    `default:"5" placeholder:"N" help:"Length of the CPU profiles, up to 60; default: 5. With 0, there are none."`
+	File    string `arg:"" optional:"" help:"Archive file to create. Default: rc-debug-TIME.tar.gz."`
+	Seconds int    `default:"5" placeholder:"N" help:"Seconds of CPU profiling, up to 60 (default: 5); 0 disables CPU profiling."`
 	format
 }
 

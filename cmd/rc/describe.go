@@ -12,8 +12,8 @@ import (
 )
 
 type describeCmd struct {
-	Device string `arg:"" help:"ID of a device, a job or an array, a unique prefix of a device's ID, a host or a service; last: your newest job or array."`
-	Output string `short:"o" default:"table" enum:"table,text,wide,json,jsonl,yaml,name,csv" placeholder:"FORMAT" help:"Output format: table, wide, json, jsonl, yaml or name; for an array also csv."`
+	Device string `arg:"" help:"Device ID or unique prefix, job ID, array ID, host, service, or 'last' for your most recent job or array."`
+	Output string `short:"o" default:"table" enum:"table,text,wide,json,jsonl,yaml,name,csv" placeholder:"FORMAT" help:"Output format: table, wide, json, jsonl, yaml or name. Job arrays also support csv."`
 	staleFlag
 }
 

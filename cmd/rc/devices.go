@@ -13,8 +13,8 @@ import (
 )
 
 type devicesCmd struct {
-	Select string     `placeholder:"SEL" help:"List only devices that match this selector."`
-	Slots  bool       `help:"List the slots for jobs without a GPU instead."`
+	Select string     `placeholder:"SEL" help:"List only devices that match this label selector."`
+	Slots  bool       `help:"List CPU slots, which run jobs that need no GPU."`
 	Output bareFormat `short:"o" placeholder:"FORMAT" help:"Output format: table, wide, json, jsonl, yaml or name; -o alone means json."`
 	JSON   bool       `name:"json" hidden:"" help:"The same as -o json."`
 	staleFlag

@@ -11,8 +11,8 @@ import (
 )
 
 type diffCmd struct {
-	Job []string `arg:"" default:"last" help:"IDs of one or two jobs or arrays of yours, the earlier first; last: your newest job or array."`
-	As  string   `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	Job []string `arg:"" default:"last" help:"One or two of your job or array IDs, older first. Use 'last' for your most recent one."`
+	As  string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	format
 }
 

@@ -12,7 +12,7 @@ import (
 
 // eventsCmd prints each event when it arrives, one per line.
 type eventsCmd struct {
-	After string `placeholder:"ID" help:"Start after this event instead of with the next new one."`
+	After string `placeholder:"ID" help:"Resume after this event ID instead of showing only new events."`
 	format
 }
 

@@ -9,12 +9,12 @@ import (
 )
 
 type execCmd struct {
-	Hold   string `arg:"" help:"Hold or running job of yours to run in: its complete ID, or its device (HOST:NAME)."`
-	Device string `short:"d" placeholder:"DEV" help:"Use only this device of it, or several separated by commas."`
+	Hold   string `arg:"" help:"Your hold or running job, given by full ID or device (HOST:NAME)."`
+	Device string `short:"d" placeholder:"DEV" help:"Use only these devices from the hold or job (comma-separated)."`
 	jobFlags
 	resultFlag
-	Timeout time.Duration `placeholder:"D" help:"Fail if it is still queued after this time."`
-	NoWait  bool          `help:"Fail immediately if it is still queued."`
+	Timeout time.Duration `placeholder:"D" help:"Fail if the hold or job stays queued this long."`
+	NoWait  bool          `help:"Fail immediately if the hold or job is still queued."`
 }
 
 func (v *execCmd) Run(a *app) error {

@@ -22,12 +22,12 @@ import (
 )
 
 type fetchCmd struct {
-	Job   string   `arg:"" optional:"" default:"last" help:"Your job, array or service; by default last, your newest job or array."`
-	Paths []string `arg:"" optional:"" name:"path" help:"Fetch only these files and directories."`
-	Watch bool     `short:"w" help:"Fetch again and again, until the job has ended."`
-	Saved bool     `help:"Fetch the version of the job's last rc save."`
-	Force bool     `help:"Put the results of a --mirror job in place, and move conflicting files to .rc/displaced."`
-	As    string   `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	Job   string   `arg:"" optional:"" default:"last" help:"Your job, array or service. The default, 'last', is your most recent job or array."`
+	Paths []string `arg:"" optional:"" name:"path" help:"Download only these files and directories."`
+	Watch bool     `short:"w" help:"Keep downloading changes until the job finishes."`
+	Saved bool     `help:"Download the files stored by the job's last rc save."`
+	Force bool     `help:"Write a --mirror job's results into the project, moving conflicting files to .rc/displaced."`
+	As    string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 

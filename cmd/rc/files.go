@@ -11,12 +11,12 @@ import (
 )
 
 type filesCmd struct {
-	Job    string `arg:"" help:"ID of a job or an array of yours; last: your newest job or array."`
-	Path   string `arg:"" optional:"" help:"List only this file or directory; it begins at the top of the job's directory."`
-	Saved  bool   `help:"List the version of the job's last rc save."`
-	Delete bool   `help:"Delete all files of the finished job on its hosts, to free their room."`
-	Purge  bool   `help:"Like --delete, and also delete its code and results on the controllers."`
-	As     string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	Job    string `arg:"" help:"ID of your job or job array, or 'last' for your most recent one."`
+	Path   string `arg:"" optional:"" help:"File or directory to list, relative to the job directory."`
+	Saved  bool   `help:"List the files stored by the job's last rc save."`
+	Delete bool   `help:"Delete all of a finished job's files from its hosts to free disk space."`
+	Purge  bool   `help:"Delete a finished job's files from its hosts, and its code and results from the controllers."`
+	As     string `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	format
 }
 

@@ -19,9 +19,9 @@ import (
 )
 
 type forwardCmd struct {
-	Hold  string        `arg:"" name:"target" help:"Hold or running job of yours: its complete ID, or its device (HOST:NAME). Or the name of a service."`
-	Ports []portForward `arg:"" optional:"" name:"port" help:"Port of a program in it, or LOCAL:PORT to choose the port on this machine. For a service, only the port on this machine; default: a free one."`
-	As    string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	Hold  string        `arg:"" name:"target" help:"Service name, or your hold or running job, given by full ID or device (HOST:NAME)."`
+	Ports []portForward `arg:"" optional:"" name:"port" help:"Remote port, or LOCAL:PORT to choose the local port. For a service, give only the local port (default: any free port)."`
+	As    string        `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	format
 }
 

@@ -16,12 +16,12 @@ import (
 
 type groupCmd struct {
 	List groupListCmd `cmd:"" default:"withargs" help:"List the groups, or show one."`
-	Set  groupSetCmd  `cmd:"" help:"Create a group, or change it (admin)."`
-	Rm   groupRmCmd   `cmd:"" help:"Remove a group, so that its hosts become common (admin)."`
+	Set  groupSetCmd  `cmd:"" help:"Create or update a group (admin)."`
+	Rm   groupRmCmd   `cmd:"" help:"Remove a group and open its hosts to all users (admin)."`
 }
 
 type groupListCmd struct {
-	Group string `arg:"" optional:"" help:"Show this group, with the foreign jobs on its hosts."`
+	Group string `arg:"" optional:"" help:"Group to show, including jobs that violate its host access rules."`
 	format
 	staleFlag
 }
@@ -47,13 +47,13 @@ func (a *app) showGroup(f format, g *wire.Group) error {
 
 type groupSetCmd struct {
 	Group   string   `arg:"" help:"Name of the group."`
-	Members *string  `placeholder:"NAMES" help:"All its members: names of tokens, separated by commas."`
-	Add     []string `placeholder:"NAMES" help:"Add these members, and keep the others."`
-	Remove  []string `placeholder:"NAMES" help:"Remove these members, and keep the others."`
-	Claim   *string  `placeholder:"CLAIM=VALUE" help:"Also make members of those who sign in with it, such as groups=vision."`
-	Issuer  string   `placeholder:"NAME" help:"Issuer of --claim, if there are several."`
-	Hosts   *string  `placeholder:"HOSTS" help:"All its hosts, separated by commas. They need not have joined."`
-	Guests  *string  `placeholder:"RULE" help:"What others can run on the hosts: preemptible (in a new group) or none."`
+	Members *string  `placeholder:"NAMES" help:"Replace the member list with these token names (comma-separated)."`
+	Add     []string `placeholder:"NAMES" help:"Add these members to the group."`
+	Remove  []string `placeholder:"NAMES" help:"Remove these members from the group."`
+	Claim   *string  `placeholder:"CLAIM=VALUE" help:"Also grant membership to users who sign in with this OpenID Connect claim, e.g. groups=vision."`
+	Issuer  string   `placeholder:"NAME" help:"Identity provider that --claim applies to, if several are configured."`
+	Hosts   *string  `placeholder:"HOSTS" help:"Replace the group's host list (comma-separated). The hosts can join the cluster later."`
+	Guests  *string  `placeholder:"RULE" help:"Jobs that non-members can run on the group's hosts: preemptible (the initial setting) or none."`
 	format
 }
 

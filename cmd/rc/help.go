@@ -15,7 +15,7 @@ import (
 )
 
 type helpCmd struct {
-	Topic []string `arg:"" optional:"" help:"Command, or: agents."`
+	Topic []string `arg:"" optional:"" help:"Command name, or 'agents' for the AI agent guide."`
 }
 
 // topicAgents is the only topic of rc help that is not a command.

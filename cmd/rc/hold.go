@@ -21,18 +21,18 @@ import (
 )
 
 type holdCmd struct {
-	Device string `arg:"" optional:"" help:"Device ID, HOST:NAME, or several separated by commas."`
+	Device string `arg:"" optional:"" help:"Devices to use, as HOST:NAME (comma-separated)."`
 	placementFlags
-	TTL     time.Duration `name:"ttl" placeholder:"D" help:"Time limit of the hold, from when it has the device, e.g. 2h."`
-	Name    string        `placeholder:"NAME" help:"Name of the hold, which lists show and filter by."`
+	TTL     time.Duration `name:"ttl" placeholder:"D" help:"How long to hold the devices once allocated, e.g. 2h."`
+	Name    string        `placeholder:"NAME" help:"Hold name, for display and filtering in job lists."`
 	Reason  string        `placeholder:"TEXT" help:"Reason for the hold, shown to other users."`
-	As      string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
-	Timeout time.Duration `placeholder:"D" help:"Cancel the hold if it is still queued after this time."`
+	As      string        `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
+	Timeout time.Duration `placeholder:"D" help:"Cancel the hold if it stays queued this long."`
 	NoWait  bool          `help:"Fail immediately if no device is free."`
 	containerFlags
 	sessionFlags
 	resultFlag
-	Command []string `arg:"" optional:"" passthrough:"" help:"With --session: command to run on this machine during the hold, after --."`
+	Command []string `arg:"" optional:"" passthrough:"" help:"Local command to run during the hold, after --. Requires --session."`
 
 	ssh bool // the command is rc ssh
 }
@@ -202,13 +202,13 @@ func (h *holder) commandExit(err error) error {
 
 // sessionFlags are the flags for the time when rc has ended.
 type sessionFlags struct {
-	Detach  bool `help:"Print the ID and exit; the job or hold continues."`
-	Session bool `help:"End the job or hold when rc ends, or after --session-timeout without contact with rc."`
+	Detach  bool `help:"Print the ID and exit without waiting."`
+	Session bool `help:"Stop the job or hold when rc exits or is unreachable for --session-timeout."`
 	// SessionTimeout is 0 if it is not given.
-	SessionTimeout time.Duration `placeholder:"D" help:"With --session: how long the job or hold continues without contact with rc, 15s to 1h (60s)."`
-	Notify         recipients    `placeholder:"NAMES" help:"Send notifications to the chat of the cluster that mention you, or others, e.g. --notify=ann,bob."`
-	After          []string      `placeholder:"ID" sep:"none" help:"Start when this job or array has succeeded; cancel if it has not. Can be repeated."`
-	AfterAny       []string      `placeholder:"ID" sep:"none" help:"Start when this job or array has ended, with any result. Can be repeated."`
+	SessionTimeout time.Duration `placeholder:"D" help:"With --session, how long the job or hold survives while rc is unreachable: 15s to 1h (default: 60s)."`
+	Notify         recipients    `placeholder:"NAMES" help:"Mention you in notifications to the cluster's chat webhook. To mention others, use --notify=ann,bob."`
+	After          []string      `placeholder:"ID" sep:"none" help:"Start after this job or array succeeds, and cancel otherwise. Repeatable."`
+	AfterAny       []string      `placeholder:"ID" sep:"none" help:"Start after this job or array finishes, even if it fails. Repeatable."`
 }
 
 // runner checks the flags and returns a runner with its own client, which retries for longer than

@@ -14,16 +14,16 @@ import (
 )
 
 type issuerCmd struct {
-	List    issuerListCmd    `cmd:"" default:"withargs" help:"List the issuers, or show one with its link."`
-	Set     issuerSetCmd     `cmd:"" help:"Create or replace an issuer (admin)."`
-	Rm      issuerRmCmd      `cmd:"" help:"Remove an issuer, and revoke its tokens (admin)."`
-	People  issuerPeopleCmd  `cmd:"" help:"List who has signed in, with their jobs (admin)."`
-	Bind    issuerBindCmd    `cmd:"" help:"Give a name to a person, or confirm it (admin)."`
-	Unblock issuerUnblockCmd `cmd:"" help:"Let a person sign in again after rc token revoke (admin)."`
+	List    issuerListCmd    `cmd:"" default:"withargs" help:"List identity providers, or show one with its sign-in link."`
+	Set     issuerSetCmd     `cmd:"" help:"Add or replace an identity provider (admin)."`
+	Rm      issuerRmCmd      `cmd:"" help:"Remove an identity provider and revoke its tokens (admin)."`
+	People  issuerPeopleCmd  `cmd:"" help:"List users who have signed in, with their jobs (admin)."`
+	Bind    issuerBindCmd    `cmd:"" help:"Assign or confirm the owner of an rc username (admin)."`
+	Unblock issuerUnblockCmd `cmd:"" help:"Let a user sign in again after rc token revoke (admin)."`
 }
 
 type issuerListCmd struct {
-	Issuer string `arg:"" optional:"" help:"Show this issuer."`
+	Issuer string `arg:"" optional:"" help:"Identity provider to show."`
 	format
 	staleFlag
 }
@@ -51,15 +51,15 @@ func (a *app) showIssuer(f format, i *wire.Issuer) error {
 }
 
 type issuerSetCmd struct {
-	Issuer       string   `arg:"" help:"Name of the issuer in rc."`
-	URL          string   `arg:"" name:"url" help:"Its URL, exactly as in its tokens."`
-	Client       string   `required:"" placeholder:"ID" help:"ID of the public client that is registered there."`
-	ClientSecret string   `placeholder:"SECRET" help:"Client secret, if the provider requires one, as Google does. Users can read it."`
-	NameClaim    string   `required:"" placeholder:"CLAIM" help:"Claim with a person's name in rc, such as preferred_username."`
-	Require      []string `required:"" sep:"none" placeholder:"CLAIM=VALUE" help:"Who may sign in, such as groups=gpu; repeatable."`
-	Scope        []string `placeholder:"SCOPE" help:"Further scope that a claim needs, such as groups; repeatable."`
-	CA           string   `name:"ca" placeholder:"FILE" help:"Certificate of its private CA, in PEM."`
-	FixedNames   bool     `help:"Declare that people cannot edit the claim with their name."`
+	Issuer       string   `arg:"" help:"Name of the identity provider in rc."`
+	URL          string   `arg:"" name:"url" help:"Issuer URL, exactly as it appears in the provider's tokens."`
+	Client       string   `required:"" placeholder:"ID" help:"Public client ID registered with the identity provider."`
+	ClientSecret string   `placeholder:"SECRET" help:"Client secret, for providers such as Google that require one. Users can read this secret."`
+	NameClaim    string   `required:"" placeholder:"CLAIM" help:"Token claim to use as the rc username, e.g. preferred_username."`
+	Require      []string `required:"" sep:"none" placeholder:"CLAIM=VALUE" help:"Allow sign-in only with this claim value, e.g. groups=gpu. Repeatable."`
+	Scope        []string `placeholder:"SCOPE" help:"Additional OAuth scope to request, e.g. groups. Repeatable."`
+	CA           string   `name:"ca" placeholder:"FILE" help:"PEM certificate of the identity provider's private CA."`
+	FixedNames   bool     `help:"Declare that users cannot edit their username claim at the identity provider."`
 	format
 }
 
@@ -88,7 +88,7 @@ func (v *issuerSetCmd) Run(a *app, c *client.Client) error {
 }
 
 type issuerRmCmd struct {
-	Issuer string `arg:"" help:"Name of the issuer."`
+	Issuer string `arg:"" help:"Name of the identity provider in rc."`
 	resultFlag
 }
 
@@ -100,7 +100,7 @@ func (v *issuerRmCmd) Run(a *app, c *client.Client) error {
 }
 
 type issuerPeopleCmd struct {
-	Lapsed bool `help:"Only people without a valid sign-in who still have jobs or services."`
+	Lapsed bool `help:"List only users who still own jobs or services but lack a valid sign-in."`
 	format
 	staleFlag
 }
@@ -117,10 +117,10 @@ func (v *issuerPeopleCmd) Run(a *app, c *client.Client) error {
 }
 
 type issuerBindCmd struct {
-	Person  string `arg:"" help:"Name in rc."`
-	Issuer  string `and:"account" placeholder:"NAME" help:"Issuer of the person's account."`
-	Subject string `and:"account" placeholder:"ID" help:"ID of that account, its claim sub."`
-	Replace bool   `help:"End another binding of the name or of the account."`
+	Person  string `arg:"" help:"Username in rc."`
+	Issuer  string `and:"account" placeholder:"NAME" help:"Identity provider that manages the user's account."`
+	Subject string `and:"account" placeholder:"ID" help:"User's account ID at the identity provider (the sub claim)."`
+	Replace bool   `help:"Replace any existing binding of the username or provider account."`
 	resultFlag
 }
 
@@ -142,7 +142,7 @@ func (v *issuerBindCmd) Run(a *app, c *client.Client) error {
 }
 
 type issuerUnblockCmd struct {
-	Person string `arg:"" help:"Name in rc."`
+	Person string `arg:"" help:"Username in rc."`
 	resultFlag
 }
 

@@ -20,13 +20,13 @@ import (
 )
 
 type jobsCmd struct {
-	Array     string `arg:"" optional:"" help:"List the jobs of this array; all of them, unless -n is given."`
-	Limit     int    `short:"n" default:"20" help:"Maximum number of jobs."`
+	Array     string `arg:"" optional:"" help:"Job array to list. Shows all members unless you pass -n."`
+	Limit     int    `short:"n" default:"20" help:"Maximum number of jobs to list."`
 	All       bool   `short:"a" help:"List all jobs that match, without a limit."`
 	Name      string `placeholder:"NAME" help:"List only jobs with this name."`
-	Device    string `placeholder:"DEV" help:"List only jobs of this device."`
+	Device    string `placeholder:"DEV" help:"List only jobs on this device."`
 	Hold      string `placeholder:"ID" help:"List only jobs inside this hold."`
-	Submitter string `placeholder:"NAME" help:"List only jobs of this submitter."`
+	Submitter string `placeholder:"NAME" help:"List only jobs from this submitter."`
 	mineFlag
 	State string `placeholder:"STATE" help:"List only jobs in this state: queued, assigned, running, succeeded, failed, killed or lost."`
 	format
@@ -102,9 +102,9 @@ func (v mineFlag) submitter(a *app, c *client.Client) (string, error) {
 }
 
 type extendCmd struct {
-	Jobs []string `arg:"" name:"job" help:"Complete IDs of jobs or holds, and then the time to add to the limit, e.g. 2h; without a time, keep idle ones."`
-	To   string   `placeholder:"WHEN" help:"New limit instead: total time from the start, e.g. 12h, or an end time in RFC 3339."`
-	As   string   `placeholder:"NAME" help:"Submitter of the job or hold, instead of RC_SUBMITTER."`
+	Jobs []string `arg:"" name:"job" help:"Full job or hold IDs, followed by the time to add, e.g. 2h. Omit the time to reset only the idle GPU timer."`
+	To   string   `placeholder:"WHEN" help:"Set the time limit to a total runtime, e.g. 12h, or an RFC 3339 end time."`
+	As   string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 

@@ -17,12 +17,12 @@ import (
 )
 
 type killCmd struct {
-	Jobs   []string `arg:"" optional:"" name:"job" help:"Complete IDs of jobs or arrays."`
-	Mine   bool     `help:"Stop all your jobs, holds, copies and services."`
-	Name   string   `placeholder:"NAME" help:"Stop all your jobs and holds with this name; with --user, that submitter's instead."`
-	User   string   `placeholder:"NAME" help:"Stop all jobs, holds, copies and services of this submitter (admin)."`
-	Reason string   `placeholder:"TEXT" help:"Why you stop the jobs; their owner sees it."`
-	As     string   `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
+	Jobs   []string `arg:"" optional:"" name:"job" help:"Full IDs of jobs or arrays."`
+	Mine   bool     `help:"Stop all your jobs, holds, file transfers and services."`
+	Name   string   `placeholder:"NAME" help:"Stop all jobs and holds with this name that belong to you, or to --user if given."`
+	User   string   `placeholder:"NAME" help:"Stop all of this submitter's jobs, holds, file transfers and services (admin)."`
+	Reason string   `placeholder:"TEXT" help:"Reason for stopping the jobs, shown to their owner."`
+	As     string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 
@@ -151,9 +151,9 @@ func (a *app) reportKill(c *client.Client, id string, err error) error {
 }
 
 type releaseCmd struct {
-	Jobs  []string `arg:"" name:"job" help:"Complete IDs of holds or jobs, or the devices that you hold (HOST:NAME)."`
-	As    string   `placeholder:"NAME" help:"Submitter of the hold or job, instead of RC_SUBMITTER."`
-	Force bool     `help:"End the lease although the host is unreachable; the device stays out of service (admin)."`
+	Jobs  []string `arg:"" name:"job" help:"Full IDs of holds or jobs, or the devices that you hold (HOST:NAME)."`
+	As    string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
+	Force bool     `help:"End the lease even if the host is unreachable. The device stays out of service (admin)."`
 	resultFlag
 }
 

@@ -14,7 +14,7 @@ import (
 
 // watching is the flag --watch.
 type watching struct {
-	Watch bool `short:"w" help:"Print again after each change, until Ctrl-C."`
+	Watch bool `short:"w" help:"Refresh the output after each change, until Ctrl-C."`
 }
 
 // watchPause is the interval between reads from controllers that do not support

@@ -23,10 +23,10 @@ const moveTimeout = 10 * time.Second
 var errNoLoginToChange = &failure.Usage{Text: "there is no login whose address could change; select one with --name, or log in with a join code", Verb: "login"}
 
 type loginCmd struct {
-	Code string   `arg:"" optional:"" name:"code" help:"Join code, link for the sign-in, or the new HOST:PORT of a controller. Without it, you sign in again."`
-	Flow string   `default:"auto" enum:"auto,browser,device" placeholder:"FLOW" help:"How to sign in: browser, or device for a code that you confirm on any machine."`
-	As   string   `name:"name" placeholder:"NAME" help:"Name of the context; a new one is named \"default\"."`
-	Via  []string `placeholder:"HOST:PORT" help:"Addresses to try first, such as forwarded ports, separated by commas. The login keeps those that reach the cluster."`
+	Code string   `arg:"" optional:"" name:"code" help:"Join code, sign-in link, or a controller's new HOST:PORT. Omit to sign in again."`
+	Flow string   `default:"auto" enum:"auto,browser,device" placeholder:"FLOW" help:"Sign-in method: browser, or device to confirm a code on any machine."`
+	As   string   `name:"name" placeholder:"NAME" help:"Context name to save the login under. If omitted, a new context is named \"default\"."`
+	Via  []string `placeholder:"HOST:PORT" help:"Controller addresses to try first, such as forwarded ports (comma-separated). Working addresses are saved."`
 	resultFlag
 }
 

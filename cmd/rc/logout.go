@@ -26,8 +26,8 @@ const revokeTimeout = 5 * time.Second
 var errNoResponse = errors.New("the cluster did not respond")
 
 type logoutCmd struct {
-	As  string `name:"name" placeholder:"NAME" help:"Name of the context; the default is the current one."`
-	Yes bool   `help:"Do not ask before deleting a token from a join code."`
+	As  string `name:"name" placeholder:"NAME" help:"Context to log out of. Default: the current context."`
+	Yes bool   `help:"Skip confirmation before deleting a token obtained with a join code."`
 	resultFlag
 }
 
