@@ -31,73 +31,73 @@ import (
 
 // cli is the command line.
 type cli struct {
-	Run     runCmd     `cmd:"" group:"Run" help:"Run a command on a device and exit with its exit code."`
-	Again   againCmd   `cmd:"" group:"Run" help:"Submit a job or an array again, with the same files and options."`
-	Wait    waitCmd    `cmd:"" group:"Run" help:"Wait until jobs have finished, or have a device."`
-	Push    pushCmd    `cmd:"" group:"Run" help:"Send local edits to a running job."`
-	Fetch   fetchCmd   `cmd:"" group:"Run" help:"Bring the files that a job has written to your directory."`
-	Volume  volumeCmd  `cmd:"" group:"Run" help:"Keep large data sets and checkpoints on a host."`
+	Run     runCmd     `cmd:"" group:"Run" help:"Run a command on a GPU and return its exit code."`
+	Again   againCmd   `cmd:"" group:"Run" help:"Rerun a job or job array with the same files and options."`
+	Wait    waitCmd    `cmd:"" group:"Run" help:"Wait for jobs to finish or be scheduled."`
+	Push    pushCmd    `cmd:"" group:"Run" help:"Upload local edits to a running job."`
+	Fetch   fetchCmd   `cmd:"" group:"Run" help:"Download a job's result files."`
+	Volume  volumeCmd  `cmd:"" group:"Run" help:"Store large datasets and checkpoints on a host."`
 	Change  changeCmd  `cmd:"" group:"Run" help:"Change the time limit, priority or name of a queued job."`
 	Extend  extendCmd  `cmd:"" group:"Run" help:"Extend the time limit of a job or a hold."`
-	Requeue requeueCmd `cmd:"" group:"Run" help:"Stop a job and queue it again, with the same ID and output."`
+	Requeue requeueCmd `cmd:"" group:"Run" help:"Stop a job and queue it again, keeping its ID and logs."`
 	Kill    killCmd    `cmd:"" group:"Run" help:"Stop a running job, or cancel a queued one."`
-	Service serviceCmd `cmd:"" group:"Run" help:"Keep a server running that gives its GPUs back when idle."`
-	Sbatch  sbatchCmd  `cmd:"" group:"Run" passthrough:"" help:"Submit a Slurm script with its #SBATCH lines."`
+	Service serviceCmd `cmd:"" group:"Run" help:"Run an HTTP server that can yield its GPUs when idle."`
+	Sbatch  sbatchCmd  `cmd:"" group:"Run" passthrough:"" help:"Submit a Slurm batch script."`
 
-	Status   statusCmd   `cmd:"" group:"Look" help:"Show whether the cluster is healthy and devices are free."`
+	Status   statusCmd   `cmd:"" group:"Look" help:"Show cluster health and GPU availability."`
 	Ps       psCmd       `cmd:"" group:"Look" help:"List running and queued jobs."`
 	Jobs     jobsCmd     `cmd:"" group:"Look" help:"List jobs, including finished ones, newest first."`
-	Logs     logsCmd     `cmd:"" group:"Look" help:"Print the output of a job."`
-	Files    filesCmd    `cmd:"" group:"Look" help:"List the results of a job: the files that it has written."`
-	Diff     diffCmd     `cmd:"" group:"Look" help:"Show what has changed between two jobs, or since a job."`
-	Devices  devicesCmd  `cmd:"" group:"Look" help:"List the devices and their holders."`
-	Hosts    hostsCmd    `cmd:"" group:"Look" help:"List the device hosts, their state and version."`
-	Describe describeCmd `cmd:"" group:"Look" help:"Show the details of a device or a job."`
-	Why      whyCmd      `cmd:"" group:"Look" help:"Show how a job or a device came into its state."`
-	Events   eventsCmd   `cmd:"" group:"Look" help:"Follow the events of jobs and devices."`
-	Usage    usageCmd    `cmd:"" group:"Look" help:"Show who uses the devices, and how long jobs wait."`
+	Logs     logsCmd     `cmd:"" group:"Look" help:"Print a job's logs."`
+	Files    filesCmd    `cmd:"" group:"Look" help:"List the files that a job created or changed."`
+	Diff     diffCmd     `cmd:"" group:"Look" help:"Compare two jobs, or a job and your local project."`
+	Devices  devicesCmd  `cmd:"" group:"Look" help:"List GPUs and who is using them."`
+	Hosts    hostsCmd    `cmd:"" group:"Look" help:"List GPU hosts with their state and version."`
+	Describe describeCmd `cmd:"" group:"Look" help:"Show details of a job, device, host or service."`
+	Why      whyCmd      `cmd:"" group:"Look" help:"Explain why a job or device is in its current state."`
+	Events   eventsCmd   `cmd:"" group:"Look" help:"Stream job and device events."`
+	Usage    usageCmd    `cmd:"" group:"Look" help:"Report GPU usage and queue wait times."`
 	Ui       uiCmd       `cmd:"" group:"Look" help:"Serve the dashboard and the API on this machine."`
 
-	Hold    holdCmd    `cmd:"" group:"Work inside" help:"Reserve a device without running a job."`
+	Hold    holdCmd    `cmd:"" group:"Work inside" help:"Reserve GPUs for interactive work."`
 	Ssh     sshCmd     `cmd:"" group:"Work inside" help:"Open an SSH session in your hold or running job."`
 	Exec    execCmd    `cmd:"" group:"Work inside" help:"Run a command or a shell in your hold or running job."`
-	Attach  attachCmd  `cmd:"" group:"Work inside" help:"Follow a job from the start, or control its terminal."`
-	Forward forwardCmd `cmd:"" group:"Work inside" help:"Use a service, or a port of your hold or job, on this machine."`
-	Cp      cpCmd      `cmd:"" group:"Work inside" help:"Copy files to or from the host of a device."`
-	Save    saveCmd    `cmd:"" group:"Work inside" help:"Inside a job: store its results in the cluster now."`
-	Release releaseCmd `cmd:"" group:"Work inside" help:"End a hold or a job early and free its device."`
+	Attach  attachCmd  `cmd:"" group:"Work inside" help:"Replay and follow a job's logs, or control its terminal."`
+	Forward forwardCmd `cmd:"" group:"Work inside" help:"Forward a local port to a job, hold or service."`
+	Cp      cpCmd      `cmd:"" group:"Work inside" help:"Copy files to or from a GPU host."`
+	Save    saveCmd    `cmd:"" group:"Work inside" help:"Store results in the cluster from inside a running job."`
+	Release releaseCmd `cmd:"" group:"Work inside" help:"End a hold or job early and free its GPUs."`
 
-	Drain    drainCmd    `cmd:"" group:"Administer" help:"Drain a host or a rack, and wait for its jobs (admin)."`
-	Undrain  undrainCmd  `cmd:"" group:"Administer" help:"End the drain of a host or a rack (admin)."`
+	Drain    drainCmd    `cmd:"" group:"Administer" help:"Drain a host or rack and wait for its jobs (admin)."`
+	Undrain  undrainCmd  `cmd:"" group:"Administer" help:"Let a drained host or rack accept jobs again (admin)."`
 	Clear    clearCmd    `cmd:"" group:"Administer" help:"Return a device to service (admin)."`
 	Retire   retireCmd   `cmd:"" group:"Administer" help:"Remove a device, or a dead host, from the cluster (admin)."`
 	Settings settingsCmd `cmd:"" group:"Administer" help:"Show the cluster settings, or change one (admin)."`
 	Quota    quotaCmd    `cmd:"" group:"Administer" help:"Show quotas and hard limits, or change them (admin)."`
 	Group    groupCmd    `cmd:"" group:"Administer" help:"Show the teams that own hosts, or change them (admin)."`
-	Issuer   issuerCmd   `cmd:"" group:"Administer" help:"Let people sign in with OpenID Connect (admin)."`
+	Issuer   issuerCmd   `cmd:"" group:"Administer" help:"Configure single sign-on with OpenID Connect (admin)."`
 	Token    tokenCmd    `cmd:"" group:"Administer" help:"Create, list and revoke tokens (admin)."`
 	Audit    auditCmd    `cmd:"" group:"Administer" help:"List who changed what, and when (admin)."`
-	Raft     raftCmd     `cmd:"" group:"Administer" help:"Inspect the controllers and the replicated log."`
-	Debug    debugCmd    `cmd:"" group:"Administer" help:"Write an archive for a bug report (admin)."`
-	Ca       caCmd       `cmd:"" group:"Administer" help:"Print the certificate of the cluster, or its pin."`
+	Raft     raftCmd     `cmd:"" group:"Administer" help:"Manage the controllers and inspect the Raft log."`
+	Debug    debugCmd    `cmd:"" group:"Administer" help:"Collect diagnostics for a bug report (admin)."`
+	Ca       caCmd       `cmd:"" group:"Administer" help:"Print the cluster certificate or its pin."`
 
-	Login      loginCmd      `cmd:"" group:"Set up" help:"Store access to a cluster, with a join code or a link."`
+	Login      loginCmd      `cmd:"" group:"Set up" help:"Log in to a cluster with a join code or sign-in link."`
 	Logout     logoutCmd     `cmd:"" group:"Set up" help:"Remove a saved login from this machine."`
-	Init       initCmd       `cmd:"" group:"Set up" help:"Write the .rc.yaml of this project, with its set-up."`
-	Context    contextCmd    `cmd:"" group:"Set up" help:"List the configured clusters, and select one."`
-	Whoami     whoamiCmd     `cmd:"" group:"Set up" help:"Show the role of your token and your submitter name."`
-	Mcp        mcpCmd        `cmd:"" group:"Set up" help:"Give a coding agent tools to use the devices (MCP)."`
-	Slurm      slurmCmd      `cmd:"" group:"Set up" help:"Offer sbatch, srun, squeue, sacct, scancel and scontrol."`
+	Init       initCmd       `cmd:"" group:"Set up" help:"Set up this project by creating .rc.yaml."`
+	Context    contextCmd    `cmd:"" group:"Set up" help:"List configured clusters and switch between them."`
+	Whoami     whoamiCmd     `cmd:"" group:"Set up" help:"Show your submitter name and token role."`
+	Mcp        mcpCmd        `cmd:"" group:"Set up" help:"Run an MCP server for coding agents."`
+	Slurm      slurmCmd      `cmd:"" group:"Set up" help:"Use Slurm commands such as sbatch, srun and squeue."`
 	Completion completionCmd `cmd:"" group:"Set up" help:"Print the completion script for a shell."`
-	Version    versionCmd    `cmd:"" group:"Set up" help:"Print the versions of rc and of the controllers."`
-	Help       helpCmd       `cmd:"" group:"Set up" help:"Show the help of a command, or a guide for AI agents."`
+	Version    versionCmd    `cmd:"" group:"Set up" help:"Print the client and controller versions."`
+	Help       helpCmd       `cmd:"" group:"Set up" help:"Show help for a command, or the guide for AI agents."`
 
 	globalFlags
 }
 
 // globalFlags apply to all commands.
 type globalFlags struct {
-	ContextName string `name:"context" placeholder:"NAME" help:"Cluster to use; rc context list shows them."`
+	ContextName string `name:"context" placeholder:"NAME" help:"Cluster to use, from rc context list."`
 }
 
 // app contains what all commands need.

@@ -9,7 +9,7 @@ import (
 )
 
 type mcpCmd struct {
-	Secret []string `placeholder:"NAME" help:"Pass this variable of yours to each job, and never show its value. Can be repeated."`
+	Secret []string `placeholder:"NAME" help:"Pass this local environment variable to every job and hide its value. Repeatable."`
 }
 
 func (v *mcpCmd) Run(a *app) error {

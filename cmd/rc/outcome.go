@@ -17,7 +17,7 @@ import (
 // resultFlag is the flag -o of commands that run a job or change something. They print one final object
 // instead of messages.
 type resultFlag struct {
-	Output string `short:"o" default:"text" enum:"text,json" placeholder:"FORMAT" help:"Output format: text, or json for one final object instead of messages."`
+	Output string `short:"o" default:"text" enum:"text,json" placeholder:"FORMAT" help:"Output format: text, or json to replace messages with one final object."`
 }
 
 // resultFormats is the enum of resultFlag.

@@ -18,19 +18,19 @@ import (
 type placementFlags struct {
 	anyGPU bool // the command line names no device; set by complete
 
-	Select string     `placeholder:"SEL" help:"Select devices by their labels, e.g. vram>=40G,rack=r3."`
-	GPUs   gpuCount   `name:"gpus" placeholder:"N" help:"Use N GPUs of one host; add --select to choose which. With 0, use a slot that has no GPU."`
-	Count  amount     `placeholder:"N" help:"With --select: use N devices of one host."`
-	Mem    memorySize `placeholder:"SIZE" help:"Use a host with this much memory, e.g. 64G, and kill a command that needs more."`
-	CPUs   amount     `name:"cpus" placeholder:"N" help:"Use a host with at least N CPUs."`
+	Select string     `placeholder:"SEL" help:"Select GPUs by label, e.g. vram>=40G,rack=r3."`
+	GPUs   gpuCount   `name:"gpus" placeholder:"N" help:"Request N GPUs on one host (filter them with --select), or 0 for a CPU-only job."`
+	Count  amount     `placeholder:"N" help:"Request N devices that match --select on one host."`
+	Mem    memorySize `placeholder:"SIZE" help:"Require this much host memory, e.g. 64G, and kill a command that exceeds it."`
+	CPUs   amount     `name:"cpus" placeholder:"N" help:"Require a host with at least N CPUs."`
 }
 
 // containerFlags run a command in a container on the device host.
 type containerFlags struct {
-	Image      string   `placeholder:"IMAGE" help:"Run the command in this container image, with docker or podman on the host."`
-	Mount      []string `placeholder:"DIR[:ro]" sep:"none" help:"With --image: give the container this directory of the host. Can be repeated."`
-	Entrypoint *string  `placeholder:"PROGRAM" help:"Replace the entrypoint of the image; '' removes it."`
-	Pull       string   `placeholder:"WHEN" help:"Download the image: always, missing (the default) or never."`
+	Image      string   `placeholder:"IMAGE" help:"Run in this container image, using Docker or Podman on the host."`
+	Mount      []string `placeholder:"DIR[:ro]" sep:"none" help:"Mount this host directory into the --image container. Repeatable."`
+	Entrypoint *string  `placeholder:"PROGRAM" help:"Override the image's entrypoint; '' removes it."`
+	Pull       string   `placeholder:"WHEN" help:"When to pull the image: always, missing (the default) or never."`
 }
 
 // withEntrypoint returns a command after the program of --entrypoint, if there is one.

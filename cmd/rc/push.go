@@ -15,9 +15,9 @@ import (
 )
 
 type pushCmd struct {
-	Job string `arg:"" help:"ID of your running job or kept hold, or the name of your service."`
-	Dir string `arg:"" optional:"" help:"Root of the local project; by default, the directory that was submitted."`
-	As  string `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
+	Job string `arg:"" help:"ID of your running job or a hold created by --keep, or your service's name."`
+	Dir string `arg:"" optional:"" help:"Local project root. Default: the directory originally submitted."`
+	As  string `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 

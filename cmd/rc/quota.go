@@ -13,9 +13,9 @@ import (
 )
 
 type quotaCmd struct {
-	List  quotaListCmd  `cmd:"" default:"withargs" help:"List the quotas, the hard limits and the devices in use."`
-	Set   quotaSetCmd   `cmd:"" help:"Set the soft quota or the hard limit of a user (admin)."`
-	Unset quotaUnsetCmd `cmd:"" help:"Remove the soft quota and the hard limit of a user (admin)."`
+	List  quotaListCmd  `cmd:"" default:"withargs" help:"List quotas, hard limits and current GPU usage."`
+	Set   quotaSetCmd   `cmd:"" help:"Set a user's soft quota or hard limit (admin)."`
+	Unset quotaUnsetCmd `cmd:"" help:"Remove a user's soft quota and hard limit (admin)."`
 }
 
 type quotaListCmd struct {
@@ -32,9 +32,9 @@ func (v *quotaListCmd) Run(a *app, c *client.Client) error {
 }
 
 type quotaSetCmd struct {
-	User    string `arg:"" help:"Submitter of the jobs, or '*' for all users without a value of their own."`
-	Devices *int64 `placeholder:"N" help:"Soft quota: above this number of devices, jobs of other users come first."`
-	Max     *int64 `placeholder:"N" help:"Hard limit: the user never has more common devices, except for preemptible jobs."`
+	User    string `arg:"" help:"Submitter name, or '*' for the default that applies to all users."`
+	Devices *int64 `placeholder:"N" help:"Soft quota: when the user exceeds N devices, other users' jobs start first."`
+	Max     *int64 `placeholder:"N" help:"Hard limit: allow at most N devices on hosts that no group owns. Preemptible jobs are exempt."`
 	resultFlag
 }
 
@@ -96,7 +96,7 @@ func (a *app) noteUnknownUser(c *client.Client, user string) {
 }
 
 type quotaUnsetCmd struct {
-	User    string `arg:"" help:"Submitter of the jobs, or '*'."`
+	User    string `arg:"" help:"Submitter name, or '*' for the default that applies to all users."`
 	Devices bool   `help:"Remove only the soft quota."`
 	Max     bool   `help:"Remove only the hard limit."`
 	resultFlag

@@ -18,15 +18,15 @@ import (
 type raftCmd struct {
 	Status   raftStatusCmd   `cmd:"" help:"Show the cluster as one controller sees it."`
 	Peers    raftPeersCmd    `cmd:"" help:"List the controllers."`
-	Log      raftLogCmd      `cmd:"" help:"Show the entries of the replicated log, and what they changed."`
+	Log      raftLogCmd      `cmd:"" help:"Show Raft log entries and their effects."`
 	Transfer raftTransferCmd `cmd:"" help:"Make another controller the leader."`
 	Remove   raftRemoveCmd   `cmd:"" help:"Remove a controller from the cluster."`
-	Snapshot snapshotCmd     `cmd:"" help:"Back up and restore the lease table."`
+	Snapshot snapshotCmd     `cmd:"" help:"Back up and restore the cluster state."`
 }
 
 // nodeFlag selects a controller.
 type nodeFlag struct {
-	Node string `placeholder:"ID|URL" help:"Controller that responds; default: any."`
+	Node string `placeholder:"ID|URL" help:"Controller to query. Default: any controller."`
 }
 
 type raftStatusCmd struct {
@@ -67,7 +67,7 @@ func (v *raftPeersCmd) Run(a *app, c *client.Client) error {
 }
 
 type raftTransferCmd struct {
-	ID string `arg:"" optional:"" help:"ID of the next leader, as in rc raft peers. Default: the voter that has applied the most entries, if possible no tie-breaker."`
+	ID string `arg:"" optional:"" help:"New leader's ID, from rc raft peers. Default: the most up-to-date voter, avoiding tie-breakers if possible."`
 	format
 }
 
@@ -86,12 +86,12 @@ func (v *raftTransferCmd) Run(a *app, c *client.Client) error {
 }
 
 type raftLogCmd struct {
-	Job    string `placeholder:"ID" help:"List only commands about this job."`
-	Device string `placeholder:"ID" help:"List only commands about this device."`
-	Host   string `placeholder:"HOST" help:"List only commands about this host, its devices and their jobs."`
-	Kind   string `placeholder:"KIND" help:"List only commands of this kind, such as job.kill or job, or the commands of an operation: enqueue, schedule, allocate, sweep, auto-recover."`
-	Since  string `placeholder:"INDEX|TIME" help:"Start at this index or time, or this long ago, such as 2h. Default: show the newest entries."`
-	N      int    `name:"limit" short:"n" default:"50" help:"Maximum number of entries. Not used with a filter or a time."`
+	Job    string `placeholder:"ID" help:"List only Raft commands about this job."`
+	Device string `placeholder:"ID" help:"List only Raft commands about this device."`
+	Host   string `placeholder:"HOST" help:"List only Raft commands about this host, its devices and their jobs."`
+	Kind   string `placeholder:"KIND" help:"Filter by command kind, such as job.kill or job, or by operation: enqueue, schedule, allocate, sweep, auto-recover."`
+	Since  string `placeholder:"INDEX|TIME" help:"Start at this log index, time or duration ago, e.g. 2h. Default: show the newest entries."`
+	N      int    `name:"limit" short:"n" default:"50" help:"Maximum number of entries. Ignored if you give a filter or a start time."`
 	All    bool   `help:"List all entries, from the start of the log or from --since."`
 	Follow bool   `short:"f" help:"Print new entries until Ctrl-C."`
 	nodeFlag

@@ -12,9 +12,9 @@ import (
 )
 
 type raftRemoveCmd struct {
-	ID     string `arg:"" help:"ID of the controller, as in rc raft peers."`
-	Yes    bool   `help:"Do not ask after a warning."`
-	DryRun bool   `help:"Print the warnings, and remove nothing."`
+	ID     string `arg:"" help:"ID of the controller to remove, from rc raft peers."`
+	Yes    bool   `help:"Skip confirmation, even if there are warnings."`
+	DryRun bool   `help:"Print any warnings without removing the controller."`
 	format
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 type requeueCmd struct {
-	Jobs []string `arg:"" name:"job" help:"Complete IDs of jobs or arrays."`
-	As   string   `placeholder:"NAME" help:"Submitter of the job, instead of RC_SUBMITTER."`
+	Jobs []string `arg:"" name:"job" help:"Full IDs of jobs or arrays."`
+	As   string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 

@@ -13,12 +13,12 @@ import (
 
 // resultsFlags are the flags of rc run and rc again for the files that a job writes, and for those of other jobs.
 type resultsFlags struct {
-	Results    []string `placeholder:"PATH" sep:"none" help:"Store this path of what the job writes in the cluster at its end. Can be repeated."`
-	NoResults  bool     `help:"Never store what the job writes, not even when it returns to the queue."`
-	From       []string `placeholder:"ID" sep:"none" help:"Start after this job or array, with its results; ID:PATH brings only that path. Can be repeated."`
-	Fetch      bool     `negatable:"" help:"When the job has ended, bring the files that it has written, as rc fetch does."`
-	Mirror     bool     `negatable:"" help:"Send the project with what you have fetched, run at the same path, and fetch."`
-	MirrorHome bool     `negatable:"" help:"Like --mirror, and make ../data and ~/data work by giving the job a home at your home's path."`
+	Results    []string `placeholder:"PATH" sep:"none" help:"Store result files under this path in the cluster when the job finishes. Repeatable."`
+	NoResults  bool     `help:"Never store the job's result files, even if it is requeued."`
+	From       []string `placeholder:"ID" sep:"none" help:"Wait for this job or array and start with its result files; ID:PATH selects one path. Repeatable."`
+	Fetch      bool     `negatable:"" help:"Download the result files when the job finishes, like rc fetch."`
+	Mirror     bool     `negatable:"" help:"Upload the project and previously downloaded results, run at your local path, then download new results."`
+	MirrorHome bool     `negatable:"" help:"Like --mirror, but also give the job your home directory's path, so that ../data and ~/data work."`
 }
 
 const (

@@ -24,18 +24,18 @@ import (
 
 // jobFlags are the flags and arguments that rc run and rc exec share.
 type jobFlags struct {
-	TTY         bool          `help:"Run the command on a terminal; without a command, run a shell."`
-	NoStdin     bool          `short:"n" help:"Do not forward stdin; the command gets an empty stdin."`
-	Merge       bool          `help:"Give the job one pipe for stdout and stderr, which keeps their order, and print it to stdout."`
-	Cwd         string        `placeholder:"DIR" help:"Working directory on the device host; with --sync, a relative one is in the copy."`
-	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; K alone copies yours. Can be repeated."`
-	EnvFile     []string      `placeholder:"FILE" sep:"none" help:"Set the variables of a .env file; --env wins. Can be repeated."`
-	Secret      []string      `placeholder:"NAME" help:"Pass a variable of yours or of --env-file, and never show its value. Can be repeated."`
-	As          string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
-	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after this time, e.g. 90m."`
-	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job after this time without output."`
+	TTY         bool          `help:"Allocate a pseudo-terminal. Opens a shell if no command is given."`
+	NoStdin     bool          `short:"n" help:"Do not forward stdin; the command reads empty input."`
+	Merge       bool          `help:"Merge the job's stderr into stdout, preserving the order of writes."`
+	Cwd         string        `placeholder:"DIR" help:"Working directory on the host. With --sync, relative paths start in the synced project."`
+	Env         []string      `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; omit =V to use your local value. Repeatable."`
+	EnvFile     []string      `placeholder:"FILE" sep:"none" help:"Load environment variables from a .env file; --env takes precedence. Repeatable."`
+	Secret      []string      `placeholder:"NAME" help:"Pass an environment variable from your shell or --env-file, and hide its value. Repeatable."`
+	As          string        `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
+	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after it runs this long, e.g. 90m."`
+	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job if it prints nothing for this long."`
 	// DetachTimeout is parsed by model.DetachTimeout.
-	DetachTimeout string `placeholder:"D" help:"With --tty: kill the job if no client is attached for this time (10m); 0 means no limit."`
+	DetachTimeout string `placeholder:"D" help:"Kill a --tty job if no client is attached for this long (default: 10m); 0 means no limit."`
 	containerFlags
 	Command []string `arg:"" optional:"" passthrough:"" help:"Command and arguments, after --."`
 }
@@ -43,31 +43,31 @@ type jobFlags struct {
 // endFlags are the flags of rc run and rc again for what happens when a job is stopped or fails.
 type endFlags struct {
 	Requeue     bool          `negatable:"" help:"Queue the job again when it reaches its time limit."`
-	Preemptible bool          `negatable:"" help:"Use only idle devices, and return to the queue when another job needs them."`
-	Keep        time.Duration `placeholder:"D" help:"If the program fails, hold its devices for this time, e.g. 15m."`
+	Preemptible bool          `negatable:"" help:"Use only idle GPUs, and return to the queue when another job needs them."`
+	Keep        time.Duration `placeholder:"D" help:"If the program fails, keep its GPUs reserved for this long, e.g. 15m."`
 }
 
 type runCmd struct {
-	Device string `short:"d" placeholder:"DEV" help:"Device ID, HOST:NAME, or several separated by commas."`
+	Device string `short:"d" placeholder:"DEV" help:"Devices to use, as HOST:NAME (comma-separated)."`
 	placementFlags
-	Hosts   amount `placeholder:"N" help:"Run the command on N hosts, with --gpus or --count devices on each."`
-	Retries int    `placeholder:"N" help:"Queue the job again if its host or device fails, up to N times. Default: 3 with --preemptible or --requeue if its results follow it, else 0."`
-	Sync    string `placeholder:"DIR" help:"Send a local directory as it is now, and start the job in a copy of it."`
-	In      string `placeholder:"HOLD" help:"Run inside your hold, given by its ID or its device."`
-	Explain bool   `help:"Show the matching devices, the expected start and the files of --sync; submit nothing."`
-	Stale   bool   `help:"With --explain: use the last known state and print its age, also without a leader."`
+	Hosts   amount `placeholder:"N" help:"Run a multi-node job on N hosts, with --gpus or --count devices on each."`
+	Retries int    `placeholder:"N" help:"Retry up to N times after a host or device failure. Default: 3 for --preemptible or --requeue jobs that keep their results between attempts, otherwise 0."`
+	Sync    string `placeholder:"DIR" help:"Upload a snapshot of this local directory and run the job in it."`
+	In      string `placeholder:"HOLD" help:"Run inside your hold (GPU reservation), given by hold ID or device."`
+	Explain bool   `help:"Preview matching GPUs, expected start time and files to upload, without submitting."`
+	Stale   bool   `help:"With --explain, use the last known cluster state and print its age. Works without a leader."`
 	setupFlags
 	projectFlags
 	jobFlags
 	resultsFlags
-	Interactive bool        `negatable:"" help:"On a terminal, give the job one too, with your keys. Its output is stored."`
-	Name        string      `placeholder:"NAME" help:"Name of the job, which lists show and filter by."`
-	Priority    priority    `default:"0" help:"Priority from -10 to 10; higher starts sooner."`
-	GraceSignal graceSignal `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
+	Interactive bool        `negatable:"" help:"Allocate a pseudo-terminal and forward keyboard input if rc runs in a terminal. Logs are still stored."`
+	Name        string      `placeholder:"NAME" help:"Job name, for display and filtering in job lists."`
+	Priority    priority    `default:"0" help:"Queue priority from -10 to 10; higher starts sooner."`
+	GraceSignal graceSignal `placeholder:"S" help:"Signal the job before its time limit, e.g. USR1@2m. The flag alone means TERM@30s."`
 	endFlags
-	Timeout   time.Duration `placeholder:"D" help:"Cancel the job if it is still queued after this time; with --in, stop waiting for the hold."`
-	NoWait    bool          `help:"Fail immediately if no device is free; with --in, if the hold is still queued."`
-	RequestID string        `placeholder:"ID" help:"Request ID; a second run with the same ID returns the same job."`
+	Timeout   time.Duration `placeholder:"D" help:"Cancel the job if it stays queued this long. With --in, limits the wait for the hold."`
+	NoWait    bool          `help:"Fail immediately if no device is free, or if the --in hold is still queued."`
+	RequestID string        `placeholder:"ID" help:"Idempotency key: submitting again with this ID returns the existing job."`
 	sessionFlags
 	arrayFlags
 	runFormat

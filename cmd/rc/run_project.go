@@ -14,13 +14,13 @@ import (
 
 // volumeFlag is the flag of rc run, rc again and rc service set that mounts volumes.
 type volumeFlag struct {
-	Volume []string `placeholder:"PATH=DIR" sep:"none" help:"Mount a host directory into the project: PATH=[HOST,...:]DIR[:ro|:outputs]; PATH= omits one. Can be repeated."`
+	Volume []string `placeholder:"PATH=DIR" sep:"none" help:"Mount a host directory into the project: PATH=[HOST,...:]DIR[:ro|:outputs]. PATH= skips a configured volume. Repeatable."`
 }
 
 // projectFlags choose what rc run takes from .rc.yaml.
 type projectFlags struct {
-	Profile string   `placeholder:"NAME" help:"Use this profile of .rc.yaml; none ignores the file."`
-	Without []string `placeholder:"KEY" help:"Leave out these keys of .rc.yaml, e.g. image,secret."`
+	Profile string   `placeholder:"NAME" help:"Use this profile from .rc.yaml; 'none' ignores the file."`
+	Without []string `placeholder:"KEY" help:"Ignore these .rc.yaml keys, e.g. image,secret."`
 	volumeFlag
 
 	volumes model.Volumes   // set by useProject

@@ -23,15 +23,15 @@ type serviceCmd struct {
 	List   serviceListCmd   `cmd:"" help:"List the services."`
 	Show   serviceShowCmd   `cmd:"" help:"Show the details of a service."`
 	Stop   serviceStopCmd   `cmd:"" help:"Stop a service until its owner starts it."`
-	Start  serviceStartCmd  `cmd:"" help:"Start a service that is stopped, has failed or sleeps."`
+	Start  serviceStartCmd  `cmd:"" help:"Start a stopped, failed or sleeping service."`
 	Rm     serviceRmCmd     `cmd:"" help:"Stop a service and delete it, with its files and secrets."`
 }
 
 type serviceChangeCmd struct {
 	Service    string        `arg:"" help:"Name of your service."`
-	Share      []string      `placeholder:"NAME" help:"Let only these users call it besides you, e.g. ann,bob, or all; '': no other user."`
-	YieldAfter time.Duration `placeholder:"D" help:"After this time without a request, sleep when a queued job could use the GPUs; 0: never."`
-	As         string        `placeholder:"NAME" help:"Owner of the service, instead of RC_SUBMITTER."`
+	Share      []string      `placeholder:"NAME" help:"Replace the list of other users who can call the service: e.g. ann,bob, or all, or '' for none."`
+	YieldAfter time.Duration `placeholder:"D" help:"Release the GPUs to queued jobs after this long without a request; 0 disables yielding."`
+	As         string        `placeholder:"NAME" help:"Act as this service owner (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 
@@ -156,7 +156,7 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 
 type serviceStartCmd struct {
 	Service string `arg:"" help:"Name of your service."`
-	As      string `placeholder:"NAME" help:"Owner of the service, instead of RC_SUBMITTER."`
+	As      string `placeholder:"NAME" help:"Act as this service owner (overrides RC_SUBMITTER)."`
 	startFlags
 }
 
@@ -174,7 +174,7 @@ func (v *serviceStartCmd) Run(a *app, c *client.Client) error {
 // serviceTargets are the arguments of the commands that stop services.
 type serviceTargets struct {
 	Services []string `arg:"" name:"service" help:"Names of services."`
-	As       string   `placeholder:"NAME" help:"Owner of the services, instead of RC_SUBMITTER."`
+	As       string   `placeholder:"NAME" help:"Act as this service owner (overrides RC_SUBMITTER)."`
 	resultFlag
 }
 

@@ -13,34 +13,34 @@ import (
 
 type serviceSetCmd struct {
 	Service    string        `arg:"" help:"Name of the service: up to 40 characters of a-z, 0-9 and -."`
-	Ready      string        `placeholder:"PATH" help:"Send requests only after this path has returned 2xx; default: when the port is open."`
-	YieldAfter time.Duration `placeholder:"D" help:"After this time without a request, sleep when a queued job could use the GPUs."`
-	Share      []string      `placeholder:"NAME" help:"Let these users call it, e.g. ann,bob, or all."`
+	Ready      string        `placeholder:"PATH" help:"Readiness check: route requests once this HTTP path returns 2xx. Default: once the port is open."`
+	YieldAfter time.Duration `placeholder:"D" help:"Release the GPUs to queued jobs after this long without a request. The next request restarts the service."`
+	Share      []string      `placeholder:"NAME" help:"Let these users call the service, e.g. ann,bob, or all."`
 
-	Device string `short:"d" placeholder:"DEV" help:"Device ID, HOST:NAME, or several separated by commas."`
+	Device string `short:"d" placeholder:"DEV" help:"Devices to use, as HOST:NAME (comma-separated)."`
 	placementFlags
-	Sync       string `placeholder:"DIR" help:"Send a local directory as it is now, and start each job in a fresh copy of it."`
-	Mirror     bool   `negatable:"" help:"Send the project with its fetched outputs, and run at the same path."`
-	MirrorHome bool   `negatable:"" help:"Like --mirror, and make ../data and ~/data work by giving the job a home at your home's path."`
-	Setup      string `placeholder:"COMMANDS" help:"Build an environment with these commands, once on each host, and run each job in it."`
+	Sync       string `placeholder:"DIR" help:"Upload a snapshot of this local directory. Each service start uses a fresh copy."`
+	Mirror     bool   `negatable:"" help:"Upload the project and previously downloaded results, and run at your local path."`
+	MirrorHome bool   `negatable:"" help:"Like --mirror, but also give the job your home directory's path, so that ../data and ~/data work."`
+	Setup      string `placeholder:"COMMANDS" help:"Build the service's environment with these commands, cached on each host."`
 	projectFlags
-	Cwd     string   `placeholder:"DIR" help:"Working directory on the device host; with --sync, a relative one is in the copy."`
-	Env     []string `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; K alone copies yours. Can be repeated."`
-	EnvFile []string `placeholder:"FILE" sep:"none" help:"Set the variables of a .env file; --env wins. Can be repeated."`
-	Secret  []string `placeholder:"NAME" help:"Pass a variable of yours or of --env-file, and never show its value. Can be repeated."`
-	From    []string `placeholder:"ID" sep:"none" help:"Start each job with the results of this job or array; ID:PATH brings only that path. Can be repeated."`
+	Cwd     string   `placeholder:"DIR" help:"Working directory on the host. With --sync, relative paths start in the synced project."`
+	Env     []string `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; omit =V to use your local value. Repeatable."`
+	EnvFile []string `placeholder:"FILE" sep:"none" help:"Load environment variables from a .env file; --env takes precedence. Repeatable."`
+	Secret  []string `placeholder:"NAME" help:"Pass an environment variable from your shell or --env-file, and hide its value. Repeatable."`
+	From    []string `placeholder:"ID" sep:"none" help:"Start the service with result files from this job or array; ID:PATH selects one path. Repeatable."`
 	containerFlags
-	MaxRuntime  time.Duration `placeholder:"D" help:"Start anew after this time, e.g. 24h."`
-	IdleTimeout time.Duration `placeholder:"D" help:"Start anew after this time without output."`
-	GraceSignal graceSignal   `placeholder:"S" help:"Send a signal before the runtime limit, e.g. USR1@2m; without a value TERM@30s."`
-	Priority    priority      `default:"0" help:"Priority from -10 to 10; higher starts sooner."`
-	Preemptible bool          `negatable:"" help:"Use only idle devices, and return to the queue when another job needs them."`
-	Notify      recipients    `placeholder:"NAMES" help:"Send notifications to the chat of the cluster that mention you, or others, e.g. --notify=ann,bob."`
-	As          string        `placeholder:"NAME" help:"Owner of the service, instead of RC_SUBMITTER."`
-	RequestID   string        `placeholder:"ID" help:"Request ID; a second run with the same ID changes nothing."`
+	MaxRuntime  time.Duration `placeholder:"D" help:"Restart the service after it runs this long, e.g. 24h."`
+	IdleTimeout time.Duration `placeholder:"D" help:"Restart the service if it prints nothing for this long."`
+	GraceSignal graceSignal   `placeholder:"S" help:"Signal the job before its time limit, e.g. USR1@2m. The flag alone means TERM@30s."`
+	Priority    priority      `default:"0" help:"Queue priority from -10 to 10; higher starts sooner."`
+	Preemptible bool          `negatable:"" help:"Use only idle GPUs, and return to the queue when another job needs them."`
+	Notify      recipients    `placeholder:"NAMES" help:"Mention you in notifications to the cluster's chat webhook. To mention others, use --notify=ann,bob."`
+	As          string        `placeholder:"NAME" help:"Act as this service owner (overrides RC_SUBMITTER)."`
+	RequestID   string        `placeholder:"ID" help:"Idempotency key: repeating the command with this ID changes nothing."`
 	startFlags
 	runOnlyFlags
-	Command []string `arg:"" optional:"" passthrough:"" help:"Command and arguments, after --; {port} is the port on which it must listen."`
+	Command []string `arg:"" optional:"" passthrough:"" help:"Server command and arguments, after --. rc replaces {port} with the port to listen on."`
 }
 
 // runOnlyFlags are the flags of rc run that a service does not have. They are parsed, so that the error can

@@ -12,8 +12,8 @@ import (
 
 // setupFlags are the flags of rc run and rc again for the environment that a host builds.
 type setupFlags struct {
-	Setup   string `placeholder:"COMMANDS" help:"Build an environment with these commands, once on each host, and run the job in it."`
-	Rebuild bool   `help:"Build the environment of --setup even if the host has one that fits."`
+	Setup   string `placeholder:"COMMANDS" help:"Build the job's environment with these commands, cached on each host."`
+	Rebuild bool   `help:"Rebuild the --setup environment even if it is cached on the host."`
 }
 
 // checkSetup refuses a set-up that the submit would refuse, so that no upload precedes the error, and

@@ -11,7 +11,7 @@ import (
 
 // sbatchCmd is the entry of rc sbatch in the help. The commands of Slurm have a parser of their own, see slurm.Find.
 type sbatchCmd struct {
-	Args []string `arg:"" optional:"" help:"Options of sbatch, then the script and its arguments."`
+	Args []string `arg:"" optional:"" help:"sbatch options, followed by the script and its arguments."`
 }
 
 // Run gets only command lines that slurm.Find has not recognised.
@@ -20,7 +20,7 @@ func (*sbatchCmd) Run() error {
 }
 
 type slurmCmd struct {
-	Install slurmInstallCmd `cmd:"" help:"Create links to rc with the names of the six commands."`
+	Install slurmInstallCmd `cmd:"" help:"Install sbatch and the other Slurm commands as links to rc."`
 }
 
 type slurmInstallCmd struct {

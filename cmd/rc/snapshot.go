@@ -19,14 +19,14 @@ import (
 )
 
 type snapshotCmd struct {
-	Save    snapshotSaveCmd    `cmd:"" help:"Write a backup of the lease table to a file (admin)."`
+	Save    snapshotSaveCmd    `cmd:"" help:"Back up the cluster state to a file (admin)."`
 	Inspect snapshotInspectCmd `cmd:"" help:"Check a backup, and show what it contains."`
 	Restore snapshotRestoreCmd `cmd:"" help:"Restore a backup (admin)."`
-	Now     snapshotNowCmd     `cmd:"" help:"Make a controller write its snapshot and its backup now (admin)."`
+	Now     snapshotNowCmd     `cmd:"" help:"Trigger a controller's Raft snapshot and backup (admin)."`
 }
 
 type snapshotSaveCmd struct {
-	File string `arg:"" help:"File for the backup. An existing one is replaced."`
+	File string `arg:"" help:"Backup file to write. Overwrites an existing file."`
 	format
 	staleFlag
 }
@@ -67,7 +67,7 @@ func (v *snapshotSaveCmd) saveNewer(a *app, data []byte) error {
 }
 
 type snapshotInspectCmd struct {
-	File string `arg:"" help:"Backup."`
+	File string `arg:"" help:"Backup file to read."`
 	format
 }
 
@@ -84,9 +84,9 @@ func (v *snapshotInspectCmd) Run(a *app) error {
 }
 
 type snapshotRestoreCmd struct {
-	File  string `arg:"" help:"Backup."`
+	File  string `arg:"" help:"Backup file to read."`
 	Yes   bool   `help:"Confirm the restore."`
-	Queue bool   `help:"In a new cluster, start the jobs that were queued, too. Some may have run since the backup."`
+	Queue bool   `help:"When restoring to a new cluster, also start queued jobs. Some may already have run since the backup."`
 	format
 }
 

@@ -24,20 +24,20 @@ import (
 )
 
 type sshCmd struct {
-	Hold string        `arg:"" optional:"" help:"Hold or running job of yours: its complete ID, or its device (HOST:NAME)."`
-	TTL  time.Duration `name:"ttl" placeholder:"D" help:"Reserve a device for the session, for at most this time, e.g. 4h."`
+	Hold string        `arg:"" optional:"" help:"Your hold or running job, given by full ID or device (HOST:NAME)."`
+	TTL  time.Duration `name:"ttl" placeholder:"D" help:"Reserve a GPU for the SSH session for up to this long, e.g. 4h."`
 	placementFlags
-	Reason  string        `placeholder:"TEXT" help:"With --ttl: reason for the hold, shown to other users (ssh)."`
-	As      string        `placeholder:"NAME" help:"Submitter name, instead of RC_SUBMITTER."`
-	Timeout time.Duration `placeholder:"D" help:"Fail if the device is not free after this time."`
+	Reason  string        `placeholder:"TEXT" help:"Reason for the --ttl reservation, shown to other users (default: ssh)."`
+	As      string        `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
+	Timeout time.Duration `placeholder:"D" help:"Fail if the device does not become free within this duration."`
 	NoWait  bool          `help:"Fail immediately if the device is not free."`
-	TTY     bool          `short:"t" help:"Run the command on a terminal."`
-	Config  bool          `help:"Let ssh, scp, rsync and editors find your holds and jobs as rc-ID."`
+	TTY     bool          `short:"t" help:"Allocate a pseudo-terminal for the command."`
+	Config  bool          `help:"Configure ssh, scp, rsync and editors to reach your holds and jobs as rc-ID."`
 	// Match and Connect are for the configuration that --config writes, Prepare for that of earlier builds.
-	Match   string   `hidden:"" placeholder:"HOST" help:"Fail unless the host is one of rc, and write its files."`
-	Prepare string   `hidden:"" placeholder:"HOST" help:"Write the files with which ssh logs in."`
-	Connect string   `hidden:"" placeholder:"HOST" help:"Connect stdin and stdout with the SSH server."`
-	Command []string `arg:"" optional:"" passthrough:"" help:"Command for the shell of the host, after --."`
+	Match   string   `hidden:"" placeholder:"HOST" help:"Write the SSH login files for HOST, or fail if rc does not manage it."`
+	Prepare string   `hidden:"" placeholder:"HOST" help:"Write the SSH login files for HOST."`
+	Connect string   `hidden:"" placeholder:"HOST" help:"Connect stdin and stdout to the SSH server."`
+	Command []string `arg:"" optional:"" passthrough:"" help:"Command to run in the remote shell, after --."`
 }
 
 func (v *sshCmd) Run(a *app) error {

@@ -13,7 +13,7 @@ import (
 
 // staleFlag is the flag --stale of commands that read.
 type staleFlag struct {
-	Stale bool `help:"Show the last known state and its age, also without a leader."`
+	Stale bool `help:"Show the last known cluster state and its age. Works without a leader."`
 }
 
 func isStale(f *kong.Flag) bool { return f != nil && f.Name == "stale" }

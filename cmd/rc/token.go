@@ -26,10 +26,10 @@ type tokenCmd struct {
 }
 
 type tokenCreateCmd struct {
-	Role   string        `required:"" enum:"client,agent,viewer,caller,admin,controller" placeholder:"ROLE" help:"client, agent, viewer, caller, admin or controller."`
-	Name   string        `required:"" placeholder:"NAME" help:"Owner of the jobs, or the host of an agent."`
+	Role   string        `required:"" enum:"client,agent,viewer,caller,admin,controller" placeholder:"ROLE" help:"Token role: client, agent, viewer, caller, admin or controller."`
+	Name   string        `required:"" placeholder:"NAME" help:"Username that will own the token's jobs, or the host name for an agent token."`
 	TTL    time.Duration `name:"ttl" placeholder:"D" help:"Lifetime of the token, such as 30d; default: unlimited."`
-	Valid  time.Duration `placeholder:"D" help:"Time to use the join code, up to 7d; default: 1h."`
+	Valid  time.Duration `placeholder:"D" help:"How long the join code stays valid, up to 7d; default: 1h."`
 	Secret bool          `help:"Print a token instead of a join code, for programs that read RC_TOKEN."`
 	format
 }
@@ -99,7 +99,7 @@ func (v *tokenListCmd) Run(a *app, c *client.Client) error {
 }
 
 type tokenRevokeCmd struct {
-	Token string `arg:"" help:"ID of a token or a join code, or a name for all of its tokens."`
+	Token string `arg:"" help:"Token ID, join code ID, or a name to revoke all tokens with that name."`
 	resultFlag
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 type uiCmd struct {
-	Port uint16 `default:"0" placeholder:"PORT" help:"Port on 127.0.0.1; default: a free one."`
+	Port uint16 `default:"0" placeholder:"PORT" help:"Port to listen on at 127.0.0.1; default: any free port."`
 	format
 }
 

@@ -18,13 +18,13 @@ import (
 
 type volumeCmd struct {
 	List  volumeListCmd  `cmd:"" default:"withargs" help:"List this project's volumes, with their hosts and sizes."`
-	Add   volumeAddCmd   `cmd:"" help:"Keep a directory on a host, and mount it into jobs."`
+	Add   volumeAddCmd   `cmd:"" help:"Store a directory on a host and mount it into jobs."`
 	Clear volumeClearCmd `cmd:"" help:"Delete a path in a volume, or empty the volume."`
 }
 
 // volumeFlags are the flags of the commands that change a volume.
 type volumeFlags struct {
-	Profile string `placeholder:"NAME" help:"Use the entry in this profile of .rc.yaml."`
+	Profile string `placeholder:"NAME" help:"Use the volume defined in this .rc.yaml profile."`
 	Yes     bool   `help:"Do not ask for confirmation."`
 	resultFlag
 }
@@ -76,14 +76,14 @@ func (a *app) volumeSession(flags volumeFlags) (*volume.Session, error) {
 }
 
 type volumeAddCmd struct {
-	Path      string   `arg:"" help:"Directory that jobs see, such as data or out."`
-	On        []string `placeholder:"HOST" help:"Host that stores the volume; several require --ro or --dir."`
+	Path      string   `arg:"" help:"Project path where jobs see the volume, such as data or out."`
+	On        []string `placeholder:"HOST" help:"Host that stores the volume. Multiple hosts require --ro or --dir."`
 	Dir       string   `placeholder:"DIR" help:"Use this existing directory on the host, and copy nothing."`
 	Ro        bool     `xor:"mode" help:"Mount the volume read-only."`
-	Outputs   bool     `xor:"mode" help:"Fetch small files after each run, and give each job of an array its own subdirectory."`
-	From      string   `placeholder:"JOB" help:"Resolve conflicts with the results of this job and the jobs it continued."`
-	NoResults bool     `help:"Copy only local files, without unfetched job results."`
-	Quiet     bool     `short:"q" help:"Do not print the progress."`
+	Outputs   bool     `xor:"mode" help:"Create an output volume: rc downloads small files after each run, and each array member uses its own subdirectory."`
+	From      string   `placeholder:"JOB" help:"Resolve file conflicts using results from this job and the jobs it resumed."`
+	NoResults bool     `help:"Copy only local files into the volume, skipping job results that were not downloaded."`
+	Quiet     bool     `short:"q" help:"Hide transfer progress."`
 	volumeFlags
 }
 
@@ -153,7 +153,7 @@ func (v *volumeListCmd) Run(a *app) error {
 }
 
 type volumeClearCmd struct {
-	Path string `arg:"" help:"A volume, or a file or directory in one, such as out/run7."`
+	Path string `arg:"" help:"Volume to empty, or a path inside a volume to delete, e.g. out/run7."`
 	On   string `placeholder:"HOST" help:"Delete the old copy on a host that the volume no longer uses."`
 	volumeFlags
 }

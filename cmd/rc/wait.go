@@ -21,13 +21,13 @@ const (
 )
 
 type waitCmd struct {
-	Jobs    []string      `arg:"" optional:"" name:"job" help:"IDs of jobs, arrays or holds; last: your newest job or array."`
-	Mine    bool          `help:"Wait for all your jobs and arrays that have not ended."`
-	For     string        `default:"done" enum:"scheduled,done" placeholder:"WHAT" help:"What to wait for: scheduled (the job has a device) or done (it has ended)."`
-	Timeout time.Duration `placeholder:"D" help:"Stop waiting after this time and exit with 124."`
-	Fetch   bool          `help:"Then bring the files that the jobs have written, as rc fetch does."`
+	Jobs    []string      `arg:"" optional:"" name:"job" help:"Job, array or hold IDs, or 'last' for your most recent job or array."`
+	Mine    bool          `help:"Wait for all your unfinished jobs and arrays."`
+	For     string        `default:"done" enum:"scheduled,done" placeholder:"WHAT" help:"What to wait for: scheduled (devices are allocated) or done (the job has finished)."`
+	Timeout time.Duration `placeholder:"D" help:"Stop waiting after this long and exit with code 124."`
+	Fetch   bool          `help:"Download the jobs' result files after waiting, like rc fetch."`
 	// Output is empty by default: rc wait prints only messages on stderr.
-	Output string `short:"o" default:"" enum:"table,text,wide,json,jsonl,yaml,name," placeholder:"FORMAT" help:"Print the jobs at the end: table, wide, json, jsonl, yaml or name."`
+	Output string `short:"o" default:"" enum:"table,text,wide,json,jsonl,yaml,name," placeholder:"FORMAT" help:"Print the jobs before exiting: table, wide, json, jsonl, yaml or name."`
 }
 
 func (v *waitCmd) Run(a *app, c *client.Client) error {

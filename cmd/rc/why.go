@@ -14,8 +14,8 @@ import (
 )
 
 type whyCmd struct {
-	Device string `arg:"" help:"ID of a device, a job or an array, a unique prefix of a device's ID, or a service; last: your newest job or array."`
-	N      int    `name:"limit" short:"n" default:"20" help:"Maximum number of entries, 1 to 100: the last ones."`
+	Device string `arg:"" help:"Device ID or unique prefix, job ID, array ID, service, or 'last' for your most recent job or array."`
+	N      int    `name:"limit" short:"n" default:"20" help:"Number of recent history entries to show, from 1 to 100."`
 	nodeFlag
 	format
 	staleFlag
