@@ -39,13 +39,38 @@ func allCommands(command *kong.Node) []*kong.Node {
 
 func TestEachVerbHasAGroup(t *testing.T) {
 	parser := grammar(t)
-	text := printed(t, parser, help.Brief, parser.Model.Node)
+	text := printed(t, parser, help.Full, parser.Model.Node)
 	for _, verb := range parser.Model.Children {
 		if verb.Group == nil || !slices.Contains([]string{"Run", "Look", "Work inside", "Administer", "Set up"}, verb.Group.Title) {
 			t.Errorf("rc %s has no group of rc --help; add the tag group", verb.Name)
 		} else if !regexp.MustCompile(`(?m)^` + verb.Group.Title + `:\n(  .*\n)*  ` + verb.Name + ` +` + regexp.QuoteMeta(verb.Help) + `$`).MatchString(text) {
-			t.Errorf("rc --help does not show %s in one line below %s", verb.Name, verb.Group.Title)
+			t.Errorf("rc help does not show %s in one line below %s", verb.Name, verb.Group.Title)
 		}
+	}
+}
+
+func TestHelpOverviewListsEveryCommandOnce(t *testing.T) {
+	parser := grammar(t)
+	text := printed(t, parser, help.Brief, parser.Model.Node)
+	tables := regexp.MustCompile(`\nEveryday commands:\n(  init .*\n(?:  \w.*\n){9,13})\nMore commands:\n((?:  .*\n)+)`).FindStringSubmatch(text)
+	if tables == nil {
+		t.Fatalf("rc --help does not lead with init and about a dozen commands:\n%s", text)
+	}
+	var got, want []string
+	for line := range strings.Lines(tables[1]) {
+		got = append(got, strings.Fields(line)[0])
+	}
+	for line := range strings.Lines(tables[2]) {
+		names := line[strings.LastIndex(line, "  "):] // after the group title
+		got = append(got, strings.Fields(strings.ReplaceAll(names, ",", ""))...)
+	}
+	for _, command := range parser.Model.Children {
+		want = append(want, command.Name)
+	}
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("rc --help lists %q, want %q", got, want)
 	}
 }
 
@@ -64,7 +89,7 @@ func TestHelpFitsATerminalAndNamesEveryFlag(t *testing.T) {
 				t.Errorf("the help of %s has the long line %q", name, line)
 			}
 		}
-		if n := strings.Count(brief, "\n"); n > most && command.Parent != nil {
+		if n := strings.Count(brief, "\n"); n > most {
 			t.Errorf("%s --help has %d lines; give it a brief", name, n)
 		}
 		if blocks := strings.Split(brief, "\n\n"); !strings.HasPrefix(blocks[2], "Examples:\n    ") {

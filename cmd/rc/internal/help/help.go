@@ -46,9 +46,12 @@ func file(dir string, command *kong.Node) string {
 // explained matches the line of a flag in a brief.
 var explained = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?m)^  (?:-\w,|   ) --([a-z-]+)`) })
 
-// Brief prints the help for a person in a hurry. For a command without a brief, that is Full.
+// Brief prints the short help for --help. A subcommand without a brief falls back to Full.
 func Brief(options kong.HelpOptions, ctx *kong.Context) error {
 	command := cmp.Or(ctx.Selected(), ctx.Model.Node)
+	if command.Parent == nil {
+		return overview(ctx.Stdout, command)
+	}
 	brief := file("briefs", command)
 	if brief == "" {
 		return Full(options, ctx)
@@ -71,6 +74,45 @@ func Brief(options kong.HelpOptions, ctx *kong.Context) error {
 	p.table("More flags", rows, 0)
 	p.prose(fmt.Sprintf(`Run "rc help %s" for all details. Manual: %s`, command.Path(), manual))
 	return p.write(ctx.Stdout)
+}
+
+// everyday lists the commands that rc --help describes, in the order that a new user needs them.
+var everyday = []string{"init", "run", "ps", "jobs", "logs", "fetch", "kill", "again", "why", "ssh", "devices", "status", "login"}
+
+// overview prints rc --help: the everyday commands with their summaries, then all other names by group.
+func overview(w io.Writer, root *kong.Node) error {
+	summary, text, _ := strings.Cut(root.Help, "\n\n")
+	_, examples, _ := strings.Cut(text, "Examples:\n")
+	described := make([][2]string, len(everyday))
+	var others, flags [][2]string
+	for _, command := range root.Children {
+		title := groupTitle(command)
+		if i := slices.Index(everyday, command.Name); i >= 0 {
+			described[i] = [2]string{command.Name, command.Help}
+		} else if i := slices.IndexFunc(others, func(row [2]string) bool { return row[0] == title }); i >= 0 {
+			others[i][1] += ", " + command.Name
+		} else {
+			others = append(others, [2]string{title, command.Name})
+		}
+	}
+	for _, flag := range flagsOf(root) {
+		flags = append(flags, [2]string{flagName(flag), flag.Help})
+	}
+	p := newPage(w, root, summary)
+	p.examples(examples)
+	p.table("Everyday commands", described, 0)
+	p.table("More commands", others, 0)
+	p.table("Flags", flags, 0)
+	p.prose(`Run "rc <command> --help" for details, or "rc help" to describe every command. Coding agents should start with "rc help agents".`)
+	return p.write(w)
+}
+
+// groupTitle returns the heading under which a command is listed.
+func groupTitle(command *kong.Node) string {
+	if command.Group == nil {
+		return "Commands"
+	}
+	return command.Group.Title
 }
 
 // Full prints all help of a command.
@@ -135,10 +177,7 @@ func (p *page) commands(commands []*kong.Node) {
 	var titles []string
 	rows, widest := map[string][][2]string{}, 0
 	for _, command := range commands {
-		title := "Commands"
-		if command.Group != nil {
-			title = command.Group.Title
-		}
+		title := groupTitle(command)
 		if rows[title] == nil {
 			titles = append(titles, title)
 		}
