@@ -49,8 +49,9 @@ func CommandReference(app *kong.Application) string {
 		fmt.Fprintf(&list, "| [`%s`](#%s) | %s |\n", name, strings.ReplaceAll(name, " ", "-"), Cell(command.Help))
 		write(command)
 	}
-	return fmt.Sprintf("# Commands of %[1]s\n\n```\n%[1]s --help\n```\n\n%[2]s\n%[6]s\n\n| command | purpose |\n|---|---|\n%[3]s\n"+
-		"All commands have these flags:\n\n%[4]s%[5]s", app.Name, Generated, &list, flagTable(app.Node.Flags), &sections,
+	return fmt.Sprintf("# %[1]s command reference\n\nThis page describes every `%[1]s` command and flag. For help in a terminal, run:\n\n"+
+		"```\n%[1]s --help\n```\n\n%[2]s\n%[6]s\n\n| Command | Description |\n|---|---|\n%[3]s\n"+
+		"All commands accept these flags:\n\n%[4]s%[5]s", app.Name, Generated, &list, flagTable(app.Node.Flags), &sections,
 		strings.TrimSpace(detail(app.Help)))
 }
 
@@ -64,7 +65,7 @@ func writeCommand(b *strings.Builder, command *kong.Node, name string) {
 		fmt.Fprintf(&rows, "| `%s` | %s |\n", strings.ToUpper(arg.Name), Cell(arg.Help))
 	}
 	if rows.Len() > 0 {
-		fmt.Fprintf(b, "\n| argument | |\n|---|---|\n%s", &rows)
+		fmt.Fprintf(b, "\n| Argument | Description |\n|---|---|\n%s", &rows)
 	}
 	if table := flagTable(command.Flags); table != "" {
 		fmt.Fprintf(b, "\n%s", table)
@@ -118,7 +119,7 @@ func flagTable(flags []*kong.Flag) string {
 	if rows.Len() == 0 {
 		return ""
 	}
-	return "| flag | |\n|---|---|\n" + rows.String()
+	return "| Flag | Description |\n|---|---|\n" + rows.String()
 }
 
 // Cell returns text for a cell of a table.

@@ -47,7 +47,7 @@ type command struct {
 
 var (
 	// programSection has the name of a program, its description, and the table of the flags of all commands.
-	programSection = regexp.MustCompile(`(?s)^# Commands of (\S+)\n.*This page is generated[^\n]*\n(.*)\| command \|.*(\| flag \|.*)$`)
+	programSection = regexp.MustCompile(`(?s)^# (\S+) command reference\n.*This page is generated[^\n]*\n(.*)\| Command \|.*(\| Flag \|.*)$`)
 	commandSection = regexp.MustCompile("(?s)^([^\n]+)\n\n```\n([^\n]+)\n```\n\n([^\n]+)\n(.*)$")
 )
 
@@ -123,7 +123,7 @@ func manual(reference, version string, at time.Time) (map[string]string, error) 
 func pageName(command string) string { return strings.ReplaceAll(command, " ", "-") }
 
 // headings are the lines of Markdown that begin a section of a manual page.
-var headings = map[string]string{"Examples:": "EXAMPLES", "| argument | |": "ARGUMENTS", "| flag | |": "OPTIONS"}
+var headings = map[string]string{"Examples:": "EXAMPLES", "| Argument | Description |": "ARGUMENTS", "| Flag | Description |": "OPTIONS"}
 
 // body converts the Markdown of a command: paragraphs, lists, indented code and tables of two columns.
 func body(markdown string) string {

@@ -13,7 +13,7 @@ func TestHelpBecomesRoff(t *testing.T) {
 		"- 'a'\n- b\n": ".IP \\(bu 2\n\\(aqa\\(aq\n.IP \\(bu 2\nb\n",
 		"Examples:\n\n    ls \\*\n\n    b\nText\n": ".SH EXAMPLES\n.PP\n.RS 4\n.EX\nls \\e*\n\nb\n.EE\n.RE\n.PP\nText\n",
 
-		"| flag | |\n|---|---|\n| `-a`, `--b x\\|y` | A. |\n\n| flag | |\n|---|---|\n| `-h` | H. |\n": ".SH OPTIONS\n" +
+		"| Flag | Description |\n|---|---|\n| `-a`, `--b x\\|y` | A. |\n\n| Flag | Description |\n|---|---|\n| `-h` | H. |\n": ".SH OPTIONS\n" +
 			".TP\n\\fB\\-a\\fR, \\fB\\-\\-b x|y\\fR\nA.\n.TP\n\\fB\\-h\\fR\nH.\n",
 	} {
 		if got := body(markdown); got != want {
