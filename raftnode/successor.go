@@ -83,7 +83,7 @@ func (r *instance) transfer(ctx context.Context) error {
 		return r.transferTo(ctx, found.ready)
 	}
 	others, _ := r.otherVoters()
-	raftMayChooseWorse := found.declined || slices.ContainsFunc(others, r.isTieBreaker)
+	raftMayChooseWorse := found.declined != "" || slices.ContainsFunc(others, r.isTieBreaker)
 	if found.slow != "" && raftMayChooseWorse {
 		if err := r.transferTo(ctx, found.slow); !errors.Is(err, ErrRefusedMember) {
 			return err
@@ -91,6 +91,11 @@ func (r *instance) transfer(ctx context.Context) error {
 	}
 	if found.tieBreaker != "" {
 		return r.transferTo(ctx, found.tieBreaker)
+	}
+	if found.declined != "" { // raft might choose a voter that is down
+		if err := r.transferTo(ctx, found.declined); !errors.Is(err, ErrRefusedMember) {
+			return err
+		}
 	}
 	return r.awaitTransfer(ctx, r.raft.LeadershipTransfer)
 }
@@ -104,8 +109,8 @@ type successors struct {
 	slow string
 	// tieBreaker is a ready or slow tie-breaker. The other two are never tie-breakers.
 	tieBreaker string
-	// declined reports that a voter is replaying its log or cannot write to its disk.
-	declined bool
+	// declined is replaying its log or cannot write to its disk.
+	declined string
 }
 
 // findSuccessors asks the other voters, and returns as soon as one is ready.
@@ -128,7 +133,7 @@ func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration) (f
 				found.ready = cmp.Or(found.ready, id)
 				cancel()
 			case errors.Is(err, errRejected):
-				found.declined = true
+				found.declined = id
 			case ctx.Err() == nil || !r.responds(id): // unreachable
 			case r.isTieBreaker(id):
 				found.tieBreaker = cmp.Or(found.tieBreaker, id)
