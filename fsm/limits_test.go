@@ -10,16 +10,24 @@ import (
 )
 
 // settingsHead is the beginning of docs/reference/settings.md.
-const settingsHead = "# Settings\n\n```\nrc settings\nrc settings aging_ms 10m\n```\n\n" + docs.Generated + `
-The first command lists the settings of the cluster, the second one changes one of them. A change applies to all controllers
-immediately, and needs an admin token. It deletes nothing, except old finished jobs and results; on a terminal, ` + "`rc`" + ` asks first.
-
-Durations have the form ` + "`10m`" + `, or are in milliseconds. A request beyond a limit changes nothing, and fails with the code in
-parentheses.
-
-| setting | default | range | effect |
-|---|---|---|---|
-`
+const settingsHead = "# Cluster settings\n\n" +
+	"Cluster settings control scheduling, failure detection and size limits. To list the settings and change one:\n\n" +
+	"```\n" +
+	"rc settings\n" +
+	"rc settings aging_ms 10m\n" +
+	"```\n\n" +
+	"A change requires an admin token and applies to all controllers immediately. Lowering a limit can delete old finished\n" +
+	"jobs and their results, but nothing else. In a terminal, rc asks before deleting.\n\n" +
+	docs.Generated + "\n" +
+	"## Available settings\n\n" +
+	"Write durations with a unit, such as `10m`, or in milliseconds. A request that exceeds a limit has no effect, and fails\n" +
+	"with the error code shown in parentheses.\n\n" +
+	"So that one user cannot block everyone else, users with few jobs can still submit until the cluster is 25% over\n" +
+	"`max_queued`, `max_queued_bytes`, `max_requests` or `max_selectors`.\n\n" +
+	"The defaults below apply to new clusters. A cluster upgraded from an older version can still have `fair_turns`,\n" +
+	"`skip_full_gpus` and `smallest_first` set to 0, and `preempt_after_ms` set to 10 minutes.\n\n" +
+	"| setting | default | range | description |\n" +
+	"|---|---|---|---|\n"
 
 // To update the page: scripts/reference.
 func TestReferenceOfSettings(t *testing.T) {

@@ -13,38 +13,40 @@ var update = flag.Bool("update", false, "write the page instead of comparing")
 
 // endMeanings are the texts of docs/reference/job-ends.md.
 var endMeanings = map[EndKind]string{
-	EndExited:         "The program has ended, with `exit_code`.",
-	EndKilled:         "A user, an operator or the host has ended the job, or its service sleeps or has a newer job. See the reason.",
+	EndExited:         "The program exited on its own. `exit_code` contains its exit code.",
+	EndKilled:         "A user, an operator or the host killed the job. For a service, rc may also have stopped the job to free its GPUs or to replace it.",
 	EndStartFailed:    "The program could not be started. `exit_code` is -1.",
-	EndSupervisorDied: "The process that supervises the job has died, so the exit code is unknown.",
-	EndTimedOut:       "The job has reached its time limit, or the limit of its device.",
-	EndSignaled:       "A signal that is not from `rc` has ended the program, see `signal`.",
-	EndOutOfMemory:    "`rc` or the kernel has killed the job, because it exceeded its `--mem` or the host ran out of memory.",
-	EndIdle:           "The job has printed nothing for its `--idle-timeout`.",
-	EndUnattended:     "No client was attached to the terminal of the job, or the client of its session is gone.",
-	EndReleased:       "A user has released the device.",
-	EndWithHold:       "The job ran inside a hold or another job, which has ended.",
-	EndWithRank:       "The job has failed on another of its hosts.",
-	EndCancelled:      "A user has cancelled the job in the queue, or has stopped or replaced its service.",
-	EndQueueTimeout:   "The job has not started within its `--timeout`.",
-	EndNoDevice:       "No device was free for a job with `--no-wait`, or its device was removed.",
-	EndHostLost:       "The host is gone, or was restarted. The exit code is unknown.",
-	EndGPUIdle:        "The job has not used its GPUs for the time of `idle_after_ms`, and another job needed them.",
-	EndDependency:     "The job was cancelled in the queue: a job or array of `--after` has not succeeded, or one of `--after-any` was cancelled before its start.",
-	EndRequeued:       "The job was stopped by `rc requeue`. This ends an attempt; it ends the job only if that cannot return to the queue.",
-	EndPreempted:      "The job has `--preemptible`, and was stopped for another job, or a drain has stopped a job that can run again. This ends an attempt; it ends the job only if that cannot return to the queue.",
+	EndSupervisorDied: "The job's supervisor process died, so the exit code is unknown.",
+	EndTimedOut:       "The job reached its own time limit or its GPU's time limit.",
+	EndSignaled:       "The program was terminated by a signal that rc did not send. The `signal` field identifies the signal.",
+	EndOutOfMemory:    "rc or the kernel killed the job because it exceeded `--mem` or the host ran out of memory.",
+	EndIdle:           "The job printed nothing for longer than `--idle-timeout`.",
+	EndUnattended:     "The job required a connected client, for example on its terminal, but no client was connected.",
+	EndReleased:       "A user released the job's GPUs.",
+	EndWithHold:       "The job ran inside a hold (an interactive GPU reservation) or a parent job, which ended first.",
+	EndWithRank:       "This part of a multi-node job was stopped because the job failed on another host.",
+	EndCancelled:      "A user canceled the queued job, or stopped or replaced the service that it belonged to.",
+	EndQueueTimeout:   "The job was still queued when `--timeout` expired.",
+	EndNoDevice:       "No GPU was free for a `--no-wait` job, or the requested GPU was removed from the cluster.",
+	EndHostLost:       "The job's host was lost or restarted, so the exit code is unknown.",
+	EndGPUIdle:        "The job left its GPUs idle for longer than the `idle_after_ms` setting, and another job needed them.",
+	EndDependency:     "rc canceled the queued job because an `--after` dependency did not succeed, or an `--after-any` dependency was canceled before starting.",
+	EndRequeued:       "`rc requeue` stopped the job. The job returns to the queue if possible, so usually only the current attempt ends.",
+	EndPreempted:      "rc stopped a `--preemptible` job for another job, or stopped a restartable job to drain its host. The job returns to the queue if possible.",
 }
 
 // To update the page: scripts/reference.
 func TestReferenceOfJobEnds(t *testing.T) {
 	var page strings.Builder
-	page.WriteString("# Ends of jobs\n\n```\nrc wait j-48213 -o json\n```\n\n" + docs.Generated + `
-` + "`code`" + ` is how a job ended, and ` + "`state`" + ` is the result. Use them in programs, but not the text of the reason. To find out what to do, see
-[Why it waits, why it ended](../run/why.md).
-
-| ` + "`code` | `state`" + ` | meaning |
-|---|---|---|
-`)
+	page.WriteString("# Job termination codes\n\n" +
+		"To find out from a script why a job finished, read the `code` and `state` fields in the JSON output:\n\n" +
+		"```\n" +
+		"rc wait j-48213 -o json\n" +
+		"```\n\n" +
+		"Do not parse the human-readable reason. To fix a failure, see [Debug queued and failed jobs](../run/why.md).\n\n" +
+		docs.Generated + "\n" +
+		"| `code` | `state` | Why the job finished |\n" +
+		"|---|---|---|\n")
 	for i := range endKinds {
 		end := EndKind(i)
 		if endMeanings[end] == "" {

@@ -12,11 +12,22 @@ import (
 
 var update = flag.Bool("update", false, "write the page instead of comparing")
 
+// xidNotes explain descriptions in the manual only, because the descriptions themselves are replicated in job
+// reasons and faults. The key is the first XID of a row.
+var xidNotes = map[uint64]string{
+	14:  "NVIDIA does not use these numbers",
+	61:  "a GPU microcontroller",
+	62:  "a GPU microcontroller",
+	94:  "limited to one application",
+	95:  "not limited to one application",
+	136: "link initialization failed",
+}
+
 // xidTable returns the table of docs/reference/xid.md: errors that concern the device first, numbers with
 // the same text in one line.
 func xidTable() string {
 	var b strings.Builder
-	b.WriteString("| XID | means | what it is |\n|---|---|---|\n")
+	b.WriteString("| XID | Default class | Error description |\n|---|---|---|\n")
 	for _, m := range []Meaning{MeansDevice, MeansJob, MeansIgnore} {
 		var texts []string
 		numbers := map[string][]uint64{}
@@ -31,7 +42,11 @@ func xidTable() string {
 			numbers[x.Text] = append(numbers[x.Text], x.Number)
 		}
 		for _, text := range texts {
-			fmt.Fprintf(&b, "| %s | %s | %s |\n", ranges(numbers[text]), m, text)
+			description := text
+			if note := xidNotes[numbers[text][0]]; note != "" {
+				description += " (" + note + ")"
+			}
+			fmt.Fprintf(&b, "| %s | `%s` | %s |\n", ranges(numbers[text]), m, description)
 		}
 	}
 	return b.String()
@@ -56,19 +71,23 @@ func ranges(numbers []uint64) string {
 
 // To update the page: scripts/reference.
 func TestReferenceOfXIDs(t *testing.T) {
-	docs.Check(t, "../..", "xid.md", "# XIDs\n\n```\nrc describe box:gpu0\n```\n\n"+docs.Generated+`
-XIDs are the errors of NVIDIA GPUs. The reason of a job lists those that occurred while it ran.
-
-| meaning | effect |
-|---|---|
-| `+"`device`"+` | the device gets no jobs until an operator [returns it](../operate/repair-host.md) |
-| `+"`job`"+` | part of the reason of the job |
-| `+"`ignore`"+` | none |
-
-An operator can change the meaning with `+"`xid`"+` in [agent.yaml](agent-yaml.md). Numbers that are not listed mean the job. For details, see
-[NVIDIA's catalog](https://docs.nvidia.com/deploy/xid-errors/).
-
-`+xidTable(), *update)
+	docs.Check(t, "../..", "xid.md", "# NVIDIA XID errors\n\n"+
+		"An XID is an error number reported by the NVIDIA driver. When a job finishes, its reason lists the XIDs that occurred\n"+
+		"while it ran. To inspect a GPU after an error:\n\n"+
+		"```\n"+
+		"rc describe box:gpu0\n"+
+		"```\n\n"+
+		docs.Generated+"\n"+
+		"## How rc handles XIDs\n\n"+
+		"| XID class | Action |\n"+
+		"|---|---|\n"+
+		"| `device` | rc takes the GPU out of service until an operator [returns it to service](../operate/repair-host.md). |\n"+
+		"| `job` | rc reports the XID as an application error in the job's reason. The GPU stays in service. |\n"+
+		"| `ignore` | rc takes no action. |\n\n"+
+		"Unlisted XIDs are treated as application errors. To reclassify an XID, set `xid` in [agent.yaml](agent-yaml.md).\n\n"+
+		"## XIDs by class: device fault, job error or ignored\n\n"+
+		"In these descriptions, a *channel* is a process's GPU command queue, and *retired* hardware is no longer used. See\n"+
+		"[NVIDIA's XID catalog](https://docs.nvidia.com/deploy/xid-errors/) for details.\n\n"+xidTable(), *update)
 }
 
 func TestRangesOfNumbers(t *testing.T) {

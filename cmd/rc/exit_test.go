@@ -29,7 +29,7 @@ func TestReferenceOfExitCodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	page, want := string(raw), guideExits()+"\n"
-	begin := strings.Index(page, "| code | meaning |")
+	begin := strings.Index(page, "| Exit code | Meaning |")
 	end := begin + strings.Index(page[max(begin, 0):], "\n\n") + 1
 	if begin < 0 || end <= begin {
 		t.Fatal("the page has no table")

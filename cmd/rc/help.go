@@ -64,7 +64,7 @@ func guide() (string, error) {
 // guideExits returns the table of exit codes without a final line break.
 func guideExits() string {
 	var b strings.Builder
-	b.WriteString("| code | meaning |\n|---|---|\n")
+	b.WriteString("| Exit code | Meaning |\n|---|---|\n")
 	for _, e := range failure.ExitCodes {
 		fmt.Fprintf(&b, "| %d | %s |\n", e.Code, e.Meaning)
 	}

@@ -31,32 +31,32 @@ const serveRun = "serve"
 type serveCmd struct {
 	Config            string   `short:"c" type:"path" placeholder:"FILE" help:"Configuration file. Default: /etc/rc/controller.yaml, if it exists."`
 	Data              string   `type:"path" placeholder:"DIR" help:"Directory for this controller's Raft log, snapshots and credentials. Default: /var/lib/rcd for root, otherwise ~/.local/share/rcd."`
-	ID                string   `placeholder:"ID" help:"Permanent ID of this controller in the cluster, such as c1. Default: the host name at the first start."`
-	Rack              string   `reload:"" placeholder:"NAME" help:"Rack that contains this controller, such as r7. Lets rc status report whether the cluster would survive a rack failure."`
-	Lead              bool     `default:"true" negatable:"" reload:"" help:"Make this controller a normal candidate for leader. If false, the controller is a tie-breaker: it votes and replicates state, but is the last choice to lead or store job data."`
-	Listen            string   `default:":7400" placeholder:"HOST:PORT" help:"Address to listen on for clients, agents and other controllers. Default: port 7400 on all addresses."`
-	Advertise         string   `placeholder:"HOST:PORT" help:"Address at which others reach this controller, if it differs from --listen."`
-	HTTP              string   `name:"http" placeholder:"HOST:PORT" help:"Additional listen address that serves only clients."`
-	HTTPCert          string   `name:"http-cert" type:"path" reload:"" placeholder:"FILE" help:"PEM certificate for --http, for example from a public CA. Reloaded when the file changes."`
-	HTTPKey           string   `name:"http-key" type:"path" reload:"" placeholder:"FILE" help:"Private key for --http-cert. Must be readable by the rcd user, which runs the service."`
-	PlainHTTP         string   `name:"plain-http" placeholder:"HOST:PORT" help:"Additional, unencrypted listen address for clients."`
-	BootstrapExpect   int      `default:"0" placeholder:"N" help:"Form a new cluster of N controllers if none exists (1, 3 or 5)."`
-	Join              []string `placeholder:"ID=HOST:PORT,…" help:"Controller addresses. For a new cluster, give every controller the same complete list, including itself. For an existing cluster, list other controllers whose addresses have changed."`
-	EventsTokenURL    bool     `name:"events-token-in-url" reload:"" help:"Accept a token in the URL of /v1/events, for browsers. URLs can appear in logs and browser histories."`
-	WebhookURL        string   `name:"webhook-url" env:"RC_WEBHOOK_URL" reload:"" secret:"" placeholder:"URL" help:"Send device and job events to this URL, such as a Slack or Mattermost webhook. Use the same URL on every controller."`
-	WebhookFormat     string   `name:"webhook-format" default:"json" reload:"" placeholder:"json|text|teams" help:"Webhook payload format. Use text to send only the text field, as Google Chat requires. Use teams to send a Microsoft Teams card."`
+	ID                string   `placeholder:"ID" help:"Permanent controller ID, such as c1. Default: the hostname at first startup."`
+	Rack              string   `reload:"" placeholder:"NAME" help:"This controller's rack, such as r7. Lets rc status report whether the cluster would survive a rack failure."`
+	Lead              bool     `default:"true" negatable:"" reload:"" help:"Make this controller a regular candidate for leader. If false, it is a tie-breaker: it votes, but is the last choice for leading and for storing job data."`
+	Listen            string   `default:":7400" placeholder:"HOST:PORT" help:"Listen address for clients, agents and other controllers. Default: port 7400 on all interfaces."`
+	Advertise         string   `placeholder:"HOST:PORT" help:"Address that other machines use to reach this controller, if different from --listen."`
+	HTTP              string   `name:"http" placeholder:"HOST:PORT" help:"Additional HTTPS listen address, for clients only."`
+	HTTPCert          string   `name:"http-cert" type:"path" reload:"" placeholder:"FILE" help:"TLS certificate file (PEM) for the --http address, for example from a public CA. Reloaded when the file changes."`
+	HTTPKey           string   `name:"http-key" type:"path" reload:"" placeholder:"FILE" help:"Private key file for --http-cert. Must be readable by the service account, rcd."`
+	PlainHTTP         string   `name:"plain-http" placeholder:"HOST:PORT" help:"Additional unencrypted listen address for clients."`
+	BootstrapExpect   int      `default:"0" placeholder:"N" help:"Number of controllers (1, 3 or 5) that form a new cluster if none exists."`
+	Join              []string `placeholder:"ID=HOST:PORT,…" help:"Controller addresses. For a new cluster, give every controller the same complete list. For an existing cluster, list the peers whose addresses have changed."`
+	EventsTokenURL    bool     `name:"events-token-in-url" reload:"" help:"Let browsers pass an access token in the /v1/events URL. URLs can leak into logs and browser histories."`
+	WebhookURL        string   `name:"webhook-url" env:"RC_WEBHOOK_URL" reload:"" secret:"" placeholder:"URL" help:"URL that receives device and job events, such as a Slack or Mattermost webhook. Use the same URL on every controller."`
+	WebhookFormat     string   `name:"webhook-format" default:"json" reload:"" placeholder:"json|text|teams" help:"Webhook payload format. Use teams for a Microsoft Teams card, or text for services that accept only a text field, such as Google Chat."`
 	WebhookSecretFile string   `name:"webhook-secret-file" type:"path" reload:"" placeholder:"FILE" help:"File containing the webhook signing secret (at least 16 bytes)."`
-	OutputCopies      string   `name:"output-copies" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for copies of job logs in the data directory: a percentage (20%), a size (500G) or 0. The oldest copies are deleted first. Copying stops when free space falls below 2 GiB or 10%."`
-	BundleSpace       string   `name:"bundle-space" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for uploaded project files in the data directory: a percentage (20%), a size (500G) or 0. Files that no job needs are deleted first. Uploads are rejected when free space falls below 2 GiB or 10%."`
-	BackupDir         string   `name:"backup-dir" type:"path" placeholder:"DIR" help:"Write cluster state backups to this directory. Backups contain the cluster secret and job environment variables."`
+	OutputCopies      string   `name:"output-copies" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for job logs in the data directory: a percentage (default 20%), a size (500G) or 0. The oldest logs are deleted first. No logs are stored while free space is below both 2 GiB and 10%."`
+	BundleSpace       string   `name:"bundle-space" default:"20%" reload:"" placeholder:"SIZE" help:"Disk space for uploaded project files and results in the data directory: a percentage (default 20%), a size (500G) or 0. Unused files are deleted first. Uploads are rejected while free space is below both 2 GiB and 10%."`
+	BackupDir         string   `name:"backup-dir" type:"path" placeholder:"DIR" help:"Directory for automatic backups of the cluster state. Backups contain the cluster secret and job environment variables."`
 	BackupEvery       string   `name:"backup-every" default:"24h" placeholder:"D" help:"Time between backups, at least 1m."`
 	BackupKeep        int      `name:"backup-keep" default:"14" placeholder:"N" help:"Number of backups that this controller keeps in --backup-dir."`
-	MaxFeatureLevel   int      `name:"max-feature-level" reload:"" placeholder:"N" help:"Cap the cluster's feature level at N so that you can roll back an upgrade. Setting the cap on one controller is enough. Default: no limit."`
-	RaftMultiplier    float64  `default:"1" placeholder:"X" help:"Multiply the 400 ms Raft timeouts by this factor."`
+	MaxFeatureLevel   int      `name:"max-feature-level" reload:"" placeholder:"N" help:"Cap the cluster's feature level (the version of its state machine) so that you can roll back an upgrade. Setting this on one controller is enough. Default: no limit."`
+	RaftMultiplier    float64  `default:"1" placeholder:"X" help:"Multiplier for the 400 ms Raft timeouts."`
 
-	ClusterKey    string   `hidden:"" secret:"" help:"Secret shared by all controllers, at least 32 characters. Used only in setups without join codes."`
-	Tokens        []string `hidden:"" secret:"" sep:"none" env:"RC_TOKENS" reload:"" help:"Tokens for automated installations, as TOKEN:ROLE. The role is client, agent, viewer, caller or admin. In the environment variable, separate tokens with commas."`
-	WebhookSecret string   `hidden:"" secret:"" env:"RC_WEBHOOK_SECRET" reload:"" help:"Webhook signing secret, used unless --webhook-secret-file is set."`
+	ClusterKey    string   `hidden:"" secret:"" help:"Secret shared by all controllers, at least 32 characters. Used only by controllers set up without a join code."`
+	Tokens        []string `hidden:"" secret:"" sep:"none" env:"RC_TOKENS" reload:"" help:"Static access tokens for automated installations, as TOKEN:ROLE. ROLE is client, agent, viewer, caller or admin. In the environment variable, separate entries with commas."`
+	WebhookSecret string   `hidden:"" secret:"" env:"RC_WEBHOOK_SECRET" reload:"" help:"Webhook signing secret. Ignored if --webhook-secret-file is set."`
 
 	file     string    // configuration file, which may not exist
 	settings []setting // with the current values

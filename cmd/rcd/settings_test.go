@@ -142,32 +142,33 @@ func TestReferenceOfControllerFile(t *testing.T) {
 	docs.Check(t, "../..", "controller-yaml.md", fmt.Sprintf(controllerFilePage, docs.Generated, &rows), *update)
 }
 
-const controllerFilePage = "# controller.yaml\n\n" + "```yaml\n" + `# /etc/rc/controller.yaml
-advertise: gpu-1.example.com:7400
-http: :443
-http_cert: /etc/rc/cert.pem
-http_key: /etc/rc/key.pem
-log_level: warn
-` + "```\n" + `
-The configuration of a controller is in ` + "`/etc/rc/controller.yaml`, or in the file that you give `rcd serve` with `--config`" + `.
-No key is required, and an empty value counts as not set.
-
-%s
-## Files, variables and flags
-
-Each key is also a variable and a flag: ` + "`http_cert` is `RCD_HTTP_CERT` and `--http-cert`" + `. A flag has priority over
-its variable, and the variable over the file. Secrets have no flag, because other users can see command lines.
-
-## Check and reload
-
-` + "```\nrcd config check\nsystemctl reload rcd-serve\n```" + `
-
-The first command prints the values and where they come from, or the line of an error. The second one applies
-the keys with *reload* below. The log and ` + "`systemctl status rcd-serve`" + ` show the changed keys that need a restart.
-Until then, the old values remain active. A file with an error changes nothing, and the log shows the error.
-
-## Keys
-
-| key | variable | a change needs a | meaning |
-|---|---|---|---|
-%s`
+const controllerFilePage = "# controller.yaml\n\n" +
+	"A controller reads its configuration from `/etc/rc/controller.yaml`, or from the file passed to `rcd serve` with\n" +
+	"`--config`. All keys are optional, and an empty value counts as unset. For example:\n\n" +
+	"```yaml\n" +
+	"# /etc/rc/controller.yaml\n" +
+	"advertise: gpu-1.example.com:7400\n" +
+	"http: :443\n" +
+	"http_cert: /etc/rc/cert.pem\n" +
+	"http_key: /etc/rc/key.pem\n" +
+	"log_level: warn\n" +
+	"```\n\n" +
+	"%s\n" +
+	"## Environment variables and flags\n\n" +
+	"You can also set each key with an environment variable or a flag, such as `RCD_HTTP_CERT` or `--http-cert` for\n" +
+	"`http_cert`. Flags override environment variables, which override the file. Secrets have no flags, because other users\n" +
+	"can see command lines.\n\n" +
+	"## Check and reload\n\n" +
+	"After editing the file, validate it and reload the controller:\n\n" +
+	"```\n" +
+	"rcd config check\n" +
+	"systemctl reload rcd-serve\n" +
+	"```\n\n" +
+	"`rcd config check` prints each value and its source, or the line that contains an error. If you reload an invalid file,\n" +
+	"the controller logs the error and keeps its configuration.\n\n" +
+	"Keys marked *restart* below keep their old values until the controller restarts. The controller log and\n" +
+	"`systemctl status rcd-serve` list these pending changes.\n\n" +
+	"## Keys\n\n" +
+	"| key | variable | a change needs a | description |\n" +
+	"|---|---|---|---|\n" +
+	"%s"

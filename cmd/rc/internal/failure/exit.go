@@ -30,18 +30,18 @@ var ExitCodes = []struct {
 	Code    int
 	Meaning string
 }{
-	{ExitOK, "success"},
-	{ExitNoCode, "the job ended without an exit code (killed, lost, or cancelled before it started), or with a multiple of 256; `wait` for several jobs: not all succeeded; `diff`: there are differences"},
-	{ExitUsage, "invalid usage: an error in the command line, or a value that the controllers reject"},
-	{ExitNotFound, "not found: no such job, device, controller, context or setting; no source for `cp`; no device matches the selector; the hold has ended"},
-	{ExitUnreachable, "no controller responds, or the cluster has no leader; the message states whether a change may have taken effect"},
-	{exitBusy, "busy: with `--no-wait`, no device is free or the hold is still queued; or the queue is full"},
-	{exitForbidden, "not allowed: the token is unknown or has the wrong role, the job belongs to another submitter, the hosts belong to another group, or the job is larger than your hard limit"},
-	{ExitDeadline, "timeout: the time of `--timeout` has passed; `cp`: no data was transferred for that time (default 5m)"},
-	{ExitFailed, "any other error, for example a device in the wrong state; or output is missing: stdout is full or closed, or part of the job's output no longer exists"},
-	{exitNotStarted, "the program of the job could not be started (no permission, no such directory, or the host does not have the device)"},
-	{exitNoProgram, "the program of the job was not found on the device host"},
-	{ExitInterrupted, "interrupted by Ctrl-C, SIGTERM or SIGHUP; the message states which jobs continue"},
+	{ExitOK, "Success."},
+	{ExitNoCode, "The job has no exit code (it was killed, lost or canceled while queued), or its code is a nonzero multiple of 256. Also returned when `wait` finds an unsuccessful job among several, or `diff` finds differences."},
+	{ExitUsage, "The command line is invalid, or the controllers rejected a value."},
+	{ExitNotFound, "The job, device, controller, context, setting or `cp` source does not exist. Also returned when no device matches the selector, or the hold has ended."},
+	{ExitUnreachable, "No controller responded, or the cluster has no leader. The message says whether your change may have taken effect."},
+	{exitBusy, "The queue is full, or you passed `--no-wait` and no device is free or the hold is still queued."},
+	{exitForbidden, "Permission denied: your token is unknown or has the wrong role, another user owns the job, another group owns the hosts, or the job exceeds your hard GPU limit."},
+	{ExitDeadline, "`--timeout` expired. For `cp`, the transfer stalled for that long (default 5m)."},
+	{ExitFailed, "Any other error, such as a device in the wrong state, an unwritable stdout or incomplete job logs."},
+	{exitNotStarted, "The job's program could not start: permission was denied, or the working directory or device is missing on the host."},
+	{exitNoProgram, "The job's program was not found on the host."},
+	{ExitInterrupted, "rc was interrupted by Ctrl-C, SIGTERM or SIGHUP. The message lists the jobs that continue."},
 }
 
 // Exit is an exit code without a message. The error was printed before.

@@ -50,7 +50,7 @@ func reachedStates() (names []string) {
 
 // To update the page: scripts/reference.
 func TestReferenceOfTheSubset(t *testing.T) {
-	const generated = "## The subset\n\nThe rest of this page is generated from the code. After a change, run `./scripts/reference`.\n"
+	const generated = "## Supported commands\n\nThe rest of this page is generated from the code. After a change, run `./scripts/reference`.\n"
 	current, err := os.ReadFile(filepath.Join(projectRoot, "docs", "reference", "slurm.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -60,21 +60,25 @@ func TestReferenceOfTheSubset(t *testing.T) {
 		t.Fatalf("docs/reference/slurm.md lacks %q", generated)
 	}
 	page := written + generated +
-		"\nrc offers these parts of six commands. The subset is closed: arrays on several hosts, `--begin`, MPI and `sacctmgr` stay refused.\n" +
-		"\nThe states of a job are " + strings.Join(reachedStates(), ", ") + ".\n"
+		"\nrc supports the six commands below. Multi-node job arrays, `--begin`, MPI and `sacctmgr` are not supported or planned.\n\n" +
+		"Every command accepts `--help`, `--usage` and `--version` (`-V`). Except in `squeue`, `-h` also prints the help.\n\n" +
+		"The commands report these job states:\n" + strings.Join(reachedStates(), ", ") + ".\n"
 	for _, s := range subsets() {
-		page += fmt.Sprintf("\n## %s\n\n```text\n%[1]s %s\n```\n\n%s\n", s.name, strings.Join(s.usage, "\n"+s.name+" "), s.summary)
+		page += fmt.Sprintf("\n## %s\n\n%s\n\n```text\n%[1]s %[3]s\n```\n", s.name, s.summary, strings.Join(s.usage, "\n"+s.name+" "))
 		for _, note := range s.notes {
 			page += "\n" + note + "\n"
 		}
-		page += "\n| option | effect |\n|---|---|\n"
+		page += "\n| Option | Description |\n|---|---|\n"
 		for _, r := range s.with(translated) {
+			if r.long == "help" || r.long == "usage" || r.long == "version" {
+				continue // described once for all commands
+			}
 			page += fmt.Sprintf("| `%s` | %s |\n", tableCell(r.spelling()), tableCell(r.text))
 		}
 		if names := longNames(s.with(ignored)); names != nil {
-			page += "\nIgnored: " + ticked(names) + ".\n"
+			page += "\n`" + s.name + "` accepts but ignores " + ticked(names) + ".\n"
 		}
-		page += "\n| refused | instead |\n|---|---|\n"
+		page += "\n| Unsupported option | What to do instead |\n|---|---|\n"
 		for rest := s.with(refused); len(rest) > 0; {
 			text := rest[0].text
 			same := slices.DeleteFunc(slices.Clone(rest), func(r rule) bool { return r.text != text })
@@ -82,20 +86,29 @@ func TestReferenceOfTheSubset(t *testing.T) {
 			rest = slices.DeleteFunc(rest, func(r rule) bool { return r.text == text })
 		}
 	}
-	page += "\n## Variables\n\nA script and its tasks get these, where they apply: " + ticked(variableNames()) + ".\n\n" +
-		"Tasks also get `SLURM_STEP_ID`, `SLURM_STEP_NODELIST`, `SLURM_STEP_NUM_NODES`, `SLURM_STEP_NUM_TASKS`, `SLURM_STEP_TASKS_PER_NODE`, " +
-		"`SLURM_STEP_GPUS`, `SLURM_GTIDS`, and the address of the host of `srun` in `SLURM_LAUNCH_NODE_IPADDR` and `SLURM_SRUN_COMM_HOST`.\n\n" +
-		"`SLURM_CLUSTER_NAME` is always `rc`, and `HOSTNAME` is the name of the machine on which the script or the task runs. `SLURM_JOB_END_TIME` does not follow `rc extend`, " +
-		"and is missing if no controller responds in the first 3 seconds of the job.\n\n" +
-		"As in Slurm, `MASTER_ADDR` and `MASTER_PORT` are set only if you export them. `RC_MASTER_ADDR` and `RC_MASTER_PORT` have the " +
-		"address of the first host and a free port. Unlike `rc run`, `sbatch` sets no `PET_*` variables, so `torchrun` has only the " +
-		"options that you give it. To keep two jobs on one host apart, give it `--master-port=$RC_MASTER_PORT`. As an exception, a script gets `PET_MASTER_ADDR` or `PET_MASTER_PORT` if its text has that name.\n\n" +
-		"If the host runs jobs as another account, `HOME` and `USER` belong to that account.\n\n" +
-		"`TMPDIR` is always a writable directory, for the script and for the tasks on each host. As in Slurm, a missing directory is " +
-		"created if its parent exists. If yours is not set or cannot be used, it is the `TMPDIR` of the host or the image, or else `/tmp`. " +
-		"Other jobs may use the same directory, so create your own with `mktemp -d`.\n\n" +
-		"If the name of the first host does not resolve, `srun` gives several tasks its address in `MASTER_ADDR`, for Lightning. " +
-		"`TorchDistributedEnvironment` of submitit needs a name that resolves.\n\n" +
-		"`sbatch` reads options from " + ticked(slices.Sorted(maps.Keys(sbatchVariables()))) + ". It names other `SBATCH_*` variables as ignored.\n"
+	page += "\n## Environment variables\n\n" +
+		"rc sets these environment variables for a batch script and its tasks, where applicable:\n" +
+		ticked(variableNames()) + ".\n\n" +
+		"Tasks also receive `SLURM_STEP_ID`, `SLURM_STEP_NODELIST`, `SLURM_STEP_NUM_NODES`, `SLURM_STEP_NUM_TASKS`,\n" +
+		"`SLURM_STEP_TASKS_PER_NODE`, `SLURM_STEP_GPUS` and `SLURM_GTIDS`. `SLURM_LAUNCH_NODE_IPADDR` and `SLURM_SRUN_COMM_HOST`\n" +
+		"contain the address of the host that runs `srun`.\n\n" +
+		"- `SLURM_CLUSTER_NAME` is always `rc`.\n" +
+		"- `SLURM_JOB_END_TIME` is not updated by `rc extend`. The variable is unset if no controller responds in the job's first\n" +
+		"  3 seconds.\n" +
+		"- `HOSTNAME` is the name of the machine that runs the script or task.\n" +
+		"- If the job runs in a different Unix account, `HOME` and `USER` refer to that account.\n" +
+		"- `TMPDIR` is always a writable directory. As in Slurm, a missing directory is created if its parent exists. If your\n" +
+		"  `TMPDIR` is unset or unusable, rc falls back to the host's or image's `TMPDIR`, then to `/tmp`. Other jobs may share\n" +
+		"  the directory, so create your own with `mktemp -d`.\n\n" +
+		"`sbatch` reads options from these environment variables, and ignores other `SBATCH_*` variables with a warning:\n" +
+		ticked(slices.Sorted(maps.Keys(sbatchVariables()))) + ".\n\n" +
+		"### Distributed training\n\n" +
+		"`RC_MASTER_ADDR` and `RC_MASTER_PORT` contain the first host's address and a free port. To avoid port conflicts between\n" +
+		"jobs, pass `--master-port=$RC_MASTER_PORT` to `torchrun`.\n\n" +
+		"Unlike `rc run`, `sbatch` does not configure `torchrun` through `PET_*` environment variables. However, rc sets\n" +
+		"`PET_MASTER_ADDR` or `PET_MASTER_PORT` if the script mentions that variable.\n\n" +
+		"As in Slurm, you normally export `MASTER_ADDR` and `MASTER_PORT` yourself. If the first host's name does not resolve, a\n" +
+		"multi-task `srun` sets `MASTER_ADDR` to that host's address so that PyTorch Lightning can connect. submitit's\n" +
+		"`TorchDistributedEnvironment` requires a hostname that resolves.\n"
 	docs.Check(t, projectRoot, "slurm.md", page, *update)
 }

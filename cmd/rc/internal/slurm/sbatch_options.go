@@ -6,14 +6,14 @@ func sbatchSubset() subset {
 	s := subset{
 		name:    "sbatch",
 		usage:   []string{"[OPTIONS] [FILE [ARGS]]", "[OPTIONS] --wrap=COMMAND"},
-		summary: "Submit a script, from a file or from stdin, and print the number of its job.",
+		summary: "Submit a batch script from a file or stdin, and print the job ID.",
 		notes: []string{
-			"Options also come from the `#SBATCH` lines before the first command. Variables such as `SBATCH_PARTITION` " +
-				"override these lines, and the command line overrides both.",
-			"File names can contain `%j` or `%J` (job), `%x` (name), `%A` (array), `%a` (index), `%u` (user), `%N` (host), " +
-				"`%n` (its rank), `%t` (task), `%b` (last digit of the index), `%r` (number of restarts) and `%%`.",
-			"`--overcommit` does not change what the job requests, but each `srun` of the script inherits it. For the variables of " +
-				"`--get-user-env`, begin the script with `#!/bin/bash -l`.",
+			"`sbatch` also reads options from `#SBATCH` lines before the script's first command. Environment variables such as " +
+				"`SBATCH_PARTITION` override these lines, and the command line overrides both.",
+			"Log file names can contain `%j` or `%J` (job ID), `%x` (job name), `%A` (array ID), `%a` (array index), `%u` (user), `%N` " +
+				"(host), `%n` (host rank), `%t` (task), `%b` (last digit of the array index), `%r` (restart count) and `%%`.",
+			"`--overcommit` does not change the job's resource request, but each `srun` in the script inherits the option. To load your " +
+				"login environment, start the script with `#!/bin/bash -l` instead of using `--get-user-env`.",
 		},
 	}
 	add := func(short byte, long, value, text string) {
@@ -23,54 +23,54 @@ func sbatchSubset() subset {
 		}
 		s.rules = append(s.rules, r)
 	}
-	add('J', "job-name", "NAME", "name of the job; the default is the name of the file")
-	add('o', "output", "FILE", "file for stdout; the default is `slurm-%j.out`, in an array `slurm-%A_%a.out`")
-	add('e', "error", "FILE", "file for stderr; the default is that for stdout")
-	add(0, "open-mode", "MODE", "`append` to the output files, or `truncate` them")
-	add('D', "chdir", "DIR", "directory on the host; the default is your current one")
-	add(0, "sync", "DIR", "only in rc: send a directory, and start in a copy of it")
-	add(0, "setup", "COMMANDS", "only in rc: with `--sync`, build an environment with these commands, and run the script in it")
-	add(0, "rebuild", "", "only in rc: build that environment even if the host has one that fits")
-	add(0, "results", "PATH", "only in rc: store this path of the job's own directory at its end; can be repeated")
-	add(0, "no-results", "", "only in rc: never store the files that the job writes")
-	add(0, "from", "IDS", "only in rc: start after these jobs, with their results; can be repeated")
-	add(0, "export", "LIST", "variables for the job: `ALL` (the default), `NONE`, `NAME` or `NAME=VALUE`")
-	add('t', "time", "TIME", "time limit as `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` or `D-H:M:S`, rounded up to minutes; `0` means the limit of the device")
-	add(0, "gres", "gpu[:TYPE][:N]", "GPUs on each host; a type is a part of the label `model`")
-	add('G', "gpus", "[TYPE:]N", "GPUs on all hosts together")
-	add(0, "gpus-per-node", "[TYPE:]N", "GPUs on each host")
-	add(0, "gpus-per-task", "[TYPE:]N", "GPUs for each task")
-	add(0, "gpu-bind", "none", "show each task all GPUs of the job on its host, also with `--gpus-per-task`")
-	add('N', "nodes", "N[-MAX]", "number of hosts; of a range, the lowest that fits")
+	add('J', "job-name", "NAME", "job name (default: the script's file name)")
+	add('o', "output", "FILE", "file for stdout (default: `slurm-%j.out`, or `slurm-%A_%a.out` in a job array)")
+	add('e', "error", "FILE", "file for stderr (default: the stdout file)")
+	add(0, "open-mode", "MODE", "`append` to existing log files, or `truncate` them")
+	add('D', "chdir", "DIR", "working directory on the host (default: your current directory)")
+	add(0, "sync", "DIR", "upload DIR and run the script in the uploaded copy (rc only)")
+	add(0, "setup", "COMMANDS", "build the script's environment with these commands; requires `--sync` (rc only)")
+	add(0, "rebuild", "", "rebuild the `--setup` environment even if it is cached (rc only)")
+	add(0, "results", "PATH", "store this path from the job directory in the cluster when the job finishes; repeatable (rc only)")
+	add(0, "no-results", "", "never store the job's result files in the cluster (rc only)")
+	add(0, "from", "IDS", "wait for these jobs, and start with their result files; repeatable (rc only)")
+	add(0, "export", "LIST", "environment variables to pass: `ALL` (default), `NONE`, `NAME` or `NAME=VALUE`")
+	add('t', "time", "TIME", "time limit as `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` or `D-H:M:S`, rounded up to minutes; `0` uses the GPU's time limit")
+	add(0, "gres", "gpu[:TYPE][:N]", "GPUs per host; TYPE matches part of the GPU model name")
+	add('G', "gpus", "[TYPE:]N", "total GPUs across all hosts")
+	add(0, "gpus-per-node", "[TYPE:]N", "GPUs per host")
+	add(0, "gpus-per-task", "[TYPE:]N", "GPUs per task")
+	add(0, "gpu-bind", "none", "let every task see all of the job's GPUs on its host, even with `--gpus-per-task`")
+	add('N', "nodes", "N[-MAX]", "number of hosts; given a range, rc uses the fewest that fit the job")
 	add('n', "ntasks", "N", "number of tasks that `srun` starts")
-	add(0, "ntasks-per-node", "N", "tasks on each host")
-	add(0, "tasks-per-node", "N", "the same as `--ntasks-per-node`")
-	add(0, "ntasks-per-gpu", "N", "tasks for each GPU; each task sees only its GPU")
-	add('c', "cpus-per-task", "N", "use hosts with this many CPUs for each task")
-	add(0, "cpus-per-gpu", "N", "use hosts with this many CPUs for each GPU")
-	add(0, "mem", "SIZE", "memory limit on each host, in MiB without a unit; `0` is no limit")
-	add(0, "mem-per-cpu", "SIZE", "memory limit, for each CPU")
-	add(0, "mem-per-gpu", "SIZE", "memory limit, for each GPU")
-	s.rules = append(s.rules, rule{option{"exclusive", 0, mayHaveValue}, "", translated, "use all GPUs of each host, and all its CPUs for `srun` and `--mem-per-cpu`"})
-	add('p', "partition", "NAMES", "select by the label `partition`; ignored if no device has it")
-	add('C', "constraint", "FEATURES", "select by models, or by names or values of labels, with `&` and `|`")
+	add(0, "ntasks-per-node", "N", "tasks per host")
+	add(0, "tasks-per-node", "N", "alias for `--ntasks-per-node`")
+	add(0, "ntasks-per-gpu", "N", "tasks per GPU; each task sees only its own GPU")
+	add('c', "cpus-per-task", "N", "require hosts with N CPUs per task")
+	add(0, "cpus-per-gpu", "N", "require hosts with N CPUs per GPU")
+	add(0, "mem", "SIZE", "memory limit per host (default unit: MiB); `0` means unlimited")
+	add(0, "mem-per-cpu", "SIZE", "memory limit per CPU")
+	add(0, "mem-per-gpu", "SIZE", "memory limit per GPU")
+	s.rules = append(s.rules, rule{option{"exclusive", 0, mayHaveValue}, "", translated, "allocate all GPUs on each host; `srun` and `--mem-per-cpu` then count all of the host's CPUs"})
+	add('p', "partition", "NAMES", "select GPUs by their `partition` label; ignored if no device has that label")
+	add('C', "constraint", "FEATURES", "select GPUs by model, label name or label value; combine features with `&` and `|`")
 	add('w', "nodelist", "HOSTS", "use these hosts, such as `gpu[1-2]`")
-	add('x', "exclude", "HOSTS", "do not use these hosts")
-	add('a', "array", "LIST[%K]", "one job for each index, such as `1,4-20:2`; at most K run at once")
-	add('d', "dependency", "LIST", "wait for `afterok:ID[:ID]` and `afterany:ID[:ID]`")
-	add(0, "requeue", "", "queue the job again if its host or device fails, up to 5 times; this is the default")
-	add(0, "no-requeue", "", "never queue the job again")
-	add(0, "signal", "[B:]SIG[@S]", "signal the tasks S seconds (60) before the time limit; with `B:`, the script. A signal that is due in the first 15 seconds can be delayed until then")
-	add(0, "mail-type", "TYPES", "except with `NONE`, report the start and the end in the chat of the cluster")
-	add(0, "mail-user", "NAMES", "whom the messages mention, without the part from `@`")
+	add('x', "exclude", "HOSTS", "exclude these hosts")
+	add('a', "array", "LIST[%K]", "submit a job array with these indexes, such as `1,4-20:2`; at most K jobs run concurrently")
+	add('d', "dependency", "LIST", "wait for other jobs to succeed (`afterok:ID[:ID]`) or finish (`afterany:ID[:ID]`)")
+	add(0, "requeue", "", "requeue the job up to 5 times after a host or GPU failure (default)")
+	add(0, "no-requeue", "", "never requeue the job")
+	add(0, "signal", "[B:]SIG[@S]", "send SIG to the tasks S seconds before the time limit (default: 60). `B:` signals the script instead. rc may delay the signal until the job has run for 15 seconds")
+	add(0, "mail-type", "TYPES", "post to the chat webhook when the job starts and finishes, unless TYPES is `NONE`")
+	add(0, "mail-user", "NAMES", "users to mention in chat messages; any `@domain` suffix is dropped")
 	add(0, "container-image", "IMAGE", "run the script and its tasks in this image")
-	add(0, "container-mounts", "DIR:DIR[:ro]", "directories of the host in the container, at the same path")
-	add(0, "wrap", "COMMAND", "submit a line for `sh` instead of a file")
-	add(0, "parsable", "", "print only the number")
-	add('W', "wait", "", "wait for the end, and exit like the job; for an array, with the highest code")
-	add(0, "test-only", "", "print the `rc run` line, and submit nothing")
+	add(0, "container-mounts", "DIR:DIR[:ro]", "mount host directories at the same paths in the container")
+	add(0, "wrap", "COMMAND", "submit a shell command, run by `sh`, instead of a script")
+	add(0, "parsable", "", "print only the job ID")
+	add('W', "wait", "", "wait for the job and return its exit code (for a job array, the highest code)")
+	add(0, "test-only", "", "print the equivalent `rc run` command without submitting")
 	add('h', "help", "", "print this help")
-	add(0, "usage", "", "the same as `--help`")
+	add(0, "usage", "", "alias for `--help`")
 	add('V', "version", "", "print the version")
 
 	value := func(short byte, long string) option { return option{long, short, needsValue} }
@@ -89,49 +89,49 @@ func sbatchSubset() subset {
 			s.rules = append(s.rules, rule{option: o, treatment: refused, text: instead})
 		}
 	}
-	refuse("remove it, and request CPUs with `--cpus-per-task`",
+	refuse("request CPUs with `--cpus-per-task`",
 		value(0, "cores-per-socket"), value(0, "sockets-per-node"), value('B', "extra-node-info"), value(0, "mincpus"),
 		value('S', "core-spec"), value(0, "thread-spec"))
 	refuse("use `--ntasks-per-node`", value(0, "ntasks-per-socket"), value(0, "ntasks-per-tres"))
 	refuse("use `--gpus-per-node`", value(0, "gpus-per-socket"))
 	refuse("use `--gpus-per-task` and `--cpus-per-task`", value(0, "tres-per-task"))
 	refuse("use `--gpus-per-task`, or choose a GPU with `SLURM_LOCALID`", value(0, "tres-bind"))
-	refuse("remove it, and bind with `numactl` in the script", value(0, "mem-bind"))
-	refuse("remove it; hosts get their tasks in blocks, whose size is `--ntasks-per-node`", value('m', "distribution"))
-	refuse("give the number of hosts with `--nodes`", flag(0, "spread-job"), flag(0, "use-min-nodes"))
+	refuse("bind memory with `numactl` in the script", value(0, "mem-bind"))
+	refuse("omit the option; each host runs a block of `--ntasks-per-node` consecutive tasks", value('m', "distribution"))
+	refuse("set the host count with `--nodes`", flag(0, "spread-job"), flag(0, "use-min-nodes"))
 	refuse("select a rack or another label with `--constraint`",
 		flag(0, "contiguous"), value(0, "switches"), value(0, "network"), value(0, "segment"), flag(0, "spread-segments"),
 		flag(0, "consolidate-segments"), value(0, "prefer"), value(0, "batch"), value(0, "extra"))
 	refuse("select by free disk space, as in `--constraint='disk_free_bytes>=100G'`", value(0, "tmp"))
 	refuse("use `--nodelist`", value('F', "nodefile"))
 	refuse("use `--chdir`", value(0, "workdir"))
-	refuse("remove it, and run `rc change ID --priority=-1` after the submit", optional(0, "nice"), value(0, "priority"))
+	refuse("run `rc change ID --priority=-1` after submitting", optional(0, "nice"), value(0, "priority"))
 	refuse("submit later, for example with `at`, or use `--dependency`", value('b', "begin"), flag('H', "hold"))
 	refuse("use `--time`; to limit the wait in the queue, use `rc run --timeout 1h`", value(0, "deadline"), value(0, "time-min"))
 	refuse("use `rc run --no-wait`", optional('I', "immediate"))
-	refuse("remove it; to reserve devices, use `rc hold`", value(0, "reservation"), optional(0, "resv-ports"))
-	refuse("remove it; a job ends when one of its hosts fails, and `--requeue` starts it again", optional('k', "no-kill"))
+	refuse("reserve GPUs with `rc hold`", value(0, "reservation"), optional(0, "resv-ports"))
+	refuse("a host failure always stops the job; `--requeue` restarts it", optional('k', "no-kill"))
 	refuse("choose the cluster with `RC_CONTEXT`", value('M', "clusters"), value(0, "cluster"), value(0, "cluster-constraint"))
 	refuse("use `--export`", value(0, "export-file"))
 	refuse("redirect stdin in the script: `exec <FILE`", value('i', "input"))
 	refuse("use `ulimit` in the script", optional(0, "propagate"))
-	refuse("submit with the login of that user", value(0, "uid"), value(0, "gid"))
-	refuse("send files with `--sync`, or copy them in the script", value(0, "bb"), value(0, "bbf"))
-	refuse("remove it; `rc describe ID` shows what a job has used", value(0, "acctg-freq"), value(0, "profile"))
-	refuse("remove it; to run few jobs at once, use `--array=LIST%K`", value('L', "licenses"), value(0, "resources"))
-	refuse("remove it; only an operator can change the settings of a host",
+	refuse("submit while logged in as that user", value(0, "uid"), value(0, "gid"))
+	refuse("upload files with `--sync`, or copy them in the script", value(0, "bb"), value(0, "bbf"))
+	refuse("view resource usage with `rc describe ID`", value(0, "acctg-freq"), value(0, "profile"))
+	refuse("limit concurrent jobs with `--array=LIST%K`", value('L', "licenses"), value(0, "resources"))
+	refuse("omit the option; only operators can change host settings",
 		value(0, "cpu-freq"), value(0, "gpu-freq"), value(0, "power"), flag(0, "reboot"), value(0, "delay-boot"),
 		value(0, "mcs-label"), optional(0, "oom-kill-step"), flag(0, "stepmgr"), optional(0, "x11"))
-	refuse("remove it; only `#SBATCH` lines are read", flag(0, "ignore-pbs"))
-	refuse("remove it; `--parsable` prints less, and `--test-only` more", flag('Q', "quiet"), flag('v', "verbose"))
+	refuse("omit the option; rc reads only `#SBATCH` lines", flag(0, "ignore-pbs"))
+	refuse("use `--parsable` for less output, or `--test-only` to inspect the request", flag('Q', "quiet"), flag('v', "verbose"))
 	refuse("use `--container-image`", value(0, "container"), value(0, "container-id"), value(0, "container-type"), value(0, "image"))
 	refuse("use `cd` in the script", value(0, "container-workdir"))
-	refuse("remove it; each container is new, has your home directory, and runs without its entrypoint or root rights",
+	refuse("omit the option; rc always starts a new, non-root container, mounts your home directory and skips the entrypoint",
 		value(0, "container-name"), value(0, "container-save"), flag(0, "container-mount-home"), flag(0, "no-container-mount-home"),
 		flag(0, "container-remap-root"), flag(0, "no-container-remap-root"), flag(0, "container-entrypoint"),
 		flag(0, "no-container-entrypoint"), flag(0, "container-entrypoint-log"), flag(0, "container-writable"), flag(0, "container-readonly"))
 	refuse("use `export` in the script", value(0, "container-env"))
-	refuse("remove it; MPI is not supported, so start ranks with `srun` or `torchrun`", value(0, "mpi"))
+	refuse("launch distributed processes with `srun` or `torchrun` instead of MPI", value(0, "mpi"))
 	return s
 }
 

@@ -20,16 +20,16 @@ func scancelSubset() subset {
 	)
 	return subset{
 		name: "scancel", usage: []string{"[OPTIONS] [ID ...]"},
-		summary: "Cancel jobs. An ID is a job or a whole array (`12`), or members of one (`12_3`, `12_[1-3,7]`).",
+		summary: "Cancel jobs. An ID identifies a job or a whole job array (`12`), or array members (`12_3`, `12_[1-3,7]`).",
 		rules: []rule{
-			{option{"user", 'u', needsValue}, "USER", translated, "only jobs of this user; your login name means your submitter name in rc"},
-			{option{"me", 0, noValue}, "", translated, "only your jobs"},
-			{option{"name", 'n', needsValue}, "NAME", translated, "only jobs with this name"},
-			{option{"jobname", 0, needsValue}, "NAME", translated, "the same as `--name`"},
-			{option{"state", 't', needsValue}, "STATE", translated, "only jobs that are PENDING, or RUNNING"},
-			{option{"quiet", 'Q', noValue}, "", translated, "the default: a job that has ended or is unknown is no error"},
+			{option{"user", 'u', needsValue}, "USER", translated, "cancel only this user's jobs; your Unix login name stands for your rc user name"},
+			{option{"me", 0, noValue}, "", translated, "cancel only your jobs"},
+			{option{"name", 'n', needsValue}, "NAME", translated, "cancel only jobs with this name"},
+			{option{"jobname", 0, needsValue}, "NAME", translated, "alias for `--name`"},
+			{option{"state", 't', needsValue}, "STATE", translated, "cancel only jobs in this state: PENDING or RUNNING"},
+			{option{"quiet", 'Q', noValue}, "", translated, "no effect, because finished or unknown jobs never cause an error"},
 			{option{"help", 'h', noValue}, "", translated, "print this help"},
-			{option{"usage", 0, noValue}, "", translated, "the same as `--help`"},
+			{option{"usage", 0, noValue}, "", translated, "alias for `--help`"},
 			{option{"version", 'V', noValue}, "", translated, "print the version"},
 			{option{"ctld", 0, noValue}, "", ignored, ""},
 			{option{"hurry", 'H', noValue}, "", ignored, ""},
@@ -38,7 +38,7 @@ func scancelSubset() subset {
 			{option{"batch", 'b', noValue}, "", refused, noSignal},
 			{option{"clusters", 'M', needsValue}, "", refused, "choose the cluster with `rc --context NAME scancel`"},
 			{option{"full", 'f', noValue}, "", refused, noSignal},
-			{option{"interactive", 'i', noValue}, "", refused, "list the jobs first, with the same options of `squeue`"},
+			{option{"interactive", 'i', noValue}, "", refused, "preview the jobs by running `squeue` with the same filters"},
 			{option{"nodelist", 'w', needsValue}, "", refused, byID + "; `rc drain` empties a host"},
 			{option{"partition", 'p', needsValue}, "", refused, byID},
 			{option{"qos", 'q', needsValue}, "", refused, byID},
@@ -48,10 +48,10 @@ func scancelSubset() subset {
 			{option{"wckey", 0, needsValue}, "", refused, byID},
 		},
 		notes: []string{
-			"Without a login, a script and its tasks can cancel only their own job, which is then FAILED with the signal 15.",
-			"The first member of an array has the number of the array. In that member, `12` is only itself, and `12_*` is the array.",
-			"`SCANCEL_STATE`, `SCANCEL_USER` and `SCANCEL_NAME` are the defaults of their options. If `SLURM_CLUSTERS` or the variable of " +
-				"a refused option is set, such as `SCANCEL_PARTITION`, `scancel` fails and cancels nothing.",
+			"Without `rc login`, a script and its tasks can cancel only their own job. The job is then reported as FAILED with signal 15, not as CANCELLED.",
+			"A job array shares its ID with its first member. When the first member of array 12 runs `scancel 12`, it cancels only itself. Use `12_*` to cancel the whole array.",
+			"`SCANCEL_STATE`, `SCANCEL_USER` and `SCANCEL_NAME` set defaults for the corresponding options. `scancel` fails without " +
+				"canceling anything if the environment sets an unsupported option, such as `SCANCEL_PARTITION` or `SLURM_CLUSTERS`.",
 		},
 	}
 }

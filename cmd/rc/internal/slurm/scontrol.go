@@ -20,11 +20,11 @@ func scontrolSubset() subset {
 	const oneCluster = "choose the cluster with `rc --context NAME scontrol`"
 	return subset{
 		name: "scontrol", usage: []string{"show job [ID]", "show hostnames [HOSTLIST]", "requeue ID ..."},
-		summary: "Show jobs, print the hosts of a list, or stop jobs and queue them again.",
+		summary: "Show job details, expand a host list, or requeue jobs.",
 		rules: []rule{
-			{option{"oneliner", 'o', noValue}, "", translated, "print each job in one line"},
+			{option{"oneliner", 'o', noValue}, "", translated, "print one line per job"},
 			{option{"help", 'h', noValue}, "", translated, "print this help"},
-			{option{"usage", 0, noValue}, "", translated, "the same as `--help`"},
+			{option{"usage", 0, noValue}, "", translated, "alias for `--help`"},
 			{option{"version", 'V', noValue}, "", translated, "print the version"},
 			{option{"all", 'a', noValue}, "", ignored, ""},
 			{option{"details", 'd', noValue}, "", ignored, ""},
@@ -36,13 +36,13 @@ func scontrolSubset() subset {
 			{option{"clusters", 'M', needsValue}, "", refused, oneCluster},
 			{option{"federation", 0, noValue}, "", refused, oneCluster},
 			{option{"sibling", 0, noValue}, "", refused, oneCluster},
-			{option{"uid", 'u', needsValue}, "", refused, "leave it out, because an administrator can requeue any job"},
+			{option{"uid", 'u', needsValue}, "", refused, "omit the option; administrators can requeue any job"},
 		},
 		notes: []string{
-			"`show job` prints the fields that rc knows, such as `JobState`, `TimeLimit`, `EndTime` and `Restarts`. Only the owner and " +
-				"the job itself get `Command`, `WorkDir`, `StdOut` and `StdErr` of a script. With `--sync`, these are in the copy on the host.",
-			"`show hostnames` prints one host on each line, by default the hosts of the job. Inside a job, it prints the address of a host whose name does not resolve.",
-			"`requeue` also works inside the job, without a login. For a job that has ended, use `rc again`.",
+			"`show job` prints fields such as `JobState`, `TimeLimit`, `EndTime` and `Restarts`. Only the job's owner and the job itself " +
+				"can see `Command`, `WorkDir`, `StdOut` and `StdErr`. With `--sync`, these paths refer to the uploaded directory on the host.",
+			"`show hostnames` prints one host per line, and defaults to the current job's hosts. Inside a job, hostnames that do not resolve are replaced with addresses.",
+			"`requeue` stops a job and returns it to the queue. A job can requeue itself without `rc login`. To rerun a finished job, use `rc again`.",
 		},
 	}
 }

@@ -3,48 +3,48 @@ package slurm
 // srunSubset returns all options of Slurm's srun, and those that pyxis adds for containers.
 func srunSubset() subset {
 	const (
-		ofJob     = "give it to `sbatch`"
-		inScript  = "run the program in the script, or in the command of `srun`"
-		container = "give `--container-image` and `--container-mounts` to `sbatch`, and all tasks run in that image"
+		ofJob     = "pass the option to `sbatch`"
+		inScript  = "run the prolog or epilog from the batch script or the task's command"
+		container = "pass `--container-image` and `--container-mounts` to `sbatch`, which runs all tasks in that image"
 		mpi       = "start distributed programs with torchrun, or let them read SLURM_PROCID"
-		account   = "tasks run in the account of the job; omit it"
+		account   = "omit the option; tasks run in the job's Unix account"
 	)
 	rules := []rule{
-		{option{"nodes", 'N', needsValue}, "N", translated, "use this many hosts of the job"},
-		{option{"ntasks", 'n', needsValue}, "N", translated, "start this many tasks; the default is the job's number of tasks, or one on each host"},
-		{option{"ntasks-per-node", 0, needsValue}, "N", translated, "start this many tasks on each host"},
-		{option{"tasks-per-node", 0, needsValue}, "N", translated, "the same as `--ntasks-per-node`"},
-		{option{"nodelist", 'w', needsValue}, "HOSTS", translated, "use these hosts of the job"},
-		{option{"exclude", 'x', needsValue}, "HOSTS", translated, "do not use these hosts"},
-		{option{"relative", 'r', needsValue}, "N", translated, "use the hosts from this number on, counted from 0"},
-		{option{"distribution", 'm', needsValue}, "ORDER", translated, "number the tasks host by host (block), or in turns (cyclic)"},
-		{option{"cpus-per-task", 'c', needsValue}, "N", translated, "count this many CPUs of the job for each task"},
-		{option{"gpus-per-task", 0, needsValue}, "N", translated, "show each task only its own GPUs"},
-		{option{"gpu-bind", 0, needsValue}, "TYPE", translated, "none shows each task all GPUs of the step; per_task:N is `--gpus-per-task`; single:N shows N tasks the same GPU"},
-		{option{"gres", 0, needsValue}, "gpu:N", translated, "use this many GPUs of the job on each host"},
-		{option{"gpus-per-node", 0, needsValue}, "N", translated, "the same as `--gres=gpu:N`"},
-		{option{"gpus", 'G', needsValue}, "N", translated, "use this many GPUs of the job on all hosts together"},
-		{option{"overlap", 0, noValue}, "", translated, "start at once, and share CPUs and GPUs with other steps"},
+		{option{"nodes", 'N', needsValue}, "N", translated, "use N of the job's hosts"},
+		{option{"ntasks", 'n', needsValue}, "N", translated, "number of tasks (default: the job's task count, or one per host)"},
+		{option{"ntasks-per-node", 0, needsValue}, "N", translated, "tasks per host"},
+		{option{"tasks-per-node", 0, needsValue}, "N", translated, "alias for `--ntasks-per-node`"},
+		{option{"nodelist", 'w', needsValue}, "HOSTS", translated, "use these hosts from the job's allocation"},
+		{option{"exclude", 'x', needsValue}, "HOSTS", translated, "exclude these hosts"},
+		{option{"relative", 'r', needsValue}, "N", translated, "skip the job's first N hosts"},
+		{option{"distribution", 'm', needsValue}, "ORDER", translated, "assign tasks to hosts consecutively (`block`) or round-robin (`cyclic`)"},
+		{option{"cpus-per-task", 'c', needsValue}, "N", translated, "allocate N of the job's CPUs per task"},
+		{option{"gpus-per-task", 0, needsValue}, "N", translated, "GPUs per task; each task sees only its own GPUs"},
+		{option{"gpu-bind", 0, needsValue}, "TYPE", translated, "which GPUs a task sees: all of the step's GPUs (`none`), N of its own (`per_task:N`), or one shared by N tasks (`single:N`)"},
+		{option{"gres", 0, needsValue}, "gpu:N", translated, "use N of the job's GPUs per host"},
+		{option{"gpus-per-node", 0, needsValue}, "N", translated, "alias for `--gres=gpu:N`"},
+		{option{"gpus", 'G', needsValue}, "N", translated, "use N of the job's GPUs in total"},
+		{option{"overlap", 0, noValue}, "", translated, "start immediately, sharing CPUs and GPUs with other steps"},
 		{option{"overcommit", 'O', noValue}, "", translated, "allow more tasks than the job has CPUs"},
-		{option{"exact", 0, noValue}, "", translated, "leave the other CPUs of the job to other steps; `--cpus-per-task` implies it"},
-		{option{"whole", 0, noValue}, "", translated, "use all CPUs of the job on the hosts of the step, which is the default"},
-		{option{"exclusive", 0, mayHaveValue}, "", translated, "the same as `--exact`"},
-		{option{"output", 'o', needsValue}, "PATTERN", translated, "write the output to files; %t is the task"},
-		{option{"error", 'e', needsValue}, "PATTERN", translated, "write stderr to other files"},
-		{option{"input", 'i', needsValue}, "PATTERN", translated, "read stdin from files; none, or the number of the only task that gets it"},
-		{option{"open-mode", 0, needsValue}, "MODE", translated, "append to the files, or truncate them"},
-		{option{"label", 'l', noValue}, "", translated, "begin each line with the number of its task"},
-		{option{"unbuffered", 'u', noValue}, "", translated, "do not wait for the end of a line"},
-		{option{"export", 0, needsValue}, "LIST", translated, "choose the variables of the tasks: ALL, NONE, NAME, NAME=VALUE"},
+		{option{"exact", 0, noValue}, "", translated, "use only the requested CPUs, leaving the rest for other steps; implied by `--cpus-per-task`"},
+		{option{"whole", 0, noValue}, "", translated, "use all of the job's CPUs on the step's hosts (default)"},
+		{option{"exclusive", 0, mayHaveValue}, "", translated, "alias for `--exact`"},
+		{option{"output", 'o', needsValue}, "PATTERN", translated, "write task logs to files; `%t` expands to the task number"},
+		{option{"error", 'e', needsValue}, "PATTERN", translated, "write stderr to separate files"},
+		{option{"input", 'i', needsValue}, "PATTERN", translated, "read stdin from files; a task number sends stdin to that task only, and `none` disables stdin"},
+		{option{"open-mode", 0, needsValue}, "MODE", translated, "`append` to existing log files, or `truncate` them"},
+		{option{"label", 'l', noValue}, "", translated, "prefix each log line with its task number"},
+		{option{"unbuffered", 'u', noValue}, "", translated, "forward stdout and stderr without line buffering"},
+		{option{"export", 0, needsValue}, "LIST", translated, "environment variables to pass: `ALL`, `NONE`, `NAME` or `NAME=VALUE`"},
 		{option{"chdir", 'D', needsValue}, "DIR", translated, "start the tasks in this directory"},
 		{option{"kill-on-bad-exit", 'K', mayHaveValue}, "0|1", translated, "stop all tasks when one fails"},
-		{option{"wait", 'W', needsValue}, "SECONDS", translated, "kill the other tasks this long after the first has exited; 0: never"},
+		{option{"wait", 'W', needsValue}, "SECONDS", translated, "kill the remaining tasks this long after the first task exits; 0 waits forever"},
 		{option{"time", 't', needsValue}, "TIME", translated, "stop the tasks after this time"},
-		{option{"jobid", 0, needsValue}, "ID", translated, "the job in which `srun` runs; for another one, use `rc exec`"},
-		{option{"mpi", 0, needsValue}, "none", translated, "start the tasks without MPI, which is the default"},
+		{option{"jobid", 0, needsValue}, "ID", translated, "accepts only the current job's ID; to run in another job, use `rc exec`"},
+		{option{"mpi", 0, needsValue}, "none", translated, "start tasks without MPI (default)"},
 		{option{"quiet", 'Q', noValue}, "", translated, "print only errors"},
 		{option{"help", 'h', noValue}, "", translated, "print this help"},
-		{option{"usage", 0, noValue}, "", translated, "the same as `--help`"},
+		{option{"usage", 0, noValue}, "", translated, "alias for `--help`"},
 		{option{"version", 'V', noValue}, "", translated, "print the version"},
 	}
 	add := func(t treatment, text string, options ...option) {
@@ -65,7 +65,7 @@ func srunSubset() subset {
 		option{"verbose", 'v', noValue}, option{"disable-status", 'X', noValue}, option{"quit-on-interrupt", 0, noValue},
 		option{"threads", 'T', needsValue})
 	add(refused, ofJob, append(valued("mail-type", "mail-user", "signal"), option{"dependency", 'd', needsValue}, option{"test-only", 0, noValue})...)
-	add(refused, "a step starts inside its job when there is room; omit it", append(
+	add(refused, "omit the option; a step starts as soon as its job has free CPUs and GPUs", append(
 		valued("cluster-constraint", "deadline", "delay-boot", "mcs-label", "mincpus", "network", "power", "prefer", "priority",
 			"reservation", "switches", "time-min", "tmp"),
 		option{"begin", 'b', needsValue}, option{"clusters", 'M', needsValue}, option{"contiguous", 0, noValue}, option{"hold", 'H', noValue},
@@ -84,27 +84,27 @@ func srunSubset() subset {
 	add(refused, inScript, valued("prolog", "epilog", "task-prolog", "task-epilog")...)
 	add(refused, account, valued("uid", "gid")...)
 	add(refused, mpi, option{"resv-ports", 0, mayHaveValue})
-	add(refused, "`rc describe` shows what a job has used", valued("acctg-freq", "profile")...)
-	add(refused, "an operator sets the clocks of a host; omit it", valued("cpu-freq", "gpu-freq")...)
-	add(refused, "start one `srun` for each program, or choose it by SLURM_PROCID", option{"multi-prog", 0, noValue}, option{"het-group", 0, needsValue})
+	add(refused, "view resource usage with `rc describe`", valued("acctg-freq", "profile")...)
+	add(refused, "omit the option; only operators can set clock speeds", valued("cpu-freq", "gpu-freq")...)
+	add(refused, "run one `srun` per program, or branch on `SLURM_PROCID`", option{"multi-prog", 0, noValue}, option{"het-group", 0, needsValue})
 	add(refused, "list the hosts with `--nodelist`", option{"nodefile", 'F', needsValue})
-	add(refused, "a job ends when one of its hosts fails; use `sbatch --requeue`", option{"no-kill", 'k', mayHaveValue})
-	add(refused, "copy the values that the tasks need into other variables", option{"preserve-env", 'E', noValue})
-	add(refused, "tasks get ulimit -c, -l, -n and -s of the script; set others in the command", option{"propagate", 0, mayHaveValue})
-	add(refused, "it works only outside of a job; for a terminal in a job, use `rc exec --tty JOB`", option{"pty", 0, noValue})
+	add(refused, "a host failure always stops the job; `sbatch --requeue` restarts it", option{"no-kill", 'k', mayHaveValue})
+	add(refused, "copy the `SLURM_*` values that tasks need into other environment variables", option{"preserve-env", 'E', noValue})
+	add(refused, "tasks inherit the script's ulimit -c, -l, -n and -s; set other limits in the task's command", option{"propagate", 0, mayHaveValue})
+	add(refused, "inside a job, open a terminal with `rc exec --tty JOB`", option{"pty", 0, noValue})
 	add(refused, "use `rc ssh`", option{"x11", 0, mayHaveValue})
 	return subset{
 		name:    "srun",
 		usage:   []string{"[OPTIONS] COMMAND [ARGS]"},
-		summary: "Start tasks on the hosts of the job in which srun runs, or in a new job.",
+		summary: "Run parallel tasks in the current job, or in a new job.",
 		rules:   rules,
 		notes: []string{
-			"As in Slurm, a step takes all CPUs and GPUs of the job on its hosts, and other steps wait for them. To run steps side by side, " +
-				"give each its part, as in `--exact -n1 --gpus=1`, or use `--overlap`.",
-			"The exit code is the highest of the tasks.",
-			"Outside of a job, `srun` submits one, passes on its input and output, and stops it at Ctrl-C. The options that `sbatch` " +
-				"has, such as `--partition`, `--mem` and `--container-image`, then describe that job, although a step ignores or refuses them.",
-			"`--pty` works only outside of a job, and on one host. It runs task 0 on your terminal: `srun --gres=gpu:1 --pty bash`.",
+			"Each `srun` call inside a job is a step. As in Slurm, a step uses all of the job's CPUs and GPUs on its hosts, so other steps" +
+				" wait. To run steps concurrently, divide the resources, as in `--exact -n1 --gpus=1`, or use `--overlap`.",
+			"`srun` returns the highest exit code among its tasks.",
+			"Outside a job, `srun` submits a new job and forwards its stdin, stdout and stderr. Ctrl-C stops the job. In this mode, `srun`" +
+				" accepts `sbatch` options that a step ignores or rejects, such as `--partition`, `--mem` and `--container-image`.",
+			"`--pty` connects task 0 to your terminal: `srun --gres=gpu:1 --pty bash`. The option works only outside a job, and on a single host.",
 		},
 	}
 }
