@@ -189,7 +189,7 @@ func Load(path string) (Config, error) {
 	config.Notices = append(config.Notices, config.perUserNotices()...)
 	var unsafe *script.AccessError
 	if path, err = filepath.Abs(path); err == nil && errors.As(script.CheckAccess(path), &unsafe) {
-		config.Notices = append(config.Notices, "other users can choose the commands of the agent: "+unsafe.Error())
+		config.Notices = append(config.Notices, "other users can control which commands the agent runs: "+unsafe.Error())
 	}
 	if len(config.Controllers) == 0 {
 		return config, fmt.Errorf("%w: %s: %w", ErrInvalid, path, ErrNotJoined)

@@ -83,7 +83,7 @@ func (f *fileConfig) checkEnv() error {
 func checkVariable(name, value string) error {
 	switch {
 	case !variableName.MatchString(name):
-		return fmt.Errorf("%.40q is not the name of a variable; write NAME: VALUE, and put a value with a comma in quotes", strings.SplitAfter(name, "=")[0])
+		return fmt.Errorf("%.40q is not a valid environment variable name; write NAME: VALUE, and put a value with a comma in quotes", strings.SplitAfter(name, "=")[0])
 	case ofEachJob(name):
 		return fmt.Errorf("%s is reserved for the values that rc sets for each job; remove it", name)
 	case strings.ContainsAny(value, "\r\n") || model.CheckText(value) != nil: // no container could start
@@ -99,7 +99,7 @@ func (f *fileConfig) noticeEnv(d *yamlconf.Document) {
 	for _, name := range slices.Sorted(maps.Keys(f.Env)) {
 		value := expand(f.Env[name], Account{}, "")
 		if reference.MatchString(value) || strings.Contains(value, "$(") || strings.Contains(":"+value, ":~") {
-			d.Noticef(d.Line("env."+name), "env: jobs get the $ or ~ in %s as it is written; only $HOME, $USER and $PATH are expanded", name)
+			d.Noticef(d.Line("env."+name), "env: the $ or ~ in %s is passed to jobs literally; only $HOME, $USER and $PATH are expanded", name)
 		}
 	}
 }

@@ -126,7 +126,7 @@ func (f *fileConfig) config(d *yamlconf.Document) (Config, error) {
 		return Config{}, fmt.Errorf("%w; repair the file system, or change data_dir", err)
 	}
 	if errors.Is(unusable, syscall.ENOTDIR) {
-		return Config{}, keyError{"data_dir", fmt.Errorf("data_dir %s is a file, or below one; use a directory", c.DataDir)}
+		return Config{}, keyError{"data_dir", fmt.Errorf("data_dir %s or one of its parents is a file; use a directory", c.DataDir)}
 	}
 	// Leases and jobs belong to the stored name.
 	if stored := d.Number("host"); stored != "" && stored != c.Host && stored == state.HostName(c.DataDir) {
@@ -263,13 +263,13 @@ func (d *fileDevice) check() error {
 	blank := func(hook string) bool { return hook != "" && strings.TrimSpace(hook) == "" }
 	switch {
 	case d.Name == "":
-		return errors.New("a device without a name")
+		return errors.New("a device has no name")
 	case strings.ContainsAny(d.Name, ": \t\n/,"):
 		return fmt.Errorf("device %q: the name must contain no colon, comma, slash or space", d.Name)
 	case len(d.Name) > maxDeviceName:
 		return fmt.Errorf("device %.40q…: the name is longer than %d bytes", d.Name, maxDeviceName)
 	case d.Name == autoDevices && !reflect.DeepEqual(*d, fileDevice{Device: Device{Name: autoDevices}}):
-		return errors.New("the entry auto cannot have other keys; list a device by its name to set them, or set max_runtime, labels and run_as for the host")
+		return errors.New("the auto entry cannot have other keys; list a device by its name to set them, or set max_runtime, labels and run_as for the host")
 	case d.Kind != "" && d.Kind != kindSimulated:
 		return fmt.Errorf("device %q: unknown kind %q; use %s or remove the key", d.Name, d.Kind, kindSimulated)
 	case d.Kind == kindSimulated && d.UUID+d.PCI != "":

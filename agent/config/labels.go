@@ -34,7 +34,7 @@ func (f *fileConfig) checkLabels() error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(f.Labels)) {
 		if key == "" || len(key) > maxLabel || len(f.Labels[key]) > maxLabel {
-			return keyError{"labels", fmt.Errorf("label %.40q: use a key of 1 to %d bytes, and a value of at most as many", key, maxLabel)}
+			return keyError{"labels", fmt.Errorf("label %.40q: use a key of 1 to %d bytes, and a value within the same limit", key, maxLabel)}
 		}
 	}
 	return nil
@@ -48,7 +48,7 @@ func (f *fileConfig) noticeRacks(d *yamlconf.Document) {
 		if first == "" {
 			first = rack
 		} else if rack != "" && !model.SameRack(rack, first) {
-			d.Noticef(d.Line("devices"), "the devices are in the racks %q and %q, and the first device by name decides for the host; set rack once, for the host", first, rack)
+			d.Noticef(d.Line("devices"), "the devices are in the racks %q and %q, and the host uses the rack of the first device by name; set rack once, for the host", first, rack)
 			return
 		}
 	}

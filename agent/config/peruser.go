@@ -27,7 +27,7 @@ func anyPerUser(lookup error) (Account, error) {
 		return Account{}, err
 	}
 	if err := (&proc.User{UID: peruser.FirstID, GID: peruser.FirstID}).Do(func() error { return nil }); err != nil {
-		return Account{}, fmt.Errorf("run_as: %w; a user namespace, as that of an unprivileged container, lacks the IDs of %s; use %s or the name of an account",
+		return Account{}, fmt.Errorf("run_as: %w; a user namespace, such as an unprivileged container's, lacks the user IDs for %s; use %s or the name of an account",
 			err, RunAsPerUser, RunAsSubmitter)
 	}
 	if err := peruser.Check(); err != nil {

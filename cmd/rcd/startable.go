@@ -43,7 +43,7 @@ func (c *serveCmd) startable() error {
 			return invalid(listenFlags[i], "%q is not an address of this host; use one that is, or :%d for all", address, at.Port)
 		}
 		if slices.ContainsFunc(used, func(other *net.TCPAddr) bool { return overlap(at, other) }) {
-			return invalid(listenFlags[i], "%q has the port of another address of this controller; use another port", address)
+			return invalid(listenFlags[i], "%q uses the same port as another address of this controller; use another port", address)
 		}
 		used = append(used, at)
 	}

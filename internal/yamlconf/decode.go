@@ -140,7 +140,7 @@ func (d decoder) single(n *node, to reflect.Value) error {
 		return d.errorf(n.line, "%.40s is out of range", n.text)
 	}
 	if value != math.Trunc(value) || thousands().MatchString(n.text) {
-		d.Noticef(n.line, "%.40s is read as %.0f; write a whole number, without a point", n.text, math.Trunc(value))
+		d.Noticef(n.line, "%.40s is read as %.0f; write a whole number, without a decimal point", n.text, math.Trunc(value))
 	}
 	return nil
 }

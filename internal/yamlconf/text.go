@@ -130,9 +130,9 @@ var mistakes = []struct {
 	form string // a regular expression
 	what string
 }{
-	{"^ *```", "found a code fence of Markdown; remove it, and the text outside of it"},
+	{"^ *```", "found a Markdown code fence; remove it and any text outside it"},
 	{`^ *(//|;)`, "a comment starts with #"},
-	{`^ *[–—•−] `, "an item of a list starts with a plain hyphen (-)"},
+	{`^ *[–—•−] `, "a list item must start with a plain hyphen (-)"},
 	{`^[ -]*(export )?[\w-]+ *=`, "found KEY=VALUE; write KEY: VALUE"},
 	{`^[ -]*[A-Za-z_][\w-]*(:[^ /]|:/[^/]|：)`, "a key needs a colon and a space after it; write KEY: VALUE"},
 }

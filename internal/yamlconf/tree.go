@@ -135,7 +135,7 @@ func (d *Document) parse() error {
 		switch {
 		case doc.Body == nil || doc.Body.Type() == ast.NullType || doc.Body.Type() == ast.DirectiveType:
 		case d.root.kind != null:
-			return d.errorf(lineOf(doc.Body.GetToken()), "the file contains a second document; remove it and the line ---")
+			return d.errorf(lineOf(doc.Body.GetToken()), "the file contains a second document; remove it and the --- line")
 		default:
 			if d.root, err = d.convert(doc.Body); err != nil {
 				return err
@@ -226,7 +226,7 @@ func (d *Document) convert(from ast.Node) (*node, error) {
 	case *ast.AliasNode:
 		name := from.Value.GetToken().Value
 		if d.anchors[name] == nil {
-			return nil, d.errorf(n.line, "no anchor for the alias %.40q; put a text that starts with * in quotes", name)
+			return nil, d.errorf(n.line, "no anchor for the alias %.40q; quote strings that start with *", name)
 		}
 		return d.anchors[name], nil
 	case *ast.TagNode:
