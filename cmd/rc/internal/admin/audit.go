@@ -31,7 +31,7 @@ var submitWords = map[string]string{"hold": "hold", "copy": "copy files"}
 
 // AuditReach returns the messages that explain how far back the first page of rc audit is complete.
 func AuditReach(page *wire.Audit) []string {
-	const recorded = "only changes of tokens, settings, quotas, groups and controllers are listed"
+	const recorded = "only changes to tokens, settings, quotas, groups and controllers are listed"
 	if page.From == "" { // the controller has received a snapshot, and no entry since
 		return []string{fmt.Sprintf("the log of %s is empty, so %s", page.Node, recorded)}
 	}

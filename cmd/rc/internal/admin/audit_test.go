@@ -29,7 +29,7 @@ func TestAuditFitsTheTerminal(t *testing.T) {
 }
 
 func TestAuditExplainsWhereItsListIsIncomplete(t *testing.T) {
-	const from, only = "2026-01-01T03:04:05.000Z", "only changes of tokens"
+	const from, only = "2026-01-01T03:04:05.000Z", "only changes to tokens"
 	for _, c := range []struct {
 		page          wire.Audit
 		begins, notes bool

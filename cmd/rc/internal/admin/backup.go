@@ -43,7 +43,7 @@ type BackupToken struct {
 func ReadBackup(file string, data []byte) (*BackupInfo, *fsm.View, error) {
 	header, view, err := fsm.ReadBackup(bytes.NewReader(data))
 	if errors.Is(err, fsm.ErrFeatureLevel) {
-		return nil, nil, fmt.Errorf("read %s: %w; use the rc of a newer version", file, err)
+		return nil, nil, fmt.Errorf("read %s: %w; use a newer version of rc", file, err)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s is not a complete backup (%w); use another one", file, err)

@@ -29,13 +29,13 @@ func IssuerListing() table.Listing[wire.Issuer] {
 func PrintIssuer(w io.Writer, i *wire.Issuer) error {
 	names := i.NameClaim + "; with run_as: submitter, each needs rc issuer bind --subject"
 	if i.FixedNames {
-		names = i.NameClaim + ", which people cannot edit"
+		names = i.NameClaim + ", which users cannot edit"
 	}
 	table.PrintWrapped(w, "issuer    ", human.Clean(i.Name+" at "+i.URL))
 	table.PrintWrapped(w, "client    ", human.Clean(i.Client))
 	table.PrintWrapped(w, "names     ", human.Clean(names))
 	table.PrintWrapped(w, "requires  ", listText(i.Require))
-	_, err := fmt.Fprintf(w, "\nPeople sign in with this command, which has no secret:\nrc login %s\n", i.Link)
+	_, err := fmt.Fprintf(w, "\nUsers sign in with this command, which contains no secrets:\nrc login %s\n", i.Link)
 	return err
 }
 

@@ -72,10 +72,10 @@ func settingText(name string, value int64) string {
 
 // deletedBy names what is deleted at once when a setting falls.
 var deletedBy = map[string]string{
-	"finished_age_ms":    "older finished jobs and their output",
+	"finished_age_ms":    "older finished jobs and their logs",
 	"keep_results_ms":    "older stored results",
-	"max_finished":       "the oldest finished jobs beyond it and their output",
-	"max_finished_bytes": "the oldest finished jobs beyond it and their output",
+	"max_finished":       "the oldest finished jobs over the limit and their logs",
+	"max_finished_bytes": "the oldest finished jobs over the limit and their logs",
 }
 
 // CanDelete reports whether a lower value of a setting deletes something at once.
@@ -83,7 +83,7 @@ func CanDelete(name string) bool { return deletedBy[name] != "" }
 
 // DeletionWarning describes the fall of a setting for which CanDelete is true. text is the new value as typed.
 func DeletionWarning(name, text string, before, after int64) string {
-	warning := fmt.Sprintf("%s falls from %s to %s. This deletes %s at once", name, settingText(name, before), settingText(name, after), deletedBy[name])
+	warning := fmt.Sprintf("%s decreases from %s to %s. This deletes %s immediately", name, settingText(name, before), settingText(name, after), deletedBy[name])
 	if strings.HasSuffix(name, milliseconds) && strings.HasSuffix(text, "m") {
 		warning += `. "m" means minutes; for months, use days, such as 180d`
 	}

@@ -89,7 +89,7 @@ func PrintGroup(w io.Writer, g *wire.Group, now time.Time) error {
 	table.PrintWrapped(w, "group    ", human.Clean(g.Name))
 	table.PrintWrapped(w, "members  ", listText(g.Members))
 	if g.Claim != "" {
-		table.PrintWrapped(w, "claim    ", human.Clean(g.Claim+" at "+g.Issuer+"; members by it: ")+listText(g.SignedIn))
+		table.PrintWrapped(w, "claim    ", human.Clean(g.Claim+" at "+g.Issuer+"; matching members: ")+listText(g.SignedIn))
 	}
 	table.PrintWrapped(w, "hosts    ", listText(g.Hosts))
 	table.PrintWrapped(w, "guests   ", guests)
@@ -99,7 +99,7 @@ func PrintGroup(w io.Writer, g *wire.Group, now time.Time) error {
 	if len(g.Foreign) == 0 {
 		return nil
 	}
-	if _, err := fmt.Fprint(w, "\nThese foreign jobs continue, but cannot be extended or start here again:\n"); err != nil {
+	if _, err := fmt.Fprint(w, "\nThese non-member jobs continue, but cannot be extended or start here again:\n"); err != nil {
 		return err
 	}
 	for _, j := range g.Foreign {
@@ -137,14 +137,14 @@ func QuotaNotes(user string, people []string, groups []wire.Group) []string {
 	if slices.Contains(people, user) {
 		return nil
 	}
-	hint := "limits are for each person"
+	hint := "limits apply to individual users"
 	group := closestGroup(user, groups)
 	person := slices.IndexFunc(people, func(name string) bool { return strings.EqualFold(name, user) })
 	switch {
 	case group >= 0:
 		hint += ", and " + groups[group].Name + " is a group; set one for each member"
 	case person >= 0:
-		hint += ", and the case of a name counts; did you mean " + people[person] + "?"
+		hint += ", and names are case-sensitive; did you mean " + people[person] + "?"
 	case strings.ContainsAny(user, ", "):
 		hint += "; set one for each name"
 	}
@@ -183,7 +183,7 @@ func foreignText(j wire.ForeignJob, now time.Time) string {
 		ends = append(ends, "is stopped when a member needs its devices")
 	}
 	if j.YieldAfterSeconds > 0 {
-		ends = append(ends, "sleeps for a job of a member after "+model.FormatDuration(time.Duration(j.YieldAfterSeconds)*time.Second)+" without a request")
+		ends = append(ends, "yields to a member's job after "+model.FormatDuration(time.Duration(j.YieldAfterSeconds)*time.Second)+" without a request")
 	}
 	return fmt.Sprintf("%s's %s on %s %s", j.Submitter, what, j.Host, cmp.Or(strings.Join(ends, ", or "), "has no time limit"))
 }

@@ -81,7 +81,7 @@ func UnstoredLines(host string, list []wire.UnstoredResults, listAll string, ret
 		lines = append(lines, line)
 	}
 	if retiring {
-		return append(lines, "they stay on its disk, and rc describe names the directory of each job")
+		return append(lines, "they stay on its disk, and rc describe shows each job's directory")
 	}
 	if slices.ContainsFunc(list, func(u wire.UnstoredResults) bool { return u.Needed }) {
 		lines = append(lines, "jobs can get these files only while the agent of "+host+" runs")
