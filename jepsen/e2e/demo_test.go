@@ -155,7 +155,7 @@ func TestDemoReportsAJobThatEndedBeforeTheLeader(t *testing.T) {
 	d := newDemo(t, "sh", "-c", `test -z "${CUDA_VISIBLE_DEVICES+set}"`)
 	// The demo needs awk to find the leader. This one waits for the end of the job.
 	d.write(filepath.Join(d.programs, "awk"), `while [ -e "/proc/$(cat "$TMPDIR"/*/job.pid)" ]; do sleep 0.05; done; PATH=${PATH#*:} exec awk "$@"`)
-	d.finish(d.start(), "", 0, "the job had ended before the leader was killed")
+	d.finish(d.start(), "", 0, "the job finished before the leader was killed")
 }
 
 func TestDemoStopsEverythingAtCtrlC(t *testing.T) {
