@@ -60,7 +60,7 @@ func (c *agentDoctorCmd) load() (config.Config, doctor.Line) {
 	line := doctor.Line{Check: "configuration", Status: doctor.OK, Text: c.Config}
 	assumed := config.Config{Auto: true, DataDir: config.DefaultDataDir}
 	if _, err := os.Stat(c.Config); errors.Is(err, fs.ErrNotExist) {
-		line.Status, line.Text, line.Fix = doctor.Warning, "no agent starts without "+c.Config+"; assuming devices: auto", "write it as in: rcd agent --help"
+		line.Status, line.Text, line.Fix = doctor.Warning, "the agent cannot start without "+c.Config+"; assuming devices: auto", "create the file; for an example, see: rcd agent --help"
 		return assumed, line
 	}
 	loaded, err := config.Load(c.Config)
@@ -71,7 +71,7 @@ func (c *agentDoctorCmd) load() (config.Config, doctor.Line) {
 		_, err = loaded.Accounts()
 	}
 	if err != nil {
-		line.Status, line.Text = doctor.Error, "no agent starts: "+err.Error()
+		line.Status, line.Text = doctor.Error, "the agent cannot start: "+err.Error()
 	} else if len(loaded.Notices) > 0 {
 		line.Status, line.Text = doctor.Warning, strings.Join(loaded.Notices, "; ")
 	}

@@ -60,7 +60,7 @@ func (t Trial) run(ctx context.Context) (Report, error) {
 	err = cmd.Start()
 	_ = writer.Close()
 	if err != nil {
-		return Report{}, fmt.Errorf("start rcd as the user of jobs: %w", err)
+		return Report{}, fmt.Errorf("start rcd as the job user: %w", err)
 	}
 
 	last, err := readReports(ctx, reports)
@@ -70,9 +70,9 @@ func (t Trial) run(ctx context.Context) (Report, error) {
 	case ctx.Err() != nil:
 		return Report{}, context.Cause(ctx)
 	case last.Call == "":
-		return Report{}, fmt.Errorf("rcd has not started with the user and the variables of jobs (%s)", exit)
+		return Report{}, fmt.Errorf("rcd failed to start with the job user and environment (%s)", exit)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		last.Result, last.Text = Hung, fmt.Sprintf("%s has not returned within %v", last.Call, Timeout)
+		last.Result, last.Text = Hung, fmt.Sprintf("%s did not return within %v", last.Call, Timeout)
 	default:
 		last.Result, last.Text = Crashed, fmt.Sprintf("%s crashes (%s)", last.Call, exit)
 	}

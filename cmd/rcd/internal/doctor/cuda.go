@@ -33,7 +33,7 @@ func (h *host) cuda(ctx context.Context) Line {
 		return agent.PreviewJobs(ctx, h.config, scanned(h.scan))
 	})
 	if err != nil {
-		return Line{Status: Skipped, Text: "the devices are not known: " + err.Error()}
+		return Line{Status: Skipped, Text: "cannot list the devices: " + err.Error()}
 	}
 	gpus := slices.DeleteFunc(slices.Clone(devices), func(d agent.JobPreview) bool { return d.UUID == "" || probe.IsAMD(d.UUID) })
 	if len(gpus) == 0 {
@@ -64,7 +64,7 @@ func (h *host) withoutTrials() Line {
 	if onlyAMD || !h.needsGPUs() {
 		return ok("not needed: no device is an NVIDIA GPU")
 	}
-	return Line{Status: Skipped, Text: "it needs a usable NVIDIA GPU"}
+	return Line{Status: Skipped, Text: "requires a usable NVIDIA GPU"}
 }
 
 // tryCUDA runs a trial on the GPU of d, if that is free. devices are all those of the host.
@@ -122,7 +122,7 @@ func (h *host) tryCUDA(ctx context.Context, d agent.JobPreview, devices []agent.
 func (h *host) checkUnleased(ctx context.Context, device string, devices []agent.JobPreview) (agentRuns bool, err error) {
 	status, err := inTime(ctx, func(ctx context.Context) (agent.Status, error) { return agent.StatusOf(ctx, h.config) })
 	if err != nil {
-		return false, fmt.Errorf("the leases are not known: %w", err)
+		return false, fmt.Errorf("cannot read the leases: %w", err)
 	}
 	for _, job := range status.Jobs {
 		if slices.Contains(job.Devices, device) {
@@ -141,17 +141,17 @@ func (h *host) checkUnleased(ctx context.Context, device string, devices []agent
 func (h *host) checkUnused(ctx context.Context, d agent.JobPreview) (hasProcess bool, err error) {
 	health, has := h.lib.(probe.Health)
 	if !has {
-		return false, errors.New("the use is not known")
+		return false, errors.New("GPU usage is unknown")
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	use, err := health.Use(ctx, d.UUID)
 	if err != nil {
-		return false, fmt.Errorf("the use is not known: %w", err)
+		return false, fmt.Errorf("GPU usage is unknown: %w", err)
 	}
 	state, _ := health.State(ctx, d.UUID) // without it, the memory decides
 	if state.Recovery != "" || state.RemapFailed {
-		return false, errors.New("see the line of the GPUs")
+		return false, errors.New("see the GPUs check")
 	}
 	if program := d.UsedBy(use, state); program != "" {
 		return true, errors.New("in use by " + program)

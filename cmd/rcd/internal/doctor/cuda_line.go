@@ -64,13 +64,13 @@ func (h *host) fixOf(code cuda.Code, user string) string {
 	case cuda.OutOfMemory, cuda.DeviceUnavailable:
 		return "look for programs on the GPU with nvidia-smi; if there is none, reset the GPU or reboot"
 	case cuda.StubLibrary, cuda.CompatNotSupportedOnDevice:
-		return "remove the toolkit's directories stubs and compat from LD_LIBRARY_PATH and /etc/ld.so.conf.d, then run ldconfig"
+		return "remove the CUDA toolkit's stubs and compat directories from LD_LIBRARY_PATH and /etc/ld.so.conf.d, then run ldconfig"
 	case cuda.SystemDriverMismatch:
-		return "install " + cuda.Library + " in the version of the driver; after an upgrade, reboot"
+		return "install " + cuda.Library + " to match the driver version; after an upgrade, reboot"
 	case cuda.SystemNotReady:
-		return "start nvidia-fabricmanager.service, in the version of the driver"
+		return "start nvidia-fabricmanager.service; its version must match the driver"
 	case cuda.DeviceNotLicensed:
-		return "check the vGPU licence and nvidia-gridd.service"
+		return "check the vGPU license and nvidia-gridd.service"
 	case cuda.MPSConnectionFailed:
 		return "restart or stop nvidia-cuda-mps-control"
 	}

@@ -84,7 +84,7 @@ func Run(ctx context.Context, c config.Config, lib probe.Library) []Line {
 		{"fabric", h.fabric, "check dmesg"},
 		{"cgroups", h.cgroups, "check that the agent responds: rcd agent status"},
 		{"device filter", h.filter, "check dmesg"},
-		{"RemoveIPC", h.removeIPC, "check systemd-logind, and the directory of users"},
+		{"RemoveIPC", h.removeIPC, "check systemd-logind and the user directory service, such as LDAP"},
 		{"containers", h.containers, "restart the container engine"},
 		{"disk", h.disk, "check the file system of " + c.DataDir},
 		{"home", h.homes, "check the file system of the home directories"},

@@ -49,7 +49,7 @@ func TestOneCauseIsOneError(t *testing.T) {
 		"hung driver":  {hostWith(t, auto, probe.ErrHung), Error, Skipped, Skipped, "dmesg"},
 		"only a board": {hostWith(t, board, probe.ErrNotInstalled), OK, OK, OK, "not needed"},
 		"no GPU":       {hostWith(t, auto, nil), OK, Error, OK, "lspci"},
-		"a lost GPU":   {hostWith(t, auto, nil, card(0, nil), card(1, probe.ErrLost)), OK, Error, OK, "gpu1 gets no jobs"},
+		"a lost GPU":   {hostWith(t, auto, nil, card(0, nil), card(1, probe.ErrLost)), OK, Error, OK, "gpu1 cannot run jobs"},
 		"no fabric":    {hostWith(t, auto, nil, card(0, probe.ErrFabric)), OK, OK, Error, "nvidia-fabricmanager"},
 	} {
 		driver, gpus, fabric := tt.host.driver(t.Context()), tt.host.gpus(t.Context()), tt.host.fabric(t.Context())

@@ -59,11 +59,11 @@ func (h *host) driver(context.Context) Line {
 	case err != nil && !h.needsGPUs():
 		return ok("not needed: no device is a GPU")
 	case errors.Is(err, probe.ErrAbsent):
-		return Line{Status: Error, Text: "no job gets a GPU: " + err.Error()}
+		return Line{Status: Error, Text: "jobs cannot use GPUs: " + err.Error()}
 	case errors.Is(err, probe.ErrHung):
-		return Line{Status: Error, Text: "no job gets a GPU: " + err.Error(), Fix: "check dmesg; if it shows no error, " + probe.PersistenceAdvice + "; otherwise reload the driver or reboot"}
+		return Line{Status: Error, Text: "jobs cannot use GPUs: " + err.Error(), Fix: "check dmesg; if it shows no error, " + probe.PersistenceAdvice + "; otherwise reload the driver or reboot"}
 	case err != nil:
-		return Line{Status: Error, Text: "no job gets a GPU: " + err.Error(), Fix: "check dmesg, then reload the driver or reboot"}
+		return Line{Status: Error, Text: "jobs cannot use GPUs: " + err.Error(), Fix: "check dmesg, then reload the driver or reboot"}
 	}
 	gpus, _ := h.scan()
 	var drivers []string
@@ -92,7 +92,7 @@ func (h *host) withoutGPUs() (Line, bool) {
 	case len(gpus) == 0 && !h.needsGPUs():
 		return ok("no device is a GPU"), true
 	case err != nil:
-		return Line{Status: Skipped, Text: "it needs the driver"}, true
+		return Line{Status: Skipped, Text: "requires a working driver"}, true
 	}
 	return Line{}, false
 }
@@ -103,7 +103,7 @@ func (h *host) gpus(ctx context.Context) Line {
 	}
 	views, notices, err := agent.InspectGPUs(ctx, h.config, scanned(h.scan))
 	if err != nil {
-		return Line{Status: Error, Text: "the devices are not known: " + err.Error(), Fix: "run this command as the user of the agent"}
+		return Line{Status: Error, Text: "cannot list the devices: " + err.Error(), Fix: "run this command as the agent's user"}
 	}
 	gpus, _ := h.scan()
 	var problems []string
@@ -116,7 +116,7 @@ func (h *host) gpus(ctx context.Context) Line {
 			models[cmp.Or(v.Model, "GPU")]++
 			problems = append(problems, h.demands(ctx, v.Name, v.UUID)...)
 		default:
-			problems = append(problems, v.Name+" gets no jobs: "+v.Detail)
+			problems = append(problems, v.Name+" cannot run jobs: "+v.Detail)
 		}
 	}
 	switch {
@@ -186,7 +186,7 @@ func (h *host) fabric(context.Context) Line {
 	islands, linked := map[string]bool{}, 0
 	for _, g := range gpus {
 		if errors.Is(g.Err, probe.ErrFabric) {
-			return Line{Status: Error, Text: "no job gets a GPU: " + g.Err.Error()}
+			return Line{Status: Error, Text: "jobs cannot use GPUs: " + g.Err.Error()}
 		}
 		if island := g.Facts[model.NVLinkLabel]; island != "" {
 			islands[island] = true

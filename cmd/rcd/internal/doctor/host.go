@@ -64,7 +64,7 @@ func (h *host) filter(context.Context) Line {
 
 func (h *host) removeIPC(context.Context) Line {
 	if _, err := h.config.Accounts(); err != nil {
-		return Line{Status: Skipped, Text: "it needs the user of jobs"}
+		return Line{Status: Skipped, Text: "the job user is unknown"}
 	}
 	if err := agent.CheckRemoveIPC(h.config); err != nil {
 		return Line{Status: Warning, Text: err.Error()}
@@ -79,7 +79,7 @@ func (h *host) containers(ctx context.Context) Line {
 	case errors.Is(err, container.ErrNoEngine):
 		return Line{Status: Warning, Text: refused + err.Error(), Fix: "install one of them, if you need containers"}
 	case err != nil:
-		return Line{Status: Warning, Text: refused + err.Error(), Fix: "start the engine, and run this command as the user of the agent"}
+		return Line{Status: Warning, Text: refused + err.Error(), Fix: "start the engine, and run this command as the agent's user"}
 	}
 	gpus, _ := h.scan()
 	trial := container.Trial{Engine: engine, Options: h.config.ContainerOptions}
@@ -90,9 +90,9 @@ func (h *host) containers(ctx context.Context) Line {
 	const noGPU = "jobs with --image fail on NVIDIA GPUs: "
 	switch {
 	case engine.Podman && !h.hasCDI():
-		return Line{Status: Warning, Text: noGPU + "podman has no CDI specification of them", Fix: "install the NVIDIA Container Toolkit, then run: nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml"}
+		return Line{Status: Warning, Text: noGPU + "podman has no CDI specification for them", Fix: "install the NVIDIA Container Toolkit, then run: nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml"}
 	case !engine.Podman && !hasProgram("nvidia-container-runtime-hook", "nvidia-cdi-hook"):
-		return Line{Status: Warning, Text: noGPU + "docker has no hook for them", Fix: "install the NVIDIA Container Toolkit, then restart docker"}
+		return Line{Status: Warning, Text: noGPU + "docker has no NVIDIA runtime hook", Fix: "install the NVIDIA Container Toolkit, then restart docker"}
 	}
 	trial.GPUs = []string{h.toolkitName(gpus[first])}
 	return trialLine(ctx, trial, engine.Name()+", with the NVIDIA Container Toolkit")
@@ -122,11 +122,11 @@ func trialLine(ctx context.Context, trial container.Trial, engine string) Line {
 	}
 	switch err := trial.Check(ctx); {
 	case err == nil:
-		return ok("%s; a container has started", engine)
+		return ok("%s; a test container started", engine)
 	case ctx.Err() != nil:
-		return Line{Status: Warning, Text: engine + "; a container has not started in time", Fix: "run this command again; if the host is idle, restart " + trial.Engine.Name()}
+		return Line{Status: Warning, Text: engine + "; a test container did not start in time", Fix: "run this command again; if the host is idle, restart " + trial.Engine.Name()}
 	case errors.Is(err, container.ErrNoTrial):
-		return Line{Status: Warning, Text: engine + "; " + err.Error(), Fix: "set TMPDIR to a directory with room"}
+		return Line{Status: Warning, Text: engine + "; " + err.Error(), Fix: "set TMPDIR to a directory with free disk space"}
 	default:
 		return Line{Status: Warning, Text: "jobs with --image do not run on this host: " + container.Summary(err), Fix: trial.Engine.Remedy(err.Error())}
 	}
@@ -169,7 +169,7 @@ func (h *host) disk(context.Context) Line {
 		err = unix.Access(dir, unix.W_OK)
 	}
 	if err != nil {
-		return Line{Status: Error, Text: fmt.Sprintf("no job starts: cannot write to %s: %v", dir, err), Fix: "run this command as the user of the agent, or set data_dir"}
+		return Line{Status: Error, Text: fmt.Sprintf("jobs cannot start: cannot write to %s: %v", dir, err), Fix: "run this command as the agent's user, or set data_dir"}
 	}
 	return diskLine(h.config.DataDir, fs)
 }
@@ -177,18 +177,18 @@ func (h *host) disk(context.Context) Line {
 func diskLine(dir string, fs unix.Statfs_t) Line {
 	free := fs.Bavail * uint64(fs.Bsize)
 	text := fmt.Sprintf("%.1f GiB free for %s", float64(free)/(1<<30), dir)
-	const more = "free space, or set data_dir to a larger disk"
+	const more = "free up disk space, or set data_dir to a larger disk"
 	switch {
 	case fs.Files > 0 && fs.Ffree == 0:
-		return Line{Status: Error, Text: "no job starts: no inode is free for " + dir, Fix: "delete files on that disk"}
+		return Line{Status: Error, Text: "jobs cannot start: no free inodes for " + dir, Fix: "delete files on that disk"}
 	case free < noSpace:
-		return Line{Status: Error, Text: "jobs lose their output or do not start: " + text, Fix: more}
+		return Line{Status: Error, Text: "jobs lose their logs or fail to start: " + text, Fix: more}
 	case fs.Type == unix.TMPFS_MAGIC:
-		return Line{Status: Warning, Text: "a reboot loses the results of jobs and the credentials: " + dir + " is in memory", Fix: "set data_dir to a local disk"}
+		return Line{Status: Warning, Text: "a reboot loses job results and credentials: " + dir + " is in memory", Fix: "set data_dir to a local disk"}
 	case fs.Type == unix.NFS_SUPER_MAGIC:
 		return Line{Status: Warning, Text: "jobs stall when the file server does: " + dir + " is on NFS", Fix: "set data_dir to a local disk"}
 	case free < lowSpace:
-		return Line{Status: Warning, Text: "output and copied files may not fit: " + text, Fix: more}
+		return Line{Status: Warning, Text: "logs and copied files may not fit: " + text, Fix: more}
 	}
 	return ok("%s", text)
 }

@@ -22,7 +22,7 @@ import (
 func (h *host) homes(ctx context.Context) Line {
 	accounts, err := h.config.Accounts()
 	if err != nil {
-		return Line{Status: Skipped, Text: "it needs the user of jobs"}
+		return Line{Status: Skipped, Text: "the job user is unknown"}
 	}
 	as := accounts[config.RunAsPerUser]
 	if !as.PerUser {
@@ -48,7 +48,7 @@ func (h *host) memlock(context.Context) Line {
 	limit, source, err := h.memlockOfJobs()
 	var info unix.Sysinfo_t
 	if err := errors.Join(err, unix.Sysinfo(&info)); err != nil {
-		return Line{Status: Skipped, Text: "the limit of jobs is not known: " + err.Error()}
+		return Line{Status: Skipped, Text: "cannot read the memlock limit for jobs: " + err.Error()}
 	}
 	return memlockLine(limit, uint64(info.Totalram)*uint64(info.Unit), source)
 }

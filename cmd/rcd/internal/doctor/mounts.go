@@ -18,6 +18,6 @@ func mountsLine(refusal error, uid int) Line {
 	if uid != 0 {
 		fix = "use Linux 5.2 or later, and run the agent as root or allow user namespaces; on Ubuntu: sysctl kernel.apparmor_restrict_unprivileged_userns=0"
 	}
-	text := fmt.Sprintf("with an agent of user %d, jobs with volumes fail, and --mirror jobs run at another path, where they can lose files such as MLflow artifacts: %v", uid, refusal)
+	text := fmt.Sprintf("if the agent runs as user %d, jobs with volumes fail, and --mirror jobs run at another path, where they can lose files such as MLflow artifacts: %v", uid, refusal)
 	return Line{Status: Warning, Text: text, Fix: fix}
 }

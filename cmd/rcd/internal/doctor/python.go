@@ -25,11 +25,11 @@ func (h *host) python(ctx context.Context) Line {
 	case err != nil:
 		return Line{Status: Warning, Text: "jobs with --setup fail, because " + err.Error(), Fix: "repair it, or set PATH under env in agent.yaml"}
 	case p.MissingPackage() != "":
-		return Line{Status: Warning, Text: "jobs with --setup fail, because " + program + " cannot make a virtual environment with pip", Fix: "apt install " + strings.Join(append([]string{p.MissingPackage()}, buildPackages(p, path)...), " ")}
+		return Line{Status: Warning, Text: "jobs with --setup fail, because " + program + " cannot create a virtual environment with pip", Fix: "apt install " + strings.Join(append([]string{p.MissingPackage()}, buildPackages(p, path)...), " ")}
 	case buildPackages(p, path) != nil:
 		return Line{Status: Warning, Text: "torch.compile and vLLM fail, because they need Python.h and a compiler", Fix: "apt install " + strings.Join(buildPackages(p, path), " ")}
 	}
-	return ok("%s is Python %s, and can make the environments of --setup", program, p.Version)
+	return ok("%s is Python %s and can create --setup environments", program, p.Version)
 }
 
 // buildPackages returns the packages of Debian and Ubuntu that jobs with this PATH lack for extensions in C.

@@ -29,7 +29,7 @@ func (s *setup) addAgent(ctx context.Context) error {
 			return err
 		}
 		if s.host == "" && slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == name }) {
-			return fmt.Errorf("the cluster has a host with this name; write \"host: NAME\" in %s, and run rcd init again", agentFile)
+			return fmt.Errorf("the cluster already has a host with this name; set \"host: NAME\" in %s, and run rcd init again", agentFile)
 		}
 		secret, created, err := s.admin.CreateToken(ctx, client.TokenOptions{Name: name, Role: model.RoleAgent.String()})
 		if err != nil {
@@ -60,7 +60,7 @@ func (s *setup) logIn(ctx context.Context) error {
 		return nil
 	}
 	if err := s.storeLogin(ctx); err != nil {
-		s.warnf("%s got no login: %v; create a code with sudo rc token create --role client --name NAME, and give it to rc login", s.SudoUser, err)
+		s.warnf("%s was not logged in: %v; create a code with sudo rc token create --role client --name NAME, and pass it to rc login", s.SudoUser, err)
 		return nil
 	}
 	s.loggedIn = true
@@ -98,7 +98,7 @@ func (s *setup) storeLogin(ctx context.Context) error {
 	what, name := "log in "+s.SudoUser, "default"
 	if strings.Contains(logins, "ca_pin") {
 		name = s.serve.NodeID + "-" + ca.Pin[:4]
-		what += ", with the new current context " + name + "; the other logins stay"
+		what += ", with the new current context " + name + "; existing logins are kept"
 	}
 	return s.change(what, func() error {
 		// A code that is left unused would take the name, so a signal does not interrupt this.

@@ -74,7 +74,7 @@ func appendFile(path, text string) error {
 // exists keeps its owner and mode, because other programs may use it.
 func (s *setup) prepareChosenDirectory(ctx context.Context, dir string) error {
 	if strings.HasPrefix(dir+"/", s.serve.DataDir+"/") {
-		s.warnf("the backups would be lost with the data directory, which contains them; write %q in %s, and run rcd init again", strings.TrimSpace(backupLine), controllerFile)
+		s.warnf("the backups are inside the data directory and would be lost with it; set %q in %s, and run rcd init again", strings.TrimSpace(backupLine), controllerFile)
 		return nil
 	}
 	if dir != s.path(backupDir) {
@@ -128,6 +128,6 @@ func (s *setup) printBackups() {
 	case s.backup != "":
 		s.printf(`Backups are on, and the newest is %s.
 Copy %s to another machine regularly, or they are lost with this disk.
-They contain the secret of the cluster, so keep the copies private.`, s.backup, filepath.Dir(s.backup))
+They contain the cluster secret, so keep the copies private.`, s.backup, filepath.Dir(s.backup))
 	}
 }

@@ -45,7 +45,7 @@ func TestBackupsRespectAnExistingConfiguration(t *testing.T) {
 		"own directory": {"backup_dir: /srv/backups\n", "", "backups.conf"},
 		"off":           {"backup_dir: ''\n", "", "Backups are off"},
 		"flow style":    {"{rack: r1}\n", "", "writes no backups"},
-		"with the data": {"backup_dir: " + controllerData + "/backups\n", "", "lost with the data directory"},
+		"with the data": {"backup_dir: " + controllerData + "/backups\n", "", "inside the data directory and would be lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

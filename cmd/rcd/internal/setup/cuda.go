@@ -31,5 +31,5 @@ func (s *setup) whyUntested() string {
 	case !s.hasDevices:
 		return "no GPU was found"
 	}
-	return cmp.Or(strings.TrimPrefix(s.cuda.Text, "not needed: "), "the doctor has not run it; run: sudo rcd agent doctor")
+	return cmp.Or(strings.TrimPrefix(s.cuda.Text, "not needed: "), "the check did not run; run: sudo rcd agent doctor")
 }

@@ -19,7 +19,7 @@ func TestTheResultOfTheCUDATestIsAlwaysPrinted(t *testing.T) {
 	b.cuda = `{"check": "CUDA", "status": "ok", "text": "not needed: no device is an NVIDIA GPU"}`
 	b.succeeds(Options{}, "CUDA test: skipped (no device")
 	b.failing = "agent doctor"
-	b.succeeds(Options{}, "CUDA test: skipped (the doctor")
+	b.succeeds(Options{}, "CUDA test: skipped (the check did not run")
 }
 
 func TestAFailedCUDATestIsTheErrorOfACompleteSetup(t *testing.T) {
@@ -30,7 +30,7 @@ func TestAFailedCUDATestIsTheErrorOfACompleteSetup(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "failed: gpu0: error 3") || !strings.Contains(err.Error(), "turn off HMM") {
 		t.Errorf("got %v, want the failure and its fix", err)
 	}
-	if strings.Contains(out, "CUDA") || !strings.Contains(out, "Backups are on") || !strings.Contains(out, "Run a first job") {
+	if strings.Contains(out, "CUDA") || !strings.Contains(out, "Backups are on") || !strings.Contains(out, "Run your first job") {
 		t.Errorf("want all steps, and the failure only in the error:\n%s", out)
 	}
 	b.runs(true, true)

@@ -46,7 +46,7 @@ func (s *setup) inspect(ctx context.Context) error {
 	}
 	for _, hidden := range []string{"/home", "/root"} { // by ProtectHome
 		if strings.HasPrefix(s.serve.DataDir+"/", s.path(hidden)+"/") {
-			return fmt.Errorf("the unit %s cannot access %s; move that directory to %s, and remove the setting data", controllerUnit, s.serve.DataDir, controllerData)
+			return fmt.Errorf("the unit %s cannot access %s; move that directory to %s, and remove the data setting", controllerUnit, s.serve.DataDir, controllerData)
 		}
 	}
 	s.agentDir = s.path(config.DataDirIn(s.path(agentFile)))
@@ -67,7 +67,7 @@ func (s *setup) inspect(ctx context.Context) error {
 		return nil
 	case s.isHost:
 		if unstartable != nil {
-			s.warnf("no controller starts here: %v", unstartable)
+			s.warnf("the controller cannot start: %v", unstartable)
 		}
 		return nil
 	case listsControllers && len(s.serve.Join) == 0:
@@ -130,7 +130,7 @@ func (s *setup) readController() error {
 	s.isFirst = stored.ClusterID == "" && len(s.serve.Join) == 0
 	authority, err := pki.NewAuthority(cmp.Or(stored.Secret, s.serve.ClusterKey))
 	if err != nil {
-		return fmt.Errorf("%s has a cluster, but not its secret; set RCD_CLUSTER_KEY in %s", s.serve.DataDir, controllerEnv)
+		return fmt.Errorf("%s contains cluster data, but the cluster secret is missing; set RCD_CLUSTER_KEY in %s", s.serve.DataDir, controllerEnv)
 	}
 	s.pins = append(s.pins, authority.Pin())
 	return nil
@@ -174,7 +174,7 @@ func (s *setup) checkOwnDirectory() error {
 	if err != nil || len(files) == 0 || info.Mode()&0o077 == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s may have files of other programs, which the account %s would get; set data to a directory of its own, or if it is one, run: sudo chmod 700 %s",
+	return fmt.Errorf("%s may contain other programs' files, which the account %s would then own; set data to a dedicated directory, or if it already is one, run: sudo chmod 700 %s",
 		data, controllerUser, textfmt.ShellWord(data))
 }
 

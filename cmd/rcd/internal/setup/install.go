@@ -49,7 +49,7 @@ func (s *setup) installPrograms(ctx context.Context) error {
 	}
 	if installed, err := os.ReadFile(s.path(rcd)); err == nil && !bytes.Equal(installed, own) {
 		version, _ := s.Exec(ctx, nil, s.path(rcd), "version")
-		s.warnf("%s is another version or build (%s) than this one (%s), and stays in use; %s",
+		s.warnf("%s is a different version or build (%s) than this one (%s), and stays in use; %s",
 			rcd, cmp.Or(strings.TrimPrefix(version, "rcd "), "unknown"), s.Version, s.replacement(rcd, version))
 		s.rcd = s.Self
 	}
@@ -79,7 +79,7 @@ func (s *setup) installClient() error {
 	}
 	program, err := os.ReadFile(source)
 	if err != nil {
-		s.warnf("the client rc is not installed (%v); install the package rc-client, or copy rc to %s, and run rcd init again", err, binDir)
+		s.warnf("the rc client is not installed (%v); install the rc-client package, or copy rc to %s, and run rcd init again", err, binDir)
 		return nil
 	}
 	s.rc = s.path(binDir, "rc")

@@ -69,7 +69,7 @@ func (s *setup) readCode(ctx context.Context) (err error) {
 	if s.Code == nil {
 		return fmt.Errorf("this machine is in a cluster, but has begun to join another one; to stay, run: sudo rm %s", joiningFile)
 	}
-	return errors.New(`the join code is for another cluster than this machine is in; to move the machine, first follow "Uninstall rc" in docs/get-started.md`)
+	return errors.New(`the join code is for another cluster; to move this machine there, first follow "Uninstall rc" in docs/get-started.md`)
 }
 
 // isOwnCluster reports whether the invitation is from the cluster of this machine. After rc ca rotate, the
@@ -121,11 +121,11 @@ func (s *setup) join(ctx context.Context) error {
 	case !s.isMember():
 		return fmt.Errorf("%w\nrcd: to continue, run rcd init again with a valid code; to create a cluster instead, first run: sudo rm %s", err, joiningFile)
 	case errors.Is(err, errAllRoles), refused && refusal.Code == wire.CodeForbidden:
-		s.printf("this machine is in the cluster already, so the code is not used; rcd join replaces the credentials of a host")
+		s.printf("this machine is already in the cluster, so the code is not used; rcd join replaces the credentials of a host")
 	case s.isController, s.Code == nil: // the code of a repeated run may have expired
-		s.warnf("this machine is in the cluster already, and the code could not be used: %v", err)
+		s.warnf("this machine is already in the cluster, and the code could not be used: %v", err)
 	default: // the code may be meant to make this host a controller
-		return fmt.Errorf("%w\nrcd: this machine has joined as a host already; to finish its setup, run rcd init without a code", err)
+		return fmt.Errorf("%w\nrcd: this machine has already joined as a host; to finish its setup, run rcd init without a code", err)
 	}
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()

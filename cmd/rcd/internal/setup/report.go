@@ -69,16 +69,17 @@ func (s *setup) printNextSteps() {
 		s.printf("This machine has joined as a host. It needs no open port.")
 		where = ", on a controller"
 	}
-	job := "Run a first job"
+	job := "Run your first job in a project directory"
 	if !s.hasDevices {
 		job += ", once a host has devices"
 	}
 	if !s.loggedIn && (s.SudoUser != "" || !s.isController) {
-		job += ", where you are logged in"
+		job += ", on a machine where you are logged in"
 	}
 	s.printf(`
 %s:
-  rc run --sync . -- python3 train.py
+  rc init
+  rc run python3 train.py
 Add a colleague%[2]s:
   %[3]s token create --role client --name NAME
 Add the next machine%[2]s; then run sudo rcd init CODE on the new one:

@@ -17,7 +17,7 @@ func TestTheFirstMachineGetsEverythingOnce(t *testing.T) {
 	b := newBox(t, "ann") // the token of the host does not take the user's name
 	o := Options{Rack: "r1", Advertise: "localhost:7401"}
 	b.unchanged(func() { b.succeeds(Options{DryRun: true}, controllerUnit, agentUnit, "log in ann") })
-	b.succeeds(o, "log in ann", "gpu0 A100", "disk: full; fix: delete", "TCP port", "rc run --sync", "--role client", "--role agent")
+	b.succeeds(o, "log in ann", "gpu0 A100", "disk: full; fix: delete", "TCP port", "rc init\n  rc run", "--role client", "--role agent")
 	b.runs(true, true)
 	b.contains(agentFile, "run_as: per-user\ndevices: auto\nrack: r1\n")
 	b.contains(binDir+"/rcd", "daemon")
@@ -29,7 +29,7 @@ func TestTheFirstMachineGetsEverythingOnce(t *testing.T) {
 	}
 	b.unchanged(func() {
 		out := b.succeeds(o)
-		for _, needless := range []string{"fabric", "no login", "flags", "two controllers", "NVIDIA", "another version"} {
+		for _, needless := range []string{"fabric", "not logged in", "flags", "two controllers", "NVIDIA", "different version"} {
 			if strings.Contains(out, needless) {
 				t.Errorf("want no %q in:\n%s", needless, out)
 			}
@@ -88,7 +88,7 @@ func TestARepeatedRunContinuesAfterEachFailure(t *testing.T) {
 		b.fails(Options{}, "simulated")
 	}
 	b.failing = "rc login"
-	b.succeeds(Options{}, "no login")
+	b.succeeds(Options{}, "not logged in")
 	b.failing = ""
 	b.succeeds(Options{}, "log in ann")
 	b.runs(true, true)

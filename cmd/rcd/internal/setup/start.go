@@ -136,7 +136,7 @@ func (s *setup) awaitController(ctx context.Context) (err error) {
 		return err
 	}
 	if len(peers) == 2 {
-		s.warnf("the cluster has exactly two controllers, and stops if either fails; add a third with a code of: sudo rc token create --role controller --name NAME")
+		s.warnf("the cluster has exactly two controllers, and stops if either fails; add a third with a join code from: sudo rc token create --role controller --name NAME")
 	}
 	if _, port, _ := net.SplitHostPort(s.address); (pki.Invitation{Addresses: []string{s.address}}).LoopbackOnly() {
 		s.warnf("other machines cannot reach the address %s; write \"advertise: HOST:%s\" in %s, and run: sudo systemctl restart %s", s.address, port, controllerFile, controllerUnit)
@@ -171,7 +171,7 @@ func (s *setup) awaitAgent(ctx context.Context) error {
 			return err
 		}
 		if status.LeaderHeard.IsZero() {
-			return errors.New("the agent has no contact with the cluster")
+			return errors.New("the agent has not connected to the cluster")
 		}
 		return nil
 	})
