@@ -79,7 +79,7 @@ func (c *configCheckCmd) Run(s *session) error {
 		files = found
 	}
 	if len(files) == 0 {
-		fmt.Fprintf(s.stderr, "rcd: neither %s nor %s exists; name the file to check\n", controllerFile, agentFile)
+		fmt.Fprintf(s.stderr, "rcd: neither %s nor %s exists; specify the file to check\n", controllerFile, agentFile)
 		return exitCode(2)
 	}
 	code := exitCode(0)
@@ -224,7 +224,7 @@ func (f *checkedFile) print(s *session, output string) error {
 		fmt.Fprintf(s.stderr, "rcd: %s: the %s starts only if %s\n", f.File, f.Kind, condition)
 	}
 	t := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "%s: valid configuration of the %s\n", f.File, f.Kind)
+	fmt.Fprintf(t, "%s: valid %s configuration\n", f.File, f.Kind)
 	for _, v := range f.Values {
 		if fmt.Fprintf(t, "  %s\t%s", v.Key, v.Value); v.From != "" {
 			fmt.Fprintf(t, "\t%s", v.From)

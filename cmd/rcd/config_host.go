@@ -86,7 +86,7 @@ func (f *checkedFile) checkWritable(dir string) error {
 		return fmt.Errorf("cannot be created: %s cannot contain files; use another directory", at)
 	}
 	if err := unix.Access(at, unix.W_OK|unix.X_OK); errors.Is(err, unix.EACCES) {
-		f.undecided(fmt.Errorf("this user cannot write %s", at), "the user of the service can write "+dir)
+		f.undecided(fmt.Errorf("this user cannot write %s", at), "the service user can write "+dir)
 	} else if err != nil {
 		return fmt.Errorf("cannot be written: %s: %w; use another directory", at, err)
 	}
@@ -121,7 +121,7 @@ func (f *checkedFile) checkOwner(c *serveCmd) {
 	for _, path := range paths {
 		err := as.Do(func() error { return unix.Faccessat(unix.AT_FDCWD, path, unix.R_OK, unix.AT_EACCESS) })
 		if errors.Is(err, unix.EACCES) {
-			f.undecided(fmt.Errorf("user %s owns %s, but cannot read %s", name, c.Data, path), "the user of the service can read "+path)
+			f.undecided(fmt.Errorf("user %s owns %s, but cannot read %s", name, c.Data, path), "the service user can read "+path)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func (f *checkedFile) checkPort(address, data string) error {
 			return fmt.Errorf("%q is in use by %s; stop it or use another port", address, h)
 		default:
 			// The service may have another data directory than this shell.
-			f.undecided(fmt.Errorf("%s is in use by %s", address, h), "that process has stopped, as it has at a restart if it is this controller")
+			f.undecided(fmt.Errorf("%s is in use by %s", address, h), "that process stops first (a restart does this if it is this controller)")
 		}
 	}
 	if len(holders) == 0 && isPrivileged(at.Port) {

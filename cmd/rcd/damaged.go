@@ -53,7 +53,7 @@ func explainDamage(err error, config controller.Config) error {
 	if backup, _ := config.NewestBackup(); backup == "" {
 		return fmt.Errorf("%w\nThis is the only controller, and no backup was found.\nYou can %s", secret.Cause, renew)
 	}
-	return fmt.Errorf("%w\n%s\nInstead of all this, you can %s", secret.Cause, soleRepair(config), renew)
+	return fmt.Errorf("%w\n%s\nAlternatively, you can %s", secret.Cause, soleRepair(config), renew)
 }
 
 // unrecoverable replaces the advice to rejoin in an error of rcd recover, because no cluster is left to join.
@@ -80,14 +80,14 @@ func soleRepair(config controller.Config) string {
 	var lines []string
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 
-	add("This is the only controller, so keep %s: it has the stored results.", data)
+	add("This is the only controller, so keep %s: it contains the stored results.", data)
 	backup, saved := config.NewestBackup()
 	if backup == "" {
 		backup = "BACKUP"
-		add("No backup was found. Replace BACKUP below with a file of rc raft snapshot save.")
+		add("No backup was found. Replace BACKUP below with a file from rc raft snapshot save.")
 		add("If you have none, see %s.", soleRepairPage)
 	} else {
-		add("Restore the backup of %s. Running jobs continue.", saved.Format("2006-01-02 15:04 MST"))
+		add("Restore the backup from %s. Running jobs continue.", saved.Format("2006-01-02 15:04 MST"))
 		if inside, err := filepath.Rel(data, backup); err == nil && filepath.IsLocal(inside) { // it moves with the data
 			backup = filepath.Join(data, kept, inside)
 		}

@@ -113,7 +113,7 @@ func writable(dir string) error {
 		}
 	}
 	if err := unix.Access(at, unix.W_OK|unix.X_OK); err != nil {
-		return fmt.Errorf("cannot write to %s: %w; run rcd join as the user of the daemon, or use --data", dir, err)
+		return fmt.Errorf("cannot write to %s: %w; run rcd join as the daemon's user, or use --data", dir, err)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func checkMember(config controller.Config) error {
 	}
 	return fmt.Errorf("this machine was a controller of %s, but %s has lost its data; if its disk is not mounted, mount it; "+
 		"to return to the cluster, run rc raft remove %s on another controller, and rcd join with a new code here; "+
-		"to start a new cluster, also for the restore of a backup, run: rm %s", cluster, config.DataDir, config.NodeID, strings.Join(found, " "))
+		"to start a new cluster, including to restore a backup, run: rm %s", cluster, config.DataDir, config.NodeID, strings.Join(found, " "))
 }
 
 // readMember returns the zero value for a file that is missing or damaged.

@@ -139,7 +139,7 @@ func (c *recoverCmd) confirm(s *session, out recovery) error {
 		return nil
 	}
 	if _, err := unix.IoctlGetWinsize(int(os.Stdin.Fd()), unix.TIOCGWINSZ); err != nil || c.Output == "json" {
-		return errors.New("nothing was changed; add --yes to confirm that the other controllers are lost for good")
+		return errors.New("nothing was changed; add --yes to confirm that the other controllers are permanently lost")
 	}
 	var others []string
 	for _, m := range out.Members[1:] {
@@ -187,7 +187,7 @@ func becomeOwner(dir string) error {
 	// These functions of syscall apply to all threads, unlike those of unix.
 	err = errors.Join(syscall.Setgroups(nil), syscall.Setgid(int(owner.Gid)), syscall.Setuid(int(owner.Uid)))
 	if err != nil {
-		return fmt.Errorf("become the user of %s: %w", dir, err)
+		return fmt.Errorf("switch to the owner of %s: %w", dir, err)
 	}
 	return nil
 }

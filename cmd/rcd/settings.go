@@ -137,7 +137,7 @@ func (c *serveCmd) BeforeResolve(ctx *kong.Context) error {
 		if slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Flag == s.Flag }) {
 			s.origin = origin{from: fromFlag, name: "--" + s.Name}
 			if s.only() {
-				return fmt.Errorf("--%s would show a secret to other users of this machine; use the variable %s, or the key %s in %s", s.Name, s.Tag.Envs[0], s.key, controllerFile)
+				return fmt.Errorf("--%s would show a secret to other users of this machine; use the environment variable %s, or the key %s in %s", s.Name, s.Tag.Envs[0], s.key, controllerFile)
 			}
 			continue
 		}

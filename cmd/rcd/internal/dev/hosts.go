@@ -19,7 +19,7 @@ const maxHosts = 16
 
 var (
 	errHosts      = fmt.Errorf("--hosts must be between 1 and %d", maxHosts)
-	errSharedGPUs = errors.New("with --gpus, several hosts would offer the same GPUs; leave out --hosts, or --gpus to simulate the devices")
+	errSharedGPUs = errors.New("with --gpus, several hosts would offer the same GPUs; omit --hosts, or omit --gpus to simulate the devices")
 )
 
 // planHosts returns n hosts. Their names and directories do not depend on n, so a kept cluster can start

@@ -69,11 +69,11 @@ func loadPlan(dir string, controllers, devices, port int) (plan, error) {
 		return p, storePlan(path, p)
 	}
 	if err != nil {
-		return plan{}, fmt.Errorf("read the plan of the cluster: %w", err)
+		return plan{}, fmt.Errorf("read the cluster layout: %w", err)
 	}
 	var p plan
 	if err := json.Unmarshal(data, &p); err != nil {
-		return plan{}, fmt.Errorf("read the plan of the cluster %s: %w; remove the directory to start with a new cluster", path, err)
+		return plan{}, fmt.Errorf("read the cluster layout %s: %w; remove the directory to start with a new cluster", path, err)
 	}
 	if len(p.Controllers) != controllers {
 		return plan{}, fmt.Errorf("%w: it has %d controllers; use --controllers %d or another --data", errOtherSize, len(p.Controllers), len(p.Controllers))
@@ -162,7 +162,7 @@ func storePlan(path string, p plan) error {
 		return err
 	}
 	if err := os.WriteFile(path, append(data, '\n'), 0o600); err != nil {
-		return fmt.Errorf("store the plan of the cluster: %w", err)
+		return fmt.Errorf("store the cluster layout: %w", err)
 	}
 	return nil
 }

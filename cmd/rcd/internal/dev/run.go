@@ -81,7 +81,7 @@ func Run(ctx context.Context, config Config) (err error) {
 	}
 	for _, process := range processes {
 		if id, ok := proc.ReadPIDFile(filepath.Join(process.DataDir, proc.PIDFile)); ok {
-			return fmt.Errorf("%w: process %d uses %s; end it first", errRunning, id.PID, process.DataDir)
+			return fmt.Errorf("%w: process %d uses %s; stop that process first", errRunning, id.PID, process.DataDir)
 		}
 	}
 	defer func() {
@@ -117,7 +117,7 @@ func Run(ctx context.Context, config Config) (err error) {
 		return fmt.Errorf("%w; the logs are in %s", err, dir)
 	}
 	for _, name := range p.leftOut(all) {
-		fmt.Fprintf(config.Stderr, "rcd dev: host %s of an earlier start does not run; raise --hosts, or remove it: rc retire --host %[1]s --yes\n", name)
+		fmt.Fprintf(config.Stderr, "rcd dev: host %s from an earlier run was not started; increase --hosts, or remove it: rc retire --host %[1]s --yes\n", name)
 	}
 	if err := announce(config, p, processes); err != nil {
 		return err
@@ -205,7 +205,7 @@ func waitReady(ctx context.Context, p plan, processes []*Process) ([]wire.Device
 		for _, process := range processes {
 			select {
 			case <-process.exited:
-				return nil, fmt.Errorf("%s ended before the cluster was ready: %s", process.ID, process.lastLine())
+				return nil, fmt.Errorf("%s exited before the cluster was ready: %s", process.ID, process.lastLine())
 			default:
 			}
 		}
