@@ -196,7 +196,7 @@ func TestTheDoctorStopsWhenCUDAHangs(t *testing.T) {
 	d := NewDriver(t)
 	d.SetCount(5)
 	d.SetReturn(Hang, "cuInit")
-	wantCUDA(hostWithCUDA(t, d), "error", "gpu3: cuInit has not returned", "gpu4: not tested")
+	wantCUDA(hostWithCUDA(t, d), "error", "gpu3: cuInit did not return", "gpu4: not tested")
 	for _, call := range d.CUDACalls("cuInit") {
 		if syscall.Kill(call.PID, 0) == nil {
 			t.Errorf("process %d still runs", call.PID)
