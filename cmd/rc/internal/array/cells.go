@@ -45,18 +45,18 @@ func (s *sheet) warn(line int, format string, args ...any) {
 func (s *sheet) checkCells() error {
 	switch {
 	case s.names == nil:
-		return errors.New("the table is empty; write a row of names, and a row for each job")
+		return errors.New("the table is empty; add a header row and one row per job")
 	case s.rows == nil:
-		return lineError(s.header, "the table has only this row of names; add a row for each job")
+		return lineError(s.header, "the table has only a header row; add a row for each job")
 	}
 	if err := s.checkNames(); err != nil {
 		return err
 	}
 	if line, text := s.find(formulaError()); line > 0 {
-		return lineError(line, "%s is the error of a formula; correct it, and save the table again", text)
+		return lineError(line, "%s is a formula error; correct it, and save the table again", text)
 	}
 	if line, text := s.find(displayedNumber()); line > 0 {
-		s.warn(line, "%.60q is formatted for display, and is not converted; for a number, use only digits, a hyphen and a point", text)
+		s.warn(line, "%.60q is formatted for display, and is not converted; for a number, use only digits, a minus sign and a decimal point", text)
 	}
 	if err := s.convertDecimalCommas(); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (s *sheet) convertDecimalCommas() error {
 	inTable := contradiction == 0 && slices.Contains(decimalColumn, true)
 	if decimal, _ := s.find(onlyDecimal()); decimal > 0 {
 		if line, text := s.find(pointOfThousands()); line > 0 {
-			return lineError(line, "%.30s can be a fraction or have thousands, because line %d has a decimal comma; use points only for fractions, and no commas", text, decimal)
+			return lineError(line, "%.30s could contain a decimal point or a thousands separator, because line %d has a decimal comma; use points only for fractions, and no commas", text, decimal)
 		}
 	}
 	for i, name := range s.names {
@@ -120,10 +120,10 @@ func (s *sheet) convertDecimalCommas() error {
 				c.text = withPoint
 			case c.quoted:
 				if kept++; kept == 1 {
-					s.warn(r.line, "%.30q is passed with its comma; if it is one number, write it with a decimal point, and without separators of thousands", c.text)
+					s.warn(r.line, "%.30q is passed with its comma; if it is one number, write it with a decimal point, and without thousands separators", c.text)
 				}
 			default:
-				return lineError(r.line, "%.30s can be a list or a number; write %.30s for a fraction, remove a separator of thousands, or keep the comma with quotes", c.text, withPoint)
+				return lineError(r.line, "%.30s can be a list or a number; write %.30s for a fraction, remove the thousands separator, or keep the comma with quotes", c.text, withPoint)
 			}
 		}
 	}
@@ -155,15 +155,15 @@ func (s *sheet) warnOfOtherRows() {
 		}
 	}
 	if s.textAboveNumbers() {
-		s.warn(first.line, "the row has text where all others have numbers, and gets a job; if it has names or units, keep only one row of names")
+		s.warn(first.line, "the row has text where all others have numbers, and will run as a job; if it contains names or units, keep only one header row")
 	}
 	if label := last.cells[0].text; summaryLabel().MatchString(label) {
-		s.warn(last.line, "the row %q gets a job; if it is a summary, remove it", label)
+		s.warn(last.line, "the row %q will run as a job; if it is a summary, remove it", label)
 	} else if len(s.rows) > 1 && len(s.names) > 1 && strings.Contains(label, " ") && !slices.ContainsFunc(last.cells[1:], cell.filled) {
-		s.warn(last.line, "the row has only %.60q, and gets a job; if it is a note, remove it", label)
+		s.warn(last.line, "the row has only %.60q, and will run as a job; if it is a note, remove it", label)
 	}
 	if s.emptyRow > 0 && (optional == len(s.names) || len(s.names) == 1) {
-		s.warn(s.emptyRow, "a row with only empty cells gets no job; if it should, add a column with a name for each row")
+		s.warn(s.emptyRow, "a row with only empty cells is skipped; to run it, add a column with a name for each row")
 	}
 }
 
@@ -176,7 +176,7 @@ func (s *sheet) warnOfRepeats() {
 			key.WriteString(c.text + "\x00")
 		}
 		if earlier := lines[key.String()]; earlier > 0 {
-			s.warn(r.line, "the row repeats line %d, and each gets a job", earlier)
+			s.warn(r.line, "the row repeats line %d, which creates duplicate jobs", earlier)
 			return
 		}
 		lines[key.String()] = r.line

@@ -66,7 +66,7 @@ func ParseEach(flags []string, stdin io.Reader) (*Each, error) {
 			return nil, usage("--each %s: %v", name, err)
 		}
 		if size := e.Size(); size > model.MaxMembers {
-			return nil, usage("with --each %s there are %d combinations, and an array has at most %d; divide the values among several arrays", name, size, model.MaxMembers)
+			return nil, usage("with --each %s there are %d combinations, but an array allows at most %d; divide the values among several arrays", name, size, model.MaxMembers)
 		}
 	}
 	if err := e.CheckAxes(); err != nil {
@@ -128,13 +128,13 @@ func (e *Each) addLines(name, path string, stdin io.Reader) error {
 		return fmt.Errorf("%s: %w", source, err)
 	}
 	if comments > 0 {
-		e.warn(`--each %s leaves out %s of %s with # at the start; for such a value, write \#`, name, textfmt.Count(comments, "line"), source)
+		e.warn(`--each %s skips %s of %s starting with #; for a literal #, write \#`, name, textfmt.Count(comments, "line"), source)
 	}
 	if len(values) == 1 && strings.ContainsAny(values[0], ",;") {
-		e.warn("--each %s has only one value, %.60q; write one in each line of %s", name, values[0], source)
+		e.warn("--each %s has only one value, %.60q; write one per line of %s", name, values[0], source)
 	}
 	if looksLikeTable(path, values) {
-		e.warn("--each %s gives a job to each whole line of %s, also to %.60q; to read it as a table with a name for each column, write --each %s",
+		e.warn("--each %s creates one job per line of %s, including %.60q; to read it as a table with a name for each column, write --each %s",
 			name, source, values[0], textfmt.ShellWord("@"+path))
 	}
 	e.checkRepeats(name, values)
@@ -182,7 +182,7 @@ func (e *Each) AddTable(source string, file io.Reader) error {
 func (e *Each) open(path string, stdin io.Reader) (file io.ReadCloser, source string, err error) {
 	switch path {
 	case "":
-		return nil, "", errors.New("@ needs the name of a file, or - for stdin")
+		return nil, "", errors.New("@ requires a file name, or - for stdin")
 	case "-", "/dev/stdin":
 		if e.ReadStdin {
 			return nil, "", errors.New("only one --each can read stdin")
@@ -208,7 +208,7 @@ func (e *Each) checkRepeats(name string, values []string) {
 	seen := make(map[string]bool, len(values))
 	for _, value := range values {
 		if seen[value] {
-			e.warn("--each %s has the value %.60q more than once, and each gets a job", name, value)
+			e.warn("--each %s has the value %.60q more than once, which creates duplicate jobs", name, value)
 			return
 		}
 		seen[value] = true
@@ -247,7 +247,7 @@ func (e *Each) CheckBraces(texts []string) {
 			}
 			switch {
 			case ofShell && exact:
-				e.warn("%s becomes $ and the value; write {%s} without $", found, m[2])
+				e.warn("%s expands to $ followed by the value; write {%s} without $", found, m[2])
 			case !ofShell && !exact && at >= 0:
 				e.warn("%s is not replaced; did you mean {%s}?", found, e.Axes[at].Name)
 			case !ofShell && !exact:

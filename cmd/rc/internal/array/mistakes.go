@@ -52,7 +52,7 @@ func (e *Each) checkList(name, list string, values []string) {
 	if inner := strings.Trim(values[0], "{}"); inner != values[0] && rangeForm().MatchString(inner) {
 		e.warn("--each %s: %.60q is one value; for a range, write %[1]s=%.60[3]s", name, values[0], inner)
 	} else if strings.ContainsAny(values[0], " ;*[{") {
-		e.warn("--each %s has only one value, %.60q; separate values by commas", name, values[0])
+		e.warn("--each %s has only one value, %.60q; separate values with commas", name, values[0])
 	}
 }
 
@@ -149,7 +149,7 @@ func (e *Each) CheckCommand(command []string) {
 		isOption := strings.HasPrefix(before, "-") && before != "--" && !strings.Contains(before, "=")
 		hasOptions := slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, "-") && !plainNumber().MatchString(v) })
 		if isOption && !hasOptions && slices.Contains(values, "") {
-			e.warn("%s gives no argument where it is empty, so %.60s then has no value; to pass an empty one, write %.60[2]s=%[1]s", word, before)
+			e.warn("%s is omitted when empty, which leaves %.60s without a value; to pass an empty one, write %.60[2]s=%[1]s", word, before)
 		}
 	}
 	programs := e.valuesOfWord(command[0])

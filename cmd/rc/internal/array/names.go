@@ -45,7 +45,7 @@ func (s *sheet) setNames(header row) error {
 		case slices.ContainsFunc(s.names, func(other string) bool { return strings.EqualFold(other, name) }):
 			return lineError(s.header, "two columns have the name %q; rename one", name)
 		case len(s.names) == model.MaxAxes:
-			return lineError(s.header, "the table has more than %d columns, the limit of an array; remove some", model.MaxAxes)
+			return lineError(s.header, "the table has more than %d columns, the limit for an array; remove some", model.MaxAxes)
 		default:
 			s.names = append(s.names, name)
 			s.headings = append(s.headings, heading)
@@ -55,7 +55,7 @@ func (s *sheet) setNames(header row) error {
 }
 
 func (s *sheet) notAName(heading string) error {
-	return lineError(s.header, "%.60q is not a name for a column; begin the table with a row of names such as learning_rate, without a title", heading)
+	return lineError(s.header, "%.60q is not a valid column name; start the table with a header row of names such as learning_rate, not a title", heading)
 }
 
 // checkNames shows the names to use, if they differ from the first row. It refuses a heading that the
@@ -69,9 +69,9 @@ func (s *sheet) checkNames() error {
 	}
 	use := "{" + strings.Join(s.names, "}, {") + "}"
 	if s.indexed {
-		s.warn(s.header, "the first column has numbers and no name, and is left out as an index; use the others as %s", use)
+		s.warn(s.header, "the first column has numbers and no name, and is skipped as an index; use the others as %s", use)
 	} else if !slices.Equal(s.names, s.headings) {
-		s.warn(s.header, "names have only letters, digits and _; use the columns as %s", use)
+		s.warn(s.header, "column names can contain only letters, digits and _; use the columns as %s", use)
 	}
 	return nil
 }

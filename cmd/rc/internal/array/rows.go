@@ -96,22 +96,22 @@ func (s *sheet) addRow(header, r row, separator rune) error {
 		case i == 0 && rowNumber().MatchString(c.text):
 			s.indexed = true
 		case len(s.rows) == 0 && len(s.names) == 1:
-			return lineError(s.header, "%q is the only name, and line %d has a value in column %d; remove a title, name each column, or put a value with a separator in quotes", s.headings[0], r.line, i+1)
+			return lineError(s.header, "%q is the only column name, but line %d has a value in column %d; remove a title, name each column, or quote values that contain a separator", s.headings[0], r.line, i+1)
 		default:
-			return lineError(r.line, "column %d has a value, and no name in line %d; name or remove the column, or put a value with a separator in quotes", i+1, s.header)
+			return lineError(r.line, "column %d has a value but no header in line %d; name or remove the column, or quote values that contain a separator", i+1, s.header)
 		}
 	}
 	switch {
 	case len(named.cells) < len(s.names):
-		return lineError(r.line, "the row ends before the column %q of line %d; write a separator also for an empty cell", s.headings[len(named.cells)], s.header)
+		return lineError(r.line, "the row ends before the column %q of line %d; empty cells also need a separator", s.headings[len(named.cells)], s.header)
 	case len(r.cells) > len(header.cells) && separator != '\t': // a separator in a value may have moved an empty cell there
-		return lineError(r.line, "the row has %d cells, and line %d has %d; put a value with a separator in quotes, or remove the separator at the end", len(r.cells), s.header, len(header.cells))
+		return lineError(r.line, "the row has %d cells, and line %d has %d; quote values that contain a separator, or remove the separator at the end", len(r.cells), s.header, len(header.cells))
 	case slices.EqualFunc(named.cells, s.headings, func(c cell, name string) bool { return c.text == name }):
-		return lineError(r.line, "the row repeats the names of line %d; remove it", s.header)
+		return lineError(r.line, "the row repeats the header in line %d; remove it", s.header)
 	case s.bytes > model.MaxValuesBytes:
 		return lineError(r.line, "%v", errTooLong)
 	case len(s.rows) == model.MaxMembers:
-		return lineError(r.line, "the table has more than %d rows, the limit of an array; divide it among several arrays", model.MaxMembers)
+		return lineError(r.line, "the table has more than %d rows, the limit for an array; divide it among several arrays", model.MaxMembers)
 	}
 	s.rows = append(s.rows, named)
 	return nil
@@ -239,7 +239,7 @@ func (r *rowReader) read() (row, error) {
 		case strings.HasPrefix(written[1:], strings.ReplaceAll(text, `"`, `""`)+`"`):
 			next.cells = append(next.cells, cell{text: text, quoted: true})
 		default:
-			return row{}, lineError(line, `column %d begins with a quote, and does not end with the next one; close it before the separator, and write "" for a quote inside`, i+1)
+			return row{}, lineError(line, `column %d has mismatched quotes; close the quote before the separator, and write "" for a quote inside`, i+1)
 		}
 	}
 	return next, nil

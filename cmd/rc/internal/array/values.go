@@ -70,9 +70,9 @@ func listValues(list string) ([]string, error) {
 	return values, nil
 }
 
-var errTooMany = fmt.Errorf("there are more than %d values, the limit of an array; divide them among several arrays", model.MaxMembers)
+var errTooMany = fmt.Errorf("there are more than %d values, the limit for an array; divide them among several arrays", model.MaxMembers)
 
-var errTooLong = fmt.Errorf("the values have more than %d KiB, the limit of an array; shorten them, or divide them among several arrays", model.MaxValuesBytes>>10)
+var errTooLong = fmt.Errorf("the values exceed %d KiB, the limit for an array; shorten them, or divide them among several arrays", model.MaxValuesBytes>>10)
 
 // splitList splits a list at line breaks, and at commas that are neither escaped nor inside brackets, as in
 // [64,64],[128,128]. It stops when there are too many items for an array.
@@ -125,7 +125,7 @@ func rangeValues(item, first, last, step, atOnce string, room int) ([]string, er
 	literal := "for a single value, write '" + first + `\-` + last + "'"
 	switch {
 	case atOnce != "":
-		return nil, fmt.Errorf("a range has no %q; use --at-once %s", atOnce, atOnce[1:])
+		return nil, fmt.Errorf("ranges do not support %q; use --at-once %s", atOnce, atOnce[1:])
 	case from.Cmp(to) > 0:
 		return nil, fmt.Errorf("the range %q ends before it starts; write %s-%s, or %s", item, last, first, literal)
 	case by.Sign() <= 0:
@@ -135,7 +135,7 @@ func rangeValues(item, first, last, step, atOnce string, room int) ([]string, er
 	}
 	steps := new(big.Rat).Sub(to, from)
 	if steps.Quo(steps, by).Cmp(big.NewRat(model.MaxMembers, 1)) >= 0 {
-		return nil, fmt.Errorf("the range %q has more than %d values, the limit of an array; divide it among several arrays", item, model.MaxMembers)
+		return nil, fmt.Errorf("the range %q has more than %d values, the limit for an array; divide it among several arrays", item, model.MaxMembers)
 	}
 	var values []string
 	for at := from; at.Cmp(to) <= 0; at.Add(at, by) {
@@ -162,7 +162,7 @@ func fileText(file io.Reader, format string) (string, error) {
 		return "", err
 	}
 	if len(data) > maxFileBytes {
-		return "", fmt.Errorf("the file has more than %d MiB; use a smaller file with %s", maxFileBytes>>20, format)
+		return "", fmt.Errorf("the file exceeds %d MiB; use a smaller file with %s", maxFileBytes>>20, format)
 	}
 	if data, err = textfile.Decode(data); err != nil {
 		return "", err
@@ -179,7 +179,7 @@ func fileText(file io.Reader, format string) (string, error) {
 
 // fileValues returns the lines of a file without the space around them, and how many comments it has left out.
 func fileValues(file io.Reader) (values []string, comments int, err error) {
-	text, err := fileText(file, "text, one value in each line")
+	text, err := fileText(file, "text, one value per line")
 	if err != nil {
 		return nil, 0, err
 	}
@@ -203,7 +203,7 @@ func fileValues(file io.Reader) (values []string, comments int, err error) {
 		}
 	}
 	if len(values) == 0 {
-		return nil, 0, errors.New("the file has no values; write one in each line")
+		return nil, 0, errors.New("the file has no values; write one per line")
 	}
 	return values, comments, nil
 }
