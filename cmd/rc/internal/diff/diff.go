@@ -140,7 +140,7 @@ func (c *comparison) submitted(ctx context.Context, id string) (s *subject, err 
 	case err != nil:
 		return nil, err
 	case s.job.Kind == model.KindCopy.String():
-		return nil, &failure.Usage{Text: s.ID + " is a copy of files, and has no code; list the jobs with rc jobs"}
+		return nil, &failure.Usage{Text: s.ID + " is a file transfer and has no code; list the jobs with rc jobs"}
 	}
 	if err := c.checkOwner(ctx, s); err != nil {
 		return nil, err
@@ -293,7 +293,7 @@ func (c *comparison) compareCode(ctx context.Context) error {
 		files, err := resultfs.Open(ctx, []resultfs.Source{*s.code})
 		if errors.Is(err, client.ErrBundleLost) {
 			r.Incomplete = true
-			r.note("the code of %s is no longer stored; the cluster keeps it for 7 days after its last job, if it has room", s.ID)
+			r.note("the code of %s is no longer stored; the cluster keeps it for 7 days after its last job, disk space permitting", s.ID)
 		} else if err != nil {
 			return err
 		}
@@ -306,7 +306,7 @@ func (c *comparison) compareCode(ctx context.Context) error {
 			return err
 		}
 		r.Incomplete = true
-		r.note("a part of the code is no longer stored")
+		r.note("some of the code is no longer stored")
 	}
 	c.adviseGit()
 	return nil
@@ -324,9 +324,9 @@ func (c *comparison) adviseGit() {
 	switch {
 	case c.new.job != nil && c.old.Commit == c.new.Commit:
 	case c.old.Modified || c.new.Modified && c.new.job != nil:
-		c.report.note("git has the code without its uncommitted changes: %s", command)
+		c.report.note("to compare only the committed code: %s", command)
 	default:
-		c.report.note("git has the code: %s", command)
+		c.report.note("to compare the code with git: %s", command)
 	}
 }
 

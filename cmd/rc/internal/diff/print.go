@@ -126,7 +126,7 @@ func (p printer) file(f File) {
 }
 
 var omissionTexts = map[Omission]string{
-	Binary: "binary", Large: "too large to show", Many: "not shown after so many other changes", Secret: "not shown because it may contain a secret",
+	Binary: "binary", Large: "too large to show", Many: "not shown because there are too many changes", Secret: "not shown because it may contain a secret",
 }
 
 // title returns a text such as "changed model.pt: binary, 1.2 kB -> 1.3 kB".

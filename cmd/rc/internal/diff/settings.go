@@ -210,10 +210,10 @@ func (c *comparison) compareCards(devices []wire.DeviceView) {
 		gone := slices.DeleteFunc(slices.Clone(s.devices), func(id string) bool { return s.job.NoGPU || known[id].ID != "" })
 		if len(s.devices) == 0 {
 			r.hasCard = false
-			r.note("%s has not started, so it has no card to compare", s.ID)
+			r.note("%s has not started, so it has no GPU to compare", s.ID)
 		} else if len(gone) > 0 {
 			hasLabels = false
-			r.note("the card of %s is no longer stored, because %s has left the cluster", s.ID, textfmt.DeviceRanges(gone))
+			r.note("the GPU details of %s are no longer stored, because %s has left the cluster", s.ID, textfmt.DeviceRanges(gone))
 		}
 	}
 	if !hasLabels { // those of the other job would look like differences
