@@ -42,15 +42,15 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 		_, _ = fmt.Fprintf(w, "its host reaches the leader only through controller %s; check the network between the host and the leader\n", human.Clean(d.Through))
 	}
 	if d.Suspect != "" {
-		_, _ = fmt.Fprintf(w, "may be faulty: %s\nuntil a job succeeds on it, it gets a job only if no other device is free\nafter a failure, that user's queued jobs avoid it for 5 minutes\nreset it with: rc clear %s\n", human.Clean(d.Suspect), d.Device.ID)
+		_, _ = fmt.Fprintf(w, "may be faulty: %s\nuntil a job succeeds on it, it is assigned only if no other device is free\nafter a failure, that user's queued jobs avoid it for 5 minutes\nreset it with: rc clear %s\n", human.Clean(d.Suspect), d.Device.ID)
 	}
 	if d.Display {
-		_, _ = fmt.Fprintln(w, "as a display card, it gets only jobs that name it with -d or select its model")
+		_, _ = fmt.Fprintln(w, "as a display GPU, it runs only jobs that name it with -d or select its model")
 	}
 	if d.UsedOutside != "" {
-		rule := "it gets a job only if no other device is free"
+		rule := "it is assigned only if no other device is free"
 		if d.Full {
-			rule = "over half of its memory is in use, so it gets only jobs that name it with -d"
+			rule = "over half of its memory is in use, so it runs only jobs that name it with -d"
 		}
 		_, _ = fmt.Fprintf(w, "%s\n%s\n", human.Clean(OutsideNote(d.UsedOutside, human.Whole)), rule)
 	}

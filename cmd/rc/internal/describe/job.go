@@ -268,9 +268,9 @@ func sessionText(job *wire.Job) string {
 	case job.SessionSeconds == 0 || client.Terminal(job):
 		return ""
 	case job.SessionSilent:
-		return fmt.Sprintf("no recent contact with its rc; the %s ends after %s without contact", job.Kind, human.Duration(time.Duration(job.SessionSeconds)*time.Second))
+		return fmt.Sprintf("no recent contact with its client; the %s ends after %s without contact", job.Kind, human.Duration(time.Duration(job.SessionSeconds)*time.Second))
 	}
-	return fmt.Sprintf("the %s ends after %s without contact with its rc", job.Kind, human.Duration(time.Duration(job.SessionSeconds)*time.Second))
+	return fmt.Sprintf("the %s ends after %s without contact with its client", job.Kind, human.Duration(time.Duration(job.SessionSeconds)*time.Second))
 }
 
 // FetchText returns a text such as "1.2 GB of 3.0 GB from host box", or "" for nil.

@@ -49,12 +49,12 @@ func resultPathsText(job *wire.Job) string {
 		return "nothing (--no-results)"
 	}
 	if slices.Contains(job.Results, ".") {
-		return "its results, also when it ends"
+		return "its results, including when it ends"
 	}
 	if len(job.Results) == 0 {
 		return ""
 	}
-	return human.WholeCommand(job.Results) + ", also when it ends"
+	return human.WholeCommand(job.Results) + ", including when it ends"
 }
 
 // StoredSize returns a text such as "3 files, 1.2 MB".

@@ -60,7 +60,7 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 		add("results", "%s, on the controllers since %s (attempt %d)", StoredSize(s), human.Ago(&s.At, now), s.Attempt)
 	}
 	if s := w.Stored; s != nil && s.Until != nil {
-		add("kept until", "%s, if the controllers have room", human.FullTime(s.Until))
+		add("kept until", "%s, if the controllers have space", human.FullTime(s.Until))
 	}
 	if len(w.Hosts) > 0 && (w.Stored == nil || !w.Stored.Complete) {
 		name := "results"
@@ -73,7 +73,7 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 		}
 		switch {
 		case w.Gone():
-			add(name, "were on %s", hostsText(w.Hosts))
+			add(name, "previously on %s", hostsText(w.Hosts))
 		case there.State == wire.ResultsDeleted:
 			add(name, "deleted from %s; see when and why: rc files %s", hostsText(w.Hosts), job.ID)
 		case w.Uploading:
@@ -81,9 +81,9 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 		default:
 			add(name, "%sonly on %s; list: rc files %s", sizeOnHosts(there), hostsText(w.Hosts), job.ID)
 			if there.Until != nil {
-				add("kept there", "until %s, if the disk has room", human.FullTime(there.Until))
+				add("kept there", "until %s, if the disk has space", human.FullTime(there.Until))
 			} else if client.Terminal(job) {
-				add("kept there", "%s after its end (keep_directories)", keptOnHost(job))
+				add("kept there", "%s after it ends (keep_directories)", keptOnHost(job))
 			}
 		}
 	}

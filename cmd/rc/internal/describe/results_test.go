@@ -25,7 +25,7 @@ func TestJobShowsWhereItsResultsAreAndUntilWhen(t *testing.T) {
 		{"killed", wire.Work{Hosts: box, OnHosts: &wire.HostResults{State: wire.ResultsDeleted}}, `deleted from host box`, "only on"},
 		{"running", wire.Work{Hosts: box, Stored: older}, `1.5 kB, on the controllers since 1h ago.*only on host box`, "until"},
 		{"queued", wire.Work{Hosts: box, Uploading: true, BoundTo: "box", BoundSince: &now}, `being stored.*bound to +host box`, "until"},
-		{"lost", wire.Work{Hosts: box, Unsaved: "host_lost", UnsavedText: "the host was lost"}, `were on host box.*because the host was lost`, "until"},
+		{"lost", wire.Work{Hosts: box, Unsaved: "host_lost", UnsavedText: "the host was lost"}, `previously on host box.*because the host was lost`, "until"},
 	} {
 		var out strings.Builder
 		job := wire.Job{ID: "j-3", Kind: "job", State: c.state, Directory: "/files/j-3", Work: &c.work}

@@ -25,7 +25,7 @@ func MissingRest(w *wire.Work) string {
 	case !LacksRest(w):
 		return ""
 	case w.Rest != nil && w.Rest.Files > 0:
-		return fmt.Sprintf("the files outside of --results are those of attempt %d, as stored at %s", w.Rest.Attempt, human.FullTime(&w.Rest.At))
+		return fmt.Sprintf("the files outside of --results are from attempt %d, as stored at %s", w.Rest.Attempt, human.FullTime(&w.Rest.At))
 	}
 	return "the files outside of --results are missing (" + restSize(w) + ")"
 }
@@ -56,7 +56,7 @@ func RestText(job *wire.Job) string {
 	}
 	size, hosts, earlier := restSize(w), hostsText(w.Hosts), ""
 	if w.Rest != nil && w.Rest.Files > 0 {
-		earlier = "; the controllers have their state of " + human.FullTime(&w.Rest.At)
+		earlier = "; the controllers store a copy from " + human.FullTime(&w.Rest.At)
 	}
 	switch {
 	case !LacksRest(w) && w.Rest.Until != nil:
@@ -64,7 +64,7 @@ func RestText(job *wire.Job) string {
 	case !LacksRest(w):
 		return size + ", on the controllers"
 	case w.Gone(), model.ParseUnsaved(w.RestUnsaved).Final(), w.OnHosts != nil && w.OnHosts.State == wire.ResultsDeleted:
-		return size + ", were on " + hosts + earlier
+		return size + ", previously on " + hosts + earlier
 	case w.RestUploading:
 		return size + ", on " + hosts + ", and being stored"
 	case client.Terminal(job):
@@ -129,12 +129,12 @@ func servedRows(job *wire.Job, now time.Time) (rows [][2]string) {
 	}
 	switch host := cmp.Or(w.BoundTo, job.Host()); {
 	case w.AwaySince != nil:
-		add("needs files", "of a host without contact, since %s; see: rc why %s", human.Ago(w.AwaySince, now), job.ID)
+		add("needs files", "from an unreachable host, since %s; see: rc why %s", human.Ago(w.AwaySince, now), job.ID)
 	case w.FetchFrom != "" && w.FetchFrom != host:
-		add("needs files", "of host %s; another host fetches them before the start", w.FetchFrom)
+		add("needs files", "from host %s; any other host fetches them before starting the job", w.FetchFrom)
 	}
 	if job.Unfetched > 0 {
-		add("fetch", "%s, which used no retry", timesText("failed", job.Unfetched))
+		add("fetch", "%s, not counted against --retries", timesText("failed", job.Unfetched))
 	}
 	return rows
 }

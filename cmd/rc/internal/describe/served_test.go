@@ -23,7 +23,7 @@ func TestDetailsTellWhereServedFilesAreAndForHowLong(t *testing.T) {
 		{"succeeded", wire.Work{Stored: whole, Sizes: onlyRest}, "30 days", "7 days"},
 		{"failed", wire.Work{Stored: whole, Sizes: both, Rest: &wire.StoredResults{Files: 1}}, "30 days", "7 days"},
 		{"killed", wire.Work{Stored: whole, Sizes: both, Rest: whole}, "controllers until 2030-01-02", "box"},
-		{"queued", wire.Work{Stored: whole, Sizes: both, RestUnsaved: "deleted"}, "were on host box", "only on"},
+		{"queued", wire.Work{Stored: whole, Sizes: both, RestUnsaved: "deleted"}, "previously on host box", "only on"},
 		{"queued", wire.Work{Unsaved: "too_large", FetchFrom: "box"}, "fetches", "not stored"},
 		{"queued", wire.Work{FetchFrom: "box", AwaySince: &now}, "rc why j-1", "fetches"},
 		{"running", wire.Work{Saved: whole}, "rc files j-1 --saved", "days"},

@@ -128,7 +128,7 @@ func lastRequest(r *wire.ServiceUse, now time.Time) string {
 	if r == nil {
 		return ""
 	}
-	return human.WithNote(human.Ago(&r.At, now)+" by "+human.FirstOf(r.Caller, "a token without a name"), r.Path)
+	return human.WithNote(human.Ago(&r.At, now)+" by "+human.FirstOf(r.Caller, "an unnamed token"), r.Path)
 }
 
 // PrintService prints the details of a service, one line for each value that is set.
@@ -180,7 +180,7 @@ func PrintService(w io.Writer, d *ServiceDescription, now time.Time) error {
 		text.WriteString(human.Clean(line) + "\n")
 	}
 	if ServiceOff(s) {
-		fmt.Fprintf(&text, "\nIts owner starts it with: rc service start %s\n", s.Name)
+		fmt.Fprintf(&text, "\nIts owner can start it with: rc service start %s\n", s.Name)
 	}
 	_, err := io.WriteString(w, text.String())
 	return err

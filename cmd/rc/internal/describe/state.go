@@ -24,7 +24,7 @@ func CopiedText(r filecopy.Result, took time.Duration) string {
 		text = fmt.Sprintf("%d files, %s", r.Files, text)
 	}
 	if r.Sent < r.Bytes && human.BytesText(r.Sent) != human.BytesText(r.Bytes) {
-		text += fmt.Sprintf(" (%s sent, the rest was there)", human.BytesText(r.Sent))
+		text += fmt.Sprintf(" (%s sent, the rest unchanged)", human.BytesText(r.Sent))
 	}
 	return text
 }
