@@ -73,7 +73,7 @@ func TestCopyReadsFromTheControllersWhatNoHostProvides(t *testing.T) {
 	c.loseHostsQuickly()
 	c.PowerOff(far)
 	c.copies(t, 0, []string{"j-2, j-3: host far", "copying the stored results"}, "j-2/f=1 j-3/f=2", stored+":f")
-	c.copies(t, 125, []string{"host far is not in contact", "try again when the host is back"}, "", unstored+":f")
+	c.copies(t, 125, []string{"host far is unreachable", "try again when the host is back"}, "", unstored+":f")
 
 	c.UntilRC("retire", "--host", "far", "--yes")
 	retired := []string{"host far was retired; copying the stored results"}

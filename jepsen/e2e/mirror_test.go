@@ -50,7 +50,7 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.says(127, "rc run ./missing", "the host lacks this file")
 
 	id := u.must("id=$(rc run --detach sh step); rc wait $id >&2; echo $id")
-	u.must(u.says(0, "rc run true", "without the outputs of "+id+`.*Fetch: (.*)`))
+	u.must(u.says(0, "rc run true", "this job will not see the results of "+id+`.*Fetch: (.*)`))
 	u.wants("rc again "+id+" --mirror; rc again last --resume; cat out/step", "5\n6\n6")
 	u.says(0, "rc run --each n=1 sh step && cat a-*/*/out/step", `(?s)an array gets no ignored outputs: out/.*\n1\n`)
 	u.says(0, "rc run --each n=1 true", `^rc: array a-`) // the rule is explained once

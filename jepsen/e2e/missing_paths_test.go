@@ -12,7 +12,7 @@ func TestASourceThatBringsNoFileGivesANote(t *testing.T) {
 	// The command does not contain the name, so only a note can show it.
 	const write = "mkdir out; echo 1 > out/$(echo CKPT | tr A-Z a-z); echo 1 > out/log"
 	const typo = `attempt 1 started without "out/chkpt", which is not among the results of j-1; the nearest path is "out/ckpt"`
-	d.rc(0, `job j-1 wrote no file at "plots", which --results names`, "run", "--results", "out", "--results", "plots", "--", "sh", "-c", write)
+	d.rc(0, `job j-1 wrote no file at the --results path "plots"`, "run", "--results", "out", "--results", "plots", "--", "sh", "-c", write)
 	d.rc(0, typo, "run", "--from", "j-1:out/chkpt", "--from", "j-1:out/log", "--", "cat", "out/log")
 	d.rc(0, typo, "wait", d.rc(0, "", "run", "--from", "j-1:out/chkpt", "--detach", "--", "true"))
 	for _, verb := range []string{"describe", "why"} {

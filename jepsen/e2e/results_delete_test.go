@@ -35,6 +35,6 @@ func TestADeletionReachesEveryJobOfAnArrayAndEveryRank(t *testing.T) {
 
 	ranks = run("--hosts", "2")
 	c.PowerOff(far)
-	c.says(t, 125, []string{"on host box", "not in contact"}, "files", ranks, "--delete", "--as", "bob")
+	c.says(t, 125, []string{"on host box", "it is unreachable"}, "files", ranks, "--delete", "--as", "bob")
 	c.waitFiles(c.Agent, "j-*/model", 0)
 }

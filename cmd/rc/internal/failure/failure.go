@@ -235,7 +235,7 @@ func CodeOf(err error) int {
 // the members of an array have the same.
 func CheckSaved(job *wire.Job) error {
 	if job.Work == nil || job.Work.Saved == nil {
-		return NotFound("the cluster has no version of rc save of the job; omit --saved for its last results")
+		return NotFound("the cluster has no rc save snapshot of the job; omit --saved for its last results")
 	}
 	return nil
 }

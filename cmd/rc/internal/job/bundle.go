@@ -100,7 +100,7 @@ func (r *Tracker) checkRepeated() {
 		r.Copies = r.Copies || r.Job.Files
 	case r.Copies || earlier.ID != r.bundle.ID:
 		r.Copies = false
-		r.emit(Warning{Text: fmt.Sprintf("job %s was submitted earlier with this request ID, and has the files of that time", r.Job.ID)})
+		r.emit(Warning{Text: fmt.Sprintf("job %s was submitted earlier with this request ID, and uses the files uploaded then", r.Job.ID)})
 	}
 }
 
@@ -139,7 +139,7 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 	}
 	if err == nil && path.IsAbs(o.Cwd) && !r.warnedOfCwd {
 		r.warnedOfCwd = true
-		r.emit(Warning{Text: fmt.Sprintf("the job starts in %s on the host, not in the copy of %q; for a directory of the copy, give a relative path", o.Cwd, r.Files)})
+		r.emit(Warning{Text: fmt.Sprintf("the job starts in %s on the host, not in the copy of %q; to start inside the copy, use a relative path", o.Cwd, r.Files)})
 	}
 	return err
 }
@@ -318,15 +318,15 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	needs := ""
 	switch {
 	case r.Members != nil:
-		needs = "of an array"
+		needs = "in an array"
 	case r.Service != nil:
-		needs = "of a service"
+		needs = "in a service"
 	case r.outgoing != nil && r.outgoing.Mirror.Outputs:
-		needs = "with earlier outputs"
+		needs = "with generated files"
 	case len(MountPoints(r.Volumes)) < len(r.Volumes):
 		needs = "with a volume outside the project"
 	case o.Setup != "":
-		needs = "with a set-up"
+		needs = "with setup commands"
 	case hasSources(o):
 		needs = "that starts with the results of another"
 	case len(o.Results) > 0 && errors.Is(reason, client.ErrBundleUnsupported):
@@ -347,7 +347,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		return &failure.State{Exit: failure.ExitUsage, Code: f.Code,
 			Text: WithAdvice(fmt.Sprintf("a job %s needs its files stored in the cluster, but %s; %s", needs, why, remedy), advice)}
 	}
-	text := why + "; the files are read and copied when the job has its device, so keep rc running and do not edit them until then"
+	text := why + "; the files will be copied once the job is assigned a device, so keep rc running and do not edit them until then"
 	if o.Retries > 0 {
 		text += "; retries stay on that host"
 	}
@@ -393,7 +393,7 @@ func (r *Tracker) checkCwd(tree *pack.Snapshot, cwd string) error {
 	if r.Here != "" && !isDirectory(places, r.Here) {
 		return &failure.Usage{Text: fmt.Sprintf("the current directory is ignored, so the copy of %q does not have %q; change to another directory, or use --sync . or --without sync", r.Files, r.Here)}
 	}
-	return &failure.Usage{Text: fmt.Sprintf("working directory %q is not a directory of the copy of %q; add --explain to list its files", cwd, r.Files)}
+	return &failure.Usage{Text: fmt.Sprintf("working directory %q is not a directory in the copy of %q; add --explain to list its files", cwd, r.Files)}
 }
 
 // isDirectory reports whether a relative path leads to a directory of a tree, and never leaves the tree.

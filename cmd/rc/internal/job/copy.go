@@ -286,7 +286,7 @@ func CheckCopy(r filecopy.Result, paths []string, outsideLinks bool) (warning st
 		err = fmt.Errorf("%s; %s, or --outside-links to accept this",
 			links(r.BrokenLinks, "is broken at the destination", "are broken at the destination"), follow)
 	case r.OutsideLinks > 0:
-		warning = links(r.OutsideLinks, "leads out of the copy", "lead out of the copy") + "; " + follow
+		warning = links(r.OutsideLinks, "points outside the copy", "point outside the copy") + "; " + follow
 	}
 	if r.Unread > 0 {
 		if err != nil {

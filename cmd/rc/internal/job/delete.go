@@ -114,7 +114,7 @@ func (c Cluster) jobsToDelete(ctx context.Context, id string) ([]wire.Job, error
 		return nil, err
 	}
 	if !list.Array.Ended() {
-		text := fmt.Sprintf("array %s has not ended; wait for its end, or name one of its finished jobs", id)
+		text := fmt.Sprintf("array %s has not ended; wait for it to finish, or name one of its finished jobs", id)
 		return nil, &failure.State{Exit: failure.ExitFailed, Code: wire.CodeResultsInUse, Text: text}
 	}
 	return jobsOf(list), nil
@@ -171,10 +171,10 @@ func (d *Deletion) Lines() (lines []string, complete bool) {
 		}
 	}
 	if len(lines) == 0 && len(d.Jobs) > 0 {
-		lines = append(lines, "no host has files of "+d.ID)
+		lines = append(lines, "no host stores files for "+d.ID)
 	}
 	if len(d.Stored) > 0 {
-		lines = append(lines, "the controllers keep what they have stored. List: rc files "+d.ID)
+		lines = append(lines, "files stored on the controllers were not deleted. List: rc files "+d.ID)
 	}
 	if n := len(d.Jobs); n > 0 && d.Jobs[n-1].Purge != nil { // the last request for an array includes the others
 		left := new(*d.Jobs[n-1].Purge)
@@ -202,19 +202,19 @@ func purgeLines(id string, left *wire.Purge) (lines []string) {
 		lines = append(lines, list(left.Controllers)+" did not confirm the deletion; check rc status, and repeat this command")
 	}
 	if left.SameFiles != nil {
-		lines = append(lines, "the controllers keep the same files for "+list(left.SameFiles)+"; purge each job after its end, and remove each service")
+		lines = append(lines, "the controllers keep the same files for "+list(left.SameFiles)+"; purge each job after it finishes, and remove each service")
 	}
 	if lines == nil {
 		lines = append(lines, "deleted the code and the results of "+id+" on the controllers")
 	}
 	if left.OtherFiles != nil {
-		lines = append(lines, "other stored files of its owner may include the same ones: "+list(left.OtherFiles))
+		lines = append(lines, "the owner's other uploads and results may contain the same files: "+list(left.OtherFiles))
 	}
 	return lines
 }
 
 func deletionText(id string, h wire.HostDeletion) string {
-	why := "that has failed; see the log of its agent"
+	why := "an error occurred; see the agent's log"
 	switch h.State {
 	case wire.DeletionDone:
 		text := fmt.Sprintf("deleted the files of job %s on host %s", id, h.Host)
@@ -223,9 +223,9 @@ func deletionText(id string, h wire.HostDeletion) string {
 		}
 		return text
 	case wire.DeletionInUse:
-		why = "an upload, a copy or a hold uses them; try again after its end, see: rc describe " + id
+		why = "an upload, a copy or a hold is using them; try again when it finishes, see: rc describe " + id
 	case wire.DeletionHostAway:
-		why = "it is not in contact; try again when it is back, see: rc hosts"
+		why = "it is unreachable; try again when it is back, see: rc hosts"
 	case wire.DeletionOldAgent:
 		why = "its rcd is too old; ask an operator to upgrade it"
 	}

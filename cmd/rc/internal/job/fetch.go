@@ -113,7 +113,7 @@ func removedError(job *wire.Job) error {
 	if !client.Terminal(job) || job.Bundle == nil || job.Bundle.Files == 0 || job.Cwd != "" {
 		return nil
 	}
-	return failure.NotFound(fmt.Sprintf("the directory of job %s has no files; a host removes them after the time of its keep_directories, or earlier if its disk fills up; for those of the submit, copy %[1]s:%s", job.ID, SyncPath))
+	return failure.NotFound(fmt.Sprintf("the directory of job %s has no files; hosts delete them when keep_directories expires or the disk fills up; for the submitted files, copy %[1]s:%s", job.ID, SyncPath))
 }
 
 // side is where the files of one rank come from.
@@ -306,7 +306,7 @@ func (f *fetcher) orAway(ctx context.Context, host string, err error) error {
 	if !slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host && h.State == wire.HostUnreachable }) {
 		return err
 	}
-	return f.markAway(host, &hostAway{host: host, state: "is not in contact"})
+	return f.markAway(host, &hostAway{host: host, state: "is unreachable"})
 }
 
 // awaitAway returns an error if a host loses contact before it has started a copy, or has not started it after
@@ -318,9 +318,9 @@ func (f *fetcher) awaitAway(ctx context.Context, host, copyID string, patience t
 		case view.Job.StartedAt != nil:
 			return nil
 		case view.NoContactSince != nil:
-			return &hostAway{host: host, state: "is not in contact"}
+			return &hostAway{host: host, state: "is unreachable"}
 		case patience > 0 && time.Since(begun) >= patience:
-			return &hostAway{host: host, state: "does not respond"}
+			return &hostAway{host: host, state: "is not responding"}
 		}
 	}
 	return nil
@@ -362,7 +362,7 @@ func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyO
 	}
 	note := cause.Error() + "; copying " + what
 	if rank.Work.Stored == nil {
-		note += "; the paths of --results are missing"
+		note += "; the --results paths are missing"
 	} else if !version.Complete {
 		note += "; later changes are missing"
 	}
@@ -386,13 +386,13 @@ func (f *fetcher) awayError(host string) error {
 	if err == nil && !slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host }) {
 		return &hostAway{host: host, state: "was retired", retired: true}
 	}
-	return &hostAway{host: host, state: "is not in contact"}
+	return &hostAway{host: host, state: "is unreachable"}
 }
 
 // unreadable returns the error for a rank whose host is away, and of which the controllers cannot have the files.
 func unreadable(rank *wire.Job, away error) error {
 	if rank.Work != nil && rank.Work.Stored == nil {
-		return withCause(away, "the controllers have no results of the job")
+		return withCause(away, "the controllers have no results for the job")
 	}
 	return withCause(away, "no files can be copied from it")
 }

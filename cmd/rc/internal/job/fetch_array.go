@@ -42,7 +42,7 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 		}
 	}
 	if left := list.Array.Size - len(members); left > 0 {
-		o.Note(fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id))
+		o.Note(fmt.Sprintf("skipping %s of array %s that did not start or expired from the history", textfmt.Count(left, "job"), id))
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

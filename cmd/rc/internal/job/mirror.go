@@ -28,7 +28,7 @@ import (
 const (
 	// recentJobs is the number of a project's jobs that a submit checks for results that are not fetched.
 	recentJobs = 10
-	otherPath  = "the job runs at another path than your project, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not come back"
+	otherPath  = "the job runs at a different path from your project, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not be downloaded"
 	noHome     = "HOME is unchanged, and paths such as ../data may be read-only"
 )
 
@@ -124,7 +124,7 @@ func (r *Tracker) nameUnsentVariables(names []string) {
 		flags.WriteString(flag + textfmt.ShellWord(name))
 	}
 	if names != nil {
-		r.emit(Warning{Text: "the job does not get your " + strings.Join(names, ", ") + "; add" + flags.String()})
+		r.emit(Warning{Text: "the job does not inherit your " + strings.Join(names, ", ") + "; add" + flags.String()})
 	}
 }
 

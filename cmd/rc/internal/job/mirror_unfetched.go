@@ -33,7 +33,7 @@ func (r *Tracker) nameUnfetched(open []mirror.Job) {
 	}
 	requests.Wait()
 	if ids = strings.Fields(strings.Join(ids, " ")); len(ids) > 0 {
-		r.note(fmt.Sprintf("without the outputs of %s, which you have not fetched. Fetch: rc fetch %s", strings.Join(ids, ", "), strings.Join(ids, " && rc fetch ")))
+		r.note(fmt.Sprintf("this job will not see the results of %s, which you have not fetched. Fetch: rc fetch %s", strings.Join(ids, ", "), strings.Join(ids, " && rc fetch ")))
 	}
 }
 

@@ -227,10 +227,10 @@ func (r *Tracker) checkSameTree(a *Again, earlier *wire.Job) error {
 	}
 	top, isCwd := strings.CutSuffix(dir, filepath.FromSlash("/"+earlier.Cwd))
 	if isCwd && !exists(filepath.Join(dir, earlier.Cwd)) {
-		return &failure.Usage{Text: fmt.Sprintf("%s started in %q of its files, and %q is only that part; use --sync %s to send all of them", a.ID, earlier.Cwd, r.Files, pathWord(top))}
+		return &failure.Usage{Text: fmt.Sprintf("%s started in subdirectory %q, and %q contains only that part; use --sync %s to upload the whole project", a.ID, earlier.Cwd, r.Files, pathWord(top))}
 	}
 	if below, err := filepath.Rel(a.origin.Sync, dir); err == nil && filepath.IsLocal(below) {
-		r.emit(Warning{Text: fmt.Sprintf("%q is only a part of the directory that %s had; for all of it, use --sync %s", r.Files, a.ID, pathWord(a.origin.Sync))})
+		r.emit(Warning{Text: fmt.Sprintf("%q is only part of the directory synced for %s; to upload all of it, use --sync %s", r.Files, a.ID, pathWord(a.origin.Sync))})
 	}
 	return nil
 }

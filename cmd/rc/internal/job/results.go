@@ -29,10 +29,10 @@ func ResultPaths(flag string, values []string) (paths []string, err error) {
 			return nil, &failure.Usage{Text: flag + ": " + err.Error()}
 		}
 		if strings.ContainsAny(clean, "*?") { // it would match nothing, and the job would store nothing
-			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is a pattern; name a file, or the directory of the files", flag, value)}
+			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is a pattern; name a file, or the directory that contains the files", flag, value)}
 		}
 		if value == "~" || strings.HasPrefix(value, "~/") { // ./~ names a directory with that name
-			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is in the home directory, but results are only in the directory of the job; use a relative path such as out, and let the job write there", flag, value)}
+			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is in the home directory, but results must be in the job's directory; use a relative path such as out, and let the job write there", flag, value)}
 		}
 		if !slices.Contains(paths, clean) {
 			paths = append(paths, clean)
@@ -87,7 +87,7 @@ func (r *Tracker) checkResultsCwd(o client.SubmitOptions) error {
 	r.warnedOfResults = true
 	if outsideFiles(o.Cwd) {
 		r.warnedOfCwd = true
-		r.emit(Warning{Text: fmt.Sprintf("the job starts in %s, but results are only in the job's own directory; to start there, remove the working directory or give a relative one", o.Cwd)})
+		r.emit(Warning{Text: fmt.Sprintf("the job starts in %s, but results must be in the job's own directory; to start there, remove the working directory or give a relative one", o.Cwd)})
 		return nil
 	}
 	if r.Files == "" && r.again == nil && !hasSources(o) {
@@ -97,12 +97,12 @@ func (r *Tracker) checkResultsCwd(o client.SubmitOptions) error {
 	if len(o.Results) == 0 || o.Cwd == r.Here || slices.ContainsFunc(o.Results, overlaps) {
 		return nil
 	}
-	begin := "at the top of its directory"
+	begin := "to the job's top-level directory"
 	if r.Here != "" {
-		begin = "in the current directory"
+		begin = "to the current directory"
 	}
 	cwd, result := r.asTyped(o.Cwd), r.asTyped(o.Results[0])
-	r.emit(Warning{Text: fmt.Sprintf("the job starts in %q, but paths of results begin %s; for %q in the working directory, write %q",
+	r.emit(Warning{Text: fmt.Sprintf("the job starts in %q, but --results paths are relative %s; for %q in the working directory, write %q",
 		cwd, begin, result, path.Join(cwd, result))})
 	return nil
 }
@@ -137,7 +137,7 @@ func (t *noteReporter) update(emit func(Event), job *wire.Job) {
 		}
 	}
 	if size := describe.CarriedRest(job); size != "" {
-		text := fmt.Sprintf("what attempt %d left outside of --results follows it, too", job.EarlierAttempts[len(job.EarlierAttempts)-1].Number)
+		text := fmt.Sprintf("the files that attempt %d wrote outside of --results are also carried over", job.EarlierAttempts[len(job.EarlierAttempts)-1].Number)
 		if _, seen := t.seen.LoadOrStore([2]string{job.ID, text}, true); !seen {
 			emit(Noted{JobID: job.ID, Text: text + ": " + size})
 		}
@@ -230,7 +230,7 @@ func (c Cluster) warnOfPaths(ctx context.Context, job *wire.Job) {
 				c.emit(Warning{Text: fmt.Sprintf("job %s: %q is a link to %.100q, and only the link is stored; its target is only on the host, so name that in --results next time", job.ID, name, target)})
 			}
 		} else if _, err := results.Stat(name); errors.Is(err, fs.ErrNotExist) && job.State == model.JobSucceeded.String() {
-			c.emit(Warning{Text: fmt.Sprintf("job %s wrote no file at %q, which --results names", job.ID, name)})
+			c.emit(Warning{Text: fmt.Sprintf("job %s wrote no file at the --results path %q", job.ID, name)})
 		}
 	}
 }

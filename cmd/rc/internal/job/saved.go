@@ -31,7 +31,7 @@ func (f *fetcher) openSaved(ctx context.Context, rank *wire.Job, o client.CopyOp
 	}
 	results, err := stored.Open(ctx, stored.Saved{Client: f.owner}, rank.ID, rank.ID)
 	if errors.Is(err, client.ErrBundleLost) {
-		err = failure.NotFound("the controllers no longer have the version of rc save; omit --saved for the last results")
+		err = failure.NotFound("the controllers no longer have the rc save snapshot; omit --saved for the last results")
 	}
 	if err != nil {
 		return side{err: err}
@@ -40,7 +40,7 @@ func (f *fetcher) openSaved(ctx context.Context, rank *wire.Job, o client.CopyOp
 	o.More = names[1:]
 	offer, err := filecopy.RequestFS(ctx, results, names[0], o.Options)
 	if errors.Is(err, filecopy.ErrNotFound) {
-		return side{err: &notStored{fmt.Sprintf("%q is not in the version of rc save, which rc files --saved lists", names[0])}, absent: true}
+		return side{err: &notStored{fmt.Sprintf("%q is not in the rc save snapshot, which rc files --saved lists", names[0])}, absent: true}
 	}
 	version := rank.Work.Saved
 	note := fmt.Sprintf("copying what rc save stored %s, in attempt %d", human.Ago(&version.At, f.Now()), version.Attempt)
@@ -57,5 +57,5 @@ func (r *Tracker) checkSaved(id string, earlier *wire.Job) error {
 	if err == nil && slices.ContainsFunc(list.Members, func(m wire.ArrayMember) bool { return m.Work != nil && m.Work.Saved != nil }) {
 		return nil
 	}
-	return cmp.Or(err, error(failure.NotFound(fmt.Sprintf("no job of array %s has a version of rc save; omit --saved for their last results", id))))
+	return cmp.Or(err, error(failure.NotFound(fmt.Sprintf("no job of array %s has an rc save snapshot; omit --saved for their last results", id))))
 }

@@ -115,7 +115,7 @@ func intoEmpty(dir string, fill func(dir string) error) error {
 		if errors.Is(err, fs.ErrPermission) {
 			return err
 		}
-		return &failure.Usage{Text: fmt.Sprintf("%q exists and is not an empty directory; name a new one, so that it has only the files of the job", dir)}
+		return &failure.Usage{Text: fmt.Sprintf("%q exists and is not an empty directory; name a new one, so that it contains only the job's files", dir)}
 	}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o777); err != nil {
 		return err

@@ -113,7 +113,7 @@ func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) s
 		at = slices.IndexFunc(files, func(f localFile) bool { return !f.isDir && !f.absolute })
 	}
 	if (at >= 0 && !files[at].absolute || j.ProgramMissing) && needsInit(j) {
-		return "the host has neither the files nor the packages of this project; run rc init, and then your command again"
+		return "this project's files and packages are not on the host; run rc init, then rerun your command"
 	}
 	if at < 0 {
 		return ""
