@@ -23,7 +23,7 @@ func TestAgainReportsWhatExistsAndTheCommandsForTheRest(t *testing.T) {
 	run("--after", "a-4", "--after", "j-3", "--", "true")
 	c.MustRC("kill", blocker)
 	c.exitOf("", "wait", "j-2", "j-3", "j-6")
-	wantMessage("first repeat a-4", "again", "j-3", "--env", "FIXED=1")
+	wantMessage("first rerun a-4", "again", "j-3", "--env", "FIXED=1")
 	wantMessage("a4=$(rc again a-4 --after j-8 --detach) && rc again j-6 --after j-7 --after $a4 --detach", "again", "j-2", "--env", "FIXED=1")
 
 	array := run("--each", "n=1-2", "--", "sh", "-c", `test {n} = "$FIXED"`)
@@ -38,5 +38,5 @@ func TestAgainReportsWhatExistsAndTheCommandsForTheRest(t *testing.T) {
 	run("--", "sleep", "1000")
 	queued := run("--", "true")
 	wantMessage("rc kill "+queued, "again", queued, "--detach")
-	wantMessage("already repeated as j-17 (queued)", "again", queued, "--detach")
+	wantMessage("already resubmitted as j-17 (queued)", "again", queued, "--detach")
 }

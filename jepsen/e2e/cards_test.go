@@ -49,7 +49,7 @@ func TestAJobThatFailsOnItsCardGetsACommandForAnother(t *testing.T) {
 	silent("for a drained host")
 	c.MustRC("undrain", "big")
 
-	const advice = "job j-1 ran out of GPU memory (RTX 4090, 24G). Use a larger card: rc again j-1 --select 'vram>24G,compute_cap>=7.5' --resume"
+	const advice = "job j-1 ran out of GPU memory (RTX 4090, 24G). Use a larger GPU: rc again j-1 --select 'vram>24G,compute_cap>=7.5' --resume"
 	why := c.MustRC("why", "j-1")
 	contains(why, advice+"\n")
 	contains(oneLine(why), "box:gpu0 (RTX 4090, 24G)")
@@ -61,12 +61,12 @@ func TestAJobThatFailsOnItsCardGetsACommandForAnother(t *testing.T) {
 	contains(stderr, "rc: job j-2 assigned to big:gpu0 (H100, 80G)\n")
 
 	_, stderr = c.exits(t, 1, "run", "-n", "-d", "old:gpu0", "--", "sh", "-c", "echo 'CUDA error: no kernel image is available for execution on the device'; exit 1")
-	contains(stderr, "Use a newer card: rc again j-3 --select 'compute_cap>=7.5'\n")
+	contains(stderr, "Use a newer GPU: rc again j-3 --select 'compute_cap>=7.5'\n")
 	if _, stderr = c.exits(t, 1, "run", "-n", "--select", "host=box", "--", "sh", "-c", oom); strings.Contains(stderr, "rc again") {
 		t.Errorf("advice against the selector of the job: %s", stderr)
 	}
 	_, stderr = c.exits(t, 1, "run", "-d", "old:gpu0", "--each", "n=1,2", "--", "sh", "-c", "echo {n}; "+oom)
-	contains(stderr, "Use a larger card: rc again --failed a-5 --select 'vram>32G'\n")
+	contains(stderr, "Use a larger GPU: rc again --failed a-5 --select 'vram>32G'\n")
 	c.MustRC("again", "--failed", "a-5", "--select", "vram>32G", "--", "echo", "{n}")
 
 	_, stderr = c.exits(t, 1, "run", "-n", "--hosts", "2", "--select", "vram<40G", "--", "sh", "-c", oom)

@@ -71,19 +71,19 @@ func TestPastedCommandsRepeatAJobWithItsTreeAndSecret(t *testing.T) {
 	p.types(3, `rc run --as 'bo b' --profile big --keep 10m -- sh -c 'cat ../code >> "a log"; cat "a log"; echo ${KEY#of-the-}; exit 3'`)
 	repeat := p.advice("Repeat:")
 	p.types(1, `rc run --as 'bo b' --in j-1 -- cat 'a log'`)
-	p.types(0, p.advice("among them:")).prints("old")
+	p.types(0, p.advice("use those files:")).prints("old")
 	p.types(2, `rc again --as 'bo b' j-1 --resume --sync .`)
 	p.types(3, "echo new > ../code; "+repeat).prints("old new profile")
 
 	// Another process, outside of the project.
 	inside := p.dir
 	p.env, p.dir = []string{"RC_SUBMITTER=bo b"}, t.TempDir()
-	p.types(3, "rc wait "+p.advice("Look: rc ssh --as 'bo b'"))
+	p.types(3, "rc wait "+p.advice("Inspect: rc ssh --as 'bo b'"))
 	p.types(3, p.advice("Repeat:")).prints("old new new profile")
 
 	// Another machine.
 	p.env, p.dir = append(p.env, "XDG_CACHE_HOME="+t.TempDir()), inside
-	p.types(3, "rc wait "+p.advice("Look: rc ssh"))
+	p.types(3, "rc wait "+p.advice("Inspect: rc ssh"))
 	p.types(3, p.advice("same code:")).prints("old new new new defaults")
 	p.types(3, "export KEY=of-the-shell; "+p.advice("same code:")).prints("old new new new new shell")
 	p.types(0, p.advice("Release:"))

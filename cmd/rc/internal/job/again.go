@@ -93,7 +93,7 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 	o := a.resultOptions(earlier)
 	parents := slices.DeleteFunc(slices.Concat(earlier.After, earlier.AfterAny), func(id string) bool { return slices.Contains(o.From, id) })
 	if len(parents) > 0 && len(r.After)+len(r.AfterAny) == 0 {
-		r.emit(Warning{Text: fmt.Sprintf("%s waited for %s; without --after, it now waits for no other job", a.ID, strings.Join(parents, ", "))})
+		r.emit(Warning{Text: fmt.Sprintf("%s waited for %s; without --after, the new job has no dependencies", a.ID, strings.Join(parents, ", "))})
 	}
 	if !a.Changes.Resume && earlier.Resume != "" {
 		r.emit(Warning{Text: fmt.Sprintf("%s continued the work of %s; without --resume, the new job starts without those files", a.ID, earlier.Resume)})
@@ -104,7 +104,7 @@ func (r *Tracker) Repeat(a *Again) (*wire.Job, client.SubmitOptions, error) {
 		o.Setup = *a.Changes.Setup
 	}
 	if len(o.From) > 0 && a.Changes.From == nil && a.Changes.NoWait {
-		return nil, o, &failure.Usage{Text: fmt.Sprintf("%s starts with the results of %s, and must be able to wait for them; replace --no-wait by --timeout, or add --from ''", a.ID, o.From[0])}
+		return nil, o, &failure.Usage{Text: fmt.Sprintf("%s starts with the results of %s, and must be able to wait for them; replace --no-wait with --timeout, or add --from ''", a.ID, o.From[0])}
 	}
 	if r.Files != "" || usesResults(o) {
 		if o.Cwd = earlier.Cwd; a.Changes.Cwd != nil {
@@ -203,7 +203,7 @@ func (r *Tracker) sendAgain(ctx context.Context, o client.SubmitOptions) (job *w
 			r.Target = describe.Requested(job)
 		}
 	case errors.Is(err, client.ErrNoDevice):
-		err = failure.Busy("the devices of the job are not free; try again later, or remove --no-wait to wait in the queue")
+		err = failure.Busy("the job's devices are busy; try again later, or remove --no-wait to wait in the queue")
 	case failure.HasCode(err, "http_404", "http_405"):
 		err = errors.New("the controllers are too old to submit a job again; use rc run, see: rc describe " + r.again.ID)
 	}

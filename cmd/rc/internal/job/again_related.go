@@ -76,7 +76,7 @@ func (r *Tracker) reportRelated(ctx context.Context, job *wire.Job) {
 		id = r.Array.ID
 	}
 	if !earlier.ended {
-		r.emit(Warning{Text: fmt.Sprintf("%s has not ended (%s), so both it and %s run. To keep only the new one: rc kill %[1]s", earlier.id, earlier.state, id)})
+		r.emit(Warning{Text: fmt.Sprintf("%s has not ended (%s), so %s is a duplicate. To keep only the new one: rc kill %[1]s", earlier.id, earlier.state, id)})
 	}
 	if text := r.repeatsText(ctx, id); text != "" {
 		r.emit(Warning{Text: text})
@@ -113,7 +113,7 @@ func (r *Tracker) repeatsText(ctx context.Context, newID string) string {
 	if err != nil {
 		return ""
 	}
-	text := fmt.Sprintf("%s was already repeated as %s (%s)", last.repeats, last.id, last.state)
+	text := fmt.Sprintf("%s was already resubmitted as %s (%s)", last.repeats, last.id, last.state)
 	if !last.ended {
 		text += ". To keep only " + newID + ": rc kill " + last.id
 	}
@@ -123,7 +123,7 @@ func (r *Tracker) repeatsText(ctx context.Context, newID string) string {
 // repairText returns the message for a --failed that runs jobs which an earlier --failed has run. It is no refusal,
 // because scripts repeat the command until it succeeds.
 func (r *Tracker) repairText(ctx context.Context, newID string) string {
-	text := fmt.Sprintf("the failed jobs of %s were already repeated as %s", r.again.earlier.id, r.again.repairedBy)
+	text := fmt.Sprintf("the failed jobs of %s were already resubmitted as %s", r.again.earlier.id, r.again.repairedBy)
 	last, err := r.readSubmitted(ctx, r.again.repairedBy)
 	if err == nil {
 		text += " (" + last.state + ")"
@@ -182,12 +182,12 @@ func (r *Tracker) stepsText(ctx context.Context, steps []wire.Job, earlier, newI
 		}
 		ids, commands = append(ids, step.ID), append(commands, command)
 	}
-	text := "the end of " + earlier + " has cancelled " + strings.Join(ids, ", ")
+	text := "when " + earlier + " ended, rc cancelled " + strings.Join(ids, ", ")
 	if more := len(steps) - len(shown); more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	if len(p.failed) > 0 {
-		text += "; first repeat " + strings.Join(p.failed, " and ") + ", which did not succeed either"
+		text += "; first rerun " + strings.Join(p.failed, " and ") + ", which did not succeed either"
 	}
 	return text + ". To continue after " + newID + ": " + strings.Join(commands, " && ")
 }

@@ -89,7 +89,7 @@ func cancelLast(ctx context.Context, c *client.Client, id, submitter string) (le
 func (r *Tracker) checkRepeatedArray() {
 	first, _ := model.ParseArrayID(r.Array.ID)
 	if job, err := r.Client.Job(r.ctx, model.JobID(first)); err == nil && job.Bundle != nil && job.Bundle.ID != r.bundle.ID {
-		r.emit(Warning{Text: fmt.Sprintf("array %s was submitted earlier with this request ID, and has the files of that time", r.Array.ID)})
+		r.emit(Warning{Text: fmt.Sprintf("array %s was submitted earlier with this request ID, and uses the files uploaded then", r.Array.ID)})
 	}
 }
 
@@ -215,7 +215,7 @@ func (l *arrayLogs) print(ctx context.Context, id, label string, o client.LogsOp
 	l.lines.Lock()
 	defer l.lines.Unlock()
 	if l.missing = true; !errors.Is(err, client.ErrOutputMissing) { // the output has a line for that
-		l.emit(Warning{Text: fmt.Sprintf("could not read the output of job %s: %s", id, failure.Text(err))})
+		l.emit(Warning{Text: fmt.Sprintf("could not read the logs of job %s: %s", id, failure.Text(err))})
 	}
 }
 

@@ -242,7 +242,7 @@ func (e cardError) cure(cards []wire.Card) (cure, bool) {
 			return newerDriver(card), true
 		case e.needsAmpere && capabilityOf(card) != 0 && capabilityOf(card) < ampereCapability:
 			return cure{
-				problem: "needs FlashAttention or bfloat16, which its GPU lacks (" + card.String() + ")", better: "a newer card",
+				problem: "needs FlashAttention or bfloat16, which its GPU lacks (" + card.String() + ")", better: "a newer GPU",
 				terms: []string{capabilityTerm(">=", ampereCapability)}, replaces: []string{capabilityLabel},
 			}, true
 		case e.noKernel:
@@ -256,7 +256,7 @@ func (e cardError) cure(cards []wire.Card) (cure, bool) {
 
 func (e cardError) largerCard(card wire.Card) cure {
 	out := cure{
-		problem: "ran out of GPU memory (" + card.String() + ")", better: "a larger card",
+		problem: "ran out of GPU memory (" + card.String() + ")", better: "a larger GPU",
 		terms:    []string{fmt.Sprintf("%s>%dG", describe.GPULabel, max(card.MemoryGiB, e.neededGiB))},
 		replaces: []string{describe.GPULabel},
 	}
@@ -282,7 +282,7 @@ func newerDriver(card wire.Card) cure {
 // cardWithKernels also considers that a card can be too new: a kernel only runs within its major version.
 func (e cardError) cardWithKernels(card wire.Card) (cure, bool) {
 	has := capabilityOf(card)
-	out := cure{problem: "has no kernels for its GPU (" + card.String() + ")", better: "a newer card", replaces: []string{capabilityLabel}}
+	out := cure{problem: "has no kernels for its GPU (" + card.String() + ")", better: "a newer GPU", replaces: []string{capabilityLabel}}
 	if has == 0 {
 		return cure{}, false
 	}
@@ -292,7 +292,7 @@ func (e cardError) cardWithKernels(card wire.Card) (cure, bool) {
 		case has < lowest:
 			out.terms, out.guards = []string{capabilityTerm(">=", lowest)}, []string{capabilityTerm("<", beyond)}
 		case has >= beyond:
-			out.better = "an older card"
+			out.better = "an older GPU"
 			out.terms, out.guards = []string{capabilityTerm("<", beyond)}, []string{capabilityTerm(">=", lowest)}
 		}
 		return out, out.terms != nil

@@ -60,7 +60,7 @@ func (r *Tracker) watchDriver(w io.Writer, emit func(Event)) io.Writer {
 		if j, err := r.Client.Job(r.ctx, id); err != nil {
 			r.oldDriver.Store(false)
 		} else if cudaOf(j) != "" {
-			emit(Warning{Text: fmt.Sprintf("job %s cannot use its GPU, whose driver supports only CUDA %s; install a torch for that version, or use --select '%s'",
+			emit(Warning{Text: fmt.Sprintf("job %s cannot use its GPU, whose driver supports only CUDA %s; install a matching PyTorch build, or use --select '%s'",
 				id, cudaOf(j), newerDriver(j.Cards[0]).terms[0])})
 		}
 	}}

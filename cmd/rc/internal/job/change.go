@@ -32,7 +32,7 @@ func (c Cluster) Change(ctx context.Context, id string, o client.ChangeOptions) 
 		return nil, "", err
 	}
 	if o.StopWaiting && j.State == model.JobRunning.String() {
-		return j, fmt.Sprintf("job %s returns to the queue as soon as its silent host is out of service, without the work that only this host has", j.ID), nil
+		return j, fmt.Sprintf("job %s returns to the queue as soon as its unreachable host is out of service, losing any work stored only there", j.ID), nil
 	}
 	where := "it is still queued"
 	if j.State != model.JobQueued.String() {
@@ -70,7 +70,7 @@ func newOptions(o client.ChangeOptions) string {
 	switch {
 	case o.AtOnce == nil:
 	case *o.AtOnce == 0:
-		parts = append(parts, "no limit of jobs at once")
+		parts = append(parts, "no concurrency limit")
 	default:
 		parts = append(parts, "a limit of "+textfmt.Count(*o.AtOnce, "job")+" at once")
 	}

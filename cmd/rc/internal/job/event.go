@@ -34,7 +34,7 @@ func (NoGPU) String() string { return "the cluster has no GPU; using any device"
 type SlicesLeftOut struct{ Count int }
 
 func (e SlicesLeftOut) String() string {
-	return fmt.Sprintf("%s left out, because a job with several GPUs gets whole ones; to use slices, select mig=on", textfmt.Count(e.Count, "MIG slice"))
+	return fmt.Sprintf("%s excluded, because multi-GPU jobs use whole GPUs; to use slices, select mig=on", textfmt.Count(e.Count, "MIG slice"))
 }
 
 // HoldQueued means that a job waits for the hold in which it will run.
@@ -136,7 +136,7 @@ func (e HostRestored) String() string { return "contact with host " + e.Host + "
 type HostFailed struct{ Host, JobID string }
 
 func (e HostFailed) String() string {
-	return fmt.Sprintf("host %s has failed; job %s is retried", e.Host, e.JobID)
+	return fmt.Sprintf("host %s has failed; job %s will be retried", e.Host, e.JobID)
 }
 
 // Warning means that the job may not do what the user expects. Programs must receive it, too.

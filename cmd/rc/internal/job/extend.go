@@ -32,7 +32,7 @@ func (c Cluster) Extend(ctx context.Context, id, submitter string, newLimit func
 		return nil, "", err
 	}
 	if limit == 0 {
-		return job, fmt.Sprintf("%s %s continues; the time for which its GPUs may be idle starts again", job.Kind, job.ID), nil
+		return job, fmt.Sprintf("%s %s continues; its GPU idle timer was reset", job.Kind, job.ID), nil
 	}
 	text := fmt.Sprintf("the time limit of job %s is now %s", job.ID, human.Duration(time.Duration(job.MaxRuntimeSeconds)*time.Second))
 	if end := describe.LatestEnd(job); !end.IsZero() {

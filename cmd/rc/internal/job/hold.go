@@ -55,7 +55,7 @@ func (r *Tracker) WatchHold(untilRunning bool) error {
 		return r.abort(failure.CodeOf(err), failure.Text(err), r.sessionEnd("hold")+". Check: rc describe "+id)
 	case err != nil:
 		return r.abort(failure.CodeOf(err), failure.Text(err),
-			fmt.Sprintf("hold %s continues without rc. Wait for its end: rc wait %s   Release: rc release %s", id, id, id))
+			fmt.Sprintf("hold %s continues without rc. Wait for it: rc wait %s   Release: rc release %s", id, id, id))
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func (r *Tracker) warnOfOwnDirectory(in *wire.Job, o client.SubmitOptions) {
 	if words != "" {
 		command += " -- " + words
 	}
-	r.emit(Warning{Text: fmt.Sprintf("the command starts in a new directory, without the files that %s wrote. To work among them: %s", id, command)})
+	r.emit(Warning{Text: fmt.Sprintf("the command starts in a new directory, without the files that %s wrote. To use those files: %s", id, command)})
 }
 
 // Enter makes o a job inside a hold or another job.

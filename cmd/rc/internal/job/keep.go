@@ -38,7 +38,7 @@ type AfterKept struct {
 
 func (e AfterKept) String() string {
 	if name := e.Failed.Service; name != "" {
-		return fmt.Sprintf("A corrected rc service set %s gets them. Release: rc service stop %[1]s", name)
+		return fmt.Sprintf("To reuse them, fix the problem and rerun rc service set %s. Release: rc service stop %[1]s", name)
 	}
 	label, flags := "Repeat", ""
 	if describe.CanResume(e.Failed) {
@@ -53,7 +53,7 @@ func (e AfterKept) String() string {
 	case e.Failed.Files:
 		flags += " --sync DIR"
 	}
-	return fmt.Sprintf("Look: rc ssh %[1]s   %[3]s: rc again %[1]s%[2]s   Release: rc release %[1]s", e.Failed.ID, flags, label)
+	return fmt.Sprintf("Inspect: rc ssh %[1]s   %[3]s: rc again %[1]s%[2]s   Release: rc release %[1]s", e.Failed.ID, flags, label)
 }
 
 // NotKept means that the devices of a failed job with --keep have not become a hold.

@@ -75,7 +75,7 @@ func (r *Tracker) typeInto(ctx context.Context, c *client.Client, j *wire.Job, k
 	o := client.AttachOptions{
 		In: read, InputOnly: true, KeysFor: j.Lease, Submitter: r.Submitter, Size: term.TerminalSize, Resized: keys.Resized,
 		TakenOver: func() {
-			r.note("another client has the keyboard now; the output continues")
+			r.note("another client took over the keyboard; still showing output")
 			giveUp()
 		},
 	}

@@ -120,7 +120,7 @@ func (c Cluster) KillAll(ctx context.Context, rows []wire.JobRow, ids []string, 
 		var err error
 		if skip {
 			err = &failure.State{Exit: failure.ExitUnreachable, Code: "unreachable",
-				Text: fmt.Sprintf("job %s was not stopped, because no controller responds; repeat the command", id)}
+				Text: fmt.Sprintf("job %s was not stopped, because no controller responded; repeat the command", id)}
 		} else {
 			err = c.Kill(ctx, id, o)
 		}

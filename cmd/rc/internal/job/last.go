@@ -34,7 +34,7 @@ func (c Cluster) newest(ctx context.Context, as string, holds bool) (string, err
 		return "", err
 	}
 	if owner == "" { // the request would select the jobs of all users
-		return "", &failure.Usage{Text: "your submitter is not known; set RC_SUBMITTER, or give the ID of a job"}
+		return "", &failure.Usage{Text: "cannot determine your username; set RC_SUBMITTER, or pass a job ID"}
 	}
 	var newest *wire.Job
 	var holdErr error
@@ -61,7 +61,7 @@ func (c Cluster) newest(ctx context.Context, as string, holds bool) (string, err
 	case err != nil:
 		return "", err
 	case newest == nil:
-		return "", failure.NotFound(fmt.Sprintf("%s has no job that \"last\" could stand for; submit one with rc run, or list the jobs of all users with rc jobs", owner))
+		return "", failure.NotFound(fmt.Sprintf("%s has no job for \"last\" to refer to; submit one with rc run, or list the jobs of all users with rc jobs", owner))
 	case newest.Array != "":
 		return newest.Array, nil
 	}

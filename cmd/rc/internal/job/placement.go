@@ -118,7 +118,7 @@ func ParseAmount(text string) (int, error) {
 	}
 	number, err := strconv.Atoi(text)
 	if err != nil || number < 1 {
-		return 0, errors.New("must be a number from 1")
+		return 0, errors.New("must be a positive integer")
 	}
 	return number, nil
 }

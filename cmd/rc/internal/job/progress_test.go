@@ -93,7 +93,7 @@ func TestLostContactWithTheHostIsReportedOnce(t *testing.T) {
 	want := `rc: no contact with host box; job j-1 may still be running
 rc: contact with host box restored
 rc: no contact with host box; job j-1 may still be running
-rc: host box has failed; job j-1 is retried
+rc: host box has failed; job j-1 will be retried
 rc: no contact with host far; job j-1 may still be running
 `
 	if stderr.String() != want {

@@ -34,7 +34,7 @@ func TakeSecrets(names []string, env map[string]string) (*model.JobSpec, error) 
 			continue
 		}
 		if meant := variableWith(name); meant != "" {
-			return refuse("--secret has got the value of %s; write the name without $", meant)
+			return refuse("--secret was given the value of %s; write the name without $", meant)
 		}
 		if name == "" || strings.Contains(name, "=") {
 			return refuse("--secret takes only a name, so that the value stays out of your shell's history; export the variable, or add --env-file")
@@ -107,7 +107,7 @@ func seemsPublic(value string) bool {
 
 // UnmaskedText returns the risk of a result of UnmaskedSecrets, without the next step.
 func UnmaskedText(names []string) string {
-	return fmt.Sprintf("if the job prints %s, the value is not masked in its stored output", strings.Join(names, " or "))
+	return fmt.Sprintf("if the job prints %s, the value is not masked in its logs", strings.Join(names, " or "))
 }
 
 // variableWith returns the name of a variable of rc's environment that has this value, or "".

@@ -230,7 +230,7 @@ var ErrStoppedFollowing = errors.New("stopped following the service")
 // the service is stopped, fails or is removed, or visit returns an error.
 func (c Cluster) EachJobOf(ctx context.Context, s *wire.Service, follow bool, visit func(*wire.JobView) error) error {
 	if s.JobState == "" && (!follow || describe.ServiceOff(s)) {
-		return failure.NotFound(describe.ServiceSentence(s, c.Now()) + "; the history no longer has a job of it")
+		return failure.NotFound(describe.ServiceSentence(s, c.Now()) + "; its jobs have expired from the history")
 	}
 	interrupted := func() bool { return errors.Is(context.Cause(ctx), ErrInterrupted) }
 	for {

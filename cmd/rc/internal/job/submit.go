@@ -153,9 +153,9 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 		case limit != "":
 			busy = limit
 		case o.Count > 1 || o.Hosts > 1:
-			busy = "there are not " + r.Target + " free"
+			busy = "cannot allocate " + r.Target + " right now"
 		case o.NoGPU && o.DeviceID == "":
-			busy = "no slot for the job is free"
+			busy = "no CPU slot is free for the job"
 		case o.Selector == describe.GPULabel && hasRequirements(o):
 			busy = "no GPU is free on a host that is large enough"
 		case o.Selector == describe.GPULabel:
@@ -173,7 +173,7 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 			refusal.Message = fmt.Sprintf("no such device in %q; %s", o.DeviceID, describe.RangeAdvice(o.DeviceID))
 		}
 	case o.Image != "" && o.Selector != "" && !hasRequirements(o) && len(o.Volumes) == 0 && failure.HasCode(err, failure.CodeNoMatch):
-		return failure.NotFound(fmt.Sprintf("no device matches %s; those whose host has docker or podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel))
+		return failure.NotFound(fmt.Sprintf("no device matches %s; devices on hosts with Docker or Podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel))
 	}
 	return err
 }
@@ -214,7 +214,7 @@ func (r *Tracker) undoSubmit(o client.SubmitOptions, err error, why string, code
 		why += "; "
 	}
 	if r.Service != nil {
-		return r.abort(code, why+"the service may have been set. Check: rc service show "+r.Service.Name)
+		return r.abort(code, why+"the service may have been created or updated. Check: rc service show "+r.Service.Name)
 	}
 	if r.Members != nil {
 		return r.undoArray(ctx, o, why, code)

@@ -207,7 +207,7 @@ func (c Cluster) OwnUnfinished(ctx context.Context, env func(string) string) (ow
 		return "", nil, err
 	}
 	if owner == "" { // the request would select the jobs of all users
-		return "", nil, &failure.Usage{Text: "your submitter is not known; set RC_SUBMITTER, or give job IDs"}
+		return "", nil, &failure.Usage{Text: "cannot determine your username; set RC_SUBMITTER, or pass job IDs"}
 	}
 	list, err := c.Client.Rows(ctx, wire.RowQuery{Submitter: owner, ByArray: true})
 	if err != nil {
