@@ -25,7 +25,7 @@ func venvWarnings(ordered, prepared wire.StartJob) []string {
 	if slices.Contains(filepath.SplitList(prepared.Env["PATH"]), filepath.Join(ordered.ClientVenv, "bin")) {
 		return nil // the agent was started in it
 	}
-	return []string{`this host does not use your active Python environment; the job uses ` + uses + `; to install your packages there, add --sync . and --setup 'pip install ...', or run rc init`}
+	return []string{`this host does not use your active Python environment; the job uses ` + uses + `; to install your packages there, run rc init, or use --sync with --setup`}
 }
 
 // pythonTools are common programs of a Python environment, besides Python.

@@ -55,7 +55,7 @@ func (f *finder) find() (notice string, err error) {
 	case f.ClientCwd != "":
 		f.waitFor("working directory " + f.ClientCwd)
 		if f.Cwd = f.ClientCwd; f.enter(f.Cwd) != nil {
-			f.Cwd, notice = home, fmt.Sprintf("rc: directory %s cannot be used on the device host; the job starts in %s\n", f.ClientCwd, home)
+			f.Cwd, notice = home, fmt.Sprintf("rc: directory %s is not accessible on the host; the job starts in %s\n", f.ClientCwd, home)
 		}
 	default:
 		f.Cwd = home
@@ -78,7 +78,7 @@ func (f *finder) find() (notice string, err error) {
 			f.Env["PATH"] = bin + string(filepath.ListSeparator) + f.path()
 		}
 		if !entered || dangling(filepath.Join(bin, "python")) {
-			notice += fmt.Sprintf("rc: Python environment %s cannot be used on the device host; the job uses the host's Python\n", f.ClientVenv)
+			notice += fmt.Sprintf("rc: Python environment %s is not accessible on the host; the job uses the host's Python\n", f.ClientVenv)
 		}
 	}
 	return notice, nil

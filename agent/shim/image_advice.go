@@ -59,11 +59,11 @@ func (s *supervisor) directoryAdvice() string {
 	c.Engine.Env = append(s.order.marks(), c.Engine.Env...)
 	switch file := in.onlyInOwnDir(ctx, c, files); {
 	case file != "" && path.Clean(in.dir) == own:
-		return fmt.Sprintf("%s is in %s of the image, but the job has started in %[2]s of the host; to start in the image, use %s", file, own, option)
+		return fmt.Sprintf("%s is in the image's %s, but the job started in the host's %[2]s; to start in the image's directory, use %s", file, own, option)
 	case file != "":
-		return fmt.Sprintf("%s is in %s of the image, but the job has started in %s; to start in the image, use %s", file, own, in.dir, option)
+		return fmt.Sprintf("%s is in the image's %s, but the job started in %s; to start in the image's directory, use %s", file, own, in.dir, option)
 	case usesOwn && spec.Cwd == "":
-		return fmt.Sprintf("the job has started in %s, not in %s as with docker run; if it needs files of that directory, use %s", in.dir, own, option)
+		return fmt.Sprintf("the job started in %s, not in %s as with docker run; if it needs files from that directory, use %s", in.dir, own, option)
 	}
 	return ""
 }

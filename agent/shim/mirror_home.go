@@ -104,6 +104,6 @@ func (s Spec) homeNotice(why error) string {
 	if why == nil || s.Project.Inherited {
 		return ""
 	}
-	notice := fmt.Sprintf("the job has no home at %s, because %v; use volumes for paths outside the project, and --no-mirror-home to hide this warning", s.Project.Home, why)
+	notice := fmt.Sprintf("cannot mirror your home directory at %s, because %v; use volumes for paths outside the project, and --no-mirror-home to hide this warning", s.Project.Home, why)
 	return "rc: " + oneLine(notice) + "\n"
 }

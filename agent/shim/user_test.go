@@ -157,7 +157,7 @@ func TestAJobStartsInTheDirectoryOfItsClientIfTheHostHasIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	unusable := func(venv string) string {
-		return "rc: Python environment " + venv + " cannot be used on the device host; the job uses the host's Python\n"
+		return "rc: Python environment " + venv + " is not accessible on the host; the job uses the host's Python\n"
 	}
 	for _, test := range []struct {
 		cwd, client, venv string
@@ -166,7 +166,7 @@ func TestAJobStartsInTheDirectoryOfItsClientIfTheHostHasIt(t *testing.T) {
 	}{
 		{"", typed, venv, typed, "", venv + "/bin"},
 		{"/", typed, "", "/", "", "/usr/bin"},
-		{"", typed + "/missing", venv + "/missing", home, "rc: directory " + typed + "/missing cannot be used on the device host; the job starts in " + home + "\n" + unusable(venv+"/missing"), "/usr/bin"},
+		{"", typed + "/missing", venv + "/missing", home, "rc: directory " + typed + "/missing is not accessible on the host; the job starts in " + home + "\n" + unusable(venv+"/missing"), "/usr/bin"},
 		{"", typed, venv + "/missing", typed, unusable(venv + "/missing"), "/usr/bin"},
 		{"", typed, foreign, typed, unusable(foreign), foreign + "/bin"},
 		{"", "", "", home, "", "/usr/bin"},

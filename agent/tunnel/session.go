@@ -131,7 +131,7 @@ func enterJob(server string) error {
 // enterClientPlace uses the directory and the virtual environment of the client, as far as the host has them.
 func enterClientPlace(dir, venv string) {
 	if dir != "" && os.Chdir(dir) != nil {
-		fmt.Fprintf(os.Stderr, "rc: directory %s cannot be used on the device host; the session starts in %s\n", dir, os.Getenv("HOME"))
+		fmt.Fprintf(os.Stderr, "rc: directory %s is not accessible on the host; the session starts in %s\n", dir, os.Getenv("HOME"))
 	}
 	if bin := filepath.Join(venv, "bin"); venv != "" && unix.Access(bin+"/", unix.X_OK) == nil {
 		_ = os.Setenv("PATH", bin+string(filepath.ListSeparator)+os.Getenv("PATH"))

@@ -30,7 +30,7 @@ const (
 // returns it.
 func (j *job) build(dir string, base *built) (*built, error) {
 	reason, advice := j.why()
-	j.say("building the environment, because %s", reason)
+	j.say("building the environment (%s)", reason)
 	for line := range strings.Lines(strings.TrimSpace(j.Text)) {
 		j.say("  %s", strings.TrimRight(line, "\n"))
 	}
@@ -39,7 +39,7 @@ func (j *job) build(dir string, base *built) (*built, error) {
 	w := &builder{job: j, dir: dir, base: base, output: io.MultiWriter(j.stderr, output)}
 	b, err := w.attempt()
 	if err != nil && base != nil && !isSignal(err) {
-		j.say("that has failed in the clone, so the build begins again with an empty environment")
+		j.say("the incremental build failed; retrying with an empty environment")
 		if errors.Is(err, errOverwritten) {
 			_ = j.discard(base, err) // or else the next job does
 		}
@@ -98,7 +98,7 @@ func (w *builder) attempt() (*built, error) {
 		return nil, err
 	}
 	if unwatched != nil {
-		w.say("cannot watch which files the set-up opens (%v), so a change in any of them causes a build", unwatched)
+		w.say("cannot track which files setup reads (%v), so changing any project file triggers a rebuild", unwatched)
 	}
 	if err := p.finish(opened, b); err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (w *builder) begin(env, project string) error {
 		return w.beginEmpty(env, project)
 	}
 	w.record.Fallback = w.base.Fallback
-	w.say("starting from a clone of the last environment; a removed requirement stays until --rebuild, unless your tool follows a lock exactly")
+	w.say("starting from a clone of the last environment; removed dependencies stay installed until --rebuild, unless your tool syncs to a lockfile")
 	if err := w.base.clone(w.Store, env, env, project); err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (w *builder) run(program string, args ...string) error {
 		return err
 	}
 	if !exit.Exited() {
-		return &failure{exitSignalled + int(unix.SIGKILL), fmt.Sprintf("the set-up has ended with %v", exit)}
+		return &failure{exitSignalled + int(unix.SIGKILL), fmt.Sprintf("setup was terminated by %v", exit)}
 	}
 	return &failure{Code: exit.ExitCode()} // the job's end names the set-up, and its last line stays the real error
 }
@@ -233,7 +233,7 @@ func (j *job) repeatFailure() error {
 	if j.store.readJSON(j.failedFile(), &f) != nil {
 		return nil
 	}
-	j.say("job %s has tried to build the environment, with this output:", f.Job)
+	j.say("job %s failed to build the environment; its build log:", f.Job)
 	_, _ = j.stderr.Write(f.Output)
 	return &f.failure
 }

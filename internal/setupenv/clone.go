@@ -36,7 +36,7 @@ const (
 )
 
 // errOverwritten means that a job has written into a linked file, as root can.
-var errOverwritten = errors.New("a job has overwritten")
+var errOverwritten = errors.New("a job overwrote")
 
 func exists(name string) bool {
 	_, err := os.Stat(name)

@@ -20,7 +20,7 @@ func TestAJobChangesOnlyItsOwnClone(t *testing.T) {
 	p, files := Plan{Text: install + `; echo "$RC_ENV $PWD" >"$RC_ENV/bin/tool"`, Project: "p"}, submitted{"list": "a"}
 	h.want(h.command(p, files, `mv .venv/lib/a .venv/lib/b; [ "$(cat .venv/bin/tool)" = "$PWD/.venv $PWD" ] && `+listPackages), "b\n", "built")
 	h.want(h.command(p, files, "/bin/sleep 0.02; chmod +w .venv/lib/a; echo edited >.venv/lib/a; "+listPackages), "a\n", "")
-	h.want(h.command(p, files, "cat .venv/lib/a"), "a\n", "a job has overwritten lib/a")
+	h.want(h.command(p, files, "cat .venv/lib/a"), "a\n", "a job overwrote lib/a")
 
 	store, err := Open(h.store)
 	must(t, err)

@@ -102,9 +102,9 @@ func (w *builder) makeEnvironment(env, project string, shares bool) (virtual boo
 	case shares && p.HasVenv && (p.HasPip || !p.CanSeed): // it has its own installer
 		cmd.Args = append(cmd.Args, "--without-pip")
 	case missing != "" && inImage:
-		return false, fmt.Errorf("the Python of the image cannot make a virtual environment; add the package %s to the image", missing)
+		return false, fmt.Errorf("the image's Python cannot create a virtual environment; add the package %s to the image", missing)
 	case missing != "":
-		return false, fmt.Errorf("its Python cannot make a virtual environment with pip; ask an operator to install the package %s", missing)
+		return false, fmt.Errorf("its Python cannot create a virtual environment with pip; ask an operator to install the package %s", missing)
 	}
 	if err := cmd.Run(); err != nil {
 		return false, fmt.Errorf("%s -m venv: %w", program, err)

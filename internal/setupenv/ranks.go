@@ -60,7 +60,7 @@ func (j *job) gather(listener *net.TCPListener, greeting string) (map[string]net
 		_ = listener.SetDeadline(time.Now().Add(patience))
 		conn, err := listener.Accept()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			j.say("waiting until the other hosts have their environment (%d of %d are ready)", len(ranks)+1, j.Hosts)
+			j.say("waiting for the other hosts to finish setup (%d of %d are ready)", len(ranks)+1, j.Hosts)
 			patience = remindEvery
 			continue
 		} else if err != nil {
@@ -97,7 +97,7 @@ func (j *job) awaitStart(address, greeting string) {
 		case <-started:
 			return
 		case <-remind.C:
-			j.say("waiting until the other hosts have their environment; rank 0 reports that at %s", address)
+			j.say("waiting for the other hosts to finish setup; rank 0 is at %s", address)
 			remind.Reset(remindEvery)
 		}
 	}

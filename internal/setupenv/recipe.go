@@ -145,10 +145,10 @@ func someOf(names []string) string {
 // why returns the reason for a build, and advice or "".
 func (j *job) why() (reason, advice string) {
 	if j.Rebuild {
-		return "the job has --rebuild", ""
+		return "requested with --rebuild", ""
 	}
 	if j.damage != nil {
-		return j.damage.Error() + " in the last one", ""
+		return j.damage.Error() + " in the cached environment", ""
 	}
 	if same := j.store.builds(j.want.key()); len(same) > 0 {
 		return j.whyFiles(same)
@@ -156,20 +156,20 @@ func (j *job) why() (reason, advice string) {
 	all := j.store.builds("")
 	at := slices.IndexFunc(all, func(b *built) bool { return b.Text == j.Text && b.Project == j.Project })
 	if at < 0 {
-		return "this host has none for these commands", ""
+		return "not cached on this host", ""
 	}
 	switch last := all[at]; {
 	case last.Image != j.want.Image:
-		return "the image has changed", ""
+		return "the image changed", ""
 	case last.Python != j.want.Python:
-		return "the host's Python has changed", ""
+		return "the host's Python changed", ""
 	case last.GPU != j.want.GPU:
-		return "the architecture of the GPU is " + cmp.Or(j.want.GPU, "none") + ", and was " + cmp.Or(last.GPU, "none"), ""
+		return "the GPU architecture is " + cmp.Or(j.want.GPU, "none") + ", previously " + cmp.Or(last.GPU, "none"), ""
 	default:
 		both := maps.Clone(j.want.Variables)
 		maps.Copy(both, last.Variables)
 		maps.DeleteFunc(both, func(name, _ string) bool { return last.Variables[name] == j.want.Variables[name] })
-		return "of a change in $" + strings.ReplaceAll(someOf(slices.Sorted(maps.Keys(both))), ", ", ", $"), ""
+		return "changed: $" + strings.ReplaceAll(someOf(slices.Sorted(maps.Keys(both))), ", ", ", $"), ""
 	}
 }
 
@@ -182,17 +182,17 @@ func (j *job) whyFiles(builds []*built) (reason, advice string) {
 		}
 	}
 	if len(changed) == 0 && builds[0].hasPython(j.Store) {
-		return "the last one lacks uv", ""
+		return "the cached environment lacks uv", ""
 	}
 	if len(changed) == 0 {
-		return "the Python of the last one is gone", ""
+		return "its Python interpreter no longer exists", ""
 	}
 	isCode := func(name string) bool { return path.Ext(name) == ".py" && path.Base(name) != "setup.py" }
 	if slices.ContainsFunc(changed, isCode) && !regexp.MustCompile(`\s(-e|--editable|sync)\b`).MatchString(j.Text) {
-		advice = "the set-up reads your code, so each edit causes a build; install the project with -e, as in: pip install -e ."
+		advice = "setup reads your code, so every edit triggers a rebuild; use an editable install: pip install -e ."
 	}
 	for i, name := range changed {
 		changed[i] = textfmt.Line(name)
 	}
-	return "of a change in " + someOf(changed), advice
+	return "changed: " + someOf(changed), advice
 }

@@ -48,7 +48,7 @@ func (f *failure) Error() string { return f.Text }
 func Main(args []string) int {
 	j := &job{stderr: os.Stderr}
 	if len(args) < 2 || json.Unmarshal([]byte(args[0]), &j.Plan) != nil {
-		j.say("the set-up must be started by rcd agent")
+		j.say("setup must be started by rcd agent")
 		return exitNotStarted
 	}
 	if j.OnePipe {
@@ -106,7 +106,7 @@ func (j *job) run() (err error) {
 	j.use = j.store.UseOf(j.name)
 	if j.Text == "" {
 		if j.use.Ready == 0 {
-			j.say("the set-up of the job has not completed, so this command runs without its environment")
+			j.say("the job's setup has not completed, so this command runs without its environment")
 			return nil
 		}
 		return cmp.Or(j.restoreClone(), j.activate())
@@ -119,7 +119,7 @@ func (j *job) run() (err error) {
 		if errors.As(err, new(*failure)) {
 			return err
 		}
-		return fmt.Errorf("the set-up cannot run on this host: %w", err)
+		return fmt.Errorf("setup cannot run on this host: %w", err)
 	}
 	return cmp.Or(j.awaitRanks(), j.activate())
 }
@@ -251,7 +251,7 @@ func (j *job) awaitTurn() (*os.File, error) {
 		time.Sleep(lockPoll)
 		if now, _ := j.store.read(name); len(now) > 0 && (string(now) != builder || time.Since(said) > remindEvery) {
 			builder, said = string(now), time.Now()
-			j.say("waiting for job %s, which builds the environment; see: rc logs -f %[1]s", builder)
+			j.say("waiting for job %s to build the environment; see: rc logs -f %[1]s", builder)
 		}
 	}
 }
@@ -284,7 +284,7 @@ func (j *job) exec(command []string) error {
 	advice := ""
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return &failure{exitNotFound, command[0] + ": no such program, or no interpreter with the path in its first line"}
+		return &failure{exitNotFound, command[0] + ": no such program, or its #! interpreter does not exist"}
 	case errors.Is(err, fs.ErrPermission):
 		advice = "; make it executable with chmod +x"
 	case errors.Is(err, unix.ENOEXEC):

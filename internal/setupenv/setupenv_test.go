@@ -126,19 +126,19 @@ func TestOnlyWhatABuildHasUsedCausesTheNext(t *testing.T) {
 	p := Plan{Text: `cat list > "$RC_ENV/packages"; echo "${FLAVOUR}$TOKEN" >> "$RC_ENV/packages"; mv lib.py "$RC_ENV/"`, GPU: "8.0", Secrets: []string{"TOKEN", "PIP_TOKEN"}}
 	files := submitted{"list": "->lists/a", "lists/a": "a", "lists/b": "b", "lib.py": "1", "train.py": "1", "latest": "->train.py"}
 	const script = `cat "$RC_ENV/packages"`
-	h.want(h.command(p, files, script), "a\n", "has none for these commands")
+	h.want(h.command(p, files, script), "a\n", "not cached on this host")
 
 	h.want(h.command(p, files.with("train.py", "2").with("new", "").with("lists/b", "c").with("latest", "->new"), script, "SEED=2", "FLAVOURS=x", "TOKEN=t", "PIP_TOKEN=t"), "a\n", "")
-	h.want(h.command(p, files.with("lists/a", "A"), script), "A\n", "change in lists/a\n")
-	h.want(h.command(p, files.with("list", "->lists/b"), script), "b\n", "change in list\n")
-	h.want(h.command(p, files.with("lib.py", "2"), script), "a\n", "install the project with -e")
-	h.want(h.command(p, files, script, "FLAVOUR=x"), "ax\n", "change in $FLAVOUR\n")
+	h.want(h.command(p, files.with("lists/a", "A"), script), "A\n", "changed: lists/a)\n")
+	h.want(h.command(p, files.with("list", "->lists/b"), script), "b\n", "changed: list)\n")
+	h.want(h.command(p, files.with("lib.py", "2"), script), "a\n", "use an editable install")
+	h.want(h.command(p, files, script, "FLAVOUR=x"), "ax\n", "changed: $FLAVOUR)\n")
 	h.want(h.command(p, files, script, "UV_INDEX=x"), "a\n", "$UV_INDEX")
 	h.want(h.command(p, files, script), "a\n", "") // the first one still exists
 
 	other := p
 	other.GPU = "9.0"
-	h.want(h.command(other, files, script), "a\n", "GPU is 9.0, and was 8.0")
+	h.want(h.command(other, files, script), "a\n", "GPU architecture is 9.0, previously 8.0")
 	p.Rebuild = true
 	h.want(h.command(p, files, script, submitEnv+"=a-20", "TOKEN=t"), "at\n", "--rebuild")
 	h.want(h.command(p, files, script, submitEnv+"=a-20"), "at\n", "")
@@ -179,8 +179,8 @@ func TestAJobGetsWhatTheBuildHasWrittenAndNoOtherCode(t *testing.T) {
 
 	// A submitted file must not give way to that of a build which did not have it.
 	p = Plan{Text: "[ -e version ] || echo built > version"}
-	h.want(h.command(p, nil, "cat version"), "built\n", "has none")
-	h.want(h.command(p, submitted{"version": "own\n"}, "cat version"), "own\n", "change in version")
+	h.want(h.command(p, nil, "cat version"), "built\n", "not cached")
+	h.want(h.command(p, submitted{"version": "own\n"}, "cat version"), "own\n", "changed: version")
 }
 
 // started is a job whose stderr the test reads.

@@ -25,13 +25,13 @@ func TestNoChangeOfASpareReachesTheNextJob(t *testing.T) {
 		"removed inside":      {change: "mv p/c $FILES"},
 		"an edited copy":      {change: "/bin/cp -a p q; mv p $FILES; mv q p; chmod +w p/c; echo x >p/c; /bin/touch -r a p/c"},
 		"backdated":           {change: "/bin/touch -r p $FILES/time; mv p/e $FILES; /bin/touch -r $FILES/time p"},
-		"written inside":      {change: "/bin/sleep 0.02; chmod +w p/c; echo x >p/c", reason: "a job has overwritten lib/p/c", anew: true},
+		"written inside":      {change: "/bin/sleep 0.02; chmod +w p/c; echo x >p/c", reason: "a job overwrote lib/p/c", anew: true},
 		"another type":        {change: "mv a x; mv p a; mv x p"},
 		"read-only":           {change: "chmod a-w p", anew: true},
 		"another mode on top": {change: "chmod g+s ..", anew: true},
 		"link to the files":   {change: "mv p $FILES; ln -s $FILES p"},
 		"the spare is a link": {change: "cd -P ../..; for e in */built; do ln -s $FILES spare-${e%/*}; done", anew: true},
-		"written in a link":   {change: "/bin/sleep 0.02; chmod +w a; echo x >a", reason: "a job has overwritten lib/a", anew: true},
+		"written in a link":   {change: "/bin/sleep 0.02; chmod +w a; echo x >a", reason: "a job overwrote lib/a", anew: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t)

@@ -148,17 +148,17 @@ func (w *builder) warnOfUV() {
 		return
 	}
 	if w.Image != "" {
-		w.say("uv ignores the packages of the image, and installs its own; to add to them, use pip")
+		w.say("uv ignores the image's packages and installs its own; use pip to reuse them")
 	}
 	switch pip := pipSettings(); {
 	case pip["index-url"]+pip["extra-index-url"]+pip["no-index"] == "":
 	case strings.Contains(w.Text, "poetry "):
-		w.say("Poetry downloads from the sources in pyproject.toml, and not from the index that pip uses here")
+		w.say("Poetry downloads from the sources in pyproject.toml, not from pip's configured index")
 	case strings.Contains(w.Text, "--locked") && w.record.UV:
-		w.say("uv gets the index that pip uses here; if uv.lock has another, remove --locked")
+		w.say("uv uses pip's configured index; if uv.lock specifies a different one, remove --locked")
 	case strings.Contains(w.Text, "--frozen"):
-		w.say("with --frozen, uv downloads from the addresses in uv.lock; without it, from the index that pip uses here")
+		w.say("with --frozen, uv downloads from the URLs in uv.lock; remove the flag to use pip's configured index")
 	case !w.record.UV && !hasOwnIndex(w.Files):
-		w.say("uv does not read which index pip uses here; set UV_DEFAULT_INDEX, or use --mirror")
+		w.say("uv ignores pip's configured index; set UV_DEFAULT_INDEX, or use --mirror")
 	}
 }

@@ -48,7 +48,7 @@ func (w *builder) beginEmpty(env, project string) error {
 		return w.beginWithUV(env)
 	}
 	if differs {
-		w.say("%s asks for Python %s, but the environment has the python3 of the host or image; to change that, install with uv and without an image", versionFile, wanted)
+		w.say("%s asks for Python %s, but the environment uses python3 from the host or image; to select the version, install with uv and without an image", versionFile, wanted)
 	}
 	_, err := w.makeEnvironment(env, project, shares)
 	return err
@@ -81,6 +81,6 @@ func (w *builder) beginWithUV(env string) error {
 	if err == nil || isSignal(err) {
 		return err
 	}
-	return fmt.Errorf("uv has found no Python for the project; ask an operator to install python%s, pass a mirror with --env UV_PYTHON_INSTALL_MIRROR=URL, or change %s",
+	return fmt.Errorf("uv found no Python for the project; ask an operator to install python%s, pass a mirror with --env UV_PYTHON_INSTALL_MIRROR=URL, or change %s",
 		w.record.Version, versionFile)
 }

@@ -67,7 +67,7 @@ func TestUsersOfASharedAccountGetSeparateHomes(t *testing.T) {
 	ann.says(126, "rc run --cwd ~/bin true", "use cd in the job's command")
 
 	ann.must("rc run sh -c 'touch ~/blocked'; mkdir ../blocked")
-	ann.says(0, "cd ../blocked; rc run --mirror-home pwd", `(?s)the job has no home at .*\n/\S+/blocked\n`)
+	ann.says(0, "cd ../blocked; rc run --mirror-home pwd", `(?s)cannot mirror your home directory at .*\n/\S+/blocked\n`)
 }
 
 func TestAWindowsProjectRunsWithoutItsDriveAndWithANamedZone(t *testing.T) {

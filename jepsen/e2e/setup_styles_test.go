@@ -98,7 +98,7 @@ func (s style) runs(want string) (built bool) {
 		program = "python3 -S"
 	}
 	out := s.sh("rc run " + program + " train.py")
-	if !strings.Contains(out, "\n"+want+"\n") || strings.Contains(out, "failed in the clone") {
+	if !strings.Contains(out, "\n"+want+"\n") || strings.Contains(out, "incremental build failed") {
 		s.t.Fatalf("want %q at the first attempt", want)
 	}
 	return strings.Contains(out, "building the environment")
