@@ -95,7 +95,7 @@ func (c *confinedFiles) leadsIn(name string) bool {
 }
 
 func (c *confinedFiles) refusal(what string) error {
-	return &userError{fmt.Sprintf("%s, because the host belongs to group %s, which has no guests; ask a member, see: rc group", what, c.group), nil}
+	return &userError{fmt.Sprintf("%s, because the host belongs to group %s, which does not allow guests; ask a member, see: rc group", what, c.group), nil}
 }
 
 func (c *confinedFiles) noUpload() error {
@@ -103,7 +103,7 @@ func (c *confinedFiles) noUpload() error {
 }
 
 func (c *confinedFiles) outside(name string) error {
-	return c.refusal(name + " is outside of the directory of your job and cannot be copied")
+	return c.refusal(name + " is outside your job's directory and cannot be copied")
 }
 
 func (c *confinedFiles) stat(name string) (fs.FileInfo, error) {

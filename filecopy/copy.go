@@ -108,7 +108,7 @@ func (o *Options) normalize() {
 			return
 		}
 		if count == maxNotes {
-			line = "more messages are left out"
+			line = "further messages omitted"
 		}
 		report(line)
 	}

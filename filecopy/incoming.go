@@ -179,11 +179,11 @@ func (r *receiver) end(body []byte) error {
 	name := r.sourceName(e.Index, in.entry)
 	switch e.Problem {
 	case problemVanished:
-		r.note("left out " + name + ": it was deleted")
+		r.note("skipped " + name + ": it was deleted")
 	case problemUnreadable:
 		r.missing("cannot read " + name)
 	default:
-		r.missing("left out " + name + ": it changes all the time")
+		r.missing("skipped " + name + ": it kept changing during the copy")
 	}
 	if in.part != nil {
 		dir, _, err := r.out.of(string(in.entry.Path))

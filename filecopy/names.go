@@ -46,7 +46,7 @@ func (n *names) admit(entry string) (problem string) {
 	}()
 	dir, name := path.Dir(entry), path.Base(entry)
 	if n.omitted[dir] {
-		return "its directory was left out"
+		return "its directory was skipped"
 	}
 	if !possible(entry) {
 		return unsupportedName
@@ -62,7 +62,7 @@ func (n *names) admit(entry string) (problem string) {
 			return unsupportedName
 		}
 		if alias != "" {
-			return "the destination cannot tell it from " + path.Join(dir, alias) + "; copy it separately, with another name"
+			return "the destination treats it as the same name as " + path.Join(dir, alias) + "; copy it separately, with another name"
 		}
 		n.storable[[2]string{dir, doubtful}] = true
 	}

@@ -53,7 +53,7 @@ func TestNoFileGetsTheContentsOfAnotherOnADiskThatIgnoresCase(t *testing.T) {
 			}
 		}
 		for _, name := range omitted {
-			if !strings.Contains(notes.String(), "left out "+name+":") {
+			if !strings.Contains(notes.String(), "skipped "+name+":") {
 				t.Errorf("%s: no note names %s:\n%s", way, name, &notes)
 			}
 		}

@@ -14,7 +14,7 @@ var (
 	// ErrNotFile means that the source is a directory.
 	ErrNotFile = errors.New("the source is not a file")
 	// ErrChanged means that the file was written or replaced while it was read. A log that only grows is not.
-	ErrChanged = errors.New("the file has changed while it was read")
+	ErrChanged = errors.New("the file changed while it was being read")
 )
 
 // PullFile is Pull for one file, without a disk. It calls open with the size, and writes the contents to its result.

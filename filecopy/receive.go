@@ -235,7 +235,7 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 		return err
 	}
 	if problem := r.names.admit(string(e.Path)); problem != "" {
-		r.missing("left out " + string(e.Path) + ": " + problem)
+		r.missing("skipped " + string(e.Path) + ": " + problem)
 		r.leaveOut(e)
 		return nil
 	}
@@ -263,17 +263,17 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 		r.made[string(e.Path)] = there == nil
 		return r.makeDir(e, dir, name, there)
 	case there != nil && there.IsDir():
-		return targetError("a directory has the name of a file")
+		return targetError("cannot overwrite a directory with a file")
 	case e.Type == typeLink && r.confine && leadsOut(string(e.Path), string(e.Target)):
 		return fmt.Errorf("%w: %q points to %q", ErrOutsideLink, e.Path, e.Target)
 	case e.Type == typeLink:
 		err := makeLink(dir, name, there, string(e.Target))
 		if noLinks(err) {
-			r.missing("left out " + string(e.Path) + ": this user cannot create links; on Windows, turn on Developer Mode")
+			r.missing("skipped " + string(e.Path) + ": this user cannot create links; on Windows, turn on Developer Mode")
 			return nil
 		}
 		if errors.Is(err, syscall.EPERM) || errors.Is(err, errors.ErrUnsupported) {
-			r.missing("left out " + string(e.Path) + ": the destination does not permit links; rc cp -L copies what they point to")
+			r.missing("skipped " + string(e.Path) + ": the destination does not permit links; rc cp -L copies what they point to")
 			return nil
 		}
 		return err
@@ -297,7 +297,7 @@ func (r *receiver) makeDir(e *entry, dir *os.Root, name string, there fs.FileInf
 		return r.setDirMode(dir, name, fs.FileMode(e.Mode)|ownerBits, fs.ModePerm)
 	}
 	if !there.IsDir() {
-		return targetError("a file has the name of a directory")
+		return targetError("cannot overwrite a file with a directory")
 	}
 	if there.Mode()&ownerBits != ownerBits {
 		return r.setDirMode(r.target.root, string(e.Path), ownerBits, ownerBits)

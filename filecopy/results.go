@@ -51,7 +51,7 @@ func receiveResults(l *link, list io.Writer) error {
 func sendResults(l *link) error {
 	name := os.Getenv(room.ResultsEnv)
 	if name == "" {
-		return errors.New("the agent of the host offers no list of results; restart it if rcd was upgraded, or see its log")
+		return errors.New("the host's agent cannot list results; restart it if rcd was upgraded, or see its log")
 	}
 	pipe, err := os.Open(name) // waits for the agent
 	if err != nil {

@@ -249,7 +249,7 @@ func (s *source) walkEntry(o *origin, below string, f fs.DirEntry, working func(
 	case fs.ModeSymlink:
 		return s.walkLink(o, below, info, working)
 	}
-	s.note(fmt.Sprintf("left out %s: a device, a pipe or a socket", name))
+	s.note(fmt.Sprintf("skipped %s: a device, a pipe or a socket", name))
 	return nil
 }
 
@@ -277,7 +277,7 @@ func (s *source) walkLink(o *origin, below string, link fs.FileInfo, working fun
 		s.unread++
 		s.note(fmt.Sprintf("cannot follow the link %s to %s: that directory contains it", name, to))
 	case !info.IsDir() && !info.Mode().IsRegular():
-		s.note(fmt.Sprintf("left out %s: a device, a pipe or a socket", name))
+		s.note(fmt.Sprintf("skipped %s: a device, a pipe or a socket", name))
 	default:
 		return s.walkOrigin(&origin{path: local, name: name, info: info}, working)
 	}

@@ -51,7 +51,7 @@ func openTarget(to, name string, isDir, chosen bool) (*target, error) {
 	into := exists || os.IsPathSeparator(to[len(to)-1])
 	switch {
 	case name == "" && !isDir:
-		return nil, &userError{"the source is not a directory; remove the slash at its end", nil}
+		return nil, &userError{"the source is not a directory; remove the trailing slash", nil}
 	case name == "" && exists:
 		root, err := os.OpenRoot(to)
 		return &target{path: to, root: root}, err
@@ -364,7 +364,7 @@ func (p *part) commit(dir *os.Root, mode fs.FileMode, modified time.Time, option
 		err = dir.Rename(p.name, p.dest)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return targetError("another copy to %s was faster", p.dest)
+		return targetError("another copy to %s finished first", p.dest)
 	}
 	if err != nil {
 		return err

@@ -273,13 +273,13 @@ func (w *walker) withholdCredentials(c *child, s scope) scope {
 // credentialNotes returns the notes that name the credentials which are left out, and the files of settings which are not.
 func (t *Tree) credentialNotes() (notes []string) {
 	if names := t.withheld[credential]; len(names) > 0 {
-		notes = append(notes, fmt.Sprintf("left out credentials: %s; to send one, add the line !PATH to .rcignore", nameList(names)))
+		notes = append(notes, fmt.Sprintf("excluded credentials: %s; to send one, add the line !PATH to .rcignore", nameList(names)))
 	}
 	if names := t.withheld[ownLogin]; len(names) > 0 {
-		notes = append(notes, "left out the login of rc, which is never sent: "+nameList(names))
+		notes = append(notes, "excluded rc login credentials, which are never sent: "+nameList(names))
 	}
 	if len(t.settings) > 0 {
-		notes = append(notes, fmt.Sprintf("sending %s, which may contain secrets; add PATH to .rcignore to leave one out, or !PATH to confirm it", nameList(t.settings)))
+		notes = append(notes, fmt.Sprintf("sending %s, which may contain secrets; add PATH to .rcignore to exclude a file, or !PATH to hide this warning", nameList(t.settings)))
 	}
 	return notes
 }

@@ -14,7 +14,7 @@ const fetchedMark = ".rc-fetched"
 
 // MarkFetched makes List and git ignore a directory in the trees that contain it, while it is named after a job or an array.
 func MarkFetched(dir string) error {
-	const text = "rc has created this directory, and --sync leaves it out. Delete this file to send it.\n"
+	const text = "rc created this directory and does not sync it. Delete this file to sync the directory.\n"
 	// The job may have written a link with this name.
 	file, err := os.OpenFile(filepath.Join(dir, fetchedMark), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {

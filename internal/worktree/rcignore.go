@@ -67,7 +67,7 @@ func doubtAbout(pattern string) string {
 	case lateComment().MatchString(pattern):
 		return "is one pattern; put a comment on its own line"
 	case windowsSeparator().MatchString(pattern):
-		return `has a \ that separates no directories; write /`
+		return `uses \ as a path separator; use / instead`
 	case strings.IndexAny(strings.TrimPrefix(pattern, "!"), `"'“‘`) == 0:
 		return "matches only names with these quotes; remove them"
 	}

@@ -20,8 +20,8 @@ func TestARcignoreWorksAsTypedOrHasANote(t *testing.T) {
 		{"# caf\xe9\na", "Icon d/ x y", ""},
 		{"\ncaf\xe9", all, `".rcignore", line 2: "caf\xe9" is not UTF-8`},
 		{"a # large", all, "its own line"},
-		{`d\a`, all, "write /"},
-		{`d\*.pt`, all, "write /"},
+		{`d\a`, all, "use / instead"},
+		{`d\*.pt`, all, "use / instead"},
 		{`"x y"`, all, "quotes"},
 		{"[[:word:]]", all, "matches nothing"},
 	} {

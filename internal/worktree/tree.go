@@ -134,17 +134,17 @@ func ListExcept(ctx context.Context, dir string, outputs map[string]bool, volume
 		}
 	}
 	if more := len(t.Notes) - maxNotes; more > 1 {
-		t.Notes = append(t.Notes[:maxNotes], fmt.Sprintf("%d more messages about files are left out", more))
+		t.Notes = append(t.Notes[:maxNotes], fmt.Sprintf("%d more file warnings omitted", more))
 	}
 	t.Notes = append(t.Notes, t.credentialNotes()...)
 	switch {
 	case t.Files > 0:
 	case len(t.withheld) > 0:
-		t.Notes = append(t.Notes, fmt.Sprintf("no files are copied, because all in %q are credentials or ignored", dir))
+		t.Notes = append(t.Notes, fmt.Sprintf("nothing to sync: all files in %q are credentials or ignored", dir))
 	case t.Ignored > 0:
-		t.Notes = append(t.Notes, fmt.Sprintf("no files are copied, because all in %q are ignored; add some with !NAME in .rcignore", dir))
+		t.Notes = append(t.Notes, fmt.Sprintf("nothing to sync: all files in %q are ignored; include files with !NAME in .rcignore", dir))
 	default:
-		t.Notes = append(t.Notes, fmt.Sprintf("no files are copied, because %q has none", dir))
+		t.Notes = append(t.Notes, fmt.Sprintf("nothing to sync: %q contains no files", dir))
 	}
 	return t, nil
 }

@@ -208,11 +208,11 @@ func TestModifiedMeansThatTheSentFilesDifferFromTheCommit(t *testing.T) {
 func TestWhatTheJobWillMissHasANote(t *testing.T) {
 	for script, want := range map[string]string{
 		`new; lines .gitignore '*'; mk a`:             "are ignored",
-		`mkdir d`:                                     "has none",
+		`mkdir d`:                                     "contains no files",
 		`mk a; ln -s ../x l`:                          `"l" is a link to "../x"`,
 		`mk a; ln -s "$PWD/a" l`:                      `"l" is a link`,
 		`mk a d/b; lines .gitignore d; ln -s d/b l`:   `"l" is a link to "d/b"`,
-		`mk a; mkfifo p`:                              `left out "p"`,
+		`mk a; mkfifo p`:                              `skipped "p"`,
 		`mk a d/b d.c; ln -s d/b l; ln -s ../d.c d/m`: "",
 	} {
 		notes := list(t, build(t, script)).Notes

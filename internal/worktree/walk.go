@@ -144,7 +144,7 @@ func (w *walker) openRepository(at string) *repository {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if !w.gitFailure {
-			w.tree.Notes = append(w.tree.Notes, fmt.Sprintf("only .gitignore and .rcignore select the files of %q, because %v", w.full(at), err))
+			w.tree.Notes = append(w.tree.Notes, fmt.Sprintf("using only .gitignore and .rcignore to filter %q, because %v", w.full(at), err))
 		}
 		w.gitFailure = true
 	}
@@ -325,7 +325,7 @@ func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup)
 		w.unread(w.relative(c.Path), err)
 		c.Path, c.selected = "", false
 	case c.Mode.Type() == fs.ModeIrregular:
-		w.note("left out %q: a device, a pipe or a socket", w.relative(c.Path))
+		w.note("skipped %q: a device, a pipe or a socket", w.relative(c.Path))
 		c.Path, c.selected = "", false
 	case c.Mode.IsRegular():
 		w.withholdCredentials(c, s)
