@@ -62,7 +62,7 @@ func readLimited(path string) ([]byte, error) {
 	defer func() { _ = file.Close() }() // it was only read
 	data, err := io.ReadAll(io.LimitReader(file, maxBytes+1))
 	if len(data) > maxBytes {
-		return nil, fmt.Errorf("the file has more than %d MiB; use a text file with NAME=VALUE in each line", maxBytes>>20)
+		return nil, fmt.Errorf("the file is larger than %d MiB; use a text file with one NAME=VALUE per line", maxBytes>>20)
 	}
 	return data, err
 }
@@ -82,7 +82,7 @@ func parse(data []byte) (*File, error) {
 		}
 		size += len(name) + len(v.text)
 		if size > maxVariablesBytes {
-			what := fmt.Sprintf("the variables have more than %d KiB, which no job can get; let the job read large data from a file", maxVariablesBytes>>10)
+			what := fmt.Sprintf("the variables exceed the limit of %d KiB; pass large values in a file", maxVariablesBytes>>10)
 			return nil, &textfile.Error{Line: line, What: what}
 		}
 		if name != "" {
@@ -111,7 +111,7 @@ func decode(data []byte) (string, error) {
 		return refuse(0, "the file is rich text; save it as plain text")
 	}
 	if at := strings.IndexByte(text, 0); at >= 0 { // >> of PowerShell appends UTF-16 to any file
-		return refuse(at, "the file is not text, or continues in another encoding; save it as UTF-8")
+		return refuse(at, "the file is not text, or mixes encodings; save it as UTF-8")
 	}
 	if at := strings.IndexAny(text, "\u2028\u2029"); at >= 0 { // some editors show a new line, others do not
 		return refuse(at, "found a Unicode line separator; replace it with a plain line break")
@@ -132,7 +132,7 @@ func cutEntry(text string) (name string, v value, rest string, err error) {
 	}
 	left, _, found := strings.Cut(line, "=")
 	if !found {
-		return "", value{}, "", errors.New("expected NAME=VALUE; start a comment with #, and put a value of several lines in quotes")
+		return "", value{}, "", errors.New("expected NAME=VALUE; start a comment with #, and quote multiline values")
 	}
 	words := strings.FieldsFunc(left, textfile.Blank)
 	exported := len(words) == 2 && words[0] == "export"

@@ -116,15 +116,15 @@ var refused = map[string]string{
 	"export A=s3cret;":        "semicolon",
 	"A = #s3cret":             "or a comment",
 	"A=# s3cret":              "or a comment",
-	`A=s3cret"`:               "partner",
-	`A={"a":"s3cret #1"}`:     "partner",
+	`A=s3cret"`:               "unmatched quote",
+	`A={"a":"s3cret #1"}`:     "unmatched quote",
 	"export A=s3cret B=2":     "two variables",
 	"A=s3cret\u200bb":         "invisible",
 	"A=s3cret\x1b[0m":         "invisible",
 	"A=s3cret\xe9":            "UTF-8",
 	"A='s3cret\xe9'":          "UTF-8",
 	"# b\u2028A=s3cret":       "line separator",
-	"A\x00=\x00s3cret\x00\n":  "another encoding",
+	"A\x00=\x00s3cret\x00\n":  "mixes encodings",
 }
 
 func TestAnErrorHasTheLineAndNoValue(t *testing.T) {

@@ -30,7 +30,7 @@ var (
 	// windowsPath matches the start of C:\new, .\new and \\server\new, where \n is not a line break.
 	windowsPath = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^([A-Za-z]:|\.\.?|%\w+%|\\\\[\w.-]+)\\n`) })
 
-	errUnclosed  = errors.New("the value has no closing quote; add one of the same kind, and not a typographic one")
+	errUnclosed  = errors.New("the value has no closing quote; add a matching straight quote")
 	errBackslash = errors.New(`a backslash in double quotes is ambiguous here; use single quotes, or write \\`)
 )
 
@@ -122,7 +122,7 @@ func unquoted(line string, exported bool) (value, error) {
 	case strings.ContainsRune(typographicQuotes, first), strings.ContainsRune(typographicQuotes, last):
 		return refuse(`the value has typographic quotes; use " or '`)
 	case first == '`':
-		return refuse("the value starts with a backtick, and no command is run; write the value in single quotes")
+		return refuse("the value starts with a backtick, but command substitution is not supported; write the value in single quotes")
 	case first == '=': // also the last line of wrapped base64
 		return refuse("the line has == after the name; remove one, or put the value in quotes")
 	case last == '\\':
@@ -133,9 +133,9 @@ func unquoted(line string, exported bool) (value, error) {
 		text == "#" || strings.HasPrefix(text, "# "): // A=# none
 		return refuse("# can start a value or a comment here; put a value in quotes, or spaces around the # of a comment")
 	case unpaired(text, comment, `"`), unpaired(text, comment, "'"):
-		return refuse("the value has a quote without a partner; put the whole value in quotes")
+		return refuse("the value has an unmatched quote; put the whole value in quotes")
 	case secondEntry().MatchString(text):
-		return refuse("the line seems to set two variables; write one in each line, or put the value in quotes")
+		return refuse("the line seems to set two variables; write one per line, or put the value in quotes")
 	case strings.ContainsFunc(text, hidden):
 		return refuse("the value contains an invisible character; remove it, or put the value in quotes")
 	}

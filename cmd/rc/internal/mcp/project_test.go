@@ -54,7 +54,7 @@ profiles:
 		Selector: "fpga,container", Count: 2, Hosts: 4, MemoryBytes: 1 << 30, CPUs: 2, Image: "app", Pull: "never", Results: []string{"out"},
 		MaxRuntime: time.Hour, Priority: -1, Retries: 3, Preemptible: true,
 	}
-	if !reflect.DeepEqual(got, want) || p.Sync != dir || !strings.Contains(p.lines(), "left out COPIED, OTHER") {
+	if !reflect.DeepEqual(got, want) || p.Sync != dir || !strings.Contains(p.lines(), "skipped COPIED, OTHER") {
 		t.Errorf("got %+v\nwant %+v\n%s", got, want, p.lines())
 	}
 	_, got = submitted(RunArgs{Sync: dir, ProjectArgs: ProjectArgs{Profile: "small", Without: []string{"image"}}})

@@ -109,7 +109,7 @@ func (m *merger) open(conf config.Config) (warnings []string, err error) {
 	// The job has got its options at its own submit, and its copy contains the file.
 	if _, inJob := jobtoken.Parse(conf.Token); inJob {
 		if m.Profile != "" {
-			warnings = []string{fmt.Sprintf("ignoring %s, because the token of a job does not use %s", m.flag("profile"), FileName)}
+			warnings = []string{fmt.Sprintf("ignoring %s, because %s does not apply when using a job token", m.flag("profile"), FileName)}
 		}
 		return warnings, nil
 	}
@@ -125,7 +125,7 @@ func (m *merger) open(conf config.Config) (warnings []string, err error) {
 	name := m.shown(m.path)
 	data, err := m.read()
 	if err != nil {
-		return nil, fmt.Errorf("%s %w; correct that, or ignore the file with %s %s", name, err, m.flag("profile"), NoProfile)
+		return nil, fmt.Errorf("%s %w; fix it, or ignore the file with %s %s", name, err, m.flag("profile"), NoProfile)
 	}
 	f, err := parse(name, data)
 	if err == nil {
@@ -141,11 +141,11 @@ func (m *merger) withoutFile() (warnings []string, err error) {
 	switch {
 	case m.Profile == "":
 	case m.Dir == "":
-		err = fmt.Errorf("%s requires the directory of the project; add %s", m.flag("profile"), m.flag(keySync))
+		err = fmt.Errorf("%s requires a project directory; add %s", m.flag("profile"), m.flag(keySync))
 	case m.root == m.start:
-		err = fmt.Errorf("no profile %.40q, because %s has no %s; create the file, or change to the project", m.Profile, m.start, FileName)
+		err = fmt.Errorf("no profile %.40q, because %s has no %s; create the file, or change to the project directory", m.Profile, m.start, FileName)
 	default:
-		err = fmt.Errorf("no profile %.40q, because no directory from %s up to %s has %s; create the file, or change to the project", m.Profile, m.start, m.root, FileName)
+		err = fmt.Errorf("no profile %.40q, because no directory from %s up to %s has %s; create the file, or change to the project directory", m.Profile, m.start, m.root, FileName)
 	}
 	return warnings, err
 }
@@ -318,7 +318,7 @@ func (m *merger) ofFile(key string) *section {
 
 // pathError returns the error for a path of the file.
 func (m *merger) pathError(s *section, key, name string, err error) error {
-	return m.file.doc.Errorf(s.lines[key], "%s: %.100q %v; correct that, or leave the key out with %s %s", key, name, err, m.flag("without"), key)
+	return m.file.doc.Errorf(s.lines[key], "%s: %.100q %v; fix the path, or skip this key with %s %s", key, name, err, m.flag("without"), key)
 }
 
 // placeSync resolves the directory that the file sends. The job starts in the copy of the current directory,

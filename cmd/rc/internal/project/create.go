@@ -18,7 +18,7 @@ import (
 )
 
 // ErrExists means that the project already has a file, which was not changed.
-var ErrExists = errors.New("exists, and was not changed")
+var ErrExists = errors.New("already exists and was not changed")
 
 // Place is the directory in which rc init creates the file.
 type Place struct {
@@ -112,25 +112,25 @@ func (p *Place) Propose(ctx context.Context) (string, error) {
 		}
 		here, _ := below(top, p.dir)
 		setup.commands = append([]string{"cd " + textfmt.ShellWord(here)}, setup.commands...)
-		why = "  # It is above the project, which installs packages from there.\n"
+		why = "  # A parent directory is synced because the project installs packages from it.\n"
 	}
 	setup.recordPython(p.dir)
 	p.extends = volumeKey != ""
 	p.Tree = tree
 	p.Left = mirror.LeftBehind(tree)
-	return `# The defaults of rc run in this project. See: rc help run
+	return `# Default options for rc run in this project. See: rc help run
 defaults:
-  # Send this directory, without the files that git ignores.
+  # Upload this directory with each job, excluding files that git ignores.
 ` + why + `  sync: ` + up + `
-  # Bring back the files that the job writes.
+  # Download the files that the job creates or changes.
   fetch: true
-  # Run at this path, with what earlier jobs have brought back. Needs rc 0.7.
+  # Run at the local path, with results from earlier jobs. Requires rc 0.7.
   mirror: true
-  # Let jobs write to ../data and ~/data, which stay on the host. Needs rc 0.8.
+  # Let jobs write to ../data and ~/data (kept on the host). Requires rc 0.8.
   mirror-home: true
-  # On a terminal, give the job one too: colours, input() and breakpoint().
+  # Connect your terminal to the job, for colors, input() and breakpoint().
   interactive: true
-  # Build an environment, once on each host, and again when its files change.
+  # Install dependencies. Each host caches them until the requirements change.
 ` + setup.yaml() + volumeKey, nil
 }
 
@@ -164,7 +164,7 @@ func (p *Place) Create(text string) error {
 		return durable.WriteFile(filepath.Join(p.dir, FileName), []byte(text), 0o644)
 	}
 	if name := p.first([]string{FileName}); name != "" {
-		return fmt.Errorf("%s %w; copy what you need from the proposal of rc init, or remove the file first", p.Name(), ErrExists)
+		return fmt.Errorf("%s %w; copy the suggested settings that you need, or remove the file first", p.Name(), ErrExists)
 	}
 	if name := p.first(misnamed); name != "" {
 		return fmt.Errorf("%s %w; to use it, rename it to %s", p.shown(name), ErrExists, FileName)

@@ -37,7 +37,7 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		"nothing":           {names: "train.c", note: "# setup: "},
 		"only code":         {names: "train.py", want: hostPackages},
 		"a README":          {names: "train.py README.md", want: "uv pip install jax tqdm", note: "jax[cuda"},
-		"an extra in it":    {names: "README.md", pyproject: project, want: "uv pip install -e .", note: "has: pip install 'a[extra]'"},
+		"an extra in it":    {names: "README.md", pyproject: project, want: "uv pip install -e .", note: "suggests: pip install 'a[extra]'"},
 		"an index":          {names: "requirements-gpu.txt", want: "pip install -r requirements-gpu.txt"},
 		"a workspace":       {pyproject: "[tool.uv.workspace]", want: "uv sync --all-packages"},
 		"pixi":              {names: "pixi.toml", want: "rm -r .pixi"},

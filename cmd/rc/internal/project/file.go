@@ -100,7 +100,7 @@ func (f *file) readProfile(name, value yamlconf.Value) error {
 	case name.Text() == NoProfile || name.Text() == "":
 		return f.doc.Errorf(name.Line(), "a profile cannot have the name %q; rename it", name.Text())
 	case slices.Contains(Keys(), name.Text()) && !value.IsMapping():
-		return f.doc.Errorf(name.Line(), "%s is not in a profile; indent it below the name of one", name.Text())
+		return f.doc.Errorf(name.Line(), "%s is not in a profile; indent it below a profile name", name.Text())
 	case name.Text() == "defaults":
 		return f.unknownKey(name)
 	}

@@ -101,7 +101,7 @@ func (at *location) read() ([]byte, error) {
 func (at *location) resolve(name string) (string, error) {
 	outside := errors.New("is outside of the repository")
 	if !exists(filepath.Join(at.root, ".git")) {
-		outside = errors.New("is outside of the directory of the file, which is in no repository")
+		outside = errors.New("is outside the directory that contains this file, and there is no enclosing repository")
 	}
 	path := filepath.Join(filepath.Dir(at.path), filepath.FromSlash(name))
 	if _, inside := below(at.root, path); !inside {
@@ -113,7 +113,7 @@ func (at *location) resolve(name string) (string, error) {
 	}
 	rest, inside := below(at.root, path)
 	if !inside {
-		return "", fmt.Errorf("leads through a link, and %w", outside)
+		return "", fmt.Errorf("follows a symbolic link and %w", outside)
 	}
 	// The configuration of git can have a token. macOS and Windows ignore the case of names.
 	if slices.Contains(strings.Split(strings.ToLower(rest), "/"), ".git") {

@@ -182,7 +182,7 @@ func asSwitch(text string) (on, ok bool) {
 // refuseSwitch refuses a word such as false, which would become the name of a path, a label or an image.
 func refuseSwitch(text string) error {
 	if _, ok := asSwitch(text); ok {
-		return fmt.Errorf(`%q does not turn this key on or off; write a value, or "" for none`, text)
+		return fmt.Errorf(`%q is not valid, because this key is not a boolean; write a value, or "" for none`, text)
 	}
 	return nil
 }

@@ -139,9 +139,9 @@ var refused = map[string]string{
 	"grace-signal: KILL":           "KILL",
 	"select: !mig, vram>=40G":      "quotes",
 	"select: vram>=":               "select: ",
-	"image: false":                 "on or off",
-	"results: no":                  "on or off",
-	"secret: none":                 "on or off",
+	"image: false":                 "not a boolean",
+	"results: no":                  "not a boolean",
+	"secret: none":                 "not a boolean",
 	"results: out, logs":           "a list",
 	`results: out\ckpt`:            "backslash",
 	"results: /data":               "outside",
@@ -295,7 +295,7 @@ profiles:
 		t.Errorf("%q, secrets %q", got.Env, got.Secrets)
 	}
 	r := Request{Dir: got.Dir}
-	if _, _, err := r.Apply(config.Config{}); err == nil || !strings.Contains(err.Error(), ":2: env: your environment has no variable ABSENT") {
+	if _, _, err := r.Apply(config.Config{}); err == nil || !strings.Contains(err.Error(), ":2: env: environment variable ABSENT is not set") {
 		t.Errorf("without the variable: %v", err)
 	}
 }
@@ -306,7 +306,7 @@ func TestTheFileReadsNoVariableOfAnMCPServer(t *testing.T) {
 	}
 	got, report := apply(t, "defaults: {env-file: .env, env: [COPIED, LISTED, B=1], secret: [KEY, LISTED_KEY, TOKEN]}", Request{Tool: true, Listed: []string{"LISTED", "LISTED_KEY"}})
 	want := map[string]string{"A": "file", "B": "1"}
-	if !maps.Equal(got.Env, want) || got.Secrets != nil || !strings.Contains(report.Line(), "left out COPIED, KEY, TOKEN (") {
+	if !maps.Equal(got.Env, want) || got.Secrets != nil || !strings.Contains(report.Line(), "skipped COPIED, KEY, TOKEN (") {
 		t.Errorf("%q, secrets %q, line %q", got.Env, got.Secrets, report.Line())
 	}
 }

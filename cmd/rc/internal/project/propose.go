@@ -79,7 +79,7 @@ func (p *proposal) yaml() string {
 	}
 	switch {
 	case len(p.commands) == 0:
-		text.WriteString("  # Without it, the job uses the packages of its host. For example:\n  # setup: uv pip install torch\n")
+		text.WriteString("  # Without setup, jobs use the packages installed on the host. For example:\n  # setup: uv pip install torch\n")
 	case len(p.commands) == 1 && p.commands[0][0] != '#':
 		text.WriteString("  setup: " + p.commands[0] + "\n")
 	default:
@@ -161,7 +161,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 	declares := py.Project != nil && len(py.Project.Dependencies) > 0
 	switch {
 	case f.has(pixiFile) || py.Tool.Pixi != nil:
-		p.notes = append(p.notes, "The hosts, or the image, must have pixi in their PATH. Jobs need no pixi run.")
+		p.notes = append(p.notes, "Requires pixi in PATH on the host or in the image. You can omit pixi run.")
 		p.commands = pixiCommands
 	case py.Tool.UV.Workspace != nil, workspaceOf(f.dir) != "", py.Project != nil && exists(filepath.Join(f.dir, uvLock)):
 		py.sync(p)
@@ -169,7 +169,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 	case py.needsPoetry():
 		p.commands = []string{"uvx poetry install" + eachAfter(" --extras ", py.chooseExtras(p))}
 	case conda >= 0 && len(lists) == 0 && !declares:
-		p.notes = append(p.notes, "The hosts, or the image, must have micromamba or conda in their PATH.")
+		p.notes = append(p.notes, "Requires micromamba or conda in PATH on the host or in the image.")
 		p.commands = []string{`rm -r "$RC_ENV"`, `$(command -v micromamba || echo conda) env create -y -p "$RC_ENV" -f ` + condaFiles[conda]}
 	default:
 		py.installWithoutLock(p, lists, text)
@@ -190,7 +190,7 @@ var pixiCommands = []string{
 // sync adds the command of a project of uv.
 func (py *pythonProject) sync(p *proposal) {
 	if !py.has(uvLock) && exists(filepath.Join(py.dir, uvLock)) {
-		p.notes = append(p.notes, "uv.lock is ignored. For its versions, add the line !/uv.lock to .rcignore.")
+		p.notes = append(p.notes, "uv.lock is ignored. To use it, add the line !/uv.lock to .rcignore.")
 	}
 	p.commands = []string{"uv sync" + valueIf(py.Project == nil, " --all-packages") + eachAfter(" --extra ", py.chooseExtras(p))}
 }
@@ -198,7 +198,7 @@ func (py *pythonProject) sync(p *proposal) {
 // installWithoutLock adds the commands for lists and for the project itself. declared is the text of pyproject.toml.
 func (py *pythonProject) installWithoutLock(p *proposal, lists []requirementList, declared string) {
 	if namesIndex().MatchString(py.textOf(lists)) {
-		p.notes = append(p.notes, "The requirements name an index, and uv would choose other packages from it.")
+		p.notes = append(p.notes, "Uses pip, because uv resolves packages from a custom index differently.")
 		p.install = "pip install"
 	}
 	p.installLists(lists)
@@ -207,7 +207,7 @@ func (py *pythonProject) installWithoutLock(p *proposal, lists []requirementList
 		py.install(p)
 		py.pretendVersion(p, declared, ".")
 	case py.Project != nil && len(py.Project.Dependencies) > 0 && len(p.commands) == 0:
-		p.notes = append(p.notes, "This project is no package, so uv installs only its dependencies.")
+		p.notes = append(p.notes, "This project is not a package, so uv installs only its dependencies.")
 		p.commands = []string{"uv pip install -r " + pyprojectFile + eachAfter(" --extra ", py.chooseExtras(p))}
 	}
 }
@@ -327,7 +327,7 @@ func (py *pythonProject) install(p *proposal) {
 func (py *pythonProject) installEditable(p *proposal, target string) {
 	buildsWithTorch := py.Build != nil && slices.ContainsFunc(py.Build.Requires, func(name string) bool { return strings.HasPrefix(name, "torch") })
 	if importsTorch().MatchString(py.script) && !buildsWithTorch {
-		p.notes = append(p.notes, "setup.py imports torch, so the build must see the environment.")
+		p.notes = append(p.notes, "setup.py imports torch, so build isolation is disabled.")
 		p.commands = append(p.commands, p.install+" torch setuptools wheel", p.install+" --no-build-isolation -e "+target)
 		return
 	}
@@ -338,11 +338,11 @@ func (py *pythonProject) installEditable(p *proposal, target string) {
 // without .git. declared is the text of pyproject.toml, and dir the path from the command to the project.
 func (py *pythonProject) pretendVersion(p *proposal, declared, dir string) {
 	if strings.Contains(declared, "uv-dynamic-versioning") {
-		p.notes = append(p.notes, "The project takes its version from .git, which the build does not get.")
+		p.notes = append(p.notes, "The project reads its version from .git, which is unavailable during setup.")
 		p.commands = slices.Insert(p.commands, len(p.commands)-1, "export UV_DYNAMIC_VERSIONING_BYPASS=0.0.0")
 	}
 	if versionFromGit().MatchString(declared+py.script) && !py.has(".git/HEAD") && !py.has("PKG-INFO") {
-		p.notes = append(p.notes, "The project takes its version from .git, which the build does not get.")
+		p.notes = append(p.notes, "The project reads its version from .git, which is unavailable during setup.")
 		last := len(p.commands) - 1
 		archival := path.Join(dir, ".git_archival.txt")
 		// A variable would also apply to dependencies from git.

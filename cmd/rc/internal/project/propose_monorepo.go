@@ -224,7 +224,7 @@ func (py *pythonProject) installLibrary(p *proposal) {
 			p.notes = append(p.notes, "The requirements were pinned for "+name+" "+pin[2]+", so sed removes their versions.")
 			p.commands[i] = p.installUnpinned(strings.Split(lists, " -r "), spellings)
 			if missing := py.unlistedImports(requirements, lib); missing != nil {
-				p.notes = append(p.notes, "The code also imports packages that they omit: "+strings.Join(missing, ", "))
+				p.notes = append(p.notes, "The code also imports packages missing from the requirements: "+strings.Join(missing, ", "))
 				p.commands[i] += eachAfter(" ", missing)
 			}
 		case pin != nil && strings.HasPrefix(command, "uv pip install "):

@@ -40,18 +40,18 @@ func (py *pythonProject) addAdvice(p *proposal, declared string) {
 		if len(p.commands) > 0 && !strings.Contains(m[1], "[") {
 			continue
 		}
-		p.notes = append(p.notes, "The README has: pip install "+m[1])
+		p.notes = append(p.notes, "The README suggests: pip install "+m[1])
 		if len(p.commands) == 0 && onlyPackages().MatchString(m[1]) {
 			p.commands = []string{p.install + " " + m[1]}
 		}
 		break
 	}
 	if len(p.commands) == 0 && slices.ContainsFunc(py.names, func(name string) bool { return path.Ext(name) == ".py" }) {
-		p.notes = append(p.notes, "For your own packages, write a line such as: uv pip install torch")
+		p.notes = append(p.notes, "To install packages, add a line such as: uv pip install torch")
 		p.commands = []string{hostPackages}
 	}
 	all := declared + py.script + py.textOf(py.requirementLists()) + strings.Join(p.commands, "\n")
 	if plainJAX().MatchString(all) && !strings.Contains(all, "jax[cuda") {
-		p.notes = append(p.notes, "Plain jax uses no GPU. Add: uv pip install 'jax[cuda12]'")
+		p.notes = append(p.notes, "The default jax package is CPU-only. Add: uv pip install 'jax[cuda12]'")
 	}
 }

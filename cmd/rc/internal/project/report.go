@@ -110,7 +110,7 @@ func (r *Report) Line() string {
 			left.add(o.LeftOut, o.Key)
 		case o.Key == keySetup && strings.HasPrefix(o.Value, "#") && !strings.Contains(o.Value, "\n"): // it runs nothing
 		case o.Key == keySetup && o.From != Flags && o.Value != "":
-			parts = append(parts, "set-up "+strconv.Quote(o.Value))
+			parts = append(parts, "setup "+strconv.Quote(o.Value))
 		case o.Key == keyImage && o.From != Flags && o.Value != "":
 			parts = append(parts, "image "+o.Value)
 		}
@@ -132,7 +132,7 @@ func (r *Report) Line() string {
 			sent.add(v.ValueFrom, name)
 		}
 	}
-	parts = slices.Concat(parts, left.format("left out %s (%s)"), sent.format("sends %s from %s"), own.format("sends %s from %s"))
+	parts = slices.Concat(parts, left.format("skipped %s (%s)"), sent.format("sends %s from %s"), own.format("sends %s from %s"))
 	return human.Clean(strings.Join(parts, "; "))
 }
 
@@ -221,7 +221,7 @@ func (o Origin) text(detail string) string {
 	case o.From == Flags:
 		return "flag"
 	case o.LeftOut != "":
-		detail = ", left out (" + o.LeftOut + ")"
+		detail = ", skipped (" + o.LeftOut + ")"
 	}
 	return fmt.Sprintf("%s, line %d%s", o.From, o.Line, detail)
 }

@@ -32,7 +32,7 @@ func TestAServiceTakesNoTimeLimitFromTheDefaults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if named := strings.Contains(report.Line(), "left out max-runtime"); r.MaxRuntime != c.want || named != (c.want == 0) {
+		if named := strings.Contains(report.Line(), "skipped max-runtime"); r.MaxRuntime != c.want || named != (c.want == 0) {
 			t.Errorf("%+v gets %s, want %s; %s", c.request, r.MaxRuntime, c.want, report.Line())
 		}
 	}
@@ -47,7 +47,7 @@ func TestAServiceBlamesNoFlagThatWasNotTyped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := "left out fetch (a service)"; !strings.Contains(report.Line(), want) {
+	if want := "skipped fetch (a service)"; !strings.Contains(report.Line(), want) {
 		t.Errorf("got %q, want %q", report.Line(), want)
 	}
 }

@@ -14,12 +14,12 @@ import (
 )
 
 // useBlock is the advice for commands in which YAML has found a syntax of its own.
-const useBlock = `write "setup: |", and the commands as they are on indented lines below it`
+const useBlock = `write "setup: |" and put the commands on indented lines below it`
 
 // parseSetup adds a value of setup, or an item of its list, as further lines.
 func parseSetup(o *Options, text string) error {
 	if strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) && !strings.ContainsRune(" \t\n", r) }) {
-		return fmt.Errorf("%+.100q has a space that a shell does not know; type it again", text)
+		return fmt.Errorf("%+.100q contains an unsupported whitespace character; replace it with a regular space", text)
 	}
 	o.Setup = strings.TrimPrefix(o.Setup+"\n"+text, "\n")
 	return cmp.Or(refuseSwitch(text), model.CheckSetup(o.Setup))
@@ -32,7 +32,7 @@ func (f *file) checkCommands(item yamlconf.Value) error {
 	case item.IsMapping():
 		return errors.New("a colon makes this a mapping; " + useBlock)
 	case f.doc.IsFolded(item):
-		return errors.New("YAML joins these lines to one command; " + useBlock)
+		return errors.New("YAML joins these lines into one command; " + useBlock)
 	}
 	return nil
 }

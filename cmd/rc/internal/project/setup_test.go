@@ -41,7 +41,7 @@ func TestASetupThatYAMLWouldChangeIsRefused(t *testing.T) {
 		"pip install ‘.[a]’":                     "typographic",
 		"pip\u00a0install a":                     "space",
 		`"make\rall"`:                            "space",
-		"false":                                  "on or off",
+		"false":                                  "not a boolean",
 		strings.Repeat("x", 20_000):              "limit",
 	} {
 		f, err := parse(FileName, []byte("defaults:\n  setup: "+written+"\n  sync: .\n"))
@@ -56,9 +56,9 @@ func TestASetupThatYAMLWouldChangeIsRefused(t *testing.T) {
 func TestASetupNeedsSyncAndYieldsToAFlag(t *testing.T) {
 	const text = "defaults: {sync: ., setup: make}"
 	for want, r := range map[string]Request{
-		"left out setup (no sync)":   {Zero: []string{"sync"}},
-		"left out setup (--without)": {Without: []string{"setup"}},
-		"using " + FileName:          {Zero: []string{"setup"}},
+		"skipped setup (no sync)":   {Zero: []string{"sync"}},
+		"skipped setup (--without)": {Without: []string{"setup"}},
+		"using " + FileName:         {Zero: []string{"setup"}},
 	} {
 		if got, report := apply(t, text, r); got.Setup != "" || !strings.HasSuffix(report.Line(), want) {
 			t.Errorf("%+v: %q with the line %q", r, got.Setup, report.Line())

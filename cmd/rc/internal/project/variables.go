@@ -165,7 +165,7 @@ func (m *merger) complete(v *pending, declared bool) error {
 		v.LeftOut = "the lease selects the GPUs"
 		return nil
 	case declared && !v.Secret: // it would be sent without protection
-		v.LeftOut = "its key secret does not apply"
+		v.LeftOut = "the secret option that lists it was skipped"
 		return nil
 	case m.Tool && (copied || v.Secret):
 		v.LeftOut = "the user must list it in rc mcp --secret"
@@ -181,5 +181,5 @@ func (m *merger) complete(v *pending, declared bool) error {
 	if declared {
 		key = keySecret
 	}
-	return m.file.doc.Errorf(v.Line, "%s: your environment has no variable %s; set it, or leave the key out with %s %s", key, v.Name, m.flag("without"), key)
+	return m.file.doc.Errorf(v.Line, "%s: environment variable %s is not set; set it, or skip this key with %s %s", key, v.Name, m.flag("without"), key)
 }
