@@ -69,7 +69,7 @@ func TestOnlyJobsThatChangedFilesAreListedAsUnfetched(t *testing.T) {
 	t.Parallel()
 	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
 	u.must("rc run sh step; rc wait $(rc run --detach true); rc wait $(rc run --detach --results out true)")
-	if out := u.must("rc run true 2>&1"); strings.Contains(out, "not fetched") {
+	if out := u.must("rc run true 2>&1"); strings.Contains(out, "not fetched") || strings.Contains(out, "not been fetched") {
 		t.Errorf("want no warning about jobs that wrote nothing, got: %s", out)
 	}
 	id := u.must("id=$(rc run --detach rm out/step); rc wait $id >&2; echo $id")

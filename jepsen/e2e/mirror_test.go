@@ -52,10 +52,10 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	id := u.must("id=$(rc run --detach sh step); rc wait $id >&2; echo $id")
 	u.must(u.says(0, "rc run true", "this job will not see the results of "+id+`.*Fetch: (.*)`))
 	u.wants("rc again "+id+" --mirror; rc again last --resume; cat out/step", "5\n6\n6")
-	u.says(0, "rc run --each n=1 sh step && cat a-*/*/out/step", `(?s)an array gets no ignored outputs: out/.*\n1\n`)
+	u.says(0, "rc run --each n=1 sh step && cat a-*/*/out/step", `(?s)ignored generated files are not sent to job arrays: out/.*\n1\n`)
 	u.says(0, "rc run --each n=1 true", `^rc: array a-`) // the rule is explained once
 	u.must("echo '!/out' >.rcignore; rc run --each n=1 grep 6 out/step; rm .rcignore")
-	u.says(0, "rc service set model --profile none --sync . --mirror --detach -- sleep {port} && rc service rm model", "with earlier outputs: out/")
+	u.says(0, "rc service set model --profile none --sync . --mirror --detach -- sleep {port} && rc service rm model", "with generated files: out/")
 	u.wants("rm -r out; rc run sh step", "1")
 
 	u.says(0, "rc run --explain", `5 B  !/data/`)
@@ -105,7 +105,7 @@ func TestAMirrorNeverMixesAFolder(t *testing.T) {
 		return err
 	})
 	u.says(0, "rc run --profile none --sync . --mirror true", `only [\d.]+ k?B was new`)
-	u.must("rm -r j-*; " + u.says(0, "rc run --no-mirror sh step", `never saw.*Get them back: (.*)`))
+	u.must("rm -r j-*; " + u.says(0, "rc run --no-mirror sh step", `did not receive.*Restore: (.*)`))
 	u.wants("cat out/step j-*/out/step", "1\n3")
 }
 

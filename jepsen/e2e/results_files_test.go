@@ -111,7 +111,7 @@ func TestTheOwnerListsResultsWhereverTheyAre(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(c.Agent.DataDir, "files", onHost)); err != nil {
 		t.Fatal(err)
 	}
-	c.says(t, 3, []string{"are deleted"}, "files", onHost)
+	c.says(t, 3, []string{"were deleted"}, "files", onHost)
 
 	running := start("far:gpu0", "echo > saved; "+bin.RC+" save; echo > later; exec sleep 1000")
 	c.lists("later=1@far saved=1@far", running)
@@ -126,7 +126,7 @@ func TestTheOwnerListsResultsWhereverTheyAre(t *testing.T) {
 	c.lists("secret/score=5@", stored, "secret/score")
 	c.lists("saved=1@", running)
 	c.says(t, 0, []string{"may have written more"}, "files", running)
-	if out := c.says(t, 125, []string{"far is not in contact", "incomplete"}, "files", ranks); strings.Count(out, "shard") != 1 {
+	if out := c.says(t, 125, []string{"far is unreachable", "incomplete"}, "files", ranks); strings.Count(out, "shard") != 1 {
 		t.Errorf("listed %q, want the files of the host that is left", out)
 	}
 }

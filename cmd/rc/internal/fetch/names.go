@@ -14,17 +14,17 @@ const partSuffix = ".rc-part"
 
 // refusal returns why a path of the results is never written, or "".
 func refusal(name string) string {
-	const ofRecord = "the name belongs to the record of --mirror"
+	const ofRecord = "the name is reserved for --mirror metadata"
 	parent := ""
 	for part := range strings.SplitSeq(name, "/") {
 		spelling := fetchplan.Spelling(part)
 		switch {
 		case part == "." || !filepath.IsLocal(part) || filepath.Base(part) != part || strings.Contains(part, "\x00"):
-			return "this machine cannot store the name"
+			return "the name is not valid on this machine"
 		case spelling == ".git" || spelling == "git~1":
 			return "rc never writes into .git"
 		case strings.HasSuffix(spelling, partSuffix):
-			return "the name belongs to an unfinished copy"
+			return "the name is reserved for partial downloads"
 		case spelling == worktree.UnfetchedMark:
 			return ofRecord
 		case parent == worktree.RecordDir && isRecordName(spelling):

@@ -164,7 +164,7 @@ func (r *Report) Notes() (lines []string) {
 		}
 	}
 	if more := len(r.Beside) - maxNamed; more > 0 {
-		lines = append(lines, fmt.Sprintf("kept %s of yours in the same way", textfmt.Count(more, "more file")))
+		lines = append(lines, fmt.Sprintf("also kept your version of %s", textfmt.Count(more, "more file")))
 	}
 	for _, d := range r.Diverted {
 		lines = append(lines, fmt.Sprintf("put the job's files in %s, because %s", files.Quoted(r.relative(d.As)+"/"), d.Why))
@@ -173,7 +173,7 @@ func (r *Report) Notes() (lines []string) {
 		lines = append(lines, r.DeletedNote())
 	}
 	if r.TrashBytes > largeTrash {
-		lines = append(lines, fmt.Sprintf("the trash holds %s of deleted outputs, which expire after seven days. Empty it now: rm -rf %s",
+		lines = append(lines, fmt.Sprintf("the trash holds %s of deleted files, which expire after seven days. Empty it now: rm -rf %s",
 			human.BytesText(r.TrashBytes), textfmt.ShellWord(r.relative(trashDir))))
 	}
 	if len(r.Displaced) > 0 {
@@ -181,7 +181,7 @@ func (r *Report) Notes() (lines []string) {
 			andMore(r.shown(r.Displaced[0]), len(r.Displaced)), files.Quoted(r.relative(r.DisplacedTo)+"/")))
 	}
 	if len(r.unrelated) > 0 {
-		lines = append(lines, fmt.Sprintf("kept %s, which %s neither had nor wrote; remove what belongs to a competing run",
+		lines = append(lines, fmt.Sprintf("kept %s, which %s neither received nor wrote; delete any files left over from another run",
 			andMore(r.shown(r.unrelated[0]), len(r.unrelated)), r.ID))
 	}
 	if len(r.unseen) > 0 {
@@ -191,12 +191,12 @@ func (r *Report) Notes() (lines []string) {
 		}
 		slices.Sort(jobs)
 		jobs = slices.Compact(jobs)
-		lines = append(lines, fmt.Sprintf("replaced %s of %s, which this job never saw; --mirror sends such files. Get them back: rc fetch %s",
+		lines = append(lines, fmt.Sprintf("replaced %s from %s, which this job did not receive; --mirror sends earlier results to jobs. Restore: rc fetch %s",
 			andMore(r.shown(r.unseen[0].name), len(r.unseen)), strings.Join(jobs, ", "), strings.Join(jobs, " && rc fetch ")))
 	}
 	for _, why := range slices.Sorted(maps.Keys(r.refused)) {
 		what := andMore(files.Quoted(r.refused[why].first), r.refused[why].count)
-		lines = append(lines, fmt.Sprintf("left out %s, because %s", what, why))
+		lines = append(lines, fmt.Sprintf("skipped %s, because %s", what, why))
 	}
 	if r.Postponed > 0 {
 		lines = append(lines, fmt.Sprintf("left %s (%s) in the cluster. Fetch the rest: rc fetch %s",

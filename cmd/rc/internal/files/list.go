@@ -108,7 +108,7 @@ func (l *List) add(e bundle.Entry, at Place) {
 func CleanPath(typed string) (string, error) {
 	clean := path.Clean(filepath.ToSlash(typed))
 	if path.IsAbs(clean) || bundle.Within(clean, "..") {
-		return "", &failure.Usage{Text: fmt.Sprintf("%.100q is outside of the directory of the job; use a relative path such as out", typed)}
+		return "", &failure.Usage{Text: fmt.Sprintf("%.100q is outside the job's directory; use a relative path such as out", typed)}
 	}
 	return clean, nil
 }
@@ -189,7 +189,7 @@ func checkJob(job *wire.Job) error {
 	case job.Kind != "job":
 		return failure.NotFound(fmt.Sprintf("%s is a %s, which has no results; name a job", job.ID, job.Kind))
 	case !describe.HasDirectory(job):
-		return failure.NotFound(fmt.Sprintf("job %s has no directory of its own, so it has no results; submit jobs with --sync or --results, or copy what this one wrote with: rc cp %[1]s:PATH .", job.ID))
+		return failure.NotFound(fmt.Sprintf("job %s has no job directory, so it has no results; use rc init or --results for future jobs, or copy this job's files with: rc cp %[1]s:PATH .", job.ID))
 	case stored.HasRun(job):
 		return nil
 	case client.Terminal(job):
@@ -219,7 +219,7 @@ func (l *List) finish(q Query) (*List, error) {
 		if advice := describe.OneJobAdvice("files", l.ID, l.path); advice != "" {
 			return nil, failure.NotFound(advice)
 		}
-		return nil, failure.NotFound(fmt.Sprintf("%s has no results at %.100q; paths begin at the top of the job's directory, and are not patterns; list all: rc files %[1]s", l.ID, l.path))
+		return nil, failure.NotFound(fmt.Sprintf("%s has no results at %.100q; use a path relative to the job's directory, not a pattern; list all: rc files %[1]s", l.ID, l.path))
 	}
 	if l.Files == nil {
 		l.Files = []File{} // not null in JSON
@@ -275,7 +275,7 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, 
 		left = 0
 	}
 	if left > 0 {
-		text := fmt.Sprintf("leaving out %s of array %s that did not start, or left the history", textfmt.Count(left, "job"), id)
+		text := fmt.Sprintf("skipping %s of array %s that did not start or expired from the history", textfmt.Count(left, "job"), id)
 		l.warn(text, sharedWarning{text: text})
 	}
 	members = slices.DeleteFunc(members, func(m wire.ArrayMember) bool { return q.Except[m.JobID] })

@@ -49,7 +49,7 @@ func (l *List) addDeleted(ctx context.Context, c *client.Client, ranks []wire.Jo
 	for i := range ranks {
 		var onHost List
 		if err := onHost.addHost(ctx, c, &ranks[i]); err != nil {
-			text := "outputs that the job has deleted stay here: " + whyNotOnHost(ctx, c, &ranks[i], err)
+			text := "keeping local copies of any files that the job deleted: " + whyNotOnHost(ctx, c, &ranks[i], err)
 			l.warn(text, sharedWarning{text: text})
 		}
 		l.Deleted = append(l.Deleted, onHost.Deleted...)
@@ -138,8 +138,8 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 	}
 	if errors.Is(err, filecopy.ErrDeleted) {
 		return &unlisted{
-			failure.NotFound(fmt.Sprintf("the results of job %s are deleted: %s; %s", rank.ID, why, elsewhere)),
-			sharedWarning{rank.ID, fmt.Sprintf("the results are deleted: %s; %s", why, elsewhere)},
+			failure.NotFound(fmt.Sprintf("the results of job %s were deleted: %s; %s", rank.ID, why, elsewhere)),
+			sharedWarning{rank.ID, fmt.Sprintf("the results were deleted: %s; %s", why, elsewhere)},
 		}
 	}
 	return &unlisted{
@@ -156,11 +156,11 @@ func whyNotOnHost(ctx context.Context, c *client.Client, rank *wire.Job, err err
 	case failure.HasCode(err, codeHostSilent) && isRetired(ctx, c, stored.Host(rank)):
 		return fmt.Sprintf("host %s was retired", stored.Host(rank))
 	case failure.HasCode(err, codeHostSilent):
-		return fmt.Sprintf("host %s is not in contact; try again when it is back, see: rc hosts", stored.Host(rank))
+		return fmt.Sprintf("host %s is unreachable; try again when it is back, see: rc hosts", stored.Host(rank))
 	case errors.Is(err, filecopy.ErrDeleted):
 		return err.Error()
 	}
-	return fmt.Sprintf("the request to host %s has failed: %s", stored.Host(rank), failure.Of(err).Message)
+	return fmt.Sprintf("the request to host %s failed: %s", stored.Host(rank), failure.Of(err).Message)
 }
 
 // isRetired reports whether the cluster no longer has a host; false if that is not known.

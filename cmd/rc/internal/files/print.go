@@ -145,7 +145,7 @@ func (l *List) CopyHint() string {
 	if l.job == nil || len(l.Files) == 0 || path.Clean(l.job.Cwd) == "." {
 		return ""
 	}
-	return fmt.Sprintf("these paths begin at the top of the job's directory, those of rc cp in %s", Quoted(l.job.Cwd))
+	return fmt.Sprintf("these paths are relative to the job's directory, but rc cp paths are relative to %s", Quoted(l.job.Cwd))
 }
 
 // maxWarnings limits ShortWarnings.

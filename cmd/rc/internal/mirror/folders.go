@@ -137,7 +137,7 @@ func (o *Outgoing) checkFetched(r *Record, tree *worktree.Tree) error {
 	for _, j := range behind.joined().jobs() {
 		fetches = append(fetches, "rc fetch "+j.ID)
 	}
-	why := fmt.Sprintf("the newest state of %s is not fetched, so the job would not continue from it", behind[0])
+	why := fmt.Sprintf("the latest version of %s has not been fetched, so the job cannot resume from it", behind[0])
 	return o.refuse(r, tree, why, "Fetch it: "+strings.Join(fetches, " && "))
 }
 
@@ -196,7 +196,7 @@ func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) 
 			continue
 		}
 		drop(tree, func(e worktree.Entry) bool { return r.IsOutput(e) && FolderOf(e.Path, e.Mode.IsDir()) == f.name })
-		o.Notes = append(o.Notes, "too large to send, so the job has it only from other jobs: "+describe(folders{f}))
+		o.Notes = append(o.Notes, "too large to send, so the job sees only the files inherited from other jobs: "+describe(folders{f}))
 	}
 	code := tree.Bytes
 	for _, f := range going {

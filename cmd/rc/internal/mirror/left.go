@@ -91,7 +91,7 @@ func LeftText(all []Left, n int) string {
 		return ""
 	}
 	var text strings.Builder
-	text.WriteString("ignored, and not sent; to send one, add its line to .rcignore:\n")
+	text.WriteString("these ignored paths are not sent; to send one, add its line to .rcignore:\n")
 	for _, left := range all[:min(len(all), n)] {
 		size := textfmt.Size(left.Bytes)
 		if left.More {

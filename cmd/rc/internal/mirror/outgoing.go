@@ -69,7 +69,7 @@ func (o *Outgoing) list(ctx context.Context, r *Record) (*worktree.Tree, error) 
 	}
 	o.Mirror.Project = fmt.Sprintf("%x", sha256.Sum256([]byte(tree.Project(ctx))))
 	if err := tree.AddGit(ctx); err != nil {
-		tree.Notes = append(tree.Notes, fmt.Sprintf("the job gets no .git: %v; if it needs none, add the line .git to .rcignore", err))
+		tree.Notes = append(tree.Notes, fmt.Sprintf("cannot send .git: %v; if the job does not need it, add the line .git to .rcignore", err))
 	}
 	return tree, nil
 }
@@ -90,7 +90,7 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 	o.Notes, o.Mirror = nil, model.Mirror{Path: tree.Dir, Zone: zoneName(), OffsetS: int32(offset)}
 	if o.Array {
 		if left := r.foldersOf(tree, func(e worktree.Entry) bool { return e.Mirrored }); len(left) > 0 {
-			o.Notes = append(o.Notes, "an array gets no ignored outputs: "+describe(left)+
+			o.Notes = append(o.Notes, "ignored generated files are not sent to job arrays: "+describe(left)+
 				", so that no job resumes an earlier run; to send an input, add a line such as !/data to .rcignore")
 			o.Withheld = nil
 			for _, folder := range left {
@@ -114,7 +114,7 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 }
 
 // WithOutputs begins the note that names the outputs that are sent.
-const WithOutputs = "with earlier outputs: "
+const WithOutputs = "with generated files: "
 
 // zoneName returns the name of this machine's time zone, or "".
 func zoneName() string {

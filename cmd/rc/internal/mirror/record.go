@@ -162,9 +162,9 @@ func viewTrusted(dir string, look func(*Record) error) error {
 	}
 	switch file := filepath.Join(dir, worktree.RecordFile); {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("cannot read %q: %v; if you delete it, jobs get earlier outputs only after another rc fetch", file, err)
+		return fmt.Errorf("cannot read %q: %v; if you delete it, jobs receive generated files only after another rc fetch", file, err)
 	case r.Format > format:
-		return fmt.Errorf("a newer rc has written %q; upgrade this one", file)
+		return fmt.Errorf("%q was written by a newer rc; upgrade rc", file)
 	}
 	r.forgetDeleted()
 	r.forgetResolved()
@@ -199,12 +199,12 @@ func Update(ctx context.Context, dir string, note func(string), change func(*Rec
 	}
 	lock, err := openLock(dir)
 	if err != nil {
-		return fmt.Errorf("--mirror cannot keep its record in %q: %w; make that possible, or use --no-mirror", dir, err)
+		return fmt.Errorf("--mirror cannot store its metadata in %q: %w; make that directory writable, or use --no-mirror", dir, err)
 	}
 	defer func() { _ = lock.Close() }()
 	for waited := time.Duration(0); !filelock.Try(lock); waited += lockPoll {
 		if waited == slowLock {
-			note("waiting for another rc, which reads or writes the outputs of this project")
+			note("waiting for another rc process that is using this project's generated files")
 		}
 		if err := clock.Sleep(ctx, lockPoll); err != nil {
 			return err

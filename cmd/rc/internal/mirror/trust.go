@@ -13,7 +13,7 @@ import (
 
 // ErrUntrusted is wrapped by the error for a record that may have come with a repository. A record
 // decides which ignored files are sent and deleted, so rc neither reads nor writes such a record.
-var ErrUntrusted = errors.New("cannot trust this project's record of outputs")
+var ErrUntrusted = errors.New("cannot trust this project's --mirror metadata")
 
 // checkTrusted returns an error if the record of a project is behind a symlink or tracked by git.
 func checkTrusted(ctx context.Context, dir string) error {

@@ -340,6 +340,6 @@ func (a *adder) explainEntry(ctx context.Context, changed bool) {
 	case !a.entry.InProject() && !a.File.Mirrors:
 		a.Warn(fmt.Sprintf("a volume outside the project requires --mirror; use that flag, or add mirror: true to %s", a.File.Name))
 	case !a.File.Syncs:
-		a.Note("jobs get the volume when you run them with --sync or --mirror")
+		a.Note("the volume is only mounted in jobs that sync the project; run rc init, or use --sync or --mirror")
 	}
 }
