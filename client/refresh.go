@@ -28,7 +28,7 @@ var refreshers sync.Map
 // refresher keeps a signed-in token valid. A nil refresher does nothing.
 type refresher struct {
 	path    string
-	client  *Client // without a token
+	client  *Client // has no refresher; only discoverLeader needs its token
 	keep    sync.Once
 	expires atomic.Int64 // record.Expires in Unix seconds
 
@@ -49,7 +49,7 @@ func refresherFor(o Options) *refresher {
 		return nil
 	}
 	r := &refresher{path: path, record: record, turn: make(chan struct{}, 1)}
-	if r.client, err = New(Options{Controllers: o.Controllers, Pin: o.Pin, Dial: o.Dial, AddressFile: o.AddressFile}); err != nil {
+	if r.client, err = New(Options{Controllers: o.Controllers, Pin: o.Pin, Token: o.Token, Dial: o.Dial, AddressFile: o.AddressFile}); err != nil {
 		return nil // the caller finds the same error
 	}
 	r.expires.Store(record.Expires.Unix())

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"rcd/wire"
 )
@@ -69,8 +70,13 @@ func TestAPowerCutBeforeTheFirstSnapshotIsReportedAsAnOutage(t *testing.T) {
 func TestAFollowerThatIsCutOffLeadsClientsToTheLeader(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 1, Proxied: true})
+	issuer, link := c.desk(t).addIssuer()
+	zoe := c.ownMachine(t)
+	zoe.signIn(issuer, "zoe", "logged in", link)
 	leader := c.Leader()
 	follower := c.Nodes[(slices.Index(c.Nodes, leader)+1)%len(c.Nodes)]
+	zoe.env = append(zoe.env, "RC_CONTROLLER="+follower.Addr)
+	zoe.rc(0, "", "whoami") // the follower now knows the token
 	follower.Peers.Shape(func(d Direction) Condition { return Condition{Drop: d.From == leader.ID} })
 	leader.Peers.Shape(func(d Direction) Condition { return Condition{Drop: d.From == follower.ID} })
 	c.Eventually("the follower to lose its leader", func() error {
@@ -88,4 +94,14 @@ func TestAFollowerThatIsCutOffLeadsClientsToTheLeader(t *testing.T) {
 	c.wantFromRC(env, 0, "the uploaded text", "run", "--sync", dir, "--", "cat", "input")
 	c.wantFromRC(env, 0, "job.enqueue", "raft", "log")
 	c.wantFromRC(env, 0, "recent changes may be missing", "audit", "--node", follower.ID)
+
+	zoe.ageSignIn(-time.Hour)
+	zoe.rc(0, "", "whoami")
+	if got := issuer.refreshes.Load(); got != 1 {
+		t.Errorf("%d refreshes, want 1", got)
+	}
+	// Links and join codes list the other controllers.
+	c.ownMachine(t).signIn(issuer, "ann", "logged in", link, "--via", follower.Addr)
+	code := c.desk(t).rc(0, "", "token", "create", "--role", "client", "--name", "bob")
+	c.ownMachine(t).rc(0, "", "login", code, "--via", follower.Addr)
 }
