@@ -69,7 +69,8 @@ func (v *loginCmd) signIn(a *app, path string, link pki.Invitation, route loginR
 	if err != nil {
 		return err
 	}
-	record := signin.Record{Issuer: issuer, URL: from.URL, Client: from.Client, Name: in.Name, Hash: hash, Refresh: tokens.Refresh}
+	record := signin.Record{Issuer: issuer, Name: in.Name, Hash: hash, Refresh: tokens.Refresh}
+	record.SetIssuer((*signin.Issuer)(from))
 	if err := record.Store(signin.Path(path, secret), in.TTLSeconds); err != nil {
 		return err
 	}

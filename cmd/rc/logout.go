@@ -23,8 +23,6 @@ import (
 // revokeTimeout limits each revocation, so that a logout also finishes offline. It allows for an election.
 const revokeTimeout = 5 * time.Second
 
-var errNoResponse = errors.New("the cluster did not respond")
-
 type logoutCmd struct {
 	As  string `name:"name" placeholder:"NAME" help:"Context to log out of. Default: the current context."`
 	Yes bool   `help:"Skip confirmation before deleting a token obtained with a join code."`
@@ -98,7 +96,7 @@ func (v *logoutCmd) confirm(ctx context.Context, logins, token string) error {
 }
 
 // revokeSignIn revokes a login's token and refresh tokens, and reports each result. It returns an
-// error if it cannot contact the cluster, which also has the issuer's settings.
+// error if the saved login is invalid.
 func (a *app) revokeSignIn(saved login.Cluster, records []signin.Record) error {
 	pin, err := pki.ParsePin(saved.CAPin)
 	if err != nil {
@@ -113,11 +111,13 @@ func (a *app) revokeSignIn(saved login.Cluster, records []signin.Record) error {
 		return err
 	}
 	defer c.Close()
-	switch err := c.SignOut(a.ctx); {
+	err = c.SignOut(a.ctx)
+	offline := errors.As(err, new(*client.OutageError))
+	switch {
 	case err == nil, failure.HasCode(err, wire.CodeUnauthorized):
 		a.logf("the cluster no longer accepts this login's token")
-	case errors.As(err, new(*client.OutageError)):
-		return errNoResponse
+	case offline:
+		a.logf("warning: a copy of the token may stay valid for up to 12 hours: the cluster did not respond")
 	default:
 		a.logf("warning: a copy of the token stays valid for up to 12 hours: %s", human.Clean(err.Error()))
 	}
@@ -126,7 +126,13 @@ func (a *app) revokeSignIn(saved login.Cluster, records []signin.Record) error {
 		return nil
 	}
 	issuer := human.Clean(records[0].URL)
-	if err := revokeRefreshTokens(a.ctx, c, records); err != nil {
+	from := records[0].SavedIssuer()
+	if !offline { // the settings may have changed since the last refresh
+		if current, err := c.Provider(a.ctx, records[0].Issuer); err == nil {
+			from = (*signin.Issuer)(current)
+		}
+	}
+	if err := revokeRefreshTokens(a.ctx, from, records); err != nil {
 		a.logf("the refresh token was deleted but not revoked: %s; a copy stays valid until you end the session at %s", human.Clean(err.Error()), issuer)
 	} else {
 		a.logf("revoked the refresh token; your browser may still be signed in at %s", issuer)
@@ -134,16 +140,15 @@ func (a *app) revokeSignIn(saved login.Cluster, records []signin.Record) error {
 	return nil
 }
 
-// revokeRefreshTokens requires at least one record. All must have the same issuer.
-func revokeRefreshTokens(ctx context.Context, c *client.Client, records []signin.Record) error {
+// revokeRefreshTokens tries every record, and returns the first error. from is nil if it is unknown.
+func revokeRefreshTokens(ctx context.Context, from *signin.Issuer, records []signin.Record) (err error) {
+	if from == nil {
+		return errors.New("the cluster did not provide the issuer's settings")
+	}
 	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
 	defer cancel()
-	from, err := c.Provider(ctx, records[0].Issuer)
-	if err != nil {
-		return err
-	}
 	for _, r := range records {
-		err = cmp.Or(err, r.Revoke(ctx, (*signin.Issuer)(from)))
+		err = cmp.Or(err, r.Revoke(ctx, from))
 	}
 	return err
 }

@@ -41,6 +41,24 @@ type Record struct {
 	Refresh string    `json:"refresh_token"`
 	Due     time.Time `json:"due"`
 	Expires time.Time `json:"expires"`
+
+	// CA and ClientSecret let rc logout revoke the refresh token while the cluster is unavailable.
+	CA           string `json:"ca,omitempty"`
+	ClientSecret string `json:"client_secret,omitempty"`
+}
+
+// SetIssuer saves the settings with which the refresh token was issued.
+func (r *Record) SetIssuer(from *Issuer) {
+	r.URL, r.CA = from.URL, from.CA
+	r.Client, r.ClientSecret = from.Client, from.ClientSecret
+}
+
+// SavedIssuer returns the settings from SetIssuer, or nil if version 0.7 wrote the record.
+func (r *Record) SavedIssuer() *Issuer {
+	if r.Client == "" {
+		return nil
+	}
+	return &Issuer{URL: r.URL, CA: r.CA, Client: r.Client, ClientSecret: r.ClientSecret}
 }
 
 // Path returns the place of the record of a token, beside the file of logins.
@@ -166,5 +184,6 @@ func (r *Record) refresh(ctx context.Context, path string, cluster Cluster) erro
 	if err != nil {
 		return err
 	}
+	r.SetIssuer(from)
 	return r.Store(path, ttlSeconds)
 }

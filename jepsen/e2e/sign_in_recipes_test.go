@@ -54,10 +54,14 @@ func TestSignInRecipes(t *testing.T) {
 		link := c.desk(t).applyIssuerRecipe(v, "staff", "")
 		laptop := c.signInAndRefresh(t, v, link, "browser", "without offline access")
 		server := c.signInAndRefresh(t, v, link, "device", "without offline access")
+		c.Leader().End(syscall.SIGKILL)
+		before := v.grantCount()
+		server.logOut("the cluster did not respond")
+		if got := v.grantCount(); got != before-1 {
+			t.Errorf("the provider has %d grants after a logout without a quorum, want %d", got, before-1)
+		}
 		v.server.Close()
 		laptop.logOut("deleted but not revoked")
-		c.Leader().End(syscall.SIGKILL)
-		server.logOut("could not confirm any revocation")
 	})
 }
 
