@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"rcd/fsm/command"
+	"rcd/model"
 )
 
 const (
@@ -54,6 +55,27 @@ func (c *Controller) markAvailable(ctx context.Context) {
 	if view := c.machine.View(); view.ReportsOutages() {
 		alertDelay := time.Duration(view.Settings().WriteOffAfterMS) * time.Millisecond
 		c.endIdleLog(ctx, alertDelay/marksPerAlertDelay)
+	}
+}
+
+// reportStall posts an outage that ended without an election, such as a pause of the only controller.
+// gap is the time between two of the leader's checks. If another controller took over meanwhile,
+// the proposal fails.
+func (c *Controller) reportStall(ctx context.Context, gap time.Duration) {
+	view := c.machine.View()
+	if !view.ReportsOutages() || gap.Milliseconds() < view.Settings().WriteOffAfterMS {
+		return
+	}
+	stall := model.Problem{
+		Code: "no_leader", Command: "rc status", SeenMS: c.now(view).Add(-gap).UnixMilli(),
+		Message: "the cluster was stalled for about " + model.Seconds(int64(gap.Seconds())) + " and could not start jobs",
+		Posted:  true, // so that only its end gets a webhook
+	}
+	for _, ended := range []bool{false, true} {
+		if _, _, err := c.propose(ctx, &command.ProblemSet{Problem: stall, Ended: ended}); err != nil {
+			c.log.Info("stall not recorded", "err", err)
+			return
+		}
 	}
 }
 

@@ -64,6 +64,7 @@ func (c *Controller) moveAway(term uint64) bool {
 // errWithheld or errSwitched.
 func (c *Controller) monitor(ctx context.Context, term uint64) error {
 	last, pruned := time.Now(), time.Now()
+	ticked := last
 	var alarmLog alarmLogger
 	var wrongClocks map[string]bool
 	var timeDiffers time.Time
@@ -79,6 +80,8 @@ func (c *Controller) monitor(ctx context.Context, term uint64) error {
 			c.term.Load().live.Restart(now)
 			c.term.Load().reports.restart(now)
 		}
+		c.reportStall(ctx, now.Sub(ticked))
+		ticked = now
 		if c.resign(now, c.voters()) {
 			return errUnreachable
 		}

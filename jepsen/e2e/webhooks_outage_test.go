@@ -13,8 +13,10 @@ import (
 	"time"
 )
 
-func TestTeamsReceivesOneMessagePerOutageAndPerHost(t *testing.T) {
-	t.Parallel()
+const alertDelay = 12 * time.Second
+
+// startWithTeams returns a cluster, and a function that waits until its messages contain a text want times.
+func startWithTeams(t *testing.T, controllers int) (*Cluster, func(text string, want int)) {
 	var mu sync.Mutex // guards ids and cards
 	var ids, cards []string
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -28,12 +30,11 @@ func TestTeamsReceivesOneMessagePerOutageAndPerHost(t *testing.T) {
 		}
 		w.WriteHeader(http.StatusAccepted)
 	}))
-	defer receiver.Close()
-	c := Start(t, bin, Options{Controllers: 3, Devices: 4, Env: []string{"RC_WEBHOOK_URL=" + receiver.URL, "RCD_WEBHOOK_FORMAT=teams"}})
-	const alertDelay = 12 * time.Second
+	t.Cleanup(receiver.Close)
+	c := Start(t, bin, Options{Controllers: controllers, Devices: 4, Env: []string{"RC_WEBHOOK_URL=" + receiver.URL, "RCD_WEBHOOK_FORMAT=teams"}})
 	c.MustRC("settings", "unknown_silence_ms", "9s")
 	c.MustRC("settings", "write_off_after_ms", alertDelay.String())
-	receives := func(text string, want int) {
+	return c, func(text string, want int) {
 		t.Helper()
 		c.Eventually("the messages", func() error {
 			mu.Lock()
@@ -44,6 +45,31 @@ func TestTeamsReceivesOneMessagePerOutageAndPerHost(t *testing.T) {
 			return nil
 		})
 	}
+}
+
+// stall pauses a controller for longer than alertDelay.
+func (n *Node) stall(t *testing.T) {
+	if err := n.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(alertDelay + time.Second)
+	if err := n.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAStallWithoutAnElectionIsPosted(t *testing.T) {
+	t.Parallel()
+	c, receives := startWithTeams(t, 1)
+	c.MustRC("run", "-n", "--", "true")
+	c.Leader().stall(t)
+	receives("resolved: the cluster was stalled", 1)
+	receives("could not start jobs", 1)
+}
+
+func TestTeamsReceivesOneMessagePerOutageAndPerHost(t *testing.T) {
+	t.Parallel()
+	c, receives := startWithTeams(t, 3)
 	outage := func(nodes []*Node, length time.Duration) {
 		for _, n := range nodes {
 			n.End(syscall.SIGKILL)
@@ -54,6 +80,7 @@ func TestTeamsReceivesOneMessagePerOutageAndPerHost(t *testing.T) {
 		}
 		c.Leader()
 	}
+	c.Leader().stall(t) // another controller takes over, so this is no outage
 	c.Agent.End(syscall.SIGKILL)
 	receives("host box is unreachable: 4 devices", 1)
 	time.Sleep(alertDelay) // an idle period must not count as an outage
@@ -66,4 +93,5 @@ func TestTeamsReceivesOneMessagePerOutageAndPerHost(t *testing.T) {
 	outage(c.Nodes[1:], alertDelay+3*time.Second)
 	receives("no quorum", 2)
 	receives("box:gpu", 0)
+	receives("was stalled", 0)
 }
