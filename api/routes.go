@@ -416,7 +416,7 @@ func (s *server) edgeRoutes() []route {
 				{"host", "only commands about this host, its devices and their jobs", ""},
 				{"kind", "only commands of this kind, such as job.kill or job, or those of an operation: enqueue, schedule, allocate, sweep, auto-recover", ""},
 				{"routine", "false: omit routine commands, such as reports of labels", true},
-				{"transfers", "false: omit copies of files and connections, unless they fail, and job.prune; they do not count for n", true},
+				{"transfers", "false: omit file copies and connections (unless they fail), job.prune and uptime records; they do not count for n", true},
 				{"labels", "false: omit routine label updates; they do not count for n", true},
 				{"newest", "search a part of the log backwards for the last n commands before index that the filters select", false},
 			},

@@ -81,8 +81,8 @@ type LogOptions struct {
 	NoRoutine bool // omit routine commands, see wire.RaftEntry
 	// Newest searches backwards for the last N commands that the filters select. The next page is then older.
 	Newest bool
-	// NoTransfers omits the steps of copies and connections, and job.prune. They do not count for N. Controllers
-	// up to version 0.6.0 ignore it.
+	// NoTransfers omits the steps of copies and connections, job.prune and uptime records. They do not count
+	// for N. Controllers up to version 0.6.0 ignore it.
 	NoTransfers bool
 	// NoLabels omits routine label updates. They do not count for N. Older controllers ignore it.
 	NoLabels bool

@@ -111,7 +111,9 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 	}
 	o.NoTransfers = omitsTransfers(v.Output) && v.Job == "" && v.Kind == ""
 	o.NoLabels = o.NoTransfers
-	note := sync.OnceFunc(func() { a.logf("label updates, copies, connections and job.prune are not listed; use -o wide") })
+	note := sync.OnceFunc(func() {
+		a.logf("label updates, uptime records, copies, connections and job.prune are not listed; use -o wide")
+	})
 	var gaps gapNotes
 	defer gaps.flush(a)
 	return printPages(a, admin.EntryListing, v.Output, v.Follow, func() ([]wire.RaftEntry, bool, error) {
