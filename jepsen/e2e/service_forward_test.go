@@ -36,8 +36,13 @@ type localPort struct {
 
 func startLocalPort(t *testing.T, c *Cluster, token string, args ...string) *localPort {
 	t.Helper()
+	return startLocalPortWithEnv(t, c, c.Env(token), args...)
+}
+
+func startLocalPortWithEnv(t *testing.T, c *Cluster, env []string, args ...string) *localPort {
+	t.Helper()
 	cmd, _, _ := c.RC(t.Context(), append(args, "-o", "jsonl")...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = c.Env(token), nil, nil
+	cmd.Env, cmd.Stdout, cmd.Stderr = env, nil, nil
 	stdout, outErr := cmd.StdoutPipe()
 	stderr, errErr := cmd.StderrPipe()
 	if err := errors.Join(outErr, errErr, cmd.Start()); err != nil {
