@@ -26,7 +26,7 @@ import (
 const keycloakVersion = "26.7.3"
 
 // staffRealm has the client of the guide. Its refresh tokens work once, and it requires PKCE.
-// zoe is a realm administrator, and guest belongs to another group named gpu.
+// zoe is a realm administrator, and guest belongs to another group named gpu. kim lacks the role offline_access.
 const staffRealm = `{"realm": "staff", "enabled": true, "revokeRefreshToken": true, "groups": [{"name": "gpu"}, {"name": "vision"},
   {"name": "guests", "subGroups": [{"name": "gpu"}]}],
 "clients": [{"clientId": "rc", "publicClient": true, "fullScopeAllowed": false, "standardFlowEnabled": true, "redirectUris": ["http://127.0.0.1/callback"],
@@ -36,6 +36,8 @@ const staffRealm = `{"realm": "staff", "enabled": true, "revokeRefreshToken": tr
 "users": [{"username": "zoe", "enabled": true, "email": "zoe@example.org", "firstName": "Z", "lastName": "Z", "groups": ["/gpu", "/vision"],
   "clientRoles": {"realm-management": ["realm-admin"]},
   "realmRoles": ["default-roles-staff"], "credentials": [{"type": "password", "value": "secret"}]},
+  {"username": "kim", "enabled": true, "email": "kim@example.org", "firstName": "K", "lastName": "K", "groups": ["/gpu"],
+  "credentials": [{"type": "password", "value": "secret"}]},
   {"username": "guest", "enabled": true, "email": "guest@example.org", "firstName": "G", "lastName": "G", "groups": ["/guests/gpu"],
   "realmRoles": ["default-roles-staff"], "credentials": [{"type": "password", "value": "secret"}]}]}`
 
@@ -119,27 +121,63 @@ func TestTheGuideForTheSignInWorksWithKeycloak(t *testing.T) {
 				refreshesInTheBackground(t, c, rc("events"), records[0])
 			}
 			wantNoAdminAccess(t, origin, records[0])
+			wantLogoutToRevoke(t, rc("logout"), origin, records[0])
+
+			if out, err := signInWith(t, rc(login...), "kim", flow == "device"); err != nil || !strings.Contains(out, "without offline access") {
+				t.Fatalf("a user without offline_access got %v, want a sign-in with a notice", err)
+			}
+			records, _ = filepath.Glob(filepath.Join(home, "sign-in-*.json"))
+			record, err := signin.Read(records[0])
+			must(t, err)
+			must(t, record.Store(records[0], -1))
+			if out, err := rc("whoami").CombinedOutput(); err != nil || !strings.Contains(string(out), "kim") {
+				t.Fatalf("a refresh without offline_access: %v: %s", err, out)
+			}
+			wantLogoutToRevoke(t, rc("logout"), origin, records[0])
 		})
 	}
 	t.Log("\n" + c.MustRC("token", "list") + "\n" + c.MustRC("issuer", "people"))
 }
 
-// wantNoAdminAccess checks that a stored sign-in does not open Keycloak's admin API. It consumes the refresh token.
+type tokenResponse struct {
+	Access  string `json:"access_token"`
+	Refresh string `json:"refresh_token"`
+	Error   string `json:"error"`
+}
+
+// redeem consumes a refresh token.
+func redeem(t *testing.T, origin, refresh string) (tokens tokenResponse) {
+	resp, err := http.PostForm(origin+"/realms/staff/protocol/openid-connect/token",
+		url.Values{"grant_type": {"refresh_token"}, "client_id": {"rc"}, "refresh_token": {refresh}})
+	must(t, err)
+	must(t, json.NewDecoder(resp.Body).Decode(&tokens))
+	must(t, resp.Body.Close())
+	return tokens
+}
+
+// wantLogoutToRevoke checks that Keycloak refuses the unused refresh token at path after a logout.
+func wantLogoutToRevoke(t *testing.T, logout *exec.Cmd, origin, path string) {
+	record, err := signin.Read(path)
+	must(t, err)
+	if out, err := logout.CombinedOutput(); err != nil || !strings.Contains(string(out), "revoked the refresh token") {
+		t.Fatalf("rc logout: %v: %s", err, out)
+	}
+	if got := redeem(t, origin, record.Refresh).Error; got != "invalid_grant" {
+		t.Errorf("a refresh after the logout got the error %q, want invalid_grant", got)
+	}
+}
+
+// wantNoAdminAccess checks that a stored sign-in does not open Keycloak's admin API.
 func wantNoAdminAccess(t *testing.T, origin, path string) {
 	record, err := signin.Read(path)
 	must(t, err)
-	resp, err := http.PostForm(origin+"/realms/staff/protocol/openid-connect/token",
-		url.Values{"grant_type": {"refresh_token"}, "client_id": {"rc"}, "refresh_token": {record.Refresh}})
-	must(t, err)
-	var tokens struct {
-		Access string `json:"access_token"`
-	}
-	must(t, json.NewDecoder(resp.Body).Decode(&tokens))
-	must(t, resp.Body.Close())
+	tokens := redeem(t, origin, record.Refresh)
+	record.Refresh = tokens.Refresh
+	must(t, record.Store(path, 3600))
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, origin+"/admin/realms/staff/users", nil)
 	must(t, err)
 	request.Header.Set("Authorization", "Bearer "+tokens.Access)
-	resp, err = http.DefaultClient.Do(request)
+	resp, err := http.DefaultClient.Do(request)
 	must(t, err)
 	must(t, resp.Body.Close())
 	if resp.StatusCode != http.StatusForbidden { // an invalid token would get 401
@@ -168,10 +206,10 @@ func signInWith(t *testing.T, login *exec.Cmd, user string, asksConsent bool) (s
 	stderr, err := login.StderrPipe()
 	must(t, err)
 	must(t, login.Start())
-	b := open(t, "")
-	b.expectErrors(true) // the pages are not ours
 	for lines := bufio.NewScanner(io.TeeReader(stderr, io.MultiWriter(&out, t.Output()))); lines.Scan(); {
 		if strings.HasPrefix(lines.Text(), "http") {
+			b := open(t, "")     // without cookies, so that a second attempt also shows the form
+			b.expectErrors(true) // the pages are not ours
 			b.do(chromedp.Navigate(lines.Text()))
 			b.waitsFor("the form", `(username.value = "`+user+`", password.value = "secret", true)`)
 			b.click("#kc-login")
