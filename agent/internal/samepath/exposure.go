@@ -129,6 +129,6 @@ func hasPrivateGroup(dir unix.Stat_t, uid int, passwdFile, groupFile string) boo
 	return int(dir.Gid) == uid && !isTeamDir
 }
 
-var errExposed = errors.New("another account of the host could replace")
+var errExposed = errors.New("another account on the host could replace")
 
 func exposedError(entry string) error { return fmt.Errorf("%w %s", errExposed, entry) }

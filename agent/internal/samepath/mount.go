@@ -110,7 +110,7 @@ func (m *mounter) secure(entry, rest string) error {
 		return err
 	}
 	if info, err := os.Stat(entry); err != nil || !info.IsDir() {
-		return fmt.Errorf("%s is no directory on the host", entry)
+		return fmt.Errorf("%s is not a directory on the host", entry)
 	}
 	return nil
 }

@@ -175,7 +175,7 @@ func (p Plan) MountPointBelow(dir, target string) (*Mount, error) {
 			return err
 		}
 		if modeOf(entry)&fs.ModeSymlink != 0 {
-			return errors.New("that leads through a link on the host")
+			return errors.New("the path contains a symbolic link on the host")
 		}
 		return nil
 	})

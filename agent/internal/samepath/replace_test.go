@@ -275,7 +275,7 @@ func TestADirectoryThatMustStayWritableIsNotCovered(t *testing.T) {
 	onHosts(t, "", func(h host) {
 		h.run(root, "install -d -m 770 -g 4700 closed/home; install -d -o 4712 scratch/p")
 		for _, path := range []string{"closed/home/p", "scratch/p"} {
-			h.submit(ann, path).expect("another account of the host could replace $T/" + path)
+			h.submit(ann, path).expect("another account on the host could replace $T/" + path)
 		}
 	})
 }

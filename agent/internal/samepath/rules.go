@@ -47,7 +47,7 @@ func Moved(path, from, to string) string {
 // Check returns why a job cannot have its path, as far as the names show that.
 func (p Plan) Check() error {
 	if !filepath.IsAbs(p.Path) || filepath.Clean(p.Path) != p.Path {
-		return errors.New("that is no path of Linux")
+		return errors.New("it is not a Linux path")
 	}
 	hides := func(dir string) bool { return Within(dir, p.Path) }
 	overlaps := func(dir string) bool { return hides(dir) || Within(p.Path, dir) }
@@ -87,7 +87,7 @@ func (p Plan) existing() Plan {
 
 // Notice returns the line for a job that runs in its own directory, because of an error.
 func (p Plan) Notice(why error) string {
-	notice := fmt.Sprintf("the job cannot run at %s, because %v; it runs at %s, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not come back",
+	notice := fmt.Sprintf("the job cannot run at %s, because %v; it runs at %s, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not be fetched",
 		p.Path, why, p.Directory)
 	if errors.Is(why, errNoRight) {
 		notice += "; for the fix, run on the host: rcd agent doctor"

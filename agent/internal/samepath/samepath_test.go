@@ -101,8 +101,8 @@ func TestAJobSeesOnlyWhatItsAccountCould(t *testing.T) {
 		{"$T/etc/project", "", "that would hide system files"},
 		{"/usr", "", "that would hide system files"},
 		{"$T", "", "that would hide the agent's files"},
-		{"$T/open/file/project", "", "$T/open/file is no directory on the host"},
-		{`C:\project`, "", "that is no path of Linux"},
+		{"$T/open/file/project", "", "$T/open/file is not a directory on the host"},
+		{`C:\project`, "", "it is not a Linux path"},
 	} {
 		for _, agent := range []*syscall.Credential{nil, nobody} {
 			if got := startAs(t, agent, top, c.path, c.script); got != c.want {

@@ -70,7 +70,7 @@ type RefusedError struct{ error }
 
 func (e RefusedError) Unwrap() error { return e.error }
 
-var errNoRight = errors.New("the host's agent has no right to mount")
+var errNoRight = errors.New("the host's agent lacks permission to mount")
 
 // cannotMount returns the error for a host that mounts nothing, which is fatal for a job with volumes.
 func (p Plan) cannotMount(cause error) error {
@@ -157,7 +157,7 @@ func (m *Mount) request(conn *os.File, o order) error {
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("the mount has failed: %w", err)
+		return fmt.Errorf("the mount failed: %w", err)
 	case mounted.Volume != nil:
 		return mounted.Volume
 	case mounted.NoRight:
@@ -168,7 +168,7 @@ func (m *Mount) request(conn *os.File, o order) error {
 	files, err := receiveFiles(conn)
 	if err != nil || len(files) < firstClaim {
 		closeAll(files...)
-		return fmt.Errorf("the mount has failed: %w", cmp.Or(err, io.ErrUnexpectedEOF))
+		return fmt.Errorf("the mount failed: %w", cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	closeAll(m.namespace, m.root, m.target)
 	m.namespace, m.root, m.target = files[0], files[1], files[2]
