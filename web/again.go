@@ -31,7 +31,7 @@ func (v *visit) repeatOf(view *wire.JobView) repeat {
 	r := repeat{Label: "Run it again", Command: "rc again " + j.ID}
 	switch {
 	case j.Service != "":
-		r.Label = "Set the service back to this job"
+		r.Label = "Roll the service back to this job"
 	case j.Array != "":
 		r.Label = "Run it again, as a single job"
 	}
@@ -40,13 +40,13 @@ func (v *visit) repeatOf(view *wire.JobView) repeat {
 	}
 	if j.Files {
 		r.Command += " --sync ."
-		r.Notes = append(r.Notes, "Run this in the directory that you sent, because the cluster has not stored its files.")
+		r.Notes = append(r.Notes, "Run this in the directory that you synced, because the cluster did not store the job's files.")
 	} else if j.Bundle != nil && j.Service == "" {
-		r.Notes = append(r.Notes, "It runs with the same files. To send changed code, add --sync DIR.")
+		r.Notes = append(r.Notes, "The new job uses the same files. To upload changed code, add --sync DIR.")
 	}
 	if j.Stdio != "" && j.Stdio != model.StdioTTY.String() {
 		r.Command += " -n"
-		r.Notes = append(r.Notes, "Its input is not stored. To give it input, omit -n and redirect stdin.")
+		r.Notes = append(r.Notes, "The job's stdin is not stored. To provide input, omit -n and redirect stdin.")
 	}
 	if len(j.Secrets) > 0 {
 		r.Notes = append(r.Notes, "Set "+strings.Join(j.Secrets, ", ")+" in your environment first.")

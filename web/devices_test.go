@@ -83,8 +83,8 @@ func TestDevicesShowModelMemoryUseAndEnd(t *testing.T) {
 	b := open(t, &fakeAPI{bodies: busyNode()}, false)
 	b.reads(map[string][]string{
 		"/devices": host, "/hosts/node": host,
-		"/devices/node:gpu0":   {"busy " + end, "Model NVIDIA H100 Memory 60.0 GiB of 80.0 GiB Utilisation 97 % busy"},
-		"/devices/node:gpu8":   {"node:gpu8 busy", "Utilisation 0 % busy"},
+		"/devices/node:gpu0":   {"busy " + end, "Model NVIDIA H100 Memory 60.0 GiB of 80.0 GiB Utilization 97 % busy"},
+		"/devices/node:gpu8":   {"node:gpu8 busy", "Utilization 0 % busy"},
 		"/devices/node:gpu9":   {"node:gpu9 out of service", "Memory 79.6 GiB", "fan for 2 h"},
 		"/devices?q=PROFILING": {"gpu8", "!gpu0"},
 	})

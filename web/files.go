@@ -199,7 +199,7 @@ func (v *visit) previews(s *resultSource, files []resultFile) []preview {
 		case f.isPicture():
 			p.Picture = s.pictureAddress(f)
 		case f.endsIn(pictureEndings):
-			p.Missing = "It is too large for a preview."
+			p.Missing = "This file is too large for a preview."
 		default:
 			reading.Go(func() { v.readText(p, s, f) })
 		}
@@ -219,9 +219,9 @@ func (v *visit) readText(p *preview, s *resultSource, f resultFile) {
 	case err != nil:
 		p.Missing = messageOf(s.explain(err, p.Name, f.stored))
 	case len(data) == 0:
-		p.Missing = "It is empty."
+		p.Missing = "This file is empty."
 	case !isText:
-		p.Missing = "It is not UTF-8 text, so there is no preview."
+		p.Missing = "This file is not UTF-8 text, so there is no preview."
 	case bytes.Contains(data, []byte("\x1b")), f.endsIn(logEndings) && bytes.Contains(data, []byte("\r")):
 		// The screen escapes all markup, as for a job's output. Lines reveals marks that reverse the text.
 		screen := newScreen()

@@ -254,7 +254,7 @@ func TestTheCommandThatRepeatsAJobHasTheFlagsThatItNeeds(t *testing.T) {
 		"<code>rc again j-3<":                    func(j *wire.Job) { j.Hold = "j-1" },
 		"<code>rc again j-3 --device box0:gpu0<": func(j *wire.Job) { j.Hold, j.DeviceID = "j-9", "box0:gpu0" },
 		"Set HF_TOKEN in":                        func(j *wire.Job) { j.Secrets = []string{"HF_TOKEN"} },
-		"Set the service back":                   func(j *wire.Job) { j.Service = "llm" },
+		"Roll the service back":                  func(j *wire.Job) { j.Service = "llm" },
 		"!rc again":                              func(j *wire.Job) { j.Kind = "hold" },
 		"!<code>rc again":                        func(j *wire.Job) { j.Hold, j.Command = "j-1", model.SSHCommand },
 	} {
@@ -272,7 +272,7 @@ func TestThePageOfAJobBeginsWithTheOutputOfTheRankThatFailed(t *testing.T) {
 	}
 	bodies["/v1/jobs/j-3"] = wire.JobView{Job: ranks[0], Ranks: ranks}
 	_, rest := open(t, &fakeAPI{bodies: bodies}, false).get("/jobs/j-3")
-	for _, text := range []string{"exit code 1", `id="output-host-1"`, "Output of j-4", `id="output-host"`, "Output of j-3", "<dt>Submitter", "More details", "HOME"} {
+	for _, text := range []string{"exit code 1", `id="output-host-1"`, "Logs for j-4", `id="output-host"`, "Logs for j-3", "<dt>Submitter", "More details", "HOME"} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, text); !found {
 			t.Fatalf("%q is missing, or too early", text)

@@ -76,7 +76,7 @@ func (v *visit) sendPicture(w http.ResponseWriter, s *resultSource, name string)
 	}
 	kind := http.DetectContentType(data)
 	if !slices.Contains(pictureTypes, kind) {
-		return refusal(http.StatusUnsupportedMediaType, "%.100q is not a picture in PNG, JPEG, GIF or WebP. Download it instead.", name)
+		return refusal(http.StatusUnsupportedMediaType, "%.100q is not a PNG, JPEG, GIF or WebP image. Download it instead.", name)
 	}
 	if pixels := pixelsOf(kind, data); pixels > maxPixels {
 		return refusal(http.StatusRequestEntityTooLarge, "%.100q has %d megapixels, too many for a preview. Download it, or copy it with: %s",

@@ -105,7 +105,7 @@ func (v *visit) sourceOf(id string) (*resultSource, error) {
 	case !v.owns(j):
 		return nil, refusal(http.StatusForbidden, "Job %s belongs to %s, and only its owner can read its results.", j.ID, j.Submitter)
 	case !hasResults(j):
-		return nil, refusal(http.StatusNotFound, "%s has no results. A job has them once it has started with --sync or --results.", j.ID)
+		return nil, refusal(http.StatusNotFound, "%s has no results. Results are available once a job has started with --sync or --results.", j.ID)
 	}
 	return &resultSource{v.Client, j, view.Ranks}, nil
 }
@@ -152,7 +152,7 @@ func (s *resultSource) list(ctx context.Context, name string) (files []resultFil
 	case version != nil && !final && addStored():
 		warning = "These are the stored results, and later changes are missing. " + s.whyNotOnHost(err)
 	case s.job.Work.Unsaved == model.UnsavedEvicted.String():
-		warning = "The controllers have deleted the last copy of the results, because unfinished jobs needed their room. Run the job again to get them."
+		warning = "The controllers have deleted the last copy of the results, because unfinished jobs needed the disk space. Run the job again to recreate the results."
 	case errors.Is(storedErr, resultfs.ErrLongList):
 		warning = "The job has too many files for the dashboard. List them with: rc files " + s.job.ID
 	case storedErr != nil && !errors.Is(storedErr, client.ErrBundleLost):

@@ -113,7 +113,7 @@ func chartOf(series wire.GPUSeries, step, length time.Duration) gpuChart {
 		c.Summary += fmt.Sprintf(" Busy from %d to %d %%, mean %d %%.", lowest, highest, *c.Mean)
 	}
 	if c.Peak != nil {
-		c.Summary += fmt.Sprintf(" Memory at most %s of %s.", wire.MemoryText(*c.Peak), wire.MemoryText(c.MemorySize))
+		c.Summary += fmt.Sprintf(" Peak memory %s of %s.", wire.MemoryText(*c.Peak), wire.MemoryText(c.MemorySize))
 	}
 	if missing > 0 {
 		c.Summary += fmt.Sprintf(" Not measured for %s.", duration(missing))

@@ -40,7 +40,7 @@ func TestListsOfJobsLeaveOutCopiesAndConnections(t *testing.T) {
 }
 
 func TestListsOfJobsShowAHostWithoutContact(t *testing.T) {
-	for silent, want := range map[bool]string{true: "host without contact", false: "!host without contact"} {
+	for silent, want := range map[bool]string{true: "no contact with host", false: "!no contact with host"} {
 		bodies := lab(1, 1, 1)
 		bodies["/v1/jobs"] = wire.JobList{Jobs: []wire.Job{{ID: "j-1", Kind: "job", State: "running", Submitter: "ann", NoContact: silent}}}
 		open(t, &fakeAPI{bodies: bodies}, false).reads(map[string][]string{"/jobs": {want}, "/users/ann": {want}})
@@ -53,5 +53,5 @@ func TestADeviceWithOnlyConnectionsAmongItsLastJobsIsNotCalledUnused(t *testing.
 	device := api.bodies[path].(wire.Describe)
 	device.RecentJobs = []wire.Job{{ID: "j-3", Kind: "job", Hold: "j-1", Command: model.ForwardCommand}}
 	api.bodies[path] = device
-	open(t, api, false).shows("/devices/box0:gpu0", 200, "all jobs", "!No jobs have run on it")
+	open(t, api, false).shows("/devices/box0:gpu0", 200, "all jobs", "!No jobs have run on this device")
 }

@@ -438,7 +438,7 @@ func describe(p *wire.Period, now time.Time) string {
 	const clock = "15:04 MST"
 	switch {
 	case p.Kind == periodOutside:
-		return "used outside rc; it gets a job only if no other device is free"
+		return "used outside rc; jobs run here only if no other device is free"
 	case p.Kind == wire.PeriodOut && p.End == nil:
 		return "no new jobs since " + p.Start.Format(clock) + ": " + reasonOf(p.Reason)
 	case p.Kind == wire.PeriodOut:

@@ -181,7 +181,7 @@ func newScreen() *screen {
 	s.term.ScrollOutFunc = func(line string) {
 		if s.done.Len() > maxUnsent {
 			s.done.Reset()
-			s.done.WriteString("[rc: output is missing here, because it arrived faster than the browser could show it; Download has all of it]\n")
+			s.done.WriteString("[rc: output is missing here, because it arrived faster than the browser could show it; use Download for the full log]\n")
 		}
 		s.done.WriteString(line)
 	}
@@ -252,7 +252,7 @@ func (v *visit) output(p outputPanel) outputPanel {
 	refused, isRefusal := errors.AsType[*client.APIError](err)
 	switch {
 	case isRefusal && refused.Code == wire.CodeLogsNotStored:
-		p.Missing, p.Closed = "The job has a terminal or a pipe, so its output is not stored.", true
+		p.Missing, p.Closed = "The job is attached to a terminal or a pipe, so its output is not stored.", true
 		if v.owns(j) && !client.Terminal(j) {
 			p.Missing += " To see it: rc attach " + j.ID
 		}

@@ -39,13 +39,13 @@ func occupancyOf(d *wire.DeviceView) occupancy {
 	case o.State == wire.DeviceQuarantined:
 		o.Cause = d.QuarantineReason
 	case d.NotDeclared:
-		o.Cause = "its host no longer declares it"
+		o.Cause = "its host no longer reports it"
 	case o.State == wire.DeviceUsedOutside:
 		o.Process = d.UsedOutside
 	case o.State == wire.DeviceFull:
 		o.Cause = "used outside rc by " + d.UsedOutside
 	case o.State == wire.DeviceDisplay:
-		o.Cause = "a display card, only for jobs that name it or select its model"
+		o.Cause = "a display GPU, only for jobs that request it by name or model"
 	case o.State == wire.DeviceForeign:
 		o.Cause = "only for members of group " + d.Group
 	case o.State == wire.DeviceFree && d.Suspect != "":

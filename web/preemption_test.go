@@ -71,7 +71,7 @@ func TestPagesLinkAFailedJobItsHoldAndTheRepetition(t *testing.T) {
 	}
 	open(t, &fakeAPI{bodies: bodies}, false).reads(map[string][]string{
 		"/jobs/j-3": {"Devices kept by j-4", "!15 min"},
-		"/jobs/j-4": {"Kept after j-3", "rc again j-3", "!--resume", "must end by"},
+		"/jobs/j-4": {"Kept after failure of j-3", "rc again j-3", "!--resume", "must end by"},
 		"/jobs/j-9": {"rc again j-8 --resume"},
 		"/jobs/j-5": {"Took over j-4", "kept for 15 min"},
 		"/jobs/j-6": {"not kept: its host is drained"},

@@ -14,7 +14,7 @@ func TestThePageOfAJobShowsItsSetupAndThatItHasFailed(t *testing.T) {
 		Setup: "make <a\nmake\u202e install", SetupFailed: true,
 	}}
 	_, page := open(t, &fakeAPI{bodies: bodies}, false).get("/jobs/j-3")
-	for _, want := range []string{"make &lt;a\nmake\\u202e install", "set-up failed with exit code 1", "Set-up exit code"} {
+	for _, want := range []string{"make &lt;a\nmake\\u202e install", "set-up failed with exit code 1", "Setup exit code"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
 		}

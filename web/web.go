@@ -196,7 +196,7 @@ func identify(ctx context.Context, c *client.Client) (*wire.Whoami, error) {
 	who, err := c.Whoami(ctx)
 	if err == nil && who.Role == model.RoleCaller.String() {
 		return nil, &client.APIError{Status: http.StatusForbidden, Code: wire.CodeForbidden,
-			Message: "A token with the role caller can only call services. To open one in a browser, run rc forward NAME."}
+			Message: "A token with the caller role can only call services. To open one in a browser, run rc forward NAME."}
 	}
 	return who, err
 }
@@ -288,7 +288,7 @@ func (d *dashboard) download(w http.ResponseWriter, r *http.Request) {
 
 // fail shows an error as a page.
 func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
-	f := frame{Title: "This did not work", Section: section(r.URL.Path), Data: problem{Text: client.Why(err), Back: backOf(r)}}
+	f := frame{Title: "Request failed", Section: section(r.URL.Path), Data: problem{Text: client.Why(err), Back: backOf(r)}}
 	status := http.StatusInternalServerError
 	next, isRedirect := errors.AsType[redirect](err)
 	refused, isRefusal := errors.AsType[*client.APIError](err)

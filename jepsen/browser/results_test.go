@@ -85,7 +85,7 @@ func TestAJobsPageShowsItsResultsAndThenItsTraceback(t *testing.T) {
 	b.do(chromedp.Navigate(b.origin + "/arrays/" + sweep))
 	b.expectErrors(true) // the console reports the refused picture
 	b.click("#array a[data-files]")
-	b.waits("why a picture is refused", "#files", "is not a picture")
+	b.waits("why a picture is refused", "#files", "is not a PNG")
 	b.waitsFor("the other pictures", `[...document.images].filter((img) => img.naturalWidth === 480).length === 11`)
 	b.readable("sweep-pictures")
 	b.expectErrors(false)
