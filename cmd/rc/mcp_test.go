@@ -128,13 +128,13 @@ func TestRepeatedCallsOfAnAgentStartOneJob(t *testing.T) {
 	}
 	cancelled()
 	in.WaitArgs = after(3)
-	use(t, tools, tools.Run, in, "job j-1 is running", "An earlier call has submitted this job")
+	use(t, tools, tools.Run, in, "job j-1 is running", "An earlier call submitted this job")
 
 	// Another tool reports the job, too. After that, the agent knows it, and the same call starts another.
 	in.WaitArgs = mcp.WaitArgs{}
 	use(t, tools, tools.Stop, mcp.StopArgs{Job: "j-1"})
 	cancelled()
-	use(t, tools, tools.Status, mcp.StatusArgs{ID: "j-1"}, "Submitted by a call that has ended without a result: job j-2 is running")
+	use(t, tools, tools.Status, mcp.StatusArgs{ID: "j-1"}, "Submitted by a call that returned no result: job j-2 is running")
 	in.WaitArgs = after(3)
 	use(t, tools, tools.Run, in, "job j-3 is running", "Also: job j-2 is running")
 

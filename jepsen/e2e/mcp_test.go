@@ -105,7 +105,7 @@ func TestCodingAgentFollowsItsJobThroughKilledLeader(t *testing.T) {
 	var begun toolResult
 	c.Eventually("output of the running job", func() error {
 		var err error
-		if begun, err = a.call(t.Context(), "run", run, end, 1); err != nil || !strings.Contains(begun.Message, "It continues") || begun.Output != "begun\n" || begun.Ended {
+		if begun, err = a.call(t.Context(), "run", run, end, 1); err != nil || !strings.Contains(begun.Message, "Not finished yet") || begun.Output != "begun\n" || begun.Ended {
 			return fmt.Errorf("%+v, %v", begun, err)
 		}
 		return nil
@@ -160,7 +160,7 @@ func TestCodingAgentFollowsItsJobThroughKilledLeader(t *testing.T) {
 		t.Errorf("a cancelled call has returned %+v", r)
 	}
 	c.Eventually("the job of the cancelled call", func() error {
-		if r := a.must("", "preview", `{}`); !strings.Contains(r.Message, "has ended without a result: job j-") {
+		if r := a.must("", "preview", `{}`); !strings.Contains(r.Message, "returned no result: job j-") {
 			return fmt.Errorf("%+v", r)
 		}
 		return nil
@@ -255,7 +255,7 @@ func TestCodingAgentFetchesResultsAndKeepsItsEdits(t *testing.T) {
 		t.Errorf("the answer advises the fetch that it has made: %s", r.Message)
 	}
 	has("7\n", project, "seven")
-	a.must("Bring back", "again", `{"job":%q,"command":"echo 8 > seven","fetch":false}`, job)
+	a.must("Download its results", "again", `{"job":%q,"command":"echo 8 > seven","fetch":false}`, job)
 	has("7\n", project, "seven")
 
 	// Nothing is written to the directory of the server.

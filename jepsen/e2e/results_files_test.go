@@ -78,7 +78,7 @@ func TestTheOwnerListsResultsWhereverTheyAre(t *testing.T) {
 		if r := a.must("5 bytes", "files", read, id, "secret/score"); r.Output != "0.93\n" {
 			t.Errorf("the tool has read %q", r.Output)
 		}
-		a.refuses("not text", "files", read, id, "secret/zero")
+		a.refuses("neither UTF-8 text", "files", read, id, "secret/zero")
 		a.refuses("more than 50000 bytes", "files", read, id, "secret/big")
 		a.refuses("is a directory", "files", read, id, "secret")
 		other.refuses("only its owner", "files", read, id, "secret/score")

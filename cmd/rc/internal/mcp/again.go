@@ -16,24 +16,24 @@ import (
 
 // AgainArgs are the arguments of the tool again. Those that are missing keep their earlier value.
 type AgainArgs struct {
-	Job        string            `json:"job" jsonschema:"Complete ID of a job or an array of yours."`
-	Failed     bool              `json:"failed,omitempty" jsonschema:"Of an array: only the jobs that did not succeed."`
-	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory, to send its present files in place of the earlier ones."`
+	Job        string            `json:"job" jsonschema:"Full ID of your job or array."`
+	Failed     bool              `json:"failed,omitempty" jsonschema:"Arrays: rerun only jobs that did not succeed."`
+	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory to upload instead of the original files."`
 	Resume     bool              `json:"resume,omitempty" jsonschema:"Start with the files that the earlier job wrote, such as checkpoints."`
-	Saved      bool              `json:"saved,omitempty" jsonschema:"With resume: those of its last rc save."`
-	Command    string            `json:"command,omitempty" jsonschema:"Another command line for bash."`
-	Env        map[string]string `json:"env,omitempty" jsonschema:"Variables to add or replace."`
-	Name       *string           `json:"name,omitempty" jsonschema:"Another name."`
-	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Another time limit, such as 8h."`
-	Device     string            `json:"device,omitempty" jsonschema:"Another device."`
-	Select     string            `json:"select,omitempty" jsonschema:"Other labels, such as vram>=80G."`
-	GPUs       *int              `json:"gpus,omitempty" jsonschema:"Another number of GPUs; 0: none."`
-	Mem        string            `json:"mem,omitempty" jsonschema:"Another limit of memory, such as 64G."`
-	CPUs       *int              `json:"cpus,omitempty" jsonschema:"Another minimum of CPUs of the host."`
-	In         string            `json:"in,omitempty" jsonschema:"Run inside this hold of yours."`
-	AtOnce     *int              `json:"at_once,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
-	MaxFails   *int              `json:"max_fails,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
-	After      []string          `json:"after,omitempty" jsonschema:"As in run. The earlier ones do not apply."`
+	Saved      bool              `json:"saved,omitempty" jsonschema:"With resume: use the last rc save."`
+	Command    string            `json:"command,omitempty" jsonschema:"New bash command line."`
+	Env        map[string]string `json:"env,omitempty" jsonschema:"Environment variables to add or replace."`
+	Name       *string           `json:"name,omitempty" jsonschema:"New name."`
+	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"New time limit, such as 8h."`
+	Device     string            `json:"device,omitempty" jsonschema:"New device."`
+	Select     string            `json:"select,omitempty" jsonschema:"New selector, such as vram>=80G."`
+	GPUs       *int              `json:"gpus,omitempty" jsonschema:"New GPU count; 0 for none."`
+	Mem        string            `json:"mem,omitempty" jsonschema:"New memory limit, such as 64G."`
+	CPUs       *int              `json:"cpus,omitempty" jsonschema:"New minimum host CPU count."`
+	In         string            `json:"in,omitempty" jsonschema:"ID of your hold to run in."`
+	AtOnce     *int              `json:"at_once,omitempty" jsonschema:"Arrays: as in run; 0 for no limit."`
+	MaxFails   *int              `json:"max_fails,omitempty" jsonschema:"Arrays: as in run; 0 for no limit."`
+	After      []string          `json:"after,omitempty" jsonschema:"As in run. Dependencies are not inherited."`
 	AfterAny   []string          `json:"after_any,omitempty" jsonschema:"As in run."`
 	SetupArgs
 	VolumeArgs
@@ -42,7 +42,7 @@ type AgainArgs struct {
 	ResultOptions
 	FetchOption
 	WaitArgs
-	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same job."`
+	RequestID string `json:"request_id,omitempty" jsonschema:"Idempotency key. Repeating a call with the same key returns the same job."`
 }
 
 // changes returns what the arguments change.
@@ -51,7 +51,7 @@ func (in AgainArgs) changes() (*job.Again, error) {
 	case !isArray && (in.Failed || in.AtOnce != nil || in.MaxFails != nil):
 		return nil, &failure.Usage{Text: "failed, at_once and max_fails require the ID of an array, such as a-12"}
 	case isArray && in.In != "":
-		return nil, &failure.Usage{Text: "an array cannot run inside a hold; leave out in"}
+		return nil, &failure.Usage{Text: "an array cannot run inside a hold; omit the in argument"}
 	}
 	if err := in.checkFiles(in.Sync); err != nil {
 		return nil, err
@@ -89,11 +89,11 @@ func (in AgainArgs) check(earlier *wire.Job) error {
 	switch {
 	case earlier.Kind != model.KindJob.String(): // the controllers name the reason
 	case earlier.Service != "":
-		return &failure.Usage{Text: "job " + earlier.ID + " belongs to service " + earlier.Service + "; to set that back, run in a shell: rc again " + earlier.ID}
+		return &failure.Usage{Text: "job " + earlier.ID + " belongs to service " + earlier.Service + "; to roll the service back, run in a shell: rc again " + earlier.ID}
 	case earlier.Stdio != "":
-		return &failure.Usage{Text: "job " + earlier.ID + " had a terminal or read stdin, and its input is not stored; use the tool run"}
+		return &failure.Usage{Text: "job " + earlier.ID + " had a terminal or read stdin, and its input is not stored; use the run tool"}
 	case earlier.MaxRuntimeSeconds == 0 && in.MaxRuntime == "" && in.In == "" && (earlier.Hold == "" || in.Device+in.Select != "" || in.GPUs != nil):
-		return &failure.Usage{Text: in.Job + ` had no time limit; add the time after which the job must end, such as "max_runtime":"1h"`}
+		return &failure.Usage{Text: in.Job + ` had no time limit; set a time limit, such as "max_runtime":"1h"`}
 	}
 	return checkNotInEnv(earlier.Secrets, in.Env)
 }

@@ -55,7 +55,7 @@ func normalize(known map[string]argument, raw json.RawMessage) (json.RawMessage,
 			if near := nearest.Word(name, names); near != "" {
 				return nil, fmt.Errorf("unknown argument %.40q; did you mean %q?", name, near)
 			}
-			return nil, fmt.Errorf("unknown argument %.40q; this tool has %s", name, strings.Join(names, ", "))
+			return nil, fmt.Errorf("unknown argument %.40q; this tool accepts %s", name, strings.Join(names, ", "))
 		default:
 			var err error
 			if exact[name], err = convert(name, a.kind, value); err != nil {

@@ -23,9 +23,9 @@ import (
 
 // ArrayArgs make an array of the job of the tool run.
 type ArrayArgs struct {
-	Each     []string `json:"each,omitempty" jsonschema:"Run an array: one job for each combination of these lists and ranges, such as seed=0-9 and lr=1e-3,1e-4. {seed} in command and env becomes the value, which is also in $RC_EACH_SEED."`
-	Table    string   `json:"table,omitempty" jsonschema:"Like each, and combined with it: CSV text with a row of names, then a row for each job."`
-	AtOnce   int      `json:"at_once,omitempty" jsonschema:"With each: run at most this many jobs at the same time."`
+	Each     []string `json:"each,omitempty" jsonschema:"Run a job array with one job per combination of values, such as seed=0-9 and lr=1e-3,1e-4. The value replaces {seed} in command and env, and is set as $RC_EACH_SEED."`
+	Table    string   `json:"table,omitempty" jsonschema:"Array parameters as CSV text: a header row, then one row per job. Combines with each."`
+	AtOnce   int      `json:"at_once,omitempty" jsonschema:"With each: maximum number of concurrent jobs."`
 	MaxFails int      `json:"max_fails,omitempty" jsonschema:"With each: cancel the queued jobs when this many have failed."`
 }
 
@@ -45,12 +45,12 @@ func (in RunArgs) members() (o *client.ArrayOptions, warnings string, err error)
 	case in.AtOnce < 0 || in.MaxFails < 0:
 		return refuse("at_once and max_fails cannot be negative")
 	case in.In != "":
-		return refuse("each and table cannot be combined with in; the jobs of an array wait in the queue")
+		return refuse("each and table cannot be combined with in; array members must go through the queue")
 	}
 	var each array.Each
 	if in.Table != "" {
 		if !strings.ContainsAny(strings.TrimSpace(in.Table), "\r\n") {
-			return refuse("table has only one line, and this tool reads no file; pass the text of the table, with a row of names and a row for each job")
+			return refuse("table has only one line, and this tool cannot read files; pass CSV text with a header row and one row per job")
 		}
 		if err := each.AddTable("table", strings.NewReader(in.Table)); err != nil {
 			return refuse("table: %v", err)
@@ -61,11 +61,11 @@ func (in RunArgs) members() (o *client.ArrayOptions, warnings string, err error)
 		name, list = strings.TrimSpace(name), strings.TrimSpace(list)
 		switch {
 		case strings.HasPrefix(name, "@"):
-			return refuse("each: this tool reads no file; pass the text of a table in the argument table")
+			return refuse("each: this tool cannot read files; pass CSV text in the table argument")
 		case !ok:
 			return refuse("each: %.60q has no name; write NAME=VALUES, such as seed=0-9", text)
 		case strings.HasPrefix(list, "@"):
-			return refuse("each: %s: this tool reads no file; list the values, or run in a shell: rc run --each %[1]s=@FILE", name)
+			return refuse("each: %s: this tool cannot read files; list the values, or run in a shell: rc run --each %[1]s=@FILE", name)
 		}
 		if err := each.AddList(name, list); err != nil {
 			return refuse("each: %s: %v", name, err)
@@ -79,7 +79,7 @@ func (in RunArgs) members() (o *client.ArrayOptions, warnings string, err error)
 	for _, axis := range each.Axes {
 		special := slices.IndexFunc(axis.Values, func(v string) bool { return v != "" && textfmt.ShellWord(v) != v })
 		if special >= 0 && strings.Contains(in.Command, "{"+axis.Name+"}") {
-			each.Warnings = append(each.Warnings, fmt.Sprintf(`bash interprets the value %.60q where {%s} stands; to pass it unchanged, write "$%s"`,
+			each.Warnings = append(each.Warnings, fmt.Sprintf(`bash interprets the value %.60q when it replaces {%s}; to pass it unchanged, write "$%s"`,
 				axis.Values[special], axis.Name, model.EachEnv(axis.Name)))
 		}
 		if strings.Contains(in.Cwd, "{"+axis.Name+"}") {
@@ -108,7 +108,7 @@ const (
 // Offsets are positions of members.
 func (t *Tools) reportArray(ctx, limited context.Context, in OutputArgs, progress func(string)) (*Answer, error) {
 	if in.Tail > 0 {
-		return nil, &failure.Usage{Text: "tail is for one job; without it, the output of an array is the last line of each job"}
+		return nil, &failure.Usage{Text: "tail requires a single job; omit it to see the last line of each job"}
 	}
 	if limited.Err() == nil {
 		_, err := t.client.WaitArray(limited, in.Job, func(a *wire.Array) { progress(describe.ArrayText(a)) })
@@ -145,7 +145,7 @@ func (t *Tools) reportArray(ctx, limited context.Context, in OutputArgs, progres
 		a.Message += cardText(t.cluster(nil).AdviseArrayCard(ctx, &list.Array))
 	}
 	if !a.Ended {
-		a.Message += t.whyArrayWaits(ctx, &list.Array) + fmt.Sprintf("\nIt continues. Wait: %s   Stop: %s",
+		a.Message += t.whyArrayWaits(ctx, &list.Array) + fmt.Sprintf("\nNot finished yet. Wait: %s   Stop: %s",
 			next("output", `"job":%q,"wait":30`, a.Job), next("stop", `"job":%q`, a.Job))
 	}
 	if number, more := model.ParseJobID(rest); more {
@@ -155,11 +155,11 @@ func (t *Tools) reportArray(ctx, limited context.Context, in OutputArgs, progres
 		}
 		a.Message += "\nMore jobs: " + next("output", `"job":%q,"offset":%d%s`, a.Job, a.NextOffset, filter)
 		if list.Array.Failed > 0 && in.Result == "" {
-			a.Message += "   Those that failed: " + next("output", `"job":%q,"result":"failed"`, a.Job)
+			a.Message += "   Failed jobs: " + next("output", `"job":%q,"result":"failed"`, a.Job)
 		}
 	}
 	if at := slices.IndexFunc(list.Members, func(m wire.ArrayMember) bool { return m.StartedAt != nil }); at >= 0 {
-		a.Message += "\nEach line ends with the last line of a job. All output of one: " + next("output", `"job":%q`, list.Members[at].JobID)
+		a.Message += "\nEach row ends with the job's last log line. Full logs of one job: " + next("output", `"job":%q`, list.Members[at].JobID)
 	}
 	return a, nil
 }
@@ -228,7 +228,7 @@ func (t *Tools) stopArray(ctx context.Context, id string) (*Answer, error) {
 	}
 	a := answerForArray(stopped)
 	if a.Message = describe.ArrayStop(stopped); !a.Ended {
-		a.Message = fmt.Sprintf("stopping array %s. Wait for its end: %s", id, next("output", `"job":%q,"wait":30`, id))
+		a.Message = fmt.Sprintf("stopping array %s. Wait for it to stop: %s", id, next("output", `"job":%q,"wait":30`, id))
 	}
 	return a, nil
 }

@@ -13,13 +13,13 @@ import (
 
 // ChangeArgs are the arguments of the tool change. Those that are missing keep their value.
 type ChangeArgs struct {
-	Job         string  `json:"job" jsonschema:"Complete ID of a queued job, hold or array of yours."`
-	MaxRuntime  string  `json:"max_runtime,omitempty" jsonschema:"Another time limit, such as 2h."`
+	Job         string  `json:"job" jsonschema:"Full ID of your queued job, hold or array."`
+	MaxRuntime  string  `json:"max_runtime,omitempty" jsonschema:"New time limit, such as 2h."`
 	Priority    *int    `json:"priority,omitempty" jsonschema:"From -10 to 10; higher starts sooner."`
-	Name        *string `json:"name,omitempty" jsonschema:"Another name."`
-	AtOnce      *int    `json:"at_once,omitempty" jsonschema:"Of an array: as in run; 0: no limit."`
-	StopWaiting bool    `json:"stop_waiting,omitempty" jsonschema:"Start without the files that it waits for."`
-	NoResults   bool    `json:"no_results,omitempty" jsonschema:"The same, and store no more."`
+	Name        *string `json:"name,omitempty" jsonschema:"New name."`
+	AtOnce      *int    `json:"at_once,omitempty" jsonschema:"Arrays: as in run; 0 for no limit."`
+	StopWaiting bool    `json:"stop_waiting,omitempty" jsonschema:"Start without the results that the job is waiting for."`
+	NoResults   bool    `json:"no_results,omitempty" jsonschema:"Like stop_waiting, and also stop storing results."`
 }
 
 // Change changes a queued job or array.
@@ -48,7 +48,7 @@ func (t *Tools) Change(ctx context.Context, in ChangeArgs, _ func(string)) (*Ans
 
 // ExtendArgs are the arguments of the tool extend.
 type ExtendArgs struct {
-	Job string `json:"job" jsonschema:"Complete ID of a job or a hold of yours."`
+	Job string `json:"job" jsonschema:"Full ID of your job or hold."`
 	By  string `json:"by" jsonschema:"Time to add to its limit, such as 30m."`
 }
 

@@ -4,9 +4,9 @@ import "rcd/client"
 
 // ContainerArgs run a command in a container, as the flags of rc run do.
 type ContainerArgs struct {
-	Image      string   `json:"image,omitempty" jsonschema:"Container image to run in. It needs bash."`
-	Mounts     []string `json:"mounts,omitempty" jsonschema:"Directories of the host for it: DIR or DIR:ro."`
-	Entrypoint *string  `json:"entrypoint,omitempty" jsonschema:"Replaces that of the image, which gets bash -c COMMAND. Empty: none."`
+	Image      string   `json:"image,omitempty" jsonschema:"Container image. Must include bash."`
+	Mounts     []string `json:"mounts,omitempty" jsonschema:"Host directories to mount: DIR or DIR:ro."`
+	Entrypoint *string  `json:"entrypoint,omitempty" jsonschema:"Override the image entrypoint, which receives bash -c COMMAND. Empty for none."`
 	Pull       string   `json:"pull,omitempty" jsonschema:"always, missing (default) or never."`
 }
 

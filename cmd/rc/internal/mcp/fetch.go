@@ -23,18 +23,18 @@ import (
 
 // FetchArgs are the arguments of the tool fetch.
 type FetchArgs struct {
-	Job   string   `json:"job" jsonschema:"ID of a job or an array of yours."`
-	Paths []string `json:"paths,omitempty" jsonschema:"Only these files and directories, such as out. Default: those of its argument results, or all that it has written."`
-	Saved bool     `json:"saved,omitempty" jsonschema:"Of its last rc save."`
+	Job   string   `json:"job" jsonschema:"ID of your job or array."`
+	Paths []string `json:"paths,omitempty" jsonschema:"Files or directories to download, such as out. Default: the job's results paths, or everything it wrote."`
+	Saved bool     `json:"saved,omitempty" jsonschema:"Use the last rc save."`
 	Force bool     `json:"force,omitempty" jsonschema:"With mirror: set conflicting local files aside."`
-	Dir   string   `json:"dir,omitempty" jsonschema:"Absolute path of your working directory. It gets a directory with the ID, for an array or a job that had no sync on this machine."`
+	Dir   string   `json:"dir,omitempty" jsonschema:"Absolute path of your working directory. Arrays, and jobs not synced from this machine, are downloaded to dir/ID."`
 	WaitArgs
 }
 
 // FetchOption is the argument fetch of the tools that submit.
 type FetchOption struct {
-	Fetch  *bool `json:"fetch,omitempty" jsonschema:"If it ends during this call, bring the files that it has written to the directory of sync, as the tool fetch does."`
-	Mirror *bool `json:"mirror,omitempty" jsonschema:"Run at the path of sync, with what was fetched there, and fetch."`
+	Fetch  *bool `json:"fetch,omitempty" jsonschema:"If the job finishes during this call, download its results to the sync directory."`
+	Mirror *bool `json:"mirror,omitempty" jsonschema:"Run at the same path as sync, include previously fetched files, and fetch results."`
 }
 
 // checkFiles returns an error for a mirror without a directory.
@@ -87,7 +87,7 @@ func (t *Tools) fetch(ctx context.Context, in FetchArgs, limit int64, progress f
 		case <-pace.C:
 			progress(d.state(in.Job))
 		case <-timeout.C:
-			return &Answer{Job: in.Job, Message: d.state(in.Job) + ". It continues. Wait for it: fetch " + string(arguments)}, nil
+			return &Answer{Job: in.Job, Message: d.state(in.Job) + ". Not finished yet. Wait for it: fetch " + string(arguments)}, nil
 		case <-d.done:
 			t.mu.Lock()
 			if t.downloads[string(arguments)] == d {
@@ -111,7 +111,7 @@ func (t *Tools) fetchDirectory(ctx context.Context, in FetchArgs) (string, error
 	if here := cmp.Or(in.Dir, job.PlaceOf(j).Dir); here != "" {
 		return here, nil
 	}
-	return "", &failure.Usage{Text: fmt.Sprintf("%s was not submitted with sync from this machine; name the directory that gets %[1]s/: %s", in.Job, next("fetch", `"job":%q,"dir":"/…"`, in.Job))}
+	return "", &failure.Usage{Text: fmt.Sprintf("%s was not submitted with sync from this machine; specify where to create %[1]s/: %s", in.Job, next("fetch", `"job":%q,"dir":"/…"`, in.Job))}
 }
 
 // startDownload returns the download of a call, which it starts unless an earlier call has.
@@ -174,7 +174,7 @@ func (t *Tools) fetchesAgain(in AgainArgs, earlier *wire.Job, mirrors bool) bool
 // addFetch adds the fetch of a job or an array to the answer of its submit. A failure does not hide the result of the job.
 func (t *Tools) addFetch(ctx context.Context, a *Answer, progress func(string)) {
 	if !a.Ended {
-		a.Message += "\nNothing is fetched yet. After its end: " + next("fetch", `"job":%q`, a.Job)
+		a.Message += "\nNothing has been fetched yet. When it finishes: " + next("fetch", `"job":%q`, a.Job)
 		return
 	}
 	switch fetched, err := t.fetch(ctx, FetchArgs{Job: a.Job, WaitArgs: WaitArgs{Wait: fetchAfterEnd}}, fetch.AutomaticLimit, progress); {

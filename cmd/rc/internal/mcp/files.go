@@ -19,10 +19,10 @@ import (
 
 // FilesArgs are the arguments of the tool files.
 type FilesArgs struct {
-	Job   string `json:"job" jsonschema:"ID of a job or an array of yours."`
+	Job   string `json:"job" jsonschema:"ID of your job or array."`
 	Path  string `json:"path,omitempty" jsonschema:"Only this file or directory, such as out."`
-	Read  bool   `json:"read,omitempty" jsonschema:"Return the file at path: a text of up to 50000 bytes, or a picture (PNG, JPEG, GIF, WebP) of up to 3.5 MB."`
-	Saved bool   `json:"saved,omitempty" jsonschema:"Of its last rc save."`
+	Read  bool   `json:"read,omitempty" jsonschema:"Return the file at path: text up to 50000 bytes, or an image (PNG, JPEG, GIF, WebP) up to 3.5 MB."`
+	Saved bool   `json:"saved,omitempty" jsonschema:"Use the last rc save."`
 }
 
 // Files lists the results of a job or an array, or returns one that is a text or a picture.
@@ -32,7 +32,7 @@ func (t *Tools) Files(ctx context.Context, in FilesArgs, _ func(string)) (*Answe
 
 // PictureArgs are the arguments of the tool picture.
 type PictureArgs struct {
-	Job  string `json:"job" jsonschema:"ID of a job of yours."`
+	Job  string `json:"job" jsonschema:"ID of your job."`
 	Path string `json:"path" jsonschema:"A PNG, JPEG, GIF or WebP file."`
 }
 
@@ -88,7 +88,7 @@ func (t *Tools) showFiles(a *Answer, list *files.List) error {
 		a.Message += fmt.Sprintf(". Only the first %d are listed; narrow the list with path", strings.Count(a.Output, "\n")-1)
 	}
 	if len(list.Files) > 0 {
-		a.Message += ". Read a small text: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID) +
+		a.Message += ". Read a small text file: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID) +
 			"   Look at a picture: " + next("picture", `"job":%q,"path":"…"`, list.Files[0].JobID)
 	}
 	return nil
@@ -106,7 +106,7 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 	if f.Target != "" {
 		return fmt.Errorf("%q is a link to %q; read that file if it is among the results", path, f.Target)
 	}
-	fetch := "bring it to this machine: " + next("fetch", `"job":%q,"paths":[%q]%s`, list.ID, path, savedArgument(saved)) + "   In a shell: " + list.CopyCommand(f)
+	fetch := "download it: " + next("fetch", `"job":%q,"paths":[%q]%s`, list.ID, path, savedArgument(saved)) + "   In a shell: " + list.CopyCommand(f)
 	look := next("picture", `"job":%q,"path":%q`, list.ID, path)
 	limit, convert := int64(maxScaled), scaledPicture
 	if !scale {
@@ -116,7 +116,7 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 	data, err := f.Read(ctx, owner, limit)
 	switch {
 	case errors.Is(err, files.ErrTooLarge):
-		return fmt.Errorf("%q has more than %d bytes, the limit for a picture; a text can have %d; %s", path, limit, maxOutput, fetch)
+		return fmt.Errorf("%q exceeds %d bytes, the limit for an image; the limit for text is %d; %s", path, limit, maxOutput, fetch)
 	case err != nil:
 		return err
 	}
@@ -131,7 +131,7 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 	case len(data) > maxOutput:
 		return fmt.Errorf("%q has more than %d bytes; %s", path, maxOutput, fetch)
 	case !utf8.Valid(data) || bytes.Contains(data, []byte{0}):
-		return fmt.Errorf("%q is not text in UTF-8, and no picture in PNG, JPEG, GIF or WebP; %s", path, fetch)
+		return fmt.Errorf("%q is neither UTF-8 text nor a PNG, JPEG, GIF or WebP image; %s", path, fetch)
 	default:
 		a.Output = textfmt.Lines(string(data))
 	}

@@ -99,7 +99,7 @@ func (t *Tools) follow(ctx context.Context, o *order, args WaitArgs, progress fu
 			err = fmt.Errorf("job %s was submitted, but its state could not be read: %s. Try again: %s", o.id, failure.Text(err), next("output", `"job":%q`, o.id))
 		}
 	case <-limited.Done():
-		err = fmt.Errorf(`no controller has accepted the request yet; rc continues to try, and to send the files of sync if there are any. For the result, repeat the call with "request_id":%q`, o.requestID)
+		err = fmt.Errorf(`no controller has accepted the request yet; rc keeps retrying and uploading any synced files. For the result, repeat the call with "request_id":%q`, o.requestID)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -114,7 +114,7 @@ func (t *Tools) follow(ctx context.Context, o *order, args WaitArgs, progress fu
 		a.Message += o.messages.warningLines()
 	}
 	if again {
-		a.Message += "\nAn earlier call has submitted this job, and ended without a result. To start another job, repeat the call"
+		a.Message += "\nAn earlier call submitted this job but returned no result. To start another job, repeat the call"
 	}
 	return a, nil
 }
@@ -149,14 +149,14 @@ func (t *Tools) others(ctx context.Context, a *Answer) string {
 		t.mu.Unlock()
 	}
 	if n := len(running) - job.MaxNamed; n > 0 {
-		running = append(running[:job.MaxNamed], fmt.Sprintf("%d more jobs are not over: %s", n, next("status", "")))
+		running = append(running[:job.MaxNamed], fmt.Sprintf("%d more jobs have not finished: %s", n, next("status", "")))
 	}
 	text := ""
 	if running != nil {
 		text = "Also: " + strings.Join(running, ". ")
 	}
 	if lost != nil {
-		text += "\nSubmitted by a call that has ended without a result: " + strings.Join(lost, ". ")
+		text += "\nSubmitted by a call that returned no result: " + strings.Join(lost, ". ")
 	}
 	return strings.TrimSpace(text)
 }
@@ -178,14 +178,14 @@ func (t *Tools) current() (orders []*order) {
 }
 
 type RunArgs struct {
-	Command string `json:"command" jsonschema:"Shell command line for bash. It runs on the host of the device."`
-	Name    string `json:"name,omitempty" jsonschema:"Short name that lists show, such as lr-search."`
+	Command string `json:"command" jsonschema:"Bash command line to run on the device's host."`
+	Name    string `json:"name,omitempty" jsonschema:"Short display name, such as lr-search."`
 	PlaceArgs
-	In         string            `json:"in,omitempty" jsonschema:"Run inside this hold or running job of yours, such as j-48213."`
-	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory. Its files are sent as they are now, and the command starts in a copy of them."`
-	Cwd        string            `json:"cwd,omitempty" jsonschema:"Working directory on the host. With sync, a relative one is in the copy."`
+	In         string            `json:"in,omitempty" jsonschema:"ID of your hold or running job to run in, such as j-48213."`
+	Sync       string            `json:"sync,omitempty" jsonschema:"Absolute path of a local directory to upload. The command starts in the uploaded snapshot."`
+	Cwd        string            `json:"cwd,omitempty" jsonschema:"Working directory on the host. With sync, relative to the uploaded directory."`
 	Env        map[string]string `json:"env,omitempty" jsonschema:"Environment variables."`
-	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required without in, unless .rc.yaml has it."`
+	MaxRuntime string            `json:"max_runtime,omitempty" jsonschema:"Time limit, such as 30m or 8h. Required unless .rc.yaml sets it or you pass in."`
 	SetupArgs
 	ProjectArgs
 	ContainerArgs
@@ -193,10 +193,10 @@ type RunArgs struct {
 	EndArgs
 	ResultOptions
 	FetchOption
-	After    []string `json:"after,omitempty" jsonschema:"IDs of jobs or arrays that must succeed first; else it is cancelled."`
+	After    []string `json:"after,omitempty" jsonschema:"IDs of jobs or arrays that must succeed first, or this job is canceled."`
 	AfterAny []string `json:"after_any,omitempty" jsonschema:"IDs of jobs or arrays that must end first, with any result."`
 	WaitArgs
-	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same job."`
+	RequestID string `json:"request_id,omitempty" jsonschema:"Idempotency key. Repeating a call with the same key returns the same job."`
 }
 
 // Run runs a command on a device, and waits for it for some time.
@@ -210,10 +210,10 @@ func (t *Tools) Run(ctx context.Context, in RunArgs, progress func(string)) (*An
 		return nil, err
 	}
 	if in.In == "" && p.MaxRuntime == 0 {
-		return nil, &failure.Usage{Text: `max_runtime is missing; add the time after which the job must end, such as "max_runtime":"1h"`}
+		return nil, &failure.Usage{Text: `max_runtime is missing; set a time limit, such as "max_runtime":"1h"`}
 	}
 	if p.Fetch && in.Sync == "" {
-		return nil, &failure.Usage{Text: "fetch needs sync, whose directory gets the files; without it, call the tool fetch with dir afterwards"}
+		return nil, &failure.Usage{Text: "fetch needs sync as its destination; without sync, call the fetch tool with dir afterward"}
 	}
 	members, warnings, err := in.members()
 	if err != nil {
@@ -328,10 +328,10 @@ type HoldArgs struct {
 	ContainerArgs
 	TTL    string `json:"ttl" jsonschema:"Time limit of the hold, such as 2h."`
 	Reason string `json:"reason" jsonschema:"Why you need the device. Other users see it."`
-	Name   string `json:"name,omitempty" jsonschema:"Short name that lists show."`
-	Keep   bool   `json:"keep,omitempty" jsonschema:"Keep the hold until its time limit, also after the end of this client. Default: it ends with this client."`
+	Name   string `json:"name,omitempty" jsonschema:"Short display name."`
+	Keep   bool   `json:"keep,omitempty" jsonschema:"Keep the hold until its time limit. By default, it is released when this client exits."`
 	WaitArgs
-	RequestID string `json:"request_id,omitempty" jsonschema:"Any unique text. A repeated call with the same text returns the same hold."`
+	RequestID string `json:"request_id,omitempty" jsonschema:"Idempotency key. Repeating a call with the same key returns the same hold."`
 }
 
 // Hold reserves a device, and waits for it for some time.
@@ -390,7 +390,7 @@ func timeArg(name, value string) (time.Duration, error) {
 		return 0, &failure.Usage{Text: fmt.Sprintf("%s: %v", name, err)}
 	}
 	if d <= 0 {
-		return 0, &failure.Usage{Text: fmt.Sprintf("%s: %q is not above zero; use a value such as 90s, 5m, 2h or 7d", name, value)}
+		return 0, &failure.Usage{Text: fmt.Sprintf("%s: %q must be greater than zero; use a value such as 90s, 5m, 2h or 7d", name, value)}
 	}
 	return d, nil
 }

@@ -20,7 +20,7 @@ func keptText(j *wire.Job) string {
 	case j.Service != "":
 		return ". Its devices went to hold " + j.KeptBy + ", for a corrected rc service set " + j.Service
 	}
-	return fmt.Sprintf(". Its devices went to hold %s, for up to %s after its end. %s",
+	return fmt.Sprintf(". Its devices went to hold %s, for up to %s after the job ended. %s",
 		j.KeptBy, human.Duration(time.Duration(j.KeepSeconds)*time.Second), keptCalls(j.KeptBy, j.ID, describe.CanResume(j)))
 }
 
@@ -39,6 +39,6 @@ func keptCalls(hold, failed string, resume bool) string {
 	if resume {
 		again = next("again", `"job":%q,"resume":true`, failed)
 	}
-	return fmt.Sprintf("Look: %s   Repeat without queueing, with sync for corrected files: %s   Release: %s",
+	return fmt.Sprintf("Inspect: %s   Rerun without queueing (add sync to upload fixes): %s   Release: %s",
 		next("run", `"in":%q,"command":"…"`, hold), again, next("stop", `"job":%q`, hold))
 }

@@ -23,8 +23,8 @@ import (
 const maxQueue = 10
 
 type StatusArgs struct {
-	ID   string `json:"id,omitempty" jsonschema:"Show the details of this job or array, such as why it waits, or of this device, including the rules of its owner, or of this service. Examples: j-48213, a-12, box:gpu0, qwen."`
-	Name string `json:"name,omitempty" jsonschema:"List the newest jobs with this name instead, also those that have ended."`
+	ID   string `json:"id,omitempty" jsonschema:"Job, array, device or service to describe, including why a job is queued and a device's usage notes. Examples: j-48213, a-12, box:gpu0, qwen."`
+	Name string `json:"name,omitempty" jsonschema:"List recent jobs with this name instead, including finished jobs."`
 }
 
 // Status shows what is free, what waits and the jobs of the user, or one job or device.
@@ -113,7 +113,7 @@ func (t *Tools) listNamed(ctx context.Context, name string) (*Answer, error) {
 		return nil, err
 	}
 	if len(list.Jobs) == 0 {
-		return &Answer{Message: fmt.Sprintf("no job has the name %q", name)}, nil
+		return &Answer{Message: fmt.Sprintf("no job is named %q", name)}, nil
 	}
 	var out strings.Builder
 	err = describe.JobListing(t.Now()).Table(&out, list.Jobs, false)
@@ -181,7 +181,7 @@ func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {
 	if len(others) == 0 {
 		return nil
 	}
-	fmt.Fprintf(w, "\nqueue of other users (%d):\n", len(others)+o.Others.More)
+	fmt.Fprintf(w, "\nother users' queued jobs (%d):\n", len(others)+o.Others.More)
 	err := list.Table(w, others, false)
 	if n := o.Others.More; n > 0 {
 		fmt.Fprintf(w, "and %d more; rc ps lists all\n", n)
@@ -215,10 +215,10 @@ func memoryOf(d wire.Device) string {
 type PlaceArgs struct {
 	Device string `json:"device,omitempty" jsonschema:"Device, such as box:gpu0, or several separated by commas. Default: any free GPU."`
 	Select string `json:"select,omitempty" jsonschema:"Select devices by their labels instead, such as vram>=40G."`
-	GPUs   int    `json:"gpus,omitempty" jsonschema:"Number of GPUs of one host. Default: 1."`
-	NoGPU  bool   `json:"no_gpu,omitempty" jsonschema:"Use no GPU, but a slot of a host. select then chooses the host."`
-	Mem    string `json:"mem,omitempty" jsonschema:"Memory that the host must have, such as 64G. A command that needs more is killed."`
-	CPUs   int    `json:"cpus,omitempty" jsonschema:"Number of CPUs that the host must have."`
+	GPUs   int    `json:"gpus,omitempty" jsonschema:"Number of GPUs on one host. Default: 1."`
+	NoGPU  bool   `json:"no_gpu,omitempty" jsonschema:"Use a CPU slot instead of a GPU. select then chooses the host."`
+	Mem    string `json:"mem,omitempty" jsonschema:"Required host memory, such as 64G. A command that exceeds it is killed."`
+	CPUs   int    `json:"cpus,omitempty" jsonschema:"Minimum host CPU count."`
 }
 
 // memory returns the argument mem in bytes, or 0.
@@ -249,7 +249,7 @@ func (p PlaceArgs) warning() string {
 type previewArgs struct {
 	PlaceArgs
 	MaxRuntime string `json:"max_runtime,omitempty" jsonschema:"Time limit of the job, such as 30m or 8h."`
-	Sync       string `json:"sync,omitempty" jsonschema:"As in run, to apply the .rc.yaml of a project. Nothing is sent."`
+	Sync       string `json:"sync,omitempty" jsonschema:"Project directory whose .rc.yaml applies. Nothing is uploaded."`
 	ProjectArgs
 }
 
@@ -291,7 +291,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 			out.WriteString(lines[1:] + "\n")
 		}
 		if len(e.Matching) > 0 {
-			fmt.Fprintf(&out, "Rules of the owner: %s\n", next("status", `"id":%q`, e.Matching[0]))
+			fmt.Fprintf(&out, "Usage notes: %s\n", next("status", `"id":%q`, e.Matching[0]))
 		}
 	}
 	fmt.Fprintf(&out, "Nothing was submitted. Next: %s, or %s\n", next("run", `"command":"…"`), next("hold", `"reason":"…","ttl":"1h"`))
@@ -316,7 +316,7 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 	case d.ClaimedFor != "":
 		free = d.ClaimedFor + " gets it next"
 	case d.Preemptible:
-		free = "its job is stopped for an ordinary job"
+		free = "its job can be preempted by a regular job"
 	case d.Kind == describe.KindHold && holder.EndBy != nil: // a job can take it over
 		free = "its hold ends " + describe.AtTheLatest(*holder.EndBy, t.Now()) + " at the latest"
 	case !end.IsZero():
@@ -331,7 +331,7 @@ func (t *Tools) previewDevice(ctx context.Context, w io.Writer, id string) error
 }
 
 type StopArgs struct {
-	Job string `json:"job" jsonschema:"Complete ID of the job, hold or array, such as j-48213 or a-12."`
+	Job string `json:"job" jsonschema:"Full ID of the job, hold or array, such as j-48213 or a-12."`
 }
 
 // Stop stops a job or releases a hold, and waits for its end up to job.CancelWait.
@@ -373,7 +373,7 @@ func (t *Tools) Stop(ctx context.Context, in StopArgs, _ func(string)) (*Answer,
 	case a.Ended:
 		a.Message = describe.Stop(j)
 	default:
-		a.Message = fmt.Sprintf("stopping %s. Wait for its end: %s", describe.JobName(j), next("output", `"job":%q,"wait":30`, j.ID))
+		a.Message = fmt.Sprintf("stopping %s. Wait for it to stop: %s", describe.JobName(j), next("output", `"job":%q,"wait":30`, j.ID))
 	}
 	return a, nil
 }

@@ -54,15 +54,15 @@ func (t *Tools) Close() {
 // of the result, so they are complete.
 type Answer struct {
 	Message     string `json:"message" jsonschema:"what has happened, what is still running, and the next call"`
-	Output      string `json:"output,omitempty" jsonschema:"output of the job"`
+	Output      string `json:"output,omitempty" jsonschema:"job logs"`
 	Job         string `json:"job,omitempty" jsonschema:"ID of the job, hold or array"`
 	State       string `json:"state,omitempty" jsonschema:"queued, assigned, running, succeeded, failed, killed or lost; an array can be cancelled"`
 	Ended       bool   `json:"ended,omitempty" jsonschema:"whether the job has ended"`
 	ExitCode    *int   `json:"exit_code,omitempty"`
-	Origin      string `json:"origin,omitempty" jsonschema:"the side that ended a job that has not succeeded: job, user, device, host or agent"`
-	CutShort    bool   `json:"cut_short,omitempty" jsonschema:"it exited after the signal of its time limit, so its work may be incomplete"`
-	NextOffset  int64  `json:"next_offset,omitempty" jsonschema:"offset of the output that follows"`
-	SetupFailed bool   `json:"setup_failed,omitempty" jsonschema:"its setup has failed, so the command never started"`
+	Origin      string `json:"origin,omitempty" jsonschema:"what ended an unsuccessful job: job, user, device, host or agent"`
+	CutShort    bool   `json:"cut_short,omitempty" jsonschema:"the job exited after its time limit signal, so its work may be incomplete"`
+	NextOffset  int64  `json:"next_offset,omitempty" jsonschema:"offset to continue reading from"`
+	SetupFailed bool   `json:"setup_failed,omitempty" jsonschema:"setup failed, so the command never started"`
 
 	lists   bool     // the message lists all jobs of the user
 	picture *picture // follows the text; or nil
@@ -197,7 +197,7 @@ func (n *notes) explain(err error) error {
 
 // WaitArgs is how long a call waits.
 type WaitArgs struct {
-	Wait int `json:"wait,omitempty" jsonschema:"Seconds to wait, from 1. Default: 30. Many clients end a call after 60 seconds."`
+	Wait int `json:"wait,omitempty" jsonschema:"Seconds to wait, at least 1. Default: 30. Many clients time out after 60 seconds."`
 }
 
 // defaultWait is well below the time limit of most clients, 60 s, because reading the output follows.

@@ -30,12 +30,12 @@ const (
 )
 
 type OutputArgs struct {
-	Job    string `json:"job" jsonschema:"ID of the job, such as j-48213, or of an array, such as a-12, whose output is one line for each job, or the name of a service of yours."`
-	Result string `json:"result,omitempty" jsonschema:"For an array: only its jobs that are queued, running, succeeded, failed or cancelled."`
+	Job    string `json:"job" jsonschema:"Job ID (j-48213), array ID (a-12), or the name of your service. An array returns one line per job."`
+	Result string `json:"result,omitempty" jsonschema:"Arrays: filter jobs by queued, running, succeeded, failed or cancelled."`
 	Offset int64  `json:"offset,omitempty" jsonschema:"Begin at this offset, such as next_offset of the last result. Default: 0."`
-	Tail   int    `json:"tail,omitempty" jsonschema:"Return only this number of last lines instead."`
+	Tail   int    `json:"tail,omitempty" jsonschema:"Return only the last N lines instead."`
 	Limit  int    `json:"limit,omitempty" jsonschema:"Maximum size in bytes, up to 50000. Default: 10000."`
-	Wait   int    `json:"wait,omitempty" jsonschema:"First wait up to this number of seconds for the end of the job, or for the device of a hold. Default: 0. Many clients end a call after 60 seconds."`
+	Wait   int    `json:"wait,omitempty" jsonschema:"Seconds to wait first for the job to finish or the hold to start. Default: 0. Many clients time out after 60 seconds."`
 
 	fetches bool // as in order
 }
@@ -51,7 +51,7 @@ func (t *Tools) Output(ctx context.Context, in OutputArgs, progress func(string)
 		return nil, &failure.Usage{Text: "offset, tail, limit and wait cannot be negative"}
 	case describe.IsArrayID(in.Job):
 	case in.Result != "":
-		return nil, &failure.Usage{Text: "result is for an array, such as a-12; leave it out for a job"}
+		return nil, &failure.Usage{Text: "result is for an array, such as a-12; omit it for a job"}
 	case len(in.Job) < job.MinPrefix:
 		return nil, job.TooShort("job", in.Job)
 	}
@@ -94,7 +94,7 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	if hint := nextSteps(view, t.canResumeAfter(ctx, job)); hint != "" {
 		a.Message += ". " + hint
 	} else if a.Ended && job.Kind != describe.KindHold && (job.Files || job.Bundle != nil) && job.StartedAt != nil && !in.fetches {
-		a.Message += ". Bring back its files: " + next("fetch", `"job":%q`, job.ID)
+		a.Message += ". Download its results: " + next("fetch", `"job":%q`, job.ID)
 	}
 	a.Message += warningsOf(job, t.Now()) + resultsText(job, in.fetches) + cardText(t.cluster(nil).AdviseCard(ctx, job)) + unusedGPUText(job)
 	if job.Kind == describe.KindHold || job.StartedAt == nil {
@@ -118,7 +118,7 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	a.Output, a.NextOffset = text.text, text.next
 	switch {
 	case !a.Ended:
-		a.Message += fmt.Sprintf("\nIt continues. Follow: %s   Stop: %s",
+		a.Message += fmt.Sprintf("\nNot finished yet. Follow: %s   Stop: %s",
 			next("output", `"job":%q,"offset":%d,"wait":30`, job.ID, text.next), next("stop", `"job":%q`, job.ID))
 	case text.cut:
 		a.Message += fmt.Sprintf("\nMore output: %s   Last lines: %s", next("output", `"job":%q,"offset":%d`, job.ID, text.next), next("output", `"job":%q,"tail":50`, job.ID))
@@ -131,14 +131,14 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 // warningsOf returns sentences with what rc run prints about a job besides its state, or "".
 func warningsOf(j *wire.Job, now time.Time) (text string) {
 	if j.Background != "" {
-		text += ". Warning: after the command had exited, rc ended " + textfmt.Line(j.Background)
+		text += ". Warning: after the command exited, rc stopped " + textfmt.Line(j.Background)
 	}
 	if disturbance := wire.Disturbance(*j); disturbance != "" {
 		text += ". Warning: " + textfmt.Line(disturbance)
 	}
 	// This server does not know the directory of its client. Python and shells exit with 2 or 127 without their script.
 	if job.FailedWithoutFiles(j) && j.ExitCode != nil && (*j.ExitCode == 2 || *j.ExitCode == 127) {
-		text += ". Warning: no local files were sent; if the command needs some, add sync with their directory"
+		text += ". Warning: no local files were sent; if the command needs them, set sync to their directory"
 	}
 	if j.Idle != nil {
 		text += ". Warning: " + job.Idle{Job: j, At: now}.String()
@@ -166,7 +166,7 @@ func nextSteps(view *wire.JobView, resume bool) string {
 			text = id + " is your job"
 		}
 		if job.Files {
-			text += ". Its files are copied when it has a device. If this client ends before, the job is cancelled"
+			text += ". Its files are uploaded once a device is assigned. If this client exits first, the job is cancelled"
 		}
 		return strings.TrimPrefix(text, ". ")
 	case !client.Terminal(job) || job.Kind == describe.KindHold:

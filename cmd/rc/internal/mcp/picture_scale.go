@@ -24,7 +24,7 @@ const (
 func scaledPicture(data []byte) (*picture, error) {
 	size, format, err := image.DecodeConfig(bytes.NewReader(data))
 	if err != nil {
-		return nil, errors.New("is no picture in PNG, JPEG, GIF or WebP")
+		return nil, errors.New("is not a PNG, JPEG, GIF or WebP image")
 	}
 	if int64(size.Width)*int64(size.Height) > maxScaledPixels {
 		return nil, fmt.Errorf("has %d x %d pixels, which is too large to scale", size.Width, size.Height)

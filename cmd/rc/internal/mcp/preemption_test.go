@@ -56,7 +56,7 @@ func TestAnAgentLearnsHowToGetKeptAndPreemptibleDevices(t *testing.T) {
 	for _, id := range []string{"j-101", "j-102"} {
 		answer(t, tools, tools.Output, OutputArgs{Job: id}, `again {"job":"j-101"}`, `"in":"j-102"`, `stop {"job":"j-102"}`)
 	}
-	for device, want := range map[string]string{"box:gpu0": "its job is stopped for an ordinary job", "box:gpu1": "j-104 gets it next"} {
+	for device, want := range map[string]string{"box:gpu0": "its job can be preempted by a regular job", "box:gpu1": "j-104 gets it next"} {
 		answer(t, tools, tools.preview, previewArgs{PlaceArgs: PlaceArgs{Device: device}}, device+": "+want)
 	}
 }

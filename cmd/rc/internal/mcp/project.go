@@ -14,8 +14,8 @@ import (
 
 // ProjectArgs choose what a job takes from the file .rc.yaml that belongs to the argument sync.
 type ProjectArgs struct {
-	Profile string   `json:"profile,omitempty" jsonschema:"Profile of the .rc.yaml in or above sync, whose defaults apply anyway. none ignores that file."`
-	Without []string `json:"without,omitempty" jsonschema:"Keys of that file to leave out, such as image."`
+	Profile string   `json:"profile,omitempty" jsonschema:"Profile to apply over the defaults in the project's .rc.yaml. none ignores the file."`
+	Without []string `json:"without,omitempty" jsonschema:".rc.yaml keys to ignore, such as image."`
 	VolumeArgs
 }
 

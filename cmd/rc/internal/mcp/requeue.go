@@ -10,9 +10,9 @@ import (
 
 // EndArgs are the arguments of run and again for what happens when a job is stopped or fails.
 type EndArgs struct {
-	Requeue     *bool  `json:"requeue,omitempty" jsonschema:"Queue it again at its time limit, up to 100 times. The command must continue from its own checkpoint."`
-	Preemptible *bool  `json:"preemptible,omitempty" jsonschema:"Use only idle devices, outside of quotas. It is stopped and queued again when another job needs them."`
-	Keep        string `json:"keep,omitempty" jsonschema:"If it fails, hold its devices for this time, such as 15m, so that again starts without waiting. 0: none."`
+	Requeue     *bool  `json:"requeue,omitempty" jsonschema:"Requeue the job at its time limit, up to 100 times. The command must resume from its own checkpoint."`
+	Preemptible *bool  `json:"preemptible,omitempty" jsonschema:"Use only idle devices, exempt from quotas. The job is stopped and requeued when another job needs them."`
+	Keep        string `json:"keep,omitempty" jsonschema:"Hold a failed job's devices this long, such as 15m, so that a rerun skips the queue. 0 disables."`
 }
 
 // changeEnd returns changes of a job with the arguments that are given.
@@ -41,7 +41,7 @@ func (e EndArgs) withEnd(o client.SubmitOptions) (client.SubmitOptions, error) {
 
 // RequeueArgs are the arguments of the tool requeue.
 type RequeueArgs struct {
-	Job string `json:"job" jsonschema:"Complete ID of a job or an array of yours."`
+	Job string `json:"job" jsonschema:"Full ID of your job or array."`
 }
 
 // Requeue stops a job, or the running jobs of an array, so that it returns to the queue.

@@ -12,9 +12,9 @@ import (
 
 // ResultOptions are the arguments of run and again for the files that a job writes, and for those of other jobs.
 type ResultOptions struct {
-	Results   []string `json:"results,omitempty" jsonschema:"Relative paths that the job writes, such as out. The cluster stores them at its end."`
+	Results   []string `json:"results,omitempty" jsonschema:"Relative paths to store in the cluster when the job finishes, such as out."`
 	NoResults *bool    `json:"no_results,omitempty" jsonschema:"Do not carry written files to the next attempt."`
-	From      []string `json:"from,omitempty" jsonschema:"IDs of your jobs or arrays. It starts after them, with the files that they wrote; ID:PATH brings one path."`
+	From      []string `json:"from,omitempty" jsonschema:"IDs of your jobs or arrays to wait for. The job starts with their results; ID:PATH selects one path."`
 }
 
 // withResults returns a request with the arguments.
@@ -43,7 +43,7 @@ func resultsText(j *wire.Job, fetches bool) (text string) {
 	}
 	text += ". Results: " + textfmt.Line(describe.ResultsAtEnd(j))
 	if rest := describe.RestText(j); rest != "" {
-		text += ". Outside of its paths of results: " + textfmt.Line(rest)
+		text += ". Outside its results paths: " + textfmt.Line(rest)
 	}
 	if !describe.NothingToFetch(j) {
 		text += ". List or read them: " + next("files", `"job":%q`, j.ID)

@@ -10,8 +10,8 @@ import (
 	"rcd/internal/textfmt"
 )
 
-const toolsGuide = `rc leases GPUs and other devices exclusively, and runs commands on their hosts. Call preview before you take a device. run waits for a command for some seconds; after that, it continues, and output reads on. For several commands on one device, use hold, then run with "in", then stop. For one command with many values, use run with "each". Stop what you no longer need, because others wait for it.
-The host does not have your local files: use "sync" with a directory. files lists and reads what a job wrote there, and picture shows one of its pictures. fetch brings those files to your directory, and never replaces your edits.`
+const toolsGuide = `rc leases GPUs and other devices exclusively, and runs commands on their hosts. Call preview before you take a device. run waits briefly; a longer job keeps running, and output reads its logs. For several commands on one device, use hold, then run with "in", then stop. For a hyperparameter sweep, use run with "each". Stop what you no longer need, because others may be waiting.
+The host does not have your local files: use "sync" with a directory. files lists and reads what a job wrote there, and picture shows an image file. fetch downloads those files to your directory, and never overwrites your edits.`
 
 // Serve serves the tools until the client disconnects or t.ctx ends.
 func Serve(t *Tools, version string) error {
@@ -21,18 +21,18 @@ func Serve(t *Tools, version string) error {
 func newServer(t *Tools, version string) *mcp.Server {
 	server := mcp.NewServer(&mcp.Implementation{Name: "rc", Version: version},
 		&mcp.ServerOptions{Instructions: toolsGuide + t.secrets.guide(), Capabilities: &mcp.ServerCapabilities{}})
-	add(server, t, "status", "Show which devices are free, who waits for devices, your jobs, and the services. With an ID: the details of a job, such as why it waits, of a device or of a service.", reads, t.Status)
-	add(server, t, "preview", "Show which devices match, who uses them, and when a job would start. Takes no device.", reads, t.preview)
-	add(server, t, "run", "Run a command on a device. Waits for a free device and for the end of the command, but only for some time: then the job continues, and the result contains its ID.", runs, t.Run)
-	add(server, t, "again", "Run a job or an array of yours again, with the same files and options except those that you give. Waits like run.", runs, t.Again)
-	add(server, t, "change", "Change the time limit, the priority or the name of a queued job or array of yours. It keeps its place in the queue.", changes, t.Change)
-	add(server, t, "extend", "Add time to the limit of a job or a hold of yours, before it ends.", reserves, t.Extend)
-	add(server, t, "output", "Read the output of a job from an offset, or its last lines, and whether it has ended. Can first wait for the end of the job.", reads, t.Output)
-	add(server, t, "files", "List the files that a job of yours has written in its directory, or read a small text file among them. To look at a picture, use the tool picture.", reads, t.Files)
+	add(server, t, "status", "Show free devices, the queue, your jobs and services. With an ID, describe a job (including why it is queued), a device or a service.", reads, t.Status)
+	add(server, t, "preview", "Show which devices match, who uses them, and when a job would start. Reserves nothing.", reads, t.preview)
+	add(server, t, "run", "Run a command on a device. Waits a limited time for the job to finish. If it takes longer, the call returns the job ID and the job continues.", runs, t.Run)
+	add(server, t, "again", "Rerun your job or array with the same files and options, unless overridden. Waits like run.", runs, t.Again)
+	add(server, t, "change", "Change the time limit, priority or name of your queued job or array. It keeps its place in the queue.", changes, t.Change)
+	add(server, t, "extend", "Extend the time limit of your job or hold before it ends.", reserves, t.Extend)
+	add(server, t, "output", "Read a job's state and logs, from an offset or only the last lines. Can first wait for the job to finish.", reads, t.Output)
+	add(server, t, "files", "List the files that your job wrote in its directory, or read a small text file. To view an image, use the picture tool.", reads, t.Files)
 	addPicture(server, t)
-	add(server, t, "fetch", "Bring the files that a job or an array of yours has written to the directory of its sync, where a local run would have put them. A file that you have edited stays, and the result is written beside it.", changes, t.Fetch)
-	add(server, t, "hold", "Reserve a device for several commands. Run them with the tool run and its argument in. Release the device with stop.", reserves, t.Hold)
-	add(server, t, "requeue", "Stop a running job of yours, or those of an array, and queue it again behind the jobs that wait, with the same ID and output.", restarts, t.Requeue)
+	add(server, t, "fetch", "Download the results of your job or array to its sync directory, where a local run would have written them. If you edited a file, it is kept and the job's version is saved beside it.", changes, t.Fetch)
+	add(server, t, "hold", "Reserve a device for several commands. To use it, call run with the in argument. Release the device with stop.", reserves, t.Hold)
+	add(server, t, "requeue", "Stop your running job, or an array's running jobs, and requeue behind the waiting jobs, keeping the ID and logs.", restarts, t.Requeue)
 	add(server, t, "stop", "Stop a job or an array, or release a hold and stop the jobs inside.", ends, t.Stop)
 	return server
 }
@@ -71,7 +71,7 @@ func add[In any](server *mcp.Server, t *Tools, name, help string, effects mcp.To
 // addPicture adds the tool picture. It has no structured output, because some clients then drop the content.
 func addPicture(server *mcp.Server, t *Tools) {
 	server.AddReceivingMiddleware(normalizing("picture", argumentsOf(reflect.TypeFor[PictureArgs]())))
-	about := &mcp.Tool{Name: "picture", Description: "Look at a picture that a job of yours has written. A large one is scaled down.", Annotations: &reads}
+	about := &mcp.Tool{Name: "picture", Description: "View an image that your job wrote. Large images are scaled down.", Annotations: &reads}
 	mcp.AddTool(server, about, func(ctx context.Context, _ *mcp.CallToolRequest, in PictureArgs) (*mcp.CallToolResult, any, error) {
 		a, err := Call(ctx, t, t.Picture, in, func(string) {})
 		if err != nil {

@@ -42,7 +42,7 @@ func (s *secrets) guide() string {
 	if len(s.names) == 0 {
 		return ""
 	}
-	return "\nEach command gets these secret variables: " + strings.Join(s.names, ", ") + ". Use them by name; output shows asterisks for their values."
+	return "\nEach command receives these secret environment variables: " + strings.Join(s.names, ", ") + ". Use them by name; output shows asterisks for their values."
 }
 
 // addTo returns a job with the secrets. It does not change the environment of o.
@@ -71,7 +71,7 @@ func (s *secrets) value(id, name string) (string, error) {
 func checkNotInEnv(names []string, env map[string]string) error {
 	for _, name := range names {
 		if _, set := env[name]; set {
-			return &failure.Usage{Text: fmt.Sprintf("env: %s is a secret, whose value only this server can pass; leave it out", name)}
+			return &failure.Usage{Text: fmt.Sprintf("env: %s is a secret, whose value only this server can pass; omit it", name)}
 		}
 	}
 	return nil

@@ -50,10 +50,10 @@ func TestResultsHaveTheWarningsOfTheVerbs(t *testing.T) {
 	defer tools.Close()
 	session := connect(t, newServer(tools, "test"))
 	for _, test := range []struct{ tool, arguments, want string }{
-		{"output", `{"job":"j-101"}`, "rc ended 1 background process (sleep 301)"},
+		{"output", `{"job":"j-101"}`, "rc stopped 1 background process (sleep 301)"},
 		{"output", `{"job":"j-102"}`, "no GPU use for 1h"},
 		{"output", `{"job":"j-102"}`, "ignoring the configuration file: line 3 is invalid"},
-		{"output", `{"job":"j-103"}`, "add sync"},
+		{"output", `{"job":"j-103"}`, "set sync"},
 		{"run", `{"command":"true","max_runtime":"1h"}`, "the cluster has no GPU"},
 	} {
 		if got := callText(t, session, test.tool, test.arguments); !strings.Contains(got, test.want) || !strings.Contains(got, "Warning: ") {
