@@ -86,7 +86,7 @@ func warning(name, script string) string {
 	if !found {
 		return ""
 	}
-	use := "flags of rc run"
+	use := "rc run flags"
 	if flags != nil {
 		use = strings.Join(flags, ", ")
 	}

@@ -12,7 +12,7 @@ func TestWarningNamesTheFlagsForTheLinesOfSlurm(t *testing.T) {
 	for script, want := range map[string]string{
 		"\ufeff#SBATCH -N2\r\n#SBATCH\t--time 5\r\n": "use --hosts, --max-runtime instead",
 		"#SBATCH --mem=4G\n#SBATCH -c 8":             "--mem",
-		"#!/bin/sh\n#SBATCH --exclusive":             "use flags of rc run instead",
+		"#!/bin/sh\n#SBATCH --exclusive":             "use rc run flags instead",
 		"##SBATCH -N2\n# SBATCH -N2\n":               "",
 		"sbatch <<EOF\n#SBATCH -N2\nEOF\n":           "",
 		"\x7fELF\x00\n#SBATCH -N2\n":                 "",
