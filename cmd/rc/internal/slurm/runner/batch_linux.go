@@ -76,9 +76,9 @@ func (b *Batch) enterDir(host string) (string, error) {
 	err := os.Chdir(cmp.Or(b.Dir, "."))
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && b.Synced:
-		return "", fmt.Errorf("directory %s is not among the files that --sync has sent; choose another one with --chdir", b.Dir)
+		return "", fmt.Errorf("directory %s was not uploaded by --sync; choose another one with --chdir", b.Dir)
 	case errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("directory %s does not exist on host %s; send your files with sbatch --sync DIR, or choose a directory of the host with --chdir", b.Dir, host)
+		return "", fmt.Errorf("directory %s does not exist on host %s; send your files with sbatch --sync DIR, or choose a directory on the host with --chdir", b.Dir, host)
 	case err != nil:
 		return "", fmt.Errorf("the job runs as user %d on host %s, and cannot enter %s: %w; send your files with sbatch --sync DIR, or choose another directory with --chdir",
 			os.Getuid(), host, b.Dir, errors.Unwrap(err))
@@ -163,7 +163,7 @@ func (b *Batch) command(dir *privateDir, env variables) (*exec.Cmd, error) {
 	}
 	if regexp.MustCompile(`bash\s(.*\s)?(--login|-[a-zA-Z]*l)`).Match(line) {
 		if err := keepLinksAfterProfile(dir, env); err != nil {
-			return nil, fmt.Errorf("store the script: %w; ask an operator to check /tmp of the host", err)
+			return nil, fmt.Errorf("store the script: %w; ask an operator to check /tmp on the host", err)
 		}
 	}
 	args = append(append(args, dir.script()), b.arguments()...)

@@ -71,7 +71,7 @@ func (c *Process) openScriptOutput(b *Batch, env variables, secrets *mask.Set) (
 	}
 	if failed != nil {
 		o.close()
-		return nil, fmt.Errorf("the script has not run, because the account %s on host %s cannot write its output: %w; "+
+		return nil, fmt.Errorf("the script did not run, because the account %s on host %s cannot write its output: %w; "+
 			"choose another file with --output or --error, use --output=/dev/null and rc logs, or send your files with sbatch --sync DIR",
 			cmp.Or(c.Getenv("USER"), strconv.Itoa(os.Getuid())), env["SLURMD_NODENAME"], failed)
 	}

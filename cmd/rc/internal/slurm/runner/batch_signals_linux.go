@@ -43,7 +43,7 @@ func (c *Process) becomeRecipient() error {
 		signal.Ignore(syscall.SIGUSR1)
 		err = syscall.Exec(program, append([]string{recipientName, "slurm", "batch"}, c.Args...), c.Environ)
 	}
-	return fmt.Errorf("restart rc to receive the signal of --signal: %w", err)
+	return fmt.Errorf("restart rc to receive the --signal notification: %w", err)
 }
 
 // shieldChildren keeps the grace signal away from the script. A host looks below a process that catches all

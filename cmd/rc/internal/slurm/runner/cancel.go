@@ -21,7 +21,7 @@ const cancelSocketEnv = "RC_BATCH_CANCEL"
 func (c *Process) RequestCancel(ctx context.Context) error {
 	path := c.Getenv(cancelSocketEnv)
 	if path == "" {
-		return errors.New("without a login, only a script of sbatch and its tasks can cancel their job; exit the program of the job, or " + login.Advice(c.Getenv))
+		return errors.New("without a login, only an sbatch script and its tasks can cancel their job; exit the job's program, or " + login.Advice(c.Getenv))
 	}
 	conn, err := localsock.Dial(ctx, path)
 	if err != nil {

@@ -39,7 +39,7 @@ func newPrivateDir(script []byte) (*privateDir, error) {
 			first = err
 		}
 	}
-	return nil, fmt.Errorf("create a temporary directory: %w; ask an operator to check /tmp of the host", first)
+	return nil, fmt.Errorf("create a temporary directory: %w; ask an operator to check /tmp on the host", first)
 }
 
 func (d *privateDir) fill(program string, script []byte) (err error) {

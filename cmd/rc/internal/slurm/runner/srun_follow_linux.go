@@ -95,7 +95,7 @@ func (r *stepRun) follow(ctx context.Context, starts []*stepStart, signals <-cha
 		case <-limit:
 			p.stop(ctx, "the step has reached its --time")
 		case <-p.waitEnd:
-			r.Logf("killing the other tasks, because the first has exited %s ago (--wait)", r.Wait)
+			r.Logf("killing the other tasks, because the first task exited %s ago (--wait)", r.Wait)
 			p.signal(syscall.SIGKILL)
 		}
 	}
@@ -135,7 +135,7 @@ func (p *stepProgress) readReports(ctx context.Context, h *remoteHost, events ch
 			h.taken <- struct{}{}
 		case e.Cancel:
 			if err := p.RequestCancel(ctx); err != nil {
-				p.Logf("error: scancel of a task has failed: %v", err)
+				p.Logf("error: scancel from a task failed: %v", err)
 			}
 		case e.Problem != "":
 			p.Logf("error: %s", e.Problem)
@@ -247,7 +247,7 @@ func (p *stepProgress) noteExit(ctx context.Context, e hostEvent) {
 	}
 	p.Logf("error: %s: task %d: %s", e.host.name, e.Task, text)
 	if p.KillOnBadExit {
-		p.stop(ctx, "one has failed (--kill-on-bad-exit)")
+		p.stop(ctx, "a task failed (--kill-on-bad-exit)")
 	}
 }
 
@@ -275,5 +275,5 @@ func (p *stepProgress) noteEnd(ctx context.Context, e hostEvent) {
 	}
 	p.code = max(p.code, code)
 	p.Logf("error: %s: %s", h.name, cmp.Or(cause, "the tasks have ended; see rc describe "+h.job))
-	p.stop(ctx, "those of "+h.name+" have failed")
+	p.stop(ctx, "the tasks on "+h.name+" failed")
 }

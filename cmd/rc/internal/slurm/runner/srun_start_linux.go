@@ -73,7 +73,7 @@ func (c *Process) RunStep(ctx context.Context, request *Step) error {
 	started()
 	for len(signals) > 0 { // no task exists for them
 		if sig := <-signals; slices.Contains(stops, sig) {
-			r.Logf("the step was cancelled before its start")
+			r.Logf("the step was cancelled before it started")
 			return failure.Exit(128 + sig.(syscall.Signal))
 		}
 	}
@@ -223,7 +223,7 @@ func (r *stepRun) reserve(ctx context.Context) (err error) {
 	if r.ledger, err = openLedger(r.Getenv(batchSocketEnv)); err != nil {
 		return err
 	}
-	return r.retry(ctx, "other steps use the CPUs or GPUs of the job; --exact and --gpus divide them, and --overlap shares them", func() (again bool, err error) {
+	return r.retry(ctx, "other steps are using the job's CPUs or GPUs; --exact and --gpus divide them, and --overlap shares them", func() (again bool, err error) {
 		r.place, err = r.ledger.reserve(r.plan, r.job, r.Shape.Overlap)
 		return err == nil && r.place == nil, err
 	})
@@ -231,7 +231,7 @@ func (r *stepRun) reserve(ctx context.Context) (err error) {
 
 // submit starts rc slurm step on a host.
 func (r *stepRun) submit(ctx context.Context, rank int, tasks []int) error {
-	return r.retry(ctx, "the job has as many steps as it can have at once", func() (again bool, err error) {
+	return r.retry(ctx, "the job has reached its limit of concurrent steps", func() (again bool, err error) {
 		job, err := r.api.Submit(ctx, client.SubmitOptions{
 			Job: r.ranks[rank].ID, Name: "srun", Command: []string{"rc", "slurm", "step"}, Stdio: model.StdioPipe.String(),
 			Env: map[string]string{model.GraceSignalEnv: ""}, // tasks get only the signals that srun sends
@@ -255,7 +255,7 @@ func (r *stepRun) awaitDirectories(ctx context.Context) error {
 	if r.ranks[r.own].Directory == "" || !slices.ContainsFunc(r.place.ranks, starting) {
 		return nil
 	}
-	return r.retry(ctx, "another host is still receiving the files of --sync", func() (again bool, err error) {
+	return r.retry(ctx, "another host is still receiving the synced files", func() (again bool, err error) {
 		view, err := r.api.JobView(ctx, r.view.Job.ID)
 		if err != nil {
 			return false, err

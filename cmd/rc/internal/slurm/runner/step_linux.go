@@ -33,7 +33,7 @@ func (c *Process) RunTasks(ctx context.Context) error {
 	case len(c.Args) == 1 && c.Args[0] == guardArg:
 		return c.guardStep(ctx)
 	case c.Getenv("RC_HOLD_ID") == "":
-		return errors.New("only srun starts this command; use srun in a script of rc sbatch")
+		return errors.New("only srun starts this command; use srun in an rc sbatch script")
 	}
 	c.Name = "srun" // for messages
 	stops := make(chan os.Signal, 1)
@@ -56,7 +56,7 @@ func (c *Process) RunTasks(ctx context.Context) error {
 		return failure.Exit(128 + syscall.SIGTERM)
 	case o := <-orders:
 		if h.stepStart = o.Start; o.Start == nil || len(o.Start.Command) == 0 {
-			return errors.New("srun has ended before it started the tasks")
+			return errors.New("srun exited before it started the tasks")
 		}
 	}
 	h.name = variablesOf(h.Env)["SLURMD_NODENAME"]
@@ -129,7 +129,7 @@ func (h *stepHost) report(r stepReport) {
 func (h *stepHost) prepare() (err error) {
 	switch err := os.Chdir(string(h.Dir)); {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("directory %s does not exist; send your files with sbatch --sync DIR, or choose a directory of all hosts with --chdir", h.Dir)
+		return fmt.Errorf("directory %s does not exist; send your files with sbatch --sync DIR, or choose a directory that exists on all hosts with --chdir", h.Dir)
 	case err != nil:
 		return fmt.Errorf("%w; choose another directory with --chdir", err)
 	}

@@ -27,7 +27,7 @@ func setTempDir(env variables, dir *privateDir, others ...string) error {
 	}
 	env["TMPDIR"] = filepath.Join(dir.path, "tmp") // an image may have no /tmp
 	if err := os.MkdirAll(env["TMPDIR"], 0o700); err != nil {
-		return fmt.Errorf("create a directory for TMPDIR: %w; ask an operator to check /tmp of the host", err)
+		return fmt.Errorf("create a directory for TMPDIR: %w; ask an operator to check /tmp on the host", err)
 	}
 	return nil
 }
