@@ -296,7 +296,7 @@ func TestAnExistingAccountPerUserIsSharedAndStoresNoLogin(t *testing.T) {
 
 	// An earlier version has stored a login there, without its owner.
 	ann.must(`mkdir -p old/rc; grep -v owner: .config/rc/logins.yaml >old/rc/logins.yaml; rc cp old box:gpu0:.config`)
-	bob.fails(inJob+" sbatch --wrap true", "without a login of its submitter")
+	bob.fails(inJob+" sbatch --wrap true", "unless its submitter is logged in")
 	bob.fails(inJob+" --context default jobs", "not a login of bob")
 	if out := ann.must(inJob + " sbatch --wrap true"); !strings.Contains(out, "Submitted batch job") {
 		t.Errorf("with the login of its submitter, sbatch has printed %q", out)

@@ -116,7 +116,7 @@ func (c *Call) run(ctx context.Context, follow Follower) error {
 
 // errAbsent returns the error for one of absentNames.
 func errAbsent(name string) error {
-	return fmt.Errorf("rc does not offer this command of Slurm; %s", foreign.Command("", name))
+	return fmt.Errorf("rc does not support this Slurm command; %s", foreign.Command("", name))
 }
 
 // connect returns the cluster as rc finds it: with the login of the user, else with the token of the job.

@@ -30,7 +30,7 @@ func expandHosts(list string) (hosts []string, err error) {
 // expandHostPattern returns the names of one element of a host list, or an error if there are more than limit.
 func expandHostPattern(pattern string, limit int) ([]string, error) {
 	names, length := []string{""}, 0
-	tooLong := fmt.Errorf("it has a name of more than %d bytes; shorten it, or remove leading zeros", maxListedName)
+	tooLong := fmt.Errorf("a name is longer than %d bytes; shorten it, or remove leading zeros", maxListedName)
 	for pattern != "" {
 		text, rest, hasRanges := strings.Cut(pattern, "[")
 		ranges, rest, closed := strings.Cut(rest, "]")

@@ -45,7 +45,7 @@ func parseJobRef(text string) (jobRef, error) {
 	case strings.Contains(text, "."):
 		return ref, fmt.Errorf("invalid job id %q: steps have no IDs here; name the whole job, or list its commands with rc jobs --hold JOB", text)
 	}
-	return ref, fmt.Errorf("invalid job id %q; use the number that sbatch has printed, such as 12, 12_3 or 12_[1-3,7]", text)
+	return ref, fmt.Errorf("invalid job id %q; use the number that sbatch printed, such as 12, 12_3 or 12_[1-3,7]", text)
 }
 
 // parseJobRefs reads lists of job IDs with commas.
@@ -73,7 +73,7 @@ func (r jobRef) hasTask(task uint64) bool {
 
 // unknown returns the error for an ID that names no job.
 func (r jobRef) unknown() error {
-	return fmt.Errorf("%w: %s does not exist, or has left the history; list jobs with squeue or rc jobs", errUnknownJob, r.text)
+	return fmt.Errorf("%w: %s does not exist, or is no longer in the job history; list jobs with squeue or rc jobs", errUnknownJob, r.text)
 }
 
 // resolve returns the IDs in rc: that of a job, that of an array, or those of some members. It needs a login.

@@ -18,7 +18,7 @@ import (
 // which rc was started, and searchPath the value of PATH. It returns what it has done, and notes for the user.
 func Install(dir, program, searchPath string) (done string, notes []string, err error) {
 	if dir == "" {
-		return "", nil, errors.New("the directory is empty; name one in your PATH, such as ~/.local/bin")
+		return "", nil, errors.New("the directory name is empty; specify a directory in your PATH, such as ~/.local/bin")
 	}
 	target, err := stablePath(program)
 	if err == nil {
@@ -37,7 +37,7 @@ func Install(dir, program, searchPath string) (done string, notes []string, err 
 		}
 	}
 	if taken != nil {
-		return "", nil, fmt.Errorf("%s already has %s, and not as links to this rc; remove these files, or choose another directory",
+		return "", nil, fmt.Errorf("%s already contains %s, not linked to this rc; remove these files, or choose another directory",
 			dir, strings.Join(taken, ", "))
 	}
 	if err := createLinks(dir, missing, target); err != nil {

@@ -193,7 +193,7 @@ func TestQueriesRefuseBadInputBeforeTheyConnect(t *testing.T) {
 		"squeue -o %i%":        `"%"`,
 		"squeue -t R,nosuch":   `invalid job state "nosuch"`,
 		"squeue --start":       "--start is not supported; rc ps",
-		"squeue 12":            "name jobs with -j",
+		"squeue 12":            "specify jobs with -j",
 		"sacct -o MaxRSS":      "rc describe",
 		"sacct -o State%x":     "invalid width",
 		"sacct -S yesterday":   "invalid --starttime",

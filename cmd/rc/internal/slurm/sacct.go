@@ -102,7 +102,7 @@ func (c *Call) sacct(ctx context.Context) error {
 		return err
 	}
 	if len(words) > 0 {
-		return fmt.Errorf("unexpected argument %q; name jobs with -j, separated by commas", words[0])
+		return fmt.Errorf("unexpected argument %q; specify jobs with -j, separated by commas", words[0])
 	}
 	var selection jobSelection
 	var since time.Time
@@ -206,7 +206,7 @@ func parseSacctFormat(format string) (columns []sacctField, err error) {
 			return name != "" && strings.HasPrefix(strings.ToLower(f.name), strings.ToLower(name))
 		})
 		if i < 0 {
-			return nil, fmt.Errorf("the field %q is not supported; use %s, or rc describe for what a job has used", name, sacctNames())
+			return nil, fmt.Errorf("the field %q is not supported; use %s, or rc describe for resource usage", name, sacctNames())
 		}
 		column := fields[i]
 		if sized {

@@ -51,7 +51,7 @@ func (c *Call) sbatch(ctx context.Context) error {
 		if cluster, err := connect(); err == nil {
 			c.reportObstacles(ctx, cluster, o)
 		}
-		c.logf("nothing was submitted; unlike sbatch, this command sets no SLURM_* variables, passes on none of yours, and writes only to rc logs")
+		c.logf("nothing was submitted; unlike sbatch, this command sets no SLURM_* variables, does not export your environment, and writes only to rc logs")
 		_, err := fmt.Fprintln(c.Stdout, r.runLine())
 		return err
 	}
@@ -87,8 +87,8 @@ func (c *Call) reportProblems(problems []error) error {
 func (c *Call) connectToSubmit() (job.Cluster, error) {
 	cluster, err := c.connect()
 	if _, inJob := jobtoken.Parse(cluster.Config.Token); inJob {
-		err = errors.New("a job cannot submit jobs without a login of its submitter; " + login.Advice(c.getenv) + ", " +
-			"submit the next job in advance with --dependency, or start this one again with scontrol requeue $SLURM_JOB_ID")
+		err = errors.New("a job cannot submit jobs unless its submitter is logged in; " + login.Advice(c.getenv) + ", " +
+			"submit the next job in advance with --dependency, or requeue this job with scontrol requeue $SLURM_JOB_ID")
 	}
 	return cluster, err
 }
@@ -142,7 +142,7 @@ func (r *submission) submit(ctx context.Context, s *sbatchSettings, t *job.Track
 	}
 	switch {
 	case failure.HasCode(err, "env_too_large"):
-		return r.tooLarge(len(o.Env[runner.PayloadEnv]), "the setting max_env_bytes allows")
+		return r.tooLarge(len(o.Env[runner.PayloadEnv]), "the max_env_bytes setting allows")
 	case failure.HasCode(err, "runtime_above_ceiling"):
 		return aboveCeiling(t, o, err)
 	case failure.HasCode(err, failure.CodeNoMatch) && !r.Attached && (o.CPUs > 0 || o.MemoryBytes > 0):

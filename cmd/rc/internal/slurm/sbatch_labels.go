@@ -167,7 +167,7 @@ func (c *deviceChoice) add(long, terms string) {
 	}
 	before := len(c.left)
 	if c.left = c.left.where(match); before > 0 && len(c.left) == 0 {
-		what, others := "slot for jobs without a GPU", ""
+		what, others := "CPU slot", ""
 		if c.gpus {
 			what = "GPU"
 		}
@@ -210,7 +210,7 @@ func (c *deviceChoice) require(long, literal string, matches func(deviceLabels) 
 			return true
 		}
 	}
-	c.s.reject(long, errors.New("no selector has exactly these devices; use alternatives of one label, such as two models"))
+	c.s.reject(long, errors.New("no selector matches exactly these devices; use alternative values of one label, such as two models"))
 	return true
 }
 
@@ -251,7 +251,7 @@ func (c *deviceChoice) gpuType(long, kind string) {
 	case c.simulated():
 		c.s.ignore("the GPU type %s (the GPUs are simulated)", kind)
 	default:
-		c.s.reject(long, fmt.Errorf("no GPU has the type %.40q; omit it, or use a part of one of these models: %s", kind, c.models()))
+		c.s.reject(long, fmt.Errorf("no GPU has the type %.40q; omit it, or use part of one of these model names: %s", kind, c.models()))
 	}
 }
 
@@ -289,7 +289,7 @@ func (c *deviceChoice) constraint() {
 		case c.simulated() && !strings.ContainsAny(inner, "=!"):
 			c.s.ignore("the feature %s (the GPUs are simulated)", inner)
 		default:
-			c.s.reject(long, fmt.Errorf("no device has the feature %.60q; use a label that rc devices -o wide shows, or a part of one of these models: %s", inner, c.models()))
+			c.s.reject(long, fmt.Errorf("no device has the feature %.60q; use a label that rc devices -o wide shows, or part of one of these model names: %s", inner, c.models()))
 		}
 	}
 }
@@ -317,14 +317,14 @@ func (c *deviceChoice) hosts() {
 	unknown := func(host string) bool { return !slices.Contains(known, host) }
 	c.listed = parsedSetting(c.s, "nodelist", readHostList)
 	if i := slices.IndexFunc(c.listed, unknown); i >= 0 {
-		c.s.reject("nodelist", fmt.Errorf("there is no host %.60q; use some of: %s", c.listed[i], shortList(known)))
+		c.s.reject("nodelist", fmt.Errorf("there is no host %.60q; choose from: %s", c.listed[i], shortList(known)))
 	} else if c.listed != nil {
 		c.add("nodelist", oneOfTerm("host", c.listed))
 	}
 	given := parsedSetting(c.s, "exclude", readHostList)
 	excluded := slices.DeleteFunc(slices.Clone(given), unknown)
 	if len(excluded) < len(given) {
-		c.s.ignore("%s of --exclude that the cluster does not have", textfmt.Count(len(given)-len(excluded), "host"))
+		c.s.ignore("%s in --exclude that the cluster does not have", textfmt.Count(len(given)-len(excluded), "host"))
 	}
 	switch others := slices.DeleteFunc(slices.Clone(known), func(host string) bool { return slices.Contains(excluded, host) }); {
 	case len(excluded) > mostExcluded && len(others) > 0:
@@ -339,7 +339,7 @@ func readHostList(text string) ([]string, error) {
 	if strings.Contains(text, "/") {
 		list, err := os.ReadFile(text)
 		if err != nil {
-			return nil, fmt.Errorf("%w; name hosts, or a file that lists them", err)
+			return nil, fmt.Errorf("%w; specify hostnames, or a file that lists them", err)
 		}
 		text = strings.Join(strings.Fields(string(list)), ",")
 	}
@@ -371,5 +371,5 @@ func (c *deviceChoice) wholeHosts(shape jobShape) (gpus int, err error) {
 		}
 		return n, nil
 	}
-	return 0, fmt.Errorf("--exclusive needs %s whose GPUs all match, with the same number of at least %d; remove it, or see rc hosts", textfmt.Count(shape.hosts, "host"), max(shape.gpus, 1))
+	return 0, fmt.Errorf("--exclusive needs %s whose GPUs all match, with equal GPU counts of at least %d; remove it, or see rc hosts", textfmt.Count(shape.hosts, "host"), max(shape.gpus, 1))
 }

@@ -28,9 +28,9 @@ func (r *submission) outputWarning(accounts func() []model.AccountKind) string {
 	}
 	switch kinds := accounts(); {
 	case slices.Contains(kinds, model.AccountPerUser):
-		return fmt.Sprintf("warning: the job can run in an account that rc creates for you; if that cannot write to %s, %s", r.Dir, advice)
+		return fmt.Sprintf("warning: the job may run under an account that rc creates for you; if that account cannot write to %s, %s", r.Dir, advice)
 	case slices.Contains(kinds, model.AccountShared):
-		return fmt.Sprintf("warning: the job can run in one account for all jobs; if that cannot write to %s, %s", r.Dir, advice)
+		return fmt.Sprintf("warning: the job may run under a shared account; if that account cannot write to %s, %s", r.Dir, advice)
 	}
 	return ""
 }

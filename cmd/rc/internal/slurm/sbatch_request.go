@@ -134,7 +134,7 @@ func (r *submission) setScript(c *Call, words []string) (err error) {
 	r.Name, r.label = "sbatch", "stdin"
 	if len(words) > 0 {
 		if r.file = words[0]; r.file == "" {
-			return errors.New("the name of the script is empty; name a file, or omit it to read stdin")
+			return errors.New("the script name is empty; specify a file, or omit it to read stdin")
 		}
 		r.Name, r.label = filepath.Base(r.file), rcJobName(filepath.Base(r.file))
 		for _, arg := range words[1:] {
@@ -142,7 +142,7 @@ func (r *submission) setScript(c *Call, words []string) (err error) {
 		}
 	}
 	if r.file == ":" {
-		return errors.New("heterogeneous jobs are not supported; submit each part as a job of its own")
+		return errors.New("heterogeneous jobs are not supported; submit each part as a separate job")
 	}
 	if r.Script, r.file, err = c.readScript(r.file); err != nil {
 		return err
@@ -180,7 +180,7 @@ func (r *submission) setNotify(s *sbatchSettings, own string) {
 		}
 	}
 	if r.notifySelf = r.notify == nil; len(r.notify) > model.MaxNotify || model.CheckSubmitter(strings.Join(r.notify, "")) != nil {
-		s.reject("mail-user", fmt.Errorf("the names are too many, too long or not printable; give at most %d", model.MaxNotify))
+		s.reject("mail-user", fmt.Errorf("too many names, or a name is too long or not printable; specify at most %d", model.MaxNotify))
 	}
 }
 
@@ -238,7 +238,7 @@ func (r *submission) setDirectory(s *sbatchSettings) error {
 	switch r.Dir = path.Clean(filepath.ToSlash(s.text("chdir"))); {
 	case path.IsAbs(r.Dir):
 		if r.results.needsDirectory() {
-			s.reject("chdir", errors.New("results are only in the job's own directory; remove --chdir, or give a relative path"))
+			s.reject("chdir", errors.New("results must be in the job directory; remove --chdir, or give a relative path"))
 		}
 	case !s.has("sync") && r.results.sources == nil && r.results.paths != nil:
 		if r.Synced = true; r.Dir != "." {
@@ -247,10 +247,10 @@ func (r *submission) setDirectory(s *sbatchSettings) error {
 		r.notes = append(r.notes, "with --results, the job starts in an empty directory; add --sync=. to send your files")
 	case s.has("sync") || r.results.needsDirectory():
 		if r.Synced = true; !filepath.IsLocal(r.Dir) {
-			s.reject("chdir", errors.New("this is outside of the files of --sync; name one of their directories, or a path that begins with /"))
+			s.reject("chdir", errors.New("the path is outside the --sync directory; use a subdirectory or an absolute path"))
 		}
 	case !path.IsAbs(r.SubmitDir):
-		return fmt.Errorf("no host has the directory %s; send it with --sync=., or name one of the host with --chdir", here)
+		return fmt.Errorf("no host has the directory %s; send it with --sync=., or choose a directory on the host with --chdir", here)
 	default:
 		r.Dir = path.Join(r.SubmitDir, r.Dir)
 	}
@@ -322,7 +322,7 @@ func (r *submission) submitOptions(userPath string) (client.SubmitOptions, error
 		Results: r.results.paths, NoResults: r.results.none, From: r.results.sources,
 	}
 	if size := len(o.Env[runner.PayloadEnv]); size > maxPayloadBytes {
-		return o, r.tooLarge(size, "fit into a job")
+		return o, r.tooLarge(size, "a job can store")
 	}
 	r.addSetup(&o)
 	if r.shape.hosts > 1 {
@@ -375,7 +375,7 @@ func (r *submission) tooLarge(size int, limit string) error {
 		name, _, _ := strings.Cut(string(largest), "=")
 		next = fmt.Sprintf("unset large variables such as %.60s (%s), or choose variables with --export", name, human.BytesText(int64(len(largest))))
 	}
-	return fmt.Errorf("the script and its environment have %s after compression, which is more than %s; %s", human.BytesText(int64(size)), limit, next)
+	return fmt.Errorf("the script and its environment total %s after compression, which is more than %s; %s", human.BytesText(int64(size)), limit, next)
 }
 
 // runLine returns the command of rc that requests the same.

@@ -33,7 +33,7 @@ func readResultsRequest(s *sbatchSettings) (q resultsRequest) {
 			}
 		case "from":
 			if q.sources = append(q.sources, splitOutsideBrackets(o.value)...); strings.Trim(o.value, ",") == "" {
-				s.reject("from", errors.New("the job is missing; give the number that sbatch has printed"))
+				s.reject("from", errors.New("the job ID is missing; use the number that sbatch printed"))
 			}
 		}
 	}

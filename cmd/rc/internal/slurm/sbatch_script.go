@@ -25,16 +25,16 @@ func (c *Call) readScript(file string) (text []byte, found string, err error) {
 	if file != "" {
 		f, err := c.openScript(file)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, "", fmt.Errorf("no such file: %s; name a script, or submit a command with --wrap", file)
+			return nil, "", fmt.Errorf("no such file: %s; specify a script, or submit a command with --wrap", file)
 		} else if err != nil {
-			return nil, "", fmt.Errorf("%w; name a script that you can read", err)
+			return nil, "", fmt.Errorf("%w; specify a script that you can read", err)
 		}
 		defer func() { _ = f.Close() }()
 		from, name, found = f, file, f.Name()
 	}
 	text, err = io.ReadAll(io.LimitReader(from, maxScriptBytes+1))
 	if err != nil {
-		return nil, "", fmt.Errorf("%w; name a script that you can read", err)
+		return nil, "", fmt.Errorf("%w; specify a script that you can read", err)
 	}
 	if problem := scriptProblem(text, textfmt.ShellWord(file), file != ""); problem != "" {
 		return nil, "", fmt.Errorf("%s %s", name, problem)
@@ -81,7 +81,7 @@ func scriptProblem(text []byte, file string, isFile bool) string {
 	first, _, _ := bytes.Cut(text, []byte("\n"))
 	switch {
 	case len(bytes.TrimSpace(text)) == 0:
-		return "is empty; write #!/bin/bash and the commands into it, or use --wrap"
+		return "is empty; add #!/bin/bash and your commands, or use --wrap"
 	case encoding != "":
 		return encoding
 	case bytes.IndexByte(text, 0) >= 0:
@@ -120,7 +120,7 @@ func (s *sbatchSettings) readDirectives(script string) {
 			if len(s.ignored) >= maxProblems {
 				where = "more lines"
 			}
-			s.ignore("#SBATCH that is indented (%s)", where)
+			s.ignore("indented #SBATCH (%s)", where)
 		case (first == "#PBS" || first == "#BSUB" || first == "#SLURM") && !foreign: // Slurm reads these too
 			foreign = true
 			s.ignore("%s lines (from %s)", first, where)
@@ -146,7 +146,7 @@ func (s *sbatchSettings) readDirective(known []option, where, text string) {
 	case len(words) == 0:
 		return
 	case strings.EqualFold(words[0], "hetjob") || strings.EqualFold(words[0], "packjob"):
-		err = errors.New("heterogeneous jobs are not supported; submit each part as a job of its own")
+		err = errors.New("heterogeneous jobs are not supported; submit each part as a separate job")
 	default:
 		err = fmt.Errorf("%.40q is not an option; write --option=VALUE without spaces, put a value with spaces in quotes, and begin a comment with #", words[0])
 	}

@@ -59,7 +59,7 @@ func (s *sbatchSettings) add(source settingSource, where string, options []given
 		case len(s.problems) > maxProblems:
 			return
 		case len(s.list) >= maxSettings:
-			s.problems = append(s.problems, fmt.Errorf("there are more than %d options; use fewer of --results and --from", maxSettings))
+			s.problems = append(s.problems, fmt.Errorf("there are more than %d options; use fewer --results and --from options", maxSettings))
 		case r.treatment == ignored:
 			s.ignore("--%s", g.long)
 		case r.treatment == refused && where != "":

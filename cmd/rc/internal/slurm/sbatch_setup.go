@@ -18,9 +18,9 @@ func (r *submission) setSetup(s *sbatchSettings) {
 	r.setup, r.rebuild = model.CleanSetup(s.text("setup")), s.has("rebuild")
 	switch {
 	case r.setup == "" && r.rebuild:
-		s.reject("rebuild", errors.New("the job has no set-up; add --setup"))
+		s.reject("rebuild", errors.New("the job has no setup commands; add --setup"))
 	case r.setup != "" && !s.has("sync"):
-		s.reject("setup", errors.New("it runs in a copy of your files, and the job has none; add --sync=DIR"))
+		s.reject("setup", errors.New("setup commands require uploaded project files; add --sync=DIR"))
 	case r.array.indexes != nil:
 		if err := model.CheckSetupOfArray(r.setup, []model.Axis{{Name: runner.TaskAxis}}); err != nil {
 			s.reject("setup", err)

@@ -203,7 +203,7 @@ func (r *submission) place(s *sbatchSettings, all inventory) {
 	case shape.hosts > 1 && shape.gpus == 0:
 		s.problems = append(s.problems, fmt.Errorf("a job without GPUs runs on one host, not on %d; add --gpus-per-node, or use --nodes=1", shape.hosts))
 	case shape.hosts > 1 && r.array.indexes != nil:
-		s.reject("array", fmt.Errorf("the jobs of an array run on one host, not on %d; use --nodes=1, or call sbatch in a loop", shape.hosts))
+		s.reject("array", fmt.Errorf("array members run on one host, not on %d; use --nodes=1, or call sbatch in a loop", shape.hosts))
 	case choice.listed != nil && shape.hosts > len(choice.listed):
 		s.reject("nodelist", fmt.Errorf("the job needs %d hosts; list all that it may use", shape.hosts))
 	case shape.hosts < z.nodes.least:

@@ -129,13 +129,13 @@ func TestValuesOfSbatchMeanWhatTheyDoInSlurm(t *testing.T) {
 		{"--mail-type=NONE --mail-user=ann", "--gpus 0"},
 		{"--mail-user=ann", "--gpus 0; --mail-user (without --mail-type)"},
 		{"--gres=gpu:1,tmp:10G", `error: remove "tmp:10G"`},
-		{"--gres=gpu:a:1,gpu:b:1", "error: several types"},
+		{"--gres=gpu:a:1,gpu:b:1", "error: separate counts per GPU type"},
 		{"--container-image=docker://nvcr.io#nvidia/pytorch:24.01 --container-mounts=/a,/b:/b/:ro",
 			"--gpus 0 --image nvcr.io/nvidia/pytorch:24.01 --entrypoint '' --mount /a --mount /b:ro"},
-		{"--container-image=./x.sqsh", "error: cannot be a file"},
+		{"--container-image=./x.sqsh", "error: image files are not supported"},
 		{"--container-image=x --container-mounts=/a:/b", "error: write /a:/a"},
 		{"--container-mounts=/a", "error: add --container-image"},
-		{"--sync=. -D ../x", "error: outside of the files"},
+		{"--sync=. -D ../x", "error: outside the --sync directory"},
 	})
 	d, err := parseDependency("afterok:1:2_3,afterany:4,5")
 	if got := fmt.Sprint(d, err); got != "{[1 2_3] [4 5]} <nil>" {
@@ -207,8 +207,8 @@ func TestTypesAndFeaturesSelectByLabels(t *testing.T) {
 		{"-G 1 -p cpu", "error: no GPU matches"},
 		{"--gres=gpu:1 -w a[1-2]", "--hosts 2 --gpus 1 --select 'host in (a1,a2)'"},
 		{"--gres=gpu:1 -N 2 -w b", "error: list all"},
-		{"-w z", "error: use some of: a1, a2, b"},
-		{"-x a[1-3]", "--gpus 0 --select 'host!=a1,host!=a2'; 1 host of --exclude that the cluster does not have"},
+		{"-w z", "error: choose from: a1, a2, b"},
+		{"-x a[1-3]", "--gpus 0 --select 'host!=a1,host!=a2'; 1 host in --exclude that the cluster does not have"},
 	})
 	checkTranslations(t, hostOf("dev", 2, "", "80G", "simulated=true"), [][2]string{
 		{"-p gpu --gres=gpu:a100:2 -C ib", "--gpus 2; --partition; the GPU type a100 (the GPUs are simulated); the feature ib (the GPUs are simulated)"},

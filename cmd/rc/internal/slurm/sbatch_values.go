@@ -26,7 +26,7 @@ func parseAmount(text string) (int, error) {
 	if n, ok := wholeNumber(text, wire.MaxAmount); ok && n > 0 {
 		return n, nil
 	}
-	return 0, fmt.Errorf("invalid number; write one from 1 to %d", wire.MaxAmount)
+	return 0, fmt.Errorf("invalid number; use a value from 1 to %d", wire.MaxAmount)
 }
 
 // hostRange is a value of --nodes.
@@ -40,7 +40,7 @@ func parseHostRange(text string) (hostRange, error) {
 	least, err := parseAmount(from)
 	most, errMost := parseAmount(to)
 	if err != nil || errMost != nil || most < least {
-		return hostRange{}, errors.New("invalid number of hosts; write one such as 2, or a range such as 2-4")
+		return hostRange{}, errors.New("invalid number of hosts; use a value such as 2, or a range such as 2-4")
 	}
 	return hostRange{least, most}, nil
 }
@@ -81,7 +81,7 @@ func parseMemorySize(text string) (int64, error) {
 	}
 	bytes, err := typed.Size(text)
 	if err != nil || bytes < 0 || !strings.ContainsAny(text, "KMGTPkmgtp") {
-		return 0, errors.New("invalid size; write one such as 500M or 64G")
+		return 0, errors.New("invalid size; use a value such as 500M or 64G")
 	}
 	return bytes, nil
 }
@@ -95,7 +95,7 @@ type gpuRequest struct {
 // parseGPUs parses [TYPE:]N, or a type alone.
 func parseGPUs(text string) (gpuRequest, error) {
 	if strings.Contains(text, ",") {
-		return gpuRequest{}, errors.New("a job cannot have numbers of several types; give one number, and allow types with --constraint='a|b'")
+		return gpuRequest{}, errors.New("a job cannot request separate counts per GPU type; give one count, and allow types with --constraint='a|b'")
 	}
 	kind, count, both := strings.Cut(text, ":")
 	if !both && strings.Trim(text, "-0123456789") == "" {
@@ -105,7 +105,7 @@ func parseGPUs(text string) (gpuRequest, error) {
 	}
 	n, ok := wholeNumber(count, wire.MaxAmount)
 	if !ok {
-		return gpuRequest{}, errors.New("invalid number of GPUs; write one such as 2, or a100:2 with a type")
+		return gpuRequest{}, errors.New("invalid number of GPUs; use a value such as 2, or a100:2 with a type")
 	}
 	return gpuRequest{kind, n}, nil
 }
@@ -137,7 +137,7 @@ type arrayRequest struct {
 
 func parseArray(text string) (a arrayRequest, err error) {
 	const maxIndex = 4_000_000 // that of Slurm
-	invalid := fmt.Errorf("invalid indexes; write numbers up to %d and ranges, such as 1,4-20:2, and %%K for at most K at once", maxIndex)
+	invalid := fmt.Errorf("invalid indexes; write numbers up to %d and ranges, such as 1,4-20:2, and %%K for at most K concurrent jobs", maxIndex)
 	text, limit, limited := strings.Cut(text, "%")
 	if limited {
 		if a.atOnce, limited = wholeNumber(limit, maxIndex); !limited {
@@ -164,7 +164,7 @@ func parseArray(text string) (a arrayRequest, err error) {
 			const overlaps = 10 // how often ranges can repeat the largest array
 			indexes[i] = true
 			if listed++; len(indexes) > model.MaxMembers || listed > overlaps*model.MaxMembers {
-				return a, fmt.Errorf("an array has at most %d jobs; submit several", model.MaxMembers)
+				return a, fmt.Errorf("an array can have at most %d jobs; submit several arrays", model.MaxMembers)
 			}
 		}
 	}
@@ -182,7 +182,7 @@ func parseDependency(text string) (d dependencyRequest, err error) {
 		return d, nil
 	}
 	if strings.Contains(text, "?") {
-		return d, errors.New("a job cannot wait for one of several; use commas to wait for all")
+		return d, errors.New("a job cannot wait for just one of several dependencies; use commas to wait for all")
 	}
 	list := &d.any // for an ID without a kind
 	for item := range strings.SplitSeq(text, ",") {
@@ -204,7 +204,7 @@ func parseDependency(text string) (d dependencyRequest, err error) {
 			}
 		}
 		if len(ids) == 0 || slices.Contains(ids, "") {
-			return d, errors.New("an ID is missing; check that the earlier sbatch --parsable has succeeded")
+			return d, errors.New("an ID is missing; check that the earlier sbatch --parsable succeeded")
 		}
 		*list = append(*list, ids...)
 	}
@@ -267,7 +267,7 @@ func parseOpenMode(text string) (string, error) {
 // parseImage converts the name of an image from the form of pyxis, [docker://][REGISTRY#]NAME[:TAG].
 func parseImage(text string) (string, error) {
 	if text == "" || text[0] == '/' || text[0] == '.' || slices.Contains([]string{".sqsh", ".squashfs", ".sif"}, path.Ext(text)) {
-		return "", errors.New("an image cannot be a file; name one in a registry, such as nvcr.io/nvidia/pytorch:24.01-py3")
+		return "", errors.New("image files are not supported; use a registry image, such as nvcr.io/nvidia/pytorch:24.01-py3")
 	}
 	image := strings.Replace(strings.TrimPrefix(text, "docker://"), "#", "/", 1)
 	return image, model.CheckContainer(image, nil)
@@ -280,7 +280,7 @@ func parseMounts(text string) (mounts []string, err error) {
 		target, flags, _ := strings.Cut(rest, ":")
 		switch {
 		case target != "" && path.Clean(target) != path.Clean(mount):
-			return nil, fmt.Errorf("a directory has the same path in the container; write %s:%[1]s, and use that path in the script", mount)
+			return nil, fmt.Errorf("a directory must be mounted at the same path in the container; write %s:%[1]s, and use that path in the script", mount)
 		case flags == "ro":
 			mount += ":ro"
 		case flags != "" && flags != "rw":

@@ -63,7 +63,7 @@ func (c *Call) scancel(ctx context.Context) error {
 	}
 	options = slices.DeleteFunc(options, func(o given) bool { return o.long == "quiet" })
 	if len(options)+len(words) == 0 {
-		return errors.New("no job given; name its ID, or use --me for all your jobs")
+		return errors.New("no job given; specify a job ID, or use --me for all your jobs")
 	}
 	if task := c.getenv("SLURM_ARRAY_TASK_ID"); task != "" { // the number of the first member is also that of its array
 		if i := slices.Index(words, c.getenv("SLURM_JOB_ID")); i >= 0 {

@@ -123,7 +123,7 @@ func parseScontrol(words []string) (verb scontrolVerb, args []string, err error)
 		words = words[:1]
 	}
 	word, _, _ := strings.Cut(strings.ToLower(words[len(words)-1]), "=")
-	advice := "scontrol has only show job, show hostnames and requeue; see rc --help for the rest"
+	advice := "scontrol supports only show job, show hostnames and requeue; see rc --help for the rest"
 	if i := slices.IndexFunc(scontrolAdvice, func(a [2]string) bool { return slices.Contains(strings.Fields(a[0]), word) }); i >= 0 {
 		advice = scontrolAdvice[i][1]
 	}
@@ -137,7 +137,7 @@ func (c *Call) showHostnames(ctx context.Context, lists []string) error {
 		return err
 	}
 	if len(hosts) == 0 {
-		return errors.New("the host list is empty; give one, or run this in a job of sbatch")
+		return errors.New("the host list is empty; give one, or run this in an sbatch job")
 	}
 	own, _ := expandHosts(c.getenv("SLURM_JOB_NODELIST")) // without a valid list, all names stay
 	// Scripts use the output without a check, and a name is more useful to them than nothing.

@@ -35,7 +35,7 @@ type jobSelection struct {
 func (s *jobSelection) add(c *Call, o given) error {
 	values := strings.Split(o.value, ",")
 	if o.hasValue && slices.Contains(values, "") { // an unset variable must not select all jobs
-		return fmt.Errorf("--%s has an empty value; give it one, or leave it out", o.long)
+		return fmt.Errorf("--%s has an empty value; give it one, or omit it", o.long)
 	}
 	switch o.long {
 	case "jobs":
@@ -160,7 +160,7 @@ func (s jobSelection) ownRecord(ctx context.Context, cluster job.Cluster) ([]job
 	}
 	own := recordOfView(view)
 	if s.refs == nil || slices.ContainsFunc(s.refs, func(ref jobRef) bool { return !ref.namesOnly(&own) }) {
-		return nil, failure.Forbidden(fmt.Sprintf("without a login, job %s can name only itself; for other jobs, %s", own.id(), login.Advice(cluster.Config.Env)))
+		return nil, failure.Forbidden(fmt.Sprintf("without a login, job %s can access only itself; for other jobs, %s", own.id(), login.Advice(cluster.Config.Env)))
 	}
 	inPartition := s.partitions == nil || partitionFilter(s.partitions, inventory{{"partition": own.partition}})(&own) // it cannot read devices
 	if !s.hasUser(own.user, own.user) || !s.passes(&own) || !inPartition {

@@ -80,7 +80,7 @@ func (c *Call) squeue(ctx context.Context) error {
 		return err
 	}
 	if len(words) > 0 {
-		return fmt.Errorf("unexpected argument %q; name jobs with -j, separated by commas", words[0])
+		return fmt.Errorf("unexpected argument %q; specify jobs with -j, separated by commas", words[0])
 	}
 	var selection jobSelection
 	format, header, fold := squeueDefaultFormat, true, true
@@ -116,7 +116,7 @@ func (c *Call) squeue(ctx context.Context) error {
 	defer cluster.Client.Close()
 	records, err := selection.records(ctx, cluster)
 	if errors.Is(err, errUnknownJob) {
-		return fmt.Errorf("%w: %s is not in the queue, and has not just ended; see sacct -j %[2]s", errUnknownJob, selection.refs[0].text)
+		return fmt.Errorf("%w: %s is not in the queue, and did not finish recently; see sacct -j %[2]s", errUnknownJob, selection.refs[0].text)
 	} else if err != nil {
 		return err
 	}

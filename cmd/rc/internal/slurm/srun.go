@@ -73,7 +73,7 @@ func readStepRequest(table subset, options []given, getenv func(string) string) 
 			return nil, fmt.Errorf("invalid --%s=%s: %w", o.long, o.value, err)
 		}
 		if kind := gpuTypeIn(o); kind != "" {
-			r.ignored = append(r.ignored, "the GPU type "+kind+" (the job has its GPUs)")
+			r.ignored = append(r.ignored, "the GPU type "+kind+" (the job's GPUs are already allocated)")
 		}
 	}
 	return r, nil

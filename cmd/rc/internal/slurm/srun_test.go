@@ -52,7 +52,7 @@ func TestTasksAreDistributedAsBySlurm(t *testing.T) {
 		"-N4":                       "needs 4 hosts",
 		"-x a,b,c":                  "can use 0",
 		"-r 3":                      "can use 0",
-		"-w d":                      `"d" is not a host of the job`,
+		"-w d":                      `"d" is not one of the job's hosts`,
 		"-w a -x a":                 "remove it from one",
 		"SLURM_NTASKS=many":         "invalid variable SLURM_NTASKS",
 		"--mpi=pmix":                "MPI is not supported",

@@ -164,7 +164,7 @@ func (s subset) help() string {
 		b.WriteString("\n" + wrapHelp("Ignored: ", strings.Join(names, " ")))
 	}
 	if len(s.with(refused)) > 0 {
-		b.WriteString("\nOther options of Slurm are refused, with what to use instead.\n")
+		b.WriteString("\nOther Slurm options are rejected with a suggested alternative.\n")
 	}
 	for _, note := range s.notes {
 		b.WriteString("\n" + wrapHelp("", note))

@@ -84,7 +84,7 @@ func (s Shape) Plan(job Job) (p Plan, err error) {
 	p.Tasks, p.CPUs = tasks, cmp.Or(job.CPUs, maxTasksPerHost)
 	switch needed := most * max(s.CPUs, 1); {
 	case most > maxTasksPerHost:
-		return p, fmt.Errorf("a host can run %d tasks of a step, not %d; use fewer tasks, or more hosts", maxTasksPerHost, most)
+		return p, fmt.Errorf("a host can run at most %d tasks per step, not %d; use fewer tasks, or more hosts", maxTasksPerHost, most)
 	case job.CPUs != 0 && needed > job.CPUs && !s.Overcommit:
 		return p, fmt.Errorf("the tasks need %d CPUs on a host, and the job has %d; request more tasks or CPUs with sbatch, or add --overcommit", needed, job.CPUs)
 	}
@@ -144,7 +144,7 @@ func (s Shape) gpusOf(host, hosts int) int {
 func (s Shape) candidates(job Job) (required, optional []int, err error) {
 	for _, name := range s.Nodelist {
 		if !slices.Contains(job.Hosts, name) {
-			return nil, nil, fmt.Errorf("%q is not a host of the job; choose among %s", name, strings.Join(job.Hosts, ","))
+			return nil, nil, fmt.Errorf("%q is not one of the job's hosts; choose from %s", name, strings.Join(job.Hosts, ","))
 		}
 	}
 	if s.Relative != nil && (s.Nodelist != nil || s.Exclude != nil) {
@@ -167,7 +167,7 @@ func (s Shape) candidates(job Job) (required, optional []int, err error) {
 // size returns the numbers of hosts and of tasks. listed is the number of hosts in --nodelist.
 func (s Shape) size(listed, usable int) (hosts, tasks int, err error) {
 	if least := max(s.Hosts.Least, 1); least > usable {
-		return 0, 0, fmt.Errorf("the step needs %d hosts, and can use %d of the job; request more with sbatch --nodes, or use fewer", least, usable)
+		return 0, 0, fmt.Errorf("the step needs %d hosts, but can use only %d in this job; request more with sbatch --nodes, or use fewer", least, usable)
 	}
 	hosts = min(cmp.Or(s.Hosts.Most, max(listed, cmp.Or(s.inherited.Hosts.Most, usable))), usable)
 	tasks = cmp.Or(s.Tasks, s.inherited.Tasks, hosts*cmp.Or(s.TasksPerHost, s.inherited.TasksPerHost, 1))
