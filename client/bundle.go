@@ -155,7 +155,7 @@ func (u *bundleUpload) round(ctx context.Context) error {
 			moved.Touch()
 		case moved.Left(u.c.longRetryTimeout) == 0:
 			return &APIError{Status: http.StatusServiceUnavailable, Code: wire.CodeNotReady,
-				Message: fmt.Sprintf("the other controllers have fetched none of the files for %s, so no majority has them; see: rc status", short(u.c.longRetryTimeout))}
+				Message: fmt.Sprintf("the other controllers have fetched none of the files for %s, so they are not stored on a quorum; see: rc status", short(u.c.longRetryTimeout))}
 		default:
 			if err := clock.Sleep(ctx, backoffMin-time.Since(asked)); err != nil {
 				return err

@@ -28,7 +28,7 @@ func (c *Client) submitCopy(ctx context.Context, o CopyOptions) (*wire.Job, erro
 			return job, err
 		}
 		if pause == firstCopyPause && o.Options.Note != nil {
-			o.Options.Note("the host has too many copies at once; waiting until one ends")
+			o.Options.Note("the host has too many concurrent copies; waiting for one to finish")
 		}
 		if clock.Sleep(ctx, jitter(pause)) != nil {
 			return nil, errors.Join(context.Cause(ctx), err)

@@ -230,7 +230,7 @@ func (e *OutageError) Hint() string {
 	case wire.CodeOverloaded:
 		return "The cluster is overloaded. Try again later."
 	case wire.CodeNotInCluster:
-		return "If the cluster has other controllers, add them to RC_CONTROLLER. Show why this one is in none: rc raft status --node ID"
+		return "If the cluster has other controllers, add them to RC_CONTROLLER. Show why this one has not joined: rc raft status --node ID"
 	case wire.CodeHalted:
 		return "Add the other controllers to RC_CONTROLLER. Show their state: rc raft peers"
 	}
@@ -243,9 +243,9 @@ func (e *OutageError) unreachableHint() string {
 	isSocket := func(f Failure) bool { return strings.HasPrefix(f.Address, "unix:") }
 	switch {
 	case slices.ContainsFunc(e.Failures, isSocket):
-		return "Check that the controller of this machine is running (rcd serve). If it does not start, its log has the cause and the repair: " + showLog
+		return "Check that the controller on this machine is running (rcd serve). If it does not start, its log explains the cause and the fix: " + showLog
 	case e.pinned:
-		return "Check that the controllers are running. If one does not start, the log on its machine has the cause and the repair: " + showLog +
+		return "Check that the controllers are running. If one does not start, the log on its machine explains the cause and the fix: " + showLog +
 			"; if its address has changed, rc status there shows the new one for RC_CONTROLLER or for: rc login HOST:PORT"
 	}
 	return "Check that the controllers are running (rcd serve) and that RC_CONTROLLER contains their addresses."

@@ -50,7 +50,7 @@ type Notice struct {
 // String returns one line without an end of line.
 func (n Notice) String() string {
 	if n.Kind == NoticeWaiting && n.RetryTimeout == noLimit {
-		return "no controller responds; waiting for the network without a limit"
+		return "no controller responds; waiting indefinitely for the network"
 	}
 	if n.Kind == NoticeWaiting {
 		return fmt.Sprintf("no controller responds (%s); retrying for up to %s", listed(n.Failures), short(n.RetryTimeout))

@@ -149,7 +149,7 @@ func (c *Client) majority(ctx context.Context, without string) ([]wire.RaftPeer,
 		after = fmt.Sprintf(" (without %s: %d of %d, and %d are needed)", without, q.Reachable, q.Voters, q.Needed)
 	}
 	return nil, &APIError{Status: http.StatusConflict, Code: wire.CodeQuorumLost, Message: fmt.Sprintf(
-		"the cluster has no majority: %d of %d voters are reachable, and %d are needed%s; first start the missing controllers",
+		"the cluster has no quorum: %d of %d voters are reachable, and %d are needed%s; first start the missing controllers",
 		now.Reachable, now.Voters, now.Needed, after)}
 }
 
@@ -211,7 +211,7 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (*wire.Leade
 		}
 		if best.ID == "" {
 			return nil, &APIError{Status: http.StatusConflict, Code: wire.CodeCannotLead,
-				Message: "no other controller with a vote responds and reaches a majority; list the controllers with rc raft peers"}
+				Message: "no other voter is reachable and connected to a quorum; list the controllers with rc raft peers"}
 		}
 		id = best.ID
 	}

@@ -53,7 +53,7 @@ func TestNoRetryIfTheClusterHasNotFormed(t *testing.T) {
 			"  http://a:1: not_in_cluster: text of not_in_cluster\n" +
 			"  http://b:1: not_in_cluster: text of not_in_cluster\n" +
 			"  http://c:1: connection refused\n" +
-			"If the cluster has other controllers, add them to RC_CONTROLLER. Show why this one is in none: rc raft status --node ID"
+			"If the cluster has other controllers, add them to RC_CONTROLLER. Show why this one has not joined: rc raft status --node ID"
 		if !errors.Is(err, ErrUnreachable) || err.Error() != want {
 			t.Fatalf("got\n%v\nwant\n%s", err, want)
 		}

@@ -60,7 +60,7 @@ func (t drainTarget) hosts(a *app, c *client.Client, verb string) (names []strin
 	all, err := c.Hosts(a.ctx)
 	names, similar := admin.HostsOfRack(all, t.Rack, verb == "undrain")
 	for _, rack := range slices.Sorted(maps.Keys(similar)) {
-		a.logf("warning: this does not %s rack %q (%s), whose name is nearly equal; if it is the same rack, run: rc %[1]s --rack %[4]s",
+		a.logf("warning: this does not %s rack %q (%s), which has a similar name; if it is the same rack, run: rc %[1]s --rack %[4]s",
 			verb, rack, strings.Join(similar[rack], ", "), textfmt.ShellWord(rack))
 	}
 	return names, err
@@ -106,7 +106,7 @@ func (v *drainCmd) Run(a *app, c *client.Client) error {
 	case a.interrupted():
 		return a.endInterrupted("interrupted; "+name+" remains drained", "To resume: rc undrain "+args)
 	case errors.Is(err, errUndrained):
-		return fmt.Errorf("%s gets jobs again: %w", name, err)
+		return fmt.Errorf("%s accepts jobs again: %w", name, err)
 	case err != nil:
 		return fmt.Errorf("%s is drained, but rc could not read its jobs: %w", name, err)
 	case v.Output != "":
@@ -142,7 +142,7 @@ func (a *app) warnOfUnstored(c *client.Client, host, listAll string, retiring bo
 	return err == nil
 }
 
-var errUndrained = errors.New("the drain was ended meanwhile")
+var errUndrained = errors.New("the drain was canceled")
 
 func isSlot(d wire.DeviceView) bool { return model.IsSlot(d.Device.ID) }
 

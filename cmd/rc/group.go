@@ -118,7 +118,7 @@ func (v *groupRmCmd) Run(a *app, c *client.Client) error {
 	if len(removed.Hosts) == 0 {
 		return a.done("removed group %s", v.Group)
 	}
-	return a.done("removed group %s; its hosts are now common, so all users can use them: %s", v.Group, strings.Join(removed.Hosts, ", "))
+	return a.done("removed group %s; its hosts are now unowned, so all users can use them: %s", v.Group, strings.Join(removed.Hosts, ", "))
 }
 
 // groupsWithin limits the wait for the groups in rc whoami, which also works without a leader.

@@ -73,7 +73,7 @@ func (v *issuerSetCmd) Run(a *app, c *client.Client) error {
 			return &failure.Usage{Text: "--ca: " + err.Error()}
 		}
 		if len(data) == 0 {
-			return &failure.Usage{Text: "--ca: " + v.CA + " is empty; it needs a certificate in PEM"}
+			return &failure.Usage{Text: "--ca: " + v.CA + " is empty; it must contain a PEM certificate"}
 		}
 		in.CA = string(data)
 	}
@@ -96,7 +96,7 @@ func (v *issuerRmCmd) Run(a *app, c *client.Client) error {
 	if err := c.RemoveIssuer(a.ctx, v.Issuer); err != nil {
 		return err
 	}
-	return a.done("removed issuer %s; the jobs of its people continue, see: rc issuer people --lapsed", v.Issuer)
+	return a.done("removed issuer %s; its users' jobs keep running, see: rc issuer people --lapsed", v.Issuer)
 }
 
 type issuerPeopleCmd struct {

@@ -20,7 +20,7 @@ import (
 // moveTimeout limits the check of a new address, which may be mistyped. It allows for an election.
 const moveTimeout = 10 * time.Second
 
-var errNoLoginToChange = &failure.Usage{Text: "there is no login whose address could change; select one with --name, or log in with a join code", Verb: "login"}
+var errNoLoginToChange = &failure.Usage{Text: "there is no login to update; select one with --name, or log in with a join code", Verb: "login"}
 
 type loginCmd struct {
 	Code string   `arg:"" optional:"" name:"code" help:"Join code, sign-in link, or a controller's new HOST:PORT. Omit to sign in again."`
@@ -36,7 +36,7 @@ func (v *loginCmd) Run(a *app) error {
 	}
 	path := login.LoginsPath(a.env)
 	if path == "" {
-		return errors.New("no place for the token: set HOME or RC_CONFIG")
+		return errors.New("cannot save the token: set HOME or RC_CONFIG")
 	}
 	if err := v.normalizeVia(); err != nil {
 		return err
@@ -57,7 +57,7 @@ func (v *loginCmd) Run(a *app) error {
 		return err
 	}
 	if old, ok := logins.Contexts[v.As]; ok && old.CAPin != invitation.Pin.String() {
-		return &failure.Usage{Text: fmt.Sprintf("the context %q exists, with another CA; choose another name with --name, or remove it from %s", v.As, path), Verb: "login"}
+		return &failure.Usage{Text: fmt.Sprintf("the context %q already exists with a different CA; choose another name with --name, or remove it from %s", v.As, path), Verb: "login"}
 	}
 	// A file that cannot be written must not cost the join code.
 	if err := login.Store(path, logins); err != nil {

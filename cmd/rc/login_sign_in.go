@@ -75,7 +75,7 @@ func (v *loginCmd) signIn(a *app, path string, link pki.Invitation, route loginR
 		return err
 	}
 	if tokens.Refresh == "" {
-		a.logf("warning: the issuer permits no refresh, so you must run rc login again after 12 hours")
+		a.logf("warning: the issuer provided no refresh token, so you must run rc login again after 12 hours")
 	}
 	logins, err := login.ReadFile(path) // the person may have taken minutes
 	if err != nil {
@@ -99,7 +99,7 @@ func (v *loginCmd) retire(a *app, path string, logins login.File) {
 			name = fmt.Sprintf("%s-earlier%d", v.As, n)
 		}
 		logins.Contexts[name] = old
-		a.logf("your earlier login stays as: rc --context %s", name)
+		a.logf("your previous login is still available: rc --context %s", name)
 	}
 }
 

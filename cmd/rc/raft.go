@@ -77,7 +77,7 @@ func (v *raftTransferCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	if done.TieBreaker {
-		a.logf("%s will hand over again; to keep it, remove lead: false from its controller.yaml", done.Leader)
+		a.logf("%s will transfer leadership again; to prevent that, remove lead: false from its controller.yaml", done.Leader)
 	}
 	return v.show(a.stdout, done, done.Leader, func() error {
 		_, err := fmt.Fprintf(a.stdout, "%s is the leader\n", done.Leader)

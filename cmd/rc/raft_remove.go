@@ -38,7 +38,7 @@ func (v *raftRemoveCmd) Run(a *app, c *client.Client) error {
 	return v.show(a.stdout, done, done.Removed, func() error {
 		q := done.Quorum
 		_, err := fmt.Fprintf(a.stdout, "removed %s; %d of %d voters are reachable, and %d are needed\n", done.Removed, q.Reachable, q.Voters, q.Needed)
-		a.logf("%s still knows the secret of the cluster; to replace it, run: rc ca rotate", done.Removed)
+		a.logf("%s still knows the cluster secret; to replace it, run: rc ca rotate", done.Removed)
 		if q.Spare() == 0 && len(warned) == 0 {
 			a.logf("if one more controller fails, the cluster stops; add another one")
 		}

@@ -107,7 +107,7 @@ func (v *snapshotRestoreCmd) Run(a *app, c *client.Client) error {
 	if lost {
 		v.explainLost(a, info, view)
 	} else {
-		a.logf("settings, quotas, groups and deleted history return to those of %s; jobs, hosts and tokens stay as they are", info.SavedAt.Format(time.RFC3339))
+		a.logf("settings, quotas, groups and deleted history revert to their state at %s; jobs, hosts and tokens stay as they are", info.SavedAt.Format(time.RFC3339))
 	}
 	if !v.Yes {
 		return &failure.Usage{Text: "this restores " + v.File + "; add --yes to confirm"}
@@ -133,7 +133,7 @@ func (v *snapshotRestoreCmd) Run(a *app, c *client.Client) error {
 
 // explainLost prints which tokens become valid, and which jobs are not restored.
 func (v *snapshotRestoreCmd) explainLost(a *app, info *admin.BackupInfo, view *fsm.View) {
-	a.logf("this cluster replaces cluster %s, with the backup of %s; these tokens become valid, also if they were revoked since:",
+	a.logf("this cluster replaces cluster %s, with the backup of %s; these tokens become valid, even if they were revoked since:",
 		info.ClusterID, info.SavedAt.Format(time.RFC3339))
 	for _, t := range info.Tokens {
 		a.logf("  %s  %s  %s  created %s", t.ID, t.Name, t.Role, t.CreatedAt.Format(time.DateOnly))

@@ -79,7 +79,7 @@ func (v *sshCmd) Run(a *app) error {
 func (v *sshCmd) open(a *app, files *ssh.Files, name string, words []string) error {
 	program, err := exec.LookPath("ssh")
 	if err != nil {
-		return errors.New("this machine has no ssh; install the OpenSSH client")
+		return errors.New("ssh was not found on this machine; install the OpenSSH client")
 	}
 	r, err := sessionFlags{}.runner(a, v.As, "", v.Timeout)
 	if err != nil {
@@ -213,7 +213,7 @@ const endOfHold = 2 * time.Second
 func (v *sshCmd) configure(a *app, files *ssh.Files) error {
 	path, added, err := files.Configure()
 	if manual, ok := errors.AsType[*ssh.NotIncludedError](err); ok {
-		a.logf("%v; add this line at its start:", manual)
+		a.logf("%v; add this line at the top of that file:", manual)
 		return a.done("%s", manual.Line)
 	}
 	if err != nil {
@@ -225,7 +225,7 @@ func (v *sshCmd) configure(a *app, files *ssh.Files) error {
 	}
 	a.logf("wrote %s, %s", files.Path("config"), change)
 	if a.conf.From.Controllers == "RC_CONTROLLER" {
-		a.logf("ssh finds the cluster by RC_CONTROLLER, so set it where ssh or your editor starts, or use rc login")
+		a.logf("ssh needs RC_CONTROLLER to find the cluster, so set it where ssh or your editor starts, or use rc login")
 	}
 	return a.done("hosts for ssh: %s, %s", ssh.Host(a.conf.Config, "ID"), ssh.Host(a.conf.Config, "HOST:DEVICE"))
 }

@@ -63,7 +63,7 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 	}
 	for _, id := range s.TieBreakers {
 		if id == s.Leader {
-			topic("", id+" is a tie-breaker, and leads until it can hand over")
+			topic("", id+" is a tie-breaker, and leads until it can transfer leadership")
 		} else {
 			topic("", id+" is a tie-breaker")
 		}

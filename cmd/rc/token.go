@@ -47,7 +47,7 @@ func (v *tokenCreateCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	if created.BesideSignIn {
-		a.logf("warning: a person signs in as %s; this token shares that name, and stays when they leave", v.Name)
+		a.logf("warning: a person signs in as %s; this token shares that name, and stays valid after they leave", v.Name)
 	}
 	out := createdToken{Token: created.Token, Secret: secret}
 	if !v.Secret {

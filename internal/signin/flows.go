@@ -17,7 +17,7 @@ import (
 )
 
 // ErrNoDeviceFlow means that the provider does not offer the device flow to rc.
-var ErrNoDeviceFlow = errors.New("the issuer does not permit a sign-in with a code")
+var ErrNoDeviceFlow = errors.New("the issuer does not allow the device code flow")
 
 // redirectPorts are tried in order before a random port. Administrators register them at providers
 // that compare the port of the redirect URI, such as Okta, so they must never change.
@@ -125,7 +125,7 @@ func callback(state string, returned chan<- url.Values) http.HandlerFunc {
 	const page = "Close this page, and return to rc in your terminal.\n"
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("state") != state {
-			http.Error(w, "This is not the sign-in that rc waits for.", http.StatusBadRequest)
+			http.Error(w, "This is not the sign-in that rc is waiting for.", http.StatusBadRequest)
 			return
 		}
 		w.Header().Set("Content-Length", strconv.Itoa(len(page))) // the server may close before this handler ends

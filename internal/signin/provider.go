@@ -31,7 +31,7 @@ func HTTPClient(issuer, ca string) (*http.Client, error) {
 	if ca != "" {
 		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(ca)) {
-			return nil, errors.New("the CA has no certificate in PEM")
+			return nil, errors.New("the CA contains no PEM certificate")
 		}
 	}
 	return &http.Client{Transport: guarded{issuer, t}, Timeout: requestWithin}, checkURL(issuer, issuer)
@@ -159,7 +159,7 @@ func explained(err error) error {
 	case !ok:
 		return err
 	case r.Response.StatusCode >= http.StatusInternalServerError || r.Response.StatusCode == http.StatusTooManyRequests:
-		return fmt.Errorf("the issuer responds with status %d", r.Response.StatusCode)
+		return fmt.Errorf("the issuer responded with status %d", r.Response.StatusCode)
 	case r.ErrorCode == "":
 		return fmt.Errorf("%w with status %d", ErrRefused, r.Response.StatusCode)
 	}

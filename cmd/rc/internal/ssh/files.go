@@ -33,7 +33,7 @@ type Files struct {
 func NewFiles(env func(string) string) (*Files, error) {
 	path := login.ConfigPath(env)
 	if path == "" {
-		return nil, errors.New("no place for the files of ssh: set HOME or RC_CONFIG")
+		return nil, errors.New("cannot save the SSH configuration: set HOME or RC_CONFIG")
 	}
 	self, err := os.Executable()
 	if err != nil {

@@ -54,7 +54,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodGet && r.URL.Path == "/" && code != "" && (g.issued(code) || !g.knows(r)):
 		g.signIn(w, r, code)
 	case !sameOrigin(r):
-		forbid(w, r, http.StatusForbidden, wire.CodeForbidden, g.command+" refuses requests of other web pages")
+		forbid(w, r, http.StatusForbidden, wire.CodeForbidden, g.command+" rejects requests from other web pages")
 	case !g.knows(r):
 		forbid(w, r, http.StatusUnauthorized, wire.CodeUnauthorized, "open the address that "+g.command+" has printed, or use the printed token")
 	default:
