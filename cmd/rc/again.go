@@ -86,7 +86,7 @@ func (v *againCmd) check(a *app) error {
 	case !isArray && (v.Failed || v.Each != nil || v.AtOnce != 0 || v.MaxFails != 0 || v.Output == array.FormatCSV):
 		return refuse("--failed, --each, --at-once, --max-fails and -o csv require the ID of an array, such as a-12")
 	case isArray && (v.In != "" || v.Hosts > 1 || v.NoWait || v.Session):
-		return refuse("an array cannot have --in, --hosts, --no-wait or --session")
+		return refuse("job arrays do not support --in, --hosts, --no-wait or --session")
 	case v.Output == array.FormatCSV && v.Detach:
 		return refuse("-o csv is for the table at the end, which --detach does not print; use rc describe -o csv later")
 	case selects && (v.Device != "" || v.In != ""):
@@ -237,14 +237,14 @@ func (v *againCmd) setInput(r *runner, earlier *wire.Job, changes *client.AgainO
 	case r.Members != nil:
 		return refuse("of the array had a terminal or read stdin", "submit it again alone")
 	case earlier.Stdio == job.StdioTTY && !term.IsTerminal(int(os.Stdin.Fd())):
-		return refuse("had a terminal", "run rc again on one")
+		return refuse("had a terminal", "run rc again from a terminal")
 	case earlier.Stdio == job.StdioTTY:
 		r.Stdio, r.detachAfter = job.StdioTTY, human.FirstOf(changes.Env[model.DetachTimeoutEnv], earlier.Env[model.DetachTimeoutEnv], detachTimeout)
 		if err := (&runCmd{jobFlags: jobFlags{DetachTimeout: r.detachAfter}}).setTerminal(r.app, changes.Env); err != nil {
 			return err
 		}
 	case v.Detach || !term.StdinIsData():
-		return refuse("read its stdin from rc, and that is not stored", "redirect stdin again, without --detach")
+		return refuse("read its stdin from rc, which does not store it", "redirect stdin again, without --detach")
 	default:
 		r.Stdio = job.StdioStdin
 	}

@@ -49,7 +49,7 @@ func (v *runCmd) checkArray(a *app) error {
 	case v.Each == nil:
 		return nil
 	case v.Hosts > 1:
-		return refuse("--each cannot be combined with --hosts; submit each job on several hosts separately")
+		return refuse("--each cannot be combined with --hosts; submit each multi-node job separately")
 	case v.In != "":
 		return refuse("--each cannot be combined with --in; the jobs of an array wait in the queue, so release the hold, or use a loop")
 	case v.TTY:
@@ -100,7 +100,7 @@ func (v *runCmd) readEach(a *app, env map[string]string) (err error) {
 	switch {
 	case v.Explain || v.NoStdin || v.each.ReadStdin || !term.StdinIsData():
 	case term.StdinUnread():
-		return &failure.Usage{Text: "stdin has data, but the jobs of an array cannot read it; use --each NAME=@- for one job for each line, or add -n to ignore it"}
+		return &failure.Usage{Text: "stdin has data, but the jobs of an array cannot read it; use --each NAME=@- to run one job per line, or add -n to ignore it"}
 	case term.StdinOpen():
 		a.logf("the jobs of an array get an empty stdin; add -n if this is intended")
 	}
@@ -150,7 +150,7 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 		a.reportEnd(r.Client, list)
 		return failure.Exit(failure.ExitNoCode)
 	}
-	a.logf("%s. Output: rc logs -f %s", started, id)
+	a.logf("%s. Logs: rc logs -f %s", started, id)
 	f, closeBar := a.follower(r.Client)
 	var latest atomic.Pointer[wire.Array]
 	latest.Store(submitted)

@@ -42,7 +42,7 @@ func (v *attachCmd) Run(a *app, c *client.Client) error {
 	a.follow(func() *wire.Job { return r.Job })
 	switch {
 	case r.Stdio != "tty" && !r.Job.Interactive && v.TakeOver:
-		return &failure.Usage{Text: "job " + r.Job.ID + " has no terminal; remove --take-over to follow its output"}
+		return &failure.Usage{Text: "job " + r.Job.ID + " has no terminal; remove --take-over to follow its logs"}
 	case r.Attached():
 		r.ReportNotes(r.Job)
 		return v.join(r)
@@ -110,7 +110,7 @@ func (v *attachCmd) join(r *runner) error {
 	r.replayed = r.Stdio == job.StdioTTY
 	a, job := r.app, r.Job
 	if job.State == "queued" {
-		a.logf("job %s is queued; waiting for its start", job.ID)
+		a.logf("job %s is queued; waiting for it to start", job.ID)
 	}
 	control := v.control(job)
 	if control != controlNone {
@@ -292,7 +292,7 @@ func (v *logsCmd) ofJob(a *app, c *client.Client, view *wire.JobView) (err error
 		return a.stoppedWatching()
 	case v.Stale && errors.Is(err, client.ErrUnreachable):
 		return &failure.State{Exit: failure.ExitUnreachable, Code: wire.CodeNoLeader,
-			Text: fmt.Sprintf("no controller that responds has the complete output of job %s; it can be read when there is a leader", view.Job.ID)}
+			Text: fmt.Sprintf("no reachable controller has the complete logs of job %s; try again when there is a leader", view.Job.ID)}
 	}
 	return err
 }

@@ -108,7 +108,7 @@ func (v *cpCmd) Run(a *app) error {
 	show.close()
 	// Also after an error, because the command that continues the copy finds the directory.
 	if own != "" && worktree.MarkFetched(own) == nil && !v.Quiet && a.outcome == nil {
-		a.logf("--sync leaves out %s, unless you rename it", own)
+		a.logf("--sync excludes %s, unless you rename it", own)
 	}
 	if out, ok := a.stdout.(*table.Output); ok && out.Failure() != nil {
 		return out.Failure() // the end of the copy is only its consequence

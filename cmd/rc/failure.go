@@ -32,7 +32,7 @@ func (a *app) failed(err error) int {
 			a.logf("%s", message)
 		}
 		if j := aborted.Job; a.fetches && a.outcome == nil && j != nil && !client.Terminal(j) {
-			a.logf("nothing was fetched. After its end: rc wait --fetch %s", j.ID)
+			a.logf("nothing was fetched. When it finishes: rc wait --fetch %s", j.ID)
 		}
 	}
 	var code failure.Exit

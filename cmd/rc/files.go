@@ -86,7 +86,7 @@ func (v *filesCmd) deleteOnHosts(a *app, c *client.Client) error {
 		return err
 	}
 	if !complete {
-		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "not all files are deleted"}
+		return &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: "some files were not deleted"}
 	}
 	return nil
 }

@@ -101,9 +101,9 @@ func (v *initCmd) Run(a *app) error {
 	a.warnOfEnvironments(place)
 	a.suggestVolumes(place)
 	if a.conf.Err != nil {
-		a.logf("wrote %s. You have no login yet; use rc login CODE; %s", place.Name(), setsUpCluster)
+		a.logf("wrote %s. You are not logged in yet; use rc login CODE; %s", place.Name(), setsUpCluster)
 	} else {
-		a.logf("wrote %s. Check what a job gets: rc run --explain", place.Name())
+		a.logf("wrote %s. Preview a job: rc run --explain", place.Name())
 	}
 	return nil
 }

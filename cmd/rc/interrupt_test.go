@@ -191,7 +191,7 @@ var phases = map[string]phase{
 	"run, placed and not started":           {"run", "-d box:gpu0 -- assigned hang", "", hanging, "rc: job j-1 is still running on box:gpu0. ", "assigned"},
 	"run, running":                          {"run", "-d box:gpu0 -- hang", "", hanging, "rc: job j-1 is still running on box:gpu0. ", "running"},
 	"run, output ended without a result":    {"run", "-d box:gpu0 -- out:x behind", "", views, "rc: job j-1 is still running on box:gpu0. ", "running"},
-	"run, ended at that moment":             {"run", "-d box:gpu0 -- out:x stalled", "", muted, "rc: job j-1 had already ended: succeeded. Output: rc logs j-1\n", "succeeded"},
+	"run, ended at that moment":             {"run", "-d box:gpu0 -- out:x stalled", "", muted, "rc: job j-1 had already ended: succeeded. Logs: rc logs j-1\n", "succeeded"},
 	"wait, queued":                          {"wait", "j-1", "queue:0", looks, watched, "queued"},
 	"wait for scheduled, queued":            {"wait", "j-1 --for scheduled", "queue:0", looks, watched, "queued"},
 	"wait, running":                         {"wait", "j-1 -o json", "hang", views, `{"code":"interrupted","message":"stopped watching; jobs are not affected"`, "running"},

@@ -37,7 +37,7 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 	}
 	switch {
 	case v.Name == "" && a.given("name"): // in a script, a variable without a value
-		return &failure.Usage{Text: "name is empty; leave it out, or give it a value"}
+		return &failure.Usage{Text: "name is empty; omit it, or give it a value"}
 	case v.Name != "" && len(v.Jobs) > 0:
 		return &failure.Usage{Text: "give either job IDs or --name"}
 	case v.Mine && v.User != "", all && len(v.Jobs) > 0:

@@ -259,7 +259,7 @@ func checkValues(parsed *kong.Context) error {
 	for _, step := range parsed.Path {
 		for _, v := range valuesIn(step) {
 			if slices.Contains([]string{"device", "select", "in", "user", "profile"}, v.Name) && parsed.Value(step).String() == "" {
-				return &failure.Usage{Text: v.Name + " is empty; leave it out, or give it a value"}
+				return &failure.Usage{Text: v.Name + " is empty; omit it, or give it a value"}
 			}
 		}
 		flag := step.Flag

@@ -35,7 +35,7 @@ func (v *runCmd) parseResults() (err error) {
 	case v.Results != nil && v.NoResults:
 		return refuse(resultsAndNone)
 	case v.From != nil && v.In != "":
-		return refuse("--in cannot be combined with --from; jobs in a hold start at once, so copy the files with rc cp")
+		return refuse("--in cannot be combined with --from; jobs in a hold start immediately, so copy the files with rc cp")
 	case v.From != nil && v.NoWait:
 		return refuse(noWaitResults)
 	case v.Fetch && v.Detach:
@@ -64,7 +64,7 @@ func (v *againCmd) changeResults(a *app, c *client.AgainOptions) (err error) {
 	waits := v.Resume || c.From != nil && len(*c.From) > 0
 	switch {
 	case v.Saved && !v.Resume:
-		return refuse("--saved chooses the version that --resume continues; add --resume")
+		return refuse("--saved selects the snapshot to resume from; add --resume")
 	case v.NoResults && c.Results != nil && len(*c.Results) > 0:
 		return refuse(resultsAndNone)
 	case v.Fetch && v.Detach:

@@ -412,7 +412,7 @@ func (r *runner) exit() error {
 	}
 	code := failure.JobCode(job)
 	if code == failure.ExitOK && r.Missing {
-		r.app.logf("job %s succeeded, but part of its output is missing", job.ID)
+		r.app.logf("job %s succeeded, but its logs are incomplete", job.ID)
 		code = failure.ExitFailed
 	}
 	if code == failure.ExitOK && r.stdinLost != nil {

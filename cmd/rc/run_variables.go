@@ -51,7 +51,7 @@ func (a *app) leaveOutGPUs(path string, variables map[string]string) {
 		return
 	}
 	slices.Sort(names)
-	_, _ = fmt.Fprintf(a.stderr, "rc: warning: --env-file %q: left out %.200s, because the lease selects the GPUs; only --env overrides that\n",
+	_, _ = fmt.Fprintf(a.stderr, "rc: warning: --env-file %q: ignored %.200s, because the lease selects the GPUs; only --env overrides that\n",
 		path, strings.Join(names, ", "))
 }
 

@@ -143,7 +143,7 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 		for _, warning := range s.Warnings {
 			a.logf("warning: %s", warning)
 		}
-		a.logf("%s. Output: rc logs -f %[2]s   In a browser: rc forward %[2]s", describe.ServiceSentence(s, a.now()), s.Name)
+		a.logf("%s. Logs: rc logs -f %[2]s   In a browser: rc forward %[2]s", describe.ServiceSentence(s, a.now()), s.Name)
 		_, err := fmt.Fprintln(a.stdout, human.FirstOf(d.URL, s.Path))
 		return err
 	})

@@ -61,17 +61,17 @@ var notForServices = []struct{ flag, reason string }{
 	{"in", "a service gets devices of its own; for a server inside a hold, use rc run --in and rc forward"},
 	{"interactive", "a service has no terminal; use rc exec --tty with the ID of its job"},
 	{"tty", "a service has no terminal; use rc exec --tty with the ID of its job"},
-	{"keep", "a service starts again after a failure; read its output with rc logs"},
+	{"keep", "a service restarts after a failure; read its logs with rc logs"},
 	{"after", "a service starts many times; use rc wait first, or --from"},
 	{"after-any", "a service starts many times; use rc wait first, or --from"},
 	{"session", "a service continues without rc; end it with rc service stop"},
-	{"requeue", "a service starts anew at its time limit anyway; remove the flag"},
-	{"retries", "a service starts again after each failure anyway; remove the flag"},
-	{"timeout", "a service stays in the queue until it has its devices; use --detach to return at once"},
-	{"no-wait", "a service stays in the queue until it has its devices; use --detach to return at once"},
-	{"results", "each start of a service has a fresh copy and stores nothing; write to a volume, see: rc help volume"},
-	{"name", "the jobs of a service have its name; remove the flag"},
-	{"rebuild", "each start of a service would build again; first use rc run --rebuild with the same set-up and device, or change the set-up"},
+	{"requeue", "a service already restarts at its time limit; remove the flag"},
+	{"retries", "a service already restarts after each failure; remove the flag"},
+	{"timeout", "a service stays in the queue until it has its devices; use --detach to return immediately"},
+	{"no-wait", "a service stays in the queue until it has its devices; use --detach to return immediately"},
+	{"results", "a service always starts from a fresh copy and stores no results; write to a volume, see: rc help volume"},
+	{"name", "a service's jobs are named after it; remove the flag"},
+	{"rebuild", "each start of a service would build again; first use rc run --rebuild with the same setup and device, or change the setup"},
 	{"explain", "only rc run explains where a job could start; use rc run --explain with the same flags"},
 }
 
@@ -89,7 +89,7 @@ func (v *serviceSetCmd) check(a *app) error {
 		return err
 	}
 	if a.given("share") && len(v.Share) == 0 || a.given("ready") && v.Ready == "" { // in a script, a variable without a value
-		return &failure.Usage{Text: "--share or --ready is empty; leave it out, or give it a value"}
+		return &failure.Usage{Text: "--share or --ready is empty; omit it, or give it a value"}
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func (v *serviceRun) run(r *runner, o client.SubmitOptions) error {
 		r.meter.close() // the output of the job is not a message
 	}
 	if old := v.Result.Replaces; old != "" && !table.IsData(v.Output) {
-		r.app.logf("this replaces %s. To set the service back: rc again %[1]s", old)
+		r.app.logf("this replaces %s. To roll back: rc again %[1]s", old)
 	}
 	r.app.remindToFetch(r.Client, replaced, r.Submitter)
 	return v.await(r.app, r.Client, v.Result)
@@ -155,7 +155,7 @@ func (v *againCmd) setBack(r *runner, name string, o client.SubmitOptions) error
 	if err != nil {
 		return err
 	}
-	a.logf("set back to %s; %s", v.Job, describe.ServiceOptions(s))
+	a.logf("rolled back to %s; %s", v.Job, describe.ServiceOptions(s))
 	a.remindToFetch(r.Client, replaced, r.Submitter)
 	a.outcome = nil // the service replaces the final object
 	return startFlags{Detach: v.Detach, format: format{Output: v.Output}}.await(a, r.Client, s)

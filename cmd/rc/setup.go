@@ -21,9 +21,9 @@ type setupFlags struct {
 func (v *runCmd) checkSetup() error {
 	switch v.Setup = model.CleanSetup(v.Setup); {
 	case v.Setup == "" && v.Rebuild:
-		return &failure.Usage{Text: "--rebuild requires a set-up; add --setup, or remove --rebuild"}
+		return &failure.Usage{Text: "--rebuild requires a setup command; add --setup, or remove --rebuild"}
 	case v.Setup != "" && v.Sync == "":
-		return &failure.Usage{Text: "--setup runs in a copy of your files, and the job has none; add --sync ."}
+		return &failure.Usage{Text: "--setup runs in a copy of your files, and the job has none; run rc init, or add --sync ."}
 	case v.each == nil:
 		return nil
 	}
@@ -46,6 +46,6 @@ func (v *againCmd) adviseSetup(a *app, earlier *wire.Job) {
 	defaults := project.Request{Dir: dir, Without: slices.DeleteFunc(project.Keys(), func(key string) bool { return key == "sync" || key == "setup" })}
 	_, _, _ = defaults.Apply(a.conf) // rc run reports an invalid file
 	if now := model.CleanSetup(defaults.Setup); now != "" && now != earlier.Setup {
-		a.logf("warning: the job keeps its earlier set-up; for the one in %s, use rc run", project.FileName)
+		a.logf("warning: the job keeps its earlier setup; for the one in %s, use rc run", project.FileName)
 	}
 }

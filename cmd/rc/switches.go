@@ -75,7 +75,7 @@ func (a *app) checkSwitches() error {
 		switch {
 		case on:
 		case hasOptionalValue(f):
-			advice = "leave out both words"
+			advice = "omit both words"
 		case strings.HasPrefix(typed, "--"):
 			advice = "write " + typed + "=false"
 		default:

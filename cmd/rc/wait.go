@@ -35,7 +35,7 @@ func (v *waitCmd) Run(a *app, c *client.Client) error {
 	case v.Timeout < 0:
 		return &failure.Usage{Text: "--timeout cannot be negative"}
 	case v.Fetch && v.For == forScheduled:
-		return &failure.Usage{Text: "--fetch needs the end of the job; remove --for scheduled, or use rc fetch --watch"}
+		return &failure.Usage{Text: "--fetch waits for the job to finish; remove --for scheduled, or use rc fetch --watch"}
 	case v.Mine && len(v.Jobs) > 0:
 		return &failure.Usage{Text: "give either job IDs or --mine"}
 	case !v.Mine && len(v.Jobs) == 0:

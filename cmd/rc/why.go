@@ -50,7 +50,7 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 		}
 		describe.PrintNotes(a.stdout, notes)
 		if last.LastLine != "" {
-			_, _ = fmt.Fprintf(a.stdout, "\nLast line: %s\nAll output: rc logs %s\n", last.Text(why.ID), why.ID)
+			_, _ = fmt.Fprintf(a.stdout, "\nLast line: %s\nFull logs: rc logs %s\n", last.Text(why.ID), why.ID)
 		}
 		if term.OnTerminal(a.stdout) {
 			hint = stepsBelow(hint)

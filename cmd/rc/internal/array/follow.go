@@ -114,7 +114,7 @@ func (f *Follower) reportFailure(ctx context.Context, a *wire.Array) {
 	}
 	f.reported = true
 	if m := first(ctx, f.Client, a.ID, wire.ArrayFailed); m != nil {
-		f.Log("job %s: %s. Output: rc logs %s", human.WithNote(m.JobID, describe.MemberValues(a, m)), human.FirstOf(m.Message, m.State), m.JobID)
+		f.Log("job %s: %s. Logs: rc logs %s", human.WithNote(m.JobID, describe.MemberValues(a, m)), human.FirstOf(m.Message, m.State), m.JobID)
 	}
 }
 

@@ -121,7 +121,7 @@ func (r *Tracker) cancelOrDetach() error {
 		said = append(said, fmt.Sprintf("interrupted; could not read the state of job %s: %s", id, failure.Text(err)))
 		said = append(said, fmt.Sprintf("it may be queued or running. Follow: %s   Stop: rc kill %s", r.FollowCommand(), id))
 	case client.Terminal(r.Job):
-		said = append(said, fmt.Sprintf("job %s had already ended%s. Output: %s", id, describe.HowEnded(r.Job), strings.Replace(r.FollowCommand(), " -f", "", 1)))
+		said = append(said, fmt.Sprintf("job %s had already ended%s. Logs: %s", id, describe.HowEnded(r.Job), strings.Replace(r.FollowCommand(), " -f", "", 1)))
 	case r.Job.State == model.JobQueued.String():
 		said = append(said, fmt.Sprintf("job %s stays in the queue. Follow: %s   Stop: rc kill %[1]s", id, r.FollowCommand()))
 	case r.Stopping.Load() && describe.HasDirectory(r.Job):
