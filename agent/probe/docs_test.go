@@ -16,8 +16,11 @@ var update = flag.Bool("update", false, "write the page instead of comparing")
 // reasons and faults. The key is the first XID of a row.
 var xidNotes = map[uint64]string{
 	14:  "NVIDIA does not use these numbers",
+	37:  "the firmware received an unknown command",
+	38:  "the firmware timed out",
 	61:  "a GPU microcontroller",
 	62:  "a GPU microcontroller",
+	93:  "too many writes to the GPU's InfoROM",
 	94:  "limited to one application",
 	95:  "not limited to one application",
 	136: "link initialization failed",

@@ -107,7 +107,8 @@ func TestReferenceOfTheSubset(t *testing.T) {
 		"jobs, pass `--master-port=$RC_MASTER_PORT` to `torchrun`.\n\n" +
 		"Unlike `rc run`, `sbatch` does not configure `torchrun` through `PET_*` environment variables. However, rc sets\n" +
 		"`PET_MASTER_ADDR` or `PET_MASTER_PORT` if the script mentions that variable.\n\n" +
-		"As in Slurm, you normally export `MASTER_ADDR` and `MASTER_PORT` yourself. If the first host's name does not resolve, a\n" +
+		"As in Slurm, `MASTER_ADDR` and `MASTER_PORT` are unset unless you export them.\n" +
+		"As an exception, if the first host's name does not resolve, a\n" +
 		"multi-task `srun` sets `MASTER_ADDR` to that host's address so that PyTorch Lightning can connect. submitit's\n" +
 		"`TorchDistributedEnvironment` requires a hostname that resolves.\n"
 	docs.Check(t, projectRoot, "slurm.md", page, *update)
