@@ -72,7 +72,7 @@ const (
 )
 
 // afterRanks is when a job on several hosts starts again.
-const afterRanks = "when it has ended on its other hosts"
+const afterRanks = "once it has stopped on its other hosts"
 
 // maxWaitDevices is the maximum number of devices in a reason.
 const maxWaitDevices = 5
@@ -347,7 +347,7 @@ func (v *View) reserved(s *survey, nowMS int64) (WaitReason, bool) {
 		if stoppable {
 			return r, true
 		}
-		r.Message += "; this job cannot use it meanwhile, because no time limit covers the fetch of its files from host " + host
+		r.Message += "; this job cannot use it meanwhile, because time limits do not cover downloading its files from host " + host
 		return r, true
 	}
 	limit := scheduler.LongestLimit(reservation.UntilMS - v.uptimeAt(nowMS))
@@ -486,7 +486,7 @@ func outMessage(d *WaitDevice) string {
 	case d.State == model.DeviceUnhealthy && d.ManualReason != "":
 		return d.Device + " is out of service (" + withDetail(d) + ") until an administrator clears it: " + d.ManualReason
 	case d.State == model.DeviceUnhealthy && d.Reason == model.ReasonFault:
-		return d.Device + " is out of service (" + withDetail(d) + ") until its host finds that the cause is gone"
+		return d.Device + " is out of service (" + withDetail(d) + ") until its host detects that the problem is resolved"
 	case d.State == model.DeviceUnhealthy:
 		return d.Device + " is out of service (" + withDetail(d) + ") until its host reports that no process is left, or an administrator clears it"
 	case d.Drain != nil:

@@ -32,7 +32,7 @@ func (v *View) fullReason(full []candidate, nowMS int64) WaitReason {
 func groupReason(j *model.Job, foreign []hostCause, lent bool) WaitReason {
 	text := showCauses("it cannot use "+textfmt.Count(len(foreign), "host")+" of other groups", foreign)
 	if lent && j.Serves == nil && couldBePreemptible(&j.JobSpec) {
-		text += "; a job with --preemptible can be a guest"
+		text += "; a job with --preemptible can run there as a guest"
 	}
 	return WaitReason{Code: WaitGroup, Message: text + "; see: rc group"}
 }
@@ -100,7 +100,7 @@ func (v *View) applyLimit(s *survey) {
 		text = fmt.Sprintf("it needs %s, which is more than %s's hard limit (%d); request fewer, or ask an administrator",
 			textfmt.Count(int(size), "device"), shown(j.Submitter), most)
 	case size <= room:
-		text += fmt.Sprintf("; %s of the same user has waited for the limit, and gets the rest first", model.JobID(kept.Job))
+		text += fmt.Sprintf("; %s from the same user is already waiting for the remaining allowance", model.JobID(kept.Job))
 	case promised > 0:
 		text += fmt.Sprintf("; that includes %d that are reserved for %s", promised, model.JobID(v.reservation.Job))
 	case size > most-services:
@@ -164,9 +164,9 @@ func (v *View) decisive(j *model.Job) (jobs []uint64) {
 
 // displayReason returns the reason of a job that does not get these display cards, although they match.
 func displayReason(cards []*model.Device) WaitReason {
-	r := WaitReason{Code: WaitDisplay, Message: "it does not get " + displayText(cards[0])}
+	r := WaitReason{Code: WaitDisplay, Message: "it cannot use " + displayText(cards[0])}
 	if len(cards) > 1 {
-		r.Message = fmt.Sprintf("it does not get %d display cards, such as %s, which are only for jobs that name them or select their model", len(cards), cards[0].ID)
+		r.Message = fmt.Sprintf("it cannot use %d display cards, such as %s, which are only for jobs that name them or select their model", len(cards), cards[0].ID)
 	}
 	return r
 }

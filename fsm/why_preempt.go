@@ -79,7 +79,7 @@ func (v *View) inUse(s *survey, nowMS int64) (reasons []WaitReason) {
 
 // wouldPreempt returns the reason of a hypothetical job that would claim devices at once.
 func wouldPreempt(victims []*model.Job) WaitReason {
-	return WaitReason{Code: WaitClaim, Message: "it would start when these preemptible jobs have stopped: " + jobList(victims)}
+	return WaitReason{Code: WaitClaim, Message: "it would start after preempting these jobs: " + jobList(victims)}
 }
 
 // ReturnedSince yields the jobs with an earlier attempt that ended at or after a time in cluster time, the
