@@ -77,7 +77,7 @@ const (
 	AlarmOutputCopies     = "output_not_copied"   // a controller has no space for output copies
 	AlarmDisk             = "disk_failed"         // a controller cannot write to its disk
 	AlarmDiskFull         = "disk_full"           // a controller refuses new jobs, and works from the room in its log
-	AlarmDiskSlow         = "disk_slow"           // the disk of the leader delays each change
+	AlarmDiskSlow         = "disk_slow"           // a controller's slow disk delays changes
 	AlarmGaveUp           = "leadership_given_up" // a leader could not do its work
 	AlarmSnapshot         = "snapshot_unreadable" // the leader cannot read the snapshot that a follower needs
 	AlarmBackup           = "backup_failed"       // a controller cannot write scheduled backups
