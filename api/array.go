@@ -18,7 +18,7 @@ func (s *server) arrayRoutes() []route {
 	return []route{
 		{
 			pattern: "POST /v1/arrays", role: model.RoleClient, write: change(s.submitArray), submits: true,
-			summary: "Submit one job for each combination of values, up to 10000, all or none.",
+			summary: "Atomically submit one job for each combination of values, up to 10000 jobs.",
 			request: wire.ArrayRequest{}, status: http.StatusCreated, response: wire.Array{},
 			codes: []command.Code{command.ArrayTooLarge, command.BadSelector, command.PriorityOutOfRange, command.UnknownDevice,
 				command.NoMatchingDevice, command.RuntimeAboveLimit, command.EnvTooLarge, command.QueueFull, command.TooManySelectors,
@@ -26,7 +26,7 @@ func (s *server) arrayRoutes() []route {
 				command.FeatureRefused, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady, wire.CodeDiskFull},
 		}, {
 			pattern: "GET /v1/arrays/{id}", role: model.RoleViewer, show: (*view).showArray, changes: arrayInterest,
-			summary: "Show how many members of an array wait, run and have ended.",
+			summary: "Show how many array members are queued, running and finished.",
 			query:   waitParams, response: wire.Array{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
 			pattern: "GET /v1/arrays/{id}/members", role: model.RoleViewer, read: s.arrayMembers, edge: true,
@@ -40,7 +40,7 @@ func (s *server) arrayRoutes() []route {
 			response: wire.ArrayMembers{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
 			pattern: "POST /v1/arrays/{id}/kill", role: model.RoleClient, write: change(s.killArray),
-			summary: "Cancel the queued members of an array and kill the running ones, in one step. These are stopped after the response.",
+			summary: "Cancel the queued members of an array and kill the running ones, atomically. Running members stop asynchronously.",
 			request: wire.KillRequest{}, optional: true, response: wire.Array{}, codes: ownedCodes(command.NotCancellable, command.FeatureRefused),
 		},
 	}
@@ -133,7 +133,7 @@ func invalidArray(err error) error {
 // arrayAnswer returns the response to an accepted change of an array.
 func (s *server) arrayAnswer(ctx context.Context, _ *call, result command.Result) (any, error) {
 	if result.Array == nil {
-		return nil, refuse(wire.CodeNotFound, "the array of this request ID has been deleted; submit again with a new ID")
+		return nil, refuse(wire.CodeNotFound, "the array for this request ID has been deleted; submit again with a new ID")
 	}
 	if result.Array.Ended() {
 		if v, err := s.viewOnce(ctx, ReadOptions{Stale: true}); err == nil {

@@ -28,7 +28,7 @@ func (s *server) againRoutes() []route {
 	return []route{
 		{
 			pattern: "POST /v1/jobs/{id}/again", role: model.RoleClient, write: change(s.again), submits: true,
-			summary: "Submit your job again, with its files and options and the given changes. The job of a service sets that service back. An administrator cannot do this for others.",
+			summary: "Submit your job again, with its files and options and the given changes. Resubmitting a service's job rolls the service back. An administrator cannot do this for others.",
 			request: wire.AgainRequest{}, optional: true, status: http.StatusCreated, response: wire.Job{}, codes: codes(wire.CodeNoDevice),
 		}, {
 			pattern: "POST /v1/arrays/{id}/again", role: model.RoleClient, write: change(s.againArray), submits: true,
@@ -58,7 +58,7 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 	}
 	if job.Serves != nil {
 		if c.queueSessionS > 0 { // an older rc, which would kill the job at Ctrl-C
-			return nil, badRequest("%s is a job of the service %s, which continues without its client; add --detach to set the service back", job.ID(), job.Serves.Service)
+			return nil, badRequest("%s is a job of the service %s, which continues without its client; add --detach to roll the service back", job.ID(), job.Serves.Service)
 		}
 		if by.Priority == nil {
 			in.Priority -= int(job.AddedPriority)
@@ -165,9 +165,9 @@ func (v *view) checkRepeatable(job *model.Job, by *wire.AgainRequest) error {
 	case job.Kind == model.KindHold:
 		return badRequest("%s is a hold, which runs no command; take another one with rc hold", job.ID())
 	case job.Kind == model.KindCopy:
-		return badRequest("%s is a copy of files, which needs its client; repeat the rc cp", job.ID())
+		return badRequest("%s is a file transfer, which needs its client; run rc cp again", job.ID())
 	case job.OwnProgram():
-		return badRequest("%s is a connection of rc ssh or rc forward; repeat that command", job.ID())
+		return badRequest("%s is an rc ssh or rc forward connection; repeat that command", job.ID())
 	case job.Stdio != model.StdioLogs && by.Stdio == nil:
 		return badRequest(`job %s had the stdio mode %s, and its input is not stored; set stdio and attach, or set it to "" for no input`, job.ID(), job.Stdio)
 	case job.Files && by.Bundle == nil && !by.Files:
@@ -245,7 +245,7 @@ func (v *view) resubmitted(who Identity, number uint64) (any, error) {
 		out.SharedHosts, out.Cards = v.SharedHosts(job), v.cardsOf(job)
 		return wire.Resubmitted{Job: &out}, nil
 	}
-	return nil, refuse(wire.CodeNotFound, "the jobs of this request ID have been deleted; submit again with a new ID")
+	return nil, refuse(wire.CodeNotFound, "the jobs for this request ID have been deleted; submit again with a new ID")
 }
 
 // selected returns the stored members of an array, or those that have not succeeded, and how many more there were.
@@ -262,7 +262,7 @@ func (v *view) selected(a *model.ArraySummary, failed bool) (members []*model.Jo
 
 // errDeleted is the refusal for an array of which the history has lost members that the request needs.
 func errDeleted(a *model.ArraySummary, deleted int, failed, canRepeatAll bool) error {
-	which, next := "", fmt.Sprintf("submit single members again (rc jobs %s lists them), or use rc run", a.ID())
+	which, next := "", fmt.Sprintf("resubmit individual members (rc jobs %s lists them), or use rc run", a.ID())
 	if failed {
 		which = " that did not succeed"
 	}
@@ -354,7 +354,7 @@ func (s *server) againBatch(ctx context.Context, c *call, v *view, a *model.Arra
 	case len(in.Each) > 0 || limits(in.AtOnce) || limits(in.MaxFails):
 		return nil, badRequest("array %s is a batch of separate jobs, without values and limits; omit --each, --at-once and --max-fails", a.ID())
 	case !c.startBy.IsZero():
-		return nil, badRequest("array %s is a batch of separate jobs, without a time limit for the start; omit --timeout", a.ID())
+		return nil, badRequest("array %s is a batch of separate jobs, without a queue timeout; omit --timeout", a.ID())
 	case deleted > 0:
 		return nil, errDeleted(a, deleted, in.Failed, false)
 	}

@@ -15,11 +15,11 @@ func (s *server) changeRoutes() []route {
 	return []route{
 		{
 			pattern: "POST /v1/jobs/{id}/change", role: model.RoleClient, write: change(s.changeQueued),
-			summary: "Change the time limit, the priority or the name of a queued job, or let it start without results. It keeps its time of submit.",
+			summary: "Change the time limit, the priority or the name of a queued job, or let it start without results. The job keeps its submission time.",
 			request: wire.ChangeRequest{}, response: wire.Job{}, codes: codes,
 		}, {
 			pattern: "POST /v1/arrays/{id}/change", role: model.RoleClient, write: change(s.changeArray),
-			summary: "Change the time limit of the queued members of an array, or its priority, its name or how many members run at once.",
+			summary: "Change an array's priority, name or concurrency limit, or the time limit of its queued members.",
 			request: wire.ChangeRequest{}, response: wire.Array{}, codes: codes,
 		},
 	}

@@ -99,7 +99,7 @@ func (v *view) claimText(j *model.Job) (text string) {
 		return ""
 	}
 	if v.PreemptionAtMS(j) != 0 {
-		text = "; the signal to stop is sent in " + v.timeUntil(*v.signalTime(j))
+		text = "; the stop signal will be sent in " + v.timeUntil(*v.signalTime(j))
 	}
 	if start := v.expectedStart(j); start.Latest != nil {
 		text += v.startsWithin(*start.Latest)

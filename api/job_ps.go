@@ -17,16 +17,16 @@ import (
 
 // psParams are the parameters of GET /v1/ps, in the order in which they apply.
 var psParams = []parameter{
-	{"ended_within", "after the queue, also the jobs that have ended within this time, such as 5m; at most 7d", ""},
-	{"submitter", "only jobs of this submitter", ""},
+	{"ended_within", "after the queue, also list jobs that finished within this duration, such as 5m; at most 7d", ""},
+	{"submitter", "only this submitter's jobs", ""},
 	{"name", "only jobs with exactly this name", ""},
 	{"ids", "only these jobs: up to 200 complete IDs, separated by commas", ""},
-	{"except", "no jobs of this submitter", ""},
+	{"except", "exclude this submitter's jobs", ""},
 	{"for_device", "only queued jobs that name this device, or name none and need one of its kind (a slot or not); selectors are not compared", ""},
 	{"by_array", "one row for each array, in place of its members", false},
 	{"in_queue", "only rows with a queue_place", false},
 	{"by_submitter", "only the first row of each submitter", false},
-	{"limit", "maximum number of rows, from 1 (default: all); more counts the others", 0},
+	{"limit", "maximum number of rows, from 1 (default: all); the more field counts the omitted rows", 0},
 	{"detail", "brief (the default), wide: with selector, priority and submitted_at, or full: with the whole job", ""},
 }
 

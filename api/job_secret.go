@@ -73,7 +73,7 @@ func changeSecrets(in *wire.SubmitRequest, by *wire.AgainRequest) {
 func checkSecretsGiven(job *model.Job, in *wire.SubmitRequest, what string) error {
 	for _, name := range job.Secrets {
 		if _, given := in.Env[name]; !given && slices.Contains(in.Secrets, name) {
-			return badRequest("%s had the secret %.100s, and its value is not used again; pass it with --secret %.100[2]s, or remove it with --unset %.100[2]s", what, name)
+			return badRequest("%s had the secret %.100s, whose value is not reused; pass it with --secret %.100[2]s, or remove it with --unset %.100[2]s", what, name)
 		}
 	}
 	return nil

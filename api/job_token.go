@@ -73,10 +73,10 @@ func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 
 // errNotRestored is an outage, which clients outlast: a cluster that never had a job has probably
 // replaced the lost one of the caller.
-var errNotRestored = refuse(wire.CodeNoLeader, "this cluster is new, so it cannot check the token of a job; try again after its backup is restored")
+var errNotRestored = refuse(wire.CodeNoLeader, "this cluster is new, so it cannot verify job tokens; try again after its backup is restored")
 
-var errJobToken = refuse(wire.CodeUnauthorized, "the token of the job is not valid: its attempt has ended, "+
-	"or it has started before all controllers were upgraded; use the %s of a running job, or a login", jobtoken.Env)
+var errJobToken = refuse(wire.CodeUnauthorized, "the job token is not valid: its attempt has ended, "+
+	"or it started before all controllers were upgraded; use the %s of a running job, or a login", jobtoken.Env)
 
 // admitJobIn is admitJob for one state of the lease table.
 func admitJobIn(table *fsm.View, r *http.Request, claimed Identity) (Identity, error) {

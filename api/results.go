@@ -22,7 +22,7 @@ func (s *server) resultsRoutes() []route {
 		{
 			pattern: "GET /v1/jobs/{id}/results", role: model.RoleClient, show: (*view).storedResults, edge: true,
 			summary:  "List the bundles with the stored results of your job, one for each of its hosts.",
-			query:    []parameter{submitter, {"version", "all: also those with the files outside of its paths of results; saved: those of its last rc save instead", ""}},
+			query:    []parameter{submitter, {"version", "all: include bundles of files outside the result paths; saved: list the bundles from the last rc save instead", ""}},
 			response: model.Layer{}, codes: ownedCodes(),
 		}, {
 			pattern: "GET /v1/hosts/{id}/results", role: model.RoleViewer, show: (*view).unstoredResults,
@@ -30,16 +30,16 @@ func (s *server) resultsRoutes() []route {
 			response: []wire.UnstoredResults{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
 			pattern: "GET /v1/jobs/{id}/results/size", role: model.RoleViewer, write: s.resultsSize, unlogged: true,
-			summary:  "Show the size of the results of a job on its hosts, and until when they keep them.",
+			summary:  "Show the size and expiration time of a job's results on its hosts.",
 			response: wire.HostResults{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
 			pattern: "GET /v1/jobs/{id}/layers", role: model.RoleAgent, show: (*view).layers, edge: true,
-			summary:  "List the results with which a job starts. Only for its host.",
+			summary:  "List the earlier results that a job starts with. Restricted to the job's host.",
 			response: wire.Layers{}, codes: ownedCodes(),
 		}, {
 			pattern: "GET /v1/jobs/{id}/results/{bundle}/{sum}", role: model.RoleClient, hosts: true, read: within(s.readers, s.resultsObject), edge: true,
 			summary: "Read an object of the stored results of a job, or of one of its sources. The manifest is the object with the ID of the " +
-				"bundle. Only for the owner of the job, and for its host until it ends.",
+				"bundle. Restricted to the job's owner and, until the job finishes, its host.",
 			query:    []parameter{{"of", "the rank or the source that has stored the bundle; by default the job itself", ""}, submitter},
 			response: contentType(wire.ObjectMediaType),
 			codes:    ownedCodes(wire.CodeResultsChanged, wire.CodeBundleLost, wire.CodeNotReady),

@@ -40,8 +40,8 @@ func (s *server) bundleRoutes() []route {
 	return []route{
 		{
 			pattern: "POST /v1/bundles", role: model.RoleClient, read: s.upload(ownUpload, beginBundle),
-			summary: "Begin to store the files of a job. The body is the manifest. The response lists the objects to send; if there are none, " +
-				"it is that of POST /v1/bundles/{id}/store. Every step can be repeated. After " + wire.CodeBundleMissing + ", begin again.",
+			summary: "Start uploading a job's files. The body is the manifest. The response lists the objects to send; if there are none, " +
+				"the response is the same as for POST /v1/bundles/{id}/store. Every step is idempotent. After " + wire.CodeBundleMissing + ", begin again.",
 			query: submitter, request: object, response: wire.BundleState{},
 			codes: codes(wire.CodeBundleTooLarge, wire.CodeBundleShareUsed, wire.CodeBundleMissing),
 		}, {
@@ -50,12 +50,12 @@ func (s *server) bundleRoutes() []route {
 			query:   submitter, request: object, codes: codes(wire.CodeBundleMissing),
 		}, {
 			pattern: "POST /v1/bundles/{id}/store", role: model.RoleClient, read: s.upload(ownUpload, storeBundle),
-			summary: "Wait for a few seconds until a majority of the controllers has a bundle on disk. Repeat it until stored is true.",
+			summary: "Wait up to a few seconds for a quorum to store a bundle on disk. Repeat it until stored is true.",
 			query:   submitter, response: wire.BundleState{}, codes: codes(wire.CodeBundleMissing),
 		}, {
 			pattern: "GET /v1/jobs/{id}/bundle/{sum}", role: model.RoleClient, hosts: true, read: within(s.readers, s.bundleObject), edge: true,
-			summary: "Read an object of the bundle of a job, by its complete ID. The manifest is the object with the ID of the bundle. " +
-				"Only for the owner of the job, and for its host until it ends.",
+			summary: "Read an object from a job's bundle. Requires the full job ID. The manifest is the object with the ID of the bundle. " +
+				"Restricted to the job's owner and, until the job finishes, its host.",
 			query:    []parameter{{"submitter", "the submitter of the job; without it, only the token is checked", ""}},
 			response: object,
 			codes:    []command.Code{wire.CodeNotFound, command.NotJobOwner, wire.CodeBundleLost, wire.CodeNotReady},

@@ -19,7 +19,7 @@ func (s *server) deleteResultsRoutes() []route {
 	return []route{{
 		pattern: "POST /v1/jobs/{id}/results/delete", role: model.RoleClient, write: change(s.deleteResults), unlogged: true,
 		summary: "Delete the directories of a finished job on its hosts, by its complete ID. Only for its owner and for administrators. " +
-			"What the controllers have stored stays, unless purge is set. It can be repeated.",
+			"Files stored on the controllers are kept unless purge is set. The request is idempotent.",
 		request: wire.DeleteResultsRequest{}, optional: true, response: wire.ResultsDeletion{},
 		codes: ownedCodes(command.NoResults, wire.CodeResultsInUse, command.FeatureRefused),
 	}}
@@ -52,7 +52,7 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	if err := checkDeletable(ranks); err != nil {
 		return nil, err
 	}
-	s.Logger.Info("deleting the files of a job on request", "job", job.Number, "by", c.who.Name, "role", c.who.Role)
+	s.Logger.Info("deleting a job's files on request", "job", job.Number, "by", c.who.Name, "role", c.who.Role)
 	var purged *wire.Purge
 	if in.Purge {
 		if purged, err = s.purge(ctx, c, ranks, by); err != nil {
@@ -61,7 +61,7 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	} else if err := s.recordDeletion(ctx, v, c, &command.ResultsDelete{Job: job.Number, By: by}); errors.Is(err, raftnode.ErrNotLeader) {
 		return nil, err
 	} else if err != nil {
-		s.Logger.Warn("the deletion is missing in the audit list", "job", job.Number, "err", err)
+		s.Logger.Warn("the deletion is missing from the audit log", "job", job.Number, "err", err)
 	}
 	rankOn := v.ranksByHost(ranks)
 	hosts := slices.Sorted(maps.Keys(rankOn))
@@ -137,9 +137,9 @@ func checkDeletable(ranks []*model.Job) error {
 		case j.Kind != model.KindJob || !j.HasDirectory():
 			return refuse(string(command.NoResults), "%s %s has no directory of its own, so it has no results to delete", j.Kind, j.ID())
 		case !j.State.Terminal():
-			return refuse(wire.CodeResultsInUse, "job %s has not ended, and needs its files; wait for its end, or stop it with: rc kill %[1]s", j.ID())
+			return refuse(wire.CodeResultsInUse, "job %s is still active and needs its files; wait for it to finish, or stop it with: rc kill %[1]s", j.ID())
 		case j.WorkState().Read:
-			return refuse(wire.CodeResultsInUse, "a service or a job that has not ended uses the results of job %s by --from or --resume; wait for its end, or stop it", j.ID())
+			return refuse(wire.CodeResultsInUse, "a service or an unfinished job uses the results of job %s through --from or --resume; wait for it to finish, or stop it", j.ID())
 		}
 	}
 	return nil

@@ -26,8 +26,8 @@ func (s *server) servedRoutes() []route {
 			query: []parameter{
 				{"of", "the job of the part", ""},
 				{"lease", "the lease of the part", uint64(0)},
-				{"part", "0: the paths of the results; 1: the other files", uint64(0)},
-				{"only", "each of the paths to which the layer is narrowed", ""},
+				{"part", "0: the result paths; 1: the other files", uint64(0)},
+				{"only", "a path that the layer is restricted to; repeat for each path", ""},
 				{"version", "the version in the index; without it, the response is the index", ""},
 				{"offset", "offset of the first byte of data", uint64(0)},
 				{"until", "the offset after the last byte", uint64(0)},

@@ -21,10 +21,10 @@ const saveWait = 4 * time.Second
 // uploadRoutes are the routes with which a job requests that its results are stored, and its host stores them.
 func (s *server) uploadRoutes() []route {
 	attempt := []parameter{
-		{"lease", "the number of the lease of the attempt", uint64(0)},
-		{"request", "the request of a save; 0: the attempt has ended", uint64(0)},
-		{"part", "0: the files in the paths of the results; 1: the other files that the job has written", uint64(0)},
-		{"offer", "1: keep the results of a job with a mirror in free room, for the next submit; no report follows", uint64(0)},
+		{"lease", "the attempt's lease number", uint64(0)},
+		{"request", "the save request number, or 0 if the attempt has finished", uint64(0)},
+		{"part", "0: the files in the result paths; 1: the other files that the job has written", uint64(0)},
+		{"offer", "1: cache a mirrored job's results for the next submission if there is disk space; no report follows", uint64(0)},
 	}
 	codes := func(more ...command.Code) []command.Code {
 		return append(more, command.UploadNotWanted, wire.CodeBundleMissing, wire.CodeDiskFull, wire.CodeBodyTooLarge, wire.CodeNotReady)
@@ -33,27 +33,27 @@ func (s *server) uploadRoutes() []route {
 	return []route{
 		{
 			pattern: "POST /v1/jobs/{id}/save", role: model.RoleClient, write: s.save,
-			summary:  "Request that the host of a running job stores its results. Only with the token of that job.",
+			summary:  "Ask a running job's host to store the job's results. Requires that job's token.",
 			response: wire.Save{}, codes: []command.Code{command.NoResults, command.FeatureRefused},
 		}, {
 			pattern: "GET /v1/jobs/{id}/save", role: model.RoleClient, read: within(s.waiters, s.awaitSave), edge: true,
-			summary: "Wait for a few seconds until a majority of the controllers has the results of a save. Repeat it until stored is set.",
+			summary: "Wait up to a few seconds for a quorum to store the saved results. Repeat it until stored is set.",
 			query:   []parameter{{"request", "the number in the response to the POST", uint64(0)}}, response: wire.Save{},
 			codes: []command.Code{wire.CodeSaveFailed},
 		}, {
 			pattern: "POST /v1/jobs/{id}/uploads", role: model.RoleAgent, read: s.upload(s.ownerOfResults, beginResults),
-			summary: "POST /v1/bundles for the results of a job. Only for its host, while the lease table expects them.",
+			summary: "POST /v1/bundles for the results of a job. Restricted to the job's host, while the cluster expects the results.",
 			query:   attempt, request: object, response: wire.BundleState{}, codes: codes(wire.CodeBundleTooLarge, wire.CodeBundleShareUsed),
 		}, {
 			pattern: "PUT /v1/jobs/{id}/uploads/{bundle}/objects/{sum}", role: model.RoleAgent, read: s.upload(s.ownerOfResults, putObject),
-			summary: "Send an object of the results of a job.", query: attempt, request: object, codes: codes(),
+			summary: "Upload one object of a job's results.", query: attempt, request: object, codes: codes(),
 		}, {
 			pattern: "POST /v1/jobs/{id}/uploads/{bundle}/store", role: model.RoleAgent, read: s.upload(s.ownerOfResults, storeBundle),
-			summary: "Wait for a few seconds until a majority of the controllers has the results of a job.",
+			summary: "Wait up to a few seconds for a quorum to store a job's results.",
 			query:   attempt, response: wire.BundleState{}, codes: codes(),
 		}, {
 			pattern: "POST /v1/jobs/{id}/results", role: model.RoleAgent, write: change(s.reportResults), unlogged: true,
-			summary: "End the upload of the results of a job: they are stored, empty, or cannot be stored.",
+			summary: "Finish uploading a job's results, and report whether they are stored, are empty, or cannot be stored.",
 			request: wire.ResultsReport{}, codes: []command.Code{command.UploadNotWanted, wire.CodeBundleMissing, wire.CodeNotReady},
 		},
 	}
@@ -142,11 +142,11 @@ func addRestOfSave(stored *wire.StoredResults, w *model.Work) {
 func saveAdvice(cause model.Unsaved) string {
 	switch cause {
 	case model.UnsavedChanged:
-		return "save when the job writes only logs, or leave that file out with --results"
+		return "save when the job writes only logs, or exclude that file with --results"
 	case model.UnsavedTooLarge, model.UnsavedShareUsed:
 		return "delete old files, or narrow the results with --results"
 	case model.UnsavedUnreadable:
-		return "change its mode, or delete it"
+		return "change its permissions, or delete it"
 	}
 	return "try again, and if this continues, see: rc status"
 }
