@@ -16,7 +16,7 @@ func (s *server) groupRoutes() []route {
 	return []route{
 		{
 			pattern: "GET /v1/groups", role: model.RoleViewer, show: (*view).listGroups,
-			summary: "List the groups by name, with their members, their hosts, and the foreign jobs that remain on these.",
+			summary: "List the groups by name, with their members, their hosts, and any jobs that non-members still run there.",
 			query:   staleParams, response: []wire.Group{},
 		}, {
 			pattern: "PATCH /v1/groups/{id}", role: model.RoleAdmin, write: change(s.setGroup), large: true,
@@ -25,7 +25,7 @@ func (s *server) groupRoutes() []route {
 			codes: []command.Code{command.HostOfGroup, command.LimitExceeded, command.FeatureRefused},
 		}, {
 			pattern: "DELETE /v1/groups/{id}", role: model.RoleAdmin, write: s.removeGroup,
-			summary:  "Remove a group. Its hosts become common.",
+			summary:  "Remove a group. Its hosts become available to everyone.",
 			response: wire.GroupRemoved{}, codes: []command.Code{wire.CodeNotFound, command.FeatureRefused},
 		},
 	}
@@ -70,7 +70,7 @@ func (s *server) setGroup(ctx context.Context, c *call, in wire.GroupRequest) (a
 	body.Add, body.Remove = *cmp.Or(in.Add, new([]string)), *cmp.Or(in.Remove, new([]string))
 	level, feature := uint32(command.LevelGroups), "groups"
 	if body.SetClaim || len(body.Add)+len(body.Remove) > 0 {
-		level, feature = command.LevelSignIn, "claims and changes of single members"
+		level, feature = command.LevelSignIn, "claims and individual membership changes"
 	}
 	if _, err := s.viewAtLevel(ctx, level, feature); err != nil {
 		return nil, err

@@ -16,20 +16,20 @@ import (
 func (s *server) issuerRoutes() []route {
 	return []route{{
 		pattern: "GET /v1/issuers", role: model.RoleViewer, show: s.listIssuers,
-		summary: "List the providers of OpenID Connect whose people can sign in, with their links for rc login.", query: staleParams, response: []wire.Issuer{},
+		summary: "List the OpenID Connect issuers for single sign-on, with their rc login links.", query: staleParams, response: []wire.Issuer{},
 	}, {
 		pattern: "PUT /v1/issuers/{id}", role: model.RoleAdmin, write: change(s.setIssuer),
-		summary: "Create or replace an issuer. The leader must reach it.", request: wire.IssuerRequest{}, response: wire.Issuer{},
+		summary: "Create or replace an issuer. The issuer must be reachable from the leader.", request: wire.IssuerRequest{}, response: wire.Issuer{},
 		codes: []command.Code{wire.CodeIssuerUnavailable, command.LimitExceeded, command.FeatureRefused},
 	}, {
 		pattern: "DELETE /v1/issuers/{id}", role: model.RoleAdmin, write: s.removeIssuer,
-		summary: "Remove an issuer and revoke its tokens. Its people keep their names.", codes: []command.Code{wire.CodeNotFound, command.FeatureRefused},
+		summary: "Remove an issuer and revoke its tokens. Its users keep their names.", codes: []command.Code{wire.CodeNotFound, command.FeatureRefused},
 	}, {
 		pattern: "GET /v1/people", role: model.RoleAdmin, show: (*view).listPeople,
 		summary: "List the names that are bound to accounts at issuers, with their jobs and services.", query: staleParams, response: []wire.Person{},
 	}, {
 		pattern: "PATCH /v1/people/{id}", role: model.RoleAdmin, write: change(s.setPerson),
-		summary: "Bind a name to an account at an issuer, confirm it, or lift its block.", request: wire.PersonRequest{},
+		summary: "Bind a name to an account at an issuer, confirm the binding, or unblock the name.", request: wire.PersonRequest{},
 		codes: []command.Code{wire.CodeNotFound, command.NameTaken, command.FeatureRefused},
 	}}
 }

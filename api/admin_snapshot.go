@@ -27,7 +27,7 @@ type SnapshotBackend interface {
 func (s *server) snapshotRoute() route {
 	return route{
 		pattern: "POST /v1/raft/snapshot", role: model.RoleAdmin, read: s.snapshot, edge: true, local: true,
-		summary:  "Write a snapshot on this controller and shorten its log, also without a leader. A controller with scheduled backups writes one of them, too.",
+		summary:  "Write a snapshot on this controller and compact its Raft log, even without a leader. If backups are scheduled, also write a backup.",
 		response: wire.Snapshot{}, codes: []command.Code{wire.CodeSnapshotFailed, wire.CodeNotInCluster, wire.CodeHalted},
 	}
 }
@@ -43,7 +43,7 @@ func (s *server) snapshot(w http.ResponseWriter, r *http.Request, who Identity) 
 	}
 	backend, ok := s.backend.(SnapshotBackend)
 	if !ok {
-		return refuse(wire.CodeSnapshotFailed, "controller %s writes no snapshots on request", s.NodeID)
+		return refuse(wire.CodeSnapshotFailed, "controller %s does not support on-demand snapshots", s.NodeID)
 	}
 	written, err := backend.Snapshot(ctx)
 	if err != nil {

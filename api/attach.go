@@ -287,7 +287,7 @@ func (s *server) copyIn(w http.ResponseWriter, r *http.Request, dial relay.DialF
 // Reasons why a request that sends input ends before its job.
 var (
 	errInputSent  = errors.New("all input has been sent")
-	errInputTaken = errors.New("another client sends the input now")
+	errInputTaken = errors.New("another client has taken over the input")
 	errInputLost  = errors.New("the host closed the input after a long loss of contact")
 )
 

@@ -17,11 +17,11 @@ func (s *server) backupRoutes() []route {
 	return []route{
 		{
 			pattern: "GET /v1/backup", role: model.RoleAdmin, read: s.backup, edge: true,
-			summary: "Download a backup of the lease table. It contains secrets: that of the cluster, and the environment of jobs.",
+			summary: "Download a backup of the cluster state. It contains secrets: the cluster key and job environment variables.",
 			query:   staleParams, response: contentType("application/octet-stream"),
 		}, {
 			pattern: "POST /v1/backup/parts", role: model.RoleAdmin, write: change(s.backupPart), large: true,
-			summary: "Upload a part of the lease table in a backup, before it is restored.",
+			summary: "Upload one part of a backup before restoring it.",
 			request: wire.BackupPart{}, codes: []command.Code{command.RestoreRefused},
 		}, {
 			pattern: "POST /v1/backup/restore", role: model.RoleAdmin, write: change(s.restoreBackup),

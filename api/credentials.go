@@ -29,7 +29,7 @@ func (s *server) createToken(ctx context.Context, c *call, in wire.TokenRequest)
 		return nil, err
 	}
 	if in.ValidSeconds != 0 {
-		if _, err := s.viewAtLevel(ctx, command.LevelSignIn, "join codes with another lifetime"); err != nil {
+		if _, err := s.viewAtLevel(ctx, command.LevelSignIn, "join codes with a custom lifetime"); err != nil {
 			return nil, err
 		}
 	}

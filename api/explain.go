@@ -186,7 +186,7 @@ func (v *view) explain(r *http.Request, who Identity) (any, error) {
 	}
 	if setup {
 		if v.FeatureLevel() < command.LevelSetup {
-			return nil, refuse(string(command.FeatureRefused), "a set-up needs %s and the cluster has %d; complete the upgrade, see: rc version",
+			return nil, refuse(string(command.FeatureRefused), "a job with setup commands needs %s and the cluster has %d; complete the upgrade, see: rc version",
 				version.OfLevel(command.LevelSetup), v.FeatureLevel())
 		}
 		spec.Setup = "any" // nor does the text

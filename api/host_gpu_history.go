@@ -82,9 +82,9 @@ func whyNoHistory(missing string, job *model.Job) string {
 	case wire.HistoryNotKept:
 		return fmt.Sprintf("host %s no longer has the GPU history of %s", job.Host, job.ID())
 	case wire.HistoryOldAgent:
-		return fmt.Sprintf("the agent of %s is too old to record the use of GPUs over time; upgrade rcd on that host", job.Host)
+		return fmt.Sprintf("the agent of %s is too old to record GPU history; upgrade rcd on that host", job.Host)
 	case wire.HistoryHostAway:
 		return fmt.Sprintf("host %s does not respond; the GPU history of %s is available when it returns", job.Host, job.ID())
 	}
-	return fmt.Sprintf("no use of a GPU was measured for %s", job.ID())
+	return fmt.Sprintf("no GPU usage was recorded for %s", job.ID())
 }

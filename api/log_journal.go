@@ -185,7 +185,7 @@ func (j *Journal) Run(ctx context.Context) {
 		case err != nil && !failing:
 			j.config.Logger.Warn("cannot write the journal, so rc raft log will have a gap; check the disk", "dir", j.dir.Path, "err", err)
 		case err == nil && failing:
-			j.config.Logger.Info("the journal is written again", "dir", j.dir.Path)
+			j.config.Logger.Info("journal writes have resumed", "dir", j.dir.Path)
 		}
 		failing = err != nil
 		pause := journalPause

@@ -71,7 +71,7 @@ func (s *server) document() object {
 			"title":   "rc",
 			"version": "1",
 			"description": "Any controller accepts every request and forwards changes to the leader. A retry " +
-				"with the same Idempotency-Key has no further effect. Every response, also an error, names its controller in " +
+				"with the same Idempotency-Key has no further effect. Every response, including errors, identifies its controller in " +
 				wire.HeaderInstance + " and " + wire.HeaderNode + ". Times are RFC 3339 in UTC. Ignore unknown fields.",
 		},
 		"paths":    paths,
@@ -88,7 +88,7 @@ func (s *server) document() object {
 var responseHeaders = func() object {
 	headers := object{}
 	for _, h := range [][3]string{
-		{wire.HeaderTieBreaker, "integer", "1 if the controller is a tie-breaker and does not lead. Prefer another one for data."},
+		{wire.HeaderTieBreaker, "integer", "1 if the controller is a tie-breaker and not the leader. Prefer another controller for data transfers."},
 		{wire.HeaderInstance, "string", "A UUID of the controller process, new at each start."},
 		{wire.HeaderNode, "string", "The controller that received the request."},
 		{wire.HeaderControllers, "string", "The addresses of all controllers, separated by commas; only for authenticated callers, and while there is a leader."},
@@ -136,7 +136,7 @@ func (r route) operation(method, path string, types *schemas) object {
 	}
 	if jobTokenRoutes[r.pattern] != 0 {
 		roles, _ := op["description"].(string)
-		op["description"] = strings.TrimSpace(roles + " Accepts the token of a job, for what belongs to that job.")
+		op["description"] = strings.TrimSpace(roles + " Accepts a job token for that job's own resources.")
 	}
 	parameters := []any{}
 	for _, part := range strings.Split(path, "{") {

@@ -72,8 +72,8 @@ var (
 	}, staleParams...)
 	outputParams = append([]parameter{
 		{"offset", "offset of the first byte, from 0", uint64(0)},
-		{"tail", "begin with the last lines, in place of an offset: their number, at most 100000; at most 16 MiB are searched", uint64(0)},
-		{"since", "begin with the first line that was written since then, also in part, in place of an offset: a duration such as 10m, a time such as 2026-03-01T12:00:00Z, or a date in UTC", ""},
+		{"tail", "instead of an offset, start this many lines from the end, at most 100000; at most 16 MiB are searched", uint64(0)},
+		{"since", "instead of an offset, start at the first line written (even partly) since this time: a duration such as 10m, a time such as 2026-03-01T12:00:00Z, or a date in UTC", ""},
 		{"until", "without follow: the offset after the last byte, or 0 for all output that exists", uint64(0)},
 		{"follow", "continue until the end of the job (the default)", true},
 	}, staleParams...)
@@ -89,12 +89,12 @@ func (s *server) jobRoutes() []route {
 	return []route{
 		{
 			pattern: "POST /v1/jobs", role: model.RoleClient, write: change(s.submit), submits: true,
-			summary: "Submit a job, a hold or a copy. It is placed or queued before the response. A job inside your hold and a copy are placed at once.",
+			summary: "Submit a job, a hold or a copy. It is placed or queued before the response. A job inside your hold and a copy are placed immediately.",
 			request: wire.SubmitRequest{}, status: http.StatusCreated, response: wire.Job{},
 			codes: enqueueCodes(wire.CodeNoDevice),
 		}, {
 			pattern: "POST /v1/jobs:batch", role: model.RoleClient, write: change(s.submitBatch), submits: true,
-			summary: "Submit an array of jobs, all or none, under one request ID.",
+			summary: "Atomically submit an array of jobs under one request ID.",
 			request: wire.BatchRequest{}, status: http.StatusCreated, response: wire.Batch{},
 			codes: enqueueCodes(command.ArrayTooLarge),
 		}, {
@@ -103,7 +103,7 @@ func (s *server) jobRoutes() []route {
 			query: append([]parameter{
 				{"limit", "maximum number of jobs, 1 to 200 (default 20)", 0},
 				{"device", "only jobs on this device or pinned to it", ""},
-				{"submitter", "only jobs of this submitter", ""},
+				{"submitter", "only this submitter's jobs", ""},
 				{"name", "only jobs with exactly this name", ""},
 				{"state", "only jobs in this state", ""},
 				{"hold", "only jobs inside this hold (complete ID)", ""},
@@ -119,11 +119,11 @@ func (s *server) jobRoutes() []route {
 			codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous},
 		}, {
 			pattern: "POST /v1/jobs/{id}/kill", role: model.RoleClient, write: change(s.kill),
-			summary: "Kill a job. A queued job is cancelled at once. A running job is stopped after the response; its state shows the result.",
+			summary: "Kill a job. A queued job is canceled immediately. A running job stops asynchronously; its state shows the result.",
 			request: wire.KillRequest{}, codes: ownedCodes(command.NotCancellable, command.FeatureRefused),
 		}, {
 			pattern: "POST /v1/jobs/{id}/requeue", role: model.RoleClient, write: change(s.requeue),
-			summary: "Stop a job and queue it again with the same ID and output. It gets its grace signal after the response. A queued job stays as it is.",
+			summary: "Stop a job and queue it again with the same ID and logs. The grace signal is sent asynchronously. A queued job is unaffected.",
 			request: wire.RequeueRequest{}, optional: true, response: wire.Job{},
 			codes: ownedCodes(command.NotRequeueable, command.FeatureRefused),
 		}, {
@@ -133,7 +133,7 @@ func (s *server) jobRoutes() []route {
 			codes: ownedCodes(command.NotExtendable, command.RuntimeAboveLimit, command.HostOfGroup, command.AboveMax),
 		}, {
 			pattern: "POST /v1/jobs/{id}/files", role: model.RoleClient, write: change(s.files),
-			summary: "Report that the files of a job that was submitted with files are complete on its host, so that it starts.",
+			summary: "Report that a job's files have been copied to its host, so that the job can start.",
 			request: wire.FilesRequest{}, optional: true, response: wire.Job{}, codes: ownedCodes(command.NoFiles),
 		}, {
 			pattern: "POST /v1/jobs/{id}/release", role: model.RoleClient, write: change(s.release),
@@ -141,11 +141,11 @@ func (s *server) jobRoutes() []route {
 			request: wire.ReleaseRequest{}, response: wire.Job{}, codes: ownedCodes(command.NotReleasable),
 		}, {
 			pattern: "GET /v1/jobs/{id}/gpus", role: model.RoleViewer, write: s.gpus, unlogged: true,
-			summary:  "Show the current use of the GPUs of a running job, as its host measures it. The list is empty if the host does not respond in time.",
+			summary:  "Show a running job's current GPU usage, as measured by its host. The list is empty if the host does not respond in time.",
 			response: []wire.GPUUse{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
 			pattern: "GET /v1/jobs/{id}/gpus/history", role: model.RoleViewer, write: s.gpuHistory, unlogged: true,
-			summary:  "Show the utilisation and the memory of the GPUs of a job over time, for as long as its host keeps its record.",
+			summary:  "Show a job's GPU utilization and GPU memory over time, for as long as its host keeps its record.",
 			response: wire.GPUHistory{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
 			pattern: "POST /v1/jobs/{id}/heartbeat", role: model.RoleClient, write: change(s.heartbeat), unlogged: true,
@@ -154,15 +154,15 @@ func (s *server) jobRoutes() []route {
 			codes: ownedCodes(wire.CodeJobEnded),
 		}, {
 			pattern: "GET /v1/jobs/{id}/logs", role: model.RoleViewer, read: within(s.readers, s.logs), edge: true,
-			summary: "Read the output of a job as plain bytes. That of a job inside a hold or a job is only for its owner.",
+			summary: "Read a job's logs as plain bytes. If the job runs inside a hold or another job, only its owner can read them.",
 			query: append([]parameter{
-				{"timestamps", "put the time in UTC in front of each line, such as 2026-03-01 12:00:00.000", false},
+				{"timestamps", "prefix each line with a UTC timestamp, such as 2026-03-01 12:00:00.000", false},
 			}, outputParams...),
 			response: contentType("text/plain; charset=utf-8"),
 			codes:    []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeLogsNotStored, wire.CodeTimesUnknown, command.NotJobOwner},
 		}, {
 			pattern: "GET /v1/jobs/{id}/stream", role: model.RoleViewer, read: within(s.readers, s.stream),
-			summary: "Read the output of a job in frames, resumable at any offset, over an upgraded connection (Upgrade: " + wire.StreamProtocol + ").",
+			summary: "Read a job's logs in frames, resumable at any offset, over an upgraded connection (Upgrade: " + wire.StreamProtocol + ").",
 			query:   outputParams, status: http.StatusSwitchingProtocols,
 			codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeLogsNotStored, wire.CodeTimesUnknown, command.NotJobOwner},
 		}, {
@@ -174,7 +174,7 @@ func (s *server) jobRoutes() []route {
 				{"take_over", "replace the current writer; the first ack of input contains the new writer number and the offset of the next input", false},
 				{"if_free", "with take_over: if another client sends input, end the stream with the error " + wire.CodeInputInUse, false},
 				{"input_only", "for a writer: send no output", false},
-				{"lease", "refuse the request unless the job still has this lease, so that no key reaches a later attempt", ""},
+				{"lease", "refuse the request unless the job still has this lease, so that no keystroke reaches a later attempt", ""},
 				{"writer", "resume as the writer with this number", uint64(0)},
 				{"window", "for a writer: the requested number of unacknowledged bytes; each ack of input contains the permitted number, " +
 					"or 65536 if it is missing", uint64(0)},
@@ -196,7 +196,7 @@ func (s *server) fleetRoutes() []route {
 	return []route{
 		{
 			pattern: "GET /v1/devices", role: model.RoleViewer, show: s.listDevicesWithLoad, contacts: true, changes: devicesInterest,
-			summary: "List the devices by ID, with their holders and the current use of their GPUs.",
+			summary: "List the devices by ID, with their holders and current GPU usage.",
 			query: append([]parameter{
 				{"slots", "list the slots for jobs without a GPU instead", false},
 				{"prefix", "only devices whose IDs start with this text, such as box:", ""},
@@ -245,11 +245,11 @@ func (s *server) fleetRoutes() []route {
 			summary: "Allow new jobs on all hosts of a rack again.", codes: []command.Code{wire.CodeNotFound, command.FeatureRefused},
 		}, {
 			pattern: "POST /v1/ca/rotate", role: model.RoleAdmin, write: s.rotateCA, unlogged: true,
-			summary:  "Replace the secret and the certificate authority of the cluster. All controllers must respond.",
+			summary:  "Rotate the cluster key and the certificate authority. All controllers must respond.",
 			response: wire.CA{}, codes: []command.Code{wire.CodeMemberSilent},
 		}, {
 			pattern: "PUT /v1/ca", role: model.RoleAdmin, write: change(s.rotateCATo), unlogged: true,
-			summary: "Replace the secret of the cluster with a given one, and with it the certificate authority. All controllers must respond.",
+			summary: "Replace the cluster key with the given key, which also replaces the certificate authority. All controllers must respond.",
 			request: wire.CARequest{}, response: wire.CA{}, codes: []command.Code{wire.CodeMemberSilent},
 		}, {
 			pattern: "GET /v1/explain", role: model.RoleViewer, show: (*view).explain,
@@ -258,17 +258,17 @@ func (s *server) fleetRoutes() []route {
 				{"selector", "selector of a hypothetical job", ""},
 				{"max_runtime_seconds", "maximum runtime of the hypothetical job", uint64(0)},
 				{"count", "number of devices that the hypothetical job needs on each host (default 1)", 0},
-				{"hosts", "number of hosts that it needs (default 1)", 0},
-				{"no_gpu", "it runs in a slot without a GPU; the selector is then optional", false},
-				{"memory_bytes", "memory that its host must have", uint64(0)},
-				{"cpus", "number of CPUs that its host must have", 0},
-				{"submitter", "its submitter, for the quota and the hard limit; tokens with a name ignore it", ""},
-				{"priority", "its priority, -10 to 10 (default 0)", 0},
-				{"after", "jobs and arrays that must succeed before it starts, separated by commas", ""},
-				{"after_any", "jobs and arrays that must end before it starts, separated by commas", ""},
-				{"preemptible", "it uses only idle devices", false},
-				{"secrets", "it has secrets, so it needs a host that masks them", false},
-				{"setup", "it has a set-up, so it needs a host that builds environments", false},
+				{"hosts", "number of hosts that the job needs (default 1)", 0},
+				{"no_gpu", "the job runs in a CPU slot without a GPU; the selector is then optional", false},
+				{"memory_bytes", "host memory that the job requires", uint64(0)},
+				{"cpus", "number of CPUs that the job requires", 0},
+				{"submitter", "the job's submitter, for the quota and the hard limit; tokens with a name ignore it", ""},
+				{"priority", "the job's priority, -10 to 10 (default 0)", 0},
+				{"after", "jobs and arrays that must succeed before the job starts, separated by commas", ""},
+				{"after_any", "jobs and arrays that must end before the job starts, separated by commas", ""},
+				{"preemptible", "the job is preemptible and uses only idle devices", false},
+				{"secrets", "the job has secrets, so it needs a host that masks them", false},
+				{"setup", "the job has setup commands, so it needs a host that builds environments", false},
 				{"job", "ID of a queued job, instead of a selector", ""},
 			}, slices.Concat(adviceParams, staleParams)...),
 			response: wire.Explain{},
@@ -279,7 +279,7 @@ func (s *server) fleetRoutes() []route {
 			query:   waitParams, response: wire.State{},
 		}, {
 			pattern: "GET /v1/ps", role: model.RoleViewer, show: (*view).ps, changes: stateInterest,
-			summary: "List the active jobs, newest first, and then the queue in order, as rows for a table. Filters change no place in the queue.",
+			summary: "List the active jobs, newest first, and then the queue in order, as rows for a table. Filters do not affect queue positions.",
 			query:   slices.Concat(psParams, waitParams), response: wire.JobRows{},
 		}, {
 			pattern: "GET /v1/queue", role: model.RoleViewer, show: (*view).queue, changes: stateInterest,
@@ -291,11 +291,11 @@ func (s *server) fleetRoutes() []route {
 			response: wire.Queue{},
 		}, {
 			pattern: "GET /v1/timeline", role: model.RoleViewer, show: (*view).timeline,
-			summary: "Show what each device has done, does, and is expected to do: jobs, holds, and times out of service.",
+			summary: "Show each device's past, current and expected activity: jobs, holds, and times out of service.",
 			query: append([]parameter{
-				{"back", "length of the past part, such as 12h (the default) or 7d (the maximum)", ""},
+				{"back", "how far to look back, such as 12h (the default) or 7d (the maximum)", ""},
 				{"of", "only this device, or the devices of this host", ""},
-				{"ahead", "length of the expected part, such as 4h (the default) or 2d (the maximum)", ""},
+				{"ahead", "how far to look ahead, such as 4h (the default) or 2d (the maximum)", ""},
 			}, staleParams...),
 			response: wire.Timeline{},
 		}, {
@@ -321,7 +321,7 @@ func (s *server) fleetRoutes() []route {
 			summary: "Show the replicated settings.", query: staleParams, response: wire.Settings{},
 		}, {
 			pattern: "PATCH /v1/settings", role: model.RoleAdmin, write: change(s.setSettings),
-			summary: "Change the settings in the body, all or none.",
+			summary: "Atomically change the settings in the body.",
 			request: map[string]int64{}, response: wire.Settings{},
 			codes: []command.Code{command.UnknownSetting, command.SettingRefused},
 		}, {
@@ -329,7 +329,7 @@ func (s *server) fleetRoutes() []route {
 			summary: "List the soft quotas and hard limits, and the devices that each user has now.", query: staleParams, response: []wire.Quota{},
 		}, {
 			pattern: "POST /v1/quotas", role: model.RoleAdmin, write: change(s.setQuota),
-			summary: "Set or remove the soft quota or the hard limit of a user. The other one stays. With only user, remove the soft quota.",
+			summary: "Set or remove the soft quota or the hard limit of a user. The other value is unchanged. If only user is given, remove the soft quota.",
 			request: wire.QuotaChange{}, codes: []command.Code{command.LimitExceeded, wire.CodeNotFound, command.FeatureRefused},
 		}, {
 			pattern: "GET /v1/usage", role: model.RoleViewer, show: (*view).usage,
@@ -347,7 +347,7 @@ func (s *server) fleetRoutes() []route {
 			query:   staleParams, response: wire.Members{},
 		}, {
 			pattern: "DELETE /v1/members/{id}", role: model.RoleAdmin, write: s.removeMember,
-			summary:  "Remove a controller from the cluster, unless the others would have no majority.",
+			summary:  "Remove a controller from the cluster, unless the cluster would lose quorum.",
 			response: wire.MemberRemoved{}, codes: []command.Code{wire.CodeNotFound, wire.CodeQuorumLost},
 		}, {
 			pattern: "POST /v1/members/{id}/lead", role: model.RoleAdmin, write: s.lead, unlogged: true,
@@ -365,7 +365,7 @@ func (s *server) edgeRoutes() []route {
 	routes := []route{
 		{
 			pattern: "GET /v1/status", role: model.RoleViewer, read: s.status, local: true,
-			summary:  "Show whether the cluster is healthy, what needs an operator, and whether devices are free. Every controller responds, also without a leader.",
+			summary:  "Show whether the cluster is healthy, what needs an operator, and whether devices are free. Every controller responds, even without a leader.",
 			response: wire.Status{}, codes: []command.Code{wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
 			pattern: "GET /v1/jobs/{id}/tty/out", role: model.RoleViewer, read: within(s.readers, s.ttyOut),
@@ -396,7 +396,7 @@ func (s *server) edgeRoutes() []route {
 			response: wire.Leader{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeOverloaded},
 		}, {
 			pattern: "GET /v1/raft/status", role: model.RoleViewer, read: s.raftStatus, local: true,
-			summary: "Show the cluster as this controller sees it, also without a leader.", response: wire.RaftStatus{},
+			summary: "Show the cluster as this controller sees it, even without a leader.", response: wire.RaftStatus{},
 		}, {
 			pattern: "GET /v1/raft/peers", role: model.RoleViewer, read: s.raftPeers, local: true,
 			summary: "List the controllers and whether this controller can reach them.", response: wire.RaftPeers{}, codes: []command.Code{wire.CodeNotInCluster},
@@ -406,7 +406,7 @@ func (s *server) edgeRoutes() []route {
 			response: wire.RemovalPreview{}, codes: []command.Code{wire.CodeNotFound, wire.CodeQuorumLost, wire.CodeNoLeader, wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
 			pattern: "GET /v1/raft/log", role: model.RoleViewer, read: s.raftLog, local: true,
-			summary: "Show entries of the log of this controller and what they changed, without secrets. With a filter, each response searches a part of the log. gaps lists the missing entries.",
+			summary: "Show this controller's Raft log entries and what they changed, without secrets. With a filter, each response searches a part of the log. gaps lists the missing entries.",
 			query: []parameter{
 				{"since", "index of the first entry (0: the last entries); or only entries after a time in RFC 3339, or within a duration, such as 2h or 7d", ""},
 				{"n", "without a filter: maximum number of entries, 1 to 1000 (default 20)", 0},
@@ -423,21 +423,21 @@ func (s *server) edgeRoutes() []route {
 			response: wire.RaftLog{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeNotInCluster},
 		}, {
 			pattern: "GET /v1/why/{id}", role: model.RoleViewer, read: s.why,
-			summary:  "Show the entries of the log that led to the present state of a job or a device, in sentences.",
+			summary:  "Show the Raft log entries that led to the current state of a job or a device, in sentences.",
 			query:    append([]parameter{{"n", "maximum number of steps, 1 to 100 (default 20): the last ones", 0}}, staleParams...),
 			response: wire.Why{}, codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous},
 		}, {
 			pattern: "GET /v1/audit", role: model.RoleAdmin, read: s.audit, local: true,
-			summary: "List the changes that clients requested and the decisions about them, oldest first, from the log of this controller.",
+			summary: "List the changes that clients requested and the decisions about them, oldest first, from this controller's Raft log.",
 			query: []parameter{
 				{"index", "next_index of the previous page", uint64(0)},
 				{"since", "only changes after this time, in RFC 3339, or within this duration, such as 2h or 7d", ""},
-				{"who", "only changes of the client with this name", ""},
+				{"who", "only changes made by the client with this name", ""},
 			},
 			response: wire.Audit{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeNotInCluster},
 		}, {
 			pattern: "GET /v1/debug/profile", role: model.RoleAdmin, read: s.profile, local: true,
-			summary: "Show the goroutines of this controller as text, or a profile for go tool pprof. They have no contents of its memory.",
+			summary: "Show the goroutines of this controller as text, or a profile for go tool pprof. Neither includes memory contents.",
 			query: []parameter{
 				{"kind", "goroutines (the default), heap or cpu", ""},
 				{"seconds", "length of a cpu profile, 1 to 60 (default 5)", 0},
@@ -450,7 +450,7 @@ func (s *server) edgeRoutes() []route {
 			summary: "Show the certificate authority of the cluster. Check the pin before you trust it.", response: wire.CA{},
 		}, {
 			pattern: "GET /healthz", plain: s.healthz,
-			summary: "Report that the process runs.", response: contentType("text/plain; charset=utf-8"),
+			summary: "Report that the process is running.", response: contentType("text/plain; charset=utf-8"),
 		}, {
 			pattern: "GET /readyz", plain: s.readyz,
 			summary:  "Report whether this controller can serve requests, and if not, why.",

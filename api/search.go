@@ -212,7 +212,7 @@ func (t *search) readTimes(from, to int64, visit func(offset, ms int64) bool) (n
 		return true
 	})
 	if err == nil && unknown {
-		err = refuse(wire.CodeTimesUnknown, "it is not known when the output of %s was written, because its host ran an older version; use tail instead of since", t.want.job.ID())
+		err = refuse(wire.CodeTimesUnknown, "the logs of %s have no timestamps, because its host ran an older version; use tail instead of since", t.want.job.ID())
 	}
 	return next, err
 }

@@ -79,7 +79,7 @@ func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 	}
 	if !ok && s.isCall(r) {
 		return Identity{}, refuse(wire.CodeUnauthorized, "the token is missing, invalid, revoked or expired; "+
-			"send a token of rc as the API key (Authorization: Bearer TOKEN, or X-Api-Key), or for a browser run rc forward with the name of the service")
+			"send an rc token as the API key (Authorization: Bearer TOKEN, or X-Api-Key), or for a browser run rc forward with the name of the service")
 	}
 	if !ok {
 		return Identity{}, refuse(wire.CodeUnauthorized, "the token is missing, invalid, revoked or expired; set RC_TOKEN, or run rc login with a join code from an administrator")

@@ -48,11 +48,11 @@ const issuerWithin = 20 * time.Second
 func (s *server) signInRoutes() []route {
 	return []route{{
 		pattern: "GET /v1/sign-in/{id}", plain: s.handleAnonymous(s.showProvider), edge: true,
-		summary: "Show where the people of an issuer get an ID token.", response: wire.Provider{},
+		summary: "Show where an issuer's users obtain an ID token.", response: wire.Provider{},
 		codes: []command.Code{wire.CodeNotFound, wire.CodeNoLeader},
 	}, {
 		pattern: "POST /v1/sign-in/{id}", write: change(s.signIn), anonymous: true, unlogged: true,
-		summary: "Exchange an ID token of an issuer for a token with the role client, or extend that token. It can be repeated.",
+		summary: "Exchange an ID token of an issuer for a token with the role client, or extend that token. The request is idempotent.",
 		request: wire.SignInRequest{}, response: wire.SignedIn{},
 		codes: []command.Code{wire.CodeNotFound, wire.CodeForbidden, wire.CodeIssuerUnavailable, wire.CodeAccessTokenNeeded, command.NameTaken, command.SignInBlocked, command.LimitExceeded},
 	}, {
@@ -86,7 +86,7 @@ func (s *server) handleAnonymous(h handler) http.HandlerFunc {
 }
 
 func noIssuer(name string) error {
-	return refuse(wire.CodeNotFound, "the cluster has no issuer %q; an administrator sees the present ones and their links with: rc issuer", oneLine(name, maxShownText))
+	return refuse(wire.CodeNotFound, "the cluster has no issuer %q; an administrator can list issuers and their links with: rc issuer", oneLine(name, maxShownText))
 }
 
 func (s *server) showProvider(w http.ResponseWriter, r *http.Request, _ Identity) error {
@@ -164,7 +164,7 @@ func (s *server) admitSignIn(ctx context.Context, v *view, issuerName string, in
 		return nil, "", refused
 	}
 	if in.Name != "" && in.Name != name {
-		return nil, "", refuse(wire.CodeUnauthorized, "the ID token is that of %s now; sign in again with: rc login", name)
+		return nil, "", refuse(wire.CodeUnauthorized, "the ID token now belongs to %s; sign in again with: rc login", name)
 	}
 	return b, name, nil
 }

@@ -33,13 +33,13 @@ func (s *server) serviceRoutes() []route {
 			query:   waitParams, response: wire.Service{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
 			pattern: "PUT /v1/services/{id}", role: model.RoleClient, write: change(s.setService), submits: true,
-			summary: "Create a service with this name, or replace the job and the options of your own, and start it. It becomes ready after the response.",
+			summary: "Create a service with this name, or replace the job and options of a service that you own, and start it. The service becomes ready asynchronously.",
 			request: wire.ServiceRequest{}, response: wire.Service{},
 			codes: startCodes(command.BadSelector, command.PriorityOutOfRange, command.NoResults, command.LimitExceeded,
 				wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady),
 		}, {
 			pattern: "POST /v1/services/{id}/start", role: model.RoleClient, write: change(s.startService),
-			summary: "Start your service, unless it has a job. It becomes ready after the response.",
+			summary: "Start your service, unless it has a job. The service becomes ready asynchronously.",
 			request: wire.ServiceChange{}, optional: true, response: wire.Service{}, codes: startCodes(),
 		}, {
 			pattern: "POST /v1/services/{id}/change", role: model.RoleClient, write: change(s.changeServiceOptions),
@@ -280,7 +280,7 @@ func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 	}
 	if at, err := netip.ParseAddrPort(out.Listener); err == nil && !at.Addr().Unmap().IsLoopback() {
 		out.Warnings = append(out.Warnings, fmt.Sprintf(
-			"the program listens on %s, so other machines may reach it on %s without a token; let it listen on 127.0.0.1", s.Listener, job.Host))
+			"the program listens on %s, so other machines may reach it on %s without a token; bind it to 127.0.0.1", s.Listener, job.Host))
 	}
 	if text := v.lentText(job); text != "" {
 		out.Warnings = append(out.Warnings, text)

@@ -22,14 +22,14 @@ func leaderWithoutSelf(peers []wire.RaftPeer) string {
 // noDecisions describes why the cluster accepts no changes.
 func (s *server) noDecisions(out *wire.Status) wire.Problem {
 	q := out.Controllers
-	p := wire.Problem{Code: "no_leader", Command: "rc raft peers", Message: "the controllers have no leader, so no job can start and no request is accepted; jobs that run continue"}
+	p := wire.Problem{Code: "no_leader", Command: "rc raft peers", Message: "the controllers have no leader, so no job can start and no request is accepted; running jobs continue"}
 	if q.Reachable < q.Needed {
 		p.Message = fmt.Sprintf("from %s, only %d of %d controllers are reachable and %d are needed. If %[1]s is cut off, the others may be working, so run rc status on their machines first. "+
-			`Otherwise no job can start, but jobs that run continue. Start the others; if they are lost for good, follow docs/operate/repair-controller.md`,
+			`Otherwise no job can start, but running jobs continue. Start the others; if they are permanently lost, follow docs/operate/repair-controller.md`,
 			s.NodeID, q.Reachable, q.Voters, q.Needed)
 	}
 	if q.Voters == 1 {
-		p.Message = "the only controller does not work, so no job can start and no request is accepted; jobs that run continue"
+		p.Message = "the only controller is not working, so no job can start and no request is accepted; running jobs continue"
 	}
 	return p
 }

@@ -71,7 +71,7 @@ func (s *server) parseOutput(r *http.Request, who Identity) (output, error) {
 		return want, nil
 	}
 	if q.Has("offset") {
-		return output{}, badRequest("offset excludes tail and since; use only one of them")
+		return output{}, badRequest("offset cannot be combined with tail or since; use only one of them")
 	}
 	search, err := s.newSearch(r, who, want)
 	if err != nil {

@@ -76,7 +76,7 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 	}
 	if len(result.Jobs) == 0 {
 		return nil, refuse(wire.CodeNotFound,
-			"the job of this request ID has been deleted; submit again with a new ID")
+			"the job for this request ID has been deleted; submit again with a new ID")
 	}
 	out := wireJob(c.who, result.Jobs[0])
 	out.Cards = s.cardsAfterSubmit(ctx, result.Jobs[0])

@@ -197,7 +197,7 @@ func (v *view) deviceSentence(device *model.Device, who Identity) string {
 		text += "; it is reserved for " + d.ReservedFor
 	}
 	if a := v.Agent(device.Host); d.QuarantineReason != "" && a != nil && a.ManualClear && !a.Silent {
-		text += "; its host is in contact and requires a manual return"
+		text += "; its host is connected, but the device must be cleared manually"
 		if device.Lease != 0 {
 			text += " after the job"
 		}

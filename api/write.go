@@ -293,7 +293,7 @@ func readBody(w http.ResponseWriter, r *http.Request, maxBody int) ([]byte, erro
 	if len(body) > maxBody {
 		_, _ = io.CopyN(io.Discard, r.Body, maxDrain)
 		return nil, refuse(wire.CodeBodyTooLarge,
-			"the request body exceeds %d bytes; put large data in a file on the host of the device", maxBody)
+			"the request body exceeds %d bytes; put large data in a file on the GPU host", maxBody)
 	}
 	// The deadline would end the connection while the request is served.
 	_ = control.SetReadDeadline(time.Time{})
@@ -321,9 +321,9 @@ func (s *server) proposeBoth(ctx context.Context, c *call, request, also command
 	switch {
 	case errors.Is(err, command.ErrTooLarge):
 		return command.Result{}, refuse(wire.CodeBodyTooLarge,
-			"the request exceeds %d bytes; put large data in a file on the host of the device", command.MaxCommandBytes)
+			"the request exceeds %d bytes; put large data in a file on the GPU host", command.MaxCommandBytes)
 	case errors.Is(err, command.ErrUnencodable):
-		return command.Result{}, badRequest("the request contains a list with more than %d or a map with more than %d elements, or text that is not UTF-8; put large data in a file on the host of the device",
+		return command.Result{}, badRequest("the request contains a list with more than %d or a map with more than %d elements, or text that is not UTF-8; put large data in a file on the GPU host",
 			codec.MaxArrayElements, codec.MaxMapPairs)
 	case err != nil:
 		return command.Result{}, badRequest("the request cannot be encoded: %v", err)

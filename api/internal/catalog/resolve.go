@@ -81,7 +81,7 @@ func (c *Catalog) Resolve(text string) (string, error) {
 			continue
 		}
 		if terms[i] = c.termsFor(named, negated); terms[i] == "" {
-			return "", fmt.Errorf("%.100q means devices that no selector can list; use one of the full names %q, or other labels",
+			return "", fmt.Errorf("%.100q matches GPU models that cannot be listed in one selector; use one of the full names %q, or other labels",
 				strings.TrimSpace(term), c.values(Key, named))
 		}
 	}

@@ -79,7 +79,7 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wir
 		}
 		return refusal(wire.CodeBadRequest, 0, "the request was not sent: %v", err)
 	}
-	return refusal(wire.CodeRequestCut, 0, "service %q has sent no valid response (%v); it may have received the request, so repeat it only if that is safe", to.Service.Name, err)
+	return refusal(wire.CodeRequestCut, 0, "service %q did not send a valid response (%v); it may have received the request, so repeat it only if that is safe", to.Service.Name, err)
 }
 
 // exchange is one request with its response. It is the transport of its proxy, because an http.Transport

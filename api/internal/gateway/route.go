@@ -243,7 +243,7 @@ func (g *Gateway) notReady(table *fsm.View, s *model.Service, why error) *wire.S
 			reason, retry = reason+", and its start cannot be predicted", maxWait/2
 		}
 	case s.SleptFor != 0:
-		reason = "it is leaving its devices to job " + model.JobID(s.SleptFor) + ", and is queued then"
+		reason = "it is yielding its devices to job " + model.JobID(s.SleptFor) + ", and will then be queued"
 	case s.State == model.ServiceRestarting:
 		if retry = time.Duration(s.RestartUptimeMS-table.UptimeMS()) * time.Millisecond; retry > 0 {
 			reason += fmt.Sprintf(", and its next job is queued within %s", retry.Round(time.Second))

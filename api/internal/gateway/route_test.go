@@ -12,7 +12,7 @@ import (
 func TestTheRefusalNamesTheJobForWhichAServiceLeaves(t *testing.T) {
 	leaving := &model.Service{Name: "chat", State: model.ServiceRestarting, SleptFor: 7}
 	got := new(Gateway).notReady(fsm.New(fsm.Options{}).View(), leaving, nil)
-	if got.Code != wire.CodeServiceUnavailable || !strings.Contains(got.Message, "leaving its devices to job j-7") {
+	if got.Code != wire.CodeServiceUnavailable || !strings.Contains(got.Message, "yielding its devices to job j-7") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -27,7 +27,7 @@ func (g *Gateway) Finish() {
 	}
 	for began := time.Now(); g.open.Load() > 0; time.Sleep(stopPoll) {
 		if time.Since(began) >= stopTimeout {
-			g.log.Warn("the stop of this controller cuts open requests for services", "waited", stopTimeout)
+			g.log.Warn("controller shutdown is interrupting open service requests", "waited", stopTimeout)
 			return
 		}
 	}

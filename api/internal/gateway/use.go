@@ -21,7 +21,7 @@ func refuseScrape(s *model.Service, call wire.ServiceCall) *wire.ServiceRefusal 
 	if s.State != model.ServiceSleeping || !call.Probe || !isMetrics(call.Path) {
 		return nil
 	}
-	return refusal(wire.CodeServiceUnavailable, 0, "service %q sleeps, and a request for /metrics does not wake it; request another path first", s.Name)
+	return refusal(wire.CodeServiceUnavailable, 0, "service %q is sleeping, and a request for /metrics does not wake it; request another path first", s.Name)
 }
 
 // uses has the last request that has kept each service awake or has woken it, on the leader.
