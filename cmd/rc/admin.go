@@ -69,7 +69,7 @@ func (t drainTarget) hosts(a *app, c *client.Client, verb string) (names []strin
 type drainCmd struct {
 	drainTarget
 	Reason   string         `placeholder:"TEXT" help:"Reason for the drain, shown by rc devices."`
-	Deadline *time.Duration `placeholder:"D" help:"Stop any remaining jobs after this duration, using their grace signal; 0s stops them now."`
+	Deadline *time.Duration `placeholder:"D" help:"Stop any remaining jobs after this duration, sending their --grace-signal first; 0s stops them now."`
 	Detach   bool           `help:"Exit without waiting for the host's jobs to finish."`
 	Output   string         `short:"o" default:"" enum:"table,text,wide,json,jsonl,yaml,name," placeholder:"FORMAT" help:"Print the host's devices before exiting: table, wide, json, jsonl, yaml or name."`
 }

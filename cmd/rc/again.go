@@ -47,13 +47,13 @@ type againCmd struct {
 	Unset       []string      `placeholder:"K" sep:"none" help:"Remove an environment variable. Repeatable."`
 	MaxRuntime  time.Duration `placeholder:"D" help:"Kill the job after it runs this long, e.g. 90m."`
 	IdleTimeout time.Duration `placeholder:"D" help:"Kill the job if it prints nothing for this long."`
-	GraceSignal graceSignal   `placeholder:"S" help:"Signal the job before its time limit, e.g. USR1@2m. The flag alone means TERM@30s."`
+	GraceSignal graceSignal   `placeholder:"S" help:"Signal the job before its time limit: USR1@2m sends SIGUSR1 two minutes early. The flag alone means TERM@30s."`
 	Priority    priority      `placeholder:"N" help:"Queue priority from -10 to 10; higher starts sooner."`
 	Retries     int           `placeholder:"N" help:"Retry up to N times after a host or device failure. Default: the original job's setting."`
 	endFlags
 	containerFlags
 
-	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Replace the values of array parameter NAME, or pass only @FILE to use a CSV table. Repeatable."`
+	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Replace the values of array parameter NAME, or use --each @FILE to read parameters from CSV. Repeatable."`
 	AtOnce   int      `placeholder:"N" help:"Run at most N array members concurrently."`
 	MaxFails int      `placeholder:"N" help:"Cancel the queued array members after N have failed."`
 

@@ -25,7 +25,7 @@ import (
 
 // arrayFlags make an array of the job of rc run.
 type arrayFlags struct {
-	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Run one job per value (a,b,c or 0-9 or @FILE), or per CSV row with only @FILE. Repeat to run all combinations."`
+	Each     []string `placeholder:"NAME=VALUES" sep:"none" help:"Run one job per value (a,b,c or 0-9 or @FILE). Without NAME=, @FILE runs one job per CSV row. Repeat to run all combinations."`
 	AtOnce   amount   `placeholder:"N" help:"With --each, run at most N jobs concurrently."`
 	MaxFails amount   `placeholder:"N" help:"With --each, cancel the queued jobs after N have failed."`
 

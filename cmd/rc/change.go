@@ -11,7 +11,7 @@ import (
 )
 
 type changeCmd struct {
-	Jobs        []string      `arg:"" name:"job" help:"Full IDs of queued jobs, holds or arrays."`
+	Jobs        []string      `arg:"" name:"job" help:"Full IDs of queued jobs, GPU reservations or arrays."`
 	MaxRuntime  time.Duration `placeholder:"D" help:"New time limit, e.g. 2h; 0 uses the device's limit."`
 	Priority    priority      `placeholder:"N" help:"New priority from -10 to 10; higher starts sooner."`
 	Name        string        `placeholder:"NAME" help:"New job name; '' removes the name."`

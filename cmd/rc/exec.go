@@ -9,7 +9,7 @@ import (
 )
 
 type execCmd struct {
-	Hold   string `arg:"" help:"Your hold or running job, given by full ID or device (HOST:NAME)."`
+	Hold   string `arg:"" help:"Your running job or hold (GPU reservation), given by full ID or device (HOST:NAME)."`
 	Device string `short:"d" placeholder:"DEV" help:"Use only these devices from the hold or job (comma-separated)."`
 	jobFlags
 	resultFlag

@@ -19,7 +19,7 @@ import (
 )
 
 type forwardCmd struct {
-	Hold  string        `arg:"" name:"target" help:"Service name, or your hold or running job, given by full ID or device (HOST:NAME)."`
+	Hold  string        `arg:"" name:"target" help:"Service name, or your running job or GPU reservation, given by full ID or device (HOST:NAME)."`
 	Ports []portForward `arg:"" optional:"" name:"port" help:"Remote port, or LOCAL:PORT to choose the local port. For a service, give only the local port (default: any free port)."`
 	As    string        `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	format

@@ -203,9 +203,9 @@ func (h *holder) commandExit(err error) error {
 // sessionFlags are the flags for the time when rc has ended.
 type sessionFlags struct {
 	Detach  bool `help:"Print the ID and exit without waiting."`
-	Session bool `help:"Stop the job or hold when rc exits or is unreachable for --session-timeout."`
+	Session bool `help:"End the job or GPU reservation when this rc process exits or stays disconnected for --session-timeout."`
 	// SessionTimeout is 0 if it is not given.
-	SessionTimeout time.Duration `placeholder:"D" help:"With --session, how long the job or hold survives while rc is unreachable: 15s to 1h (default: 60s)."`
+	SessionTimeout time.Duration `placeholder:"D" help:"With --session, how long the job or reservation survives while rc is disconnected: 15s to 1h (default: 60s)."`
 	Notify         recipients    `placeholder:"NAMES" help:"Mention you in notifications to the cluster's chat webhook. To mention others, use --notify=ann,bob."`
 	After          []string      `placeholder:"ID" sep:"none" help:"Start after this job or array succeeds, and cancel otherwise. Repeatable."`
 	AfterAny       []string      `placeholder:"ID" sep:"none" help:"Start after this job or array finishes, even if it fails. Repeatable."`

@@ -120,7 +120,7 @@ type issuerBindCmd struct {
 	Person  string `arg:"" help:"Username in rc."`
 	Issuer  string `and:"account" placeholder:"NAME" help:"Identity provider that manages the user's account."`
 	Subject string `and:"account" placeholder:"ID" help:"User's account ID at the identity provider (the sub claim)."`
-	Replace bool   `help:"Replace any existing binding of the username or provider account."`
+	Replace bool   `help:"Proceed even if the username or provider account is already linked to another, replacing that link."`
 	resultFlag
 }
 

@@ -25,7 +25,7 @@ type jobsCmd struct {
 	All       bool   `short:"a" help:"List all jobs that match, without a limit."`
 	Name      string `placeholder:"NAME" help:"List only jobs with this name."`
 	Device    string `placeholder:"DEV" help:"List only jobs on this device."`
-	Hold      string `placeholder:"ID" help:"List only jobs inside this hold."`
+	Hold      string `placeholder:"ID" help:"List only jobs inside this hold (GPU reservation)."`
 	Submitter string `placeholder:"NAME" help:"List only jobs from this submitter."`
 	mineFlag
 	State string `placeholder:"STATE" help:"List only jobs in this state: queued, assigned, running, succeeded, failed, killed or lost."`

@@ -18,9 +18,9 @@ import (
 
 type killCmd struct {
 	Jobs   []string `arg:"" optional:"" name:"job" help:"Full IDs of jobs or arrays."`
-	Mine   bool     `help:"Stop all your jobs, holds, file transfers and services."`
-	Name   string   `placeholder:"NAME" help:"Stop all jobs and holds with this name that belong to you, or to --user if given."`
-	User   string   `placeholder:"NAME" help:"Stop all of this submitter's jobs, holds, file transfers and services (admin)."`
+	Mine   bool     `help:"Stop all your jobs, GPU reservations, file transfers and services."`
+	Name   string   `placeholder:"NAME" help:"Stop all jobs and GPU reservations with this name that belong to you, or to --user if given."`
+	User   string   `placeholder:"NAME" help:"Stop all of this submitter's jobs, GPU reservations, file transfers and services (admin)."`
 	Reason string   `placeholder:"TEXT" help:"Reason for stopping the jobs, shown to their owner."`
 	As     string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
@@ -153,7 +153,7 @@ func (a *app) reportKill(c *client.Client, id string, err error) error {
 type releaseCmd struct {
 	Jobs  []string `arg:"" name:"job" help:"Full IDs of holds or jobs, or the devices that you hold (HOST:NAME)."`
 	As    string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
-	Force bool     `help:"End the lease even if the host is unreachable. The device stays out of service (admin)."`
+	Force bool     `help:"End the job or hold even if the host is unreachable. The device stays out of service (admin)."`
 	resultFlag
 }
 

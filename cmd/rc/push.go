@@ -15,7 +15,7 @@ import (
 )
 
 type pushCmd struct {
-	Job string `arg:"" help:"ID of your running job or a hold created by --keep, or your service's name."`
+	Job string `arg:"" help:"ID of your running job or --keep GPU reservation, or your service's name."`
 	Dir string `arg:"" optional:"" help:"Local project root. Default: the directory originally submitted."`
 	As  string `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag

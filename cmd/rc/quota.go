@@ -32,7 +32,7 @@ func (v *quotaListCmd) Run(a *app, c *client.Client) error {
 }
 
 type quotaSetCmd struct {
-	User    string `arg:"" help:"Submitter name, or '*' for the default that applies to all users."`
+	User    string `arg:"" help:"Submitter name, or '*' for the default that applies to users without their own limits."`
 	Devices *int64 `placeholder:"N" help:"Soft quota: when the user exceeds N devices, other users' jobs start first."`
 	Max     *int64 `placeholder:"N" help:"Hard limit: allow at most N devices on hosts that no group owns. Preemptible jobs are exempt."`
 	resultFlag
@@ -96,7 +96,7 @@ func (a *app) noteUnknownUser(c *client.Client, user string) {
 }
 
 type quotaUnsetCmd struct {
-	User    string `arg:"" help:"Submitter name, or '*' for the default that applies to all users."`
+	User    string `arg:"" help:"Submitter name, or '*' for the default that applies to users without their own limits."`
 	Devices bool   `help:"Remove only the soft quota."`
 	Max     bool   `help:"Remove only the hard limit."`
 	resultFlag

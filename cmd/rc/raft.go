@@ -67,7 +67,7 @@ func (v *raftPeersCmd) Run(a *app, c *client.Client) error {
 }
 
 type raftTransferCmd struct {
-	ID string `arg:"" optional:"" help:"New leader's ID, from rc raft peers. Default: the most up-to-date voter, avoiding tie-breakers if possible."`
+	ID string `arg:"" optional:"" help:"New leader's ID, from rc raft peers. Default: the most up-to-date voting controller, avoiding those with lead: false if possible."`
 	format
 }
 

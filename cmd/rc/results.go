@@ -17,8 +17,8 @@ type resultsFlags struct {
 	NoResults  bool     `help:"Never store the job's result files, even if it is requeued."`
 	From       []string `placeholder:"ID" sep:"none" help:"Wait for this job or array and start with its result files; ID:PATH selects one path. Repeatable."`
 	Fetch      bool     `negatable:"" help:"Download the result files when the job finishes, like rc fetch."`
-	Mirror     bool     `negatable:"" help:"Upload the project and previously downloaded results, run at your local path, then download new results."`
-	MirrorHome bool     `negatable:"" help:"Like --mirror, but also give the job your home directory's path, so that ../data and ~/data work."`
+	Mirror     bool     `negatable:"" help:"Upload the project and previously downloaded results, run at the same path as on your machine, then download new results."`
+	MirrorHome bool     `negatable:"" help:"Like --mirror, but also use your local home path on the host, so that ../data and ~/data work."`
 }
 
 const (

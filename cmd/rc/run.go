@@ -63,10 +63,10 @@ type runCmd struct {
 	Interactive bool        `negatable:"" help:"Allocate a pseudo-terminal and forward keyboard input if rc runs in a terminal. Logs are still stored."`
 	Name        string      `placeholder:"NAME" help:"Job name, for display and filtering in job lists."`
 	Priority    priority    `default:"0" help:"Queue priority from -10 to 10; higher starts sooner."`
-	GraceSignal graceSignal `placeholder:"S" help:"Signal the job before its time limit, e.g. USR1@2m. The flag alone means TERM@30s."`
+	GraceSignal graceSignal `placeholder:"S" help:"Signal the job before its time limit: USR1@2m sends SIGUSR1 two minutes early. The flag alone means TERM@30s."`
 	endFlags
-	Timeout   time.Duration `placeholder:"D" help:"Cancel the job if it stays queued this long. With --in, limits the wait for the hold."`
-	NoWait    bool          `help:"Fail immediately if no device is free, or if the --in hold is still queued."`
+	Timeout   time.Duration `placeholder:"D" help:"Cancel the job if it stays queued this long. With --in, wait at most this long for that GPU reservation to start."`
+	NoWait    bool          `help:"Fail immediately if no device is free, or if the GPU reservation named by --in has not started."`
 	RequestID string        `placeholder:"ID" help:"Idempotency key: submitting again with this ID returns the existing job."`
 	sessionFlags
 	arrayFlags

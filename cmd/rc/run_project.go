@@ -14,7 +14,7 @@ import (
 
 // volumeFlag is the flag of rc run, rc again and rc service set that mounts volumes.
 type volumeFlag struct {
-	Volume []string `placeholder:"PATH=DIR" sep:"none" help:"Mount a host directory into the project: PATH=[HOST,...:]DIR[:ro|:outputs]. PATH= skips a configured volume. Repeatable."`
+	Volume []string `placeholder:"PATH=DIR" sep:"none" help:"Mount a host directory into the project: PATH=[HOST,...:]DIR[:ro|:outputs]. PATH= alone skips that .rc.yaml volume. Repeatable."`
 }
 
 // projectFlags choose what rc run takes from .rc.yaml.

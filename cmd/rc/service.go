@@ -19,7 +19,7 @@ import (
 
 type serviceCmd struct {
 	Set    serviceSetCmd    `cmd:"" help:"Create a service or replace its job, and start it."`
-	Change serviceChangeCmd `cmd:"" help:"Change --share or --yield-after without a restart."`
+	Change serviceChangeCmd `cmd:"" help:"Change a service's users or idle time without a restart."`
 	List   serviceListCmd   `cmd:"" help:"List the services."`
 	Show   serviceShowCmd   `cmd:"" help:"Show the details of a service."`
 	Stop   serviceStopCmd   `cmd:"" help:"Stop a service until its owner starts it."`
@@ -30,7 +30,7 @@ type serviceCmd struct {
 type serviceChangeCmd struct {
 	Service    string        `arg:"" help:"Name of your service."`
 	Share      []string      `placeholder:"NAME" help:"Replace the list of other users who can call the service: e.g. ann,bob, or all, or '' for none."`
-	YieldAfter time.Duration `placeholder:"D" help:"Release the GPUs to queued jobs after this long without a request; 0 disables yielding."`
+	YieldAfter time.Duration `placeholder:"D" help:"Release the GPUs to queued jobs after this long without a request; 0 never releases them."`
 	As         string        `placeholder:"NAME" help:"Act as this service owner (overrides RC_SUBMITTER)."`
 	resultFlag
 }

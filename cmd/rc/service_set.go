@@ -20,8 +20,8 @@ type serviceSetCmd struct {
 	Device string `short:"d" placeholder:"DEV" help:"Devices to use, as HOST:NAME (comma-separated)."`
 	placementFlags
 	Sync       string `placeholder:"DIR" help:"Upload a snapshot of this local directory. Each service start uses a fresh copy."`
-	Mirror     bool   `negatable:"" help:"Upload the project and previously downloaded results, and run at your local path."`
-	MirrorHome bool   `negatable:"" help:"Like --mirror, but also give the job your home directory's path, so that ../data and ~/data work."`
+	Mirror     bool   `negatable:"" help:"Upload the project and previously downloaded results, and run at the same path as on your machine."`
+	MirrorHome bool   `negatable:"" help:"Like --mirror, but also use your local home path on the host, so that ../data and ~/data work."`
 	Setup      string `placeholder:"COMMANDS" help:"Build the service's environment with these commands, cached on each host."`
 	projectFlags
 	Cwd     string   `placeholder:"DIR" help:"Working directory on the host. With --sync, relative paths start in the synced project."`
@@ -32,7 +32,7 @@ type serviceSetCmd struct {
 	containerFlags
 	MaxRuntime  time.Duration `placeholder:"D" help:"Restart the service after it runs this long, e.g. 24h."`
 	IdleTimeout time.Duration `placeholder:"D" help:"Restart the service if it prints nothing for this long."`
-	GraceSignal graceSignal   `placeholder:"S" help:"Signal the job before its time limit, e.g. USR1@2m. The flag alone means TERM@30s."`
+	GraceSignal graceSignal   `placeholder:"S" help:"Signal the job before its time limit: USR1@2m sends SIGUSR1 two minutes early. The flag alone means TERM@30s."`
 	Priority    priority      `default:"0" help:"Queue priority from -10 to 10; higher starts sooner."`
 	Preemptible bool          `negatable:"" help:"Use only idle GPUs, and return to the queue when another job needs them."`
 	Notify      recipients    `placeholder:"NAMES" help:"Mention you in notifications to the cluster's chat webhook. To mention others, use --notify=ann,bob."`

@@ -24,7 +24,7 @@ import (
 )
 
 type sshCmd struct {
-	Hold string        `arg:"" optional:"" help:"Your hold or running job, given by full ID or device (HOST:NAME)."`
+	Hold string        `arg:"" optional:"" help:"Your running job or hold (GPU reservation), given by full ID or device (HOST:NAME)."`
 	TTL  time.Duration `name:"ttl" placeholder:"D" help:"Reserve a GPU for the SSH session for up to this long, e.g. 4h."`
 	placementFlags
 	Reason  string        `placeholder:"TEXT" help:"Reason for the --ttl reservation, shown to other users (default: ssh)."`

@@ -12,7 +12,7 @@ const formatCSV = "csv"
 
 type usageCmd struct {
 	Since  string `default:"30d" placeholder:"TIME" help:"First day of the report, as a time or a duration ago, e.g. 7d (default: 30d)."`
-	Until  string `placeholder:"TIME" help:"End the report before this date. A duration such as 7d includes the day that long ago (default: now)."`
+	Until  string `placeholder:"TIME" help:"End the report before this date. With a duration such as 7d, the last day reported is 7 days ago (default: now)."`
 	By     string `default:"user" enum:"user,group,host" placeholder:"WHAT" help:"Summarize usage by user (the default), group or host."`
 	Output string `short:"o" default:"table" enum:"table,text,wide,json,jsonl,yaml,name,csv" placeholder:"FORMAT" help:"Output format: table, wide, json, jsonl, yaml, name or csv."`
 	staleFlag

@@ -81,7 +81,7 @@ type volumeAddCmd struct {
 	Dir       string   `placeholder:"DIR" help:"Use this existing directory on the host, and copy nothing."`
 	Ro        bool     `xor:"mode" help:"Mount the volume read-only."`
 	Outputs   bool     `xor:"mode" help:"Create an output volume: rc downloads small files after each run, and each array member uses its own subdirectory."`
-	From      string   `placeholder:"JOB" help:"Resolve file conflicts using results from this job and the jobs it resumed."`
+	From      string   `placeholder:"JOB" help:"If file versions conflict, fill the volume from this job's results, including files inherited from earlier jobs."`
 	NoResults bool     `help:"Copy only local files into the volume, skipping job results that were not downloaded."`
 	Quiet     bool     `short:"q" help:"Hide transfer progress."`
 	volumeFlags
