@@ -141,7 +141,7 @@ func TestAKeptJobListsWhatItsHoldWroteAndSuggestsResumeOnlyWithResults(t *testin
 		hold := c.job(id).KeptBy
 		c.state(hold, "running")
 		for _, asked := range []string{id, hold} {
-			if r := a.must("Repeat without queueing", "output", `{"job":%q}`, asked); strings.Contains(r.Message, `"resume"`) != want {
+			if r := a.must("Rerun without queueing", "output", `{"job":%q}`, asked); strings.Contains(r.Message, `"resume"`) != want {
 				t.Errorf("%s, %s: %s; want resume: %t", flag, asked, r.Message, want)
 			}
 		}
