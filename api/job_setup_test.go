@@ -72,7 +72,7 @@ func TestExplainKnowsThatASetupNeedsAnUpgradedHost(t *testing.T) {
 		c.register()
 		for query, want := range map[string]bool{"": false, "&setup=true": true} {
 			raw := n.wants(200, "GET", "/v1/explain?selector=rcd_protocol"+query, clientToken, "")
-			wantSame(t, strings.Contains(raw, "run a set-up"), want)
+			wantSame(t, strings.Contains(raw, "run setup commands"), want)
 		}
 	})
 }

@@ -223,7 +223,7 @@ func (s *server) fleetRoutes() []route {
 			response: wire.Retired{}, codes: []command.Code{command.DeviceNotFound, command.DeviceBusy},
 		}, {
 			pattern: "GET /v1/hosts", role: model.RoleViewer, show: (*view).listHosts, contacts: true, changes: stateInterest,
-			summary: "List the device hosts by name, with their state, version, devices and jobs.",
+			summary: "List the GPU hosts by name, with their state, version, devices and jobs.",
 			query:   waitParams, response: []wire.Host{},
 		}, {
 			pattern: "DELETE /v1/hosts/{id}", role: model.RoleAdmin, write: s.retireHost,

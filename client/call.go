@@ -125,7 +125,7 @@ func (c *Client) search(ctx context.Context, r *call) (answer, error) {
 		}
 		if len(r.body) > wire.MaxBody {
 			return answer{}, &APIError{Status: http.StatusRequestEntityTooLarge, Code: wire.CodeBodyTooLarge,
-				Message: fmt.Sprintf("the request has %d bytes, the limit is %d; put large input into a file on the device host", len(r.body), wire.MaxBody)}
+				Message: fmt.Sprintf("the request has %d bytes, the limit is %d; put large input in a file on the GPU host", len(r.body), wire.MaxBody)}
 		}
 	}
 	nodes, hedge := c.inOrder(), readHedge

@@ -214,7 +214,7 @@ func (o SubmitOptions) check() error {
 	for _, text := range all {
 		if !utf8.ValidString(text) {
 			return &APIError{Status: http.StatusBadRequest, Code: wire.CodeBadRequest,
-				Message: fmt.Sprintf("%.100q is not UTF-8; put it into a file on the device host", text)}
+				Message: fmt.Sprintf("%.100q is not UTF-8; put it in a file on the GPU host", text)}
 		}
 	}
 	return nil

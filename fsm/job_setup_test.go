@@ -34,7 +34,7 @@ func TestAJobWithASetupWaitsForAHostThatBuilds(t *testing.T) {
 	// With BundleUnsupported, rc would try to copy the files instead.
 	l.refused(command.NoMatchingDevice, submit(withSetup(pinned("old:gpu0"))))
 	j := l.wantJob(l.queued(withSetup(selecting("vram"))).Number, model.JobQueued)
-	if r := l.m.View().WaitingAt(j.Number, 0); len(r) != 1 || r[0].Code != WaitHostOutdated || !strings.Contains(r[0].Message, "set-up") {
+	if r := l.m.View().WaitingAt(j.Number, 0); len(r) != 1 || r[0].Code != WaitHostOutdated || !strings.Contains(r[0].Message, "setup commands") {
 		t.Errorf("reasons %+v", r)
 	}
 	l.bundleHost("new", model.ProtocolSetup)

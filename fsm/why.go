@@ -234,7 +234,7 @@ func outdated(j *model.Job, hosts []string) WaitReason {
 		lacks = "fetch files from other hosts"
 	}
 	if j.Setup != "" {
-		lacks = "run a set-up"
+		lacks = "run setup commands"
 	}
 	if len(j.Volumes) > 0 {
 		lacks = "mount volumes"

@@ -236,7 +236,7 @@ a host, run this on two other hosts within an hour, and then rcd serve:
 
   rcd join %s
 
-To add device hosts and people, see: rc token create --help
+To add GPU hosts and users, see: rc token create --help
 `, invitation)
 		if !slices.Contains(localsock.ControllerDirs(), data) {
 			fmt.Fprintf(s.stdout, "On this host, rc needs: export RC_CONTROLLER=unix:%s\n", filepath.Join(data, localsock.ControllerFile))

@@ -7,7 +7,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The controllers have no leader, so no job can start. Jobs that run continue.
+          summary: The controllers have no leader, so no job can start. Running jobs continue.
           description: Run `rc status`, and start the controllers that are unreachable.
       - alert: RcControllerDown
         expr: up{job="rc"} == 0 unless on (instance) (last_over_time(rc_controller_info[1d]) and on (node) rc_rack_silent_controller)

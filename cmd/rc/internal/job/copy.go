@@ -132,7 +132,7 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 		case pull && base.Out != nil && from.Job != "" && IsSyncPath(from.Path):
 			return nil, refuse(fmt.Sprintf("%s is a directory, and only files can be printed; name a new directory as the destination", source))
 		case !pull && !push, len(copies) > 0 && copies[0].Push == pull:
-			return nil, refuse("the source or the destination must be on a device host: JOB:PATH, HOST:PATH or HOST:NAME:PATH (see rc hosts; write ./ before a local path with colons); several sources must all be local, or all on hosts")
+			return nil, refuse("the source or the destination must be on a GPU host: JOB:PATH, HOST:PATH or HOST:NAME:PATH (see rc hosts; write ./ before a local path with colons); several sources must all be local, or all on hosts")
 		case pull && from.Job != "" && IsSyncPath(from.Path) && len(sources) > 1:
 			return nil, refuse(fmt.Sprintf("%s must be the only source; for a file with this name, write %s:./%s", source, from.Job, SyncPath))
 		case pull && from.Job != "" && !IsSyncPath(from.Path) && strings.HasPrefix(from.Path, SyncPath+"/"):
