@@ -50,7 +50,7 @@ func TestAFetchingJobBackfillsOnlyIfPreemptible(t *testing.T) {
 	l.running(l.queued(forS(pinned("a:gpu0"), 7200)))
 	large := l.queued(gpus(1, 2, 3600))
 	j := l.queued(reader)
-	l.wantReasonWith(j, WaitReserved, "fetch")
+	l.wantReasonWith(j, WaitReserved, "downloading")
 	v := l.m.View()
 	if advice := v.AdviseJob(j, AdviceLimits{}, v.NowMS()); len(advice) != 1 || !advice[0].Preemptible || advice[0].WaitMS != 0 {
 		t.Errorf("only --preemptible helps, but the advice is %+v", advice)

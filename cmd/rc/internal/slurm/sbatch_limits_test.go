@@ -11,7 +11,7 @@ func TestHugeScriptsGetAShortAnswer(t *testing.T) {
 		{"#SBATCH -" + strings.Repeat("H", 100_000), "stopped after 20 errors"},
 		{"#SBATCH --" + strings.Repeat("x", 1<<20), "unknown option"},
 		{strings.Repeat("#SBATCH --results=a\n", 190_000), "more than 500 options"},
-		{strings.Repeat(" #SBATCH\n", 1000), "indented (more lines)"},
+		{strings.Repeat(" #SBATCH\n", 1000), "indented #SBATCH (more lines)"},
 		{"#SBATCH --array=" + strings.Repeat("1-999,", 100_000) + "1", "an array can have at most"},
 	} {
 		if _, stderr, _ := testOnly(t, "#!/bin/sh\n"+c.directives+"\ntrue\n", nil); !strings.Contains(stderr, c.want) || len(stderr) > 4096 {
