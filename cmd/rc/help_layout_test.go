@@ -41,7 +41,7 @@ func TestEachVerbHasAGroup(t *testing.T) {
 	parser := grammar(t)
 	text := printed(t, parser, help.Full, parser.Model.Node)
 	for _, verb := range parser.Model.Children {
-		if verb.Group == nil || !slices.Contains([]string{"Run", "Look", "Work inside", "Administer", "Set up"}, verb.Group.Title) {
+		if verb.Group == nil || !slices.Contains([]string{"Run", "Inspect", "Interact", "Administer", "Set up"}, verb.Group.Title) {
 			t.Errorf("rc %s has no group of rc --help; add the tag group", verb.Name)
 		} else if !regexp.MustCompile(`(?m)^` + verb.Group.Title + `:\n(  .*\n)*  ` + verb.Name + ` +` + regexp.QuoteMeta(verb.Help) + `$`).MatchString(text) {
 			t.Errorf("rc help does not show %s in one line below %s", verb.Name, verb.Group.Title)

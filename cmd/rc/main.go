@@ -44,28 +44,28 @@ type cli struct {
 	Service serviceCmd `cmd:"" group:"Run" help:"Run an HTTP server that can yield its GPUs when idle."`
 	Sbatch  sbatchCmd  `cmd:"" group:"Run" passthrough:"" help:"Submit a Slurm batch script."`
 
-	Status   statusCmd   `cmd:"" group:"Look" help:"Show cluster health and GPU availability."`
-	Ps       psCmd       `cmd:"" group:"Look" help:"List running and queued jobs."`
-	Jobs     jobsCmd     `cmd:"" group:"Look" help:"List jobs, including finished ones, newest first."`
-	Logs     logsCmd     `cmd:"" group:"Look" help:"Print a job's logs."`
-	Files    filesCmd    `cmd:"" group:"Look" help:"List the files that a job created or changed."`
-	Diff     diffCmd     `cmd:"" group:"Look" help:"Compare two jobs, or a job and your local project."`
-	Devices  devicesCmd  `cmd:"" group:"Look" help:"List GPUs and who is using them."`
-	Hosts    hostsCmd    `cmd:"" group:"Look" help:"List GPU hosts with their state and version."`
-	Describe describeCmd `cmd:"" group:"Look" help:"Show details of a job, device, host or service."`
-	Why      whyCmd      `cmd:"" group:"Look" help:"Explain why a job or device is in its current state."`
-	Events   eventsCmd   `cmd:"" group:"Look" help:"Stream job and device events."`
-	Usage    usageCmd    `cmd:"" group:"Look" help:"Report GPU usage and queue wait times."`
-	Ui       uiCmd       `cmd:"" group:"Look" help:"Serve the dashboard and the API on this machine."`
+	Status   statusCmd   `cmd:"" group:"Inspect" help:"Show cluster health and GPU availability."`
+	Ps       psCmd       `cmd:"" group:"Inspect" help:"List running and queued jobs."`
+	Jobs     jobsCmd     `cmd:"" group:"Inspect" help:"List jobs, including finished ones, newest first."`
+	Logs     logsCmd     `cmd:"" group:"Inspect" help:"Print a job's logs."`
+	Files    filesCmd    `cmd:"" group:"Inspect" help:"List the files that a job created or changed."`
+	Diff     diffCmd     `cmd:"" group:"Inspect" help:"Compare two jobs, or a job and your local project."`
+	Devices  devicesCmd  `cmd:"" group:"Inspect" help:"List GPUs and who is using them."`
+	Hosts    hostsCmd    `cmd:"" group:"Inspect" help:"List GPU hosts with their state and version."`
+	Describe describeCmd `cmd:"" group:"Inspect" help:"Show details of a job, device, host or service."`
+	Why      whyCmd      `cmd:"" group:"Inspect" help:"Explain why a job or device is in its current state."`
+	Events   eventsCmd   `cmd:"" group:"Inspect" help:"Stream job and device events."`
+	Usage    usageCmd    `cmd:"" group:"Inspect" help:"Report GPU usage and queue wait times."`
+	Ui       uiCmd       `cmd:"" group:"Inspect" help:"Serve the dashboard and the API on this machine."`
 
-	Hold    holdCmd    `cmd:"" group:"Work inside" help:"Reserve GPUs for interactive work."`
-	Ssh     sshCmd     `cmd:"" group:"Work inside" help:"Open an SSH session in your hold or running job."`
-	Exec    execCmd    `cmd:"" group:"Work inside" help:"Run a command or a shell in your hold or running job."`
-	Attach  attachCmd  `cmd:"" group:"Work inside" help:"Replay and follow a job's logs, or control its terminal."`
-	Forward forwardCmd `cmd:"" group:"Work inside" help:"Forward a local port to a job, hold or service."`
-	Cp      cpCmd      `cmd:"" group:"Work inside" help:"Copy files to or from a GPU host."`
-	Save    saveCmd    `cmd:"" group:"Work inside" help:"Store results in the cluster from inside a running job."`
-	Release releaseCmd `cmd:"" group:"Work inside" help:"End a hold or job early and free its GPUs."`
+	Hold    holdCmd    `cmd:"" group:"Interact" help:"Reserve GPUs for interactive work."`
+	Ssh     sshCmd     `cmd:"" group:"Interact" help:"Open an SSH session in your hold or running job."`
+	Exec    execCmd    `cmd:"" group:"Interact" help:"Run a command or a shell in your hold or running job."`
+	Attach  attachCmd  `cmd:"" group:"Interact" help:"Replay and follow a job's logs, or control its terminal."`
+	Forward forwardCmd `cmd:"" group:"Interact" help:"Forward a local port to a job, hold or service."`
+	Cp      cpCmd      `cmd:"" group:"Interact" help:"Copy files to or from a GPU host."`
+	Save    saveCmd    `cmd:"" group:"Interact" help:"Store results in the cluster from inside a running job."`
+	Release releaseCmd `cmd:"" group:"Interact" help:"End a hold or job early and free its GPUs."`
 
 	Drain    drainCmd    `cmd:"" group:"Administer" help:"Drain a host or rack and wait for its jobs (admin)."`
 	Undrain  undrainCmd  `cmd:"" group:"Administer" help:"Let a drained host or rack accept jobs again (admin)."`

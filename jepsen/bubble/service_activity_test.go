@@ -62,7 +62,7 @@ func TestScrapesNeitherCountNorWake(t *testing.T) {
 			time.Sleep(5 * time.Second)
 		}
 		for _, n := range s.ways() {
-			s.get(n, s.ann, "m/metrics").refused(t, 503, wire.CodeServiceUnavailable, "sleeps")
+			s.get(n, s.ann, "m/metrics").refused(t, 503, wire.CodeServiceUnavailable, "is sleeping")
 			if last := s.shown(n, s.ann).LastRequest; last == nil || last.Caller != "bob" || last.Path != "/echo" {
 				t.Errorf("the last request is %+v, want that of bob for /echo", last)
 			}

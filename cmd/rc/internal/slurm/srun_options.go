@@ -31,7 +31,7 @@ func srunSubset() subset {
 		{option{"exclusive", 0, mayHaveValue}, "", translated, "alias for `--exact`"},
 		{option{"output", 'o', needsValue}, "PATTERN", translated, "write task logs to files; `%t` expands to the task number"},
 		{option{"error", 'e', needsValue}, "PATTERN", translated, "write stderr to separate files"},
-		{option{"input", 'i', needsValue}, "PATTERN", translated, "read stdin from files; a task number sends stdin to that task only, and `none` disables stdin"},
+		{option{"input", 'i', needsValue}, "PATTERN", translated, "read each task's stdin from a file, such as `in.%t`. Instead of a file, give a task number to send stdin only to that task, or `none` to disable stdin"},
 		{option{"open-mode", 0, needsValue}, "MODE", translated, "`append` to existing log files, or `truncate` them"},
 		{option{"label", 'l', noValue}, "", translated, "prefix each log line with its task number"},
 		{option{"unbuffered", 'u', noValue}, "", translated, "forward stdout and stderr without line buffering"},
