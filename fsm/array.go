@@ -78,7 +78,8 @@ func (t *txn) checkTemplate(template *model.Template, only []uint32, identity st
 		return 0, reject(command.BadRequest, "%s", err)
 	}
 	for i, index := range only {
-		if int(index) >= size || i > 0 && index <= only[i-1] {
+		outOfOrder := i > 0 && index <= only[i-1]
+		if int(index) >= size || outOfOrder {
 			return 0, reject(command.BadRequest, "the indexes of the combinations must ascend, from 0 to at most %d", size-1)
 		}
 	}
@@ -160,7 +161,11 @@ func (t *txn) settleArrays() {
 	for len(t.unsettled) > 0 {
 		number := t.unsettled[0]
 		t.unsettled = t.unsettled[1:]
-		if row := t.arrays.get(number); row == nil || row.AtOnce == 0 && row.MaxFails == 0 && row.Stopped == "" {
+		row := t.arrays.get(number)
+		if row == nil {
+			continue
+		}
+		if row.AtOnce == 0 && row.MaxFails == 0 && row.Stopped == "" {
 			continue
 		}
 		switch s := t.Array(number); {

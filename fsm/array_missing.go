@@ -40,7 +40,8 @@ func hasStarted(j *model.Job) bool {
 	if j.ProgramMissing || j.End == model.EndStartFailed {
 		return false
 	}
-	return j.StartUptimeMS != 0 || j.State.Terminal() && j.ExitCode != nil
+	exited := j.State.Terminal() && j.ExitCode != nil
+	return j.StartUptimeMS != 0 || exited
 }
 
 // countMissing counts a member that has lacked its program, directory or account.

@@ -113,7 +113,7 @@ func judgeArray(t *testing.T, v *View, a *model.ArraySummary, seen map[string]in
 		want = min(want, a.AtOnce)
 	}
 	adopted := a.Number <= v.meta.LostJob && admitted > want // a lost table has started more
-	if counts != a.ArrayCounts || counts.Total() > a.Size || admitted != want && !adopted {
+	if counts != a.ArrayCounts || counts.Total() > a.Size || (admitted != want && !adopted) {
 		t.Fatalf("index %d: %+v, and its rows %+v, of which %d may run", v.Index(), *a, counts, admitted)
 	}
 	seen["at its limit"] += a.Limited

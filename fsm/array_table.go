@@ -336,7 +336,7 @@ func (c *checker) array(a *model.Array) {
 		c.found("array %d of size %d has the members %+v, or not their template", a.Number, a.Size, s.ArrayCounts)
 	case s.Limited > 0 && (a.AtOnce == 0 || s.Queued+s.Running-s.Limited < a.AtOnce):
 		c.found("array %d holds back members and has fewer than %d others", a.Number, a.AtOnce)
-	case s.Queued > 0 && (a.Stopped != "" || a.MaxFails > 0 && s.Failed >= a.MaxFails):
+	case s.Queued > 0 && (a.Stopped != "" || (a.MaxFails > 0 && s.Failed >= a.MaxFails)):
 		c.found("array %d is stopped and has queued members", a.Number)
 	case a.Template != nil:
 		c.secrets("array", a.Number, &a.Template.Spec, s.Ended())

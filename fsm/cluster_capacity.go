@@ -14,7 +14,10 @@ import (
 // capacityOf returns 1 for a device that counts as capacity, and else 0. One in quarantine counts, and
 // so does one that is no longer declared while a job still uses it.
 func capacityOf(d *model.Device) int64 {
-	if d == nil || d.IsSlot() || d.Absent && d.Lease == 0 {
+	if d == nil || d.IsSlot() {
+		return 0
+	}
+	if d.Absent && d.Lease == 0 {
 		return 0
 	}
 	return 1

@@ -85,7 +85,9 @@ func (v *View) isTaken(name string, issuer *model.Issuer) (taken bool) {
 		taken = taken || same(other)
 	}
 	for _, g := range v.groups.scan {
-		taken = taken || !issuer.FixedNames && slices.ContainsFunc(g.Members, same)
+		if !taken && !issuer.FixedNames {
+			taken = slices.ContainsFunc(g.Members, same)
+		}
 	}
 	return taken
 }
@@ -108,7 +110,8 @@ func (t *txn) personSet(b *command.PersonSet) outcome {
 		return reject(command.BadRequest, tokenNameInvalid)
 	case b.Subject == "" && old == nil:
 		return reject(command.NotFound, "no person has signed in as %s; see: rc issuer people", b.Name)
-	case b.Subject == "" || old != nil && old.Subject == b.Subject:
+	case b.Subject == "", old != nil && old.Subject == b.Subject:
+		// The name stays bound to the same subject.
 	case t.Issuer(b.Issuer) == nil:
 		return noIssuer(b.Issuer)
 	case old != nil && !b.Replace:
@@ -118,7 +121,7 @@ func (t *txn) personSet(b *command.PersonSet) outcome {
 	default:
 		t.unbind(old)
 		t.unbind(other)
-		blocked := old != nil && old.Blocked || other != nil && other.Blocked
+		blocked := (old != nil && old.Blocked) || (other != nil && other.Blocked)
 		old = &model.Person{Name: b.Name, Subject: b.Subject, Issuer: b.Issuer, Blocked: blocked, History: t.historyOfName(b.Name)}
 		previous := t.people.get(b.Name)
 		nameWasBound := previous != nil && previous.Issuer != ""

@@ -26,7 +26,10 @@ func (v *View) prunableTransfer() uint64 {
 	}
 	age := v.UptimeMS() - oldest.At
 	recent := age < recentTransferMS && v.transfers.len() <= maxRecentTransfers
-	if age > v.settings.FinishedAgeMS || !recent && v.historyOverflows() {
+	if age > v.settings.FinishedAgeMS {
+		return oldest.Number
+	}
+	if !recent && v.historyOverflows() {
 		return oldest.Number
 	}
 	return 0

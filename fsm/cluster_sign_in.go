@@ -36,7 +36,8 @@ func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
 		return p, reject(command.NameTaken, "the name %s is taken", b.Name)
 	}
 	old := v.tokens.get(string(b.Hash))
-	if len(b.Hash) != sha256.Size || old != nil && (old.Name != p.Name || old.Issuer != b.Issuer) {
+	usedByOther := old != nil && (old.Name != p.Name || old.Issuer != b.Issuer)
+	if len(b.Hash) != sha256.Size || usedByOther {
 		return p, reject(command.BadRequest, "the hash of the secret is not a SHA-256, or already in use; generate a new secret")
 	}
 	if old == nil && restoresRevoked(&p, b) {
@@ -51,7 +52,10 @@ func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
 // provesName reports whether the token with a hash can submit jobs under a name.
 func (v *View) provesName(hash []byte, name string) bool {
 	t := v.Token(hash)
-	return t != nil && t.Name == name && !t.Expired(v.UptimeMS()) && (t.Role == model.RoleClient || t.Role == model.RoleAdmin)
+	if t == nil || t.Name != name || t.Expired(v.UptimeMS()) {
+		return false
+	}
+	return t.Role == model.RoleClient || t.Role == model.RoleAdmin
 }
 
 // isPlainName excludes names that look like another one, or that a shell or a list would split.
@@ -73,7 +77,9 @@ func (t *txn) signIn(b *command.SignIn) outcome {
 	}
 	t.keepSignIns(p.Name, model.MaxSignIns)
 	p.Issuer, p.SeenMS = b.Issuer, t.NowMS()
-	p.Fixed = p.Fixed || t.Issuer(b.Issuer).FixedNames && b.Name == p.Name
+	if !p.Fixed {
+		p.Fixed = t.Issuer(b.Issuer).FixedNames && b.Name == p.Name
+	}
 	t.recordSignIn(&p, b.Hash)
 	t.people.put(p)
 	for _, g := range t.Groups() {

@@ -101,7 +101,10 @@ func (v *View) matchingWithDisplays(host string, s *model.JobSpec, parsed select
 	devices := v.DevicesOn(host)
 	whole := scheduler.NeedsWhole(s, parsed)
 	return slices.DeleteFunc(devices, func(d *model.Device) bool {
-		if d.Absent || whole && scheduler.IsSlice(d) {
+		if d.Absent {
+			return true
+		}
+		if whole && scheduler.IsSlice(d) {
 			return true
 		}
 		return !scheduler.Tolerates(d.MaxRuntimeS, s.MaxRuntimeS) || !parsed.MatchStable(d.Label)

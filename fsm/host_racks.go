@@ -123,7 +123,8 @@ func (v *View) rackReportDue(r Rack) (uptimeMS int64) {
 	}
 	for _, a := range r.Hosts {
 		due := max(a.ContactUptimeMS, v.EpochUptimeMS()) + v.settings.WriteOffAfterMS
-		if a.Silent && !a.WrittenOff && a.SilentRack == "" && (uptimeMS == 0 || due < uptimeMS) {
+		pending := a.Silent && !a.WrittenOff && a.SilentRack == ""
+		if pending && (uptimeMS == 0 || due < uptimeMS) {
 			uptimeMS = due
 		}
 	}

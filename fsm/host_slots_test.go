@@ -73,7 +73,7 @@ func TestLawsHoldWithJobsInSlots(t *testing.T) {
 			}
 		}
 		for _, d := range v.Slots() {
-			if d.Absent && d.Lease == 0 || d.Suspect != "" {
+			if (d.Absent && d.Lease == 0) || d.Suspect != "" {
 				t.Fatalf("index %d: %+v", s.l.index, d)
 			}
 		}

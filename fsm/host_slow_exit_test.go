@@ -33,7 +33,7 @@ func TestADeviceReturnsWhenTheProcessesOfItsJobAreGone(t *testing.T) {
 			if c.listed {
 				proof.Jobs = []model.JobRef{ref(j)}
 			}
-			if v := l.m.View(); !v.ProofWanted("box") || c.returns && !v.ProofHelps(proof) {
+			if v := l.m.View(); !v.ProofWanted("box") || (c.returns && !v.ProofHelps(proof)) {
 				t.Error("the leader would not request the proof, or not propose it")
 			}
 			l.ok(proof)

@@ -39,7 +39,7 @@ func TestAHostWithoutGuestsConfinesTheCopiesOfOthers(t *testing.T) {
 			}
 			r := send("of the device", copying("box:gpu0"))
 			refused := r.Code == command.HostOfGroup && strings.Contains(r.Message, "vision")
-			if refused != c.confined || !refused && r.Code != command.OK {
+			if refused != c.confined || (!refused && r.Code != command.OK) {
 				t.Errorf("the copy of the device: %q %s", r.Code, r.Message)
 			}
 		})

@@ -114,7 +114,7 @@ func decideEnd(a attempt, e ending) decision {
 	if a.yields(e) {
 		return a.decideYield(e)
 	}
-	if a.deservesRetry(e) || defect.Member && a.InArray() {
+	if a.deservesRetry(e) || (defect.Member && a.InArray()) {
 		return a.decideRetry(e)
 	}
 	return e.final()
@@ -193,7 +193,10 @@ func (a attempt) missedKill(e ending) bool {
 	if !e.warned || !e.exitedItself() {
 		return false
 	}
-	return a.KillCause.ByUser() || a.KillCause == model.KillDrained || a.interrupted(e) && e.succeeded()
+	if a.KillCause.ByUser() || a.KillCause == model.KillDrained {
+		return true
+	}
+	return a.interrupted(e) && e.succeeded()
 }
 
 func (a attempt) exitedForStop(e ending) bool {
@@ -298,15 +301,18 @@ func (a attempt) deservesRetry(e ending) bool {
 	if e.state() != model.JobFailed || e.setupFailed {
 		return false
 	}
+	if e.byMachine() {
+		return true
+	}
 	// Programs that have lost contact with each other end with an error.
-	return e.byMachine() || a.rankUnreachable && a.level >= levelRetry
+	return a.rankUnreachable && a.level >= levelRetry
 }
 
 func (a attempt) decideRetry(e ending) decision {
 	if e.over {
 		return e.finalBecause("not retried, because it may have succeeded")
 	}
-	if a.RetriesUsed() >= a.Retries || defect.Retry && a.Preemptible {
+	if a.RetriesUsed() >= a.Retries || (defect.Retry && a.Preemptible) {
 		return e.finalBecause("no retries are left")
 	}
 	if e.inputRead {

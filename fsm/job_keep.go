@@ -136,7 +136,9 @@ func (t *txn) holdAfter(j *model.Job, endByMS int64) model.Job {
 		Volumes: j.Volumes, VolumeSubdir: j.VolumeSubdir,
 	}, j.Identity)
 	hold.HeldAfter, hold.EndByMS, hold.Directory, hold.UsedImage = j.Number, endByMS, j.Directory, j.UsedImage
-	if j.End == model.EndStartFailed && !j.ProgramMissing || j.HasDirectory() && !hold.Files {
+	mayHaveBadCwd := j.End == model.EndStartFailed && !j.ProgramMissing
+	lacksDirectory := j.HasDirectory() && !hold.Files
+	if mayHaveBadCwd || lacksDirectory {
 		hold.Cwd = "" // it may not exist, and then nothing could start in the hold
 	}
 	if endByMS != 0 {
@@ -180,7 +182,8 @@ func (v *View) ExpectedFreeMS(d *model.Device, uptimeMS int64) int64 {
 		return d.FreeByMS
 	}
 	endMS := max(l.AcquiredUptimeMS, hold.StartUptimeMS) + occupationMS(hold)
-	if endMS < uptimeMS || d.FreeByMS != 0 && d.FreeByMS < endMS {
+	freeEarlier := d.FreeByMS != 0 && d.FreeByMS < endMS
+	if endMS < uptimeMS || freeEarlier {
 		return d.FreeByMS
 	}
 	return endMS
@@ -221,7 +224,11 @@ func (v *View) KeptHold(failed *model.Job) *model.Job {
 // job takes over; nil if it must queue.
 func (t *txn) keptDevices(b *command.JobEnqueue, j *model.Job) (hold *model.Job, devices []string) {
 	failed := t.jobs.get(b.Repeats)
-	if failed == nil || len(b.Jobs) > 1 || j.Kind != model.KindJob || j.Hold != 0 || j.Hosts > 1 || j.Preemptible || j.Gates != 0 {
+	if failed == nil || len(b.Jobs) > 1 {
+		return nil, nil
+	}
+	ordinary := j.Kind == model.KindJob && j.Hold == 0 && !j.Preemptible
+	if !ordinary || j.Hosts > 1 || j.Gates != 0 {
 		return nil, nil
 	}
 	if hold = t.KeptHold(failed); hold == nil || !hold.OwnedBy(j.Identity, j.Submitter) {

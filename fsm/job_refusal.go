@@ -65,7 +65,8 @@ func (t *txn) canMove(j *model.Job) bool {
 	if j.Kind == model.KindCopy || j.Hold != 0 || j.HeldAfter != 0 || j.Files {
 		return false
 	}
-	if j.NoWait || j.Takeover != nil && j.Takeover.NoWait {
+	takeoverCannotWait := j.Takeover != nil && j.Takeover.NoWait
+	if j.NoWait || takeoverCannotWait {
 		return false
 	}
 	return len(t.mustLease(j.Lease).Jobs) == 1 // jobs inside have its host
@@ -181,7 +182,7 @@ func (t *txn) noteAbilities(old, now *model.Device) {
 		return
 	}
 	was, is := old.Lacks(), now.Lacks()
-	if is&^was != 0 || mayReturn(old) && !mayReturn(now) {
+	if is&^was != 0 || (mayReturn(old) && !mayReturn(now)) {
 		t.refusals.fewer = true
 	}
 	if is&^was != 0 {

@@ -93,7 +93,8 @@ func pastRequeue(j *model.Job) bool { return j.KillRequested && !j.SavesForDrain
 
 // startsNoMore reports whether settleArrays would cancel a member that returns to the queue.
 func startsNoMore(s *model.ArraySummary) bool {
-	return s.Stopped != "" || s.MaxFails > 0 && s.Failed >= s.MaxFails
+	tooManyFailures := s.MaxFails > 0 && s.Failed >= s.MaxFails
+	return s.Stopped != "" || tooManyFailures
 }
 
 // attemptCause returns why a job runs again, for its owner.
