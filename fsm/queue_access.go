@@ -64,7 +64,8 @@ func (t *txn) reachOf(j *model.Job, hosts, own int) (r reach) {
 			r.own++
 			r.usable++
 		case model.AccessNone:
-			if r.foreign == "" || r.lent == 0 && !g.NoGuests {
+			firstOpenToGuests := r.lent == 0 && !g.NoGuests
+			if r.foreign == "" || firstOpenToGuests {
 				r.foreign = host
 			}
 			if !g.NoGuests {

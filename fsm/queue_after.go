@@ -70,7 +70,8 @@ func (v *View) arrayVerdict(d model.Dependency) (Verdict, string) {
 // parentRanks returns the rows of a job on all its hosts, also if the one with this number was pruned.
 func (v *View) parentRanks(number uint64) []*model.Job {
 	for _, j := range v.jobs.from(number) {
-		if j.Number == number || j.Hosts > 1 && j.Array == number {
+		otherRank := j.Hosts > 1 && j.Array == number
+		if j.Number == number || otherRank {
 			return v.Ranks(j)
 		}
 		break
@@ -371,7 +372,8 @@ func (x *dependents) of(parent model.Dependency) (numbers []uint64) {
 // after verifies that a job waits at GateAfter only for parents that can still meet their conditions. The
 // reverse does not hold: a table that replaces a lost one adopts a job whatever it knows of the parents.
 func (c *checker) after(j *model.Job) {
-	if j.Gates&model.GateAfter == 0 || j.Template != nil && c.checkedArray == j.Array {
+	arrayChecked := j.Template != nil && c.checkedArray == j.Array
+	if j.Gates&model.GateAfter == 0 || arrayChecked {
 		return
 	}
 	if j.Template != nil {

@@ -122,7 +122,7 @@ func TestAPipelineContinuesAfterARestoreOnlyWithTheQueue(t *testing.T) {
 		hello.Jobs = []model.JobRef{ref(parent)}
 		next.ok(hello)
 		next.ok(exited(parent, "i1", 0))
-		if j := next.job(child.Number); (j != nil) != queue || queue && j.State != model.JobAssigned {
+		if j := next.job(child.Number); (j != nil) != queue || (queue && j.State != model.JobAssigned) {
 			t.Errorf("with the queue (%t): %+v", queue, j)
 		}
 	}
@@ -182,8 +182,8 @@ func TestNoChildStartsBeforeItsParents(t *testing.T) {
 		// summary returns whether all jobs of a parent have ended, and have succeeded.
 		summary := func(d model.Dependency) (ended, succeeded bool) {
 			ended, succeeded = true, true
-			whole := d.Array || rows[d.Job] != nil && rows[d.Job].Hosts > 1
-			for n := d.Job; rows[n] != nil && (n == d.Job || whole && rows[n].Array == d.Job); n++ {
+			whole := d.Array || (rows[d.Job] != nil && rows[d.Job].Hosts > 1)
+			for n := d.Job; rows[n] != nil && (n == d.Job || (whole && rows[n].Array == d.Job)); n++ {
 				ended, succeeded = ended && rows[n].State.Terminal(), succeeded && rows[n].State == model.JobSucceeded
 			}
 			return ended, succeeded
@@ -212,7 +212,7 @@ func TestNoChildStartsBeforeItsParents(t *testing.T) {
 				case e.Kind == command.EventJobPlaced && len(j.After) > 0:
 					placed++
 					for _, d := range j.After {
-						if ended, succeeded := summary(d); !ended || !succeeded && !d.Any {
+						if ended, succeeded := summary(d); !ended || (!succeeded && !d.Any) {
 							t.Fatalf("index %d: %s starts before %s has met its condition", l.index, j.ID(), d.ID())
 						}
 					}

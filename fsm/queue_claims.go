@@ -137,7 +137,7 @@ func (v *View) claimReason(j *model.Job) WaitReason {
 // claim verifies a job against the devices that it has claimed.
 func (c *checker) claim(j *model.Job) {
 	switch claims := len(j.Claim) > 0; {
-	case claims != (j.Gates&model.GateClaim != 0 && j.Rank == 0) || j.Preempts != nil && !claims:
+	case claims != (j.Gates&model.GateClaim != 0 && j.Rank == 0), j.Preempts != nil && !claims:
 		c.found("job %d has a claim without its gate, or the reverse", j.Number)
 	case claims && len(j.Claim) != j.PerHost()*int(max(j.Hosts, 1)):
 		c.found("job %d has claimed %d devices", j.Number, len(j.Claim))

@@ -46,7 +46,13 @@ func (v *View) mayEvict(j *model.Job, d *model.Device) bool {
 
 // isLostTo reports whether another job or a group has taken a device from the claim of a preemptible job.
 func (v *View) isLostTo(j *model.Job, d *model.Device) bool {
-	return d.ClaimedBy != 0 || d.Lease != 0 && !v.mayEvict(j, d) || v.accessOf(j, d.Host) == model.AccessBorrowed
+	if d.ClaimedBy != 0 {
+		return true
+	}
+	if d.Lease != 0 && !v.mayEvict(j, d) {
+		return true
+	}
+	return v.accessOf(j, d.Host) == model.AccessBorrowed
 }
 
 // dropAwaited ends the claims of preemptible jobs in a trial that have failed after a pass. It reports whether there was one.

@@ -22,7 +22,8 @@ const (
 // isLarge returns Job.Large for a job that is submitted at an uptime, and is no member of an array. The queued job
 // with the number replaces does not count.
 func (v *View) isLarge(j *model.Job, uptimeMS int64, replaces uint64) bool {
-	if v.meta.Feature < levelQueue || j.Preemptible || j.PerHost() == 1 && j.Hosts <= 1 {
+	singleDevice := j.PerHost() == 1 && j.Hosts <= 1
+	if v.meta.Feature < levelQueue || j.Preemptible || singleDevice {
 		return false
 	}
 	return !v.isOneOfMany(j, uptimeMS, replaces) && (j.Hosts > 1 || !v.fitsTwice(j))
@@ -40,7 +41,11 @@ func (v *View) fitsTwice(j *model.Job) bool {
 	}
 	whole := scheduler.NeedsWhole(&j.JobSpec, parsed)
 	unfit := func(d *model.Device) bool {
-		return d.Absent || whole && scheduler.IsSlice(d) || scheduler.SkipsDisplay(parsed, d) || !parsed.MatchStable(d.Label)
+		if d.Absent {
+			return true
+		}
+		unwantedSlice := whole && scheduler.IsSlice(d)
+		return unwantedSlice || scheduler.SkipsDisplay(parsed, d) || !parsed.MatchStable(d.Label)
 	}
 	needed := 2 * j.PerHost() // capturing j below would move each submitted job to the heap
 	// A match costs far more than a count, so only hosts with enough devices get one.

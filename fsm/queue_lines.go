@@ -250,7 +250,13 @@ func (v *View) positionInTurns(j *model.Job) int {
 		return v.aheadInTurns(j, anyJob).count + 1
 	}
 	return v.aheadInTurns(j, func(k *lineKey) bool {
-		return k.pinned && (k.target == j.Pinned || k.devices > 1 && slices.Contains(strings.Split(k.target, ","), j.Pinned))
+		if !k.pinned {
+			return false
+		}
+		if k.target == j.Pinned {
+			return true
+		}
+		return k.devices > 1 && slices.Contains(strings.Split(k.target, ","), j.Pinned)
 	}).count + 1
 }
 

@@ -83,7 +83,10 @@ func (t *txn) keepsClaim(j *model.Job) bool {
 		if !t.staysClaimed(id, j) || !t.sched.Matches(j, id) {
 			return true
 		}
-		return d.Lease != 0 && d.Victim == nil || j.Preemptible && t.isLostTo(j, d)
+		if d.Lease != 0 && d.Victim == nil {
+			return true // in use by a job that cannot be preempted
+		}
+		return j.Preemptible && t.isLostTo(j, d)
 	})
 }
 
@@ -306,7 +309,12 @@ func (t *txn) updateVictims() {
 	}
 }
 
-func sameVictim(a, b *model.Victim) bool { return a == b || a != nil && b != nil && *a == *b }
+func sameVictim(a, b *model.Victim) bool {
+	if a == b {
+		return true
+	}
+	return a != nil && b != nil && *a == *b
+}
 
 // preemption verifies the exception of law 6: a job waits for claimed devices only while one of them has a
 // preemptible job that is not due yet, or is being stopped. No other job is preempted.
@@ -322,7 +330,7 @@ func (c *checker) preemption() {
 			continue
 		}
 		for _, id := range j.Claim {
-			if d := v.devices.get(id); !v.staysClaimed(id, j) || d.Lease != 0 && d.Victim == nil {
+			if d := v.devices.get(id); !v.staysClaimed(id, j) || (d.Lease != 0 && d.Victim == nil) {
 				c.found("job %d waits for device %s, which no preemption frees", j.Number, id)
 			}
 		}

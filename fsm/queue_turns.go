@@ -88,7 +88,9 @@ func (t *txn) noteTurn(old, now *model.Job) {
 		t.mayLeave(scheduler.PartyOf(old))
 	default:
 		party := scheduler.PartyOf(now)
-		if standing, known := t.Standing(party); !known || old == nil && t.beginsToWait(party, 1) {
+		standing, known := t.Standing(party)
+		startsWaiting := !known || (old == nil && t.beginsToWait(party, 1))
+		if startsWaiting {
 			t.turns.put(model.Turn{User: party, SinceMS: t.UptimeMS(), Devices: standing.Devices})
 			t.sched.SetSince(party, t.UptimeMS())
 		}
@@ -144,7 +146,9 @@ func (t *txn) adjustTurns(was *model.Settings) {
 	switch on := t.settings.FairTurns; {
 	case on != was.FairTurns:
 		t.rebuildTurns()
-	case !on || was.AgingMS == t.settings.AgingMS && was.MaxPriority == t.settings.MaxPriority:
+	case !on:
+		return
+	case was.AgingMS == t.settings.AgingMS && was.MaxPriority == t.settings.MaxPriority:
 		return
 	}
 	t.sched = newScheduler(t.View)

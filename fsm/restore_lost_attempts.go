@@ -52,7 +52,10 @@ func (t *txn) dropEarlierAttempts(b *command.AgentRegister) {
 		if !t.attemptOfLost(j) || ref.Lease <= j.Lease || ref.Lease > t.meta.LostJob {
 			continue
 		}
-		ended := j.Unreported || j.Host == b.Host && !slices.Contains(b.Jobs, model.JobRef{Job: j.Number, Lease: j.Lease})
+		ended := j.Unreported
+		if !ended && j.Host == b.Host {
+			ended = !slices.Contains(b.Jobs, model.JobRef{Job: j.Number, Lease: j.Lease})
+		}
 		if ended {
 			t.awaitLaterAttempt(j, updateState)
 		} else { // the lost table may have written its host off
@@ -140,7 +143,7 @@ func (t *txn) completeLostStop(j *model.Job, e ending) (*model.Job, ending) {
 	switch {
 	case e.end == model.EndRequeued && mayRequeue:
 		return t.flagKill(j, reason, model.KillRequeueInPlace), e
-	case j.Preemptible || repeatable(j) && mayRequeue:
+	case j.Preemptible, repeatable(j) && mayRequeue:
 		return t.flagKill(j, reason, model.KillPreempted), e
 	case e.exitedItself():
 		e.end, e.reason = model.EndKilled, reason

@@ -44,7 +44,11 @@ func (t *txn) chooseDirectory(row *model.Job) {
 	case w.Run.Host != row.Host:
 		w.Reuses = t.returnsToFallback(row, &w)
 	case row.Hosts > 1: // only a new directory has the results of the other ranks
-		w.Reuses = slices.ContainsFunc(t.Ranks(row), cannotMove) || w.Run.Served && (t.lacksOwn(row) || isUnreadable(&w))
+		if slices.ContainsFunc(t.Ranks(row), cannotMove) {
+			w.Reuses = true
+		} else {
+			w.Reuses = w.Run.Served && (t.lacksOwn(row) || isUnreadable(&w))
+		}
 	default:
 		w.Reuses = true
 	}
@@ -257,7 +261,8 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 	if err := b.Bundle.Check(); err != nil {
 		return reject(command.BadRequest, "%s", err)
 	}
-	if b.Unsaved > model.UnsavedDeleted || b.Unsaved != 0 && b.Bundle != nil {
+	failedWithBundle := b.Unsaved != 0 && b.Bundle != nil
+	if b.Unsaved > model.UnsavedDeleted || failedWithBundle {
 		return reject(command.BadRequest, "a report has a bundle or a known cause of its failure; upgrade the controllers")
 	}
 	j := t.mustJob(b.Job)

@@ -99,7 +99,8 @@ func (v *View) reliesOnFallback(j *model.Job) bool {
 	ranksFetch := w.Run.EndedAtMS == 0 && slices.ContainsFunc(v.Ranks(j), func(rank *model.Job) bool { return rank.State == model.JobAssigned })
 	return slices.ContainsFunc(bothParts[:], func(part model.Part) bool {
 		l := storedLocation(j, w, part)
-		return l.outdated && isOlder(l.version, w.Fallback) && (away || ranksFetch || l.unsaved.Final())
+		fallbackIsNewer := l.outdated && isOlder(l.version, w.Fallback)
+		return fallbackIsNewer && (away || ranksFetch || l.unsaved.Final())
 	})
 }
 
@@ -112,7 +113,7 @@ func (t *txn) regainLost(b *command.AgentRegister, rebooted bool) {
 			continue
 		}
 		remains := !rebooted && slices.Contains(b.Jobs, model.JobRef{Job: j.Number, Lease: w.Run.Lease})
-		regains := t.countsProgress() || w.Fallback != nil && t.reliesOnFallback(j)
+		regains := t.countsProgress() || (w.Fallback != nil && t.reliesOnFallback(j))
 		if regains && !remains {
 			setUnsaved(&w, 0)
 			t.emitResults(t.putWork(j, w), "")

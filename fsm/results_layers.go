@@ -120,7 +120,10 @@ func readsLocally(j *model.Job, in input) bool {
 	if in.part == model.PartRest {
 		return takesOver(j, in.of) && w.Run.Served && in.of.HasRest()
 	}
-	return takesOver(j, in.of) || !w.Current() && !w.Unsaved.Final()
+	if takesOver(j, in.of) {
+		return true
+	}
+	return !w.Current() && !w.Unsaved.Final()
 }
 
 // sourceInputs returns what a new directory of a job gets from other jobs.

@@ -90,7 +90,10 @@ func (v *View) notesSource(j *model.Job) bool {
 // missingOwn returns the note about what the last attempt of a job has written and this one lacks. Rank 0
 // starts first, and has the note for all.
 func (v *View) missingOwn(j *model.Job, reused bool) (model.WorkNote, bool) {
-	if j.Rank != 0 || j.NoResults && !j.Work.Released {
+	if j.Rank != 0 {
+		return model.WorkNote{}, false
+	}
+	if j.NoResults && !j.Work.Released {
 		return model.WorkNote{}, false
 	}
 	if reused && j.Hosts <= 1 {
@@ -142,7 +145,10 @@ func (v *View) missingUnreported(j *model.Job, prepared *model.Prepared) (model.
 func (v *View) missingOfSources(j *model.Job) (note *model.WorkNote) {
 	for _, in := range v.sourceInputs(j) {
 		l := v.obtained(j, in)
-		if !l.outdated || readsLocally(j, in) || note != nil && in.part == model.PartRest {
+		if !l.outdated || readsLocally(j, in) {
+			continue
+		}
+		if note != nil && in.part == model.PartRest {
 			continue
 		}
 		if note == nil {

@@ -87,10 +87,14 @@ func (v *View) progressAtRisk(j *model.Job) int64 {
 // storesAll reports whether the controllers have both parts in the state of a report that has not failed. w has
 // its version already.
 func storesAll(j *model.Job, w *model.Work, b *command.ResultsReport) bool {
-	if w.Stored == nil || w.Stored.Lease != b.Lease || b.Request == 0 && !w.Current() {
+	if w.Stored == nil || w.Stored.Lease != b.Lease {
 		return false
 	}
-	if !j.HasRest() || !w.Run.Served || b.Sizes != nil && b.Sizes.RestFiles == 0 {
+	if b.Request == 0 && !w.Current() {
+		return false
+	}
+	restIsEmpty := b.Sizes != nil && b.Sizes.RestFiles == 0
+	if !j.HasRest() || !w.Run.Served || restIsEmpty {
 		return true
 	}
 	return w.Rest != nil && w.Rest.Lease == b.Lease && w.Rest.ProgressMS >= w.Stored.ProgressMS

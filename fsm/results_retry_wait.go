@@ -45,7 +45,10 @@ func (t *txn) retryWait(j *model.Job) (w RetryWait, ok bool) {
 		return w, false
 	}
 	a := t.agents.get(j.Host)
-	if a == nil || !a.Silent || !j.Work.Run.Served && !t.storesResults(j.Host) {
+	if a == nil || !a.Silent {
+		return w, false
+	}
+	if !j.Work.Run.Served && !t.storesResults(j.Host) {
 		return w, false
 	}
 	lost := hostGone("")

@@ -52,7 +52,10 @@ func storedLocation(j *model.Job, w *model.Work, part model.Part) location {
 	if part == model.PartPaths {
 		return location{version: w.Stored, unsaved: w.Unsaved, outdated: !w.Run.IsZero() && !w.Current()}
 	}
-	if !j.HasRest() || !w.Run.Served && w.Rest == nil {
+	if !j.HasRest() {
+		return location{}
+	}
+	if !w.Run.Served && w.Rest == nil {
 		return location{}
 	}
 	l := location{version: w.Rest, unsaved: w.RestUnsaved, outdated: !w.RestCurrent()}
@@ -79,7 +82,10 @@ func (v *View) locate(j *model.Job, w *model.Work, part model.Part) location {
 
 // isOlder reports whether a version lacks something that an attempt has left. It can be nil.
 func isOlder(version *model.Version, run *model.Run) bool {
-	return version == nil || version.Attempt < run.Attempt || version.Attempt == run.Attempt && !version.Final
+	if version == nil || version.Attempt < run.Attempt {
+		return true
+	}
+	return version.Attempt == run.Attempt && !version.Final
 }
 
 // obstacle returns why a job on a host cannot get a copy now, or 0.

@@ -263,7 +263,9 @@ func (v *View) reopenedCause(host string, was model.Unsaved) model.Unsaved {
 	switch {
 	case a == nil && !was.Final():
 		return model.UnsavedHostLost
-	case a != nil && (was == model.UnsavedHostAway || was == model.UnsavedHostLost && !a.Silent):
+	case a == nil:
+		return was
+	case was == model.UnsavedHostAway, was == model.UnsavedHostLost && !a.Silent:
 		return 0
 	}
 	return was
@@ -364,7 +366,7 @@ func (n need) decide(s *model.JobSpec) need {
 	case n.upload != nil:
 		return need{upload: n.upload}
 	case n.bound == nil:
-	case s.Hosts > 1 || s.Pinned != "" && pinned != n.host:
+	case s.Hosts > 1, s.Pinned != "" && pinned != n.host:
 		return need{gone: fmt.Sprintf("the results of %s are only on host %s, because %s, and this job needs another host", n.bound.ID(), n.host, n.cause.Text())}
 	}
 	return n
@@ -383,7 +385,9 @@ func (v *View) needOfSources(s *model.JobSpec, member bool, sources []model.Depe
 			if resumed && resumesSaved(s, j) {
 				continue
 			}
-			if n.add(j, workOf(j), d.Array || member && resumed, resumed); n.gone != "" {
+			inArray := d.Array || (member && resumed)
+			n.add(j, workOf(j), inArray, resumed)
+			if n.gone != "" {
 				return n
 			}
 		}
@@ -433,7 +437,9 @@ func (n *need) add(j *model.Job, w model.Work, member, resumed bool) {
 func whyUnusable(j *model.Job, w model.Work, member, resumed bool) string {
 	failed := j.State != model.JobSucceeded
 	hasOlder := w.Stored != nil || w.Fallback != nil
-	if hasOlder && (failed || resumed) || member && failed {
+	olderSuffices := hasOlder && (failed || resumed)
+	failedMember := member && failed
+	if olderSuffices || failedMember {
 		return ""
 	}
 	if j.NoResults {

@@ -27,7 +27,10 @@ func (t *txn) noteWork(old, now *model.Job) {
 	if was := sourcesOfReader(old); was != nil && sourcesOfReader(now) == nil {
 		t.work.unread = appendNew(t.work.unread, was...)
 	}
-	if now == nil || now.Work == nil && !now.HasSources() {
+	if now == nil {
+		return
+	}
+	if now.Work == nil && !now.HasSources() {
 		return
 	}
 	parents := asParents(now)
