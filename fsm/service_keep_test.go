@@ -146,7 +146,7 @@ func TestASetKeepsOnlyDevicesThatFit(t *testing.T) {
 				tt.before(l)
 			}
 			j := l.ok(llm(tt.next)).Jobs[0]
-			if kept := j.Takeover != nil; kept != (tt.claim != "") || kept && strings.Join(j.Claim, ",") != tt.claim {
+			if kept := j.Takeover != nil; kept != (tt.claim != "") || (kept && strings.Join(j.Claim, ",") != tt.claim) {
 				t.Errorf("it takes over %v (%t), want %q", j.Claim, kept, tt.claim)
 			}
 		})

@@ -54,7 +54,8 @@ func staysLent(s *scheduler.Scheduler, l *model.Lease, device func(id string) *m
 	}
 	return slices.ContainsFunc(l.Devices, func(id string) bool {
 		d := device(id)
-		if d.ClaimedBy != 0 || d.Victim != nil && d.Victim.Stopping {
+		stopping := d.Victim != nil && d.Victim.Stopping
+		if d.ClaimedBy != 0 || stopping {
 			return true
 		}
 		return slices.ContainsFunc(all, func(r scheduler.Reservation) bool { return slices.Contains(r.Devices, id) })

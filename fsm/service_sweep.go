@@ -25,7 +25,10 @@ func (v *View) reportedJob(r model.ServiceReport) *model.Job {
 // becomesReady returns the service for which a report is news, or nil.
 func (v *View) becomesReady(r model.ServiceReport) *model.Service {
 	s := v.servedBy(v.reportedJob(r))
-	if s == nil || s.State == model.ServiceReady && s.Listener == short(r.Listener) {
+	if s == nil {
+		return nil
+	}
+	if s.State == model.ServiceReady && s.Listener == short(r.Listener) {
 		return nil
 	}
 	return s
@@ -44,7 +47,7 @@ func (v *View) orphan(r model.ServiceReport) *model.Job {
 // have become ready. mayEnd: the holdoff is over. The caller owns the slice.
 func (v *View) ReadyReports(reports []model.ServiceReport, mayEnd bool) (worth []model.ServiceReport) {
 	for _, r := range reports {
-		if v.becomesReady(r) != nil || mayEnd && v.orphan(r) != nil {
+		if v.becomesReady(r) != nil || (mayEnd && v.orphan(r) != nil) {
 			worth = append(worth, r)
 		}
 	}

@@ -90,7 +90,7 @@ func (s *stream) addEndOptions(spec *model.JobSpec) {
 		return
 	}
 	spec.Preemptible, spec.Requeue = s.one(4), s.one(6)
-	if !spec.Preemptible && s.one(3) || s.one(50) {
+	if (!spec.Preemptible && s.one(3)) || s.one(50) {
 		spec.KeepS = pick[int64](s, 1, 60, 600, 600, 600, 7200)
 	}
 	if spec.Kind == model.KindJob && s.one(4) {
@@ -104,7 +104,7 @@ func (s *stream) addStop(b *command.JobFinish) {
 	switch b.Warned = s.one(4); {
 	case j != nil && j.KeepS != 0 && !s.one(4):
 		b.End, b.Origin, b.ExitCode, b.Warned = model.EndExited, model.OriginJob, new(int32(1)), false
-	case j != nil && stopping(j) && s.one(2) || s.one(20):
+	case (j != nil && stopping(j) && s.one(2)) || s.one(20):
 		b.End = pick(s, model.EndPreempted, model.EndRequeued)
 	}
 }

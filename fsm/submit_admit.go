@@ -128,5 +128,8 @@ func (t *txn) admitsWebhook(j *model.Job, limit int64, sort func(model.WebhookKi
 			own++
 		}
 	}
-	return total < limit || t.meta.Feature >= levelFair && fair.Admits(limit, total, own, 1)
+	if total < limit {
+		return true
+	}
+	return t.meta.Feature >= levelFair && fair.Admits(limit, total, own, 1)
 }

@@ -92,7 +92,8 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 	}
 	checked := false // the members of a template need the same devices
 	for _, j := range members {
-		if j.State != model.JobQueued || checked && j.Claim == nil {
+		alreadyChecked := checked && j.Claim == nil
+		if j.State != model.JobQueued || alreadyChecked {
 			continue
 		}
 		if a := t.checkNewLimit(j, b.MaxRuntimeS); a.Code != command.OK {
@@ -198,7 +199,8 @@ func (t *txn) checkNewLimit(j *model.Job, limitS *int64) outcome {
 	if limitS == nil {
 		return outcome{}
 	}
-	longer := j.MaxRuntimeS != 0 && (*limitS > j.MaxRuntimeS || *limitS == 0 && j.RuntimeRequested)
+	removesLimit := *limitS == 0 && j.RuntimeRequested
+	longer := j.MaxRuntimeS != 0 && (*limitS > j.MaxRuntimeS || removesLimit)
 	switch {
 	case *limitS == 0 && j.Kind == model.KindHold:
 		return reject(command.BadRequest, "a hold requires a duration")

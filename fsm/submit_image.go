@@ -51,5 +51,8 @@ func setUsedImage(row *model.Job, reported *model.UsedImage) {
 
 // startsInImage reports whether the working directory of a job is not on its host.
 func startsInImage(j *model.Job) bool {
-	return j.Image != "" && model.InImage(j.Cwd) || j.UsedImage != nil && j.UsedImage.Dir != ""
+	if j.Image != "" && model.InImage(j.Cwd) {
+		return true
+	}
+	return j.UsedImage != nil && j.UsedImage.Dir != ""
 }

@@ -121,7 +121,8 @@ func (v *View) largestHost(sel selector.Selector, s *model.JobSpec) (largest hos
 			return h, true
 		}
 		memory, most := min(h.memory, s.MemoryBytes), min(largest.memory, s.MemoryBytes)
-		if largest.host == "" || memory > most || memory == most && h.cpus > largest.cpus {
+		winsOnCPUs := memory == most && h.cpus > largest.cpus
+		if largest.host == "" || memory > most || winsOnCPUs {
 			largest = h
 		}
 	}

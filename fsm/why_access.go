@@ -66,7 +66,10 @@ func (v *View) keptFrom(j *model.Job) scheduler.NextInLine {
 func (v *View) competesOn(g *model.Group, party string, j *model.Job) bool {
 	user, _ := scheduler.UserOf(party)
 	if g != nil {
-		return g.Has(user) || scheduler.IsBackground(party) && !g.NoGuests
+		if g.Has(user) {
+			return true
+		}
+		return scheduler.IsBackground(party) && !g.NoGuests
 	}
 	_, atLimit := v.inLine[party]
 	return !atLimit || user == j.Submitter

@@ -248,7 +248,7 @@ func (a *adviser) wait(advice Advice, nowMS, withinMS int64) (waitMS int64, ok b
 	}
 	beyond := a.beyond
 	if !advice.InPlace {
-		beyond = a.lastBeyond || a.limited && j.Preemptible
+		beyond = a.lastBeyond || (a.limited && j.Preemptible)
 		t.pass() // other jobs get what was reserved for the cancelled one
 	}
 	if beyond { // an earlier job of its owner, which the forecast does not have, may have the lowest priority
@@ -273,8 +273,12 @@ func (a *adviser) wait(advice Advice, nowMS, withinMS int64) (waitMS int64, ok b
 func (a *adviser) isNew(party string) bool {
 	standing, known := a.v.Standing(party)
 	onlyJob := a.job.Number != forecastJob && party == scheduler.PartyOf(a.job) && a.v.queuedOf(party) == 1
-	if a.v.beginsToWait(party, 0) || onlyJob && a.v.beginsToWait(party, 1) {
+	if a.v.beginsToWait(party, 0) {
 		return true
 	}
-	return !known || onlyJob && standing.Devices == 0
+	if onlyJob && a.v.beginsToWait(party, 1) {
+		return true
+	}
+	becomesIdle := onlyJob && standing.Devices == 0
+	return !known || becomesIdle
 }

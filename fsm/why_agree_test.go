@@ -175,7 +175,7 @@ func (a *agreement) checkWaiting(j *model.Job) {
 	for _, c := range s.free {
 		d := c.device
 		// A job on several hosts can be above its limit, and still get some common ones.
-		if a.isReserved(d.ID) || s.limit != nil && j.Hosts > 1 && a.accessOf(j, d.Host) == model.AccessCommon {
+		if a.isReserved(d.ID) || (s.limit != nil && j.Hosts > 1 && a.accessOf(j, d.Host) == model.AccessCommon) {
 			continue
 		}
 		if on[d.Host]++; on[d.Host] == max(j.PerHost(), len(j.PinnedDevices())) {

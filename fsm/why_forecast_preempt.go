@@ -158,7 +158,8 @@ func (t *forecaster) endRun(number uint64) {
 	}
 	delete(t.runs, number)
 	j := *run.job
-	if !run.stopping || j.KillRequested && !j.KillCause.Returns() {
+	killedForGood := j.KillRequested && !j.KillCause.Returns()
+	if !run.stopping || killedForGood {
 		return
 	}
 	j.State, j.Devices, j.KillRequested, j.Retrying = model.JobQueued, nil, false, false

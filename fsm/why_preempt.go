@@ -22,7 +22,10 @@ func (s *survey) mayClaim(d *model.Device) bool {
 	if d.Victim == nil || d.ClaimedBy != 0 || s.job.NoWait {
 		return false
 	}
-	return !s.job.Preemptible || d.AwaitedBy == 0 && s.view.mayEvict(s.job, d)
+	if !s.job.Preemptible {
+		return true
+	}
+	return d.AwaitedBy == 0 && s.view.mayEvict(s.job, d)
 }
 
 // freeFor is freeMS for the job of a survey, which may preempt the one on the device.
