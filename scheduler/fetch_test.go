@@ -16,7 +16,7 @@ func tooOld(j *model.Job, d *model.Device) bool {
 
 // atSource returns free devices that are not suspect and include the source of a job, or nil.
 func (o *oracle) atSource(j *model.Job, r *reserved) []*model.Device {
-	if j.FetchFrom() == "" || j.Preempts != nil && j.Hosts > 1 {
+	if j.FetchFrom() == "" || (j.Preempts != nil && j.Hosts > 1) {
 		return nil
 	}
 	near := *o

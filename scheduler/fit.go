@@ -54,7 +54,9 @@ func (f *fleet) cardOf(slot int) card {
 	d := f.slots[slot].device
 	name, _ := d.Label("model")
 	size := f.value(slot, "vram").CardGiB()
-	if size < leastSize || size >= lastSize || IsSlice(d) || f.weak && isWeak(d, size) {
+	unusualSize := size < leastSize || size >= lastSize
+	ranksLast := unusualSize || IsSlice(d) || (f.weak && isWeak(d, size))
+	if ranksLast {
 		memory, _ := d.Label("vram")
 		return card{lastSize, name + separator + memory}
 	}
@@ -152,10 +154,16 @@ type narrowing struct {
 // admits reports whether a request with the narrowing can get a device.
 func (n *narrowing) admits(f *fleet, c *class, slot int) bool {
 	d := &f.slots[slot]
-	if n.flawless && f.flawed(slot) || f.groups.access(&c.needs.only, d.host) > n.reach {
+	if n.flawless && f.flawed(slot) {
 		return false
 	}
-	return d.card == n.card || n.mixed && d.card.size <= n.card.size
+	if f.groups.access(&c.needs.only, d.host) > n.reach {
+		return false
+	}
+	if d.card == n.card {
+		return true
+	}
+	return n.mixed && d.card.size <= n.card.size
 }
 
 // bestFit returns the best of the sets that a function chooses for a request, with or without a narrowing.

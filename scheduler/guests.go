@@ -38,7 +38,10 @@ func (s *Scheduler) chooseAsMember(c *class, b *band, l *lane, head Turn, claims
 	if slots := s.chooseOn(&r); slots != nil {
 		return slots
 	}
-	if !claims || !c.needs.evicts || !c.target.matched.meets(s.fleet.yielding) && len(c.target.pinned) != 1 {
+	if !claims || !c.needs.evicts {
+		return nil
+	}
+	if !c.target.matched.meets(s.fleet.yielding) && len(c.target.pinned) != 1 {
 		return nil
 	}
 	r.hurried = l.startByMS != 0

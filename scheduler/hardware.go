@@ -106,7 +106,9 @@ func (f *fleet) pickLinked(of []int, n int) (chosen []int) {
 		missing, best := n-len(chosen), 0
 		for i, island := range islands {
 			size, bestSize := len(island), len(islands[best])
-			if bestSize < missing && size > bestSize || size >= missing && size < bestSize {
+			closerToEnough := bestSize < missing && size > bestSize
+			tighterFit := size >= missing && size < bestSize
+			if closerToEnough || tighterFit {
 				best = i
 			}
 		}

@@ -252,7 +252,10 @@ func (s *Scheduler) nextOf(u *user) (next NextInLine) {
 			if place.Number == u.limit.was && c.leadsItsStep(b) {
 				least = c.needs.hosts
 			}
-			if least == atBest || next.Job != 0 && next.Place.Less(place) {
+			if least == atBest {
+				continue
+			}
+			if next.Job != 0 && next.Place.Less(place) {
 				continue
 			}
 			if s.examine(c, b); b.possible && atBest <= b.ownHosts && b.ownHosts < least {
@@ -274,7 +277,10 @@ func (c *class) leadsItsStep(b *band) bool {
 
 // limitsPending reports whether updateLimits or settleLimits has work.
 func (s *Scheduler) limitsPending() bool {
-	return len(s.limits.stale)+len(s.limits.moved) > 0 || s.limits.exist && s.limits.version != s.reserve.version
+	if len(s.limits.stale)+len(s.limits.moved) > 0 {
+		return true
+	}
+	return s.limits.exist && s.limits.version != s.reserve.version
 }
 
 // updateLimits computes band.own again for the users whose devices, jobs or possible hosts have changed.

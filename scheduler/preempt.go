@@ -134,7 +134,8 @@ func (s *Scheduler) Matches(j *model.Job, device string) bool {
 	slot, known := s.fleet.slot(device)
 	t, _ := s.targetOf(j)
 	only := s.classNeeds(j).only
-	return known && (j.Pinned != "" || t.matched.has(slot)) && !s.fleet.bars(&only, slot) && !s.fleet.isFullFor(t, slot)
+	matches := known && (j.Pinned != "" || t.matched.has(slot))
+	return matches && !s.fleet.bars(&only, slot) && !s.fleet.isFullFor(t, slot)
 }
 
 // signalAt returns the earliest uptime at which the job on an open device can be signalled.
@@ -268,7 +269,10 @@ func (s *Scheduler) earliestSet(r *request, hosts [][]int, withFlawed bool) []in
 		var options [][]int
 		for _, slots := range hosts {
 			usable := slices.DeleteFunc(slices.Clone(slots), func(slot int) bool {
-				return !withFlawed && s.fleet.flawed(slot) || !s.claimable(r, slot, at)
+				if !withFlawed && s.fleet.flawed(slot) {
+					return true
+				}
+				return !s.claimable(r, slot, at)
 			})
 			if len(usable) >= needs.perHost {
 				options = append(options, usable)

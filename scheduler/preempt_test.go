@@ -277,7 +277,7 @@ func (p *preemption) pass() {
 		p.t.Fatalf("job %d could start on %v, or claim them", j.Number, idsOf(devices))
 	}
 	r, shown := p.reservation(), p.s.Reservation()
-	if (r == nil) != (shown == nil) || r != nil && r.job.Number != shown.Job || p.s.Kept() != p.kept || p.s.Promised() != p.promised {
+	if (r == nil) != (shown == nil) || (r != nil && r.job.Number != shown.Job) || p.s.Kept() != p.kept || p.s.Promised() != p.promised {
 		p.t.Fatalf("reservation %+v and %+v, want %+v and %+v", shown, p.s.Kept(), r, p.kept)
 	}
 }

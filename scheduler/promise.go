@@ -56,7 +56,10 @@ func (s *Scheduler) settlePromise() bool {
 	}
 	holder := claim{class: r.class, band: r.band, lane: &r.job}
 	if !r.binds() {
-		if r.class.needs.role != ordinary || r.slots.empty() && s.waitsBefore() { // a no-wait job ends in this entry
+		if r.class.needs.role != ordinary { // a no-wait job ends in this entry
+			return false
+		}
+		if r.slots.empty() && s.waitsBefore() {
 			return false
 		}
 		s.turns.keep(nil)

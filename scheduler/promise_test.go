@@ -86,7 +86,7 @@ func (o *oracle) outranks(j *model.Job, r *reserved) bool {
 // breaksPromise is delays for a device of a promise on which a job does not end in time.
 func (o *oracle) breaksPromise(j *model.Job, r *reserved, startMS int64) bool {
 	if j.Preemptible {
-		return j.FetchFrom() != "" && !o.lend || startMS+StartAllowanceMS+o.afterMS+StopAllowanceMS > r.untilMS
+		return (j.FetchFrom() != "" && !o.lend) || startMS+StartAllowanceMS+o.afterMS+StopAllowanceMS > r.untilMS
 	}
 	return j != r.job && !o.outranks(j, r)
 }
@@ -146,7 +146,8 @@ func (o *oracle) room(host string) int64 {
 		return -1000
 	}
 	counts := func(d *model.Device) bool {
-		return d.Free() || o.byOpen && (stoppable(d) || d.ClaimedBy != 0 && d.ClaimedBy == o.claimant)
+		claimed := d.ClaimedBy != 0 && d.ClaimedBy == o.claimant
+		return d.Free() || (o.byOpen && (stoppable(d) || claimed))
 	}
 	return int64(len(o.hosts(func(d *model.Device) bool { return d.Host == host && counts(d) })[host]))
 }

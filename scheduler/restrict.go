@@ -78,10 +78,16 @@ func SameRestriction(a, b *model.Job) bool {
 // bars reports whether the jobs with a restriction never get a device.
 func (f *fleet) bars(only *restriction, slot int) bool {
 	d := &f.slots[slot]
-	if only.source != "" && !d.fetches || f.groups.access(only, d.host) == model.AccessNone {
+	if only.source != "" && !d.fetches {
 		return true
 	}
-	return only.abilities&d.lacks != 0 || only.refused != "" && strings.Contains(only.refused, separator+d.device.Host+separator)
+	if f.groups.access(only, d.host) == model.AccessNone {
+		return true
+	}
+	if only.abilities&d.lacks != 0 {
+		return true
+	}
+	return only.refused != "" && strings.Contains(only.refused, separator+d.device.Host+separator)
 }
 
 // shuns reports whether the jobs of a band wait for another host than that of a device.

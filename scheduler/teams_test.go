@@ -44,7 +44,7 @@ func (o *oracle) access(j *model.Job, d *model.Device) model.Access {
 
 // admits reports whether neither a group nor an outside process keeps a job from a device.
 func (o *oracle) admits(j *model.Job, d *model.Device) bool {
-	return o.teams == nil || o.access(j, d) != model.AccessNone && (j.Pinned != "" || !d.Full())
+	return o.teams == nil || (o.access(j, d) != model.AccessNone && (j.Pinned != "" || !d.Full()))
 }
 
 // counted returns how many of the devices count for the hard limit of a job.
@@ -122,7 +122,7 @@ func (o *oracle) applyLimits(promise *reserved) {
 		for needed <= q.Max && !couldRun(j, needed) {
 			needed++
 		}
-		if needed > 0 && needed <= q.Max && (needed > o.roomFor(j, promise) || o.teams.wasNext[j.Submitter] == j && o.isFirstOfItsKind(j)) {
+		if needed > 0 && needed <= q.Max && (needed > o.roomFor(j, promise) || (o.teams.wasNext[j.Submitter] == j && o.isFirstOfItsKind(j))) {
 			o.teams.next[j.Submitter], kept[j.Submitter] = j, needed
 		}
 	}
@@ -221,7 +221,7 @@ func (o *oracle) delaysFurther(j *model.Job, d *model.Device, startMS int64) boo
 // couldUseOne reports whether a job that needs one device waits for one of these.
 func (o *oracle) couldUseOne(j *model.Job, devices []*model.Device) bool {
 	return slices.ContainsFunc(devices, func(d *model.Device) bool {
-		return (j.Pinned == d.ID && o.admits(j, d) || o.fits(j, d)) && o.withinLimit(j, d)
+		return ((j.Pinned == d.ID && o.admits(j, d)) || o.fits(j, d)) && o.withinLimit(j, d)
 	})
 }
 
@@ -281,7 +281,7 @@ func (p *preemption) checkChoice(j *model.Job, got []*model.Device) {
 			best = p.mostPreferred(j, claimable)
 		}
 	}
-	if best == nil || p.preference(j, best)[0] > 0 && len(best) > 1 { // among flawed sets, the search is not complete
+	if best == nil || (p.preference(j, best)[0] > 0 && len(best) > 1) { // among flawed sets, the search is not complete
 		return
 	}
 	is, want := p.preference(j, got), p.preference(j, best)
@@ -342,7 +342,7 @@ func (p *preemption) checkElsewhere(j *model.Job, ids []string) {
 	barred := slices.ContainsFunc(got, func(d *model.Device) bool { return !p.fits(j, d) })
 	is, was := p.preference(j, got), p.preference(j, claim)
 	worse := is[0] == 0 && was[0] == 0 && slices.Compare(is, was) > 0
-	if barred || !p.withinLimit(j, got...) || worse && !p.isIdleChoice(j, got) {
+	if barred || !p.withinLimit(j, got...) || (worse && !p.isIdleChoice(j, got)) {
 		p.t.Fatalf("job %d leaves its claim %v for %v", j.Number, j.Claim, ids)
 	}
 }

@@ -21,7 +21,7 @@ type Turn struct {
 }
 
 // Before reports whether t comes before u.
-func (t Turn) Before(u Turn) bool { return t.Key < u.Key || t.Key == u.Key && t.Less(u.Order) }
+func (t Turn) Before(u Turn) bool { return t.Key < u.Key || (t.Key == u.Key && t.Less(u.Order)) }
 
 // Standing is what the turns of a party depend on; see PartyOf.
 type Standing struct {
@@ -164,7 +164,12 @@ type level struct {
 // TakeTurns switches fair turns on. Call it before the first job or call of Use.
 func (s *Scheduler) TakeTurns(agingMS int64, kept Kept) {
 	s.turns = turns{on: true, agingMS: agingMS, owners: map[string]*owner{}, kept: kept}
-	less := func(a, b *owner) bool { return a.least < b.least || a.least == b.least && a.name < b.name }
+	less := func(a, b *owner) bool {
+		if a.least != b.least {
+			return a.least < b.least
+		}
+		return a.name < b.name
+	}
 	s.turns.waiting = sorted.NewSet(sorted.DefaultDegree, less)
 	s.reserve.stale = kept.Job != 0
 }
@@ -267,7 +272,13 @@ func (s *Scheduler) leave(p place) {
 	i, _ := o.find(p.ranking)
 	l := &o.levels[i]
 	skips := func(other level) bool { return other.SkipsTurns }
-	if l.head == p.order && (i < len(o.levels)-1 || !l.SkipsTurns && slices.ContainsFunc(o.levels, skips)) {
+	mayDelayOthers := func() bool {
+		if i < len(o.levels)-1 {
+			return true // later jobs with a higher ranking cannot pass this one
+		}
+		return !l.SkipsTurns && slices.ContainsFunc(o.levels, skips)
+	}
+	if l.head == p.order && mayDelayOthers() {
 		t.advanced, s.reserve.reordered = true, true
 	}
 	l.jobs.Delete(p.order, nil)

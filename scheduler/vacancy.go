@@ -76,7 +76,8 @@ func (r *reservation) expiredAt(nowMS int64) bool { return r.binds() && nowMS > 
 // is overdue, the promise has failed, and any claim is better than waiting.
 func (s *Scheduler) claimByMS() int64 {
 	r := &s.reserve
-	if !r.binds() || r.untilMS != 0 && r.untilMS < s.nowMS {
+	overdue := r.untilMS != 0 && r.untilMS < s.nowMS
+	if !r.binds() || overdue {
 		return unlimited
 	}
 	return r.untilMS
