@@ -46,11 +46,11 @@ func TestAClockThatIsWrongForOneBootDeletesAndBillsNothing(t *testing.T) {
 		l.bootWith(aheadMS)
 		l.advanceMS(13 * secondMS)
 		l.ok(endedAs(job, model.EndKilled))
-		l.wantKeptResults("1!")
+		l.wantRetainedResults("1!")
 		l.wantBilled(13 * secondMS)
 
 		l.bootWith(0)
-		l.wantKeptResults("1!")
+		l.wantRetainedResults("1!")
 		l.wantBilled(13 * secondMS)
 		if j := l.job(job.Number); j.StartedAtMS != startMS || j.FinishedAtMS != startMS+13*secondMS {
 			t.Errorf("%d ms ahead: the job ran from %d to %d, want 13 s from %d", aheadMS, j.StartedAtMS, j.FinishedAtMS, startMS)
@@ -62,10 +62,10 @@ func TestAClockThatIsWrongForOneBootDeletesAndBillsNothing(t *testing.T) {
 
 		l.advanceMS(l.m.View().KeepResultsMS() - 13*secondMS)
 		l.ok(&command.JobPrune{})
-		l.wantKeptResults("1!")
+		l.wantRetainedResults("1!")
 		l.advanceMS(1)
 		l.ok(&command.JobPrune{})
-		l.wantKeptResults("")
+		l.wantRetainedResults("")
 	}
 }
 
@@ -107,7 +107,7 @@ func TestManyShortOutagesDoNotDisplaceALongOne(t *testing.T) {
 		l.advanceMS(secondMS)
 		l.bootWith(oneYearMS + i*10*minuteMS)
 	}
-	l.wantKeptResults("1")
+	l.wantRetainedResults("1")
 	if n := len(l.m.View().meta.Gaps); n != maxGaps {
 		t.Errorf("%d gaps, want %d", n, maxGaps)
 	}

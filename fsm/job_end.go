@@ -161,8 +161,8 @@ func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 		next.OutputStart = max(was.OutputStart, was.OutputLength)
 	}
 	if t.meta.Feature >= levelBlame {
-		kept := was.Earlier[max(len(was.Earlier)+1-model.MaxAttempts, 0):]
-		next.Earlier = append(slices.Clone(kept), was.AsAttempt())
+		retained := was.Earlier[max(len(was.Earlier)+1-model.MaxAttempts, 0):]
+		next.Earlier = append(slices.Clone(retained), was.AsAttempt())
 	}
 	t.countReturn(ended, &next, d)
 	t.restrictNext(ended, &next, d)

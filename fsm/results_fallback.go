@@ -38,8 +38,8 @@ func (t *txn) passFallback(before *model.Job, next *model.Work, prepared *model.
 	default:
 		next.Fallback = new(w.Run)
 		if w.Fallback != nil {
-			kept := w.Superseded[max(len(w.Superseded)+1-maxSuperseded, 0):]
-			next.Superseded = append(slices.Clone(kept), oldDirectory(before, w.Fallback))
+			retained := w.Superseded[max(len(w.Superseded)+1-maxSuperseded, 0):]
+			next.Superseded = append(slices.Clone(retained), oldDirectory(before, w.Fallback))
 		}
 	}
 }
@@ -142,8 +142,8 @@ func (v *View) OldDirectories(host string) (fallbacks, superseded []model.OldDir
 	return fallbacks, superseded
 }
 
-// keptFallbacks returns the numbers of the fallbacks on a host that an unfinished job needs.
-func (v *View) keptFallbacks(host string) (numbers []uint64) {
+// neededFallbacks returns the numbers of the fallbacks on a host that an unfinished job needs.
+func (v *View) neededFallbacks(host string) (numbers []uint64) {
 	for _, j := range v.jobsNamed(&v.earlierDirs, host) {
 		if hasFallbackOn(j, host) && (!j.State.Terminal() || j.Work.Read) && v.reliesOnFallback(j) {
 			numbers = append(numbers, j.FirstRank())

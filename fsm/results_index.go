@@ -96,7 +96,7 @@ func (v *View) BoundJobs() (rows []*model.Job) {
 // KeptDirectories returns the numbers of the directories that a host must not delete, sorted. The results of a
 // finished job that cannot be stored expire like others, unless a job needs them.
 func (v *View) KeptDirectories(host string) (numbers []uint64) {
-	numbers = v.keptFallbacks(host)
+	numbers = v.neededFallbacks(host)
 	for _, j := range v.jobsNamed(&v.directories, host) {
 		if !j.State.Terminal() || isSpared(j) {
 			numbers = append(numbers, j.DirectoryNumber(host))

@@ -12,13 +12,13 @@ import (
 // The stored results of a finished job are a second copy, which each controller evicts as it likes, or a last
 // copy, which none evicts before results.evict has removed it from the rows.
 
-// keptBelowServedMS is how long controllers without command.LevelServed keep results.
-const keptBelowServedMS = 7 * dayMS
+// legacyRetentionMS is how long controllers without command.LevelServed keep results.
+const legacyRetentionMS = 7 * dayMS
 
 // KeepResultsMS returns how long the controllers keep results after the end of their job.
 func (v *View) KeepResultsMS() int64 {
 	if v.meta.Feature < command.LevelServed {
-		return keptBelowServedMS
+		return legacyRetentionMS
 	}
 	return v.settings.KeepResults()
 }
@@ -31,14 +31,14 @@ func keptSinceMS(j *model.Job) int64 {
 	return max(j.FinishedAtMS, j.Work.Stored.AtMS)
 }
 
-// keptFromMS returns the earliest keptSinceMS of results that have not expired at a cluster time.
-func (v *View) keptFromMS(nowMS int64) int64 { return v.timeBefore(nowMS, v.KeepResultsMS()) }
+// retentionCutoffMS returns the earliest keptSinceMS of results that have not expired at a cluster time.
+func (v *View) retentionCutoffMS(nowMS int64) int64 { return v.timeBefore(nowMS, v.KeepResultsMS()) }
 
 // storedKeys are the keys of a job in the indexes about stored results. The zero key means that it is not in the index.
 type storedKeys struct {
-	needed       [3]namedKey // one for each of model.Work.Bundles
-	kept, gaveUp scheduler.Order
-	worth        namedKey
+	needed           [3]namedKey // one for each of model.Work.Bundles
+	retained, gaveUp scheduler.Order
+	worth            namedKey
 }
 
 func storedKeysOf(j *model.Job) (k storedKeys) {
@@ -54,7 +54,7 @@ func storedKeysOf(j *model.Job) (k storedKeys) {
 		}
 	}
 	if j.State.Terminal() && len(bundles) > 0 {
-		k.kept = scheduler.Order{At: keptSinceMS(j), Number: j.Number}
+		k.retained = scheduler.Order{At: keptSinceMS(j), Number: j.Number}
 	}
 	if j.Work != nil && j.Work.EvictedAtMS != 0 {
 		k.gaveUp = scheduler.Order{At: j.Work.EvictedAtMS, Number: j.Number}
@@ -73,7 +73,7 @@ func (v *View) indexStored(old, now *model.Job) {
 			v.results.move(namedKey{}, key)
 		}
 	}
-	v.keptResults.move(was.kept, is.kept)
+	v.keptResults.move(was.retained, is.retained)
 	v.gaveUp.move(was.gaveUp, is.gaveUp)
 	v.byWorth.move(was.worth, is.worth)
 }
@@ -105,7 +105,7 @@ type KeptBundle struct {
 // KeptResults returns the bundles of finished jobs at a cluster time, oldest first, and once for each job that
 // has them. Some can also be among NeededBundles. The caller owns the slice.
 func (v *View) KeptResults(nowMS int64) (all []KeptBundle) {
-	for _, j := range v.jobsSince(&v.keptResults, v.keptFromMS(nowMS)) {
+	for _, j := range v.jobsSince(&v.keptResults, v.retentionCutoffMS(nowMS)) {
 		w, owner := j.Work, j.OwnerKey()
 		onHost := v.hostHasResults(w)
 		for _, b := range w.Bundles() {
@@ -145,7 +145,7 @@ func (v *View) Releasable(b *command.ResultsRelease, nowMS int64) []*model.Versi
 	}
 	switch w := j.Work; {
 	case w.Run.Lease != b.Lease, w.Run.Host != b.Host, !w.Current():
-	case j.State.Terminal() && keptSinceMS(j) < v.keptFromMS(nowMS):
+	case j.State.Terminal() && keptSinceMS(j) < v.retentionCutoffMS(nowMS):
 	case !b.Rest:
 		return []*model.Version{w.Stored}
 	case w.RestCurrent():
@@ -175,16 +175,16 @@ func (t *txn) markLastCopiesOf(host string) {
 	if t.meta.Feature < command.LevelServed {
 		return
 	}
-	for _, j := range t.jobsSince(&t.keptResults, t.keptFromMS(t.NowMS())) {
+	for _, j := range t.jobsSince(&t.keptResults, t.retentionCutoffMS(t.NowMS())) {
 		if j.Work.Run.Host == host {
 			t.markLastCopy(j)
 		}
 	}
 }
 
-// isSpareRest reports whether the jobs that need a bundle of results have it only as the rest of an rc save, and
+// isEvictableRest reports whether the jobs that need a bundle of results have it only as the rest of an rc save, and
 // run on hosts in contact. Such a rest has taken free room, and must not keep other files out later.
-func (v *View) isSpareRest(owner, id string) bool {
+func (v *View) isEvictableRest(owner, id string) bool {
 	if v.meta.Feature < command.LevelSavedRest {
 		return false
 	}
@@ -197,9 +197,9 @@ func (v *View) isSpareRest(owner, id string) bool {
 	})
 }
 
-// dropSpareRest removes a bundle from the rows that need it, if it isSpareRest.
-func (t *txn) dropSpareRest(owner, id string) {
-	if !t.isSpareRest(owner, id) {
+// dropEvictableRest removes a bundle from the rows that need it, if it isEvictableRest.
+func (t *txn) dropEvictableRest(owner, id string) {
+	if !t.isEvictableRest(owner, id) {
 		return
 	}
 	for _, j := range t.jobsNamed(&t.View.results, owner+"/"+id) {
@@ -213,15 +213,15 @@ func (t *txn) dropSpareRest(owner, id string) {
 // resultsEvict gives up last copies and spare rests of an owner, except those that a job has come to need since the proposal.
 func (t *txn) resultsEvict(b *command.ResultsEvict) outcome {
 	for _, id := range b.Evicted {
-		t.dropSpareRest(b.Owner, id)
+		t.dropEvictableRest(b.Owner, id)
 	}
 	ids := slices.DeleteFunc(slices.Sorted(slices.Values(b.Evicted)), func(id string) bool {
 		return len(t.jobsNamed(&t.View.results, b.Owner+"/"+id)) > 0
 	})
 	var evicted []*model.Job
-	for _, kept := range t.KeptResults(t.NowMS()) {
-		if _, named := slices.BinarySearch(ids, kept.ID); named && kept.Last && kept.Owner == b.Owner {
-			evicted = append(evicted, kept.Job)
+	for _, retained := range t.KeptResults(t.NowMS()) {
+		if _, named := slices.BinarySearch(ids, retained.ID); named && retained.Last && retained.Owner == b.Owner {
+			evicted = append(evicted, retained.Job)
 		}
 	}
 	evicted = slices.Compact(evicted)
@@ -308,7 +308,7 @@ func worthOf(j *model.Job) int64 {
 
 // leadsToResults reports whether a finished job may have results that have not expired.
 func (v *View) leadsToResults(j *model.Job) bool {
-	return v.meta.Feature >= command.LevelServed && worthOf(j) != worthHistory && keptSinceMS(j) >= v.keptFromMS(v.NowMS())
+	return v.meta.Feature >= command.LevelServed && worthOf(j) != worthHistory && keptSinceMS(j) >= v.retentionCutoffMS(v.NowMS())
 }
 
 // insteadOfResults returns the job to prune in place of one that leadsToResults. It is of the user with the largest

@@ -27,8 +27,8 @@ func evictionOf(j *model.Job, digit string) *command.ResultsEvict {
 	return &command.ResultsEvict{Owner: j.OwnerKey(), Evicted: []string{strings.Repeat(digit, 64)}}
 }
 
-// wantKeptResults checks the first digits of the kept bundles. A last copy is followed by "!".
-func (l *log) wantKeptResults(want string) {
+// wantRetainedResults checks the first digits of the kept bundles. A last copy is followed by "!".
+func (l *log) wantRetainedResults(want string) {
 	l.tb.Helper()
 	v, got := l.m.View(), ""
 	for _, b := range v.KeptResults(v.NowMS()) {
@@ -45,16 +45,16 @@ func (l *log) wantKeptResults(want string) {
 func TestAnEvictionTakesOnlyLastCopiesThatNoJobNeeds(t *testing.T) {
 	l := workHosts(t, "a")
 	second, last, read := l.storedModel("1"), l.storedModel("2"), l.storedModel("3")
-	l.wantKeptResults("123")
+	l.wantRetainedResults("123")
 	withRest, otherLease := resultsReleaseOf(second), resultsReleaseOf(second)
 	withRest.Rest, otherLease.Lease = true, last.Lease
 	l.many(withRest, otherLease, resultsReleaseOf(last), resultsReleaseOf(read))
-	l.wantKeptResults("12!3!")
+	l.wantRetainedResults("12!3!")
 	reader := synced()
 	reader.Resume = read.Number
 	l.queued(reader)
 	l.many(evictionOf(second, "1"), evictionOf(last, "2"), evictionOf(read, "3"))
-	l.wantKeptResults("13!")
+	l.wantRetainedResults("13!")
 	v := l.m.View()
 	if got := v.EvictedSince(0); len(got) != 1 || got[0].Work.Unsaved != model.UnsavedEvicted {
 		t.Errorf("evicted %+v, want only job %d", got, last.Number)
@@ -83,7 +83,7 @@ func TestPrunesTakeTheRowsWithResultsLast(t *testing.T) {
 	prune("max_finished", 5, 5)
 	l.advanceMS(2 * minuteMS)
 	prune("finished_age_ms", minuteMS, 2)
-	l.wantKeptResults("1")
+	l.wantRetainedResults("1")
 	prune("max_finished", 1, 1)
 	prune("keep_results_ms", minuteMS, 0)
 }

@@ -79,7 +79,7 @@ func TestASavedRestGivesWayOnlyWhileItsHostIsInContact(t *testing.T) {
 		l.ok(restOfSave(stored(j, "2"), l.savePaths(j, "1", 1)))
 		return l, j
 	}
-	wantSpare := func(l *log, want string) {
+	wantEvictable := func(l *log, want string) {
 		t.Helper()
 		got := ""
 		for _, b := range l.m.View().NeededBundles() {
@@ -93,7 +93,7 @@ func TestASavedRestGivesWayOnlyWhileItsHostIsInContact(t *testing.T) {
 	}
 
 	l, j := saved()
-	wantSpare(l, "2")
+	wantEvictable(l, "2")
 	l.many(evictionOf(j, "1"), evictionOf(j, "2"))
 	if w := l.job(j.Number).Work; w.Rest != nil || w.Stored == nil || w.Saved == nil || w.EvictedAtMS != 0 {
 		t.Fatalf("after the eviction: %+v", w)
@@ -102,9 +102,9 @@ func TestASavedRestGivesWayOnlyWhileItsHostIsInContact(t *testing.T) {
 
 	l, j = saved()
 	l.staySilent("a", minuteMS)
-	wantSpare(l, "")
+	wantEvictable(l, "")
 	l.ok(evictionOf(j, "2"))
 	l.staySilent("a", 10*minuteMS)
-	wantSpare(l, "")
+	wantEvictable(l, "")
 	l.wantStart(j, "b", "rest:2 :1", "the host was lost")
 }

@@ -98,8 +98,8 @@ func (t *txn) canInherit(s *model.Service, in inheritance) bool {
 	return t.inheritedDevices(t.newJob(&s.Spec, s.Identity), in) != nil
 }
 
-// putHeir stores the new job of a service, with a claim if it inherits devices.
-func (t *txn) putHeir(j model.Job, in inheritance) {
+// putServiceJob stores the new job of a service, with a claim if it inherits devices.
+func (t *txn) putServiceJob(j model.Job, in inheritance) {
 	devices := t.inheritedDevices(j, in)
 	if devices == nil {
 		t.putJob(j)

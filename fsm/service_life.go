@@ -105,7 +105,7 @@ func (t *txn) startServiceWith(row model.Service, reason string, in inheritance)
 	t.meta.LastJob++
 	j.Number = t.meta.LastJob
 	t.emit(command.Event{Kind: command.EventJobQueued, Job: j.Number})
-	t.putHeir(j, in)
+	t.putServiceJob(j, in)
 	row.Job, row.WasReady = j.Number, false
 	row.Leaving = false
 	return t.enterState(row, model.ServiceStarting, reason)

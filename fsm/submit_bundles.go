@@ -48,7 +48,7 @@ func (v *View) NeededBundles() []NeededBundle {
 	for key := range v.results.tree.Scan {
 		if key.name != last && !listed(key.name) {
 			owner, id, _ := strings.Cut(key.name, "/")
-			all = append(all, NeededBundle{Owner: owner, ID: id, Job: v.jobs.get(key.Number), Results: true, Spare: v.isSpareRest(owner, id)})
+			all = append(all, NeededBundle{Owner: owner, ID: id, Job: v.jobs.get(key.Number), Results: true, Spare: v.isEvictableRest(owner, id)})
 		}
 		last = key.name
 	}

@@ -52,8 +52,8 @@ func (v *View) promisedTo(j *model.Job, held *scheduler.Tally) (devices int64) {
 	return with.Devices() - held.Devices()
 }
 
-// keptFrom returns the job of the same owner for which a job must leave room, or the zero value.
-func (v *View) keptFrom(j *model.Job) scheduler.NextInLine {
+// nextInLineBefore returns the job of the same owner for which a job must leave room, or the zero value.
+func (v *View) nextInLineBefore(j *model.Job) scheduler.NextInLine {
 	next := v.inLine[j.Submitter]
 	if j.Serves != nil || j.FirstRank() == v.meta.Promised || !next.Place.Less(scheduler.Order{At: j.QueueAtMS, Number: j.FirstRank()}) {
 		return scheduler.NextInLine{}
@@ -89,8 +89,8 @@ func (v *View) applyLimit(s *survey) {
 	promised := v.promisedTo(j, held)
 	room := max(most-held.Devices()-promised, 0) + held.Replaced(service)
 	hosts, perHost := int(max(j.Hosts, 1)), max(j.PerHost(), len(j.PinnedDevices()))
-	size, kept := int64(hosts*perHost), v.keptFrom(j)
-	own := scheduler.OwnHostsNeeded(hosts, perHost, room-kept.Devices)
+	size, inLine := int64(hosts*perHost), v.nextInLineBefore(j)
+	own := scheduler.OwnHostsNeeded(hosts, perHost, room-inLine.Devices)
 	if own == 0 {
 		return
 	}
@@ -103,7 +103,7 @@ func (v *View) applyLimit(s *survey) {
 		text = fmt.Sprintf("it needs %s, which is more than %s's hard limit (%d); request fewer, or ask an administrator",
 			textfmt.Count(int(size), "device"), shown(j.Submitter), most)
 	case size <= room:
-		text += fmt.Sprintf("; %s from the same user is already waiting for the remaining allowance", model.JobID(kept.Job))
+		text += fmt.Sprintf("; %s from the same user is already waiting for the remaining allowance", model.JobID(inLine.Job))
 	case promised > 0:
 		text += fmt.Sprintf("; that includes %d that are reserved for %s", promised, model.JobID(v.reservation.Job))
 	case size > most-services:

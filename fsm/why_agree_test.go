@@ -170,7 +170,7 @@ func (a *agreement) checkWaiting(j *model.Job) {
 	a.note("waits for a pause", slices.ContainsFunc(s.out, func(c candidate) bool { return c.paused }))
 	a.note("avoids a host", len(s.barred.shunned) > 0)
 	a.note("waits for its limit", s.limit != nil)
-	a.note("waits behind a job at its limit", s.limit != nil && a.keptFrom(j).Job != 0)
+	a.note("waits behind a job at its limit", s.limit != nil && a.nextInLineBefore(j).Job != 0)
 	on, hosts := map[string]int{}, 0
 	for _, c := range s.free {
 		d := c.device
