@@ -77,7 +77,7 @@ func (f *fleet) owns(c *class, h *host) bool {
 // SuitableHosts yields the hosts that have enough devices for a job with a valid selector, whatever their
 // state and their group, by name.
 func (s *Scheduler) SuitableHosts(spec *model.JobSpec) iter.Seq[string] {
-	t := s.keptTarget(spec)
+	t := s.cachedTarget(spec)
 	return func(yield func(string) bool) {
 		for _, h := range s.fleet.eachHost {
 			if s.stableOn(h, t, spec.MaxRuntimeS) >= spec.PerHost() && !yield(s.fleet.slots[h.slots[0]].device.Host) {

@@ -44,11 +44,11 @@ func (f *fleet) keepWhole(t *target) {
 
 // HostsForJob is HostsFor for a job with a valid selector. It omits the slices that the job cannot get.
 func (s *Scheduler) HostsForJob(spec *model.JobSpec) (hosts, most int) {
-	return s.hostsFor(s.keptTarget(spec), spec.MaxRuntimeS, spec.PerHost())
+	return s.hostsFor(s.cachedTarget(spec), spec.MaxRuntimeS, spec.PerHost())
 }
 
-// keptTarget returns the target of a job with a valid selector that is about to be queued.
-func (s *Scheduler) keptTarget(spec *model.JobSpec) *target {
+// cachedTarget returns the target of a job with a valid selector that is about to be queued.
+func (s *Scheduler) cachedTarget(spec *model.JobSpec) *target {
 	j := &model.Job{JobSpec: *spec}
 	t, ok := s.targetOf(j)
 	if !ok {

@@ -39,8 +39,8 @@ func (o *oracle) isLarge(j *model.Job) bool {
 
 // keepsReservation is keeps, except for smaller jobs before a large one.
 func (o *oracle) keepsReservation(j *model.Job) bool {
-	keptLarge := slices.ContainsFunc(o.jobs, func(k *model.Job) bool { return k.Number == o.kept.Job && o.isLarge(k) })
-	return o.keeps(j) && (o.isLarge(j) || !keptLarge)
+	reservedLarge := slices.ContainsFunc(o.jobs, func(k *model.Job) bool { return k.Number == o.kept.Job && o.isLarge(k) })
+	return o.keeps(j) && (o.isLarge(j) || !reservedLarge)
 }
 
 // byWait sorts jobs of the queue for the reservation: large ones by their submit, and others by their turn.

@@ -137,10 +137,10 @@ type turns struct {
 	owners  map[string]*owner  // never iterated
 	waiting sorted.Set[*owner] // those with queued jobs, by owner.least
 	kept    Kept
-	// keeper is the owner of the kept job, and keptAt its place; nil if the job is not queued.
-	keeper    *owner
-	keptAt    Order
-	keptLarge bool
+	// keeper is the owner of the kept job, and reservedAt its place; nil if the job is not queued.
+	keeper        *owner
+	reservedAt    Order
+	reservedLarge bool
 	// advanced: the removal of a job has moved other jobs of its owner forward.
 	advanced bool
 }
@@ -257,7 +257,7 @@ func (s *Scheduler) join(p place) {
 	l.head, _ = l.jobs.Min()
 	s.reserve.reordered = s.reserve.reordered || len(o.levels) > 1
 	if p.order.Number == t.kept.Job {
-		t.keeper, t.keptAt, t.keptLarge = o, p.order, p.ranking.Large
+		t.keeper, t.reservedAt, t.reservedLarge = o, p.order, p.ranking.Large
 	}
 	t.update(o)
 }
@@ -293,13 +293,13 @@ func (s *Scheduler) leave(p place) {
 
 // protects reports whether a job is the kept one, or one of its owner before it.
 func (t *turns) protects(o *owner, job Order) bool {
-	return o != nil && o == t.keeper && !t.keptAt.Less(job)
+	return o != nil && o == t.keeper && !t.reservedAt.Less(job)
 }
 
 // keeps reports whether the first job of a lane comes first for the reservation. A large job has not got it by the turn
 // of its owner, so it does not pass it on to smaller jobs.
 func (t *turns) keeps(l *lane) bool {
-	return t.protects(l.owner, l.head) && (l.ranking.Large || !t.keptLarge)
+	return t.protects(l.owner, l.head) && (l.ranking.Large || !t.reservedLarge)
 }
 
 // of returns the turn of a job. o is nil without fair turns.
@@ -362,8 +362,8 @@ func (t *turns) keep(l *lane) {
 	case l == nil || l.owner == nil:
 		t.kept, t.keeper = Kept{}, nil
 	case l.head.Number != t.kept.Job:
-		t.kept, t.keeper, t.keptAt = Kept{l.head.Number, l.owner.Standing}, l.owner, l.head
-		t.keptLarge = l.ranking.Large
+		t.kept, t.keeper, t.reservedAt = Kept{l.head.Number, l.owner.Standing}, l.owner, l.head
+		t.reservedLarge = l.ranking.Large
 	}
 }
 
