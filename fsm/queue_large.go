@@ -8,19 +8,22 @@ import (
 	"rcd/scheduler"
 )
 
-// Turns stop floods. A large job waits for hours, in which its owner starts small ones, so with turns it would
-// never become the first. Its waiting counts from its submit instead, unless it is part of a flood itself.
+// Users take turns, so one user's many jobs cannot starve the others. But a large job can wait for
+// hours, and each small job that its owner starts meanwhile would send it back in the queue. A
+// large job's waiting time therefore counts from its submission, unless it is one of many similar
+// jobs.
 
-// A job is one of many if its owner has submitted a queued job of its size within batchMS, as a loop does, or has
-// manyJobs of them queued. Only the newest recentJobs of the owner are read.
+// A job is one of many if its owner queued another job of the same size within batchMS, as a
+// submission loop does, or has manyJobs such jobs queued. Only the owner's newest recentJobs jobs
+// are examined.
 const (
 	batchMS    = minuteMS
 	manyJobs   = 20
 	recentJobs = 500
 )
 
-// isLarge returns Job.Large for a job that is submitted at an uptime, and is no member of an array. The queued job
-// with the number replaces does not count.
+// isLarge computes Job.Large for a job submitted at uptimeMS that is not an array member. replaces
+// is the number of a queued job to ignore.
 func (v *View) isLarge(j *model.Job, uptimeMS int64, replaces uint64) bool {
 	singleDevice := j.PerHost() == 1 && j.Hosts <= 1
 	if v.meta.Feature < levelQueue || j.Preemptible || singleDevice {

@@ -9,9 +9,10 @@ import (
 	"rcd/scheduler"
 )
 
-// The scheduler chooses the devices that an ordinary job claims from preemptible ones. The jobs on them are its
-// victims; nothing else marks them, so they are free again when the claim ends. All are signalled together when
-// the youngest has run for Settings.PreemptAfter, and the job is placed when their leases have ended.
+// To preempt, a queued job claims devices that the scheduler has chosen. The preemptible jobs on
+// those devices are its victims. Only the claim marks them, so dropping it cancels a pending
+// preemption. All victims are signaled together once the newest has run for Settings.PreemptAfter,
+// and the claiming job is placed when their leases have ended.
 
 const (
 	levelTakeIdle    = 6 // scheduler.Scheduler.TakeIdle
@@ -25,7 +26,7 @@ func (t *txn) preempt(number uint64, devices []string) {
 	t.putClaim(j, devices, &model.Preemption{AtMS: t.UptimeMS(), SinceMS: standing.SinceMS, RuntimeS: scheduler.Runtime(j)})
 }
 
-// start is place for a job that may have a claim.
+// start places a job on devices, first dropping its claim if it has one.
 func (t *txn) start(number uint64, devices []string) {
 	if j := t.mustJob(number); len(j.Claim) > 0 {
 		t.dropClaim(j)
@@ -64,7 +65,7 @@ func (t *txn) isVacant(devices []string) bool {
 	return !slices.ContainsFunc(devices, func(id string) bool { return t.mustDevice(id).Lease != 0 })
 }
 
-// takeAll empties a list, and returns its different numbers in ascending order.
+// takeAll empties a list and returns its distinct numbers in ascending order.
 func takeAll(list *[]uint64) []uint64 {
 	numbers := *list
 	*list = nil
@@ -90,8 +91,8 @@ func (t *txn) keepsClaim(j *model.Job) bool {
 	})
 }
 
-// returnTurn gives the owner of a job its waiting time back after its claim has failed, unless it has had
-// another turn since.
+// returnTurn restores the waiting time of a job's owner after the job's claim fails, unless the
+// owner has had another turn since.
 func (t *txn) returnTurn(j *model.Job) {
 	party, claimedMS := scheduler.PartyOf(j), j.Preempts.AtMS
 	was := t.turns.get(party)
@@ -259,7 +260,8 @@ func (v *View) newVictim(j *model.Job, l *model.Lease, host string, startMS int6
 	}
 }
 
-// noteVictim is called for each change of a job. old is nil for a new one.
+// noteVictim queues the leases of an active, stoppable job for updateVictims. It is called for each
+// job change with the previous row, which is nil for a new job.
 func (t *txn) noteVictim(old *model.Job) {
 	if old == nil || !t.isStoppable(old) || !old.State.Active() {
 		return

@@ -8,9 +8,10 @@ import (
 	"rcd/scheduler"
 )
 
-// When a job starts in a new directory with all its files, the one that it leaves becomes its fallback, and the
-// fallback before is superseded. A directory whose files no later attempt has got is neither, so its host
-// treats it as a last copy.
+// When an attempt starts in a new directory with all of the job's files, the previous attempt's
+// directory becomes the fallback: a backup in case the new host is lost. The previous fallback is
+// then superseded and can be deleted. A directory that no later attempt has copied is neither, so
+// its host treats it as the last copy.
 
 const (
 	// maxSuperseded limits model.Work.Superseded. A host that misses its entry keeps the directory until it expires.
@@ -19,7 +20,8 @@ const (
 	maxOldDirectories = 2000
 )
 
-// passFallback sets the fallback of the attempt that starts. before has the Work of the attempt before.
+// passFallback sets the fallback directory of a starting attempt in next. before is the job row
+// that still contains the previous attempt's Work.
 func (t *txn) passFallback(before *model.Job, next *model.Work, prepared *model.Prepared) {
 	w := before.Work
 	next.Superseded = w.Superseded
@@ -44,12 +46,14 @@ func (t *txn) passFallback(before *model.Job, next *model.Work, prepared *model.
 	}
 }
 
-// lacksOwn reports whether a new directory of a job with a host lacks something that this rank has written.
+// lacksOwn reports whether a new directory on the job's assigned host would be missing files that
+// this rank wrote earlier.
 func (v *View) lacksOwn(j *model.Job) bool {
 	return slices.ContainsFunc(bothParts[:], func(part model.Part) bool { return v.obtained(j, input{of: j, part: part}).outdated })
 }
 
-// returnsToFallback reports whether the newest files of a job with the Work w are in its fallback on its host.
+// returnsToFallback reports whether a job is assigned to the host of its fallback directory, and
+// that directory contains its newest available files. w is the job's Work.
 func (v *View) returnsToFallback(j *model.Job, w *model.Work) bool {
 	if w.Fallback == nil || w.Fallback.Host != j.Host || j.Hosts > 1 {
 		return false
@@ -104,8 +108,9 @@ func (v *View) reliesOnFallback(j *model.Job) bool {
 	})
 }
 
-// regainLost gives queued jobs the newer files of a lost host that has returned. Below command.LevelRetryWait, it does
-// so only for those that rely on their fallback. A program that is still there may never stop.
+// regainLost makes the files on a lost host available to queued jobs again when the host returns.
+// Below command.LevelRetryWait, this applies only to jobs that rely on their fallback. It skips
+// jobs whose old process is still on the host, because that process may never stop.
 func (t *txn) regainLost(b *command.AgentRegister, rebooted bool) {
 	for _, j := range t.jobsNamed(&t.directories, b.Host) {
 		w := j.WorkState()
@@ -125,8 +130,8 @@ func hasFallbackOn(j *model.Job, host string) bool {
 	return j.Work.Fallback != nil && j.Work.Fallback.Host == host
 }
 
-// OldDirectories returns the directories of a host that are no last copies: those that it should keep while it has
-// room, and those that it should delete. The caller owns the slices.
+// OldDirectories returns a host's directories that are not last copies. The host should retain
+// fallbacks while it has disk space, and delete superseded directories. The caller owns the slices.
 func (v *View) OldDirectories(host string) (fallbacks, superseded []model.OldDirectory) {
 	jobs := v.jobsNamed(&v.earlierDirs, host)
 	for _, j := range jobs[max(len(jobs)-maxOldDirectories, 0):] {

@@ -9,8 +9,9 @@ import (
 	"rcd/scheduler"
 )
 
-// The stored results of a finished job are a second copy, which each controller evicts as it likes, or a last
-// copy, which none evicts before results.evict has removed it from the rows.
+// While a host also has a finished job's results, each controller may evict its copy independently.
+// If the controllers have the last copy, they must not delete it until a results.evict entry has
+// removed it from the job rows.
 
 // legacyRetentionMS is how long controllers without command.LevelServed keep results.
 const legacyRetentionMS = 7 * dayMS
@@ -23,7 +24,7 @@ func (v *View) KeepResultsMS() int64 {
 	return v.settings.KeepResults()
 }
 
-// keptSinceMS returns when that time begins for a finished job.
+// keptSinceMS returns the cluster time at which retention of a finished job's results begins.
 func keptSinceMS(j *model.Job) int64 {
 	if j.Work == nil || j.Work.Stored == nil {
 		return j.FinishedAtMS
@@ -78,7 +79,7 @@ func (v *View) indexStored(old, now *model.Job) {
 	v.byWorth.move(was.worth, is.worth)
 }
 
-// jobsSince returns the jobs in an index by time from a time on, oldest first.
+// jobsSince returns the jobs at or after atMS in a time-ordered index, oldest first.
 func (v *View) jobsSince(x *index[scheduler.Order], atMS int64) (rows []*model.Job) {
 	x.tree.Ascend(scheduler.Order{At: atMS}, func(k scheduler.Order) bool {
 		rows = append(rows, v.jobs.get(k.Number))
@@ -127,7 +128,8 @@ func (v *View) hostHasResults(w *model.Work) bool {
 	return a != nil && !a.WrittenOff && !w.LastCopy && !w.Unsaved.Final()
 }
 
-// hasBundle reports whether a version, which can be nil, is one of some bundles. ids is sorted.
+// hasBundle reports whether version, which can be nil, is stored in one of the bundles in ids. ids
+// must be sorted.
 func hasBundle(version *model.Version, ids ...string) bool {
 	if version == nil || version.Bundle == nil {
 		return false
@@ -136,8 +138,8 @@ func hasBundle(version *model.Version, ids ...string) bool {
 	return found
 }
 
-// Releasable returns the versions that a host counts on when it deletes results, or nil if the controllers do
-// not keep them at a cluster time.
+// Releasable returns the stored versions that allow a host to delete its copy of a job's results.
+// It returns nil if they are missing, outdated or expired at the cluster time nowMS.
 func (v *View) Releasable(b *command.ResultsRelease, nowMS int64) []*model.Version {
 	j := v.jobs.get(b.Job)
 	if j == nil || j.Work == nil {
@@ -170,7 +172,8 @@ func (t *txn) markLastCopy(j *model.Job) {
 	}
 }
 
-// markLastCopiesOf is for a host that leaves the cluster, because another machine can take its name.
+// markLastCopiesOf marks the stored results from a host that leaves the cluster as last copies. The
+// mark is needed because another machine, without the files, can join under the same name.
 func (t *txn) markLastCopiesOf(host string) {
 	if t.meta.Feature < command.LevelServed {
 		return
@@ -182,8 +185,9 @@ func (t *txn) markLastCopiesOf(host string) {
 	}
 }
 
-// isEvictableRest reports whether the jobs that need a bundle of results have it only as the rest of an rc save, and
-// run on hosts in contact. Such a rest has taken free room, and must not keep other files out later.
+// isEvictableRest reports whether a bundle is needed only for files outside --results that rc save
+// stored for jobs still running on reachable hosts. Such a bundle was stored because disk space was
+// free, and must not block later uploads.
 func (v *View) isEvictableRest(owner, id string) bool {
 	if v.meta.Feature < command.LevelSavedRest {
 		return false
@@ -210,7 +214,9 @@ func (t *txn) dropEvictableRest(owner, id string) {
 	}
 }
 
-// resultsEvict gives up last copies and spare rests of an owner, except those that a job has come to need since the proposal.
+// resultsEvict removes an owner's evicted bundles from the job rows: last copies, and bundles for
+// which isEvictableRest is true. It skips bundles that a job has started to need since the entry
+// was proposed.
 func (t *txn) resultsEvict(b *command.ResultsEvict) outcome {
 	for _, id := range b.Evicted {
 		t.dropEvictableRest(b.Owner, id)
@@ -288,8 +294,9 @@ func (t *txn) notifyEviction(j *model.Job, others int) {
 	t.addWebhook(model.Webhook{Kind: model.WebhookResultsEvicted, Job: j.Number, Reason: reason})
 }
 
-// Only the row of a job leads to its results, so prunes delete such rows last. In the index byWorth, one of these
-// values is added to an uptime in milliseconds, which is far smaller.
+// Results can be found only through their job's row, so pruning deletes rows with results last. The
+// byWorth index adds one of these values to an uptime in milliseconds, which is far smaller, and so
+// sorts by worth and then by age.
 const (
 	worthHistory int64 = iota << 56
 	worthOnHost        // it may have results on its host; a reader of an array also needs the members without any
@@ -311,8 +318,9 @@ func (v *View) leadsToResults(j *model.Job) bool {
 	return v.meta.Feature >= command.LevelServed && worthOf(j) != worthHistory && keptSinceMS(j) >= v.retentionCutoffMS(v.NowMS())
 }
 
-// insteadOfResults returns the job to prune in place of one that leadsToResults. It is of the user with the largest
-// history, and the least valuable in the older half of that. So the jobs that have just ended stay.
+// insteadOfResults returns the job to prune in place of one that may have unexpired results. It
+// picks the user with the largest history, then the least valuable job in the older half of that
+// history, so recently finished jobs are retained.
 func (v *View) insteadOfResults(number uint64, r resource, largest []holder) uint64 {
 	j := v.jobs.get(number)
 	if !v.leadsToResults(j) {

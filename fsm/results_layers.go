@@ -8,8 +8,8 @@ import (
 	"rcd/model"
 )
 
-// Layers returns what a new directory of a job with a host gets over the files of its submit. The caller owns
-// the slices.
+// Layers returns the results to copy over the submitted files, in order, when an assigned job
+// starts in a new directory. The caller owns the slices.
 func (v *View) Layers(j *model.Job) (layers []model.Layer) {
 	add := func(source uint64, l model.Layer, inputs []input) {
 		l.Source = model.JobID(source)
@@ -28,8 +28,8 @@ func (v *View) Layers(j *model.Job) (layers []model.Layer) {
 			add(member.of.Number, model.Layer{Path: path.Join("from", member.of.ID()), From: d.ID(), Only: only}, inputs[i:i+1])
 		}
 	}
-	// Outside of the paths, the files of other ranks are no results of this one. So its own files hide them,
-	// and each attempt gets them again from the rank that has written them.
+	// Files that other ranks wrote outside --results are not this rank's results. This rank's own
+	// files override them, and each attempt copies them again from the rank that wrote them.
 	own, borrowed := model.Layer{Own: true}, model.Layer{From: model.JobID(j.FirstRank())}
 	others := slices.DeleteFunc(v.Ranks(j), func(rank *model.Job) bool { return rank.Number == j.Number })
 	paths, rest := v.resumedInputs(j)
@@ -47,12 +47,13 @@ func (v *View) Layers(j *model.Job) (layers []model.Layer) {
 	return layers
 }
 
-// narrowsResults reports whether a job has paths of results other than those of the job that it resumes.
+// narrowsResults reports whether a job restricts its results to different paths than the job it
+// resumes.
 func narrowsResults(j *model.Job, resumed []input) bool {
 	return j.HasRest() && len(resumed) > 0 && !slices.Equal(j.Results, resumed[0].of.Results)
 }
 
-// resumedRests returns what ranks need of the job that they resume, outside of its paths.
+// resumedRests returns the files outside --results that the ranks need from the job they resume.
 func (v *View) resumedRests(ranks []*model.Job) (all []input) {
 	for _, rank := range ranks {
 		_, rest := v.resumedInputs(rank)
@@ -70,8 +71,8 @@ func (v *View) ResultsOf(j *model.Job) model.Layer {
 	return model.Layer{Source: model.JobID(j.FirstRank()), Own: true, Parts: parts}
 }
 
-// partsOf returns the parts of a layer. find returns that of a rank, and the attempt that has written it. A rank
-// whose last files are missing comes after the others, because its version is older.
+// partsOf returns the parts of a layer, newest attempt first. find returns a rank's part and the
+// attempt that wrote it. A rank whose latest files are missing therefore sorts after the others.
 func partsOf(ranks []input, find func(input) (model.LayerPart, uint32)) (parts []model.LayerPart) {
 	for _, in := range ranks {
 		if part, attempt := find(in); part.Bundle != "" || part.Directory != 0 {
@@ -107,8 +108,9 @@ func (v *View) partFor(j *model.Job, in input) (model.LayerPart, uint32) {
 	return part, run.Attempt
 }
 
-// readsLocally reports whether the host of a job reads a source from its directory, although that is not served.
-// After a takeover, the directory also has what the owner has changed in the hold.
+// readsLocally reports whether a job's host reads an input directly from the source job's local
+// directory, even if that directory is not served to other hosts. After a takeover, the directory
+// also contains the changes that the owner made during the hold.
 func readsLocally(j *model.Job, in input) bool {
 	w := in.of.WorkState()
 	if w.Run.IsZero() || w.Run.Host != j.Host {
@@ -139,8 +141,9 @@ func (v *View) fromInputs(j *model.Job) (all []input) {
 	return all
 }
 
-// RowsRead returns the ranks or members of a source in From whose results a job gets. If another source repeats
-// the failed members, these are left out, because a report would count them twice. The caller owns the slice.
+// RowsRead returns the ranks or array members of the From entry d whose results reader receives. If
+// another entry reruns the array's failed members, they are omitted so that reader does not count
+// them twice. The caller owns the slice.
 func (v *View) RowsRead(reader *model.Job, d model.Dependency) []*model.Job {
 	rows := v.sourceRows(d)
 	repairs := func(other model.Dependency) bool { return other.Array && v.repeatsFailed(other.Job, d.Job) }

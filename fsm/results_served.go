@@ -8,8 +8,10 @@ import (
 	"rcd/scheduler"
 )
 
-// What an attempt with model.Run.Served has written is on the controllers, or its host serves it. This file
-// finds the newest copy, and derives how a job waits for it. results_fallback.go has the directories of earlier attempts.
+// The files of an attempt with model.Run.Served are either stored on the controllers or served by
+// its host. They have two parts: the paths selected by --results, and the rest. This file locates
+// the newest copy of each part, and decides how a queued job waits for it. See results_fallback.go
+// for the directories of earlier attempts.
 
 var bothParts = [...]model.Part{model.PartPaths, model.PartRest}
 
@@ -25,7 +27,8 @@ func (v *View) isDowngraded(host string) bool {
 	return !v.servesResults(host) && slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool { return !d.Absent })
 }
 
-// location is the newest copy of a part of what a job has written. Without version and run, there is none.
+// location identifies the newest copy of one part of a job's files. If version and run are both
+// nil, no copy exists.
 type location struct {
 	version *model.Version // on the controllers
 	run     *model.Run     // or in the directory of this attempt
@@ -65,7 +68,8 @@ func storedLocation(j *model.Job, w *model.Work, part model.Part) location {
 	return l
 }
 
-// locate returns the newest copy of a part of a job, which has the Work w. Its host may be silent.
+// locate returns the newest copy of one part of a job's files. w is the job's Work. The copy may be
+// on an unreachable host.
 func (v *View) locate(j *model.Job, w *model.Work, part model.Part) location {
 	l := storedLocation(j, w, part)
 	if !l.outdated || !w.Run.Served || j.NoResults {
@@ -80,7 +84,7 @@ func (v *View) locate(j *model.Job, w *model.Work, part model.Part) location {
 	return l
 }
 
-// isOlder reports whether a version lacks something that an attempt has left. It can be nil.
+// isOlder reports whether a stored version is nil or predates the final files of the attempt run.
 func isOlder(version *model.Version, run *model.Run) bool {
 	if version == nil || version.Attempt < run.Attempt {
 		return true
@@ -101,7 +105,7 @@ func (v *View) obstacle(l location, host string) model.Unsaved {
 	return 0
 }
 
-// input is a part of what a job has written, as a job needs it that starts.
+// input identifies one part of a job's files that a starting job needs.
 type input struct {
 	of   *model.Job
 	part model.Part
@@ -132,7 +136,8 @@ func ownInputs(ranks []*model.Job) []input {
 	return slices.Concat(inputsOf(ranks, model.PartPaths), inputsOf(ranks, model.PartRest))
 }
 
-// resumedInputs returns what a rank needs of the job of Resume. It needs no part of which it has a copy itself.
+// resumedInputs returns the inputs that a rank needs from the job it resumes. It omits parts for
+// which the resuming job already has its own copy.
 func (v *View) resumedInputs(j *model.Job) (paths, rest []input) {
 	if j.Resume == 0 {
 		return nil, nil
@@ -157,15 +162,16 @@ func (v *View) resumedInputs(j *model.Job) (paths, rest []input) {
 	return paths, rest
 }
 
-// resumesSaved reports whether a job gets the last rc save of a rank of the job that it resumes. Of a rank or a
-// member that has never saved, it gets the final results.
+// resumesSaved reports whether a job resumes from the last rc save of source. If that rank or array
+// member never saved, the job receives its final results instead.
 func resumesSaved(s *model.JobSpec, source *model.Job) bool {
 	return s.ResumeSaved && hasSaved(source)
 }
 
 func hasSaved(j *model.Job) bool { return j.Work != nil && j.Work.Saved != nil }
 
-// addServed adds to the need of a queued job the inputs that only hosts have.
+// addServed records in n how a queued job obtains each input that exists only on a host: by waiting
+// for the host or an upload, by running on that host, or by fetching from it.
 func (v *View) addServed(n *need, j *model.Job, inputs []input) {
 	for _, in := range inputs {
 		if in.of.Work == nil {
@@ -196,7 +202,7 @@ func (v *View) addServed(n *need, j *model.Job, inputs []input) {
 
 func isReleased(j *model.Job) bool { return j.Work != nil && j.Work.Released }
 
-// isStoring reports whether it is not decided yet if an input is stored or served.
+// isStoring reports whether the attempt to store an input on the controllers is still pending.
 func isStoring(in input) bool {
 	if in.part == model.PartPaths {
 		return in.of.Uploading()
@@ -217,7 +223,7 @@ func (n *need) addFetch(in input, l location) {
 	}
 }
 
-// obtained returns the copy of an input that a job with a host gets.
+// obtained returns the copy of an input that a job receives on its assigned host.
 func (v *View) obtained(j *model.Job, in input) location {
 	w := in.of.WorkState()
 	l := v.locateInput(in, &w)
@@ -241,8 +247,9 @@ func (v *View) obtained(j *model.Job, in input) location {
 	return l
 }
 
-// forgoUnavailable records, for a job that gets a host, which of its own files it starts without because their host
-// is silent. That host may return before the program starts, and its directory must not count as copied then.
+// forgoUnavailable records which of its own files a newly assigned job starts without, because
+// their host is unreachable. If that host returns before the program starts, its directory must not
+// be treated as copied.
 func (t *txn) forgoUnavailable(row *model.Job, w *model.Work) {
 	for _, part := range bothParts {
 		if l := t.locate(row, w, part); l.run == &w.Run && t.obstacle(l, row.Host) == model.UnsavedHostAway {
@@ -254,7 +261,8 @@ func (t *txn) forgoUnavailable(row *model.Job, w *model.Work) {
 	}
 }
 
-// reclaimForgone counts on the silent host again after an attempt whose program has not started.
+// reclaimForgone clears the UnsavedHostAway marks of forgoUnavailable after an attempt whose
+// program never started, so the next attempt can still use those files.
 func (t *txn) reclaimForgone(w *model.Work) {
 	for _, part := range bothParts {
 		if cause := unsavedOf(w, part); *cause == model.UnsavedHostAway && t.servesResults(w.Run.Host) {
@@ -278,7 +286,8 @@ func setUnsaved(w *model.Work, cause model.Unsaved) {
 	}
 }
 
-// noteContact defers what follows for results if a host falls silent or returns.
+// noteContact schedules a review of the jobs that wait for a host's files, when the host becomes
+// unreachable or returns.
 func (t *txn) noteContact(host string) {
 	for _, j := range slices.Concat(t.jobsNamed(&t.directories, host), t.jobsNamed(&t.earlierDirs, host)) {
 		if j.Work != nil && j.Work.Run.Served {
@@ -304,7 +313,8 @@ func (t *txn) abandonServed(host string) {
 	}
 }
 
-// stopServing gives the attempts on a host whose agent was downgraded the meaning that they have for that agent.
+// stopServing clears Run.Served for the attempts on a host whose agent was downgraded and can no
+// longer serve files.
 func (t *txn) stopServing(host string) {
 	for _, j := range t.jobsNamed(&t.directories, host) {
 		if j.Work != nil && j.Work.Run.Served && j.Work.Run.Host == host {
