@@ -54,8 +54,8 @@ func (s *Scheduler) chooseAsMember(c *class, b *band, l *lane, head Turn, claims
 	return nil
 }
 
-// hasRoomAtHome reports whether a host of the job's groups has enough devices for it. Otherwise it must not pass
-// other jobs on common hosts.
+// hasRoomAtHome reports whether a host owned by one of the job's groups has enough devices for it.
+// If none does, the job must not overtake other jobs on unowned hosts.
 func (s *Scheduler) hasRoomAtHome(r *request) bool {
 	f, c := &s.fleet, r.class
 	if len(c.target.pinned) == 1 {

@@ -6,14 +6,16 @@ import (
 	"rcd/model"
 )
 
-// With Scheduler.Promises, the reservation that a pass leaves is a promise, unless its job is over its quota, or
-// earlier jobs still wait for its devices. From then on only a job with a higher priority can delay that job. It moves to
-// a class of its own, so that no earlier job of its lane is before it.
+// A promise is a reservation that only a higher-priority job can delay. With Scheduler.Promises,
+// the reservation at the end of a pass becomes a promise, unless its job is over quota or earlier
+// jobs still wait for its devices. The promised job moves to its own class, so that earlier jobs in
+// its lane cannot block it.
 
 // Promised returns the job that has the promise after the last pass, or 0.
 func (s *Scheduler) Promised() uint64 { return s.promised }
 
-// Promise continues after a pass that has left a promise to a job. Call it before the first job.
+// Promise restores the value that Promised returned, when a scheduler is rebuilt. Call it before
+// adding any job.
 func (s *Scheduler) Promise(job uint64) {
 	s.promised = job
 	s.reserve.stale = s.reserve.stale || job != 0
@@ -22,8 +24,8 @@ func (s *Scheduler) Promise(job uint64) {
 // binds reports whether the reservation is a promise.
 func (r *reservation) binds() bool { return r.class != nil && r.class.needs.promised }
 
-// promisedClaim returns the job with the promise. The promise ends if that has left the queue, or could no
-// longer run on the pool. The class is then nil.
+// promisedClaim returns the promised job. If the job has left the queue or can no longer run on the
+// pool, it ends the promise and returns a claim with a nil class.
 func (s *Scheduler) promisedClaim() claim {
 	i := slices.IndexFunc(s.reserve.sets, func(c *class) bool { return c.needs.promised })
 	if i < 0 {

@@ -23,7 +23,7 @@ type Turn struct {
 // Before reports whether t comes before u.
 func (t Turn) Before(u Turn) bool { return t.Key < u.Key || (t.Key == u.Key && t.Less(u.Order)) }
 
-// Standing is what the turns of a party depend on; see PartyOf.
+// Standing contains the usage that determines a party's position in the queue; see PartyOf.
 type Standing struct {
 	SinceMS int64 // uptime of the last start; waiting counts from here
 	Devices int64 // under live leases
@@ -52,7 +52,8 @@ func (s Standing) TurnOf(job Order, priority int8, agingMS int64) Turn {
 type Ranking struct {
 	Priority int8 // as far as it counts against other users
 	Large    bool // see Scheduler.isLarge
-	// SkipsTurns: it is large and on several hosts. Its waiting counts from its submit, once no earlier job of its owner takes turns.
+	// SkipsTurns is set for a large multi-node job. Its waiting time counts from submission, once
+	// none of its owner's earlier jobs is waiting for a turn.
 	SkipsTurns bool
 }
 
@@ -74,8 +75,8 @@ type Kept struct {
 	Standing
 }
 
-// Limit returns the standing for the job and for those of its owner before it. Later jobs of the owner
-// that start do not move them back.
+// Limit returns the standing to use for the reservation holder and its owner's earlier jobs. It is
+// capped at the recorded standing, so starting the owner's later jobs cannot move them back.
 func (k Kept) Limit(now Standing) Standing {
 	return Standing{min(now.SinceMS, k.SinceMS), min(now.Devices, k.Devices)}
 }
@@ -84,9 +85,10 @@ func (k Kept) Limit(now Standing) Standing {
 // and one whose claim has counted add none.
 func CountedDevices(j *model.Job) int { return needsOf(j).counted() }
 
-// A user takes turns as three parties: with its preemptible jobs, with its other jobs in slots, and with the rest.
-// Each has a Standing and an order of its own, so no kind delays another. The name of the last party is that of
-// the user, which contains no control character.
+// Each user takes turns as three separate parties: preemptible jobs, other jobs in CPU slots, and
+// all remaining jobs. Each party has its own Standing and order, so one kind of job does not delay
+// another. The first two are named by adding these suffixes to the user name, which cannot contain
+// control characters.
 const (
 	backgroundParty = "\x00preemptible"
 	slotParty       = "\x00slots"
@@ -137,7 +139,8 @@ type turns struct {
 	owners  map[string]*owner  // never iterated
 	waiting sorted.Set[*owner] // those with queued jobs, by owner.least
 	kept    Kept
-	// keeper is the owner of the kept job, and reservedAt its place; nil if the job is not queued.
+	// keeper is the owner of the job that holds the reservation, or nil if that job is not queued.
+	// reservedAt is the job's position in the queue.
 	keeper        *owner
 	reservedAt    Order
 	reservedLarge bool
@@ -196,7 +199,8 @@ func (t *turns) owner(name string) *owner {
 	return o
 }
 
-// update is called after each change of a user. It removes one about whom nothing is stored.
+// update repositions an owner in turns.waiting, and must be called after each change to the owner.
+// It deletes an owner with no queued jobs and a zero standing.
 func (t *turns) update(o *owner) {
 	least, waits := int64(0), len(o.levels) > 0
 	if waits {
@@ -291,13 +295,14 @@ func (s *Scheduler) leave(p place) {
 	t.update(o)
 }
 
-// protects reports whether a job is the kept one, or one of its owner before it.
+// protects reports whether a job holds the reservation, or is an earlier job of the holder's owner.
 func (t *turns) protects(o *owner, job Order) bool {
 	return o != nil && o == t.keeper && !t.reservedAt.Less(job)
 }
 
-// keeps reports whether the first job of a lane comes first for the reservation. A large job has not got it by the turn
-// of its owner, so it does not pass it on to smaller jobs.
+// keeps reports whether the first job of a lane has precedence for the reservation. A large job did
+// not obtain the reservation through its owner's turn, so the owner's smaller jobs cannot inherit
+// it.
 func (t *turns) keeps(l *lane) bool {
 	return t.protects(l.owner, l.head) && (l.ranking.Large || !t.reservedLarge)
 }
@@ -367,9 +372,10 @@ func (t *turns) keep(l *lane) {
 	}
 }
 
-// passKept is called after a job before the kept one, of the same owner, has got devices. The owner has had
-// its turn. If these were reserved, it has also used the reservation: otherwise one large job behind an
-// array would reserve devices for the whole array.
+// passKept updates the recorded standing after an earlier job of the reservation holder's owner
+// receives devices, which uses the owner's turn. If any of the devices were reserved, the
+// reservation ends too. Otherwise one large job queued behind an array would reserve devices for
+// the whole array.
 func (s *Scheduler) passKept(slots []int) {
 	t := &s.turns
 	t.kept.Standing = t.keeper.Standing

@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// For a reservation, the device of a preemptible job counts as free. A promise must also count the time to stop that
-// job. Otherwise it would move to a set that is open earlier, but free later. fsm signals the victims on promised
-// devices StopAllowanceMS before the promised start, so the passing of time does not move that start.
+// A reservation treats a preemptible job's device as free. A promise must also include the time to
+// stop that job, or it could move to devices that can be claimed sooner but become free later. fsm
+// signals the jobs on promised devices StopAllowanceMS before the promised start, so the start does
+// not slip as time passes.
 
 // vacancy is the range of uptimes at which devices are free at the latest, depending on when victims are signalled.
 type vacancy struct {
