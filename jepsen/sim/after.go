@@ -49,7 +49,7 @@ func (x *checker) parentOf(d model.Dependency) (p parent, known bool) {
 	for _, j := range rows {
 		p.ended = p.ended && j.State.Terminal()
 		p.succeeded = p.succeeded && j.State == model.JobSucceeded
-		p.failed = p.failed || j.State.Terminal() && j.State != model.JobSucceeded
+		p.failed = p.failed || (j.State.Terminal() && j.State != model.JobSucceeded)
 		p.placed = p.placed || j.Lease != 0 || j.Attempt > 0
 		p.started = p.started || j.StartUptimeMS != 0 || j.Attempt > j.Refusals+j.Unfetched
 	}
@@ -79,7 +79,9 @@ func (s *step) dependencies() {
 func (s *step) placedChild(j *model.Job) {
 	for _, d := range s.specs[j.Note].After {
 		s.w.count("job placed after its parent")
-		if p, known := s.parentOf(d); known && (!p.ended || !p.placed || !d.Any && !p.succeeded) {
+		p, known := s.parentOf(d)
+		satisfied := p.ended && p.placed && (d.Any || p.succeeded)
+		if known && !satisfied {
 			s.fail("job %d starts before its parent %s has met its condition: %+v", j.Number, d.ID(), p)
 		}
 	}
@@ -93,7 +95,9 @@ func (s *step) cancelledChild(j *model.Job) {
 	s.w.count("job cancelled by its parent")
 	if !slices.ContainsFunc(s.specs[j.Note].After, func(d model.Dependency) bool {
 		p, known := s.parentOf(d)
-		return !known || p.failed && (!d.Any || p.ended && !p.started)
+		neverStarted := p.ended && !p.started
+		unsatisfiable := p.failed && (!d.Any || neverStarted)
+		return !known || unsatisfiable
 	}) {
 		s.fail("job %d is cancelled (%s), and none of its parents is a reason", j.Number, j.EndReason)
 	}
@@ -106,7 +110,8 @@ func (s *step) queuedChild(j *model.Job) {
 		if !known {
 			return
 		}
-		if p.ended && (!p.placed || !d.Any && !p.succeeded) {
+		lacksSuccess := !d.Any && !p.succeeded
+		if p.ended && (!p.placed || lacksSuccess) {
 			s.fail("job %d is still queued, and its parent %s cannot meet its condition: %+v", j.Number, d.ID(), p)
 		}
 		pending = pending || !p.ended

@@ -16,7 +16,10 @@ func (w *World) newCluster() bool {
 	if w.options.crashes {
 		return true
 	}
-	return w.options.Script == nil && w.options.Seed%3 == 0 || w.options.served && w.options.Seed%4 > 0
+	if w.options.Script == nil && w.options.Seed%3 == 0 {
+		return true
+	}
+	return w.options.served && w.options.Seed%4 > 0
 }
 
 // raiseLevel lets the first leader raise the feature level, once it has recorded the controllers.
@@ -73,7 +76,10 @@ type array struct {
 func (s *step) recordArrays() {
 	for i, c := range s.commands {
 		b, submits := c.Body.(*command.JobEnqueue)
-		if !submits || !s.accepted(i) || len(b.Each) == 0 && len(b.Jobs) == 1 {
+		if !submits || !s.accepted(i) {
+			continue
+		}
+		if len(b.Each) == 0 && len(b.Jobs) == 1 { // a single job
 			continue
 		}
 		a := &array{size: uint64(len(b.Jobs)), request: b, atOnce: int(b.AtOnce)}
@@ -104,7 +110,7 @@ func (x *checker) arrayOf(number uint64) *array {
 func (x *checker) members(first, size uint64) (rows []*model.Job, known bool) {
 	for n := first; n < first+size; n++ {
 		j := x.rows[n]
-		if j == nil || x.pruned[n] && !j.State.Terminal() {
+		if j == nil || (x.pruned[n] && !j.State.Terminal()) {
 			return nil, false
 		}
 		rows = append(rows, j)
@@ -168,7 +174,9 @@ func (s *step) arrayLimit(a *array, rows []*model.Job) {
 		s.w.count("array at its limit")
 	}
 	for _, j := range rows {
-		if was := s.old.Job(j.Number); was == nil || was.State.Terminal() || j.End != model.EndCancelled || a.killed || s.mayCancel(j) {
+		was := s.old.Job(j.Number)
+		justCanceled := was != nil && !was.State.Terminal() && j.End == model.EndCancelled
+		if !justCanceled || a.killed || s.mayCancel(j) {
 			continue
 		}
 		if s.w.count("job cancelled after failures in its array"); maxFails == 0 || unsuccessful < maxFails {
@@ -179,8 +187,9 @@ func (s *step) arrayLimit(a *array, rows []*model.Job) {
 
 // mayCancel reports whether the entry contains a request to end a job, or the silence of its client.
 func (s *step) mayCancel(j *model.Job) bool {
-	return has(s, func(b *command.JobKill) bool { return b.Job == j.Number }) ||
-		has(s, func(b *command.LeaseRelease) bool { return b.Job == j.Number }) || j.SessionS != 0 && has(s, endsSessions)
+	requested := has(s, func(b *command.JobKill) bool { return b.Job == j.Number }) ||
+		has(s, func(b *command.LeaseRelease) bool { return b.Job == j.Number })
+	return requested || (j.SessionS != 0 && has(s, endsSessions))
 }
 
 // ordered checks that the order for a member of an array has the values of its combination. With one

@@ -296,7 +296,7 @@ func (h *host) beginUpload(u wire.Upload) {
 	switch r := h.w.checker.programs[u.JobRef]; {
 	case selected == nil:
 		b.Unsaved = model.UnsavedDeleted
-	case (r.tooLarge && u.Part == model.PartPaths || r.restTooLarge && u.Part == model.PartRest) && !h.w.faultFree:
+	case r.partTooLarge(u) && !h.w.faultFree:
 		b.Unsaved = model.UnsavedTooLarge
 	case h.w.chance(10):
 		b.Unsaved = oneOf(h.w, model.UnsavedFailed, model.UnsavedShareUsed, model.UnsavedNoRoom, model.UnsavedUnreadable, model.UnsavedChanged)
@@ -312,6 +312,11 @@ func (h *host) beginUpload(u wire.Upload) {
 			h.reportUpload(b)
 		}
 	})
+}
+
+// partTooLarge reports whether the part of the results that u requests exceeds the size limit.
+func (r *run) partTooLarge(u wire.Upload) bool {
+	return (r.tooLarge && u.Part == model.PartPaths) || (r.restTooLarge && u.Part == model.PartRest)
 }
 
 func (h *host) reportUpload(b command.ResultsReport) {

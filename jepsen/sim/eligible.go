@@ -19,7 +19,9 @@ func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
 		return false
 	}
 	healthy := func(e *model.Device) bool {
-		return (e.State == model.DeviceReady || e.State == model.DeviceBusy) && !e.Absent && e.Drain == nil && e.Suspect == "" && x.canUse(j, e) && !x.shunned(v, j, e)
+		working := e.State == model.DeviceReady || e.State == model.DeviceBusy
+		inService := working && !e.Absent && e.Drain == nil && e.Suspect == ""
+		return inService && x.canUse(j, e) && !x.shunned(v, j, e)
 	}
 	if !d.PausedFor(j.Submitter) || j.Pinned != "" {
 		return true
@@ -37,7 +39,10 @@ func (x *checker) canHave(v *fsm.View, j *model.Job, d *model.Device) bool {
 
 // canUse reports whether a job could run on a device if it were free.
 func (x *checker) canUse(j *model.Job, d *model.Device) bool {
-	if j.RuntimeRequested && exceeds(d, j.MaxRuntimeS) || j.BoundTo() != "" && j.BoundTo() != d.Host {
+	if j.RuntimeRequested && exceeds(d, j.MaxRuntimeS) {
+		return false
+	}
+	if j.BoundTo() != "" && j.BoundTo() != d.Host {
 		return false
 	}
 	if barred(j, d) || !scheduler.CanFetch(d, j) {

@@ -196,7 +196,8 @@ func (s *step) foreignExtensions() {
 			continue
 		}
 		j := s.old.Job(b.Job)
-		if j == nil || !j.State.Active() || j.Hold != 0 || len(j.Devices) == 0 || s.rulesAfter[i].admits(j, j.Host) {
+		occupiesDevices := j != nil && j.State.Active() && j.Hold == 0 && len(j.Devices) > 0
+		if !occupiesDevices || s.rulesAfter[i].admits(j, j.Host) {
 			continue
 		}
 		s.w.count("extension of a foreign job requested")
@@ -215,8 +216,11 @@ func (s *step) harmlessChange() {
 	}
 	for _, was := range live(s.old) {
 		is := s.now.Job(was.Number)
-		if was.Hold != 0 || was.State.Active() && is.KillCause == model.KillReplaced && s.now.Agent(was.Host).Drain != nil {
-			continue // a job inside a victim ends with it
+		if was.Hold != 0 {
+			continue // a job inside a hold ends with the hold
+		}
+		if was.State.Active() && is.KillCause == model.KillReplaced && s.now.Agent(was.Host).Drain != nil {
+			continue
 		}
 		killed := is.KillRequested && !was.KillRequested && is.KillCause != model.KillPreempted && !s.now.IsLent(is)
 		keptClaim := was.State == model.JobQueued && (was.HeldAfter != 0 || was.Takeover != nil)
@@ -267,7 +271,10 @@ func (s *step) needlessWaits() {
 	}
 	for _, d := range filter(s.now.Devices(), (*model.Device).Free) {
 		for j := range s.now.Queued() {
-			if sizeOf(j) > 1 || !s.canHave(s.now, j, d) || s.queuedAfterPass(j) || j.Preemptible && d.AwaitedBy != 0 {
+			if sizeOf(j) > 1 || !s.canHave(s.now, j, d) || s.queuedAfterPass(j) {
+				continue
+			}
+			if j.Preemptible && d.AwaitedBy != 0 {
 				continue
 			}
 			if !s.mayWaitForLimit(j, d) {

@@ -48,6 +48,6 @@ func TestLawsHoldWithGroupsAndLimits(t *testing.T) {
 			}
 		}
 	}
-	want(expectedGroupsEarly, seeds >= minGroups || first == 1 && seeds >= 8)
+	want(expectedGroupsEarly, seeds >= minGroups || (first == 1 && seeds >= 8))
 	want(expectedGroups, seeds >= minGroups)
 }

@@ -30,7 +30,8 @@ func (c *clients) repeatFailed() {
 		}
 		s := c.w.checker.specs[c.w.checker.rows[hold.HeldAfter].Note]
 		s.After, s.MaxRuntimeS = nil, oneOf(c.w, s.MaxRuntimeS, s.MaxRuntimeS, 0, 10)
-		if c.hasResults() && s.HasDirectory() && !s.Files && !s.NoResults && c.w.rng.IntN(3) > 0 {
+		resumable := c.hasResults() && s.HasDirectory() && !s.Files && !s.NoResults
+		if resumable && c.w.rng.IntN(3) > 0 {
 			s.Resume, s.NoWait = hold.HeldAfter, false
 		}
 		c.submitAs(hold.Identity, &command.JobEnqueue{Jobs: []model.JobSpec{s}, Repeats: hold.HeldAfter})
@@ -63,7 +64,8 @@ func (s *step) takeoverExpired(was *model.Job) bool {
 // programFailed reports whether the entry reports the failure of a program that was left to run.
 func (s *step) programFailed(j *model.Job) bool {
 	o, reported := s.reportedEnd(j)
-	return reported && finishedItself(o) && *o.ExitCode != 0 && o.Origin == model.OriginJob && !j.KillRequested
+	exitedWithError := reported && finishedItself(o) && *o.ExitCode != 0
+	return exitedWithError && o.Origin == model.OriginJob && !j.KillRequested
 }
 
 // newKeptHold checks a hold that no client has submitted.
@@ -80,7 +82,7 @@ func (s *step) newKeptHold(hold *model.Job) {
 		s.fail("hold %d keeps the devices of job %d, which has not requested that, or not failed in this entry", hold.Number, failed.Number)
 	case hold.Submitter != failed.Submitter || hold.Identity != failed.Identity || !slices.Equal(hold.PinnedDevices(), failed.Devices):
 		s.fail("hold %d does not have the owner and the devices of job %d", hold.Number, failed.Number)
-	case hold.MaxRuntimeS > keepS || hold.MaxRuntimeS > s.maxKeepS && !s.sets():
+	case hold.MaxRuntimeS > keepS || (hold.MaxRuntimeS > s.maxKeepS && !s.sets()):
 		s.fail("hold %d keeps devices for %d s; %d s were requested, and %d s are allowed", hold.Number, hold.MaxRuntimeS, keepS, s.maxKeepS)
 	case s.old.FeatureLevel() >= command.LevelResults && keptHolds(s.now, hold.Submitter) > mostKeptHolds:
 		s.fail("with hold %d, %s has more than %d holds of failed jobs", hold.Number, hold.Submitter, mostKeptHolds)
@@ -103,7 +105,8 @@ func (s *step) notKept(j *model.Job) {
 	endMS := s.limitEndMS(j)
 	late := endMS != 0 && (endMS-s.now.UptimeMS() < enoughToKeepMS+startAllowanceMS || j.PlacedTerm != s.entry.term || j.Takeover != nil)
 	full := s.now.FeatureLevel() >= command.LevelResults && keptHolds(s.old, j.Submitter) >= mostKeptHolds
-	if !late && !full && s.mayInherit(j) && s.maxKeepS > 0 && s.available(j.Devices) {
+	entitled := !late && !full && s.mayInherit(j) && s.maxKeepS > 0
+	if entitled && s.available(j.Devices) {
 		s.fail("job %d has failed, and its devices are not kept: %s", j.Number, j.NotKept)
 	}
 }
@@ -138,7 +141,8 @@ func (s *step) newTakeover(j *model.Job) {
 		if lasts && !s.mayInherit(s.now.Job(repeats)) {
 			return
 		}
-		if lasts && !j.State.Terminal() && len(s.commands) == 1 && s.wantsKept(j, s.now.Job(repeats)) && s.available(hold.PinnedDevices()) && !slices.ContainsFunc(hold.PinnedDevices(), tooLong) {
+		wantsTakeover := lasts && !j.State.Terminal() && len(s.commands) == 1 && s.wantsKept(j, s.now.Job(repeats))
+		if wantsTakeover && s.available(hold.PinnedDevices()) && !slices.ContainsFunc(hold.PinnedDevices(), tooLong) {
 			s.fail("job %d queues, although hold %d keeps devices for it", j.Number, hold.Number)
 		}
 		return
@@ -153,7 +157,8 @@ func (s *step) newTakeover(j *model.Job) {
 // keptLimit checks that a hold of kept devices, and a job that has taken them over, have a lease of their own and
 // end within the time limit of the failed job. tree checks that hosts enforce their limits.
 func (s *step) keptLimit(j *model.Job) {
-	if !j.State.Active() || j.HeldAfter == 0 && j.Takeover == nil {
+	usesKeptDevices := j.HeldAfter != 0 || j.Takeover != nil
+	if !j.State.Active() || !usesKeptDevices {
 		return
 	}
 	if first := s.now.Lease(j.Lease).Jobs[0]; first != j.Number {

@@ -31,7 +31,8 @@ func (h *host) passed(device string) []model.PassedCheck {
 // checked reports whether the entry proves that a device is clean, and leftovers were its only fault.
 func (s *step) checked(was *model.Device) bool {
 	other := func(f model.Fault) bool { return f.Check != model.CheckLeftovers }
-	return was.Reason == model.ReasonFault && !slices.ContainsFunc(was.Faults, other) && (s.proven(was.Host) || !was.NeedsProof) &&
+	onlyLeftovers := was.Reason == model.ReasonFault && !slices.ContainsFunc(was.Faults, other)
+	return onlyLeftovers && (s.proven(was.Host) || !was.NeedsProof) &&
 		has(s, func(b *command.Recover) bool {
 			return b.Host == was.Host && slices.Contains(b.Passed, model.PassedCheck{Device: was.Name, Check: model.CheckLeftovers})
 		})

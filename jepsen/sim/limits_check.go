@@ -252,7 +252,10 @@ func (s *step) mayWaitForLimit(j *model.Job, d *model.Device) bool {
 		return true
 	}
 	return j.Serves == nil && slices.ContainsFunc(slices.Collect(s.now.Queued()), func(earlier *model.Job) bool {
-		if earlier.Submitter != j.Submitter || earlier.Serves == nil && !s.before(earlier, j) {
+		if earlier.Submitter != j.Submitter {
+			return false
+		}
+		if earlier.Serves == nil && !s.before(earlier, j) {
 			return false
 		}
 		return earlier.PerHost() <= limit && s.exceedsLimit(s.now, earlier, sizeOf(earlier)+1)

@@ -32,7 +32,9 @@ func (s *step) racks() {
 
 // oneRack checks the hosts that a job has just got against the devices that are still free.
 func (s *step) oneRack(j *model.Job) {
-	if was := s.old.Job(j.Number); s.old.FeatureLevel() < racksLevel || was != nil && len(was.Claim) > 0 { // chosen earlier
+	was := s.old.Job(j.Number)
+	chosenEarlier := was != nil && len(was.Claim) > 0
+	if s.old.FeatureLevel() < racksLevel || chosenEarlier {
 		return
 	}
 	racks, own := map[string]bool{}, map[string]bool{}

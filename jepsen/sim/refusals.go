@@ -88,7 +88,7 @@ func (h *host) refuses(j *job, spec *model.JobSpec, order *wire.DirectoryOrder) 
 	switch d := h.defects; {
 	case h.old:
 		return false
-	case d.full && (spec.HasDirectory() || h.w.options.served && h.w.options.Seed%2 == 0): // in those runs, not even a record fits
+	case d.full && (spec.HasDirectory() || (h.w.options.served && h.w.options.Seed%2 == 0)): // in those runs, not even a record fits
 		o.Refusal, o.Reason = model.RefusalNoRoom, "the disk is full"
 		h.setDefects(defects{full: true, reported: true})
 	case d.crowded && spec.HasDirectory() && !h.makeRoom(order):
@@ -107,13 +107,15 @@ func (h *host) refuses(j *job, spec *model.JobSpec, order *wire.DirectoryOrder) 
 // barred reports whether a job must not get a device that it matches.
 func barred(j *model.Job, d *model.Device) bool {
 	_, full := d.Label("rcd_no_files")
-	return j.RefusalOf(d.Host) != nil || full && j.HasDirectory() && j.Kind != model.KindCopy
+	lacksDiskSpace := full && j.HasDirectory() && j.Kind != model.KindCopy
+	return j.RefusalOf(d.Host) != nil || lacksDiskSpace
 }
 
 // movable reports whether a job returns to the queue when its host refuses it.
 func (s *step) movable(j *model.Job) bool {
-	noWait := j.NoWait || j.Takeover != nil && j.Takeover.NoWait
-	if j.Kind == model.KindCopy || j.Hold != 0 || j.HeldAfter != 0 || j.Files || noWait {
+	noWait := j.NoWait || (j.Takeover != nil && j.Takeover.NoWait)
+	tiedToHost := j.Kind == model.KindCopy || j.Hold != 0 || j.HeldAfter != 0
+	if tiedToHost || j.Files || noWait {
 		return false
 	}
 	return !j.KillRequested
@@ -132,7 +134,8 @@ func (s *step) refusedAttempt(was, is *model.Job) {
 	switch {
 	case is.RetriesUsed() != was.RetriesUsed() || is.Refusals != was.Refusals+1:
 		s.fail("job %d was refused, and has used a retry or counts %d refusals after %d", is.Number, is.Refusals, was.Refusals)
-	case was.RefusalOf(was.Host) != nil || is.RefusalOf(was.Host) == nil && len(s.commands) == 1 && hasLastResort(is) == hasLastResort(was):
+	case was.RefusalOf(was.Host) != nil, // it was placed on a host that had already refused it
+		is.RefusalOf(was.Host) == nil && len(s.commands) == 1 && hasLastResort(is) == hasLastResort(was):
 		s.fail("job %d does not avoid host %s, which has refused it", is.Number, was.Host)
 	case len(is.RefusedBy) >= mostRefusals:
 		s.fail("job %d returns after %d refusals", is.Number, len(is.RefusedBy))
@@ -150,7 +153,7 @@ func awaitsRoom(v *fsm.View, j *model.Job) bool {
 // forgottenRefusals checks that a job tries a host again only as its last resort, or if it is bound, awaits room or
 // fetches files: after a pause, or when that host has room again.
 func (s *step) forgottenRefusals(was, is *model.Job) {
-	if is.Attempt != was.Attempt || hasLastResort(is) && !hasLastResort(was) {
+	if is.Attempt != was.Attempt || (hasLastResort(is) && !hasLastResort(was)) {
 		return
 	}
 	if len(was.RefusedBy) > 0 && s.renewsLastResort(was.FirstRank()) {
@@ -169,7 +172,9 @@ func (s *step) forgottenRefusals(was, is *model.Job) {
 		}
 		s.w.count("bound job tries again after a refusal")
 		relabelled := has(s, func(b *command.LabelsReplace) bool { return b.Host == r.Host }) || has(s, func(b *command.AgentRegister) bool { return b.Host == r.Host })
-		if was.BoundTo() == "" && s.old.Job(was.FirstRank()).FetchFrom() == "" && len(s.commands) == 1 || s.now.UptimeMS() < r.UptimeMS+leastPauseMS && !relabelled {
+		canRunElsewhere := was.BoundTo() == "" && s.old.Job(was.FirstRank()).FetchFrom() == ""
+		tooSoon := s.now.UptimeMS() < r.UptimeMS+leastPauseMS && !relabelled
+		if (canRunElsewhere && len(s.commands) == 1) || tooSoon {
 			s.fail("job %d can loop: it has forgotten the refusal of host %s", is.Number, r.Host)
 		}
 	}
@@ -207,12 +212,16 @@ func (s *step) fetchEnds(job uint64) bool {
 func (s *step) refusedEnd(was, is *model.Job) (inQueue bool) {
 	o, reported := s.reportedEnd(was)
 	inQueue = is.End == model.EndStartFailed && is.Lease == 0
-	now := reported && o.Refusal != model.RefusalNone && is.Lease == was.Lease && is.End == model.EndStartFailed && s.movable(is)
+	hostRefused := reported && o.Refusal != model.RefusalNone
+	now := hostRefused && is.Lease == was.Lease && is.End == model.EndStartFailed && s.movable(is)
 	if !inQueue && !now {
 		return false
 	}
-	if len(s.commands) > 1 || is.Rank > 0 && inQueue || is.Hosts > 1 && s.endedBefore(is) {
-		return inQueue // another command may have brought a host back, or another rank has decided
+	if len(s.commands) > 1 {
+		return inQueue // another command may have brought a host back
+	}
+	if (is.Rank > 0 && inQueue) || (is.Hosts > 1 && s.endedBefore(is)) {
+		return inQueue // another rank has decided
 	}
 	if s.sharedLease(was) {
 		return inQueue
@@ -221,7 +230,8 @@ func (s *step) refusedEnd(was, is *model.Job) (inQueue bool) {
 	left := filter(s.hostsLeft(is), func(host string) bool { // a job that has ended no longer names the host of its files
 		return scheduler.CanFetch(s.now.DevicesOn(host)[0], was)
 	})
-	if len(is.RefusedBy) < mostRefusals && s.rules.fitsAlone(is, left) || len(is.RefusedBy) == 0 || awaitsRoom(s.now, is) {
+	canTryAnother := len(is.RefusedBy) < mostRefusals && s.rules.fitsAlone(is, left)
+	if canTryAnother || len(is.RefusedBy) == 0 || awaitsRoom(s.now, is) {
 		s.fail("job %d fails after a refusal instead of waiting for another host: %s", is.Number, is.EndReason)
 	}
 	for _, r := range is.RefusedBy {

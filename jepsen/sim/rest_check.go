@@ -74,7 +74,8 @@ func (x *checker) listedRest(h *host, list wire.Directories) {
 			continue
 		}
 		asked := slices.ContainsFunc(list.Uploads, func(u wire.Upload) bool {
-			return u.JobRef == r.JobRef && (u.Request > r.dueRequest || u.Request == r.dueRequest && u.Part == model.PartRest)
+			restOfDueSave := u.Request == r.dueRequest && u.Part == model.PartRest
+			return u.JobRef == r.JobRef && (u.Request > r.dueRequest || restOfDueSave)
 		})
 		if !asked {
 			x.w.fail("%s is not asked for the rest of save %d of job %d", h.name, r.dueRequest, r.Job)
@@ -85,7 +86,11 @@ func (x *checker) listedRest(h *host, list wire.Directories) {
 // startedWithRest checks that an attempt in a new directory has at least the rest that the cluster has stored.
 func (s *step) startedWithRest(j *model.Job, r *run) {
 	rest := s.historyOf(j.Number).rest
-	if rest == nil || rest.gone || !r.served || r.prepared.Reused || r.prepared.Lost || s.lostBefore(j) {
+	restExists := rest != nil && !rest.gone
+	if !restExists || !r.served {
+		return
+	}
+	if r.prepared.Reused || r.prepared.Lost || s.lostBefore(j) {
 		return
 	}
 	if !r.got.has("", rest.files) {
@@ -106,7 +111,8 @@ func (x *checker) keptAlike() {
 		}
 		for _, b := range all {
 			h := x.historyOf(b.Job.Number)
-			if h.rest == nil || h.rest.gone || h.rest.givenUp || h.newest != x.w.bundles[b.ID] || x.lostBefore(b.Job) {
+			noRest := h.rest == nil || h.rest.gone || h.rest.givenUp
+			if noRest || h.newest != x.w.bundles[b.ID] || x.lostBefore(b.Job) {
 				continue
 			}
 			if x.w.count("rest kept with its paths"); !kept[h.rest] {

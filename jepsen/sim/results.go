@@ -15,7 +15,7 @@ import (
 // followsResults reports whether the controllers of a run can reach the feature level of results. The other
 // runs stay below it, like a cluster that is not upgraded, and draw no random number for results.
 func (w *World) followsResults() bool {
-	return w.options.served || w.options.Script == nil && w.options.Seed%5 < 3
+	return w.options.served || (w.options.Script == nil && w.options.Seed%5 < 3)
 }
 
 // latestLevel is the highest feature level of this build.
@@ -26,7 +26,8 @@ func (w *World) topLevel() uint32 {
 	if w.options.latest {
 		return latestLevel
 	}
-	if w.options.crashes || w.options.served && !w.options.groups && w.options.Seed%4 > 0 {
+	servedWithRetryWait := w.options.served && !w.options.groups && w.options.Seed%4 > 0
+	if w.options.crashes || servedWithRetryWait {
 		return command.LevelRetryWait
 	}
 	if w.options.served {
@@ -94,7 +95,9 @@ func (c *clients) submitReader() {
 	v, rng := c.w.checker.last, c.w.rng
 	var recent []*model.Job
 	for n := v.LastJob(); n > 0 && len(recent) < 8; n-- {
-		if j := v.Job(n); j != nil && j.Kind == model.KindJob && j.HasDirectory() && (j.Lease != 0 || j.Attempt > 0 || rng.IntN(4) == 0) {
+		j := v.Job(n)
+		canHaveResults := j != nil && j.Kind == model.KindJob && j.HasDirectory()
+		if canHaveResults && (j.Lease != 0 || j.Attempt > 0 || rng.IntN(4) == 0) {
 			recent = append(recent, j)
 		}
 	}
@@ -114,7 +117,8 @@ func (c *clients) submitReader() {
 		}
 	}
 	for _, j := range recent {
-		if j == first && s.Resume == 0 || j.OwnedBy(first.Identity, first.Submitter) && rng.IntN(6) == 0 {
+		required := j == first && s.Resume == 0
+		if required || (j.OwnedBy(first.Identity, first.Submitter) && rng.IntN(6) == 0) {
 			c.addSource(&s, j)
 		}
 	}

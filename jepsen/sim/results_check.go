@@ -216,7 +216,8 @@ func (s *step) recordEnds() {
 	for _, b := range all[command.AgentRegister](s) {
 		s.oldAgents[b.Host] = b.Protocol < model.ProtocolResults
 		for _, r := range s.counted {
-			r.abandoned = r.abandoned || r.ended && r.host.name == b.Host && s.oldAgents[b.Host]
+			hostDowngraded := r.ended && r.host.name == b.Host && s.oldAgents[b.Host]
+			r.abandoned = r.abandoned || hostDowngraded
 		}
 	}
 }
@@ -231,7 +232,8 @@ func (s *step) recordReport(b *command.ResultsReport) {
 		s.fail("the version of an earlier attempt of job %d, under lease %d, is accepted after lease %d has run", b.Job, b.Lease, r.Lease)
 	}
 	final := b.Request == 0
-	r.unservable = r.unservable || final && (b.Unsaved == model.UnsavedUnreadable || b.Unsaved == model.UnsavedDeleted)
+	filesLost := b.Unsaved == model.UnsavedUnreadable || b.Unsaved == model.UnsavedDeleted
+	r.unservable = r.unservable || (final && filesLost)
 	if final && b.Sizes != nil && b.Sizes.RestFiles == 0 && r.served {
 		r.restStored, h.rest = true, nil
 	}
@@ -251,7 +253,7 @@ func (s *step) recordReport(b *command.ResultsReport) {
 	case b.Unsaved != 0:
 		s.w.count("upload failed")
 		r.failed = r.failed || final
-		r.abandoned = r.abandoned || final && b.Unsaved == model.UnsavedDeleted
+		r.abandoned = r.abandoned || (final && b.Unsaved == model.UnsavedDeleted)
 		return
 	case final:
 		s.w.count("results stored")
@@ -318,7 +320,8 @@ func (s *step) startedWithOwn(j *model.Job, r *run) {
 			s.fail("attempt %d of job %d lacks files that job %d wrote under lease %d, and has no note", r.attempt, j.Number, n, last.Lease)
 		}
 		fetched := r.follows && !r.prepared.Reused && !s.noteOf(j, r, func(n model.WorkNote) bool { return n.Kind == model.NoteLost })
-		if fetched && newest != nil && newest.of.attempt < r.attempt && !newest.gone && !r.got.has("", newest.files) && !s.lostBefore(j) {
+		expectsFiles := fetched && newest != nil && newest.of.attempt < r.attempt && !newest.gone
+		if expectsFiles && !r.got.has("", newest.files) && !s.lostBefore(j) {
 			s.fail("attempt %d of job %d lacks files that the cluster has stored for lease %d", r.attempt, j.Number, newest.of.Lease)
 		}
 	}
@@ -338,7 +341,10 @@ func (s *step) cannotBeKnown(r, last *run) bool {
 	if r.host != last.host {
 		return false
 	}
-	return r.old || len(r.before) > 0 && !slices.Contains(r.before, last.Lease) && s.attemptAt(r.before[0]) == 0
+	if r.old {
+		return true
+	}
+	return len(r.before) > 0 && !slices.Contains(r.before, last.Lease) && s.attemptAt(r.before[0]) == 0
 }
 
 // attemptAt returns the attempt that has run under a lease, or 0 if none counts.
@@ -371,7 +377,7 @@ func (s *step) startedWithSources(j *model.Job, r *run) {
 		if from.resumed {
 			got = r.got
 		}
-		if last == nil || from.resumed && continues { // startedWithOwn has checked these
+		if last == nil || (from.resumed && continues) { // startedWithOwn has checked these
 			continue
 		}
 		switch owed := last.owed(from.resumed && s.rows[from.job].Rank == j.Rank); {
@@ -411,10 +417,15 @@ func (s *step) placedWithResults(j *model.Job) {
 	}
 	for _, from := range s.sourcesOf(j) {
 		r := s.lastRun(from.job)
-		if !pending(r) || from.resumed && s.hasRun(j.Number) || s.rows[from.job].NoResults {
+		if !pending(r) {
 			continue
 		}
-		if r.host.name != j.Host || !r.failed && j.Takeover == nil {
+		alreadyResumed := from.resumed && s.hasRun(j.Number)
+		if alreadyResumed || s.rows[from.job].NoResults {
+			continue
+		}
+		mustAwaitUpload := !r.failed && j.Takeover == nil
+		if r.host.name != j.Host || mustAwaitUpload {
 			s.fail("job %d gets host %s before %s has stored its source %d", j.Number, j.Host, r.host.name, from.job)
 		}
 	}
@@ -433,7 +444,13 @@ func (s *step) lacksSource(j *model.Job) bool {
 		if r != nil && !r.stored && s.hostHas(r) {
 			return false
 		}
-		return r != nil && (newest != nil && newest.gone || !r.stored && (r.failed || r.abandoned || s.rows[from.job].NoResults))
+		if r == nil {
+			return false
+		}
+		if newest != nil && newest.gone {
+			return true
+		}
+		return !r.stored && (r.failed || r.abandoned || s.rows[from.job].NoResults)
 	})
 }
 
@@ -510,7 +527,7 @@ func (x *checker) evicted(b *bundle) {
 	job := b.of.Job
 	if j := x.last.Job(job); !slices.Contains(x.historyOf(job).bundles(), b) || x.lostBefore(x.rows[job]) {
 		return
-	} else if j != nil && !j.State.Terminal() || x.readerOf(job) != 0 && !b.givenUp {
+	} else if unfinished := j != nil && !j.State.Terminal(); unfinished || (x.readerOf(job) != 0 && !b.givenUp) {
 		x.w.fail("the results of job %d are not among the needed bundles", job)
 	}
 	x.evictedLast(b)
@@ -537,7 +554,8 @@ func (x *checker) unstored() string {
 	}
 	for _, r := range x.counted {
 		j := x.last.Job(r.Job)
-		if j == nil || x.lastRun(r.Job) != r || r.stored || r.abandoned || j.NoResults {
+		superseded := j == nil || x.lastRun(r.Job) != r
+		if superseded || r.stored || r.abandoned || j.NoResults {
 			continue
 		}
 		if j.State.Terminal() && len(j.Results) > 0 {

@@ -142,7 +142,9 @@ func (s *step) startTimed(j *model.Job, r *run) {
 		return
 	}
 	if last == nil {
-		if from := s.lastRun(j.Resume); from != nil && from.host == r.host && s.hostHas(from) && r.got.has("", from.left) && s.rows[from.Job].Hosts <= 1 {
+		from := s.lastRun(j.Resume)
+		onThisHost := from != nil && from.host == r.host && s.hostHas(from)
+		if onThisHost && r.got.has("", from.left) && s.rows[from.Job].Hosts <= 1 {
 			r.basis = from
 		}
 		return

@@ -46,7 +46,7 @@ func TestARetryWaitsAsLongAsItsWorkTook(t *testing.T) {
 			occurred += counts[want]
 			o.Quirk = QuirkMachineNoRetryWait
 			_, err = Run(o)
-			detected = detected || err != nil && strings.Contains(err.Error(), "which alone has")
+			detected = detected || (err != nil && strings.Contains(err.Error(), "which alone has"))
 		}
 		if occurred == 0 || !detected {
 			t.Errorf("%q occurred %d times; an early retry is detected: %t", want, occurred, detected)

@@ -135,7 +135,8 @@ func (s *step) endedByDrain(was, is *model.Job) {
 	if !s.drained(is, pastDeadline) {
 		s.fail("a drain ends job %d before its deadline, or without one", is.Number)
 	}
-	if spec.Preemptible || spec.Requeue && is.Array == 0 && is.Requeues < mostRequeues {
+	canRequeue := spec.Requeue && is.Array == 0 && is.Requeues < mostRequeues
+	if spec.Preemptible || canRequeue {
 		s.fail("a drain ends job %d, which could return to the queue", is.Number)
 	}
 }
@@ -167,7 +168,10 @@ func (s *step) interruptedEnd(was, is *model.Job) {
 // can be stopped.
 func (s *step) noBackfill(got *model.Job, d *model.Device) {
 	was, is := s.old.Reservation(), s.now.Reservation()
-	if got.FetchFrom() == "" || was == nil || is == nil || s.now.FeatureLevel() >= yieldLevel && s.stoppable(s.now, got) {
+	if got.FetchFrom() == "" || was == nil || is == nil {
+		return
+	}
+	if s.now.FeatureLevel() >= yieldLevel && s.stoppable(s.now, got) {
 		return
 	}
 	if !was.Promise || was.Job != is.Job || got.Priority > s.now.Job(is.Job).Priority || got.AdminPriority {
@@ -203,7 +207,7 @@ func (s *step) victim(j *model.Job) {
 		for _, id := range rank.Devices {
 			if d := s.now.Device(id); rank.State.Active() && d.ClaimedBy != 0 {
 				claimant := s.now.Job(d.ClaimedBy)
-				needed = needed || !s.specs[claimant.Note].Preemptible && s.canUse(claimant, d)
+				needed = needed || (!s.specs[claimant.Note].Preemptible && s.canUse(claimant, d))
 			}
 		}
 	}
@@ -247,12 +251,12 @@ func (s *step) reportedEnd(j *model.Job) (o model.Outcome, reported bool) {
 
 // finishedItself reports whether a program has ended before any signal, or has failed to start.
 func finishedItself(o model.Outcome) bool {
-	return o.End == model.EndExited && !o.Warned || o.End == model.EndStartFailed
+	return (o.End == model.EndExited && !o.Warned) || o.End == model.EndStartFailed
 }
 
 // reachedLimit reports whether a program has ended because of its time limit, if it was not stopped.
 func reachedLimit(o model.Outcome) bool {
-	return o.End == model.EndTimedOut || o.End == model.EndExited && o.Warned
+	return o.End == model.EndTimedOut || (o.End == model.EndExited && o.Warned)
 }
 
 // nextAttempt checks a job that has returned to the queue after a run.
@@ -289,7 +293,9 @@ func (s *step) nextAttempt(was, is *model.Job) {
 	switch {
 	case stopped && cause == model.KillPreempted:
 		s.w.count("job returned after a preemption")
-		if preemptions++; reported && finishedItself(o) && o.Origin == model.OriginJob && (was.Hosts <= 1 || *o.ExitCode == 0) {
+		preemptions++
+		finishedFirst := reported && finishedItself(o) && o.Origin == model.OriginJob
+		if finishedFirst && (was.Hosts <= 1 || *o.ExitCode == 0) {
 			s.fail("job %d has finished before the signal, and runs again", is.Number)
 		}
 	case stopped && cause == model.KillRequeueInPlace:
@@ -303,7 +309,7 @@ func (s *step) nextAttempt(was, is *model.Job) {
 		requeues, queuedMS = requeues+1, s.now.UptimeMS()
 	case reported && o.Refusal != model.RefusalNone && s.movable(was) && is.Earlier[len(is.Earlier)-1].Kill.Reason == "" && !s.sharedLease(was):
 		s.refusedAttempt(was, is)
-	case reported && o.FetchFault != nil && (is.Unfetched > was.Unfetched || o.FetchFault.Cause == model.UnsavedHostAway && s.movable(was) && !s.sharedLease(was)):
+	case reported && o.FetchFault != nil && s.requeuedByFetchFault(was, is, o):
 		s.unfetchedAttempt(was, is)
 	default:
 		s.w.count("job retried")
@@ -323,6 +329,15 @@ func (s *step) nextAttempt(was, is *model.Job) {
 	if stopped {
 		s.stoppedLease(was, o, reported)
 	}
+}
+
+// requeuedByFetchFault reports whether o.FetchFault, which must not be nil, explains why a job
+// returned to the queue.
+func (s *step) requeuedByFetchFault(was, is *model.Job, o model.Outcome) bool {
+	if is.Unfetched > was.Unfetched {
+		return true
+	}
+	return o.FetchFault.Cause == model.UnsavedHostAway && s.movable(was) && !s.sharedLease(was)
 }
 
 // stoppedLease checks that the devices of a stopped job are not available while it has processes.
@@ -348,14 +363,17 @@ func (s *step) stoppedLease(was *model.Job, o model.Outcome, reported bool) {
 // finalEnd checks that a job does not end if it should return to the queue.
 func (s *step) finalEnd(was, is *model.Job) {
 	s.interruptedEnd(was, is)
-	if !was.State.Active() || is.Attempt != was.Attempt || is.Hold != 0 || is.Hosts > 1 && s.endedElsewhere(is) {
+	if !was.State.Active() || is.Attempt != was.Attempt || is.Hold != 0 {
+		return
+	}
+	if is.Hosts > 1 && s.endedElsewhere(is) {
 		return
 	}
 	o, reported := s.reportedEnd(was)
 	switch cause, stopped := stopOf(is); {
 	case stopped && cause == model.KillPreempted && reported && finishedItself(o):
 		s.w.count("victim finished before the signal")
-	case stopped && is.State == model.JobLost && (is.FilesHost != "" || cause == model.KillPreempted && has(s, func(b *command.AgentRegister) bool { return b.Host == is.Host })):
+	case stopped && is.State == model.JobLost && s.mayBeLost(is, cause):
 		// Its files are lost with the host, or the host has run later leases, and it may have succeeded.
 	case stopped:
 		s.fail("job %d was stopped (%s), and ends as %s instead of returning", is.Number, is.KillBy, is.End)
@@ -365,6 +383,14 @@ func (s *step) finalEnd(was, is *model.Job) {
 	default:
 		s.w.count("job ended after its last requeue")
 	}
+}
+
+// mayBeLost reports whether a stopped job may end as lost instead of returning to the queue.
+func (s *step) mayBeLost(j *model.Job, cause model.KillCause) bool {
+	if j.FilesHost != "" {
+		return true
+	}
+	return cause == model.KillPreempted && has(s, func(b *command.AgentRegister) bool { return b.Host == j.Host })
 }
 
 // endedElsewhere reports whether a job on several hosts has ended on another one.
@@ -416,7 +442,9 @@ func (s *step) claimFails(was, is *model.Job) bool {
 	if is.FetchFrom() != "" && was.FetchFrom() == "" {
 		return true
 	}
-	return is.MaxRuntimeS != was.MaxRuntimeS || is.Gates&(model.GateResults|model.GateAtOnce) != 0 || was.EndByMS != 0 && was.EndByMS < s.now.UptimeMS()+1000 ||
+	blocked := is.Gates&(model.GateResults|model.GateAtOnce) != 0
+	outOfTime := was.EndByMS != 0 && was.EndByMS < s.now.UptimeMS()+1000
+	return is.MaxRuntimeS != was.MaxRuntimeS || blocked || outOfTime ||
 		slices.ContainsFunc(was.Claim, func(id string) bool {
 			d := s.now.Device(id)
 			if d == nil || !d.InPool() || !s.canUse(is, d) {
@@ -444,7 +472,8 @@ func (s *step) changes() {
 			continue // see retryWaits
 		}
 		limited := b.MaxRuntimeS == nil || *b.MaxRuntimeS == 0 || is.MaxRuntimeS == *b.MaxRuntimeS
-		if was.State != model.JobQueued || is.QueuedUptimeMS != was.QueuedUptimeMS || !limited || b.Priority != nil && is.Priority != *b.Priority {
+		stayedInPlace := was.State == model.JobQueued && is.QueuedUptimeMS == was.QueuedUptimeMS
+		if !stayedInPlace || !limited || (b.Priority != nil && is.Priority != *b.Priority) {
 			s.fail("a change has turned job %d from %+v into %+v", b.Job, was, is)
 		}
 	}

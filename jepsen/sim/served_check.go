@@ -71,13 +71,14 @@ func (s *step) countLed() {
 
 // movesTimes reports whether the entry may correct the times of rows: it sets the time back, or undoes that.
 func (s *step) movesTimes() bool {
-	return len(all[command.ClockSet](s)) > 0 || s.setBack && len(all[command.EpochBegin](s)) > 0
+	return len(all[command.ClockSet](s)) > 0 || (s.setBack && len(all[command.EpochBegin](s)) > 0)
 }
 
 // mayGiveUp reports whether a job need not wait for files any longer.
 func (s *step) mayGiveUp(j *model.Job) bool {
 	w := s.historyOf(j.Number).wait
-	return w.stopped || w.sinceMS != 0 && s.ledMS-w.sinceMS >= day.Milliseconds()-slackMS
+	waitedADay := w.sinceMS != 0 && s.ledMS-w.sinceMS >= day.Milliseconds()-slackMS
+	return w.stopped || waitedADay
 }
 
 // recordFinish records what the outcome of an attempt tells about files.
@@ -99,7 +100,8 @@ func (s *step) recordHosts() {
 			continue
 		}
 		a := s.now.Agent(r.host.name)
-		r.wasSilent = r.wasSilent || r.ended && a != nil && a.Silent
+		unreachableAfterEnd := r.ended && a != nil && a.Silent
+		r.wasSilent = r.wasSilent || unreachableAfterEnd
 		if r.served = s.protocols[r.host.name] >= model.ProtocolServed; !r.served || !hasDevices(s.now, r.host.name) {
 			r.unservable, r.abandoned = true, true
 		}
@@ -126,7 +128,7 @@ func (s *step) waits() {
 			w.awaySinceMS = 0
 			continue
 		}
-		if r := s.now.Reservation(); len(j.Claim) > 0 || r != nil && r.Job == j.Number {
+		if r := s.now.Reservation(); len(j.Claim) > 0 || (r != nil && r.Job == j.Number) {
 			s.fail("job %d reserves devices while it waits for a silent host", j.Number)
 		}
 		if w.awaySinceMS != 0 {
@@ -195,7 +197,8 @@ func (s *step) startedAfter(r *run) {
 	if complete && last.wasSilent && !last.stored {
 		s.w.count("job got the files of a host that has returned")
 	}
-	if !complete && before != nil && !before.stored && len(before.left) > 0 && r.got.has("", before.left) {
+	hasFallback := !complete && before != nil && !before.stored && len(before.left) > 0
+	if hasFallback && r.got.has("", before.left) {
 		s.w.count("job started from its fallback")
 	}
 }
@@ -246,7 +249,9 @@ func (x *checker) listedAsOld(h *host, list wire.Directories) {
 			x.w.fail("%s may delete the directory of %d/%d, whose files no later attempt has got", h.name, r.Job, r.Lease)
 		}
 		a := x.last.Agent(x.lastRun(r.Job).host.name)
-		if d.isAmong(list.Fallbacks) && (a == nil || a.Silent) && !job.lostBundle && r.served && x.lastRun(r.Job).served && !job.stored().has("", own) {
+		unreachable := a == nil || a.Silent
+		atRisk := d.isAmong(list.Fallbacks) && unreachable && !job.lostBundle
+		if atRisk && r.served && x.lastRun(r.Job).served && !job.stored().has("", own) {
 			x.w.fail("%s may delete the fallback of job %d, while the only other copy is on a silent host", h.name, r.Job)
 		}
 	}
@@ -299,7 +304,8 @@ func (s *step) recordEviction(evict *command.ResultsEvict) {
 func (x *checker) evictedLast(b *bundle) {
 	j := x.last.Job(b.of.Job)
 	retired := b.of.served && x.last.Agent(b.of.host.name) == nil
-	if j == nil || b.of != x.lastRun(j.Number) || !b.last && !retired {
+	lastCopy := b.last || retired
+	if j == nil || b.of != x.lastRun(j.Number) || !lastCopy {
 		return
 	}
 	x.w.count("last copy evicted")

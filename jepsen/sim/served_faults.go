@@ -17,7 +17,8 @@ func (c *clients) hasServed() bool { return c.w.checker.last.FeatureLevel() >= c
 
 // servedFaults returns the load and the faults that a run with served results has in addition.
 func (w *World) servedFaults() []action {
-	if !w.options.served || w.options.groups && w.options.Seed%3 > 0 { // they leave few steps to groups
+	focusOnGroups := w.options.groups && w.options.Seed%3 > 0
+	if !w.options.served || focusOnGroups { // these faults would leave few steps for testing groups
 		return nil
 	}
 	return []action{

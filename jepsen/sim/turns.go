@@ -104,7 +104,10 @@ func (t *turns) ahead(a, b *model.Job) bool {
 	if order < 0 != t.before(a, b) && order != 0 {
 		t.w.count("order changed by turns")
 	}
-	return order < 0 || order == 0 && t.before(a, b)
+	if order != 0 {
+		return order < 0
+	}
+	return t.before(a, b)
 }
 
 // turn returns the place of a job among those of all users. Levels count only without aging.

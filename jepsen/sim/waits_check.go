@@ -47,7 +47,11 @@ func (s *step) fitsOnIdle(j *model.Job, free []*model.Device) bool {
 	_, limited := s.rules.limitOf(j)
 	on, hosts := map[string]int{}, 0
 	for _, d := range free {
-		if s.reservedForAnother(j, d) || limited && !s.rules.owns(j, d.Host) || !s.canHave(s.now, j, d) {
+		if s.reservedForAnother(j, d) {
+			continue
+		}
+		limitApplies := limited && !s.rules.owns(j, d.Host)
+		if limitApplies || !s.canHave(s.now, j, d) {
 			continue
 		}
 		if j.Preemptible && d.AwaitedBy != 0 && d.AwaitedBy != j.Number {

@@ -80,7 +80,8 @@ func (s *step) leavesInTime(d *model.Device) {
 			s.fail("job %d of a service counts as preemptible, and none of its devices is reserved", j.Number)
 		}
 	}
-	if d.Victim == nil || r == nil || !r.Promise || r.UntilMS == 0 || !slices.Contains(r.Devices, d.ID) {
+	timedPromise := r != nil && r.Promise && r.UntilMS != 0
+	if d.Victim == nil || !timedPromise || !slices.Contains(r.Devices, d.ID) {
 		return
 	}
 	endsInTime := d.FreeByMS != 0 && d.FreeByMS <= r.UntilMS && (l.Begun || !l.Fetches)
