@@ -15,7 +15,8 @@ func TestEarlierAttemptsMustNotLoseOutputOrDecideTheResult(t *testing.T) {
 		"earlier one":    {History{Restored: []Restored{{Job: Job{State: "killed", Code: "preempted", Exit: new(143)}, Output: Output{Complete: true}}}}, 9},
 	} {
 		found := append(checkAttempts(&c.h), checkRestored(&c.h)...)
-		if (len(found) == 0) != (c.law == 0) || len(found) > 0 && found[0].Law != c.law {
+		wrongLaw := len(found) > 0 && found[0].Law != c.law
+		if (len(found) == 0) != (c.law == 0) || wrongLaw {
 			t.Errorf("%s: %+v, want law %d", name, found, c.law)
 		}
 	}

@@ -104,7 +104,7 @@ func (h *History) lostItsSource(s *Submit, j *Job) bool {
 		if !slices.Contains(parents, parent.ID) {
 			return false
 		}
-		if !exited(&parent) || parent.State != "succeeded" && slices.Contains(s.After, parent.ID) {
+		if !exited(&parent) || (parent.State != "succeeded" && slices.Contains(s.After, parent.ID)) {
 			return true
 		}
 		return slices.Contains(s.sources(), parent.ID) && slices.ContainsFunc(h.Faults, func(f Fault) bool {

@@ -88,7 +88,9 @@ func checkKept(h *History) (found []Violation) {
 		add := func(format string, args ...any) {
 			found = append(found, Violation{Law: 6, Text: j.ID + fmt.Sprintf(format, args...)})
 		}
-		if s := submitted[j.ID]; s != nil && s.Keep && j.State == "failed" && exited(&j) && j.KeptBy == "" && j.NotKept == "" {
+		s := submitted[j.ID]
+		shouldKeep := s != nil && s.Keep && j.State == "failed" && exited(&j)
+		if shouldKeep && j.KeptBy == "" && j.NotKept == "" {
 			add(" has failed, and its devices were not kept")
 		}
 		before, known := jobs[j.Inherits]

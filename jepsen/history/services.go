@@ -29,7 +29,8 @@ const aftermath = maxOutage
 // excusedBy reports whether a fault explains the failure of a request. After the aftermath, only a
 // controller that is not ready may refuse it.
 func (c Call) excusedBy(f Fault) bool {
-	return f.Start <= c.Return && (c.Call <= f.End+aftermath || c.Call <= f.Ready && strings.Contains(c.Response, `"no_leader"`))
+	notReady := c.Call <= f.Ready && strings.Contains(c.Response, `"no_leader"`)
+	return f.Start <= c.Return && (c.Call <= f.End+aftermath || notReady)
 }
 
 // checkCalls checks that no request to a service was repeated (law 3), that a job of its last specification
@@ -45,7 +46,7 @@ func checkCalls(h *History) (found []Violation) {
 		}
 		ok := c.Status == http.StatusOK
 		switch {
-		case c.Arrivals > 1 || ok && c.Arrivals == 0:
+		case c.Arrivals > 1 || (ok && c.Arrivals == 0):
 			add(3, " has arrived %d times", c.Arrivals)
 		case ok && h.Jobs != nil && marks[c.Response] != c.Mark:
 			add(2, " was served by %s, which is not a job of %s", c.Response, c.Mark)

@@ -94,7 +94,7 @@ func checkSteps(h *History) (found []Violation) {
 		}
 		for _, id := range s.parents() {
 			switch parent := jobs[id]; { // the list has the newest first, so it has no older state of a parent
-			case !parent.Ended || exited(&parent) && runs[id].finish > step.first:
+			case !parent.Ended || (exited(&parent) && runs[id].finish > step.first):
 				found = append(found, Violation{Law: 6, Text: fmt.Sprintf("%s started before its parent %s had ended", j.ID, id)})
 			case slices.Contains(s.After, id) && parent.State != "succeeded":
 				found = append(found, Violation{Law: 6, Text: fmt.Sprintf("%s started, although its parent %s has not succeeded", j.ID, id)})
@@ -127,12 +127,16 @@ func checkRecords(h *History) (found []Violation) {
 					continue
 				}
 				later := slices.ContainsFunc(r.records[i+1:], func(v Use) bool { return v.Attempt == u.Attempt && slices.Contains(o.Records, v) })
-				supervised := later || hasExited[o.Job] && u.Attempt == r.lastAttempt()
+				supervised := later || (hasExited[o.Job] && u.Attempt == r.lastAttempt())
 				lostHost := !slices.Contains(reported[o.Job], u.Attempt) && slices.ContainsFunc(h.Faults, func(f Fault) bool {
 					return f.losesHost() && f.canEnd(s.Call, until) && h.Affects(f, r.hosts[i])
 				})
 				unmarked := u.Attempt < r.lastAttempt() && o.Lost < u.Attempt
-				wrong = wrong || supervised || unmarked || !lostHost && !h.lostSupervisor(r.hosts[i], s.Call, until)
+				wrong = wrong || supervised || unmarked
+				if !wrong && !lostHost {
+					// Only a lost supervisor can still explain the missing record.
+					wrong = !h.lostSupervisor(r.hosts[i], s.Call, until)
+				}
 			}
 		}
 		if wrong {
