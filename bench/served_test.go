@@ -68,7 +68,8 @@ func TestServed(t *testing.T) {
 	for i, p := range all {
 		grown, written := (counter(t, p, "status", "VmHWM")-memory[i])>>10, (diskUse(p.DataDir)-disk[i])>>10
 		t.Logf("%s grows by %d MiB, and its directory by %d KiB", p.ID, grown, written)
-		if grown > 128 || i < len(controllers) && written > 1024 {
+		controllerWroteFiles := i < len(controllers) && written > 1024
+		if grown > 128 || controllerWroteFiles {
 			t.Error("the goal is at most 128 MiB, and only entries of the log on the disk of a controller")
 		}
 	}

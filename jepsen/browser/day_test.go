@@ -120,13 +120,14 @@ func dayLab(t testing.TB) *lab {
 		}
 		return hours(last.takes)
 	}
-	l.fails = func(j *model.Job) bool { return j.Name == failing || j.InArray() && j.Number%7 == 0 }
+	l.fails = func(j *model.Job) bool { return j.Name == failing || (j.InArray() && j.Number%7 == 0) }
 	for ago := past - labStep; ago >= 0; ago -= labStep {
 		l.step(t, func() {
 			daysAgo := int(ago / (24 * time.Hour))
 			due := func(h float64) bool { return ago%(24*time.Hour) == hours(h).Round(labStep) }
 			for i, w := range dayWork {
-				if due(w.ago) && (daysAgo == 0 || w.ago > 7 && (i+daysAgo)%(2+daysAgo%3) != 0) {
+				repeatsThatDay := w.ago > 7 && (i+daysAgo)%(2+daysAgo%3) != 0
+				if due(w.ago) && (daysAgo == 0 || repeatsThatDay) {
 					l.must(t, w.submit())
 				}
 			}

@@ -33,7 +33,7 @@ func (c *Cluster) waitStored(complete bool, ids ...string) {
 	c.t.Helper()
 	for _, id := range ids {
 		c.Eventually("stored results of "+id, func() error {
-			if w := c.job(id).Work; w == nil || w.Stored == nil || complete && !w.Stored.Complete {
+			if w := c.job(id).Work; w == nil || w.Stored == nil || (complete && !w.Stored.Complete) {
 				return errors.New("none yet")
 			}
 			return nil

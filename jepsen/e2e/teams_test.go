@@ -54,7 +54,8 @@ func (d *department) awaitJob(id, state string, preemptions int) {
 		var view wire.JobView
 		err := d.read(d.Nodes[0], "/v1/jobs/"+id, &view)
 		j := view.Job
-		if err != nil || j.State == state && j.Preemptions == preemptions {
+		reached := j.State == state && j.Preemptions == preemptions
+		if err != nil || reached {
 			return err
 		}
 		return fmt.Errorf("it is %s after %d preemptions", j.State, j.Preemptions)

@@ -92,7 +92,8 @@ func checkLinks(t *testing.T, files map[string][]byte, name string) int {
 		hasHeading := slices.ContainsFunc(heading.FindAllStringSubmatch(string(files[target]), -1), func(h []string) bool {
 			return strings.ReplaceAll(notInSlug.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor
 		})
-		if !exists || anchor != "" && !hasHeading {
+		deadAnchor := anchor != "" && !hasHeading
+		if !exists || deadAnchor {
 			t.Errorf("%s has the dead link %s", name, l[0])
 		}
 	}

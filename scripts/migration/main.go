@@ -40,7 +40,7 @@ func main() {
 
 // migrate writes a temporary directory and renames it, so that the target is complete or missing.
 func migrate(to string, old []string, minority bool) (report string, err error) {
-	if found, err := os.ReadDir(to); len(found) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if found, err := os.ReadDir(to); len(found) > 0 || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
 		return "", fmt.Errorf("%q exists; use another --to, or delete it to repeat the migration", to)
 	}
 	for _, dir := range old {

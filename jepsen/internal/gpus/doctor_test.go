@@ -30,7 +30,9 @@ func TestTheDoctorNamesTheCauseAndFailsOnlyForAnError(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", step.text, err, out)
 		}
 		for _, l := range lines {
-			if l.Check == step.check && (l.Status != step.status || !strings.Contains(l.Text, step.text)) || l.Check != step.check && l.Status == "error" {
+			wrongResult := l.Check == step.check && (l.Status != step.status || !strings.Contains(l.Text, step.text))
+			unrelatedError := l.Check != step.check && l.Status == "error"
+			if wrongResult || unrelatedError {
 				t.Errorf("%s: %+v", step.text, l)
 			}
 		}

@@ -84,7 +84,8 @@ func hasStoredResults(j wire.Job) bool {
 // needsItsHost reports whether only the host has the results of a job. The job is bound to that host,
 // or from feature level 5 on fetches them from there.
 func needsItsHost(j wire.Job) bool {
-	return isServed(j) || j.Work != nil && j.Work.BoundTo == agentDir && j.Work.Unsaved == "too_large"
+	pinnedBySize := j.Work != nil && j.Work.BoundTo == agentDir && j.Work.Unsaved == "too_large"
+	return isServed(j) || pinnedBySize
 }
 
 func (s *site) service(name string) wire.Service {
