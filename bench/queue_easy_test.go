@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// easyHost is a host under EASY backfilling: jobs start in the order of their arrival. The first job that
+// easyHost is a host under EASY backfilling: jobs start in the order of their submission. The first job that
 // must wait gets a reservation, and later jobs start only if they do not delay it.
 type easyHost struct {
 	size     int

@@ -38,9 +38,9 @@ func (f *fleet) wantRefusal(what string, err error, code string) {
 
 func TestAClusterThatCanLoseOneControllerSurvivesTheLossOfEach(t *testing.T) {
 	for _, c := range []struct {
-		size  int
-		cut   string // pairs of positions in leaderFirst
-		spare int
+		size      int
+		cut       string // pairs of positions in leaderFirst
+		tolerated int
 	}{
 		{3, "", 1}, {3, "12", 0}, {3, "01", 0},
 		{5, "12", 1}, {5, "01", 1}, {5, "01 02 34", 1}, {5, "13 14 23 24", 0},
@@ -54,15 +54,15 @@ func TestAClusterThatCanLoseOneControllerSurvivesTheLossOfEach(t *testing.T) {
 				for _, n := range nodes {
 					s := f.statusFrom(f.clientOf(n))
 					named := slices.DeleteFunc(slices.Clone(s.Problems), func(p wire.Problem) bool { return p.Code != wire.ProblemLink })
-					if spare := s.Controllers.Spare(); spare > c.spare || len(named) != len(links) || s.Health == wire.Unavailable {
-						t.Errorf("%s: can lose %d, want %d and %d links: %+v", n.ID, spare, c.spare, len(links), s.Problems)
+					if tolerated := s.Controllers.Spare(); tolerated > c.tolerated || len(named) != len(links) || s.Health == wire.Unavailable {
+						t.Errorf("%s: can lose %d, want %d and %d links: %+v", n.ID, tolerated, c.tolerated, len(links), s.Problems)
 					}
 				}
-				if s := f.statusFrom(f.clientOf(nodes[c.size-1])); s.Controllers.Spare() != c.spare {
-					t.Errorf("%+v, want that it can lose %d", s.Controllers, c.spare)
+				if s := f.statusFrom(f.clientOf(nodes[c.size-1])); s.Controllers.Spare() != c.tolerated {
+					t.Errorf("%+v, want that it can lose %d", s.Controllers, c.tolerated)
 				}
 				f.rc = f.clientFrom(nodes)
-				for _, n := range nodes[:c.size*min(c.spare, 1)] {
+				for _, n := range nodes[:c.size*min(c.tolerated, 1)] {
 					if err := n.Stop(); err != nil {
 						t.Fatal(err)
 					}

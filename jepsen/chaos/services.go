@@ -22,12 +22,12 @@ func init() {
 	if os.Getenv("SERVER") == "" || os.Getenv("USES") == "" {
 		return
 	}
-	arrivals, err := os.OpenFile(filepath.Join(os.Getenv("USES"), "arrivals"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	requestLog, err := os.OpenFile(filepath.Join(os.Getenv("USES"), "arrivals"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		log.Fatal(err)
 	}
 	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, err := fmt.Fprintln(arrivals, r.URL.Path[1:]); err != nil {
+		if _, err := fmt.Fprintln(requestLog, r.URL.Path[1:]); err != nil {
 			log.Fatal(err)
 		}
 		time.Sleep(100 * time.Millisecond)               // so that faults find open requests

@@ -25,14 +25,14 @@ type lateAttach struct {
 	target *url.URL
 	due    func(wire.Frame) bool // selects the host's frame before which the duplicate arrives
 
-	spareNext  atomic.Bool // lets the retry succeed
+	passNext   atomic.Bool // lets the retry succeed
 	duplicates atomic.Int32
 }
 
 func isInputAck(f wire.Frame) bool { return f.Type == wire.FrameAck && f.Stream == wire.StreamStdin }
 
 func (p *lateAttach) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Query().Get("take_over") != "true" || p.spareNext.Swap(false) {
+	if r.URL.Query().Get("take_over") != "true" || p.passNext.Swap(false) {
 		httputil.NewSingleHostReverseProxy(p.target).ServeHTTP(w, r)
 		return
 	}
@@ -83,7 +83,7 @@ func (p *lateAttach) duplicate(r *http.Request) {
 		return
 	}
 	defer func() { _ = conn.Close() }()
-	p.spareNext.Store(true)
+	p.passNext.Store(true)
 	p.duplicates.Add(1)
 	for {
 		if frame, err := wire.ReadFrame(conn, nil); err != nil || isInputAck(frame) {

@@ -85,8 +85,8 @@ func TestASweepOnASmallDiskCostsNoResults(t *testing.T) {
 	c.wantResult(model+":model", "weights\n", "--as", "bob")
 	first := strings.Replace(array, "a-", "j-", 1)
 	c.wantResult(first+":out", "1\n")
-	if kept, _ := filepath.Glob(small.DataDir + "*/*/j-*/out"); len(kept) != 25 {
-		t.Errorf("%d of 25 results are left", len(kept))
+	if retained, _ := filepath.Glob(small.DataDir + "*/*/j-*/out"); len(retained) != 25 {
+		t.Errorf("%d of 25 results are left", len(retained))
 	}
 	c.wantRefusal("deleted all but the results", "cp", first+":data", t.TempDir())
 

@@ -84,8 +84,8 @@ func TestAServiceSurvivesItsAgentAndTheLeader(t *testing.T) {
 			t.Errorf("after the kill of the %s, %+v responds, want %+v", name, p, first)
 		}
 		t.Logf("after the kill of the %s, the next response came in %s", name, time.Since(began).Round(time.Millisecond))
-		if cut == nil || s.arrivals(name) != 1 {
-			t.Errorf("the open request has arrived %d times, and ended with %v", s.arrivals(name), cut)
+		if cut == nil || s.timesReceived(name) != 1 {
+			t.Errorf("the open request has arrived %d times, and ended with %v", s.timesReceived(name), cut)
 		}
 	}
 	survives("agent", s.followers()[0], func() {

@@ -51,8 +51,8 @@ func (s *modelServer) create(name string) {
 	}
 }
 
-// arrivals returns how many requests for /wait/NAME the programs have received.
-func (s *modelServer) arrivals(name string) int {
+// timesReceived returns how many requests for /wait/NAME the programs have received.
+func (s *modelServer) timesReceived(name string) int {
 	text, _ := os.ReadFile(filepath.Join(s.dir, name+".arrived")) // missing before the first one
 	return strings.Count(string(text), "\n")
 }
@@ -121,7 +121,7 @@ func (s *modelServer) begin(n *Node, name string) func() (program, error) {
 		ended <- err
 	}()
 	s.Eventually("arrival of a request", func() error {
-		if s.arrivals(name) == 0 {
+		if s.timesReceived(name) == 0 {
 			return errors.New("not yet")
 		}
 		return nil
@@ -215,7 +215,7 @@ func TestAServiceSurvivesItsProgram(t *testing.T) {
 	if p, err := open(); err == nil {
 		t.Errorf("%+v has responded to the request of a killed program", p)
 	}
-	if next := s.who(n); next.job == first.job || s.arrivals("cut") != 1 {
-		t.Errorf("after the kill of %+v: %+v, and the cut request has arrived %d times", first, next, s.arrivals("cut"))
+	if next := s.who(n); next.job == first.job || s.timesReceived("cut") != 1 {
+		t.Errorf("after the kill of %+v: %+v, and the cut request has arrived %d times", first, next, s.timesReceived("cut"))
 	}
 }

@@ -51,7 +51,7 @@ type upgrade struct {
 }
 
 // Each host has ten devices. Jobs on two hosts get the first ones, and short jobs use the last.
-const spareDevice = "box:gpu9"
+const shortJobDevice = "box:gpu9"
 
 func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 	if _, err := os.Stat("/usr/sbin/useradd"); err != nil || !canSeparate() {
@@ -364,10 +364,10 @@ func (u *upgrade) wantRefusals() {
 	u.t.Helper()
 	never := []string{"--", "sh", "-c", "echo refused {a} >>" + u.shared + "/starts"}
 	run := func(flags ...string) []string {
-		return slices.Concat([]string{"run", "-n", "--detach", "-d", spareDevice}, flags, never)
+		return slices.Concat([]string{"run", "-n", "--detach", "-d", shortJobDevice}, flags, never)
 	}
 	table := filepath.Join(dirWith(u.t, "runs.csv", "a,b\n1,2\n3,4\n"), "runs.csv")
-	job := u.before.submit("run", "-n", "--detach", "-d", spareDevice, "--sync", dirWith(u.t, "input", "in\n"), "--", "touch", "out")
+	job := u.before.submit("run", "-n", "--detach", "-d", shortJobDevice, "--sync", dirWith(u.t, "input", "in\n"), "--", "touch", "out")
 	u.before.MustRC("wait", job)
 	var refused [][]string
 	switch {
@@ -376,7 +376,7 @@ func (u *upgrade) wantRefusals() {
 		setup := []string{"--sync", filepath.Dir(table), "--setup", "echo built >>" + u.shared + "/starts"}
 		refused = [][]string{
 			run(setup...), run(append(setup, "--each", "a=1-2")...), slices.Concat([]string{"again", job, "--detach"}, setup[2:]),
-			slices.Concat([]string{"service", "set", "model", "-d", spareDevice}, setup, never),
+			slices.Concat([]string{"service", "set", "model", "-d", shortJobDevice}, setup, never),
 		}
 	default:
 		for _, args := range [][]string{run("--from", job+":out"), {"again", job, "--resume", "--saved", "--detach"}} {
@@ -389,7 +389,7 @@ func (u *upgrade) wantRefusals() {
 		refused = append(refused, [][]string{
 			run("--results", "out"), run("--no-results", "--sync", filepath.Dir(table)), run("--from", job), run("--secret", "KEY"),
 			run("--each", "@"+table, "--env", "B={b}"), {"again", job, "--resume", "--detach"},
-			append([]string{"service", "set", "model", "-d", spareDevice}, never...),
+			append([]string{"service", "set", "model", "-d", shortJobDevice}, never...),
 			{"token", "create", "--role", "caller", "--name", "chatbot", "--secret"},
 		}...)
 	}
@@ -442,15 +442,15 @@ func (u *upgrade) wantOldHostAvoided(host *Proc, source string) {
 }
 
 func (u *upgrade) wantNewFeatures() {
-	u.outputMatches(`^\*+\n$`, "run", "-n", "-d", spareDevice, "--env", "KEY=only-for-ann", "--secret", "KEY", "--", "sh", "-c", "echo $KEY")
+	u.outputMatches(`^\*+\n$`, "run", "-n", "-d", shortJobDevice, "--env", "KEY=only-for-ann", "--secret", "KEY", "--", "sh", "-c", "echo $KEY")
 	table := filepath.Join(dirWith(u.t, "runs.csv", "a,b\n1,2\n3,4\n"), "runs.csv")
-	array := u.submit("run", "-n", "--detach", "-d", spareDevice, "--each", "@"+table, "--results", "out", "--", "sh", "-c", "echo {a}{b} >out")
+	array := u.submit("run", "-n", "--detach", "-d", shortJobDevice, "--each", "@"+table, "--results", "out", "--", "sh", "-c", "echo {a}{b} >out")
 	u.wantOutput("12\n34\n", "run", "-n", "-d", "far:gpu9", "--from", array, "--", "sh", "-c", "cat from/*/out | sort")
 
-	source := u.submit("run", "-n", "--detach", "-d", spareDevice, "--results", ".", "--", "touch", "model", "score")
+	source := u.submit("run", "-n", "--detach", "-d", shortJobDevice, "--results", ".", "--", "touch", "model", "score")
 	u.wantOutput("score\n", "run", "-n", "-d", "far:gpu9", "--from", source+":score", "--", "ls")
 
-	u.wantOutput("in\n", "run", "-n", "-d", spareDevice, "--sync", dirWith(u.t, "input", "in\n"), "--env", u.withoutPython(u.t),
+	u.wantOutput("in\n", "run", "-n", "-d", shortJobDevice, "--sync", dirWith(u.t, "input", "in\n"), "--env", u.withoutPython(u.t),
 		"--setup", `cp input "$RC_ENV"`, "--", "sh", "-c", `cat "$RC_ENV/input"`)
 	u.MustRC("files", source, "--delete")
 
@@ -579,7 +579,7 @@ func (u *upgrade) returnByBackup(backup string) {
 	for _, host := range []*Proc{u.Hosts[0], u.Hosts[1]} {
 		u.install(u.old, host)
 	}
-	for _, device := range []string{spareDevice, "far:gpu9"} {
+	for _, device := range []string{shortJobDevice, "far:gpu9"} {
 		u.before.wantOutput("in\n", "run", "-n", "-d", device, "--sync", dirWith(u.t, "input", "in\n"), "--", "cat", "input")
 	}
 }

@@ -171,7 +171,7 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 				h.w.count("start failed without a source")
 				return false
 			}
-			of.offer(got, part.Attempt, winners)
+			of.mergeResults(got, part.Attempt, winners)
 		}
 		for name, winner := range winners {
 			to.add(layer.Path, files{name: int(winner.Modified)})
@@ -180,9 +180,9 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 	return true
 }
 
-// offer adds those results of a run that win over the copies of earlier parts. The number of writes stands
+// mergeResults adds those results of a run that win over the copies of earlier parts. The number of writes stands
 // for the time of a file.
-func (r *run) offer(results files, attempt uint32, winners map[file]unpack.Copy) {
+func (r *run) mergeResults(results files, attempt uint32, winners map[file]unpack.Copy) {
 	for name, writes := range results {
 		changed := r != nil && (name.lease == r.Lease || slices.Contains(r.before, name.lease))
 		own := unpack.Copy{Received: !changed, Modified: int64(writes), Attempt: attempt}

@@ -101,13 +101,13 @@ func (s *step) startedWithRest(j *model.Job, r *run) {
 	}
 }
 
-// keptAlike checks that the controllers keep the rest of each finished job until its paths expire.
-func (x *checker) keptAlike() {
+// checkRestRetention checks that the controllers keep the rest of each finished job until its paths expire.
+func (x *checker) checkRestRetention() {
 	for _, atMS := range []int64{x.last.NowMS(), x.last.NowMS() + x.last.KeepResultsMS()*9/10} {
-		kept := map[*bundle]bool{}
+		retained := map[*bundle]bool{}
 		all := x.last.KeptResults(atMS)
 		for _, b := range all {
-			kept[x.w.bundles[b.ID]] = true
+			retained[x.w.bundles[b.ID]] = true
 		}
 		for _, b := range all {
 			h := x.historyOf(b.Job.Number)
@@ -115,7 +115,7 @@ func (x *checker) keptAlike() {
 			if noRest || h.newest != x.w.bundles[b.ID] || x.lostBefore(b.Job) {
 				continue
 			}
-			if x.w.count("rest kept with its paths"); !kept[h.rest] {
+			if x.w.count("rest kept with its paths"); !retained[h.rest] {
 				x.w.fail("the controllers keep the paths of job %d for longer than its rest", b.Job.Number)
 			}
 		}

@@ -202,7 +202,7 @@ func (c *clients) releaseWaiting() {
 }
 
 func (w *World) evictBundles() {
-	w.checker.keptAlike()
+	w.checker.checkRestRetention()
 	w.evictBy(w.checker.last)
 }
 

@@ -414,7 +414,7 @@ func (s *step) claims() {
 			}
 		case is.State.Active():
 		case slices.Equal(is.Claim, was.Claim):
-			s.keptFree(is)
+			s.checkClaimUnleased(is)
 		case len(s.commands) == 1 && !s.claimFails(was, is): // a later command may have removed the reason
 			s.fail("job %d has lost the half-freed set %v without a reason", was.Number, was.Claim)
 		default:
@@ -423,8 +423,8 @@ func (s *step) claims() {
 	}
 }
 
-// keptFree checks that no lease has begun on the devices that a job still waits for.
-func (s *step) keptFree(j *model.Job) {
+// checkClaimUnleased checks that no lease has begun on the devices that a job still waits for.
+func (s *step) checkClaimUnleased(j *model.Job) {
 	for _, id := range j.Claim {
 		was, is := s.old.Device(id), s.now.Device(id)
 		if is.Lease != 0 && is.Lease != was.Lease {

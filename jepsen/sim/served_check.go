@@ -288,7 +288,7 @@ func (s *step) recordEviction(evict *command.ResultsEvict) {
 	for _, id := range evict.Evicted {
 		b := s.w.bundles[id]
 		j := s.now.Job(b.of.Job)
-		if j == nil || b.givenUp || slices.ContainsFunc(j.Work.Bundles(), func(kept *model.Bundle) bool { return kept.ID == id }) {
+		if j == nil || b.givenUp || slices.ContainsFunc(j.Work.Bundles(), func(retained *model.Bundle) bool { return retained.ID == id }) {
 			continue
 		}
 		if j.State == model.JobRunning && b == s.historyOf(j.Number).rest {

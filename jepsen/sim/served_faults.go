@@ -124,9 +124,9 @@ func (w *World) crowdHosts() {
 // evictLastCopy asks for the eviction of any bundle of a finished job. The lease table must spare those that are needed.
 func (w *World) evictLastCopy() {
 	v := w.checker.last
-	if kept := v.KeptResults(v.NowMS()); len(kept) > 0 && w.clients.hasServed() {
-		b := oneOf(w, kept...)
-		for _, other := range kept {
+	if retained := v.KeptResults(v.NowMS()); len(retained) > 0 && w.clients.hasServed() {
+		b := oneOf(w, retained...)
+		for _, other := range retained {
 			if other.Last && w.chance(80) {
 				b = other
 			}

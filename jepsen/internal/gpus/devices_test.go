@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// waitOffered waits until these are all the devices of the host, and all are ready or busy.
-func (h *Host) waitOffered(names ...string) {
+// waitAdvertised waits until these are all the devices of the host, and all are ready or busy.
+func (h *Host) waitAdvertised(names ...string) {
 	h.t.Helper()
 	h.Eventually(fmt.Sprint("the devices ", names), func() error {
 		all := h.Devices()
@@ -51,7 +51,7 @@ func TestDevicesReturnByThemselvesAfterAnUpgradeOfTheDriver(t *testing.T) {
 	t.Parallel()
 	d := NewDriver(t)
 	h := Start(t, d, Options{})
-	h.waitOffered("gpu0", "gpu1")
+	h.waitAdvertised("gpu0", "gpu1")
 	running, release := h.startUntilReleased("gpu1", 0)
 	d.SetLibraryVersion("580.65.06")
 	h.RestartAgent()
@@ -62,7 +62,7 @@ func TestDevicesReturnByThemselvesAfterAnUpgradeOfTheDriver(t *testing.T) {
 	h.waitWithheld("gpu1", "version")
 	d.SetModuleVersion("580.65.06")
 	h.MustRC("wait", queued)
-	h.waitOffered("gpu0", "gpu1")
+	h.waitAdvertised("gpu0", "gpu1")
 }
 
 func TestAJobThatFailsWithoutTheFabricIsTheHosts(t *testing.T) {
@@ -94,7 +94,7 @@ func TestTheDevicesFollowMIG(t *testing.T) {
 	h.waitWithheld("gpu0", "no instances")
 	job, release := h.startUntilReleased("gpu1", 0)
 	d.SetMIG(0, 3) // under the running agent
-	h.waitOffered("gpu0-mig0", "gpu0-mig1", "gpu0-mig2", "gpu1")
+	h.waitAdvertised("gpu0-mig0", "gpu0-mig1", "gpu0-mig2", "gpu1")
 	release()
 	h.MustRC("wait", job)
 	for _, step := range []struct {
@@ -104,7 +104,7 @@ func TestTheDevicesFollowMIG(t *testing.T) {
 		h.StopAgent()
 		d.SetMIG(0, step.slices)
 		h.StartAgent()
-		h.waitOffered(step.want...)
+		h.waitAdvertised(step.want...)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestANewCardTakesTheNameOfItsSlot(t *testing.T) {
 	d := NewDriver(t)
 	d.SetCount(3)
 	h := Start(t, d, Options{})
-	h.waitOffered("gpu0", "gpu1", "gpu2")
+	h.waitAdvertised("gpu0", "gpu1", "gpu2")
 	d.XID(1, 79)
 	h.waitWithheld("gpu1", "XID 79")
 	h.StopAgent()
@@ -128,7 +128,7 @@ func TestANewCardTakesTheNameOfItsSlot(t *testing.T) {
 	h.WaitState("ready", "gpu0", "gpu2")
 	h.waitWithheld("gpu1", "XID 79")
 	h.MustRC("clear", "box:gpu1")
-	h.waitOffered("gpu0", "gpu1", "gpu2")
+	h.waitAdvertised("gpu0", "gpu1", "gpu2")
 	if got := h.Label("gpu2", "uuid"); got != d.UUID(12) {
 		t.Errorf("gpu2 is %q, want %q", got, d.UUID(12))
 	}
@@ -152,5 +152,5 @@ func TestAutoFailsWithoutADriverAndWaitsForOneThatLoads(t *testing.T) {
 		return nil
 	})
 	d.SetModuleVersion("570.86.15")
-	h.waitOffered("gpu0", "gpu1")
+	h.waitAdvertised("gpu0", "gpu1")
 }

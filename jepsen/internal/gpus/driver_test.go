@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTheAgentOffersWhatTheLibraryReports(t *testing.T) {
+func TestTheAgentAdvertisesWhatTheLibraryReports(t *testing.T) {
 	t.Parallel()
 	d := NewDriver(t)
 	d.SetMIG(1, 2)

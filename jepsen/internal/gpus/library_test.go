@@ -115,7 +115,7 @@ func TestAnErrorRemovesOnlyItsOwnGPU(t *testing.T) {
 	}
 }
 
-func TestGPUsAreOfferedOnceTheirFabricHasStarted(t *testing.T) {
+func TestGPUsAreAdvertisedOnceTheirFabricHasStarted(t *testing.T) {
 	t.Parallel()
 	d := NewDriver(t)
 	d.SetCount(3)

@@ -52,7 +52,7 @@ func (h *host) startSavers() (once, retried string) {
 	return once, retried
 }
 
-// wantShutDown checks the jobs of startSavers after a reboot, and that all devices are offered again.
+// wantShutDown checks the jobs of startSavers after a reboot, and that all devices are available again.
 func (h *host) wantShutDown(once, retried, saved string) {
 	h.t.Helper()
 	if job := h.wait(once); job.State != "killed" || job.Origin != "host" || job.ExitCode == nil || *job.ExitCode != 0 {
