@@ -1,5 +1,5 @@
-// Package systemd contains the files of this directory, so that rcd init installs the same ones as the
-// archives and the packages.
+// Package systemd embeds the systemd files in this directory, so that rcd init installs the same
+// files as the release archives and packages.
 package systemd
 
 import "embed"

@@ -1,5 +1,5 @@
-// Package draw makes the random clusters on which tests compare the scheduler with its oracle, and the
-// explanations of package fsm with the scheduler.
+// Package draw generates random clusters for property tests. The tests compare the scheduler with
+// its oracle, and check that package fsm's explanations match the scheduler's decisions.
 package draw
 
 import (

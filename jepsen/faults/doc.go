@@ -1,5 +1,5 @@
-// Package faults is a table of what can go wrong with a cluster of real processes, and how it ends. The chaos runner and the
-// measurements of failovers use it.
+// Package faults defines the faults that can be injected into a cluster of real processes, and how
+// to undo each one. The chaos runner and the failover benchmarks share these definitions.
 //
 // Start with All.
 package faults

@@ -13,7 +13,7 @@ import (
 	"rcd/wire"
 )
 
-// This file has what hosts do with the directories of jobs. results_check.go checks it.
+// This file simulates how hosts manage job directories. The checks are in results_check.go.
 
 // retryUploadAfter is shorter than on a real host, so that a run has several tries.
 const retryUploadAfter = time.Minute
@@ -25,17 +25,17 @@ type file struct {
 	outside bool // of outPath
 }
 
-// files has how often each file was written.
+// files maps each file to its write count, which serves as its version.
 type files map[file]int
 
-// add writes other files below a path.
+// add copies the files in other into f, under path.
 func (f files) add(path string, other files) {
 	for name, writes := range other {
 		f[file{path, name.lease, name.outside}] = writes
 	}
 }
 
-// has reports whether all other files are below a path, and none is older.
+// has reports whether f contains every file of other under path, at the same or a newer version.
 func (f files) has(path string, other files) bool {
 	for name, writes := range other {
 		if f[file{path, name.lease, name.outside}] < writes {
@@ -45,7 +45,7 @@ func (f files) has(path string, other files) bool {
 	return true
 }
 
-// directory is that of a job, on the disk of one host.
+// directory is a job directory on one host's disk.
 type directory struct {
 	number  uint64
 	results files
@@ -54,15 +54,15 @@ type directory struct {
 	lease   uint64   // of the last order that has used it
 	runs    []uint64 // the leases whose programs have started in it
 	last    *run     // of these
-	// protectedTo is the index from which on a list can release it.
+	// protectedTo is the lowest Raft index at which a directory list may allow its deletion.
 	protectedTo uint64
 }
 
-// disk is what a host has for the results of jobs.
+// disk is a host's state for storing and uploading job results.
 type disk struct {
 	directories []*directory
 	list        wire.Directories
-	// nextTry has the time before which the agent does not begin an upload. It is not on disk.
+	// nextTry is the earliest time to retry each upload. It is not persisted.
 	nextTry map[upload]time.Duration
 }
 
@@ -180,8 +180,8 @@ func (h *host) writeLayers(j *job, d *directory, prepared *model.Prepared) bool 
 	return true
 }
 
-// mergeResults adds those results of a run that win over the copies of earlier parts. The number of writes stands
-// for the time of a file.
+// mergeResults adds a run's result files to winners, unless an earlier part's copy takes
+// precedence. Write counts serve as modification times.
 func (r *run) mergeResults(results files, attempt uint32, winners map[file]unpack.Copy) {
 	for name, writes := range results {
 		changed := r != nil && (name.lease == r.Lease || slices.Contains(r.before, name.lease))
@@ -278,7 +278,8 @@ func (h *host) inUse(d *directory) bool {
 	})
 }
 
-// beginUpload reads a directory, and reports the result after a while, unless the list no longer has the upload.
+// beginUpload simulates uploading results from a directory. It reports the outcome after a random
+// delay, unless the leader has withdrawn the request by then.
 func (h *host) beginUpload(u wire.Upload) {
 	d, key := h.directory(u.Directory), uploadOf(u)
 	if d != nil && u.Request == 0 && h.inUse(d) {

@@ -9,11 +9,13 @@ import (
 	"rcd/wire"
 )
 
-// These checks are about the rest, which is what a job writes outside of its paths of results. It stays as long as
-// the paths, and rc save stores it at no cost to them. released checks that hosts keep it. Which files a full disk
-// loses is decided in agent/internal/workdir and controller/internal/bundling, which the simulator does not run.
+// These checks cover the "rest": files that a job writes outside its result paths. The rest must be
+// retained as long as the result paths, and storing it during rc save must not affect them.
+// released checks that hosts retain it. The simulator does not run agent/internal/workdir or
+// controller/internal/bundling, which choose the files to delete from a full disk.
 
-// savedPaths records that rc save has stored the paths of an attempt. Its work is safe when the rest follows.
+// savedPaths records that rc save stored an attempt's result paths. If the rest is also due, the
+// work counts as saved only once that is stored.
 func (s *step) savedPaths(r *run, b *command.ResultsReport) {
 	hasRest := b.Sizes != nil && b.Sizes.RestFiles > 0
 	if r.dueRequest = 0; hasRest && r.served && s.old.FeatureLevel() >= command.LevelSavedRest {
@@ -23,7 +25,8 @@ func (s *step) savedPaths(r *run, b *command.ResultsReport) {
 	r.savedMS = s.now.UptimeMS()
 }
 
-// savedRest checks that the report about the rest of a save changes neither its result nor its paths.
+// savedRest checks that the upload report for the rest changes neither the outcome of rc save nor
+// the stored result paths.
 func (s *step) savedRest(r *run, b *command.ResultsReport) {
 	if r.dueRequest = 0; b.Unsaved == 0 {
 		s.w.count("rest of a save stored")
@@ -47,7 +50,8 @@ func (s *step) savedRest(r *run, b *command.ResultsReport) {
 	}
 }
 
-// evictSavedRest asks for the room that the rest of a running job takes, as a submit does if the controllers are full.
+// evictSavedRest requests eviction of each running job's stored rest, as a submission does when the
+// controllers are out of disk space.
 func (w *World) evictSavedRest() {
 	for _, j := range w.checker.last.Active() {
 		if rest := j.WorkState().Rest; rest != nil && rest.Bundle != nil {

@@ -121,7 +121,8 @@ func (w *World) crowdHosts() {
 	}
 }
 
-// evictLastCopy asks for the eviction of any bundle of a finished job. The lease table must spare those that are needed.
+// evictLastCopy requests eviction of a random finished job's bundle, preferring last copies. The
+// lease table must not evict a bundle that is still needed.
 func (w *World) evictLastCopy() {
 	v := w.checker.last
 	if retained := v.KeptResults(v.NowMS()); len(retained) > 0 && w.clients.hasServed() {

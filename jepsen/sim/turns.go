@@ -9,15 +9,15 @@ import (
 	"rcd/model"
 )
 
-// turns follows the placements of one entry, and computes the order of fair turns from the rule in
-// docs/reference/queue.md.
+// turns replays one log entry's placements and computes the expected fair queue order from the rule
+// in docs/reference/queue.md.
 type turns struct {
 	*step
 	held   map[string]int64 // devices by party, before the next placement
 	queued []*model.Job     // before the next placement
 }
 
-// beginTurns returns the state before the first placement of the entry, which follow its commands.
+// beginTurns returns the state after the entry's commands but before its first placement.
 func (s *step) beginTurns() *turns {
 	t := &turns{step: s, held: map[string]int64{}}
 	if s.w.newCluster() && s.now.LastJob() > 0 && !s.now.Settings().FairTurns {
@@ -47,8 +47,8 @@ func (s *step) beginTurns() *turns {
 	return t
 }
 
-// end reads the waiting times from the table after an entry whose turns the checker cannot follow, because claims
-// have no events. The oracle of package scheduler checks their order.
+// end reloads waiting times from the lease table when the checker cannot replay an entry's order,
+// because claiming devices emits no events. The scheduler's oracle checks that order instead.
 func (t *turns) end() {
 	if !t.reordered {
 		return
@@ -60,7 +60,8 @@ func (t *turns) end() {
 	}
 }
 
-// party returns who takes a turn: the preemptible jobs of a user take their own.
+// party returns the key under which jobs take turns. A user's preemptible jobs count separately
+// from the user's other jobs.
 func party(user string, preemptible bool) string {
 	if preemptible {
 		return user + ", preemptible"
@@ -110,7 +111,7 @@ func (t *turns) ahead(a, b *model.Job) bool {
 	return t.before(a, b)
 }
 
-// turn returns the place of a job among those of all users. Levels count only without aging.
+// turn returns a job's sort key across all users, lowest first. levels is zero if aging is enabled.
 func (t *turns) turn(j *model.Job) (levels, timeMS int64) {
 	priority := j.Priority // a job does not pass an earlier one of its owner
 	for _, other := range t.queued {

@@ -1,4 +1,5 @@
-// Package slowexit lets tests delay the end of a killed process, as the release of pinned memory does.
+// Package slowexit lets tests delay a killed process's exit, to simulate the time that releasing
+// pinned memory takes.
 package slowexit
 
 import (

@@ -1,5 +1,5 @@
-// Package standin compiles stand-ins for NVIDIA's libraries libnvidia-ml.so.1 and libcuda.so.1, which
-// small files control. It needs a C compiler.
+// Package standin compiles mocks of NVIDIA's libnvidia-ml.so.1 and libcuda.so.1. Tests control the
+// mocks by writing small files. The package requires a C compiler.
 //
 // Start with testdata/nvml.c. Driver in jepsen/internal/gpus writes the files.
 package standin

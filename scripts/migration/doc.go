@@ -1,3 +1,4 @@
-// Command migration converts data directories of version 0.1.0. scripts/migrate builds and runs it.
-// It never writes to the old directories. Only the program export decodes the old formats.
+// Command migration converts version 0.1.0 data directories. scripts/migrate builds and runs it. It
+// never writes to the old directories, and leaves decoding the old formats to the separate export
+// program. Start with migrate in main.go.
 package main

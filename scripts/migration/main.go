@@ -129,7 +129,8 @@ Not carried over: logs of shims, and a drain (end its quarantines with rc clear)
 `, len(host.Outcomes), len(host.Faults)), err
 }
 
-// copyFile keeps the time of the file, because an agent deletes the jobs with the oldest ack first.
+// copyFile preserves the modification time, which an agent uses to delete the earliest acknowledged
+// jobs first.
 func copyFile(to, from string) error {
 	info, errInfo := os.Stat(from)
 	data, err := os.ReadFile(from)
@@ -139,7 +140,7 @@ func copyFile(to, from string) error {
 	return cmp.Or(os.WriteFile(to, data, 0o600), os.Chtimes(to, info.ModTime(), info.ModTime()))
 }
 
-// migrateDev converts the directory of rcd dev, whose plan now also has the pin of the cluster.
+// migrateDev converts an rcd dev directory and adds the cluster's CA pin to dev.json.
 func migrateDev(to, old string) (string, error) {
 	var plan map[string]any
 	if err := readJSON(&plan, old, "dev.json"); err != nil {
@@ -157,8 +158,8 @@ func migrateDev(to, old string) (string, error) {
 	return table + host, cmp.Or(errPlan, errTable, errHost, os.WriteFile(filepath.Join(to, "dev.json"), data, 0o600))
 }
 
-// export runs the program of that name, which is beside this one. A field of its output that into
-// does not have is an error, so that nothing is dropped by mistake.
+// export runs the export binary next to this one and decodes its JSON output. Unknown fields are an
+// error, so that no data is dropped silently.
 func export(into any, stdin io.Reader, args ...string) error {
 	var stderr bytes.Buffer
 	cmd := exec.Command(filepath.Dir(os.Args[0])+"/export", args...)

@@ -1,9 +1,10 @@
-// Command pack writes a directory to an archive whose bytes depend only on names, contents and the given time:
+// Command pack builds reproducible release archives. An archive depends only on the file names,
+// their contents and the given timestamp:
 //
 //	pack DIRECTORY ARCHIVE.tar.gz|ARCHIVE.zip UNIX-TIME
 //
-// All files in the archive are below the name of the directory. Markdown pages are adapted to what the
-// archive contains (pages.go).
+// The directory's name becomes the archive's top-level directory. Markdown pages are adapted to the
+// archive's contents (pages.go).
 //
 // For the Debian packages (deb/build), it converts a generated page of docs/reference to manual pages:
 //
@@ -13,7 +14,7 @@
 //
 //	pack wheel DIRECTORY DIST VERSION OS/ARCH UNIX-TIME
 //
-// It also prints how the file names of the wheels of a version begin:
+// It also prints the file name prefix of a version's wheels:
 //
 //	pack wheel-name VERSION
 //

@@ -1,8 +1,8 @@
-// Package growth measures the controllers of clusters of several sizes, in which all devices keep finishing jobs.
-// It also measures how soon they copy the output of many running jobs.
+// Package growth benchmarks controllers in clusters of several sizes while every device
+// continuously runs jobs. It also measures log replication delay with many running jobs.
 //
-// The controllers and rc are the real programs. The hosts are simulated in this process: they use the agent protocol,
-// but start no processes.
+// The controllers and rc are real binaries. Hosts are simulated in this process: they speak the
+// agent protocol but never start job processes.
 //
 // Start with Run.
 package growth

@@ -1,7 +1,8 @@
-// Package links measures how long files take on their way to a job when each machine has a link of its own.
+// Package links benchmarks file transfers to jobs over rate-limited network links.
 //
-// On loopback, a byte that is sent four times costs little. So each controller, each host and the client get a
-// network namespace, which is connected to a bridge with a limited rate in both directions.
+// Loopback hides the cost of sending the same data repeatedly. Each controller, host and client
+// therefore runs in its own network namespace, connected to a bridge by a link that is rate-limited
+// in both directions.
 //
-// Start with Run. cluster.go has the machines.
+// Start with Run. cluster.go sets up the machines.
 package links

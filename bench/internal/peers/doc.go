@@ -1,7 +1,8 @@
-// Package peers measures rc beside Slurm and etcd, on one machine and in the same minutes.
+// Package peers benchmarks rc against Slurm and etcd, on the same machine and in the same run.
 //
-// Both sides of a row run the same code of this package. A figure is recorded only if the system did the work: all
-// jobs have succeeded, all bytes have arrived, all jobs are listed. docs/performance.md says what is not equal.
+// Each comparison drives both systems with the same code. A measurement is never recorded unless
+// the system completed the work: every job succeeded, every byte arrived, every job was listed.
+// docs/performance.md describes how the setups differ.
 //
-// Start with Run. The rows are in jobs.go and writes.go.
+// Start with Run. The benchmarks are in jobs.go and writes.go.
 package peers

@@ -1,4 +1,4 @@
-// Package report formats the figures of measurements as they stand in the documentation.
+// Package report formats benchmark results for the documentation.
 package report
 
 import (

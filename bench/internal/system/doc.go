@@ -1,4 +1,5 @@
-// Package system starts the systems that bench measures, and gives the same operation the same name in each.
+// Package system starts rc, Slurm and etcd for benchmarks and wraps them in common interfaces, so
+// that one benchmark can drive different systems.
 //
 // Start with Scheduler and Store.
 package system

@@ -1,5 +1,5 @@
-// Package gpus tests the real rcd, built with cgo, against a stand-in for NVIDIA's library
-// libnvidia-ml.so.1. The agent loads it as it loads the real one. It is in jepsen/standin.
+// Package gpus tests a real cgo build of rcd against a mock of NVIDIA's libnvidia-ml.so.1. The
+// agent loads the mock, from jepsen/standin, exactly as it loads the real library.
 //
 //	d := NewDriver(t) // two idle GPUs
 //	d.SetCount(4)
@@ -9,8 +9,8 @@
 //	h.WaitState("unhealthy", "gpu2")
 //	h.MustRC("run", "--", "true")
 //
-// The tests need a C compiler, and no GPU. With go test -run they build rc and rcd, unless
-// RC_TEST_GPU_BIN names a directory that has both, as scripts/build writes it.
+// The tests require a C compiler but no GPU. With go test -run they build rc and rcd, unless
+// RC_TEST_GPU_BIN points to a directory containing both binaries, as written by scripts/build.
 //
 // Start with Driver, then Host. CompileLibrary is for tests that start their own agent.
 package gpus

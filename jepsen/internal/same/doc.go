@@ -1,10 +1,10 @@
-// Package same tests whether small projects with real frameworks end the same through rc as on a
-// laptop. It has only tests, which ./scripts/test --frameworks runs.
+// Package same checks that small projects using real frameworks produce the same results through rc
+// as they do locally. It contains only tests; run them with ./scripts/test --frameworks.
 //
-// A scenario is a directory in testdata with a script steps.sh. In that script, "run COMMAND" is a
-// job, and "here COMMAND" always runs on the laptop. The facts of a scenario are its lines of output
-// that begin with "= ", and the commands that have failed. Each scenario is played in a new
-// repository: once without rc, and once after rc init, with a host that shares none of its files.
+// A scenario is a testdata directory containing steps.sh. In that script, "run COMMAND" is a job
+// and "here COMMAND" always runs locally. Each scenario runs twice in a new repository: once
+// without rc, and once after rc init, using a host that shares no files with the client.
 //
-// The facts must be equal, unless differences_test.go lists the scenario. Start there.
+// Both runs must produce the same facts: the output lines that begin with "= ", and the list of
+// failed commands. Start with differences_test.go, which lists the known exceptions.
 package same

@@ -1,14 +1,14 @@
-// Package stored tests that the current programs open what earlier ones have stored: the data directories
-// of three controllers and an agent, a backup and a login.
+// Package stored checks that the current binaries can open data written by earlier versions: the
+// data directories of three controllers and an agent, a backup, and a saved login.
 //
-// testdata has an archive for each commit in scripts/released and scripts/compat-base. It contains the files
-// that the programs of this commit have written, and in shown.json what they have shown about them. To add
-// one, on a machine that permits user namespaces:
+// testdata contains an archive for each commit in scripts/released and scripts/compat-base. Each
+// archive holds the files that version wrote, and shown.json records what it reported about them.
+// To add an archive, run this on a machine that permits user namespaces:
 //
 //	go test ./jepsen/internal/stored -stored.write COMMIT
 //
-// An archive must never be written again to make a test pass, because users cannot do that with their data.
-// Its secrets belong to no real cluster.
+// Never regenerate an archive to make a test pass: users cannot regenerate their data. The secrets
+// in the archives belong to no real cluster.
 //
 // The archive of e8ce90ec is only for the test that rcd recognises its format; -stored.first writes it.
 // first_format_test.go also tests scripts/migrate, with the real programs of that commit.

@@ -1,5 +1,5 @@
-// Command guest runs in the virtual machine. It runs the scripts that arrive on a serial port, all at
-// the same time, and responds with their output and exit code.
+// Command guest runs inside the test VM. It reads scripts from a serial port, runs them
+// concurrently, and responds with each script's output and exit code.
 package main
 
 import (

@@ -1,4 +1,5 @@
-// Package serial has the messages between a test and its virtual machine. Each is one line of JSON.
+// Package serial defines the messages that a test exchanges with its virtual machine. Each message
+// is one line of JSON.
 package serial
 
 // Port is the device of the guest. The first serial port is its console.
