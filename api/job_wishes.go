@@ -9,11 +9,11 @@ import (
 	"rcd/wire"
 )
 
-// wishes are the headers that request what a submit can do without. Older controllers ignore them, and they do
-// not count for the request ID.
+// wishes holds the headers that request optional behavior for a submission. Older controllers
+// ignore them, and they do not affect whether a request is a duplicate.
 type wishes map[string]string
 
-// wishesIn returns the wishes of a request.
+// wishesIn validates and returns a request's optional submission headers.
 func wishesIn(r *http.Request) (wishes, error) {
 	found := wishes{}
 	if screen := model.Screen(r.Header.Get(wire.HeaderScreen)); screen != "" {
@@ -34,7 +34,7 @@ func wishesIn(r *http.Request) (wishes, error) {
 	return found, nil
 }
 
-// grantWishes changes the jobs to which a wish applies.
+// grantWishes applies the optional headers to the jobs that support them.
 func (s *server) grantWishes(ctx context.Context, wished wishes, submit *command.JobEnqueue) error {
 	// The level only rises, so the local state is enough, and the submit does not wait for a read.
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})

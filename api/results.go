@@ -186,8 +186,8 @@ func (v *view) jobWithResults(r *http.Request, who Identity) (*model.Job, error)
 	return source, nil
 }
 
-// offersBundle reports whether a source has a bundle for the caller. A host gets the rest and the saved version
-// only if its job starts with them.
+// mayReadBundle reports whether the caller may download the given bundle of source. Apart from the
+// latest results, a host may download only bundles that its job, reader, starts with.
 func (v *view) offersBundle(who Identity, reader, source *model.Job, id string) bool {
 	if storedID(source) == id {
 		return true

@@ -42,8 +42,8 @@ type BundleBackend interface {
 	// disk, at the latest after a few seconds.
 	StoreBundle(ctx context.Context, owner string, id bundle.Sum) (BundleProgress, error)
 
-	// ConfirmBundle returns the size of the files if a majority of the voters has a bundle on disk. These
-	// keep it for some minutes, in which the caller proposes the job that names it.
+	// ConfirmBundle returns the size of the files if a quorum has the bundle on disk. Those
+	// controllers retain it for a few minutes, so that the caller can submit the job that uses it.
 	ConfirmBundle(ctx context.Context, owner string, id bundle.Sum) (bytes int64, err error)
 
 	// BundleObject returns a checked object of a bundle, from this or another controller. The manifest is
@@ -55,7 +55,8 @@ type BundleBackend interface {
 type ResultsBackend interface {
 	BundleBackend
 
-	// MissingBundles returns those of the bundles that no controller has completely. Only the leader calls it.
+	// MissingBundles returns the IDs of which no controller has a complete copy. Only the leader
+	// calls it.
 	MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) ([]bundle.Sum, error)
 }
 
@@ -72,16 +73,18 @@ type LastCopyBackend interface {
 	CheckBundle(ctx context.Context, owner string, id bundle.Sum) error
 }
 
-// SpareBackend is a BundleBackend that can store a bundle in free room. Only the leader calls its method.
+// SpareBackend is a BundleBackend that supports best-effort uploads into free disk space. Only the
+// leader calls its method.
 type SpareBackend interface {
 	BundleBackend
 
-	// BeginSpareBundle is BeginBundle, but evicts only versions of results that their job has replaced. It leaves
-	// that many bytes of the owner's share for results.
+	// BeginSpareBundle is like BeginBundle, but evicts only superseded results. leave is the number
+	// of bytes that must remain free for results in the owner's storage share.
 	BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) (missing []bundle.Sum, err error)
 }
 
-// OfferBackend is a BundleBackend that can keep objects for a later submit. Only the leader calls its method.
+// OfferBackend is a BundleBackend that caches objects, so that a later submission need not upload
+// them. Only the leader calls its method.
 type OfferBackend interface {
 	// Offers returns a backend whose uploads evict no results, and can be evicted at any time.
 	Offers() BundleBackend
@@ -89,8 +92,9 @@ type OfferBackend interface {
 
 // PurgeBackend is a BundleBackend that deletes bundles on request. Only the leader calls its method.
 type PurgeBackend interface {
-	// Purge deletes the bundles of an owner on all controllers, except those of the users and those in use. That
-	// includes earlier saves and offers, which no job names. The result is about the bundles with these IDs.
+	// Purge deletes an owner's bundles on all controllers, including earlier saves and cached
+	// uploads. It skips bundles that are in use or listed in users. The result describes only the
+	// bundles in ids.
 	Purge(ctx context.Context, owner string, ids []string, users []fsm.BundleUser) wire.Purge
 }
 

@@ -18,8 +18,9 @@ func (s *server) releaseRoutes() []route {
 	}}
 }
 
-// releaseResults checks the bundles twice. The first check keeps a false record out of the lease table. Only the
-// second one is a proof, because a controller can evict until the record exists.
+// releaseResults permits a host to delete results that the controllers store. It checks the bundles
+// before recording the release, to avoid a false record, and again afterward, because a controller
+// can evict them until the record exists.
 func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRelease) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {

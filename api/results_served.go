@@ -85,7 +85,8 @@ func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 	return output{job: job, index: v.Index(), served: read, query: r.URL.Query()}, nil
 }
 
-// servedPart returns the served part with the job, the lease and the kind of wanted.
+// servedPart finds the part that matches wanted and that a host serves, among the layers restricted
+// to exactly the paths in only.
 func servedPart(layers []model.Layer, wanted model.LayerPart, only []string) (model.LayerPart, bool) {
 	for _, l := range layers {
 		if !slices.Equal(l.Only, only) {
@@ -122,7 +123,8 @@ func (s *server) openServed(ctx context.Context, want output) (func(net.Conn), e
 	return func(conn net.Conn) { splice(ctx, conn, far) }, nil
 }
 
-// notServed reports a fault of a source in the stream, as the source itself does.
+// notServed returns a stream handler that reports why the source host cannot serve results, in the
+// format that the host itself would use.
 func notServed(cause model.Unsaved) func(net.Conn) {
 	return func(conn net.Conn) {
 		_ = relay.Refuse(conn, wire.StreamError{Code: cause.String(), Message: cause.Text()}) // the reader may be gone

@@ -151,10 +151,11 @@ func saveAdvice(cause model.Unsaved) string {
 	return "try again, and if this continues, see: rc status"
 }
 
-// wantedUpload returns the job of an upload and sets the host of its report, if the caller is that host and the lease
-// table expects or has that report. Administrators are not exempt.
+// wantedUpload authorizes an upload, returns its job, and fills in report.Job and report.Host. The
+// caller must be the host that ran the attempt, and the lease table must expect the report or
+// already contain it. Administrators are not exempt.
 func (s *server) wantedUpload(ctx context.Context, who Identity, id string, report *command.ResultsReport) (job *model.Job, err error) {
-	// An upload has a request for each object, and these do not wait for a read.
+	// Try the local state first: each object is a request, and a consistent read for each is slow.
 	for _, stale := range []bool{true, false} {
 		var v *view
 		if v, err = s.viewOnce(ctx, ReadOptions{Stale: stale}); err != nil {
@@ -172,8 +173,9 @@ func (s *server) wantedUpload(ctx context.Context, who Identity, id string, repo
 	return nil, refuse(string(command.UploadNotWanted), "the results of job %.40s under lease %s are not wanted from this host; stop the upload", id, model.LeaseID(report.Lease))
 }
 
-// hasBundleOf reports whether the last results of a job, which can be nil, are the bundle in the report after an attempt.
-// A host whose first report got no response must learn that they are stored, because only then may it delete them.
+// hasBundleOf reports whether the bundle in an attempt's final report is already recorded. job can
+// be nil. A host that repeats a report after a lost response must see it succeed, because it may
+// delete only results that it knows are stored.
 func hasBundleOf(job *model.Job, report *command.ResultsReport) bool {
 	if job == nil || job.Work == nil || report.Bundle == nil || report.Request != 0 {
 		return false
@@ -188,7 +190,7 @@ func hasBundleOf(job *model.Job, report *command.ResultsReport) bool {
 	return w.Current() && storedID(job) == report.Bundle.ID
 }
 
-// hasFailureOf reports whether the lease table has the failure in the report after an attempt.
+// hasFailureOf reports whether the failure in an attempt's final report is already recorded.
 func hasFailureOf(w *model.Work, report *command.ResultsReport) bool {
 	if report.Request != 0 || report.Unsaved == 0 {
 		return false
@@ -220,7 +222,8 @@ func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identi
 
 func isOffer(r *http.Request) bool { return r.URL.Query().Get("offer") == "1" }
 
-// ownerOfOffer is ownerOfResults for an upload that the lease table does not record.
+// ownerOfOffer authorizes a host to cache a mirrored job's results, and returns the owner's key.
+// The lease table does not record such uploads.
 func (s *server) ownerOfOffer(ctx context.Context, who Identity, id string, lease uint64) (string, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil {
@@ -242,8 +245,8 @@ func beginResults(ctx context.Context, bundles BundleBackend, step uploadStep) (
 	return beginBundle(ctx, bundles, step)
 }
 
-// checkResults rejects the manifest of a submit. A host could otherwise name any bundle of the owner as results, and
-// then read it.
+// checkResults rejects a manifest that is not marked as results. Otherwise a host could report any
+// of the owner's project uploads as results, and then download it.
 func checkResults(manifest []byte) error {
 	m, err := bundle.DecodeManifest(manifest)
 	if err == nil && !m.Results {
@@ -299,12 +302,13 @@ func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (in
 // roomClaim is what the upload of a bundle may evict.
 type roomClaim struct {
 	needed bool // last copies too
-	// spare: nothing. The upload also leaves that many bytes of the share for results.
+	// bestEffort uploads evict only superseded results, and must leave the given number of bytes
+	// free in the owner's storage share.
 	spare bool
 	leave int64
 }
 
-// claimOf returns the claim of an accepted request.
+// claimOf decides what an authorized upload may evict.
 func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	number, ofJob := model.ParseJobID(r.PathValue("id"))
 	if !ofJob {
@@ -326,8 +330,9 @@ func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	return claim
 }
 
-// needsUpload reports whether an unfinished job needs the upload that is due for a job, which can be nil. The rest
-// is stored only if it fits, and a reader can get served results from their host.
+// needsUpload reports whether an unfinished job depends on j's pending upload. j can be nil. Files
+// outside the result paths never count, nor do results that dependent jobs can download from j's
+// host.
 func needsUpload(j *model.Job) bool {
 	if j == nil || j.Work == nil || j.WantsRest() {
 		return false

@@ -1,5 +1,5 @@
-// Package auth checks tokens and join codes, ends what was opened with a token that is no longer
-// valid, and slows down guessing.
+// Package auth authenticates API callers. It verifies tokens and join codes, cancels open requests
+// when their token becomes invalid, and throttles failed attempts.
 //
 // It knows nothing about HTTP, and never logs or returns a secret.
 //

@@ -1,7 +1,7 @@
-// Package catalog replaces the short names of models in a selector by the full names that the
-// devices of a cluster have.
+// Package catalog expands short GPU model names in a selector to the full names that the cluster's
+// devices report.
 //
-// It must never change a name that a device has exactly, or select more devices than a name means.
+// It must never rewrite a name that matches a device exactly, or select unrelated models.
 //
 // Start with Catalog.Resolve.
 package catalog

@@ -1,5 +1,5 @@
-// Package eventlog keeps the latest events of the lease table in memory, under IDs that are the same
-// on every controller. Event streams, blocking reads and the history of a job read it.
+// Package eventlog buffers recent cluster events in memory for event streams, blocking reads and
+// job histories. An event has the same ID on every controller.
 //
 // It never skips an event silently: a reader whose position was dropped gets an incomplete excerpt.
 //

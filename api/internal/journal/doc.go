@@ -1,7 +1,8 @@
-// Package journal stores the printed entries of the log in rotated files, which outlast the Raft log.
+// Package journal stores readable descriptions of Raft log entries in rotated files, so that
+// cluster history survives log compaction.
 //
-// It never stores a command, because commands contain secrets. The lease table never depends on the
-// files, so any part of them may be missing or damaged. Readers notice that by the indexes.
+// It never stores raw commands, which contain secrets. Cluster state never depends on the journal,
+// so files may be missing or damaged. Readers detect gaps from the entry indexes.
 //
 // Start with Entry in entry.go. write.go appends and rotates, and read.go searches.
 package journal
