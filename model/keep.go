@@ -16,8 +16,8 @@ func (s *JobSpec) checkKeep() error {
 	return nil
 }
 
-// Takeover belongs to a job that gets the devices of the hold of a failed job without queueing. The job loses
-// it when it loses its claim, or returns to the queue.
+// Takeover marks a job that skips the queue to use the devices kept after a failure. It is cleared
+// when the job loses its claim or returns to the queue.
 type Takeover struct {
 	// Hold is the hold. For the job of a service, it can also be an earlier job of that service.
 	Hold uint64 `cbor:"1,keyasint"`

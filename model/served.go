@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// All that a job with Job.KeepsAll writes follows it, in two parts. The controllers store a part if it fits.
-// Otherwise the host of the attempt serves it to the hosts that need it.
+// With Job.KeepsAll, every file that a job writes is available to its later attempts. The files
+// form two parts: those inside the result paths, and the rest. The controllers store a part if it
+// fits. Otherwise other hosts download it from the host that ran the attempt.
 
 // ProtocolServed is the version of the agent protocol from which on hosts serve results and fetch them from each other.
 const ProtocolServed = 7
@@ -49,7 +50,7 @@ type SourcePath struct {
 	Path  string `cbor:"3,keyasint"` // see CleanResultPath
 }
 
-// PathsOf returns the paths to which a source in From is narrowed; none: it is not.
+// PathsOf returns the paths that the job requests from a source in From, or nil for all files.
 func (s *JobSpec) PathsOf(source Dependency) (paths []string) {
 	for _, p := range s.FromPaths {
 		if p.Job == source.Job && p.Array == source.Array {
@@ -59,8 +60,8 @@ func (s *JobSpec) PathsOf(source Dependency) (paths []string) {
 	return paths
 }
 
-// OldDirectory is the directory that an earlier attempt has left on a host. One with the same number that was made
-// under a later lease is not meant.
+// OldDirectory identifies a directory that an earlier attempt left on a host. Lease distinguishes
+// it from a newer directory with the same number.
 type OldDirectory struct {
 	Host   string `cbor:"1,keyasint,omitempty"`
 	Number uint64 `cbor:"2,keyasint"` // in its name
@@ -79,7 +80,7 @@ type FetchFault struct {
 // HasRest reports whether the job can write files outside of its paths of results.
 func (s *JobSpec) HasRest() bool { return len(s.Results) > 0 && !slices.Contains(s.Results, ".") }
 
-// RestCurrent is Current for PartRest.
+// RestCurrent reports whether the controllers store the final PartRest of the latest attempt.
 func (w *Work) RestCurrent() bool {
 	return w.Rest != nil && w.Rest.Final && w.Rest.Lease == w.Run.Lease
 }
@@ -92,7 +93,7 @@ func (w *Work) SavedRest() *Version {
 	return w.Rest
 }
 
-// WantsSavedRest is WantsSave for PartRest. That upload follows the report about the paths.
+// WantsSavedRest reports whether rc save has stored PartPaths and still awaits PartRest.
 func (j *Job) WantsSavedRest() bool {
 	return j.State == JobRunning && j.Work != nil && j.Work.RestRequest != 0 && j.Work.Run.Served
 }
@@ -118,7 +119,8 @@ func (j *Job) FetchFrom() string {
 	return j.Work.FetchFrom
 }
 
-// WantsRest is WantsUpload for PartRest. That upload follows the report about the paths.
+// WantsRest reports whether the host must upload PartRest of the finished attempt. It is false
+// while PartPaths is uploading.
 func (j *Job) WantsRest() bool {
 	w := j.Work
 	if w == nil || !w.Run.Served || w.Run.EndedAtMS == 0 {

@@ -1,7 +1,7 @@
 package model
 
-// Turn is what fair turns store about a user with queued jobs or devices. Its jobs in slots have a row of
-// their own.
+// Turn is the fair scheduling state of a user who has queued jobs or holds devices. Jobs in CPU
+// slots are tracked in a separate row.
 type Turn struct {
 	User string `cbor:"1,keyasint"` // see scheduler.PartyOf
 	// SinceMS is the uptime at which a job of the user last got devices or, before that, at which the row

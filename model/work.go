@@ -2,17 +2,18 @@ package model
 
 import "path"
 
-// Work is the state of the results of a job with a directory. On several hosts, each rank has its own. It
-// contains no name of a file, because all users can read the lease table. Like a row, it is immutable.
+// Work tracks where a job's results are and which uploads are pending. Each rank of a multi-node
+// job has its own. It contains no file names, because all users can read the lease table. Like a
+// row, it is immutable.
 type Work struct {
 	Run Run `cbor:"1,keyasint,omitzero"`
 	// Stored is the newest version that the cluster has; nil: none.
 	Stored *Version `cbor:"2,keyasint,omitempty"`
-	// Unsaved is why the cluster does not have the results at the end of Run; 0: it has them, or nothing has failed.
+	// Unsaved is why the final results of Run could not be stored, or 0 if nothing has failed.
 	Unsaved Unsaved `cbor:"3,keyasint,omitempty"`
 
-	// Requested is the number of requests of rc save, and Answered the last one that the host has answered.
-	// SaveFailed is why that one has failed; 0: it has not.
+	// Requested counts rc save requests, and Answered is the last request that the host answered.
+	// SaveFailed is why that request failed, or 0.
 	Requested  uint32  `cbor:"4,keyasint,omitempty"`
 	Answered   uint32  `cbor:"5,keyasint,omitempty"`
 	SaveFailed Unsaved `cbor:"6,keyasint,omitempty"`
@@ -20,15 +21,17 @@ type Work struct {
 	// BoundTo is the only host on which the queued job can start, because results that it needs are only there.
 	BoundTo   string `cbor:"7,keyasint,omitempty"`
 	BoundAtMS int64  `cbor:"8,keyasint,omitempty"`
-	// BarredAtMS is since when that host has refused the job or has lacked an ability that it needs; 0: it has not.
+	// BarredAtMS is when the BoundTo host began to refuse the job or to lack a required capability,
+	// or 0.
 	BarredAtMS int64 `cbor:"325,keyasint,omitempty"`
 	// Released: the job no longer waits for results, until its next start.
 	Released bool `cbor:"9,keyasint,omitempty"`
-	// Restored: the job had not ended in a lease table that has replaced a lost one, and may have run since.
+	// Restored is set if the job was unfinished in a restored lease table, so it may have run
+	// since.
 	Restored bool `cbor:"10,keyasint,omitempty"`
-	// Read: the job is a source of a job that has not ended.
+	// Read is set while an unfinished job takes input files from this job.
 	Read bool `cbor:"11,keyasint,omitempty"`
-	// Reuses: the present attempt is ordered to start in the directory that its host has.
+	// Reuses is set if the current attempt must start in the existing directory on its host.
 	Reuses bool `cbor:"13,keyasint,omitempty"`
 	// Lacks is the note about the sources that were not stored when the present attempt got its host.
 	Lacks *WorkNote `cbor:"14,keyasint,omitempty"`
@@ -48,21 +51,22 @@ type Work struct {
 	RestSaveFailed Unsaved `cbor:"851,keyasint,omitempty"`
 	// Saved is the version of the last rc save in any attempt; nil: none. It stays as long as Stored.
 	Saved *Version `cbor:"503,keyasint,omitempty"`
-	// Fallback is the last attempt on another host whose files Run has got. Its directory serves if the host
-	// of Run is lost.
+	// Fallback is the latest attempt on another host from which Run received its files. Its
+	// directory is used if the host of Run is lost.
 	Fallback *Run `cbor:"504,keyasint,omitempty"`
 	// Superseded are the directories of attempts before that, which their hosts delete; oldest first.
 	Superseded []OldDirectory `cbor:"505,keyasint,omitempty"`
 	// FetchFrom is set while a job that has not started needs files that only hosts have. It is the host with
 	// most of them. The job prefers that host, and needs one with ProtocolServed.
 	FetchFrom string `cbor:"506,keyasint,omitempty"`
-	// AwaySinceMS is since when the queued job has waited for the files of a silent host; 0: it does not.
+	// AwaySinceMS is when the queued job began to wait for files on an unreachable host, or 0.
 	AwaySinceMS int64 `cbor:"507,keyasint,omitempty"`
 	// LastCopy: the host of Run may have deleted the results, so the copy of the controllers is the last one.
 	LastCopy bool `cbor:"509,keyasint,omitempty"`
 	// EvictedAtMS is when the controllers have given up that copy; 0: they have not.
 	EvictedAtMS int64 `cbor:"510,keyasint,omitempty"`
-	// LastResort: no host has had room for the job, so its next host may delete old last copies for it.
+	// LastResort is set if no host had disk space for the job. Its next host may then delete old
+	// results even if no other copy exists.
 	LastResort bool `cbor:"511,keyasint,omitempty"`
 
 	// The following fields are set only from feature level 6 on.
@@ -86,8 +90,8 @@ type Run struct {
 	Attempt   uint32   `cbor:"4,keyasint,omitempty"` // from 1
 	Directory string   `cbor:"5,keyasint,omitempty"` // as in Job
 	EndedAtMS int64    `cbor:"6,keyasint,omitempty"` // 0: it runs
-	// Served: the job has Job.KeepsAll and the host has ProtocolServed. So PartRest follows the job, and the
-	// host serves what is not stored.
+	// Served is set if the job has Job.KeepsAll and the host supports ProtocolServed. Later
+	// attempts then receive PartRest too, and the host serves what the controllers do not store.
 	Served bool `cbor:"7,keyasint,omitempty"`
 	// ProgressMS is how long programs have run to write its files, also in earlier attempts and in resumed jobs.
 	// While it runs, that is the value at its start. It is counted from feature level 6 on.
@@ -109,7 +113,7 @@ type Version struct {
 	ProgressMS int64 `cbor:"843,keyasint,omitempty"`
 }
 
-// Current reports whether the cluster has all that the job has written.
+// Current reports whether Stored contains the final results of the latest attempt.
 func (w *Work) Current() bool {
 	return w.Stored != nil && w.Stored.Final && w.Stored.Lease == w.Run.Lease
 }
@@ -150,8 +154,8 @@ func (j *Job) BoundTo() string {
 	return j.Work.BoundTo
 }
 
-// WantsUpload reports whether the host of Work.Run must store the results that this attempt has left. If
-// Work.Unsaved is set, it has failed to, and tries again.
+// WantsUpload reports whether the host of Work.Run must upload the finished attempt's results. If
+// Work.Unsaved is also set, the upload has failed and the host retries it.
 func (j *Job) WantsUpload() bool {
 	w := j.Work
 	if w == nil || w.Run.EndedAtMS == 0 {
@@ -167,7 +171,7 @@ func (j *Job) WantsUpload() bool {
 	if j.Files { // it stays on its host
 		return false
 	}
-	// Until its program starts there again, the attempt can still fail.
+	// A new attempt on the same host can still fail before its program starts, so keep uploading.
 	return j.State == JobQueued || j.Host == w.Run.Host && j.Hosts <= 1
 }
 
