@@ -24,14 +24,14 @@ func changedAxes(earlier, changes []model.Axis) ([]wire.Axis, error) {
 	var all [][]model.Axis
 	rest := model.Dimensions(changes)
 	for _, old := range model.Dimensions(earlier) {
-		kept := slices.IndexFunc(old, func(a model.Axis) bool { return indexOfAxis(changes, a.Name) < 0 })
+		unchanged := slices.IndexFunc(old, func(a model.Axis) bool { return indexOfAxis(changes, a.Name) < 0 })
 		replaced := slices.IndexFunc(old, func(a model.Axis) bool { return indexOfAxis(changes, a.Name) >= 0 })
 		if replaced < 0 {
 			all = append(all, old)
 			continue
 		}
-		if kept >= 0 { // its values would be combined with those of other rows
-			return nil, badRequest("%q and %q are columns of one table, and only %[1]q has new values; give all its columns, as with --each @FILE", old[replaced].Name, old[kept].Name)
+		if unchanged >= 0 { // its values would be combined with those of other rows
+			return nil, badRequest("%q and %q are columns of one table, and only %[1]q has new values; give all its columns, as with --each @FILE", old[replaced].Name, old[unchanged].Name)
 		}
 		for _, axis := range old {
 			if at := slices.IndexFunc(rest, func(axes []model.Axis) bool { return indexOfAxis(axes, axis.Name) >= 0 }); at >= 0 {

@@ -59,14 +59,14 @@ func (v *view) mayEnter(who Identity, outer *model.Job, submitter string) bool {
 // changeSecrets applies the changes of the secrets. It removes the earlier values, also of a job that has not
 // ended, so that the result does not depend on the time. It modifies the environment of in.
 func changeSecrets(in *wire.SubmitRequest, by *wire.AgainRequest) {
-	var kept []string
+	var remaining []string
 	for _, name := range in.Secrets {
 		delete(in.Env, name)
 		if _, replaced := by.Env[name]; replaced || !slices.Contains(by.UnsetEnv, name) {
-			kept = append(kept, name)
+			remaining = append(remaining, name)
 		}
 	}
-	in.Secrets = append(kept, by.Secrets...)
+	in.Secrets = append(remaining, by.Secrets...)
 }
 
 // checkSecretsGiven refuses a repeated job for which the caller has not sent an earlier secret again.

@@ -35,7 +35,7 @@ func wishesIn(r *http.Request) (wishes, error) {
 }
 
 // grantWishes applies the optional headers to the jobs that support them.
-func (s *server) grantWishes(ctx context.Context, wished wishes, submit *command.JobEnqueue) error {
+func (s *server) grantWishes(ctx context.Context, requested wishes, submit *command.JobEnqueue) error {
 	// The level only rises, so the local state is enough, and the submit does not wait for a read.
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || v.FeatureLevel() < command.LevelMerge {
@@ -43,9 +43,9 @@ func (s *server) grantWishes(ctx context.Context, wished wishes, submit *command
 	}
 	jobs := submit.Jobs
 	if v.FeatureLevel() >= command.LevelScreen && len(jobs) == 1 && !submit.HasTemplate() && jobs[0].CanUseScreen() {
-		jobs[0].Screen = model.Screen(wished[wire.HeaderScreen])
+		jobs[0].Screen = model.Screen(requested[wire.HeaderScreen])
 	}
-	merge, survive := wished[wire.HeaderMerge] != "", wished[wire.HeaderSurvive] != ""
+	merge, survive := requested[wire.HeaderMerge] != "", requested[wire.HeaderSurvive] != ""
 	for i := range jobs {
 		j := &jobs[i]
 		// The stdout of rc's own programs carries a protocol.

@@ -29,8 +29,8 @@ func (n *node) newJournal() *Journal {
 	})
 }
 
-func (n *node) runJournal(spare func() (int64, error)) {
-	n.journal.config.Spare = spare
+func (n *node) runJournal(freeBytes func() (int64, error)) {
+	n.journal.config.Spare = freeBytes
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { n.journal.Run(ctx) })
@@ -53,8 +53,8 @@ func (n *node) restartWith(entries int) {
 	c := n.cluster
 	n.events.Restored(c.machine.View())
 	n.decisions.Restored(c.index)
-	kept := c.entries[len(c.entries)-entries:]
-	n.log = LogPage{First: kept[0].Index, Last: c.index, Commit: c.index, Entries: kept}
+	retained := c.entries[len(c.entries)-entries:]
+	n.log = LogPage{First: retained[0].Index, Last: c.index, Commit: c.index, Entries: retained}
 }
 
 func TestTheJournalGivesTheSameResponsesAfterARestart(t *testing.T) {
@@ -131,9 +131,9 @@ func TestTheJournalHasASubmitAsItWasBeforeTheTableChangedIt(t *testing.T) {
 func TestEachResponseNamesAGapInItsTime(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c2"]
-		var spare atomic.Int64
-		spare.Store(math.MaxInt64)
-		n.runJournal(func() (int64, error) { return spare.Load(), nil })
+		var freeBytes atomic.Int64
+		freeBytes.Store(math.MaxInt64)
+		n.runJournal(func() (int64, error) { return freeBytes.Load(), nil })
 		submit := func() time.Time {
 			c.advance(time.Hour)
 			n.submit(submitLimited)
@@ -141,10 +141,10 @@ func TestEachResponseNamesAGapInItsTime(t *testing.T) {
 			return c.now
 		}
 		from := submit()
-		spare.Store(0)
+		freeBytes.Store(0)
 		submit()
 		second := submit()
-		spare.Store(math.MaxInt64)
+		freeBytes.Store(math.MaxInt64)
 		until := submit()
 		late := submit().Format(time.RFC3339)
 		check := func(want []wire.LogGap, paths ...string) {

@@ -18,12 +18,12 @@ func (c *cluster) allowScreens() {
 
 func TestAScreenIsAWishOfOneJobWithoutOtherInput(t *testing.T) {
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
-		wish := []string{wire.HeaderScreen, "100x30 xterm"}
-		n.submit(submitTrue, wish...)
+		screenHeader := []string{wire.HeaderScreen, "100x30 xterm"}
+		n.submit(submitTrue, screenHeader...)
 		c.allowScreens()
-		n.submit(submitTrue, wish...)
-		n.submit(submitTerminal, wish...)
-		n.submitArray(rangeOf(submitTrue, 1), wish...)
+		n.submit(submitTrue, screenHeader...)
+		n.submit(submitTerminal, screenHeader...)
+		n.submitArray(rangeOf(submitTrue, 1), screenHeader...)
 		for i, want := range []model.Screen{"", "100x30 xterm", "", ""} {
 			if j := c.job(uint64(i + 1)); j.Screen != want {
 				t.Errorf("%s has the screen %q, want %q", j.ID(), j.Screen, want)

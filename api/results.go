@@ -180,7 +180,7 @@ func (v *view) jobWithResults(r *http.Request, who Identity) (*model.Job, error)
 		return nil, err
 	case !v.MayRead(reader, source):
 		return nil, refuse(wire.CodeForbidden, "job %s does not start with the results of %s; read them as those of %[2]s", reader.ID(), source.ID())
-	case !v.offersBundle(who, reader, source, r.PathValue("bundle")):
+	case !v.mayReadBundle(who, reader, source, r.PathValue("bundle")):
 		return nil, refuse(wire.CodeResultsChanged, "these are not the last results that job %s has stored; list them again", source.ID())
 	}
 	return source, nil
@@ -188,7 +188,7 @@ func (v *view) jobWithResults(r *http.Request, who Identity) (*model.Job, error)
 
 // mayReadBundle reports whether the caller may download the given bundle of source. Apart from the
 // latest results, a host may download only bundles that its job, reader, starts with.
-func (v *view) offersBundle(who Identity, reader, source *model.Job, id string) bool {
+func (v *view) mayReadBundle(who Identity, reader, source *model.Job, id string) bool {
 	if storedID(source) == id {
 		return true
 	}

@@ -111,7 +111,7 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 			if err != nil {
 				return reply{}, err
 			}
-			if b, ok := bundles.(OfferBackend); ok && isOffer(r) {
+			if b, ok := bundles.(OfferBackend); ok && isCacheUpload(r) {
 				bundles = b.Offers()
 			} else {
 				step.claim = s.claimOf(ctx, r)
@@ -176,7 +176,7 @@ func beginBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (a
 	if b, ok := bundles.(LastCopyBackend); ok && step.claim.needed {
 		begin = b.BeginNeededBundle
 	}
-	if b, ok := bundles.(SpareBackend); ok && step.claim.spare {
+	if b, ok := bundles.(SpareBackend); ok && step.claim.bestEffort {
 		begin = func(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
 			return b.BeginSpareBundle(ctx, owner, manifest, step.claim.leave)
 		}

@@ -36,17 +36,17 @@ func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRel
 	if job != nil {
 		release.Host = job.WorkState().Run.Host
 	}
-	notKept := refuse(wire.CodeBundleMissing, "the controllers do not keep results of job %.40s under lease %s from this host; keep them there", c.target, model.LeaseID(in.Lease))
+	notStored := refuse(wire.CodeBundleMissing, "the controllers do not keep results of job %.40s under lease %s from this host; keep them there", c.target, model.LeaseID(in.Lease))
 	versions := v.Releasable(release, v.now.UnixMilli())
 	if versions == nil || c.who.Role != model.RoleAgent || !c.who.ActsFor(release.Host) {
-		return nil, notKept
+		return nil, notStored
 	}
 	if err := checkVersions(ctx, bundles, job, versions); err != nil {
 		return nil, err
 	}
 	switch result, err := s.proposeBoth(ctx, &call{}, command.Request{}, command.Request{}, release); {
 	case result.Code == command.NoResults:
-		return nil, notKept
+		return nil, notStored
 	case err != nil:
 		return nil, err
 	}

@@ -75,13 +75,13 @@ func TestStoredResultsShowTheTimeOfTheSetting(t *testing.T) {
 		n.submit(submitResults)
 		c.runMember(1, "", 0)
 		n.storeResults(1, 0, firstResults)
-		kept := func() time.Duration {
+		retention := func() time.Duration {
 			stored := n.work("j-1").Stored
 			return stored.Until.Sub(stored.At)
 		}
 		c.allowLastCopies()
-		wantSame(t, kept(), model.DefaultKeepResults)
+		wantSame(t, retention(), model.DefaultKeepResults)
 		n.ask("PATCH", "/v1/settings", `{"keep_results_ms":3600000}`, 200)
-		wantSame(t, kept(), time.Hour)
+		wantSame(t, retention(), time.Hour)
 	})
 }

@@ -133,11 +133,11 @@ func unstoredOf(j *model.Job) (out wire.UnstoredResults, ok bool) {
 // hasExpired estimates whether a host has deleted the files of a finished job. Hosts do not report that.
 func (v *view) hasExpired(j *model.Job) bool {
 	settings := v.Settings()
-	keptMS := max(settings.KeepResults(), model.DefaultKeepResults.Milliseconds())
+	retentionMS := max(settings.KeepResults(), model.DefaultKeepResults.Milliseconds())
 	if !j.Work.Run.Served {
-		keptMS = bundle.Kept.Milliseconds()
+		retentionMS = bundle.Kept.Milliseconds()
 	}
-	return v.now.UnixMilli() > v.TimeAfter(j.FinishedAtMS, keptMS)
+	return v.now.UnixMilli() > v.TimeAfter(j.FinishedAtMS, retentionMS)
 }
 
 // evictionShown is how long a status reports that a last copy was evicted.

@@ -210,8 +210,8 @@ func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identi
 	if q.err != nil {
 		return "", q.err
 	}
-	if isOffer(r) {
-		return s.ownerOfOffer(ctx, who, r.PathValue("id"), report.Lease)
+	if isCacheUpload(r) {
+		return s.ownerOfCached(ctx, who, r.PathValue("id"), report.Lease)
 	}
 	job, err := s.wantedUpload(ctx, who, r.PathValue("id"), report)
 	if err != nil {
@@ -220,11 +220,11 @@ func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identi
 	return job.OwnerKey(), nil
 }
 
-func isOffer(r *http.Request) bool { return r.URL.Query().Get("offer") == "1" }
+func isCacheUpload(r *http.Request) bool { return r.URL.Query().Get("offer") == "1" }
 
-// ownerOfOffer authorizes a host to cache a mirrored job's results, and returns the owner's key.
+// ownerOfCached authorizes a host to cache a mirrored job's results, and returns the owner's key.
 // The lease table does not record such uploads.
-func (s *server) ownerOfOffer(ctx context.Context, who Identity, id string, lease uint64) (string, error) {
+func (s *server) ownerOfCached(ctx context.Context, who Identity, id string, lease uint64) (string, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil {
 		return "", err
@@ -304,8 +304,8 @@ type roomClaim struct {
 	needed bool // last copies too
 	// bestEffort uploads evict only superseded results, and must leave the given number of bytes
 	// free in the owner's storage share.
-	spare bool
-	leave int64
+	bestEffort bool
+	leave      int64
 }
 
 // claimOf decides what an authorized upload may evict.
@@ -323,7 +323,7 @@ func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	if !isRest || q.int("request", 0, math.MaxUint32, 0) == 0 {
 		return roomClaim{needed: needsUpload(j)}
 	}
-	claim := roomClaim{spare: true}
+	claim := roomClaim{bestEffort: true}
 	if j != nil && j.Work != nil && j.Work.Sizes != nil {
 		claim.leave = j.Work.Sizes.Bytes // the next save needs room for new paths beside the present ones
 	}

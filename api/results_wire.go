@@ -135,8 +135,8 @@ func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 		}
 		if b := version.Bundle; b != nil {
 			out.Files, out.Bytes = out.Files+b.Files, out.Bytes+b.Bytes
-			if kept := wireTime(max(version.AtMS, j.FinishedAtMS)).Add(model.DefaultKeepResults); kept.After(until) {
-				until = kept
+			if expiry := wireTime(max(version.AtMS, j.FinishedAtMS)).Add(model.DefaultKeepResults); expiry.After(until) {
+				until = expiry
 			}
 		}
 	}

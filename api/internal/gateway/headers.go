@@ -96,14 +96,14 @@ func removeDashboardCookie(h http.Header) {
 	if !strings.Contains(all, dashboardCookie) {
 		return
 	}
-	var kept []string
+	var remaining []string
 	for cookie := range strings.SplitSeq(all, ";") {
 		if cookie = strings.TrimSpace(cookie); !strings.HasPrefix(cookie, dashboardCookie) {
-			kept = append(kept, cookie)
+			remaining = append(remaining, cookie)
 		}
 	}
-	if h.Del("Cookie"); len(kept) > 0 {
-		h.Set("Cookie", strings.Join(kept, "; "))
+	if h.Del("Cookie"); len(remaining) > 0 {
+		h.Set("Cookie", strings.Join(remaining, "; "))
 	}
 }
 

@@ -91,7 +91,7 @@ func TestADamagedEntryIsOmitted(t *testing.T) {
 func TestTheReserveStaysFree(t *testing.T) {
 	dir := Dir{t.TempDir(), "a"}
 	w := write(t, dir, 1, 2)
-	w.spare = func() (int64, error) { return 10, nil }
+	w.freeBytes = func() (int64, error) { return 10, nil }
 	must(t, w.Append(&Entry{Index: 3}))
 	if err := w.Flush(); !errors.Is(err, errReserve) || len(indexes(t, dir)) != 2 {
 		t.Errorf("%v, entries %v", err, indexes(t, dir))

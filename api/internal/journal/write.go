@@ -63,9 +63,9 @@ func (d Dir) list() ([]file, error) {
 // It does not call fsync, which would compete with Raft for the disk. After a power cut, the controller
 // applies the entries since its last snapshot again, and so appends them again.
 type Writer struct {
-	dir   Dir
-	spare func() (int64, error)
-	limit int64
+	dir       Dir
+	freeBytes func() (int64, error)
+	limit     int64
 
 	files   []file
 	sealed  bool // the next entry begins a file
@@ -73,9 +73,9 @@ type Writer struct {
 	pending bytes.Buffer // for the last file
 }
 
-// OpenWriter continues a journal after its last intact entry. spare returns the bytes that the disk has
+// OpenWriter continues a journal after its last intact entry. freeBytes returns the bytes that the disk has
 // above its reserve.
-func OpenWriter(dir Dir, spare func() (int64, error)) (*Writer, error) {
+func OpenWriter(dir Dir, freeBytes func() (int64, error)) (*Writer, error) {
 	if err := os.Mkdir(dir.Path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func OpenWriter(dir Dir, spare func() (int64, error)) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{dir: dir, spare: spare, limit: maxBytes, files: files, sealed: true}
+	w := &Writer{dir: dir, freeBytes: freeBytes, limit: maxBytes, files: files, sealed: true}
 	for i, f := range slices.Backward(files) {
 		if f.first == 0 {
 			break
@@ -151,7 +151,7 @@ var errReserve = errors.New("the disk has no space above its reserve")
 // makeRoom deletes the oldest files until size more bytes are within the limit. A full disk deletes
 // nothing, because the files may explain it.
 func (w *Writer) makeRoom(size int64) error {
-	if spare, err := w.spare(); err != nil || spare < size {
+	if freeBytes, err := w.freeBytes(); err != nil || freeBytes < size {
 		return cmp.Or(err, errReserve)
 	}
 	for _, f := range w.files {
