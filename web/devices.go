@@ -85,7 +85,7 @@ func (v *visit) devices() (any, error) {
 	return p, nil
 }
 
-// canTake reports whether the dashboard offers a hold on a device.
+// canTake reports whether the dashboard suggests a hold on a device.
 func canTake(d *wire.DeviceView) bool {
 	a := wire.AvailabilityOf(d)
 	return a == wire.DeviceFree || (a == wire.DeviceUsedOutside || a == wire.DeviceDisplay && !d.Full) && !d.Foreign && d.ReservedFor == ""

@@ -185,7 +185,7 @@ func TestAReservedDeviceIsNotOfferedAsFree(t *testing.T) {
 	status.Devices.Free = 1
 	bodies["/v1/status"], bodies["/v1/devices/box0:gpu1/describe"] = status, wire.Describe{DeviceView: views[1]}
 	b := open(t, &fakeAPI{bodies: bodies}, false)
-	for _, test := range []struct{ path, want, offer string }{
+	for _, test := range []struct{ path, want, unwanted string }{
 		{"/", "0 of 2 devices free", "hold one now"},
 		{"/", "1 reserved", "hold one now"},
 		{"/devices", "reserved</b> for", ">free</b>"},
@@ -193,8 +193,8 @@ func TestAReservedDeviceIsNotOfferedAsFree(t *testing.T) {
 		{"/devices/box0:gpu1", "Reserved for", "Hold it"},
 		{"/holds/new", "any free GPU", "box0:gpu1"},
 	} {
-		if _, page := b.get(test.path); !strings.Contains(page, test.want) || strings.Contains(page, test.offer) {
-			t.Errorf("%s: want %q and not %q in\n%s", test.path, test.want, test.offer, page)
+		if _, page := b.get(test.path); !strings.Contains(page, test.want) || strings.Contains(page, test.unwanted) {
+			t.Errorf("%s: want %q and not %q in\n%s", test.path, test.want, test.unwanted, page)
 		}
 	}
 }
