@@ -4,11 +4,11 @@ import "strings"
 
 // Without returns the canonical text of the terms whose key drop does not select; "" if there is none.
 func (s Selector) Without(drop func(key string) bool) string {
-	var kept []string
+	var remaining []string
 	for _, t := range s.terms {
 		if !drop(t.key) {
-			kept = append(kept, t.text)
+			remaining = append(remaining, t.text)
 		}
 	}
-	return strings.Join(kept, ",")
+	return strings.Join(remaining, ",")
 }
