@@ -58,11 +58,11 @@ func spareOf(voters []RaftPeer, needed int) int {
 	if !slices.ContainsFunc(voters, func(p RaftPeer) bool { return p.votesAmong(voters) >= needed }) {
 		return -1
 	}
-	spare := 0
-	for electsWithoutAny(spare+1, voters, 0, needed) {
-		spare++
+	tolerated := 0
+	for electsWithoutAny(tolerated+1, voters, 0, needed) {
+		tolerated++
 	}
-	return spare
+	return tolerated
 }
 
 // electsWithoutAny reports whether the voters elect a leader without any n of voters[from:].
