@@ -108,7 +108,8 @@ func (s *server) setPerson(ctx context.Context, c *call, in wire.PersonRequest) 
 func (v *view) listPeople(*http.Request, Identity) (any, error) {
 	active, jobs, services := map[string]bool{}, map[string][]string{}, map[string][]string{}
 	for _, t := range v.Tokens() {
-		active[t.Name] = active[t.Name] || t.Issuer != "" && !t.Expired(v.UptimeMS())
+		signedIn := t.Issuer != "" && !t.Expired(v.UptimeMS())
+		active[t.Name] = active[t.Name] || signedIn
 	}
 	for _, j := range slices.AppendSeq(v.Active(), v.Queued()) {
 		jobs[j.Account()] = append(jobs[j.Account()], j.ID())

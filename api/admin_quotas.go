@@ -13,7 +13,9 @@ import (
 
 // setQuota sets or removes the soft quota and the hard limit of a user.
 func (s *server) setQuota(ctx context.Context, c *call, in wire.QuotaChange) (any, error) {
-	if in.Devices != nil && in.UnsetDevices || in.Max != nil && in.UnsetMax {
+	quotaConflict := in.Devices != nil && in.UnsetDevices
+	limitConflict := in.Max != nil && in.UnsetMax
+	if quotaConflict || limitConflict {
 		return nil, badRequest("the request sets and removes the same value; send only one of the two")
 	}
 	body := &command.QuotaSet{User: in.User, MaxOff: in.UnsetMax}

@@ -276,7 +276,10 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identi
 	var rows []*model.Job
 	bytes := 0
 	for _, job := range v.ArrayMembers(a.Number) {
-		if job.Number < want.from || want.result != "" && memberState(job) != want.result {
+		if job.Number < want.from {
+			continue
+		}
+		if want.result != "" && memberState(job) != want.result {
 			continue
 		}
 		if len(rows) == want.limit || bytes > maxMembersBytes {

@@ -153,7 +153,7 @@ func TestKillEndsAWholeArrayOfItsOwner(t *testing.T) {
 		if a := kill(clientToken, "a-3"); tally(a) != "cancelled 0 0 0 0 4" || a.FinishedAt == nil {
 			t.Errorf("%+v", a)
 		}
-		if a := kill(adminToken, "a-1"); a.Queued != 0 || a.Axes != nil || c.job(1).KillBy == "" && !c.job(1).State.Terminal() {
+		if a := kill(adminToken, "a-1"); a.Queued != 0 || a.Axes != nil || (c.job(1).KillBy == "" && !c.job(1).State.Terminal()) {
 			t.Errorf("batch: %+v", a)
 		}
 		resp, raw := n.do("POST", "/v1/arrays/a-3/kill", adminToken, "")

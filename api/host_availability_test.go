@@ -36,7 +36,7 @@ func TestAllRoutesAgreeOnWhatADeviceOffers(t *testing.T) {
 			id, sent := d.Device.ID, d.Availability
 			listed.Add(sent)
 			d.Availability = "" // as from an older controller
-			if derived := wire.AvailabilityOf(&d); sent != derived || want[id] != "" && sent != want[id] {
+			if derived := wire.AvailabilityOf(&d); sent != derived || (want[id] != "" && sent != want[id]) {
 				t.Errorf("%s is listed as %s, and is %s by its other fields; want %s", id, sent, derived, want[id])
 			}
 			if why, _ := n.reasons(id); !strings.HasPrefix(why.State, id+" is "+sent.Text()) {

@@ -326,7 +326,8 @@ func (v *view) resumedMembers(a *model.ArraySummary, in *wire.ArrayAgainRequest)
 func (v *view) combinations(a *model.ArraySummary, failed bool) (indexes []uint32, err error) {
 	size, err := model.CheckAxes(a.Template.Each)
 	complete := a.Size == size // otherwise it has the failed members of another array
-	if err != nil || complete && !failed {
+	repeatsAll := complete && !failed
+	if err != nil || repeatsAll {
 		return nil, err
 	}
 	members, deleted := v.selected(a, failed)

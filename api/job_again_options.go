@@ -134,7 +134,7 @@ func moves(by *wire.AgainRequest) bool {
 func place(in *wire.SubmitRequest, by *wire.AgainRequest) error {
 	selects := by.Selector != "" || by.GPUs != nil || by.Count != 0 || by.Hosts > 1
 	switch inside := by.Hold+by.Job != ""; {
-	case by.Hosts < 0 || by.Count < 0 || by.GPUs != nil && *by.GPUs < 0:
+	case by.Hosts < 0 || by.Count < 0 || (by.GPUs != nil && *by.GPUs < 0):
 		return badRequest("gpus, count and hosts cannot be negative")
 	case by.GPUs != nil && by.Count != 0:
 		return badRequest("both gpus and count given; use one of them")

@@ -72,7 +72,8 @@ func (v *view) ps(r *http.Request, who Identity) (any, error) {
 			continue
 		}
 		if q.ByArray && j.InArray() {
-			if j.State.Active() || queued && len(j.Claim) > 0 {
+			hasClaim := queued && len(j.Claim) > 0
+			if j.State.Active() || hasClaim {
 				body.started[j.Array] = append(body.started[j.Array], j)
 			}
 			if joined[j.Array] {
@@ -80,7 +81,8 @@ func (v *view) ps(r *http.Request, who Identity) (any, error) {
 			}
 			joined[j.Array] = true
 		}
-		if q.InQueue && at.Place == 0 || submitters[j.Submitter] {
+		outsideQueue := q.InQueue && at.Place == 0
+		if outsideQueue || submitters[j.Submitter] {
 			continue
 		}
 		if q.BySubmitter {
@@ -169,7 +171,8 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 		row = new(b.queue.wireJob(j)).Row(detail)
 	}
 	row.QueuePlace, row.AtMax = at.Place, at.Position > 0 && b.limits.includes(b.v, j)
-	if at.Position > 0 && at.Position <= fsm.MaxForecast || len(j.Claim) > 0 {
+	inForecast := at.Position > 0 && at.Position <= fsm.MaxForecast
+	if inForecast || len(j.Claim) > 0 {
 		if start := b.forecasted().StartOf(j); start.AtMS != 0 || detail == wire.RowsFull {
 			row.ExpectedStart = new(b.v.wireStart(start))
 		}

@@ -117,7 +117,7 @@ func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 				want = http.StatusNotFound
 			}
 			for _, id := range all {
-				if slices.Contains(permitted[r.pattern], id) || r.pattern == "POST /v1/jobs" && id == "j-" {
+				if slices.Contains(permitted[r.pattern], id) || (r.pattern == "POST /v1/jobs" && id == "j-") {
 					continue
 				}
 				jobs, killed := c.jobCount(), c.job(1).KillRequested || c.job(6).KillRequested

@@ -50,7 +50,8 @@ func (s *server) grantWishes(ctx context.Context, requested wishes, submit *comm
 		j := &jobs[i]
 		// The stdout of rc's own programs carries a protocol.
 		j.Merge = merge && j.Kind == model.KindJob && !j.OwnProgram()
-		if survive && j.Retries == 0 && (j.Preemptible || j.Requeue) && j.HasDirectory() && !j.NoResults {
+		canResume := (j.Preemptible || j.Requeue) && j.HasDirectory() && !j.NoResults
+		if survive && j.Retries == 0 && canResume {
 			j.Retries = wire.SurvivalRetries
 		}
 	}

@@ -50,7 +50,7 @@ func checkDetails(t *testing.T, text eventlog.Text, names ...string) {
 	t.Helper()
 	sentence := text.String()
 	older := oldtext.Headline("", sentence)
-	if !strings.HasPrefix(older, text.Headline) || text.Headline == "" && sentence != "" {
+	if !strings.HasPrefix(older, text.Headline) || (text.Headline == "" && sentence != "") {
 		t.Errorf("the headline of %q is %q, want a beginning of %q", sentence, text.Headline, older)
 	}
 	names = append(names, "Host", "Hosts", "Rack", "Device", "Service", "Node", "By", "Owner", "Submitter", "User", "Members")

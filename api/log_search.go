@@ -49,7 +49,9 @@ func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilt
 	for entry := range w.entries(ctx, filter.query(since, out.Last), w.fromRaft(filter)) {
 		lines, omitted := filter.lines(entry)
 		counts := filtered || len(lines) > 0
-		full := counts && n == 0 || filtered && len(out.Entries) >= maxEntries
+		countReached := counts && n == 0
+		pageFull := filtered && len(out.Entries) >= maxEntries
+		full := countReached || pageFull
 		if full || searched == maxSearchedBack {
 			break
 		}
@@ -61,7 +63,8 @@ func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilt
 		out.Omitted += omitted
 	}
 	out.Next = max(since, min(w.rest.First, w.applied+1))
-	continues := filtered || n > 0 && searched == maxSearchedBack
+	stoppedEarly := n > 0 && searched == maxSearchedBack
+	continues := filtered || stoppedEarly
 	out.More = continues && out.Next > since && out.Next <= w.applied
 }
 

@@ -89,7 +89,9 @@ func (s *server) lastLine(r *http.Request, who Identity, job *model.Job) (string
 		}
 		end, complete = s.readEnd(r, who, job, lastLineBytes, search.near, search.end)
 	}
-	return end.line(), len(end.bytes) > 0 || complete && !job.State.Terminal() // the host of a lost job may have had output
+	// Empty logs prove nothing for a finished job: its host may have been lost.
+	seenAll := complete && !job.State.Terminal()
+	return end.line(), len(end.bytes) > 0 || seenAll
 }
 
 // beforeBars returns the end of a complete output without the progress bars that follow its last other line. It

@@ -29,7 +29,10 @@ func (v *view) mayRead(who Identity, job *model.Job) bool {
 // Every route to either calls it. Unlike checkOwner, it makes no exception for administrators, because
 // input runs in the account of the owner. Without a submitter, the token alone decides.
 func (v *view) checkStream(who Identity, job *model.Job, submitter string, writes bool) error {
-	if job.OwnedBy(who.Scope, submitterOf(who, submitter)) || !writes && v.mayRead(who, job) {
+	if job.OwnedBy(who.Scope, submitterOf(who, submitter)) {
+		return nil
+	}
+	if !writes && v.mayRead(who, job) {
 		return nil
 	}
 	action, next := "read its output", "ask them for it"

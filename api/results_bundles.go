@@ -276,7 +276,7 @@ func (s *server) confirmBundles(ctx context.Context, c *call, specs []model.JobS
 	}
 	refused := confirmEach(ctx, bundles, c.who, specs)
 	if refused != nil { // a new leader may not have applied the first request yet
-		if known, err := repeated(ReadOptions{}); known || err != nil && ctx.Err() == nil {
+		if known, err := repeated(ReadOptions{}); known || (err != nil && ctx.Err() == nil) {
 			return err
 		}
 	}

@@ -125,7 +125,7 @@ func (c *cluster) allowBundles() {
 func (n *node) step(method, path, token, submitter, body string) (state wire.BundleState) {
 	n.cluster.t.Helper()
 	resp, raw := n.do(method, path+"?submitter="+submitter, token, body)
-	if resp.StatusCode != http.StatusOK || raw != "" && json.Unmarshal([]byte(raw), &state) != nil {
+	if resp.StatusCode != http.StatusOK || (raw != "" && json.Unmarshal([]byte(raw), &state) != nil) {
 		n.cluster.t.Fatalf("%s %s: %d %s", method, path, resp.StatusCode, raw)
 	}
 	return state

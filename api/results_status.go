@@ -113,8 +113,11 @@ func unstoredOf(j *model.Job) (out wire.UnstoredResults, ok bool) {
 		return out, false
 	}
 	paths := !w.Current() && w.Unsaved != model.UnsavedDeleted && w.Unsaved != model.UnsavedEvicted
-	out = wire.UnstoredResults{JobID: j.ID(), Submitter: j.Submitter, OnlyRest: !paths, Needed: !j.State.Terminal() || w.Read && paths}
-	if w.Sizes == nil || paths && (w.Unsaved == 0 || w.Unsaved.Final()) { // the sizes can be those of an rc save
+	stillNeeded := !j.State.Terminal() || (w.Read && paths)
+	out = wire.UnstoredResults{JobID: j.ID(), Submitter: j.Submitter, OnlyRest: !paths, Needed: stillNeeded}
+	// The sizes may date from an earlier rc save.
+	maybeStale := paths && (w.Unsaved == 0 || w.Unsaved.Final())
+	if w.Sizes == nil || maybeStale {
 		return out, paths
 	}
 	var bytes int64

@@ -337,5 +337,6 @@ func needsUpload(j *model.Job) bool {
 	if j == nil || j.Work == nil || j.WantsRest() {
 		return false
 	}
-	return !j.State.Terminal() || j.Work.Read && !j.Work.Run.Served
+	blocksReader := j.Work.Read && !j.Work.Run.Served
+	return !j.State.Terminal() || blocksReader
 }

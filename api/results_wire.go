@@ -83,10 +83,13 @@ func addServed(out *wire.Work, ranks []*model.Job) {
 	out.Served = len(out.Hosts) > 0
 	for _, j := range ranks {
 		w := j.WorkState()
-		out.Served = out.Served && (w.Run.IsZero() || serves(&w) && !j.NoResults)
+		if out.Served && !w.Run.IsZero() {
+			out.Served = serves(&w) && !j.NoResults
+		}
 		out.FetchFrom = cmp.Or(out.FetchFrom, w.FetchFrom)
 		out.AwaySince = cmp.Or(out.AwaySince, optionalTime(w.AwaySinceMS))
-		out.RestUploading = out.RestUploading || j.WantsRest() && w.RestUnsaved == 0
+		restPending := j.WantsRest() && w.RestUnsaved == 0
+		out.RestUploading = out.RestUploading || restPending
 		if !w.RestCurrent() {
 			out.RestUnsaved = cmp.Or(out.RestUnsaved, w.RestUnsaved.String())
 		}

@@ -273,7 +273,8 @@ func numberOf(value json.RawMessage, path string) (json.RawMessage, error) {
 	suffix := path[strings.LastIndexByte(path, '_')+1:]
 	unit, isTime := map[string]time.Duration{"seconds": time.Second, "ms": time.Millisecond}[suffix]
 	var text string
-	if !isTime && suffix != "bytes" || !bytes.HasPrefix(value, []byte(`"`)) || json.Unmarshal(value, &text) != nil {
+	unitless := !isTime && suffix != "bytes"
+	if unitless || !bytes.HasPrefix(value, []byte(`"`)) || json.Unmarshal(value, &text) != nil {
 		return value, nil
 	}
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)

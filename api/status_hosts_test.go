@@ -33,7 +33,7 @@ func TestStatusNamesTheCauseOfAnAbsentHostAndRetiresLast(t *testing.T) {
 			for _, p := range wantStatus(t, n, wire.Degraded, wire.ProblemHostSilent, wire.ProblemHostSilent).Problems {
 				retires := want.retires && p.Host != n.id
 				if !strings.Contains(p.Message, want.text) || strings.Contains(p.Message+p.Command, "retire") != retires ||
-					retires && !strings.HasSuffix(p.Message, "rc retire --host a") {
+					(retires && !strings.HasSuffix(p.Message, "rc retire --host a")) {
 					t.Errorf("%+v: %+v", want, p)
 				}
 			}

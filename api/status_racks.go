@@ -37,9 +37,15 @@ func (v *view) groupByRack(problems []wire.Problem, peers []wire.RaftPeer) []wir
 		hosts, controllers := r.SilentHosts(), gone[model.RackKey(r.Name)]
 		withheld := false
 		for i, p := range problems {
-			isPart := p.Code == wire.ProblemHostSilent && slices.Contains(hosts, p.Host) ||
-				p.Code == wire.ProblemUnreachable && slices.Contains(controllers, p.Controller) ||
-				p.Code == wire.AlarmWriteOffWithheld && v.OneRackIsSilent() && r.Silent() // otherwise the network is the likely cause
+			isPart := false
+			switch p.Code {
+			case wire.ProblemHostSilent:
+				isPart = slices.Contains(hosts, p.Host)
+			case wire.ProblemUnreachable:
+				isPart = slices.Contains(controllers, p.Controller)
+			case wire.AlarmWriteOffWithheld:
+				isPart = v.OneRackIsSilent() && r.Silent() // otherwise the network is the likely cause
+			}
 			if isPart {
 				problems[i].PartOf, withheld = r.Name, withheld || p.Code == wire.AlarmWriteOffWithheld
 			}

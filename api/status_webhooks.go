@@ -74,7 +74,8 @@ func (v *view) isCovered(p wire.Problem) bool {
 // quarantineFindings has a problem for each device, because the groups of deviceProblems change while they last.
 func (v *view) quarantineFindings(silent map[string]bool) (out []model.Problem) {
 	for _, d := range slices.Concat(v.Devices(), v.Slots()) {
-		if d.State != model.DeviceUnhealthy || d.Reason == model.ReasonWorkerLost && silent[d.Host] {
+		hostUnreachable := d.Reason == model.ReasonWorkerLost && silent[d.Host]
+		if d.State != model.DeviceUnhealthy || hostUnreachable {
 			continue
 		}
 		posted := !d.IsSlot() && (d.Reason == model.ReasonFault || d.Reason == model.ReasonLeaseExpired || d.Reason == model.ReasonWorkerLost)

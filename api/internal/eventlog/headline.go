@@ -51,7 +51,7 @@ func (t Text) HasRemark() bool { return remarkIn(t.Headline) >= 0 }
 func remarkIn(name string) int {
 	for i, c := range name {
 		inWord := i+1 < len(name) && name[i+1] > ' ' && name[i+1] <= '~'
-		if c == '(' || c == ';' || c == ':' && !inWord {
+		if c == '(' || c == ';' || (c == ':' && !inWord) {
 			return i
 		}
 	}

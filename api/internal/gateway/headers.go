@@ -148,7 +148,10 @@ var escapedDots = strings.NewReplacer("%2e", ".", "%2E", ".")
 // invalid. A client follows it with its token, so it must not lead to the API or to another service.
 func belowPrefix(location string, sent *http.Request, prefix string) string {
 	u, err := url.Parse(location)
-	if err != nil || u.Opaque != "" && strings.HasPrefix(u.Scheme, "http") {
+	if err != nil {
+		return ""
+	}
+	if u.Opaque != "" && strings.HasPrefix(u.Scheme, "http") {
 		return ""
 	}
 	controller := url.URL{Host: strings.ToLower(sent.Header.Get("X-Forwarded-Host"))}

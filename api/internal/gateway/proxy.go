@@ -231,7 +231,11 @@ func (x *exchange) close() {
 func (x *exchange) isProbe(r *http.Request) bool {
 	ready := x.Service.Spec.Serves.Ready
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
-	return reads && (isMetrics(x.Path) || cmp.Or(ready, "/") != "/" && r.URL.RequestURI() == ready)
+	if !reads {
+		return false
+	}
+	hasReadyPath := cmp.Or(ready, "/") != "/"
+	return isMetrics(x.Path) || (hasReadyPath && r.URL.RequestURI() == ready)
 }
 
 // headLimit limits the bytes of a response until its body begins.

@@ -67,7 +67,8 @@ func (g *Gateway) connect(ctx context.Context, call wire.ServiceCall, whole []by
 			err = errNoLeader
 		}
 		refused, isRefusal := errors.AsType[*wire.ServiceRefusal](err)
-		if err == nil || errors.Is(err, session.ErrCallCut) || isRefusal && refused.Code != wire.CodeNoLeader {
+		finalRefusal := isRefusal && refused.Code != wire.CodeNoLeader
+		if err == nil || errors.Is(err, session.ErrCallCut) || finalRefusal {
 			return stream, done, err
 		}
 		if isRefusal && refused.Stopping {

@@ -161,12 +161,17 @@ func (r *Reader) remember(miss search, whole Span) {
 // selected returns the entry of a record, or nil if the query does not select it.
 func (q Query) selected(rec record, words [][]byte) (*Entry, error) {
 	has := func(word []byte) bool { return bytes.Contains(rec.body, word) }
-	if rec.appendedMS < q.SinceMS || words != nil && !slices.ContainsFunc(words, has) {
+	if rec.appendedMS < q.SinceMS {
+		return nil, nil
+	}
+	if words != nil && !slices.ContainsFunc(words, has) {
 		return nil, nil
 	}
 	entry := &Entry{Index: rec.index, AppendedMS: rec.appendedMS}
-	if err := json.Unmarshal(rec.body, entry); err != nil || q.Match != nil && !q.Match(entry) {
+	if err := json.Unmarshal(rec.body, entry); err != nil || !q.matches(entry) {
 		return nil, err
 	}
 	return entry, nil
 }
+
+func (q Query) matches(entry *Entry) bool { return q.Match == nil || q.Match(entry) }
