@@ -25,7 +25,10 @@ func (v *visit) repeatOf(view *wire.JobView) repeat {
 		j = new(view.Ranks[0])
 		j.Work = view.Job.Work // only this one covers all ranks
 	}
-	if j.Kind != model.KindJob.String() || j.Hold != "" && (&model.JobSpec{Hold: 1, Command: j.Command}).OwnProgram() {
+	if j.Kind != model.KindJob.String() {
+		return repeat{}
+	}
+	if j.Hold != "" && (&model.JobSpec{Hold: 1, Command: j.Command}).OwnProgram() {
 		return repeat{}
 	}
 	r := repeat{Label: "Run it again", Command: "rc again " + j.ID}
@@ -92,7 +95,9 @@ func canResume(j *wire.Job) bool {
 	if j.NoResults || j.Files || j.Service != "" || j.Hold != "" {
 		return false
 	}
-	if there := j.Work.OnHosts; j.Work.Stored == nil && there != nil && there.State == wire.ResultsCounted && there.Files == 0 && !there.AtLeast {
+	there := j.Work.OnHosts
+	exactCount := there != nil && there.State == wire.ResultsCounted && !there.AtLeast
+	if j.Work.Stored == nil && exactCount && there.Files == 0 {
 		return false
 	}
 	return !j.Work.Gone() && (j.Work.Sizes == nil || j.Work.Sizes.Files+j.Work.Sizes.RestFiles > 0)

@@ -72,7 +72,8 @@ func (v *visit) devices() (any, error) {
 				h.Devices = append(h.Devices, d)
 			}
 		}
-		if len(h.Devices) > 0 || p.Text == "" && !p.OnlyFree {
+		unfiltered := p.Text == "" && !p.OnlyFree
+		if len(h.Devices) > 0 || unfiltered {
 			shown, devices = append(shown, h), append(devices, h.Devices...)
 		}
 	}
@@ -88,7 +89,11 @@ func (v *visit) devices() (any, error) {
 // canTake reports whether the dashboard suggests a hold on a device.
 func canTake(d *wire.DeviceView) bool {
 	a := wire.AvailabilityOf(d)
-	return a == wire.DeviceFree || (a == wire.DeviceUsedOutside || a == wire.DeviceDisplay && !d.Full) && !d.Foreign && d.ReservedFor == ""
+	if a == wire.DeviceFree {
+		return true
+	}
+	usable := a == wire.DeviceUsedOutside || (a == wire.DeviceDisplay && !d.Full)
+	return usable && !d.Foreign && d.ReservedFor == ""
 }
 
 func matches(d *wire.DeviceView, text string) bool {

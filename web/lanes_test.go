@@ -95,7 +95,7 @@ func TestLongCommandsAreWholeOnlyOnTheirOwnPage(t *testing.T) {
 	api.bodies["/v1/jobs/j-2"], api.bodies["/v1/jobs"] = view, wire.JobList{Jobs: []wire.Job{view.Job}}
 	b := open(t, api, false)
 	for path, whole := range map[string]bool{"/": false, "/jobs": false, "/jobs?q=the-end": false, "/users/ann": false, "/jobs/j-2": true, "/arrays/a-1": true} {
-		if _, page := b.get(path); !strings.Contains(page, "xxxxx") || strings.Contains(page, "x the-end") != whole || !whole && len(page) > 20_000 {
+		if _, page := b.get(path); !strings.Contains(page, "xxxxx") || strings.Contains(page, "x the-end") != whole || (!whole && len(page) > 20_000) {
 			t.Errorf("%s has %d bytes; the command must be whole: %v", path, len(page), whole)
 		}
 	}

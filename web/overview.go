@@ -289,7 +289,8 @@ func recent(s *wire.Status, t *wire.Timeline) (last []happening) {
 			h := happening{At: p.Start, Who: textfmt.Chars(p.Submitter, maxName), Text: "started", Job: p.JobID, Array: p.Array, Name: textfmt.Chars(cmp.Or(p.Reason, p.Name), maxReason)}
 			h.Noun = nounOf(&p)
 			add(h)
-			if p.State != "" || p.End != nil && p.End.Before(t.Now) { // older controllers send no state
+			endPassed := p.End != nil && p.End.Before(t.Now)
+			if p.State != "" || endPassed { // older controllers send no state
 				h.At, h.Text, h.Result, h.Failed = timeOf(p.End), "", cmp.Or(p.Message, periodResult(&p), "ended"), stateClass(p.State) == "bad"
 				add(h)
 			}

@@ -43,10 +43,12 @@ func (v *visit) user() (any, error) {
 		}
 	}
 	for _, q := range quotas {
-		if q.Devices != nil && (q.User == name || q.User == "*" && p.Quota == nil) {
+		useDefaultQuota := q.User == "*" && p.Quota == nil
+		if q.Devices != nil && (q.User == name || useDefaultQuota) {
 			p.Quota = q.Devices
 		}
-		if q.Max != nil && (q.User == name || q.User == "*" && p.Max == nil) {
+		useDefaultMax := q.User == "*" && p.Max == nil
+		if q.Max != nil && (q.User == name || useDefaultMax) {
 			p.Max = q.Max
 		}
 		if q.User == name && q.Counted != nil {
