@@ -22,5 +22,5 @@ func (d *Device) Account() AccountKind {
 // Shared reports whether jobs of other users can run in the account of a job. verified: the name of its
 // submitter is that of the token, see Job.Account. The users of one token of RC_TOKENS have one identity.
 func (k AccountKind) Shared(verified bool) bool {
-	return k == AccountShared || k == AccountPerUser && !verified
+	return k == AccountShared || (k == AccountPerUser && !verified)
 }

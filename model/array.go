@@ -113,5 +113,6 @@ func (j *Job) CancelledUnstarted() bool {
 	if j.State != JobKilled || j.Starts() > 0 || j.StartUptimeMS != 0 {
 		return false
 	}
-	return j.Lease == 0 || j.AwaitsFiles() || j.End == EndQueueTimeout || j.KillRequested && j.KillCause.ByUser()
+	killedByUser := j.KillRequested && j.KillCause.ByUser()
+	return j.Lease == 0 || j.AwaitsFiles() || j.End == EndQueueTimeout || killedByUser
 }

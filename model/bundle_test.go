@@ -26,7 +26,7 @@ func TestOnlyAJobWithACommandHasABundle(t *testing.T) {
 	} {
 		s := JobSpec{Selector: "vram", Command: []string{"true"}, Submitter: "ann", Bundle: &Bundle{ID: strings.Repeat("a", 64)}}
 		c.change(&s)
-		if err := s.Validate(); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := s.Validate(); (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: error %v, want %q", name, err, c.want)
 		}
 	}

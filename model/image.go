@@ -59,7 +59,8 @@ func (s *JobSpec) EntrypointOption() *string {
 // MayOmitCommand reports whether a job without a command has something to run: its entrypoint, or the
 // default of its image.
 func (s *JobSpec) MayOmitCommand() bool {
-	return s.Entrypoint != "" || s.Image != "" && !s.NoEntrypoint
+	usesImageDefault := s.Image != "" && !s.NoEntrypoint
+	return s.Entrypoint != "" || usesImageDefault
 }
 
 // HasImageOptions reports whether the job needs more of a container than its image and its mounts.

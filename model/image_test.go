@@ -25,7 +25,7 @@ func TestTheOptionsOfAnImageNeedAnImageAndANewAgent(t *testing.T) {
 	} {
 		s := test.spec
 		s.Submitter, s.Pinned = "ann", "box:gpu0"
-		if err := s.Validate(); (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
+		if err := s.Validate(); (err == nil) != (test.want == "") || (err != nil && !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%+v: %v, want %q", test.spec, err, test.want)
 		}
 		if got := s.HostProtocol(); got != protocolImageOptions {

@@ -61,7 +61,7 @@ func FuzzAnIDHasOneSpelling(f *testing.F) {
 		if n, ok := ParseJobID(text); ok && (n == 0 || JobID(n) != text) {
 			t.Errorf("%q is job %d", text, n)
 		}
-		if host, name := SplitDeviceID(text); (host == "") != (name == "") || host != "" && DeviceID(host, name) != text {
+		if host, name := SplitDeviceID(text); (host == "") != (name == "") || (host != "" && DeviceID(host, name) != text) {
 			t.Errorf("%q is device %q of host %q", text, name, host)
 		}
 	})

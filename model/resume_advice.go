@@ -4,5 +4,6 @@ package model
 // a new job can get, and has not succeeded.
 func (j *Job) ShouldResume() bool {
 	started := j.Work != nil && !j.Work.Run.IsZero()
-	return started && !j.NoResults && !j.Files && j.Hold == 0 && j.State != JobSucceeded
+	resumable := !j.NoResults && !j.Files && j.Hold == 0
+	return started && resumable && j.State != JobSucceeded
 }

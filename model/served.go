@@ -135,8 +135,9 @@ func (j *Job) WantsRest() bool {
 	if j.State.Terminal() {
 		return j.KillCause == KillDrained
 	}
-	return j.State == JobQueued || j.Host == w.Run.Host && j.Hosts <= 1
+	restartsOnSameHost := j.Host == w.Run.Host && j.Hosts <= 1
+	return j.State == JobQueued || restartsOnSameHost
 }
 
 // Storing reports whether the upload of one of the parts is wanted and has not failed.
-func (j *Job) Storing() bool { return j.Uploading() || j.WantsRest() && j.Work.RestUnsaved == 0 }
+func (j *Job) Storing() bool { return j.Uploading() || (j.WantsRest() && j.Work.RestUnsaved == 0) }

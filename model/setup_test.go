@@ -12,7 +12,7 @@ func withSetup(text string) JobSpec {
 // wantError checks that an error contains a text, or with "" that there is none.
 func wantError(t *testing.T, name string, err error, want string) {
 	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Errorf("%s: got %v, want %q", name, err, want)
 	}
 }

@@ -160,7 +160,9 @@ func (a Axis) checkColumn(earlier []Axis) error {
 // nameLength returns the number of ASCII letters, digits and underscores at the start of a text.
 func nameLength(text string) int {
 	for i, c := range []byte(text) {
-		if c != '_' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') {
+		digit := '0' <= c && c <= '9'
+		letter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+		if c != '_' && !digit && !letter {
 			return i
 		}
 	}

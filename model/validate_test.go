@@ -72,7 +72,7 @@ func TestValidateRefusesWhatNoHostCanStart(t *testing.T) {
 		if err := s.ValidateOptions(); err != nil {
 			t.Errorf("%+v: the lease table would reject an old entry: %v", c.spec, err)
 		}
-		if err := s.Validate(); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := s.Validate(); (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%+v: error %v, want %q", c.spec, err, c.want)
 		}
 	}

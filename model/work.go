@@ -172,7 +172,8 @@ func (j *Job) WantsUpload() bool {
 		return false
 	}
 	// A new attempt on the same host can still fail before its program starts, so keep uploading.
-	return j.State == JobQueued || j.Host == w.Run.Host && j.Hosts <= 1
+	restartsOnSameHost := j.Host == w.Run.Host && j.Hosts <= 1
+	return j.State == JobQueued || restartsOnSameHost
 }
 
 // Uploading reports whether an upload is wanted and has not failed.

@@ -62,7 +62,10 @@ func (t *Term) named(label, want operand) operand {
 		return label
 	}
 	reported, ok := label.bytes()
-	if !ok || reported%gibibyte == 0 && label.inGiB() {
+	if !ok {
+		return label
+	}
+	if reported%gibibyte == 0 && label.inGiB() {
 		return label
 	}
 	label.number = big.NewRat(nominalBytes(reported), 1)

@@ -160,7 +160,11 @@ func (s Selector) typo(t Term) string {
 		if size, plus := strings.CutSuffix(v.text, "+"); plus && newOperand(size).number != nil {
 			return fmt.Sprintf("a size cannot end with +; for at least this size, write %s>=%s", t.key, strings.TrimSpace(size))
 		}
-		if next := s.after(t); v.unit == noUnit && v.number != nil && t.op != opIn && next != nil && next.op == opPresent && newOperand(next.key).number != nil {
+		// A number such as 40,5G parses as a comparison with 40, followed by the bare key 5G.
+		next := s.after(t)
+		endsInNumber := v.unit == noUnit && v.number != nil && t.op != opIn
+		bareKeyFollows := next != nil && next.op == opPresent
+		if endsInNumber && bareKeyFollows && newOperand(next.key).number != nil {
 			return fmt.Sprintf("the comma in %s,%s separates terms; write a fraction with a point, as in 40.5G, and thousands without a separator", v.text, next.key)
 		}
 	}

@@ -46,7 +46,7 @@ func TestTypoInANumberIsRefusedWithItsCause(t *testing.T) {
 		"vram>=40G,5G": "", "5G,vram>=1": "", "vram>=1,ecc,5G": "", "rack=1,5G": "", "vram in (1,2),5G": "", `screen=27"`: "", "kernel>=6.1+": "",
 	} {
 		s := mustParse(t, text)
-		if err := s.CheckUnits(); (err == nil) != (cause == "") || err != nil && (!strings.Contains(err.Error(), cause) || s.Warning() != "") {
+		if err := s.CheckUnits(); (err == nil) != (cause == "") || (err != nil && (!strings.Contains(err.Error(), cause) || s.Warning() != "")) {
 			t.Errorf("%q: %v, warning %q; want %q", text, err, s.Warning(), cause)
 		}
 		if err := s.Legacy().CheckUnits(); err != nil {
@@ -96,7 +96,7 @@ func TestMemoryOfAFewBytesCausesAWarning(t *testing.T) {
 		"vram>=40G": "", "vram>=1": "", "vram>=40000000000": "", "cpus>=40": "", "vram": "", "vram>=big": "",
 	} {
 		s, err := Parse(text)
-		if got := s.Warning(); err != nil || !strings.HasSuffix(got, want) || want == "" && got != "" {
+		if got := s.Warning(); err != nil || !strings.HasSuffix(got, want) || (want == "" && got != "") {
 			t.Errorf("%q: %q, error %v, want %q", text, got, err, want)
 		}
 	}
