@@ -47,7 +47,7 @@ func TestADeviceCountsForOneAvailability(t *testing.T) {
 		var counts DeviceCounts
 		counts.Add(a)
 		for _, other := range Availabilities() {
-			if n := counts.Of(other); a == other && n != 1 || a != other && n != 0 {
+			if n := counts.Of(other); (a == other && n != 1) || (a != other && n != 0) {
 				t.Errorf("a device that is %s counts %d times as %s", a, n, other)
 			}
 		}

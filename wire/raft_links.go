@@ -46,7 +46,7 @@ func SurvivesLoss(peers []RaftPeer, lost []string) bool {
 func (p RaftPeer) votesAmong(voters []RaftPeer) (votes int) {
 	for _, other := range voters {
 		unknown := p.Through != "" && other.Through != "" // neither has reported its links
-		if other.ID == p.ID || p.LinkedWith(other) && !unknown {
+		if other.ID == p.ID || (p.LinkedWith(other) && !unknown) {
 			votes++
 		}
 	}

@@ -229,7 +229,9 @@ func (s *State) Rows(q RowQuery) *JobRows {
 		if array != nil {
 			row, joined[array] = array.Row(&row, started[j.Array], q.Detail), true
 		}
-		if q.InQueue && place == 0 || q.BySubmitter && submitters[j.Submitter] {
+		outsideQueue := q.InQueue && place == 0
+		alreadyListed := q.BySubmitter && submitters[j.Submitter]
+		if outsideQueue || alreadyListed {
 			return
 		}
 		if submitters[j.Submitter] = true; q.Limit > 0 && len(out.Rows) == q.Limit {
@@ -261,5 +263,5 @@ func (q *RowQuery) selects(j *Job, queued bool) bool {
 	case len(q.IDs) > 0 && !slices.Contains(q.IDs, j.ID), q.Except != "" && j.Submitter == q.Except:
 		return false
 	}
-	return q.ForDevice == "" || queued && q.MayUse(j.DeviceID, j.NoGPU)
+	return q.ForDevice == "" || (queued && q.MayUse(j.DeviceID, j.NoGPU))
 }
