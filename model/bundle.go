@@ -21,9 +21,6 @@ type Bundle struct {
 	Modified bool   `cbor:"5,keyasint,omitempty"`
 }
 
-// protocolBundles is the agent protocol from which on hosts fetch bundles.
-const protocolBundles = 4
-
 // OwnerKey returns the name under which controllers and hosts store the bundles of an owner: 32 hex digits.
 // The arguments are those of Job.OwnedBy. The name is stored on disks, so it must never change.
 func OwnerKey(identity, submitter string) string {

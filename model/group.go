@@ -9,9 +9,6 @@ const (
 	MaxGroupHosts   = 1000
 )
 
-// ProtocolConfined is the agent protocol from which on a host enforces Job.ConfinedBy.
-const ProtocolConfined = 7
-
 // Group is a row of the table of groups: people, and the hosts that they own. A host is in at most one
 // group. A host in none is common.
 type Group struct {

@@ -8,10 +8,6 @@ import (
 	"strings"
 )
 
-// protocolImageOptions is the version of the agent protocol from which on hosts support the options of
-// JobSpec.HasImageOptions.
-const protocolImageOptions = 5
-
 // Pull is when a host downloads the image of a job. The empty value means PullMissing.
 type Pull string
 

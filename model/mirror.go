@@ -6,12 +6,6 @@ import (
 	"unicode"
 )
 
-// ProtocolMirror is the agent protocol from which on hosts apply JobSpec.Mirror. Older ones ignore it.
-const ProtocolMirror = 9
-
-// ProtocolMirrorHome is the first agent protocol whose hosts apply Mirror.Home. Older ones ignore it.
-const ProtocolMirrorHome = 10
-
 // Mirror describes the project from which the bundle of a job was made, so that the job sees it as its
 // submitter does. It is never modified.
 type Mirror struct {

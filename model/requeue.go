@@ -14,10 +14,6 @@ const (
 	MaxStopGrace = 5 * time.Minute
 )
 
-// ProtocolRequeue is the version of the agent protocol from which on hosts stop a job with its grace signal,
-// report Outcome.Warned and support the options of JobSpec.HasEndOptions.
-const ProtocolRequeue = 5
-
 // HasEndOptions reports whether the job has Requeue, Preemptible or KeepS.
 func (s *JobSpec) HasEndOptions() bool { return s.options()&optsOfEnd != 0 }
 

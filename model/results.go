@@ -11,9 +11,6 @@ import (
 // The results of a job are the files in its directory that it has created or changed, or got by
 // JobSpec.Resume. This file has the options about them, and work.go their state.
 
-// ProtocolResults is the version of the agent protocol from which on hosts store results, and start jobs with them.
-const ProtocolResults = 6
-
 // Limits of JobSpec.Results.
 const (
 	MaxResultPaths = 32

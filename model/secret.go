@@ -17,9 +17,6 @@ const (
 	MaxSecrets     = 64
 )
 
-// ProtocolSecrets is the version of the agent protocol from which on hosts mask secrets.
-const ProtocolSecrets = 6
-
 // IsSecret reports whether a variable is one of Secrets.
 func (s *JobSpec) IsSecret(name string) bool { return slices.Contains(s.Secrets, name) }
 

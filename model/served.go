@@ -10,9 +10,6 @@ import (
 // form two parts: those inside the result paths, and the rest. The controllers store a part if it
 // fits. Otherwise other hosts download it from the host that ran the attempt.
 
-// ProtocolServed is the version of the agent protocol from which on hosts serve results and fetch them from each other.
-const ProtocolServed = 7
-
 // DefaultKeepResults is how long controllers and hosts keep results after the end of their job.
 const DefaultKeepResults = 30 * 24 * time.Hour
 

@@ -10,9 +10,6 @@ import (
 	"unicode"
 )
 
-// ProtocolServices is the version of the agent protocol from which on hosts run the jobs of services.
-const ProtocolServices = 6
-
 // Limits of services.
 const (
 	MaxServices       = 1000

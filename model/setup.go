@@ -6,9 +6,6 @@ import (
 	"strings"
 )
 
-// ProtocolSetup is the version of the agent protocol from which on hosts build environments.
-const ProtocolSetup = 8
-
 // MaxSetupBytes limits JobSpec.Setup. Each build prints the text, and a longer one belongs in a script.
 const MaxSetupBytes = 16 << 10
 

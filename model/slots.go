@@ -30,9 +30,6 @@ const (
 // slotPrefix begins the names of slots. A host cannot declare a device with a slash in its name.
 const slotPrefix = "cpu/"
 
-// protocolMemory is the version of the agent protocol from which on hosts enforce JobSpec.MemoryBytes.
-const protocolMemory = 5
-
 // SlotName returns the name of slot n of a host, from 0.
 func SlotName(n int) string { return slotPrefix + strconv.Itoa(n) }
 

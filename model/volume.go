@@ -11,9 +11,6 @@ import (
 	"unicode/utf8"
 )
 
-// ProtocolVolumes is the first agent protocol whose hosts mount volumes.
-const ProtocolVolumes = 10
-
 // Limits on the volumes of one job. They bound the size of its row and of its selector.
 const (
 	MaxVolumes     = 16
