@@ -1,8 +1,5 @@
 package command
 
-// LevelGroups is the feature level at which the lease table has groups and hard limits.
-const LevelGroups = 5
-
 // GroupSet creates a group or changes it. A part whose Set field is false stays as it is.
 type GroupSet struct {
 	Name       string   `cbor:"1,keyasint"`

@@ -2,21 +2,6 @@ package command
 
 import "rcd/model"
 
-// LevelResults is the feature level at which the lease table follows the results of jobs.
-const LevelResults = 4
-
-// LevelServed is the feature level at which all that a job writes follows it, and hosts serve what is not stored.
-const LevelServed = 5
-
-// LevelSavedRest is the feature level at which rc save also stores the files outside of the paths of results.
-const LevelSavedRest = 6
-
-// LevelResultsDelete is the feature level at which the log records rc files --delete.
-const LevelResultsDelete = 6
-
-// LevelPurge is the feature level from which the stored files of a job can be deleted.
-const LevelPurge = 7
-
 // ResultsSave requests that the host of a running job stores its results now. The row in the result has the
 // number of the request in model.Work.Requested.
 type ResultsSave struct {

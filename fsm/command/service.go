@@ -2,9 +2,6 @@ package command
 
 import "rcd/model"
 
-// LevelServices is the feature level at which the lease table has services, and tokens can have model.RoleCaller.
-const LevelServices = 4
-
 // ServiceSet creates a service or replaces it, and queues its job. Result.Jobs has that job.
 type ServiceSet struct {
 	// Spec is the specification of its jobs. Spec.Serves has its name, and Spec.Submitter its owner.

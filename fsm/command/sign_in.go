@@ -2,19 +2,6 @@ package command
 
 import "rcd/model"
 
-// LevelSignIn is the feature level of the commands in this file, of TokenCreate.ValidMS, and of the
-// fields of GroupSet for single members and claims.
-const LevelSignIn = 7
-
-// LevelFinalRevocation is the feature level from which a revoked sign-in token cannot be restored.
-const LevelFinalRevocation = 8
-
-// LevelClientSecret is the feature level of model.Issuer.ClientSecret.
-const LevelClientSecret = 8
-
-// LevelSignOut is the feature level of TokenRevoke.SignOut.
-const LevelSignOut = 8
-
 // The refusals of a sign-in or a binding.
 const (
 	NameTaken     Code = "name_taken"
