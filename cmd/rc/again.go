@@ -82,10 +82,12 @@ func ifGiven[T any](a *app, flag string, value T) *T {
 func (v *againCmd) check(a *app) error {
 	refuse := func(text string) error { return &failure.Usage{Text: text} }
 	selects := v.Select != "" || a.given("gpus") || v.Count > 0 || v.Hosts > 1
+	hasArrayFlags := v.Failed || v.Each != nil || v.AtOnce != 0 || v.MaxFails != 0 || v.Output == array.FormatCSV
+	hasSingleJobFlags := v.In != "" || v.Hosts > 1 || v.NoWait || v.Session
 	switch isArray := describe.IsArrayID(v.Job); {
-	case !isArray && (v.Failed || v.Each != nil || v.AtOnce != 0 || v.MaxFails != 0 || v.Output == array.FormatCSV):
+	case !isArray && hasArrayFlags:
 		return refuse("--failed, --each, --at-once, --max-fails and -o csv require the ID of an array, such as a-12")
-	case isArray && (v.In != "" || v.Hosts > 1 || v.NoWait || v.Session):
+	case isArray && hasSingleJobFlags:
 		return refuse("job arrays do not support --in, --hosts, --no-wait or --session")
 	case v.Output == array.FormatCSV && v.Detach:
 		return refuse("-o csv is for the table at the end, which --detach does not print; use rc describe -o csv later")
@@ -204,7 +206,9 @@ func (v *againCmd) Run(a *app) error {
 	if earlier.Service != "" {
 		return v.setBack(r, earlier.Service, r.Complete(o))
 	}
-	r.useKeyboard((v.Interactive || earlier.Interactive && !a.given("interactive")) && !v.Detach && !v.NoStdin && r.Members == nil)
+	inheritsInteractive := earlier.Interactive && !a.given("interactive")
+	canForwardInput := !v.Detach && !v.NoStdin && r.Members == nil
+	r.useKeyboard((v.Interactive || inheritsInteractive) && canForwardInput)
 	o.Screen = r.Screen
 	o.Merge = wantsOnePipe(v.Merge, !v.Detach && r.Members == nil)
 	if o = r.Complete(o); !v.Detach && r.NeedsQueueSession() && r.Members == nil {
@@ -231,7 +235,9 @@ func (v *againCmd) setInput(r *runner, earlier *wire.Job, changes *client.AgainO
 		return &failure.Usage{Text: fmt.Sprintf("job %s %s; %s, or add -n to run it without input", earlier.ID, had, needs)}
 	}
 	switch {
-	case earlier.Kind != model.KindJob.String() || earlier.Stdio == "" && !v.NoStdin:
+	case earlier.Kind != model.KindJob.String():
+		return nil
+	case earlier.Stdio == "" && !v.NoStdin:
 		return nil
 	case v.NoStdin:
 	case r.Members != nil:

@@ -115,7 +115,8 @@ func (v *fetchCmd) watch(a *app, c *client.Client, f *fetch.Fetcher, show *meter
 		if report != nil {
 			a.warnOfFetch(slices.DeleteFunc(report.Warnings, isRepeated), slices.DeleteFunc(report.Notes(), isRepeated))
 			a.addFetched(report)
-			if len(report.Written) > 0 || ended && err == nil {
+			finished := ended && err == nil
+			if len(report.Written) > 0 || finished {
 				a.logf("%s", report.Summary())
 			}
 		}
@@ -146,7 +147,8 @@ func (m *meter) nextCopy() {
 // isPassing reports whether the cause of a list that has failed with an exit code can end while the job
 // runs: a host or the controllers are away, or the job has not called rc save yet.
 func isPassing(code int, saved bool) bool {
-	return code == failure.ExitFailed || code == failure.ExitUnreachable || code == failure.ExitNotFound && saved
+	notSavedYet := saved && code == failure.ExitNotFound
+	return code == failure.ExitFailed || code == failure.ExitUnreachable || notSavedYet
 }
 
 // awaitEnd reports whether a job or an array ends within some time. Otherwise it returns after that time.

@@ -126,7 +126,8 @@ const groupsWithin = 2 * time.Second
 
 // groupsOf returns the names of the groups of a person, or nil if they cannot be read.
 func (a *app) groupsOf(c *client.Client, who *wire.Whoami) (names []string) {
-	if who.Name == "" || who.Role != model.RoleClient.String() && who.Role != model.RoleAdmin.String() {
+	isPerson := who.Role == model.RoleClient.String() || who.Role == model.RoleAdmin.String()
+	if who.Name == "" || !isPerson {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(a.ctx, groupsWithin)

@@ -43,7 +43,11 @@ func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 		}
 	}
 	for _, view := range views {
-		if view != nil && (job.FailedWithoutFiles(&view.Job) || view.Job.Setup != "" && slices.Contains(failed, view)) {
+		if view == nil {
+			continue
+		}
+		failedWithSetup := view.Job.Setup != "" && slices.Contains(failed, view)
+		if job.FailedWithoutFiles(&view.Job) || failedWithSetup {
 			a.hint(a.cluster(c).SyncHint(a.ctx, &view.Job))
 			return
 		}

@@ -77,7 +77,8 @@ func (v *initCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	if place.Home || !place.IsProject && a.conf.Err != nil {
+	mayMeanClusterSetup := !place.IsProject && a.conf.Err != nil
+	if place.Home || mayMeanClusterSetup {
 		return &failure.Usage{Text: "rc init writes the " + project.FileName + " of a project, but this is not a project directory; change to your project; " + setsUpCluster}
 	}
 	text, err := place.Propose(a.ctx)

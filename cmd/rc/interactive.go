@@ -30,7 +30,8 @@ func (r *runner) useKeyboard(wanted bool) {
 // waitsForNetwork reports whether a person can end the wait for a job that continues without rc.
 func (a *app) waitsForNetwork() bool {
 	follows := a.verb == "run" || a.verb == "again" || a.verb == "attach"
-	return follows && (term.CanAsk() || a.interactive) && !a.given("session") && !a.given("timeout") && !a.given("tty")
+	attended := follows && (term.CanAsk() || a.interactive)
+	return attended && !a.given("session") && !a.given("timeout") && !a.given("tty")
 }
 
 // routineLine joins the messages that each run has, so that they do not bury the output of a short job.

@@ -60,7 +60,8 @@ func (n *numbers) expandLastIn(v *kong.Value) error {
 	case !acceptsLast(a.verb), a.verb == "ssh" && a.given("ttl"): // with --ttl, it is a device
 		return nil
 	}
-	hasPath := v.Name == "from" || v.Flag == nil && slices.Contains([]string{"files", "fetch", "cp"}, a.verb)
+	isFileArgument := v.Flag == nil && slices.Contains([]string{"files", "fetch", "cp"}, a.verb)
+	hasPath := v.Name == "from" || isFileArgument
 	for i, word := range words {
 		parts := []string{*word}
 		if v.Flag != nil {
@@ -68,7 +69,8 @@ func (n *numbers) expandLastIn(v *kong.Value) error {
 		}
 		for j, part := range parts {
 			path, found := strings.CutPrefix(strings.TrimLeft(part, " "), lastWord)
-			if !found || path != "" && (!hasPath || path[0] != ':') {
+			validSuffix := path == "" || (hasPath && path[0] == ':')
+			if !found || !validSuffix {
 				continue
 			}
 			if a.verb == "cp" && isLocalPath(part, i < len(words)-1) {
@@ -88,7 +90,8 @@ func (n *numbers) expandLastIn(v *kong.Value) error {
 // isLocalPath reports whether a path of rc cp that begins with lastWord is on this machine.
 func isLocalPath(path string, source bool) bool {
 	_, err := os.Lstat(path)
-	return path == lastWord || source && err == nil
+	existingSource := source && err == nil
+	return path == lastWord || existingSource
 }
 
 // idOfLast returns the ID that lastWord stands for in an argument or a flag, or lastWord itself if it names

@@ -110,7 +110,7 @@ func TestLastIsTheNewestWorkUnlessItNamesSomethingElse(t *testing.T) {
 				}
 			}
 		}
-		if (err != nil) != (test.fails != "") || err != nil && !strings.Contains(err.Error(), test.fails) || strings.Join(got, " ") != test.want {
+		if (err != nil) != (test.fails != "") || (err != nil && !strings.Contains(err.Error(), test.fails)) || strings.Join(got, " ") != test.want {
 			t.Errorf("rc %s: %q, %v; want %q, %q", test.line, got, err, test.want, test.fails)
 		}
 	}

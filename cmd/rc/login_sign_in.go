@@ -123,7 +123,7 @@ func (v *loginCmd) askIssuer(a *app, from *wire.Provider) (signin.Tokens, error)
 
 func (v *loginCmd) runFlow(ctx context.Context, a *app, p *signin.Provider) (signin.Tokens, error) {
 	browser := browserCommand(a.env)
-	if v.Flow == "device" || v.Flow == "auto" && browser == nil {
+	if v.Flow == "device" || (v.Flow == "auto" && browser == nil) {
 		tokens, err := p.WithCode(ctx, func(address, code string) {
 			a.logf("open this page on any machine, and confirm the code %s", human.Clean(code))
 			_, _ = fmt.Fprintln(a.stderr, human.Clean(address))

@@ -100,7 +100,8 @@ func (a *app) nameAdvice() string {
 		return ""
 	}
 	name := *words[0]
-	if name == "" || describe.JobID.MatchString(name) || describe.IsArrayID(name) || strings.Contains(name, ":") || a.verb == "cp" {
+	isID := describe.JobID.MatchString(name) || describe.IsArrayID(name)
+	if name == "" || isID || strings.Contains(name, ":") || a.verb == "cp" {
 		return ""
 	}
 	id := a.newestNamed(name)

@@ -61,7 +61,8 @@ func (v *againCmd) changeResults(a *app, c *client.AgainOptions) (err error) {
 	c.NoResults, c.Resume = ifGiven(a, "no-results", v.NoResults), v.Resume
 	c.ResumeSaved = v.Saved
 	refuse := func(text string) error { return &failure.Usage{Text: text} }
-	waits := v.Resume || c.From != nil && len(*c.From) > 0
+	readsEarlierJobs := c.From != nil && len(*c.From) > 0
+	waits := v.Resume || readsEarlierJobs
 	switch {
 	case v.Saved && !v.Resume:
 		return refuse("--saved selects the snapshot to resume from; add --resume")
@@ -88,7 +89,8 @@ func (v *againCmd) decideFetch(a *app, earlier *wire.Job, mirrors bool) error {
 		dir, _ := os.Getwd()
 		defaults := project.Request{Dir: dir}
 		_, _, _ = defaults.Apply(a.conf) // rc run reports what is wrong with the file
-		a.fetches = defaults.Fetch || mirrors && !defaults.Declines("fetch")
+		impliedByMirror := mirrors && !defaults.Declines("fetch")
+		a.fetches = defaults.Fetch || impliedByMirror
 	}
 	return nil
 }

@@ -50,7 +50,8 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 	for _, text := range warnings {
 		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
 	}
-	a.routine.on = (r.Mirror || r.Interactive) && a.speaksToPerson() && a.outcome == nil && !v.Explain && v.service == nil
+	ordinaryRun := a.outcome == nil && !v.Explain && v.service == nil
+	a.routine.on = (r.Mirror || r.Interactive) && a.speaksToPerson() && ordinaryRun
 	v.volumes = r.Volumes
 	if report == nil {
 		v.Sync, v.Fetch, v.Mirror = r.Sync, r.Fetch, r.Mirror

@@ -88,7 +88,9 @@ func (v *serviceSetCmd) check(a *app) error {
 	if err := cmp.Or(a.checkServiceFlags(), checkServiceNames(v.Service), job.CheckLimit("--yield-after", v.YieldAfter)); err != nil {
 		return err
 	}
-	if a.given("share") && len(v.Share) == 0 || a.given("ready") && v.Ready == "" { // in a script, a variable without a value
+	emptyShare := a.given("share") && len(v.Share) == 0
+	emptyReady := a.given("ready") && v.Ready == ""
+	if emptyShare || emptyReady { // in a script, a variable without a value
 		return &failure.Usage{Text: "--share or --ready is empty; omit it, or give it a value"}
 	}
 	return nil

@@ -37,7 +37,8 @@ func (a *app) switchOf(word string) *kong.Flag {
 	}
 	for _, step := range a.line.Path {
 		f := step.Flag
-		if f == nil || !f.IsBool() && !hasOptionalValue(f) {
+		isSwitch := f != nil && (f.IsBool() || hasOptionalValue(f))
+		if !isSwitch {
 			continue
 		}
 		short := f.Short != 0 && word == "-"+string(f.Short)
@@ -68,7 +69,8 @@ func (a *app) checkSwitches() error {
 		off := strings.EqualFold(word, "false") || strings.EqualFold(word, "no")
 		hasArguments := i == start && i+1 < len(a.args) && !strings.HasPrefix(a.args[i+1], "-")
 		f := a.switchOf(typed)
-		if f == nil || !on && !off || hasArguments {
+		isBoolean := on || off
+		if f == nil || !isBoolean || hasArguments {
 			continue
 		}
 		advice := "write only " + typed
@@ -88,7 +90,7 @@ func (a *app) checkSwitches() error {
 
 // showEarlyCommand prints the command if it begins before --, with the words early.
 func (a *app) showEarlyCommand(early, command []string) {
-	refused := a.verb == "again" || a.verb == "hold" && !a.given("session")
+	refused := a.verb == "again" || (a.verb == "hold" && !a.given("session"))
 	if refused || !slices.Equal(early, a.earlyCommand()) { // rc ssh --ttl builds a command of its own
 		return
 	}
