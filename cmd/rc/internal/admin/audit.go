@@ -56,7 +56,8 @@ func (s TransferSeries) Shorten(changes []wire.Change) (kept []wire.Change) {
 	for _, c := range changes {
 		client := requester{c.Who, c.Address, c.ByJob}
 		// Up to version 0.6.0, a controller reports only the kind.
-		transfer := c.Transfer || c.JobKind == model.KindCopy.String() && c.Decision == wire.DecisionAccepted
+		acceptedCopy := c.JobKind == model.KindCopy.String() && c.Decision == wire.DecisionAccepted
+		transfer := c.Transfer || acceptedCopy
 		at, _ := time.Parse(time.RFC3339, c.Time) // without times, there are no pauses
 		last, inSeries := s[client]
 		if !transfer || !inSeries || at.Sub(last) > seriesPause {

@@ -70,7 +70,9 @@ func PeopleListing() table.Listing[wire.Person] {
 func BlockedBy(tokens []wire.Token, target string) string {
 	known := false
 	for _, t := range tokens {
-		if t.ID == target && t.Issuer != "" || t.Name == target && (t.Issuer != "" || t.BesideSignIn) {
+		blocksByID := t.ID == target && t.Issuer != ""
+		blocksByName := t.Name == target && (t.Issuer != "" || t.BesideSignIn)
+		if blocksByID || blocksByName {
 			return t.Name
 		}
 		known = known || t.ID == target || t.Name == target
