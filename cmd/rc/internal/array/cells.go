@@ -88,7 +88,11 @@ func (s *sheet) decimalColumns(contradicted bool) []bool {
 	for _, r := range s.rows {
 		for i, c := range r.cells {
 			const twoDevices = "0,1"
-			decimal[i] = decimal[i] || onlyDecimal().MatchString(c.text) || !contradicted && c.belowOne() && c.text != twoDevices
+			if decimal[i] || onlyDecimal().MatchString(c.text) {
+				decimal[i] = true
+				continue
+			}
+			decimal[i] = !contradicted && c.belowOne() && c.text != twoDevices
 		}
 	}
 	return decimal
@@ -111,9 +115,10 @@ func (s *sheet) convertDecimalCommas() error {
 		for _, r := range s.rows {
 			c := &r.cells[i]
 			withPoint := strings.Replace(c.text, ",", ".", 1)
+			unquotedDecimal := decimalColumn[i] && !c.quoted
 			switch {
 			case !commaNumber().MatchString(c.text):
-			case certain || decimalColumn[i] && !c.quoted || inTable && c.belowOne():
+			case certain, unquotedDecimal, inTable && c.belowOne():
 				if converted++; converted == 1 {
 					s.warn(r.line, "%s has decimal commas, so %.30s is passed as %.30s", name, c.text, withPoint)
 				}

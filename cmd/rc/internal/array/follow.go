@@ -44,7 +44,7 @@ type Follower struct {
 var errArrived = errors.New("the array has reached the requested state")
 
 // Arrived reports whether an array has reached the requested state.
-func (f *Follower) Arrived(a *wire.Array) bool { return a.Ended() || f.Scheduled && a.Queued == 0 }
+func (f *Follower) Arrived(a *wire.Array) bool { return a.Ended() || (f.Scheduled && a.Queued == 0) }
 
 // Wait returns an array when it has reached the requested state. After an error, it returns the last known
 // state, or nil.
@@ -142,7 +142,8 @@ func (f *Follower) reportWait(ctx context.Context, a *wire.Array) {
 // ExitCode returns the exit code for an array that has reached the requested state: 0 if all members have
 // succeeded, or with Scheduled if all got a device.
 func (f *Follower) ExitCode(ctx context.Context, a *wire.Array) (int, error) {
-	if a.Succeeded == a.Size || f.Scheduled && a.Cancelled == 0 {
+	allScheduled := f.Scheduled && a.Cancelled == 0
+	if a.Succeeded == a.Size || allScheduled {
 		return failure.ExitOK, nil
 	}
 	if !f.Scheduled {

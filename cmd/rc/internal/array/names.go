@@ -63,7 +63,11 @@ func (s *sheet) notAName(heading string) error {
 func (s *sheet) checkNames() error {
 	for i, heading := range s.headings {
 		mayBeTitle := len(s.names) == 1 || strings.Contains(heading, " ")
-		if heading != s.names[i] && (mayBeTitle && s.namesInFirstRow() || sameFileType(heading, s.column(i))) {
+		if heading == s.names[i] {
+			continue
+		}
+		isTitle := mayBeTitle && s.namesInFirstRow()
+		if isTitle || sameFileType(heading, s.column(i)) {
 			return s.notAName(heading)
 		}
 	}

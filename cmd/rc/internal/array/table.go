@@ -102,7 +102,8 @@ func lastText(m member) string {
 	if m.LastLineMissing {
 		line = "[output not available]"
 	}
-	if m.Message == "" || m.Code == "" || m.Code == model.EndExited.String() && !m.CutShort {
+	exitedOnItsOwn := m.Code == model.EndExited.String() && !m.CutShort
+	if m.Message == "" || m.Code == "" || exitedOnItsOwn {
 		return line
 	}
 	why := strings.TrimPrefix(m.Message, string(wire.ArraySucceeded)+": ")

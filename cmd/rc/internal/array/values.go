@@ -78,8 +78,9 @@ var errTooLong = fmt.Errorf("the values exceed %d KiB, the limit for an array; s
 // [64,64],[128,128]. It stops when there are too many items for an array.
 func splitList(list string) (items []string) {
 	for i, start := 0, 0; i <= len(list) && len(items) <= model.MaxMembers+1; i++ {
+		escaped := i > 0 && list[i-1] == '\\'
 		switch {
-		case i == len(list) || list[i] == '\n' || list[i] == ',' && (i == 0 || list[i-1] != '\\'):
+		case i == len(list), list[i] == '\n', list[i] == ',' && !escaped:
 			items, start = append(items, list[start:i]), i+1
 		case strings.IndexByte("([{", list[i]) >= 0:
 			i += closingBracket(list[i:])
