@@ -169,7 +169,8 @@ func HasStarted(m *wire.ArrayMember) bool {
 	if m.Work != nil && len(m.Work.Hosts) > 0 { // in an earlier attempt, if it waits again
 		return true
 	}
-	return m.StartedAt != nil || m.Result != wire.ArrayQueued && m.Result != wire.ArrayCancelled
+	wasScheduled := m.Result != wire.ArrayQueued && m.Result != wire.ArrayCancelled
+	return m.StartedAt != nil || wasScheduled
 }
 
 // arrayText returns the array of a job and its values, or "".

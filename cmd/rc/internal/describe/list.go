@@ -125,5 +125,6 @@ func WithoutCopies(jobs []wire.Job, format string) []wire.Job {
 func IsTransfer(j *wire.Job) bool { return isCopy(j.Kind, j.Hold, j.Command) }
 
 func isCopy(kind, hold string, command []string) bool {
-	return kind == model.KindCopy.String() || hold != "" && slices.Equal(command, model.ForwardCommand)
+	isPortForward := hold != "" && slices.Equal(command, model.ForwardCommand)
+	return kind == model.KindCopy.String() || isPortForward
 }

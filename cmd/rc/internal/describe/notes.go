@@ -64,13 +64,16 @@ func StoredSize(s *wire.StoredResults) string {
 
 // StoresAtEnd reports whether a job with --results has run and ended.
 func StoresAtEnd(job *wire.Job) bool {
-	return client.Terminal(job) && len(job.Results) > 0 && !job.NoResults && job.Work != nil && len(job.Work.Hosts) > 0
+	storesResults := len(job.Results) > 0 && !job.NoResults
+	hasRun := job.Work != nil && len(job.Work.Hosts) > 0
+	return client.Terminal(job) && storesResults && hasRun
 }
 
 // NothingToFetch reports whether neither the cluster nor a host has results of a job with StoresAtEnd.
 func NothingToFetch(job *wire.Job) bool {
 	w := job.Work
-	if w.Uploading || w.Stored != nil && w.Stored.Files > 0 {
+	hasStoredFiles := w.Stored != nil && w.Stored.Files > 0
+	if w.Uploading || hasStoredFiles {
 		return false
 	}
 	if w.Unsaved == "" {

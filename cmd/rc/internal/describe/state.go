@@ -99,7 +99,8 @@ const maxResult = 160
 
 // briefState returns the beginning of stateText.
 func briefState(job *wire.Job) string {
-	if job.CutShort || client.Terminal(job) && job.ExitCode != nil && *job.ExitCode >= 0 {
+	exited := client.Terminal(job) && job.ExitCode != nil && *job.ExitCode >= 0
+	if job.CutShort || exited {
 		return textfmt.Chars(stateText(job), maxResult)
 	}
 	return human.Brief(stateText(job))
