@@ -323,7 +323,7 @@ func (c *comparison) adviseGit() {
 	}
 	switch {
 	case c.new.job != nil && c.old.Commit == c.new.Commit:
-	case c.old.Modified || c.new.Modified && c.new.job != nil:
+	case c.old.Modified || (c.new.Modified && c.new.job != nil):
 		c.report.note("to compare only the committed code: %s", command)
 	default:
 		c.report.note("to compare the code with git: %s", command)

@@ -61,7 +61,8 @@ func visible(text string) string {
 	var b strings.Builder
 	for text != "" {
 		r, n := utf8.DecodeRuneInString(text)
-		if textfmt.Hidden(r) || r == '\r' || r == '\n' || r == utf8.RuneError && n == 1 {
+		invalidUTF8 := r == utf8.RuneError && n == 1
+		if textfmt.Hidden(r) || r == '\r' || r == '\n' || invalidUTF8 {
 			b.WriteString(strings.Trim(strconv.Quote(text[:n]), `"`))
 		} else {
 			b.WriteString(text[:n])
