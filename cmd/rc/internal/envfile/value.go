@@ -148,4 +148,4 @@ func unpaired(text, comment, quote string) bool {
 	return strings.Count(text, quote)%2 == 1 && (strings.HasSuffix(text, quote) || strings.Contains(comment, quote))
 }
 
-func hidden(r rune) bool { return textfile.Invisible(r) || unicode.IsControl(r) && r != '\t' }
+func hidden(r rune) bool { return textfile.Invisible(r) || (unicode.IsControl(r) && r != '\t') }
