@@ -30,7 +30,7 @@ func TestWarningNamesTheFlagsForTheLinesOfSlurm(t *testing.T) {
 			{"./job.sh", "1"}, {"/bin/bash", "-x", path}, {"bash"},
 			{"bash", "job.sh", "-c", "lr.yaml"}, {"bash", "-euo", "pipefail", "job.sh"}, {"bash", "-lc", "./job.sh 1"}, {"env", "A=1", "./job.sh"},
 		} {
-			if got := BatchWarning(command, dir, stdin); !strings.Contains(got, want) || want == "" && got != "" {
+			if got := BatchWarning(command, dir, stdin); !strings.Contains(got, want) || (want == "" && got != "") {
 				t.Errorf("%q with %q: %q, want %q", command, script, got, want)
 			}
 		}
