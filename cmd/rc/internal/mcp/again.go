@@ -86,13 +86,16 @@ func (in AgainArgs) changes() (*job.Again, error) {
 
 // check refuses a job that the tool run would not submit.
 func (in AgainArgs) check(earlier *wire.Job) error {
+	noTimeLimit := earlier.MaxRuntimeSeconds == 0 && in.MaxRuntime == ""
+	selectsDevices := in.Device+in.Select != "" || in.GPUs != nil
+	outsideHold := in.In == "" && (earlier.Hold == "" || selectsDevices)
 	switch {
 	case earlier.Kind != model.KindJob.String(): // the controllers name the reason
 	case earlier.Service != "":
 		return &failure.Usage{Text: "job " + earlier.ID + " belongs to service " + earlier.Service + "; to roll the service back, run in a shell: rc again " + earlier.ID}
 	case earlier.Stdio != "":
 		return &failure.Usage{Text: "job " + earlier.ID + " had a terminal or read stdin, and its input is not stored; use the run tool"}
-	case earlier.MaxRuntimeSeconds == 0 && in.MaxRuntime == "" && in.In == "" && (earlier.Hold == "" || in.Device+in.Select != "" || in.GPUs != nil):
+	case noTimeLimit && outsideHold:
 		return &failure.Usage{Text: in.Job + ` had no time limit; set a time limit, such as "max_runtime":"1h"`}
 	}
 	return checkNotInEnv(earlier.Secrets, in.Env)

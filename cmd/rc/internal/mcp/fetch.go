@@ -168,7 +168,8 @@ func (t *Tools) fetchesAgain(in AgainArgs, earlier *wire.Job, mirrors bool) bool
 	dir := cmp.Or(in.Sync, job.PlaceOf(earlier).Dir)
 	defaults := project.Request{Dir: dir, Tool: true, Options: project.Options{Sync: dir}}
 	_, _, _ = defaults.Apply(t.conf) // the tool run reports what is wrong with the file
-	return defaults.Fetch || mirrors && !defaults.Declines("fetch")
+	impliedByMirror := mirrors && !defaults.Declines("fetch")
+	return defaults.Fetch || impliedByMirror
 }
 
 // addFetch adds the fetch of a job or an array to the answer of its submit. A failure does not hide the result of the job.
