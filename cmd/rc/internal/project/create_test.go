@@ -91,7 +91,8 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		if err != nil || warnings != nil || r.Sync != r.Dir || !r.Fetch {
 			t.Fatalf("%s: %+v, %q, %v from:\n%s", name, r, warnings, err, text)
 		}
-		wholeCommand := r.Setup == c.want || !strings.HasPrefix(c.want, "pip") && !strings.HasPrefix(c.want, "uv") && c.want != ""
+		wantsSuffix := !strings.HasPrefix(c.want, "pip") && !strings.HasPrefix(c.want, "uv") && c.want != ""
+		wholeCommand := r.Setup == c.want || wantsSuffix
 		if !strings.HasSuffix(r.Setup, c.want) || !wholeCommand || !strings.Contains(text, c.note) {
 			t.Errorf("%s: want %q and the note %q in:\n%s", name, c.want, c.note, text)
 		}

@@ -176,8 +176,7 @@ func (f *file) readItem(s *section, key string, item yamlconf.Value, inList bool
 		return fmt.Errorf("%+.100q has an invisible character or a typographic quote; remove it", text)
 	case key == keyVolume:
 		return s.readVolume(text, item.Line())
-	case (key == keyResults || key == keyEnvFile) && (!inList && strings.Contains(text, ",") || item.Quote() == 0 && strings.Contains(text, " ")),
-		key == keyNotify && item.Quote() == 0 && strings.Contains(strings.ReplaceAll(text, ", ", ","), " "):
+	case mayBeSeveralValues(key, text, inList, item.Quote() != 0):
 		return fmt.Errorf(`%.100q can be one value or several; write a list, such as [a, b] or ["a b"]`, text)
 	}
 	o := options[slices.IndexFunc(options, func(o option) bool { return o.key == key })]
@@ -185,6 +184,19 @@ func (f *file) readItem(s *section, key string, item yamlconf.Value, inList bool
 		return errors.New("found a list, expected one value")
 	}
 	return o.parse(&s.Options, text)
+}
+
+// mayBeSeveralValues reports whether text, a single value of key, may have been meant as a list.
+func mayBeSeveralValues(key, text string, inList, quoted bool) bool {
+	switch key {
+	case keyResults, keyEnvFile:
+		commaOutsideList := !inList && strings.Contains(text, ",")
+		unquotedSpace := !quoted && strings.Contains(text, " ")
+		return commaOutsideList || unquotedSpace
+	case keyNotify:
+		return !quoted && strings.Contains(strings.ReplaceAll(text, ", ", ","), " ")
+	}
+	return false
 }
 
 const (

@@ -319,7 +319,7 @@ func TestTheSearchEndsAtTheRootOfTheRepository(t *testing.T) {
 	for dir, want := range map[string]string{".": ".", "plain": "", "repo/a/b": "repo", "repo/own/c": "repo/own", "repo/worktree/d": "", "link": "repo", "notepad": ""} {
 		r := Request{Dir: filepath.Join(top, dir)}
 		report, warnings, err := r.Apply(config.Config{})
-		if err != nil || (report == nil) != (want == "") || report != nil && report.File != filepath.Join(top, want, FileName) || (warnings != nil) != (dir == "notepad") {
+		if err != nil || (report == nil) != (want == "") || (report != nil && report.File != filepath.Join(top, want, FileName)) || (warnings != nil) != (dir == "notepad") {
 			t.Errorf("%s: %+v, %q, %v; want the file in %q", dir, report, warnings, err, want)
 		}
 		r.Profile = "big"
@@ -359,7 +359,7 @@ func TestNoPathLeavesTheRepository(t *testing.T) {
 			top := tree(t, map[string]string{marker: "", "repo/" + FileName: text, "repo/home": "->..", "repo/keys.env": "->../keys.env",
 				"keys.env": "A=1", "other.yaml": "", ".ssh/": "", "repo2/": ""})
 			r := Request{Dir: filepath.Join(top, "repo")}
-			if _, _, err := r.Apply(config.Config{}); err == nil || marker == "repo/.git/" && !strings.Contains(err.Error(), want) {
+			if _, _, err := r.Apply(config.Config{}); err == nil || (marker == "repo/.git/" && !strings.Contains(err.Error(), want)) {
 				t.Errorf("%s with %s: %v; want %q", text, marker, err, want)
 			}
 		}

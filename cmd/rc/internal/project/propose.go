@@ -265,7 +265,8 @@ func (py *pythonProject) needsPoetry() bool {
 	if py.has("poetry.lock") {
 		return poetry != nil || py.Project != nil
 	}
-	return poetry != nil && (isFalse(poetry.Package) || py.Build == nil && py.Project == nil)
+	lacksStandardTables := py.Build == nil && py.Project == nil
+	return poetry != nil && (isFalse(poetry.Package) || lacksStandardTables)
 }
 
 func isFalse(value *bool) bool { return value != nil && !*value }
@@ -311,7 +312,7 @@ func (py *pythonProject) hasOnePackage() bool {
 			modules++
 		}
 	}
-	return len(packages) == 1 || len(packages) == 0 && modules <= 1
+	return len(packages) == 1 || (len(packages) == 0 && modules <= 1)
 }
 
 // install adds the commands that install the project itself. With -e, an edit of its code needs no build.

@@ -200,7 +200,10 @@ func (p *proposal) installUnpinned(lists []string, omit string) string {
 // declares it by path. They come last, so that the library's requirements win over outdated pins.
 func (py *pythonProject) installLibrary(p *proposal) {
 	lib := py.libraryAbove()
-	if lib == nil || slices.Contains(p.needs, lib.dir) && lib.dir != workspaceOf(py.dir) {
+	if lib == nil {
+		return
+	}
+	if slices.Contains(p.needs, lib.dir) && lib.dir != workspaceOf(py.dir) {
 		return
 	}
 	name := lib.distribution()

@@ -134,11 +134,12 @@ func allowsMinor(specifiers, version string) bool {
 		case "<=":
 			allowed = have <= minor
 		case "<":
-			allowed = have < minor || have == minor && patch != "" && patch != "0"
+			allowsEarlierPatch := patch != "" && patch != "0" // <3.12.4 allows 3.12.3
+			allowed = have < minor || (have == minor && allowsEarlierPatch)
 		case "==", "===":
 			allowed = have == minor
 		case "~=":
-			allowed = have == minor || have > minor && patch == ""
+			allowed = have == minor || (have > minor && patch == "")
 		case "!=":
 			allowed = have != minor || patch != "*"
 		}
@@ -176,7 +177,8 @@ func (p *proposal) recordPython(dir string) {
 // followVersionFile makes the setup request the version that the versionFile contains now. The host
 // cannot read that file if git ignores it, or if it is above the synced directory.
 func (m *merger) followVersionFile() {
-	if m.ofFile(keySetup) == nil || m.Setup == "" || !m.Mirror || m.Image != "" || bringsPython(m.Setup) {
+	setupFromFile := m.ofFile(keySetup) != nil && m.Setup != ""
+	if !setupFromFile || !m.Mirror || m.Image != "" || bringsPython(m.Setup) {
 		return
 	}
 	dir := filepath.Dir(m.path)

@@ -31,7 +31,7 @@ func (m *merger) mergeVariables() error {
 			if !known {
 				v.Variable = Variable{Name: e.name, ValueFrom: fromEnvironment, Origin: Origin{From: s.source, Line: e.line}}
 			}
-			v.Secret = v.From != Flags || v.value != "" && !m.Tool // --env NAME= turns it off
+			v.Secret = v.From != Flags || (v.value != "" && !m.Tool) // --env NAME= turns it off
 			v.emptied = v.From == Flags && v.value == ""
 			all[e.name] = v
 		}
@@ -134,7 +134,8 @@ func (m *merger) adding(key string) (sections []*section) {
 		if key == keySecret {
 			entries = s.secrets
 		}
-		if slices.Contains(m.Without, key) || s.has(key) && len(entries) == 0 {
+		cleared := s.has(key) && len(entries) == 0
+		if slices.Contains(m.Without, key) || cleared {
 			break
 		}
 		sections = append(sections, s)
