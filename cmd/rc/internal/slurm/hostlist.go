@@ -91,10 +91,11 @@ func parseSpan(text string) (s numberSpan, ok bool) {
 func splitOutsideBrackets(list string) (elements []string) {
 	start, inside := 0, false
 	for i, r := range list {
+		isSpace := r <= unicode.MaxASCII && unicode.IsSpace(r)
 		switch {
 		case r == '[' || r == ']':
 			inside = r == '['
-		case !inside && (r == ',' || r <= unicode.MaxASCII && unicode.IsSpace(r)):
+		case !inside && (r == ',' || isSpace):
 			if i > start {
 				elements = append(elements, list[start:i])
 			}

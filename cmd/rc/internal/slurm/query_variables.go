@@ -79,7 +79,8 @@ func isQueryVariable(command, name, value string) bool {
 
 func isOff(value string) bool {
 	on, err := typed.Bool(value)
-	return value == "" || strings.EqualFold(value, "f") || err == nil && !on
+	parsedAsFalse := err == nil && !on
+	return value == "" || strings.EqualFold(value, "f") || parsedAsFalse
 }
 
 // checkQueryValue returns the error that the command would have for a value, so that it can name the variable.

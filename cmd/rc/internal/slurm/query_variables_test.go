@@ -36,7 +36,7 @@ func TestVariablesOfQueriesAreObeyedNamedOrRefused(t *testing.T) {
 		if err != nil {
 			got = fmt.Sprintf("%.*s", len(c.want), "error: "+err.Error())
 		}
-		if got != c.want || err != nil && c.want == "" {
+		if got != c.want || (err != nil && c.want == "") {
 			t.Errorf("%s %s %s: got %q (%v), want %q", c.variables, call.Name, c.line, got, err, c.want)
 		}
 	}

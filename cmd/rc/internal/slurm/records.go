@@ -84,7 +84,8 @@ func recordOf(j *wire.Job, first bool) jobRecord {
 		r.name = path.Base(j.Command[0])
 	}
 	r.name = cmp.Or(r.name, j.Kind, model.KindJob.String())
-	if r.state == stateRunning || r.state.final() && j.StartedAt != nil { // the devices of other jobs are only requested
+	ranAndFinished := r.state.final() && j.StartedAt != nil
+	if r.state == stateRunning || ranAndFinished { // the devices of other jobs are only requested
 		r.started, r.hosts = j.StartedAt, []string{j.Host()}
 	}
 	return r
@@ -200,7 +201,7 @@ func listRecords(ctx context.Context, api *client.Client, q wire.RowQuery) ([]jo
 		switch waits := row.State == "" && row.Rank == 0; {
 		case !isSlurmJob(row.Kind, row.Hold) || listed[number]:
 			continue
-		case isArray || row.Hosts > 1 && !waits:
+		case isArray || (row.Hosts > 1 && !waits):
 			parts, refs = append(parts, nil), append(refs, jobRef{number: number})
 		default:
 			r := recordOf(jobOfRow(row), row.QueuePlace == 1)

@@ -147,7 +147,8 @@ func (c *Call) sacct(ctx context.Context) error {
 	if selection.refs == nil {
 		now := cluster.Now().Local()
 		selection.endedWithin = now.Sub(time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.Local))
-		selection.mine = selection.mine || selection.users == nil && !allUsers
+		noUserOption := selection.users == nil && !allUsers
+		selection.mine = selection.mine || noUserOption
 	}
 	if !since.IsZero() {
 		selection.endedWithin = max(cluster.Now().Sub(since), time.Nanosecond)

@@ -140,7 +140,12 @@ type deviceChoice struct {
 func chooseDevices(s *sbatchSettings, all inventory, z *sizeRequest) *deviceChoice {
 	choose := func(s *sbatchSettings, gpus bool) *deviceChoice {
 		c := &deviceChoice{s: s, all: all, gpus: gpus}
-		c.pool = all.where(func(d deviceLabels) bool { return gpus && d.isGPU() || !gpus && d[model.SlotLabel] != "" })
+		c.pool = all.where(func(d deviceLabels) bool {
+			if gpus {
+				return d.isGPU()
+			}
+			return d[model.SlotLabel] != ""
+		})
 		c.left = c.pool
 		c.partition()
 		for _, long := range slices.Sorted(maps.Keys(z.kinds)) {
@@ -190,7 +195,10 @@ func (c *deviceChoice) require(long, literal string, matches func(deviceLabels) 
 			used[key], hosts[d["host"]] = true, true
 		}
 	}
-	wanted := func(d deviceLabels) bool { return matches(d) != nil || !c.gpus && hosts[d["host"]] }
+	wanted := func(d deviceLabels) bool {
+		slotOnMatchingHost := !c.gpus && hosts[d["host"]]
+		return matches(d) != nil || slotOnMatchingHost
+	}
 	chosen := c.pool.where(wanted)
 	switch {
 	case len(hosts) == 0:
@@ -263,7 +271,8 @@ func (c *deviceChoice) constraint() {
 		group = strings.TrimSpace(group)
 		inner := strings.Trim(group, "[]()")
 		enclosed := len(group)-len(inner) >= 2 || group == text
-		if strings.ContainsAny(inner, "*[]()") || strings.Contains(inner, "|") && !enclosed {
+		bareAlternatives := strings.Contains(inner, "|") && !enclosed
+		if strings.ContainsAny(inner, "*[]()") || bareAlternatives {
 			c.s.reject(long, errors.New("counts and nested features are not supported; write a&b, a|b or (a|b)&c"))
 			return
 		}
@@ -302,8 +311,10 @@ func featureLabels(d deviceLabels, feature string, keys ...string) (found []stri
 	}
 	for _, key := range keys {
 		on, err := typed.Bool(d[key])
-		named := d[key] != "" && strings.EqualFold(key, feature) && (on || err != nil || d[key] == "0") // 0 can be a group of nvlink
-		if named || strings.ContainsFunc(feature, unicode.IsLetter) && strings.EqualFold(d[key], feature) {
+		enabled := on || err != nil || d[key] == "0" // 0 can be an NVLink group
+		named := d[key] != "" && strings.EqualFold(key, feature) && enabled
+		matchesValue := strings.ContainsFunc(feature, unicode.IsLetter) && strings.EqualFold(d[key], feature)
+		if named || matchesValue {
 			found = append(found, key)
 		}
 	}

@@ -174,7 +174,7 @@ func directiveWords(text string) (words []string, err error) {
 			quote = 0
 		case quote == 0 && (c == '"' || c == '\''):
 			quote, inWord = c, true
-		case quote != 0 || c != ' ' && c != '\t':
+		case quote != 0 || (c != ' ' && c != '\t'):
 			word, inWord = append(word, c), true
 		case inWord:
 			words, word, inWord = append(words, string(word)), nil, false

@@ -49,7 +49,7 @@ func readSizeRequest(s *sbatchSettings) sizeRequest {
 		if g.kind != "" && g.count > 0 {
 			z.kinds[long] = g.kind
 		}
-		z.noGPU = z.noGPU || s.has(long) && g.count == 0
+		z.noGPU = z.noGPU || (s.has(long) && g.count == 0)
 		return g.count
 	}
 	z.gpus, z.gpusPerTask = gpus("gpus", parseGPUs), gpus("gpus-per-task", parseGPUs)
@@ -212,7 +212,8 @@ func (r *submission) place(s *sbatchSettings, all inventory) {
 		r.notes = append(r.notes, fmt.Sprintf("no host has all the GPUs, so the job uses %d hosts with %d each; srun starts tasks on them", shape.hosts, shape.gpus))
 	}
 	for _, long := range []string{"ntasks-per-gpu", "cpus-per-gpu", "mem-per-gpu", "exclusive"} {
-		if s.has(long) && (shape.gpus == 0 || long != "exclusive" && !z.wantsGPUs()) {
+		lacksGPURequest := long != "exclusive" && !z.wantsGPUs()
+		if s.has(long) && (shape.gpus == 0 || lacksGPURequest) {
 			s.ignore("--%s (no GPU is requested)", long)
 		}
 	}

@@ -59,7 +59,9 @@ func checkTranslations(t *testing.T, all inventory, cases [][2]string) {
 	for _, c := range cases {
 		got := translateOn(t, all, c[0])
 		part, refused := strings.CutPrefix(c[1], "error: ")
-		if refused && (!strings.HasPrefix(got, "error: ") || !strings.Contains(got, part)) || !refused && got != c[1] {
+		wrongError := refused && (!strings.HasPrefix(got, "error: ") || !strings.Contains(got, part))
+		wrongResult := !refused && got != c[1]
+		if wrongError || wrongResult {
 			t.Errorf("%s:\n got %s\nwant %s", c[0], got, c[1])
 		}
 	}

@@ -157,7 +157,9 @@ func parseArray(text string) (a arrayRequest, err error) {
 		first, okFirst := wholeNumber(from, maxIndex)
 		last, okLast := wholeNumber(to, maxIndex)
 		step, okStep := wholeNumber(by, maxIndex)
-		if !okFirst || !okLast || !okStep || last < first || step == 0 || stepped && !isRange {
+		allNumbers := okFirst && okLast && okStep
+		stepWithoutRange := stepped && !isRange
+		if !allNumbers || last < first || step == 0 || stepWithoutRange {
 			return a, invalid
 		}
 		for i := first; i <= last; i += step {

@@ -123,7 +123,8 @@ func (s jobSelection) records(ctx context.Context, cluster job.Cluster) ([]jobRe
 
 // hasUser reports whether the jobs of a submitter are selected. The default submitter of rc is USER@HOST.
 func (s jobSelection) hasUser(submitter, me string) bool {
-	if !s.mine && s.users == nil || s.mine && submitter == me {
+	selectsEveryone := !s.mine && s.users == nil
+	if selectsEveryone || (s.mine && submitter == me) {
 		return true
 	}
 	name, _, _ := strings.Cut(submitter, "@")
@@ -148,7 +149,10 @@ func partitionFilter(names []string, devices inventory) func(r *jobRecord) bool 
 	byHosts := oneOfTerm("host", slots.values("host"))
 	onlyGPUs := !slices.ContainsFunc(members, func(d deviceLabels) bool { return d[model.SlotLabel] != "" })
 	return func(r *jobRecord) bool {
-		return slices.ContainsFunc(strings.Split(r.partitionText(), ","), named) || onlyGPUs && strings.Contains(","+r.selector+",", ","+byHosts+",")
+		if slices.ContainsFunc(strings.Split(r.partitionText(), ","), named) {
+			return true
+		}
+		return onlyGPUs && strings.Contains(","+r.selector+",", ","+byHosts+",")
 	}
 }
 

@@ -208,7 +208,8 @@ const separators = " \t\n;&|()<>"
 func (r *shellReader) word(closer byte, depth int) (words []string) {
 	var text strings.Builder
 	var quoted, hadQuotes, hadArray bool
-	for r.rest != "" && (quoted || r.rest[0] != closer && strings.IndexByte(separators, r.rest[0]) < 0) {
+	endsWord := func(c byte) bool { return c == closer || strings.IndexByte(separators, c) >= 0 }
+	for r.rest != "" && (quoted || !endsWord(r.rest[0])) {
 		switch c := r.skip(1); {
 		case c == `\`:
 			text.WriteString(strings.TrimPrefix(r.skip(1), "\n"))
@@ -237,7 +238,8 @@ func (r *shellReader) word(closer byte, depth int) (words []string) {
 			text.WriteString(c)
 		}
 	}
-	if text.Len() > 0 || hadQuotes && !hadArray {
+	mayBeEmpty := hadQuotes && !hadArray
+	if text.Len() > 0 || mayBeEmpty {
 		words = append(words, text.String())
 	}
 	return words

@@ -117,14 +117,16 @@ func TestEachOptionOfSrunIsTranslatedNamedOrRefused(t *testing.T) {
 	table, seen := srunSubset(), map[string]bool{}
 	for _, rule := range table.rules {
 		short := "-" + string(rule.short)
-		if seen[rule.long] || rule.short != 0 && seen[short] {
+		if seen[rule.long] || (rule.short != 0 && seen[short]) {
 			t.Errorf("--%s or its letter is listed twice", rule.long)
 		}
 		if seen[rule.long], seen[short] = true, true; rule.long == "help" || rule.long == "usage" || rule.long == "version" {
 			continue
 		}
 		r, err := readStepRequest(table, []given{{rule.long, "1", true}}, new(Call).getenv) // panics without a translation
-		if rule.treatment == refused && (err == nil || rule.text == "") || rule.treatment == ignored && len(r.ignored) != 1 {
+		notRefused := rule.treatment == refused && (err == nil || rule.text == "")
+		notReported := rule.treatment == ignored && len(r.ignored) != 1
+		if notRefused || notReported {
 			t.Errorf("--%s is dropped", rule.long)
 		}
 	}
