@@ -151,13 +151,14 @@ func (s Shape) candidates(job Job) (required, optional []int, err error) {
 		return nil, nil, errors.New("--relative cannot be combined with --nodelist or --exclude; use one of them")
 	}
 	for rank, name := range job.Hosts {
+		belowHostLimit := s.Hosts.Most == 0 || len(optional) < s.Hosts.Most
 		switch listed, excluded := slices.Contains(s.Nodelist, name), slices.Contains(s.Exclude, name); {
 		case listed && excluded:
 			return nil, nil, fmt.Errorf("%q is in --nodelist and in --exclude; remove it from one", name)
 		case listed:
 			required = append(required, rank)
 		case excluded:
-		case s.Relative == nil || rank >= *s.Relative && (s.Hosts.Most == 0 || len(optional) < s.Hosts.Most):
+		case s.Relative == nil, rank >= *s.Relative && belowHostLimit:
 			optional = append(optional, rank)
 		}
 	}
