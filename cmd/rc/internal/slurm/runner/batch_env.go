@@ -85,7 +85,7 @@ const (
 // workers than the script expects, or join independent runs.
 func isTorchrunOption(name string) bool {
 	twin, ok := strings.CutPrefix(name, twinPrefix)
-	return ok && isMasterVariable(twin) || name == processesEnv
+	return (ok && isMasterVariable(twin)) || name == processesEnv
 }
 
 // readsTwin reports whether a variable is the older name of masterAddrEnv or masterPortEnv, and the script has it in

@@ -62,7 +62,9 @@ func (c *Process) openScriptOutput(b *Batch, env variables, secrets *mask.Set) (
 		return &scriptStream{log: newLogWriter(log, secrets), file: file, report: c.Logf}
 	}
 	o := &scriptOutput{stdout: open(b.Output, c.Stdout), copied: make(chan struct{})}
-	if o.stderr = o.stdout; b.Attached || b.Error != "" && b.Error != b.Output {
+	o.stderr = o.stdout
+	separateErrorFile := b.Error != "" && b.Error != b.Output
+	if b.Attached || separateErrorFile {
 		if own := open(b.Error, c.Stderr); sameFile(own.file, o.stdout.file) {
 			_ = own.file.Close()
 		} else {

@@ -21,6 +21,7 @@ const jobVariables = `
 func DescribesJob(name string) bool {
 	name, ok := strings.CutPrefix(name, "SLURM_")
 	return ok && slices.ContainsFunc(strings.Fields(jobVariables), func(known string) bool {
-		return name == known || strings.HasSuffix(known, "_") && strings.HasPrefix(name, known)
+		matchesPrefix := strings.HasSuffix(known, "_") && strings.HasPrefix(name, known)
+		return name == known || matchesPrefix
 	})
 }

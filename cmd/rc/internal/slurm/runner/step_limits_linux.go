@@ -41,7 +41,8 @@ func (l *stepLimits) apply() {
 	for letter, resource := range passedLimits() {
 		var limit syscall.Rlimit
 		soft, known := l.Soft[letter]
-		if !known || resource == unix.RLIMIT_NOFILE && soft <= usualFiles || syscall.Getrlimit(resource, &limit) != nil {
+		usualFileLimit := resource == unix.RLIMIT_NOFILE && soft <= usualFiles
+		if !known || usualFileLimit || syscall.Getrlimit(resource, &limit) != nil {
 			continue
 		}
 		limit.Cur = min(soft, limit.Max)
