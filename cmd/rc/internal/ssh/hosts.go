@@ -21,7 +21,7 @@ const claimTimeout = 3 * time.Second
 // from rc-login.lab, so a name with a dot may need a request.
 func (f *Files) Claims(ctx context.Context, host string, conf config.Config) bool {
 	name, ok := strings.CutPrefix(host, HostPrefix)
-	if own, err := userConfig(); !ok || err == nil && own.hasAddressOf(host) {
+	if own, err := userConfig(); !ok || (err == nil && own.hasAddressOf(host)) {
 		return false
 	}
 	if context, rest, ok := strings.Cut(name, HostContext); ok {

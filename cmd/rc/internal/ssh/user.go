@@ -101,7 +101,8 @@ func (c ownConfig) hasAddressOf(host string) (found bool) {
 	excludes := func(pattern string) bool { rest, ok := strings.CutPrefix(pattern, "!"); return ok && matches(rest) }
 	c.walk(c.path(), []string{"*"}, 0, func(hosts []string, keyword string, args []string) {
 		if keyword == "hostname" && len(args) > 0 && args[0] != "%h" && !strings.EqualFold(args[0], host) {
-			found = found || slices.ContainsFunc(hosts, matches) && !slices.ContainsFunc(hosts, excludes)
+			appliesToHost := slices.ContainsFunc(hosts, matches) && !slices.ContainsFunc(hosts, excludes)
+			found = found || appliesToHost
 		}
 	})
 	return found
@@ -111,7 +112,10 @@ func (c ownConfig) hasAddressOf(host string) (found bool) {
 func (c ownConfig) includes(file string) (found bool) {
 	want, _ := os.Stat(file)
 	c.walk(c.path(), []string{"*"}, 0, func(hosts []string, keyword string, files []string) {
-		found = found || keyword == "include" && slices.Equal(hosts, []string{"*"}) && slices.ContainsFunc(files, func(other string) bool {
+		if found || keyword != "include" || !slices.Equal(hosts, []string{"*"}) {
+			return
+		}
+		found = slices.ContainsFunc(files, func(other string) bool {
 			info, err := os.Stat(other)
 			return err == nil && os.SameFile(info, want)
 		})

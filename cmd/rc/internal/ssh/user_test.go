@@ -75,7 +75,7 @@ func TestAConfigurationThatIsNotWritableStays(t *testing.T) {
 		if now, _ := os.Readlink(c.path()); now != target || (string(after) != string(before)) != test.writable {
 			t.Errorf("%s: it is %q, and links to %q", name, after, now)
 		}
-		if manual, ok := errors.AsType[*NotIncludedError](err); ok == test.writable || ok && manual.Line != `Include "`+file+`"` {
+		if manual, ok := errors.AsType[*NotIncludedError](err); ok == test.writable || (ok && manual.Line != `Include "`+file+`"`) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
