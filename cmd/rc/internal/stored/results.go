@@ -27,7 +27,8 @@ func Open(ctx context.Context, c Cluster, jobID string, ranks ...string) (*Resul
 	}
 	var sources []resultfs.Source
 	for _, part := range layer.Parts {
-		if part.Bundle == "" || len(ranks) > 0 && !slices.Contains(ranks, part.Job) {
+		otherRank := len(ranks) > 0 && !slices.Contains(ranks, part.Job)
+		if part.Bundle == "" || otherRank {
 			continue
 		}
 		fetch := func(ctx context.Context, sum string) ([]byte, error) { return c.ResultsObject(ctx, jobID, part, sum) }

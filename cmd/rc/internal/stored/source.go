@@ -25,7 +25,7 @@ func Ranks(view *wire.JobView) []wire.Job {
 
 // HasRun reports whether a job's program has started in any attempt. Older controllers report no Work.
 func HasRun(job *wire.Job) bool {
-	return job.Work != nil && job.Work.Hosts != nil || HostAttempt(job) > 0
+	return (job.Work != nil && job.Work.Hosts != nil) || HostAttempt(job) > 0
 }
 
 // Scope is the set of files that a reader needs. Each scope includes the previous ones.
