@@ -167,7 +167,8 @@ func (e *excerpt) beginningShows(offsets []int, separators string) bool {
 // characters around the offset.
 func (e *excerpt) addDifference(at int, separators string) {
 	part := e.around(at, separators)
-	if part.from < part.to && e.add(part) || len(e.spans) > 0 {
+	added := part.from < part.to && e.add(part)
+	if added || len(e.spans) > 0 {
 		return
 	}
 	for at > 0 && (at == len(e.text) || !utf8.RuneStart(e.text[at])) {

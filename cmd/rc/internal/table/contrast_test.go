@@ -60,7 +60,7 @@ func TestAnyShortTextIsValidAndFits(t *testing.T) {
 		c := newContrast(texts)
 		for _, text := range texts {
 			for _, got := range []string{c.command(text, columns), c.host(text, columns)} {
-				if !utf8.ValidString(got) || widthOf(got) > columns || widthOf(text) <= columns && got != text {
+				if !utf8.ValidString(got) || widthOf(got) > columns || (widthOf(text) <= columns && got != text) {
 					t.Fatalf("%q: %q", text, got)
 				}
 			}

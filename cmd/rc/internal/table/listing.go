@@ -122,7 +122,11 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 		items = slices.SortedStableFunc(slices.Values(items), l.Groups.Compare)
 	}
 	l.Columns = slices.DeleteFunc(slices.Clone(l.Columns), func(c Column[T]) bool {
-		return !c.In.has(wide) || (c.Optional || c.OmitEmpty) && !slices.ContainsFunc(items, func(item T) bool { return c.Cell(item) != "" })
+		if !c.In.has(wide) {
+			return true
+		}
+		hiddenIfEmpty := c.Optional || c.OmitEmpty
+		return hiddenIfEmpty && !slices.ContainsFunc(items, func(item T) bool { return c.Cell(item) != "" })
 	})
 	rows, below := l.rows(items, wide), make([]string, len(items)+1)
 	if at := slices.IndexFunc(l.Columns, func(c Column[T]) bool { return c.Optional }); at >= 0 && tooWide(rows, cols) {
