@@ -48,10 +48,11 @@ func (g *Gate) Access() (code, token string) {
 
 func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	code := r.URL.Query().Get("code")
+	isSignInLink := r.Method == http.MethodGet && r.URL.Path == "/" && code != ""
 	switch {
 	case !isLoopback(r.Host):
 		forbid(w, r, http.StatusForbidden, wire.CodeForbidden, g.command+" accepts only 127.0.0.1, localhost and [::1]; use one of them in the address")
-	case r.Method == http.MethodGet && r.URL.Path == "/" && code != "" && (g.issued(code) || !g.knows(r)):
+	case isSignInLink && (g.issued(code) || !g.knows(r)):
 		g.signIn(w, r, code)
 	case !sameOrigin(r):
 		forbid(w, r, http.StatusForbidden, wire.CodeForbidden, g.command+" rejects requests from other web pages")
@@ -99,7 +100,8 @@ func (g *Gate) knows(r *http.Request) bool {
 	}
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	cookie, err := r.Cookie(g.cookie.Name)
-	return equal(token, g.token) || err == nil && equal(cookie.Value, g.cookie.Value)
+	validCookie := err == nil && equal(cookie.Value, g.cookie.Value)
+	return equal(token, g.token) || validCookie
 }
 
 // equal compares secrets in constant time.
