@@ -114,7 +114,8 @@ func (f *checkedFile) checkOwner(c *serveCmd) {
 	paths := []string{f.File, c.HTTPCert, c.HTTPKey, c.WebhookSecretFile}
 	entries, _ := os.ReadDir(c.Data) // CheckData has reported a directory that root cannot read
 	for _, entry := range entries {
-		if entry.Type().IsRegular() || entry.IsDir() && entry.Name() != "lost+found" {
+		isDataDir := entry.IsDir() && entry.Name() != "lost+found"
+		if entry.Type().IsRegular() || isDataDir {
 			paths = append(paths, filepath.Join(c.Data, entry.Name()))
 		}
 	}
@@ -142,8 +143,9 @@ func (f *checkedFile) checkPort(address, data string) error {
 	holders := portHolders(at)
 	for _, h := range holders {
 		switch {
-		case running && (h.pid == own.PID || h.pid == 0 && h.uid == ownerOf(written)):
-		case running || h.pid != 0 && !h.isController():
+		case running && h.pid == own.PID:
+		case running && h.pid == 0 && h.uid == ownerOf(written): // unknown PID, but the controller's user
+		case running || (h.pid != 0 && !h.isController()):
 			return fmt.Errorf("%q is in use by %s; stop it or use another port", address, h)
 		default:
 			// The service may have another data directory than this shell.

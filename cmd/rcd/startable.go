@@ -53,7 +53,8 @@ func (c *serveCmd) startable() error {
 func isWildcard(at *net.TCPAddr) bool { return at.IP == nil || at.IP.IsUnspecified() }
 
 func overlap(a, b *net.TCPAddr) bool {
-	return a.Port != 0 && a.Port == b.Port && (isWildcard(a) || isWildcard(b) || a.IP.Equal(b.IP))
+	samePort := a.Port != 0 && a.Port == b.Port
+	return samePort && (isWildcard(a) || isWildcard(b) || a.IP.Equal(b.IP))
 }
 
 // isOwn reports whether a socket can have the IP address. The list of interfaces would not include
@@ -73,10 +74,11 @@ func isOwn(at *net.TCPAddr) bool {
 func existingDir(dir string) (string, error) {
 	for {
 		info, err := os.Stat(dir)
+		missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR)
 		switch {
 		case err == nil && !info.IsDir():
 			return "", fmt.Errorf("%s is not a directory", dir)
-		case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENOTDIR) || dir == filepath.Dir(dir):
+		case !missing || dir == filepath.Dir(dir):
 			return dir, nil
 		}
 		dir = filepath.Dir(dir)
