@@ -159,7 +159,11 @@ func (h *host) amdAccess() (Line, bool) {
 	gpus, _ := h.scan()
 	var files []string
 	for _, node := range probe.AMDNodes(h.root) {
-		if slices.ContainsFunc(gpus, func(g probe.GPU) bool { return g.UUID == node.UUID || g.MIG && probe.IsAMD(g.UUID) }) {
+		usesNode := func(g probe.GPU) bool {
+			isAMDPartition := g.MIG && probe.IsAMD(g.UUID)
+			return g.UUID == node.UUID || isAMDPartition
+		}
+		if slices.ContainsFunc(gpus, usesNode) {
 			files = append(files, "/dev/kfd", fmt.Sprint("/dev/dri/renderD", node.Minor))
 		}
 	}
