@@ -21,10 +21,15 @@ import (
 // Check returns an error with the next step if dir is such a directory of a controller, an agent or
 // rcd dev. A missing or damaged directory is not an error.
 func Check(dir string) error {
-	if ofController(dir) || ofAgent(dir) || len(find(dir, "dev.json")) > 0 && ofController(filepath.Join(dir, "c1")) {
+	if ofController(dir) || ofAgent(dir) || ofDevCluster(dir) {
 		return fmt.Errorf("%s contains data of version %s, which is not damaged and was not changed; keep it, and convert it with scripts/migrate (see docs/reference/upgrades.md)", dir, version.First)
 	}
 	return nil
+}
+
+// ofDevCluster reports whether dir contains an rcd dev cluster of version 0.1.0.
+func ofDevCluster(dir string) bool {
+	return len(find(dir, "dev.json")) > 0 && ofController(filepath.Join(dir, "c1"))
 }
 
 func find(dir, pattern string) []string {
@@ -42,7 +47,7 @@ func ofAgent(dir string) bool {
 
 func ofController(dir string) bool {
 	node, _ := raftnode.Stored(dir)
-	if id, _ := raftnode.ReadIdentity(dir, node); node == "" || id != nil && id.Level() > 2 { // e8ce90ec had two levels
+	if id, _ := raftnode.ReadIdentity(dir, node); node == "" || (id != nil && id.Level() > 2) { // e8ce90ec had two levels
 		return false
 	}
 	if snapshots := find(dir, "raft/snapshots/*[0-9]/state.bin"); len(snapshots) > 0 {
