@@ -55,7 +55,8 @@ func (s *setup) scanGPUs(ctx context.Context) bool {
 // isBlank reports whether a file is missing, or empty as the package creates it.
 func isBlank(path string) bool {
 	info, err := os.Lstat(path)
-	return errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().IsRegular() && info.Size() == 0
+	isEmptyFile := err == nil && info.Mode().IsRegular() && info.Size() == 0
+	return errors.Is(err, fs.ErrNotExist) || isEmptyFile
 }
 
 // configure writes the configuration of a unit, unless it has one.
