@@ -52,7 +52,7 @@ type requester struct{ who, address, byJob string }
 
 // Shorten returns a page of changes with only the first of the transfers that a client has requested in a
 // row. Call it for each page in order.
-func (s TransferSeries) Shorten(changes []wire.Change) (kept []wire.Change) {
+func (s TransferSeries) Shorten(changes []wire.Change) (shown []wire.Change) {
 	for _, c := range changes {
 		client := requester{c.Who, c.Address, c.ByJob}
 		// Up to version 0.6.0, a controller reports only the kind.
@@ -61,7 +61,7 @@ func (s TransferSeries) Shorten(changes []wire.Change) (kept []wire.Change) {
 		at, _ := time.Parse(time.RFC3339, c.Time) // without times, there are no pauses
 		last, inSeries := s[client]
 		if !transfer || !inSeries || at.Sub(last) > seriesPause {
-			kept = append(kept, c)
+			shown = append(shown, c)
 		}
 		if transfer {
 			s[client] = at
@@ -69,7 +69,7 @@ func (s TransferSeries) Shorten(changes []wire.Change) (kept []wire.Change) {
 			delete(s, client)
 		}
 	}
-	return kept
+	return shown
 }
 
 // ChangeListing is the table of rc audit.

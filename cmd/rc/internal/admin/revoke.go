@@ -13,17 +13,17 @@ import (
 // NameWithoutTokens returns the person whose last token or join code goes if target, an ID or a name, is revoked.
 // It returns "" if there is none.
 func NameWithoutTokens(tokens []wire.Token, target string) string {
-	name, kept := "", map[string]bool{}
+	name, remaining := "", map[string]bool{}
 	for _, t := range tokens {
 		switch {
 		case t.Role == model.RoleAgent.String(), t.Role == "controller":
 		case t.ID == target, t.Name == target:
 			name = t.Name
 		default:
-			kept[t.Name] = true
+			remaining[t.Name] = true
 		}
 	}
-	if kept[name] {
+	if remaining[name] {
 		return ""
 	}
 	return name
