@@ -111,7 +111,7 @@ func (s *sheet) convertDecimalCommas() error {
 	}
 	for i, name := range s.names {
 		certain := slices.ContainsFunc(s.column(i), onlyDecimal().MatchString)
-		converted, kept := 0, 0
+		converted, unchanged := 0, 0
 		for _, r := range s.rows {
 			c := &r.cells[i]
 			withPoint := strings.Replace(c.text, ",", ".", 1)
@@ -124,7 +124,7 @@ func (s *sheet) convertDecimalCommas() error {
 				}
 				c.text = withPoint
 			case c.quoted:
-				if kept++; kept == 1 {
+				if unchanged++; unchanged == 1 {
 					s.warn(r.line, "%.30q is passed with its comma; if it is one number, write it with a decimal point, and without thousands separators", c.text)
 				}
 			default:
