@@ -9,16 +9,16 @@ import (
 )
 
 // addEnds completes the sentences about the ends of jobs in an entry that has only headlines.
-func addEnds(kept *wire.RaftEntry, whole wire.RaftEntry) {
-	kept.Ends = whole.Ends
-	for i, headline := range kept.Effects {
+func addEnds(redacted *wire.RaftEntry, whole wire.RaftEntry) {
+	redacted.Ends = whole.Ends
+	for i, headline := range redacted.Effects {
 		if at := slices.IndexFunc(whole.Ends, func(e wire.LoggedEnd) bool { return e.Effect == i }); at >= 0 {
-			kept.Effects[i] += endText(whole.Ends[at])
+			redacted.Effects[i] += endText(whole.Ends[at])
 		} else {
-			kept.Effects[i] += oldtext.End(headline, whole.Effects[i])
+			redacted.Effects[i] += oldtext.End(headline, whole.Effects[i])
 		}
-		if kept.Text == headline {
-			kept.Text = kept.Effects[i]
+		if redacted.Text == headline {
+			redacted.Text = redacted.Effects[i]
 		}
 	}
 }

@@ -50,16 +50,16 @@ func redactStatus(s *wire.Status) {
 // redactLog removes the fields of commands, which include command lines, and the details of sentences.
 func redactLog(log *wire.RaftLog) {
 	for i, e := range log.Entries {
-		kept := wire.RaftEntry{
+		redacted := wire.RaftEntry{
 			Index: e.Index, Term: e.Term, Time: e.Time, Kind: e.Kind, Position: e.Position, Committed: e.Committed,
 			Decision: e.Decision, Routine: e.Routine, Summary: omitted, Text: oldtext.Headline(e.Headline, e.Text),
 		}
 		headlines := make([]string, len(e.Effects)) // older controllers send none
 		copy(headlines, e.EffectHeadlines)
 		for at, effect := range e.Effects {
-			kept.Effects = append(kept.Effects, oldtext.Headline(headlines[at], effect))
+			redacted.Effects = append(redacted.Effects, oldtext.Headline(headlines[at], effect))
 		}
-		addEnds(&kept, e)
-		log.Entries[i] = kept
+		addEnds(&redacted, e)
+		log.Entries[i] = redacted
 	}
 }
