@@ -62,9 +62,9 @@ func TestCausesAndChangesDoNotDependOnTheWordingOfMessages(t *testing.T) {
 				s.Changes = append(s.Changes, c)
 			}
 		}
-		kept := fmt.Sprintf(wording, "c:gpu0")
-		s.Problems = append(s.Problems, wire.Problem{Code: wire.ProblemUsedOutside, Message: kept, Devices: []string{"c:gpu0"}, Cause: "x", Full: true})
-		s.Changes = append(s.Changes, wire.StatusChange{Code: "of_a_later_version", Device: "c:gpu0", Message: kept, Headline: kept})
+		verbatim := fmt.Sprintf(wording, "c:gpu0")
+		s.Problems = append(s.Problems, wire.Problem{Code: wire.ProblemUsedOutside, Message: verbatim, Devices: []string{"c:gpu0"}, Cause: "x", Full: true})
+		s.Changes = append(s.Changes, wire.StatusChange{Code: "of_a_later_version", Device: "c:gpu0", Message: verbatim, Headline: verbatim})
 		var got []string
 		for _, p := range Causes(s) {
 			got = append(got, p.Message)
@@ -74,8 +74,8 @@ func TestCausesAndChangesDoNotDependOnTheWordingOfMessages(t *testing.T) {
 		}
 		const both = "a:gpu0, b:gpu0 "
 		want := []string{
-			both + "are out of service: x", both + "may be faulty: x", both + "are used outside rc by x", kept,
-			both + "were taken out of service", both + "returned to service", both + "were taken out of service: y", kept,
+			both + "are out of service: x", both + "may be faulty: x", both + "are used outside rc by x", verbatim,
+			both + "were taken out of service", both + "returned to service", both + "were taken out of service: y", verbatim,
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%q\nwant %q", got, want)

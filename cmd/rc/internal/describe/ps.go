@@ -56,8 +56,8 @@ func ShownRows(rows []wire.JobRow, format string) []*wire.JobRow {
 		if r.Hosts > 1 && r.State != "" {
 			number, _ := model.ParseJobID(r.ID)
 			first := number - uint64(r.Rank)
-			if kept := joined[first]; kept != nil {
-				kept.NoContact = kept.NoContact || r.NoContact
+			if merged := joined[first]; merged != nil {
+				merged.NoContact = merged.NoContact || r.NoContact
 				continue
 			}
 			r = new(*r)

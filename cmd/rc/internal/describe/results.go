@@ -83,7 +83,7 @@ func resultRows(job *wire.Job, now time.Time) [][2]string {
 			if there.Until != nil {
 				add("kept there", "until %s, if the disk has space", human.FullTime(there.Until))
 			} else if client.Terminal(job) {
-				add("kept there", "%s after it ends (keep_directories)", keptOnHost(job))
+				add("kept there", "%s after it ends (keep_directories)", hostRetention(job))
 			}
 		}
 	}

@@ -40,8 +40,8 @@ func Size(files, bytes int64) string {
 
 func restSize(w *wire.Work) string { return Size(w.Sizes.RestFiles, w.Sizes.RestBytes) }
 
-// keptOnHost returns how long a host keeps the results of a finished job.
-func keptOnHost(job *wire.Job) string {
+// hostRetention returns how long a host keeps the results of a finished job.
+func hostRetention(job *wire.Job) string {
 	if !job.Work.Served {
 		return "by default for 7 days"
 	}
@@ -68,7 +68,7 @@ func RestText(job *wire.Job) string {
 	case w.RestUploading:
 		return size + ", on " + hosts + ", and being stored"
 	case client.Terminal(job):
-		return size + ", only on " + hosts + ", " + keptOnHost(job) + earlier
+		return size + ", only on " + hosts + ", " + hostRetention(job) + earlier
 	}
 	return size + ", only on " + hosts + earlier
 }
@@ -112,7 +112,7 @@ func servedAtEnd(job *wire.Job) string {
 	if w.Sizes != nil {
 		size = " (" + Size(w.Sizes.Files, w.Sizes.Bytes) + ")"
 	}
-	return fmt.Sprintf("its results%s stay on %s, %s, because %s", size, hostsText(w.Hosts), keptOnHost(job), w.UnsavedText)
+	return fmt.Sprintf("its results%s stay on %s, %s, because %s", size, hostsText(w.Hosts), hostRetention(job), w.UnsavedText)
 }
 
 // servedRows returns the details about the rest, the last rc save and the fetch of a job with Work.

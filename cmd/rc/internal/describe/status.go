@@ -17,12 +17,12 @@ func ClusterLine(s *wire.Status) string {
 		return fmt.Sprintf("%s: its only controller is reachable", s.Health)
 	}
 	text := fmt.Sprintf("%s: %d of %d controllers are reachable", s.Health, q.Reachable, q.Voters)
-	switch spare := q.Spare(); {
-	case spare > 0:
-		text += fmt.Sprintf("; can lose %d", spare)
-	case spare == 0 && q.LostToLinks > 0:
+	switch tolerated := q.Spare(); {
+	case tolerated > 0:
+		text += fmt.Sprintf("; can lose %d", tolerated)
+	case tolerated == 0 && q.LostToLinks > 0:
 		text += "; one failure can stop it"
-	case spare == 0:
+	case tolerated == 0:
 		text += "; cannot lose another"
 	}
 	return text
