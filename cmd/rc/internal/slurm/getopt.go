@@ -85,8 +85,8 @@ func shortOption(known []option, letters string) (option, error) {
 	return known[i], nil
 }
 
-// keptAbbreviations have one meaning in Slurm, and keep it although an option of rc begins in the same way.
-var keptAbbreviations = map[string]string{"no-r": "no-requeue", "no-re": "no-requeue"}
+// slurmAbbreviations have one meaning in Slurm, and keep it although an option of rc begins in the same way.
+var slurmAbbreviations = map[string]string{"no-r": "no-requeue", "no-re": "no-requeue"}
 
 // longOption returns the option with a name, or the only one that begins with it.
 func longOption(known []option, name string) (found option, err error) {
@@ -103,9 +103,9 @@ func longOption(known []option, name string) (found option, err error) {
 			found, begin = o, append(begin, "--"+o.long)
 		}
 	}
-	switch kept, ok := keptAbbreviations[name]; {
-	case ok && slices.Contains(begin, "--"+kept):
-		return longOption(known, kept)
+	switch fullName, ok := slurmAbbreviations[name]; {
+	case ok && slices.Contains(begin, "--"+fullName):
+		return longOption(known, fullName)
 	case len(begin) == 1:
 		return found, nil
 	case len(begin) > 1:

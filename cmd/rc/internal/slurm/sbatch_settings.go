@@ -140,11 +140,11 @@ func (s *sbatchSettings) reject(long string, err error) {
 
 // keepOne removes all but the last of options that exclude each other. Two from one source are a problem.
 func (s *sbatchSettings) keepOne(longs ...string) {
-	kept, _ := s.last(longs...)
+	chosen, _ := s.last(longs...)
 	s.list = slices.DeleteFunc(s.list, func(o sbatchSetting) bool {
-		other := slices.Contains(longs, o.long) && o.long != kept.long
-		if other && o.source == kept.source {
-			s.problems = append(s.problems, fmt.Errorf("%s cannot be combined with --%s; remove one of them", kept, o.long))
+		other := slices.Contains(longs, o.long) && o.long != chosen.long
+		if other && o.source == chosen.source {
+			s.problems = append(s.problems, fmt.Errorf("%s cannot be combined with --%s; remove one of them", chosen, o.long))
 		}
 		return other
 	})
