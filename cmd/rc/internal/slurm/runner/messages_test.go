@@ -93,21 +93,21 @@ func TestMessagesOfAllVersionsKeepTheirFields(t *testing.T) {
 	}
 	for _, line := range lines {
 		kind, text, _ := strings.Cut(line, " ")
-		var kept bool
+		var stable bool
 		switch kind {
 		case "payload":
 			b, err := decodeBatch(text)
-			kept = err == nil && slices.Contains(lines, "batch "+marshal(t, b))
+			stable = err == nil && slices.Contains(lines, "batch "+marshal(t, b))
 		case "batch":
-			kept = rewritten[Batch](t, text) == text
+			stable = rewritten[Batch](t, text) == text
 		case "order":
-			kept = rewritten[stepOrder](t, text) == text
+			stable = rewritten[stepOrder](t, text) == text
 		case "report":
-			kept = rewritten[stepReport](t, text) == text
+			stable = rewritten[stepReport](t, text) == text
 		default:
-			kept = slices.Contains(current, line)
+			stable = slices.Contains(current, line)
 		}
-		if !kept {
+		if !stable {
 			t.Errorf("this version loses or changes a part of this message:\n%s", line)
 		}
 	}
