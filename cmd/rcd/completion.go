@@ -39,19 +39,19 @@ func complete(out io.Writer, words []string) int {
 		return 0
 	}
 	var lines strings.Builder
-	offer := func(word, help string) {
+	suggest := func(word, help string) {
 		if strings.HasPrefix(word, current) {
 			lines.WriteString(word + "\t" + help + "\n")
 		}
 	}
 	for _, child := range node.Children {
 		if !child.Hidden {
-			offer(child.Name, child.Help)
+			suggest(child.Name, child.Help)
 		}
 	}
 	if strings.HasPrefix(current, "-") {
 		for _, flag := range flags {
-			offer("--"+flag.Name, flag.Help)
+			suggest("--"+flag.Name, flag.Help)
 		}
 	}
 	if _, err := fmt.Fprint(out, lines.String()); err != nil {

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// keptPrefix begins the names of the subdirectories to which operators move damaged data. The data directory
+	// damagedPrefix begins the names of the subdirectories to which operators move damaged data. The data directory
 	// itself stays: it can be a mount point, and the unit needs its owner and its path.
-	keptPrefix = "damaged"
+	damagedPrefix = "damaged"
 	// resultsDir is where a controller stores the results and the files of jobs.
 	resultsDir = "bundles"
 	// unitData is the data directory in which rc finds the socket for root.
@@ -73,9 +73,9 @@ func fileExists(path string) bool {
 // soleRepair returns the instructions for the only controller of a cluster.
 func soleRepair(config controller.Config) string {
 	data, word := config.DataDir, textfmt.ShellWord
-	kept := keptPrefix
-	for n := 2; fileExists(filepath.Join(data, kept)); n++ {
-		kept = fmt.Sprint(keptPrefix, "-", n)
+	movedTo := damagedPrefix
+	for n := 2; fileExists(filepath.Join(data, movedTo)); n++ {
+		movedTo = fmt.Sprint(damagedPrefix, "-", n)
 	}
 	var lines []string
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
@@ -89,15 +89,15 @@ func soleRepair(config controller.Config) string {
 	} else {
 		add("Restore the backup from %s. Running jobs continue.", saved.Format("2006-01-02 15:04 MST"))
 		if inside, err := filepath.Rel(data, backup); err == nil && filepath.IsLocal(inside) { // it moves with the data
-			backup = filepath.Join(data, kept, inside)
+			backup = filepath.Join(data, movedTo, inside)
 		}
 	}
 	add("Queued jobs are lost, and so are newer jobs that have ended. Tokens that were")
 	add("revoked since become valid again. As root, set the data aside and restore:")
 	add("  systemctl stop rcd-serve")
-	add("  cd %s && mkdir %s && mv %s %[2]s", word(data), kept, strings.Join(dataEntries(data), " "))
+	add("  cd %s && mkdir %s && mv %s %[2]s", word(data), movedTo, strings.Join(dataEntries(data), " "))
 	// The new cluster writes backups, too, and may delete this one before it is restored.
-	copied := word(filepath.Join(data, kept, "rc.backup"))
+	copied := word(filepath.Join(data, movedTo, "rc.backup"))
 	add("  cp %s %s", word(backup), copied)
 	add("  systemctl start rcd-serve")
 	rc := "rc"
@@ -109,7 +109,7 @@ func soleRepair(config controller.Config) string {
 		// Before the restore, no job protects old results from their expiry. Links need no room on the disk.
 		add("Then carry over the stored results:")
 		add("  systemctl stop rcd-serve")
-		add("  cp -alf %s %s", word(filepath.Join(data, kept, resultsDir)), word(data))
+		add("  cp -alf %s %s", word(filepath.Join(data, movedTo, resultsDir)), word(data))
 		add("  systemctl start rcd-serve")
 	}
 	add("Without systemd, stop and start rcd serve yourself at those lines.")
@@ -122,7 +122,7 @@ func dataEntries(data string) (words []string) {
 	for _, entry := range entries {
 		name := entry.Name()
 		isData := entry.IsDir() || entry.Type().IsRegular()
-		if isData && name != "lost+found" && !strings.HasPrefix(name, keptPrefix) {
+		if isData && name != "lost+found" && !strings.HasPrefix(name, damagedPrefix) {
 			words = append(words, textfmt.ShellWord(name))
 		}
 	}
