@@ -31,8 +31,8 @@ type fetchCmd struct {
 	resultFlag
 }
 
-// The pause of --watch grows from the first to the second, because each round is a copy in the history
-// of the cluster. TensorBoard reloads its page every 30 s.
+// The pause between --watch rounds grows from the minimum to the maximum, because each round adds a
+// file transfer job to the cluster's history. TensorBoard reloads its page every 30 s.
 const (
 	minWatchPause = 2 * time.Second
 	maxWatchPause = 30 * time.Second
@@ -66,7 +66,7 @@ func (v *fetchCmd) Run(a *app) error {
 	return v.failed(a, f.ID(), err)
 }
 
-// failed returns the error of the fetch, which may be nil, with the way to continue it.
+// failed adds the command that resumes the fetch to err, which may be nil.
 func (v *fetchCmd) failed(a *app, id string, err error) error {
 	words := []string{id}
 	for _, path := range v.Paths {
@@ -136,7 +136,8 @@ func (v *fetchCmd) watch(a *app, c *client.Client, f *fetch.Fetcher, show *meter
 	}
 }
 
-// nextCopy begins the times of a meter anew, because a pause is no part of a copy.
+// nextCopy restarts the meter's clock, so that the pause between rounds is not counted as transfer
+// time.
 func (m *meter) nextCopy() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -144,14 +145,15 @@ func (m *meter) nextCopy() {
 	m.last, m.begun = time.Now(), time.Now()
 }
 
-// isPassing reports whether the cause of a list that has failed with an exit code can end while the job
-// runs: a host or the controllers are away, or the job has not called rc save yet.
+// isPassing reports whether a failure to list the results, given as an exit code, may be temporary:
+// a host or the controllers are unreachable, or the job has not called rc save yet.
 func isPassing(code int, saved bool) bool {
 	notSavedYet := saved && code == failure.ExitNotFound
 	return code == failure.ExitFailed || code == failure.ExitUnreachable || notSavedYet
 }
 
-// awaitEnd reports whether a job or an array ends within some time. Otherwise it returns after that time.
+// awaitEnd waits up to the given duration and reports whether the job or array has finished. It
+// waits for the full duration after an error, so that the caller does not retry in a busy loop.
 func awaitEnd(ctx context.Context, c *client.Client, id string, within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -181,7 +183,8 @@ func (a *app) reportFetch(report *fetch.Report) {
 	}
 }
 
-// warnOfFetch prints warnings and notes, or adds both to the warnings of the final object.
+// warnOfFetch prints warnings and notes. With JSON output, it records both as warnings in the final
+// object instead.
 func (a *app) warnOfFetch(warnings, notes []string) {
 	for i, line := range slices.Concat(warnings, notes) {
 		switch {
@@ -195,7 +198,8 @@ func (a *app) warnOfFetch(warnings, notes []string) {
 	}
 }
 
-// addFetched puts a report into the final object, together with the earlier ones of --watch.
+// addFetched records a report for the final JSON object, merged with those of earlier --watch
+// rounds.
 func (a *app) addFetched(report *fetch.Report) {
 	if a.outcome == nil {
 		return
@@ -214,7 +218,8 @@ func (a *app) addFetched(report *fetch.Report) {
 	a.outcome.fetched = &all
 }
 
-// prepareFetch begins what fetchAtEnd can do while the job runs.
+// prepareFetch starts preparing the download while the job runs, so that fetchAtEnd finishes
+// sooner.
 func (r *runner) prepareFetch() (release func()) {
 	if !r.app.fetches {
 		return func() {}
@@ -223,8 +228,8 @@ func (r *runner) prepareFetch() (release func()) {
 	return r.app.ahead.Close
 }
 
-// fetchAtEnd is --fetch for a job or an array that has ended. It returns the exit code of rc for that
-// of the job.
+// fetchAtEnd implements --fetch for a finished job or array. It returns code, the job's exit code,
+// unless the job succeeded and the download failed or was interrupted.
 func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
 	a.choice.Store(nil) // Ctrl-C ends the copy
 	show := newMeter(a, a.outcome != nil)
@@ -257,8 +262,8 @@ func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
 	return code
 }
 
-// afterJob fetches the results of a job that has ended, with --fetch. Otherwise it informs a person
-// about them. It returns the exit code as fetchAtEnd does.
+// afterJob downloads a finished job's results if --fetch is set, and otherwise prints a hint about
+// them. It returns the exit code as fetchAtEnd does.
 func (a *app) afterJob(c *client.Client, submitter string, j *wire.Job, code int) int {
 	switch {
 	case !describe.HasDirectory(j) || !client.Terminal(j):

@@ -16,7 +16,7 @@ type saveCmd struct {
 	resultFlag
 }
 
-// saveProgressEvery is the time between two messages about a long upload. They end up in the output of the job.
+// saveProgressEvery is the interval between progress messages, which appear in the job's logs.
 const saveProgressEvery = 15 * time.Second
 
 func (v *saveCmd) Run(a *app) error {
