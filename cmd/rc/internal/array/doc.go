@@ -1,5 +1,6 @@
-// Package array is an array of jobs in rc: it reads --each, follows an array, and prints its members and
-// their output. It never replaces {NAME} in a job that is submitted; the controllers do that.
+// Package array implements the client side of job arrays. It parses --each, follows an array, and
+// prints its members and their logs. It never substitutes {NAME} in a submitted job; the
+// controllers do that.
 //
-// Start with each.go for the command line, with rows.go for --each @FILE, and with follow.go for the rest.
+// Start with each.go for the command line, rows.go for --each @FILE, and follow.go for waiting.
 package array
