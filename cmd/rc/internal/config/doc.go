@@ -1,3 +1,5 @@
-// Package config gives rc its access to a cluster: the values that package login reads, a client for
-// them, and the updates of the stored logins. It never prints a token.
+// Package config connects rc to a cluster. It builds a client from the settings that package login
+// reads, and updates the stored logins. It never prints a token.
+//
+// Start with Load in config.go.
 package config
