@@ -1,7 +1,7 @@
-// Package debug collects the archive of rc debug.
+// Package debug collects the diagnostic archive for rc debug.
 //
-// It must never store a secret, a variable, a command line or output of a job, and a part that is missing
-// must not cost another one.
+// The archive must never contain secrets, environment variables, command lines or job logs. A
+// failure to collect one part must not prevent collecting the others.
 //
-// Start with Collect. redact.go has the rules for texts.
+// Start with Collect. redact.go removes sensitive text.
 package debug
