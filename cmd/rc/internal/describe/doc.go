@@ -1,7 +1,7 @@
-// Package describe puts jobs, devices and the cluster into words and tables, so that the commands and the
-// MCP tools use the same text. It never sends a request.
+// Package describe formats jobs, devices and cluster status as text and tables, so that the
+// commands and the MCP tools use the same wording. It never sends a request.
 //
-// Errors of single writes are ignored: table.Output keeps the first one for the exit code.
+// Write errors are ignored here, because table.Output records the first one for the exit code.
 //
 // Start with state.go.
 package describe
