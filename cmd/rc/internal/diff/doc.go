@@ -1,6 +1,6 @@
-// Package diff is rc diff: it compares two jobs, or the code of a job with a local directory. It never shows the
-// value of a secret.
+// Package diff implements rc diff, which compares two jobs, or a job's code with a local directory.
+// It never shows the value of a secret.
 //
-// Start with Compare in diff.go. files.go compares the code, settings.go the rest, and print.go has the text for
-// people.
+// Start with Compare in diff.go. files.go compares code, settings.go compares job settings, and
+// print.go formats the report.
 package diff
