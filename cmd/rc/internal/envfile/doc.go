@@ -1,6 +1,6 @@
-// Package envfile reads the variables of a .env file. It never expands or runs anything, and refuses a
-// line that has two likely meanings. Its errors and warnings contain no text of the file, not even a
-// name, because a line that looks like a name can be the rest of a secret.
+// Package envfile parses .env files. It never expands variables or runs commands, and it rejects
+// ambiguous lines. Errors and warnings never quote the file, not even a variable name, because what
+// looks like a name may be part of a multiline secret.
 //
-// Start with Read in envfile.go. value.go has the rules for quotes and comments.
+// Start with Read in envfile.go. value.go handles quotes and comments.
 package envfile
