@@ -1,5 +1,5 @@
-// Package failure contains the errors of rc, and maps every error to an exit code and to its form for
-// programs. It never prints.
+// Package failure defines rc's errors, and maps every error to an exit code and a machine-readable
+// form. It never prints.
 //
 // Start with exit.go.
 package failure
