@@ -1,6 +1,9 @@
-// Package help contains the help texts of rc, and prints them in 80 columns.
+// Package help contains rc's help text and formats it for 80 columns.
 //
-// The directory texts has the description and the examples of each command, such as raft-log.txt. rc help
-// COMMAND, the reference and the manual pages show all of it. A command with many flags also has a file in
-// briefs, which --help prints instead: examples and the common flags, then the names of the other flags.
+// The texts directory contains each command's description and examples, such as raft-log.txt. These
+// appear in full in rc help COMMAND, the reference and the man pages. For a command with many
+// flags, --help prints a shorter version from the briefs directory: examples, common flags, and the
+// names of the other flags.
+//
+// Start with help.go.
 package help
