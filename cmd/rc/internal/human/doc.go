@@ -1,3 +1,4 @@
-// Package human formats texts, commands, times and sizes for people. Text from other users must pass
-// through Clean before it reaches a terminal. The package does no I/O.
+// Package human formats text, commands, times and sizes for display. It does no I/O.
+//
+// Start with Clean, which must sanitize any text from other users before it reaches a terminal.
 package human
