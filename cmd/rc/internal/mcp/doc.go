@@ -1,5 +1,6 @@
-// Package mcp serves the tools of rc mcp to a coding agent. It uses package job as the commands do, and
-// returns events and errors as answers that name the next call. Only the protocol may use stdout.
+// Package mcp implements rc mcp, a Model Context Protocol server for coding agents. Its tools share
+// package job with the commands, and their responses suggest which tool to call next. Nothing but
+// protocol messages may be written to stdout.
 //
 // Start with sdk.go, which lists the tools.
 package mcp
