@@ -1,11 +1,12 @@
-// Package project reads .rc.yaml, the file with the defaults and profiles of a project, and merges it with
-// the flags of rc run or the arguments of an MCP tool.
+// Package project reads a project's defaults and profiles from .rc.yaml, and merges them with rc
+// run flags or MCP tool arguments.
 //
-// The file may come from a repository that the user has just cloned. It therefore runs nothing on this machine,
-// and reads nothing outside of its repository. Report.Line has the commands of its set-up, and names each
-// variable that it sends. No error or report contains the value of a variable.
+// The file is untrusted, because it may come from a freshly cloned repository. It must never cause
+// rc to run local commands or read outside that repository. Report.Line shows the user the setup
+// commands and the names of the environment variables that are sent. Errors and reports never
+// contain a variable's value.
 //
-// Start with Request.Apply in apply.go. find.go locates the file, file.go and keys.go parse it, fit.go has the
-// options that exclude each other, variables.go merges the variables, and report.go prints the result.
-// For rc init, create.go writes a file with the set-up from propose.go.
+// Start with Request.Apply in apply.go. find.go locates the file, file.go and keys.go parse it,
+// fit.go handles conflicting options, variables.go merges environment variables, and report.go
+// prints the result. For rc init, propose.go chooses setup commands and create.go writes the file.
 package project
