@@ -18,7 +18,7 @@ import (
 	"rcd/cmd/rc/internal/slurm/runner"
 )
 
-// Names are the commands of Slurm that rc offers.
+// Names are the commands of Slurm that rc supports.
 var Names = runner.Commands
 
 // Call is one run of a command. Its Name is one of Names or absentNames, or batch, step or address.

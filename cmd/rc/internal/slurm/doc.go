@@ -1,10 +1,12 @@
-// Package slurm offers a subset of six commands of Slurm: sbatch, srun, squeue, sacct, scancel and scontrol.
-// They only translate to what rc has. Controllers and agents have no code for them.
+// Package slurm implements a subset of six Slurm commands: sbatch, srun, squeue, sacct, scancel and
+// scontrol. They translate to existing rc features, and never require Slurm-specific code in
+// controllers or agents.
 //
-// sbatch translates its options to an ordinary job with a runner.Batch, and srun to a runner.Step. Package runner
-// runs both inside the job.
+// sbatch translates its options to an ordinary job with a runner.Batch, and srun to a runner.Step.
+// Package runner executes both inside the job.
 //
-// squeue, sacct and scancel select jobs in one way (selection.go), and see each as a jobRecord.
+// squeue, sacct and scancel share the job filters in selection.go, and represent each job as a
+// jobRecord.
 //
 // Start with command.go and sbatch.go.
 package slurm

@@ -63,7 +63,7 @@ var scontrolAdvice = [][2]string{
 	{"token", "use rc token"},
 }
 
-// scontrolVerb is a command of scontrol that rc offers.
+// scontrolVerb is a command of scontrol that rc supports.
 type scontrolVerb uint8
 
 const (

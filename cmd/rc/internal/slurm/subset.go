@@ -28,7 +28,7 @@ type rule struct {
 	text string
 }
 
-// subset is what rc offers of one command.
+// subset is what rc supports of one command.
 type subset struct {
 	name    string
 	usage   []string // the forms of the command line, after the name
