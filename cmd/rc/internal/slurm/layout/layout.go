@@ -1,5 +1,5 @@
-// Package layout distributes the tasks of a step among the hosts, CPUs and GPUs of its job, as Slurm does. It has
-// no I/O. Start with Shape.Plan.
+// Package layout distributes the tasks of an srun step among the job's hosts, CPUs and GPUs, as
+// Slurm does. It does no I/O. Start with Shape.Plan.
 package layout
 
 import (
