@@ -1,7 +1,8 @@
-// Package runner runs the scripts of sbatch and the tasks of srun, inside their job. It reads no options: package
-// slurm translates them to a Batch or a Step.
+// Package runner executes sbatch scripts and srun tasks inside a job. It never parses options:
+// package slurm translates them to a Batch or a Step.
 //
-// Its messages cross versions of rc, so their fields can only be added. DESIGN.md lists them.
+// Different versions of rc exchange this package's messages, so fields may be added but never
+// changed or removed. DESIGN.md lists the messages.
 //
 // Start with DESIGN.md, then RunScript, RunStep and RunTasks.
 package runner

@@ -14,7 +14,7 @@ import (
 	"rcd/wire"
 )
 
-// Commands are the commands of Slurm that rc offers. Scripts and tasks find them in their PATH.
+// Commands are the commands of Slurm that rc supports. Scripts and tasks find them in their PATH.
 var Commands = []string{"sbatch", "srun", "squeue", "sacct", "scancel", "scontrol"}
 
 // Process is one run of rc as a command of Slurm, or as a program of this package.
