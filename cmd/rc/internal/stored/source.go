@@ -77,7 +77,7 @@ func OpenRank(ctx context.Context, c Client, rank *wire.Job) (results *Results, 
 	return results, restExpired, err
 }
 
-// Host returns the host from which the controllers let a copy read the files of a rank.
+// Host returns the host to which the controllers assign a transfer of the rank's files.
 func Host(rank *wire.Job) string {
 	device := rank.DeviceID
 	switch {
