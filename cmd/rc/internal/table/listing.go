@@ -52,8 +52,8 @@ type Column[T any] struct {
 	Optional bool
 	// OmitEmpty is like Optional, but the cells never move.
 	OmitEmpty bool
-	// Spare: a table that would not fit the terminal with the cells of Short leaves the column out, or has
-	// Instead in its place.
+	// Spare: if the table is too wide even with Short cells, the column is omitted, or replaced by
+	// Instead if that is set.
 	Spare   bool
 	Instead *Column[T]
 }
