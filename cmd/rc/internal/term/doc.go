@@ -1,6 +1,5 @@
-// Package term contains what rc needs of the local terminal and of stdin, on Unix and Windows: raw mode,
-// the size, reads that a context can end, and the filters between a job and the screen. It never sends
-// a request.
+// Package term handles the local terminal and stdin on Unix and Windows: raw mode, window size,
+// cancelable reads, and filtering what a job writes to the screen. It never sends a request.
 //
 // Start with terminal.go.
 package term
