@@ -1,3 +1,6 @@
-// Package ui serves the port of rc ui or of a forwarded service, and decides who can use it: one session for
-// each browser that has signed in, and programs with a token. It does not depend on the pages behind it.
+// Package ui serves the local port for rc ui or a forwarded service, and authenticates its
+// requests. Browsers sign in and receive a session cookie; programs send a token. The package never
+// depends on the pages that it protects.
+//
+// Start with Gate in gate.go.
 package ui
