@@ -22,7 +22,7 @@ var (
 	errSharedGPUs = errors.New("with --gpus, several hosts would offer the same GPUs; omit --hosts, or omit --gpus to simulate the devices")
 )
 
-// planHosts returns n hosts. Their names and directories do not depend on n, so a kept cluster can start
+// planHosts returns n hosts. Their names and directories do not depend on n, so a saved cluster can start
 // with another number.
 func planHosts(n int, gpus bool) ([]host, error) {
 	if n < 1 || n > maxHosts {
