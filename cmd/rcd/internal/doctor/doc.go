@@ -1,8 +1,8 @@
-// Package doctor checks whether a host can run jobs, for rcd agent doctor.
+// Package doctor implements rcd agent doctor, which checks whether a host can run jobs.
 //
-// It uses the tests with which an agent decides the same questions, so that both agree. It must never
-// change the host, need a controller, or disturb a running agent.
+// It reuses the agent's own checks, so that the two agree. It must never change the host, require a
+// controller, or disturb a running agent.
 //
-// Start with doctor.go. gpus.go has the checks of the driver, cuda.go that of CUDA, jobs.go those of
-// the accounts and limits of jobs, and host.go the others.
+// Start with doctor.go. gpus.go checks the driver, cuda.go checks CUDA, jobs.go checks job accounts
+// and limits, and host.go checks the rest of the host.
 package doctor
