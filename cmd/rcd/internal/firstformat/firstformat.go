@@ -1,5 +1,6 @@
-// Package firstformat recognises the data directories of version 0.1.0, which need scripts/migrate.
-// They have no version of their own, so it checks for what all later builds write. It never writes to them.
+// Package firstformat detects data directories from version 0.1.0, which must be converted with
+// scripts/migrate. They contain no version marker, so the package looks for data that all later
+// versions write. It never modifies a directory. Start with Check.
 package firstformat
 
 import (
