@@ -1,7 +1,8 @@
-// Package setup implements rcd init: it installs rc on a machine with systemd, and creates or joins a cluster.
+// Package setup implements rcd init, which installs rc on a systemd machine and creates or joins a
+// cluster.
 //
-// It never overwrites configuration or data, and never creates a cluster on a machine that has begun to
-// join one. Each step checks for its own result, so that a run can be repeated.
+// It never overwrites configuration or data, and never creates a cluster on a machine that has
+// begun to join one. Each step is idempotent, so the command can be run again.
 //
-// Start with Run in setup.go. inspect.go has the refusals, which come before the first change.
+// Start with Run in setup.go. inspect.go checks the preconditions before anything is changed.
 package setup
