@@ -132,7 +132,9 @@ func (c *Client) ArrayMembers(ctx context.Context, id string, o MembersOptions) 
 			return nil, err
 		}
 		members = append(members, page.Members...)
-		if page.NextCursor == "" || page.NextCursor == o.Cursor || o.Limit != 0 && len(members) >= o.Limit {
+		lastPage := page.NextCursor == "" || page.NextCursor == o.Cursor
+		limitReached := o.Limit != 0 && len(members) >= o.Limit
+		if lastPage || limitReached {
 			page.Members = members
 			return page, nil
 		}

@@ -78,7 +78,10 @@ func (c *Client) CopyFrom(ctx context.Context, o CopyOptions) (CopyResult, error
 // isDirectory reports whether a local destination is a directory, or is written as one.
 func isDirectory(local string) bool {
 	info, err := os.Stat(local)
-	return err == nil && info.IsDir() || local == "" || strings.HasSuffix(local, "/")
+	if err == nil && info.IsDir() {
+		return true
+	}
+	return local == "" || strings.HasSuffix(local, "/")
 }
 
 // withoutFinalSlash returns a source that Copy copies with its name.

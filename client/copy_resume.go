@@ -41,7 +41,10 @@ func retryCouldDuplicate(o CopyOptions, sofar filecopy.Result) bool {
 	if !o.Push && o.Relay == nil {
 		return o.Out != nil && sofar.Bytes > 0
 	}
-	if o.Sync || len(o.More) > 0 || o.Push && !isDirectory(o.From) {
+	if o.Sync || len(o.More) > 0 {
+		return false
+	}
+	if o.Push && !isDirectory(o.From) {
 		return false
 	}
 	// If the host has completed a new directory, a retry would create a second one inside it.

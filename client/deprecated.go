@@ -41,5 +41,5 @@ func (e *HeldError) Error() string {
 
 // Is matches ErrNoDevice, and ErrDeviceHeldByAnother unless Mine is set.
 func (e *HeldError) Is(target error) bool {
-	return target == ErrNoDevice || target == ErrDeviceHeldByAnother && !e.Mine
+	return target == ErrNoDevice || (target == ErrDeviceHeldByAnother && !e.Mine)
 }

@@ -148,7 +148,10 @@ func (m *monitor) poll(ctx context.Context, r *round, n *node) {
 
 // isNews reports whether a node has reported more than known, its earlier report or nil.
 func isNews(report wire.Leader, known *wire.Leader) bool {
-	return known == nil || report.Term > known.Term || report.Term == known.Term && !slices.Equal(report.Silent, known.Silent)
+	if known == nil || report.Term > known.Term {
+		return true
+	}
+	return report.Term == known.Term && !slices.Equal(report.Silent, known.Silent)
 }
 
 // awaitLeader returns the leader that a node knows. Unless known is nil, the node first waits for news.
@@ -173,7 +176,8 @@ func (r *round) record(n *node, report wire.Leader) {
 			r.former = ""
 		}
 	}
-	if report.Term > r.latest.Term || report.Term == r.latest.Term && report.ID == n.id() {
+	fromCurrentLeader := report.Term == r.latest.Term && report.ID == n.id()
+	if report.Term > r.latest.Term || fromCurrentLeader {
 		r.latest = report
 	}
 }

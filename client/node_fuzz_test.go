@@ -13,7 +13,9 @@ func FuzzParseNode(f *testing.F) {
 			return
 		}
 		u := n.url
-		if u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
+		isHTTP := u.Scheme == "http" || u.Scheme == "https"
+		hasExtraParts := u.User != nil || u.RawQuery != "" || u.Fragment != ""
+		if !isHTTP || u.Hostname() == "" || hasExtraParts {
 			t.Errorf("%q is accepted as %q", text, u)
 		}
 	})

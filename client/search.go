@@ -328,7 +328,8 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				if len(c.nodes) == 1 && errors.Is(r.err, errors.ErrUnsupported) { // see Options.DialController
 					return answer, c.nodes[0], c.failures(state), fmt.Errorf("cannot use the controller at %s", listed(c.failures(state)))
 				}
-				if everyFailed(state) && (c.noneCanWork(state) || c.enough != nil && c.enough(c.failures(state))) {
+				callerGivesUp := func() bool { return c.enough != nil && c.enough(c.failures(state)) }
+				if everyFailed(state) && (c.noneCanWork(state) || callerGivesUp()) {
 					return answer, nil, c.failures(state), ErrUnreachable
 				}
 				if awaited || !anyInFlight(state) {

@@ -20,7 +20,7 @@ func TestValidateReturnsTheCodeOfTheAPI(t *testing.T) {
 		c.options.Command = []string{"true"}
 		err := c.options.Validate()
 		refused, _ := errors.AsType[*APIError](err)
-		if (err == nil) != (c.code == "") || err != nil && (refused == nil || refused.Code != c.code) {
+		if (err == nil) != (c.code == "") || (err != nil && (refused == nil || refused.Code != c.code)) {
 			t.Errorf("%+v: error %v, want %q", c.options, err, c.code)
 		}
 	}
