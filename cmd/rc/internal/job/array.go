@@ -194,7 +194,9 @@ func (l *arrayLogs) printNew(ctx context.Context, id string) error {
 			}
 		}
 		// Members start in their order, so the rest of a long queue needs no requests.
-		if cursor = page.NextCursor; cursor == "" || queued && len(l.seen) == page.Array.Size-page.Array.Queued {
+		onlyQueuedRemain := queued && len(l.seen) == page.Array.Size-page.Array.Queued
+		cursor = page.NextCursor
+		if cursor == "" || onlyQueuedRemain {
 			return nil
 		}
 	}

@@ -43,7 +43,7 @@ func TestRepeatRefusesChangesThatAStoredScriptWouldNotFollow(t *testing.T) {
 			r := Cluster{Client: api}.Track(t.Context(), "ann")
 			r.Files = c.files
 			_, _, err = r.Repeat(&Again{ID: "j-1", Changes: c.changes})
-			if _, usage := errors.AsType[*failure.Usage](err); usage != c.refused || !usage && err != nil {
+			if _, usage := errors.AsType[*failure.Usage](err); usage != c.refused || (!usage && err != nil) {
 				t.Errorf("got %v, want a refusal: %v", err, c.refused)
 			}
 		})

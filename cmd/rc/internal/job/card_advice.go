@@ -203,7 +203,11 @@ func (c Cluster) adviseCard(ctx context.Context, j *wire.Job, problem cardError)
 		return nil
 	}
 	// Only the submitter can repeat a job, and the cards that the caller may get say nothing about another user.
-	if who, err := c.Client.Whoami(ctx); err != nil || who.Name != "" && who.Name != j.Submitter {
+	who, err := c.Client.Whoami(ctx)
+	if err != nil {
+		return nil
+	}
+	if who.Name != "" && who.Name != j.Submitter {
 		return nil
 	}
 	terms := slices.Concat(keptTerms(j, want.replaces), want.terms)

@@ -30,7 +30,9 @@ const maxKeptNames = 20
 // replaces no different local file by one of the submit. It names these files in a note.
 func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
 	return func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
-		if o.Push || o.Out != nil || o.JobID == "" || describe.IsArrayID(o.JobID) || IsSyncPath(o.From) || !exists(o.To) {
+		downloadsToDisk := !o.Push && o.Out == nil
+		fromOneJob := o.JobID != "" && !describe.IsArrayID(o.JobID)
+		if !downloadsToDisk || !fromOneJob || IsSyncPath(o.From) || !exists(o.To) {
 			return run(ctx, o)
 		}
 		job, err := c.submittedAs(ctx, o.JobID)
@@ -145,7 +147,8 @@ func (g *editGuard) Protects(a filecopy.Arrival) bool {
 	case g.pushed[pushLogLine(a.Name, a.Size)]: // the host chose its time
 		return true
 	case files == nil:
-		return a.Unchanged || a.Target == "" && a.Modified.Before(g.job.SubmittedAt)
+		predatesJob := a.Target == "" && a.Modified.Before(g.job.SubmittedAt)
+		return a.Unchanged || predatesJob
 	case a.Target != "":
 		return files[submittedFile{name: a.Name, target: a.Target}]
 	}

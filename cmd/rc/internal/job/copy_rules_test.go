@@ -37,7 +37,7 @@ func TestACopyKeepsIgnoreFilesAndReportsExposedOnes(t *testing.T) {
 		if _, _, err := keepingRules(run, ".")(t.Context(), o); err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(notes, want) || want == "" && notes != "" {
+		if !strings.Contains(notes, want) || (want == "" && notes != "") {
 			t.Errorf("copying %s: got the notes %q, want %q", copied, notes, want)
 		}
 	}

@@ -74,7 +74,8 @@ func TestAnOldHostGetsOneLiteralSourceAtATime(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, r, err := RunCopies(t.Context(), old, copies)
-		if !slices.Equal(got, c.want) || r.Files != len(c.want) || (err == nil) != (c.wantMessage == "") || err != nil && !strings.Contains(err.Error(), c.wantMessage) {
+		wrongError := (err == nil) != (c.wantMessage == "") || (err != nil && !strings.Contains(err.Error(), c.wantMessage))
+		if !slices.Equal(got, c.want) || r.Files != len(c.want) || wrongError {
 			t.Errorf("%q: copied %q: %+v, %v", c.paths, got, r, err)
 		}
 		if c.follow && !errors.Is(err, filecopy.ErrOldHost) {

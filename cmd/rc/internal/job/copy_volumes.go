@@ -87,7 +87,10 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 			name := projectPath(job, source)
 			patterns, parts := strings.Split(name, "/"), strings.Split(v.Path, "/")
 			n := min(len(patterns), len(parts))
-			return name == "." || !v.Contains(name) && slices.EqualFunc(patterns[:n], parts[:n], mayMatch)
+			if name == "." {
+				return true
+			}
+			return !v.Contains(name) && slices.EqualFunc(patterns[:n], parts[:n], mayMatch)
 		}
 		if v.InProject() && slices.ContainsFunc(sourcesOf(o), passesOver) {
 			advice := ". Copy it: rc cp " + CopyArgument(job, v.Path) + " ."

@@ -91,7 +91,9 @@ func (c Cluster) DeleteResults(ctx context.Context, id string, purge bool) (*Del
 			return out, err
 		}
 		out.Jobs = append(out.Jobs, *done)
-		if w := job.Work; !purge && w != nil && (hasFiles(w.Stored) || hasFiles(w.Rest) || hasFiles(w.Saved)) {
+		w := job.Work
+		onControllers := w != nil && (hasFiles(w.Stored) || hasFiles(w.Rest) || hasFiles(w.Saved))
+		if !purge && onControllers {
 			out.Stored = append(out.Stored, job.ID)
 		}
 	}
@@ -147,7 +149,8 @@ func (c Cluster) deleteOnHosts(ctx context.Context, id string, purge bool) (*wir
 				h.State = wire.DeletionDone
 			}
 			began[h.Host] = began[h.Host] || h.State == wire.DeletionRunning || h.State == wire.DeletionDone
-			again = again || h.State == wire.DeletionRunning || h.State == wire.DeletionInUse && try < inUseTries
+			retryInUse := h.State == wire.DeletionInUse && try < inUseTries
+			again = again || h.State == wire.DeletionRunning || retryInUse
 		}
 		if !again {
 			return done, nil

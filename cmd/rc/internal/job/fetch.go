@@ -79,7 +79,8 @@ func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored fu
 			}
 		})
 	}
-	if len(ranks) == 1 && !inVolume || len(o.More) == 0 {
+	singleDirectory := len(ranks) == 1 && !inVolume
+	if singleDirectory || len(o.More) == 0 {
 		return pull(ctx, o)
 	}
 	// A source is missing only if each rank lacks it, which one list for all sources would not show.
@@ -243,9 +244,10 @@ func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	_, fromHost := errors.AsType[*filecopy.RemoteError](s.err)
 	_, begun := errors.AsType[*client.CopyError](s.err)
 	_, away := errors.AsType[*hostAway](s.err)
+	interrupted := begun && !fromHost
 	switch {
 	case s.err == nil, ctx.Err() != nil, errors.Is(s.err, filecopy.ErrOldHost), errors.Is(s.err, client.ErrInputLost):
-	case patience > 0 && (away || errors.Is(s.err, filecopy.ErrDeleted) || begun && !fromHost):
+	case patience > 0 && (away || errors.Is(s.err, filecopy.ErrDeleted) || interrupted):
 		return f.openStored(ctx, rank, o, s.err)
 	case away && readsVolume(rank, o):
 		s.err = withCause(s.err, "the volume is stored there")
@@ -439,7 +441,9 @@ func storedNames(rank *wire.Job, o client.CopyOptions) (names []string, inside b
 			name = "."
 		}
 		names = append(names, name)
-		inside = inside || !path.IsAbs(name) && !bundle.Within(path.Clean(name), "..")
+		if !path.IsAbs(name) && !bundle.Within(path.Clean(name), "..") {
+			inside = true
+		}
 	}
 	return names, inside
 }

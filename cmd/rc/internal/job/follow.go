@@ -24,7 +24,8 @@ func (r *Tracker) Stream(stdout, stderr io.Writer, merge bool) error {
 		Stdout: r.watchDriver(stdout, r.emit), Stderr: r.watchDriver(stderr, r.emit),
 		Gap: r.Gap,
 	})
-	if err == nil && end.Complete && end.State == model.JobSucceeded.String() && r.Job.Retries == 0 && !describe.HasDirectory(r.Job) {
+	succeeded := err == nil && end.Complete && end.State == model.JobSucceeded.String()
+	if succeeded && r.Job.Retries == 0 && !describe.HasDirectory(r.Job) {
 		// Only other results, retries and jobs with files have more details, for which rc must request the job.
 		r.Job.State, r.Job.ExitCode, r.Job.Code = end.State, new(int), model.EndExited.String()
 	}

@@ -81,7 +81,9 @@ func (r *Tracker) mentionedPaths(dir string, o client.SubmitOptions) (names []st
 		}
 		for i, word := range call.Args {
 			// In "make build" and "python -m wandb", the word matches a directory only by chance.
-			isSubcommand := (i == 0 && !call.ByShell || i > 0 && call.Args[i-1] == "-m") && !strings.ContainsAny(word, "./{")
+			followsProgram := i == 0 && !call.ByShell
+			followsModuleFlag := i > 0 && call.Args[i-1] == "-m"
+			isSubcommand := (followsProgram || followsModuleFlag) && !strings.ContainsAny(word, "./{")
 			if !isSubcommand {
 				add(call.Dir, word)
 			}

@@ -51,7 +51,8 @@ func (r *Tracker) RunInside(name string, noWait bool, o client.SubmitOptions, ru
 // warnOfOwnDirectory names rc exec if a command will not see the files of the job in which it runs. The file of a
 // project causes that without any flag.
 func (r *Tracker) warnOfOwnDirectory(in *wire.Job, o client.SubmitOptions) {
-	if r.again != nil || client.Terminal(in) || r.Files == "" && !usesResults(o) {
+	ownDirectory := r.Files != "" || usesResults(o)
+	if r.again != nil || client.Terminal(in) || !ownDirectory {
 		return
 	}
 	if in.Kind == describe.KindHold && in.HeldAfter == "" {

@@ -40,11 +40,13 @@ func (c Cluster) newest(ctx context.Context, as string, holds bool) (string, err
 	var holdErr error
 	skipped := map[string]bool{} // holds and jobs whose commands do not count
 	err = c.Client.EachJob(ctx, client.JobsOptions{Submitter: owner, Limit: firstJobs}, func(j *wire.Job) bool {
-		if holds && j.Kind == describe.KindHold && j.HeldAfter == "" && j.Service == "" && !client.Terminal(j) {
+		plainHold := j.Kind == describe.KindHold && j.HeldAfter == "" && j.Service == ""
+		if holds && plainHold && !client.Terminal(j) {
 			newest = j
 			return false
 		}
-		if !isWork(j) || skipped[j.Hold] || holds && j.Hold != "" {
+		representedByHold := holds && j.Hold != ""
+		if !isWork(j) || skipped[j.Hold] || representedByHold {
 			return true
 		}
 		if j.Hold != "" {

@@ -27,7 +27,9 @@ func ListJobs(ctx context.Context, c *client.Client, which client.JobsOptions, s
 	if which.Limit = min(limit, pageSize); !all {
 		which.Limit = min(which.Limit+spareJobs, pageSize)
 	}
-	which.ByArray = (format == table.FormatTable || format == table.FormatText) && which.Array == "" && which.State == "" && which.Device == ""
+	humanReadable := format == table.FormatTable || format == table.FormatText
+	filtersMembers := which.Array != "" || which.State != "" || which.Device != ""
+	which.ByArray = humanReadable && !filtersMembers
 	listed := map[string]bool{}
 	var list List
 	var jobs []wire.Job

@@ -108,7 +108,8 @@ func readOrigin(path string) (o origin) {
 // write stores an origin, and deletes the expired ones. After an error, rc only requests more flags.
 func (o origin) write(id string, submitted time.Time) {
 	path := originPath(id, submitted)
-	if path == "" || o.Sync+o.Dir == "" && len(o.Secrets) == 0 {
+	empty := o.Sync+o.Dir == "" && len(o.Secrets) == 0
+	if path == "" || empty {
 		return
 	}
 	if exists(path) { // a request ID has returned an earlier job
@@ -204,7 +205,9 @@ func (f secretFile) read(name string) string {
 // since the submit has precedence.
 func (r *Tracker) rereadSecret(a *Again, name string) string {
 	file, known := a.origin.Secrets[name]
-	if _, exported := os.LookupEnv(name); a.ProjectFile == nil || exported && !file.Overrides {
+	_, exported := os.LookupEnv(name)
+	environmentWins := exported && !file.Overrides
+	if a.ProjectFile == nil || environmentWins {
 		return ""
 	}
 	if !known && a.origin.Sync == "" {

@@ -196,7 +196,8 @@ func (a packageAdvisor) forModule(module string) string {
 	parent, _, isSubmodule := strings.Cut(module, ".")
 	for _, source := range []string{".", "src"} {
 		code, _ := filepath.Glob(filepath.Join(a.dir, source, parent, "*.py")) // a bad pattern matches nothing
-		isLocal := a.dir != "" && code != nil || a.has(path.Join(source, parent+".py"))
+		isLocalPackage := a.dir != "" && code != nil
+		isLocal := isLocalPackage || a.has(path.Join(source, parent+".py"))
 		if isLocal { // a published package with this name would be someone else's code
 			return problem + "it is part of your project, so check that git does not ignore it, and add --env PYTHONPATH=" + a.pathTo(source)
 		}

@@ -42,7 +42,7 @@ func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
 		if c.output == "" {
 			j.State = model.JobSucceeded.String()
 		}
-		if got := newPackageAdvisor(j, dir).advise(c.output); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := newPackageAdvisor(j, dir).advise(c.output); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

@@ -169,7 +169,8 @@ func (r *Tracker) warnOfSentSecrets(tree *worktree.Tree, o client.SubmitOptions)
 	}
 	for _, e := range tree.Entries {
 		base := strings.ToLower(path.Base(e.Path))
-		if !e.Mode.IsRegular() || e.Size > maxSearchedFile || !strings.Contains(base, "env") && !strings.Contains(base, "secret") {
+		suspiciousName := strings.Contains(base, "env") || strings.Contains(base, "secret")
+		if !e.Mode.IsRegular() || e.Size > maxSearchedFile || !suspiciousName {
 			continue
 		}
 		data, _ := os.ReadFile(filepath.Join(tree.Dir, e.Path)) // the upload reports an error

@@ -172,7 +172,10 @@ func (r *Tracker) cancelIfQueued(ctx context.Context) (asked bool, err error) {
 // between two attempts.
 func (r *Tracker) staysQueued() bool {
 	returned := r.interrupted() && r.Job.Interactive && len(r.Job.EarlierAttempts) > 0
-	return returned || !r.keptQueued && errors.Is(context.Cause(r.ctx), ErrLeft)
+	if returned {
+		return true
+	}
+	return !r.keptQueued && errors.Is(context.Cause(r.ctx), ErrLeft)
 }
 
 // holdContinues returns the end of a message about a job: that its hold, if any,

@@ -172,10 +172,16 @@ func (r *Tracker) explainRejection(o client.SubmitOptions, err error) error {
 		if refusal, ok := errors.AsType[*client.APIError](err); ok {
 			refusal.Message = fmt.Sprintf("no such device in %q; %s", o.DeviceID, describe.RangeAdvice(o.DeviceID))
 		}
-	case o.Image != "" && o.Selector != "" && !hasRequirements(o) && len(o.Volumes) == 0 && failure.HasCode(err, failure.CodeNoMatch):
+	case needsOnlyImageAndSelector(o) && failure.HasCode(err, failure.CodeNoMatch):
 		return failure.NotFound(fmt.Sprintf("no device matches %s; devices on hosts with Docker or Podman have the label %s, see: rc devices --select %[2]s", o.Selector, model.ContainerLabel))
 	}
 	return err
+}
+
+// needsOnlyImageAndSelector reports whether a container job selects devices without other
+// requirements or volumes that could explain why none matches.
+func needsOnlyImageAndSelector(o client.SubmitOptions) bool {
+	return o.Image != "" && o.Selector != "" && !hasRequirements(o) && len(o.Volumes) == 0
 }
 
 // limitReason returns why the hard limit keeps a job from starting now, or "" if it does not or that is not known.

@@ -169,7 +169,7 @@ func (r *Tracker) Attached() bool { return r.Stdio == StdioTTY || r.Stdio == Std
 
 // FollowCommand returns the command line that prints the output of the job.
 func (r *Tracker) FollowCommand() string {
-	if r.Attached() || r.Job.Interactive && !client.Terminal(r.Job) {
+	if r.Attached() || (r.Job.Interactive && !client.Terminal(r.Job)) {
 		return "rc attach " + r.Job.ID
 	}
 	return "rc logs -f " + r.Job.ID

@@ -38,7 +38,8 @@ func FailedWithoutFiles(j *wire.Job) bool {
 	if j.State != model.JobFailed.String() || j.Bundle != nil || j.Files || IsBatch(j) {
 		return false
 	}
-	return j.ProgramMissing || j.Code == model.EndExited.String() && j.Signal == ""
+	exitedWithoutSignal := j.Code == model.EndExited.String() && j.Signal == ""
+	return j.ProgramMissing || exitedWithoutSignal
 }
 
 // SyncHint returns a line that advises --sync if a job has failed without a local file that its
@@ -112,7 +113,8 @@ func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) s
 		// The host can have an absolute path, and a word such as "train" is a directory by chance.
 		at = slices.IndexFunc(files, func(f localFile) bool { return !f.isDir && !f.absolute })
 	}
-	if (at >= 0 && !files[at].absolute || j.ProgramMissing) && needsInit(j) {
+	lacksProjectFile := at >= 0 && !files[at].absolute
+	if (lacksProjectFile || j.ProgramMissing) && needsInit(j) {
 		return "this project's files and packages are not on the host; run rc init, then rerun your command"
 	}
 	if at < 0 {

@@ -188,7 +188,8 @@ func (c Cluster) outsideHint(ctx context.Context, j *wire.Job, root, word string
 	toProject, _ := filepath.Rel(source, root)
 	home, _ := os.UserHomeDir()
 	private := source == home || strings.Contains(filepath.ToSlash(source), "/.") // the job chose this path
-	if private || filepath.IsLocal(toProject) || path.IsAbs(name) && slices.Contains(systemDirs, top) {
+	systemPath := path.IsAbs(name) && slices.Contains(systemDirs, top)
+	if private || filepath.IsLocal(toProject) || systemPath {
 		return ""
 	}
 	return fmt.Sprintf("%q is outside the project, so the job did not get it. %s", word, c.AdvisorFor(ctx, j).ForOutside(root, name, source))
