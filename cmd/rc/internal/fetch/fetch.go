@@ -364,7 +364,8 @@ func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err
 		t.lost = slices.ContainsFunc(append(slices.Clip(view.Ranks), view.Job), func(rank wire.Job) bool { return rank.State == model.JobLost.String() })
 		t.attempt = &view.Job
 		t.listsAll = len(view.Job.EarlierAttempts) == 0
-		q.Deleted = t.ended && !t.lost && t.job.Mirror != nil && (t.job.Mirror.Outputs || t.sources != nil)
+		startedWithOutputs := t.job.Mirror != nil && (t.job.Mirror.Outputs || t.sources != nil)
+		q.Deleted = t.ended && !t.lost && startedWithOutputs
 		defer t.watchSilence(describe.LastHosts(&view.Job)).Stop()
 		return files.OfJob(ctx, t.owner, view, q)
 	}

@@ -100,8 +100,9 @@ func (p *push) list(ctx context.Context) (offered []edits.File, err error) {
 	}
 	for _, e := range p.tree.Entries {
 		output := outputs[e.Path]
-		unedited := e.Target != "" || output.Size == e.Size && output.Modified == e.Modified
-		if e.Mode.IsDir() || e.Mirrored && unedited {
+		sameAsFetched := output.Size == e.Size && output.Modified == e.Modified
+		uneditedOutput := e.Mirrored && (e.Target != "" || sameAsFetched)
+		if e.Mode.IsDir() || uneditedOutput {
 			continue
 		}
 		f := edits.File{Path: []byte(e.Path), Modified: e.Modified, Mode: uint32(e.Mode.Perm()), Target: []byte(e.Target)}
@@ -145,7 +146,8 @@ func (p *push) sendBatch(agent io.ReadWriter, batch []edits.File) (err error) {
 		request := edits.Request{Files: batch, Write: round > 0}
 		for i := range batch {
 			f := &batch[i]
-			if f.Contents != "" || round == 0 && f.Size > alwaysHashed {
+			deferHashing := round == 0 && f.Size > alwaysHashed
+			if f.Contents != "" || deferHashing {
 				continue
 			}
 			request.Write = false // the agent may already have these contents

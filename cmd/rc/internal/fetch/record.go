@@ -87,7 +87,8 @@ func (t *transfer) addHeir(names []string) {
 func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 	t.addOutputs(t.record)
 	t.settle(plan, gone)
-	everything := t.ended && !t.Saved && len(t.Paths) == 0 && !t.incomplete && t.failed == nil
+	requestedAll := t.ended && !t.Saved && len(t.Paths) == 0
+	everything := requestedAll && !t.incomplete && t.failed == nil
 	behind := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Behind })
 	diverted := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Diverted != "" })
 	t.recordAside(gone, everything && !behind)

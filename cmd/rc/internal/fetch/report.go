@@ -134,7 +134,11 @@ func (r *Report) shown(name string) string { return files.Quoted(r.relative(name
 // shownTop is shown for the first directory of a path that is not above the user.
 func (r *Report) shownTop(name string) string {
 	for top := range len(name) + 1 {
-		if top > 0 && (top == len(name) || name[top] != '/') || strings.HasPrefix(name, "../") && top == 0 {
+		if top == 0 && strings.HasPrefix(name, "../") {
+			continue
+		}
+		atSeparator := top < len(name) && name[top] == '/'
+		if top > 0 && !atSeparator {
 			continue
 		}
 		if dir := r.relative(name[:top]); dir != "." && path.Base(dir) != ".." {

@@ -15,7 +15,8 @@ func (t *transfer) suggestVolumes(ctx context.Context, err error) error {
 	full := errors.Is(err, ErrFull)
 	var names []string
 	for _, r := range t.results {
-		if r.state == fetchplan.Postponed || full && r.Bytes > smallFile {
+		fillsDisk := full && r.Bytes > smallFile
+		if r.state == fetchplan.Postponed || fillsDisk {
 			names = append(names, r.Path)
 		}
 	}

@@ -82,7 +82,7 @@ type transfer struct {
 // bring copies and places what the destination lacks. It returns an error only if that could not
 // begin, or ctx has ended.
 func (t *transfer) bring(ctx context.Context) (err error) {
-	t.to.verifies = t.mirrors() || !t.isArray() && mirror.Exists(t.origin.Dir)
+	t.to.verifies = t.mirrors() || (!t.isArray() && mirror.Exists(t.origin.Dir))
 	wanted := t.choose()
 	if len(wanted) > 0 || t.members != nil || t.mirrors() {
 		waited := false

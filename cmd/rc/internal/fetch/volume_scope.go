@@ -119,7 +119,10 @@ type volumeScope struct {
 func (s selection) scopeOf(v model.Volume, ranks []wire.Job) volumeScope {
 	scope := volumeScope{Volume: v, requests: map[string]*files.VolumeRequest{}, named: map[string][]string{}}
 	scanned := files.Covers(s.scanned, v.Path)
-	if v.Mode != model.VolumeOutputs || !scanned && !slices.ContainsFunc(s.named, v.Contains) {
+	if v.Mode != model.VolumeOutputs {
+		return scope
+	}
+	if !scanned && !slices.ContainsFunc(s.named, v.Contains) {
 		return scope
 	}
 	for i := range ranks {
