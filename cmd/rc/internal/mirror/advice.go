@@ -96,7 +96,8 @@ func containsCode(tree *worktree.Tree, dir string) bool {
 		}
 		base := path.Base(e.Path)
 		placeholder := strings.HasPrefix(base, ".") || strings.HasPrefix(base, "README")
-		return e.Tracked && !placeholder || path.Ext(base) == ".py"
+		trackedSource := e.Tracked && !placeholder
+		return trackedSource || path.Ext(base) == ".py"
 	})
 }
 

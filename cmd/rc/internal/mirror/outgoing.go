@@ -61,7 +61,8 @@ func (o *Outgoing) fits(tree *worktree.Tree) bool {
 
 func (o *Outgoing) list(ctx context.Context, r *Record) (*worktree.Tree, error) {
 	tree, err := o.Select(ctx, r)
-	if err != nil || tree.Bytes > quickToRead && !o.fits(tree) { // the caller refuses that
+	tooLarge := err == nil && tree.Bytes > quickToRead && !o.fits(tree)
+	if err != nil || tooLarge { // the caller rejects an oversized tree, so do not hash it
 		return tree, err
 	}
 	if o.Mirror.Sources, err = r.identify(ctx, tree); err != nil {
@@ -211,6 +212,11 @@ func (r *Record) Commit(bundle string, tree *worktree.Tree) {
 			f.Spans = append(f.Spans, [2]int{r.Submits, r.Submits})
 		}
 	}
-	maps.DeleteFunc(r.Sent, func(name string, _ *sentFile) bool { return tree.InVolume(name) || !sent[name] && r.lacks(name) })
+	maps.DeleteFunc(r.Sent, func(name string, _ *sentFile) bool {
+		if tree.InVolume(name) {
+			return true
+		}
+		return !sent[name] && r.lacks(name)
+	})
 	maps.DeleteFunc(r.Outputs, func(name string, _ Output) bool { return !sent[name] && !tree.InVolume(name) && r.lacks(name) })
 }

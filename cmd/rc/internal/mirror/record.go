@@ -279,7 +279,9 @@ func (r *Record) Add(name string, by Job, contents string) {
 		return
 	}
 	earlier, known := r.Outputs[name]
-	code := earlier.Code || !known && r.Sent[name] != nil && !r.Sent[name].Ignored
+	sent := r.Sent[name]
+	editedUserFile := !known && sent != nil && !sent.Ignored
+	code := earlier.Code || editedUserFile
 	r.Outputs[name] = Output{By: by, Contents: contents, Size: info.Size(), Modified: info.ModTime().UnixNano(), Code: code}
 	r.rememberOutput(name, r.Outputs[name])
 }
@@ -304,7 +306,9 @@ func markOf(folder string) string { return path.Join(folder, worktree.UnfetchedM
 // Await records that the newest versions of some files of a folder are those of a job. The folder gets a mark,
 // whose deletion ends that.
 func (r *Record) Await(by Job, folder string, names []string) error {
-	if info, err := r.root.Lstat(folder); len(names) == 0 || err == nil && !info.IsDir() {
+	info, err := r.root.Lstat(folder)
+	notDirectory := err == nil && !info.IsDir()
+	if len(names) == 0 || notDirectory {
 		return nil // nothing would go out
 	}
 	for _, name := range names {

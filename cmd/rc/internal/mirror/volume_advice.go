@@ -362,5 +362,8 @@ func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {
 func isInstallation(root, name string) bool {
 	has := func(file string) bool { return contains(filepath.Join(root, name), file) }
 	base := path.Base(name)
-	return strings.HasPrefix(base, ".") || base == "node_modules" || has("pyvenv.cfg") || has("conda-meta") || has("CACHEDIR.TAG")
+	if strings.HasPrefix(base, ".") || base == "node_modules" {
+		return true
+	}
+	return has("pyvenv.cfg") || has("conda-meta") || has("CACHEDIR.TAG")
 }
