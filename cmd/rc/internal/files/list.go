@@ -91,7 +91,10 @@ type Place struct {
 // add adds an entry, unless it is outside of the paths.
 func (l *List) add(e bundle.Entry, at Place) {
 	name := string(e.Path)
-	if !Covers([]string{l.path}, name) || len(l.only) > 0 && !Covers(l.only, name) {
+	if !Covers([]string{l.path}, name) {
+		return
+	}
+	if len(l.only) > 0 && !Covers(l.only, name) {
 		return
 	}
 	f := File{JobID: l.ID, Path: name, Bytes: e.Size, Modified: time.Unix(0, e.Modified).UTC(), Target: string(e.Target), Place: at, received: e.Received}

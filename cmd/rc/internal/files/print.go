@@ -98,7 +98,8 @@ func (l *List) Summary() string {
 		if onControllers = onControllers || f.Host == ""; f.Host != "" && !slices.Contains(hosts, f.Host) {
 			hosts = append(hosts, f.Host)
 		}
-		if until.IsZero() || !f.Until.IsZero() && f.Until.Before(until) {
+		expiresSooner := !f.Until.IsZero() && f.Until.Before(until)
+		if until.IsZero() || expiresSooner {
 			until = f.Until
 		}
 	}
