@@ -306,7 +306,10 @@ func (a *adder) announce(ctx context.Context, seed *seed, host string, status fi
 func (a *adder) suggestLocalDir(ctx context.Context, host string) {
 	dir := filepath.ToSlash(a.local)
 	status, err := a.inspect(ctx, host, dir, filecopy.VolumeQuery{})
-	if err != nil || !status.Denied && !a.isLocalDirectory(status) {
+	if err != nil {
+		return
+	}
+	if !status.Denied && !a.isLocalDirectory(status) {
 		return
 	}
 	if usable := !status.Denied && (status.Writable || a.entry.Mode == model.VolumeReadOnly); !usable {

@@ -167,7 +167,10 @@ func (a *adder) hostsWithDir(ctx context.Context, hosts []string) []string {
 	}
 	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
 		status, err := a.inspect(ctx, host, a.dir, filecopy.VolumeQuery{})
-		return err != nil || !status.Exists && !status.Denied
+		if err != nil {
+			return true
+		}
+		return !status.Exists && !status.Denied
 	})
 }
 

@@ -92,7 +92,10 @@ func (a *adder) offerOverwrite(seed *seed, there filecopy.VolumeTree, host strin
 	differs, newer := false, 0
 	for name, local := range seed.tree {
 		remote, found := there[name]
-		if local.Mode.IsDir() || seed.results[name].job != nil || found && sameVersion(local, remote) {
+		if local.Mode.IsDir() || seed.results[name].job != nil {
+			continue
+		}
+		if found && sameVersion(local, remote) {
 			continue
 		}
 		differs = true

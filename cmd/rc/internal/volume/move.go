@@ -59,7 +59,8 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 		return nil
 	}
 	dir, err := a.dirOf(ctx, *a.listed)
-	if err != nil || dir == a.dir && a.listed.IsOn(host) {
+	sameLocation := err == nil && dir == a.dir && a.listed.IsOn(host)
+	if err != nil || sameLocation {
 		return err
 	}
 	oldHost := a.hostsOf(*a.listed)[0]
