@@ -20,14 +20,14 @@ import (
 	"rcd/wire"
 )
 
-// The directory of a job has the files of its submit. A copy of it into the submitted directory would undo what the
-// user has edited since.
+// A job's directory contains the files that were uploaded with it. This file prevents a copy back
+// into the project from reverting edits that the user has made since.
 
-// maxKeptNames limits the files that the note about kept edits names.
+// maxProtectedNames limits how many protected files a note lists.
 const maxKeptNames = 20
 
-// KeepingEdits returns run, except that a copy from a job into the directory from which this machine has submitted it
-// replaces no different local file by one of the submit. It names these files in a note.
+// KeepingEdits wraps run so that a download into the job's original project directory does not
+// overwrite local edits with the submitted versions. It lists the protected files in a note.
 func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
 	return func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 		downloadsToDisk := !o.Push && o.Out == nil
@@ -53,7 +53,7 @@ func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
 	}
 }
 
-// submittedAs returns the job whose submit has sent the files of a job, a rank or a kept hold.
+// submittedAs returns the originally submitted job for the ID of a job, a rank or a kept hold.
 func (c Cluster) submittedAs(ctx context.Context, id string) (*wire.Job, error) {
 	view, err := c.Client.JobView(ctx, id)
 	switch {
@@ -92,8 +92,8 @@ func returnsToOrigin(job *wire.Job, o client.CopyOptions) bool {
 	return isDestination(".")
 }
 
-// submittedFile identifies a file or a link of a submit, in whichever directory a copy puts it. Hosts keep the
-// time, and a job that writes the file changes it.
+// submittedFile identifies an uploaded file or link regardless of its directory. Hosts preserve
+// modification times, so a file that the job has rewritten no longer matches.
 type submittedFile struct {
 	name, target   string
 	size, modified int64 // 0 for a link
@@ -139,8 +139,9 @@ type editGuard struct {
 	kept []string
 }
 
-// Protects reports whether a file is one of the submit. Unchanged alone would include the checkpoints with which the
-// job has started, and miss a script after chmod. It decides only if the list of the submit is gone.
+// Protects reports whether an incoming file is a version that the user uploaded. It relies on
+// Unchanged only if the upload's file list is unavailable, because that flag includes checkpoints
+// from which the job started and excludes scripts after a chmod.
 func (g *editGuard) Protects(a filecopy.Arrival) bool {
 	files := g.submitted()
 	switch {

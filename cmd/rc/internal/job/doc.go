@@ -1,8 +1,10 @@
-// Package job submits jobs and holds, waits for them, follows their output, copies their files and stops
-// them. The commands of rc and the MCP tools are its two users.
+// Package job implements the job operations that the rc commands and the MCP tools share:
+// submitting jobs and holds, waiting for them, following their logs, copying their files and
+// stopping them.
 //
-// It never prints: what happens on the way is an Event, and an operation that gives up returns an
-// *Aborted, which states what has become of the job.
+// It must never print, because each caller formats messages differently. Operations report progress
+// as Event values. An operation that gives up returns an *Aborted, which describes the state in
+// which it left the job.
 //
 // Start with tracker.go and submit.go.
 package job

@@ -25,8 +25,9 @@ import (
 
 // A copy from a job reads each rank from its host, or else from the results that the controllers have stored.
 
-// The controllers need longer to notice that a host is gone than a user should wait. These are the times in which a
-// host must start a copy, if the stored results have all that the job has written, and if they are older.
+// These timeouts limit the wait for a host to start a copy before rc falls back to stored results,
+// because the controllers take longer to detect an unreachable host. finalPatience applies if the
+// stored results are complete, and olderPatience if they may be outdated.
 const (
 	finalPatience = 5 * time.Second
 	olderPatience = 10 * time.Second
@@ -35,14 +36,14 @@ const (
 // startPoll is how often rc checks whether a host has started a copy.
 const startPoll = time.Second
 
-// codeHostSilent is that of package fsm for a copy whose host is not in contact, or is retired.
+// codeHostSilent is fsm's rejection code for a copy from an unreachable or retired host.
 const codeHostSilent = "host_silent"
 
 // fetcher copies from jobs. It is safe for concurrent use, so that the members of an array share what it
 // knows about their hosts.
 type fetcher struct {
 	Cluster
-	// owner sends the submitter of the copy, which is a part of the owner of stored files.
+	// owner is a client that sends the copy's submitter, which is needed to access stored files.
 	owner *client.Client
 	hosts func() ([]wire.Host, error)
 	away  sync.Map // by host, the reason why it starts no copy
@@ -83,7 +84,8 @@ func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored fu
 	if singleDirectory || len(o.More) == 0 {
 		return pull(ctx, o)
 	}
-	// A source is missing only if each rank lacks it, which one list for all sources would not show.
+	// Copy each source separately. A source is missing only if every rank lacks it, which a
+	// combined listing would not reveal.
 	return RunCopies(ctx, pull, eachSource(o))
 }
 
@@ -108,8 +110,8 @@ func (f *fetcher) fromHostOnly(ctx context.Context, job *wire.Job, o client.Copy
 	return id, result, err
 }
 
-// removedError returns an error if the directory of a job, which has no files, had some at its start. An older host
-// that has removed the directory creates an empty one for a copy.
+// removedError explains an empty copy from a finished job that started with files, and returns nil
+// for other jobs. Older hosts recreate a deleted job directory instead of reporting an error.
 func removedError(job *wire.Job) error {
 	if !client.Terminal(job) || job.Bundle == nil || job.Bundle.Files == 0 || job.Cwd != "" {
 		return nil
@@ -125,17 +127,19 @@ type side struct {
 	note    string              // why they come from the controllers
 	version *wire.StoredResults // that the controllers have
 	err     error
-	// absent: err only means that the rank has no such file.
+	// absent is set if err only means that the rank has no such file.
 	absent bool
 }
 
-// pullRanks copies the files of all ranks. One that cannot be read counts as unread, unless no other has files.
+// pullRanks copies the files of all ranks. An unreadable rank is counted in Result.Unread, and
+// fails the copy only if no other rank supplies files.
 func (f *fetcher) pullRanks(ctx context.Context, ranks []wire.Job, o client.CopyOptions, fromStored func(string)) (string, filecopy.Result, error) {
 	return client.ResumeCopy(ctx, o, func() (string, filecopy.Result, error) { return f.pullRanksOnce(ctx, ranks, o, fromStored) })
 }
 
 func (f *fetcher) pullRanksOnce(ctx context.Context, ranks []wire.Job, o client.CopyOptions, fromStored func(string)) (string, filecopy.Result, error) {
 	o.Options.Silence, o.Options.Note = cmp.Or(o.Silence, client.DefaultCopySilence), o.Note
+	// List all ranks concurrently, and then classify the outcomes.
 	sides := make([]side, len(ranks))
 	var work sync.WaitGroup
 	for i := range ranks {
@@ -163,7 +167,7 @@ func (f *fetcher) pullRanksOnce(ctx context.Context, ranks []wire.Job, o client.
 		}
 		return "", filecopy.Result{}, cmp.Or(slices.Concat([]error{fatal}, failed, []error{absent})...)
 	}
-	// As at the start of a job, a version of an earlier attempt comes last.
+	// Prefer files from later attempts, as a starting job does.
 	slices.SortStableFunc(open, func(a, b side) int { return cmp.Compare(b.attempt, a.attempt) })
 	id := ranks[0].ID
 	var offers []*filecopy.Offer
@@ -188,8 +192,8 @@ func (f *fetcher) pullRanksOnce(ctx context.Context, ranks []wire.Job, o client.
 	return id, result, nil
 }
 
-// storedNote returns one line about the sides that come from the controllers, or "". It describes the one whose
-// version is the oldest that is not final, or else the first.
+// storedNote returns a note about the ranks that are read from the controllers, or "". It describes
+// the oldest incomplete version, or the first version if all are complete.
 func storedNote(sides []side) string {
 	sides = slices.DeleteFunc(slices.Clone(sides), func(s side) bool { return s.copy != nil })
 	if len(sides) == 0 {
@@ -226,7 +230,7 @@ func explainPull(ctx context.Context, sides []side, err error) error {
 	return cmp.Or(cmp.Or(explained...), error(&client.CopyError{Err: err}))
 }
 
-// openRank gets the list of the files of a rank.
+// openRank lists a rank's files on its host, falling back to the stored results.
 func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOptions) side {
 	o.JobID = rank.ID
 	if f.saved {
@@ -297,8 +301,8 @@ func (f *fetcher) openHost(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	return side{offer: offer, copy: opened, attempt: stored.HostAttempt(rank)}
 }
 
-// orAway returns the error of a copy, or why its host is away if that is the cause. The controllers can end the copy
-// of a silent host before awaitAway notices the silence.
+// orAway replaces the error of an interrupted copy with a *hostAway if the host is unreachable. The
+// controllers can end such a copy before awaitAway notices.
 func (f *fetcher) orAway(ctx context.Context, host string, err error) error {
 	_, fromHost := errors.AsType[*filecopy.RemoteError](err)
 	if _, begun := errors.AsType[*client.CopyError](err); !begun || fromHost {
@@ -328,7 +332,8 @@ func (f *fetcher) awaitAway(ctx context.Context, host, copyID string, patience t
 	return nil
 }
 
-// markAway records why a host starts no copy. It returns the first such error, so that all its jobs have the same.
+// markAway records why a host is unavailable. It returns the first error recorded for the host, so
+// that all of its jobs report the same one.
 func (f *fetcher) markAway(host string, err error) error {
 	first, _ := f.away.LoadOrStore(host, err)
 	return first.(error)
@@ -374,7 +379,7 @@ func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyO
 	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version}
 }
 
-// hostAway means that a host starts no copy.
+// hostAway is the error for a host that is unreachable, unresponsive or retired.
 type hostAway struct {
 	host, state string
 	retired     bool
@@ -391,7 +396,8 @@ func (f *fetcher) awayError(host string) error {
 	return &hostAway{host: host, state: "is unreachable"}
 }
 
-// unreadable returns the error for a rank whose host is away, and of which the controllers cannot have the files.
+// unreadable returns the error for a rank whose host is unavailable and whose requested files are
+// not stored on the controllers.
 func unreadable(rank *wire.Job, away error) error {
 	if rank.Work != nil && rank.Work.Stored == nil {
 		return withCause(away, "the controllers have no results for the job")
@@ -399,8 +405,8 @@ func unreadable(rank *wire.Job, away error) error {
 	return withCause(away, "no files can be copied from it")
 }
 
-// withCause returns the error for files that neither the host, which has failed with cause, nor the controllers have.
-// It names no job, so that the members of an array have the same.
+// withCause combines a host's error with text that explains why there is no fallback. It omits the
+// job ID so that array members report identical errors.
 func withCause(cause error, text string) error {
 	away, isAway := errors.AsType[*hostAway](cause)
 	switch {
@@ -418,14 +424,15 @@ type notStored struct{ text string }
 func (e *notStored) Error() string { return e.text }
 func (e *notStored) Unwrap() error { return filecopy.ErrNotFound }
 
-// hasStored reports whether the controllers have results of a rank, and a source of a copy can be among them.
+// hasStored reports whether the rank's stored results could contain any of the copy's sources.
 func hasStored(rank *wire.Job, o client.CopyOptions) bool {
 	_, inside := storedNames(rank, o)
 	return inside && !readsVolume(rank, o) && stored.SourceOf(rank, stored.Directory) != stored.HostOnly
 }
 
-// storedNames returns the sources of a copy as paths from the top of the directory of a rank, as far as they are in
-// it, and whether any is. It keeps the end of each, which decides about the name at the destination.
+// storedNames makes the copy's sources relative to the rank's directory where possible, and reports
+// whether any is inside it. The paths are not cleaned, because a trailing "/" or "/." affects the
+// destination name.
 func storedNames(rank *wire.Job, o client.CopyOptions) (names []string, inside bool) {
 	for _, name := range append([]string{o.From}, o.More...) {
 		if name == "~" || strings.HasPrefix(name, "~/") {

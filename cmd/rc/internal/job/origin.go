@@ -67,7 +67,8 @@ type secretFile struct {
 	Overrides bool `json:"overrides,omitempty"`
 }
 
-// originsKept covers a long job, and then the 30 days of its results.
+// originRetention is how long origins are stored: enough for a long job plus the 30-day retention
+// of its results.
 const originsKept = 90 * 24 * time.Hour
 
 // originPath returns the file for a submit, or "". The time separates the equal IDs of several clusters. Each
