@@ -11,11 +11,13 @@ import (
 const (
 	// aheadFor is how long a prepared Fetcher is used. Its connections then close.
 	aheadFor = 25 * time.Second
-	// copiesOfAFetch are the list and the files, each of which takes a connection.
+	// copiesOfAFetch is the number of connections that a fetch needs: one for the listing and one
+	// for the files.
 	copiesOfAFetch = 2
 )
 
-// Ahead prepares the fetch of a job while that runs. Over a distant link, this halves the wait after its end.
+// Ahead prepares a fetch while the job is still running. On a high-latency link, this halves the
+// wait for results.
 type Ahead struct {
 	id      string
 	begun   time.Time
@@ -25,7 +27,8 @@ type Ahead struct {
 	end     *wire.JobView
 }
 
-// Prepare returns at once. The caller closes the result.
+// Prepare starts connecting in the background and returns immediately. The caller must close the
+// result.
 func Prepare(ctx context.Context, cluster job.Cluster, id, submitter string) *Ahead {
 	ctx, cancel := context.WithCancel(ctx)
 	idle, hurry := context.WithCancel(ctx)
@@ -53,14 +56,14 @@ func (a *Ahead) Close() {
 	}
 }
 
-// Ended saves Run the request for a job that the caller has just received. a may be nil.
+// Ended supplies the finished job so that Run does not have to request it again. a may be nil.
 func (a *Ahead) Ended(j *wire.Job) {
 	if a != nil && a.id == j.ID && j.Hosts <= 1 { // only the view has the other ranks
 		a.end = &wire.JobView{Job: *j}
 	}
 }
 
-// Run is the function Run, with what has been prepared so far. a may be nil.
+// Run is like the package-level Run, but reuses the prepared Fetcher if possible. a may be nil.
 func (a *Ahead) Run(ctx context.Context, cluster job.Cluster, id string, o Options) (*Report, error) {
 	if a != nil && a.id == id && time.Since(a.begun) < aheadFor {
 		a.hurry()

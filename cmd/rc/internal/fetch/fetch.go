@@ -26,9 +26,10 @@ import (
 )
 
 const (
-	// AutomaticLimit is the size above which a fetch that the user has not typed brings only small files.
+	// AutomaticLimit is the total size above which an automatic fetch downloads only small files.
 	AutomaticLimit = 1 << 30
-	// smallFile is the size of such a file at most: plots, logs and metrics, but no checkpoint.
+	// smallFile is the maximum size of a small file. It admits plots, logs and metrics, but not
+	// checkpoints.
 	smallFile = 10 << 20
 )
 
@@ -40,12 +41,14 @@ type Options struct {
 	Saved bool // the version of the last rc save
 	// Force puts the results of a job with --mirror in place, and moves conflicting files to .rc/displaced.
 	Force bool
-	// Repeats: the caller fetches until the end, so a queued member of an array is no reason for a warning.
+	// Repeats is set if the caller fetches repeatedly until the job finishes. It suppresses
+	// warnings about queued array members.
 	Repeats bool
-	// Limit, unless it is 0, is the size of the missing files above which only small ones are fetched.
+	// Limit restricts the fetch to small files if the missing files total more than this many
+	// bytes. Zero means no limit.
 	Limit int64
-	// Here is the directory in which relative paths begin, and that gets j-12/ and a-12/. The default
-	// is the working directory.
+	// Here is the base for relative paths, and the parent of result directories such as j-12/ and
+	// a-12/. The default is the working directory.
 	Here string
 	// Submitter names the owner, for tokens that have no name; "" is that of the configuration.
 	Submitter string
@@ -76,7 +79,7 @@ type Fetcher struct {
 	complete map[string]bool // the members that were fetched after their end
 }
 
-// Run is one fetch of a new Fetcher.
+// Run creates a Fetcher, fetches once, and closes it.
 func Run(ctx context.Context, cluster job.Cluster, id string, o Options) (*Report, error) {
 	f, err := New(ctx, cluster, id, o)
 	if err != nil {
@@ -202,11 +205,11 @@ func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 	return t.report, t.suggestVolumes(ctx, err)
 }
 
-// ErrFull is wrapped by the error for a destination without room.
+// ErrFull indicates that the destination is out of disk space or over its quota.
 var ErrFull = errors.New("the disk is full")
 
-// cannotWrite replaces an error of the local disk, which names a file of the stage, by one that names the
-// path that was meant, and a next step. Other errors, and nil, stay as they are.
+// cannotWrite rewrites a disk space or permission error to show the destination instead of the
+// staging file, and suggests a next step. It returns other errors, and nil, unchanged.
 func (f *Fetcher) cannotWrite(local string, err error) error {
 	switch cause, _ := errors.AsType[syscall.Errno](err); cause {
 	case syscall.ENOSPC, syscall.EDQUOT:
@@ -217,7 +220,8 @@ func (f *Fetcher) cannotWrite(local string, err error) error {
 	return err
 }
 
-// openDestination opens the directory of the submit, or else one with the name of the job or array.
+// openDestination opens the directory from which the job was submitted. For an array, or if that
+// directory is unknown, it creates one named after the ID.
 func (f *Fetcher) openDestination() (*os.Root, error) {
 	if f.origin.Dir != "" && !f.isArray() {
 		return os.OpenRoot(f.origin.Dir)
@@ -233,7 +237,8 @@ func (f *Fetcher) openDestination() (*os.Root, error) {
 	return os.OpenRoot(filepath.Join(f.Here, f.id))
 }
 
-// makeMarked creates a directory that no submit sends, unless it exists. The user may have deleted its mark.
+// makeMarked creates a directory with a marker that excludes it from uploads. An existing directory
+// is not marked, because the user may have removed the marker deliberately.
 func makeMarked(root *os.Root, name string) error {
 	_, missing := root.Lstat(name)
 	if err := makeRealDirectory(root, name, 0o777); err != nil || missing == nil {
@@ -255,8 +260,8 @@ func (f *Fetcher) sentFiles(ctx context.Context) *resultfs.Results {
 	return sent
 }
 
-// meanings returns the paths of the results for which a typed one can stand, the likelier first.
-// Inside the directory of the submit, that is the path at which the user expects the file.
+// meanings returns the result paths to which a user's argument may refer, most likely first: the
+// path relative to Here, if that is inside the project, and then relative to the project root.
 func (f *Fetcher) meanings(typed string) (paths []string, err error) {
 	local := typed
 	if !filepath.IsAbs(local) {
@@ -321,6 +326,7 @@ func (t *transfer) listCluster(ctx context.Context) error {
 	if t.oldHost != "" {
 		t.report.Warnings = append(t.report.Warnings, t.oldHost)
 	}
+	// Resolve each argument to the first of its meanings that exists.
 	var chosen []string
 	for i, paths := range meanings {
 		exists := func(p string) bool {
@@ -369,7 +375,8 @@ func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err
 		defer t.watchSilence(describe.LastHosts(&view.Job)).Stop()
 		return files.OfJob(ctx, t.owner, view, q)
 	}
-	// Before the list, so that a member that has ended here is complete there.
+	// Read the members' states before listing files, so that the listing is complete for every
+	// member that is seen as finished.
 	if t.members, err = t.owner.ArrayMembers(ctx, t.id, client.MembersOptions{LastLines: true}); err != nil {
 		return nil, err
 	}

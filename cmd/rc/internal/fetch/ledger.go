@@ -11,7 +11,7 @@ import (
 	"rcd/internal/bundle"
 )
 
-// ledgerKept is how long the record of a directory stays after the last fetch into it.
+// ledgerRetention is how long a directory's records are stored after the last fetch into it.
 const ledgerKept = 365 * 24 * time.Hour
 
 // record describes the contents that rc has last fetched to a path.
@@ -27,12 +27,13 @@ type record struct {
 	Uploaded upload `json:"uploaded,omitzero"`
 }
 
-// records are those of one directory, by the quoted name, because JSON needs UTF-8.
+// records maps the file names in one directory to their records. Names are quoted because JSON
+// requires valid UTF-8.
 type records map[string]record
 
-// ledger remembers what rc has fetched, in one file of the user's cache for each directory. If a
-// record is lost, its file only counts as the user's work. So the ledger has no lock, and reports no
-// error.
+// ledger remembers what rc has fetched, using one file in the user's cache per directory. Losing a
+// record is safe: the fetched file is then protected as the user's own work. The ledger therefore
+// takes no lock and reports no errors.
 type ledger struct {
 	store   string             // the directory of the files; "": only memory
 	known   map[string]records // by absolute directory
