@@ -17,7 +17,7 @@ import (
 // maxCounted limits the entries that are read for the size of one path. A data set can have millions.
 const maxCounted = 50_000
 
-// Left is an ignored path, which no job gets.
+// Left describes an ignored path, which is not uploaded.
 type Left struct {
 	Path  string `json:"path"` // that of a directory ends with a slash
 	Bytes int64  `json:"bytes"`
@@ -25,8 +25,8 @@ type Left struct {
 	Line  string `json:"line"`           // for .rcignore, to send it
 }
 
-// LeftBehind returns the ignored paths of a tree, the largest first. Python's bytecode is not worth a line,
-// and an environment works only on the machine that built it.
+// LeftBehind returns a tree's ignored paths, largest first. It omits volumes, Python bytecode, and
+// environments, which work only on the machine that built them.
 func LeftBehind(tree *worktree.Tree) (all []Left) {
 	for _, name := range tree.Left {
 		if path.Base(name) == "__pycache__" || inEnvironment(tree.Dir, name) || onlyVolumes(tree, name) {
@@ -85,7 +85,8 @@ func onlyVolumes(tree *worktree.Tree, name string) bool {
 	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !onlyVolumes(tree, name+"/"+e.Name()) })
 }
 
-// LeftText returns whole lines about at most n paths, or "".
+// LeftText formats up to n ignored paths with the .rcignore lines that would include them. It
+// returns "" if there are none.
 func LeftText(all []Left, n int) string {
 	if len(all) == 0 {
 		return ""

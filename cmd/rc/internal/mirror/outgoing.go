@@ -16,21 +16,22 @@ import (
 	"rcd/model"
 )
 
-// coarseTick is the longest step of a file's time: that of FAT. An edit within it may keep the stamp.
+// coarseTick is the coarsest file time resolution, which is FAT's. A file edited twice within this
+// interval may have the same stamp both times.
 const coarseTick = 2 * time.Second
 
 // nativeSources are the extensions of the files from which torch builds.
 var nativeSources = strings.Fields(".c .cc .cpp .cxx .c++ .h .hh .hpp .hxx .inc .inl .ipp .tpp .cu .cuh .hip .sycl")
 
-// Outgoing is one submit.
+// Outgoing selects the files to upload for one submission.
 type Outgoing struct {
-	// Array: the submit gets no ignored outputs.
+	// Array is set for a job array, which does not receive ignored outputs.
 	Array bool
 	// Sources are the values of --from, and the job of --resume.
 	Sources []string
 	// MountPoints are the paths of the job's volumes in the project.
 	MountPoints []string
-	// Limit returns the size that the files may have.
+	// Limit returns the maximum total upload size in bytes. It may wait for the cluster.
 	Limit func() int64
 	// Advisor completes a Refusal.
 	Advisor Advisor
@@ -45,10 +46,12 @@ type Outgoing struct {
 	assumed int64 // a size that counts as within Limit
 }
 
-// List is Select for a submit that follows. It reads the new files, and adds the small .git.
+// List calls Select and prepares the tree for upload: it hashes new files and adds a minimal .git
+// directory.
 func (o *Outgoing) List(ctx context.Context, r *Record) (*worktree.Tree, error) {
 	o.assumed = quickToRead // git works while Limit waits for the cluster
 	tree, err := o.list(ctx, r)
+	// Select again if the real limit turns out to be too low for the chosen outputs.
 	if o.assumed = 0; err == nil && o.Mirror.Outputs && !o.fits(tree) {
 		return o.list(ctx, r)
 	}
@@ -78,7 +81,7 @@ func (o *Outgoing) list(ctx context.Context, r *Record) (*worktree.Tree, error) 
 // quickToRead is the size of files that are read in about a second.
 const quickToRead = 512 << 20
 
-// Select returns the code, and the folders of outputs that go along. The error can be a *Refusal.
+// Select returns the source files and the output folders to upload. The error can be a *Refusal.
 func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error) {
 	r.MountPoints = o.MountPoints
 	tree, err := r.listAdopting(ctx)
@@ -133,7 +136,8 @@ func zoneName() string {
 	return name
 }
 
-// drop removes entries from a tree, except the directories at the top and those that still have contents.
+// drop removes the entries for which leaves returns true, except for top-level directories and
+// directories that are not empty afterward.
 func drop(tree *worktree.Tree, leaves func(worktree.Entry) bool) {
 	var rest []worktree.Entry
 	for _, e := range slices.Backward(tree.Entries) {
@@ -149,7 +153,8 @@ func drop(tree *worktree.Tree, leaves func(worktree.Entry) bool) {
 	tree.Entries = rest
 }
 
-// identify records the present contents of the files, and sets their NotBefore. It returns model.Mirror.Sources.
+// identify records the current contents of each file and sets its NotBefore. It returns a hash of
+// the native source files for model.Mirror.Sources, or "" if there are none.
 func (r *Record) identify(ctx context.Context, tree *worktree.Tree) (string, error) {
 	var sources []byte
 	for i := range tree.Entries {
@@ -182,6 +187,7 @@ func (r *Record) identifyFile(e *worktree.Entry) *sentFile {
 	if e.Mode.IsRegular() && f.Stamp == e.Stamp {
 		return f
 	}
+	// Avoid hashing a file that has not changed since it was fetched.
 	fetched := r.Outputs[e.Path]
 	contents := fetched.Contents
 	if contents == "" || fetched.Size != e.Size || fetched.Modified != e.Modified {
@@ -191,13 +197,15 @@ func (r *Record) identifyFile(e *worktree.Entry) *sentFile {
 		f.Spans, f.NotBefore = nil, after(r.Built)
 	}
 	f.Contents, f.Stamp = contents, e.Stamp
+	// Hash the file again next time if it was unreadable or too recent for a reliable stamp.
 	if contents == "" || time.Since(time.Unix(0, e.Changed)).Abs() < coarseTick {
 		f.Stamp = worktree.Stamp{}
 	}
 	return f
 }
 
-// Commit records that the last tree of Outgoing.List has become a bundle, and forgets the files that are gone.
+// Commit records that the tree from Outgoing.List was uploaded as a bundle, and forgets deleted
+// files.
 func (r *Record) Commit(bundle string, tree *worktree.Tree) {
 	r.Submits++
 	r.Bundles[bundle] = submit{r.Submits, time.Now()}

@@ -24,16 +24,19 @@ import (
 )
 
 const (
-	// format is raised by a change that an older rc must not read. The names of the fields below are stored.
+	// format must be incremented when an older rc can no longer safely read the record. The record
+	// is encoded with gob, so the field names of the stored types must not change.
 	format = 1
-	// kept covers a long job, and then the 30 days of its results.
+	// retention is how long jobs stay in the record: enough for a long job plus the 30 days for
+	// which its results are stored.
 	kept     = 90 * 24 * time.Hour
 	lockPoll = 50 * time.Millisecond
-	// slowLock is the wait for another rc after which the user learns of it.
+	// slowLock is how long Update waits for the lock before it notifies the user.
 	slowLock = 2 * time.Second
-	// maxAhead is more than the clock of a host is ahead. A job can give a file any time.
+	// maxAhead limits how far in the future a result's modification time is trusted. It allows for
+	// clock skew, but not for arbitrary times set by a job.
 	maxAhead = time.Hour
-	// Top is the folder of the files at the top.
+	// Top is the folder name for files in the project root.
 	Top = "."
 )
 
@@ -73,7 +76,8 @@ type Output struct {
 	Code           bool   // the job has only edited a file of the user, which git does not ignore
 	// Outside is set for a copy that the user made outside the output directories.
 	Outside bool
-	// Heirs were given this version, and have written one that is not here. Their own heirs may replace it too.
+	// Heirs lists the jobs that received this version and wrote a newer one that is not in the
+	// project yet. Jobs that start from their results may also replace this version.
 	Heirs []Job
 }
 
@@ -87,7 +91,8 @@ type sentFile struct {
 	Ignored  bool
 	First    int      // the first submit with any version
 	Spans    [][2]int // the first and last submits with this version
-	// NotBefore is later than all outputs that were made from another version, in Unix nanoseconds.
+	// NotBefore is the earliest modification time that the file may have in a job, in Unix
+	// nanoseconds. It is later than every output built from another version of the file.
 	NotBefore int64
 }
 
@@ -109,7 +114,7 @@ type state struct {
 	Sent    map[string]*sentFile
 	Jobs    map[Job]Progress
 	Outputs map[string]Output
-	// Unfetched has the job with the newest version of each file that has not arrived.
+	// Unfetched maps each file that awaits download to the job with its newest version.
 	Unfetched map[string]Job
 	Aside     map[Job]Aside
 	// Predecessors lists, for each job, the jobs whose outputs it replaced.
@@ -174,8 +179,9 @@ func viewTrusted(dir string, look func(*Record) error) error {
 	return look(r)
 }
 
-// forgetDeleted ends Await for the folders without a mark. If an older state remains, as after git clean, the next
-// submits name the job.
+// forgetDeleted stops waiting for unfetched files in folders whose marker file was deleted. If
+// older outputs remain in such a folder, as after git clean, it resets the job's progress so that
+// later submissions report the job as unfetched.
 func (r *Record) forgetDeleted() {
 	unmarked := map[string]Job{}
 	for name, by := range r.Unfetched {
@@ -246,7 +252,8 @@ func (r *Record) lacks(name string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// Save writes the record. It is only for the function that Update calls.
+// Save drops expired entries and writes the record. Call it only from an Update callback, which
+// holds the lock.
 func (r *Record) Save() error {
 	r.rememberAsideDirs()
 	r.expireOrigins()
@@ -266,7 +273,8 @@ func FolderOf(name string, isDir bool) string {
 	return Top
 }
 
-// WasGiven reports whether a bundle had a path with these contents. It is false if a later submit has sent others.
+// WasGiven reports whether a bundle included the named file with these contents. Only the latest
+// version is tracked, so it returns false once a different version has been uploaded.
 func (r *Record) WasGiven(bundle, name, contents string) bool {
 	f := r.Sent[name]
 	return f != nil && f.Contents == contents && f.wasIn(r.Bundles[bundle].Number)
@@ -286,8 +294,8 @@ func (r *Record) Add(name string, by Job, contents string) {
 	r.rememberOutput(name, r.Outputs[name])
 }
 
-// Outdate makes the files that have changed since a bundle newer than what its job has built. make would
-// otherwise keep the old build.
+// Outdate ensures that files edited since a bundle was uploaded look newer to later jobs than the
+// results built from that bundle. Otherwise, make would not rebuild those results.
 func (r *Record) Outdate(bundle string, built time.Time) {
 	number := r.Bundles[bundle].Number
 	r.Built = max(r.Built, min(built.UnixNano(), time.Now().Add(maxAhead).UnixNano()))
@@ -298,13 +306,14 @@ func (r *Record) Outdate(bundle string, built time.Time) {
 	}
 }
 
-// after returns a later time, also in microseconds. A larger step could pass the next build.
+// after returns a time that is later even at microsecond precision. A larger step could make a
+// source file look newer than the next build.
 func after(nanoseconds int64) int64 { return nanoseconds + int64(time.Millisecond) }
 
 func markOf(folder string) string { return path.Join(folder, worktree.UnfetchedMark) }
 
-// Await records that the newest versions of some files of a folder are those of a job. The folder gets a mark,
-// whose deletion ends that.
+// Await records that the newest versions of the named files have yet to be fetched from a job. It
+// creates a marker file in the folder; deleting the marker cancels the wait.
 func (r *Record) Await(by Job, folder string, names []string) error {
 	info, err := r.root.Lstat(folder)
 	notDirectory := err == nil && !info.IsDir()
@@ -320,7 +329,8 @@ func (r *Record) Await(by Job, folder string, names []string) error {
 	return cmp.Or(r.root.MkdirAll(folder, 0o777), create(r.root, markOf(folder), text))
 }
 
-// Settle ends Await for the files of a folder that done selects.
+// Settle stops waiting for the folder's unfetched files for which done returns true. It removes the
+// marker file when none remain.
 func (r *Record) Settle(folder string, done func(name string, by Job) bool) {
 	remains := false
 	for name, by := range r.Unfetched {
@@ -358,7 +368,7 @@ func (r *Record) List(ctx context.Context) (*worktree.Tree, error) {
 	return worktree.ListExcept(ctx, r.root.Name(), wanted, r.MountPoints)
 }
 
-// IsOutput reports whether an entry of List is an output, and no code.
+// IsOutput reports whether an entry returned by List is a generated file rather than source code.
 func (r *Record) IsOutput(e worktree.Entry) bool {
 	o, known := r.Outputs[e.Path]
 	return known && !o.Code && !e.Tracked
