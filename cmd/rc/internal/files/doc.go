@@ -1,6 +1,8 @@
-// Package files lists the results of a job or an array for their owner, and reads small ones. It takes them from
-// the controllers if these have all that the job has written, and otherwise from its hosts.
-// The client must have the submitter of the owner.
+// Package files lists and reads the result files of a job or job array. It uses the controllers if
+// they store everything that the job wrote, and the job's hosts otherwise. Callers must pass a
+// client whose submitter is the job's owner.
 //
-// Start with list.go. Names come from the job, so print.go escapes each one.
+// File names are chosen by the job, so they must never be printed unescaped; see print.go.
+//
+// Start with list.go.
 package files
