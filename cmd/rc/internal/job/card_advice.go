@@ -210,7 +210,7 @@ func (c Cluster) adviseCard(ctx context.Context, j *wire.Job, problem cardError)
 	if who.Name != "" && who.Name != j.Submitter {
 		return nil
 	}
-	terms := slices.Concat(keptTerms(j, want.replaces), want.terms)
+	terms := slices.Concat(portableTerms(j, want.replaces), want.terms)
 	usable := c.usableDevices(ctx, j, terms)
 	for _, guard := range want.guards { // only one that excludes a device is worth its words
 		if fewer := c.usableDevices(ctx, j, append(slices.Clone(terms), guard)); fewer < usable {
@@ -324,19 +324,19 @@ func capabilityTerm(operator string, capability int) string {
 	return fmt.Sprintf("%s%s%d.%d", capabilityLabel, operator, capability/10, capability%10)
 }
 
-// keptTerms returns the part of the selector of a job that also applies on another card, if there is one.
-func keptTerms(j *wire.Job, replaced []string) []string {
+// portableTerms returns the part of the selector of a job that also applies on another card, if there is one.
+func portableTerms(j *wire.Job, replaced []string) []string {
 	parsed, err := selector.Parse(j.Selector)
 	if err != nil { // it has named its devices
 		return nil
 	}
-	kept := parsed.Without(func(key string) bool {
+	remaining := parsed.Without(func(key string) bool {
 		return slices.Contains(replaced, key) || slices.Contains(identityLabels, key) || key == model.ContainerLabel // rc again adds it
 	})
-	if kept == "" || kept == describe.GPULabel {
+	if remaining == "" || remaining == describe.GPULabel {
 		return nil
 	}
-	return []string{kept}
+	return []string{remaining}
 }
 
 // devicesOf returns the number of devices that a job had on its host.

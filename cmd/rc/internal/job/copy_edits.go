@@ -24,7 +24,7 @@ import (
 // into the project from reverting edits that the user has made since.
 
 // maxProtectedNames limits how many protected files a note lists.
-const maxKeptNames = 20
+const maxProtectedNames = 20
 
 // KeepingEdits wraps run so that a download into the job's original project directory does not
 // overwrite local edits with the submitted versions. It lists the protected files in a note.
@@ -53,7 +53,7 @@ func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
 	}
 }
 
-// submittedAs returns the originally submitted job for the ID of a job, a rank or a kept hold.
+// submittedAs returns the originally submitted job for the ID of a job, a rank or a protected hold.
 func (c Cluster) submittedAs(ctx context.Context, id string) (*wire.Job, error) {
 	view, err := c.Client.JobView(ctx, id)
 	switch {
@@ -135,8 +135,8 @@ type editGuard struct {
 	submitted func() map[submittedFile]bool
 	pushed    map[string]bool // see readPushLog
 
-	mu   sync.Mutex // guards kept
-	kept []string
+	mu        sync.Mutex // guards protected
+	protected []string
 }
 
 // Protects reports whether an incoming file is a version that the user uploaded. It relies on
@@ -160,24 +160,24 @@ func (g *editGuard) Protects(a filecopy.Arrival) bool {
 func (g *editGuard) Kept(path string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.kept = append(g.kept, textfmt.ShellWord(path))
+	g.protected = append(g.protected, textfmt.ShellWord(path))
 }
 
-// note returns a line that names the kept files, or "".
+// note returns a line that names the protected files, or "".
 func (g *editGuard) note() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.kept) == 0 {
+	if len(g.protected) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("kept your %s, because %s has only the submitted version; to replace a file, name it as the source", listKept(g.kept), g.job.ID)
+	return fmt.Sprintf("kept your %s, because %s has only the submitted version; to replace a file, name it as the source", listProtected(g.protected), g.job.ID)
 }
 
-// listKept sorts the names of kept files and joins the first few.
-func listKept(kept []string) string {
-	slices.Sort(kept)
-	names := strings.Join(kept[:min(len(kept), maxKeptNames)], ", ")
-	if more := len(kept) - maxKeptNames; more > 0 {
+// listProtected sorts the names of protected files and joins the first few.
+func listProtected(protected []string) string {
+	slices.Sort(protected)
+	names := strings.Join(protected[:min(len(protected), maxProtectedNames)], ", ")
+	if more := len(protected) - maxProtectedNames; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
 	return names

@@ -22,8 +22,8 @@ func keepingRules(run CopyFunc, project string) CopyFunc {
 		o.Guard = guard
 		before, listErr := worktree.List(ctx, project)
 		id, result, err := run(ctx, o)
-		if len(guard.kept) > 0 {
-			o.Note(fmt.Sprintf("kept your %s, because the job's version could change which files rc sends; to replace a file, name it as the source", listKept(guard.kept)))
+		if len(guard.protected) > 0 {
+			o.Note(fmt.Sprintf("kept your %s, because the job's version could change which files rc sends; to replace a file, name it as the source", listProtected(guard.protected)))
 		}
 		if listErr != nil { // the next submission reports it
 			return id, result, err
@@ -63,8 +63,8 @@ func selectsFiles(file string) bool {
 type ruleGuard struct {
 	next filecopy.Guard
 
-	mu   sync.Mutex // guards kept
-	kept []string
+	mu        sync.Mutex // guards protected
+	protected []string
 }
 
 // Protects implements filecopy.Guard.
@@ -80,5 +80,5 @@ func (g *ruleGuard) Kept(path string) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.kept = append(g.kept, textfmt.ShellWord(path))
+	g.protected = append(g.protected, textfmt.ShellWord(path))
 }

@@ -9,9 +9,9 @@ import (
 	"rcd/wire"
 )
 
-// spareJobs is how many jobs above the limit a list for people requests, because a job on several hosts
+// extraJobs is how many jobs above the limit a list for people requests, because a job on several hosts
 // has one for each host.
-const spareJobs = 20
+const extraJobs = 20
 
 // List is the newest jobs that match a filter.
 type List struct {
@@ -25,7 +25,7 @@ type List struct {
 func ListJobs(ctx context.Context, c *client.Client, which client.JobsOptions, since client.Since, format string) (List, error) {
 	limit, all := which.Limit, table.IsData(format)
 	if which.Limit = min(limit, pageSize); !all {
-		which.Limit = min(which.Limit+spareJobs, pageSize)
+		which.Limit = min(which.Limit+extraJobs, pageSize)
 	}
 	humanReadable := format == table.FormatTable || format == table.FormatText
 	filtersMembers := which.Array != "" || which.State != "" || which.Device != ""

@@ -69,7 +69,7 @@ type secretFile struct {
 
 // originRetention is how long origins are stored: enough for a long job plus the 30-day retention
 // of its results.
-const originsKept = 90 * 24 * time.Hour
+const originRetention = 90 * 24 * time.Hour
 
 // originPath returns the file for a submit, or "". The time separates the equal IDs of several clusters. Each
 // day has a directory, so that expiry need not list the files.
@@ -124,7 +124,7 @@ func (o origin) write(id string, submitted time.Time) {
 	root := filepath.Dir(filepath.Dir(path))
 	days, _ := os.ReadDir(root)
 	for _, day := range days {
-		if info, err := day.Info(); err == nil && time.Since(info.ModTime()) > originsKept {
+		if info, err := day.Info(); err == nil && time.Since(info.ModTime()) > originRetention {
 			_ = os.RemoveAll(filepath.Join(root, day.Name()))
 		}
 	}

@@ -30,7 +30,7 @@ func (r *Tracker) NeedsQueueSession() bool {
 // KeepQueued sends the heartbeats of a job that has a session only in the queue.
 // Most jobs leave the queue before the first one is due.
 func (r *Tracker) KeepQueued() (stop func()) {
-	r.keptQueued = true
+	r.keepQueued = true
 	id := r.Job.ID
 	return r.inBackground(r.ctx, QueueSession/3, func(ctx context.Context, c *client.Client) {
 		// The wait for the job reports errors.

@@ -175,7 +175,7 @@ func (r *Tracker) staysQueued() bool {
 	if returned {
 		return true
 	}
-	return !r.keptQueued && errors.Is(context.Cause(r.ctx), ErrLeft)
+	return !r.keepQueued && errors.Is(context.Cause(r.ctx), ErrLeft)
 }
 
 // holdContinues returns the end of a message about a job: that its hold, if any,

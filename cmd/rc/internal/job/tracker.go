@@ -110,7 +110,7 @@ type Tracker struct {
 	outgoing        *mirror.Outgoing // of Files, with Mirror
 	listed          *worktree.Tree   // the last listing of Files
 	sizeLimit       func() int64     // readSizeLimit, once
-	keptQueued      bool             // see KeepQueued
+	keepQueued      bool             // see KeepQueued
 	warnedOfCwd     bool
 	warnedOfResults bool
 	again           *Again // see Repeat
@@ -156,7 +156,7 @@ func (r *Tracker) LeaveRunning(err error, why string, before ...string) error {
 	if r.Session > 0 {
 		return r.abort(failure.CodeOf(err), append(before, r.sessionEnd("job")+": "+why+". Check: rc describe "+r.Job.ID)...)
 	}
-	if r.keptQueued && r.Job.State == model.JobQueued.String() {
+	if r.keepQueued && r.Job.State == model.JobQueued.String() {
 		why += "; it is cancelled unless it starts within " + human.Duration(QueueSession)
 	}
 	return r.abort(failure.CodeOf(err), append(before,

@@ -83,8 +83,8 @@ type Waiter struct {
 	Seen      []*wire.JobView // last known state of the jobs, in the order of IDs
 }
 
-// arrival returns the event for the state of a job after the wait.
-func arrival(job *wire.Job) Event {
+// stateEvent returns the event for the state of a job after the wait.
+func stateEvent(job *wire.Job) Event {
 	if client.Terminal(job) {
 		return Ended{Job: job}
 	}
@@ -117,7 +117,7 @@ func (w *Waiter) Wait(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		w.emit(arrival(&w.Seen[i].Job))
+		w.emit(stateEvent(&w.Seen[i].Job))
 		w.Seen[i].Job = *w.ReportResults(ctx, &w.Seen[i].Job)
 		w.reportKept(ctx, &w.Seen[i].Job, "")
 	}
@@ -159,7 +159,7 @@ func (w *Waiter) CheckLate(ctx context.Context) (late []failure.Result) {
 		}
 		w.Seen[i] = view
 		if w.arrived(&view.Job) {
-			w.emit(arrival(&view.Job))
+			w.emit(stateEvent(&view.Job))
 			continue
 		}
 		where, next := describe.State(view)
