@@ -249,7 +249,7 @@ func TestALostJobDeletesOnlyTheJournalOfItsDatabase(t *testing.T) {
 	p.has("log:1 study.db:2")
 }
 
-func TestTheAdviceToDeleteSparesTheUsersFiles(t *testing.T) {
+func TestTheAdviceToDeleteExcludesTheUsersFiles(t *testing.T) {
 	p := newMirror(t)
 	p.write("out/raw/images/mine", "1")
 	p.start(1, "out/raw/images/cache", "111111111").fetch(tooLarge)

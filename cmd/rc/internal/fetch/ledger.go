@@ -12,7 +12,7 @@ import (
 )
 
 // ledgerRetention is how long a directory's records are stored after the last fetch into it.
-const ledgerKept = 365 * 24 * time.Hour
+const ledgerRetention = 365 * 24 * time.Hour
 
 // record describes the contents that rc has last fetched to a path.
 type record struct {
@@ -95,7 +95,7 @@ func (l *ledger) save() {
 	}
 	files, _ := os.ReadDir(l.store)
 	for _, f := range files {
-		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > ledgerKept {
+		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > ledgerRetention {
 			_ = os.Remove(filepath.Join(l.store, f.Name()))
 		}
 	}

@@ -61,12 +61,12 @@ func Push(ctx context.Context, cluster job.Cluster, target *job.PushTarget, o Op
 		return nil, err
 	}
 	defer func() { _ = p.root.Close() }()
-	offered, err := p.list(ctx)
+	candidates, err := p.list(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for i := range target.Ranks {
-		if err = p.toRank(ctx, &target.Ranks[i], offered); err != nil {
+		if err = p.toRank(ctx, &target.Ranks[i], candidates); err != nil {
 			break
 		}
 	}
@@ -78,7 +78,7 @@ func (p *push) absolute(name string) string {
 }
 
 // list returns the files that a submission would send, except for unedited outputs that git ignores.
-func (p *push) list(ctx context.Context) (offered []edits.File, err error) {
+func (p *push) list(ctx context.Context) (candidates []edits.File, err error) {
 	var outputs map[string]mirror.Output
 	if p.mirrors() && p.job.Array == "" {
 		err = mirror.View(p.root.Name(), func(record *mirror.Record) (err error) {
@@ -112,19 +112,19 @@ func (p *push) list(ctx context.Context) (offered []edits.File, err error) {
 		if last := p.ledger.get(p.absolute(e.Path)); last.Submit == p.submitID() {
 			f.Fetched = last.Contents
 		}
-		offered = append(offered, f)
+		candidates = append(candidates, f)
 	}
-	slices.SortFunc(offered, func(a, b edits.File) int { return bundle.ComparePaths(a.Path, b.Path) })
-	return offered, nil
+	slices.SortFunc(candidates, func(a, b edits.File) int { return bundle.ComparePaths(a.Path, b.Path) })
+	return candidates, nil
 }
 
-func (p *push) toRank(ctx context.Context, rank *wire.Job, offered []edits.File) error {
+func (p *push) toRank(ctx context.Context, rank *wire.Job, candidates []edits.File) error {
 	conn, err := p.owner.OpenCopy(ctx, client.CopyOptions{JobID: rank.ID, Submitter: p.Submitter, Note: p.Note})
 	if err != nil {
 		return err
 	}
 	err = filecopy.ExchangeEdits(ctx, conn, func(agent io.ReadWriter) error {
-		for batch := range slices.Chunk(offered, edits.MaxFiles) {
+		for batch := range slices.Chunk(candidates, edits.MaxFiles) {
 			if err := p.sendBatch(agent, batch); err != nil {
 				return err
 			}

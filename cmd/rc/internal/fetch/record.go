@@ -51,7 +51,7 @@ func (t *transfer) recordIntent(plan fetchplan.Plan) error {
 		case f.Diverted == "":
 			_ = t.to.makeDirectories(f.Name) // before Await, so that it gets the job's mode; apply reports an error
 		case f.Behind && self.Final:
-			t.addHeir(pending[f.Name])
+			t.addSuccessor(pending[f.Name])
 		default:
 			continue
 		}
@@ -67,9 +67,9 @@ func (t *transfer) recordIntent(plan fetchplan.Plan) error {
 	return t.record.Save()
 }
 
-// addHeir records that the job has a newer version of some outputs, so that jobs that start from it
+// addSuccessor records that the job has a newer version of some outputs, so that jobs that start from it
 // with --from can replace them too.
-func (t *transfer) addHeir(names []string) {
+func (t *transfer) addSuccessor(names []string) {
 	self := t.input.Job
 	for _, name := range names {
 		output, known := t.record.Outputs[name]
