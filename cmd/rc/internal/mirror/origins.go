@@ -70,7 +70,7 @@ func (r *Record) rememberAsideDirs() {
 
 // expireOrigins forgets the contents and directories that have been gone the longest.
 func (r *Record) expireOrigins() {
-	oldest := time.Now().Add(-kept).Unix()
+	oldest := time.Now().Add(-retention).Unix()
 	maps.DeleteFunc(r.OutputDirs, func(_ string, seen int64) bool { return seen < oldest })
 	maps.DeleteFunc(r.Origins, func(_ string, o origin) bool { return o.Seen < oldest })
 	if excess := len(r.Origins) - maxOrigins; excess > 0 {

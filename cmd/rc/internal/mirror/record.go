@@ -29,8 +29,8 @@ const (
 	format = 1
 	// retention is how long jobs stay in the record: enough for a long job plus the 30 days for
 	// which its results are stored.
-	kept     = 90 * 24 * time.Hour
-	lockPoll = 50 * time.Millisecond
+	retention = 90 * 24 * time.Hour
+	lockPoll  = 50 * time.Millisecond
 	// slowLock is how long Update waits for the lock before it notifies the user.
 	slowLock = 2 * time.Second
 	// maxAhead limits how far in the future a result's modification time is trusted. It allows for
@@ -257,9 +257,9 @@ func (r *Record) lacks(name string) bool {
 func (r *Record) Save() error {
 	r.rememberAsideDirs()
 	r.expireOrigins()
-	maps.DeleteFunc(r.Bundles, func(id string, s submit) bool { return time.Since(s.At) > kept && !r.isAwaited(id) })
-	maps.DeleteFunc(r.Predecessors, func(j Job, _ []Job) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > kept })
-	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > kept })
+	maps.DeleteFunc(r.Bundles, func(id string, s submit) bool { return time.Since(s.At) > retention && !r.isAwaited(id) })
+	maps.DeleteFunc(r.Predecessors, func(j Job, _ []Job) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention })
+	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention })
 	return durable.Write(filepath.Join(r.root.Name(), worktree.RecordFile), 0o644, func(w io.Writer) error {
 		return gob.NewEncoder(w).Encode(r.state)
 	})
