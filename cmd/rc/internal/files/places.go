@@ -203,10 +203,10 @@ func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) er
 		return err
 	}
 	at := Place{Host: stored.Host(rank), rank: rank, attempt: stored.HostAttempt(rank)}
-	kept, err := resultlist.ReadAll(&list, func(e bundle.Entry) { l.add(e, at) }, func(name string) { l.Deleted = append(l.Deleted, name) })
+	retention, err := resultlist.ReadAll(&list, func(e bundle.Entry) { l.add(e, at) }, func(name string) { l.Deleted = append(l.Deleted, name) })
 	if end := lastEnd(rank); client.Terminal(rank) && !end.IsZero() {
 		for i := range l.Files {
-			l.Files[i].Until = end.Add(kept)
+			l.Files[i].Until = end.Add(retention)
 		}
 	}
 	return err
