@@ -64,7 +64,7 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	a.offerOverwrite(seed, there.tree, host)
+	a.suggestOverwrite(seed, there.tree, host)
 	names, newest := notIn(there.tree, seed.tree), there.newest()
 	byJob := map[*jobResults][]string{}
 	for _, name := range names {
@@ -87,8 +87,8 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 	return nil
 }
 
-// offerOverwrite prints the command that uploads the local directory, if that would change anything.
-func (a *adder) offerOverwrite(seed *seed, there filecopy.VolumeTree, host string) {
+// suggestOverwrite prints the command that uploads the local directory, if that would change anything.
+func (a *adder) suggestOverwrite(seed *seed, there filecopy.VolumeTree, host string) {
 	differs, newer := false, 0
 	for name, local := range seed.tree {
 		remote, found := there[name]

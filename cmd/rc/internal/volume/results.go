@@ -273,7 +273,7 @@ func (f *finder) addResumeDeletions(jobs []*jobResults) {
 			continue
 		}
 		for name := range jobs[at].files {
-			if _, kept := r.files[name]; !kept {
+			if _, remains := r.files[name]; !remains {
 				r.deleted = append(r.deleted, name)
 			}
 		}
