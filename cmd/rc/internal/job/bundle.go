@@ -38,8 +38,8 @@ const (
 	stepReplicating filecopy.Step = "replicating"
 )
 
-// WithSync returns o for a job that starts in a copy of dir, or unchanged if dir is "" and the job has
-// no directory for results. Its bundle is a placeholder for Validate, which Submit replaces.
+// WithSync adapts o for a job that starts in a copy of dir. It returns o unchanged if the job needs
+// no job directory. The bundle is a placeholder for Validate, which Submit replaces.
 func WithSync(o client.SubmitOptions, dir string) client.SubmitOptions {
 	if dir == "" && !usesResults(o) {
 		return o
@@ -104,8 +104,8 @@ func (r *Tracker) checkRepeated() {
 	}
 }
 
-// prepareFiles sets r.bundle or r.Copies, unless one is set. The time that it takes does not count for
-// Timeout, which is for the queue.
+// prepareFiles uploads the project and sets r.bundle, or falls back to r.Copies. It does nothing if
+// either is set. Upload time does not count toward Timeout, which limits queueing.
 func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 	if r.bundle != nil || r.Copies {
 		return nil
@@ -144,8 +144,8 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 	return err
 }
 
-// checkPlace returns the rejection that the submit would get for its devices, so that no upload precedes
-// it. Uncertain cases are left to the submit.
+// checkPlace predicts whether the cluster would reject the device request, to avoid a wasted
+// upload. Uncertain cases are left to the submission.
 func (r *Tracker) checkPlace(o client.SubmitOptions) error {
 	if r.hold != "" || r.again != nil {
 		return nil
@@ -166,7 +166,7 @@ func (r *Tracker) checkPlace(o client.SubmitOptions) error {
 	}
 }
 
-// rejection is what a controller would respond to the submit.
+// rejection builds the error that a controller would return for the submission.
 func rejection(code, message string) error {
 	return &client.APIError{Status: http.StatusBadRequest, Code: code, Message: message}
 }
@@ -306,8 +306,8 @@ func (r *Tracker) progress(p filecopy.Progress) {
 	}
 }
 
-// fallBack makes SendFiles copy the files, which the cluster cannot store for a reason. It returns an
-// error if the job needs a bundle.
+// fallBack arranges for SendFiles to copy the project directly to the host, because the cluster
+// cannot store it. It returns an error if the job uses a feature that requires a bundle.
 func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	f := failure.Of(reason)
 	why, remedy, _ := strings.Cut(f.Message, "; ")

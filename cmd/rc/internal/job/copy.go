@@ -59,8 +59,9 @@ func ParseRemote(arg string, isDevice func(id string) bool) (Remote, bool) {
 	return readings[0], true
 }
 
-// NameDevices returns the paths of rc cp with each HOST:PATH replaced by that path on the first device of the host.
-// A source that exists on this machine stays local. The destination of a source on a host is refused if it only resembles HOST:PATH.
+// NameDevices rewrites each HOST:PATH argument of rc cp to use the host's first device. A source
+// that exists locally is left unchanged. A download destination that only resembles HOST:PATH, such
+// as USER@HOST:PATH, is rejected as ambiguous.
 func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]string, error) {
 	paths = slices.Clone(paths)
 	isRemote := func(arg string) bool {
@@ -81,7 +82,7 @@ func NameDevices(paths []string, devices func() ([]wire.DeviceView, error)) ([]s
 			}
 			login := host[strings.LastIndex(host, "@")+1:] // USER@HOST, as for scp
 			first := slices.IndexFunc(all, func(d wire.DeviceView) bool { return d.Device.Host == host })
-			// The ID of a device lacks the colon at its end, and is not meant as the name of a file.
+			// A bare device ID, such as host:gpu0, must not be read as the file gpu0 on that host.
 			if first >= 0 && !slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.ID == arg }) {
 				paths[i] = all[first].Device.ID + ":" + path
 			} else if !source && pull && slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.Host == login }) {
@@ -101,9 +102,10 @@ func ambiguousDestination(destination, host string) error {
 // IsStdout reports whether the destination of rc cp stands for stdout. "./-" names a file.
 func IsStdout(destination string) bool { return destination == "-" || destination == "/dev/stdout" }
 
-// PlanCopies returns the copies for the paths of rc cp, of which the last is the destination: one to
-// a host, or one for each job or device with sources. base has their other options. The error is a
-// *failure.Usage, or that no local source exists. If both sides are on hosts, run the copies with Relaying.
+// PlanCopies turns the arguments of rc cp, destination last, into either one upload or one download
+// per source job or device. base supplies the other options. It returns a *failure.Usage for
+// invalid arguments, and a not-found error if no local source exists. If both sides are remote, run
+// the copies with Relaying.
 func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string) bool) ([]client.CopyOptions, error) {
 	refuse := func(text string) error { return &failure.Usage{Text: text, Verb: "cp"} }
 	if len(paths) < 2 {
@@ -252,7 +254,7 @@ func copyFromOldHost(ctx context.Context, run CopyFunc, o client.CopyOptions) (s
 	}, eachSource(o))
 }
 
-// eachSource returns a copy for each source of one.
+// eachSource splits a copy into one copy per source.
 func eachSource(o client.CopyOptions) (copies []client.CopyOptions) {
 	sources := append([]string{o.From}, o.More...)
 	if len(o.More) > 0 {
@@ -265,9 +267,9 @@ func eachSource(o client.CopyOptions) (copies []client.CopyOptions) {
 	return copies
 }
 
-// CheckCopy returns a warning, or "", and an error for a copy that has ended but is not usable.
-// With outsideLinks, the user expects links that lead out of it. paths are those of rc cp, and r.Path is
-// written like the last one.
+// CheckCopy checks a finished copy for unread files and broken links, which are errors, and warns
+// about links that point outside it. outsideLinks disables the link checks. paths are the arguments
+// of rc cp; r.Path must use the same notation as the destination.
 func CheckCopy(r filecopy.Result, paths []string, outsideLinks bool) (warning string, err error) {
 	follow := "use -L to copy the files instead of the links"
 	// The destination exists now, so the same paths with -L could create a second copy inside of it.

@@ -13,7 +13,8 @@ import (
 	"rcd/filecopy"
 )
 
-// largeRelay is the size from which the client's connection matters: a minute at 100 Mbit/s.
+// largeRelay is the size at which rc warns that a relayed copy may be slow: one minute at 100
+// Mbit/s.
 const largeRelay = 750e6
 
 // Relaying returns run for downloads whose destination is on another host, not on this machine.
@@ -23,7 +24,7 @@ func (c Cluster) Relaying(run CopyFunc, to Remote) CopyFunc {
 		o.Relay = func(ctx context.Context, push func(io.ReadWriteCloser) error) error {
 			opened, err := c.Client.OpenCopy(ctx, client.CopyOptions{DeviceID: to.Device, JobID: to.Job, Submitter: o.Submitter, Note: o.Note})
 			if err != nil {
-				// Without its code, which would be taken for a problem of the source's host.
+				// Replace the error code, which callers would attribute to the source host.
 				return &failure.State{Exit: failure.CodeOf(err), Code: "incomplete", Text: "cannot copy to the destination: " + failure.Text(err)}
 			}
 			if err := push(opened); err != nil {

@@ -103,7 +103,8 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 	return tree, explainRefusal(err)
 }
 
-// searchVariables begins to look for the variables of rc that the job would read, and does not get.
+// searchVariables starts a background search for local environment variables that the project reads
+// but the job will not receive.
 func (r *Tracker) searchVariables(tree *worktree.Tree, sent map[string]string) (await func() []string) {
 	if r.Elsewhere || r.again != nil { // the variables of this process are not meant for the job
 		return func() []string { return nil }
@@ -203,7 +204,8 @@ func (c Cluster) OldHostText(ctx context.Context, j *wire.Job) string {
 	return ""
 }
 
-// projectOf returns the directory from here upwards whose record has a job, or "". The project may have moved.
+// projectOf searches the working directory and its parents for the project that recorded a job, in
+// case the project has moved. It returns "" if there is none.
 func projectOf(j *wire.Job) (found string) {
 	for dir := realPath("."); found == "" && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if mirror.Exists(dir) {
@@ -218,7 +220,8 @@ func projectOf(j *wire.Job) (found string) {
 	return found
 }
 
-// ignoredHint returns a line if a job has failed without a file that is ignored in its project, else "".
+// ignoredHint returns advice if a failed job's logs mention a file that was not uploaded because it
+// is ignored or outside the project. Otherwise, it returns "".
 func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
 	place := PlaceOf(j)
 	if j.State != model.JobFailed.String() || j.Bundle == nil || place.Dir == "" {

@@ -17,8 +17,9 @@ import (
 	"rcd/wire"
 )
 
-// origin has the places on this machine from which a job or an array was submitted. The cluster does not know
-// them, and a later rc may run in another directory, so they are in the user's cache. It has no secret values.
+// origin records the local paths from which a job or array was submitted. It is stored in the
+// user's cache, because the cluster does not know these paths and later commands may run in another
+// directory. It never contains secret values.
 type origin struct {
 	Sync    string                `json:"sync,omitempty"`    // absolute
 	Secrets map[string]secretFile `json:"secrets,omitempty"` // by name
@@ -63,7 +64,8 @@ func (o origin) place(j *wire.Job) Place {
 // secretFile is the file with variables from which a secret was read.
 type secretFile struct {
 	Path string `json:"path"` // absolute, without links
-	// Overrides: the environment also had the variable at the submit, and the job got the value of the file.
+	// Overrides is set if the file's value took precedence over an exported environment variable at
+	// submission.
 	Overrides bool `json:"overrides,omitempty"`
 }
 
@@ -71,8 +73,8 @@ type secretFile struct {
 // of its results.
 const originRetention = 90 * 24 * time.Hour
 
-// originPath returns the file for a submit, or "". The time separates the equal IDs of several clusters. Each
-// day has a directory, so that expiry need not list the files.
+// originPath returns the cache file for a submission, or "". The timestamp distinguishes equal IDs
+// from different clusters. Files are grouped by day so that whole directories can expire.
 func originPath(id string, submitted time.Time) string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -106,7 +108,8 @@ func readOrigin(path string) (o origin) {
 	return o
 }
 
-// write stores an origin, and deletes the expired ones. After an error, rc only requests more flags.
+// write stores an origin and deletes expired ones. It ignores errors: without an origin, the user
+// only has to pass more flags to later commands.
 func (o origin) write(id string, submitted time.Time) {
 	path := originPath(id, submitted)
 	empty := o.Sync+o.Dir == "" && len(o.Secrets) == 0

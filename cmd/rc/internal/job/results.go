@@ -41,8 +41,8 @@ func ResultPaths(flag string, values []string) (paths []string, err error) {
 	return paths, nil
 }
 
-// SourceIDs returns the values of a flag or an argument, which can have several ID or ID:PATH with commas, as
-// SubmitOptions.From. An empty value is an error: it is the ID of a submit that has failed.
+// SourceIDs parses comma-separated ID or ID:PATH values for SubmitOptions.From. An empty value is
+// an error, because it usually comes from a failed submission in a script.
 func SourceIDs(flag string, values []string) ([]string, error) {
 	ids := splitIDs(values)
 	if _, err := model.ParseSources(model.SourceIDs(ids)); err != nil {
@@ -75,7 +75,8 @@ func Replacement(flag string, values []string, parse func(string, []string) ([]s
 // hasSources reports whether a job starts with the results of others.
 func hasSources(o client.SubmitOptions) bool { return len(o.From) > 0 || o.Resume != "" }
 
-// usesResults reports whether a job has a directory, also without files of its own.
+// usesResults reports whether a job stores or inherits results, and so needs a job directory even
+// without uploaded files.
 func usesResults(o client.SubmitOptions) bool { return len(o.Results) > 0 || hasSources(o) }
 
 // checkResultsCwd returns an error if a job cannot start in its working directory, and warns if what it writes
@@ -107,7 +108,7 @@ func (r *Tracker) checkResultsCwd(o client.SubmitOptions) error {
 	return nil
 }
 
-// asTyped returns a path of the copy as the user writes it.
+// asTyped makes a project path relative to the user's current directory.
 func (r *Tracker) asTyped(name string) string {
 	if typed, err := filepath.Rel(r.Here, name); err == nil && r.Here != "" {
 		return filepath.ToSlash(typed)
@@ -164,8 +165,8 @@ func (e ArrayKept) String() string {
 // fetchHint returns the commands for the results of a job or an array.
 func fetchHint(id string) string { return fmt.Sprintf("Fetch: rc fetch %s   List: rc files %[1]s", id) }
 
-// uploadWait is for how long after the end of a job rc waits for the upload of its results. That is enough for
-// small ones, and for most failures. The upload does not depend on rc.
+// uploadWait is how long rc waits for a finished job's results to be stored. It is enough for small
+// results and for most failures to appear. The upload continues if rc exits.
 const uploadWait = 2 * time.Second
 
 // awaitUpload waits a short time for the results of a job that has ended, and returns its last known state.
@@ -207,8 +208,8 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 // maxChecked is the number of stored files up to which warnOfPaths fetches their list.
 const maxChecked = 1000
 
-// warnOfPaths warns of each path of --results that is a link whose target is not stored, or that a job which has
-// succeeded has not written. It prints nothing if the list cannot be read at once, or belongs to another user.
+// warnOfPaths warns about --results paths that a successful job never wrote, and about links whose
+// targets were not stored. It stays silent if the listing is slow or unavailable.
 func (c Cluster) warnOfPaths(ctx context.Context, job *wire.Job) {
 	if s := job.Work.Stored; s == nil || !s.Complete || s.Files > maxChecked || slices.Contains(job.Results, ".") {
 		return

@@ -27,8 +27,8 @@ func IsSyncPath(path string) bool {
 	return path == SyncPath || path == SyncPath+"/" || path == SyncPath+"/."
 }
 
-// Copy is Client.Copy, except that it reads all ranks of a job and all members of an array, and gets from the
-// controllers SyncPath and the results that no host provides. o.Note must be set.
+// Copy extends Client.Copy to read all ranks of a job and all members of an array. It reads
+// SyncPath, and results that no host can provide, from the controllers. o.Note must be set.
 func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	switch {
 	case o.Push && o.JobID != "":
@@ -106,7 +106,8 @@ func (c Cluster) FetchSynced(ctx context.Context, id, dir string, progress func(
 	return result, err
 }
 
-// intoEmpty calls fill with dir if that is an empty directory, or with a directory that then becomes dir.
+// intoEmpty calls fill on dir if it is empty. If dir does not exist, it fills a temporary directory
+// and renames that to dir.
 func intoEmpty(dir string, fill func(dir string) error) error {
 	switch entries, err := os.ReadDir(dir); {
 	case err == nil && len(entries) == 0:
@@ -138,7 +139,7 @@ func intoEmpty(dir string, fill func(dir string) error) error {
 // readAhead is the number of objects that a download requests at once, to hide the latency.
 const readAhead = 8
 
-// download fetches the objects of a bundle, those with data ahead of their use.
+// download fetches a bundle's objects, prefetching the ones that contain file data.
 type download struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
