@@ -18,15 +18,16 @@ import (
 // destination is the local directory of a fetch.
 type destination struct {
 	root *os.Root // its name is absolute
-	// submit identifies the job or array among those of all clusters. submitted is by the clock of
-	// this machine, and zero if the submit came from another one.
+	// submit identifies the job or array across clusters. submitted is the submission time on the
+	// local clock, or zero if the job was submitted from another machine.
 	submit    string
 	submitted time.Time
 	sent      func() *resultfs.Results // the files of --sync; it returns nil if they are not known
 	ledger    *ledger
 
-	// verifies is set if results become outputs, which later submissions send. A job could guess the
-	// size and time of an ignored file, so these identify only files that rc has fetched.
+	// verifies requires a ledger entry before a local file is recognized as a result. It is set if
+	// results become outputs, which later jobs receive. Otherwise, a job could obtain an ignored
+	// file by guessing its size and modification time.
 	verifies bool
 
 	tree        func() (*worktree.Tree, error) // worktree.List, cached
@@ -67,7 +68,8 @@ func (d *destination) absolute(local string) string {
 	return filepath.Join(d.root.Name(), filepath.FromSlash(local))
 }
 
-// sameUse reports whether a local file can be run if the result can. A job may change nothing else.
+// sameUse reports whether two modes agree on the owner's execute bit, which may be all that a job
+// changed. It is always true on Windows.
 func sameUse(local, result fs.FileMode) bool {
 	return filepath.Separator != '/' || local&0o100 == result&0o100
 }

@@ -18,16 +18,16 @@ import (
 // lockPoll is how often a fetch checks whether another one of the same job has ended.
 const lockPoll = 100 * time.Millisecond
 
-// stage is the directory in the destination that collects the files of a fetch. It stays after an
-// interruption, so that the next fetch continues.
+// stage is a temporary directory inside the destination that receives downloads. It survives an
+// interruption so that the next fetch can resume.
 type stage struct {
 	root *os.Root // the destination
 	name string   // in root
 	lock *os.File
 }
 
-// openStage waits until no other process fetches the job or array to root. It calls waiting once, if
-// there is one.
+// openStage creates and locks the staging directory for a job or array. If another process holds
+// the lock, it calls waiting once and blocks.
 func openStage(ctx context.Context, root *os.Root, id string, waiting func()) (*stage, error) {
 	s := &stage{root: root, name: "." + id + partSuffix}
 	for waited := false; ; waited = true {
@@ -117,7 +117,7 @@ func makeRealDirectory(root *os.Root, name string, mode fs.FileMode) error {
 	return nil
 }
 
-// of returns the path in the destination under which a result of a job is collected.
+// of returns a result's staging path, relative to the destination.
 func (s *stage) of(jobID, name string) string { return path.Join(s.name, jobID, name) }
 
 // seed lets the copy of a result begin with the contents of a local file. A failure only costs time.
@@ -152,8 +152,8 @@ func (s *stage) hasFiles() (found bool) {
 	return found
 }
 
-// close releases the stage and deletes it. With more, which means that some results are still to be
-// fetched, one with files stays.
+// close unlocks and deletes the stage. If more results remain to be fetched, a stage that contains
+// downloads is left for the next fetch.
 func (s *stage) close(more bool) {
 	remove := !more || !s.hasFiles()
 	removed := remove && s.root.RemoveAll(s.name) == nil

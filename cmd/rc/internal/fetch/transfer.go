@@ -29,11 +29,11 @@ import (
 	"rcd/wire"
 )
 
-// parallelJobs is how many members are copied at once: a small part of the 32 copies that a host
-// allows for all users.
+// parallelJobs is how many array members are copied concurrently. It is well below a host's limit
+// of 32 copies, which all users share.
 const parallelJobs = 4
 
-// membersFile has the table of an array.
+// membersFile lists the parameter values and states of an array's members.
 const membersFile = "members.csv"
 
 // ErrAbsent is wrapped by the error for a path at which the job has no results.
@@ -79,8 +79,8 @@ type transfer struct {
 	failed   error    // the first error of a copy or a file
 }
 
-// bring copies and places what the destination lacks. It returns an error only if that could not
-// begin, or ctx has ended.
+// bring downloads the missing results and moves them into place. Errors for individual files are
+// recorded in t.failed instead of being returned.
 func (t *transfer) bring(ctx context.Context) (err error) {
 	t.to.verifies = t.mirrors() || (!t.isArray() && mirror.Exists(t.origin.Dir))
 	wanted := t.choose()
@@ -191,7 +191,8 @@ func (t *transfer) download(list []files.File, pull func(filecopy.Options) error
 	})
 }
 
-// longSilence is the time without data after which a fetch names the host. A change of the leader is shorter.
+// longSilence is how long a download may stall before rc reports which host it is waiting for. It
+// is longer than a leader election.
 const longSilence = 15 * time.Second
 
 // watchSilence returns a timer that names the hosts for which the fetch waits.
@@ -230,7 +231,7 @@ func (t *transfer) advance(last *filecopy.Progress, now filecopy.Progress) {
 	t.Progress(t.progress)
 }
 
-// lacksLinks reports whether another attempt to create a link would fail too.
+// lacksLinks reports whether err means that symbolic links are unsupported or not permitted.
 func lacksLinks(err error) bool {
 	const invalidFunction, privilegeNotHeld = syscall.Errno(1), syscall.Errno(1314) // of Windows
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EPERM) || errors.Is(err, invalidFunction) || errors.Is(err, privilegeNotHeld)
@@ -263,7 +264,8 @@ func (t *transfer) stageTable() error {
 	return nil
 }
 
-// err returns why the fetch is not complete. A job that still runs may delete a file after the list.
+// err returns why the fetch is incomplete, or nil. Missing files are not an error while the job is
+// running, because it may have deleted them since they were listed.
 func (t *transfer) err() error {
 	if t.report.Missing > 0 {
 		t.report.Warnings = append(t.report.Warnings, t.notes...)
