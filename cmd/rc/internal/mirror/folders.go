@@ -17,7 +17,7 @@ import (
 // maxNamed limits the folders that a note names.
 const maxNamed = 4
 
-// folder has the files and links of one folder that are outputs, each with the job that has written it.
+// folder contains the outputs of one folder, each mapped to the job that wrote it.
 type folder struct {
 	name  string
 	files map[string]Job
@@ -69,7 +69,8 @@ func describe(all folders) string {
 	return textfmt.Line(strings.Join(names, ", "))
 }
 
-// names reports whether the user has chosen a source for a whole folder, or a part of its newest state.
+// names reports whether Sources refer to the whole folder from any job, or to any part of it from
+// the last job that wrote to it.
 func (o *Outgoing) names(f *folder) bool {
 	newest := slices.MaxFunc(f.jobs(), Job.compare)
 	return slices.ContainsFunc(o.Sources, func(source string) bool {
@@ -127,7 +128,7 @@ func (o *Outgoing) unsendable(r *Record, tree *worktree.Tree) (all folders) {
 	return all
 }
 
-// checkFetched refuses a job that would get an older state of a folder.
+// checkFetched rejects a submission if the job would receive an outdated version of a folder.
 func (o *Outgoing) checkFetched(r *Record, tree *worktree.Tree) error {
 	behind := slices.DeleteFunc(r.unfetched(tree), o.names)
 	if len(behind) == 0 {
@@ -187,7 +188,8 @@ func (o *Outgoing) delivers(r *Record, name string, by Job) bool {
 	return false
 }
 
-// fit returns the folders that go along. If not all fit, those with a source stay here.
+// fit returns the output folders to upload. While the tree exceeds the size limit, it drops folders
+// that Sources provide. It returns a *Refusal if the remaining outputs still do not fit.
 func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) {
 	whole := *tree // drop replaces Entries
 	for _, f := range r.foldersOf(tree, r.IsOutput) {
@@ -209,7 +211,7 @@ func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) 
 	return nil, o.refuse(r, &whole, why)
 }
 
-// Refusal is the error for a folder that cannot go out whole.
+// Refusal is the error for an output folder that cannot be uploaded completely.
 type Refusal struct {
 	Why  string
 	Ways []string // each is a label, and a command or flags
