@@ -80,7 +80,8 @@ type File struct {
 // Place is where a file was found.
 type Place struct {
 	Host string `json:"host,omitempty"` // "": on the controllers
-	// Until is how long it stays there if there is room; omitted while a job needs it.
+	// Until is when the file expires, unless it is evicted earlier to free disk space. It is zero
+	// while a job needs the file.
 	Until time.Time `json:"until,omitzero"`
 
 	stored  *stored.Results // without Host
@@ -148,8 +149,8 @@ func Of(ctx context.Context, c *client.Client, jobs Resolver, id string, q Query
 	return OfJob(ctx, c, view, q)
 }
 
-// OfJob lists the results of a job on all its hosts, or those of a later rank. It is an error if a path other than
-// "." has none.
+// OfJob lists a job's results across all ranks, or only one rank's if view is a rank above 0. It
+// returns an error if a path other than "." matches nothing.
 func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
 	l, err := ofJob(ctx, c, view, q)
 	if err != nil {
@@ -311,7 +312,8 @@ func ofMember(ctx context.Context, c *client.Client, view *wire.JobView, q Query
 // parallel is how many jobs are listed at once: a small part of the 32 copies that a host allows for all users.
 const parallel = 4
 
-// addEach adds the lists of n jobs, in their order. Those that fail make l incomplete, unless all do.
+// addEach lists n jobs concurrently and appends their files in order. A failure marks l as
+// incomplete; addEach returns an error only if all jobs fail or the cause affects them all.
 func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context, i int) (*List, error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -25,7 +25,7 @@ import (
 // addJob adds the results of a job that has run.
 func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView) error {
 	if stored.SourceOf(&view.Job, l.scope(&view.Job)) == stored.ControllersFirst {
-		// If the controllers have evicted them, or the job has started again, its hosts have them.
+		// Fall back to the hosts if the results were evicted or the job has restarted.
 		if err := l.addStored(ctx, stored.All{Client: c}, describe.StoredVersion(&view.Job), namedRanks(view)...); err == nil || affectsAll(err) {
 			if err == nil && l.needsHosts {
 				l.addDeleted(ctx, c, stored.Ranks(view))
@@ -94,8 +94,8 @@ func (l *List) addStoredRank(ctx context.Context, c *client.Client, rank *wire.J
 	return describe.MissingRest(rank.Work), nil
 }
 
-// preferStored lets the stored paths of --results replace those in the list of a host, which then has only the files
-// that no controller has. After an error, the list remains that of the host.
+// preferStored merges the stored --results files into a host's listing, so that they are read from
+// the controllers. On error, the host's listing is used as is.
 func (l *List) preferStored(ctx context.Context, c *client.Client, rank *wire.Job) {
 	onHost := l.Files
 	l.Files = nil
@@ -104,7 +104,7 @@ func (l *List) preferStored(ctx context.Context, c *client.Client, rank *wire.Jo
 	l.merge()
 }
 
-// addRank adds what the host of a rank has, or else the last version that it has stored.
+// addRank adds a rank's files from its host, falling back to the last stored version.
 func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) error {
 	onlyRest := stored.SourceOf(rank, stored.NamedResults) == stored.ControllersFirst && describe.LacksRest(rank.Work)
 	err := l.addHost(ctx, c, rank)
@@ -212,7 +212,7 @@ func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) er
 	return err
 }
 
-// lastEnd returns when the last attempt of a finished job that had a host has ended. The host counts from then.
+// lastEnd returns when a finished job last ran on a host, which starts the host's retention period.
 func lastEnd(job *wire.Job) time.Time {
 	if n := len(job.EarlierAttempts); job.StartedAt == nil && n > 0 {
 		return job.EarlierAttempts[n-1].FinishedAt
