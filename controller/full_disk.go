@@ -51,7 +51,9 @@ func (c *Controller) fullDiskText() string {
 	text := fmt.Sprintf("controller %s accepts no new jobs, because the disk of %s is full; ", c.config.NodeID, c.config.DataDir)
 	id := c.node.DiskID()
 	for _, h := range c.hub.Contacts() {
-		if low := h.LowDisk; h.Attached && low != nil && low.Largest != nil && id != "" && low.ID == id {
+		low := h.LowDisk
+		sameDisk := low != nil && id != "" && low.ID == id
+		if h.Attached && sameDisk && low.Largest != nil {
 			return text + largestText(*low, c.machine.View().Job)
 		}
 	}

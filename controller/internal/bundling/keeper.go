@@ -267,7 +267,8 @@ func (k *Keeper) Applied(events []command.Event) {
 			continue
 		}
 		// Of the members of an array, which share their bundle, the last one decides.
-		if !j.State.Terminal() || done != nil && done.Bundle == j.Bundle && done.Number > j.Number {
+		superseded := done != nil && done.Bundle == j.Bundle && done.Number > j.Number
+		if !j.State.Terminal() || superseded {
 			continue
 		}
 		done = j

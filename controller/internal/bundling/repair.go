@@ -214,7 +214,8 @@ func (r *repairer) fetch(ctx context.Context, s *store.Store, due []need) {
 			}
 		}
 		err := store.ErrMissing
-		if most == holdsAll || most == holdsPart && n.value > secondCopy {
+		worthPartialFetch := most == holdsPart && n.value > secondCopy
+		if most == holdsAll || worthPartialFetch {
 			p := k.startPull(s, n, source, repairWorkers)
 			<-p.done
 			err = p.err

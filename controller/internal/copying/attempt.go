@@ -20,7 +20,11 @@ const (
 // the host that has the last lines. It returns at once for other jobs.
 func (k *Copier) AwaitAttempt(ctx context.Context, o model.Outcome) {
 	store, row := k.store.Load(), k.c.View().Job(o.Job)
-	if store == nil || row == nil || row.Lease != o.Lease || !row.State.Active() || row.Hold != 0 {
+	if store == nil || row == nil {
+		return
+	}
+	attemptIsActive := row.Lease == o.Lease && row.State.Active()
+	if !attemptIsActive || row.Hold != 0 {
 		return
 	}
 	if row.Kind != model.KindJob || row.Stdio.Attached() || !mayReturn(row, o) {

@@ -44,7 +44,10 @@ func (c claims) is(name, value string) bool {
 
 // overflows reports whether the issuer has left out a claim because of its size.
 func (c claims) overflows(name string) bool {
-	return c.object("_claim_names")[name] != nil || name == "groups" && c.is("hasgroups", "true")
+	if c.object("_claim_names")[name] != nil {
+		return true
+	}
+	return name == "groups" && c.is("hasgroups", "true")
 }
 
 // sources are the claims of an ID token, and the request for those that it lacks.
@@ -63,7 +66,8 @@ var errNeverVerified = errors.New("the issuer does not send email_verified, so r
 
 func (s sources) values(name string) (_ []string, err error) {
 	from := s.token
-	if _, found := from.values(name); !found || name == "email" && from["email_verified"] == nil {
+	lacksVerification := name == "email" && from["email_verified"] == nil
+	if _, found := from.values(name); !found || lacksVerification {
 		from, err = s.userInfo()
 		reportOverflow := s.token.overflows(name) && !errors.Is(err, api.ErrAccessTokenNeeded)
 		if err != nil && !reportOverflow {
