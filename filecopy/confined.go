@@ -85,7 +85,10 @@ func (c *confinedFiles) has(name string) bool {
 // hasEntry is has without following a link at the end of the name.
 func (c *confinedFiles) hasEntry(name string) bool {
 	dir, last := filepath.Split(name)
-	return last != "" && last != ".." && c.has(dir) || c.has(name)
+	if last != "" && last != ".." && c.has(dir) {
+		return true
+	}
+	return c.has(name)
 }
 
 // leadsIn reports whether a name is a parent of one of the directories. An absolute pattern passes through these.

@@ -90,7 +90,7 @@ func TestAConfinedCopyHasOnlyTheFilesOfItsJob(t *testing.T) {
 		to := t.TempDir()
 		c.o.Patterns = true
 		err := copyConfined(t, host+"/job", "pull", c.from, to, c.o)
-		if got := contents(t, to); got != c.want || (err != nil) != (c.err != "") || err != nil && !strings.Contains(err.Error(), c.err) {
+		if got := contents(t, to); got != c.want || (err != nil) != (c.err != "") || (err != nil && !strings.Contains(err.Error(), c.err)) {
 			t.Errorf("%q: copied %q with %v, want %q with %q", c.from, got, err, c.want, c.err)
 		}
 	}

@@ -40,7 +40,7 @@ func TestACopyReportsWhatTheHostHasDeleted(t *testing.T) {
 		}
 		var notes []string
 		_, err := between(t, c.way, from, to, Options{Note: func(line string) { notes = append(notes, line) }})
-		if !errors.Is(err, c.want) || errors.Is(err, ErrDeleted) != (c.want == ErrDeleted) || c.want != nil && !errors.Is(err, ErrNotFound) {
+		if !errors.Is(err, c.want) || errors.Is(err, ErrDeleted) != (c.want == ErrDeleted) || (c.want != nil && !errors.Is(err, ErrNotFound)) {
 			t.Errorf("%+v: %v", c, err)
 		}
 		if says := err != nil && strings.Contains(err.Error(), message); says != c.says || slices.Contains(notes, message) != c.note {

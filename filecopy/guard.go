@@ -42,7 +42,11 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 		source = string(e.Name)
 	}
 	isSource := i == 0 || len(r.sources) > 1
-	if source == "" || isSource && slices.ContainsFunc(r.sources, func(from string) bool { return nameOf(from) == source }) {
+	if source == "" {
+		return false
+	}
+	// A source that the user named explicitly may replace a local file.
+	if isSource && slices.ContainsFunc(r.sources, func(from string) bool { return nameOf(from) == source }) {
 		return false
 	}
 	if e.Type == typeLink {

@@ -56,7 +56,8 @@ func (n *names) admit(entry string) (problem string) {
 	if slices.Contains(others, name) { // two sources have it
 		return ""
 	}
-	if len(others) > 0 || doubtful != "" && !n.storable[[2]string{dir, doubtful}] {
+	mayBeUnsupported := doubtful != "" && !n.storable[[2]string{dir, doubtful}]
+	if len(others) > 0 || mayBeUnsupported {
 		storable, alias := n.try(dir, name, others)
 		if !storable {
 			return unsupportedName

@@ -77,7 +77,8 @@ func (o *Offer) IsLocal(dir fs.FileInfo) bool {
 	if top == nil || inode == 0 || inode != top.Inode {
 		return false
 	}
-	return disk != "" && disk == top.Disk || dir.ModTime().UnixNano() == o.list[0].Modified
+	sameDisk := disk != "" && disk == top.Disk
+	return sameDisk || dir.ModTime().UnixNano() == o.list[0].Modified
 }
 
 // Finish ends an offer from which nothing is needed. Unlike Close, it lets the copy succeed.

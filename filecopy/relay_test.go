@@ -51,7 +51,8 @@ func TestARelayedCopyResumesAndAppearsOnlyWhenComplete(t *testing.T) {
 		var last Progress
 		r, err := relayed(t, from+"/", to, "", Options{Progress: func(p Progress) { last = p }})
 		must(t, err)
-		if r.Files != 2 || last.Done != r.Bytes || cut == "destination" && r.Sent > 2e6 {
+		resentTooMuch := cut == "destination" && r.Sent > 2e6
+		if r.Files != 2 || last.Done != r.Bytes || resentTooMuch {
 			t.Errorf("%s: resumed with %+v and %+v", cut, r, last)
 		}
 		r, err = relayed(t, from+"/", to, "", Options{})
