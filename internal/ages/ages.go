@@ -146,7 +146,9 @@ func (b *Book) Save(exists func(name string) bool) error {
 	b.mu.Lock()
 	b.first = false
 	idle := time.Since(b.saved)
-	if idle < saveChanges || idle < saveAges && (!b.changed || len(b.records) == 0) {
+	hasChanges := b.changed && len(b.records) > 0
+	worthSaving := hasChanges || idle >= saveAges
+	if idle < saveChanges || !worthSaving {
 		b.mu.Unlock()
 		return nil
 	}
