@@ -86,7 +86,9 @@ func DecodeManifest(object []byte) (Manifest, error) {
 	}
 	sizes := map[Sum]int64{}
 	for _, ref := range slices.Concat(m.Lists, m.Data) {
-		if known, ok := sizes[ref.Sum]; ref.Size < 1 || ref.Size > MaxObject || ok && known != ref.Size {
+		known, ok := sizes[ref.Sum]
+		conflicts := ok && known != ref.Size
+		if ref.Size < 1 || ref.Size > MaxObject || conflicts {
 			return Manifest{}, fmt.Errorf("%w: object %s cannot have %d bytes", ErrInvalid, ref.Sum, ref.Size)
 		}
 		sizes[ref.Sum] = ref.Size

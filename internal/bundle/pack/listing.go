@@ -69,7 +69,9 @@ func List(entries iter.Seq2[bundle.Entry, error], read ReadFunc, maxBytes int64)
 		if e.Type != bundle.Dir {
 			l.Files++
 		}
-		if l.Bytes += e.Size; e.Size > bundle.MaxFile || maxBytes > 0 && l.Bytes > maxBytes {
+		l.Bytes += e.Size
+		overLimit := maxBytes > 0 && l.Bytes > maxBytes
+		if e.Size > bundle.MaxFile || overLimit {
 			return nil, fmt.Errorf("the files are %w: they have at least %d bytes", ErrTooLarge, l.Bytes)
 		}
 		pathRank := rank(string(e.Path))

@@ -264,7 +264,10 @@ func (s *Store) expired(e *entry) bool {
 	if e.results && s.options.KeepResults != nil {
 		keep = s.options.KeepResults()
 	}
-	return keep > 0 && age >= keep || age >= abandonedAfter && !e.complete()
+	if keep > 0 && age >= keep {
+		return true
+	}
+	return age >= abandonedAfter && !e.complete()
 }
 
 // saveAges stores the last uses for the next process.

@@ -116,7 +116,10 @@ func (l Layer) Entries(ctx context.Context) iter.Seq2[Located, error] {
 
 func (l Layer) includes(e bundle.Entry) bool {
 	return len(l.Within) == 0 || slices.ContainsFunc(l.Within, func(p string) bool {
-		return p == "." || bundle.Within(string(e.Path), p) || e.Type == bundle.Dir && bundle.Within(p, string(e.Path))
+		if p == "." || bundle.Within(string(e.Path), p) {
+			return true
+		}
+		return e.Type == bundle.Dir && bundle.Within(p, string(e.Path)) // a parent of p
 	})
 }
 

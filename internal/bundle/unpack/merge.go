@@ -106,7 +106,8 @@ func popFirst(cursors []cursor) (first Located, ok bool) {
 		if ok {
 			order = bundle.ComparePaths(c.entries[0].Path, first.Path)
 		}
-		if order < 0 || order == 0 && c.head().Replaces(cursors[first.Part].head()) {
+		winsTie := order == 0 && c.head().Replaces(cursors[first.Part].head())
+		if order < 0 || winsTie {
 			first, ok = Located{c.entries[0], i, c.offset}, true
 		}
 	}

@@ -40,7 +40,8 @@ func (p *parents) of(path string) (*os.Root, string, error) {
 		}
 		p.closeFrom(depth + 1)
 		info, err := p.open[depth].Lstat(name)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Mode().Type() != fs.ModeDir {
+		notDirectory := err == nil && info.Mode().Type() != fs.ModeDir
+		if errors.Is(err, fs.ErrNotExist) || notDirectory {
 			return nil, "", fmt.Errorf("%w: %.200q %w", bundle.ErrInvalid, name, errNoParent)
 		}
 		if err != nil {
