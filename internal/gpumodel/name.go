@@ -18,7 +18,9 @@ func Labels(d map[string]string, name string) (found []string) {
 			found = append(found, "model")
 		case hasWords(d["profile"], part):
 			found = append(found, "profile")
-		case hasWords(d["vendor"], part) || part == "tesla" && d["vendor"] == "nvidia" && len(name) > len(part): // no longer in new models
+		case hasWords(d["vendor"], part):
+		case part == "tesla" && d["vendor"] == "nvidia" && len(name) > len(part):
+			// NVIDIA dropped this brand from the names of newer models.
 		case hasMemory(d["vram"], part):
 			found = append(found, "vram")
 		default:
