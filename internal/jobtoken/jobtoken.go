@@ -65,7 +65,7 @@ func Parse(text string) (Token, bool) {
 	return Token{Job: job, Lease: lease, Secret: parts[0], Pin: parts[3], Addresses: strings.Split(string(addresses), ",")}, true
 }
 
-func inSecret(c byte) bool { return 'A' <= c && c <= 'Z' || '2' <= c && c <= '7' }
+func inSecret(c byte) bool { return ('A' <= c && c <= 'Z') || ('2' <= c && c <= '7') }
 
 // Contains reports whether data has the secret of a Token as Text writes it.
 func Contains(data []byte) bool {
