@@ -61,7 +61,8 @@ func TestAJobUsesNoLoginOfAnotherPerson(t *testing.T) {
 		}
 		for range 2 {
 			got := Load(test.flag, env, identify)
-			if (got.Err != nil) != (test.token == "") || got.Err == nil && got.Token != test.token || got.FileErr != nil {
+			wrongToken := got.Err == nil && got.Token != test.token
+			if (got.Err != nil) != (test.token == "") || wrongToken || got.FileErr != nil {
 				t.Errorf("%s: %+v, want the token %q", name, got, test.token)
 			}
 		}
