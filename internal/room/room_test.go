@@ -31,7 +31,8 @@ func TestTheReserveStaysFree(t *testing.T) {
 		{large, Space{961 << 20, 1}, "67.1 MB must"},
 	} {
 		err := c.disk.Check(c.need)
-		if (err == nil) != (c.want == "") || err != nil && (!errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), c.want)) {
+		wrongError := err != nil && (!errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), c.want))
+		if (err == nil) != (c.want == "") || wrongError {
 			t.Errorf("%+v: %v, want %q", c.need, err, c.want)
 		}
 	}
