@@ -120,7 +120,8 @@ func (w *builder) attempt() (*built, error) {
 
 // begin makes the environment in which the commands run.
 func (w *builder) begin(env, project string) error {
-	if w.needsUV() || w.base != nil && w.base.UV {
+	baseUsesUV := w.base != nil && w.base.UV
+	if w.needsUV() || baseUsesUV {
 		if err := w.provideUV(); err != nil {
 			return err
 		}

@@ -137,7 +137,10 @@ func (f *files) receive(products []product, project string) (given []Stamp, err 
 	for _, p := range products {
 		name := string(p.Path)
 		_, absent := f.root.Lstat(name)
-		patched := f.given[name].Patched || absent == nil && f.isSubmitted(name)
+		patched := f.given[name].Patched
+		if !patched && absent == nil {
+			patched = f.isSubmitted(name)
+		}
 		var placed bool
 		if placed, err = f.receiveOne(name, p.Mode, project); err != nil {
 			break
@@ -157,7 +160,10 @@ func (f *files) receive(products []product, project string) (given []Stamp, err 
 
 func (f *files) receiveOne(name string, mode fs.FileMode, project string) (placed bool, err error) {
 	if there, err := f.root.Lstat(name); err == nil {
-		if _, wasGiven := f.given[name]; there.IsDir() || !wasGiven && !f.isSubmitted(name) {
+		if there.IsDir() {
+			return false, nil
+		}
+		if _, wasGiven := f.given[name]; !wasGiven && !f.isSubmitted(name) { // a job wrote it
 			return false, nil
 		}
 		if err := f.root.Remove(name); err != nil {

@@ -99,7 +99,8 @@ func (p *project) used(opened map[string]bool) map[string]bool {
 	for name, c := range p.copied {
 		// mv and ln take a file without opening it.
 		now, err := p.root.Lstat(name)
-		if opened == nil || opened[name] || err != nil || !os.SameFile(now, c.info) || changeTime(now) != changeTime(c.info) {
+		movedOrChanged := err != nil || !os.SameFile(now, c.info) || changeTime(now) != changeTime(c.info)
+		if opened == nil || opened[name] || movedOrChanged {
 			used[name] = true
 		}
 	}

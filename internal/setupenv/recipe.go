@@ -65,7 +65,8 @@ func isBuildVariable(name string) bool {
 		return true
 	}
 	for known := range strings.FieldsSeq(buildVariables) {
-		if name == known || strings.HasSuffix(known, "_") && strings.HasPrefix(name, known) {
+		matchesPrefix := strings.HasSuffix(known, "_") && strings.HasPrefix(name, known)
+		if name == known || matchesPrefix {
 			return true
 		}
 	}

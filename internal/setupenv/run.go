@@ -174,7 +174,8 @@ func (j *job) prepare() (err error) {
 // find returns the newest build that fits and claims it, or nil.
 func (j *job) find() (*built, error) {
 	for _, b := range j.store.builds(j.want.key()) {
-		if j.Rebuild && b.Submit != submitID() || len(j.files.changedSince(b)) > 0 || !b.hasPython(j.Store) {
+		mustRebuild := j.Rebuild && b.Submit != submitID()
+		if mustRebuild || len(j.files.changedSince(b)) > 0 || !b.hasPython(j.Store) {
 			continue
 		}
 		if !b.UV && j.Project != "" && j.needsUV() {

@@ -103,7 +103,8 @@ func (h *host) want(cmd *exec.Cmd, stdout, reason string) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
-	if err != nil || string(out) != stdout || !strings.Contains(stderr.String(), reason) || reason == "" && stderr.Len() > 0 {
+	wrongStderr := !strings.Contains(stderr.String(), reason) || (reason == "" && stderr.Len() > 0)
+	if err != nil || string(out) != stdout || wrongStderr {
 		h.t.Errorf("got %q and %v, want %q and the reason %q:\n%s", out, err, stdout, reason, &stderr)
 	}
 }

@@ -35,7 +35,8 @@ func (w *builder) beginEmpty(env, project string) error {
 	if version := w.preferredVersion(); version != "" {
 		return w.beginPreferred(env, project, version)
 	}
-	shares := w.Image != "" || w.Project != "" && !HasCommands(w.Text)
+	onlyProject := w.Project != "" && !HasCommands(w.Text)
+	shares := w.Image != "" || onlyProject
 	wanted, differs := w.record.Version, false
 	if wanted != "" {
 		p, err := Describe(context.Background(), FindPython(os.Getenv("PATH")), w.Files)
