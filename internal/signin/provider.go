@@ -42,7 +42,8 @@ func checkURL(issuer, address string) error {
 	u, err := url.Parse(address)
 	if err == nil && u.Host != "" && u.User == nil {
 		loopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
-		if u.Scheme == "https" || u.Scheme == "http" && loopback && strings.HasPrefix(issuer, "http:") {
+		localHTTP := u.Scheme == "http" && loopback && strings.HasPrefix(issuer, "http:")
+		if u.Scheme == "https" || localHTTP {
 			return nil
 		}
 	}
