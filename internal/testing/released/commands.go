@@ -53,7 +53,8 @@ func (g *grammar) add(node *kong.Node) {
 func (g *grammar) mirror(t types.Type) reflect.Type {
 	var fields []reflect.StructField
 	for field, tag := range fieldsOf(t) {
-		if !field.Exported() && !field.Embedded() || tag.Get("kong") == "-" {
+		isPrivate := !field.Exported() && !field.Embedded()
+		if isPrivate || tag.Get("kong") == "-" {
 			continue
 		}
 		mirrored := reflect.StructField{Name: field.Name(), Type: mirrorValue(field.Type())}

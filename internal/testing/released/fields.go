@@ -35,7 +35,8 @@ func flatten(format, path string, t types.Type, outer ...types.Type) (all []fiel
 	if path != "" {
 		all = append(all, field{path, kind})
 	}
-	if kind != "object" && kind != "array" || slices.Contains(outer, t) {
+	isScalar := kind != "object" && kind != "array"
+	if isScalar || slices.Contains(outer, t) {
 		return all
 	}
 	outer = append(slices.Clip(outer), t)
@@ -48,7 +49,8 @@ func flatten(format, path string, t types.Type, outer ...types.Type) (all []fiel
 	for f, tag := range fieldsOf(t) {
 		name, rest, _ := strings.Cut(tag.Get(format), ",")
 		options := strings.Split(rest, ",")
-		if name == "" && (format == "json" && f.Embedded() || slices.Contains(options, "inline")) {
+		embeddedInJSON := format == "json" && f.Embedded()
+		if name == "" && (embeddedInJSON || slices.Contains(options, "inline")) {
 			all = append(all, flatten(format, path, f.Type(), outer...)...)
 			continue
 		}
@@ -146,5 +148,8 @@ func yamlKeysOf(path string) func(*tree) ([]string, error) {
 
 func inModuleOrUnnamed(t types.Type) bool {
 	named, ok := types.Unalias(t).(*types.Named)
-	return !ok || named.Obj().Pkg() != nil && inModule(named.Obj().Pkg().Path())
+	if !ok {
+		return true
+	}
+	return named.Obj().Pkg() != nil && inModule(named.Obj().Pkg().Path())
 }

@@ -20,7 +20,10 @@ func variablesOf(path string) func(*tree) ([]string, error) {
 	return func(t *tree) (names []string, err error) {
 		for c, call := range find[*ast.CallExpr](t.codeOf(path)...) {
 			f := c.callee(call)
-			if len(call.Args) == 0 || c.Types[call].IsVoid() || f != nil && f.Pkg().Path() == "strings" {
+			if len(call.Args) == 0 || c.Types[call].IsVoid() {
+				continue
+			}
+			if f != nil && f.Pkg().Path() == "strings" {
 				continue
 			}
 			if name := c.text(call.Args[0]); ownVariable.MatchString(name) {

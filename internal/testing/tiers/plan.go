@@ -199,7 +199,8 @@ func (p *plan) home(pkg string, t test) *rule {
 	for _, name := range []string{t.name, t.file, ""} {
 		for i := range p.rules {
 			r := &p.rules[i]
-			if r.pkg == pkg && !r.again && (slices.Contains(r.names, name) || name == "" && len(r.names) == 0) {
+			wholePackage := name == "" && len(r.names) == 0
+			if r.pkg == pkg && !r.again && (slices.Contains(r.names, name) || wholePackage) {
 				return r
 			}
 		}
@@ -235,9 +236,11 @@ func (p *plan) runs(t tier, tests catalog, hasRace bool) []run {
 		oneCPU.flags = []string{"-test.cpu=1"}
 		for _, test := range tests[pkg] {
 			home := p.home(pkg, test)
-			inTier := home.tier == t || shared.race && home.tier < t
+			repeatedForRaces := shared.race && home.tier < t
+			inTier := home.tier == t || repeatedForRaces
 			switch {
-			case !inTier || home.separate() || test.cgo && !shared.race:
+			case !inTier || home.separate():
+			case test.cgo && !shared.race:
 			case shared.race && test.virtual:
 				oneCPU.tests = append(oneCPU.tests, test.name)
 			default:
@@ -258,7 +261,8 @@ func (p *plan) runs(t tier, tests catalog, hasRace bool) []run {
 func (p *plan) testsOf(r *rule, tests []test) (names []string) {
 	for _, t := range tests {
 		named := len(r.names) == 0 || slices.Contains(r.names, t.name) || slices.Contains(r.names, t.file)
-		if !t.cgo && (r.again && named || p.home(r.pkg, t) == r) {
+		runsAgain := r.again && named
+		if !t.cgo && (runsAgain || p.home(r.pkg, t) == r) {
 			names = append(names, t.name)
 		}
 	}
