@@ -45,7 +45,7 @@ func JSONError(text []byte, err error) error {
 	r, _ := utf8.DecodeRune(text[at:])
 	before := bytes.TrimSpace(text[:at])
 	switch {
-	case r == '\'' || r >= '‘' && r <= '„':
+	case r == '\'' || (r >= '‘' && r <= '„'):
 		return errorAt(text, at, `found the quotation mark %c; JSON needs "`, r)
 	case r == '/' || r == '#':
 		return errorAt(text, at, "found %c, and JSON has no comments; remove it", r)

@@ -79,7 +79,7 @@ func unmarked(data []byte) []byte {
 // encodingOf returns the bytes of a code unit and their order. Without a byte order mark, the zero bytes
 // of a first ASCII character show them, as in section 5.2 of YAML 1.2.
 func encodingOf(data []byte) (width int, order binary.ByteOrder) {
-	first := func(unit uint32) bool { return unit == 0xFEFF || unit > 0 && unit < utf8.RuneSelf }
+	first := func(unit uint32) bool { return unit == 0xFEFF || (unit > 0 && unit < utf8.RuneSelf) }
 	orders := []binary.ByteOrder{binary.LittleEndian, binary.BigEndian}
 	for _, order := range orders {
 		if len(data) >= 4 && first(order.Uint32(data)) {

@@ -130,7 +130,7 @@ func FuzzJSON(f *testing.F) {
 		if err == nil {
 			err = JSONError(text, json.Unmarshal(text, new(json.RawMessage)))
 		}
-		if (err == nil) != json.Valid(text) || json.Valid(data) && !bytes.Equal(text, data) {
+		if (err == nil) != json.Valid(text) || (json.Valid(data) && !bytes.Equal(text, data)) {
 			t.Fatalf("got %q, %v", text, err)
 		}
 	})
