@@ -40,7 +40,9 @@ func splitNumber(name string) numbered {
 	stem := strings.TrimRight(name, "0123456789")
 	n, err := strconv.Atoi(name[len(stem):])
 	// A range of names such as mig0-1 could not be read.
-	if before, dash := strings.CutSuffix(stem, "-"); err != nil || dash && strings.TrimRight(before, "0123456789") != before {
+	before, dash := strings.CutSuffix(stem, "-")
+	looksLikeRange := dash && strings.TrimRight(before, "0123456789") != before
+	if err != nil || looksLikeRange {
 		return numbered{stem: name}
 	}
 	return numbered{stem, name[len(stem):], n}

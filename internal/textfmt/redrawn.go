@@ -56,7 +56,10 @@ func isBar(line string) bool {
 	case behindTqdm().MatchString(last):
 		return false
 	}
-	return progress().MatchString(last) || previous != "" && letters(printed(previous)) == letters(last)
+	if progress().MatchString(last) {
+		return true
+	}
+	return previous != "" && letters(printed(previous)) == letters(last)
 }
 
 // letters returns what stays the same in the states of a counter.
