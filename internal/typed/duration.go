@@ -107,7 +107,9 @@ func sumOfUnits(text string) (*big.Int, error) {
 		switch {
 		case isNumber && name == "" && text == "":
 			return nil, errNoUnit
-		case !isNumber || unit == 0 || unit >= day && previous != 0 && previous <= unit:
+		case !isNumber || unit == 0:
+			return nil, errNoDuration
+		case unit >= day && previous != 0 && previous <= unit: // repeated or out of order
 			return nil, errNoDuration
 		case unit == day && len(text) > 1:
 			text = strings.TrimPrefix(text, "+") // 1d+12h

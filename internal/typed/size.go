@@ -43,7 +43,8 @@ func Unit(name string) (bytes int64, known bool) {
 		return 1, true
 	}
 	power := strings.IndexByte("kmgtp", name[0]) + 1
-	if power == 0 || name[1:] != "" && name[1:] != "i" {
+	unknownSuffix := name[1:] != "" && name[1:] != "i"
+	if power == 0 || unknownSuffix {
 		return 0, false
 	}
 	return 1 << (10 * power), true
@@ -58,7 +59,10 @@ func Quantity(text string) (n *big.Rat, unit string) {
 	if len(text) > maxLength {
 		return nil, ""
 	}
-	number := strings.TrimRightFunc(text, func(r rune) bool { return r == '%' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' })
+	number := strings.TrimRightFunc(text, func(r rune) bool {
+		isLetter := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z')
+		return r == '%' || isLetter
+	})
 	number, unit = strings.TrimSpace(number), text[len(number):]
 	if number == "" || strings.Trim(number, "0123456789.+-eE") != "" {
 		return nil, ""
