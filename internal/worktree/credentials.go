@@ -223,7 +223,8 @@ func (t *Tree) mayBeSecret(name string) bool {
 func (p *places) lookUp(full string, isDir bool) secrecy {
 	kind := ordinary
 	for _, at := range p.byName[path.Base(full)] {
-		matches := full == at.path || !at.whole && strings.HasSuffix(full, at.path)
+		matchesSuffix := !at.whole && strings.HasSuffix(full, at.path)
+		matches := full == at.path || matchesSuffix
 		if matches && at.isDir == isDir {
 			kind = max(kind, at.secrecy)
 		}
@@ -251,7 +252,8 @@ func (w *walker) withholdCredentials(c *child, s scope) scope {
 		s.secrecy = ownLogin
 	}
 	// "/*" and "!src/" only choose a directory, and do not ask for the credentials in it.
-	s.requested = s.requested || c.verdict == added || c.verdict == restored && s.secrecy != ordinary
+	restoresCredential := c.verdict == restored && s.secrecy != ordinary
+	s.requested = s.requested || c.verdict == added || restoresCredential
 	allowed := s.requested || c.tracked
 	switch {
 	case s.secrecy == ordinary, s.secrecy != ownLogin && allowed, !c.selected:

@@ -58,7 +58,11 @@ func (w *walker) mirrors(c *child) bool {
 	if w.outputs == nil || c.isGit {
 		return false
 	}
-	return w.outputs[name] || c.isDir && !strings.Contains(name, "/") && isEmpty(w.full(c.Path))
+	if w.outputs[name] {
+		return true
+	}
+	isTopLevelDir := c.isDir && !strings.Contains(name, "/")
+	return isTopLevelDir && isEmpty(w.full(c.Path))
 }
 
 func isEmpty(name string) bool {

@@ -70,7 +70,9 @@ func (p *patterns) with(data []byte, dir string) *patterns {
 func appendLeads(leads []byte, pattern string) []byte {
 	parts := strings.Split(strings.Trim(strings.TrimRight(pattern, " \r"), "/"), "/")
 	for i, part := range parts {
-		if i < len(parts)-1 || part == "**" && i > 0 {
+		isParent := i < len(parts)-1
+		matchesSubtree := part == "**" && i > 0
+		if isParent || matchesSubtree {
 			leads = fmt.Appendf(leads, "!/%s/\n", strings.Join(parts[:i+1], "/"))
 		}
 	}
@@ -126,7 +128,8 @@ func (p *patterns) leadsInto(dir string) bool {
 
 // namesGit is false if only a wildcard matches .git, which has the history and can have passwords.
 func namesGit(name string, m gitignore.MatchResult) bool {
-	return name != gitDir && !strings.HasSuffix(name, "/"+gitDir) || strings.Contains(m.Pattern, gitDir)
+	isGitDir := name == gitDir || strings.HasSuffix(name, "/"+gitDir)
+	return !isGitDir || strings.Contains(m.Pattern, gitDir)
 }
 
 // removesPath reports whether the patterns remove dir or a directory above it.

@@ -73,7 +73,10 @@ func (t *Tree) Project(ctx context.Context) string {
 	if common = strings.TrimSpace(common); !filepath.IsAbs(common) {
 		common = filepath.Join(t.Dir, common)
 	}
-	if err != nil || t.prefix == "" && !hasGit(t.Dir) {
+	if err != nil {
+		return t.Dir
+	}
+	if t.prefix == "" && !hasGit(t.Dir) {
 		return t.Dir
 	}
 	return filepath.Join(common, t.prefix)

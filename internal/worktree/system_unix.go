@@ -65,7 +65,8 @@ func readAt(name string, buf []byte, offset int64) (Stamp, error) {
 	if err := uninterrupted(func() error { return unix.Fstat(fd, &s) }); err != nil {
 		return Stamp{}, err
 	}
-	if s.Mode&unix.S_IFMT != unix.S_IFREG || err == nil && len(buf) > 0 {
+	shortRead := err == nil && len(buf) > 0
+	if s.Mode&unix.S_IFMT != unix.S_IFREG || shortRead {
 		err = fs.ErrNotExist
 	}
 	return stampOf(&s), err

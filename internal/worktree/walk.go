@@ -366,7 +366,8 @@ func (w *walker) account(children []child, s scope) {
 		switch c := &children[i]; {
 		case !c.selected && c.tracked:
 			w.tree.removed[w.relative(c.Path)] = true
-		case c.selected && !c.isDir && !c.ignored && s.fallback == unmatched && (!c.tracked || s.foreign):
+		case !c.selected || c.isDir: // only selected files can count as untracked
+		case !c.ignored && s.fallback == unmatched && (!c.tracked || s.foreign):
 			w.tree.untracked = true
 		}
 	}
