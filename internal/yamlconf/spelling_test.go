@@ -187,7 +187,7 @@ func FuzzDecode(f *testing.F) {
 			}
 		}
 		plain := !bytes.ContainsFunc(data, func(r rune) bool { return r != ' ' && r != '\n' && textfile.Blank(r) })
-		if spaced := respace(string(data), 4).out.String(); plain && spaced != string(data) || strings.Count(spaced, "\n") != bytes.Count(data, []byte("\n")) {
+		if spaced := respace(string(data), 4).out.String(); (plain && spaced != string(data)) || strings.Count(spaced, "\n") != bytes.Count(data, []byte("\n")) {
 			t.Fatalf("the text has changed: %q", spaced)
 		}
 	})

@@ -61,7 +61,9 @@ func (s *spacer) line(number int, rest string) {
 		}
 		switch {
 		case s.quote != 0:
-			if size < len(rest) && (s.quote == '"' && r == '\\' || s.quote == '\'' && r == '\'' && next == '\'') {
+			backslashEscape := s.quote == '"' && r == '\\'
+			doubledQuote := s.quote == '\'' && r == '\'' && next == '\''
+			if size < len(rest) && (backslashEscape || doubledQuote) {
 				size++
 			} else if r == s.quote {
 				s.quote = 0
@@ -69,7 +71,8 @@ func (s *spacer) line(number int, rest string) {
 		case textfile.Blank(r):
 			after := strings.TrimLeftFunc(rest, textfile.Blank)
 			blanks := rest[:len(rest)-len(after)]
-			if after == "" || after[0] == '#' && strings.TrimFunc(blanks, textfile.Invisible) != "" {
+			startsComment := strings.HasPrefix(after, "#") && strings.TrimFunc(blanks, textfile.Invisible) != ""
+			if after == "" || startsComment {
 				write(strings.Repeat(" ", utf8.RuneCountInString(blanks)) + after)
 				return
 			}
@@ -97,7 +100,9 @@ func (s *spacer) line(number int, rest string) {
 			size = len("---")
 		case (r == '-' || r == '?') && leading && last:
 			parent = column
-		case r == ':' && (last || s.flow > 0 && (next == '"' || next == '\'')):
+		case r == ':' && last:
+			start = true
+		case r == ':' && s.flow > 0 && (next == '"' || next == '\''): // as in {"key":"value"}
 			start = true
 		case start && (r == '&' || r == '!'): // an anchor or a tag precedes the value
 			if size = strings.IndexFunc(rest, func(r rune) bool { return textfile.Blank(r) || strings.ContainsRune(",]}", r) }); size < 0 {
