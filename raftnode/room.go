@@ -137,7 +137,8 @@ func usedBytes(file *os.File) (int64, error) {
 			return 0, err
 		}
 		size := int64(binary.NativeEndian.Uint32(meta[pageSizeAt:]))
-		if size == 0 || i > 0 && size != pageSize {
+		sizesDiffer := i > 0 && size != pageSize
+		if size == 0 || sizesDiffer {
 			return 0, fmt.Errorf("meta page %d of %s is damaged", i, file.Name())
 		}
 		pageSize, pages = size, max(pages, int64(binary.NativeEndian.Uint64(meta[pagesAt:])))
