@@ -23,12 +23,12 @@ func (c *Controller) newJournal(disk func(dir string) (size, free int64, err err
 			return d.Size.Bytes, d.Free.Bytes, err
 		}
 	}
-	spare := func() (int64, error) {
+	available := func() (int64, error) {
 		size, free, err := disk(dir)
 		return free - store.Reserve(size), err
 	}
 	return api.NewJournal(api.JournalConfig{
-		Dir: dir, LogID: c.identity.Self().Incarnation, Spare: spare,
+		Dir: dir, LogID: c.identity.Self().Incarnation, Spare: available,
 		RaftLog: c.RaftLog, Table: c.machine.View, Events: c.events, Decisions: &c.decisions, Logger: c.log,
 	})
 }

@@ -129,10 +129,10 @@ func without(list, others []need) []need {
 	return slices.DeleteFunc(slices.Clone(list), func(n need) bool { return other[n.key] })
 }
 
-// watcher maintains the alarm of the leader about needed and kept bundles that are on fewer than a majority.
+// watcher maintains the alarm of the leader about needed and retained bundles that are on fewer than a majority.
 type watcher struct {
-	k            *Keeper
-	needed, kept shortage
+	k                *Keeper
+	needed, retained shortage
 }
 
 // shortage has the bundles of a list that were on fewer than a majority at the last count, and on none.
@@ -157,8 +157,8 @@ func (s *shortage) update(ctx context.Context, k *Keeper, list []need) {
 func (w *watcher) step(ctx context.Context) {
 	k := w.k
 	w.needed.update(ctx, k, *k.needed.Load())
-	w.kept.update(ctx, k, *k.kept.Load())
-	few, none := slices.Concat(w.needed.few, w.kept.few), w.needed.none
+	w.retained.update(ctx, k, *k.retained.Load())
+	few, none := slices.Concat(w.needed.few, w.retained.few), w.needed.none
 	k.atRisk.Store(int64(len(few)))
 	if len(few) == 0 {
 		k.c.ClearAlarm(wire.AlarmBundlesAtRisk)
@@ -170,24 +170,24 @@ func (w *watcher) step(ctx context.Context) {
 		if slices.ContainsFunc(none, func(n need) bool { return n.serves != nil }) {
 			message += "; set a service again, or remove it"
 		}
-	} else if len(w.kept.none) > 0 {
-		message += ", and no reachable controller has " + filesOf(w.kept.none) + "; start the missing controllers"
+	} else if len(w.retained.none) > 0 {
+		message += ", and no reachable controller has " + filesOf(w.retained.none) + "; start the missing controllers"
 	} else {
 		message += ", so one more failure can lose them; the others fetch them if they run and have room"
 	}
 	k.c.RaiseAlarm(wire.AlarmBundlesAtRisk, k.c.Now(), message)
 }
 
-// Needed returns the number of needed bundles, and for the leader how many needed or kept ones fewer than a majority of
+// Needed returns the number of needed bundles, and for the leader how many needed or retained ones fewer than a majority of
 // the voters had at the last count.
 func (k *Keeper) Needed() (all, atRisk int) { return len(*k.needed.Load()), int(k.atRisk.Load()) }
 
-// RemovalWarnings returns what the removal of a controller means for the needed and kept bundles. Call it before the
+// RemovalWarnings returns what the removal of a controller means for the needed and retained bundles. Call it before the
 // removal. It does not wait for the silent controllers.
 func (k *Keeper) RemovalWarnings(ctx context.Context, node string, silent ...string) (warnings []string) {
 	table := k.c.Table()
 	needed := needsOf(table)
-	needed = slices.Concat(needed, k.keptOf(table, needed))
+	needed = slices.Concat(needed, k.retainedOf(table, needed))
 	asked := slices.DeleteFunc(k.c.Members(), func(id string) bool { return slices.Contains(silent, id) })
 	c, voters := census{needed, k.count(ctx, asked, keysOf(needed))}, k.c.Voters()
 	gone, declined := c.beyondRepair(len(k.c.Members()))

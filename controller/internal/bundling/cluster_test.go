@@ -57,7 +57,7 @@ func treeWith(m bundle.Manifest, user, letters string) tree {
 type table struct {
 	jobs     []model.Job
 	settings model.Settings
-	kept     []fsm.KeptBundle
+	retained []fsm.KeptBundle
 }
 
 func (t table) NeededBundles() (list []fsm.NeededBundle) {

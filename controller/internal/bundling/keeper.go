@@ -99,9 +99,9 @@ type Keeper struct {
 	source    atomic.Pointer[string] // the controller that has last delivered an object; never nil
 	changed   atomic.Bool            // the needed bundles may differ from needed
 	needed    atomic.Pointer[[]need] // as of the last tick; never nil
-	kept      atomic.Pointer[[]need] // see keptOf; some ticks older; never nil
+	retained  atomic.Pointer[[]need] // see retainedOf; some ticks older; never nil
 	evicting  *semaphore.Weighted    // 1, held from a plan until its room is taken
-	offering  *semaphore.Weighted    // 1, held while an offer is fetched
+	caching   *semaphore.Weighted    // 1, held while a cache-only bundle is fetched
 	atRisk    atomic.Int64           // the needed bundles without a majority at the last census of this leader
 
 	mu     sync.Mutex // guards the fields below
@@ -123,17 +123,17 @@ type lease struct {
 	forwarder *forwarder
 }
 
-// need is a bundle that is needed or kept, and a job that names it.
+// need is a bundle that is needed or retained, and a job that names it.
 type need struct {
-	key     store.Key
-	job     uint64
-	results bool          // it has the results of that job
-	serves  *model.Serves // of that job, which may have ended long ago
-	outputs bool          // it is a submit with outputs of earlier jobs, of which its owner has a copy
-	offered bool          // no job names it; see offers
-	value   value
-	spare   bool      // see fsm.NeededBundle
-	since   time.Time // unless inUse: when its time on the controllers has begun
+	key       store.Key
+	job       uint64
+	results   bool          // it has the results of that job
+	serves    *model.Serves // of that job, which may have ended long ago
+	outputs   bool          // it is a submit with outputs of earlier jobs, of which its owner has a copy
+	cacheOnly bool          // no job names it; see bundleCache
+	value     value
+	optional  bool      // see fsm.NeededBundle
+	since     time.Time // unless inUse: when its time on the controllers has begun
 }
 
 // New returns a Keeper. It serves requests at once, and repairs and evicts only while Run runs.
@@ -141,11 +141,11 @@ func New(c Controller, config Config) *Keeper {
 	k := &Keeper{
 		c: c, config: config, opening: semaphore.NewWeighted(1), transfers: semaphore.NewWeighted(maxTransfers),
 		leases: map[store.Key]lease{}, pulls: map[store.Key]*pull{}, evicting: semaphore.NewWeighted(1),
-		received: map[string]*progress.Mark{}, forwards: semaphore.NewWeighted(maxTransfers), offering: semaphore.NewWeighted(1),
+		received: map[string]*progress.Mark{}, forwards: semaphore.NewWeighted(maxTransfers), caching: semaphore.NewWeighted(1),
 	}
 	k.source.Store(new(string))
 	k.needed.Store(new([]need))
-	k.kept.Store(new([]need))
+	k.retained.Store(new([]need))
 	k.SetLimit(config.Limit)
 	k.Restored()
 	return k
@@ -196,8 +196,8 @@ func (k *Keeper) protected(ctx context.Context) (map[store.Key]bool, error) {
 	return keys, err
 }
 
-// readProtected returns the bundles that are needed or leased, and those that only results.evict may take: the spare
-// ones, and then the last copies in the order of keptOf. The local lease table is not enough: after a restart,
+// readProtected returns the bundles that are needed or leased, and those that only results.evict may take: the optional
+// ones, and then the last copies in the order of retainedOf. The local lease table is not enough: after a restart,
 // and on a follower that is behind, it lacks jobs.
 func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, last []store.Key, err error) {
 	keys = map[store.Key]bool{}
@@ -212,21 +212,21 @@ func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, la
 	if err != nil {
 		return nil, nil, err
 	}
-	var spare []store.Key
+	var optional []store.Key
 	for _, n := range needsOf(table) {
-		if n.spare {
-			spare = append(spare, n.key)
+		if n.optional {
+			optional = append(optional, n.key)
 		} else {
 			keys[n.key] = true
 		}
 	}
-	for _, n := range k.keptOf(table, nil) {
+	for _, n := range k.retainedOf(table, nil) {
 		if n.value > secondCopy {
 			last = append(last, n.key)
 		}
 	}
-	spare = slices.DeleteFunc(spare, func(key store.Key) bool { return slices.Contains(last, key) })
-	return keys, append(spare, last...), nil
+	optional = slices.DeleteFunc(optional, func(key store.Key) bool { return slices.Contains(last, key) })
+	return keys, append(optional, last...), nil
 }
 
 // renew extends the lease of a bundle. Touch or begin the bundle afterwards, which protects it from an
@@ -306,7 +306,7 @@ func needsOf(table Table) (list []need) {
 	for _, b := range table.NeededBundles() {
 		if id, err := bundle.ParseSum(b.ID); err == nil { // the lease table has checked it
 			outputs := !b.Results && b.Job.Serves == nil && b.Job.Mirror != nil && b.Job.Mirror.Outputs
-			list = append(list, need{key: keyOf(b.Owner, id), job: b.Job.Number, results: b.Results, outputs: outputs, spare: b.Spare, serves: b.Job.Serves})
+			list = append(list, need{key: keyOf(b.Owner, id), job: b.Job.Number, results: b.Results, outputs: outputs, optional: b.Spare, serves: b.Job.Serves})
 		}
 	}
 	return list

@@ -18,8 +18,8 @@ var _ api.LastCopyBackend = (*Keeper)(nil)
 // evictStep is the number of bundles in one results.evict.
 const evictStep = 1000
 
-// keptOf returns the results of finished jobs that are not needed, each once, the least valuable first.
-func (k *Keeper) keptOf(table Table, needed []need) (list []need) {
+// retainedOf returns the results of finished jobs that are not needed, each once, the least valuable first.
+func (k *Keeper) retainedOf(table Table, needed []need) (list []need) {
 	local, nowMS := time.Now(), k.c.Now().UnixMilli()
 	for _, b := range table.KeptResults(nowMS) {
 		id, err := bundle.ParseSum(b.ID)
@@ -102,10 +102,10 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 
 // hasCandidates reports whether results.evict could make room.
 func (k *Keeper) hasCandidates() bool {
-	if kept := *k.kept.Load(); len(kept) > 0 && kept[len(kept)-1].value > secondCopy {
+	if retained := *k.retained.Load(); len(retained) > 0 && retained[len(retained)-1].value > secondCopy {
 		return true
 	}
-	return slices.ContainsFunc(*k.needed.Load(), func(n need) bool { return n.spare })
+	return slices.ContainsFunc(*k.needed.Load(), func(n need) bool { return n.optional })
 }
 
 // plan returns the last copies without which a majority has room for a bundle, or false if that is not enough.

@@ -15,13 +15,13 @@ import (
 )
 
 func (t table) KeptResults(nowMS int64) []fsm.KeptBundle {
-	return slices.DeleteFunc(slices.Clone(t.kept), func(b fsm.KeptBundle) bool { return nowMS-b.SinceMS > t.settings.KeepResults() })
+	return slices.DeleteFunc(slices.Clone(t.retained), func(b fsm.KeptBundle) bool { return nowMS-b.SinceMS > t.settings.KeepResults() })
 }
 
 func (n *node) Propose(_ context.Context, body any) error {
 	c, evict := n.cluster, body.(*command.ResultsEvict)
 	c.change(func() {
-		c.table.kept = slices.DeleteFunc(slices.Clone(c.table.kept), func(b fsm.KeptBundle) bool {
+		c.table.retained = slices.DeleteFunc(slices.Clone(c.table.retained), func(b fsm.KeptBundle) bool {
 			return b.Owner == evict.Owner && slices.Contains(evict.Evicted, b.ID)
 		})
 		c.table.jobs = slices.Clone(c.table.jobs)
@@ -35,19 +35,19 @@ func (n *node) Propose(_ context.Context, body any) error {
 	return nil
 }
 
-// finish adds a finished job with results. kept has their flags.
-func (c *cluster) finish(user, letters string, kept fsm.KeptBundle) tree {
+// finish adds a finished job with results. retained has their flags.
+func (c *cluster) finish(user, letters string, retained fsm.KeptBundle) tree {
 	c.t.Helper()
 	b := resultsOf(user, letters)
 	c.must(c.upload(b))
 	var j model.Job
 	j.State, j.Identity, j.Submitter = model.JobSucceeded, user, user
 	j.Work = &model.Work{Stored: &model.Version{Bundle: &model.Bundle{ID: b.id.String()}}}
-	kept.Owner, kept.ID = b.owner, b.id.String()
-	kept.Job, kept.SinceMS = &j, time.Now().UnixMilli()
+	retained.Owner, retained.ID = b.owner, b.id.String()
+	retained.Job, retained.SinceMS = &j, time.Now().UnixMilli()
 	c.change(func() {
 		j.Number = c.table.LastJob() + 1
-		c.table.jobs, c.table.kept = append(slices.Clone(c.table.jobs), j), append(slices.Clone(c.table.kept), kept)
+		c.table.jobs, c.table.retained = append(slices.Clone(c.table.jobs), j), append(slices.Clone(c.table.retained), retained)
 	})
 	c.apply(command.EventResults, j.Number)
 	time.Sleep(3 * tick)
@@ -60,8 +60,8 @@ func (c *cluster) beginNeeded(b tree, want error, jobs ...uint64) {
 	_, err := c.leader().BeginNeededBundle(c.t.Context(), b.owner, b.manifest)
 	c.wantError(err, want)
 	var got []uint64
-	for _, kept := range c.leader().Table().KeptResults(0) {
-		got = append(got, kept.Job.Number)
+	for _, retained := range c.leader().Table().KeptResults(0) {
+		got = append(got, retained.Job.Number)
 	}
 	if !slices.Equal(got, jobs) {
 		c.t.Fatalf("the jobs %v have results, want %v", got, jobs)
@@ -93,7 +93,7 @@ func TestLastCopiesGoLastAndOnlyForUnfinishedJobs(t *testing.T) {
 	})
 }
 
-func TestASpareBundleEvictsNothingAndLeavesRoom(t *testing.T) {
+func TestAnOptionalBundleEvictsNothingAndLeavesRoom(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		begin := func(letters string, leave int64) error {
 			b := resultsOf("ann", letters)

@@ -22,8 +22,8 @@ type member interface {
 	get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error)
 	// keep renews the lease of a bundle, and reports whether that is on the disk.
 	keep(ctx context.Context, key store.Key, o terms) (keepState, error)
-	// offer starts to fetch a bundle into free room, and does not wait for that.
-	offer(ctx context.Context, key store.Key, from string) error
+	// cache starts to fetch a bundle into free room, and does not wait for that.
+	cache(ctx context.Context, key store.Key, from string) error
 	// count returns how much the controller has of each bundle, without reading its disk.
 	count(ctx context.Context, keys []store.Key) ([]holding, error)
 	// purge deletes the bundles of an owner that are not in use, except some.
@@ -41,8 +41,8 @@ type terms struct {
 	unhurried bool
 	// noLease is for keep.
 	noLease bool
-	// spare, for begin: evict only demoted bundles.
-	spare bool
+	// optional, for begin: evict only demoted bundles.
+	optional bool
 }
 
 // keepState is how much of a bundle a controller has.
@@ -83,7 +83,7 @@ func (l local) begin(ctx context.Context, key store.Key, manifest []byte, o term
 	}
 	defer s.Hold(key)()
 	begin := s.Begin
-	if o.spare {
+	if o.optional {
 		begin = s.BeginReplacing
 	}
 	refs, err := begin(ctx, key.Owner, manifest, o.share)

@@ -14,13 +14,13 @@ import (
 var _ api.OfferBackend = (*Keeper)(nil)
 
 // Offers implements api.OfferBackend.
-func (k *Keeper) Offers() api.BundleBackend { return offers{k} }
+func (k *Keeper) Offers() api.BundleBackend { return bundleCache{k} }
 
-// offers stores bundles on this controller, from which the other voters copy them afterwards. So the submit that
+// bundleCache stores bundles on this controller, from which the other voters copy them afterwards. So the submit that
 // has the same objects waits for no copy. They have no lease, and are the first to be evicted.
-type offers struct{ *Keeper }
+type bundleCache struct{ *Keeper }
 
-func (o offers) BeginBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, _ error) {
+func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, _ error) {
 	s, err := o.open(ctx)
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func (o offers) BeginBundle(ctx context.Context, owner string, manifest []byte) 
 	return missing, nil
 }
 
-func (o offers) PutBundleObject(ctx context.Context, owner string, id, sum bundle.Sum, object []byte) error {
+func (o bundleCache) PutBundleObject(ctx context.Context, owner string, id, sum bundle.Sum, object []byte) error {
 	s, err := o.open(ctx)
 	if err == nil {
 		err = s.Put(ctx, keyOf(owner, id), sum, object)
@@ -51,43 +51,43 @@ func (o offers) PutBundleObject(ctx context.Context, owner string, id, sum bundl
 	return nil
 }
 
-func (o offers) StoreBundle(_ context.Context, owner string, id bundle.Sum) (api.BundleProgress, error) {
+func (o bundleCache) StoreBundle(_ context.Context, owner string, id bundle.Sum) (api.BundleProgress, error) {
 	for _, node := range o.c.Voters() {
 		if node != o.config.NodeID && !o.c.IsTieBreaker(node) {
 			o.c.Spawn(func(ctx context.Context) {
 				ctx, cancel := context.WithTimeout(ctx, askWithin)
 				defer cancel()
-				_ = o.member(node).offer(ctx, keyOf(owner, id), o.config.NodeID) // otherwise it fetches at the submit
+				_ = o.member(node).cache(ctx, keyOf(owner, id), o.config.NodeID) // otherwise it fetches at the submit
 			})
 		}
 	}
 	return api.BundleProgress{Stored: true}, nil
 }
 
-// offerWait is how long an offer waits for the earlier ones. A slow follower then omits it.
-const offerWait = time.Minute
+// cacheWait is how long an offer waits for the earlier ones. A slow follower then omits it.
+const cacheWait = time.Minute
 
-func (l local) offer(ctx context.Context, key store.Key, from string) error {
+func (l local) cache(ctx context.Context, key store.Key, from string) error {
 	s, err := l.k.open(ctx)
 	if err != nil {
 		return err
 	}
 	l.k.c.Spawn(func(ctx context.Context) {
-		turn, cancel := context.WithTimeout(ctx, offerWait)
+		turn, cancel := context.WithTimeout(ctx, cacheWait)
 		defer cancel()
-		if l.k.offering.Acquire(turn, 1) != nil {
+		if l.k.caching.Acquire(turn, 1) != nil {
 			return
 		}
-		defer l.k.offering.Release(1)
+		defer l.k.caching.Release(1)
 		var unhurried atomic.Int64
 		if unhurried.Store(1); !s.Has(key, key.ID) {
-			_ = l.k.pull(ctx, s, need{key: key, offered: true}, from, &unhurried) // otherwise it fetches at the submit
+			_ = l.k.pull(ctx, s, need{key: key, cacheOnly: true}, from, &unhurried) // otherwise it fetches at the submit
 		}
 	})
 	return nil
 }
 
-func (m remote) offer(ctx context.Context, key store.Key, from string) error {
+func (m remote) cache(ctx context.Context, key store.Key, from string) error {
 	_, err := m.call(ctx, "offer", request{key: key, terms: terms{from: from}})
 	return err
 }

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-func TestASubmitCopiesNothingThatWasOffered(t *testing.T) {
+func TestASubmitCopiesNothingThatWasCached(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.set("c3", condition{tie: true})
-		b, offers := treeOf("ann", alphabet), c.leader().Offers()
-		missing, err := offers.BeginBundle(t.Context(), b.owner, b.manifest)
+		b, bundleCache := treeOf("ann", alphabet), c.leader().Offers()
+		missing, err := bundleCache.BeginBundle(t.Context(), b.owner, b.manifest)
 		c.must(err)
 		for _, sum := range missing {
-			c.must(offers.PutBundleObject(t.Context(), b.owner, b.id, sum, b.objects[sum]))
+			c.must(bundleCache.PutBundleObject(t.Context(), b.owner, b.id, sum, b.objects[sum]))
 		}
-		_, err = offers.StoreBundle(t.Context(), b.owner, b.id)
+		_, err = bundleCache.StoreBundle(t.Context(), b.owner, b.id)
 		c.must(err)
 		time.Sleep(time.Second)
 		c.on(b, "c1", "c2")

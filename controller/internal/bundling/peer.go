@@ -51,7 +51,7 @@ func (k *Keeper) Handler(next http.Handler) http.Handler {
 		},
 		pathPrefix + "put":   func(ctx context.Context, r request) ([]byte, error) { return nil, l.put(ctx, r.key, r.sum, r.body) },
 		pathPrefix + "copy":  func(ctx context.Context, r request) ([]byte, error) { return nil, l.copy(ctx, r.key, r.sum, r.from) },
-		pathPrefix + "offer": func(ctx context.Context, r request) ([]byte, error) { return nil, l.offer(ctx, r.key, r.from) },
+		pathPrefix + "offer": func(ctx context.Context, r request) ([]byte, error) { return nil, l.cache(ctx, r.key, r.from) },
 		pathPrefix + "get":   func(ctx context.Context, r request) ([]byte, error) { return l.get(ctx, r.key, r.sum) },
 		pathPrefix + "keep": func(ctx context.Context, r request) ([]byte, error) {
 			p, err := l.keep(ctx, r.key, r.terms)
@@ -120,7 +120,7 @@ func (r request) query() url.Values {
 	return url.Values{
 		"owner": {r.key.Owner.String()}, "id": {r.key.ID.String()}, "sum": {r.sum.String()},
 		"after": {strconv.FormatUint(r.after, 10)}, "share": {strconv.FormatInt(r.share, 10)}, "from": {r.from},
-		"no_lease": {strconv.FormatBool(r.noLease)}, "spare": {strconv.FormatBool(r.spare)}, "unhurried": {strconv.FormatBool(r.unhurried)},
+		"no_lease": {strconv.FormatBool(r.noLease)}, "spare": {strconv.FormatBool(r.optional)}, "unhurried": {strconv.FormatBool(r.unhurried)},
 	}
 }
 
@@ -132,7 +132,7 @@ func parseRequest(q url.Values) (r request, err error) {
 	r.after, errs[3] = strconv.ParseUint(q.Get("after"), 10, 64)
 	r.share, errs[4] = strconv.ParseInt(q.Get("share"), 10, 64)
 	r.from, r.noLease = q.Get("from"), q.Get("no_lease") == "true"
-	r.spare, r.unhurried = q.Get("spare") == "true", q.Get("unhurried") == "true"
+	r.optional, r.unhurried = q.Get("spare") == "true", q.Get("unhurried") == "true"
 	return r, errors.Join(errs[:]...)
 }
 

@@ -79,8 +79,8 @@ func (l local) purge(ctx context.Context, owner store.Owner, keep []store.Key) e
 	if err != nil {
 		return err
 	}
-	for _, kept := range l.k.keptOf(table, nil) {
-		delete(chosen, kept.key)
+	for _, retained := range l.k.retainedOf(table, nil) {
+		delete(chosen, retained.key)
 	}
 	return s.Delete(ctx, func(key store.Key) bool { return chosen[key] })
 }

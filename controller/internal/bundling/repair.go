@@ -28,7 +28,7 @@ const (
 	lookBytes  = 16 << 10
 )
 
-// Run fetches the needed and kept bundles that are missing or damaged, evicts, and as the leader counts the copies,
+// Run fetches the needed and retained bundles that are missing or damaged, evicts, and as the leader counts the copies,
 // until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
 	var wait sync.WaitGroup
@@ -64,7 +64,7 @@ func slowed(interval time.Duration, bundles int) time.Duration {
 type tracker struct {
 	k                       *Keeper
 	scanned, swept, touched time.Time
-	listed                  time.Time // of Keeper.kept
+	listed                  time.Time // of Keeper.retained
 }
 
 func (t *tracker) step(ctx context.Context) {
@@ -74,8 +74,8 @@ func (t *tracker) step(ctx context.Context) {
 		now = needsOf(k.c.Table())
 		k.needed.Store(&now)
 	}
-	if isDue(&t.listed, slowed(tick, len(*k.kept.Load()))) { // they change without an event, too
-		k.kept.Store(new(k.keptOf(k.c.Table(), now)))
+	if isDue(&t.listed, slowed(tick, len(*k.retained.Load()))) { // they change without an event, too
+		k.retained.Store(new(k.retainedOf(k.c.Table(), now)))
 	}
 	k.endLeases(func(_ store.Key, l lease) bool { return !time.Now().Before(l.until) })
 	s := k.store.Load()
@@ -116,9 +116,9 @@ type scrubber struct {
 }
 
 func (r *scrubber) step(ctx context.Context) {
-	s, needed, kept := r.k.store.Load(), *r.k.needed.Load(), *r.k.kept.Load()
-	if i := slices.IndexFunc(kept, func(n need) bool { return n.value > secondCopy }); i >= 0 {
-		needed = slices.Concat(needed, kept[i:])
+	s, needed, retained := r.k.store.Load(), *r.k.needed.Load(), *r.k.retained.Load()
+	if i := slices.IndexFunc(retained, func(n need) bool { return n.value > secondCopy }); i >= 0 {
+		needed = slices.Concat(needed, retained[i:])
 	}
 	r.credit = min(r.credit+scrubBytes, scrubBytes)
 	for i := 0; s != nil && i < len(needed) && r.credit > 0; i++ {
@@ -190,7 +190,7 @@ func (r *repairer) lacking(s *store.Store) (list []need) {
 			list = append(list, n)
 		}
 	}
-	for _, n := range slices.Backward(*r.k.kept.Load()) {
+	for _, n := range slices.Backward(*r.k.retained.Load()) {
 		if !s.Complete(n.key) {
 			list = append(list, n)
 		}

@@ -35,10 +35,10 @@ var _ api.SpareBackend = (*Keeper)(nil)
 // later would evict for it.
 func (k *Keeper) BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
-	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), spare: true}, 1) // results have half of a share
+	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1) // results have half of a share
 }
 
-// begin is BeginBundle with the share and spare of some terms, and with from in place of reserveFrom.
+// begin is BeginBundle with the share and optional of some terms, and with from in place of reserveFrom.
 func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o terms, from int) ([]bundle.Sum, error) {
 	m, err := bundle.DecodeManifest(manifest)
 	if err != nil {
@@ -51,13 +51,13 @@ func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o ter
 			api.ErrBundleTooLarge, store.Size(size), store.Size(most))
 	}
 	key := keyOf(owner, bundle.SumOf(manifest))
-	target, missing, err := k.beginAnywhere(ctx, key, manifest, terms{after: table.LastJob(), share: o.share, spare: o.spare})
+	target, missing, err := k.beginAnywhere(ctx, key, manifest, terms{after: table.LastJob(), share: o.share, optional: o.optional})
 	if err != nil {
 		return nil, err
 	}
 	var forward *forwarder
 	if len(missing) >= from {
-		begun, err := k.reserve(ctx, key, manifest, terms{after: table.LastJob(), spare: o.spare})
+		begun, err := k.reserve(ctx, key, manifest, terms{after: table.LastJob(), optional: o.optional})
 		if err != nil {
 			return nil, err
 		}
