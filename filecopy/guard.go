@@ -64,7 +64,7 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 func (r *receiver) spare(ctx context.Context, i int, e *entry, dir *os.Root, name string, there fs.FileInfo) error {
 	if e.Type != typeFile || !there.Mode().IsRegular() || there.Size() != e.Size {
 		r.settle(e.Size, 0)
-		r.kept(e)
+		r.reportProtected(e)
 		return nil
 	}
 	if e.Size == 0 || sameSizeAndTime(e, there) {
@@ -87,7 +87,7 @@ func (r *receiver) spare(ctx context.Context, i int, e *entry, dir *os.Root, nam
 // discard ends the request of spare. The other side has sent data only if the files differ.
 func (r *receiver) discard(in *incoming, dir *os.Root) error {
 	if in.begin.From == 0 || in.begin.From < in.begin.Size {
-		r.kept(in.entry)
+		r.reportProtected(in.entry)
 	}
 	if in.part == nil {
 		return nil
@@ -95,7 +95,7 @@ func (r *receiver) discard(in *incoming, dir *os.Root) error {
 	return dir.Remove(in.part.name)
 }
 
-func (r *receiver) kept(e *entry) {
+func (r *receiver) reportProtected(e *entry) {
 	r.leaveOut(e)
 	if r.target.file != "" {
 		r.guard.Kept(r.target.path)
