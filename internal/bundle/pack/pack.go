@@ -22,10 +22,10 @@ import (
 const (
 	// attempts limits how often Tree begins again because a file has changed.
 	attempts = 4
-	// maxKept limits the data that a snapshot keeps in memory: that of files which changed in the last keptAge,
+	// maxCached limits the data that a snapshot keeps in memory: that of files which changed in the last cachedAge,
 	// because they are likely to change again during the upload.
-	maxKept = 32 << 20
-	keptAge = time.Minute
+	maxCached = 32 << 20
+	cachedAge = time.Minute
 )
 
 var (
@@ -60,14 +60,14 @@ type Snapshot struct {
 
 	tree      *worktree.Tree
 	indexFile string
-	kept      map[bundle.Sum][]byte // all lists, and some data
+	cached    map[bundle.Sum][]byte // all lists, and some data
 	data      map[bundle.Sum]*piece
 }
 
 // Tree makes a snapshot of the files that worktree.List selects in dir. The same files with the same times always
 // give the same ID. The error can be a *worktree.ReadError, or wrap ErrChanged or ErrTooLarge.
 func Tree(ctx context.Context, dir string, o Options) (*Snapshot, error) {
-	p := &packer{Options: o, grown: map[string]int{}, kept: map[bundle.Sum][]byte{}}
+	p := &packer{Options: o, grown: map[string]int{}, cached: map[bundle.Sum][]byte{}}
 	defer func() { p.known.replace(p.indexFile, p.stored) }()
 	if p.List == nil {
 		p.List = worktree.List
@@ -102,7 +102,7 @@ func (s *Snapshot) Object(sum bundle.Sum) ([]byte, error) {
 	if sum == s.ID {
 		return s.Manifest, nil
 	}
-	if object, ok := s.kept[sum]; ok {
+	if object, ok := s.cached[sum]; ok {
 		return object, nil
 	}
 	p, ok := s.data[sum]
@@ -152,11 +152,11 @@ type packer struct {
 	indexFile string
 	stored    index // as it was read
 
-	mu        sync.Mutex // guards the following, and calls of Progress
-	known     index
-	kept      map[bundle.Sum][]byte
-	keptBytes int64
-	grown     map[string]int // the first attempt during which a file grew
+	mu          sync.Mutex // guards the following, and calls of Progress
+	known       index
+	cached      map[bundle.Sum][]byte
+	cachedBytes int64
+	grown       map[string]int // the first attempt during which a file grew
 }
 
 // snapshot is one attempt. The tree has just been listed.
@@ -186,7 +186,7 @@ func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, 
 	})
 	s := &Snapshot{
 		Files: tree.Files, Bytes: tree.Bytes, Ignored: tree.Ignored, Commit: tree.Commit,
-		tree: tree, indexFile: p.indexFile, kept: p.kept, data: map[bundle.Sum]*piece{},
+		tree: tree, indexFile: p.indexFile, cached: p.cached, data: map[bundle.Sum]*piece{},
 	}
 	// Git compares the files with the commit while they are read, and not at all if they are as last time.
 	unknown := slices.ContainsFunc(keys, func(key bundle.Sum) bool { _, ok := p.known[key]; return !ok })
@@ -219,7 +219,7 @@ func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, 
 		}
 	}
 	for i, ref := range m.Lists {
-		s.kept[ref.Sum] = encoded[i]
+		s.cached[ref.Sum] = encoded[i]
 	}
 	p.known = current
 	return s, nil
@@ -310,10 +310,10 @@ func (p *packer) hash(ctx context.Context, tree *worktree.Tree, pieces []piece, 
 		} else if stable && !pieces[i].isRacy(tree.At) {
 			p.known[keys[i]] = refs[i].Sum
 		}
-		recent := func(e *worktree.Entry) bool { return tree.At.Sub(time.Unix(0, e.Changed)) < keptAge }
-		if differs == nil && p.keptBytes+pieces[i].size <= maxKept && slices.ContainsFunc(pieces[i].files, recent) {
-			p.kept[refs[i].Sum] = slices.Clone(object)
-			p.keptBytes += pieces[i].size
+		recent := func(e *worktree.Entry) bool { return tree.At.Sub(time.Unix(0, e.Changed)) < cachedAge }
+		if differs == nil && p.cachedBytes+pieces[i].size <= maxCached && slices.ContainsFunc(pieces[i].files, recent) {
+			p.cached[refs[i].Sum] = slices.Clone(object)
+			p.cachedBytes += pieces[i].size
 		}
 		if done += pieces[i].size; p.Progress != nil {
 			p.Progress(done, total)

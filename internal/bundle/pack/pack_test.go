@@ -224,10 +224,10 @@ func TestAnObjectIsNeverMadeFromChangedFiles(t *testing.T) {
 		for name, text := range want {
 			write(t, dir+"/"+name, text)
 		}
-		kept, _ := take(t, dir, indexDir)
+		cached, _ := take(t, dir, indexDir)
 		indexed, _ := take(t, dir, indexDir)
 		must(t, change(dir+"/train.py"))
-		expect(t, kept, want)
+		expect(t, cached, want)
 		if _, err := contents(indexed); !errors.Is(err, ErrChanged) || !strings.Contains(err.Error(), `"train.py"`) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -29,11 +29,11 @@ type record struct {
 	Deleted int `cbor:"4,keyasint,omitempty"`
 }
 
-// Write writes entries up to their first error, which becomes a part of the list. kept is how long the host keeps
+// Write writes entries up to their first error, which becomes a part of the list. retention is how long the host keeps
 // a directory after the end of its job. The error is that of w.
-func Write(w io.Writer, entries iter.Seq2[bundle.Entry, error], kept time.Duration, deleted ...[]byte) error {
+func Write(w io.Writer, entries iter.Seq2[bundle.Entry, error], retention time.Duration, deleted ...[]byte) error {
 	out := bufio.NewWriterSize(w, 64<<10)
-	last := record{KeptS: int64(kept / time.Second), Deleted: len(deleted)}
+	last := record{KeptS: int64(retention / time.Second), Deleted: len(deleted)}
 	for e, err := range entries {
 		if err != nil {
 			last.Failure = []byte(textfmt.Marked(err.Error(), maxFailure))
@@ -59,12 +59,12 @@ var ErrCut = errors.New("the agent of the host has stopped before the end of the
 
 // Read calls each for the entries of a list, and returns the time that was passed to Write. If the list is not
 // complete, it returns an error.
-func Read(r io.Reader, each func(bundle.Entry)) (kept time.Duration, err error) {
+func Read(r io.Reader, each func(bundle.Entry)) (retention time.Duration, err error) {
 	return ReadAll(r, each, func(string) {})
 }
 
 // ReadAll is Read that also calls deleted for the paths that the job has deleted.
-func ReadAll(r io.Reader, each func(bundle.Entry), deleted func(path string)) (kept time.Duration, err error) {
+func ReadAll(r io.Reader, each func(bundle.Entry), deleted func(path string)) (retention time.Duration, err error) {
 	in := bufio.NewReader(r)
 	for {
 		var next record

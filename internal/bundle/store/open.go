@@ -121,8 +121,8 @@ func (s *Store) loadManifest(key Key, file fs.DirEntry) (*entry, error) {
 		return nil, err
 	}
 	e.used = info.ModTime()
-	e.offered = info.Mode().Perm() == offeredMode
-	e.demoted = e.offered
+	e.cacheOnly = info.Mode().Perm() == cacheOnlyMode
+	e.demoted = e.cacheOnly
 	if s.ages != nil {
 		e.used = s.ages.Known(key.name(), e.used)
 	}

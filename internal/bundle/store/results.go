@@ -81,12 +81,12 @@ func (s *Store) Demote(key Key) {
 func (s *Store) BeginOffer(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
 	missing, err := s.begin(ctx, owner, manifest, share, func(ctx context.Context) (protection, error) {
 		inUse, err := s.inUse(ctx)
-		return func(e *entry) bool { return !e.offered || inUse(e) }, err
+		return func(e *entry) bool { return !e.cacheOnly || inUse(e) }, err
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.bundles[Key{owner, bundle.SumOf(manifest)}]; e != nil {
-		s.setOffered(e, true)
+		s.setCacheOnly(e, true)
 	}
 	return missing, err
 }
@@ -96,31 +96,31 @@ func (s *Store) DeleteOffers(owner Owner) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, e := range s.bundles {
-		if key.Owner == owner && e.offered {
+		if key.Owner == owner && e.cacheOnly {
 			s.remove(e)
 		}
 	}
 }
 
-// offeredMode is the mode of an offer's manifest, which older builds ignore.
-const offeredMode = 0o400
+// cacheOnlyMode is the mode of an offer's manifest, which older builds ignore.
+const cacheOnlyMode = 0o400
 
-// setOffered changes the mark of BeginOffer; mu is held.
-func (s *Store) setOffered(e *entry, offered bool) {
-	if e.offered == offered {
+// setCacheOnly changes the mark of BeginOffer; mu is held.
+func (s *Store) setCacheOnly(e *entry, cacheOnly bool) {
+	if e.cacheOnly == cacheOnly {
 		return
 	}
-	e.offered, e.demoted = offered, offered
+	e.cacheOnly, e.demoted = cacheOnly, cacheOnly
 	mode := os.FileMode(0o600)
-	if offered {
-		mode = offeredMode
+	if cacheOnly {
+		mode = cacheOnlyMode
 	}
 	_ = os.Chmod(s.path(e.key.Owner, e.manifest), mode) // matters only after a restart
 }
 
 // worth orders bundles for eviction, the lowest first.
 func (e *entry) worth() int {
-	if e.offered {
+	if e.cacheOnly {
 		return -1
 	}
 	if e.demoted {

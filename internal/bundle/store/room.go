@@ -67,8 +67,8 @@ func (s *Store) Begin(ctx context.Context, owner Owner, manifest []byte, share i
 	return s.begin(ctx, owner, manifest, share, s.inUse)
 }
 
-// BeginSpare is Begin without an eviction.
-func (s *Store) BeginSpare(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
+// BeginWithoutEviction is Begin without an eviction.
+func (s *Store) BeginWithoutEviction(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
 	return s.begin(ctx, owner, manifest, share, func(context.Context) (protection, error) {
 		return func(*entry) bool { return true }, nil
 	})

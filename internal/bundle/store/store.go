@@ -116,15 +116,15 @@ type account struct {
 
 // entry is a bundle.
 type entry struct {
-	key      Key
-	manifest *object   // not in account.objects
-	objects  []*object // each once, ordered by sum
-	bytes    int64     // of the files
-	results  bool      // it counts towards the half for results
-	demoted  bool      // see Demote
-	offered  bool      // see BeginOffer
-	used     time.Time
-	use      uint64 // Store.uses at that time
+	key       Key
+	manifest  *object   // not in account.objects
+	objects   []*object // each once, ordered by sum
+	bytes     int64     // of the files
+	results   bool      // it counts towards the half for results
+	demoted   bool      // see Demote
+	cacheOnly bool      // see BeginOffer
+	used      time.Time
+	use       uint64 // Store.uses at that time
 }
 
 // object is a file of the store, or the room for it.
@@ -170,7 +170,7 @@ func (s *Store) Touch(key Key) {
 	e := s.bundles[key]
 	if e != nil {
 		s.use(e)
-		s.setOffered(e, false)
+		s.setCacheOnly(e, false)
 	}
 	s.mu.Unlock()
 	if e != nil {
