@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// keptOutput is how much of the end of a failed build the other members of its array print.
-	keptOutput = 32 << 10
+	// failureTailBytes is how much of the end of a failed build the other members of its array print.
+	failureTailBytes = 32 << 10
 	// backgroundWait is how long a build waits for a process that it has left running with its output.
 	backgroundWait = time.Second
 )
@@ -192,13 +192,13 @@ func syncDisk(dir string) error {
 	return os.NewSyscallError("sync", unix.Syncfs(int(f.Fd())))
 }
 
-// tail keeps the end of what is written to it: at least twice keptOutput, so that the secrets in the
+// tail keeps the end of what is written to it: at least twice failureTailBytes, so that the secrets in the
 // second half are whole.
 type tail struct{ data []byte }
 
 func (t *tail) Write(p []byte) (int, error) {
-	if t.data = append(t.data, p...); len(t.data) > 4*keptOutput {
-		t.data = t.data[len(t.data)-2*keptOutput:]
+	if t.data = append(t.data, p...); len(t.data) > 4*failureTailBytes {
+		t.data = t.data[len(t.data)-2*failureTailBytes:]
 	}
 	return len(p), nil
 }
@@ -224,7 +224,7 @@ func (j *job) recordFailure(err error, output []byte) {
 			text = strings.ReplaceAll(text, value, strings.Repeat("*", len(value)))
 		}
 	}
-	record := failedBuild{*f, os.Getenv(jobIDEnv), []byte(text[max(len(text)-keptOutput, 0):])}
+	record := failedBuild{*f, os.Getenv(jobIDEnv), []byte(text[max(len(text)-failureTailBytes, 0):])}
 	_ = j.store.writeJSON(j.failedFile(), record) // otherwise the next member builds again
 }
 

@@ -48,7 +48,7 @@ func (b *built) canClone(store string) bool {
 	return b.Project != "" && exists(filepath.Join(store, b.name, envDir, "pyvenv.cfg"))
 }
 
-// clone copies the environment of a build to a directory, which is new or a spare. Its users know that as env, and
+// clone copies the environment of a build to a directory, which is new or an idle clone. Its users know that as env, and
 // their project as project.
 func (b *built) clone(store, to, env, project string) error {
 	from := filepath.Join(store, b.name, envDir)
@@ -225,9 +225,9 @@ func (j *job) ownClone(b *built) error {
 	if err := j.saveUse(); err != nil {
 		return err
 	}
-	isSpare := j.store.takeSpare(b.name, j.use.Clone)
+	reused := j.store.takeIdleClone(b.name, j.use.Clone)
 	err := b.clone(j.Store, dir, j.use.Venv, project)
-	if isSpare && err != nil && j.store.root.Rename(j.use.Clone, randomName(j.name)) == nil { // the agent deletes it
+	if reused && err != nil && j.store.root.Rename(j.use.Clone, randomName(j.name)) == nil { // the agent deletes it
 		err = b.clone(j.Store, dir, j.use.Venv, project)
 	}
 	switch {

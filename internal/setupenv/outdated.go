@@ -56,7 +56,7 @@ func (j *job) removeOutdated(b *built) error {
 	edited, finished := j.files.lastEdit(b), j.store.finishTime(b)
 	others := sync.OnceValue(func() []*built { return j.store.otherBuilds(b) })
 	attempt, _ := strconv.Atoi(os.Getenv(attemptEnv))
-	var replaced, kept []string
+	var replaced, retained []string
 	for _, p := range b.Products {
 		name := string(p.Path)
 		written, ok := j.files.writtenByJob(name)
@@ -73,7 +73,7 @@ func (j *job) removeOutdated(b *built) error {
 		}
 		c.builtBefore = j.store.productsBefore(others(), name, written)
 		if !c.buildWins() {
-			kept = append(kept, name)
+			retained = append(retained, name)
 			continue
 		}
 		if err := j.files.root.Remove(name); err != nil {
@@ -84,8 +84,8 @@ func (j *job) removeOutdated(b *built) error {
 	if len(replaced) > 0 {
 		j.say("using the setup's version of %s, because the version from an earlier job is outdated", summarizePaths(replaced))
 	}
-	if len(kept) > 0 {
-		j.say("using an earlier run's version of %s instead of the setup's version", summarizePaths(kept))
+	if len(retained) > 0 {
+		j.say("using an earlier run's version of %s instead of the setup's version", summarizePaths(retained))
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestABuildReplacesOnlyOutdatedFilesOfEarlierJobs(t *testing.T) {
-	const replaced, kept = `setup's version of "k.so", because`, `earlier run's version of "k.so"`
+	const replaced, retained = `setup's version of "k.so", because`, `earlier run's version of "k.so"`
 	written := time.Now().Add(-time.Hour) // when an earlier job wrote k.so
 	before, after := written.Add(-time.Minute), written.Add(time.Minute)
 	for name, c := range map[string]struct {
@@ -25,9 +25,9 @@ func TestABuildReplacesOnlyOutdatedFilesOfEarlierJobs(t *testing.T) {
 		"reverted":                 {cached: []string{"new", "old"}, edited: after, want: "new", reason: replaced},
 		"other compiler flags":     {cached: []string{"new"}, edited: before, env: []string{"CFLAGS=-g"}, want: "new-g", reason: replaced},
 		"older cached build":       {cached: []string{"old", "new"}, edited: before, want: "job"},
-		"unedited, on a new host":  {edited: before, want: "job", reason: kept},
-		"unaffected by the change": {cached: []string{"new"}, edited: after, env: []string{"PIP_X=1"}, want: "job", reason: kept},
-		"own earlier attempt":      {cached: []string{"old"}, edited: before, env: []string{attemptEnv + "=2"}, want: "job", reason: kept},
+		"unedited, on a new host":  {edited: before, want: "job", reason: retained},
+		"unaffected by the change": {cached: []string{"new"}, edited: after, env: []string{"PIP_X=1"}, want: "job", reason: retained},
+		"own earlier attempt":      {cached: []string{"old"}, edited: before, env: []string{attemptEnv + "=2"}, want: "job", reason: retained},
 		"source dated in future":   {cached: []string{"new"}, edited: written.AddDate(1, 0, 0), want: "job"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -124,7 +124,7 @@ func (j *job) run() (err error) {
 	return cmp.Or(j.awaitRanks(), j.activate())
 }
 
-// restoreClone makes a new clone if that of a failed job was deleted, or became a spare, before its hold began.
+// restoreClone makes a new clone if that of a failed job was deleted, or became an idle clone, before its hold began.
 func (j *job) restoreClone() error {
 	if j.use.Clone == "" || exists(j.cloneDir()) {
 		return nil

@@ -17,7 +17,7 @@ import (
 // JobOf returns the job in the name of a clone.
 func JobOf(clone string) string { return clone[:max(strings.LastIndexByte(clone, '-'), 0)] }
 
-// KeepSpares gives each environment without a spare the clone of an ended job. runs is as for Unused.
+// KeepSpares gives each environment without an idle clone the clone of an ended job. runs is as for Unused.
 // reclaim is called first with the name of each such clone; see Reclaim.
 func (s *Store) KeepSpares(runs func(job string) bool, reclaim func(clone string)) {
 	for _, e := range s.environments() {
@@ -28,34 +28,34 @@ func (s *Store) KeepSpares(runs func(job string) bool, reclaim func(clone string
 		if u := s.UseOf(job); u.Clone == e.Name {
 			reclaim(e.Name)
 			s.touch(e.Name)
-			_ = s.root.Rename(e.Name, sparePrefix+u.Environment) // fails if it has one
+			_ = s.root.Rename(e.Name, idleClonePrefix+u.Environment) // fails if it has one
 		}
 	}
 }
 
-// takeSpare renames the spare of an environment, and reports whether there was one.
-func (s *Store) takeSpare(environment, as string) bool {
+// takeIdleClone renames the spare of an environment, and reports whether there was one.
+func (s *Store) takeIdleClone(environment, as string) bool {
 	unlock, err := s.lock(unix.LOCK_SH)
 	if err != nil {
 		return false
 	}
 	defer unlock()
-	return s.root.Rename(sparePrefix+environment, as) == nil
+	return s.root.Rename(idleClonePrefix+environment, as) == nil
 }
 
 func statAt(dir int, name string, stat *unix.Stat_t) bool {
 	return unix.Fstatat(dir, name, stat, unix.AT_SYMLINK_NOFOLLOW) == nil
 }
 
-// undoChanges leaves in a directory of a spare only the subdirectories of the original, and the links to its
+// undoChanges leaves in a directory of an idle clone only the subdirectories of the original, and the links to its
 // files. It returns the names of those links.
-func (c *cloner) undoChanges(original, spare *os.File) (linked map[string]bool, err error) {
-	from, to := int(original.Fd()), int(spare.Fd())
+func (c *cloner) undoChanges(original, clone *os.File) (linked map[string]bool, err error) {
+	from, to := int(original.Fd()), int(clone.Fd())
 	var want, has unix.Stat_t
-	if spare.Name() == c.to && (unix.Fstat(from, &want) != nil || unix.Fstat(to, &has) != nil || !isSameDirectory(&want, &has)) {
+	if clone.Name() == c.to && (unix.Fstat(from, &want) != nil || unix.Fstat(to, &has) != nil || !isSameDirectory(&want, &has)) {
 		return nil, errors.New("the spare has other permissions")
 	}
-	names, err := spare.Readdirnames(-1)
+	names, err := clone.Readdirnames(-1)
 	linked = make(map[string]bool, len(names))
 	for _, name := range names {
 		inBoth := statAt(from, name, &want) && statAt(to, name, &has)
@@ -65,7 +65,7 @@ func (c *cloner) undoChanges(original, spare *os.File) (linked map[string]bool, 
 		case inBoth && has.Dev == want.Dev && has.Ino == want.Ino && !c.isOverwritten(&has):
 			linked[name] = true
 		default:
-			err = c.setAside(filepath.Join(spare.Name(), name))
+			err = c.setAside(filepath.Join(clone.Name(), name))
 		}
 	}
 	return linked, err
@@ -75,7 +75,7 @@ func isSameDirectory(want, has *unix.Stat_t) bool {
 	return has.Mode&unix.S_IFMT == unix.S_IFDIR && has.Mode == want.Mode|0o700 && has.Uid == want.Uid && has.Gid == want.Gid
 }
 
-// setAside removes an entry of a spare. A directory can be large, so it goes where the agent deletes it later.
+// setAside removes an entry of an idle clone. A directory can be large, so it goes where the agent deletes it later.
 func (c *cloner) setAside(name string) error {
 	if os.Remove(name) == nil {
 		return nil

@@ -37,7 +37,7 @@ const (
 	builtFile       = "built"
 	toolsDir        = "tools"
 	cacheDir        = "cache"
-	sparePrefix     = "spare-"
+	idleClonePrefix = "spare-"
 	jobsDir         = "jobs"
 	submittedSuffix = ".submitted"
 )
@@ -185,15 +185,15 @@ type Environment struct {
 	Built bool      // otherwise its build is running, or was stopped
 }
 
-// IsCache reports whether the directory has the caches of builds, or is a spare.
+// IsCache reports whether the directory has the caches of builds, or is an idle clone.
 func (e Environment) IsCache() bool {
-	return e.Name == cacheDir || strings.HasPrefix(e.Name, sparePrefix)
+	return e.Name == cacheDir || strings.HasPrefix(e.Name, idleClonePrefix)
 }
 
 func (s *Store) environments() (all []Environment) {
 	for _, e := range s.list(".") {
 		if e.IsDir() && e.Name() != jobsDir {
-			_, err := s.root.Lstat(path.Join(strings.TrimPrefix(e.Name(), sparePrefix), builtFile))
+			_, err := s.root.Lstat(path.Join(strings.TrimPrefix(e.Name(), idleClonePrefix), builtFile))
 			all = append(all, Environment{Name: e.Name(), Used: e.ModTime(), Built: err == nil || e.Name() == cacheDir})
 		}
 	}
