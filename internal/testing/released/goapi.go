@@ -64,9 +64,9 @@ func lostMembers(before, after *types.TypeName) (changes []string) {
 	if !after.IsAlias() {
 		return nil
 	}
-	kept := members(after.Type())
+	retained := members(after.Type())
 	for _, member := range members(before.Type()) {
-		if !slices.Contains(kept, member) {
+		if !slices.Contains(retained, member) {
 			changes = append(changes, goChange(before.Pkg().Path(), before.Name()+" has lost its "+member))
 		}
 	}
