@@ -51,10 +51,10 @@ type reserve struct {
 	writable atomic.Bool
 	diskID   atomic.Value // a string; see room.Disk.ID
 
-	mu     sync.Mutex // guards the next fields, and is held during keep
-	end    int64      // of the allocated blocks
-	kept   time.Time  // the last call of keep
-	stored int64      // size of the entries since then
+	mu        sync.Mutex // guards the next fields, and is held during keep
+	end       int64      // of the allocated blocks
+	refreshed time.Time  // the last call of keep
+	stored    int64      // size of the entries since then
 }
 
 // afterWrite notes a write of entries and its error, and calls keep if that is due. Its system calls are too
@@ -65,7 +65,7 @@ func (r *reserve) afterWrite(logs []*raft.Log, err error) {
 	for _, log := range logs {
 		r.stored += int64(len(log.Data)) + entryOverhead
 	}
-	due := r.stored >= keepBytes || time.Since(r.kept) >= keepEvery
+	due := r.stored >= keepBytes || time.Since(r.refreshed) >= keepEvery
 	r.mu.Unlock()
 	if due || err != nil || r.low.Load() {
 		_ = r.keep() // the watchdog reports a full disk
@@ -77,7 +77,7 @@ func (r *reserve) afterWrite(logs []*raft.Log, err error) {
 func (r *reserve) keep() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.kept, r.stored = time.Now(), 0
+	r.refreshed, r.stored = time.Now(), 0
 	disk, err := room.Stat(r.path)
 	if err != nil {
 		return nil

@@ -53,7 +53,7 @@ func TestTheRoomIsCheckedRarelyButGrowsWithTheLog(t *testing.T) {
 			if err := s.StoreLogs(entries(last, last, size)); err != nil {
 				t.Fatal(err)
 			}
-			return s.reserve.kept.Equal(time.Now())
+			return s.reserve.refreshed.Equal(time.Now())
 		}
 		if !checksAfter(0, 100) || checksAfter(time.Millisecond, 100) || !checksAfter(keepEvery, 100) {
 			t.Errorf("want a check after the first small write, and then one in %v", keepEvery)
