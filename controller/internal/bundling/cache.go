@@ -16,8 +16,9 @@ var _ api.OfferBackend = (*Keeper)(nil)
 // Offers implements api.OfferBackend.
 func (k *Keeper) Offers() api.BundleBackend { return bundleCache{k} }
 
-// bundleCache stores bundles on this controller, from which the other voters copy them afterwards. So the submit that
-// has the same objects waits for no copy. They have no lease, and are the first to be evicted.
+// bundleCache stores bundles on this controller and replicates them in the background, so a later
+// submission with the same objects need not wait for replication. Cached bundles have no lease and
+// are evicted first.
 type bundleCache struct{ *Keeper }
 
 func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, _ error) {
@@ -64,7 +65,7 @@ func (o bundleCache) StoreBundle(_ context.Context, owner string, id bundle.Sum)
 	return api.BundleProgress{Stored: true}, nil
 }
 
-// cacheWait is how long an offer waits for the earlier ones. A slow follower then omits it.
+// cacheWait limits how long a cache request waits for earlier ones before a slow follower drops it.
 const cacheWait = time.Minute
 
 func (l local) cache(ctx context.Context, key store.Key, from string) error {

@@ -1,16 +1,19 @@
-// Package bundling keeps the bundles of jobs on the controllers, each in its store of package store.
+// Package bundling replicates bundles (uploaded project files and job results) among the
+// controllers. Each controller stores its copies with package store.
 //
-// The leader receives an upload, or passes it to another voter if it has no room. It forwards a large
-// upload to a majority while that arrives, and at its end the voters fetch what they lack. Before the leader
-// proposes a job, a majority confirms that it has the bundle on disk, and keeps it for leaseTime. From then on
-// the lease table protects it: a controller evicts only after a read that the leader has confirmed. Which
-// controller has a bundle is never in the log.
+// The leader receives an upload, or redirects it to another voter if it lacks disk space. A large
+// upload is forwarded to a quorum while it is in progress, and voters fetch any missing objects at
+// the end. Before the leader proposes a job, a quorum confirms that the bundle is on disk and
+// reserves it for leaseTime. After that, the job's entry in the lease table protects the bundle: a
+// controller must never evict without a read that the leader has confirmed. The Raft log never
+// records which controller stores a bundle.
 //
-// The lease table protects last copies of results in the same way. To evict one, the leader first proposes
-// results.evict, the only command of this package. Other results of finished jobs are fetched only into free
-// room, so that a repair never undoes an eviction.
+// Results that no longer exist on a host (last copies) are protected in the same way. To evict
+// them, the leader first proposes results.evict, the only command that this package proposes. Other
+// results of finished jobs are fetched only into free space, so a repair never undoes an eviction.
 //
-// Start with upload.go, the steps of the leader, and forward.go. local.go is the part of each controller in them, and peer.go
-// their protocol. fetch.go gets objects from other controllers, repair.go decides when, and census.go counts
-// the copies. last_copy.go has the results of finished jobs.
+// Start with upload.go and forward.go for the leader's side. local.go is each controller's side,
+// and peer.go is the protocol between them. fetch.go downloads objects from other controllers,
+// repair.go decides when to do so, and census.go counts replicas. last_copy.go manages the results
+// of finished jobs.
 package bundling

@@ -18,7 +18,8 @@ var _ api.LastCopyBackend = (*Keeper)(nil)
 // evictStep is the number of bundles in one results.evict.
 const evictStep = 1000
 
-// retainedOf returns the results of finished jobs that are not needed, each once, the least valuable first.
+// retainedOf returns the retained results of finished jobs, least valuable first, omitting
+// duplicates and the bundles in needed.
 func (k *Keeper) retainedOf(table Table, needed []need) (list []need) {
 	local, nowMS := time.Now(), k.c.Now().UnixMilli()
 	for _, b := range table.KeptResults(nowMS) {
@@ -78,6 +79,7 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 	if k.hasCandidates() {
 		from = 1 // a follower that is full of last copies must refuse now, when room can still be made
 	}
+	// First try without evicting any last copies.
 	missing, err := k.begin(ctx, owner, manifest, terms{share: share}, from)
 	if !errors.Is(err, api.ErrBundleShare) && !errors.Is(err, api.ErrBundleNoRoom) {
 		return missing, err
@@ -108,14 +110,15 @@ func (k *Keeper) hasCandidates() bool {
 	return slices.ContainsFunc(*k.needed.Load(), func(n need) bool { return n.optional })
 }
 
-// plan returns the last copies without which a majority has room for a bundle, or false if that is not enough.
+// plan returns the last copies that must be evicted for a bundle to fit on a quorum. ok is false if
+// no quorum can free enough space.
 func (k *Keeper) plan(ctx context.Context, key store.Key, manifest []byte, share int64) (victims []store.Key, ok bool) {
 	var plans [][]store.Key
 	voters := k.c.Voters()
 	ask := func(ctx context.Context, m member) ([]store.Key, error) {
 		return m.plan(ctx, key, manifest, terms{share: share})
 	}
-	// If a plan takes something, that of a slower controller may take less.
+	// If a plan requires evictions, wait for slower controllers, which may need fewer.
 	enough := func(all []response[[]store.Key]) bool {
 		decided := max(accepted(all), len(all)-accepted(all)) >= majority(len(voters))
 		return decided && !slices.ContainsFunc(all, func(r response[[]store.Key]) bool { return len(r.value) > 0 })
@@ -150,7 +153,8 @@ func (k *Keeper) giveUp(ctx context.Context, victims []store.Key) error {
 	return nil
 }
 
-// whyDeclined returns why this controller does not fetch a second copy, or nil.
+// whyDeclined returns why this controller declined to fetch results that a host also stores, or
+// nil.
 func (k *Keeper) whyDeclined(key store.Key) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -22,14 +22,14 @@ const (
 	retryLast   = 15 * time.Second // maximum pause after a failed repair
 	retrySecond = 10 * time.Minute // the same for a second copy
 
-	// scrubBytes is how much is compared with its sums in one tick. Each object that is only looked at counts
-	// as lookBytes.
+	// scrubBytes is the budget for checksum verification per tick. Each object that is examined
+	// costs lookBytes, even if it is not read.
 	scrubBytes = 16 << 20
 	lookBytes  = 16 << 10
 )
 
-// Run fetches the needed and retained bundles that are missing or damaged, evicts, and as the leader counts the copies,
-// until ctx ends.
+// Run maintains the store until ctx is canceled. It fetches missing or corrupt bundles, evicts
+// expired ones and, on the leader, counts replicas.
 func (k *Keeper) Run(ctx context.Context) {
 	var wait sync.WaitGroup
 	defer wait.Wait()
@@ -55,12 +55,12 @@ func isDue(last *time.Time, interval time.Duration) bool {
 	return true
 }
 
-// slowed returns the interval of work whose cost grows with a number of bundles.
+// slowed lengthens an interval for periodic work whose cost grows with the number of bundles.
 func slowed(interval time.Duration, bundles int) time.Duration {
 	return interval * time.Duration(1+bundles/countStep)
 }
 
-// tracker follows the lease table, and evicts.
+// tracker refreshes the bundle lists from the lease table and triggers eviction.
 type tracker struct {
 	k                       *Keeper
 	scanned, swept, touched time.Time
@@ -82,7 +82,7 @@ func (t *tracker) step(ctx context.Context) {
 	if s == nil {
 		return
 	}
-	// The time for which a bundle stays begins when it is last needed.
+	// A bundle's retention period starts when a job last needed it.
 	still := map[store.Key]bool{}
 	if !isDue(&t.touched, touchEvery) {
 		for _, n := range now {
@@ -159,6 +159,7 @@ func (r *repairer) step(ctx context.Context) {
 	}
 	r.failures = failures
 	r.fetch(ctx, s, due)
+	// Running out of space raises an alarm, except for results that a host also stores.
 	var full error
 	declined := map[store.Key]error{}
 	for _, n := range lacking {
@@ -198,7 +199,8 @@ func (r *repairer) lacking(s *store.Store) (list []need) {
 	return list
 }
 
-// fetch tries to repair bundles. Results of finished jobs get a limited time, so that needed bundles do not wait for all.
+// fetch tries to repair the due bundles. It limits the time spent on results of finished jobs, so
+// that they cannot hold up bundles that active jobs need.
 func (r *repairer) fetch(ctx context.Context, s *store.Store, due []need) {
 	k := r.k
 	others := slices.DeleteFunc(k.c.Members(), func(node string) bool { return node == k.config.NodeID })
@@ -207,6 +209,7 @@ func (r *repairer) fetch(ctx context.Context, s *store.Store, due []need) {
 		if n.value != inUse && time.Since(began) > sweepEvery {
 			return
 		}
+		// Fetch from the controller with the most complete copy.
 		source, most := "", holdsNothing
 		for node, held := range counts {
 			if held[i] > most && held[i] <= holdsAll {

@@ -16,8 +16,8 @@ import (
 const (
 	// askWithin limits the wait for the response of a controller to a step of an upload.
 	askWithin = storeWait + 2*time.Second
-	// reserveFrom is the number of missing objects from which a majority reserves room before the upload.
-	// A smaller upload takes no longer than that.
+	// reserveFrom is the minimum number of missing objects for which a quorum reserves disk space
+	// in advance. A smaller upload takes no longer than the reservation would.
 	reserveFrom = 8
 )
 
@@ -31,14 +31,15 @@ func (k *Keeper) BeginBundle(ctx context.Context, owner string, manifest []byte)
 
 var _ api.SpareBackend = (*Keeper)(nil)
 
-// BeginSpareBundle implements api.SpareBackend. It asks all voters at once, because one that fetches the bundle
-// later would evict for it.
+// BeginSpareBundle implements api.SpareBackend. It reserves space on all voters immediately,
+// because a voter that fetched the bundle later would evict other bundles to fit it.
 func (k *Keeper) BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
 	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1) // results have half of a share
 }
 
-// begin is BeginBundle with the share and optional of some terms, and with from in place of reserveFrom.
+// begin starts an upload using o.share and o.optional, and returns the missing objects. If their
+// number is at least from, it also reserves space on the voters.
 func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o terms, from int) ([]bundle.Sum, error) {
 	m, err := bundle.DecodeManifest(manifest)
 	if err != nil {
@@ -88,14 +89,14 @@ func (k *Keeper) beginAnywhere(ctx context.Context, key store.Key, manifest []by
 	if accepted(all) < majority(len(all)) {
 		return "", nil, refuse(ctx, k, key, all)
 	}
-	// The same controller as before has the fewest missing objects.
+	// Choose the controller that lacks the fewest objects, so an interrupted upload resumes there.
 	best := slices.MinFunc(slices.DeleteFunc(all, func(r response[[]bundle.Sum]) bool { return r.err != nil }),
 		func(a, b response[[]bundle.Sum]) int { return len(a.value) - len(b.value) })
 	return best.node, best.value, nil
 }
 
-// reserve begins a bundle on all voters, and fails if some have no room and the others are no majority. It
-// returns their responses in the order of their arrival.
+// reserve begins a bundle on all voters, and returns their responses in the order received. It
+// fails if isRefused is true for those responses.
 func (k *Keeper) reserve(ctx context.Context, key store.Key, manifest []byte, o terms) ([]response[[]bundle.Sum], error) {
 	voters := k.c.Voters()
 	all := askAll(ctx, k, voters, askWithin,
@@ -120,12 +121,12 @@ func accepted[T any](all []response[T]) (n int) {
 	return n
 }
 
-// isRefused reports whether some voters have no room, and those that take part are no majority.
+// isRefused reports whether no quorum accepted a bundle and at least one voter lacked space.
 func isRefused[T any](all []response[T]) bool {
 	return accepted(all) < majority(len(all)) && slices.ContainsFunc(all, func(r response[T]) bool { return isRefusal(r.err) })
 }
 
-// refuse returns the reasons of the voters as an error for the user, and gives the local room back.
+// refuse releases the local lease, and combines the voters' reasons into an error for the user.
 func refuse[T any](ctx context.Context, k *Keeper, key store.Key, all []response[T]) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -156,7 +157,7 @@ func refuse[T any](ctx context.Context, k *Keeper, key store.Key, all []response
 	return fmt.Errorf("%w: %s; send fewer files, or ask an administrator to free space or to raise bundle_space", api.ErrBundleNoRoom, reason)
 }
 
-// detail returns the message of an error without that of its kind.
+// detail returns the message of err without the prefix added by the sentinel error kind.
 func detail(err, kind error) string { return strings.TrimPrefix(err.Error(), kind.Error()+": ") }
 
 // target returns the controller that receives the upload of a bundle.
@@ -200,6 +201,8 @@ func (k *Keeper) PutBundleObject(ctx context.Context, owner string, id, sum bund
 func (k *Keeper) StoreBundle(ctx context.Context, owner string, id bundle.Sum) (api.BundleProgress, error) {
 	key, o := keyOf(owner, id), terms{after: k.c.Table().LastJob()}
 	target := k.target(key)
+	// The controller that received the upload must have every object before the others fetch from
+	// it.
 	source := k.keepOn(ctx, []string{target}, key, o)[0].value
 	if ctx.Err() != nil {
 		return api.BundleProgress{}, ctx.Err()
@@ -219,6 +222,7 @@ func (k *Keeper) StoreBundle(ctx context.Context, owner string, id bundle.Sum) (
 	if isRefused(all) {
 		return api.BundleProgress{}, refuse(ctx, k, key, all)
 	}
+	// Report the progress that a quorum has reached.
 	have := []int64{0}
 	for _, r := range all {
 		have = append(have, r.value.Have)

@@ -1,8 +1,9 @@
-// Package copying copies the output of jobs from their hosts, and from other controllers, into the
-// store of package copies. It decides what to copy, when, and from which source.
+// Package copying copies job logs from hosts and other controllers into the local store (package
+// copies). It decides what to copy, when, and from which source.
 //
-// It proposes no commands, and nothing waits for a copy.
+// It never proposes Raft commands. Copying runs in the background, although Copier.AwaitAttempt
+// lets a caller wait briefly for it.
 //
-// Start with Copier.Run in copier.go. fetch.go copies one output from one source,
-// lane.go limits the attempts, and turns.go decides which running jobs of a large cluster are next.
+// Start with Copier.Run in copier.go. fetch.go copies one log from one source, lane.go limits the
+// attempts, and turns.go rotates among the running jobs of a large cluster.
 package copying

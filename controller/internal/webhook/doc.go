@@ -1,8 +1,8 @@
-// Package webhook delivers the webhooks of the lease table to a URL, in order and at least once.
+// Package webhook delivers cluster events to a webhook URL, in order and at least once.
 //
-// The lease table decides which events are webhooks and keeps them until the leader has sent them.
-// This package never logs the URL, which may be secret.
+// The lease table selects the events and retains them until the leader has sent them. This package
+// must never log the URL, which may be secret.
 //
-// Start with Sender.Run in sender.go. queue.go selects the next webhook, and text.go writes its
-// message for a chat. problems.go decides when a problem of rc status gets one.
+// Start with Sender.Run in sender.go. queue.go selects the next event, and text.go formats it as a
+// chat message. problems.go decides when a problem shown by rc status triggers a webhook.
 package webhook
