@@ -17,23 +17,24 @@ import (
 // the group that owns the host, and the directories of the job.
 const ConfinedCommand = "copy-confined"
 
-// ServeConfined is Serve that accepts no Push, and sends only what is in dirs. group is for messages.
+// ServeConfined is like Serve, but rejects uploads and sends only files inside dirs. group appears
+// in error messages.
 func ServeConfined(ctx context.Context, conn io.ReadWriteCloser, group string, dirs []string) error {
 	return serve(ctx, conn, confine(hostFiles(), group, dirs), deletion(room.DeletedFromEnv()))
 }
 
-// confinedFiles is a fileSystem that has only what is in some directories. It checks the names that a client
-// sends, and the targets of links. All other paths are below one of these, where os.Root confines them.
+// confinedFiles is a fileSystem restricted to a set of directories. It checks client-supplied paths
+// and link targets. All other paths are below a checked path, where os.Root confines them.
 //
-// A link that is replaced after its check could lead out. That needs a process on the host, which can read the
-// same files by itself.
+// Replacing a link after the check could escape the directories, but that requires a process on the
+// host, which could already read the same files.
 type confinedFiles struct {
 	fileSystem
 	group string
 	dirs  []string // absolute and without links
 }
 
-// confine limits files to dirs. The root directory does not count, because it has the files of everyone.
+// confine restricts files to dirs. It ignores the root directory, which would expose every file.
 func confine(files fileSystem, group string, dirs []string) *confinedFiles {
 	c := &confinedFiles{fileSystem: files, group: group}
 	for _, dir := range dirs {
@@ -44,8 +45,9 @@ func confine(files fileSystem, group string, dirs []string) *confinedFiles {
 	return c
 }
 
-// resolved returns the absolute path of a name without links, as far as it exists. It returns "" if the name
-// leads to another file than that path, as through links in /proc, or links whose targets are too long together.
+// resolved returns the absolute path of name, with links resolved in the part that exists. It
+// returns "" if that path and name refer to different files, which can happen with links in /proc
+// or when the expanded path is too long.
 func resolved(name string) string {
 	path := withoutLinks(name)
 	if info, err := os.Stat(name); err == nil {
@@ -76,13 +78,13 @@ func isIn(path, dir string) bool {
 	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
 }
 
-// has reports whether what a name leads to is in one of the directories.
+// has reports whether name resolves to a path inside an allowed directory.
 func (c *confinedFiles) has(name string) bool {
 	path := resolved(name)
 	return slices.ContainsFunc(c.dirs, func(dir string) bool { return isIn(path, dir) })
 }
 
-// hasEntry is has without following a link at the end of the name.
+// hasEntry is like has, but also accepts a link in an allowed directory that points outside.
 func (c *confinedFiles) hasEntry(name string) bool {
 	dir, last := filepath.Split(name)
 	if last != "" && last != ".." && c.has(dir) {

@@ -11,28 +11,30 @@ import (
 	"time"
 )
 
-// Guard protects local files from a Pull. It is asked only about files and links that the other side has found in
-// a directory or by a pattern, and not about a source that the user has named. Calls can be concurrent.
+// Guard prevents a Pull from overwriting local files. It is consulted for files and links that the
+// sender found in a directory or through a pattern, but not for sources that the user named
+// explicitly. Calls can be concurrent.
 type Guard interface {
-	// Protects reports whether a file of the other side must not replace a different local one.
+	// Protects reports whether a remote file must not overwrite a local file that differs.
 	Protects(Arrival) bool
-	// Kept receives the path of each local file that has stayed for this reason. It must not block.
+	// Kept is called with the path of each local file that was protected. It must not block.
 	Kept(path string)
 }
 
-// Arrival is a file or a link of the other side, whose name is taken at the destination.
+// Arrival describes an incoming file or link whose name already exists at the destination.
 type Arrival struct {
 	Name     string    // without its directory
 	Size     int64     // of a file
 	Modified time.Time // of a file
 	Target   string    // of a link
-	// Unchanged: the job has started with it, and has not changed it. Older hosts never report that.
+	// Unchanged is set if the job started with this file and did not modify it. Older hosts never
+	// set it.
 	Unchanged bool
 	// Path is Name with its directories below the source, separated by slashes.
 	Path string
 }
 
-// guarded reports whether the entry with index i must not replace what the destination has under its name.
+// guarded reports whether entry i must not overwrite the existing local file, described by there.
 func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.FileInfo) bool {
 	if r.guard == nil || there == nil || e.Type == typeDir {
 		return false
@@ -59,8 +61,8 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 	return r.guard.Protects(Arrival{Name: path.Base(source), Path: source, Size: e.Size, Modified: time.Unix(0, e.Modified), Target: string(e.Target), Unchanged: e.Unchanged})
 }
 
-// spare leaves a guarded file as it is. If it may have the contents of the entry, the other side compares its
-// checksum, so that a file with another time is not reported as different.
+// spare leaves a protected local file untouched. If only the modification time is known to differ,
+// it asks the sender to compare checksums, so that identical files are not reported as conflicts.
 func (r *receiver) spare(ctx context.Context, i int, e *entry, dir *os.Root, name string, there fs.FileInfo) error {
 	if e.Type != typeFile || !there.Mode().IsRegular() || there.Size() != e.Size {
 		r.settle(e.Size, 0)
@@ -84,7 +86,8 @@ func (r *receiver) spare(ctx context.Context, i int, e *entry, dir *os.Root, nam
 	return r.request(ctx, in, nil)
 }
 
-// discard ends the request of spare. The other side has sent data only if the files differ.
+// discard finishes the checksum comparison of a protected file and deletes any received data. The
+// sender transmits data only if the files differ.
 func (r *receiver) discard(in *incoming, dir *os.Root) error {
 	if in.begin.From == 0 || in.begin.From < in.begin.Size {
 		r.reportProtected(in.entry)

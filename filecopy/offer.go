@@ -14,8 +14,9 @@ import (
 	"rcd/internal/rankcopy"
 )
 
-// A pull from several sides has two steps. Request gets the list of each, so that the caller can replace a side that
-// fails. PullOffers then plays one sender with the merged list to an ordinary Pull, and forwards its requests.
+// Pulling from several senders takes two steps. First, Request fetches each sender's file list, so
+// the caller can replace a sender that fails. Then PullOffers presents the merged list to an
+// ordinary Pull, and routes each file request to the right sender.
 
 // Offer is the list of files that one side has sent for a pull. It must be passed to PullOffers, or closed.
 type Offer struct {
@@ -78,7 +79,7 @@ func (o *Offer) receiveList() error {
 // Close ends the pull of an offer that is not used.
 func (o *Offer) Close() { o.link.close(errors.New("the client has cancelled the copy")) }
 
-// Failed reports whether the error of PullOffers came from this side or its connection.
+// Failed reports whether this sender or its connection caused PullOffers to fail.
 func (o *Offer) Failed() bool { return o.failed }
 
 // offered is an entry of the merged list.
@@ -92,8 +93,9 @@ func (o *Offer) copyOf(e entry) rankcopy.Copy {
 	return rankcopy.Copy{Received: e.Unchanged, Modified: e.Modified, Attempt: o.Attempt}
 }
 
-// mergeLists returns one list for those of the offers, parents first. Of the entries with one path, package rankcopy
-// chooses one. A file or link that wins hides the contents of a directory.
+// mergeLists combines the offers' file lists, parents first. Package rankcopy chooses among entries
+// with the same path. If a file or link wins over a directory, the directory's contents are
+// dropped.
 func mergeLists(offers []*Offer) []offered {
 	first := offers[0].list[0]
 	several := slices.ContainsFunc(offers, func(o *Offer) bool { return o.list[0].Several || string(o.list[0].Name) != string(first.Name) })
@@ -132,10 +134,10 @@ func mergeLists(offers []*Offer) []offered {
 	})
 }
 
-// PullOffers is Pull from several sides, at least one. Of the files with one path, the first that its job has changed
-// is copied, or else the newest. A file from an earlier Offer.Attempt never replaces a newer one.
-// from and o are as for Request, except that a name can have another directory in
-// front of it there. It closes the offers.
+// PullOffers is like Pull, but downloads from one or more offers, which it closes. If several
+// offers contain a path, it copies the first version that its job modified, or else the newest. A
+// file from an earlier Offer.Attempt never replaces a newer one. from and o must match the
+// arguments of Request, except that paths may have had a different directory prefix there.
 func PullOffers(ctx context.Context, offers []*Offer, from, to string, o Options) (Result, error) {
 	here, there := net.Pipe()
 	m := &merger{link: newLink(there), offers: offers, list: mergeLists(offers), note: func(string) {}}
@@ -149,7 +151,7 @@ func PullOffers(ctx context.Context, offers []*Offer, from, to string, o Options
 	return result, err
 }
 
-// merger is the sender of PullOffers, and of a relayed Pull.
+// merger acts as the sender for PullOffers and for a relayed Pull.
 type merger struct {
 	link   *link
 	offers []*Offer
@@ -191,7 +193,7 @@ func (m *merger) run() (done, error) {
 	return finished, err
 }
 
-// fail ends the copy after an error of an offer.
+// fail aborts the transfer, and records the first offer that failed.
 func (m *merger) fail(o *Offer, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -250,7 +252,8 @@ func (m *merger) forwardWants() (finished done, err error) {
 	}
 }
 
-// forwardFiles passes the files of an offer to the receiver, each as a whole, until its connection ends.
+// forwardFiles relays one offer's files to the receiver until the offer's connection closes. It
+// holds m.sending for each whole file, so data from different offers is never interleaved.
 func (m *merger) forwardFiles(by int) {
 	o, inFile := m.offers[by], false
 	for {
@@ -275,7 +278,8 @@ func (m *merger) forwardFiles(by int) {
 	}
 }
 
-// forward passes on a message of an offer, with the index of the merged list. An error of the receiver is left to it.
+// forward relays one message, translating its index to the merged list. It ignores send errors,
+// because the receiver reports its own failure.
 func (m *merger) forward(by int, k kind, body []byte) error {
 	var message any
 	var index *int
