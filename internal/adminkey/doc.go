@@ -1,10 +1,10 @@
-// Package adminkey lets the administrators of a controller's machine use the other controllers, also
-// while their own is down, and their own while a full disk leaves it without a socket. The controller
-// keeps a file next to its socket, with the addresses and a certificate of its own. rc connects with
-// that certificate.
+// Package adminkey gives administrators on a controller's machine access to the cluster when the
+// local socket is unavailable, because the controller is down or its disk is full. The controller
+// stores the controller addresses and one of its own certificates in a file next to the socket, and
+// rc connects with that certificate.
 //
-// It must never let a user do more than the data directory allows: the file is as private as the
-// socket, and the others refuse it when they would refuse the controller.
+// The file must never grant more access than the data directory does. It is as private as the
+// socket, and controllers reject the certificate whenever they would reject its owner.
 //
 // Start with Key.
 package adminkey
