@@ -1,4 +1,6 @@
-// Package ages measures how old files are without the wall clock, so that a clock that is wrong or is corrected
-// deletes nothing. An age grows with the monotonic clock while the process runs, and is stored for the next one.
-// So it can be too low, but never too high.
+// Package ages tracks file ages without the wall clock, so that a wrong or corrected clock cannot
+// cause files to be deleted. Ages advance with the monotonic clock while the process runs, and are
+// saved across restarts. An age may be underestimated, but never overestimated.
+//
+// Start with Book.
 package ages
