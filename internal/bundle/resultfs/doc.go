@@ -1,5 +1,5 @@
-// Package resultfs reads stored bundles of results as one file system, for rc and the dashboard. It writes nothing
-// to a disk.
+// Package resultfs presents stored job results as a read-only file system for rc and the dashboard.
+// It never writes to disk.
 //
-// Start with Open in results.go; file.go fetches contents.
+// Start with Open in results.go. file.go fetches file contents.
 package resultfs

@@ -1,4 +1,8 @@
-// Package resultlist is the format in which an agent lists the results in the directory of a job. Only the agent
-// can distinguish them from the other files, and only a copy has a connection to the owner. So the agent writes the list to a
-// pipe, and the copy passes the bytes on without reading them (filecopy.ListResults).
+// Package resultlist defines the format in which an agent lists a job's result files.
+//
+// Only the agent can tell results from other files in the job directory, but only a file transfer
+// job is connected to the user. The agent therefore writes the list to a pipe, and the transfer job
+// forwards it without parsing it (see filecopy.ListResults).
+//
+// Start with Write and Read.
 package resultlist

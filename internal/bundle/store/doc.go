@@ -1,12 +1,13 @@
-// Package store keeps bundles on a disk, within limits. Controllers use it for the files of jobs, and hosts
-// as their cache.
+// Package store stores bundles on disk within size limits. Controllers use it for job files, and
+// hosts use it as a cache.
 //
 //	DIR/OWNER/ID.bundle   a manifest; the time of the file is that of the last use
 //	DIR/OWNER/SUM         an object, which the bundles of one owner share
 //
-// A bundle is begun with its manifest, which reserves room for all objects. An object stays while a bundle
-// lists it. A damaged object is deleted when it is found, and is missing from then on.
+// An upload begins with the manifest, which reserves disk space for all objects. An object is never
+// evicted while a bundle references it. A corrupt object is deleted when it is detected, and then
+// counts as missing.
 //
-// Start with Store.Begin in room.go, which also evicts. object.go reads and writes objects. plan.go finds
-// what an eviction of protected bundles would have to take.
+// Start with Store.Begin in room.go, which also handles eviction. object.go reads and writes
+// objects. plan.go determines which protected bundles would have to be evicted to fit a new one.
 package store

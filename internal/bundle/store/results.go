@@ -9,7 +9,8 @@ import (
 	"rcd/internal/bundle"
 )
 
-// With Options.HalfForResults, the results of jobs leave half of the room to the files of submits.
+// With Options.HalfForResults, job results may use only half of the store, leaving the rest for
+// uploaded project files.
 
 // countResults counts a bundle that is added (1) or removed (-1); mu is held.
 func (s *Store) countResults(e *entry, change int) {
@@ -25,15 +26,17 @@ func (s *Store) countResults(e *entry, change int) {
 	}
 }
 
-// resultsFit reports whether all results, and those of an owner, are within their halves; mu is held.
+// resultsFit reports whether all results fit in half of the store, and the owner's results fit in
+// half of share; mu is held.
 func (s *Store) resultsFit(a *account, d disk, share int64) bool {
 	return s.results <= d.limit/2 && a.results <= share/2
 }
 
-// evictResults removes idle results until resultsFit, unless that cannot be enough. It returns the idle bundles that
-// remain; mu is held.
+// evictResults evicts idle results until resultsFit is true, and returns the remaining idle
+// bundles. It evicts nothing if that goal is unreachable; mu is held.
 func (s *Store) evictResults(owner Owner, d *disk, share int64, idle []*entry) ([]*entry, error) {
 	results := slices.DeleteFunc(slices.Clone(idle), func(e *entry) bool { return !e.results })
+	// Measure what would remain without any idle results, then restore the counts.
 	a := s.owners[owner]
 	for _, e := range results {
 		s.countResults(e, -1)
@@ -76,8 +79,8 @@ func (s *Store) Demote(key Key) {
 	}
 }
 
-// BeginOffer is Begin for a bundle that only saves a later upload. It evicts only other offers, and is evicted
-// before all else, until its next use.
+// BeginOffer is like Begin for a cache-only bundle, whose sole purpose is to speed up a later
+// upload. It evicts only other cache-only bundles. Until the bundle is used, it is evicted first.
 func (s *Store) BeginOffer(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
 	missing, err := s.begin(ctx, owner, manifest, share, func(ctx context.Context) (protection, error) {
 		inUse, err := s.inUse(ctx)
@@ -91,7 +94,7 @@ func (s *Store) BeginOffer(ctx context.Context, owner Owner, manifest []byte, sh
 	return missing, err
 }
 
-// DeleteOffers deletes the offers of an owner from a store without Options.Needed.
+// DeleteOffers deletes an owner's cache-only bundles. The store must not use Options.Needed.
 func (s *Store) DeleteOffers(owner Owner) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,10 +105,10 @@ func (s *Store) DeleteOffers(owner Owner) {
 	}
 }
 
-// cacheOnlyMode is the mode of an offer's manifest, which older builds ignore.
+// cacheOnlyMode is the file mode that marks a manifest as cache-only. Older builds ignore it.
 const cacheOnlyMode = 0o400
 
-// setCacheOnly changes the mark of BeginOffer; mu is held.
+// setCacheOnly sets or clears the cache-only flag, in memory and on disk; mu is held.
 func (s *Store) setCacheOnly(e *entry, cacheOnly bool) {
 	if e.cacheOnly == cacheOnly {
 		return

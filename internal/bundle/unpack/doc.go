@@ -1,5 +1,6 @@
-// Package unpack writes the files of a bundle into a directory. It never follows a link and never
-// replaces a file, whatever the lists contain. Its memory does not grow with the bundle.
+// Package unpack extracts a bundle into a directory. It never follows a symbolic link or overwrites
+// a file, even if the bundle is malicious. Memory use is independent of bundle size.
 //
-// Start with Tree in unpack.go. layers.go combines several bundles, and merge.go the results of several ranks.
+// Start with Tree in unpack.go. layers.go overlays several bundles, and merge.go merges the results
+// of a multi-node job.
 package unpack

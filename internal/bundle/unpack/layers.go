@@ -12,15 +12,15 @@ import (
 	"rcd/internal/bundle"
 )
 
-// Layer is the entries of its parts, as Entries yields them.
+// Layer is a set of files to extract, merged from one or more bundles by Entries.
 type Layer struct {
 	Parts []Part
-	// Only, if set, is the path of the only entry that is written, with all below it.
+	// Only, if set, restricts extraction to this path and its descendants.
 	Only string
 	// Within, if set, narrows the layer to these paths of its parts, and the directories that lead to them.
 	Within []string
-	// Path is where the root of the layer goes, or the entry of Only. It is clean and relative, with slashes.
-	// "" is the directory itself, or with Only the last element of that.
+	// Path is the destination of the layer's root, or of Only if that is set. It is clean, relative
+	// and slash-separated. It defaults to the target directory, or to the base name of Only.
 	Path string
 	// Skip, if set, reports whether to leave out a file or a link, which it receives with its path in the directory.
 	Skip func(bundle.Entry) bool
@@ -29,8 +29,9 @@ type Layer struct {
 	Written, Hidden func(bundle.Entry)
 }
 
-// Layers is Tree for layers, of which each replaces the entries of those before it. It writes the last layer
-// first, so it too never replaces a file. What dir already has hides the entries of all layers.
+// Layers is like Tree for a stack of layers, where later layers take precedence. It extracts the
+// last layer first, so it never overwrites a file. Existing files in dir take precedence over all
+// layers.
 func Layers(ctx context.Context, layers []Layer, dir string, options Options) error {
 	w, err := newWriter(dir, options)
 	if err != nil {
@@ -50,7 +51,8 @@ func Layers(ctx context.Context, layers []Layer, dir string, options Options) er
 	return nil
 }
 
-// Data returns for each part the objects with data that Layers opens if no entry is hidden, in that order.
+// Data returns, for each part, the data objects in the order in which Layers would open them if no
+// entry were hidden.
 func (l Layer) Data(ctx context.Context) ([][]bundle.Ref, error) {
 	needed := make([][]bundle.Ref, len(l.Parts))
 	next, starts := make([]int, len(l.Parts)), make([]int64, len(l.Parts)) // the first undecided object, and its offset
@@ -84,6 +86,7 @@ func (l Layer) Entries(ctx context.Context) iter.Seq2[Located, error] {
 			yield(Located{}, fmt.Errorf("%w: path %.200q of a layer", bundle.ErrInvalid, to))
 			return
 		}
+		// Synthesize the destination's parent directories.
 		for i, c := range []byte(above + "/") {
 			if c != '/' || above == "" || above == "." {
 				continue
@@ -92,6 +95,7 @@ func (l Layer) Entries(ctx context.Context) iter.Seq2[Located, error] {
 				return
 			}
 		}
+		// Filter the entries, and translate their paths to the destination.
 		for e, err := range Locate(ctx, l.Parts) {
 			switch {
 			case err == nil && !l.includes(e.Entry):
@@ -145,7 +149,7 @@ func (w *writer) createLayer(ctx context.Context, l Layer) error {
 	return b.flush(ctx)
 }
 
-// place is create for a part with Place.
+// place creates a file with Part.Place, then sets its owner, mode and modification time.
 func (w *writer) place(e Located, from Part) error {
 	parent, name, err := w.parents.of(string(e.Path))
 	if err != nil {
@@ -165,7 +169,7 @@ func (w *writer) place(e Located, from Part) error {
 	return cmp.Or(parent.Chmod(name, fs.FileMode(e.Mode)), setTime(parent, name, e.Modified))
 }
 
-// hasDir reports whether an entry is a directory, also on the disk.
+// hasDir reports whether an entry is a directory both in the bundle and on disk.
 func (w *writer) hasDir(e bundle.Entry) bool {
 	if e.Type != bundle.Dir {
 		return false
@@ -178,7 +182,8 @@ func (w *writer) hasDir(e bundle.Entry) bool {
 	return err == nil && info.IsDir()
 }
 
-// finishLayer finishes parents first. Their modes allow that, because a bundle is made by reading them.
+// finishLayer applies directory metadata, parents first. A parent's mode cannot block access to its
+// children, because the parent was readable when the bundle was created.
 func (w *writer) finishLayer(ctx context.Context, l Layer) error {
 	for e, err := range l.Entries(ctx) {
 		if err != nil {

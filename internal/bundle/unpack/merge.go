@@ -14,8 +14,9 @@ import (
 type Part struct {
 	Manifest bundle.Manifest
 	Source   Source
-	// Place, if set, replaces the data for Layers. It creates the file whose contents have an offset, and fails with
-	// fs.ErrExist if dir has that name. It is not called for empty files.
+	// Place, if set, is called by Layers instead of reading data objects. It creates the file whose
+	// contents start at offset, and fails with fs.ErrExist if name exists in dir. It is not called
+	// for empty files.
 	Place func(offset int64, dir *os.File, name string) error
 	// Attempt is as in model.LayerPart.
 	Attempt uint32
@@ -24,8 +25,8 @@ type Part struct {
 // Copy is one rank's version of a file that several ranks have.
 type Copy = rankcopy.Copy
 
-// Entries yields the entries of all parts, parents first. Of several with one path, Copy.Replaces
-// chooses one. It reads only the lists, one of each part at a time. An error is last.
+// Entries yields the entries of all parts, parents first. Copy.Replaces chooses among entries with
+// the same path. It reads only file lists, one per part at a time, and stops after an error.
 func Entries(ctx context.Context, parts []Part) iter.Seq2[bundle.Entry, error] {
 	return func(yield func(bundle.Entry, error) bool) {
 		for e, err := range Locate(ctx, parts) {
@@ -36,7 +37,7 @@ func Entries(ctx context.Context, parts []Part) iter.Seq2[bundle.Entry, error] {
 	}
 }
 
-// Located is an entry with the place of its contents.
+// Located is an entry together with the location of its contents.
 type Located struct {
 	bundle.Entry
 	Part   int   // its index
@@ -55,7 +56,7 @@ func (c *cursor) head() Copy {
 	return Copy{Received: c.entries[0].Received, Modified: c.entries[0].Modified, Attempt: c.attempt}
 }
 
-// load leaves entries empty only at the end of the part.
+// load reads file lists until an entry is available or the part is exhausted.
 func (c *cursor) load(ctx context.Context, source Source) (err error) {
 	for len(c.entries) == 0 && len(c.lists) > 0 && err == nil {
 		c.entries, err = readList(ctx, source, c.lists[0])
@@ -64,7 +65,7 @@ func (c *cursor) load(ctx context.Context, source Source) (err error) {
 	return err
 }
 
-// Locate is Entries with the places of the contents.
+// Locate is like Entries, but also yields the location of each entry's contents.
 func Locate(ctx context.Context, parts []Part) iter.Seq2[Located, error] {
 	return func(yield func(Located, error) bool) {
 		cursors := make([]cursor, len(parts))
