@@ -1,8 +1,8 @@
-// Package compress compresses the contents of files with Zstandard while they travel on a slow link.
+// Package compress applies Zstandard compression to file transfers over slow connections.
 //
-// Each block is compressed alone, so a sender can change its choice at any block, and a transfer
-// can continue on another connection. A receiver must never unpack more than the limit that its
-// protocol has for a plain block.
+// Blocks are compressed independently, so a sender can turn compression on or off at any block, and
+// a transfer can resume on another connection. A receiver must never decompress more than its
+// protocol allows for an uncompressed block.
 //
-// Start with Link in link.go. http.go has the negotiation for the objects of bundles.
+// Start with Link in link.go. http.go negotiates compression for bundle objects.
 package compress
