@@ -1,6 +1,8 @@
-// Package dial opens TCP connections to controllers, also while name servers are slow or gone.
+// Package dial opens TCP connections to controllers, even when DNS is slow or unavailable.
 //
-// A resolver waits 5 s for a dead name server before it asks the next one, which is longer than an
-// attempt to connect lasts. So a look-up outlives the attempt that began it, and meanwhile the last known
-// addresses are used. Each connection still causes a look-up, so a name that moves is followed.
+// A resolver waits 5 s for a dead name server before trying the next one, which is longer than a
+// connection attempt lasts. Lookups therefore continue in the background while connections use the
+// last known addresses. Every connection still triggers a lookup, so address changes are noticed.
+//
+// Start with dial.go.
 package dial
