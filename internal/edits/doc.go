@@ -1,5 +1,6 @@
-// Package edits defines the messages of rc push, which rc and an agent exchange through a copy.
+// Package edits defines the messages that rc push exchanges with an agent through a file transfer
+// job. It never touches files: workdir.Dirs.ServePush decides what may be replaced.
 //
-// The client sends a Request, and the agent answers with a Response, any number of times. The
-// package never touches files: workdir.Dirs.ServePush decides what may be replaced.
+// Start with Request. The client sends any number of requests, and the agent answers each with a
+// Response.
 package edits
