@@ -1,10 +1,9 @@
-// Package fair contains the rule by which users share a limit, so that one of them cannot use it up
-// for the others.
+// Package fair prevents one user from exhausting a limit that all users share.
 //
-// Up to the limit, every request is admitted. Beyond it there is a reserve, of which a user gets half
-// of what the others have left. So the users who have filled the limit get none of it.
+// Below the limit, every request is admitted. Above it, requests draw on a reserve, and each user
+// may take half of what the other users have left. Users who filled the limit receive none of the
+// reserve.
 //
-// Admits is deterministic. The lease table depends on it, so a change needs a feature level.
-//
-// Start with Admits.
+// Start with Admits. The lease table calls it, so it must be deterministic and must never change
+// without a new feature level.
 package fair
