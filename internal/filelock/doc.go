@@ -1,2 +1,3 @@
-// Package filelock has the advisory locks with which several processes of rc take turns.
+// Package filelock provides advisory file locks that serialize concurrent rc processes. The
+// implementations are in lock_unix.go and lock_windows.go.
 package filelock
