@@ -1,4 +1,6 @@
-// Package hostenv records which variables of a job are defaults of its host. Such a value, like the
-// name of a network interface, may be wrong on another host, so sbatch and srun do not pass it on.
-// The same holds for the directories of --setup.
+// Package hostenv records which of a job's environment variables are host defaults. Such a value,
+// like a network interface name or a --setup directory, may be wrong on another host, so sbatch and
+// srun must not pass it to the jobs that they submit.
+//
+// Start with hostenv.go.
 package hostenv
