@@ -1,5 +1,6 @@
-// Package lastline lets a job name a file to which its host adds a line if the job is killed for lack of memory. All
-// processes of such a job end at once, so none of them can write the cause.
+// Package lastline lets a job register a file to which the host appends a message if the job runs
+// out of memory. All of the job's processes are killed together, so none of them can record the
+// cause.
 //
-// The job calls Request, and its shim calls Append.
+// Start with Request, which the job calls, and Append, which its shim calls.
 package lastline
