@@ -1,5 +1,7 @@
-// Package login reads the user's access to a cluster from the environment, the configuration file of rc
-// and the logins that rc login has stored. rc and package client both use it. It never sends a request.
+// Package login loads the user's cluster credentials from environment variables, the rc
+// configuration file and the logins saved by rc login. Both rc and package client use it. It never
+// sends requests itself.
 //
-// Start with Load in owner.go, and configOf in login.go. job.go adds the token of the job that the process belongs to.
+// Start with Load in owner.go and configOf in login.go. job.go adds the job token when the process
+// runs inside a job.
 package login
