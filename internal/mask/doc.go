@@ -1,6 +1,6 @@
-// Package mask replaces secret values by asterisks, in texts and in streams. Each byte that belongs to an
-// occurrence of a value becomes one asterisk, so lengths and offsets never change. It finds no encoded
-// copies. The shim imports it, so it uses only small parts of the standard library.
+// Package mask redacts secrets in strings and streams. Each byte of a secret becomes one asterisk,
+// so lengths and offsets never change. Encoded forms, such as base64, are not detected. The shim
+// imports this package, so it uses only small parts of the standard library.
 //
-// Start with New and Stream.Next. Styled is for output with colours.
+// Start with New and Stream.Next. Styled handles colored output.
 package mask
