@@ -1,6 +1,8 @@
-// Package oldtext extracts fields from the sentences of older versions, which stored and sent
-// only the sentences. A cluster below feature level 7 still stores them in that way.
+// Package oldtext recovers structured fields from the messages of older versions, which stored and
+// sent only text. Clusters below feature level 7 still store only text.
 //
-// A field that is set always wins. The patterns describe released versions, so they never follow a
-// change of today's wording. If new code needs a part of a sentence, add a field.
+// A field that is already set takes precedence. The patterns match released versions, so never
+// update them when a current message is reworded. If new code needs part of a message, add a field.
+//
+// Start with oldtext.go.
 package oldtext
