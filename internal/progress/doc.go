@@ -1,9 +1,12 @@
-// Package progress distinguishes a slow peer from a dead one. Code that receives bytes calls Report with its
-// context. Timeouts and second attempts further up the call count from the last report.
+// Package progress distinguishes a slow peer from a dead one. Code that receives data calls Report
+// with its context, and callers measure timeouts and retry delays from the last report.
 //
-// The sender of a request cannot see its progress, because socket buffers accept megabytes at once. So
-// the receiver reports it with the status 102, and a controller that forwards the request passes that
-// on (Ask and Signal).
+// A sender cannot observe upload progress, because socket buffers accept megabytes immediately. The
+// receiver therefore sends HTTP status 102, which a forwarding controller relays (see Ask and
+// Signal).
 //
-// Never report what a failing attempt does too, such as a refusal: a loop of retries would not end.
+// Never report an event that also occurs in a failed attempt, such as a rejection, or a retry loop
+// would never time out.
+//
+// Start with Report.
 package progress

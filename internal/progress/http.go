@@ -27,7 +27,7 @@ type Source interface {
 	OnReceive(f func()) (stop func())
 }
 
-// Ask sends a request with send, and reports to its context the signals of the server and the arrival
+// Ask sends a request with send, and reports to its context the signals of the server and the receipt
 // of a body with the status 200. It may add a header to r.
 func Ask(r *http.Request, send func(*http.Request) (*http.Response, error)) (*http.Response, error) {
 	ctx := r.Context()
