@@ -1,6 +1,6 @@
-// Package room keeps a reserve on the disks of a device host, without which no job could start or end.
-// Output and copied files stop before it. A copy runs as the user of a job, so it requests the removal
-// of old files from the agent.
+// Package room reserves the disk space that a host needs to start and finish jobs. Job logs and
+// file transfers must never use this reserve. A transfer runs as the job's user, so it asks the
+// agent to delete old files when it needs space.
 //
-// Start with Stat in room.go. request.go has the requests.
+// Start with Stat in room.go. request.go implements the requests to the agent.
 package room
