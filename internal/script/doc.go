@@ -1,6 +1,8 @@
-// Package script finds the programs and scripts that a command runs, and the faults in the encoding
-// of a script.
+// Package script finds the programs and scripts that a command runs, and detects encoding problems
+// in scripts.
 //
-// It knows only the common forms of a shell's syntax, and follows no variable. Use its results for
+// It understands only common shell syntax and does not expand variables. Use its results for
 // warnings, never to change what a job runs.
+//
+// Start with command.go.
 package script
