@@ -1,9 +1,9 @@
-// Package setupenv builds the environments of --setup, and starts jobs in them.
+// Package setupenv builds --setup environments with any package manager, and starts jobs in them.
 //
-// The main process of such a job is at first Main of this package. So a build has the user, the
-// container, the limits and the output of its job, and is stopped with it. Main finds or builds the
-// environment, and then replaces itself with the job's program. It works with any package manager.
+// Such a job starts by running Main, which finds or builds the environment and then executes the
+// job's program in its place. A build therefore shares the job's user, container, resource limits
+// and logs, and stops when the job is stopped.
 //
-// Start with run in run.go. store.go has the files, which the agent shares to delete what is not in
-// use. agent/DESIGN.md explains the rules.
+// Start with run in run.go. store.go defines the disk layout, which the agent also reads to delete
+// unused environments. agent/DESIGN.md explains the rules.
 package setupenv

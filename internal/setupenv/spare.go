@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The clone of an ended job becomes the spare of its environment, and the next job takes that. To check it is
-// much faster than to link each file, and the host need not delete it.
+// When a job finishes, its clone of the environment stays idle until the next job reuses it.
+// Verifying a clone is much faster than linking every file again, and saves deleting it.
 
 // JobOf returns the job in the name of a clone.
 func JobOf(clone string) string { return clone[:max(strings.LastIndexByte(clone, '-'), 0)] }
 
-// KeepSpares gives each environment without an idle clone the clone of an ended job. runs is as for Unused.
-// reclaim is called first with the name of each such clone; see Reclaim.
+// KeepSpares saves the clones of finished jobs for reuse, at most one per environment. runs is as
+// for Unused. reclaim is called first with each clone's name; see Reclaim.
 func (s *Store) KeepSpares(runs func(job string) bool, reclaim func(clone string)) {
 	for _, e := range s.environments() {
 		job := JobOf(e.Name)
@@ -33,7 +33,8 @@ func (s *Store) KeepSpares(runs func(job string) bool, reclaim func(clone string
 	}
 }
 
-// takeIdleClone renames the spare of an environment, and reports whether there was one.
+// takeIdleClone claims an environment's idle clone by renaming it, and reports whether it
+// succeeded.
 func (s *Store) takeIdleClone(environment, as string) bool {
 	unlock, err := s.lock(unix.LOCK_SH)
 	if err != nil {
@@ -47,8 +48,8 @@ func statAt(dir int, name string, stat *unix.Stat_t) bool {
 	return unix.Fstatat(dir, name, stat, unix.AT_SYMLINK_NOFOLLOW) == nil
 }
 
-// undoChanges leaves in a directory of an idle clone only the subdirectories of the original, and the links to its
-// files. It returns the names of those links.
+// undoChanges removes everything from one directory of a reused clone except the original's
+// subdirectories and hard links to the original's files. It returns the names of those links.
 func (c *cloner) undoChanges(original, clone *os.File) (linked map[string]bool, err error) {
 	from, to := int(original.Fd()), int(clone.Fd())
 	var want, has unix.Stat_t
@@ -75,7 +76,8 @@ func isSameDirectory(want, has *unix.Stat_t) bool {
 	return has.Mode&unix.S_IFMT == unix.S_IFDIR && has.Mode == want.Mode|0o700 && has.Uid == want.Uid && has.Gid == want.Gid
 }
 
-// setAside removes an entry of an idle clone. A directory can be large, so it goes where the agent deletes it later.
+// setAside removes an entry from a reused clone. A nonempty directory can be large, so it is moved
+// away for the agent to delete later.
 func (c *cloner) setAside(name string) error {
 	if os.Remove(name) == nil {
 		return nil
