@@ -1,3 +1,5 @@
-// Package signin gets ID tokens from a provider of OpenID Connect, and keeps a sign-in fresh. Only the leader
-// verifies these tokens, so the client never reads them.
+// Package signin obtains and refreshes ID tokens from an OpenID Connect provider. The client never
+// interprets these tokens; only the leader verifies them.
+//
+// Start with provider.go and flows.go.
 package signin
