@@ -1,3 +1,5 @@
-// Package systemd reads the state of the machine from systemd. It changes nothing, and on a machine
-// without systemd it starts no program.
+// Package systemd reads machine state from systemd. It never changes that state, and runs no
+// programs on machines without systemd.
+//
+// Start with systemd.go.
 package systemd
