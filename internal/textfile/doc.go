@@ -1,6 +1,6 @@
-// Package textfile reads text that people write or paste. Editors, shells and chat programs store the
-// same text in different bytes; every reader of such text gets it from here, in one form. The package
-// never guesses an encoding that the bytes do not prove.
+// Package textfile normalizes text that users write or paste, which editors, shells and chat
+// programs encode in different ways. It never assumes an encoding without evidence in the bytes.
 //
-// Start with Decode in textfile.go. json.go prepares JSON, and pasted.go single values such as tokens.
+// Start with Decode in textfile.go. json.go prepares JSON for parsing, and pasted.go cleans up
+// single values such as tokens.
 package textfile
