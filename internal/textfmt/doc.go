@@ -1,5 +1,7 @@
-// Package textfmt shortens, counts, quotes and escapes texts for messages.
+// Package textfmt truncates, pluralizes, quotes and escapes text for messages.
 //
-// The lease table stores results of Bytes, Ellipsis and Count, so they must never change for any input:
-// old logs would replay to other digests.
+// The lease table stores the output of Bytes, Ellipsis and Count, so that output must never change
+// for any input. Otherwise, replaying an old Raft log would produce different digests.
+//
+// Start with textfmt.go.
 package textfmt
