@@ -1,10 +1,11 @@
-// Package worktree lists the files of a directory that rc run --sync sends.
+// Package worktree selects the project files that rc uploads for a job.
 //
-// In a repository these are the files that git sees: tracked, or untracked and not ignored. Submodules and
-// other repositories in the tree are asked too. Where git has no answer, the .gitignore files decide. A
-// .rcignore file overrides both. Credentials are left out unless git tracks them or .rcignore adds them, and
-// the login of rc always is. The package never changes the directory or its repository, and follows no link in it.
+// In a Git repository, including submodules and nested repositories, it selects tracked files and
+// untracked files that are not ignored. Where Git cannot list the files, the package applies
+// .gitignore itself. A .rcignore file overrides both. Credentials are excluded unless Git tracks
+// them or .rcignore includes them, and rc's own login is always excluded. The package never
+// modifies the directory or its repository, and never follows symbolic links inside it.
 //
-// Start with List in tree.go. walk.go selects the files, with the help of git.go, patterns.go, rcignore.go
-// and credentials.go.
+// Start with List in tree.go. walk.go selects the files using git.go, patterns.go, rcignore.go and
+// credentials.go.
 package worktree

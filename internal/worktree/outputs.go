@@ -10,16 +10,17 @@ import (
 	"strings"
 )
 
-// The files of --mirror in a project. No pattern can add them to a tree.
+// These files store a project's --mirror state. No pattern can include them in an upload.
 const (
 	RecordDir  = ".rc"
 	RecordFile = RecordDir + "/mirror"
 	RecordLock = RecordFile + ".lock"
-	// UnfetchedMark is in a folder whose newest state is still in the cluster.
+	// UnfetchedMark marks a directory whose latest contents have not been downloaded yet.
 	UnfetchedMark = ".rc-unfetched"
 )
 
-// isRecord reports whether a child is one of those files. Another program may have a directory with that name.
+// isRecord reports whether a child is --mirror state. RecordDir counts only if it contains the lock
+// file, because another program may use the same directory name.
 func (w *walker) isRecord(c *child) bool {
 	if name := path.Base(c.Path); name != RecordDir {
 		return name == UnfetchedMark
