@@ -200,7 +200,9 @@ func (a transferHost) AwaitStarts(ctx context.Context) {
 		a.mu.Lock()
 		wake, starts := a.wake, false
 		for _, j := range a.jobs {
-			starts = starts || j.state < jobRunning && time.Since(j.ordered) < startPrecedence
+			if !starts && j.state < jobRunning {
+				starts = time.Since(j.ordered) < startPrecedence
+			}
 		}
 		a.mu.Unlock()
 		if !starts {

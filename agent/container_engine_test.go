@@ -226,7 +226,7 @@ func TestAProgramThatTheHomeDirectoryHidesIsNamed(t *testing.T) {
 	e.start()
 	for command, hidden := range map[string]bool{"python": true, bin + "/python": true, "try exit 1": false} {
 		_, output := e.run(func(s *wire.StartJob) { s.Image = name }, strings.Fields(command)...)
-		if strings.Contains(output, "rc: the image has "+bin+"/python, but the home directory "+home) != hidden || !hidden && output != "" {
+		if strings.Contains(output, "rc: the image has "+bin+"/python, but the home directory "+home) != hidden || (!hidden && output != "") {
 			t.Errorf("%s: output %q", command, output)
 		}
 	}

@@ -84,7 +84,9 @@ func (a *appJobs) wantOutput(want string, spec model.JobSpec, command ...string)
 func (a *appJobs) wantAdvice(option string, spec model.JobSpec, command ...string) model.Outcome {
 	a.t.Helper()
 	o, output := a.run(spec, command...)
-	if o.ExitCode == nil || *o.ExitCode == 0 || strings.Contains(output, "--cwd") != (option != "") || option != "" && !strings.HasSuffix(output, option+"\n") {
+	failed := o.ExitCode != nil && *o.ExitCode != 0
+	lacksAdvice := option != "" && !strings.HasSuffix(output, option+"\n")
+	if !failed || strings.Contains(output, "--cwd") != (option != "") || lacksAdvice {
 		a.t.Errorf("%q in %q: output %q, want advice %q; end %v %s", command, spec.Cwd, output, option, o.End, o.Reason)
 	}
 	return o

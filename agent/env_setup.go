@@ -74,7 +74,8 @@ func (a *agent) architectures(j *job) string {
 // complete, and reports whether it has.
 func markSetupFailed(j *job, o *model.Outcome) bool {
 	spec := j.handle.Spec()
-	if spec.Setup == "" || o.End != model.EndExited || o.Warned || o.ExitCode == nil || *o.ExitCode == 0 {
+	exitedWithError := o.End == model.EndExited && o.ExitCode != nil && *o.ExitCode != 0
+	if spec.Setup == "" || o.Warned || !exitedWithError {
 		return false
 	}
 	o.SetupFailed = workdir.UseOf(spec.Directory).Ready != j.lease

@@ -32,7 +32,8 @@ func venvWarnings(ordered, prepared wire.StartJob) []string {
 var pythonTools = []string{"pip", "pip3", "ipython", "jupyter", "pytest", "torchrun", "accelerate", "deepspeed", "vllm"}
 
 func isPython(program string) bool {
-	return strings.HasPrefix(program, "python") && !strings.Contains(program, "/") || slices.Contains(pythonTools, program)
+	interpreterInPath := strings.HasPrefix(program, "python") && !strings.Contains(program, "/")
+	return interpreterInPath || slices.Contains(pythonTools, program)
 }
 
 // pythonOf returns which Python a command uses, for the warning. It returns "" if the command needs

@@ -30,7 +30,10 @@ const (
 
 // makesDirectory reports whether the agent makes the directory of a job, and no copy does.
 func makesDirectory(start *wire.StartJob) bool {
-	return start.Bundle != nil || start.Kind == model.KindJob && start.UsesResults() && !start.Files
+	if start.Bundle != nil {
+		return true
+	}
+	return start.Kind == model.KindJob && start.UsesResults() && !start.Files
 }
 
 // prepareDirectory gives a job with a directory of its own the files with which it starts.

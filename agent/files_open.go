@@ -58,7 +58,10 @@ func writtenFile(link string, roots, volumes []string) *unix.Statx_t {
 	}
 	path, err := proc.Inspect(link, os.Readlink)
 	contains := func(dir string) bool { return strings.HasPrefix(path, dir+"/") }
-	if err != nil || slices.ContainsFunc(roots, contains) && !slices.ContainsFunc(volumes, contains) {
+	if err != nil {
+		return nil
+	}
+	if slices.ContainsFunc(roots, contains) && !slices.ContainsFunc(volumes, contains) {
 		return nil
 	}
 	// The cached attributes are enough, and a file server that hangs is not asked.

@@ -36,7 +36,10 @@ func (a *agent) stopOnBrokenGPU(ref gpu.Job) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	j := a.jobs[key{ref.Job, ref.Lease}]
-	if j == nil || j.kind == model.KindHold || !j.usesDevices() || j.killing.Reason != "" && !j.killing.Cause.Returns() {
+	if j == nil || j.kind == model.KindHold || !j.usesDevices() {
+		return
+	}
+	if j.killing.Reason != "" && !j.killing.Cause.Returns() { // already being killed for good
 		return
 	}
 	a.log.Warn("stopping a job whose GPU no longer works", "job", j.job, "lease", j.lease)
@@ -155,7 +158,8 @@ func (a *agent) holders(device string) (all []gpu.Job) {
 	defer a.mu.Unlock()
 	var hold uint64 // in all
 	for _, j := range a.jobs {
-		if j.outcome != nil || !slices.Contains(j.devices, device) || len(all) > 0 && j.lease > all[0].Lease {
+		laterLease := len(all) > 0 && j.lease > all[0].Lease
+		if j.outcome != nil || !slices.Contains(j.devices, device) || laterLease {
 			continue
 		}
 		if len(all) > 0 && j.lease < all[0].Lease {

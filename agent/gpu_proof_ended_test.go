@@ -20,7 +20,7 @@ func TestAScanFromBeforeTheEndOfAJobProvesNothingAboutIt(t *testing.T) {
 	a.scan()
 	before := a.proofs.at
 	j.outcome = &model.Outcome{}
-	if p := a.proof(); a.proofs.at.Equal(before) || p.SurvivorsChecked && !p.SurvivorsFound {
+	if p := a.proof(); a.proofs.at.Equal(before) || (p.SurvivorsChecked && !p.SurvivorsFound) {
 		t.Errorf("proof %+v, want a new scan that does not miss the process", p)
 	}
 }

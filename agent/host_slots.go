@@ -24,7 +24,10 @@ func (a *agent) slotNames() (names []string) {
 // slotsFor returns the slots in which the job of an order may start. A slot that is no longer declared gets
 // no new lease, but its last job can still be inspected, and its files copied.
 func (a *agent) slotsFor(start *wire.StartJob) []string {
-	if _, known := a.config.SlotRunAs(); !known || start == nil || start.Hold == 0 && start.Kind != model.KindCopy {
+	if _, known := a.config.SlotRunAs(); !known || start == nil {
+		return a.slotNames()
+	}
+	if start.Hold == 0 && start.Kind != model.KindCopy {
 		return a.slotNames()
 	}
 	return slices.DeleteFunc(orders.NamesOf(orders.UserDevices(start)), func(name string) bool { return !model.IsSlot(name) })

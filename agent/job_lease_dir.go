@@ -185,7 +185,10 @@ func (a *agent) leaveLeaseDir(j *job) {
 	a.mu.Lock()
 	continues := j.hold != 0 && a.jobs[key{j.hold, j.lease}].continues()
 	a.mu.Unlock()
-	if continues || j.hold != 0 && j.handle == nil { // without a handle, the data directory may hang
+	if continues {
+		return
+	}
+	if j.hold != 0 && j.handle == nil { // without a handle, the data directory may hang
 		return
 	}
 	dir, err := a.leaseDir(j)

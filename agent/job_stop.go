@@ -91,7 +91,10 @@ func (a *agent) warnWithOuter(j *job) {
 	defer cancel()
 	for status := outer.Status(); !status.Expiring; {
 		var err error
-		if status, err = outer.Wait(ctx, status); err != nil || status.Phase == shim.Ended && !status.Expiring {
+		if status, err = outer.Wait(ctx, status); err != nil {
+			return
+		}
+		if status.Phase == shim.Ended && !status.Expiring {
 			return
 		}
 	}
@@ -110,7 +113,9 @@ func (a *agent) awaitInside(j *job) error {
 		a.mu.Lock()
 		wake, waits := a.wake, false
 		for _, other := range a.inside(j) {
-			waits = waits || other.handle != nil && maySave(other.handle.Spec(), j.killing)
+			if !waits && other.handle != nil {
+				waits = maySave(other.handle.Spec(), j.killing)
+			}
 		}
 		a.mu.Unlock()
 		if !waits {
@@ -148,7 +153,11 @@ func (a *agent) warnedInside(j *job) bool {
 		if h := a.ran(a.newJob(k, nil)); h != nil {
 			r, err := h.Result()
 			h.Close()
-			if err == nil && (r.Warned && r.Stop.Cause.Returns() || r.WarnedOfOuter) {
+			if err != nil {
+				continue
+			}
+			warnedOfRequeue := r.Warned && r.Stop.Cause.Returns()
+			if warnedOfRequeue || r.WarnedOfOuter {
 				return true
 			}
 		}

@@ -33,7 +33,7 @@ func TestAPreparedRankStartsWithItsSecondOrderOrIsKilled(t *testing.T) {
 					s.MasterAddress, s.MasterPort = "127.0.0.7", 1234
 				}, command...)
 			}
-			if o := c.outcome(t, 2); o.End != want || want == model.EndExited && exitOf(o) != 0 {
+			if o := c.outcome(t, 2); o.End != want || (want == model.EndExited && exitOf(o) != 0) {
 				t.Errorf("the outcome is %+v, want %s", o, want)
 			}
 		})
