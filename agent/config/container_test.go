@@ -11,7 +11,7 @@ func TestContainerOptionsAreOptions(t *testing.T) {
 		"[--rm]":                            false,
 	} {
 		c, err := load(t, "controllers: [a:1]\ndevices: auto\ncontainer_options: "+list)
-		if (err == nil) != valid || valid && len(WithLive(Config{}, c).ContainerOptions) != 2 {
+		if (err == nil) != valid || (valid && len(WithLive(Config{}, c).ContainerOptions) != 2) {
 			t.Errorf("%s: %q, %v", list, c.ContainerOptions, err)
 		}
 	}

@@ -135,7 +135,10 @@ func (f *fileConfig) interpretDevices(d *yamlconf.Document) {
 		}
 		device.Kind = strings.ToLower(device.Kind)
 		// A device can have such a name on purpose, and auto would not start on a host without GPUs.
-		doubtful := notAName.MatchString(device.Name) || !d.IsList("devices") && count.MatchString(device.Name)
+		doubtful := notAName.MatchString(device.Name)
+		if !doubtful && !d.IsList("devices") {
+			doubtful = count.MatchString(device.Name)
+		}
 		if doubtful && device.Name != autoDevices && !d.Has(key+".name") {
 			d.Noticef(d.Line(key), "this is one device with the name %q; write devices: auto for every GPU, or {name: %[1]q} to keep it", device.Name)
 		}

@@ -15,7 +15,8 @@ const defaultSlots = 2
 
 // Slots returns the number of slots of the host. gpus: one of its devices is known to be a GPU.
 func (c *Config) Slots(gpus bool) int {
-	if _, known := c.SlotRunAs(); !known || c.NoCPUSlots || !gpus && c.CPUSlots == 0 {
+	offByDefault := !gpus && c.CPUSlots == 0
+	if _, known := c.SlotRunAs(); !known || c.NoCPUSlots || offByDefault {
 		return 0
 	}
 	return cmp.Or(c.CPUSlots, defaultSlots)
