@@ -70,7 +70,8 @@ func (d *Devices) Access(ctx context.Context, r Request) Access {
 		return a
 	}
 	byUUID, filtered := r.UUIDs || r.Place == Outside, len(a.Closed) > 0
-	onlyOwnAMD := filtered && len(h.amd) > 0 || r.Place == InContainer
+	amdFiltered := filtered && len(h.amd) > 0
+	onlyOwnAMD := amdFiltered || r.Place == InContainer
 	cuda := h.cudaUUIDs()
 	if !byUUID {
 		if numbers := d.cudaNumbers(ctx, h, r.Place, filtered); numbers != nil {
@@ -148,7 +149,9 @@ func (h holding) holds(uuid string) bool {
 // cardOf returns the card of an NVIDIA GPU.
 func (h holding) cardOf(pci, uuid string) (card, bool) {
 	for _, c := range h.cards {
-		if c.pci != "" && c.pci == pci || c.uuid != "" && c.uuid == uuid {
+		samePCI := c.pci != "" && c.pci == pci
+		sameUUID := c.uuid != "" && c.uuid == uuid
+		if samePCI || sameUUID {
 			return c, true
 		}
 	}

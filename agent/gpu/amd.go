@@ -51,7 +51,8 @@ func renderMinors(root string, files []string, nodes []probe.AMDNode) (minors []
 				continue
 			}
 			listed := slices.ContainsFunc(nodes, func(n probe.AMDNode) bool { return n.Minor == minor })
-			if listed || len(nodes) == 0 && slices.Contains(files, kfdFile) {
+			presumedAMD := len(nodes) == 0 && slices.Contains(files, kfdFile)
+			if listed || presumedAMD {
 				minors = append(minors, minor)
 			}
 		}
@@ -90,7 +91,7 @@ func (h holding) rocmNames(byUUID, confined bool) (names []string) {
 			names = append(names, n.ROCmID)
 		case held:
 			names = append(names, strconv.Itoa(number))
-		case confined || h.has("/dev/dri") && !h.has(fmt.Sprintf(renderFormat, n.Minor)):
+		case confined, h.has("/dev/dri") && !h.has(fmt.Sprintf(renderFormat, n.Minor)):
 			continue
 		}
 		number++

@@ -73,7 +73,8 @@ const minComputeBytes = 32 << 20
 // isOfDesktop reports whether a process is like a browser or a compositor, which a workstation has
 // during every job.
 func isOfDesktop(p probe.Process) bool {
-	return p.Draws || p.UsedBytes > 0 && p.UsedBytes < minComputeBytes
+	tooSmallToCompute := p.UsedBytes > 0 && p.UsedBytes < minComputeBytes
+	return p.Draws || tooSmallToCompute
 }
 
 // meterOutside takes the result of a read. Unlike for the label, a small process counts too: it can take

@@ -47,8 +47,9 @@ func (h holding) addContainerDevices(a *Access) {
 		const groupMay, othersMay = 0o060, 0o006
 		var stat unix.Stat_t
 		err := unix.Stat(filepath.Join(h.root, file), &stat)
+		needsGroup := stat.Mode&groupMay == groupMay && stat.Mode&othersMay != othersMay
 		// The group of root would open more than GPUs.
-		if err == nil && stat.Gid != 0 && stat.Mode&groupMay == groupMay && stat.Mode&othersMay != othersMay && !slices.Contains(a.Groups, stat.Gid) {
+		if err == nil && stat.Gid != 0 && needsGroup && !slices.Contains(a.Groups, stat.Gid) {
 			a.Groups = append(a.Groups, stat.Gid)
 		}
 	}

@@ -22,7 +22,8 @@ const (
 
 // SelectsGPUs reports whether the value of a variable may depend on which GPUs a process can open.
 func SelectsGPUs(variable string) bool {
-	return strings.HasPrefix(variable, "CUDA_") && strings.Contains(variable, "DEVICE") || variable == rocrVisible || variable == hipVisible
+	selectsCUDA := strings.HasPrefix(variable, "CUDA_") && strings.Contains(variable, "DEVICE")
+	return selectsCUDA || variable == rocrVisible || variable == hipVisible
 }
 
 // inOrder returns devices in the order in which the driver counts their GPUs: by PCI address, and those
@@ -51,12 +52,14 @@ func (d *Devices) Environment(devices []string) map[string]string {
 func (h holding) variables(cuda, rocm []string) map[string]string {
 	env := map[string]string{}
 	// Even an empty cudaVisible would hide the GPUs of AMD.
-	if len(cuda) > 0 || len(rocm) == 0 && h.hostHasNVIDIA {
+	hideNVIDIA := len(rocm) == 0 && h.hostHasNVIDIA
+	if len(cuda) > 0 || hideNVIDIA {
 		// By default, CUDA orders GPUs by speed, unlike the driver.
 		env[cudaVisible], env[cudaOrder] = strings.Join(cuda, ","), "PCI_BUS_ID"
 	}
 	// Ray fails if rocrVisible is set at all, also on the GPUs of NVIDIA.
-	if len(rocm) > 0 || len(cuda) == 0 && h.hostHasAMD {
+	hideAMD := len(cuda) == 0 && h.hostHasAMD
+	if len(rocm) > 0 || hideAMD {
 		env[rocrVisible] = strings.Join(rocm, ",")
 	}
 	if len(cuda) > 0 && len(rocm) > 0 {
@@ -137,7 +140,9 @@ func (d *Devices) cudaNumbers(ctx context.Context, h holding, place Place, filte
 func (h holding) filterCovers(gpus []probe.GPU) bool {
 	for _, g := range gpus {
 		_, known := h.cardOf(g.PCI, g.UUID)
-		if !known && g.PCI+g.UUID != "" || g.MIG && h.holds(g.UUID) {
+		lacksNode := !known && g.PCI+g.UUID != ""
+		heldAndSplit := g.MIG && h.holds(g.UUID)
+		if lacksNode || heldAndSplit {
 			return false
 		}
 	}
@@ -163,7 +168,8 @@ func (h holding) indexes(gpus []probe.GPU) []string {
 	}
 	var places, indexes []int
 	for place, g := range gpus {
-		if g.Err != nil || g.MIG || g.PCI == "" && len(gpus) > 1 {
+		orderUnknown := g.PCI == "" && len(gpus) > 1
+		if g.Err != nil || g.MIG || orderUnknown {
 			return nil
 		}
 		if h.holds(g.UUID) {

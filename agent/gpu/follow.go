@@ -19,7 +19,7 @@ func (r binding) card() string { return cmp.Or(r.Parent, r.UUID) }
 // follows reports whether devices: auto has created a device, and the configuration does not name it.
 func (s site) follows(name string) bool {
 	r := s.known[name]
-	listed := func(d Device) bool { return d.Name == name || d.Bind != "" && d.Bind == r.UUID }
+	listed := func(d Device) bool { return d.Name == name || (d.Bind != "" && d.Bind == r.UUID) }
 	return s.auto && r.Auto && !slices.ContainsFunc(s.devices, listed)
 }
 
@@ -39,7 +39,10 @@ func (b *binder) follow(g probe.GPU) {
 	for _, name := range slices.Sorted(maps.Keys(b.known)) {
 		r := b.known[name]
 		own := r.card() == g.UUID
-		if !b.follows(name) || !own && !b.succeeds(g, r) {
+		if !b.follows(name) {
+			continue
+		}
+		if !own && !b.succeeds(g, r) {
 			continue
 		}
 		if !own || !has(g, r) {
@@ -52,7 +55,8 @@ func (b *binder) follow(g probe.GPU) {
 	}
 	// Instances are destroyed before new ones are created. After a boot, a service creates them one by
 	// one, and it may have to turn MIG on first.
-	incomplete := len(g.Instances) < instances && (rebooted || g.MIG && len(g.Instances) == 0)
+	allDestroyed := g.MIG && len(g.Instances) == 0
+	incomplete := len(g.Instances) < instances && (rebooted || allDestroyed)
 	var wait *delay
 	switch leased := b.leasedAsBefore(g); {
 	case g.Err != nil:
@@ -91,7 +95,8 @@ func has(g probe.GPU, r binding) bool {
 // succeeds reports whether a GPU is a new card in the slot of a missing one. A GPU without a PCI
 // address has a slot only if it is the only one.
 func (b *binder) succeeds(g probe.GPU, r binding) bool {
-	if _, listed := b.cards[r.card()]; listed || g.PCI != r.PCI || g.PCI == "" && len(b.cards) > 1 {
+	slotUnknown := g.PCI == "" && len(b.cards) > 1
+	if _, listed := b.cards[r.card()]; listed || g.PCI != r.PCI || slotUnknown {
 		return false
 	}
 	for _, other := range b.known {
@@ -107,7 +112,8 @@ func (b *binder) succeeds(g probe.GPU, r binding) bool {
 func (b *binder) leasedAsBefore(g probe.GPU) string {
 	for _, name := range slices.Sorted(maps.Keys(b.known)) {
 		r := b.known[name]
-		earlier := r.card() == g.UUID && !has(g, r) || b.follows(name) && b.succeeds(g, r)
+		repartitioned := r.card() == g.UUID && !has(g, r)
+		earlier := repartitioned || (b.follows(name) && b.succeeds(g, r))
 		if earlier && b.leased != nil && slices.Contains(b.leased(), name) {
 			return name
 		}
@@ -178,7 +184,9 @@ func newName(u unit, taken map[string]binding, inherited map[string]int) string 
 		}
 	}
 	part := u.part
-	if _, is := taken[gpuName(number, whole)]; number < 0 || part == whole && is {
+	_, wholeNameTaken := taken[gpuName(number, whole)]
+	collides := part == whole && wholeNameTaken
+	if number < 0 || collides {
 		for number = u.place; numbers[number]; number++ {
 		}
 	}

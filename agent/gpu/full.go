@@ -33,7 +33,8 @@ func (f *fullness) filler(use probe.Use, l *lease, others []probe.Process, hidde
 	ofJobs := map[int]uint64{}
 	for pid, whose := range l.Seen {
 		start, known := f.ofJobs[pid]
-		if whose.Leased || whose.Job != 0 || known && (whose.Start == start || whose.Start == 0) {
+		knownJobProcess := known && (whose.Start == start || whose.Start == 0)
+		if whose.Leased || whose.Job != 0 || knownJobProcess {
 			ofJobs[pid] = cmp.Or(whose.Start, start)
 		}
 	}
@@ -66,7 +67,8 @@ func (f *fullness) update(filler outsider, begun time.Time) (toggled bool) {
 		return !labeled
 	}
 	flaps := f.paid.Sub(begun) > (changeBurst-1)*changeEvery
-	if !labeled || flaps && begun.Sub(f.last) < calmFor {
+	stillFlapping := flaps && begun.Sub(f.last) < calmFor
+	if !labeled || stillFlapping {
 		return false
 	}
 	if f.paid.Before(begun) {

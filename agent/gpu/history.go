@@ -56,7 +56,8 @@ func (h *Health) Record(ctx context.Context, job Job, devices []string, dir stri
 	for running := true; running; {
 		running = clock.Sleep(ctx, sampleEvery) == nil
 		unsaved = h.addReadings(r, began) || unsaved
-		if !unsaved || running && time.Since(saved) < saveEvery {
+		tooSoon := running && time.Since(saved) < saveEvery
+		if !unsaved || tooSoon {
 			continue
 		}
 		err := record.Write(file, kindHistory, r.series)

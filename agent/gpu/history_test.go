@@ -46,7 +46,7 @@ func TestALongSeriesIsBoundedAndKeepsMeansPeaksAndGaps(t *testing.T) {
 			peak = 79
 		}
 		p, has := points[p.Seconds]
-		if gap := from >= day && to <= day+pause; has == gap || has && (*p.Utilization != 50 || *p.MemoryUsed != peak) {
+		if gap := from >= day && to <= day+pause; has == gap || (has && (*p.Utilization != 50 || *p.MemoryUsed != peak)) {
 			t.Errorf("at %v: %+v, %t", from, p, has)
 		}
 	}

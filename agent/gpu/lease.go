@@ -47,7 +47,9 @@ func hasMemory(use probe.Use) bool { return use.Exact || use.TotalBytes+use.Used
 // lease has left.
 func (l *lease) missedBy(use probe.Use) bool {
 	hasProcess := slices.ContainsFunc(slices.Collect(maps.Values(l.Seen)), func(o owner) bool { return o.Leased })
-	return l.Examined && !hasMemory(use) || l.Listed && use.Unlisted && hasProcess
+	lacksMemory := l.Examined && !hasMemory(use)
+	lacksProcesses := l.Listed && use.Unlisted && hasProcess
+	return lacksMemory || lacksProcesses
 }
 
 // owner says whose a process on a GPU is. The driver may list it after it has left the process table.
@@ -173,7 +175,8 @@ func (h *Health) read(ctx context.Context, device string, begins bool) (left str
 	}
 	l.Seen = seen
 	h.meterMemory(device, use, seen)
-	s.outside.update(sized, begun, l, active && !begins || l.Dirty, s.busy)
+	underway := active && !begins
+	s.outside.update(sized, begun, l, underway || l.Dirty, s.busy)
 	h.meterOutside(device, use, seen, wsl)
 	if left = l.leftovers(use, wsl); left == "" && !active && s.lease != nil {
 		s.lease = nil

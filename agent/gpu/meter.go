@@ -154,7 +154,8 @@ func (h *Health) sampleDue(ctx context.Context, wait *sync.WaitGroup) {
 		s := h.of(device)
 		young := slices.ContainsFunc(meters, func(m *meter) bool { return time.Since(m.from) < youngFor })
 		often := young || s.unified // the guard of the host's memory needs recent figures
-		if s.sampling || !often && time.Since(s.sampled) < sampleOldEvery-sampleEvery/2 {
+		tooSoon := !often && time.Since(s.sampled) < sampleOldEvery-sampleEvery/2
+		if s.sampling || tooSoon {
 			continue
 		}
 		s.sampling, s.sampled = true, time.Now()

@@ -78,7 +78,9 @@ func (o *outside) update(use probe.Use, begun time.Time, l *lease, active bool, 
 	}
 	others := slices.DeleteFunc(slices.Clone(use.Processes), func(p probe.Process) bool {
 		whose := l.Seen[p.PID]
-		return active && whose.Leased || !whose.Leased && whose.Job != 0 || system[p.Command]
+		inActiveLease := active && whose.Leased
+		inOtherJob := !whose.Leased && whose.Job != 0
+		return inActiveLease || inOtherJob || system[p.Command]
 	})
 	o.now = findOutsider(others, hidden, use.TotalBytes, !active && busy >= busyReads)
 
@@ -88,7 +90,8 @@ func (o *outside) update(use probe.Use, begun time.Time, l *lease, active bool, 
 
 	now := time.Now()
 	appears := o.shown == outsider{}
-	if o.now.resembles(o.shown) || !appears && o.paid.Sub(now) > (changeBurst-1)*changeEvery {
+	rateLimited := !appears && o.paid.Sub(now) > (changeBurst-1)*changeEvery
+	if o.now.resembles(o.shown) || rateLimited {
 		return
 	}
 	if o.paid.Before(now) {

@@ -104,7 +104,8 @@ func (d *Devices) judgeAll(r result) (fresh, standing []model.Fault) {
 		if had && old.cause == p.cause {
 			p.since = old.since
 		}
-		p.raised = time.Since(p.since) >= p.raiseAfter || old.raised && old.fault.Check == p.fault.Check
+		alreadyRaised := old.raised && old.fault.Check == p.fault.Check
+		p.raised = time.Since(p.since) >= p.raiseAfter || alreadyRaised
 		switch {
 		case old.raised && old.fault == p.fault:
 			standing = append(standing, p.fault)
@@ -185,7 +186,7 @@ func (d *Devices) Obstacles(devices []string) (t Trouble, looked <-chan struct{}
 		switch p, has := d.problems[name]; {
 		case has && time.Since(p.since) >= p.failAfter:
 			t.add(p)
-		case has || d.isGPU(name) && !d.seen[name]:
+		case has, d.isGPU(name) && !d.seen[name]:
 			looked = d.looked
 		}
 	}

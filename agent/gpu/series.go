@@ -71,7 +71,8 @@ func newSeries(devices []string) series {
 // time since the last one; if that is long ago, a gap remains. add reports whether the reading is new.
 func (s *series) add(index int, at time.Duration, r reading) bool {
 	t, to := &s.Tracks[index], at.Milliseconds()
-	if to <= t.LastMS || !r.measured && r.size == 0 {
+	emptyReading := !r.measured && r.size == 0
+	if to <= t.LastMS || emptyReading {
 		return false
 	}
 	from := t.LastMS

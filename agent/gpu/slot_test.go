@@ -19,7 +19,8 @@ func TestASlotGetsNoGPUEvenIfNoneIsADevice(t *testing.T) {
 			a := h.Access(t.Context(), Request{Devices: []string{"cpu/1"}, Place: place})
 			gpus := 0
 			for _, n := range a.Closed {
-				if n.Major == nvidiaMajor || n.Major == drmMajor && n.Minor >= firstRenderMinor {
+				isRenderNode := n.Major == drmMajor && n.Minor >= firstRenderMinor
+				if n.Major == nvidiaMajor || isRenderNode {
 					gpus++
 				}
 			}
