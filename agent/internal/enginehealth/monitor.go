@@ -105,7 +105,8 @@ func New(ctx context.Context, host Host, dataDir string) *Monitor {
 func (m *Monitor) Source() facts.Source {
 	return facts.Source{Name: "container engine", Every: time.Second, Timeout: engineTimeout + time.Second, Detect: func(ctx context.Context) (facts.Labels, error) {
 		m.mu.Lock()
-		due := time.Since(m.searched) > engineEvery || m.down != nil && time.Now().After(m.down.due)
+		recheckDue := m.down != nil && time.Now().After(m.down.due)
+		due := time.Since(m.searched) > engineEvery || recheckDue
 		m.mu.Unlock()
 		if due {
 			_, _ = m.Find(ctx) // it records the result
