@@ -31,7 +31,9 @@ func (d *Dirs) Create(ctx context.Context, j Job) error {
 	}
 	d.names.Lock()
 	defer d.names.Unlock()
-	if o := readOrigin(dir); o.Cluster != "" && o.Cluster != j.Cluster || !o.Stripped.IsZero() {
+	o := readOrigin(dir)
+	otherCluster := o.Cluster != "" && o.Cluster != j.Cluster
+	if otherCluster || !o.Stripped.IsZero() {
 		if err := d.setAside(dir); err != nil {
 			return err
 		}

@@ -91,7 +91,10 @@ func (d *Dirs) submittedPaths(ctx context.Context, dir string) ([][]byte, error)
 		if err != nil {
 			return nil, err
 		}
-		if created[name] || name == gitDir && readOrigin(dir).Mirror != "" {
+		if created[name] {
+			continue
+		}
+		if name == gitDir && readOrigin(dir).Mirror != "" {
 			continue
 		}
 		for ; !listed[name]; name = filepath.Dir(name) {
@@ -140,7 +143,8 @@ func addGiven(base baseline, dir string) baseline {
 
 func (b *withGiven) provenanceOf(path string, s stamp) provenance {
 	from := b.baseline.provenanceOf(path, s)
-	if s.mode&unix.S_IFMT == unix.S_IFDIR && from != written || b.given.provenanceOf(path, s) != input {
+	knownDir := s.mode&unix.S_IFMT == unix.S_IFDIR && from != written
+	if knownDir || b.given.provenanceOf(path, s) != input {
 		return from
 	}
 	return input
@@ -196,7 +200,8 @@ func (d *Dirs) removeEnvironments(ctx context.Context, roots []string, unused ti
 	eachStore(roots, func(path string, store *setupenv.Store) {
 		for _, e := range store.Unused(d.runs) {
 			e.Used = d.ages.Since(filepath.Join(path, e.Name), e.Used)
-			if !e.Built || e.IsCache() && unused < cacheKept {
+			underPressure := unused < cacheKept
+			if !e.Built || (e.IsCache() && underPressure) {
 				e.Used = time.Time{}
 			}
 			if time.Since(e.Used) >= unused {

@@ -86,7 +86,10 @@ func (d *Dirs) Keep(list wire.Directories) (sweep bool) {
 		return false
 	}
 	sweep = k.index == 0 || k.silent.After(k.list.At) || !slices.Equal(list.Superseded, k.superseded)
-	sweep = sweep || len(list.Superseded) > 0 && !slices.Equal(next.Keep, k.list.Keep)
+	if !sweep && len(list.Superseded) > 0 {
+		// A superseded directory may no longer be needed.
+		sweep = !slices.Equal(next.Keep, k.list.Keep)
+	}
 	waiting := len(k.ended)
 	maps.DeleteFunc(k.ended, func(_, acked uint64) bool { return !sameTable || acked <= list.Index })
 	if !sameTable || k.index == 0 || len(k.ended) != waiting || !slices.Equal(next.Keep, k.list.Keep) {
@@ -210,7 +213,9 @@ func (d *Dirs) needed(e entry) bool {
 	}
 	// Without a list, the host can only guess whether the job is about to start, or is queued for a retry.
 	o := readOrigin(e.path)
-	return time.Now().Before(o.Awaited) || o.Retries && time.Since(e.ended) < retryKept
+	mayStart := time.Now().Before(o.Awaited)
+	mayRetry := o.Retries && time.Since(e.ended) < retryKept
+	return mayStart || mayRetry
 }
 
 // isSettling reports whether a job has just ended in a directory, and only its upload or the next list is missing.

@@ -87,12 +87,15 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 	}
 	p.layers = []unpack.Layer{submit}
 	for _, l := range more.Layers {
-		if l.Own && defect.Own || !l.Own && defect.From {
+		if (l.Own && defect.Own) || (!l.Own && defect.From) {
 			l.Parts = nil
 		}
 		layer := unpack.Layer{Path: l.Path, Within: l.Only, Parts: make([]unpack.Part, len(l.Parts))}
 		layer.Skip = func(e bundle.Entry) bool {
-			return p.isSeeded(e) || e.Submitted != 0 && index().hasEdited(e)
+			if p.isSeeded(e) {
+				return true
+			}
+			return e.Submitted != 0 && index().hasEdited(e)
 		}
 		layer.Written = func(e bundle.Entry) {
 			p.noteHidden(l.Source, e)

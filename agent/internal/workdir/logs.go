@@ -40,7 +40,8 @@ func findLogs(ctx context.Context, dir string, files iter.Seq2[file, error], max
 	var total int64
 	for f, err := range files {
 		total += f.Size
-		if err != nil || maxBytes > 0 && total > maxBytes {
+		tooLarge := maxBytes > 0 && total > maxBytes
+		if err != nil || tooLarge {
 			return logs{}, err
 		}
 		if f.Type == bundle.File {
@@ -90,7 +91,10 @@ func isLog(name string, offset int64, block []byte) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(block, func(c byte) bool { return c < '\a' || c > '\r' && c < ' ' && c != '\x1b' })
+	return !slices.ContainsFunc(block, func(c byte) bool {
+		usedInText := (c >= '\a' && c <= '\r') || c == '\x1b' // whitespace and terminal codes
+		return c < ' ' && !usedInText
+	})
 }
 
 // hideGrowth gives each log that has not shrunk its earlier size and times, but only in its stamp.

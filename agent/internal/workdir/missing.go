@@ -49,7 +49,10 @@ func (p *plan) missingPaths(ctx context.Context, layers []model.Layer) *model.Mi
 func (p *plan) brings(ctx context.Context, wanted model.SourcePath) bool {
 	for _, parts := range p.from[wanted.ID()] {
 		for e, err := range unpack.Locate(ctx, parts) {
-			if err != nil || e.Type != bundle.Dir && covers([]string{wanted.Path}, string(e.Path)) {
+			if err != nil {
+				return true
+			}
+			if e.Type != bundle.Dir && covers([]string{wanted.Path}, string(e.Path)) {
 				return true
 			}
 		}

@@ -299,7 +299,8 @@ func (r *relief) warning(ctx context.Context) *wire.LowDisk {
 	}
 	low.Inodes, low.Protected = lack.Bytes <= 0, protectedJobs(protected)
 	full := !r.disk.Free.Covers(r.disk.HostReserve()) && len(r.list(r.Roots()[0]))+len(r.list(r.Roots()[1])) > 0
-	if (room.Space{}).Covers(lack) || low.Jobs+len(protected) == 0 && !full && !low.Stalled {
+	nothingToReport := low.Jobs+len(protected) == 0 && !full && !low.Stalled
+	if (room.Space{}).Covers(lack) || nothingToReport {
 		return nil
 	}
 	return low

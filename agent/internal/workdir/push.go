@@ -89,7 +89,8 @@ func dataSize(request edits.Request) (size int64, err error) {
 		inside := filepath.IsLocal(name) && filepath.Clean(name) == name && name != "."
 		storable := len(name) <= bundle.MaxPath && !strings.Contains(name, "\x00")
 		sized := f.Size >= 0 && f.Size <= maxPushedFile
-		if !inside || !storable || !sized || request.Write && f.Contents == "" {
+		lacksChecksum := request.Write && f.Contents == ""
+		if !inside || !storable || !sized || lacksChecksum {
 			return 0, fmt.Errorf("invalid file %.100q in a push request", name)
 		}
 		if request.Write {

@@ -74,7 +74,8 @@ func (p *pusher) judge(f edits.File) (verdict edits.Verdict, now stamp, err erro
 		return p.judgeAbsent(f), now, nil
 	}
 	kind := now.mode & unix.S_IFMT
-	if err != nil || kind != unix.S_IFREG && kind != unix.S_IFLNK {
+	unsupportedType := kind != unix.S_IFREG && kind != unix.S_IFLNK
+	if err != nil || unsupportedType {
 		return edits.Blocked, now, err
 	}
 	sameMode := kind == unix.S_IFLNK || uint32(now.mode)&0o100 == f.Mode&0o100

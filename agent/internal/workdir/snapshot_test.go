@@ -40,7 +40,7 @@ func TestOnlyALogMayGrowDuringASave(t *testing.T) {
 		live, err := h.LiveSnapshot(t.Context(), a, Selection{}, 0)
 		h.must(err)
 		h.shell(j, c.during)
-		if err := live.Verify(t.Context()); (err == nil) != c.saved || err != nil && !errors.Is(err, pack.ErrChanged) {
+		if err := live.Verify(t.Context()); (err == nil) != c.saved || (err != nil && !errors.Is(err, pack.ErrChanged)) {
 			t.Errorf("%s: the error is %v; want a save: %v", c.name, err, c.saved)
 		}
 		if err := final.Verify(t.Context()); !errors.Is(err, pack.ErrChanged) {

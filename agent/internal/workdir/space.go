@@ -254,10 +254,14 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 // hasSpareInputs reports whether a directory has inputs of which each further job would leave another copy.
 func (d *Dirs) hasSpareInputs(ctx context.Context, e entry) bool {
 	o := readOrigin(e.path)
-	if !o.Serves && !o.Outputs || d.needed(e) {
+	duplicatedPerJob := o.Serves || o.Outputs
+	if !duplicatedPerJob || d.needed(e) {
 		return false
 	}
-	return o.Stripped.IsZero() || o.Outputs && d.measure(ctx, e).inputs // a fetch interrupts a strip
+	if o.Stripped.IsZero() {
+		return true
+	}
+	return o.Outputs && d.measure(ctx, e).inputs // a fetch interrupts a strip
 }
 
 // expire removes a directory whose time is over. The controllers may keep its results for longer, so it stays

@@ -106,7 +106,8 @@ func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
 		return gone, ran
 	}
 	gone.Message = fmt.Sprintf("host %s deleted the directory of the job on %s, because %s", host, dateOf(t.At), t.Cause.text())
-	return gone, ran || t.Generation == generation && t.Cause != causeUnstarted
+	ranInThisGeneration := t.Generation == generation && t.Cause != causeUnstarted
+	return gone, ran || ranInThisGeneration
 }
 
 // Stripped reports whether a directory has lost the files with which it was made, so that no job can start in it.
