@@ -31,7 +31,8 @@ func (n *NVML) readClocks(d nvml.Device, s *State) nvml.Return {
 	c.IdleSlowdown = !loaded && has(reasonsHeat|reasonsBrake)
 	c.Heat = loaded && has(reasonsHeat)
 	c.Power = loaded && has(reasonsPower)
-	c.Hardware = loaded && (has(reasonsBrake) || has(reasonsSlowdown) && !has(nvml.ClocksThrottleReasonHwThermalSlowdown))
+	nonThermalSlowdown := has(reasonsSlowdown) && !has(nvml.ClocksThrottleReasonHwThermalSlowdown)
+	c.Hardware = loaded && (has(reasonsBrake) || nonThermalSlowdown)
 	if loaded {
 		mhz, ret := query(n, "nvmlDeviceGetClockInfo", func() (uint32, nvml.Return) { return d.GetClockInfo(nvml.CLOCK_SM) })
 		if ret == nvml.SUCCESS {

@@ -88,7 +88,7 @@ func callEverything(t *testing.T, missing string) {
 		if u, err := n.Use(ctx, uuid); err != nil || u.TotalBytes == 0 || u.Unlisted != strings.HasPrefix(missing, "nvmlDeviceGetComputeRunning") {
 			t.Errorf("use of %s: %+v, %v", uuid, u, err)
 		}
-		if s, err := n.State(ctx, uuid); err != nil || uuid == uuids[0] && s.Measured == (missing == "nvmlDeviceGetUtilizationRates") {
+		if s, err := n.State(ctx, uuid); err != nil || (uuid == uuids[0] && s.Measured == (missing == "nvmlDeviceGetUtilizationRates")) {
 			t.Errorf("state of %s: %+v, %v", uuid, s, err)
 		}
 		if err := n.Watch(ctx, uuid, nil); !errors.Is(err, ErrNoEvents) {
