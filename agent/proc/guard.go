@@ -82,7 +82,8 @@ type jobUse struct {
 func chooseVictim(jobs []jobUse) (victim jobUse, ok bool) {
 	for _, j := range jobs {
 		excess, most := j.lease.Excess(), victim.lease.Excess()
-		if excess > most || ok && excess == most && j.own > victim.own {
+		winsTie := ok && excess == most && j.own > victim.own
+		if excess > most || winsTie {
 			victim, ok = j, true
 		}
 	}

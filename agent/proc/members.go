@@ -35,7 +35,10 @@ func Members(jobs []Target) (map[int]bool, error) {
 // byHiddenDescent adds the descendants of Above, even if /proc hides that process from the caller.
 func (s *scan) byHiddenDescent() {
 	above := s.target.Above
-	if _, reused := s.byPID[above.PID]; above.Zero() || reused && !s.sees(above) {
+	if above.Zero() {
+		return
+	}
+	if _, reused := s.byPID[above.PID]; reused && !s.sees(above) {
 		return
 	}
 	for _, child := range s.children[above.PID] {

@@ -177,7 +177,8 @@ func (n *node) traps(sig unix.Signal) bool {
 	if !n.caught.has(sig) {
 		return false
 	}
-	ownUse := n.caught.blanket() || sig == unix.SIGINT || sig == unix.SIGHUP && n.program == "zsh"
+	zshHangup := sig == unix.SIGHUP && n.program == "zsh"
+	ownUse := n.caught.blanket() || sig == unix.SIGINT || zshHangup
 	return !ownUse || namesTrap(n.script(), sig)
 }
 
