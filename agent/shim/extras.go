@@ -34,7 +34,10 @@ func writeExtras(dir string, s Spec) error {
 	if err := writeLimits(dir, s); err != nil {
 		return err
 	}
-	if !s.OnePipe && !s.Keyboard && s.Share == nil && s.Outer == nil && s.Environment == nil && s.Stop == (Stop{}) && len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC)+len(s.ContainerOptions) == 0 {
+	defaultStreams := !s.OnePipe && !s.Keyboard
+	noSettings := s.Share == nil && s.Outer == nil && s.Environment == nil && s.Stop == (Stop{})
+	noValues := len(s.Warnings)+len(s.Derived)+len(s.Directory)+len(s.RC)+len(s.ContainerOptions) == 0
+	if defaultStreams && noSettings && noValues {
 		return nil
 	}
 	return writeRecord(dir, extrasName, kindExtras, extras{Share: s.Share, Warnings: s.Warnings, Derived: s.Derived, Directory: s.Directory, Outer: s.Outer, Stop: s.Stop, RC: s.RC, Prepared: s.Prepared, Options: s.ContainerOptions, OnePipe: s.OnePipe, Keyboard: s.Keyboard, Setup: s.Environment, Project: s.Project, Site: s.Site}, replace)

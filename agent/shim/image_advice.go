@@ -34,7 +34,10 @@ const (
 // image, or "". Its container must have been removed.
 func (s *supervisor) directoryAdvice() string {
 	in, spec := s.setting, s.order.Spec
-	if in == nil || in.image.Dir == "" || in.inImage && in.dir == in.image.Dir {
+	if in == nil || in.image.Dir == "" {
+		return ""
+	}
+	if in.inImage && in.dir == in.image.Dir {
 		return ""
 	}
 	own := in.image.Dir
@@ -79,7 +82,7 @@ func (s *supervisor) hiddenAdvice(r Result) string {
 	if !whole {
 		words = in.image.Command(words)
 	}
-	missing := r.ProgramMissing || r.ExitCode != nil && *r.ExitCode == notFound
+	missing := r.commandNotFound()
 	files := in.hiddenPrograms(words, cmp.Or(spec.Env["PATH"], in.image.Path), missing)
 	if len(files) == 0 {
 		return ""
@@ -118,7 +121,7 @@ func (s *supervisor) hiddenAdvice(r Result) string {
 
 // pathAdvice returns what to do if a container with the submitter's PATH has not found a program, or "".
 func (s Spec) pathAdvice(r Result) string {
-	missing := r.ProgramMissing || r.ExitCode != nil && *r.ExitCode == notFound
+	missing := r.commandNotFound()
 	if _, own := s.Env["PATH"]; !own || !missing || s.Container == nil {
 		return ""
 	}
@@ -219,7 +222,7 @@ func suspects(command []string, own string, hidden bool) (files []string, usesOw
 			files = append(files, projectFiles[word])
 		case i == 0 && !strings.Contains(word, "/"): // it is found in PATH
 		case strings.HasPrefix(word, "-") || strings.Contains(word, "://") || !strings.ContainsFunc(word, unicode.IsLetter):
-		case isApp || i > 0 && words[i-1] == "-m":
+		case isApp, i > 0 && words[i-1] == "-m":
 			if top, _, _ := strings.Cut(module, "."); top != "" {
 				files = append(files, top+".py", top)
 			}
@@ -228,4 +231,9 @@ func suspects(command []string, own string, hidden bool) (files []string, usesOw
 		}
 	}
 	return files[:min(len(files), mostSuspects)], usesOwn
+}
+
+// commandNotFound reports whether the job's program, or a command that it ran, was not found.
+func (r Result) commandNotFound() bool {
+	return r.ProgramMissing || (r.ExitCode != nil && *r.ExitCode == notFound)
 }

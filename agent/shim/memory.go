@@ -47,8 +47,10 @@ func (s *supervisor) limitMemory() {
 // unless the kernel covers all its processes.
 func (s *supervisor) watchMemory() (stop func()) {
 	limit, inContainer := s.order.Spec.Limits.Memory, s.order.Spec.Container != nil
-	inCgroup := !s.usage.outside && (!inContainer || s.usage.inLease && !s.usage.misplaced)
-	if limit == 0 || s.usage.limited && inCgroup {
+	containerInLease := s.usage.inLease && !s.usage.misplaced
+	inCgroup := !s.usage.outside && (!inContainer || containerInLease)
+	kernelEnforces := s.usage.limited && inCgroup
+	if limit == 0 || kernelEnforces {
 		return func() {}
 	}
 	s.log.Info("the kernel does not enforce the memory limit of the job; using samples", "limit", limit)
@@ -67,7 +69,10 @@ func (s *supervisor) watchMemory() (stop func()) {
 
 // killedAtLimit reports whether processes of the job were killed because of its memory limit.
 func (s *supervisor) killedAtLimit() bool {
-	return s.usage.aboveLimit.Load() != 0 || s.usage.limited && proc.KilledAtLimit(s.process.Cgroup)
+	if s.usage.aboveLimit.Load() != 0 {
+		return true
+	}
+	return s.usage.limited && proc.KilledAtLimit(s.process.Cgroup)
 }
 
 // setAboveLimit sets the end of a job that was killed because of its memory limit.

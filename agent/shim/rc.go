@@ -49,7 +49,7 @@ func (s Spec) offerRC(p *container.Program, image container.Image) {
 // rcAdvice returns what to do if a container has not found rc, or "". The init process of the container reports
 // that only by its exit code.
 func (s Spec) rcAdvice(r Result) string {
-	missing := r.ProgramMissing || r.ExitCode != nil && *r.ExitCode == notFound
+	missing := r.commandNotFound()
 	if s.RC == "" || s.Container == nil || !missing {
 		return ""
 	}

@@ -102,7 +102,8 @@ func (s *supervisor) addUsage(r *Result) {
 		}
 	}
 	// Otherwise the memory stays in use, and the next job would be killed for it.
-	if byGuard || r.End == model.EndOutOfMemory && (atLimit || atKill.Excess() > 0) {
+	overusedMemory := r.End == model.EndOutOfMemory && (atLimit || atKill.Excess() > 0)
+	if byGuard || overusedMemory {
 		remove := proc.RemoveSharedMemory
 		if !byGuard && atLimit { // the host has memory, and a later job may need the other files
 			remove = proc.RemoveOwnSharedMemory
@@ -181,7 +182,9 @@ func (s *supervisor) gatherContainer() (finish func(first int)) {
 	go func() {
 		defer close(done)
 		for {
-			if found, moved, err := proc.Gather(target, s.process.Cgroup); err != nil || found > 0 && moved == 0 {
+			found, moved, err := proc.Gather(target, s.process.Cgroup)
+			noneMoved := found > 0 && moved == 0
+			if err != nil || noneMoved {
 				return
 			}
 			select {

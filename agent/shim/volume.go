@@ -24,7 +24,8 @@ type Site struct {
 // checkVolumes rejects volumes without a Directory or Project, which are lost if the extras are damaged.
 func (s Spec) checkVolumes() error {
 	for _, v := range s.Volumes {
-		if s.Directory == "" || !v.InProject() && s.Project == nil {
+		lacksProject := !v.InProject() && s.Project == nil
+		if s.Directory == "" || lacksProject {
 			return fmt.Errorf("volume %q has no project to be mounted in; submit the job again with --mirror", v.Path)
 		}
 	}

@@ -219,7 +219,8 @@ func (r *running) finish(sw swept) Result {
 	}
 	result := r.result(r.mainExit, r.killedFor, sw)
 	result.Stop, result.WarningDue = r.stop, r.warningDue
-	result.Warned = r.warning.delivered || r.killedFor != nil && r.killedFor.Cause.Returns()
+	killedToRequeue := r.killedFor != nil && r.killedFor.Cause.Returns()
+	result.Warned = r.warning.delivered || killedToRequeue
 	result.WarnedOfOuter = r.warning.delivered && r.warning.ofOuter
 	if r.killedFor != nil || r.stop.Reason != "" || result.End == model.EndSignaled {
 		r.removeSharedMemory(r.stop.Cause.Returns())
