@@ -47,8 +47,12 @@ func FindSocket(port uint16, processes func() (map[int]bool, error)) (*Socket, e
 	var found *Socket
 	for _, l := range all {
 		file, own := files[l.inode]
+		if !own {
+			continue
+		}
 		// Of several, prefer one that the network can reach, so that its user is warned.
-		if own && (found == nil || found.Address().Addr().IsLoopback() && !l.address.Addr().Unmap().IsLoopback()) {
+		exposed := !l.address.Addr().Unmap().IsLoopback()
+		if found == nil || (exposed && found.Address().Addr().IsLoopback()) {
 			found = &Socket{l, file}
 		}
 	}
