@@ -63,7 +63,10 @@ type watch struct {
 
 // newer reports whether a is of a later generation or term than b.
 func newer(a, b wire.Announcement) bool {
-	return a.Generation > b.Generation || a.Generation == b.Generation && a.Term > b.Term
+	if a.Generation != b.Generation {
+		return a.Generation > b.Generation
+	}
+	return a.Term > b.Term
 }
 
 // welcomed records the leader of a new session. Watches that failed are tried again at once, because
