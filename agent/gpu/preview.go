@@ -28,12 +28,12 @@ type Preview struct {
 // Previews returns a Preview for each device that an agent would declare, in its order. Of c, it needs
 // Devices, Auto, DataDir and Library. uuids is as in Request.
 func Previews(ctx context.Context, c Config, uuids bool) ([]Preview, error) {
-	var kept bindings
-	if err := record.Read(filepath.Join(c.DataDir, bindingsFile), kindBindings, &kept); err != nil && !errors.Is(err, os.ErrNotExist) {
+	var stored bindings
+	if err := record.Read(filepath.Join(c.DataDir, bindingsFile), kindBindings, &stored); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	c.Log = slog.New(slog.DiscardHandler)
-	d := &Devices{Config: c, bound: kept.Devices, noticed: map[string]bool{}}
+	d := &Devices{Config: c, bound: stored.Devices, noticed: map[string]bool{}}
 	d.boot, _ = proc.BootID() // as in New
 	d.canClose = sync.OnceValue(d.tryClosing)
 	_, r, err := d.scan(ctx)

@@ -45,22 +45,22 @@ func (h *Health) Restore(boot string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.boot, h.file = boot, filepath.Join(h.devices.DataDir, savedFile)
-	var kept saved
-	if err := record.Read(h.file, kindSaved, &kept); err != nil {
+	var stored saved
+	if err := record.Read(h.file, kindSaved, &stored); err != nil {
 		if !errors.Is(err, os.ErrNotExist) {
 			h.devices.Log.Warn("the state of the GPUs before their jobs is lost; memory that these jobs leave is not detected", "err", err)
 		}
 		return
 	}
-	for device, l := range kept.Leases {
-		if kept.Boot == boot { // a reboot leaves nothing on a GPU
+	for device, l := range stored.Leases {
+		if stored.Boot == boot { // a reboot leaves nothing on a GPU
 			h.of(device).lease = &l
 		}
 	}
-	for _, m := range kept.Meters {
+	for _, m := range stored.Meters {
 		h.meters[m.Job] = &m
 	}
-	for _, e := range kept.Errors {
+	for _, e := range stored.Errors {
 		s, xid := h.of(e.Device), gone
 		if e.XID != gone.Number {
 			xid = probe.LookUp(e.XID, h.xids())
