@@ -20,9 +20,9 @@ const (
 	// filesDelay is how long a sweep of the directories of jobs waits, so that one serves many jobs. It
 	// lists all of them.
 	filesDelay = 10 * time.Second
-	// keptCopies limits the records of copies, which a client only reads to their end. Otherwise a night of
+	// maxCopyRecords limits the records of copies, which a client only reads to their end. Otherwise a night of
 	// rc fetch --watch would displace the output of all jobs. It is three times the copies that can run at once.
-	keptCopies = 100
+	maxCopyRecords = 100
 	// largeCopy is the size from which the record of a copy is worth its removal. It contains downloaded data.
 	// The smaller records total at most 13 MB.
 	largeCopy = 128 << 10
@@ -61,23 +61,23 @@ type Janitor struct {
 	work chan struct{} // capacity 1
 
 	mu     sync.Mutex // guards the fields below
-	acked  map[model.JobRef]kept
-	order  []kept              // the values of acked, sorted by compare
+	acked  map[model.JobRef]ackedRecord
+	order  []ackedRecord       // the values of acked, sorted by compare
 	bytes  int64               // their sum
-	copies []kept              // those of them that are copies, sorted in the same way
+	copies []ackedRecord       // those of them that are copies, sorted in the same way
 	leases map[uint64][]uint64 // by job, sorted: those that may have a record, at least all acked ones
 	held   map[model.JobRef]int
 }
 
-// kept describes the record of an acked job.
-type kept struct {
+// ackedRecord describes the record of an acked job.
+type ackedRecord struct {
 	model.JobRef
 	at     time.Time
 	bytes  int64
 	isCopy bool
 }
 
-func (r kept) compare(other kept) int {
+func (r ackedRecord) compare(other ackedRecord) int {
 	return cmp.Or(r.at.Compare(other.at), cmp.Compare(r.Lease, other.Lease), cmp.Compare(r.Job, other.Job))
 }
 
@@ -85,7 +85,7 @@ func (r kept) compare(other kept) int {
 func New(host Host, log *slog.Logger) *Janitor {
 	return &Janitor{
 		host: host, log: log, work: make(chan struct{}, 1),
-		acked: map[model.JobRef]kept{}, leases: map[uint64][]uint64{}, held: map[model.JobRef]int{},
+		acked: map[model.JobRef]ackedRecord{}, leases: map[uint64][]uint64{}, held: map[model.JobRef]int{},
 	}
 }
 
@@ -139,14 +139,14 @@ func (g *Janitor) Add(k model.JobRef) {
 		return
 	}
 	g.host.MarkFiles(k.Job, info.ModTime())
-	r := kept{JobRef: k, at: info.ModTime(), bytes: state.Size(dir), isCopy: g.host.IsCopy(k)}
+	r := ackedRecord{JobRef: k, at: info.ModTime(), bytes: state.Size(dir), isCopy: g.host.IsCopy(k)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.uncount(k)
-	i, _ := slices.BinarySearchFunc(g.order, r, kept.compare)
+	i, _ := slices.BinarySearchFunc(g.order, r, ackedRecord.compare)
 	g.acked[k], g.order, g.bytes = r, slices.Insert(g.order, i, r), g.bytes+r.bytes
 	if r.isCopy {
-		i, _ := slices.BinarySearchFunc(g.copies, r, kept.compare)
+		i, _ := slices.BinarySearchFunc(g.copies, r, ackedRecord.compare)
 		g.copies = slices.Insert(g.copies, i, r)
 	}
 }
@@ -172,12 +172,12 @@ func (g *Janitor) uncount(k model.JobRef) {
 	if !ok {
 		return
 	}
-	i, _ := slices.BinarySearchFunc(g.order, r, kept.compare)
+	i, _ := slices.BinarySearchFunc(g.order, r, ackedRecord.compare)
 	copy(g.order[1:], g.order[:i]) // it is one of the oldest, so few are moved
 	g.order, g.bytes = g.order[1:], g.bytes-r.bytes
 	delete(g.acked, k)
 	if r.isCopy {
-		g.copies = slices.DeleteFunc(g.copies, func(c kept) bool { return c.JobRef == k })
+		g.copies = slices.DeleteFunc(g.copies, func(c ackedRecord) bool { return c.JobRef == k })
 	}
 }
 
@@ -279,7 +279,7 @@ func (g *Janitor) excessCopies() (out []model.JobRef) {
 	_, maxTotal := g.host.Limits()
 	total := g.bytes
 	for i, r := range g.copies {
-		if len(g.copies)-i <= keptCopies && total <= maxTotal {
+		if len(g.copies)-i <= maxCopyRecords && total <= maxTotal {
 			break
 		}
 		if g.held[r.JobRef] == 0 {

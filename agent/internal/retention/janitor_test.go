@@ -105,7 +105,7 @@ func TestTheOldestAcksAreRemovedUntilBothLimitsHold(t *testing.T) {
 func TestCopiesDoNotDisplaceTheRecordsOfJobs(t *testing.T) {
 	g, h := newJanitor(t, 1, 1<<30)
 	h.copies = map[model.JobRef]bool{}
-	const first, last = 100, 100 + keptCopies + 5 // the job, and the newest copy
+	const first, last = 100, 100 + maxCopyRecords + 5 // the job, and the newest copy
 	for n := uint64(first); n <= last; n++ {
 		h.copies[ref(n, n)] = n != first
 		keepRecord(t, h, ref(n, n), int64(n), 0)
@@ -113,7 +113,7 @@ func TestCopiesDoNotDisplaceTheRecordsOfJobs(t *testing.T) {
 		g.trim(t.Context())
 	}
 	want := []model.JobRef{ref(first, first)}
-	for n := uint64(last - keptCopies + 1); n <= last; n++ {
+	for n := uint64(last - maxCopyRecords + 1); n <= last; n++ {
 		want = append(want, ref(n, n))
 	}
 	h.wantRecords(t, want...)
