@@ -163,8 +163,8 @@ func makeReadOnly(mount *os.File) error {
 	if err := unix.Fstatfs(int(mount.Fd()), &disk); err != nil {
 		return err
 	}
-	kept := uintptr(disk.Flags) & (unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC) // a remount would clear them
-	return unix.Mount("", fdPath(mount), "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|kept, "")
+	preserved := uintptr(disk.Flags) & (unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC) // a remount would clear them
+	return unix.Mount("", fdPath(mount), "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|preserved, "")
 }
 
 // mountedVolume is a volume that a helper has mounted outside the project.
