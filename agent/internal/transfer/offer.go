@@ -8,14 +8,14 @@ import (
 	"rcd/model"
 )
 
-// minOffer is the size from which a file has objects of its own, which a submit can share.
-const minOffer = 256 << 10
+// minCachedBytes is the size from which a file has objects of its own, which a submit can share.
+const minCachedBytes = 256 << 10
 
 // Offer sends the results in a directory to the leader's free room, because their owner will probably submit
 // them again. It waits for other offers. A failure only makes that submit slower.
 func (m *Manager) Offer(job model.JobRef, directory uint64) {
-	m.offering.Lock()
-	defer m.offering.Unlock()
+	m.caching.Lock()
+	defer m.caching.Unlock()
 	m.host.AwaitStarts(m.ctx)
 	m.mu.Lock()
 	maxBytes := m.list.MaxBytes
@@ -23,7 +23,7 @@ func (m *Manager) Offer(job model.JobRef, directory uint64) {
 	defaultMax, _ := model.Settings{}.BundleLimits()
 	attempt := workdir.Attempt{Cluster: m.files.Table().Cluster, Number: directory, AnyOwner: true}
 	snapshot, err := m.files.Snapshot(m.ctx, attempt, workdir.Selection{}, cmp.Or(maxBytes, defaultMax))
-	if err != nil || snapshot.Bytes < minOffer {
+	if err != nil || snapshot.Bytes < minCachedBytes {
 		return
 	}
 	sink, err := m.host.Dial()
