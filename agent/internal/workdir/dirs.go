@@ -27,8 +27,8 @@ import (
 )
 
 const (
-	// cacheKept is how long a bundle stays after its last use.
-	cacheKept = 7 * 24 * time.Hour
+	// cacheRetention is how long a bundle stays after its last use.
+	cacheRetention = 7 * 24 * time.Hour
 	// retryKept is how long the directory of a job that may be retried stays even if room is needed,
 	// unless the leader lists the directories to keep.
 	retryKept = 24 * time.Hour
@@ -78,7 +78,7 @@ type Dirs struct {
 	keeper   keeper
 	counter  counter
 	journals journals
-	offers   sync.Map // see offerFor
+	listings sync.Map // see listingFor
 
 	watches  map[uint64]watch // by device; only for Relieve
 	released atomic.Int64     // when a directory may last have stopped being needed, in Unix nanoseconds
@@ -124,7 +124,7 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 	d.loadList()
 	d.loadStalls()
 	options := store.Options{
-		Dir: d.cacheDir(), Keep: cacheKept, AgesFile: filepath.Join(config.DataDir, cacheAgesFile), Logger: config.Log,
+		Dir: d.cacheDir(), Keep: cacheRetention, AgesFile: filepath.Join(config.DataDir, cacheAgesFile), Logger: config.Log,
 		Limit: func(disk int64) int64 { return min(maxCache, disk/cacheShare) },
 		Disk: func(dir string) (size, free int64, err error) {
 			disk, err := d.disk(dir)

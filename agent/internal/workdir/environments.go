@@ -26,9 +26,9 @@ import (
 
 const (
 	storePrefix = "envs-"
-	// environmentSpared is how long an environment stays after its last use while the disk has its
+	// environmentGrace is how long an environment stays after its last use while the disk has its
 	// reserve. Otherwise each job on a disk that is always nine tenths full would build.
-	environmentSpared = 24 * time.Hour
+	environmentGrace = 24 * time.Hour
 )
 
 // OpenStore returns the store for the job that is about to start in its directory. pristine: that
@@ -200,7 +200,7 @@ func (d *Dirs) removeEnvironments(ctx context.Context, roots []string, unused ti
 	eachStore(roots, func(path string, store *setupenv.Store) {
 		for _, e := range store.Unused(d.runs) {
 			e.Used = d.ages.Since(filepath.Join(path, e.Name), e.Used)
-			underPressure := unused < cacheKept
+			underPressure := unused < cacheRetention
 			if !e.Built || (e.IsCache() && underPressure) {
 				e.Used = time.Time{}
 			}
@@ -249,7 +249,7 @@ func (r *relief) freeEnvironments(ctx context.Context, goal room.Space, unused t
 func (d *Dirs) sweepStores(ctx context.Context) {
 	roots := d.Roots()
 	eachStore(roots[:], d.keepSpares)
-	d.removeEnvironments(ctx, roots[:], cacheKept, func() bool { return true })
+	d.removeEnvironments(ctx, roots[:], cacheRetention, func() bool { return true })
 	for _, root := range roots {
 		present := map[string]bool{}
 		for _, e := range d.list(root) {
@@ -257,7 +257,7 @@ func (d *Dirs) sweepStores(ctx context.Context) {
 		}
 		eachStore([]string{root}, func(_ string, store *setupenv.Store) {
 			exists := func(job string) bool { return present[job] || d.runs(job) || isDir(filepath.Join(root, job)) }
-			store.Forget(exists, time.Now().Add(-cacheKept))
+			store.Forget(exists, time.Now().Add(-cacheRetention))
 		})
 	}
 }

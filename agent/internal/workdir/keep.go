@@ -187,7 +187,7 @@ func (d *Dirs) listed(e entry) (protected, current bool) {
 	if !current && time.Since(k.list.At) > retryKept {
 		return false, false
 	}
-	if _, kept := slices.BinarySearch(k.list.Keep, e.job); kept || k.ended[e.job] != 0 {
+	if _, found := slices.BinarySearch(k.list.Keep, e.job); found || k.ended[e.job] != 0 {
 		return true, current
 	}
 	return current && k.index == 0 && !e.modified.Before(k.list.At), current

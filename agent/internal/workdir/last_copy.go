@@ -81,7 +81,7 @@ func (r *relief) victims(ctx context.Context, goal room.Space, c Claim) []victim
 		u := r.measure(ctx, e)
 		v := victim{e, ownerOf(e.path), u.total}
 		all = append(all, v)
-		if u.stored && !u.notKept { // the cluster has only failed to respond
+		if u.stored && !u.releaseDenied { // the cluster has only failed to respond
 			likelyStored = append(likelyStored, v)
 		}
 	}
@@ -96,7 +96,7 @@ func (r *relief) victims(ctx context.Context, goal room.Space, c Claim) []victim
 func (r *relief) floor(ctx context.Context, c Claim) room.Space {
 	dirs := slices.DeleteFunc(slices.Concat(r.finished, r.settling), isProtected)
 	atRisk := slices.ContainsFunc(dirs, func(e entry) bool {
-		return !c.covers(e) && r.spare(ctx, e) != r.measure(ctx, e).total
+		return !c.covers(e) && r.reclaimable(ctx, e) != r.measure(ctx, e).total
 	})
 	if !atRisk {
 		return room.Space{}

@@ -41,8 +41,8 @@ func makePipe(pipe string, j Job) error {
 }
 
 // ServeResults writes the results in the directory with a number to the first reader of the pipe of a copy, and
-// removes the pipe. It returns early if ctx ends, or there is no pipe. kept is as in resultlist.Write.
-func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, kept time.Duration) {
+// removes the pipe. It returns early if ctx ends, or there is no pipe. retention is as in resultlist.Write.
+func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, retention time.Duration) {
 	for _, root := range d.Roots() {
 		pipe := filepath.Join(root, pipePrefix+model.JobID(copy))
 		out, err := awaitReader(ctx, pipe)
@@ -63,7 +63,7 @@ func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, kept time.
 					return
 				}
 			}
-		}, kept, deletionsOf(dir)...)
+		}, retention, deletionsOf(dir)...)
 		stop()
 		_ = out.Close()
 		_ = os.Remove(pipe) // or else Sweep does

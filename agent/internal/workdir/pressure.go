@@ -19,9 +19,9 @@ import (
 const (
 	// wantedShare is the part of a disk that a host keeps free, as long as that costs no work.
 	wantedShare = 10
-	// cacheSpared is how long a bundle stays after its last use while the disk has its reserve. Otherwise each
+	// cacheGrace is how long a bundle stays after its last use while the disk has its reserve. Otherwise each
 	// job on a disk that is always nine tenths full would fetch all of its files.
-	cacheSpared = time.Hour
+	cacheGrace = time.Hour
 	// recheckAfter is how long Relieve does not list the directories again, while the disk gets no fuller.
 	recheckAfter = 10 * time.Second
 	// settleTime is how long after its end a job may delay the loss of other results, because its upload or
@@ -48,7 +48,7 @@ type relief struct {
 	cached   bool      // the cache is on this disk
 	roots    []string  // on this disk
 	outage   error     // see confirm
-	// uninformed: it began without the list of the leader, so it may have skipped what is spare.
+	// uninformed: it began without the list of the leader, so it may have skipped what is reclaimable.
 	uninformed bool
 }
 
@@ -91,10 +91,10 @@ func (r *relief) lack(goal room.Space) room.Space {
 
 func (r *relief) short(goal room.Space) bool { return !(room.Space{}).Covers(r.lack(goal)) }
 
-// spare returns how much of a directory can be deleted without a loss of work.
-func (r *relief) spare(ctx context.Context, e entry) room.Space {
+// reclaimable returns how much of a directory can be deleted without a loss of work.
+func (r *relief) reclaimable(ctx context.Context, e entry) room.Space {
 	switch u := r.measure(ctx, e); {
-	case u.unstarted, u.isSpare(), u.results.Files == 0, r.isReplaced(e.path), isFetched(e):
+	case u.unstarted, u.isRedundant(), u.results.Files == 0, r.isReplaced(e.path), isFetched(e):
 		return u.total
 	case u.inputs:
 		return u.total.Minus(u.results)
@@ -113,7 +113,7 @@ func (r *relief) helps(ctx context.Context, c Claim, settling []entry, lack room
 		case i < len(settling), r.mayTake(e, c):
 			sum = sum.Plus(r.measure(ctx, e).total)
 		default:
-			sum = sum.Plus(r.spare(ctx, e))
+			sum = sum.Plus(r.reclaimable(ctx, e))
 		}
 	}
 	return sum.Covers(lack)
@@ -139,8 +139,8 @@ func (r *relief) freeCache(ctx context.Context, goal room.Space, unused time.Dur
 	}
 }
 
-// freeSpare deletes files of finished jobs that cost no work.
-func (r *relief) freeSpare(ctx context.Context, goal room.Space) {
+// freeReclaimable deletes files of finished jobs that cost no work.
+func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
 	r.freeFetched(ctx, goal)
 	r.each(ctx, goal, func(e entry) (removed bool) {
 		u := r.measure(ctx, e)
@@ -206,7 +206,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	r.freeCache(ctx, goal, 0)
 	r.freeEnvironments(ctx, goal, 0)
 	if r.helps(ctx, c, nil, r.lack(need.Plus(disk.Keeping(r.floor(ctx, c)).Reserve()))) { // otherwise the files do not fit anyway
-		r.freeSpare(ctx, goal)
+		r.freeReclaimable(ctx, goal)
 	}
 	keep = r.floor(ctx, c) // stored results can have turned out to be last copies
 	goal = need.Plus(disk.Keeping(keep).Reserve())
@@ -263,12 +263,12 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	w.checked = time.Now()
 	r := d.newRelief(ctx, disk)
 	r.freeFetched(ctx, comfortable(disk)) // early, because running jobs need space for their output
-	r.freeCache(ctx, wanted(disk), cacheSpared)
+	r.freeCache(ctx, wanted(disk), cacheGrace)
 	r.freeCache(ctx, disk.HostReserve(), 0)
-	goal := wanted(disk).Minus(r.cacheSize()) // the spared bundles displace nothing, because they cost the least
+	goal := wanted(disk).Minus(r.cacheSize()) // the retained bundles displace nothing, because they cost the least
 	goal.Bytes = max(goal.Bytes, disk.HostReserve().Bytes)
-	r.freeEnvironments(ctx, goal, environmentSpared)
-	r.freeSpare(ctx, goal)
+	r.freeEnvironments(ctx, goal, environmentGrace)
+	r.freeReclaimable(ctx, goal)
 	r.freeEnvironments(ctx, disk.HostReserve(), 0)
 	if !r.mustWait(ctx, disk.HostReserve(), claimAll) {
 		r.freeLastCopies(ctx, disk.HostReserve(), claimAll)
@@ -286,9 +286,9 @@ func (r *relief) warning(ctx context.Context) *wire.LowDisk {
 		if (room.Space{}).Covers(lack) {
 			return nil
 		}
-		spare := r.spare(ctx, e)
-		lack = lack.Minus(spare)
-		switch results := r.measure(ctx, e).total.Minus(spare); {
+		reclaimable := r.reclaimable(ctx, e)
+		lack = lack.Minus(reclaimable)
+		switch results := r.measure(ctx, e).total.Minus(reclaimable); {
 		case results.Files <= 0, i >= len(r.finished):
 		case isProtected(e):
 			o := readOrigin(e.path)

@@ -159,7 +159,7 @@ func (d *Dirs) RevertPushes(job Job) error {
 		return err
 	}
 	defer func() { _ = unix.Close(stash) }()
-	var kept []byte
+	var remaining []byte
 	err = user.Do(func() error {
 		for _, name := range slices.Backward(slices.Sorted(maps.Keys(j.entries))) { // children first
 			if err := j.revert(dir, stash, name); err != nil && !isGone(err) {
@@ -167,7 +167,7 @@ func (d *Dirs) RevertPushes(job Job) error {
 			}
 			for _, e := range j.entries[name] {
 				if e.kind == replacedInput {
-					kept = e.appendTo(kept, name)
+					remaining = e.appendTo(remaining, name)
 				}
 			}
 		}
@@ -176,8 +176,8 @@ func (d *Dirs) RevertPushes(job Job) error {
 	if err != nil {
 		return err
 	}
-	j.load(kept)
-	return cmp.Or(durable.WriteFile(journalFile(dir), kept, 0o600), os.RemoveAll(stashDir(dir)))
+	j.load(remaining)
+	return cmp.Or(durable.WriteFile(journalFile(dir), remaining, 0o600), os.RemoveAll(stashDir(dir)))
 }
 
 func (j *journal) revert(dir string, stash int, name string) error {

@@ -57,7 +57,7 @@ func (r *relief) confirm(ctx context.Context, e entry) error {
 // removeStored removes a directory if the cluster confirms that it has all the work in it.
 func (r *relief) removeStored(ctx context.Context, e entry) (removed bool) {
 	u := r.measure(ctx, e)
-	if !u.isSpare() {
+	if !u.isRedundant() {
 		return false
 	}
 	var err error
@@ -68,7 +68,7 @@ func (r *relief) removeStored(ctx context.Context, e entry) (removed bool) {
 		err = ErrNotKept
 	}
 	if err != nil {
-		u.unconfirmed, u.notKept = time.Now(), errors.Is(err, ErrNotKept)
+		u.unconfirmed, u.releaseDenied = time.Now(), errors.Is(err, ErrNotKept)
 		r.remember(e.path, u)
 		return false
 	}

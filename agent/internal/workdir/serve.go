@@ -21,14 +21,14 @@ import (
 // A host serves results as two sequences of bytes. The index is their version and then the lists of a bundle, each
 // after its length in four bytes. The data is the contents of the listed files, one after the other.
 
-// offerKept is how long a listing stays in memory, so that the requests for its data need no walk each.
-const offerKept = time.Minute
+// listingTTL is how long a listing stays in memory, so that the requests for its data need no walk each.
+const listingTTL = time.Minute
 
 // ErrMoved means that a directory was renamed while it was read. The next request finds it, or ErrDeleted.
 var ErrMoved = errors.New("the directory has been renamed")
 
-// offer is a part of the results in a directory, as it was listed.
-type offer struct {
+// partListing is a part of the results in a directory, as it was listed.
+type partListing struct {
 	unpack.Part
 	dir     string
 	info    os.FileInfo // of dir
@@ -65,13 +65,13 @@ func hasPart(dir string, a Attempt, part model.Part) bool {
 }
 
 // listPart lists the files that a layer takes from a directory of this host. a needs no Number and no Lease.
-func (d *Dirs) listPart(ctx context.Context, a Attempt, part model.LayerPart, only []string) (*offer, error) {
+func (d *Dirs) listPart(ctx context.Context, a Attempt, part model.LayerPart, only []string) (*partListing, error) {
 	a.Number, a.Lease = part.Directory, part.Lease
 	dir, err := d.findPart(a, part)
 	if err != nil {
 		return nil, err
 	}
-	o := &offer{dir: dir}
+	o := &partListing{dir: dir}
 	if o.info, err = os.Lstat(dir); err != nil {
 		return nil, ErrMoved
 	}
@@ -90,16 +90,16 @@ func (d *Dirs) listPart(ctx context.Context, a Attempt, part model.LayerPart, on
 }
 
 // moved reports whether the path of the directory leads elsewhere now, such as to the files of a later attempt.
-func (o *offer) moved() bool {
+func (o *partListing) moved() bool {
 	now, err := os.Lstat(o.dir)
 	return err != nil || !os.SameFile(now, o.info)
 }
 
-// offerFor returns the listing to which a request refers. A request for the index gets a new one.
-func (d *Dirs) offerFor(ctx context.Context, read wire.ServedRead) (*offer, error) {
+// listingFor returns the listing to which a request refers. A request for the index gets a new one.
+func (d *Dirs) listingFor(ctx context.Context, read wire.ServedRead) (*partListing, error) {
 	key := fmt.Sprintf("%#v %q %q", read.Part, read.Only, read.Owner)
-	if kept, ok := d.offers.Load(key); ok {
-		if o := kept.(*offer); o.version.Stamps == read.Version && !o.moved() {
+	if cached, ok := d.listings.Load(key); ok {
+		if o := cached.(*partListing); o.version.Stamps == read.Version && !o.moved() {
 			return o, nil
 		}
 	}
@@ -111,8 +111,8 @@ func (d *Dirs) offerFor(ctx context.Context, read wire.ServedRead) (*offer, erro
 	if read.Version != "" && read.Version != o.version.Stamps {
 		return nil, fmt.Errorf("a file of %s %w", o.dir, pack.ErrChanged)
 	}
-	if _, replaced := d.offers.Swap(key, o); !replaced {
-		time.AfterFunc(offerKept, func() { d.offers.Delete(key) })
+	if _, replaced := d.listings.Swap(key, o); !replaced {
+		time.AfterFunc(listingTTL, func() { d.listings.Delete(key) })
 	}
 	return o, nil
 }
@@ -120,7 +120,7 @@ func (d *Dirs) offerFor(ctx context.Context, read wire.ServedRead) (*offer, erro
 // ServePart writes the response to the request of another host. It reads as the user of the job, and follows no link. The
 // error wraps ErrDeleted, ErrMoved, fs.ErrPermission, pack.ErrChanged, or that of out, of ctx or of the disk.
 func (d *Dirs) ServePart(ctx context.Context, read wire.ServedRead, out io.Writer) error {
-	o, err := d.offerFor(ctx, read)
+	o, err := d.listingFor(ctx, read)
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (d *Dirs) ServePart(ctx context.Context, read wire.ServedRead, out io.Write
 	return err
 }
 
-func (o *offer) writeIndex(ctx context.Context, out io.Writer) error {
+func (o *partListing) writeIndex(ctx context.Context, out io.Writer) error {
 	version := o.version.Stamps
 	if _, err := out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(version))), version...)); err != nil {
 		return err
@@ -154,7 +154,7 @@ func (o *offer) writeIndex(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-func (o *offer) writeData(ctx context.Context, out io.Writer, from, until int64) error {
+func (o *partListing) writeData(ctx context.Context, out io.Writer, from, until int64) error {
 	for _, ref := range o.Manifest.Data {
 		if from < ref.Size && until > 0 {
 			if err := o.writeObject(ctx, out, ref, max(from, 0), min(until, ref.Size)); err != nil {
@@ -166,7 +166,7 @@ func (o *offer) writeData(ctx context.Context, out io.Writer, from, until int64)
 	return nil
 }
 
-func (o *offer) writeObject(ctx context.Context, out io.Writer, ref bundle.Ref, from, until int64) error {
+func (o *partListing) writeObject(ctx context.Context, out io.Writer, ref bundle.Ref, from, until int64) error {
 	object, err := o.Source(ctx, ref) // it is in memory
 	if o.moved() {
 		return ErrMoved

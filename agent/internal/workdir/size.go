@@ -16,10 +16,10 @@ import (
 const (
 	// countTime limits Count, for which the leader waits 3 s.
 	countTime = time.Second
-	// slowCount is the duration of a count from which on it is reused, and countKept for how long. All users can
+	// slowCount is the duration of a count from which on it is reused, and countTTL for how long. All users can
 	// request one, and an open page of the dashboard does so again and again.
 	slowCount = 50 * time.Millisecond
-	countKept = 30 * time.Second
+	countTTL  = 30 * time.Second
 )
 
 // counter has the recent slow counts.
@@ -46,7 +46,7 @@ func (d *Dirs) Count(ctx context.Context, number uint64) wire.HostResults {
 	c := &d.counter
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.slow, func(_ uint64, old count) bool { return time.Since(old.at) > countKept })
+	maps.DeleteFunc(c.slow, func(_ uint64, old count) bool { return time.Since(old.at) > countTTL })
 	if recent, ok := c.slow[number]; ok {
 		return recent.HostResults
 	}

@@ -63,7 +63,7 @@ func TestALargeFetchWaitsOnlyForTheFasterOfTwoControllers(t *testing.T) {
 
 func TestOfferedResultsStayInTheCacheUntilTheirOwnerDeletesThem(t *testing.T) {
 	h := newHost(t, 1000)
-	offer := func(job uint64, owner, text string) (isCached func() bool) {
+	cacheResults := func(job uint64, owner, text string) (isCached func() bool) {
 		written := contents(text, 8)
 		h.must(os.WriteFile(filepath.Join(h.dir(job), "model"), written, 0o644))
 		s, err := h.Snapshot(t.Context(), Attempt{Cluster: "c", Number: job, AnyOwner: true}, Selection{}, 1<<30)
@@ -76,7 +76,7 @@ func TestOfferedResultsStayInTheCacheUntilTheirOwnerDeletesThem(t *testing.T) {
 	}
 	h.finish(1, "ann", 1, 1)
 	h.finish(2, "bob", 1, 1)
-	first, second, other := offer(1, "ann", "first"), offer(1, "ann", "later"), offer(2, "bob", "first")
+	first, second, other := cacheResults(1, "ann", "first"), cacheResults(1, "ann", "later"), cacheResults(2, "bob", "first")
 
 	state, _ := h.Delete(t.Context(), wire.DeleteOrder{Directory: 1, Owner: "ann"})
 
@@ -97,7 +97,7 @@ func TestTheNextJobFindsItsFilesOnALargeDiskThatIsNineTenthsFull(t *testing.T) {
 			free  int64
 			after time.Duration
 			stays bool
-		}{{50 << 30, time.Minute, true}, {50 << 30, cacheSpared, false}, {1 << 30, time.Minute, false}} {
+		}{{50 << 30, time.Minute, true}, {50 << 30, cacheGrace, false}, {1 << 30, time.Minute, false}} {
 			free = 500 << 30
 			h.run(h.bundle(uint64(2+i), "a", 2), "a", 2)
 			time.Sleep(step.after)

@@ -41,14 +41,14 @@ func (d *Dirs) promise(ctx context.Context, root string, need room.Space, c Clai
 		if err != nil {
 			return nil, err
 		}
-		if p := d.promiseSpare(root, need, keep); p != nil { // else another job was faster
+		if p := d.tryPromise(root, need, keep); p != nil { // else another job was faster
 			return p, nil
 		}
 	}
 }
 
-// promiseSpare returns nil if the room is not free now.
-func (d *Dirs) promiseSpare(root string, need, keep room.Space) *promise {
+// tryPromise returns nil if the room is not free now.
+func (d *Dirs) tryPromise(root string, need, keep room.Space) *promise {
 	disk, err := d.Stat(root)
 	disk = disk.Keeping(keep)
 	d.mu.Lock()
@@ -230,7 +230,7 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	r := &relief{Dirs: d}
 	for _, root := range d.Roots() {
 		d.removeLeftovers(ctx, root)
-		d.removeStaged(root, func(stopped time.Time) bool { return time.Since(stopped) > stageKept })
+		d.removeStaged(root, func(stopped time.Time) bool { return time.Since(stopped) > stageRetention })
 		for _, e := range d.list(root) {
 			if ctx.Err() != nil || !d.informed() {
 				break
@@ -239,7 +239,7 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 				d.remove(e, causeReplaced)
 			} else if e.ended.Before(before) && !isProtected(e) {
 				r.expire(ctx, e)
-			} else if d.hasSpareInputs(ctx, e) {
+			} else if d.hasDuplicateInputs(ctx, e) {
 				d.strip(ctx, e, causeExpired)
 			}
 		}
@@ -251,8 +251,8 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	}
 }
 
-// hasSpareInputs reports whether a directory has inputs of which each further job would leave another copy.
-func (d *Dirs) hasSpareInputs(ctx context.Context, e entry) bool {
+// hasDuplicateInputs reports whether a directory has inputs of which each further job would leave another copy.
+func (d *Dirs) hasDuplicateInputs(ctx context.Context, e entry) bool {
 	o := readOrigin(e.path)
 	duplicatedPerJob := o.Serves || o.Outputs
 	if !duplicatedPerJob || d.needed(e) {

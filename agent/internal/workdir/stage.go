@@ -29,8 +29,8 @@ import (
 
 const (
 	stagePrefix = "fetch-"
-	// stageKept is how long the files of an interrupted fetch stay, if the disk has room.
-	stageKept = 7 * 24 * time.Hour
+	// stageRetention is how long the files of an interrupted fetch stay, if the disk has room.
+	stageRetention = 7 * 24 * time.Hour
 	// skipFrom is the size from which unwanted data costs more than another request.
 	skipFrom = 1 << 20
 	// flushEvery is how many bytes of a file collect in memory. Gigabytes would stall each fsync on that disk.
@@ -138,7 +138,7 @@ func (p *plan) findMissing(ctx context.Context) (staged room.Space, _ error) {
 
 // fetchMissing completes the staged files, from one host at a time, and syncs them.
 func (p *plan) fetchMissing(ctx context.Context) error {
-	defer func() { _ = os.Chtimes(p.stage, time.Time{}, time.Now()) }() // for stageKept
+	defer func() { _ = os.Chtimes(p.stage, time.Time{}, time.Now()) }() // for stageRetention
 	for _, l := range p.layers {
 		for i := range l.Parts {
 			if r := p.remotes[&l.Parts[i]]; r != nil {

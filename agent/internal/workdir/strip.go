@@ -71,16 +71,16 @@ type usage struct {
 	unstarted bool       // as in origin
 	stored    bool       // the cluster has received the work
 
-	// unconfirmed is when a release has last failed, and notKept whether the cluster has denied it.
-	unconfirmed time.Time
-	notKept     bool
+	// unconfirmed is when a release has last failed, and releaseDenied whether the cluster has denied it.
+	unconfirmed   time.Time
+	releaseDenied bool
 
 	// The measurement is valid while these times of the directory and of its mark are the same.
 	ended, marked time.Time
 }
 
-// isSpare reports whether the cluster has all the work in the directory, as far as the host knows.
-func (u *usage) isSpare() bool { return u.stored && time.Since(u.unconfirmed) > releasePause }
+// isRedundant reports whether the cluster has all the work in the directory, as far as the host knows.
+func (u *usage) isRedundant() bool { return u.stored && time.Since(u.unconfirmed) > releasePause }
 
 // measure returns the usage of a directory that no job uses.
 func (d *Dirs) measure(ctx context.Context, e entry) usage {
