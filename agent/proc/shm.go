@@ -53,7 +53,7 @@ func removeSharedMemory(cgroup string, earlier bool, since time.Time) (removed i
 	return removeUnused("/dev/shm", func(file *os.File) bool { return !createdBefore(file, since) && own[chargedTo(file)] })
 }
 
-// removeUnused removes the regular files below dir that owns selects, and returns their number. It spares each
+// removeUnused removes the regular files below dir that owns selects, and returns their number. It skips each
 // entry of dir in which one of them is in use: a program that reads a data set has only a few of its files open.
 func removeUnused(dir string, owns func(*os.File) bool) (removed int) {
 	root, err := os.OpenRoot(dir) // users can replace its directories by links
@@ -65,7 +65,7 @@ func removeUnused(dir string, owns func(*os.File) bool) (removed int) {
 		name string
 		info fs.FileInfo
 	}
-	unused, spared := map[string][]found{}, map[string]bool{} // by the entry of dir
+	unused, busy := map[string][]found{}, map[string]bool{} // by the entry of dir
 	_ = fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return nil
@@ -76,14 +76,14 @@ func removeUnused(dir string, owns func(*os.File) bool) (removed int) {
 		}
 		defer func() { _ = file.Close() }()
 		entry, _, _ := strings.Cut(name, "/")
-		if info, err := file.Stat(); err == nil && !spared[entry] && owns(file) {
-			unused[entry], spared[entry] = append(unused[entry], found{name, info}), inUse(file)
+		if info, err := file.Stat(); err == nil && !busy[entry] && owns(file) {
+			unused[entry], busy[entry] = append(unused[entry], found{name, info}), inUse(file)
 		}
 		return nil
 	})
 	for entry, files := range unused {
 		for _, f := range files {
-			if !spared[entry] && removeIfSame(root, f.name, f.info) {
+			if !busy[entry] && removeIfSame(root, f.name, f.info) {
 				removed++
 			}
 		}
