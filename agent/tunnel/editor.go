@@ -89,8 +89,8 @@ func selectEditorServer(dir string, own map[int]bool) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	kept, err := fs.Glob(os.DirFS(dir), "rc-*.txt")
-	for _, name := range kept {
+	existing, err := fs.Glob(os.DirFS(dir), "rc-*.txt")
+	for _, name := range existing {
 		number := strings.TrimSuffix(strings.TrimPrefix(name, "rc-"), ".txt")
 		switch pid, notNumber := strconv.Atoi(number); {
 		case notNumber != nil:
