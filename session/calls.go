@@ -27,8 +27,8 @@ const (
 	callWindow = 256 << 10
 	// callBacklog is how many streams may wait to be accepted.
 	callBacklog = 1024
-	// spareWorkers is how many goroutines of a session may wait for a request.
-	spareWorkers = 64
+	// maxIdleWorkers is how many goroutines of a session may wait for a request.
+	maxIdleWorkers = 64
 )
 
 // CallSession is a connection that carries only requests for services, each in a stream of its own: from
@@ -81,7 +81,7 @@ func (s *CallSession) Serve(ctx context.Context, serve func(context.Context, *In
 		calls.Wait()
 	}()
 	// A goroutine serves one request after the other, because a new one spends much time on growing its stack.
-	next, spare := make(chan *yamux.Stream), make(chan struct{}, spareWorkers)
+	next, idleWorkers := make(chan *yamux.Stream), make(chan struct{}, maxIdleWorkers)
 	defer close(next)
 	work := func(stream *yamux.Stream) {
 		for stream != nil {
@@ -90,9 +90,9 @@ func (s *CallSession) Serve(ctx context.Context, serve func(context.Context, *In
 			}
 			abort(stream)
 			select {
-			case spare <- struct{}{}:
+			case idleWorkers <- struct{}{}:
 				stream = <-next
-				<-spare
+				<-idleWorkers
 			default:
 				return
 			}
