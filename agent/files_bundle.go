@@ -18,8 +18,8 @@ import (
 	"rcd/wire"
 )
 
-// The bundle of a job is fetched before the fence is raised. So the job is reported as starting and can
-// be killed, and after a restart of the agent the leader orders it again.
+// A job's bundle is fetched before the fence is raised. During the fetch, the job is reported as
+// starting and can be killed. If the agent restarts, the leader sends the start order again.
 
 const (
 	// fetchRetry is how long one list of controllers is tried.
@@ -28,7 +28,8 @@ const (
 	maxAddresses = 32
 )
 
-// makesDirectory reports whether the agent makes the directory of a job, and no copy does.
+// makesDirectory reports whether the agent builds the job's directory itself, as opposed to a copy
+// job filling it.
 func makesDirectory(start *wire.StartJob) bool {
 	if start.Bundle != nil {
 		return true
@@ -36,7 +37,7 @@ func makesDirectory(start *wire.StartJob) bool {
 	return start.Kind == model.KindJob && start.UsesResults() && !start.Files
 }
 
-// prepareDirectory gives a job with a directory of its own the files with which it starts.
+// prepareDirectory sets up the initial files of a job that has its own directory.
 func (a *agent) prepareDirectory(j *job, start *wire.StartJob, as config.Account) error {
 	if start.Kind != model.KindJob || !start.HasDirectory() {
 		return nil
@@ -80,7 +81,7 @@ func (j *job) reportPrepared() *model.Prepared {
 	return j.prepared
 }
 
-// markUnused records for the new directory of a job that has ended that its program has not started.
+// markUnused marks a newly built directory as unused if its job ended before the program started.
 func (a *agent) markUnused(j *job, o model.Outcome) {
 	if o.End == model.EndSupervisorDied { // the record of the start may be lost
 		return
@@ -141,7 +142,7 @@ func (a *agent) sendFetch(conn net.Conn, job uint64) {
 	_ = wire.WriteFrame(conn, wire.FetchFrame(a.transfer.Progress(job))) // the reader may be gone
 }
 
-// unpackFailed returns the error of a job for that of transfer.Manager.Prepare.
+// unpackFailed translates an error from transfer.Manager.Prepare into the job's start error.
 func (a *agent) unpackFailed(ctx context.Context, j *job, err error) error {
 	switch {
 	case err == nil:

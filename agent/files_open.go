@@ -50,8 +50,8 @@ func (a *agent) writtenOutside(device uint64) map[uint64]int64 {
 	return bytes
 }
 
-// writtenFile returns the file behind a link in /proc/PID/fd, or nil unless it is a regular file outside of
-// the roots that is open for writing. The mount points in volumes lead out of the roots.
+// writtenFile returns the file behind a link in /proc/PID/fd if it is a regular file, is open for
+// writing and is outside the roots. Otherwise it returns nil. Files in volumes count as outside.
 func writtenFile(link string, roots, volumes []string) *unix.Statx_t {
 	if mode, err := os.Lstat(link); err != nil || mode.Mode()&0o200 == 0 {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"rcd/wire"
 )
 
-// offerPush lets a copy carry rc push.
+// offerPush creates the pipes for rc push and passes their paths to a copy job.
 func (a *agent) offerPush(j *job, start *wire.StartJob, w workdir.Job) {
 	requests, responses, err := a.files.PushPipes(w, j.job)
 	if err != nil {

@@ -13,9 +13,10 @@ import (
 	"rcd/wire"
 )
 
-// rc files lists results that are not stored through a copy, which checks the owner and has a connection to it.
+// To list results that are only on the host, rc files starts a copy job, which provides the
+// ownership check and the connection to the client.
 
-// offerResults lets a copy request the list of the results of its job.
+// offerResults creates the pipe for the result listing and passes its path to a copy job.
 func (a *agent) offerResults(j *job, start *wire.StartJob, w workdir.Job) {
 	pipe, err := a.files.ResultsPipe(w, j.job)
 	if err != nil {
@@ -26,7 +27,7 @@ func (a *agent) offerResults(j *job, start *wire.StartJob, w workdir.Job) {
 	start.Env[room.ResultsEnv] = pipe
 }
 
-// serveResults responds to that request of a running copy, until it ends.
+// serveResults serves a copy job's result listing pipe in the background until the job ends.
 func (a *agent) serveResults(j *job) {
 	if j.kind != model.KindCopy || j.filesOf == 0 {
 		return
