@@ -1,6 +1,8 @@
-// Package retention limits the records of ended jobs that a host keeps for their output.
+// Package retention limits the number and total size of finished jobs' records on a host.
 //
-// A record is the directory of one job under one lease. A Janitor counts a record only when the
-// leader has acked its outcome, and must never delete another one. The directories in which jobs run
-// belong to package workdir.
+// A record is the directory that stores the logs and state of one job under one lease. The package
+// must never delete a record before the leader has acknowledged the job's outcome. Working
+// directories are managed separately, by package workdir.
+//
+// Start with Janitor in janitor.go.
 package retention

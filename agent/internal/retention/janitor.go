@@ -17,14 +17,14 @@ import (
 const (
 	// rescanEvery is how often the janitor lists all records, to find changes that the agent has not made.
 	rescanEvery = time.Hour
-	// filesDelay is how long a sweep of the directories of jobs waits, so that one serves many jobs. It
-	// lists all of them.
+	// filesDelay batches sweeps of the working directories, because each sweep lists all of them.
 	filesDelay = 10 * time.Second
-	// maxCopyRecords limits the records of copies, which a client only reads to their end. Otherwise a night of
-	// rc fetch --watch would displace the output of all jobs. It is three times the copies that can run at once.
+	// maxCopyRecords limits the records of copy jobs, which clients read only once. Otherwise a
+	// night of rc fetch --watch would evict all job logs. It is three times the limit on concurrent
+	// copies.
 	maxCopyRecords = 100
-	// largeCopy is the size from which the record of a copy is worth its removal. It contains downloaded data.
-	// The smaller records total at most 13 MB.
+	// largeCopy is the minimum size at which a copy job's record, which contains the downloaded
+	// data, is removed to free disk space. Smaller records total at most 13 MB.
 	largeCopy = 128 << 10
 )
 
@@ -272,7 +272,8 @@ func (g *Janitor) removeAll(ctx context.Context, keys []model.JobRef) {
 	}
 }
 
-// excessCopies returns the records of all but the newest copies that fit beside the jobs.
+// excessCopies returns the oldest copy records that must be deleted to meet the count and size
+// limits. It skips records that are being read.
 func (g *Janitor) excessCopies() (out []model.JobRef) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
