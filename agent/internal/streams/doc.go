@@ -1,8 +1,8 @@
-// Package streams serves the output and the input of the jobs of a host.
+// Package streams connects clients to the stdin, stdout and stderr of a host's jobs.
 //
-// A Server reads the spools of a job's attempts as one stream, and connects attached clients with the
-// job's shim. It counts these clients, to close the stdin of a job or kill it when they are gone. It
-// must never count time in which no client could connect, or report partial output as complete.
+// A Server presents the logs of a job's attempts as one stream, and connects attached clients to
+// the job's shim. When all clients have left, it can close the job's stdin or kill the job. It must
+// never count clients as absent while they could not connect, or report partial logs as complete.
 //
-// Start with server.go, then stream.go (output) and attach.go (input).
+// Start with server.go, then stream.go (logs) and attach.go (input).
 package streams
