@@ -8,11 +8,12 @@ import (
 	"rcd/model"
 )
 
-// minCachedBytes is the size from which a file has objects of its own, which a submit can share.
+// minCachedBytes is the minimum size at which a file is stored as separate objects, which a later
+// submission can reuse.
 const minCachedBytes = 256 << 10
 
-// Offer sends the results in a directory to the leader's free room, because their owner will probably submit
-// them again. It waits for other offers. A failure only makes that submit slower.
+// Offer caches a directory's results on the leader if it has disk space, because the owner will
+// probably submit them again. Calls run one at a time. A failure only slows that submission down.
 func (m *Manager) Offer(job model.JobRef, directory uint64) {
 	m.caching.Lock()
 	defer m.caching.Unlock()

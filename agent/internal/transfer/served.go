@@ -46,7 +46,7 @@ func servedFailure(err error) *workdir.SourceError {
 	return nil
 }
 
-// reportedCause returns why a source, or the leader for it, has ended a stream; 0: it has not.
+// reportedCause returns the cause with which the source host or the leader ended a stream, or 0.
 func reportedCause(err error) model.Unsaved {
 	if refusal, ok := errors.AsType[*client.APIError](err); ok {
 		if cause := model.ParseUnsaved(refusal.Code); cause.String() == refusal.Code {
@@ -96,7 +96,7 @@ func readServed(ctx context.Context, controllers Controllers, jobID string, read
 	return err
 }
 
-// Progress returns how much a job has fetched from other hosts. It is zero unless Prepare does that now.
+// Progress returns how much a job has fetched from other hosts, or zero if it is not fetching.
 func (m *Manager) Progress(job uint64) wire.Fetch {
 	value, _ := m.progress.Load(job)
 	progress, _ := value.(wire.Fetch)
