@@ -12,7 +12,8 @@ import (
 	"rcd/model"
 )
 
-// The time of a directory only shows that it has changed. Its age comes from a book, which no wall clock affects.
+// A directory's mtime is only used to detect changes. Its age is tracked in an ages.Book, so a jump
+// of the wall clock cannot expire it early.
 
 // agesFile and cacheAgesFile are the books of the directories and of the cache, in the data directory.
 const (
@@ -25,15 +26,15 @@ func (d *Dirs) entryOf(path string, job uint64, info fs.FileInfo) entry {
 	return entry{path: path, job: job, modified: info.ModTime(), ended: d.ages.Since(path, info.ModTime())}
 }
 
-// Ended records the end of a job as the time of its directory, if there is one.
+// Ended sets the mtime of a job's directory, if it exists, to the time at which the job ended.
 func (d *Dirs) Ended(job uint64, end time.Time) {
 	for _, root := range d.Roots() {
 		d.setEnd(filepath.Join(root, model.JobID(job)), end, end)
 	}
 }
 
-// Reported is Ended for the time at which the leader got the outcome, which can be that of a file. It can be
-// repeated: the age begins again only if the directory is older.
+// Reported is like Ended, but takes the time at which the leader received the outcome. It is safe
+// to repeat: the age restarts only if the directory's mtime is before at.
 func (d *Dirs) Reported(job uint64, at time.Time) {
 	for _, root := range d.Roots() {
 		path := filepath.Join(root, model.JobID(job))

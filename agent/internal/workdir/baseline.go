@@ -17,15 +17,15 @@ import (
 	"rcd/internal/bundle/unpack"
 )
 
-// The baseline of a directory lists the entries that it had before its job started, in the order of
-// bundle.ComparePaths. It is a file beside the directory, out of the reach of the job. Each record has a path,
-// a zero, a byte that is 1 for an own result, and a stamp. An entry that a damaged baseline lacks counts as
-// a result, so nothing is lost.
+// The baseline lists a directory's entries from before the job started, in bundle.ComparePaths
+// order. It is stored beside the directory, where the job cannot reach it. Each record is a path, a
+// NUL, a flag byte (1 for the job's own earlier results) and a stamp. Entries missing from a
+// damaged baseline count as results, so nothing is lost.
 
 const (
 	baselineSuffix = ".baseline"
 	storedSuffix   = ".stored" // see markStored
-	// maxTick is the longest step of the times of a file system that a start waits for: that of FAT.
+	// maxTick is the coarsest timestamp resolution that awaitTick allows for (FAT's).
 	maxTick = 2 * time.Second
 )
 
@@ -42,8 +42,8 @@ func removeRecords(dir string) {
 	}
 }
 
-// stamp changes with an entry. A program can restore the size and the time of modification of a file, but not the
-// time of the last change. That of a directory changes with its contents, so a directory has only its mode.
+// stamp is the metadata used to detect changes to an entry. It includes the ctime, which a program
+// cannot restore. A directory's times change with its contents, so its stamp is only its mode.
 type stamp struct {
 	mode, inode             uint64
 	size, modified, changed int64
@@ -70,7 +70,7 @@ func decodeStamp(b []byte) stamp {
 	return stamp{mode: at(0), inode: at(1), size: int64(at(2)), modified: int64(at(3)), changed: int64(at(4))}
 }
 
-// sameData reports whether no write lies between two stamps, unless the program has restored the time.
+// sameData reports whether the contents appear unchanged, judging by inode, size and mtime.
 func (s stamp) sameData(old stamp) bool {
 	return s.inode == old.inode && s.size == old.size && s.modified == old.modified
 }
@@ -111,8 +111,8 @@ func (w *baselineWriter) enter(n *node) (bool, error) {
 
 func (*baselineWriter) leave(*node) error { return nil }
 
-// writeBaseline records the entries of dir in a file. own are those that are results of its job. It returns when
-// each later change gets another stamp.
+// writeBaseline writes dir's baseline to file. own contains the job's earlier results. It waits for
+// the file system clock to advance, so that any later change produces a different stamp.
 func writeBaseline(ctx context.Context, dir, file string, own pathSet) (err error) {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -126,8 +126,8 @@ func writeBaseline(ctx context.Context, dir, file string, own pathSet) (err erro
 	return awaitTick(f, w.newest)
 }
 
-// awaitTick waits until the file system of f gives times after newest. Before Linux 6.13, they advance every
-// few milliseconds.
+// awaitTick waits until f's file system assigns timestamps later than newest. Before Linux 6.13,
+// timestamps advance only every few milliseconds.
 func awaitTick(f *os.File, newest int64) error {
 	for begun := time.Now(); time.Since(begun) < maxTick; time.Sleep(time.Millisecond) {
 		var stat unix.Stat_t
@@ -140,7 +140,7 @@ func awaitTick(f *os.File, newest int64) error {
 	return nil
 }
 
-// RecordCopied takes the files that a copy has brought as those of the submit, unless an earlier attempt has.
+// RecordCopied writes the baseline for a directory that a copy job filled, unless one exists.
 func (d *Dirs) RecordCopied(ctx context.Context, j Job) error {
 	dir := d.Path(j)
 	file := originFile(dir) + baselineSuffix
@@ -150,7 +150,7 @@ func (d *Dirs) RecordCopied(ctx context.Context, j Job) error {
 	return writeBaseline(ctx, dir, file, pathSet{})
 }
 
-// provenance is how an entry has come to be what it is.
+// provenance says where the current version of an entry came from.
 type provenance uint8
 
 const (
@@ -219,8 +219,8 @@ func (r *baselineReader) provenanceOf(path string, s stamp) provenance {
 	return written
 }
 
-// submittedFiles stands in for the baseline of a directory that an earlier build has made. It has the paths, sizes
-// and times in the bundle of the submit.
+// submittedFiles replaces the baseline for directories that an older agent created without one. It
+// contains the paths, sizes and mtimes from the submitted bundle.
 type submittedFiles struct{ keys pathSet }
 
 func submittedKey(path []byte, size, modified int64) []byte {
@@ -238,7 +238,7 @@ func (f *submittedFiles) provenanceOf(path string, s stamp) provenance {
 	return written
 }
 
-// submitted returns as much of the bundle of a directory as the cache has.
+// submitted builds a baseline from whatever remains of the directory's bundle in the cache.
 func (d *Dirs) submitted(ctx context.Context, dir string) baseline {
 	files := &submittedFiles{}
 	for e, err := range unpack.Entries(ctx, []unpack.Part{d.cachedSubmit(dir)}) {

@@ -12,13 +12,14 @@ import (
 	"rcd/model"
 )
 
-// A job without a bundle gets its files from a copy, before it is ordered to start.
+// A job without a bundle receives its files from a copy job, which runs before the job starts.
 
 // awaitedFor is how long the files stay between the copy and the start, even if room is needed. The
 // lease table waits that long for the client.
 const awaitedFor = 10 * time.Minute
 
-// Create makes the directory of a job for a copy, unless it exists. Call it only if nothing is Deleted.
+// Create creates a job's directory for a copy job to fill, unless it exists. Call it only if
+// Deleted reports false.
 func (d *Dirs) Create(ctx context.Context, j Job) error {
 	dir := d.Path(j)
 	if !isDir(dir) { // else the copy may be there to save results
@@ -79,7 +80,7 @@ func (d *Dirs) RequestFile(j Job, copy uint64) (string, error) {
 	return file, chown(file, j.User)
 }
 
-// Serve frees space for the requests in such a file, until ctx ends.
+// Serve frees disk space for the requests in a file from RequestFile, until ctx ends.
 func (d *Dirs) Serve(ctx context.Context, file string) {
 	room.Serve(ctx, file, func(need room.Space) (useReserve bool) {
 		keep, _ := d.free(ctx, filepath.Dir(file), need, ClaimOld) // the copy checks the disk itself

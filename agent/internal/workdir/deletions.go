@@ -13,8 +13,8 @@ import (
 // deletedSuffix names the file with the paths that a job has deleted. Each ends with a zero.
 const deletedSuffix = ".deleted"
 
-// RecordDeletions records which of its first entries a job with --mirror has deleted. It is for the end of the
-// job, because a strip or a power cut also makes entries vanish. After an error, there are none.
+// RecordDeletions records which baseline entries a --mirror job deleted. Call it when the job ends,
+// before stripping or a power failure can remove other entries.
 func (d *Dirs) RecordDeletions(dir string) error {
 	o := readOrigin(dir)
 	if !o.Stripped.IsZero() {

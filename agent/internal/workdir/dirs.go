@@ -181,16 +181,18 @@ func (d *Dirs) Path(j Job) string {
 // Finished records that no attempt of a job follows, so that its directory may make room for others.
 func (d *Dirs) Finished(job uint64) { d.updateOrigin(job, func(o *origin) { o.Retries = false }) }
 
-// Returns records that another attempt of a job may follow, also if it has no retries. Call Sweep afterwards.
+// Returns records that a job may be requeued, even if it has no retries. Call Sweep afterwards.
 func (d *Dirs) Returns(job uint64) {
 	d.updateOrigin(job, func(o *origin) { o.Retries = *o != origin{} }) // most jobs have no directory
 	d.unsynced.Store(true)
 }
 
-// origin states for which job a directory was made. Directories of earlier builds have none.
+// origin is the metadata stored beside a directory: which job it was created for, and what has
+// happened to it since. Directories from older agents have none.
 type origin struct {
 	Cluster string `json:"cluster"`
-	// Retries: a later attempt may need the files, so they stay for retryKept. Those of a bundle are synced.
+	// Retries means that a later attempt may need the files. They are retained for retryKept, and
+	// synced to disk if they came from a bundle.
 	Retries bool `json:"retries,omitempty"`
 
 	// Results is model.JobSpec.Results, separated by zeros, and Cwd the working directory of the job, if it is below.
@@ -198,7 +200,8 @@ type origin struct {
 	Cwd     string `json:"cwd,omitempty"`
 	// Groups are the supplementary groups of the job's user, separated by spaces.
 	Groups string `json:"groups,omitempty"`
-	// Serves: each start of a service makes another copy, so it is stripped as soon as its job has ended.
+	// Serves marks a service's directory. Every start duplicates the inputs, so the directory is
+	// stripped as soon as its job ends.
 	Serves bool `json:"serves,omitempty"`
 	// Mirror is model.Mirror.Path. Outputs is as in that type; the directory is then stripped as that of a service.
 	Mirror  string `json:"mirror,omitempty"`
@@ -258,7 +261,8 @@ func writeOrigin(dir string, o origin, synced bool) error {
 	return overwrite(originFile(dir), data)
 }
 
-// overwrite replaces the JSON in a file without truncating it. A full disk would not return the block.
+// overwrite replaces a file's JSON in place, padding it with spaces. Truncating would release a
+// block that a full disk might not allocate again.
 func overwrite(path string, data []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
@@ -313,7 +317,7 @@ func (d *Dirs) setAside(dir string) error {
 	old := filepath.Join(filepath.Dir(dir), oldPrefix+filepath.Base(dir)+"-"+rand.Text())
 	switch err := os.Rename(dir, old); {
 	case err == nil:
-		// These distinguish its results from what costs no work. Without them, all its files count as results.
+		// Move the metadata too. Without it, every file in the directory would count as a result.
 		_ = os.Rename(originFile(dir), originFile(old))
 		_ = os.Rename(originFile(dir)+baselineSuffix, originFile(old)+baselineSuffix)
 		_ = os.Rename(originFile(dir)+pushedSuffix, originFile(old)+pushedSuffix)

@@ -1,5 +1,6 @@
-// Package workdir keeps the directories in which jobs with files start, and the cache of bundles from
-// which they are made.
+// Package workdir manages job working directories on a host. It builds them from bundles (submitted
+// project files) and earlier results, detects which files a job wrote, and frees disk space. In
+// this package, a copy is a file transfer job, such as the one behind rc cp.
 //
 //	DATA/cache              bundles, for each cluster and owner; only the agent can read them
 //	DATA/keep.json          the directories that must stay, from the leader
@@ -12,8 +13,11 @@
 //	room-j-N                the requests of a copy, see package room
 //	tmp-RANDOM              a directory that is being made or removed
 //
-// Files never use the reserve of package room. A disk that lacks room loses what costs no work before it loses
-// results (pressure.go). Results are never removed in vain, nor is a directory that a job uses or the leader lists (keep.go).
+// Incoming files must never use the disk reserve defined by package room. Under disk pressure,
+// replaceable data is evicted before results (pressure.go). The package must never evict the only
+// copy of results if that would not free enough space, or remove a directory that a job uses or the
+// leader lists (keep.go).
 //
-// Start with Dirs.Prepare in bundle.go. copy.go has the directories that copies fill, and space.go removes.
+// Start with Dirs.Prepare in bundle.go. copy.go creates directories for file transfer jobs, and
+// space.go removes directories.
 package workdir

@@ -21,18 +21,18 @@ import (
 	"rcd/model"
 )
 
-// Each owner has a store for the environments of --setup in each account, beside the directories of
-// the jobs. The jobs write it, and the agent only renames and deletes in it.
+// --setup environments live in one store per owner and Unix account, beside the job directories.
+// Jobs build the environments; the agent only renames and deletes them.
 
 const (
 	storePrefix = "envs-"
-	// environmentGrace is how long an environment stays after its last use while the disk has its
-	// reserve. Otherwise each job on a disk that is always nine tenths full would build.
+	// environmentGrace is how long an unused environment is retained while the disk's reserve is
+	// intact. Otherwise every job on a disk that stays 90% full would rebuild its environment.
 	environmentGrace = 24 * time.Hour
 )
 
-// OpenStore returns the store for the job that is about to start in its directory. pristine: that
-// has only the files of the submit.
+// OpenStore returns the path of the environment store for a job that is about to start. pristine
+// means that the job's directory contains only submitted files.
 func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool) (string, error) {
 	dir, uid := d.Path(j), -1
 	var user *proc.User
@@ -68,8 +68,8 @@ func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool
 	return path, user.Do(func() error { return store.SetSubmitted(filepath.Base(dir), submitted) })
 }
 
-// submittedPaths returns the paths in a directory that a build may use. A full disk empties the cache, which has
-// the submit. They are then those of the inputs that the job has not changed, with their parents.
+// submittedPaths returns the paths that an environment build may use. If the submitted bundle was
+// evicted from the cache, it returns the unchanged inputs and their parent directories instead.
 func (d *Dirs) submittedPaths(ctx context.Context, dir string) ([][]byte, error) {
 	var paths [][]byte
 	for e, err := range unpack.Entries(ctx, []unpack.Part{d.cachedSubmit(dir)}) {
@@ -122,13 +122,13 @@ func UseOf(dir string) setupenv.Use {
 	return store.UseOf(model.JobID(numberOf(dir)))
 }
 
-// withGiven is a baseline that also counts what builds have given to the job as its inputs.
+// withGiven is a baseline that also treats files provided by --setup builds as inputs.
 type withGiven struct {
 	baseline
 	given submittedFiles
 }
 
-// addGiven returns the baseline of a directory, completed by what the set-up has added after it.
+// addGiven extends base with the files that --setup added after the baseline was written.
 func addGiven(base baseline, dir string) baseline {
 	use := UseOf(dir)
 	if len(use.Given) == 0 {
@@ -183,14 +183,15 @@ func (d *Dirs) reclaim(path string, store *setupenv.Store, clone string) {
 	}
 }
 
-// runs reports whether a job or a hold has the directory with a name.
+// runs reports whether a job or a hold may still be using the named directory.
 func (d *Dirs) runs(name string) bool {
 	number, ok := model.ParseJobID(name)
 	return ok && (d.InUse(number) || d.Unacked(number)) // a kept hold begins only when the leader has the outcome
 }
 
-// removeEnvironments removes those that no job has used for some time, the oldest first, while more
-// returns true. Stopped builds and clones go at any age, and so do caches if room is needed. The caller holds removing.
+// removeEnvironments removes environments that have been idle for at least unused, oldest first,
+// while more returns true. Interrupted builds and clones are removed at any age, as are caches
+// under disk pressure. The caller holds removing.
 func (d *Dirs) removeEnvironments(ctx context.Context, roots []string, unused time.Duration, more func() bool) {
 	type stored struct {
 		setupenv.Environment

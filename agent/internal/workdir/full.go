@@ -9,15 +9,16 @@ import (
 // smallJob is what the directory of the smallest jobs needs.
 var smallJob = room.Space{Bytes: 16 * room.Block, Files: 8}
 
-// margin is the further room that a full disk needs before it counts as usable again. Otherwise a disk that is
-// nearly full would change its state with each job.
+// margin is the extra space that a full disk must regain to count as usable, so that a nearly full
+// disk does not flap between states.
 func margin(disk room.Disk) room.Space {
 	const share, mostBytes, mostFiles = 50, 16 << 20, 1000
 	return room.Space{Bytes: min(disk.Size.Bytes/share, mostBytes), Files: min(disk.Size.Files/share, mostFiles)}
 }
 
-// Full reports whether not even a small job would get room below a root, whatever may be deleted for it. wasFull
-// is the last result. Room that is promised to other jobs counts as free. It is cheap while there is room.
+// Full reports whether even a small job would not fit below root after all permitted evictions.
+// wasFull is the previous result. Space reserved for other jobs counts as free. Full is cheap
+// unless the disk is nearly full.
 func (d *Dirs) Full(ctx context.Context, root string, wasFull bool) bool {
 	disk, err := d.Stat(root)
 	if err != nil {
@@ -43,6 +44,6 @@ func (d *Dirs) Full(ctx context.Context, root string, wasFull bool) bool {
 	if r.cached {
 		lack.Bytes -= d.cache.Usage().Bytes
 	}
-	// A host that counts as full gets no job, not even as a last resort. So the widest claim of a job counts.
+	// A full host receives no jobs at all, so assume the strongest claim that any job can have.
 	return !r.helps(ctx, ClaimLegacy, r.settling, lack)
 }

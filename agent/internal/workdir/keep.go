@@ -16,8 +16,8 @@ import (
 	"rcd/wire"
 )
 
-// The leader lists the directories that must stay. A list that is older than the end of an attempt cannot
-// say whether its directory is needed, so that stays until a newer list arrives.
+// The leader lists the directories that must not be deleted. If an attempt ends after the list was
+// computed, its directory is retained until a newer list arrives.
 
 // keepFile is the name of the stored list in the data directory.
 const keepFile = "keep.json"
@@ -42,7 +42,7 @@ type keeper struct {
 	mu    sync.Mutex // guards the fields below
 	list  keepList
 	index uint64 // of list; 0: an earlier agent has received it
-	// ended has the directories of acked attempts that list does not know as ended, with the index of the ack.
+	// ended maps the directories of attempts acknowledged after list to the Raft index of the ack.
 	ended     map[uint64]uint64
 	uploading []uint64 // the directories of the uploads that have not failed
 	unsaved   bool
@@ -101,8 +101,8 @@ func (d *Dirs) Keep(list wire.Directories) (sweep bool) {
 	return sweep
 }
 
-// staleAfter is the silence of the leader after which jobs may need directories that are not in its last list.
-// It is longer than an election.
+// staleAfter is how long the leader may be unreachable before its last list is considered stale. It
+// is longer than an election.
 const staleAfter = 15 * time.Second
 
 // noteSilence records that the host is out of contact, if it is.
@@ -114,8 +114,8 @@ func (d *Dirs) noteSilence() {
 	}
 }
 
-// informed reports whether the host knows which directories are needed now. Otherwise nothing expires, and it
-// deletes nothing that a job has written.
+// informed reports whether the host has an up-to-date list of needed directories. Without one,
+// nothing expires and no job-written file is evicted.
 func (d *Dirs) informed() bool {
 	silence, table := d.LeaderSilence(), d.Table()
 	k := &d.keeper
@@ -127,12 +127,12 @@ func (d *Dirs) informed() bool {
 	case silence > staleAfter, k.index == 0 && k.list.follows(table):
 		return false
 	}
-	// A session that has survived the silence sends no list, unless that has changed.
+	// If the session survived the outage, the leader sends a list only if the list changed.
 	return k.list.At.After(k.silent) || time.Since(k.silent) > staleAfter
 }
 
-// Acked records that the lease table has the end of a job that used a directory, from an index on. Call it
-// before Config.Unacked changes. It does not wait for the disk.
+// Acked records the Raft index at which the lease table recorded the end of a job that used the
+// directory. Call it before Config.Unacked changes. It does not wait for the disk.
 func (d *Dirs) Acked(number, index uint64) {
 	for _, root := range d.Roots() {
 		d.forget(filepath.Join(root, model.JobID(number))) // a copy or a hold may have changed it
@@ -146,7 +146,8 @@ func (d *Dirs) Acked(number, index uint64) {
 	}
 }
 
-// follows reports whether the list is of a lease table. Otherwise its leader may be too old to send one.
+// follows reports whether the list came from lease table t. If not, t's leader may be too old to
+// send lists.
 func (l *keepList) follows(t Table) bool { return !l.At.IsZero() && l.Table == t }
 
 // SaveList stores the list for the next agent, if it has changed. That agent also keeps the directories of
@@ -218,7 +219,8 @@ func (d *Dirs) needed(e entry) bool {
 	return mayStart || mayRetry
 }
 
-// isSettling reports whether a job has just ended in a directory, and only its upload or the next list is missing.
+// isSettling reports whether a directory's job has just ended, and the directory is waiting for its
+// upload or for the leader's next list.
 func (d *Dirs) isSettling(e entry) bool {
 	if time.Since(e.ended) > settleTime || e.job == 0 || d.InUse(e.job) {
 		return false

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// largestShare is the part of a disk below which a job is not named, because its end would not help.
+	// Warnings omit a job that uses less than 1/largestShare of the disk: stopping it would not
+	// help.
 	largestShare = 100
 	// largestTime limits the measurement of one directory in use. The next measurement follows after
 	// largestPause times the duration of the last, so that jobs with many files cost little.
@@ -66,8 +67,8 @@ func (r *relief) largestOf(bytes map[uint64]int64) *wire.JobBytes {
 	return &all.Largest[0]
 }
 
-// nameLargest adds the disk and its largest job to the warning. A large job on a disk below its reserve is a reason
-// to warn, also if there is no other.
+// nameLargest adds the disk and its largest job to the warning. It creates a warning if the disk is
+// below its reserve and contains a large job.
 func (r *relief) nameLargest(ctx context.Context, w *watch) {
 	if w.low == nil && r.disk.Free.Covers(r.disk.HostReserve()) {
 		return

@@ -14,20 +14,21 @@ import (
 
 // A last copy is a directory with work that is not known to be anywhere else.
 
-// oldAfter is the age from which a last copy makes room for a job that has no other host.
+// oldAfter is the age at which a last copy may be evicted for a job that has no other host.
 const oldAfter = 7 * 24 * time.Hour
 
-// Claim is which last copies a host may delete for the files of a job.
+// Claim determines which last copies a host may evict to fit a job's files.
 type Claim uint8
 
 const (
-	// ClaimNone is for a job that another host may have room for.
+	// ClaimNone evicts no last copies, because the job may fit on another host.
 	ClaimNone Claim = iota
-	// ClaimOld is for a job that has no other host. It takes the room of old last copies.
+	// ClaimOld evicts last copies older than oldAfter, for a job that has no other host.
 	ClaimOld
-	// ClaimLegacy is for a job without model.Job.KeepsAll. It also takes the room of other such jobs.
+	// ClaimLegacy is for a job without model.Job.KeepsAll. It also evicts such jobs' recent
+	// results.
 	ClaimLegacy
-	// claimAll is that of the reserve.
+	// claimAll evicts any unprotected last copy, to restore the disk's reserve.
 	claimAll
 )
 
@@ -91,8 +92,9 @@ func (r *relief) victims(ctx context.Context, goal room.Space, c Claim) []victim
 	return chooseVictims(all, r.lack(goal))
 }
 
-// floor returns what the files of a job must leave free, so that Relieve deletes no last copy because of them.
-// It is nothing if the disk has none that the job could not take itself, or is too full for them to matter.
+// floor returns how much space a new job must leave free so that it does not cause Relieve to evict
+// a last copy. It is zero if claim c already covers every evictable last copy, or if evicting them
+// all would not restore the reserve.
 func (r *relief) floor(ctx context.Context, c Claim) room.Space {
 	dirs := slices.DeleteFunc(slices.Concat(r.finished, r.settling), isProtected)
 	atRisk := slices.ContainsFunc(dirs, func(e entry) bool {
@@ -129,8 +131,8 @@ type victim struct {
 	size  room.Space
 }
 
-// chooseVictims returns the directories that must go to free lack; none if all would not be enough. Each is the
-// oldest of the owner who has the most left. all are sorted by age.
+// chooseVictims selects directories whose removal frees lack, or nil if that is impossible. It
+// repeatedly picks the oldest directory of the owner who uses the most space. all is oldest first.
 func chooseVictims(all []victim, lack room.Space) (chosen []victim) {
 	queues, has := map[string][]victim{}, map[string]room.Space{}
 	var owners []string
@@ -156,7 +158,7 @@ func chooseVictims(all []victim, lack room.Space) (chosen []victim) {
 		queues[owner], has[owner] = queues[owner][1:], has[owner].Minus(v.size)
 		chosen, sum = append(chosen, v), sum.Plus(v.size)
 	}
-	// A large directory can make the loss of small ones before it needless.
+	// Drop choices that a later, larger directory has made unnecessary.
 	for i, v := range slices.Backward(chosen) {
 		if rest := sum.Minus(v.size); rest.Covers(lack) {
 			chosen, sum = slices.Delete(chosen, i, i+1), rest

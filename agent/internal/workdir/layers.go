@@ -21,7 +21,7 @@ import (
 	"rcd/wire"
 )
 
-// SourceError is an error about the results of one job, with which a directory is to be made.
+// SourceError is a failure to read an earlier job's results while building a directory.
 type SourceError struct {
 	Source string // as in model.Layer
 	Part   model.LayerPart
@@ -31,7 +31,7 @@ type SourceError struct {
 func (e *SourceError) Error() string { return fmt.Sprintf("the results of %s: %v", e.Source, e.Err) }
 func (e *SourceError) Unwrap() error { return e.Err }
 
-// plan is what a new directory gets.
+// plan holds the layers, sources and disk reservation for a directory that is being built.
 type plan struct {
 	dirs    *Dirs
 	job     Bundle
@@ -85,6 +85,7 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 		submit.Parts = make([]unpack.Part, 1)
 		p.loadBundle(ctx, group, &submit.Parts[0], model.LayerPart{}, p.job.ID, p.job.Fetch)
 	}
+	// The submitted files are the bottom layer, and results are written over them.
 	p.layers = []unpack.Layer{submit}
 	for _, l := range more.Layers {
 		if (l.Own && defect.Own) || (!l.Own && defect.From) {
@@ -114,14 +115,16 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 	if err := group.Wait(); err != nil || more.Members == "" {
 		return err
 	}
-	// The job may have changed the list in an earlier attempt, so its own results come after it.
+	// Insert the members file below the job's own results, since an earlier attempt may have edited
+	// it.
 	at := 1 + len(slices.DeleteFunc(slices.Clone(more.Layers), func(l model.Layer) bool { return l.Own }))
 	members, err := fileLayer(wire.MembersFile, more.Members)
 	p.layers = slices.Insert(p.layers, at, members)
 	return err
 }
 
-// loadPart sets a part of the results of a job in the background.
+// loadPart starts loading one part of a job's results from another host, a local directory or the
+// controllers. into is ready once group has finished.
 func (p *plan) loadPart(ctx context.Context, group *errgroup.Group, into *unpack.Part, l model.Layer, part model.LayerPart) {
 	named := func(err error) error {
 		if err == nil {
@@ -154,7 +157,7 @@ func (p *plan) loadPart(ctx context.Context, group *errgroup.Group, into *unpack
 	})
 }
 
-// loadBundle sets a part in the background.
+// loadBundle starts loading a bundle's manifest. into is ready once group has finished.
 func (p *plan) loadBundle(ctx context.Context, group *errgroup.Group, into *unpack.Part, part model.LayerPart, id bundle.Sum, fetch fetchFunc) {
 	s := &source{dirs: p.dirs, key: cacheKey(p.job.Cluster, p.job.Owner, id), fetchObject: fetch}
 	if p.job.FetchElsewhere != nil {
@@ -168,7 +171,8 @@ func (p *plan) loadBundle(ctx context.Context, group *errgroup.Group, into *unpa
 	})
 }
 
-// loadDirectory sets a part to the results in a directory of the owner on this host. named wraps later errors.
+// loadDirectory loads a part from one of the owner's directories on this host, and pins that
+// directory. named wraps errors from later reads.
 func (p *plan) loadDirectory(ctx context.Context, into *unpack.Part, part model.LayerPart, only []string, named func(error) error) error {
 	o, err := p.dirs.listPart(ctx, Attempt{Cluster: p.job.Cluster, Owner: p.job.Owner, Generation: p.job.Generation}, part, only)
 	if err != nil {
@@ -207,7 +211,8 @@ func (p *plan) reserve(ctx context.Context, dir string, now origin) error {
 	if err != nil {
 		return err
 	}
-	// While there is room, an outdated directory stays as the fallback for a source that is lost during the fetch.
+	// If space allows, retain the outdated directory in case the source host is lost during the
+	// fetch.
 	root := filepath.Dir(dir)
 	if disk, err := p.dirs.disk(root); err != nil || !p.served || !disk.Free.Covers(need.Plus(disk.HostReserve())) {
 		p.removeOutdated(ctx, dir, now)
@@ -218,7 +223,7 @@ func (p *plan) reserve(ctx context.Context, dir string, now origin) error {
 	return p.fillCache(ctx)
 }
 
-// measure returns the room that the directory needs, besides that of the files which have arrived from other hosts.
+// measure returns the disk space that the directory needs, excluding files already staged.
 func (p *plan) measure(ctx context.Context) (room.Space, error) {
 	need := room.Space{Bytes: 3 * room.Block, Files: 3} // for the directory, its origin and its baseline
 	for _, l := range p.layers {
@@ -232,7 +237,8 @@ func (p *plan) measure(ctx context.Context) (room.Space, error) {
 	return need.Minus(staged), err
 }
 
-// fillCache fetches the bundles into the cache, if that has room. Of a narrowed layer, write fetches what it needs.
+// fillCache downloads the bundles into the cache if they fit. It skips layers restricted to certain
+// paths, whose objects write fetches on demand.
 func (p *plan) fillCache(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(fetchers)

@@ -17,8 +17,8 @@ import (
 	"rcd/model"
 )
 
-// A copy gets the list of the results through a named pipe beside the directory. Unlike a file, that needs no
-// room on the disk, and most copies, which never open it, cause no walk.
+// A copy job reads the result listing from a named pipe beside the directory. A pipe works on a
+// full disk, and the directory is walked only if the pipe is opened.
 
 const (
 	// pipePrefix and the ID of a copy name its pipe.
@@ -40,8 +40,9 @@ func makePipe(pipe string, j Job) error {
 	return chown(pipe, j.User)
 }
 
-// ServeResults writes the results in the directory with a number to the first reader of the pipe of a copy, and
-// removes the pipe. It returns early if ctx ends, or there is no pipe. retention is as in resultlist.Write.
+// ServeResults writes a directory's result listing to the first reader of a copy job's pipe, then
+// removes the pipe. It returns early if ctx ends or the pipe is missing. retention is passed to
+// resultlist.Write.
 func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, retention time.Duration) {
 	for _, root := range d.Roots() {
 		pipe := filepath.Join(root, pipePrefix+model.JobID(copy))
@@ -56,7 +57,8 @@ func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, retention 
 		if o.KeepsAll {
 			listed.Part = model.PartAll
 		}
-		// After an error, the reader has left, or finds the list cut.
+		// An error needs no handling: the reader has either left or will detect the truncated
+		// listing.
 		_ = resultlist.Write(out, func(yield func(bundle.Entry, error) bool) {
 			for f, err := range d.results(ctx, dir, listed) {
 				if !yield(f.Entry, explainListing(err)) {

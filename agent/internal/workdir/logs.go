@@ -15,9 +15,10 @@ import (
 	"rcd/internal/bundle/pack"
 )
 
-// A program cannot pause its loggers for rc save, and the beginning of a log is a valid log. Half a checkpoint has
-// only grown too, so the contents decide. Logs are read before the results are listed, and again after the upload
-// if they have changed. That tells an append from a longer file that was written over the old one.
+// Log files may grow during rc save, because programs cannot pause their loggers and a prefix of a
+// log is still valid. A half-written checkpoint also only grows, so logs are recognized by their
+// contents. Each log is checksummed before the listing, and again after the upload if it changed,
+// to distinguish an append from an overwrite.
 
 const (
 	// maxLogs limits the files that may grow during a save: those that have changed last.
@@ -97,7 +98,8 @@ func isLog(name string, offset int64, block []byte) bool {
 	})
 }
 
-// hideGrowth gives each log that has not shrunk its earlier size and times, but only in its stamp.
+// hideGrowth resets the size and times in each log's stamp unless the log shrank, so that appending
+// does not count as a change.
 func (l logs) hideGrowth(files iter.Seq2[file, error]) iter.Seq2[file, error] {
 	return mapFiles(files, func(f *file) error {
 		if old, ok := l[string(f.Path)]; ok && f.Size >= old.size {
@@ -108,7 +110,8 @@ func (l logs) hideGrowth(files iter.Seq2[file, error]) iter.Seq2[file, error] {
 	})
 }
 
-// verify ends files with an error that wraps pack.ErrChanged at a log that has not only grown.
+// verify passes files through, but fails with pack.ErrChanged if a log changed other than by
+// appending.
 func (l logs) verify(ctx context.Context, dir string, files iter.Seq2[file, error]) iter.Seq2[file, error] {
 	return mapFiles(files, func(f *file) error {
 		old, ok := l[string(f.Path)]

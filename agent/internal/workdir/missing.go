@@ -44,8 +44,8 @@ func (p *plan) missingPaths(ctx context.Context, layers []model.Layer) *model.Mi
 	return &missing
 }
 
-// brings reports whether a source has a file or a link at or below a path. It also does so after an error, which
-// install reports.
+// brings reports whether a source job provides a file or symlink at or below the wanted path. It
+// returns true on a read error, which install reports later.
 func (p *plan) brings(ctx context.Context, wanted model.SourcePath) bool {
 	for _, parts := range p.from[wanted.ID()] {
 		for e, err := range unpack.Locate(ctx, parts) {
@@ -101,8 +101,8 @@ func candidates(ctx context.Context, layers [][]unpack.Part, missing string) (na
 	return names
 }
 
-// nearestPath returns the name with few typing errors, or else one with the same last element, or else the first
-// with the longest common beginning. It returns "" if no name begins like missing.
+// nearestPath suggests a name for missing. It prefers a likely typo, then the same base name, then
+// the longest common prefix. It returns "" if nothing matches.
 func nearestPath(missing string, names []string) string {
 	if name := nearest.Word(missing, names); name != "" {
 		return name

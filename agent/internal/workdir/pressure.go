@@ -12,20 +12,21 @@ import (
 	"rcd/wire"
 )
 
-// A disk that lacks room first loses what costs no work: records of copies, fetched directories (fetched.go), the
-// cache, then all but the results of finished jobs, then results that the cluster has, then fallbacks.
-// Last copies (last_copy.go) go only after these.
+// Under disk pressure, replaceable data is evicted first: copy job records, fetched directories
+// (fetched.go), the cache, inputs of finished jobs, results stored on the controllers, and
+// directories that a later attempt has replaced. Last copies (last_copy.go) are evicted only after
+// these.
 
 const (
-	// wantedShare is the part of a disk that a host keeps free, as long as that costs no work.
+	// A host evicts replaceable data to keep 1/wantedShare of a disk free.
 	wantedShare = 10
-	// cacheGrace is how long a bundle stays after its last use while the disk has its reserve. Otherwise each
-	// job on a disk that is always nine tenths full would fetch all of its files.
+	// cacheGrace is how long an unused bundle is retained while the disk's reserve is intact.
+	// Otherwise every job on a disk that stays 90% full would download all its files.
 	cacheGrace = time.Hour
-	// recheckAfter is how long Relieve does not list the directories again, while the disk gets no fuller.
+	// recheckAfter is how often Relieve rescans the directories if the disk is not getting fuller.
 	recheckAfter = 10 * time.Second
-	// settleTime is how long after its end a job may delay the loss of other results, because its upload or
-	// the list of the leader may soon release its directory. settlePause is the time between two checks.
+	// settleTime is how long eviction of last copies waits after a job ends, because that job's
+	// directory may soon become deletable instead. settlePause is the polling interval.
 	settleTime  = 30 * time.Second
 	settlePause = 100 * time.Millisecond
 )
@@ -34,12 +35,13 @@ func wanted(disk room.Disk) room.Space {
 	return room.Space{Bytes: disk.Size.Bytes / wantedShare, Files: disk.Size.Files / wantedShare}
 }
 
-// comfortable is the room below which a host warns. On a small disk, the wanted room is the reserve, which is too late.
+// comfortable returns the free space below which a host warns. It is at least twice the reserve, so
+// that even a small disk warns before results are evicted.
 func comfortable(disk room.Disk) room.Space {
 	return room.Space{Bytes: max(wanted(disk).Bytes, 2*disk.HostReserve().Bytes), Files: 2 * disk.HostReserve().Files}
 }
 
-// relief frees space on one disk. Its user holds removing.
+// relief is one eviction pass over one disk. The caller holds removing while using it.
 type relief struct {
 	*Dirs
 	disk     room.Disk // as of the last call of lack
@@ -48,7 +50,8 @@ type relief struct {
 	cached   bool      // the cache is on this disk
 	roots    []string  // on this disk
 	outage   error     // see confirm
-	// uninformed: it began without the list of the leader, so it may have skipped what is reclaimable.
+	// uninformed means that the pass began without a current list from the leader. It may have
+	// skipped replaceable data, so it must not evict last copies.
 	uninformed bool
 }
 
@@ -81,7 +84,7 @@ func (d *Dirs) newRelief(ctx context.Context, disk room.Disk) *relief {
 	return r
 }
 
-// lack returns what is missing for the disk to have that much free.
+// lack measures the disk again and returns how much more must be freed to reach goal.
 func (r *relief) lack(goal room.Space) room.Space {
 	if now, err := r.Dirs.disk(r.disk.Dir); err == nil {
 		r.disk = now
@@ -102,8 +105,8 @@ func (r *relief) reclaimable(ctx context.Context, e entry) room.Space {
 	return room.Space{}
 }
 
-// helps reports whether what may be deleted for a claim would free that much. settling are further
-// directories, which count in full.
+// helps reports whether evicting everything that claim c allows would free at least lack. The
+// directories in settling count as fully deletable.
 func (r *relief) helps(ctx context.Context, c Claim, settling []entry, lack room.Space) bool {
 	var sum room.Space
 	for i, e := range slices.Concat(settling, r.finished) {
@@ -139,7 +142,7 @@ func (r *relief) freeCache(ctx context.Context, goal room.Space, unused time.Dur
 	}
 }
 
-// freeReclaimable deletes files of finished jobs that cost no work.
+// freeReclaimable evicts replaceable files of finished jobs until goal is reached.
 func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
 	r.freeFetched(ctx, goal)
 	r.each(ctx, goal, func(e entry) (removed bool) {
@@ -199,6 +202,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	}
 	defer unlock()
 	r := d.newRelief(ctx, disk)
+	// Evict replaceable data first. Job directories are touched only if the new files can then fit.
 	goal := need.Plus(keep)
 	if r.helps(ctx, c, nil, r.lack(goal).Minus(r.cacheSize())) {
 		r.freeFetched(ctx, need.Plus(comfortable(disk)))
@@ -210,6 +214,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	}
 	keep = r.floor(ctx, c) // stored results can have turned out to be last copies
 	goal = need.Plus(disk.Keeping(keep).Reserve())
+	// Prefer waiting for a job that has just ended to evicting a last copy.
 	if r.mustWait(ctx, goal, c) {
 		return keep, errSettling
 	}
@@ -277,7 +282,9 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r.nameLargest(ctx, w)
 }
 
-// warning returns nil unless results are in danger or protected, or files of jobs are on a disk that stays below the reserve.
+// warning returns a low-disk warning if space is short and results are at risk or protected,
+// eviction has stalled, or the disk is below its reserve while job files exist. Otherwise it
+// returns nil.
 func (r *relief) warning(ctx context.Context) *wire.LowDisk {
 	lack := r.lack(comfortable(r.disk)).Minus(r.cacheSize())
 	low := &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Reserve: r.disk.HostReserve().Bytes, Stalled: r.isStalled()}

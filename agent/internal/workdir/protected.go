@@ -13,8 +13,9 @@ import (
 	"rcd/wire"
 )
 
-// A job that dies of a full disk would otherwise be the first to lose its checkpoints. So the last copy of a job
-// that has not succeeded is protected for model.ProtectedFor, and only a person can free its room before.
+// The last copy of an unsuccessful job is protected from eviction for model.ProtectedFor; only its
+// owner or an administrator can delete it sooner. Otherwise a job that failed because the disk was
+// full would immediately lose its checkpoints.
 
 // maxProtectedNamed limits wire.ProtectedJobs.Largest, which is in each heartbeat.
 const maxProtectedNamed = 3
@@ -61,7 +62,8 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 		cached := cacheKey(d.Table().Cluster, order.Owner, id)
 		_ = d.cache.Delete(ctx, func(key store.Key) bool { return key == cached }) // it has no error without Options.Needed
 	}
-	// The cache may have the results of any attempt. After the directories, so that no offer can read them again.
+	// The cache may contain results of any attempt. Clear them after the directories are gone, so
+	// that they cannot be cached again.
 	defer d.cache.DeleteOffers(cacheKey(d.Table().Cluster, order.Owner, bundle.Sum{}).Owner)
 	dirs := d.directoriesOf(order)
 	switch {
@@ -77,7 +79,8 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 		why = causeAdmin
 	}
 	for _, e := range dirs {
-		// What the controllers have becomes a last copy. Their failure must not keep the disk full.
+		// Tell the controllers that their copy is now the last. Delete even if that fails, so that
+		// an outage cannot keep the disk full.
 		_ = d.release(ctx, e)
 		size := sizeBelow(ctx, e.path)
 		switch {

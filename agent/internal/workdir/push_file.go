@@ -39,8 +39,8 @@ func stampAt(parent int, name string) (stamp, error) {
 	return stampOf(&stat), err
 }
 
-// compare is judge for a file that is only offered. An unedited file must not undo what --from or
-// the setup has put in its place.
+// compare judges a file before its data is sent. A file that the user has not edited must not
+// overwrite a version provided by --from or --setup.
 func (p *pusher) compare(f edits.File, submitted func() submitIndex) (verdict edits.Verdict, err error) {
 	var now stamp
 	err = p.user.Do(func() (err error) {
@@ -85,6 +85,7 @@ func (p *pusher) judge(f edits.File) (verdict edits.Verdict, now stamp, err erro
 		}
 		return edits.Wanted, now, nil
 	}
+	// The client sent a checksum. Compare contents, so that the push cannot destroy the job's work.
 	contents, err := contentsAt(parent, base, now)
 	from := p.base.provenanceOf(name, now)
 	switch {

@@ -22,8 +22,8 @@ const (
 	releasePause = time.Minute
 )
 
-// release requests that the host may delete the stored results of a directory. The caller holds removing,
-// which is unlocked during the request.
+// release asks the cluster for permission to delete a directory's uploaded results. The caller
+// holds removing, which is unlocked during the request.
 func (d *Dirs) release(ctx context.Context, e entry) error {
 	mark, o := d.readMark(e.path), readOrigin(e.path)
 	if mark.Stamps == "" {
@@ -42,7 +42,7 @@ func (d *Dirs) release(ctx context.Context, e entry) error {
 	return err
 }
 
-// confirm is release for a relief, which waits for only one request that times out.
+// confirm calls release. After one timeout, it fails immediately for the rest of the eviction pass.
 func (r *relief) confirm(ctx context.Context, e entry) error {
 	if r.outage != nil {
 		return r.outage

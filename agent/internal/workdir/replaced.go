@@ -20,7 +20,7 @@ type lastRun struct {
 	Lease      uint64 `json:"lease"`
 }
 
-// NotRun takes back Describe for an attempt whose program has not started.
+// NotRun restores the previous origin.Run if the attempt passed to Describe never started.
 func (d *Dirs) NotRun(number, lease uint64) {
 	d.updateOrigin(number, func(o *origin) {
 		if o.Run.Lease == lease {
@@ -44,8 +44,8 @@ func (o *origin) runIn(dir string) lastRun {
 	return cmp.Or(o.Run, lastRun{Generation: o.Generation, Job: numberOf(dir), Lease: o.Lease})
 }
 
-// listedAs reports in which lists of the leader a directory is. The lease must be equal: an older
-// directory of the job can have work that no later attempt has got.
+// listedAs reports whether the leader lists a directory as a fallback or as superseded. The lease
+// must match exactly, because an older directory may contain work that no later attempt received.
 func (d *Dirs) listedAs(dir string) (fallback, superseded bool) {
 	k := &d.keeper
 	k.mu.Lock()
@@ -64,7 +64,8 @@ func (d *Dirs) listedAs(dir string) (fallback, superseded bool) {
 	return slices.Contains(fallbacks, old), slices.Contains(older, old)
 }
 
-// isReplaced reports whether a later attempt has got the files of a directory, so that it is no last copy.
+// isReplaced reports whether a later attempt received the directory's files, so it is not a last
+// copy.
 func (d *Dirs) isReplaced(dir string) bool {
 	fallback, superseded := d.listedAs(dir)
 	return fallback || superseded

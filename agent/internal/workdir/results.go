@@ -20,8 +20,9 @@ import (
 	"rcd/model"
 )
 
-// The results of a job are the files, links and directories that differ from the baseline of its directory, and
-// the own results with which that was made. Caches are left out, unless a path of the job names them or something in them.
+// A job's results are the entries that differ from its baseline, plus the job's own earlier results
+// that the directory started with. Cache directories are excluded unless a result path points at or
+// into them.
 
 // Selection narrows the results of a directory. The zero value selects all.
 type Selection struct {
@@ -30,7 +31,7 @@ type Selection struct {
 	Only  []string   `json:"only,omitempty"` // as in model.Layer
 }
 
-// covers reports whether an entry is in one of some paths; none: in all.
+// covers reports whether entry is at or below one of paths. An empty list covers everything.
 func covers(paths []string, entry string) bool {
 	return len(paths) == 0 || slices.ContainsFunc(paths, func(p string) bool { return p == "." || bundle.Within(entry, p) })
 }
@@ -70,7 +71,7 @@ func (d *Dirs) results(ctx context.Context, dir string, s Selection) iter.Seq2[f
 	return d.classify(ctx, dir, s, true)
 }
 
-// mapFiles yields files after a call that can change them, or end them with an error.
+// mapFiles applies do to each file before yielding it, and stops at the first error.
 func mapFiles(files iter.Seq2[file, error], do func(*file) error) iter.Seq2[file, error] {
 	return func(yield func(file, error) bool) {
 		for f, err := range files {
@@ -84,8 +85,9 @@ func mapFiles(files iter.Seq2[file, error], do func(*file) error) iter.Seq2[file
 	}
 }
 
-// nonResults yields the paths, relative to dir, of the entries that are no results and contain none. It does not
-// list what is in a cache or outside of s. Other directories follow their contents. Errors are as in Results.
+// nonResults yields the relative paths of entries that neither are nor contain results. Caches and
+// directories outside s are yielded without their contents; other directories are yielded after
+// their contents. Errors are as in Results.
 func (d *Dirs) nonResults(ctx context.Context, dir string, s Selection) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		for f, err := range d.classify(ctx, dir, s, false) {
@@ -134,7 +136,7 @@ type classifier struct {
 	pending []file
 }
 
-// selects reports whether an entry is in the selection, and whether it is a directory with entries that can be.
+// selects reports whether an entry is selected, and whether anything below it may be.
 func (c *classifier) selects(n *node) (entry, contents bool) {
 	named := n.isDir() && leadsTo(n.path, c.Paths)
 	switch {
@@ -185,6 +187,7 @@ func (c *classifier) enter(n *node) (bool, error) {
 	case f.Type == 0:
 		c.emit(f)
 	case selected && from != input:
+		// This entry is a result, so its pending parent directories are emitted as results too.
 		for _, each := range append(c.pending, f) {
 			each.result = true
 			c.emit(each)
@@ -245,8 +248,8 @@ func namesOf(dir string) []string {
 	return []string{dir}
 }
 
-// portableTarget makes the target of a link relative if it is in the directory with these names. The next
-// directory with the link can have another path.
+// portableTarget makes a symlink target relative if it points into the job's directory, whose
+// absolute paths are in names. The link may later be restored under a different path.
 func portableTarget(link, target string, names []string) string {
 	for _, dir := range names {
 		below := strings.TrimLeft(strings.TrimPrefix(target, dir), "/")
@@ -309,7 +312,7 @@ func hashStamps(files iter.Seq2[file, error]) (string, error) {
 type storedMark struct {
 	Version         // of model.PartPaths
 	Rest    Version `json:"rest,omitzero"`
-	// Table has recorded the versions. One that is restored from a backup may lack them.
+	// Table is the lease table that recorded the versions. A restored backup may not contain them.
 	Table Table `json:"table"`
 }
 

@@ -18,16 +18,17 @@ import (
 	"rcd/wire"
 )
 
-// A host serves results as two sequences of bytes. The index is their version and then the lists of a bundle, each
-// after its length in four bytes. The data is the contents of the listed files, one after the other.
+// A host serves results to other hosts as two byte streams. The index contains the version followed
+// by the bundle's file lists, each with a four-byte length prefix. The data stream contains the
+// concatenated file contents.
 
-// listingTTL is how long a listing stays in memory, so that the requests for its data need no walk each.
+// listingTTL is how long a listing is cached, so that data requests need not walk the directory.
 const listingTTL = time.Minute
 
 // ErrMoved means that a directory was renamed while it was read. The next request finds it, or ErrDeleted.
 var ErrMoved = errors.New("the directory has been renamed")
 
-// partListing is a part of the results in a directory, as it was listed.
+// partListing is a listing of one part of a directory's results.
 type partListing struct {
 	unpack.Part
 	dir     string
@@ -35,7 +36,7 @@ type partListing struct {
 	version Version
 }
 
-// findPart is find for a source. A later attempt may have set its directory aside.
+// findPart is like find, but for a served part it also searches directories that were set aside.
 func (d *Dirs) findPart(a Attempt, part model.LayerPart) (string, error) {
 	if part.Host == "" {
 		return d.find(a)

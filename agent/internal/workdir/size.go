@@ -16,8 +16,8 @@ import (
 const (
 	// countTime limits Count, for which the leader waits 3 s.
 	countTime = time.Second
-	// slowCount is the duration of a count from which on it is reused, and countTTL for how long. All users can
-	// request one, and an open page of the dashboard does so again and again.
+	// A count that takes longer than slowCount is cached for countTTL, because any user can request
+	// one and the dashboard polls it.
 	slowCount = 50 * time.Millisecond
 	countTTL  = 30 * time.Second
 )
@@ -88,8 +88,7 @@ func (d *Dirs) count(ctx context.Context, number uint64) wire.HostResults {
 	return wire.HostResults{State: wire.ResultsDeleted}
 }
 
-// withRest adds the files outside of some paths to the size of these, as far as it can list them. It returns nil
-// if there are no files.
+// withRest returns size plus the listable results outside paths, or nil if there are no files.
 func (d *Dirs) withRest(ctx context.Context, dir string, paths []string, size wire.HostResults) *wire.ProtectedResults {
 	all := wire.ProtectedResults{Files: size.Files, Bytes: size.Bytes}
 	if len(paths) > 0 {

@@ -69,7 +69,8 @@ func (d *Dirs) Snapshot(ctx context.Context, a Attempt, s Selection, maxBytes in
 	return d.snapshot(ctx, dir, s, maxBytes, nil)
 }
 
-// LiveSnapshot is Snapshot for an attempt that runs. Its logs may grow, and it has them as far as they were listed.
+// LiveSnapshot is Snapshot for a running attempt. Log files may grow; the snapshot includes them up
+// to their size when listed.
 func (d *Dirs) LiveSnapshot(ctx context.Context, a Attempt, s Selection, maxBytes int64) (*Snapshot, error) {
 	dir, err := d.find(a)
 	if err != nil {
@@ -103,8 +104,8 @@ func (s *Snapshot) Verify(ctx context.Context) error {
 	return err
 }
 
-// Caching returns Object with a copy into the free room of the cache, so that this host need not fetch its own
-// results when the next submit has them.
+// Caching wraps Object to also store each object in the cache if there is space. The host then need
+// not download its own results when a later submission includes them.
 func (s *Snapshot) Caching(ctx context.Context) func(sum [32]byte) ([]byte, error) {
 	o, cache := readOrigin(s.dir), s.dirs.cache
 	key := cacheKey(o.Cluster, o.Owner, bundle.SumOf(s.Manifest))

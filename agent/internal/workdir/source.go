@@ -74,11 +74,12 @@ func (s *source) fill(ctx context.Context) error {
 	return s.cacheFromBothEnds(ctx, missing)
 }
 
-// twoSourcesFrom is the number of objects from which it matters little that the last ones are requested twice.
+// twoSourcesFrom is the minimum number of objects for downloading from two controllers. At that
+// size, fetching the last few objects twice costs little.
 const twoSourcesFrom = 4 * fetchers
 
-// cacheFromBothEnds is cacheAll with two controllers, of which the second begins at the end. Each continues until
-// the cache has everything, so neither is waited for if it is slow.
+// cacheFromBothEnds is like cacheAll, but a second controller works backward through the list.
+// Whichever completes the list cancels the other, so a slow controller causes no delay.
 func (s *source) cacheFromBothEnds(ctx context.Context, missing []bundle.Ref) error {
 	second, backward := &source{dirs: s.dirs, key: s.key, fetchObject: s.elsewhere}, slices.Clone(missing)
 	slices.Reverse(backward)

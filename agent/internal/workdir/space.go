@@ -17,7 +17,7 @@ import (
 // checkEvery is how many bytes Unpack writes between two checks of the disk, which jobs fill too.
 const checkEvery = 1 << 20
 
-// disk returns the disk of a directory as it will be when the promised room is used.
+// disk returns the state of dir's disk, with reserved space counted as used.
 func (d *Dirs) disk(dir string) (room.Disk, error) {
 	disk, err := d.Stat(dir)
 	d.mu.Lock()
@@ -26,7 +26,7 @@ func (d *Dirs) disk(dir string) (room.Disk, error) {
 	return disk, err
 }
 
-// promise is room that one goroutine is going to use.
+// promise is a disk space reservation, used by one goroutine.
 type promise struct {
 	dirs      *Dirs
 	disk      room.Disk
@@ -47,7 +47,7 @@ func (d *Dirs) promise(ctx context.Context, root string, need room.Space, c Clai
 	}
 }
 
-// tryPromise returns nil if the room is not free now.
+// tryPromise reserves space without evicting anything. It returns nil if too little is free.
 func (d *Dirs) tryPromise(root string, need, keep room.Space) *promise {
 	disk, err := d.Stat(root)
 	disk = disk.Keeping(keep)
@@ -97,7 +97,7 @@ func (d *Dirs) lockRemoval(ctx context.Context) (unlock func(), err error) {
 type entry struct {
 	path string
 	job  uint64 // 0: it was set aside
-	// modified is the time of the directory. ended is since when it has had that time, by the monotonic clock.
+	// modified is the directory's mtime. ended is when that mtime was set, on the monotonic clock.
 	modified, ended time.Time
 }
 
@@ -131,6 +131,7 @@ func (d *Dirs) remove(e entry, why cause) bool {
 	defer release()
 	var err error
 	d.names.Lock()
+	// Check and rename under the lock, so that no job starts here. The slow deletion comes later.
 	idle, o := d.idle(e), readOrigin(e.path)
 	if idle {
 		if err = os.Rename(e.path, temp); err != nil { // a full disk may have no room for a name
@@ -251,7 +252,8 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	}
 }
 
-// hasDuplicateInputs reports whether a directory has inputs of which each further job would leave another copy.
+// hasDuplicateInputs reports whether an unneeded directory still contains inputs that every later
+// job would duplicate: a service's files, or generated files sent by --mirror.
 func (d *Dirs) hasDuplicateInputs(ctx context.Context, e entry) bool {
 	o := readOrigin(e.path)
 	duplicatedPerJob := o.Serves || o.Outputs
@@ -264,8 +266,8 @@ func (d *Dirs) hasDuplicateInputs(ctx context.Context, e entry) bool {
 	return o.Outputs && d.measure(ctx, e).inputs // a fetch interrupts a strip
 }
 
-// expire removes a directory whose time is over. The controllers may keep its results for longer, so it stays
-// until they have responded.
+// expire removes an expired directory once the controllers have responded to its release. They may
+// retain the results for longer, and must know that their copy is the last.
 func (r *relief) expire(ctx context.Context, e entry) {
 	if r.needed(e) {
 		return

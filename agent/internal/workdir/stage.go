@@ -23,17 +23,18 @@ import (
 	"rcd/wire"
 )
 
-// Files from other hosts arrive in a staging directory, which only the agent can enter. It has a directory for each
-// version of a part, in which each file is named by its offset in the data. So the sizes of these files are all that
-// a later attempt needs to continue. The directory of the job gets hard links to them.
+// Files from other hosts are downloaded into a private staging directory, then hard-linked into the
+// job's directory. Each version of a part has a subdirectory, in which files are named by their
+// offset in the data stream. A later attempt can therefore resume from the file sizes alone.
 
 const (
 	stagePrefix = "fetch-"
 	// stageRetention is how long the files of an interrupted fetch stay, if the disk has room.
 	stageRetention = 7 * 24 * time.Hour
-	// skipFrom is the size from which unwanted data costs more than another request.
+	// skipFrom is the gap size at which a new request is cheaper than reading unwanted data.
 	skipFrom = 1 << 20
-	// flushEvery is how many bytes of a file collect in memory. Gigabytes would stall each fsync on that disk.
+	// flushEvery limits a file's dirty bytes. Gigabytes of them would stall every fsync on the
+	// disk.
 	flushEvery = 32 << 20
 )
 
@@ -57,7 +58,7 @@ type stagedFile struct {
 
 func (r *remote) path(start int64) string { return filepath.Join(r.dir, strconv.FormatInt(start, 10)) }
 
-// loadRemote sets a part to the index from its host.
+// loadRemote downloads a part's index from the host that serves it.
 func (p *plan) loadRemote(ctx context.Context, into *unpack.Part, l model.Layer, r *remote) error {
 	in, out := io.Pipe()
 	var reading sync.WaitGroup
@@ -68,7 +69,8 @@ func (p *plan) loadRemote(ctx context.Context, into *unpack.Part, l model.Layer,
 		return err
 	}
 	r.read.Version = version
-	// After a power cut, a file can be longer than what was written to it. And two layers must not share a file.
+	// The name includes the boot ID, because file sizes are unreliable after a power failure, and
+	// the layer, because two layers must not share a file.
 	name := fmt.Appendf(nil, "%q %#v %t", []string{p.dirs.BootID, p.job.Cluster, p.job.Owner, l.Path}, r.read, l.Own)
 	r.dir = filepath.Join(p.stage, bundle.SumOf(name).String())
 	part.Place, part.Attempt = r.place, into.Attempt
@@ -107,7 +109,7 @@ func (p *plan) cleanStage() error {
 	return nil
 }
 
-// findMissing determines what each remote must send, and returns the room that its other files have already.
+// findMissing records what each remote must still send, and returns the space already staged.
 func (p *plan) findMissing(ctx context.Context) (staged room.Space, _ error) {
 	for _, l := range p.layers {
 		if !slices.ContainsFunc(l.Parts, func(part unpack.Part) bool { return part.Place != nil }) {
@@ -158,6 +160,7 @@ func (p *plan) fetchRemote(ctx context.Context, r *remote) error {
 	p.progress.From = r.read.Part.Host
 	p.job.Progress(p.progress)
 	for files := r.missing; len(files) > 0; {
+		// Combine files that are close together in the data stream into one request.
 		n := 1
 		for n < len(files) && files[n].next-files[n-1].end < skipFrom {
 			n++
@@ -236,8 +239,10 @@ func (w *stageWriter) closeFile() error {
 	return f.Close()
 }
 
-// writeStaged is write with remotes. The removal of a link changes the stamp of a file, so all links but those in dir
-// are in the staging directory, also after a crash, and that is gone before the baseline is written.
+// writeStaged implements write for plans with remote parts. Removing a hard link changes a file's
+// ctime, which would make it look like a result. The tree is therefore built inside the staging
+// directory, whose removal drops all extra links, even those left by a crash, before the baseline
+// is written.
 func (p *plan) writeStaged(ctx context.Context, dir string, options unpack.Options) error {
 	if err := p.fetchMissing(ctx); err != nil {
 		return err
@@ -255,8 +260,8 @@ func (p *plan) writeStaged(ctx context.Context, dir string, options unpack.Optio
 	return removeAll(p.stage)
 }
 
-// removeStaged removes the files of interrupted fetches below a root, for which should reports true. It receives the
-// time of the interruption.
+// removeStaged removes each interrupted fetch below root for which should, given the time of the
+// interruption, returns true.
 func (d *Dirs) removeStaged(root string, should func(stopped time.Time) bool) {
 	files, _ := os.ReadDir(root) // as in list
 	for _, file := range files {

@@ -8,15 +8,17 @@ import (
 	"rcd/internal/room"
 )
 
-// A deletion frees nothing while a snapshot, a clone or an open file has the blocks. The host then deletes
-// no further last copy on that disk, until the room has come.
+// Deleting a file frees nothing while a snapshot, clone or open descriptor references its blocks.
+// When that happens, eviction of last copies stalls on that disk until free space increases.
 
 const (
 	// stallFile is in a root. It keeps the stall for the next agent, if the disk has room for it.
 	stallFile = ".stalled"
-	// noise is how many bytes other programs may well write during a deletion; on a small disk, a hundredth.
+	// noise is how many bytes other programs may plausibly write during a deletion. It is capped at
+	// 1% of the disk.
 	noise = 1 << 20
-	// A deletion has freed room if one part in gainShare has come. Compression and running jobs take the rest.
+	// A deletion is effective if free space grows by 1/gainShare of the deleted size. Compression
+	// and running jobs can account for the rest.
 	gainShare = 10
 )
 
@@ -53,7 +55,7 @@ func (d *Dirs) setStall(root string, s stall) {
 	}
 }
 
-// endStalls ends the stalls of the disks on which the room has come.
+// endStalls resumes eviction on disks whose free space has recovered.
 func (d *Dirs) endStalls() {
 	for _, root := range d.Roots() {
 		if until := d.stallOf(root).Until; until != 0 {

@@ -19,10 +19,11 @@ import (
 	"rcd/model"
 )
 
-// To strip a directory is to delete all but its results. It can still be copied and uploaded, but no job starts in it.
+// Stripping a directory deletes everything except its results. They can still be downloaded and
+// uploaded, but no job can start in a stripped directory.
 
-// Describe records what strip, the choice of a user and the reading of results need to know about the job that
-// starts in a directory. results are as in model.JobSpec, and cwd is absolute.
+// Describe records a starting job's details in its directory's origin, for later eviction and
+// result listing. results is as in model.JobSpec, and cwd is absolute.
 func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 	below, inside := strings.CutPrefix(cwd, d.Path(j)+"/")
 	if !inside {
@@ -75,7 +76,8 @@ type usage struct {
 	unconfirmed   time.Time
 	releaseDenied bool
 
-	// The measurement is valid while these times of the directory and of its mark are the same.
+	// ended and marked are the mtimes of the directory and its storedMark. A change to either
+	// invalidates the measurement.
 	ended, marked time.Time
 }
 
@@ -121,7 +123,7 @@ func (d *Dirs) forget(dir string) {
 	delete(d.measured, dir)
 }
 
-// links counts the names of files that have several, by inode.
+// links counts the hard links seen so far, by inode.
 type links map[uint64]uint64
 
 // sizeOf returns what the removal of one more entry frees. Only the last name of a file frees its blocks.
@@ -208,7 +210,7 @@ func (d *Dirs) beginStrip(e entry, why cause) (origin, *os.Root, error) {
 	return o, root, err
 }
 
-// overwriteOrigin is writeOrigin for an origin that has grown. It also works on a full disk, because the file has its block.
+// overwriteOrigin is a synced writeOrigin that falls back to writing in place if the disk is full.
 func overwriteOrigin(dir string, o origin) error {
 	if err := writeOrigin(dir, o, true); !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
@@ -220,13 +222,15 @@ func overwriteOrigin(dir string, o origin) error {
 	return cmp.Or(overwrite(originFile(dir), data), syncDisk(originFile(dir)))
 }
 
-// removeInputs removes what is no result, until a copy or a job uses the directory. No link leads out of root.
+// removeInputs deletes everything except results, and stops if the directory comes into use. It
+// never follows a symlink out of root.
 func (d *Dirs) removeInputs(ctx context.Context, e entry, root *os.Root, work Selection, cwd string) (first error) {
 	for path, err := range d.nonResults(ctx, e.path, work) {
 		if err != nil || d.InUse(e.job) || d.isPinned(e.path) {
 			return err
 		}
-		// An entry in a directory without permissions is removed with that, unless it has results.
+		// Ignore permission errors: the entry is removed with its parent, unless that contains
+		// results.
 		if err := removeExcept(root, path, cwd); !errors.Is(err, fs.ErrPermission) {
 			first = cmp.Or(first, err)
 		}

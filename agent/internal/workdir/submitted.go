@@ -14,10 +14,11 @@ import (
 	"rcd/internal/bundle/unpack"
 )
 
-// After chmod, touch or ln, a file of the submit is a result, so that the next attempt finds it as it was left.
-// But it has no work in it, and must not hide an edit in a later submit. So it has bundle.Entry.Submitted.
+// A submitted file becomes a result after chmod, touch or ln, so that the next attempt sees the
+// change. Its contents are unchanged, though, so it must not override an edit in a later
+// submission. bundle.Entry.Submitted marks such files.
 
-// cachedSubmit returns as much of the bundle of a directory as the cache has.
+// cachedSubmit returns whatever remains of a directory's submitted bundle in the cache.
 func (d *Dirs) cachedSubmit(dir string) unpack.Part {
 	o := readOrigin(dir)
 	id, err := bundle.ParseSum(o.Bundle)
@@ -57,7 +58,8 @@ func (x submitIndex) find(path []byte) (submitEntry, bool) {
 	return e, ok
 }
 
-// markSubmitted sets Submitted where the baseline cannot: after touch, and in a later attempt. It also sets Replaces.
+// markSubmitted sets Submitted on files whose contents match the submitted version, which the
+// baseline cannot detect after touch or in a later attempt. It sets Replaces on the other files.
 func markSubmitted(ctx context.Context, files iter.Seq2[file, error], submit unpack.Part, read pack.ReadFunc) iter.Seq2[file, error] {
 	index := sync.OnceValue(func() submitIndex { return indexOf(ctx, submit) })
 	return mapFiles(files, func(f *file) error {
@@ -97,14 +99,14 @@ func hasData(ctx context.Context, e bundle.Entry, read pack.ReadFunc, submit unp
 	return done == e.Size
 }
 
-// hasEdited reports whether a result is a file of an earlier submit of which this one has another version.
+// hasEdited reports whether e, a file from an earlier submission, differs in this submission.
 func (x submitIndex) hasEdited(e bundle.Entry) bool {
 	now, ok := x.find(e.Path)
 	return ok && (now.size != e.Size || now.modified != e.Submitted)
 }
 
-// hasSourceOf reports whether a result hides a file of the submit without a loss: the job has started from that
-// version, or it is a fetched copy of the result.
+// hasSourceOf reports whether result e can replace a submitted file without losing an edit: either
+// the job started from that version, or the submitted file is a downloaded copy of e.
 func (x submitIndex) hasSourceOf(e bundle.Entry) bool {
 	now, ok := x.find(e.Path)
 	same := now.size == e.Size && (now.modified == e.Submitted || now.modified == e.Modified)

@@ -82,9 +82,9 @@ func (d *Dirs) lastTombstone(j Job) (tombstone, bool) {
 	return tombstone{}, false
 }
 
-// Deleted reports whether files of a job were deleted, with a message that names the host. ran: the program of
-// the job is known to have started here. Otherwise the directory may be yet to come, and what a lost
-// lease table had under its number does not count.
+// Deleted reports whether a job's files were deleted, with a message for the user. ran means that
+// the job's program is known to have started here. If ran is false, a missing directory may not
+// have been created yet, and deletions under another lease table generation are ignored.
 func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
 	dir, generation := d.Path(j), d.Table().Generation
 	if isDir(dir) {

@@ -15,12 +15,13 @@ import (
 	"rcd/internal/bundle"
 )
 
-// A job can change its directory at any time, also into a trap for the agent. So the agent reads it with the
-// permissions of the job, and opens one name at a time without following a link.
+// A job can change its directory at any time, for example by replacing a file with a symlink to a
+// private file. The agent therefore reads with the job's permissions, opens one path component at a
+// time, and never follows symlinks.
 
 const (
 	dirFlags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
-	// batch is the number of entries that the thread of a user passes on at once.
+	// batch is how many entries asUser passes between goroutines at a time.
 	batch = 256
 )
 
@@ -116,7 +117,8 @@ func openAt(parent int, name string, flags int) (int, error) {
 	}
 }
 
-// userOf returns the user of the job of a directory, who owns it and cannot give it away; nil: that of the agent.
+// userOf returns the job's user, or nil if that is the agent's user. It relies on the directory's
+// owner, which an unprivileged job cannot change.
 func userOf(dir string) (*proc.User, error) {
 	info, err := os.Lstat(dir)
 	if err != nil {
@@ -130,8 +132,8 @@ func userOf(dir string) (*proc.User, error) {
 	return &proc.User{UID: stat.Uid, GID: stat.Gid, Groups: o.groups()}, nil
 }
 
-// asUser yields what produce emits, and last its error. produce has the permissions of the user of dir, and
-// the body of the loop keeps those of the agent.
+// asUser yields the items that produce emits, followed by its error, if any. produce runs with the
+// permissions of dir's owner, while the caller's loop body keeps the agent's.
 func asUser[T any](ctx context.Context, dir string, produce func(ctx context.Context, emit func(T)) error) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		var none T
