@@ -244,6 +244,17 @@ func TestAPersonWatchesAndStopsAJobWhileTheLeaderDies(t *testing.T) {
 	ui.waitsFor("a message of rc ui", `document.querySelectorAll("#others a").length == 2`)
 	ui.do(chromedp.Navigate("about:blank"))
 	b.losesItsController(c, follower, leader)
+	b.retriesAFailedUpdate(c, follower)
+}
+
+// retriesAFailedUpdate checks that a page recovers from a failed request without a further event.
+func (b *tab) retriesAFailedUpdate(c *e2e.Cluster, own *e2e.Node) {
+	b.Helper()
+	evaluate[bool](b, `window.realFetch = fetch; window.fetch = () => Promise.reject(new Error("offline")); true`)
+	fault(b.T, c, own.URL, "box:gpu1")
+	b.waitsFor("the notice", `!document.getElementById("connection").hidden`)
+	evaluate[bool](b, `window.fetch = realFetch; true`)
+	b.waitsFor("the retried update", `document.getElementById("connection").hidden`)
 }
 
 // losesItsController checks that a page names the other controllers while its own is gone, and then continues.

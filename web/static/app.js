@@ -116,6 +116,7 @@ async function refresh() {
     failing = 0;
     notice.hidden = true;
   } catch {
+    again = true; // an idle cluster sends no event that would cause another request
     failing ||= setTimeout(() => (notice.hidden = false), patience);
   }
   const took = performance.now() - begun;
