@@ -59,22 +59,7 @@ func (l *load) submitProject(u *user, kind string, flags ...string) bool {
 		sums["built"] = sums["./lib/model.py"]
 	}
 	s := history.Submit{Client: u.number, Mark: u.mark(), Kind: kind, Call: l.now(), Files: sums}
-	var id string
-	err = l.persist(func() error {
-		cmd, stderr := exec.CommandContext(l.ctx, l.rc, args...), new(bytes.Buffer)
-		cmd.Env, cmd.Stderr = l.env, stderr
-		out, err := cmd.Output()
-		switch {
-		case cmd.ProcessState.ExitCode() == history.Unreachable:
-			return client.ErrUnreachable
-		case err != nil:
-			return fmt.Errorf("%w: %s", err, stderr)
-		}
-		id = strings.TrimSpace(string(out))
-		s.IDs, s.Return, s.Message = []string{id}, l.now(), stderr.String()
-		return nil
-	})
-	l.record(func(h *history.History) { h.Submits = append(h.Submits, s) })
+	id, err := l.submitWithRC(s, "", args)
 	if err == nil {
 		_, err = writeProject(dir, u.round+1)
 	}
@@ -89,6 +74,27 @@ func (l *load) submitProject(u *user, kind string, flags ...string) bool {
 		l.problem(err.Error())
 	}
 	return err == nil
+}
+
+// submitWithRC runs rc in dir until a controller responds, and records the submission. The arguments
+// must include --detach and --request-id.
+func (l *load) submitWithRC(s history.Submit, dir string, args []string) (id string, err error) {
+	err = l.persist(func() error {
+		cmd, stderr := exec.CommandContext(l.ctx, l.rc, args...), new(bytes.Buffer)
+		cmd.Dir, cmd.Env, cmd.Stderr = dir, l.env, stderr
+		out, err := cmd.Output()
+		switch {
+		case cmd.ProcessState.ExitCode() == history.Unreachable:
+			return client.ErrUnreachable
+		case err != nil:
+			return fmt.Errorf("%w: %s", err, stderr)
+		}
+		id = strings.TrimSpace(string(out))
+		s.IDs, s.Return, s.Message = []string{id}, l.now(), stderr.String()
+		return nil
+	})
+	l.record(func(h *history.History) { h.Submits = append(h.Submits, s) })
+	return id, err
 }
 
 // writeProject changes the files in dir to those of a round, and returns their checksums by path. The files

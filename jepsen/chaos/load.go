@@ -75,6 +75,7 @@ var tasks = []task{
 	{"outsider", 1, (*load).outsider},
 	{"setup", 1, (*load).setup},
 	{"mirror", 1, (*load).mirror},
+	{"volume", 2, (*load).volume},
 }
 
 // user is one client.
@@ -85,6 +86,7 @@ type user struct {
 	second  *client.Client // sends requests again
 	rand    *rand.Rand
 	members []string // of its last array
+	volumes []volumeProject
 }
 
 // submitter returns the person whose job is next. One of them has a quota.
@@ -136,6 +138,8 @@ func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (
 		token := e2e.AdminToken
 		switch {
 		case !o.usesGroup() && (t.name == "member" || t.name == "outsider"):
+			continue
+		case l.skips(t, o):
 			continue
 		case t.name == "member":
 			token = memberToken
@@ -519,6 +523,7 @@ func (l *load) devices() []string {
 // script locks its devices, records in a file and in its output when it has them and when it ends, and prints numbers. The locks
 // last until the last process of the job has ended. It prints its secret to stdout, and in two pieces to stderr.
 // With SUMS, it also records the checksums of the files in its directory, and of what --setup has built. With OUTPUT, it writes files.
+// With VOLUMES, it tries to write to the read-only volume, and writes the outputs of a history.VolumeJob.
 // With STEPS, it works in steps that later attempts do not repeat, and exits with 0 at its grace signal.
 // With COUNT, its steps increase a counter in its directory, and it calls the rc in SAVE after the second. The
 // counter starts at the sum of those of an array. With SERVER, it becomes that program.
@@ -532,6 +537,10 @@ s=$CHAOS_SECRET; [ -z "$s" ] || { echo "secret $s"; printf 'secret %s' "${s%-*}"
 [ -z "$SUMS" ] || find . -type f -exec sha256sum {} + >"$USES/$RC_JOB_ID.sums"
 [ -z "$RC_ENV" ] || (cd "$RC_ENV" && sha256sum built) >>"$USES/$RC_JOB_ID.sums"
 [ -z "$OUTPUT" ] || { mkdir -p out && cp data/large out/model && echo "$1" >>out/model && echo "$1" >out/last && : >"$USES/$RC_JOB_ID.wrote"; } 2>/dev/null
+if [ -n "$VOLUMES" ]; then
+	put() { echo $1 | cat data/sample - >out/$1.tmp && sleep 0.1 && mv out/$1.tmp out/$2; }
+	touch data/forbidden; put $1 $1 && put $1 latest && : >"$USES/$RC_JOB_ID.wrote"
+fi 2>/dev/null
 if [ -n "$STEPS" ]; then
 	trap 'write signal; exit 0' USR1; done="$USES/$RC_JOB_ID.steps"; : >>"$done"
 	while [ "$(wc -l <"$done")" -lt $STEPS ]; do sleep 0.1; echo >>"$done"; done 2>/dev/null

@@ -331,6 +331,9 @@ func (l *load) progress(o options) error {
 	}
 	healed := time.Now()
 	for i, t := range tasks {
+		if l.skips(t, o) {
+			continue
+		}
 		for l.done[i].Load() < before[i]+int64(t.clients) {
 			if time.Since(healed) > progressLimit {
 				return fmt.Errorf("no client completed the operation %q within %v after the last fault", t.name, progressLimit)

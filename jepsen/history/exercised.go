@@ -79,7 +79,9 @@ func (h *History) ExercisedByKind() (common, rare []Count) {
 		{"jobs that a host refused or could not start", count(h.Jobs, func(j Job) bool { return j.Refusals > 0 || j.Code == "not_started" })},
 		{RestoredAttempts, len(h.Restored)},
 	}
-	rare = append(rare, h.groupCounts()...)
+	commonVolumes, rareVolumes := h.volumeCounts()
+	common = append(common, commonVolumes...)
+	rare = slices.Concat(rare, rareVolumes, h.groupCounts())
 	if n := count(h.OldOutputs, h.lostEarlierAttempt); n > 0 {
 		rare = append(rare, Count{"outputs that have since lost an earlier attempt with its host", n})
 	}

@@ -47,6 +47,10 @@ type History struct {
 	Attempts []Output `json:"attempts,omitempty"`
 	// Restored contains the jobs that ran in a later attempt than that of the backup when the cluster was lost.
 	Restored []Restored `json:"restored,omitempty"`
+	// Volumes contains the projects with volumes.
+	Volumes []*VolumeProject `json:"volumes,omitempty"`
+	// VolumeFailures contains each failed rc volume add and rc fetch in those projects.
+	VolumeFailures []Step `json:"volume_failures,omitempty"`
 	// Calls contains the requests to services.
 	Calls []Call `json:"calls,omitempty"`
 	// WriteProbes and ReadProbes are the requests of two clients that measure how long they wait.
@@ -323,6 +327,9 @@ var Checkers = []struct {
 	{"kept devices", checkKept},
 	{"files of jobs", checkFiles},
 	{"results", checkResults},
+	{"volume contents", checkVolumeFiles},
+	{"volume hosts", checkVolumeHosts},
+	{"volume commands", checkVolumeFailures},
 	{"members of arrays", checkMembers},
 	{"dependencies", checkSteps},
 	{"services", checkCalls},

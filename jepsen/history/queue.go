@@ -61,8 +61,11 @@ func (h *History) needlessWait(r Read) string {
 }
 
 // mayAvoid reports whether a queued job may avoid a host, because its disk is or was full
-// (docs/reference/hosts.md).
+// (docs/reference/hosts.md), or because it lacks the job's volumes.
 func (h *History) mayAvoid(r Read, w Waiting, host string) bool {
+	if h.lacksVolumes(host, w.Job) {
+		return true
+	}
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool {
 		return f.Target == host && (w.Refused && f.fillsDisk(0, r.Return) || w.Directory && f.fillsDisk(r.Call-diskChecked, r.Return))
 	})
