@@ -45,9 +45,14 @@ var usualPlaces = map[secrecy][]string{
 
 // signInPattern matches the files with refresh tokens, and their lock and temporary files. The names
 // are distinctive enough to apply in any directory.
-var signInPattern = "sign-in-" + strings.Repeat("[0-9a-f]", 16) + ".json*"
+var signInPattern = signInPrefix + strings.Repeat("[0-9a-f]", 16) + ".json*"
+
+const signInPrefix = "sign-in-"
 
 func isSignIn(name string) bool {
+	if !strings.HasPrefix(name, signInPrefix) { // Match is too slow to call for every file
+		return false
+	}
 	matches, _ := path.Match(signInPattern, name) // the pattern is valid
 	return matches
 }

@@ -52,10 +52,18 @@ func (t *Tree) AddGit(ctx context.Context) error {
 	defer func() { _ = os.RemoveAll(temp) }()
 	g := &smallGit{ctx: ctx, tree: t, top: filepath.Join(t.Dir, t.wayUp()), temp: temp, files: map[string][]byte{}}
 	g.ignored = sync.OnceValue(g.listIgnored)
-	g.addHistory()
+	// The history takes many short git commands, which can run while git checks the files.
+	history := &smallGit{ctx: ctx, tree: t, top: g.top, temp: filepath.Join(temp, "unused"), files: map[string][]byte{}}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		history.addHistory()
+		history.addSettings()
+	})
 	g.addIndex()
-	g.addPack()
-	g.addSettings()
+	wg.Wait()
+	g.err = cmp.Or(g.err, history.err)
+	maps.Copy(g.files, history.files)
+	g.addPack("git-history", append(history.objects, g.objects...))
 	if g.err != nil {
 		return g.err
 	}
@@ -95,12 +103,12 @@ func (g *smallGit) run(input string, args ...string) string {
 		return ""
 	}
 	var settings []string
-	for _, s := range []string{"core.splitIndex=false", "core.untrackedCache=false", "core.sparseCheckout=false", "core.hooksPath=" + g.temp} {
+	for _, s := range []string{"core.splitIndex=false", "core.untrackedCache=false", "core.sparseCheckout=false", "core.fsync=none", "core.hooksPath=" + g.temp} {
 		settings = append(settings, "-c", s)
 	}
 	var stderr bytes.Buffer
 	cmd := gitCommand(g.ctx, g.top, append(settings, args...)...)
-	cmd.Env = append(cmd.Env, "GIT_INDEX_FILE="+filepath.Join(g.temp, "index"))
+	cmd.Env = append(cmd.Env, "GIT_INDEX_FILE="+g.indexFile())
 	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
 	out, err := cmd.Output()
 	g.err = gitError(err, &stderr)
@@ -168,7 +176,14 @@ func (g *smallGit) addHistory() {
 // --simplify-by-decoration, which uv-dynamic-versioning and Poetry's equivalent use to find tags.
 func (g *smallGit) addOldestTrees(commits []string) {
 	args := []string{"rev-list", "--no-walk", "--objects", "--no-object-names", "--filter=blob:none", "--missing=allow-any"}
-	g.objects = append(g.objects, strings.Fields(g.find(append(args, commits...)...))...)
+	trees := g.cached("git-oldest-trees", strings.Join(commits, " "), func() []byte {
+		out, err := runGit(g.ctx, g.top, append(args, commits...)...)
+		if err != nil { // the trees are optional, but a partial list must not be cached
+			return nil
+		}
+		return []byte(out)
+	})
+	g.objects = append(g.objects, strings.Fields(string(trees))...)
 }
 
 // commits returns those from HEAD back to a limit, and their other parents.
@@ -186,43 +201,55 @@ func (g *smallGit) commits(limit ...string) (commits, ends []string) {
 
 // addIndex adds HEAD's trees, an index with the times of the unchanged files, and the committed version of the others.
 func (g *smallGit) addIndex() {
-	index, own := filepath.Join(g.temp, "index"), g.ownFile("index")
-	if info, err := os.Stat(own); err == nil { // without it, git reads all files
-		data, err := os.ReadFile(own)
-		g.err = cmp.Or(g.err, err, os.WriteFile(index, data, 0o600), os.Chtimes(index, time.Time{}, info.ModTime()))
-	}
-	g.run("", "read-tree", "--reset", g.tree.Commit)
-	g.run("", "update-index", "-q", "--ignore-submodules", "--refresh")
-	differs, sent := map[string]bool{}, map[string]bool{}
-	for name := range strings.SplitSeq(g.run("", "diff-files", "--name-only", "-z", "--ignore-submodules"), "\x00") {
-		differs[name] = true
-	}
+	differs := g.prepareIndex()
+	sent := make(map[string]bool, len(g.tree.Entries))
 	for _, e := range g.tree.Entries {
 		name := join(g.tree.prefix, e.Path)
-		sent[name], differs[name] = true, differs[name] || e.NotBefore > e.Modified || e.Target != ""
+		sent[name] = true
+		if differs[name] && e.Mode.IsRegular() {
+			g.tree.edited = true
+		}
+		if e.NotBefore > e.Modified || e.Target != "" {
+			differs[name] = true
+		}
 	}
 	var skipped, blobs strings.Builder
-	g.objects = append(g.objects, g.find("rev-parse", g.tree.Commit+"^{tree}"))
-	for line := range strings.SplitSeq(g.run("", "ls-tree", "-rtz", g.tree.Commit), "\x00") {
-		about, name, _ := strings.Cut(line, "\t")
-		switch fields := strings.Fields(about); {
-		case len(fields) < 3:
-		case fields[1] == "tree":
-			g.objects = append(g.objects, fields[2])
+	root := g.find("rev-parse", g.tree.Commit+"^{tree}")
+	g.objects = append(g.objects, root)
+	listing := g.cached("git-tree", root, func() []byte { return []byte(g.run("", "ls-tree", "-rtz", root)) })
+	for line := range strings.SplitSeq(string(listing), "\x00") {
+		about, name, _ := strings.Cut(line, "\t") // about is "MODE KIND ID"
+		_, object, _ := strings.Cut(about, " ")
+		switch kind, id, _ := strings.Cut(object, " "); {
+		case id == "":
+		case kind == "tree":
+			g.objects = append(g.objects, id)
 		case !sent[name] && (!differs[name] || g.leavesOut(name)), differs[name] && g.mayBeSecret(name):
 			skipped.WriteString(name + "\x00")
-		case fields[1] == "blob" && differs[name]:
-			blobs.WriteString(fields[2] + "\n")
+		case kind == "blob" && differs[name]:
+			blobs.WriteString(id + "\n")
 		}
 	}
-	for line := range strings.Lines(g.run(blobs.String(), "cat-file", "--batch-check=%(objectname) %(objectsize)")) {
+	if blobs.Len() > 0 {
+		g.addBlobs(blobs.String())
+	}
+	if skipped.Len() > 0 {
+		g.run(skipped.String(), "update-index", "--skip-worktree", "-z", "--stdin")
+	}
+	g.addFile("index", g.indexFile())
+}
+
+// addBlobs adds the listed blobs, except for large ones. They have their own pack, so that editing
+// another file does not change the pack with the history.
+func (g *smallGit) addBlobs(list string) {
+	var small []string
+	for line := range strings.Lines(g.run(list, "cat-file", "--batch-check=%(objectname) %(objectsize)")) {
 		id, text, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if size, err := strconv.Atoi(text); err == nil && size <= maxBlob {
-			g.objects = append(g.objects, id)
+			small = append(small, id)
 		}
 	}
-	g.run(skipped.String(), "update-index", "--skip-worktree", "-z", "--stdin")
-	g.addFile("index", index)
+	g.addPack("git-blobs", small)
 }
 
 // leavesOut reports whether the tree would lack a committed file even if that existed.
@@ -254,15 +281,6 @@ func (g *smallGit) addFile(name, from string) {
 	if g.err == nil {
 		g.files[name], g.err = os.ReadFile(from)
 	}
-}
-
-func (g *smallGit) addPack() {
-	pack := []byte(g.run(strings.Join(g.objects, "\n")+"\n", "pack-objects", "--stdout", "-q", "--window=0"))
-	file := filepath.Join(g.temp, "small")
-	g.err = cmp.Or(g.err, os.WriteFile(file+".pack", pack, 0o600))
-	name := "objects/pack/pack-" + strings.TrimSpace(g.run("", "index-pack", file+".pack"))
-	g.files[name+".pack"] = pack
-	g.addFile(name+".idx", file+".idx")
 }
 
 func (g *smallGit) addSettings() {

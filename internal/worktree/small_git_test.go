@@ -27,8 +27,14 @@ func withGit(t *testing.T, dir, script string) string {
 // sendWithGit returns a copy of a directory as its job gets it.
 func sendWithGit(t *testing.T, dir string) string {
 	t.Helper()
+	return sendCached(t, dir, "")
+}
+
+func sendCached(t *testing.T, dir, cache string) string {
+	t.Helper()
 	tree, err := List(t.Context(), dir)
 	if err == nil {
+		tree.CacheDir = cache
 		err = tree.AddGit(t.Context())
 	}
 	to := filepath.Join(t.TempDir(), filepath.Base(dir))

@@ -67,11 +67,14 @@ type Tree struct {
 	Notes []string
 	// Unread has an error for each file or directory that could not be listed.
 	Unread []*ReadError
+	// CacheDir enables ReadCache and WriteCache, which speed up AddGit. The caller can set it.
+	CacheDir string
 
 	places    *places
 	prefix    string               // the path of Dir in its repository
 	rcignores map[string]*patterns // for the top, and each directory with such a file
 	untracked bool                 // a file is sent that git would add
+	edited    bool                 // AddGit found that a file to send differs from the commit
 	removed   map[string]bool      // the tracked files and directories that .rcignore removes
 	withheld  map[secrecy][]string // the credentials that are left out
 	settings  []string             // the files that are sent although they may contain secrets
@@ -218,7 +221,7 @@ func (t *Tree) full(name string) string { return filepath.Join(t.Dir, filepath.F
 // .rcignore removes does not count. It is false without a commit, and true if git fails. It can take as long as
 // git status.
 func (t *Tree) Modified(ctx context.Context) bool {
-	if t.Commit == "" || t.untracked {
+	if t.Commit == "" || t.untracked || t.edited {
 		return t.Commit != ""
 	}
 	// The status has paths from the root of the repository, whatever the directory.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"rcd/internal/bundle"
+	"rcd/internal/worktree"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 	// indexAge is the time after its last change for which the index of another directory is kept.
 	indexAge = 30 * 24 * time.Hour
 
-	indexSuffix = ".index"
+	indexSuffix = worktree.CacheSuffix
 	indexHeader = "rc index 1\n"
 	sumSize     = sha256.Size
 )
