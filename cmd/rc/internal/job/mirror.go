@@ -68,6 +68,7 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 	first := r.outgoing == nil
 	r.outgoing = r.newOutgoing(append(slices.Clip(sources), o.Resume))
 	r.outgoing.Advisor = advisor
+	r.outgoing.CacheDir = options.IndexDir
 	var open []mirror.Job
 	var unsent func() []string
 	err = mirror.Update(r.ctx, r.Files, r.note, func(record *mirror.Record) error {
@@ -109,7 +110,7 @@ func (r *Tracker) searchVariables(tree *worktree.Tree, sent map[string]string) (
 	if r.Elsewhere || r.again != nil { // the variables of this process are not meant for the job
 		return func() []string { return nil }
 	}
-	own := &worktree.Tree{Dir: tree.Dir, Entries: slices.Clone(tree.Entries)}
+	own := &worktree.Tree{Dir: tree.Dir, CacheDir: tree.CacheDir, Entries: slices.Clone(tree.Entries)}
 	await = sync.OnceValue(func() []string { return mirror.UnsentVariables(own, os.Environ(), sent) })
 	go await()
 	return await

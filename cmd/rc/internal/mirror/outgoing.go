@@ -35,6 +35,8 @@ type Outgoing struct {
 	Limit func() int64
 	// Advisor completes a Refusal.
 	Advisor Advisor
+	// CacheDir is as in worktree.Tree.
+	CacheDir string
 
 	// Select sets the following fields. Warnings and Notes are lines for the user.
 	Warnings []string
@@ -72,6 +74,7 @@ func (o *Outgoing) list(ctx context.Context, r *Record) (*worktree.Tree, error) 
 		return nil, err
 	}
 	o.Mirror.Project = fmt.Sprintf("%x", sha256.Sum256([]byte(tree.Project(ctx))))
+	tree.CacheDir = o.CacheDir
 	if err := tree.AddGit(ctx); err != nil {
 		tree.Notes = append(tree.Notes, fmt.Sprintf("cannot send .git: %v; if the job does not need it, add the line .git to .rcignore", err))
 	}
@@ -209,7 +212,7 @@ func (r *Record) identifyFile(e *worktree.Entry) *sentFile {
 func (r *Record) Commit(bundle string, tree *worktree.Tree) {
 	r.Submits++
 	r.Bundles[bundle] = submit{r.Submits, time.Now()}
-	sent := map[string]bool{}
+	sent := make(map[string]bool, len(tree.Entries))
 	for _, e := range tree.Entries {
 		sent[e.Path] = true
 		switch f := r.Sent[e.Path]; {

@@ -3,10 +3,8 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -17,7 +15,6 @@ import (
 	"time"
 
 	"rcd/internal/clock"
-	"rcd/internal/durable"
 	"rcd/internal/filelock"
 	"rcd/internal/worktree"
 	"rcd/wire"
@@ -133,6 +130,7 @@ type Record struct {
 	MountPoints []string
 
 	setAside map[string]bool // IDs of the jobs passed to Remember
+	encoded  []byte          // the file as it was last read or written
 }
 
 // Exists reports whether a directory has been used with --mirror.
@@ -161,10 +159,7 @@ func viewTrusted(dir string, look func(*Record) error) error {
 		Aside: map[Job]Aside{}, Predecessors: map[Job][]Job{},
 		Origins: map[string]origin{}, OutputDirs: map[string]int64{},
 	}}
-	f, err := root.Open(worktree.RecordFile)
-	if err == nil {
-		err = errors.Join(gob.NewDecoder(f).Decode(&r.state), f.Close())
-	}
+	err = r.read()
 	switch file := filepath.Join(dir, worktree.RecordFile); {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("cannot read %q: %v; if you delete it, jobs receive generated files only after another rc fetch", file, err)
@@ -199,6 +194,7 @@ func (r *Record) forgetDeleted() {
 
 // Update calls change under the project's lock, and then saves the record unless change has failed. note
 // receives a line about a long wait.
+// The caller must not use the record or its maps after change returns.
 func Update(ctx context.Context, dir string, note func(string), change func(*Record) error) error {
 	if err := checkTrusted(ctx, dir); err != nil {
 		return err
@@ -220,7 +216,11 @@ func Update(ctx context.Context, dir string, note func(string), change func(*Rec
 		if err := change(r); err != nil {
 			return err
 		}
-		return r.Save()
+		if err := r.Save(); err != nil {
+			return err
+		}
+		lastSaved.Store(r)
+		return nil
 	})
 }
 
@@ -260,9 +260,7 @@ func (r *Record) Save() error {
 	maps.DeleteFunc(r.Bundles, func(id string, s submit) bool { return time.Since(s.At) > retention && !r.isAwaited(id) })
 	maps.DeleteFunc(r.Predecessors, func(j Job, _ []Job) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention })
 	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention })
-	return durable.Write(filepath.Join(r.root.Name(), worktree.RecordFile), 0o644, func(w io.Writer) error {
-		return gob.NewEncoder(w).Encode(r.state)
-	})
+	return r.write()
 }
 
 // FolderOf returns the folder of an entry.

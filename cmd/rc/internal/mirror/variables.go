@@ -2,12 +2,14 @@ package mirror
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/internal/worktree"
 )
@@ -54,27 +56,65 @@ func UnsentVariables(tree *worktree.Tree, environ []string, sent map[string]stri
 			open = append(open, name)
 		}
 	}
-	// The scripts at the top are searched also in a large tree.
-	sources := slices.DeleteFunc(slices.Clone(tree.Entries), func(e worktree.Entry) bool {
-		return !e.Mode.IsRegular() || e.Mirrored || e.Size > maxSource || readPattern(e.Path) == ""
-	})
-	slices.SortStableFunc(sources, func(a, b worktree.Entry) int { return strings.Count(a.Path, "/") - strings.Count(b.Path, "/") })
-	left := int64(maxSources)
-	for _, e := range sources {
-		if left -= max(e.Size, minSource); left < 0 || len(open) == 0 {
-			break
-		}
-		code, _ := os.ReadFile(filepath.Join(tree.Dir, e.Path)) // the upload reports an error
-		open = slices.DeleteFunc(open, func(name string) bool {
-			found := reads(code, readPattern(e.Path), name)
-			if found {
-				names = append(names, name)
-			}
-			return found
-		})
+	if len(open) > 0 {
+		names = append(names, searchSources(tree, open)...)
 	}
 	slices.Sort(names)
 	return names
+}
+
+// sourcesOf returns the files to search. In a large tree, those nearest to the root take priority.
+func sourcesOf(tree *worktree.Tree) (sources []*worktree.Entry) {
+	for i := range tree.Entries {
+		e := &tree.Entries[i]
+		isCode := e.Mode.IsRegular() && !e.Mirrored && readPattern(e.Path) != ""
+		if isCode && e.Size <= maxSource {
+			sources = append(sources, e)
+		}
+	}
+	slices.SortStableFunc(sources, func(a, b *worktree.Entry) int { return strings.Count(a.Path, "/") - strings.Count(b.Path, "/") })
+	left := int64(maxSources)
+	for i, e := range sources {
+		if left -= max(e.Size, minSource); left < 0 {
+			return sources[:i]
+		}
+	}
+	return sources
+}
+
+// searchSources returns the variables among names that the code reads. It caches which file versions
+// read none of them, and skips those next time.
+func searchSources(tree *worktree.Tree, names []string) (found []string) {
+	const slot = "variables-1" // increment it when readPattern changes
+	key := strings.Join(slices.Sorted(slices.Values(names)), "\x00")
+	cached, _ := tree.ReadCache(slot, key)
+	skip := map[string]bool{}
+	for id := range strings.SplitSeq(string(cached), "\x00") {
+		skip[id] = true
+	}
+	var unrelated []byte
+	for _, e := range sourcesOf(tree) {
+		id := fmt.Sprintf("%x %x %x %x %s", e.Size, e.Modified, e.Changed, e.Inode, e.Path)
+		if !skip[id] {
+			code, err := os.ReadFile(filepath.Join(tree.Dir, e.Path)) // the upload reports an error
+			before := len(found)
+			for _, name := range names {
+				if reads(code, readPattern(e.Path), name) {
+					found = append(found, name)
+				}
+			}
+			recent := time.Since(time.Unix(0, e.Changed)) < coarseTick // another edit could keep the stamp
+			if err != nil || len(found) > before || recent {
+				continue
+			}
+		}
+		unrelated = append(append(unrelated, id...), 0)
+	}
+	if !bytes.Equal(unrelated, cached) {
+		tree.WriteCache(slot, key, unrelated)
+	}
+	slices.Sort(found)
+	return slices.Compact(found)
 }
 
 // reads applies the pattern only around the places at which a name is quoted or expanded. With a short name, a
