@@ -6,6 +6,10 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
 
 	"rcd/internal/bundle"
 )
@@ -35,8 +39,13 @@ func (d *Dirs) RecordDeletions(dir string) error {
 	}
 	defer func() { _ = f.Close() }()
 	var deleted []byte
+	listed := listings{root: root}
 	for r := (&baselineReader{in: bufio.NewReaderSize(f, 64<<10)}); r.advance(); {
-		if _, err := root.Lstat(string(r.path)); errors.Is(err, fs.ErrNotExist) && !bundle.Within(string(r.path), gitDir) {
+		name := string(r.path)
+		if bundle.Within(name, gitDir) || listed.find(name) {
+			continue
+		}
+		if _, err := root.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 			deleted = append(append(deleted, r.path...), 0)
 		}
 	}
@@ -51,4 +60,39 @@ func deletionsOf(dir string) [][]byte {
 	data, _ := os.ReadFile(originFile(dir) + deletedSuffix) // most jobs have none
 	paths := bytes.Split(data, []byte{0})
 	return paths[:len(paths)-1]
+}
+
+// listings checks that paths exist by reading each directory once, which is much faster than an Lstat
+// for each file.
+type listings struct {
+	root    *os.Root
+	parents []dirListing // of the last path, outermost first
+}
+
+type dirListing struct {
+	dir   string   // empty, or ending with a slash
+	names []string // sorted
+}
+
+// find reports whether a path appears in its directory. It returns false if that cannot be read.
+func (l *listings) find(name string) bool {
+	dir, base := path.Split(name)
+	l.parents = slices.DeleteFunc(l.parents, func(p dirListing) bool { return !strings.HasPrefix(dir, p.dir) })
+	if len(l.parents) == 0 || l.parents[len(l.parents)-1].dir != dir {
+		l.parents = append(l.parents, dirListing{dir, l.read(dir)})
+	}
+	_, found := slices.BinarySearch(l.parents[len(l.parents)-1].names, base)
+	return found
+}
+
+func (l *listings) read(dir string) []string {
+	// Without O_DIRECTORY, a named pipe in the directory's place would block the agent.
+	f, err := l.root.OpenFile(path.Clean(dir), os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = f.Close() }()
+	names, _ := f.Readdirnames(-1) // the caller checks each missing name
+	slices.Sort(names)
+	return names
 }

@@ -168,12 +168,10 @@ func (d *Dirs) sizeOfResults(ctx context.Context, dir string, work Selection) (s
 
 // strip deletes all but the results in a directory, unless it is needed. The caller holds removing.
 func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
-	d.forget(e.path) // a user may have changed it from outside of a job
-	u := d.measure(ctx, e)
 	o, root, err := d.beginStrip(e, why)
 	interrupted := false
 	if root != nil {
-		err = d.removeInputs(ctx, e, root, u.work, o.Cwd)
+		err = d.removeInputs(ctx, e, root, o.allWork(), o.Cwd)
 		interrupted = d.InUse(e.job)
 		_ = root.Close() // nothing was written through it
 		if !d.InUse(e.job) {
