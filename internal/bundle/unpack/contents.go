@@ -1,6 +1,7 @@
 package unpack
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,15 @@ type contents struct {
 	left    int64         // the unread bytes of object
 	offset  int64         // of the next byte of object, or else of objects, in all data
 	wanted  int64         // the offset at which copyTo continues; never below offset
+
+	buffer *bufio.Reader // reads ahead in object
 }
+
+// For files up to smallFile, a buffered read and a write are faster than a copy in the kernel.
+const (
+	smallFile  = 16 << 10
+	bufferSize = 64 << 10
+)
 
 func (c *contents) close() {
 	if c.object != nil {
@@ -68,6 +77,10 @@ func (c *contents) seek(ctx context.Context) error {
 		}
 		c.object, c.left = object, c.objects[0].Size
 		c.objects = c.objects[1:]
+		if c.buffer == nil {
+			c.buffer = bufio.NewReaderSize(nil, bufferSize)
+		}
+		c.buffer.Reset(object)
 	}
 	if c.wanted == c.offset {
 		return nil
@@ -77,11 +90,33 @@ func (c *contents) seek(ctx context.Context) error {
 
 // read copies n bytes of the open object.
 func (c *contents) read(w io.Writer, n int64) error {
-	_, err := io.CopyN(w, c.object, n)
+	err := c.copyN(w, n)
 	if errors.Is(err, io.EOF) {
 		return fmt.Errorf("read an object: %w", io.ErrUnexpectedEOF)
 	}
 	c.offset += n
 	c.left -= n
+	return err
+}
+
+func (c *contents) copyN(w io.Writer, n int64) error {
+	buffered := n
+	if n > smallFile {
+		buffered = min(n, int64(c.buffer.Buffered()))
+	}
+	if buffered > 0 {
+		data, err := c.buffer.Peek(int(buffered))
+		if err != nil {
+			return err
+		}
+		if _, err := w.Write(data); err != nil {
+			return err
+		}
+		_, _ = c.buffer.Discard(len(data)) // cannot fail after Peek
+	}
+	if buffered == n {
+		return nil
+	}
+	_, err := io.CopyN(w, c.object, n-buffered)
 	return err
 }

@@ -3,6 +3,9 @@
 package unpack
 
 import (
+	"cmp"
+	"context"
+	"io"
 	"os"
 	"time"
 
@@ -16,17 +19,68 @@ func (w *writer) setDirAccess(dir *os.File, e bundle.Entry) error { return w.set
 // createFile creates a file, and follows no link. Unlike the methods of os.Root, it and setFileTime need no further
 // system calls, which would take a sixth of the time for small files.
 func (w *writer) createFile(parent *os.Root, name string) (*os.File, error) {
-	dir, err := w.parents.descriptor(parent)
+	fd, err := w.createRaw(parent, name)
 	if err != nil {
 		return nil, err
 	}
-	for {
-		fd, err := unix.Openat(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
-		if err == nil {
-			return os.NewFile(uintptr(fd), name), nil
+	return os.NewFile(uintptr(fd), name), nil
+}
+
+func (w *writer) createRaw(parent *os.Root, name string) (fd int, _ error) {
+	dir, err := w.parents.descriptor(parent)
+	if err != nil {
+		return 0, err
+	}
+	err = uninterrupted(func() (err error) {
+		fd, err = unix.Openat(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
+		return err
+	})
+	return fd, err
+}
+
+// writeSmallFile is writeFile without an os.File, whose setup takes a tenth of the time for a small file.
+func (w *writer) writeSmallFile(ctx context.Context, parent *os.Root, name string, e bundle.Entry, data *contents) error {
+	fd, err := w.createRaw(parent, name)
+	if err != nil {
+		return err
+	}
+	err = data.copyTo(ctx, rawFile(fd), e.Size, w.Progress)
+	if err == nil && w.Owner != nil {
+		err = uninterrupted(func() error { return unix.Fchown(fd, w.Owner.UID, w.Owner.GID) })
+	}
+	if err == nil {
+		err = uninterrupted(func() error { return unix.Fchmod(fd, e.Mode) })
+	}
+	err = cmp.Or(err, unix.Close(fd))
+	if err != nil || e.Modified == 0 {
+		return err
+	}
+	return w.setFileTime(parent, name, e.Modified)
+}
+
+// rawFile is an io.Writer for a file descriptor.
+type rawFile int
+
+func (fd rawFile) Write(data []byte) (written int, _ error) {
+	for written < len(data) {
+		switch n, err := unix.Write(int(fd), data[written:]); {
+		case err == unix.EINTR:
+		case err != nil:
+			return written, err
+		case n == 0:
+			return written, io.ErrShortWrite
+		default:
+			written += n
 		}
-		if err != unix.EINTR {
-			return nil, err
+	}
+	return written, nil
+}
+
+// uninterrupted retries a system call that a signal interrupts.
+func uninterrupted(call func() error) error {
+	for {
+		if err := call(); err != unix.EINTR {
+			return err
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // Source opens an object, whose hash it has checked. From an *os.File, Linux copies the data in the
-// kernel, and clones it where the file system can. Lists are opened twice, and data once for each
+// kernel, and clones it where the file system can. Tree opens lists once, and data once for each
 // occurrence in the manifest and each writer that needs it.
 type Source func(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error)
 
@@ -48,15 +48,9 @@ func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir stri
 	}
 	// Directories are finished last and children first: a new entry changes the time of its parent,
 	// and the mode of the parent may forbid it.
-	for _, ref := range slices.Backward(manifest.Lists) {
-		entries, err := readList(ctx, source, ref)
-		if err != nil {
-			return err
-		}
-		for _, e := range slices.Backward(entries) {
-			if err := w.finishDir(e); err != nil {
-				return entryError(e, err)
-			}
+	for _, e := range slices.Backward(w.dirs) {
+		if err := w.finishDir(e); err != nil {
+			return entryError(e, err)
 		}
 	}
 	return nil
@@ -76,6 +70,9 @@ func (w *writer) createTree(ctx context.Context, part Part) error {
 				return err
 			}
 			offset += e.Size
+			if e.Type == bundle.Dir {
+				w.dirs = append(w.dirs, e)
+			}
 		}
 	}
 	if err := b.flush(ctx); err != nil {
@@ -132,6 +129,7 @@ type writer struct {
 	Options
 	root    *os.Root
 	parents parents
+	dirs    []bundle.Entry   // the directories that createTree created
 	newest  map[string]int64 // by the path of a directory: the latest time of the entries below it
 }
 
@@ -185,6 +183,13 @@ func (w *writer) create(ctx context.Context, e bundle.Entry, data *contents) err
 		}
 		return SetLinkTime(parent, name, e.Modified)
 	}
+	if e.Size <= smallFile && !e.Sparse {
+		return w.writeSmallFile(ctx, parent, name, e, data)
+	}
+	return w.writeFile(ctx, parent, name, e, data)
+}
+
+func (w *writer) writeFile(ctx context.Context, parent *os.Root, name string, e bundle.Entry, data *contents) error {
 	f, err := w.createFile(parent, name)
 	if err != nil {
 		return err
