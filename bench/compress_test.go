@@ -21,7 +21,7 @@ import (
 var (
 	slowLink   = flag.Int("bench.slow", 0, "the number of controllers for --sync on a slow link; 0 measures nothing")
 	equalLinks = flag.Bool("bench.links", false, "measure --sync between machines with equal links")
-	against    = flag.String("bench.against", "", "the commit with which 1 GB on loopback is compared")
+	against    = flag.String("bench.against", "", "the commit to compare this build with")
 )
 
 // rcAt runs rc over TLS to one address.

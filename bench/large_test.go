@@ -1,0 +1,98 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"rcd/internal/base"
+	"rcd/jepsen/e2e"
+)
+
+var largeRuns = flag.Int("bench.large", 0, "how often to edit and run a project with 20,000 files; 0 measures nothing")
+
+// largeProject creates a repository with 20,000 files of about 2 kB in 400 directories.
+const largeProject = `
+for d in $(seq 100 499); do
+	mkdir -p src/part$d
+	seq -f "value = compute($d, %g)" 4000 | split -d -l 80 --additional-suffix .py - src/part$d/m
+done
+echo out/ >.gitignore
+git init -q && git -c core.bigFileThreshold=1 add . # writes one pack instead of 20,000 loose objects
+git -c gc.auto=0 -c user.name=ann -c user.email=ann@example.com commit -qm first
+git repack -dq
+`
+
+// TestALargeRepository times rc run --mirror after one edit, alternating between this build and
+// another one. Each build has its own cluster and project. The goal assumes that the other is 0.7.0.
+func TestALargeRepository(t *testing.T) {
+	if *largeRuns == 0 || *against == "" {
+		t.Skip("measures only with -bench.large N and -bench.against COMMIT")
+	}
+	const (
+		warmUps = 2 // the first upload, and the first run with generated files
+		// A host deletes a job's inputs after 10 s, and ext4 can be slow to create files for 5 s after that.
+		// Without this pause, one build would pay for the other's cleanup.
+		pause = 17 * time.Second
+	)
+	bin, err := e2e.Build(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	other, err := base.Programs(*against)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var builds [2]func(round int) time.Duration
+	for i, bin := range []e2e.Binaries{bin, {RC: filepath.Join(other, "rc"), RCD: filepath.Join(other, "rcd")}} {
+		builds[i] = startLargeProject(t, bin)
+	}
+	var times [len(builds)]figures
+	for round := range warmUps + *largeRuns {
+		if round >= warmUps {
+			time.Sleep(pause)
+		}
+		for _, i := range []int{round % 2, 1 - round%2} {
+			time.Sleep(time.Second)
+			syscall.Sync()
+			times[i] = append(times[i], builds[i](round).Round(time.Millisecond))
+		}
+		t.Logf("round %d: %v; the other build: %v", round, times[0][round], times[1][round])
+	}
+	ours, theirs := times[0][warmUps:], times[1][warmUps:]
+	slices.Sort(ours)
+	slices.Sort(theirs)
+	ratio := ours[len(ours)/2].Seconds() / theirs[len(theirs)/2].Seconds()
+	t.Logf("this build: %v; the other build: %v; ratio %.2f", ours, theirs, ratio)
+	t.Logf("machine: %s", machine(t))
+	if ratio > 0.5 {
+		t.Error("the goal is at most half the median of the other build")
+	}
+}
+
+// startLargeProject returns a function that edits a different file in each round, and times a job that
+// returns the edited file as its result.
+func startLargeProject(t *testing.T, bin e2e.Binaries) func(round int) time.Duration {
+	c := e2e.Start(t, bin, e2e.Options{Controllers: 3, Devices: 1, OneFileSystem: true, Sessions: true})
+	env := append(c.Env(e2e.AdminToken), "RC="+bin.RC, "RC_CA_PIN="+c.Pin(), "XDG_CACHE_HOME="+t.TempDir())
+	l := &loop{t: t, project: localTree(t, largeProject), env: env}
+	return func(round int) time.Duration {
+		file, text := fmt.Sprintf("src/part%d/m00.py", 100+round%400), fmt.Sprint("round = ", round)
+		if err := os.WriteFile(filepath.Join(l.project, file), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		leader := c.Leader().Addr
+		begun := time.Now()
+		l.run(leader, "$RC run --mirror sh -ec 'mkdir -p out; cp "+file+" out/result'")
+		took := time.Since(begun)
+		if got := l.run("", "cat out/result"); got != text {
+			t.Fatalf("the result is %q, want %q", got, text)
+		}
+		return took
+	}
+}
