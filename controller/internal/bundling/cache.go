@@ -27,6 +27,7 @@ func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []b
 		return nil, err
 	}
 	key := keyOf(owner, bundle.SumOf(manifest))
+	// Requesting no objects leads to StoreBundle, so a host can end its upload by repeating the manifest.
 	if s.Has(key, key.ID) { // a job may name it, so it keeps its worth
 		return nil, nil
 	}
@@ -38,21 +39,30 @@ func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []b
 	for _, ref := range refs {
 		missing = append(missing, ref.Sum)
 	}
+	o.addCacheUpload(s, key)
 	return missing, nil
 }
 
 func (o bundleCache) PutBundleObject(ctx context.Context, owner string, id, sum bundle.Sum, object []byte) error {
+	key := keyOf(owner, id)
 	s, err := o.open(ctx)
 	if err == nil {
-		err = s.Put(ctx, keyOf(owner, id), sum, object)
+		err = s.Put(ctx, key, sum, object)
 	}
 	if err != nil {
+		if ctx.Err() == nil { // the host retries only interrupted requests
+			o.endCacheUpload(key)
+		}
 		return fmt.Errorf("%w: %w", api.ErrBundleNoRoom, err)
 	}
+	o.forwardCached(key, sum)
 	return nil
 }
 
 func (o bundleCache) StoreBundle(_ context.Context, owner string, id bundle.Sum) (api.BundleProgress, error) {
+	if awaited := o.endCacheUpload(keyOf(owner, id)); awaited {
+		return api.BundleProgress{Stored: true}, nil // the submission replicates the objects
+	}
 	for _, node := range o.c.Voters() {
 		if node != o.config.NodeID && !o.c.IsTieBreaker(node) {
 			o.c.Spawn(func(ctx context.Context) {

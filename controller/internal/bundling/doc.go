@@ -15,5 +15,5 @@
 // Start with upload.go and forward.go for the leader's side. local.go is each controller's side,
 // and peer.go is the protocol between them. fetch.go downloads objects from other controllers,
 // repair.go decides when to do so, and census.go counts replicas. last_copy.go manages the results
-// of finished jobs.
+// of finished jobs. cache.go and cache_wait.go let a submission reuse results that a host uploads.
 package bundling

@@ -110,6 +110,8 @@ type Keeper struct {
 	// declined are the second copies for which this controller has no free room, with the reason.
 	declined map[store.Key]error
 	received map[string]*progress.Mark // see receivedFrom
+	// cacheUploads are the cache-only bundles whose objects a host has yet to send to this leader.
+	cacheUploads map[store.Key]bool
 }
 
 // lease protects a bundle between its upload and the job that names it.
@@ -121,6 +123,8 @@ type lease struct {
 	target string
 	// forwarder is nil unless this controller leads and is the target of a large upload.
 	forwarder *forwarder
+	// hosts is empty unless this controller leads and hosts supply some of the objects.
+	hosts hostWait
 }
 
 // need is a bundle that is needed or retained, and a job that names it.
@@ -142,6 +146,7 @@ func New(c Controller, config Config) *Keeper {
 		c: c, config: config, opening: semaphore.NewWeighted(1), transfers: semaphore.NewWeighted(maxTransfers),
 		leases: map[store.Key]lease{}, pulls: map[store.Key]*pull{}, evicting: semaphore.NewWeighted(1),
 		received: map[string]*progress.Mark{}, forwards: semaphore.NewWeighted(maxTransfers), caching: semaphore.NewWeighted(1),
+		cacheUploads: map[store.Key]bool{},
 	}
 	k.source.Store(new(string))
 	k.needed.Store(new([]need))

@@ -66,11 +66,16 @@ func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o ter
 			forward = k.newForwarder(key, missing, begun)
 		}
 	}
+	var hosts hostWait
+	if target == k.config.NodeID && !m.Results { // saving results must never wait for a fetch
+		missing, hosts = k.leaveToHosts(key, missing)
+	}
 	k.renew(key, table.LastJob())
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	l := k.leases[key]
 	l.target, l.forwarder = target, forward
+	l.hosts = hosts
 	k.leases[key] = l
 	return missing, nil
 }
@@ -200,6 +205,10 @@ func (k *Keeper) PutBundleObject(ctx context.Context, owner string, id, sum bund
 // StoreBundle implements api.BundleBackend.
 func (k *Keeper) StoreBundle(ctx context.Context, owner string, id bundle.Sum) (api.BundleProgress, error) {
 	key, o := keyOf(owner, id), terms{after: k.c.Table().LastJob()}
+	if state, pending := k.awaitHosts(ctx, key); pending {
+		k.renew(key, o.after)
+		return api.BundleProgress{Bytes: state.Have, Total: state.Total}, nil
+	}
 	target := k.target(key)
 	// The controller that received the upload must have every object before the others fetch from
 	// it.

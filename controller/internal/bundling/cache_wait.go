@@ -1,0 +1,144 @@
+package bundling
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/store"
+	"rcd/internal/clock"
+)
+
+// A host begins a cache upload when a job finishes, but sends the objects only after the user's
+// fetch. A submission that follows immediately would therefore upload what the user has just
+// downloaded. Instead, the leader omits those objects from its request to the client, and waits for
+// the host. The submission is still stored only when a quorum has every object.
+
+const (
+	// hostTimeout is how long a submission waits for its next object from a host. A host sends four
+	// 1 MiB objects concurrently, so this is enough for a 3 Mbit/s link.
+	hostTimeout = 15 * time.Second
+	// hostPoll is the interval at which a waiting submission checks the store.
+	hostPoll = 10 * time.Millisecond
+)
+
+// hostWait is the state of a submission that waits for cache uploads.
+type hostWait struct {
+	uploads  []store.Key
+	have     int64     // bytes of the submission at the last check
+	deadline time.Time // for the next object
+}
+
+// addCacheUpload records that a host will send a bundle's objects, and forgets evicted uploads.
+func (k *Keeper) addCacheUpload(s *store.Store, key store.Key) {
+	k.mu.Lock()
+	k.cacheUploads[key] = true
+	uploads := slices.Collect(maps.Keys(k.cacheUploads))
+	k.mu.Unlock()
+	for _, upload := range uploads {
+		if !s.Has(upload, upload.ID) {
+			k.endCacheUpload(upload)
+		}
+	}
+}
+
+// endCacheUpload forgets a cache upload, and reports whether a submission has waited for it.
+func (k *Keeper) endCacheUpload(key store.Key) (awaited bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.cacheUploads, key)
+	for _, l := range k.leases {
+		if slices.Contains(l.hosts.uploads, key) {
+			return true
+		}
+	}
+	return false
+}
+
+// leaveToHosts returns the missing objects of a submission that no host is about to send, and the
+// cache uploads that supply the others.
+func (k *Keeper) leaveToHosts(key store.Key, missing []bundle.Sum) (fromClient []bundle.Sum, wait hostWait) {
+	k.mu.Lock()
+	uploads := slices.Collect(maps.Keys(k.cacheUploads))
+	k.mu.Unlock()
+	s, wanted := k.store.Load(), sumsOf(missing)
+	for _, upload := range uploads {
+		if upload.Owner != key.Owner { // owners share no objects
+			continue
+		}
+		before := len(wanted)
+		state, _ := s.State(upload)
+		for _, ref := range state.Missing {
+			delete(wanted, ref.Sum)
+		}
+		if len(wanted) < before {
+			wait.uploads = append(wait.uploads, upload)
+		}
+	}
+	for _, sum := range missing {
+		if wanted[sum] && !s.Has(key, sum) { // it may have arrived since missing was computed
+			fromClient = append(fromClient, sum)
+		}
+	}
+	return fromClient, wait
+}
+
+// forwardCached passes an object of a cache upload to the forwarders of the waiting submissions.
+func (k *Keeper) forwardCached(upload store.Key, sum bundle.Sum) {
+	var forwarders []*forwarder
+	k.mu.Lock()
+	for _, l := range k.leases {
+		if l.forwarder != nil && slices.Contains(l.hosts.uploads, upload) {
+			forwarders = append(forwarders, l.forwarder)
+		}
+	}
+	k.mu.Unlock()
+	for _, f := range forwarders {
+		f.add(sum)
+	}
+}
+
+// awaitHosts waits briefly for the objects that hosts supply to a submission. pending reports
+// whether the client should ask again. Otherwise, the client must upload whatever is still missing.
+func (k *Keeper) awaitHosts(ctx context.Context, key store.Key) (state store.State, pending bool) {
+	s := k.store.Load()
+	if s == nil {
+		return state, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeWait/2) // leaves time to wait for the quorum
+	defer cancel()
+	for {
+		state, _ = s.State(key)
+		if len(state.Missing) == 0 || !k.updateHostWait(key, state.Have) {
+			return state, false
+		}
+		if clock.Sleep(ctx, hostPoll) != nil {
+			return state, true
+		}
+	}
+}
+
+// updateHostWait records a submission's progress, and reports whether to keep waiting. After a
+// timeout it forgets the cache uploads, so that the next begin requests the objects from the client.
+func (k *Keeper) updateHostWait(key store.Key, have int64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	l := k.leases[key]
+	if !slices.ContainsFunc(l.hosts.uploads, func(upload store.Key) bool { return k.cacheUploads[upload] }) {
+		return false
+	}
+	if have > l.hosts.have { // true at the first check, because the manifest counts
+		l.hosts.have = have
+		l.hosts.deadline = time.Now().Add(hostTimeout)
+		k.leases[key] = l
+	}
+	if time.Now().Before(l.hosts.deadline) {
+		return true
+	}
+	for _, upload := range l.hosts.uploads {
+		delete(k.cacheUploads, upload)
+	}
+	return false
+}
