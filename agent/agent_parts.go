@@ -215,6 +215,17 @@ func (a transferHost) AwaitStarts(ctx context.Context) {
 	}
 }
 
+func (a transferHost) IsCopying(directory uint64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, j := range a.jobs {
+		if j.kind == model.KindCopy && j.filesOf == directory && j.outcome == nil {
+			return true
+		}
+	}
+	return false
+}
+
 func (a transferHost) JobsChanged() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -298,6 +298,7 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 	}
 	if open.Fetched != nil {
 		_ = conn.Close() // first, so that rc does not wait while the directory is listed
+		a.transfer.Fetched(open.Fetched.Directory)
 		a.files.MarkFetched(a.ctx, *open.Fetched)
 		return
 	}

@@ -30,7 +30,7 @@ type fakeHost struct {
 	respond func(context.Context) error // to each report; may be nil
 
 	mu      sync.Mutex // guards the fields below
-	busy    bool       // no upload may start
+	busy    bool       // no upload may start, and a copy job runs
 	changed chan struct{}
 	before  func(context.Context, wire.Upload) error // of each upload; may be nil
 	uploads int
@@ -127,4 +127,12 @@ func (s *fakeHost) ReportResults(ctx context.Context, _ string, report wire.Resu
 	return nil
 }
 
-func (*fakeHost) OfferResults(context.Context, model.JobRef, client.BundleSource) error { return nil }
+func (s *fakeHost) OfferResults(ctx context.Context, job model.JobRef, source client.BundleSource) error {
+	_, err := s.UploadResults(ctx, wire.Upload{JobRef: job}, source)
+	return err
+}
+
+func (s *fakeHost) IsCopying(uint64) (copying bool) {
+	s.with(func() { copying = s.busy })
+	return copying
+}

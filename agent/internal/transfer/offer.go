@@ -2,9 +2,14 @@ package transfer
 
 import (
 	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"rcd/agent/internal/workdir"
 	"rcd/client"
+	"rcd/internal/clock"
 	"rcd/model"
 )
 
@@ -12,18 +17,37 @@ import (
 // submission can reuse.
 const minCachedBytes = 256 << 10
 
+const (
+	// fetchGap is how long a directory must have no copy job before its fetch counts as finished. It
+	// covers the client's round trips before and between the copy jobs of a fetch.
+	fetchGap  = 2 * time.Second
+	fetchPoll = 100 * time.Millisecond
+	// maxFetchWait is half the time after which the leader deletes an idle, incomplete upload.
+	maxFetchWait = 30 * time.Minute
+)
+
 // Offer caches a directory's results on the leader if it has disk space, because the owner will
-// probably submit them again. Calls run one at a time. A failure only slows that submission down.
+// probably submit them again. A failure only slows that submission down.
+//
+// The manifest is sent immediately, so that the leader does not request the same objects from the
+// owner. The objects are sent after the owner's fetch, which uses the same links.
 func (m *Manager) Offer(job model.JobRef, directory uint64) {
-	m.caching.Lock()
-	defer m.caching.Unlock()
+	untilReceipt, received := context.WithCancel(m.ctx)
+	defer received()
+	m.receipts.Store(directory, &received)
+	defer m.receipts.CompareAndDelete(directory, &received)
+	release := m.files.KeepForCaching(directory)
+	defer release()
+
 	m.host.AwaitStarts(m.ctx)
 	m.mu.Lock()
 	maxBytes := m.list.MaxBytes
 	m.mu.Unlock()
 	defaultMax, _ := model.Settings{}.BundleLimits()
 	attempt := workdir.Attempt{Cluster: m.files.Table().Cluster, Number: directory, AnyOwner: true}
+	m.hashing.Lock()
 	snapshot, err := m.files.Snapshot(m.ctx, attempt, workdir.Selection{}, cmp.Or(maxBytes, defaultMax))
+	m.hashing.Unlock()
 	if err != nil || snapshot.Bytes < minCachedBytes {
 		return
 	}
@@ -32,6 +56,57 @@ func (m *Manager) Offer(job model.JobRef, directory uint64) {
 		return
 	}
 	defer sink.Close()
-	err = sink.OfferResults(m.ctx, job, client.BundleSource{Manifest: snapshot.Manifest, Object: snapshot.Caching(m.ctx)})
+
+	hasTurn := false
+	awaitTurn := sync.OnceFunc(func() {
+		m.awaitFetch(untilReceipt, directory)
+		select {
+		case m.caching <- struct{}{}:
+			hasTurn = true
+		case <-untilReceipt.Done(): // skip the queue, because a submission may be waiting
+		}
+	})
+	read := snapshot.Caching(m.ctx)
+	var unreadable atomic.Bool
+	object := func(sum [32]byte) ([]byte, error) {
+		awaitTurn()
+		data, err := read(sum)
+		if err != nil {
+			unreadable.Store(true)
+		}
+		return data, err
+	}
+	source := client.BundleSource{Manifest: snapshot.Manifest, Object: object}
+	err = sink.OfferResults(m.ctx, job, source)
+	if unreadable.Load() {
+		// The results were deleted or changed. Repeating the manifest ends the upload on the
+		// leader, so that no submission waits for it.
+		_ = sink.OfferResults(m.ctx, job, source)
+	}
+	if hasTurn {
+		<-m.caching
+	}
 	m.log.Debug("offered the results of a job", "job", job.Job, "err", err)
+}
+
+// Fetched tells the Manager that the owner has finished downloading from a directory.
+func (m *Manager) Fetched(directory uint64) {
+	if received, ok := m.receipts.Load(directory); ok {
+		(*received.(*context.CancelFunc))()
+	}
+}
+
+// awaitFetch waits until ctx ends or nobody is fetching from a directory. Detached jobs, interrupted
+// fetches and older clients produce no receipt.
+func (m *Manager) awaitFetch(ctx context.Context, directory uint64) {
+	ctx, cancel := context.WithTimeout(ctx, maxFetchWait)
+	defer cancel()
+	for lastCopy := time.Now(); time.Since(lastCopy) < fetchGap; {
+		if clock.Sleep(ctx, fetchPoll) != nil {
+			return
+		}
+		if m.host.IsCopying(directory) {
+			lastCopy = time.Now()
+		}
+	}
 }

@@ -79,6 +79,7 @@ type Dirs struct {
 	counter  counter
 	journals journals
 	listings sync.Map // see listingFor
+	caching  sync.Map // the directory numbers passed to KeepForCaching
 
 	watches  map[uint64]watch // by device; only for Relieve
 	released atomic.Int64     // when a directory may last have stopped being needed, in Unix nanoseconds

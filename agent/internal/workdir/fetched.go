@@ -47,8 +47,29 @@ func isFetched(e entry) bool {
 	return e.job != 0 && readOrigin(e.path).Fetched != "" && !isProtected(e)
 }
 
+// KeepForCaching exempts a fetched directory from precautionary eviction until release is called,
+// because its results are uploaded to the cache only after the fetch.
+func (d *Dirs) KeepForCaching(directory uint64) (release func()) {
+	d.caching.Store(directory, true)
+	return func() {
+		d.caching.Delete(directory)
+		d.released.Store(time.Now().UnixNano())
+	}
+}
+
 // freeFetched removes fetched directories, oldest first, until the goal is reached.
+// It skips those passed to KeepForCaching.
 func (r *relief) freeFetched(ctx context.Context, goal room.Space) {
+	r.each(ctx, goal, func(e entry) bool {
+		if _, caching := r.caching.Load(e.job); caching {
+			return false
+		}
+		return r.informed() && isFetched(e) && r.removeFetched(ctx, e)
+	})
+}
+
+// freeAnyFetched is like freeFetched, but skips nothing. It must run before last copies are evicted.
+func (r *relief) freeAnyFetched(ctx context.Context, goal room.Space) {
 	r.each(ctx, goal, func(e entry) bool { return r.informed() && isFetched(e) && r.removeFetched(ctx, e) })
 }
 

@@ -49,6 +49,28 @@ func TestFetchedDirectoriesGoFirst(t *testing.T) {
 	h.want("j-1 j-2")
 }
 
+func TestACacheUploadDelaysEvictionButNeverDisplacesALastCopy(t *testing.T) {
+	for name, evict := range map[string]func(h *host, release func()){
+		"upload finished": func(h *host, release func()) { release(); h.squeeze(15) },
+		"disk full":       func(h *host, _ func()) { h.squeeze(0) },
+		"new job": func(h *host, _ func()) {
+			_, err := h.free(h.t.Context(), h.Roots()[0], room.Space{Bytes: 10 * unit}, claimAll)
+			h.must(err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHost(t, 100)
+			h.train(2, 15)
+			release := h.KeepForCaching(2)
+			h.MarkFetched(t.Context(), h.download(2, "model"))
+			h.squeeze(15)
+			h.want("j-1 j-2")
+			evict(h, release)
+			h.want("j-1")
+		})
+	}
+}
+
 func TestAFetchedDirectoryStaysIfItStillMatters(t *testing.T) {
 	type step func(*host, *wire.FetchedOrder)
 	fail := func(h *host, _ *wire.FetchedOrder) { h.updateOrigin(1, func(o *origin) { o.Succeeded = false }) }

@@ -210,6 +210,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	r.freeCache(ctx, goal, 0)
 	r.freeEnvironments(ctx, goal, 0)
 	if r.helps(ctx, c, nil, r.lack(need.Plus(disk.Keeping(r.floor(ctx, c)).Reserve()))) { // otherwise the files do not fit anyway
+		r.freeAnyFetched(ctx, goal)
 		r.freeReclaimable(ctx, goal)
 	}
 	keep = r.floor(ctx, c) // stored results can have turned out to be last copies
@@ -268,6 +269,7 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	w.checked = time.Now()
 	r := d.newRelief(ctx, disk)
 	r.freeFetched(ctx, comfortable(disk)) // early, because running jobs need space for their output
+	r.freeAnyFetched(ctx, disk.HostReserve())
 	r.freeCache(ctx, wanted(disk), cacheGrace)
 	r.freeCache(ctx, disk.HostReserve(), 0)
 	goal := wanted(disk).Minus(r.cacheSize()) // the retained bundles displace nothing, because they cost the least
