@@ -24,7 +24,7 @@ import (
 const programsHelp = "directory with the programs rc and rcd to measure, instead of building them"
 
 // commands are the measurements that print a Markdown table. Each returns the exit code.
-var commands = map[string]func(args []string) int{"peers": peersCommand, "growth": growthCommand, "links": linksCommand}
+var commands = map[string]func(args []string) int{"peers": peersCommand, "growth": growthCommand, "links": linksCommand, "mirror": mirrorCommand}
 
 // newFlags returns the flags of a command, with -programs.
 func newFlags(name, usage string, programs *string) *flag.FlagSet {
@@ -99,6 +99,15 @@ func linksCommand(args []string) int {
 		return nil
 	})
 	return execute(flags, args, &o.Programs, func(ctx context.Context) error { return links.Run(ctx, o, os.Stdout, os.Stderr) })
+}
+
+func mirrorCommand(args []string) int {
+	var o links.MirrorOptions
+	flags := newFlags("mirror", "Compare --mirror with --sync . --fetch on slow controller links. It needs root, git and iproute2.", &o.Programs)
+	flags.IntVar(&o.Mbit, "rate", 100, "`Mbit/s` of each controller's link, in each direction")
+	flags.IntVar(&o.MB, "size", 24, "`MB` of results per run")
+	flags.IntVar(&o.Runs, "runs", 3, "`number` of measured runs for each row")
+	return execute(flags, args, &o.Programs, func(ctx context.Context) error { return links.RunMirror(ctx, o, os.Stdout) })
 }
 
 func atLeastASecond(into *time.Duration) func(string) error {

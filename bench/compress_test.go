@@ -97,13 +97,13 @@ func TestSyncOnASlowLink(t *testing.T) {
 	}
 }
 
-// TestSyncBetweenMachinesMeetsItsGoals runs the command links, which needs a program of its own for its namespaces.
+// TestSyncBetweenMachinesMeetsItsGoals runs the links and mirror commands, whose namespaces need a separate process.
 func TestSyncBetweenMachinesMeetsItsGoals(t *testing.T) {
 	if !*equalLinks || os.Geteuid() != 0 {
 		t.Skip("measures only with -bench.links, as root")
 	}
-	for _, flags := range []string{"-only sync,save", "-only sync -controllers 5", "-only behind -size 10 -rate 1000"} {
-		out, err := exec.CommandContext(t.Context(), "go", strings.Fields("run . links "+flags)...).CombinedOutput()
+	for _, args := range []string{"links -only sync,save", "links -only sync -controllers 5", "links -only behind -size 10 -rate 1000", "mirror"} {
+		out, err := exec.CommandContext(t.Context(), "go", strings.Fields("run . "+args)...).CombinedOutput()
 		if t.Logf("%s", out); err != nil {
 			t.Error(err)
 		}

@@ -3,14 +3,16 @@
 //
 //	go run ./bench
 //
-// Three commands compare rc with Slurm and etcd, clusters of several sizes with each other, and --sync with rc cp:
+// Four commands compare rc with Slurm and etcd, clusters of several sizes with each other, --sync with rc cp,
+// and --mirror with --sync . --fetch:
 //
 //	go run ./bench peers
 //	go run ./bench growth
 //	go run ./bench links
+//	go run ./bench mirror
 //
 // No figure has a bound, because they depend on the machine. docs/performance.md explains
-// them. Start with main.go, and for the three commands with commands.go.
+// them. Start with main.go, and for the four commands with commands.go.
 // The times of failovers with many hosts are measured by jepsen/chaos.
 //
 // The tests of this package print further figures:

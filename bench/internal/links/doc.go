@@ -4,5 +4,5 @@
 // therefore runs in its own network namespace, connected to a bridge by a link that is rate-limited
 // in both directions.
 //
-// Start with Run. cluster.go sets up the machines.
+// Start with Run or RunMirror. cluster.go sets up the machines.
 package links

@@ -171,7 +171,11 @@ func (b *bench) sync(ctx context.Context, host string) (t times, err error) {
 
 // awaitQuiet waits until the last machine has its copy, so that the next measurement has the links to itself.
 func (b *bench) awaitQuiet(ctx context.Context) error {
-	const window, quiet = 300 * time.Millisecond, 100_000 // bytes
+	return b.awaitQuietFor(ctx, 300*time.Millisecond)
+}
+
+func (b *bench) awaitQuietFor(ctx context.Context, window time.Duration) error {
+	const quiet = 100_000 // bytes
 	return sandbox.Until(ctx, "quiet links", func(context.Context) error {
 		before, beforeErr := b.received()
 		time.Sleep(window)
@@ -244,16 +248,26 @@ func (b *bench) save(ctx context.Context) (times, error) {
 
 // received returns the bytes that each machine has received so far.
 func (b *bench) received() (map[string]int64, error) {
+	t, err := b.traffic()
+	return t.received, err
+}
+
+// traffic counts bytes by machine.
+type traffic struct{ sent, received map[string]int64 }
+
+// traffic reads the counters of the switch's ports. What a port sends, its machine receives.
+func (b *bench) traffic() (traffic, error) {
 	text, err := os.ReadFile("/proc/self/net/dev")
-	bytes := map[string]int64{}
+	t := traffic{map[string]int64{}, map[string]int64{}}
 	for line := range strings.Lines(string(text)) {
-		const sent = 8 // the column; what the switch sends, the machine receives
-		name, counters, _ := strings.Cut(line, ":")
-		if columns := strings.Fields(counters); len(columns) > sent {
-			bytes[strings.TrimSpace(name)], _ = strconv.ParseInt(columns[sent], 10, 64) // the heading has no colon
+		const portReceived, portSent = 0, 8                            // columns
+		name, counters, _ := strings.Cut(strings.TrimSpace(line), ":") // the heading has no colon
+		if columns := strings.Fields(counters); len(columns) > portSent {
+			t.sent[name], _ = strconv.ParseInt(columns[portReceived], 10, 64)
+			t.received[name], _ = strconv.ParseInt(columns[portSent], 10, 64)
 		}
 	}
-	return bytes, err
+	return t, err
 }
 
 // submitBesideFault submits a new project. After a quarter of the upload, begin gets the follower that has received more.
