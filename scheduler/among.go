@@ -6,8 +6,9 @@ import (
 	"rcd/model"
 )
 
-// Among returns the devices of one host that a job would use if it had to choose from ids, sorted; nil if too
-// few of them match. It ignores their state, the queue and pauses. The selector of the job must be valid.
+// Among returns the sorted devices that j would choose from ids, which must be on one host, or nil
+// if too few match. It ignores device states, pauses and the queue. The job's selector must be
+// valid.
 func (s *Scheduler) Among(j *model.Job, ids []string) []string {
 	t, ok := s.targetOf(j)
 	if !ok {
@@ -29,8 +30,9 @@ func (s *Scheduler) Among(j *model.Job, ids []string) []string {
 	return chosen
 }
 
-// Choose returns the free devices that a job outside of the queue could get at the uptime nowMS without delaying
-// the reservation, sorted; or nil. A pass that was pending stays so. The selector of the job must be valid.
+// Choose returns the sorted free devices on which an unqueued job could start at uptime nowMS
+// without delaying the reservation, or nil. A pending pass remains pending. The job's selector must
+// be valid.
 func (s *Scheduler) Choose(j *model.Job, nowMS int64) (chosen []string) {
 	if s.fleet.free.empty() {
 		return nil

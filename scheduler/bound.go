@@ -2,13 +2,15 @@ package scheduler
 
 import "rcd/model"
 
-// A job that is bound to a host has a target of its own, which matches only devices of that host. Such targets
-// come and go with the uploads, so they are not kept without jobs, and do not count as selectors.
+// A job that is pinned to a host uses a separate target, which matches only that host's devices.
+// These targets often last only as long as an upload, so they are deleted with their last job and
+// are not counted as selectors.
 
-// boundPrefix begins the key of such a target. No selector or device ID contains it.
+// boundPrefix starts the key of a host-specific target. No selector or device ID contains it.
 const boundPrefix = "=\x01"
 
-// boundTo returns the host of the target of a job, or "". Named devices are on one host already.
+// boundTo returns the host to which j's target is restricted, or "". A job that names its devices
+// needs no restriction, because the names already determine the host.
 func boundTo(j *model.Job) string {
 	if j.Pinned != "" {
 		return ""
@@ -16,7 +18,8 @@ func boundTo(j *model.Job) string {
 	return j.BoundTo()
 }
 
-// keepHost removes the devices of other hosts from a new target, now and when devices change.
+// keepHost restricts a new target to one host. The restriction also applies to later device
+// changes.
 func (f *fleet) keepHost(t *target, host string) {
 	t.host = host
 	for _, slot := range f.byID {

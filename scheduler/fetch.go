@@ -7,26 +7,31 @@ import (
 	"rcd/model"
 )
 
-// A job with model.Job.FetchFrom gets files from that host, its source, before its program starts. No time
-// limit covers the fetch, so the job gets reserved devices only as in lend.go. Only rows
-// of feature level 5 have a source, so these rules need no switch.
+// Before its program starts, a job with model.Job.FetchFrom downloads files from that host, its
+// source. The download has no time limit, so the job can backfill reserved devices only if it can
+// be stopped (see lend.go). Sources exist only from feature level 5, so these rules need no
+// compatibility switch.
 
-// CanFetch reports whether the agent of a device can get the files that a job needs from hosts, if any.
+// CanFetch reports whether d's agent can download j's files from other hosts, or j needs no such
+// files.
 func CanFetch(d *model.Device, j *model.Job) bool {
 	return j.FetchFrom() == "" || ProtocolOf(d) >= model.ProtocolServed
 }
 
-// sourceRoom is the hostOption.room of a source. It sorts that host, and its rack, before equally healthy ones.
+// sourceRoom is the hostOption.room value for a source host. It sorts that host and its rack ahead
+// of equally healthy alternatives.
 const sourceRoom = math.MinInt32
 
-// chooseAtSource returns free devices for the first job of a band that include its source, or nil. Saving
-// the fetch is not worth a wait, a preemption, a flawed device or a second rack.
+// chooseAtSource returns free devices for the band's first job, at least one of them on its source
+// host, or nil. Avoiding a download never justifies waiting, preempting, using a flawed device or
+// spanning racks.
 func (s *Scheduler) chooseAtSource(c *class, b *band, head Turn) []int {
 	source := c.needs.only.source
 	if source == "" || source == c.needs.only.failed {
 		return nil
 	}
-	if c.needs.role == claimant && c.needs.hosts > 1 { // its other hosts could be worse than its claim
+	// A multi-node job could end up with other hosts that are worse than those it claimed.
+	if c.needs.role == claimant && c.needs.hosts > 1 {
 		return nil
 	}
 	r := s.newRequest(c, b, head)
@@ -38,7 +43,8 @@ func (s *Scheduler) chooseAtSource(c *class, b *band, head Turn) []int {
 	return slots
 }
 
-// suitsSource reports whether a request with a source can get a device.
+// suitsSource reports whether chooseAtSource may use a device. The device must not be flawed and,
+// for a single-host job, must be on the source.
 func (f *fleet) suitsSource(r *request, slot int) bool {
 	return !f.flawed(slot) && (r.class.needs.hosts > 1 || f.slots[slot].device.Host == r.source)
 }

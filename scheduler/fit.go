@@ -7,24 +7,27 @@ import (
 	"rcd/model"
 )
 
-// Among devices of the same health, a job prefers its owner's hosts, then common ones, then borrowed ones. With
-// UseSizes, it then prefers equal cards, then the least memory. None of this makes a job wait.
+// Among equally healthy devices, a job prefers hosts owned by its user's groups, then unowned
+// hosts, then hosts where it is a guest. With UseSizes, it next prefers identical GPUs, then the
+// least memory. These preferences never make a job wait.
 //
-// For one device, that is part of its cost (costFor). For a set, the usual choice runs again on one kind of
-// card after the other, and the best result wins (bestFit).
+// For a single-device job, the preferences are part of the device's cost (costFor). For a
+// multi-device job, bestFit repeats the selection for each kind of GPU and takes the best result.
 
-// Sizes of cards in GiB.
+// GPU memory sizes in GiB.
 const (
-	// leastSize: smaller cards mostly drive a display, and few trainings fit on them.
+	// leastSize is the smallest size that ranks normally. Smaller GPUs mostly drive displays, and
+	// few training runs fit on them.
 	leastSize = 8
-	// lastSize is that of these cards, of weak ones (weak.go), of slices, and of devices whose memory is not known.
+	// lastSize is an artificial size that makes a device rank last. It is assigned to GPUs below
+	// leastSize, weak GPUs (weak.go), MIG slices and devices of unknown size.
 	lastSize = 1<<20 - 1
 )
 
-// card is a kind of device. The zero value is every device, without UseSizes.
+// card identifies a kind of GPU. Without UseSizes, every device has the zero card.
 type card struct {
 	size int64
-	name string // the model, and for lastSize the memory
+	name string // the model, followed by the actual memory if size is lastSize
 }
 
 func (a card) compare(b card) int {
@@ -37,19 +40,19 @@ type cardSlots struct {
 	slots bitset
 }
 
-// UseSizes switches the preference for small and equal cards on. Call it before the first device.
+// UseSizes makes jobs prefer small, identical GPUs. Call it before adding any device.
 func (s *Scheduler) UseSizes() { s.fleet.sizes = true }
 
-// SkipFull makes jobs wait instead of getting a device that is model.Device.Full, unless they name it. Call it
-// before the first device.
+// SkipFull keeps jobs off devices whose memory is mostly in use outside rc (model.Device.Full),
+// unless they request the device by name. Call it before adding any device.
 func (s *Scheduler) SkipFull() { s.fleet.skipFull = true }
 
 func (f *fleet) isFull(d *model.Device) bool { return f.skipFull && d != nil && d.Full() }
 
-// isFullFor reports whether the jobs of a target do not get a device because it is full.
+// isFullFor reports whether the target's jobs must skip a device because its memory is full.
 func (f *fleet) isFullFor(t *target, slot int) bool { return f.slots[slot].full && t.pinned == nil }
 
-// cardOf returns the kind of a device whose labels are stored.
+// cardOf derives a device's card from its labels, which the fleet must already have stored.
 func (f *fleet) cardOf(slot int) card {
 	d := f.slots[slot].device
 	name, _ := d.Label("model")
@@ -63,7 +66,8 @@ func (f *fleet) cardOf(slot int) card {
 	return card{size, name}
 }
 
-// setCard stores the kind of a device, or the zero card if it is removed.
+// setCard records a device's card and updates the f.cards index. Pass the zero card for a removed
+// device.
 func (f *fleet) setCard(slot int, c card) {
 	was := f.slots[slot].card
 	if was == c {
@@ -85,20 +89,21 @@ func (f *fleet) setCard(slot int, c card) {
 	f.cards[i].slots.set(slot, true)
 }
 
-// The parts of costFor begin at these bits. The number of labels is below them.
+// Bit offsets of the fields that costFor packs. The lowest bits hold the device's label count.
 const (
 	sizeShift   = 27
 	accessShift = 47
 	gradeShift  = 49
 )
 
-// costFor returns slot.cost with the access and the size after the flaws, and before the labels.
+// costFor ranks a device for a class; lower is better. From most to least significant, the result
+// combines flaws, host access, memory size and label count.
 func (f *fleet) costFor(c *class, slot int) int64 {
 	d := &f.slots[slot]
 	return int64(d.cost/outsideCost)<<gradeShift | f.fitFor(c, slot) | int64(d.cost%outsideCost)
 }
 
-// fitFor returns only the access and the size of costFor.
+// fitFor returns only the host access and memory size fields of costFor.
 func (f *fleet) fitFor(c *class, slot int) int64 {
 	d := &f.slots[slot]
 	return int64(f.groups.access(&c.needs.only, d.host))<<accessShift | d.card.size<<sizeShift
@@ -107,10 +112,10 @@ func (f *fleet) fitFor(c *class, slot int) int64 {
 // fit is how well a set suits a job; smaller is better.
 type fit struct {
 	suspects, paused, outside int
-	away                      bool // it lacks the source of the request
+	away                      bool // no device is on the request's source host
 	access                    int  // the sum of model.Access over its devices
-	last                      bool // with UseWeakCards, one of its devices comes last
-	mixed                     bool // its cards differ
+	last                      bool // with UseWeakCards, the set includes a device of lastSize
+	mixed                     bool // the set contains different kinds of GPU
 	size                      int64
 }
 
@@ -119,7 +124,7 @@ func (a fit) compare(b fit) int {
 		compareBools(a.away, b.away), a.compareKind(b))
 }
 
-// compareKind is compare without the health and the source.
+// compareKind is like compare, but ignores device health and the source host.
 func (a fit) compareKind(b fit) int {
 	return cmp.Or(cmp.Compare(a.access, b.access), compareBools(a.last, b.last), compareBools(a.mixed, b.mixed), cmp.Compare(a.size, b.size))
 }
@@ -143,10 +148,10 @@ func (f *fleet) fitOf(r *request, slots []int) fit {
 	return is
 }
 
-// narrowing limits the devices of a request.
+// narrowing restricts the devices considered in one of bestFit's attempts.
 type narrowing struct {
-	reach    model.Access // the worst one; of such hosts, the job gets as few as possible
-	card     card         // only this kind or, if mixed, also all that are no larger
+	reach    model.Access // worst access allowed, used for as few hosts as possible
+	card     card         // required kind of GPU, or the maximum size if mixed is set
 	mixed    bool
 	flawless bool
 }
@@ -166,7 +171,8 @@ func (n *narrowing) admits(f *fleet, c *class, slot int) bool {
 	return n.mixed && d.card.size <= n.card.size
 }
 
-// bestFit returns the best of the sets that a function chooses for a request, with or without a narrowing.
+// bestFit calls choose without restrictions, then for each combination of host access and GPU kind,
+// and returns the set with the best fit. It returns nil if the first call does.
 func (s *Scheduler) bestFit(r *request, choose func(*request) []int) []int {
 	f := &s.fleet
 	best := choose(r)
@@ -181,6 +187,7 @@ func (s *Scheduler) bestFit(r *request, choose func(*request) []int) []int {
 	flawless := !slices.ContainsFunc(best, f.flawed)
 	try := func(n narrowing) {
 		ideal := fit{access: int(n.reach) * len(best), last: f.weak && n.card.size == lastSize, mixed: n.mixed, size: n.card.size}
+		// Skip the search if even its best possible result would lose.
 		if flawless && r.class.needs.hosts == 1 && ideal.compareKind(score) > 0 {
 			return
 		}
@@ -192,7 +199,7 @@ func (s *Scheduler) bestFit(r *request, choose func(*request) []int) []int {
 		}
 		other := f.fitOf(r, slots)
 		order := other.compare(score)
-		if order == 0 && narrowed { // two models of one size
+		if order == 0 && narrowed { // break a tie between two GPU models of equal size
 			order = f.scoreOn(slots).compare(f.scoreOn(best))
 		}
 		if order < 0 {
@@ -203,6 +210,7 @@ func (s *Scheduler) bestFit(r *request, choose func(*request) []int) []int {
 		for _, c := range cards {
 			try(narrowing{reach: reach, card: c})
 		}
+		// Also try mixed sets, with each kind after the smallest as the size limit.
 		for _, c := range cards[min(1, len(cards)):] {
 			try(narrowing{reach: reach, card: c, mixed: true})
 		}
@@ -210,7 +218,8 @@ func (s *Scheduler) bestFit(r *request, choose func(*request) []int) []int {
 	return best
 }
 
-// openCards returns the kinds of the matching devices that are open, or without a lease in a claim, the smallest first.
+// openCards returns the kinds of GPU among the target's open devices, smallest first. It includes
+// claimed devices that chooseAgain has temporarily marked free.
 func (f *fleet) openCards(t *target) (cards []card) {
 	if !f.sizes {
 		return []card{{}}
@@ -226,7 +235,7 @@ func (f *fleet) openCards(t *target) (cards []card) {
 	return cards
 }
 
-// reaches returns the kinds of access that the jobs of a class may have, the best first.
+// reaches returns the host access levels available to the class, best first.
 func (f *fleet) reaches(c *class) (all []model.Access) {
 	if c.needs.only.isMember() {
 		all = append(all, model.AccessOwn)
@@ -238,13 +247,15 @@ func (f *fleet) reaches(c *class) (all []model.Access) {
 	return all
 }
 
-// hostBudget is how many hosts of a job can still have an access or a worse one.
+// hostBudget limits a job's use of less preferred hosts: it may take at most left more hosts whose
+// access level is from or worse.
 type hostBudget struct {
 	left int
 	from model.Access
 }
 
-// budgetOf returns the budget that follows from the limit and the narrowing of a job that can choose among some hosts.
+// budgetOf returns the budget for choosing among hosts, given the user's hard limit and the
+// request's narrowing.
 func (f *fleet) budgetOf(r *request, hosts []*host) hostBudget {
 	budget := hostBudget{r.class.needs.hosts - r.band.own, model.AccessCommon}
 	if r.narrowing == nil {
@@ -262,10 +273,10 @@ func (f *fleet) budgetOf(r *request, hosts []*host) hostBudget {
 	return hostBudget{min(budget.left, max(r.class.needs.hosts-better, 0)), r.narrowing.reach}
 }
 
-// allows reports whether a job can get one more host with an access.
+// allows reports whether the budget permits another host with the given access level.
 func (b hostBudget) allows(access model.Access) bool { return access < b.from || b.left > 0 }
 
-// spend counts a host that the job gets, or returns false if it cannot.
+// spend deducts a host from the budget, or returns false if the budget does not permit it.
 func (b *hostBudget) spend(access model.Access) bool {
 	if !b.allows(access) {
 		return false
@@ -276,7 +287,8 @@ func (b *hostBudget) spend(access model.Access) bool {
 	return true
 }
 
-// keepAllowed removes the worst options until any choice among the others is within the budget of a job.
+// keepAllowed drops the worst options so that any selection from the rest stays within the job's
+// host budget.
 func (f *fleet) keepAllowed(r *request, options []hostOption) []hostOption {
 	if len(f.groups.all) == 0 && r.band.own == 0 {
 		return options

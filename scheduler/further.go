@@ -7,26 +7,30 @@ import (
 	"rcd/model"
 )
 
-// With Scheduler.Further, jobs for unrelated hardware have reservations beside the first one. Such a job can use no
-// host that an earlier reserving job could use, so the reservations never compete. Its start must be known: otherwise
-// the devices of every team would stand idle for jobs without a time limit. It is no promise, and nothing of it is stored.
+// With Scheduler.Further, jobs that need unrelated hardware can hold additional reservations. A job
+// qualifies only if it can use none of the hosts that earlier reserving jobs could use, so
+// reservations never compete. Its start time must also be known, or every team's devices could sit
+// idle waiting for jobs without a time limit. Additional reservations are not stored and never
+// become promises.
 //
-// Turns alone would let small jobs pass it for days. So like a promise, it holds back the jobs of its priority that need
-// one device, whatever their turn. But while an older job that has the earlier turn waits for its devices, it holds back only those behind it: otherwise a
-// stream of sets would starve that job.
+// If turns alone decided, small jobs could overtake the reserving job for days. An additional
+// reservation therefore blocks single-device jobs of equal or lower priority regardless of their
+// turn. The exception is when an older job with an earlier turn is waiting for the reserved
+// devices. The reservation then blocks only jobs behind it, so that a stream of multi-device jobs
+// cannot starve the older job.
 
-// further is such a reservation.
+// further is an additional reservation.
 type further struct {
 	claim
 	job     uint64
 	untilMS int64
 	slots   bitset // open devices of the set
 	devices []string
-	binds   bool // it holds back jobs with one device whatever their turn
+	binds   bool // blocks single-device jobs regardless of their turn
 }
 
-// FurtherReservations returns the reservations beside Reservation after the last pass that have a free
-// or preemptible device, in the order of their jobs.
+// FurtherReservations returns the reservations other than Reservation as of the last pass, in queue
+// order. Each includes at least one device that is free or runs a preemptible job.
 func (s *Scheduler) FurtherReservations() (all []Reservation) {
 	for _, f := range s.reserve.further {
 		all = append(all, Reservation{Job: f.job, Devices: f.devices, UntilMS: max(f.untilMS, 1), Tentative: true})
@@ -34,16 +38,18 @@ func (s *Scheduler) FurtherReservations() (all []Reservation) {
 	return all
 }
 
-// updateFurther computes these reservations again, after the first one. It omits those without an open device,
-// which hold back no job. So a full cluster costs nothing.
+// updateFurther recomputes the additional reservations once the first reservation is up to date.
+// Reservations without an open device block no job and are omitted, which avoids the work on a full
+// cluster.
 func (s *Scheduler) updateFurther() {
 	r := &s.reserve
+	// Previously reserved devices may now be available to other jobs.
 	for slot := range r.furtherSlots.all {
 		s.noteFree(slot)
 	}
 	r.further, r.furtherSlots = nil, nil
 	if !s.Further || r.class == nil {
-		r.furtherJobs = nil // no pass may follow
+		r.furtherJobs = nil // settleFurther will not run if no pass follows
 		return
 	}
 	candidates := s.claimsOf(s.setsAround(s.openElsewhere()))
@@ -53,6 +59,7 @@ func (s *Scheduler) updateFurther() {
 	var taken bitset
 	taken.addAll(s.reservableHosts(r.class, r.band, s.hostsOf(r.class)))
 	for _, c := range candidates {
+		// Skip a job that would compete for hosts with an earlier reservation.
 		if s.canReserveOne(c.class, c.band, taken) {
 			continue
 		}
@@ -62,7 +69,8 @@ func (s *Scheduler) updateFurther() {
 		}
 		taken.addAll(s.reservableHosts(c.class, c.band, s.hostsOf(c.class)))
 		if !f.slots.empty() {
-			hasWaited := f.untilMS != 0 || slices.Contains(r.furtherJobs, f.job) // a set that is free by chance goes by turns
+			// If the set just happens to be free and the job has not waited for it, turns decide.
+			hasWaited := f.untilMS != 0 || slices.Contains(r.furtherJobs, f.job)
 			f.binds = hasWaited && !c.over && !s.olderWaits(&f, c.lane.head)
 			r.further = append(r.further, f)
 			r.furtherSlots.add(f.slots)
@@ -70,7 +78,8 @@ func (s *Scheduler) updateFurther() {
 	}
 }
 
-// settleFurther runs when no job can start. What it notes follows from the rows then, so it need not be stored.
+// settleFurther records which jobs hold additional reservations once no job can start. At that
+// point the list can be derived from the replicated state, so fsm need not store it.
 func (s *Scheduler) settleFurther() {
 	r := &s.reserve
 	r.furtherJobs = r.furtherJobs[:0]
@@ -79,9 +88,10 @@ func (s *Scheduler) settleFurther() {
 	}
 }
 
-// In this file, a set of hosts has the first slot of each.
+// In this file, a bitset of hosts represents each host by its first device's slot.
 
-// openElsewhere returns the hosts with an open device that the job with the first reservation cannot use.
+// openElsewhere returns the hosts with an open device that the job with the first reservation
+// cannot use.
 func (s *Scheduler) openElsewhere() (hosts bitset) {
 	r, f := &s.reserve, &s.fleet
 	inSlots := slices.ContainsFunc(r.sets, func(c *class) bool { return c.needs.slot })
@@ -96,7 +106,8 @@ func (s *Scheduler) openElsewhere() (hosts bitset) {
 	return hosts
 }
 
-// setsAround returns the classes whose jobs could reserve on some hosts, or keep those jobs from it. It changes the set.
+// setsAround returns the ordinary multi-device classes that match any of the hosts, plus those that
+// compete with them directly or indirectly. It may modify hosts.
 func (s *Scheduler) setsAround(hosts bitset) (found []*class) {
 	if hosts == nil {
 		return nil
@@ -116,7 +127,7 @@ func (s *Scheduler) setsAround(hosts bitset) (found []*class) {
 	return found
 }
 
-// claimsOf returns the first job of each band of some classes, in the order in which they would get a reservation.
+// claimsOf returns one reservation candidate for each band of the classes, best first.
 func (s *Scheduler) claimsOf(classes []*class) (all []claim) {
 	for _, c := range classes {
 		if s.hasNoKnownStart(c) {
@@ -131,8 +142,9 @@ func (s *Scheduler) claimsOf(classes []*class) (all []claim) {
 	return all
 }
 
-// hasNoKnownStart reports whether that is certain for all bands of a class, to save the search for each. Pauses and
-// avoided hosts can be worse for a short job, which has more choices.
+// hasNoKnownStart reports whether no band of c can have a known start time, which saves searching
+// each band. The shortcut assumes that shorter jobs can use more devices. That need not hold with
+// paused devices or avoided hosts, so it then returns false.
 func (s *Scheduler) hasNoKnownStart(c *class) bool {
 	if len(c.bands) == 1 || !s.fleet.paused.empty() || c.needs.only.array != 0 {
 		return false
@@ -140,7 +152,8 @@ func (s *Scheduler) hasNoKnownStart(c *class) bool {
 	return len(s.rankedHosts(c, &band{})) < c.needs.hosts
 }
 
-// canReserveHost reports whether a host has enough devices that the first job of a band can reserve.
+// canReserveHost reports whether a host has enough devices that the first job of a band can
+// reserve.
 func (s *Scheduler) canReserveHost(c *class, b *band, h *host) bool {
 	if s.fleet.exceeds(c, b, h) {
 		return false
@@ -156,7 +169,8 @@ func (s *Scheduler) canReserveHost(c *class, b *band, h *host) bool {
 	return false
 }
 
-// hostsOf returns the hosts that match a class and admit its jobs. The caller must not modify the set.
+// hostsOf returns the hosts that match a class and admit its jobs. The caller must not modify the
+// set.
 func (s *Scheduler) hostsOf(c *class) bitset {
 	if c.hostsVersion != s.reserve.version {
 		c.hosts, c.hostsVersion = nil, s.reserve.version
@@ -192,7 +206,8 @@ type rankedHost struct {
 	rank setRank
 }
 
-// rankedHosts returns the hosts on which enough devices are free for the jobs of a band at a known time.
+// rankedHosts returns the hosts that will have enough free devices for the band's jobs at a known
+// time.
 func (s *Scheduler) rankedHosts(c *class, b *band) (ranked []rankedHost) {
 	for slot := range s.hostsOf(c).all {
 		h := s.fleet.slots[slot].host
@@ -224,8 +239,8 @@ func (s *Scheduler) reserveFurther(c claim) (f further, known bool) {
 	return further{}, false
 }
 
-// olderWaits reports whether a job with one device has an earlier place and turn than that of a reservation, and
-// could use one of its devices.
+// olderWaits reports whether a single-device job precedes f's job in both place and turn, and could
+// use one of f's devices.
 func (s *Scheduler) olderWaits(f *further, place Order) bool {
 	return s.waitsFor(f.devices, func(b *band) bool {
 		return slices.ContainsFunc(b.lanes, func(l lane) bool {
@@ -234,7 +249,7 @@ func (s *Scheduler) olderWaits(f *further, place Order) bool {
 	})
 }
 
-// holdsFurther is holds for a further reservation.
+// holdsFurther reports whether a job must avoid delaying the additional reservation f.
 func (s *Scheduler) holdsFurther(f *further, c *class, job Turn) bool {
 	switch {
 	case c.needs.role == background || job.Number == f.job:
@@ -247,7 +262,8 @@ func (s *Scheduler) holdsFurther(f *further, c *class, job Turn) bool {
 	return s.isBehind(c, job, &f.claim)
 }
 
-// delaysFurther reports whether a job that gets a device at an uptime delays a further reservation, and must not.
+// delaysFurther reports whether starting a job on a device at uptime startMS would delay an
+// additional reservation that the job must respect. The slot must be in furtherSlots.
 func (s *Scheduler) delaysFurther(r *request, slot int, startMS int64) bool {
 	all := s.reserve.further
 	f := &all[slices.IndexFunc(all, func(f further) bool { return f.slots.has(slot) })]

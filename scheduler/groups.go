@@ -8,18 +8,19 @@ import (
 	"rcd/model"
 )
 
-// Groups own hosts. What a job may do there is part of its restriction, so the members of a group share
-// classes, and no selector is matched again. Only rows of feature level 5 are groups, so these rules need
-// no switch.
+// A group is a team that owns hosts. A job's group memberships are part of its class's restriction,
+// so users with the same memberships share classes and selectors need not be matched again. Groups
+// exist only from feature level 5, so these rules need no compatibility switch.
 
-// groups are the groups of a fleet. The zero value has none.
+// groups indexes the cluster's groups by host and account. The zero value has no groups.
 type groups struct {
 	all       []*model.Group
-	ofHost    map[string]int    // host.group by name; never iterated
-	ofAccount map[string]string // the results of memberships; never iterated
+	ofHost    map[string]int    // host name to 1-based index in all; never iterated
+	ofAccount map[string]string // cache for memberships; never iterated
 }
 
-// UseGroups sets the groups, which must not change. Call it before the first device or job.
+// UseGroups sets the groups, which the caller must not modify afterward. Call it before adding any
+// device or job.
 func (s *Scheduler) UseGroups(all []*model.Group) {
 	g := groups{all: all, ofHost: map[string]int{}, ofAccount: map[string]string{}}
 	for i, group := range all {
@@ -30,7 +31,7 @@ func (s *Scheduler) UseGroups(all []*model.Group) {
 	s.fleet.groups = g
 }
 
-// memberships returns restriction.groups for an account.
+// memberships returns a string with one byte per group, which is 1 if the account is a member.
 func (g *groups) memberships(account string) string {
 	text, known := g.ofAccount[account]
 	if !known {
@@ -46,17 +47,17 @@ func (g *groups) memberships(account string) string {
 	return text
 }
 
-// restrict adds to a restriction what groups allow a job.
+// restrict records j's group memberships, and whether it may run as a guest, in a restriction.
 func (g *groups) restrict(only *restriction, j *model.Job) {
 	if len(g.all) > 0 {
 		only.groups, only.borrows = g.memberships(j.Account()), j.MayBorrow()
 	}
 }
 
-// isMember reports whether the owners of the jobs with a restriction are in any group.
+// isMember reports whether the jobs' users belong to any group.
 func (a *restriction) isMember() bool { return strings.Contains(a.groups, "\x01") }
 
-// access is model.Group.AccessOf for the jobs with a restriction.
+// access returns how jobs with the restriction may use h. It must agree with model.Group.AccessOf.
 func (g *groups) access(only *restriction, h *host) model.Access {
 	switch {
 	case h.group == 0:
@@ -69,13 +70,13 @@ func (g *groups) access(only *restriction, h *host) model.Access {
 	return model.AccessNone
 }
 
-// owns reports whether a host belongs to a group of the owners of the jobs of a class.
+// owns reports whether the class's users are members of the group that owns h.
 func (f *fleet) owns(c *class, h *host) bool {
 	return f.groups.access(&c.needs.only, h) == model.AccessOwn
 }
 
-// SuitableHosts yields the hosts that have enough devices for a job with a valid selector, whatever their
-// state and their group, by name.
+// SuitableHosts yields the names of hosts with enough matching devices for a job, ignoring device
+// states and group ownership. The selector must be valid.
 func (s *Scheduler) SuitableHosts(spec *model.JobSpec) iter.Seq[string] {
 	t := s.cachedTarget(spec)
 	return func(yield func(string) bool) {

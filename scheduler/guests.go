@@ -6,25 +6,29 @@ import (
 	"rcd/model"
 )
 
-// With Scheduler.MembersFirst, a pass tries the preemptible jobs of members on the hosts of their groups before all
-// other preemptible jobs, in tierMember. If too few devices are free there, such a job claims those of guests.
+// With Scheduler.MembersFirst, group members' preemptible jobs are tried on their groups' hosts
+// before all other preemptible jobs, in tierMember. If too few devices are free there, a member's
+// job claims devices from guests (non-members).
 //
-// Its claim is model.Device.AwaitedBy, which keeps only other preemptible jobs away. To ordinary jobs and to
-// reservations the devices stay open, and fsm drops the claim when one of them is taken. The job stays in the passes:
-// it starts in tierMember when its devices are free, or in tierAwaiting on those that no other job needs.
+// This claim is stored in model.Device.AwaitedBy and blocks only other preemptible jobs. Ordinary
+// jobs and reservations still see the devices as open, and fsm drops the claim if one is taken.
+// Passes keep considering the job: it starts in tierMember once its devices are free, or in
+// tierAwaiting on devices that no other job needs.
 //
-// A job that starts on its claim is a guest nowhere. So no preemptible job stops it, and preemptions do not alternate.
+// Such a claim never includes a host where the job would itself be a guest, so two preemptible jobs
+// cannot keep preempting each other.
 
 // awaits reports whether a job is preemptible and has a claim.
 func awaits(j *model.Job) bool { return j.Preemptible && j.Preempts != nil }
 
-// isAwaiting is awaits for the number of a job.
+// isAwaiting reports whether the job with this number is preemptible and has a claim.
 func (s *Scheduler) isAwaiting(job uint64) bool {
 	j := s.claimants[job]
 	return j != nil && awaits(j)
 }
 
-// chooseAsMember returns the devices on which the first job of a band starts in tierMember, or that it claims; or nil.
+// chooseAsMember returns the devices that the band's first job starts on or claims in tierMember,
+// or nil.
 func (s *Scheduler) chooseAsMember(c *class, b *band, l *lane, head Turn, claims bool) []int {
 	r := s.newRequest(c, b, head)
 	r.member = true
@@ -38,6 +42,7 @@ func (s *Scheduler) chooseAsMember(c *class, b *band, l *lane, head Turn, claims
 	if slots := s.chooseOn(&r); slots != nil {
 		return slots
 	}
+	// Too few devices are free, so the only remaining option is to preempt guests.
 	if !claims || !c.needs.evicts {
 		return nil
 	}
@@ -69,7 +74,8 @@ func (f *fleet) borrows(c *class, slot int) bool {
 	return f.groups.access(&c.needs.only, f.slots[slot].host) == model.AccessBorrowed
 }
 
-// suitsBackground reports whether these rules let a preemptible job use or claim an open device.
+// suitsBackground reports whether a preemptible job may use or claim an open device, given other
+// preemptible jobs' claims and the host's owner.
 func (f *fleet) suitsBackground(r *request, slot int) bool {
 	d := f.slots[slot].device
 	if d.AwaitedBy != 0 && d.AwaitedBy != r.class.needs.job {

@@ -8,11 +8,11 @@ import (
 	"rcd/model/selector"
 )
 
-// The rules in this file follow from what agents detect about GPUs. Only NeedsWhole can make a job wait;
-// the others choose among free devices.
+// The rules in this file use GPU properties that agents detect: MIG slices, NVLink and usage
+// outside rc. Only NeedsWhole can make a job wait. The other rules rank free devices.
 
-// setPrefix begins the key of the target of a selector for several devices. No selector or device ID
-// contains it.
+// setPrefix starts the target key for multi-device jobs that use a selector. No selector or device
+// ID contains it.
 const setPrefix = "=\x00"
 
 // isSet reports whether a job needs several devices.
@@ -24,14 +24,14 @@ func IsSlice(d *model.Device) bool {
 	return mode == "on"
 }
 
-// NeedsWhole reports whether a job with this selector gets no slices: it needs several devices, which NCCL
-// cannot connect if one is a slice, and the selector does not ask for slices.
+// NeedsWhole reports whether a job must avoid MIG slices. NCCL cannot connect slices, so
+// multi-device jobs avoid them unless the job names its devices or its selector asks for slices.
 func NeedsWhole(s *model.JobSpec, sel selector.Selector) bool {
 	namesSlices := func(key string) bool { return key == model.MIGLabel || key == model.ProfileLabel || key == "uuid" }
 	return s.Pinned == "" && isSet(s) && !slices.ContainsFunc(sel.Keys(), namesSlices)
 }
 
-// keepWhole removes the slices from a new target, now and when devices change.
+// keepWhole excludes MIG slices from a new target, including slices that appear later.
 func (f *fleet) keepWhole(t *target) {
 	t.whole = true
 	for _, slot := range f.byID {
@@ -42,24 +42,27 @@ func (f *fleet) keepWhole(t *target) {
 	}
 }
 
-// HostsForJob is HostsFor for a job with a valid selector. It omits the slices that the job cannot get.
+// HostsForJob is like HostsFor, but omits MIG slices that the job cannot use. The selector must be
+// valid.
 func (s *Scheduler) HostsForJob(spec *model.JobSpec) (hosts, most int) {
 	return s.hostsFor(s.cachedTarget(spec), spec.MaxRuntimeS, spec.PerHost())
 }
 
-// cachedTarget returns the target of a job with a valid selector that is about to be queued.
+// cachedTarget returns the target for a job that is about to be queued, creating it if necessary.
+// The selector must be valid.
 func (s *Scheduler) cachedTarget(spec *model.JobSpec) *target {
 	j := &model.Job{JobSpec: *spec}
 	t, ok := s.targetOf(j)
 	if !ok {
 		t = s.newTarget(j)
 		s.targets.Set(t.text, t)
-		s.retire(t) // kept for the job
+		s.retire(t) // cache it as unused until the job is added
 	}
 	return t
 }
 
-// addHardware reads the labels that order a device, after its cost was set.
+// addHardware records a device's NVLink island, and raises its cost if it is used outside rc. Call
+// it after setting the base cost.
 func (s *slot) addHardware() {
 	s.link, _ = s.device.Label(model.NVLinkLabel)
 	if _, used := s.device.Label(model.UsedOutsideLabel); used {
@@ -77,8 +80,8 @@ func (f *fleet) usedOutside(slots []int) (n int) {
 	return n
 }
 
-// pick returns n of the devices of one host, of which there are at least n, sorted by ID. It takes
-// as few as possible that are paused, suspect or used outside rc.
+// pick chooses n of the given devices and returns them sorted by ID. There must be at least n, all
+// on one host. It takes as few as possible that are paused, suspect or used outside rc.
 func (s *Scheduler) pick(of []int, n int) (chosen []int) {
 	f := &s.fleet
 	if !s.Hardware {
@@ -88,6 +91,7 @@ func (s *Scheduler) pick(of []int, n int) (chosen []int) {
 	sorted := slices.SortedStableFunc(slices.Values(of), func(a, b int) int { return cmp.Compare(grade(a), grade(b)) })
 	last := grade(sorted[n-1])
 	var equal []int
+	// Take every device that is healthier than the nth best. Topology decides among the ties.
 	for _, slot := range sorted {
 		if grade(slot) < last {
 			chosen = append(chosen, slot)
@@ -98,8 +102,9 @@ func (s *Scheduler) pick(of []int, n int) (chosen []int) {
 	return f.byRank(append(chosen, f.pickLinked(equal, n-len(chosen))...))
 }
 
-// pickLinked is fleet.pick with NVLink before NUMA: the smallest island that has enough; otherwise the
-// largest one, and the rest in the same way. NUMA decides between islands of one size, and inside one.
+// pickLinked is like fleet.pick, but considers NVLink before NUMA. It uses the smallest island with
+// enough devices. If there is none, it takes the largest island and repeats for the remainder. NUMA
+// locality decides between equal-sized islands and within an island.
 func (f *fleet) pickLinked(of []int, n int) (chosen []int) {
 	islands := f.islands(f.byNode(of, n))
 	for len(chosen) < n {
@@ -118,8 +123,8 @@ func (f *fleet) pickLinked(of []int, n int) (chosen []int) {
 	return chosen
 }
 
-// islands groups devices of one host by their NVLink island, in the order of the first of each. A device
-// without links is an island of its own.
+// islands splits one host's devices into groups connected by NVLink, in order of first appearance.
+// A device without links forms its own island.
 func (f *fleet) islands(slots []int) (all [][]int) {
 	for _, slot := range slots {
 		link := f.slots[slot].link
@@ -132,8 +137,9 @@ func (f *fleet) islands(slots []int) (all [][]int) {
 	return all
 }
 
-// splits returns how many more islands a set spans than it would if its host were empty. So a host without
-// NVLink is as good as one with it, and small jobs do not break up the large boards.
+// splits returns how many more islands a set spans than the best set on an empty host would. This
+// relative measure does not penalize hosts without NVLink, so small jobs are not drawn to large
+// NVLink boards, which they would fragment.
 func (f *fleet) splits(h *host, set []int) int {
 	if !slices.ContainsFunc(h.slots, func(slot int) bool { return f.slots[slot].link != "" }) {
 		return 0

@@ -7,12 +7,14 @@ import (
 	"rcd/model"
 )
 
-// With Scheduler.TakeIdle, a job with a claim starts on the devices that are still free at the end of a pass, whatever
-// their host or size. Preemptible jobs in the queue have had their chance by then. So a cluster that they keep full is
-// filled as invisible.go describes, and on any other no job is stopped beside an idle device.
+// With Scheduler.TakeIdle, a job with a claim starts on devices that remain free at the end of a
+// pass, even if it prefers the host or GPU size that it claimed. Queued preemptible jobs have
+// already been tried by then. If they keep the cluster full, hosts are still packed as invisible.go
+// describes. Otherwise, no job is preempted while a suitable device sits idle.
 
-// nextOnIdle is next for the end of a pass. It returns the first job with a claim that can start on free devices.
-// It considers all of them each time: they are few, and each change of a reservation or a limit can concern them.
+// nextOnIdle returns the first job with a claim that can start on free devices at the end of a
+// pass. It checks every such job each time, because there are few and any reservation or hard limit
+// change can affect them.
 func (s *Scheduler) nextOnIdle() (job *lane, slots []int) {
 	if !s.TakeIdle || defect.Idle {
 		return nil, nil
@@ -37,7 +39,8 @@ func (s *Scheduler) nextOnIdle() (job *lane, slots []int) {
 	return nil, nil
 }
 
-// chooseIdle returns free devices for the claimant of a class, or nil. None has a worse grade than its claim has.
+// chooseIdle returns free devices for the class's claiming job, or nil. No device has a worse grade
+// than the worst one that the job claimed.
 func (s *Scheduler) chooseIdle(c *class, head Turn) []int {
 	j := s.claimants[c.needs.job]
 	b := *c.bands[0]
@@ -52,8 +55,9 @@ func (s *Scheduler) chooseIdle(c *class, head Turn) []int {
 	return s.chooseOn(&r)
 }
 
-// ownBehindNext returns band.own for a claimant that leaves the room under its owner's hard limit to the job that is
-// next in line. It keeps the room that its claim has.
+// ownBehindNext returns the band.own value that keeps a claiming job from using the hard limit
+// allowance set aside for the user's next-in-line job. The job may still use the allowance that its
+// claim already occupies.
 func (s *Scheduler) ownBehindNext(c *class, j *model.Job) int {
 	if !c.isLimited() || c.needs.service != "" {
 		return 0
@@ -65,8 +69,9 @@ func (s *Scheduler) ownBehindNext(c *class, j *model.Job) int {
 	return ownFor(c.needs, max(s.roomOf(c)-next.Devices, s.countedFor(c)))
 }
 
-// grade ranks a device by its flaws, and then by whether its card comes last; smaller is better. It is compared with
-// that of a claim because in some clusters all devices come last, such as those without a size.
+// grade ranks a device by its flaws, then by whether it has lastSize; lower is better. Grades are
+// compared with the claimed devices instead of a fixed threshold, because all of a cluster's
+// devices may have lastSize, for example if none reports its memory.
 func (f *fleet) grade(slot int) int32 {
 	d := &f.slots[slot]
 	grade := d.cost / outsideCost * 2

@@ -7,14 +7,15 @@ import (
 	"rcd/model"
 )
 
-// With Scheduler.Invisible, an ordinary job chooses among the open devices as it would among free ones, so that
-// preemptible jobs do not change how hosts are filled. What a claim costs decides only between equal hosts.
+// With Scheduler.Invisible, an ordinary job treats all open devices as free when choosing, so
+// preemptible jobs do not affect host packing. The cost of preemption only breaks ties between
+// equally good hosts.
 
-// claimPrice is what it costs to get open devices; smaller is better.
+// claimPrice is the cost of preempting the jobs on some open devices; lower is better.
 type claimPrice struct {
-	signalMS int64 // when all their victims can be signalled
+	signalMS int64 // earliest uptime at which all victims can be signaled
 	loss     int64
-	victims  int // devices that have one
+	victims  int // number of devices that run a victim
 }
 
 func (p claimPrice) compare(q claimPrice) int {
@@ -31,6 +32,7 @@ func (s *Scheduler) priceOf(slots ...int) claimPrice {
 		p.signalMS = max(p.signalMS, s.signalAt(slot))
 		p.victims++
 		sameJob := func(other int) bool { w := s.fleet.slots[other].device.Victim; return w != nil && w.Job == v.Job }
+		// Count a multi-device victim's lost work only once.
 		if !slices.ContainsFunc(slots[:i], sameJob) {
 			p.loss += s.loss(v)
 		}
@@ -38,8 +40,9 @@ func (s *Scheduler) priceOf(slots ...int) claimPrice {
 	return p
 }
 
-// chooseOpen returns the devices that the first job of a lane would get if all open ones were free. It returns nil
-// if there are none, or if their victims would stop too late for the job or for the reservation.
+// chooseOpen returns the devices that the first job of a lane would get if all open ones were free.
+// It returns nil if there are none, or if their victims would stop too late for the job or for the
+// reservation.
 func (s *Scheduler) chooseOpen(c *class, b *band, l *lane, head Turn) []int {
 	r := s.newRequest(c, b, head)
 	r.amongOpen, r.byOpen = true, true
@@ -58,7 +61,8 @@ func (s *Scheduler) chooseOpen(c *class, b *band, l *lane, head Turn) []int {
 	return slots
 }
 
-// bestOpen is best for a request with byOpen.
+// bestOpen returns the best device for a single-device request with byOpen set, or -1. It compares
+// device cost, then the host's number of open devices, then preemption cost.
 func (s *Scheduler) bestOpen(r *request) int {
 	f, t := &s.fleet, r.class.target
 	found, least := -1, claimPrice{}
@@ -82,8 +86,9 @@ func (s *Scheduler) bestOpen(r *request) int {
 	return found
 }
 
-// priceOptions sorts the hosts for a job by what their devices cost, and sets hostOption.cheapest. Hosts with
-// more open devices than the last one of blind, which the job gets without that, are not worth the time.
+// priceOptions sets each option's cheapest devices and price, and sorts the options by price. blind
+// contains the hosts that the job would choose if prices were ignored. To save time, hosts with
+// more open devices than any host in blind are not priced.
 func (s *Scheduler) priceOptions(options, blind []hostOption, perHost int) {
 	most := slices.MaxFunc(blind, func(a, b hostOption) int { return cmp.Compare(a.room, b.room) }).room
 	for i := range options {
@@ -117,7 +122,8 @@ func (s *Scheduler) cheapestOf(open []int, n int) []int {
 	return s.fleet.byRank(s.complete(s.fleet.byRank(s.cheapestCover(due, n, nil).slots), due, n))
 }
 
-// orCheapest returns the devices of an option with the lowest price, unless those in slots are better for the job.
+// orCheapest returns o.cheapest if it is set and scores no worse than o.slots, and o.slots
+// otherwise.
 func (s *Scheduler) orCheapest(o *hostOption) []int {
 	if o.cheapest == nil || s.fleet.scoreOn(o.cheapest).compare(s.fleet.scoreOn(o.slots)) > 0 {
 		return o.slots
@@ -125,7 +131,8 @@ func (s *Scheduler) orCheapest(o *hostOption) []int {
 	return o.cheapest
 }
 
-// scoreOn returns the score of devices, sorted by ID, with the numbers of open devices on their hosts.
+// scoreOn scores a set of devices, counting their hosts' open devices as free. The slots must be
+// sorted by device ID, so that each host's devices are adjacent.
 func (f *fleet) scoreOn(slots []int) (score rackScore) {
 	for len(slots) > 0 {
 		h, n := f.slots[slots[0]].host, 0
@@ -142,12 +149,13 @@ func (f *fleet) scoreOn(slots []int) (score rackScore) {
 	return score
 }
 
-// waitsForClaim reports whether a claimant can wait for its victims without the risk of its deadline.
+// waitsForClaim reports whether j can wait for its victims to stop without missing its start
+// deadline.
 func (s *Scheduler) waitsForClaim(j *model.Job) bool {
 	return j.StartByMS == 0 || j.StartByMS >= j.Preempts.AtMS+s.PreemptAfterMS+StopAllowanceMS
 }
 
-// chooseNoWorse returns free devices for a claimant that are as good as those of its claim, or nil.
+// chooseNoWorse returns free devices that are at least as good as those that j has claimed, or nil.
 func (s *Scheduler) chooseNoWorse(r *request, j *model.Job) []int {
 	f := &s.fleet
 	own := f.slotsOf(j.Claim)
@@ -170,7 +178,8 @@ func (f *fleet) slotsOf(ids []string) (slots []int) {
 	return slots
 }
 
-// countAsOpen makes claimed devices count for the order of hosts, as they did for the claim, until undo is called.
+// countAsOpen adds claimed devices to their hosts' open counts until undo is called, so that hosts
+// rank as they would without the claim.
 func (f *fleet) countAsOpen(claim []int) (undo func()) {
 	for _, slot := range claim {
 		f.slots[slot].host.open++
@@ -182,7 +191,7 @@ func (f *fleet) countAsOpen(claim []int) (undo func()) {
 	}
 }
 
-// worse reports whether a job would prefer other devices to these.
+// worse reports whether the first set of devices suits the request less well than the second.
 func (s *Scheduler) worse(r *request, slots, than []int) bool {
 	f := &s.fleet
 	if len(slots) == 1 {

@@ -2,36 +2,42 @@ package scheduler
 
 import "rcd/model"
 
-// With Scheduler.Lend, all work that can be stopped uses reserved devices while it can still leave them in time: a
-// preemptible job also if it fetches files, and a service that yields. A pass tries such a service a second time, in
-// tierLent. fsm makes it a victim if it starts then, so that the reservation still counts its devices as open.
+// With Scheduler.Lend, any stoppable job may use reserved devices as long as it can be stopped in
+// time. This includes preemptible jobs that fetch files, and services that yield when idle. A pass
+// tries such a service a second time, in tierLent. If the service starts there, fsm marks it as a
+// potential victim, so the reservation still counts its devices as open.
 
-// YieldsWhenIdle reports whether a job is that of a service that can be lent reserved devices.
+// YieldsWhenIdle reports whether j belongs to a service that gives up its devices when idle. Such a
+// service may borrow reserved devices.
 func YieldsWhenIdle(j *model.Job) bool { return j.Serves != nil && j.Serves.YieldAfterMS > 0 }
 
-// Lends reports, in a call of place, whether the job gets reserved devices because it can be stopped.
+// Lends reports whether the job being placed is a service that borrows reserved devices. Call it
+// from the place callback.
 func (s *Scheduler) Lends() bool { return s.lending }
 
-// LeavesInTime reports whether a job that gets devices at an uptime can have its minimum runtime and its
-// grace time before another one. afterMS is Scheduler.PreemptAfterMS.
+// LeavesInTime reports whether a job placed at uptime startMS can start, run for its guaranteed
+// minimum afterMS (Scheduler.PreemptAfterMS), and be stopped by untilMS.
 func LeavesInTime(startMS, afterMS, untilMS int64) bool {
 	return startMS+StartAllowanceMS+afterMS+StopAllowanceMS <= untilMS
 }
 
-// chooseLent returns the free devices on which the first job of a band would start if it were preemptible, or nil.
+// chooseLent returns the free devices on which the first job of a band would start if it were
+// preemptible, or nil.
 func (s *Scheduler) chooseLent(c *class, b *band, head Turn) []int {
 	r := request{class: c, band: b, head: head, lent: true, later: s.holdsStoppable()}
 	return s.chooseOn(&r)
 }
 
-// holdsStoppable is holds for work that can be stopped. Only a promise concerns it, and the reservation of a no-wait
-// job: an ordinary job may get those devices in this entry, when the no-wait job has ended.
+// holdsStoppable reports whether stoppable jobs must respect the reservation. They must if it is a
+// promise. They also must if it belongs to a no-wait job, because that job ends within this Raft
+// entry and an ordinary job may then take the devices.
 func (s *Scheduler) holdsStoppable() bool {
 	r := &s.reserve
 	return r.class != nil && (r.binds() || r.class.needs.role == noWait)
 }
 
-// canBeStopped reports whether a job that gets a promised device at an uptime can be stopped in time for the promise.
+// canBeStopped reports whether a job placed on a promised device at uptime startMS can be stopped
+// before the promised start.
 func (s *Scheduler) canBeStopped(r *request, startMS int64) bool {
 	if !r.lent && r.class.needs.role != background {
 		return false

@@ -9,19 +9,22 @@ import (
 	"rcd/model"
 )
 
-// A hard limit is the most common devices that a user can have. It reaches the rest of a pass as one number for
-// each band: how many of the hosts of its first job must be the owner's own (band.own). That is 0 within the
-// limit, and all of them at the limit. Only rows of feature level 5 have a limit, so these rules need no switch.
+// A hard limit caps the devices that a user occupies on unowned ("common") hosts. The rest of a
+// pass sees the limit only through band.own: how many of the first job's hosts must belong to its
+// user's groups. That number is 0 if the job fits within the limit, and the job's host count if no
+// allowance remains. Hard limits exist only from feature level 5, so these rules need no
+// compatibility switch.
 
-// Charge is the user for whom a device counts. The zero value is no user.
+// Charge identifies whose hard limit a device counts against. The zero value charges no one.
 type Charge struct {
 	User string
-	// Service and Job are set for the job of a service. While a service has two jobs, only the larger counts.
+	// Service and Job are set for service jobs. While a service has two jobs, as during a restart,
+	// only the larger job counts.
 	Service string
 	Job     uint64
 }
 
-// ChargeOf returns the charge for the common devices of a job that is not preemptible.
+// ChargeOf returns the charge for a non-preemptible job's devices on unowned hosts.
 func ChargeOf(j *model.Job) Charge {
 	if j.Serves == nil {
 		return Charge{User: j.Submitter}
@@ -40,7 +43,7 @@ type servingJob struct {
 	devices int64
 }
 
-// Add adds devices with a charge, or subtracts them.
+// Add adds devices to the tally under charge c. A negative number subtracts them.
 func (t *Tally) Add(c Charge, devices int64) {
 	if c.Service == "" {
 		t.plain += devices
@@ -58,10 +61,10 @@ func (t *Tally) Add(c Charge, devices int64) {
 // Clone returns a copy.
 func (t *Tally) Clone() *Tally { return &Tally{t.plain, slices.Clone(t.services)} }
 
-// Devices returns the number of devices that count.
+// Devices returns the number of devices that count against the hard limit.
 func (t *Tally) Devices() int64 { return t.plain + t.InServices() }
 
-// InServices returns the part of Devices that services have.
+// InServices returns how many of the counted devices belong to services.
 func (t *Tally) InServices() (devices int64) {
 	for i, j := range t.services {
 		if !slices.ContainsFunc(t.services[:i], func(other servingJob) bool { return other.Service == j.Service }) {
@@ -71,7 +74,7 @@ func (t *Tally) InServices() (devices int64) {
 	return devices
 }
 
-// OfService returns the part of Devices that one service has.
+// OfService returns how many of the counted devices belong to the named service.
 func (t *Tally) OfService(name string) int64 {
 	jobs, all, least := t.jobsOf(name)
 	if jobs == 2 {
@@ -80,8 +83,8 @@ func (t *Tally) OfService(name string) int64 {
 	return all
 }
 
-// Replaced returns how many devices the next job of a service can get without adding to Devices. It is negative if
-// that job would be the third, so that all count.
+// Replaced returns how many devices a service's next job can take without increasing Devices. The
+// result is negative if the service already has two jobs, because a third makes all of them count.
 func (t *Tally) Replaced(name string) int64 {
 	switch jobs, _, least := t.jobsOf(name); jobs {
 	case 1:
@@ -92,7 +95,7 @@ func (t *Tally) Replaced(name string) int64 {
 	return 0
 }
 
-// jobsOf returns the number of jobs of a service, their devices, and those of the smallest.
+// jobsOf returns a service's job count, its total devices, and its smallest job's devices.
 func (t *Tally) jobsOf(service string) (jobs int, all, least int64) {
 	for _, j := range t.services {
 		if j.Service == service {
@@ -102,46 +105,49 @@ func (t *Tally) jobsOf(service string) (jobs int, all, least int64) {
 	return jobs, all, least
 }
 
-// NextInLine is the first job of a user that waits for the hard limit. It keeps room for itself from then on, also
-// while it waits for devices: otherwise later jobs would take the room whenever those are busy.
+// NextInLine is a user's first job blocked by the hard limit. Allowance stays set aside for the job
+// even once it is waiting only for devices. Otherwise, later jobs would use up the allowance
+// whenever those devices are busy.
 type NextInLine struct {
 	Job     uint64
-	Place   Order // it holds back the jobs behind this; for a service, all
-	Devices int64 // the common ones that it needs
+	Place   Order // jobs behind this place must leave room; a service precedes all jobs
+	Devices int64 // devices needed on unowned hosts
 }
 
 // limit is the state of a user with a hard limit.
 type limit struct {
 	Tally
 	max   int64
-	next  NextInLine // zero: none
-	was   uint64     // its job after the last pass
+	next  NextInLine // zero if no job is next in line
+	was   uint64     // next.Job at the end of the last pass
 	stale bool       // listed in limits.stale
 }
 
 // limits is the state of all hard limits.
 type limits struct {
 	exist   bool
-	charges map[string]Charge // only those of users with a limit; never iterated
-	stale   []*user           // users whose bands must be computed again
+	charges map[string]Charge // by device key, for users with a limit; never iterated
+	stale   []*user           // users whose band.own values need recomputing
 	version uint64            // reservation.version at the last update
 	promise promisedDevices
 	moved   []*user               // users whose limit.next may differ from that of the last pass
 	shown   map[string]NextInLine // see InLine; replaced as a whole, and never iterated
-	jobs    []uint64              // those of shown, sorted; replaced as a whole
+	jobs    []uint64              // sorted job numbers in shown; replaced as a whole
 }
 
-// promisedDevices are the common devices of the promise, which count as held. The zero value is none.
+// promisedDevices counts the promise's devices on unowned hosts, which already count against the
+// user's hard limit. The zero value counts none.
 type promisedDevices struct {
 	user    *user
 	service string
 	devices int64
 }
 
-// HasLimits reports whether a user has a hard limit. Otherwise Charge has no effect.
+// HasLimits reports whether any user has a hard limit. If none does, Charge has no effect.
 func (s *Scheduler) HasLimits() bool { return s.limits.exist }
 
-// Charge sets for whom a device counts. key is its ID, or any other text to count one more.
+// Charge sets whose hard limit a device counts against. key is normally the device ID. Use a
+// different key to charge the same device a second time.
 func (s *Scheduler) Charge(key string, c Charge) {
 	if c.User == "" || !s.users.of(c.User).isLimited() {
 		c = Charge{}
@@ -168,12 +174,12 @@ func (s *Scheduler) count(c Charge, devices int64) {
 
 func (u *user) isLimited() bool { return u != nil && u.limit != nil }
 
-// isLimited reports whether the jobs of a class count for a hard limit.
+// isLimited reports whether the class's jobs count against a hard limit.
 func (c *class) isLimited() bool {
 	return c.user.isLimited() && !c.needs.slot && c.needs.role != background
 }
 
-// limitChanged makes updateLimits consider a user, who can be nil.
+// limitChanged queues a user for updateLimits. u may be nil.
 func (s *Scheduler) limitChanged(u *user) {
 	if u.isLimited() && !u.limit.stale {
 		u.limit.stale = true
@@ -181,8 +187,9 @@ func (s *Scheduler) limitChanged(u *user) {
 	}
 }
 
-// Room returns how many common devices a job could get without exceeding the limit of its owner, whatever
-// other jobs wait. It counts once what the job would take over from an earlier job of its service.
+// Room returns how many devices j could take on unowned hosts within its user's hard limit,
+// ignoring the next-in-line job. Devices that j would take over from its service's previous job
+// count only once.
 func (s *Scheduler) Room(j *model.Job) int64 {
 	c := newClass(nil, s.classNeeds(j), s.users.of(j.Submitter))
 	if !c.isLimited() {
@@ -200,7 +207,8 @@ func (s *Scheduler) roomOf(c *class) int64 {
 	return max(room, 0) + s.countedFor(c)
 }
 
-// countedFor returns the devices that count already, and that the next job of a class would replace.
+// countedFor returns how many already charged devices the class's next job would replace: those of
+// its service's current job, or of its own claim.
 func (s *Scheduler) countedFor(c *class) (devices int64) {
 	if c.needs.service != "" && c.needs.role != claimant {
 		return c.user.limit.Replaced(c.needs.service)
@@ -215,14 +223,15 @@ func (s *Scheduler) countedFor(c *class) (devices int64) {
 	return devices
 }
 
-// OwnHostsNeeded returns how many hosts of a job must be its owner's own, so that it gets at most room common devices.
+// OwnHostsNeeded returns how many of a job's hosts must belong to its user's groups for the job to
+// use at most room devices on unowned hosts.
 func OwnHostsNeeded(hosts, perHost int, room int64) int {
 	return hosts - int(min(max(room, 0)/int64(perHost), int64(hosts)))
 }
 
 func ownFor(n needs, room int64) int { return OwnHostsNeeded(n.hosts, n.perHost, room) }
 
-// ownNeeded returns band.own for a job of a class at a place.
+// ownNeeded computes band.own for a job of class c at the given queue position.
 func (s *Scheduler) ownNeeded(c *class, job Order) int {
 	if !c.isLimited() {
 		return 0
@@ -235,20 +244,23 @@ func (s *Scheduler) ownNeeded(c *class, job Order) int {
 	return ownFor(c.needs, room)
 }
 
-// nextOf returns limit.next. A job that its owner's services leave too little room would hold back the others permanently.
+// nextOf returns the user's next-in-line job, or the zero value. It skips jobs that cannot fit
+// alongside the user's services, because they would block later jobs indefinitely.
 func (s *Scheduler) nextOf(u *user) (next NextInLine) {
 	for _, c := range u.classes {
 		if !c.isLimited() || c.needs.role != ordinary || c.needs.promised {
 			continue
 		}
+		// Count the group-owned hosts needed now, and once only services use the allowance.
 		now := ownFor(c.needs, s.roomOf(c))
 		atBest := ownFor(c.needs, max(u.limit.max-u.limit.InServices(), 0)+s.countedFor(c))
 		for _, b := range c.bands {
-			place := b.lanes[0].head // the jobs of a class with a user are in one lane
+			place := b.lanes[0].head // a single-user class has one lane per band
 			if c.needs.service != "" {
 				place.At = math.MinInt64
 			}
 			least := now
+			// The job that was next in line stays eligible even if it now fits within the limit.
 			if place.Number == u.limit.was && c.leadsItsStep(b) {
 				least = c.needs.hosts
 			}
@@ -267,8 +279,9 @@ func (s *Scheduler) nextOf(u *user) (next NextInLine) {
 	return next
 }
 
-// leadsItsStep reports whether the first job of a band is also the first of its class with that step. Being first in
-// the band is not enough for a stored decision: a restored scheduler lacks the edges of ceilings that no device has any more.
+// leadsItsStep reports whether b's first job is also the first in its class with a time limit that
+// rounds up to the same fixed step. A stored decision cannot rely on bands alone: they are also
+// split at former device time limits, which a rebuilt scheduler does not know.
 func (c *class) leadsItsStep(b *band) bool {
 	return !slices.ContainsFunc(c.bands, func(other *band) bool {
 		return roundUp(other.edge) == roundUp(b.edge) && other.lanes[0].head.Less(b.lanes[0].head)
@@ -283,7 +296,8 @@ func (s *Scheduler) limitsPending() bool {
 	return s.limits.exist && s.limits.version != s.reserve.version
 }
 
-// updateLimits computes band.own again for the users whose devices, jobs or possible hosts have changed.
+// updateLimits computes band.own again for the users whose devices, jobs or possible hosts have
+// changed.
 func (s *Scheduler) updateLimits() {
 	if s.limits.exist && s.limits.version != s.reserve.version {
 		s.limits.version = s.reserve.version
@@ -315,7 +329,8 @@ func (s *Scheduler) setNext(u *user, next NextInLine) {
 	}
 }
 
-// settleLimits runs when no job can start.
+// settleLimits publishes the next-in-line jobs once no job can start. It copies the map and slice,
+// because callers may still hold the previous ones.
 func (s *Scheduler) settleLimits() {
 	if len(s.limits.moved) == 0 {
 		return
@@ -346,7 +361,7 @@ func (s *Scheduler) setOwn(c *class, b *band, own int) {
 	s.reserve.stale = s.reserve.stale || c.needs.devices() > 1
 }
 
-// countPromise makes devices count as held instead of those of the last promise.
+// countPromise charges p against its user's hard limit, replacing the previous promise's charge.
 func (s *Scheduler) countPromise(p promisedDevices) {
 	if was := s.limits.promise; was != p {
 		s.limits.promise = p
@@ -355,7 +370,7 @@ func (s *Scheduler) countPromise(p promisedDevices) {
 	}
 }
 
-// promisedOn returns what counts if the job with the reservation gets some hosts.
+// promisedOn returns the hard limit charge for promising these hosts to the reserving job.
 func (s *Scheduler) promisedOn(hosts []*host) promisedDevices {
 	c := s.reserve.class
 	if !s.reserve.binds() || !c.isLimited() {
@@ -370,12 +385,14 @@ func (s *Scheduler) promisedOn(hosts []*host) promisedDevices {
 	return p
 }
 
-// exceeds reports whether the limit keeps the first job of a band from a host altogether.
+// exceeds reports whether the hard limit rules out h, because the band's first job may use only its
+// groups' hosts.
 func (f *fleet) exceeds(c *class, b *band, h *host) bool {
 	return b.own == c.needs.hosts && !f.owns(c, h)
 }
 
-// enoughWithinMax is fleet.enough for a job whose owner holds nothing else.
+// enoughWithinMax is like fleet.enough, but also applies the hard limit, assuming that the user
+// occupies no other devices.
 func (s *Scheduler) enoughWithinMax(c *class, counts func(slot int) bool) bool {
 	f := &s.fleet
 	if !c.isLimited() {
@@ -385,13 +402,14 @@ func (s *Scheduler) enoughWithinMax(c *class, counts func(slot int) bool) bool {
 	return own >= ownFor(c.needs, c.user.limit.max) && f.enough(c.needs, counts)
 }
 
-// InLine returns the job of each user that has one, after the last pass. The map never changes.
+// InLine returns the next-in-line jobs by user, as of the last pass. The returned map is immutable.
 func (s *Scheduler) InLine() map[string]NextInLine { return s.limits.shown }
 
-// JobsInLine returns the sorted jobs of InLine. The slice never changes.
+// JobsInLine returns the sorted numbers of the jobs in InLine. The returned slice is immutable.
 func (s *Scheduler) JobsInLine() []uint64 { return s.limits.jobs }
 
-// KeepInLine continues after a pass that has left a job in InLine. Call it before the first pass.
+// KeepInLine restores j as its user's next-in-line job in a rebuilt scheduler. Call it before the
+// first pass.
 func (s *Scheduler) KeepInLine(j *model.Job) {
 	if u := s.users.of(j.Submitter); u.isLimited() {
 		u.limit.was = j.Number
@@ -400,5 +418,6 @@ func (s *Scheduler) KeepInLine(j *model.Job) {
 	}
 }
 
-// Charges returns those of the users with a limit, by key. The caller must not modify the map.
+// Charges returns the charges against users with hard limits, by key. The caller must not modify
+// the map.
 func (s *Scheduler) Charges() map[string]Charge { return s.limits.charges }

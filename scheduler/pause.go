@@ -2,15 +2,15 @@ package scheduler
 
 import "slices"
 
-// avoids reports whether the jobs of a band wait for another device instead of using this one: it is
-// paused for their submitter, they do not name it, and they have another choice.
+// avoids reports whether the jobs of a band wait for another device instead of using this one: it
+// is paused for their submitter, they do not name it, and they have another choice.
 func (s *Scheduler) avoids(c *class, b *band, slot int) bool {
 	d := &s.fleet.slots[slot]
 	return d.cost >= restingCost && c.target.pinned == nil && d.device.PausedFor(c.user.text()) && s.hasChoice(c, b)
 }
 
-// hasChoice reports whether the jobs of a band could run without a suspect device, if every device of
-// the pool were free.
+// hasChoice reports whether the band's jobs could run without using a suspect device, assuming that
+// every in-service device were free.
 func (s *Scheduler) hasChoice(c *class, b *band) bool {
 	if !s.LastResort && c.needs.devices() > 1 {
 		return true
@@ -22,9 +22,9 @@ func (s *Scheduler) hasChoice(c *class, b *band) bool {
 	return b.choice
 }
 
-// separate moves the jobs of a user to classes of their own, because a device is paused for this user.
-// Otherwise the first of them would keep those of other users waiting. The classes stay separate, so
-// the queue is read once for each such user.
+// separate gives a user's jobs their own classes when a device is paused for that user. In a shared
+// band, the user's blocked job would hide other users' jobs that could start. The classes stay
+// separate, so the queue is scanned only once per user.
 func (s *Scheduler) separate(name string) {
 	if s.users.of(name) != nil {
 		return
@@ -43,7 +43,7 @@ func (s *Scheduler) separate(name string) {
 	s.pinned.Scan(split)
 }
 
-// moveJobs moves the jobs of a user from a class that users share to one of that user.
+// moveJobs moves u's jobs from a shared class to u's own class.
 func (s *Scheduler) moveJobs(from *class, u *user) {
 	var own []place
 	for _, b := range from.bands {

@@ -7,11 +7,12 @@ import (
 	"rcd/model"
 )
 
-// A device is open if it is free, or has a model.Victim and no claim. For ordinary jobs and the reservation,
-// all open devices count as free. So they start in the same order as without preemptible jobs, but a job that
-// finds too few free devices claims open ones and waits until their jobs have ended.
+// A device is open if it is free, or if it is unclaimed and runs a job that can be preempted (a
+// model.Victim). Ordinary jobs and reservations treat open devices as free, so preemptible jobs do
+// not affect their order. A job that finds too few free devices claims open ones and waits for the
+// victims to exit.
 
-// StopAllowanceMS is the longest time from the signal to a victim until its devices are free.
+// StopAllowanceMS is the maximum time between signaling a victim and its devices becoming free.
 const StopAllowanceMS = int64(model.MaxStopGrace/1e6) + EndAllowanceMS
 
 // role is how a queued job competes for devices.
@@ -19,9 +20,9 @@ type role uint8
 
 const (
 	ordinary   role = iota
-	noWait          // ordinary, but it claims nothing
-	claimant        // it has claimed devices, and starts on others if these are free first
-	background      // preemptible, also with a claim
+	noWait          // must start immediately, so it never claims devices
+	claimant        // has claimed devices, but may start on others that become free sooner
+	background      // preemptible, with or without a claim
 )
 
 func roleOf(j *model.Job) role {
@@ -36,16 +37,18 @@ func roleOf(j *model.Job) role {
 	return ordinary
 }
 
-// competes reports whether such jobs count for quotas and can get the reservation. A claim has counted already.
+// competes reports whether jobs in this role are subject to quotas and may reserve devices.
+// Claimants are excluded because their devices were counted when they were claimed.
 func (r role) competes() bool { return r == ordinary || r == noWait }
 
-// Considers reports whether a job belongs into the scheduler: it is in the queue, or preempts others.
+// Considers reports whether the scheduler should track j: the job is competing for devices or
+// waiting for its victims to stop.
 func Considers(j *model.Job) bool { return j.InQueue() || j.Preempts != nil }
 
 // yields reports whether an ordinary job can claim a device that is not free.
 func yields(d *model.Device) bool { return d.Victim != nil && d.ClaimedBy == 0 && d.InPool() }
 
-// opens reports whether the change of a device can let a job claim it that could neither claim nor use it before.
+// opens reports whether a device change may let a previously blocked job claim the device.
 func opens(was, now *model.Device) bool {
 	switch {
 	case was.Free():
@@ -69,7 +72,8 @@ func (f *fleet) setOpen(slot int, open bool) {
 	}
 }
 
-// setRow replaces the row of a device, which is nil if it is removed.
+// setRow stores a device's row and updates the state derived from it. d is nil for a removed
+// device.
 func (f *fleet) setRow(slot int, d *model.Device) {
 	f.countClaim(f.slots[slot].device, -1)
 	f.countClaim(d, 1)
@@ -87,7 +91,8 @@ func (f *fleet) setRow(slot int, d *model.Device) {
 	f.yielding.set(slot, yielding)
 }
 
-// countClaim adds a device to fleet.marked, or subtracts it if sign is -1.
+// countClaim adds sign (1 or -1) to the victim's count in fleet.marked, if d is claimed and its
+// victim is not yet stopping.
 func (f *fleet) countClaim(d *model.Device, sign int) {
 	if d == nil || d.Victim == nil || d.Claimant() == 0 || d.Victim.Stopping {
 		return
@@ -100,8 +105,8 @@ func (f *fleet) countClaim(d *model.Device, sign int) {
 	}
 }
 
-// chooseAgain is choose for a claimant with several devices. It can combine free devices with those of its
-// claim that have no lease any more.
+// chooseAgain selects devices for a multi-device job that already has a claim. It temporarily marks
+// the claim's vacated devices as free, so the job can combine them with other free devices.
 func (s *Scheduler) chooseAgain(r *request) []int {
 	f := &s.fleet
 	var own []int
@@ -118,7 +123,8 @@ func (s *Scheduler) chooseAgain(r *request) []int {
 	return slots
 }
 
-// claimChanged makes the next pass consider the claimant of a device, if it has several.
+// claimChanged makes the next pass reconsider a multi-device job when one of its claimed devices is
+// vacated.
 func (s *Scheduler) claimChanged(d *model.Device) {
 	if d.ClaimedBy == 0 || d.Lease != 0 {
 		return
@@ -129,7 +135,8 @@ func (s *Scheduler) claimChanged(d *model.Device) {
 	}
 }
 
-// Matches reports whether a device has the labels and abilities that a job requires. The scheduler must have the job.
+// Matches reports whether a device has the labels and abilities that j requires. The job must have
+// been added to the scheduler.
 func (s *Scheduler) Matches(j *model.Job, device string) bool {
 	slot, known := s.fleet.slot(device)
 	t, _ := s.targetOf(j)
@@ -146,8 +153,8 @@ func (s *Scheduler) signalAt(slot int) int64 {
 	return s.nowMS
 }
 
-// loss returns the work that is lost if a victim is stopped now, in milliseconds of one device. It is 0
-// only for one that is stopped anyway.
+// loss returns the work lost by stopping a victim now, in device-milliseconds. It is 0 only if the
+// victim is already stopping or due to be stopped for another claim.
 func (s *Scheduler) loss(v *model.Victim) int64 {
 	if v.Stopping || s.fleet.marked[v.Job] > 0 {
 		return 0
@@ -155,7 +162,8 @@ func (s *Scheduler) loss(v *model.Victim) int64 {
 	return int64(v.Devices) * (max(s.nowMS-v.StartMS, 0) + 1)
 }
 
-// claimable reports whether an open device that matches can run the job, if its victims are signalled at an uptime.
+// claimable reports whether the job can claim an open, matching device, assuming that the victims
+// are signaled at uptime signalMS.
 func (s *Scheduler) claimable(r *request, slot int, signalMS int64) bool {
 	return s.signalAt(slot) <= signalMS && s.usableAt(r, slot, signalMS+StopAllowanceMS)
 }
@@ -163,8 +171,9 @@ func (s *Scheduler) claimable(r *request, slot int, signalMS int64) bool {
 // flawed reports whether a device is suspect or used outside rc.
 func (f *fleet) flawed(slot int) bool { return f.slots[slot].cost >= outsideCost }
 
-// chooseClaim returns the open devices that the first job of a band claims, or nil. Too few are free.
-// The best set has no flawed device, then the best fit, then the victims that can be signalled first, then the least loss.
+// chooseClaim returns the open devices that the band's first job should claim when too few are
+// free, or nil. In order, it prefers no flawed devices, the best fit, the earliest signal time, and
+// the least lost work.
 func (s *Scheduler) chooseClaim(c *class, b *band, l *lane, head Turn) []int {
 	r := s.newRequest(c, b, head)
 	r.hurried = l.startByMS != 0
@@ -180,7 +189,8 @@ func (s *Scheduler) chooseClaim(c *class, b *band, l *lane, head Turn) []int {
 	return s.bestFit(&r, s.claimSet)
 }
 
-// claimSet is chooseClaim for a job that needs several devices.
+// claimSet chooses the devices for a multi-device claim, using flawed devices only as a last
+// resort.
 func (s *Scheduler) claimSet(r *request) []int {
 	hosts := s.openHosts(r)
 	if len(hosts) < r.class.needs.hosts {
@@ -192,7 +202,7 @@ func (s *Scheduler) claimSet(r *request) []int {
 	return s.earliestSet(r, hosts, true)
 }
 
-// bestVictim returns the device that a job claims if it needs one, or -1.
+// bestVictim returns the device that a single-device job should claim, or -1.
 func (s *Scheduler) bestVictim(r *request) int {
 	f, t := &s.fleet, r.class.target
 	if len(t.pinned) == 1 {
@@ -205,6 +215,7 @@ func (s *Scheduler) bestVictim(r *request) int {
 	found, least := -1, [6]int64{}
 	for slot := range t.matched.both(f.yielding) {
 		d := &f.slots[slot]
+		// Compare flaws, fit, signal time, lost work, cost and ID, in that order.
 		key := [6]int64{0, 0, s.signalAt(slot), s.loss(d.device.Victim), int64(d.cost), int64(d.rank)}
 		if f.flawed(slot) {
 			key[0] = 1
@@ -240,11 +251,13 @@ func (s *Scheduler) openHosts(r *request) (hosts [][]int) {
 	return hosts
 }
 
-// earliestSet returns the cheapest among the sets whose victims can be signalled first, or nil. A later time
-// allows more victims, but fewer reserved devices.
+// earliestSet returns the cheapest of the sets whose victims can be signaled soonest, or nil. It
+// tries each signal time in order: a later time makes more victims eligible, but can rule out
+// reserved devices.
 func (s *Scheduler) earliestSet(r *request, hosts [][]int, withFlawed bool) []int {
 	needs := r.class.needs
 	var times, firsts []int64
+	// Collect all signal times, and the first time at which each host has enough devices.
 	for _, slots := range hosts {
 		from := len(times)
 		for _, slot := range slots {
@@ -288,14 +301,15 @@ func (s *Scheduler) earliestSet(r *request, hosts [][]int, withFlawed bool) []in
 	return nil
 }
 
-// cover is a choice among the victims of one host.
+// cover is a set of victims to preempt on one host.
 type cover struct {
 	loss  int64
-	slots []int // of these victims
+	slots []int // the victims' devices
 }
 
-// cheapestSet returns the devices with the least loss, on one host after the other. A victim on several hosts
-// counts for the first of them. Each option has enough devices. It returns nil if too few are within the job's budget.
+// cheapestSet greedily picks the hosts that lose the least work and returns the devices to claim.
+// Each option lists enough devices on one host. It returns nil if the job's host budget permits too
+// few options.
 func (s *Scheduler) cheapestSet(r *request, options [][]int) (chosen []int) {
 	f, needs := &s.fleet, r.class.needs
 	hosts := make([]*host, len(options))
@@ -303,7 +317,7 @@ func (s *Scheduler) cheapestSet(r *request, options [][]int) (chosen []int) {
 		hosts[i] = f.slots[slots[0]].host
 	}
 	budget := f.budgetOf(r, hosts)
-	var taken []uint64 // victims that also run on other hosts
+	var taken []uint64 // chosen victims that may also run on other hosts
 	var covers []cover
 	for range needs.hosts {
 		for i := len(covers); i < len(options); i++ {
@@ -326,6 +340,8 @@ func (s *Scheduler) cheapestSet(r *request, options [][]int) (chosen []int) {
 		slots := f.byRank(covers[best].slots)
 		chosen = append(chosen, s.complete(slots, options[best], needs.perHost)...)
 		options, covers = slices.Delete(options, best, best+1), slices.Delete(covers, best, best+1)
+		// Preempting a multi-node victim frees its other hosts at no extra cost, so discard the
+		// computed covers.
 		for _, slot := range slots {
 			if v := f.slots[slot].device.Victim; v.Devices > 1 && !slices.Contains(taken, v.Job) {
 				taken, covers = append(taken, v.Job), nil
@@ -335,7 +351,8 @@ func (s *Scheduler) cheapestSet(r *request, options [][]int) (chosen []int) {
 	return f.byRank(chosen)
 }
 
-// complete returns n devices of a host: those of the victims first, so that other jobs can start on the free ones.
+// complete picks n devices on one host. It takes the victims' devices first, leaving free devices
+// for other jobs.
 func (s *Scheduler) complete(victims, all []int, n int) []int {
 	if len(victims) >= n {
 		return s.pick(victims, n)
@@ -344,11 +361,12 @@ func (s *Scheduler) complete(victims, all []int, n int) []int {
 	return append(s.pick(free, n-len(victims)), victims...)
 }
 
-// cheapestCover returns the victims with the least loss that leave n of these open devices of a host free.
-// Those that are taken lose nothing.
+// cheapestCover returns the victims to preempt so that n of a host's open devices are free, with
+// the least lost work. Victims listed in taken are already chosen and cost nothing.
 func (s *Scheduler) cheapestCover(open []int, n int, taken []uint64) cover {
 	var jobs []model.Victim
 	var victims []cover
+	// Group the devices by victim. Free devices reduce the number needed.
 	for _, slot := range open {
 		v := s.fleet.slots[slot].device.Victim
 		if v == nil {
@@ -367,7 +385,9 @@ func (s *Scheduler) cheapestCover(open []int, n int, taken []uint64) cover {
 	if n <= 0 {
 		return cover{}
 	}
-	best := make([]cover, n+1) // by the number of devices that they have at least; without slots: none yet
+	// This is a 0/1 knapsack problem. best[k] is the cheapest cover that frees at least k devices,
+	// and has nil slots until one is found.
+	best := make([]cover, n+1)
 	for _, v := range victims {
 		for have := n; have > 0; have-- {
 			missing := max(have-len(v.slots), 0)

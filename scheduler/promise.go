@@ -49,8 +49,8 @@ func (s *Scheduler) outranks(c *class, job Turn) bool {
 	return c.needs.priority > r.class.needs.priority && job.Before(r.turn) && !s.over(c)
 }
 
-// settlePromise runs when no job can start. It makes the reservation a promise, or moves the promise to a job
-// that outranks its own. It reports whether it has changed anything.
+// settlePromise runs once no job can start. It turns the reservation into a promise, or transfers
+// the promise to a job that outranks the holder. It reports whether anything changed.
 func (s *Scheduler) settlePromise() bool {
 	r := &s.reserve
 	if !s.Promises || r.class == nil || r.over {
@@ -61,6 +61,7 @@ func (s *Scheduler) settlePromise() bool {
 		if r.class.needs.role != ordinary { // a no-wait job ends in this entry
 			return false
 		}
+		// Stay tentative while all the devices are busy and an earlier job is waiting for one.
 		if r.slots.empty() && s.waitsBefore() {
 			return false
 		}
@@ -86,7 +87,8 @@ func (s *Scheduler) settlePromise() bool {
 	return true
 }
 
-// waitsBefore reports whether a job with one device is before the reservation, and could use one of its devices.
+// waitsBefore reports whether a single-device job ahead of the reserving job could use a reserved
+// device.
 func (s *Scheduler) waitsBefore() bool {
 	return s.waitsFor(s.reserve.shown.Devices, func(b *band) bool {
 		_, turn := s.turns.first(b)
@@ -94,8 +96,8 @@ func (s *Scheduler) waitsBefore() bool {
 	})
 }
 
-// waitsFor reports whether ordinary jobs with one device, within their quota, could use one of some devices, and
-// their band satisfies a condition.
+// waitsFor reports whether an ordinary single-device job within quota could use one of the devices.
+// It considers only bands for which counts returns true.
 func (s *Scheduler) waitsFor(devices []string, counts func(*band) bool) (found bool) {
 	var reserved bitset
 	waits := func(t *target) bool {
@@ -117,7 +119,8 @@ func (s *Scheduler) waitsFor(devices []string, counts func(*band) bool) (found b
 	return found
 }
 
-// classWaitsFor is waitsFor for one class. A job that names its device counts even if it could not use that now.
+// classWaitsFor implements waitsFor for one class. A job that requests a device by name counts even
+// if it cannot currently use the device.
 func (s *Scheduler) classWaitsFor(c *class, reserved bitset, counts func(*band) bool) bool {
 	if c.needs.role != ordinary || c.needs.devices() > 1 || s.over(c) {
 		return false
@@ -142,7 +145,8 @@ func (s *Scheduler) classWaitsFor(c *class, reserved bitset, counts func(*band) 
 	})
 }
 
-// setPromise moves the first job of a lane into a class of its own, or back.
+// setPromise grants or revokes the promise, moving the lane's first job into or out of its own
+// class.
 func (s *Scheduler) setPromise(job claim, promised bool) {
 	from, n := job.class, job.class.needs
 	p, _ := job.lane.jobs.Min()

@@ -16,8 +16,8 @@ func ProtocolOf(d *model.Device) int {
 	return version
 }
 
-// EnoughHostsSupport reports whether a job could run without an upgrade of an agent, whatever the state of the
-// devices. Serves must have been called for its selector before.
+// EnoughHostsSupport reports whether a job could run without any agent being upgraded, regardless
+// of device states. Call Serves for the job's selector first.
 func (s *Scheduler) EnoughHostsSupport(spec *model.JobSpec) bool {
 	t, _ := s.targets.Get(spec.Selector)
 	missing := max(spec.Hosts, 1)

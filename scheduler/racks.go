@@ -7,7 +7,8 @@ import (
 	"rcd/model"
 )
 
-// UseRackKeys makes names with the same model.RackKey one rack. Call it before the first device.
+// UseRackKeys treats rack names with the same model.RackKey, such as "07" and "7", as one rack.
+// Call it before adding any device.
 func (s *Scheduler) UseRackKeys() { s.fleet.rackKeys = true }
 
 // updateRack reads the rack of a host from its devices.
@@ -24,10 +25,10 @@ func (f *fleet) updateRack(h *host) {
 	}
 }
 
-// hostsInOneRack is bestHosts with a preference for hosts of one rack. It chooses among the same
-// options, so a job starts at the same time as without racks. A rack is not worth a device that is suspect
-// or used outside rc, on which the job may fail. Among racks, the one with the best hosts is first, then
-// the one with the fewest options, so that large racks remain free.
+// hostsInOneRack is like bestHosts, but prefers hosts in a single rack. It falls back to any hosts,
+// so the preference never delays a job or adds a device that is suspect or used outside rc. The
+// rack with the best hosts wins. Ties go to the rack with the fewest usable hosts, which leaves
+// large racks free.
 func (s *Scheduler) hostsInOneRack(options []hostOption, needs needs) []hostOption {
 	var racked []hostOption
 	for _, o := range options {
@@ -39,6 +40,7 @@ func (s *Scheduler) hostsInOneRack(options []hostOption, needs needs) []hostOpti
 	anywhere := s.bestHosts(options, needs)
 	var best []hostOption
 	var bestScore rackScore
+	// Score one rack per iteration: its hosts are the first n in racked.
 	for len(racked) > 0 {
 		n := 1
 		for n < len(racked) && racked[n].host.rack == racked[0].host.rack {
@@ -59,8 +61,8 @@ func (s *Scheduler) hostsInOneRack(options []hostOption, needs needs) []hostOpti
 	return best
 }
 
-// rackScore contains the sums over the hosts that a job would get in a rack, and the number of its hosts
-// that could run the job. Smaller is better.
+// rackScore rates the hosts chosen in a rack; lower is better. options counts the rack's usable
+// hosts, and the other fields are sums over the chosen hosts.
 type rackScore struct{ suspects, outside, splits, free, options int }
 
 func scoreOf(hosts []hostOption, options int) rackScore {

@@ -9,20 +9,21 @@ import (
 	"rcd/model"
 )
 
-// A job does not get every device that matches. In the order of their strength:
+// Three rules keep a job off devices that match its selector. From strongest to weakest:
 //
-//   - It never gets a host that has refused it, lacks an ability that it needs, cannot fetch its files, or belongs
-//     to a group that does not admit it (bars).
-//   - A member of an array waits for other hosts instead of one on which the program or directory is missing,
-//     unless the pool has no other (shuns).
-//   - A job that is retried gets the host that has failed only if it cannot start on another one now.
+//   - A job never uses a host that has refused it, lacks a required ability, cannot fetch its
+//     files, or belongs to a group that does not admit it (bars).
+//   - An array member avoids hosts on which its program or directory is missing, unless no other
+//     in-service host could run it (shuns).
+//   - A retried job returns to the host that failed only if it cannot start elsewhere now.
 //
-// Jobs that differ in this are in different classes of the same target, so that no selector is matched again.
+// Jobs with different restrictions use different classes of one target, so their selector is
+// matched only once.
 
-// restriction is what a class has of this. The zero value restricts nothing.
+// restriction describes which hosts a class's jobs must avoid. The zero value restricts nothing.
 type restriction struct {
 	abilities model.Ability
-	refused   string // the hosts, each between two separators
+	refused   string // hosts that refused the job, each enclosed in separators
 	array     uint64 // a key of Scheduler.shunned, or 0
 	failed    string // model.Job.FailedHost
 	source    string // model.Job.FetchFrom; see fetch.go
@@ -41,7 +42,8 @@ func (a restriction) compare(b restriction) int {
 		cmp.Compare(a.failed, b.failed), cmp.Compare(a.source, b.source), cmp.Compare(a.groups, b.groups), compareBools(a.borrows, b.borrows))
 }
 
-// classNeeds is needsOf with what depends on the rules of the scheduler.
+// classNeeds returns the needs that determine j's class. It extends needsOf with the fields that
+// depend on the scheduler's switches and state.
 func (s *Scheduler) classNeeds(j *model.Job) needs {
 	n := needsOf(j)
 	if s.Promises && n.role.competes() {
@@ -75,7 +77,7 @@ func SameRestriction(a, b *model.Job) bool {
 	return a.FailedHost == b.FailedHost && slices.EqualFunc(a.RefusedBy, b.RefusedBy, func(x, y model.HostRefusal) bool { return x.Host == y.Host })
 }
 
-// bars reports whether the jobs with a restriction never get a device.
+// bars reports whether the restriction rules out a device, even as a last resort.
 func (f *fleet) bars(only *restriction, slot int) bool {
 	d := &f.slots[slot]
 	if only.source != "" && !d.fetches {
@@ -90,7 +92,8 @@ func (f *fleet) bars(only *restriction, slot int) bool {
 	return only.refused != "" && strings.Contains(only.refused, separator+d.device.Host+separator)
 }
 
-// shuns reports whether the jobs of a band wait for another host than that of a device.
+// shuns reports whether the band's jobs skip a device because their array avoids its host and has
+// an alternative.
 func (s *Scheduler) shuns(c *class, b *band, slot int) bool {
 	return c.needs.only.array != 0 && s.isShunned(c, slot) && s.hasOtherHost(c, b)
 }
@@ -101,8 +104,8 @@ func (s *Scheduler) isShunned(c *class, slot int) bool {
 	return found
 }
 
-// hasOtherHost reports whether the jobs of a band avoid hosts for their array, and could run without these if
-// every device of the pool were free.
+// hasOtherHost reports whether the band's array avoids some hosts and could run without them,
+// assuming that every in-service device were free.
 func (s *Scheduler) hasOtherHost(c *class, b *band) bool {
 	if c.needs.only.array == 0 || c.target.pinned != nil {
 		return false
@@ -116,8 +119,9 @@ func (s *Scheduler) hasOtherHost(c *class, b *band) bool {
 	return b.other
 }
 
-// Shun sets the sorted hosts that the members of an array avoid. members returns at least those that the scheduler
-// has; it is called only if the array begins or ceases to avoid hosts, and can be nil if there are none.
+// Shun sets the hosts that an array's members avoid. hosts must be sorted. members must return at
+// least the members that were added to the scheduler, and may be nil if there are none. It is
+// called only when the host list becomes empty or non-empty.
 func (s *Scheduler) Shun(array uint64, hosts []string, members func() []*model.Job) {
 	was, _ := s.shunned.Get(array)
 	if slices.Equal(was, hosts) {
@@ -127,6 +131,7 @@ func (s *Scheduler) Shun(array uint64, hosts []string, members func() []*model.J
 	if members != nil && (len(was) == 0 || len(hosts) == 0) {
 		moved = slices.DeleteFunc(members(), func(j *model.Job) bool { return !Considers(j) })
 	}
+	// Look up the current classes first, because classOf depends on s.shunned.
 	from := make([]*class, len(moved))
 	for i, j := range moved {
 		from[i], _ = s.classOf(j)
@@ -154,8 +159,8 @@ func (s *Scheduler) Shun(array uint64, hosts []string, members func() []*model.J
 	s.Recheck()
 }
 
-// noteShunned makes the next pass consider the hosts that arrays avoid, because the last other one may have
-// left the pool.
+// noteShunned makes the next pass reconsider the hosts that arrays avoid, because the last
+// alternative may have gone out of service.
 func (s *Scheduler) noteShunned() {
 	for _, hosts := range sorted.MapTree(s.shunned).Scan {
 		for _, name := range hosts {

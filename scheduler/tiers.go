@@ -1,8 +1,9 @@
 package scheduler
 
-// A pass tries most bands once, in the tier of their class. lend.go and guests.go add a second attempt in another tier.
+// A pass tries most bands once, in the tier of their class. lend.go and guests.go add a second
+// attempt in another tier.
 
-// classTiers sets the parts of the needs of a job that decide over its second attempt.
+// classTiers sets the fields of n that control a job's second attempt in a pass.
 func (s *Scheduler) classTiers(n *needs, yields, noWait bool) {
 	switch {
 	case s.Lend && yields && n.role == ordinary:
@@ -12,7 +13,8 @@ func (s *Scheduler) classTiers(n *needs, yields, noWait bool) {
 	}
 }
 
-// precedenceIn is precedenceOf for a candidate that has had a tier.
+// precedenceIn recomputes the precedence of a candidate from tier was. A second attempt stays in
+// its tier.
 func (s *Scheduler) precedenceIn(was tier, c *class, b *band) (precedence, *lane) {
 	p, l := s.precedenceOf(c, b)
 	if was == tierLent || was == tierMember {
@@ -21,7 +23,8 @@ func (s *Scheduler) precedenceIn(was tier, c *class, b *band) (precedence, *lane
 	return p, l
 }
 
-// chooseIn returns the devices on which the first job of a lane starts in its turn, or that it claims; or nil.
+// chooseIn returns the devices that the lane's first job starts on or claims under its tier's
+// rules, or nil.
 func (s *Scheduler) chooseIn(turn precedence, c *class, b *band, l *lane, claims bool) []int {
 	switch turn.tier {
 	case tierLent:

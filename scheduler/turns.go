@@ -10,11 +10,12 @@ import (
 	"rcd/model"
 )
 
-// With fair turns, the queue is sorted by a key that depends on the owner of a job, then by Order. The
-// key never decreases along the jobs of one owner, so these keep their Order, and a start or an end
-// changes one Standing instead of the keys of many jobs.
+// With fair turns, jobs sort by a key derived from their party's usage, then by Order. Within a
+// party, a later job never has a lower key, so the party's jobs keep their Order. Keys are computed
+// on demand, so starting or ending a job updates one Standing instead of many jobs.
 
-// Turn is the place of a job among those of all users; smaller is first. Without fair turns, Key is 0.
+// Turn is the place of a job among those of all users; smaller is first. Without fair turns, Key is
+// 0.
 type Turn struct {
 	Key int64
 	Order
@@ -26,19 +27,21 @@ func (t Turn) Before(u Turn) bool { return t.Key < u.Key || (t.Key == u.Key && t
 // Standing contains the usage that determines a party's position in the queue; see PartyOf.
 type Standing struct {
 	SinceMS int64 // uptime of the last start; waiting counts from here
-	Devices int64 // under live leases
+	Devices int64 // devices leased or claimed for preemption
 }
 
-// Without aging, a level of priority is worth more than any uptime. The sum of the levels must not overflow.
+// Without aging, one priority level or held device counts as strictLevelMS, which exceeds any
+// uptime. maxLevels caps the device count so that the key cannot overflow.
 const (
 	strictLevelMS = 1 << 44
 	maxLevels     = 1 << 18
 )
 
-// TurnOf returns the turn of a job of this user. priority is the lowest among the job and the queued jobs
-// of the user before it, which it must not pass.
+// TurnOf returns the turn of a job whose party has standing s. priority must be the lowest priority
+// among the job and its party's earlier queued jobs, so that the job cannot overtake them.
 func (s Standing) TurnOf(job Order, priority int8, agingMS int64) Turn {
 	since := s.SinceMS
+	// Preemptible jobs' places are offset by backgroundAt, so apply the same offset.
 	if job.At >= backgroundAt/2 {
 		since += backgroundAt
 	}
@@ -48,16 +51,17 @@ func (s Standing) TurnOf(job Order, priority int8, agingMS int64) Turn {
 	return Turn{max(job.At, since-int64(priority)*agingMS) + s.Devices*agingMS, job}
 }
 
-// Ranking is what the turn of a job depends on besides its place and its owner.
+// Ranking holds the job attributes that affect its turn, other than its place and party.
 type Ranking struct {
-	Priority int8 // as far as it counts against other users
+	Priority int8 // effective priority against other users, after PriorityCap
 	Large    bool // see Scheduler.isLarge
 	// SkipsTurns is set for a large multi-node job. Its waiting time counts from submission, once
 	// none of its owner's earlier jobs is waiting for a turn.
 	SkipsTurns bool
 }
 
-// oldest returns the lane with the earliest job of a band, and its turn if its waiting counted from its submit.
+// oldest returns the lane containing the band's earliest job, and the turn that the job would have
+// if its wait counted from submission.
 func (b *band) oldest() (*lane, Turn) {
 	first := &b.lanes[0]
 	for i := range b.lanes {
@@ -68,8 +72,8 @@ func (b *band) oldest() (*lane, Turn) {
 	return first, Turn{first.head.At, first.head}
 }
 
-// Kept is the job that has the reservation with fair turns, and the standing of its owner when it got
-// it. The zero value is no job.
+// Kept records which job holds the reservation under fair turns, and its party's standing when it
+// obtained the reservation. The zero value means no job.
 type Kept struct {
 	Job uint64
 	Standing
@@ -81,8 +85,8 @@ func (k Kept) Limit(now Standing) Standing {
 	return Standing{min(now.SinceMS, k.SinceMS), min(now.Devices, k.Devices)}
 }
 
-// CountedDevices returns how many devices a job adds to the quota of its owner. A slot, a preemptible job
-// and one whose claim has counted add none.
+// CountedDevices returns how many devices starting j would add to its user's quota usage. It is 0
+// for CPU-only jobs, preemptible jobs, and jobs whose claim is already counted.
 func CountedDevices(j *model.Job) int { return needsOf(j).counted() }
 
 // Each user takes turns as three separate parties: preemptible jobs, other jobs in CPU slots, and
@@ -94,7 +98,7 @@ const (
 	slotParty       = "\x00slots"
 )
 
-// NeedsSlot reports whether a job runs in a slot.
+// NeedsSlot reports whether j runs in a CPU slot.
 func NeedsSlot(j *model.Job) bool { return j.NoGPU || model.IsSlot(j.Pinned) }
 
 // PartyOf returns the party for which a job takes its turn.
@@ -116,10 +120,10 @@ func PartyOfLease(l *model.Lease) (party string, n int) {
 	return PartyOn(l.Holder, l.Devices)
 }
 
-// IsBackground reports whether a party is that of preemptible jobs.
+// IsBackground reports whether a party represents a user's preemptible jobs.
 func IsBackground(party string) bool { return strings.HasSuffix(party, backgroundParty) }
 
-// PartyOn is PartyOfLease for the devices of a user, if they are not for a preemptible job.
+// PartyOn returns the party and device count for a user's non-preemptible job on the given devices.
 func PartyOn(user string, devices []string) (party string, n int) {
 	if n := model.CountDevices(devices); n > 0 || len(devices) == 0 {
 		return user, n
@@ -127,7 +131,7 @@ func PartyOn(user string, devices []string) (party string, n int) {
 	return user + slotParty, len(devices)
 }
 
-// UserOf returns the user of a party, and whether the party is that of its jobs in slots.
+// UserOf returns a party's user, and whether the party represents that user's CPU-only jobs.
 func UserOf(party string) (user string, slots bool) {
 	return strings.CutSuffix(strings.TrimSuffix(party, backgroundParty), slotParty)
 }
@@ -137,14 +141,14 @@ type turns struct {
 	on      bool
 	agingMS int64
 	owners  map[string]*owner  // never iterated
-	waiting sorted.Set[*owner] // those with queued jobs, by owner.least
+	waiting sorted.Set[*owner] // parties with queued jobs, sorted by owner.least
 	kept    Kept
 	// keeper is the owner of the job that holds the reservation, or nil if that job is not queued.
 	// reservedAt is the job's position in the queue.
 	keeper        *owner
 	reservedAt    Order
 	reservedLarge bool
-	// advanced: the removal of a job has moved other jobs of its owner forward.
+	// advanced is set when removing a job may have moved its party's other jobs forward.
 	advanced bool
 }
 
@@ -153,7 +157,7 @@ type owner struct {
 	Standing
 	name   string
 	levels []level // ascending by priority, none empty
-	least  int64   // no job has a lower key, unless turns.protects it
+	least  int64   // lower bound on its jobs' turn keys, except where turns.protects applies
 	listed bool    // in turns.waiting
 }
 
@@ -164,7 +168,7 @@ type level struct {
 	jobs sorted.Set[Order]
 }
 
-// TakeTurns switches fair turns on. Call it before the first job or call of Use.
+// TakeTurns enables fair turns. Call it before adding any job or calling Use.
 func (s *Scheduler) TakeTurns(agingMS int64, kept Kept) {
 	s.turns = turns{on: true, agingMS: agingMS, owners: map[string]*owner{}, kept: kept}
 	less := func(a, b *owner) bool {
@@ -177,10 +181,11 @@ func (s *Scheduler) TakeTurns(agingMS int64, kept Kept) {
 	s.reserve.stale = kept.Job != 0
 }
 
-// Kept returns what TakeTurns needs to continue after the last pass.
+// Kept returns the reservation holder as of the last pass. Pass it to TakeTurns when rebuilding the
+// scheduler.
 func (s *Scheduler) Kept() Kept { return s.turns.kept }
 
-// SetSince sets Standing.SinceMS of a party; 0 forgets it. It has no effect without fair turns.
+// SetSince sets a party's Standing.SinceMS; 0 clears it. It has no effect without fair turns.
 func (s *Scheduler) SetSince(name string, uptimeMS int64) {
 	if o := s.turns.owner(name); o != nil {
 		o.SinceMS = uptimeMS
@@ -189,7 +194,7 @@ func (s *Scheduler) SetSince(name string, uptimeMS int64) {
 	}
 }
 
-// owner returns a user, and creates it if necessary. It returns nil without fair turns.
+// owner returns the named party, creating it if necessary. It returns nil without fair turns.
 func (t *turns) owner(name string) *owner {
 	o := t.owners[name]
 	if o == nil && t.on {
@@ -203,6 +208,7 @@ func (t *turns) owner(name string) *owner {
 // It deletes an owner with no queued jobs and a zero standing.
 func (t *turns) update(o *owner) {
 	least, waits := int64(0), len(o.levels) > 0
+	// Compute the best key that any of the party's jobs could have, so first can stop early.
 	if waits {
 		first := Order{At: math.MinInt64}
 		if IsBackground(o.name) {
@@ -241,7 +247,7 @@ func (o *owner) find(r Ranking) (int, bool) {
 	})
 }
 
-// takesTurnsBefore reports whether the owner has a job before a place that takes turns.
+// takesTurnsBefore reports whether the party has an earlier queued job without SkipsTurns.
 func (o *owner) takesTurnsBefore(job Order) bool {
 	return slices.ContainsFunc(o.levels, func(l level) bool { return !l.SkipsTurns && l.head.Less(job) })
 }
@@ -266,8 +272,8 @@ func (s *Scheduler) join(p place) {
 	t.update(o)
 }
 
-// leave removes a queued job from its owner. The job keeps the reservation if it is added again before
-// the next pass.
+// leave removes a queued job from its owner. The job keeps the reservation if it is added again
+// before the next pass.
 func (s *Scheduler) leave(p place) {
 	o, t := p.owner, &s.turns
 	if o == nil {
@@ -316,6 +322,7 @@ func (t *turns) of(o *owner, job Order, r Ranking) Turn {
 		return Turn{job.At, job}
 	}
 	priority := r.Priority
+	// A job cannot overtake its party's earlier jobs, so it takes their lowest priority.
 	for i := 0; i < len(o.levels) && o.levels[i].Priority < priority; i++ {
 		if o.levels[i].head.Less(job) {
 			priority = o.levels[i].Priority
@@ -327,8 +334,8 @@ func (t *turns) of(o *owner, job Order, r Ranking) Turn {
 	return o.TurnOf(job, priority, t.agingMS)
 }
 
-// first returns the lane with the first job of a band, and its turn. Lanes are not sorted by turn, because
-// each start and end would move a user in all of its bands.
+// first returns the lane containing the band's first job, and that job's turn. Lanes are not sorted
+// by turn, because every job start or end would then reorder all of the party's bands.
 func (t *turns) first(b *band) (first *lane, turn Turn) {
 	consider := func(l *lane) {
 		if at := t.of(l.owner, l.head, l.ranking); first == nil || at.Before(turn) {
@@ -340,7 +347,8 @@ func (t *turns) first(b *band) (first *lane, turn Turn) {
 			consider(&b.lanes[i])
 		}
 	}
-	// One of the first users usually has the job. A search costs as much as a scan of eight lanes.
+	// The job usually belongs to one of the first parties in t.waiting, so look up a few of them
+	// before scanning every lane. One lookup costs about as much as scanning eight lanes.
 	found := false
 	if searches := 2 + len(b.lanes)/8; len(b.lanes) > 1 {
 		if t.keeper != nil {
@@ -361,7 +369,7 @@ func (t *turns) first(b *band) (first *lane, turn Turn) {
 	return first, turn
 }
 
-// keep stores which job has the reservation; l is its lane, or nil.
+// keep records l's first job as the reservation holder. A nil lane clears the record.
 func (t *turns) keep(l *lane) {
 	switch {
 	case l == nil || l.owner == nil:

@@ -10,10 +10,11 @@ import (
 // signals the jobs on promised devices StopAllowanceMS before the promised start, so the start does
 // not slip as time passes.
 
-// vacancy is the range of uptimes at which devices are free at the latest, depending on when victims are signalled.
+// vacancy is the uptime by which devices will be free. It is a range, because the time depends on
+// when their victims are signaled.
 type vacancy struct {
-	earliestMS int64 // each is signalled when it is due
-	latestMS   int64 // none is signalled
+	earliestMS int64 // if each victim is signaled as soon as allowed
+	latestMS   int64 // if no victim is signaled
 }
 
 // at returns the uptime at which the devices are free if no victim is signalled before nowMS.
@@ -21,14 +22,15 @@ func (v vacancy) at(nowMS int64) int64 {
 	return min(max(nowMS+StopAllowanceMS, v.earliestMS), v.latestMS)
 }
 
-// vacancyOf returns the vacancy of a device for the job with the reservation. The victim of a claim counts too,
-// because the claimant may start elsewhere.
+// vacancyOf returns when a device will be free for the reserving job. It includes the time to stop
+// a victim even if the device is claimed, because the claiming job may start elsewhere.
 func (s *Scheduler) vacancyOf(slot int) vacancy {
 	openMS, d := s.freeFor(s.reserve.class, s.reserve.band, slot), s.fleet.slots[slot].device
 	if d.Victim == nil {
 		return vacancy{openMS, openMS}
 	}
 	endMS := cmp.Or(d.FreeByMS, unlimited)
+	// The time limit does not cover downloading files.
 	if d.Victim.Fetching {
 		endMS = unlimited
 	}
@@ -39,10 +41,12 @@ func (s *Scheduler) vacancyOf(slot int) vacancy {
 	return vacancy{max(openMS, stopMS), max(openMS, endMS)}
 }
 
-// vacancyOfHost returns the vacancy of the first set of a host that has enough devices.
+// vacancyOfHost returns when enough of h's devices will be free for the reserving job. The host
+// must have enough reservable devices.
 func (s *Scheduler) vacancyOfHost(h *host) vacancy {
 	r := &s.reserve
-	earliest, latest := make([]int64, 0, 16), make([]int64, 0, 16) // on the stack
+	// A constant capacity lets the slices stay on the stack.
+	earliest, latest := make([]int64, 0, 16), make([]int64, 0, 16)
 	for _, slot := range h.slots {
 		if s.canReserve(r.class, r.band, slot) {
 			v := s.vacancyOf(slot)
@@ -55,7 +59,8 @@ func (s *Scheduler) vacancyOfHost(h *host) vacancy {
 	return vacancy{earliest[last], latest[last]}
 }
 
-// validUntil returns reservation.validMS for the reserved hosts. With time, the other hosts only become worse.
+// validUntil returns the last uptime at which a promise on these hosts needs no recomputing. Other
+// hosts can be ignored, because the passage of time only makes them worse.
 func (s *Scheduler) validUntil(hosts []*host) int64 {
 	validMS := s.claimByMS()
 	if validMS == 0 {
@@ -73,8 +78,8 @@ func (s *Scheduler) validUntil(hosts []*host) int64 {
 
 func (r *reservation) expiredAt(nowMS int64) bool { return r.binds() && nowMS > r.validMS }
 
-// claimByMS returns the uptime by which the devices that the job with the promise claims must be free. If a job
-// is overdue, the promise has failed, and any claim is better than waiting.
+// claimByMS returns the uptime by which any devices that the promised job claims must be free. Once
+// the promised time has passed there is no deadline, because any claim is better than waiting.
 func (s *Scheduler) claimByMS() int64 {
 	r := &s.reserve
 	overdue := r.untilMS != 0 && r.untilMS < s.nowMS
@@ -84,8 +89,9 @@ func (s *Scheduler) claimByMS() int64 {
 	return r.untilMS
 }
 
-// keepsPromise reports whether the job with the promise can take an open device, as part of a set that it gets at
-// an uptime. The time limit of a running victim does not count: a claim signals none until all are due.
+// keepsPromise reports whether the promised job still starts on time if it takes an open device as
+// part of a set available at uptime startMS. A running victim's time limit is ignored, because a
+// claim signals no victim until all have had their minimum runtime.
 func (s *Scheduler) keepsPromise(slot int, startMS int64) bool {
 	switch d := s.fleet.slots[slot].device; {
 	case d.Victim == nil:

@@ -10,10 +10,11 @@ import (
 	"rcd/model/selector"
 )
 
-// Most programs fail on a weak card: it has too little memory, or is too old for them. Weak cards come last. A
-// small one beside a much larger card is there for the display, so a job does not even get it last.
+// A weak GPU is too small or too old for most programs, so it ranks last. A small GPU in a host
+// that also has a much larger one is assumed to drive the display, and jobs use it only if they ask
+// for it.
 //
-// Log entries depend on these numbers: a change needs a new feature level.
+// Replaying the Raft log depends on these numbers, so changing them requires a new feature level.
 const (
 	smallBytes   = leastSize << 30
 	displayRatio = 5
@@ -21,11 +22,13 @@ const (
 	leastMajor, leastMinor = 7, 5
 )
 
-// UseWeakCards makes cards of exactly leastSize and old cards come last too, and a set with a device that comes
-// last worse than one of mixed cards. It has an effect only with UseSizes. Call it before the first device.
+// UseWeakCards also ranks old GPUs and GPUs of exactly leastSize last, and prefers a mixed-model
+// set to one that contains a last-ranked device. It has an effect only with UseSizes. Call it
+// before adding any device.
 func (s *Scheduler) UseWeakCards() { s.fleet.weak = true }
 
-// isWeak reports whether a device with a size in GiB is small or old. Only NVIDIA cards have a compute capability.
+// isWeak reports whether a device with a size in GiB is small or old. Only NVIDIA cards have a
+// compute capability.
 func isWeak(d *model.Device, size int64) bool {
 	if size <= leastSize {
 		return true
@@ -37,11 +40,11 @@ func isWeak(d *model.Device, size int64) bool {
 	return err == nil && cmp.Or(cmp.Compare(major, leastMajor), cmp.Compare(minor, leastMinor)) < 0
 }
 
-// DisplayCards returns those of the devices of one host that are display cards. A slice is never one, and the
-// slices of a GPU count as one card.
+// DisplayCards returns the display GPUs among one host's devices. A MIG slice is never a display
+// GPU, and a GPU's slices are added up when finding the host's largest GPU.
 func DisplayCards(ofHost []*model.Device) (cards []*model.Device) {
 	var largest int64
-	sliced := map[string]int64{} // by the address of the GPU; never iterated
+	sliced := map[string]int64{} // total slice memory by PCI address; never iterated
 	for _, d := range ofHost {
 		size := cardBytes(d)
 		if address, ok := d.Label("pci"); ok && IsSlice(d) {
@@ -59,7 +62,8 @@ func DisplayCards(ofHost []*model.Device) (cards []*model.Device) {
 	return cards
 }
 
-// cardBytes returns the memory in the name of a card; 0 if it is unknown, or its host no longer declares it.
+// cardBytes returns a GPU's nominal memory size, or 0 if the size is unknown or the host no longer
+// declares the device.
 func cardBytes(d *model.Device) int64 {
 	memory, ok := d.Label("vram")
 	if !ok || d.Absent {
@@ -68,7 +72,8 @@ func cardBytes(d *model.Device) int64 {
 	return selector.NewValue(memory).CardBytes()
 }
 
-// SameCard reports whether two rows of a device are equal for DisplayCards.
+// SameCard reports whether two versions of a device agree on every attribute that DisplayCards
+// reads.
 func SameCard(a, b *model.Device) bool {
 	return a.Absent == b.Absent && !slices.ContainsFunc([]string{"vram", "pci", model.MIGLabel}, func(key string) bool {
 		x, _ := a.Label(key)
@@ -77,15 +82,16 @@ func SameCard(a, b *model.Device) bool {
 	})
 }
 
-// asksForDisplay reports whether a selector gets the display cards that it matches.
+// asksForDisplay reports whether a selector is specific enough to use display GPUs.
 func asksForDisplay(sel selector.Selector) bool { return sel.Names("model") || sel.Names("uuid") }
 
-// SkipsDisplay reports whether jobs with a selector do not get a device because it is a display card.
+// SkipsDisplay reports whether d is a display GPU that the selector does not ask for.
 func SkipsDisplay(sel selector.Selector, d *model.Device) bool {
 	return d.Display && !asksForDisplay(sel)
 }
 
-// dropDisplays removes the display cards from sets of devices that match a selector, unless it asks for them.
+// dropDisplays removes the display cards from sets of devices that match a selector, unless it asks
+// for them.
 func dropDisplays(sel selector.Selector, displays bitset, sets ...bitset) {
 	if asksForDisplay(sel) {
 		return
