@@ -11,22 +11,23 @@ import (
 	"rcd/scheduler"
 )
 
-// The scheduler applies groups and hard limits to the queue. This file applies them where it is not asked: at a
-// submit, a takeover, an extension, and a change of the groups.
+// The scheduler enforces groups and hard limits for queued jobs. This file enforces them for
+// operations that bypass the scheduler: submissions, takeovers, time limit extensions and group
+// changes.
 
 // accessOf returns how a job can use a host.
 func (v *View) accessOf(j *model.Job, host string) model.Access { return v.GroupOf(host).AccessOf(j) }
 
-// reach counts the hosts that have enough devices for a job, by what stands in its way.
+// reach counts the hosts with enough devices for a job, by the job's access to them.
 type reach struct {
-	own, usable int // usable includes own
+	own, usable int // hosts of the user's groups; all usable hosts, including those
 	lent        int // hosts that the job could borrow if it were preemptible
-	// foreign is a host that it cannot use, if possible one of the lent.
+	// foreign is an example of a host that the job cannot use, preferably one that admits guests.
 	foreign string
 }
 
-// checkAccess rejects a job that groups or the hard limit of its owner never let start. The cluster has
-// devices for it.
+// checkAccess rejects a job that could never start because of host ownership or its user's hard
+// limit. It assumes that the cluster has enough matching devices.
 func (t *txn) checkAccess(s *model.JobSpec, identity string) outcome {
 	if t.groups.len() == 0 && !t.sched.HasLimits() {
 		return outcome{}
@@ -56,7 +57,8 @@ func (t *txn) checkAccess(s *model.JobSpec, identity string) outcome {
 	return outcome{}
 }
 
-// reachOf counts until a job has enough hosts, and enough of its owner's own.
+// reachOf counts the suitable hosts for j. It stops early once it has found the required numbers of
+// usable hosts and of hosts owned by the user's groups.
 func (t *txn) reachOf(j *model.Job, hosts, own int) (r reach) {
 	for host := range t.suitableHosts(&j.JobSpec) {
 		switch g := t.GroupOf(host); g.AccessOf(j) {
@@ -114,15 +116,16 @@ func (v *View) foreignMessage(j *model.Job, r reach) string {
 	return text + "; add --preemptible to run there as a guest, or " + join
 }
 
-// couldBePreemptible reports whether the other options of a job allow that.
+// couldBePreemptible reports whether the job's other options are compatible with --preemptible.
 func couldBePreemptible(s *model.JobSpec) bool {
 	with := *s
 	with.Preemptible = true
 	return with.ValidateOptions() == nil
 }
 
-// whyNoTakeover returns why groups or the hard limit keep a job from devices of one host that an earlier job had,
-// or "". The two count once, so the limit matters only if the earlier one did not count. That can be nil.
+// whyNoTakeover explains why groups or the hard limit prevent j from inheriting an earlier job's
+// devices on one host, or returns "". Inherited devices count only once, so the limit matters only
+// if earlier is nil or was not charged for them.
 func (t *txn) whyNoTakeover(j, earlier *model.Job, devices []string) string {
 	host, _ := model.SplitDeviceID(devices[0])
 	switch t.accessOf(j, host) {
@@ -140,7 +143,8 @@ func (v *View) ownedText(host string) string {
 	return "host " + host + " belongs to group " + v.GroupOf(host).Name
 }
 
-// checkForeignExtension rejects more time for a job on a host where it could not start now.
+// checkForeignExtension rejects extending a job's time limit if the group that owns its host no
+// longer admits the job.
 func (t *txn) checkForeignExtension(j *model.Job) outcome {
 	if outer := t.jobs.get(j.Hold); outer != nil {
 		j = outer
@@ -154,8 +158,8 @@ func (t *txn) checkForeignExtension(j *model.Job) outcome {
 	return outcome{}
 }
 
-// changeGroups runs a function that changes the table of groups. It drops the claims that are forbidden then, or
-// that would begin to count for a hard limit.
+// changeGroups calls change to modify the groups, then rebuilds the scheduler. It drops claims that
+// are now forbidden or would newly count against a hard limit.
 func (t *txn) changeGroups(change func()) {
 	was := t.groupOf
 	change()

@@ -14,9 +14,10 @@ import (
 	"rcd/scheduler"
 )
 
-// A job with dependencies waits at GateAfter. The command that ends a parent decides about its
-// children, so a child needs no record of the parents that have ended: one that is no longer in the
-// table has met its condition. A parent exists before its child, so there are no cycles.
+// A job with dependencies (a child) waits at GateAfter for its parents. The command that ends a
+// parent also unblocks or cancels its children. A waiting child therefore needs no record of
+// finished parents: any pruned parent must have met its condition. Parents are submitted before
+// their children, so cycles are impossible.
 
 // Verdict is the state of a dependency.
 type Verdict uint8
@@ -24,7 +25,7 @@ type Verdict uint8
 // The verdicts.
 const (
 	VerdictUnknown Verdict = iota // the parent never existed, or was deleted
-	VerdictPending                // it has not ended
+	VerdictPending                // the parent has not finished
 	VerdictMet                    // the child can start
 	VerdictUnmet                  // the child can never start
 )
@@ -47,6 +48,7 @@ func (v *View) Verdict(d model.Dependency) (Verdict, string) {
 			return VerdictUnmet, d.ID() + " " + failureOf(j)
 		}
 	}
+	// A parent that was canceled before it started does not satisfy even --after-any.
 	if verdict == VerdictMet && !slices.ContainsFunc(ranks, func(j *model.Job) bool { return !j.CancelledUnstarted() }) {
 		return VerdictUnmet, d.ID() + " " + failureOf(ranks[0])
 	}
@@ -67,7 +69,7 @@ func (v *View) arrayVerdict(d model.Dependency) (Verdict, string) {
 	return VerdictMet, ""
 }
 
-// parentRanks returns the rows of a job on all its hosts, also if the one with this number was pruned.
+// parentRanks returns a job's remaining ranks, even if the rank with this number has been pruned.
 func (v *View) parentRanks(number uint64) []*model.Job {
 	for _, j := range v.jobs.from(number) {
 		otherRank := j.Hosts > 1 && j.Array == number
@@ -81,8 +83,8 @@ func (v *View) parentRanks(number uint64) []*model.Job {
 
 const wasCancelled = "was cancelled before its start"
 
-// failureOf returns how a parent has ended. It omits the reason of the parent, which would make that of
-// each job in a chain longer.
+// failureOf describes how a parent ended. It omits the parent's own reason, which would make the
+// message grow at each step of a dependency chain.
 func failureOf(j *model.Job) string {
 	switch end := j.EndCode(); {
 	case j.CancelledUnstarted():
@@ -99,8 +101,8 @@ func failureOf(j *model.Job) string {
 	return "was " + j.State.String()
 }
 
-// ResolveAfter returns dependencies as they are stored: sorted, each parent once, and with the number of
-// rank 0 for a job on several hosts. If a job cannot have them, it returns the rejection.
+// ResolveAfter normalizes dependencies for storage: sorted, deduplicated, and referring to
+// multi-node jobs by rank 0. It returns a rejection if a dependency is invalid.
 func (v *View) ResolveAfter(after []model.Dependency) ([]model.Dependency, command.Result) {
 	after = slices.Clone(after)
 	for i, d := range after {
@@ -112,7 +114,7 @@ func (v *View) ResolveAfter(after []model.Dependency) ([]model.Dependency, comma
 		}
 	}
 	slices.SortFunc(after, compareParents)
-	// Of two for the same parent, the first is the stricter one.
+	// For a repeated parent, the stricter condition sorts first and is the one retained.
 	return slices.CompactFunc(after, func(a, b model.Dependency) bool { return parentKey(a) == parentKey(b) }), command.Result{}
 }
 
@@ -150,8 +152,8 @@ func (v *View) checkParent(d model.Dependency) outcome {
 	return outcome{}
 }
 
-// acceptAfter replaces the dependencies of a submitted job by their stored form, or rejects them. If a
-// parent has already failed, the job is cancelled after the command.
+// acceptAfter replaces the dependencies of a submitted job by their stored form, or rejects them.
+// If a parent has already failed, the job is cancelled after the command.
 func (t *txn) acceptAfter(s *model.JobSpec) outcome {
 	if len(s.After) == 0 {
 		return outcome{}
@@ -170,7 +172,8 @@ func (t *txn) acceptAfter(s *model.JobSpec) outcome {
 	return outcome{}
 }
 
-// verdictOfAll returns the state of all dependencies of a job together, which is never VerdictUnknown.
+// verdictOfAll combines the verdicts of a job's dependencies. Pruned parents count as met, so the
+// result is never VerdictUnknown.
 func (v *View) verdictOfAll(after []model.Dependency) (all Verdict, reason string) {
 	all = VerdictMet
 	for _, d := range after {
@@ -192,7 +195,8 @@ func (v *View) afterGate(after []model.Dependency) model.Gates {
 	return 0
 }
 
-// asParents returns the dependencies that name a row: its job, and for a member also its array.
+// asParents returns the dependencies that can refer to j: the job itself and, for an array member,
+// its array.
 func asParents(j *model.Job) []model.Dependency {
 	parents := []model.Dependency{{Job: j.Number}}
 	if j.Hosts > 1 {
@@ -203,18 +207,19 @@ func asParents(j *model.Job) []model.Dependency {
 	return parents
 }
 
-// noteEnd records the parents that may have ended with a job, for settleAfter.
+// noteEnd queues a finished job and its array for settleAfter, if other jobs depend on them.
 func (t *txn) noteEnd(j *model.Job) {
 	for _, d := range asParents(j) {
-		repeated := len(t.endedParents) > 0 && t.endedParents[len(t.endedParents)-1] == d // the members of one array
+		// Avoid listing an array repeatedly when its members end together.
+		repeated := len(t.endedParents) > 0 && t.endedParents[len(t.endedParents)-1] == d
 		if !repeated && t.dependents.any(d) {
 			t.endedParents = append(t.endedParents, d)
 		}
 	}
 }
 
-// settleAfter decides about the children of the parents that have ended, and about theirs. It must run
-// after retryAll, because a parent that is retried has not ended.
+// settleAfter unblocks or cancels the children of finished parents, recursively. It must run after
+// retryAll, because a retried parent has not finished.
 func (t *txn) settleAfter() {
 	for len(t.endedParents) > 0 {
 		parent := t.endedParents[0]
@@ -228,7 +233,8 @@ func (t *txn) settleAfter() {
 	}
 }
 
-// children returns the jobs at GateAfter that have one entry in dependents. There is at least one.
+// children returns the jobs at GateAfter that an entry in dependents represents: a single job, or
+// an array's members. The result is never empty.
 func (v *View) children(number uint64) []*model.Job {
 	if j := v.jobs.get(number); j != nil && j.Template == nil {
 		return []*model.Job{j}
@@ -244,7 +250,8 @@ func (t *txn) settleChildren(children []*model.Job) {
 		array := *must(t.arrays.get(first.Array), "a member has its array")
 		array.Stopped = cmp.Or(array.Stopped, reason)
 		t.arrays.put(array)
-		// One that was adopted and is retried is at no gate.
+		// Cancel every queued member, because one that was adopted and then retried is not at the
+		// gate.
 		children = slices.DeleteFunc(t.ArrayMembers(first.Array), func(j *model.Job) bool { return j.State != model.JobQueued })
 	}
 	for _, j := range children {
@@ -257,16 +264,16 @@ func (t *txn) settleChildren(children []*model.Job) {
 	}
 }
 
-// namedParents is the maximum number of parents in a reason.
+// namedParents is the maximum number of parents listed in a wait reason.
 const namedParents = 3
 
-// afterReason returns the reason of a job at GateAfter.
+// afterReason explains which parents a job at GateAfter is waiting for.
 func (v *View) afterReason(j *model.Job) WaitReason {
 	var pending []string
 	verb := "succeed"
 	for _, d := range j.After {
 		switch verdict, reason := v.Verdict(d); verdict {
-		case VerdictUnmet: // only a job that is explained
+		case VerdictUnmet: // possible only for a hypothetical job
 			return WaitReason{Code: WaitAfter, Message: "it would be cancelled, because " + reason}
 		case VerdictPending:
 			if pending = append(pending, d.ID()); d.Any {
@@ -283,8 +290,8 @@ func (v *View) afterReason(j *model.Job) WaitReason {
 	return WaitReason{Code: WaitAfter, Message: "waiting for " + strings.Join(pending, " and ") + " to " + verb}
 }
 
-// dependents is an index of jobs by their parents or sources. The members of an array with one
-// specification have one entry together, with the number of the array.
+// dependents indexes jobs by their parents or result sources. Array members that share a template
+// also share one entry, identified by the array's number.
 type dependents struct {
 	byParent index[scheduler.Order]    // parentKey, and the number of the entry
 	jobs     sorted.Map[uint64, int64] // how many jobs each entry stands for
@@ -305,7 +312,8 @@ func (x *dependents) equal(other keys) bool {
 	return x.byParent.equal(&o.byParent) && slices.Equal(x.jobs.Keys(), o.jobs.Keys()) && slices.Equal(x.jobs.Values(), o.jobs.Values())
 }
 
-// parentKey identifies the parent of a dependency.
+// parentKey returns a parent's index key. Arrays use negative keys to distinguish them from jobs
+// with the same number.
 func parentKey(d model.Dependency) int64 {
 	if d.Array {
 		return ^int64(d.Job & math.MaxInt64)
@@ -323,9 +331,10 @@ func awaitedParents(j *model.Job) []model.Dependency {
 
 func sharesParents(j *model.Job) bool { return j.Template != nil }
 
-// move updates the index for a job. old is nil for a new row, now for a deleted one. parentsOf returns nil
-// for a job that is not in the index, and otherwise always the same for one job. shared reports whether it is
-// the same for all members of the job's array.
+// move updates the index after a job changes. old is nil for a new job, and now is nil for a
+// deleted one. parentsOf must return nil for jobs that should not be indexed, and otherwise a list
+// that never changes for that job. shared reports whether all members of the job's array have the
+// same list.
 func (x *dependents) move(old, now *model.Job, parentsOf func(*model.Job) []model.Dependency, shared func(*model.Job) bool) {
 	switch was, is := parentsOf(old), parentsOf(now); {
 	case was != nil && is == nil:
@@ -349,7 +358,7 @@ func (x *dependents) count(j *model.Job, shared bool, parents []model.Dependency
 	}
 }
 
-// any reports whether a job waits for a parent.
+// any reports whether any job depends on parent.
 func (x *dependents) any(parent model.Dependency) (found bool) {
 	sorted.SetTree(x.byParent.tree).Ascend(scheduler.Order{At: parentKey(parent)}, func(k scheduler.Order) bool {
 		found = k.At == parentKey(parent)
@@ -369,8 +378,9 @@ func (x *dependents) of(parent model.Dependency) (numbers []uint64) {
 	return numbers
 }
 
-// after verifies that a job waits at GateAfter only for parents that can still meet their conditions. The
-// reverse does not hold: a table that replaces a lost one adopts a job whatever it knows of the parents.
+// after verifies that a job at GateAfter still has pending dependencies and no failed ones. The
+// converse need not hold: after state is lost, running jobs are adopted regardless of their
+// parents' recorded state.
 func (c *checker) after(j *model.Job) {
 	arrayChecked := j.Template != nil && c.checkedArray == j.Array
 	if j.Gates&model.GateAfter == 0 || arrayChecked {

@@ -8,11 +8,12 @@ import (
 	"rcd/scheduler"
 )
 
-// A claim keeps devices for one queued job until all of their leases have ended, so that no other job
-// starts on the part that is free first. The job waits at model.GateClaim. Preemption and the takeover of
-// kept devices use it.
+// A claim sets devices aside for a queued job until all their leases have ended, so that no other
+// job takes the first ones to become free. The job waits at model.GateClaim. Claims implement both
+// preemption and takeovers, in which a job inherits a predecessor's devices.
 
-// claim keeps devices, in the order of place, for a job that is in the queue.
+// claim sets devices aside for a queued job. The devices must be in the order that txn.place
+// expects.
 func (t *txn) claim(j *model.Job, devices []string) {
 	assert(j.InQueue(), "only a job in the queue claims devices")
 	t.putClaim(j, devices, nil)
@@ -21,7 +22,8 @@ func (t *txn) claim(j *model.Job, devices []string) {
 // dropClaim returns a job with a claim to its place in the queue.
 func (t *txn) dropClaim(j *model.Job) { t.putClaim(j, nil, nil) }
 
-// putClaim stores the claim of a job on all its hosts, or removes it if there are no devices.
+// putClaim stores a claim on rank 0 and sets GateClaim on every rank. An empty device list removes
+// both.
 func (t *txn) putClaim(j *model.Job, devices []string, preempts *model.Preemption) {
 	for _, each := range t.Ranks(j) {
 		row := *each
@@ -47,6 +49,7 @@ func (t *txn) followClaim(old, now *model.Job) {
 	if slices.Equal(was, now.Claim) {
 		return
 	}
+	// A preempting claim counts toward quotas and turns as if the job had started.
 	if old != nil && old.Preempts != nil {
 		t.hold(scheduler.PartyOf(old), -len(was))
 	}
@@ -57,7 +60,9 @@ func (t *txn) followClaim(old, now *model.Job) {
 		if d := t.devices.get(id); d != nil && claimantLike(d, now) == now.Number { // it may have been retired
 			row := *d
 			setClaim(&row, now, 0, 0)
-			row.Permanent = row.Permanent && now.Preemptible // an ordinary job may have taken the device from that one
+			// If a preemptible job is losing its claim, Permanent describes the ordinary job that
+			// may have taken the device, so preserve it.
+			row.Permanent = row.Permanent && now.Preemptible
 			t.putDevice(row)
 		}
 	}
@@ -71,7 +76,8 @@ func (t *txn) followClaim(old, now *model.Job) {
 	}
 }
 
-// claimEndMS returns the uptime at which a job has left the devices of its claim at the latest, or 0.
+// claimEndMS returns the uptime by which j will have run and released its claimed devices, or 0 if
+// there is no bound.
 func (v *View) claimEndMS(j *model.Job) int64 {
 	if j.HasKeptClaim() {
 		return keptUntilMS(j)
@@ -98,14 +104,15 @@ func (v *View) claimants(yield func(*model.Job) bool) {
 	v.claims.tree.Scan(func(key scheduler.Order) bool { return yield(v.jobs.get(key.Number)) })
 }
 
-// dropClaims drops all claims of a table that was just loaded from a backup, before its queued jobs are deleted.
+// dropClaims drops all claims of a table that was just loaded from a backup, before its queued jobs
+// are deleted.
 func (t *txn) dropClaims() {
 	if t.claims.len() == 0 {
 		return
 	}
 	t.sched = newScheduler(t.View)
 	for _, j := range slices.Collect(t.claimants) {
-		if t.dropTakeover(j); j.HeldAfter != 0 { // it must not wait in the queue
+		if t.dropTakeover(j); j.HeldAfter != 0 { // a --keep hold must not return to the queue
 			t.deleteJob(j.Number)
 		}
 	}
@@ -119,7 +126,7 @@ func claimKey(j *model.Job) scheduler.Order {
 	return scheduler.Order{Number: j.Number}
 }
 
-// claimReason returns the reason of a job at GateClaim.
+// claimReason explains what a job at GateClaim is waiting for.
 func (v *View) claimReason(j *model.Job) WaitReason {
 	r := WaitReason{Code: WaitClaim, Message: "waiting for the jobs on its devices to exit"}
 	if victims := v.Victims(v.jobs.get(j.FirstRank())); len(victims) > 0 {
@@ -164,7 +171,8 @@ func (c *checker) claimed(d *model.Device) {
 	}
 }
 
-// ClaimantsFirst yields the jobs with a claim, which start next, and then the others of a list of queued jobs.
+// ClaimantsFirst yields the jobs with claims, which start next, followed by the jobs in queued that
+// have no claim.
 func (v *View) ClaimantsFirst(queued iter.Seq[*model.Job]) iter.Seq[*model.Job] {
 	return func(yield func(*model.Job) bool) {
 		for j := range v.claimants {

@@ -7,12 +7,12 @@ import (
 	"rcd/scheduler"
 )
 
-// A job at a gate is queued for users and for the limits of the queue, but the scheduler does not
-// have it. So it counts for neither law 6, quotas nor the reservation. All ranks of a job on several
-// hosts have the same gates.
+// A gate is a condition that blocks a queued job, such as a dependency. A blocked job is shown as
+// queued and counts toward queue size limits, but is not competing for devices. Invariant 6, quotas
+// and reservations therefore ignore it. All ranks of a multi-node job have the same gates.
 
-// openGate removes a gate from a queued job. After its last one, the job has the place in the queue
-// that its submit gave it. Its wait for devices, which usage and metrics report, begins now.
+// openGate removes a gate from a queued job. When the last gate opens, the job competes from its
+// original queue position, but the wait time reported in usage and metrics starts now.
 func (t *txn) openGate(j *model.Job, gate model.Gates) {
 	for _, each := range t.Ranks(j) {
 		assert(each.State == model.JobQueued && each.Gates&gate != 0, "only a closed gate is opened")
@@ -44,7 +44,8 @@ func (v *View) AllQueued() iter.Seq[*model.Job] {
 	}
 }
 
-// indexGates updates the indexes of the jobs at gates. old is nil for a new row, now for a deleted one.
+// indexGates updates the indexes of the jobs at gates. old is nil for a new row, now for a deleted
+// one.
 func (v *View) indexGates(old, now *model.Job) {
 	v.dependents.move(old, now, awaitedParents, sharesParents)
 	v.claims.move(claimKey(old), claimKey(now))

@@ -7,19 +7,22 @@ import (
 	"rcd/scheduler"
 )
 
-// The preemptible job of a member claims the devices of guests as an ordinary job would, but in
-// model.Device.AwaitedBy. Any ordinary job can still take them. So only a pass starts the job, and its claim ends
-// if another job has got a device, or if a pass has not started it although all are free.
+// A group member's preemptible job can claim devices from guests on the group's hosts. The claim is
+// stored in model.Device.AwaitedBy and does not block ordinary jobs, so only a scheduler pass may
+// start the job. The claim ends if another job takes a device, or if all devices are free and the
+// pass still does not start the job.
 
 const levelMembersFirst = 6 // scheduler.Scheduler.MembersFirst
 
-// isGuest returns model.Victim.Guest for a job on a host.
+// isGuest reports whether j is a non-member's preemptible job on a group's host
+// (model.Victim.Guest).
 func (v *View) isGuest(j *model.Job, host string) bool {
 	g := v.GroupOf(host)
 	return v.meta.Feature >= levelMembersFirst && j.Preemptible && g != nil && !g.Has(j.Account())
 }
 
-// noteGuests makes settleClaims consider all preemptible jobs and their claims, after a change of what isGuest depends on.
+// noteGuests makes settleClaims recheck all preemptible jobs and their claims. Call it when the
+// groups or the feature level change, because isGuest depends on both.
 func (t *txn) noteGuests() {
 	if t.meta.Feature < levelMembersFirst {
 		return
@@ -44,7 +47,8 @@ func (v *View) mayEvict(j *model.Job, d *model.Device) bool {
 	return v.accessOf(j, d.Host) == model.AccessOwn
 }
 
-// isLostTo reports whether another job or a group has taken a device from the claim of a preemptible job.
+// isLostTo reports whether preemptible job j has lost claimed device d, because another job took
+// the device or j would now be a guest on its host.
 func (v *View) isLostTo(j *model.Job, d *model.Device) bool {
 	if d.ClaimedBy != 0 {
 		return true
@@ -55,7 +59,8 @@ func (v *View) isLostTo(j *model.Job, d *model.Device) bool {
 	return v.accessOf(j, d.Host) == model.AccessBorrowed
 }
 
-// dropAwaited ends the claims of preemptible jobs in a trial that have failed after a pass. It reports whether there was one.
+// dropAwaited drops preemptible jobs' failed claims after a simulated pass, and reports whether it
+// dropped any.
 func (t *trial) dropAwaited() (dropped bool) {
 	for _, number := range takeAll(&t.awaiting) {
 		j := t.jobs[number]
@@ -74,7 +79,8 @@ func (t *trial) dropAwaited() (dropped bool) {
 	return dropped
 }
 
-// setClaim stores in a device the number of a job that claims it and Device.ClaimedUntilMS, or removes them with 0.
+// setClaim marks d as claimed by the job with this number, using the fields for j's kind of claim.
+// Zero values clear the claim.
 func setClaim(d *model.Device, j *model.Job, number uint64, untilMS int64) {
 	if j.Preemptible {
 		d.AwaitedBy = number
@@ -83,7 +89,7 @@ func setClaim(d *model.Device, j *model.Job, number uint64, untilMS int64) {
 	d.ClaimedBy, d.ClaimedUntilMS = number, untilMS
 }
 
-// claimantLike returns the job that has claimed a device in the way of j, or 0.
+// claimantLike returns the job that holds j's kind of claim (preemptible or ordinary) on d, or 0.
 func claimantLike(d *model.Device, j *model.Job) uint64 {
 	if j.Preemptible {
 		return d.AwaitedBy
@@ -91,7 +97,8 @@ func claimantLike(d *model.Device, j *model.Job) uint64 {
 	return d.ClaimedBy
 }
 
-// passesGuest reports whether a job starts before the preemptible jobs of a party on the hosts of a group, which can be nil.
+// passesGuest reports whether j, as a member's job, overtakes party's preemptible guest jobs on g's
+// hosts. g may be nil.
 func (v *View) passesGuest(j *model.Job, g *model.Group, party string) bool {
 	user, _ := scheduler.UserOf(party)
 	return v.meta.Feature >= levelMembersFirst && scheduler.IsBackground(party) && g.Has(j.Account()) && !g.Has(user)

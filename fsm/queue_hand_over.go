@@ -7,19 +7,23 @@ import (
 	"rcd/scheduler"
 )
 
-// The ranks of a job end within seconds, but in different entries. If each host went to the next job at once, small
-// jobs would take it, and a waiting job on several hosts would find them free only through the reservation. So the
-// devices of a rank wait briefly for those of the others.
+// A multi-node job's ranks finish within seconds of each other, but in different Raft entries. If
+// each host were released immediately, small jobs would take it, and a queued multi-node job could
+// obtain the hosts only through a reservation. A finished rank's devices therefore stay idle
+// briefly while the other ranks finish.
 
-// handOverMS is the longest time for that. It is within the time that each limit allows for the end.
+// handOverMS is the longest that devices wait for other ranks. It fits within the allowance that
+// the scheduler already makes for a job to end.
 const handOverMS = scheduler.EndAllowanceMS * 2 / 3
 
-// handOverAtMS returns Device.HandOverAtMS for the devices of a rank that has ended and still has its lease, or 0.
+// handOverAtMS returns the uptime until which a finished rank's devices stay idle, or 0 to release
+// them immediately. The rank must still have its lease.
 func (t *txn) handOverAtMS(j *model.Job) int64 {
 	if t.meta.Feature < levelQueue || j.Hosts <= 1 || !t.sched.WaitsForHosts() {
 		return 0
 	}
-	if j.Preemptible || j.KeepS != 0 || !t.hasActiveRank(j) { // claims decide who gets their devices
+	// Claims decide who receives the devices of preemptible jobs and jobs with --keep.
+	if j.Preemptible || j.KeepS != 0 || !t.hasActiveRank(j) {
 		return 0
 	}
 	atMS := t.UptimeMS() + handOverMS
@@ -36,7 +40,7 @@ func (v *View) hasActiveRank(j *model.Job) bool {
 	return slices.ContainsFunc(v.Ranks(j), func(rank *model.Job) bool { return rank.State.Active() })
 }
 
-// handOver frees the devices that wait for a rank, if that was the last one.
+// handOver releases all ranks' waiting devices if j was the last active rank.
 func (t *txn) handOver(j *model.Job) {
 	if t.meta.Feature < levelQueue || j.Hosts <= 1 || t.hasActiveRank(j) {
 		return

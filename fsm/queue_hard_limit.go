@@ -8,11 +8,13 @@ import (
 	"rcd/scheduler"
 )
 
-// A device counts for the hard limit of the holder of its lease, or else of the owner of its claim. So a takeover and
-// the job before it count once. A lent device counts for both if they are different users, because the claim can end and
-// leave it to the service. The rule for the queue is in package scheduler.
+// A device counts against its leaseholder's hard limit, or otherwise against that of the user who
+// claimed it. A takeover therefore does not count a device twice. A device that is lent to a
+// service and claimed by another user counts against both users, because the claim may be
+// withdrawn, leaving the device with the service. Package scheduler enforces the limit for queued
+// jobs.
 
-// limitOf returns the hard limit for which a job counts.
+// limitOf returns the hard limit that applies to j. Preemptible and CPU-only jobs are exempt.
 func (v *View) limitOf(j *model.Job) (devices int64, limited bool) {
 	if j.Preemptible || scheduler.NeedsSlot(j) {
 		return 0, false
@@ -26,10 +28,11 @@ func (v *View) isAboveMax(j *model.Job, host string) bool {
 	return limited && int64(j.PerHost()) > most && v.accessOf(j, host) == model.AccessCommon
 }
 
-// charges are those for whom a device counts. Each can be no user. The scheduler credits a claim only by the first.
+// charges lists up to two users that a device counts against. Either element may be zero. Only the
+// first is credited to a claiming job when the scheduler considers moving it.
 type charges [2]scheduler.Charge
 
-// combineCharges returns for whom a device with this holder and this claimant counts.
+// combineCharges decides whether a device counts against its holder, its claimant or both.
 func combineCharges(holder, claimant scheduler.Charge, lent bool) charges {
 	switch {
 	case holder.User == "":
@@ -41,7 +44,8 @@ func combineCharges(holder, claimant scheduler.Charge, lent bool) charges {
 	case holder.Service == claimant.Service:
 		return charges{claimant}
 	}
-	// Either of the two could keep it, so it does not share the count of another job of its service.
+	// Both jobs belong to one user, and either could end up with the device. Omit the service name,
+	// so that the discount for a service's overlapping jobs does not apply.
 	return charges{{User: holder.User}}
 }
 
@@ -70,7 +74,7 @@ func (v *View) chargeOfHolder(d *model.Device) scheduler.Charge {
 	return scheduler.Charge{User: l.Holder}
 }
 
-// chargeFor returns for whom a device would count if a job, which can be nil, got it now.
+// chargeFor returns the charge that would apply if j received d now. j may be nil.
 func (v *View) chargeFor(j *model.Job, d *model.Device) scheduler.Charge {
 	if j == nil || j.Preemptible || d.IsSlot() || v.accessOf(j, d.Host) == model.AccessOwn {
 		return scheduler.Charge{}
@@ -95,8 +99,8 @@ func (v *View) talliesOf(counts func(user string) bool) map[string]*scheduler.Ta
 	return all
 }
 
-// Counted returns how many devices count for the hard limit of each user who has some, whether there is a limit
-// or not. It omits those of the promise. The caller owns the map.
+// Counted returns each user's device count for hard limit purposes, including users without a
+// limit. It omits promised devices and users with a count of zero. The caller owns the map.
 func (v *View) Counted() map[string]int64 {
 	counted := map[string]int64{}
 	tallies := v.talliesOf(func(string) bool { return true })
@@ -110,7 +114,8 @@ func (v *View) Counted() map[string]int64 {
 	return counted
 }
 
-// limits verifies what the scheduler has counted and published against one that was built from the rows.
+// limits verifies the scheduler's charges and the published next-in-line jobs against a scheduler
+// rebuilt from the rows.
 func (c *checker) limits(is, want *scheduler.Scheduler) {
 	if !maps.Equal(is.Charges(), want.Charges()) {
 		c.found("the scheduler counts %v for hard limits, computed from the rows %v", is.Charges(), want.Charges())

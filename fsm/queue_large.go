@@ -51,7 +51,7 @@ func (v *View) fitsTwice(j *model.Job) bool {
 		return unwantedSlice || scheduler.SkipsDisplay(parsed, d) || !parsed.MatchStable(d.Label)
 	}
 	needed := 2 * j.PerHost() // capturing j below would move each submitted job to the heap
-	// A match costs far more than a count, so only hosts with enough devices get one.
+	// Matching a selector is expensive, so check the host's device count first.
 	enough := func(devices []*model.Device) bool {
 		return len(devices) >= needed && len(slices.DeleteFunc(devices, unfit)) >= needed
 	}

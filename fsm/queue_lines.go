@@ -12,17 +12,18 @@ import (
 	"rcd/scheduler"
 )
 
-// With fair_turns, each start changes the order of the queue. Users see the order in which a pass would
-// start the jobs if enough devices became free now, so the arrays of two users alternate. It is computed
-// when it is read, by merging the lines of the users.
+// With fair_turns, every job start changes the queue order, so queries compute the order on demand.
+// They merge the parties' lines, where a line is one party's queued jobs. The result is the order
+// in which jobs would start if enough devices became free now. For example, two users' array
+// members alternate.
 
-// lineKey is a job in the line of its owner. It contains what the order depends on, so that counting the
-// jobs ahead reads no rows.
+// lineKey is a queued job's index key. It includes everything that affects queue order, so counting
+// the jobs ahead reads no job rows.
 type lineKey struct {
 	party      string // see scheduler.PartyOf
 	order      scheduler.Order
 	target     string // the named devices, or the selector
-	devices    int32  // or slots, on all hosts
+	devices    int32  // total devices or CPU slots across all hosts
 	priority   int8
 	pinned     bool
 	byAdmin    bool // model.Job.AdminPriority
@@ -46,14 +47,14 @@ func lineKeyOf(j *model.Job) lineKey {
 	return k
 }
 
-// rankingOf returns the ranking of the job of a key.
+// rankingOf returns the scheduler ranking for k's job, with its priority capped by max_priority.
 func (v *View) rankingOf(k *lineKey) scheduler.Ranking {
 	priority := capped(k.priority, k.byAdmin, v.settings.PriorityLimit())
 	return scheduler.Ranking{Priority: priority, SkipsTurns: k.skipsTurns && v.settings.AgingMS != 0 && priority == k.priority}
 }
 
-// indexQueue updates View.lines or, without fair_turns, View.queue. old is nil for a new row, now for a
-// deleted one.
+// indexQueue updates View.lines or, without fair_turns, View.queue. old is nil for a new row, now
+// for a deleted one.
 func (v *View) indexQueue(old, now *model.Job) {
 	var was, is lineKey
 	if old != nil && old.InQueue() {
@@ -69,16 +70,16 @@ func (v *View) indexQueue(old, now *model.Job) {
 	}
 }
 
-// queueLen returns the number of queued jobs that are at no gate.
+// queueLen returns the number of queued jobs that no gate blocks.
 func (v *View) queueLen() int { return v.queue.len() + v.lines.len() }
 
-// line computes the turns of the jobs of one party, one after the other.
+// line computes the turns of one party's jobs by simulating their starts in order.
 type line struct {
 	v        *View
 	standing scheduler.Standing
-	kept     scheduler.Order // of the job with the reservation while its standing applies, or firstOrder
-	ceiling  int8            // the lowest priority among the jobs that stay in the queue
-	inTurns  bool            // one of these takes turns
+	kept     scheduler.Order // reserving job's place while its standing applies, or firstOrder
+	ceiling  int8            // lowest priority among the skipped jobs
+	inTurns  bool            // some skipped job does not have SkipsTurns
 	last     scheduler.Turn
 }
 
@@ -91,7 +92,8 @@ func (v *View) lineOf(party string) line {
 	return l
 }
 
-// start returns the turn of the next job, and continues as if it had started.
+// start returns the turn of the line's next job, k, and updates the standing as if that job had
+// started.
 func (l *line) start(k *lineKey) scheduler.Turn {
 	standing := l.standing
 	if !l.kept.Less(k.order) {
@@ -102,6 +104,7 @@ func (l *line) start(k *lineKey) scheduler.Turn {
 	if ranking.SkipsTurns && !l.inTurns {
 		turn.Key = k.order.At
 	}
+	// Turns never decrease within a line.
 	if l.last.Before(turn) {
 		l.last = turn
 	}
@@ -109,7 +112,8 @@ func (l *line) start(k *lineKey) scheduler.Turn {
 	return l.last
 }
 
-// skip continues after a job that stays in the queue.
+// skip passes over a job that stays queued. The job still limits the ranking of its party's later
+// jobs.
 func (l *line) skip(k *lineKey) {
 	ranking := l.v.rankingOf(k)
 	l.ceiling = min(l.ceiling, ranking.Priority)
@@ -176,22 +180,22 @@ func (v *View) keysInTurns(yield func(lineKey) bool) {
 	}
 }
 
-// jobsAhead describes the jobs that have their turn before one.
+// jobsAhead summarizes the jobs ahead of a given job in the queue.
 type jobsAhead struct {
 	count int
-	own   int     // of the same party
-	later lineKey // the first one that is ahead only because of turns; zero: none
-	// higher is one of another party whose priority counts more; zero: none.
+	own   int     // how many belong to the same party
+	later lineKey // first job that is ahead only because users take turns, or zero
+	// higher is another party's job with a higher effective priority, or zero.
 	higher lineKey
 }
 
-// forecastJob is the number of the job that Forecast adds to the queue.
+// forecastJob is the number of the hypothetical job that Forecast adds to the queue.
 const forecastJob = math.MaxUint64
 
-// aheadInTurns returns the jobs before one that need not be queued, among those that count. The others stay
-// in the queue. Its cost is that of a scan of the keys ahead.
+// aheadInTurns summarizes the jobs ahead of j, which need not be queued. Jobs for which counts
+// returns false are omitted and assumed to stay queued. It scans the index keys of all jobs ahead.
 func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead jobsAhead) {
-	var k lineKey // outside the loop, because it escapes
+	var k lineKey // escapes to the heap, so allocate it only once
 	scan := func(party string, l *line, end scheduler.Order, visit func(scheduler.Turn) bool) {
 		sorted.SetTree(v.lines.tree).Ascend(lineKey{party: party, order: firstOrder}, func(next lineKey) bool {
 			if k = next; k.party != party || !k.order.Less(end) {
@@ -208,6 +212,7 @@ func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead job
 	if j.Number == forecastJob && v.beginsToWait(job.party, 0) {
 		own.standing.SinceMS = v.UptimeMS()
 	}
+	// Simulate the party's own earlier jobs first, because they determine j's turn.
 	scan(job.party, &own, job.order, func(scheduler.Turn) bool {
 		ahead.own++
 		return true
@@ -215,6 +220,7 @@ func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead job
 	ahead.count = ahead.own
 	turn := own.start(&job)
 	earliest := turn
+	// Count the other parties' jobs up to that turn.
 	for head := range v.lineHeads {
 		if head.party == job.party {
 			continue
@@ -236,7 +242,8 @@ func (v *View) aheadInTurns(j *model.Job, counts func(*lineKey) bool) (ahead job
 	return ahead
 }
 
-// outranks reports whether the priority of a job counts more than that of another one of the same kind.
+// outranks reports whether k has a higher effective priority than other. It returns false if only
+// one of them is preemptible.
 func (v *View) outranks(k, other *lineKey) bool {
 	sameKind := scheduler.IsBackground(k.party) == scheduler.IsBackground(other.party)
 	return sameKind && v.rankingOf(k).Priority > v.rankingOf(other).Priority
@@ -244,7 +251,8 @@ func (v *View) outranks(k, other *lineKey) bool {
 
 func anyJob(*lineKey) bool { return true }
 
-// positionInTurns is QueuePosition for a queued job.
+// positionInTurns implements QueuePosition under fair_turns. For a job that names a single device,
+// only jobs that also name that device count.
 func (v *View) positionInTurns(j *model.Job) int {
 	if j.Pinned == "" || j.PerHost() > 1 {
 		return v.aheadInTurns(j, anyJob).count + 1
@@ -260,8 +268,8 @@ func (v *View) positionInTurns(j *model.Job) int {
 	}).count + 1
 }
 
-// amongFirst reports whether a job that is not queued would be before the last of the first MaxForecast
-// jobs of the queue.
+// amongFirst reports whether unqueued job j would be among the first MaxForecast jobs in the queue.
+// last is currently the last of those jobs.
 func (v *View) amongFirst(j, last *model.Job) bool {
 	if v.settings.FairTurns {
 		return v.aheadInTurns(j, anyJob).count < MaxForecast
@@ -269,11 +277,11 @@ func (v *View) amongFirst(j, last *model.Job) bool {
 	return scheduler.OrderOf(j).Less(scheduler.OrderOf(last))
 }
 
-// strictLevelMS is what a level of priority is worth without aging: more than any uptime.
+// strictLevelMS is the weight of one priority level when aging is off. It exceeds any uptime.
 const strictLevelMS = 1 << 44
 
-// queueKey returns Job.QueueAtMS. From command.LevelRequeue on, jobs of one priority are in the order of their
-// waiting also without aging, because that of their numbers would keep a requeued job in front.
+// queueKey computes Job.QueueAtMS. From command.LevelRequeue, jobs of equal priority sort by queue
+// time even without aging, because sorting by job number would leave a requeued job in front.
 func (v *View) queueKey(queuedUptimeMS int64, priority int8) int64 {
 	agingMS := v.settings.AgingMS
 	if agingMS == 0 && v.meta.Feature >= command.LevelRequeue {

@@ -16,10 +16,10 @@ import (
 
 const (
 	levelTakeIdle    = 6 // scheduler.Scheduler.TakeIdle
-	levelUnprotected = 6 // a new cluster has the preempt_after_ms 0
+	levelUnprotected = 6 // new clusters start with preempt_after_ms set to 0
 )
 
-// preempt lets a job in the queue claim devices, of which some have preemptible jobs.
+// preempt records a queued job's claim on devices that preemptible jobs must vacate.
 func (t *txn) preempt(number uint64, devices []string) {
 	j := t.mustJob(number)
 	standing, _ := t.Standing(scheduler.PartyOf(j))
@@ -34,7 +34,8 @@ func (t *txn) start(number uint64, devices []string) {
 	t.place(number, devices)
 }
 
-// noWaitRemains reports whether a no-wait job is queued, so that this entry ends it and runs the passes again.
+// noWaitRemains reports whether a no-wait job is still queued. If so, this entry will end the job
+// and run the scheduler again.
 func (t *txn) noWaitRemains() bool {
 	return t.meta.Feature >= levelQueue && slices.ContainsFunc(t.noWait, func(number uint64) bool {
 		j := t.jobs.get(number)
@@ -42,8 +43,8 @@ func (t *txn) noWaitRemains() bool {
 	})
 }
 
-// settleClaims places the jobs that have preempted others and whose devices have no leases any more, and drops
-// the claims that have failed. It considers only those of which the job or a device has changed.
+// settleClaims drops failed preemption claims and starts ordinary jobs whose claimed devices are
+// all vacant. It examines only claims whose job or devices changed.
 func (t *txn) settleClaims() {
 	t.updateVictims()
 	for _, number := range takeAll(&t.changedClaims) {
@@ -60,7 +61,7 @@ func (t *txn) settleClaims() {
 	}
 }
 
-// isVacant reports whether none of some devices has a lease.
+// isVacant reports whether all the devices are unleased.
 func (t *txn) isVacant(devices []string) bool {
 	return !slices.ContainsFunc(devices, func(id string) bool { return t.mustDevice(id).Lease != 0 })
 }
@@ -73,9 +74,10 @@ func takeAll(list *[]uint64) []uint64 {
 	return slices.Compact(numbers)
 }
 
-// keepsClaim reports whether a job that preempts others can still get all its devices, and run there without
-// delaying the reservation.
+// keepsClaim reports whether a job that preempts others can still get all its devices, and run
+// there without delaying the reservation.
 func (t *txn) keepsClaim(j *model.Job) bool {
+	// The claim was checked against the reservation using the job's time limit at the time.
 	if was, is := j.Preempts.RuntimeS, scheduler.Runtime(j); was != 0 && (is == 0 || is > was) {
 		return false
 	}
@@ -101,6 +103,7 @@ func (t *txn) returnTurn(j *model.Job) {
 	}
 	row := *was
 	row.SinceMS = j.Preempts.SinceMS
+	// Do not move back past the party's other claims or live leases.
 	for other := range t.claimants {
 		if other.Preempts != nil && scheduler.PartyOf(other) == party {
 			if row.SinceMS = max(row.SinceMS, other.Preempts.AtMS); row.SinceMS == claimedMS {
@@ -117,12 +120,14 @@ func (t *txn) returnTurn(j *model.Job) {
 	t.sched.SetSince(party, row.SinceMS)
 }
 
-// signalVictims stops the victims of the claims that have changed, if all victims of the claim are due. It runs
-// after the pass, in which the job may have started elsewhere.
+// signalVictims signals the victims of each claim in waitingClaims, provided that all of them have
+// had their minimum runtime. It runs after the pass, which may have started the claiming job
+// elsewhere.
 func (t *txn) signalVictims() {
 	for _, number := range takeAll(&t.waitingClaims) {
 		j := t.jobs.get(number)
-		if j == nil || j.Preempts == nil || t.PreemptionAtMS(j) > max(t.UptimeMS(), 1) { // nil: pruned after a sweep
+		// j is nil if it was pruned after a liveness sweep listed it.
+		if j == nil || j.Preempts == nil || t.PreemptionAtMS(j) > max(t.UptimeMS(), 1) {
 			continue
 		}
 		if j.Preemptible && t.isVacant(j.Claim) { // the pass has not started it
@@ -138,7 +143,8 @@ func (t *txn) signalVictims() {
 	}
 }
 
-// signalVictim stops the preemptible job on a device for another job.
+// signalVictim preempts the job on d to make room for j. A service on lent devices is put to sleep
+// instead.
 func (t *txn) signalVictim(d *model.Device, j *model.Job) {
 	if victim := t.firstOn(d); t.IsLent(victim) {
 		if s := t.servedBy(victim); s != nil && !victim.KillRequested {
@@ -153,7 +159,8 @@ func (t *txn) signalVictim(d *model.Device, j *model.Job) {
 	}
 }
 
-// reviewClaims makes the entry signal all victims that are due.
+// reviewClaims queues every claim for signalVictims, because victims become eligible as time
+// passes.
 func (t *txn) reviewClaims() {
 	for j := range t.claimants {
 		t.waitingClaims = append(t.waitingClaims, j.Number)
@@ -163,8 +170,9 @@ func (t *txn) reviewClaims() {
 // firstOn returns the first job of the lease of a device.
 func (v *View) firstOn(d *model.Device) *model.Job { return v.jobs.get(v.leases.get(d.Lease).Jobs[0]) }
 
-// Victims returns the preemptible jobs that a job waits for, in the order of its Claim. A job on several hosts is
-// listed once, by its rank 0 unless that has been pruned. The caller owns the slice.
+// Victims returns the preemptible jobs that a job waits for, in the order of its Claim. A job on
+// several hosts is listed once, by its rank 0 unless that has been pruned. The caller owns the
+// slice.
 func (v *View) Victims(claimant *model.Job) (victims []*model.Job) {
 	for _, id := range claimant.Claim {
 		d := v.devices.get(id)
@@ -178,8 +186,8 @@ func (v *View) Victims(claimant *model.Job) (victims []*model.Job) {
 	return victims
 }
 
-// PreemptionAtMS returns the uptime from which the victims of a job are signalled, or 0 if all have been, or it
-// has none.
+// PreemptionAtMS returns the earliest uptime at which the claimant's victims can be signaled, or 0
+// if none remain to be signaled.
 func (v *View) PreemptionAtMS(claimant *model.Job) (uptimeMS int64) {
 	if claimant.Preempts == nil {
 		return 0
@@ -192,8 +200,8 @@ func (v *View) PreemptionAtMS(claimant *model.Job) (uptimeMS int64) {
 	return uptimeMS
 }
 
-// PreemptedFor returns the job that has claimed a device of a preemptible job on one of its hosts, or nil. Among
-// several, it is the one whose victims are signalled first.
+// PreemptedFor returns the job that has claimed a device from any of j's ranks, or nil. If there
+// are several, it returns the one that signals its victims first.
 func (v *View) PreemptedFor(j *model.Job) (claimant *model.Job) {
 	if !v.isStoppable(j) {
 		return nil
@@ -227,12 +235,14 @@ func (v *View) victimOf(l *model.Lease) *model.Victim {
 	}
 	j := v.jobs.get(l.Jobs[0])
 	switch {
-	case j.Hold != 0: // only the jobs inside are left
+	case j.Hold != 0: // the lease's original job has ended, leaving only jobs inside it
 		return &model.Victim{Job: j.Hold, Stopping: true}
 	case j.KillRequested:
 		return &model.Victim{Job: j.FirstRank(), Stopping: true}
 	}
 	victim := v.newVictim(j, l, l.Host, 0)
+	// The job can be preempted only if all its hosts are reachable. Its minimum runtime counts from
+	// the last rank's start.
 	for _, each := range v.Ranks(j) {
 		if !each.State.Active() {
 			continue
@@ -249,7 +259,8 @@ func (v *View) victimOf(l *model.Lease) *model.Victim {
 	return victim
 }
 
-// newVictim returns Device.Victim for a job that has started on a host at an uptime, or nil if it cannot be stopped.
+// newVictim returns Device.Victim for a job that started on host at uptime startMS, or nil if the
+// job cannot be preempted.
 func (v *View) newVictim(j *model.Job, l *model.Lease, host string, startMS int64) *model.Victim {
 	if !l.Stoppable() {
 		return nil
@@ -270,7 +281,7 @@ func (t *txn) noteVictim(old *model.Job) {
 	t.noteRanks(old)
 }
 
-// noteRanks makes updateVictims consider the leases of a job on all its hosts.
+// noteRanks queues the leases of j's active ranks for updateVictims.
 func (t *txn) noteRanks(j *model.Job) {
 	for _, each := range t.Ranks(j) {
 		if each.State.Active() {
@@ -279,8 +290,8 @@ func (t *txn) noteRanks(j *model.Job) {
 	}
 }
 
-// noteHosts makes updateVictims consider the preemptible jobs on the hosts that the entry has changed, which may
-// have become silent or returned.
+// noteHosts queues the stoppable jobs on hosts that this entry changed for updateVictims, because
+// those hosts may have become unreachable or reconnected.
 func (t *txn) noteHosts() {
 	for _, host := range t.agents.dirty {
 		for _, l := range t.LeasesOn(host) {
@@ -318,8 +329,9 @@ func sameVictim(a, b *model.Victim) bool {
 	return a != nil && b != nil && *a == *b
 }
 
-// preemption verifies the exception of law 6: a job waits for claimed devices only while one of them has a
-// preemptible job that is not due yet, or is being stopped. No other job is preempted.
+// preemption verifies the exception to invariant 6: a preempting job waits only while victims
+// remain on its claimed devices, and no other kind of job occupies them. It also verifies
+// Device.Victim.
 func (c *checker) preemption() {
 	v := c.v
 	for _, d := range v.devices.scan {
@@ -342,10 +354,11 @@ func (c *checker) preemption() {
 	}
 }
 
-// stopMS returns the longest time from the signal to a job until its devices are free.
+// stopMS returns the maximum time between signaling j and its devices becoming free.
 func (v *View) stopMS(j *model.Job) int64 { return v.stopGraceMS(j) + scheduler.EndAllowanceMS }
 
-// stopGraceMS returns how long a victim can run after its grace signal. Hosts send a default one if it has none.
+// stopGraceMS returns how long a victim may run after its grace signal. Hosts use a default signal
+// and grace period if the job specifies none.
 func (v *View) stopGraceMS(victim *model.Job) int64 {
 	if victim.Serves != nil && !victim.Preemptible { // its host finishes the open requests
 		return model.MaxStopGrace.Milliseconds()

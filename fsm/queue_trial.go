@@ -8,18 +8,19 @@ import (
 	"rcd/scheduler"
 )
 
-// trial runs the scheduler on a copy of the devices and of some queued jobs, to find out what it would do.
+// trial simulates scheduling on a copy of the devices and selected queued jobs, without changing
+// the lease table.
 type trial struct {
 	v       *View
 	sched   *scheduler.Scheduler
-	jobs    map[uint64]*model.Job    // that are still queued; never iterated
+	jobs    map[uint64]*model.Job    // jobs still queued; never iterated
 	changed map[string]*model.Device // rows that differ from those of v; never iterated
-	holders map[uint64]*model.Job    // of the leases that it has begun; never iterated
-	leases  uint64                   // the last number of one
-	freed   []uint64                 // jobs of whose claim a device has lost its lease since the last pass
+	holders map[uint64]*model.Job    // jobs by simulated lease number; never iterated
+	leases  uint64                   // last lease number issued
+	freed   []uint64                 // claimants with a device vacated since the last pass
 
 	awaiting []uint64       // preemptible jobs with a claim
-	lent     []*model.Lease // those with Lent
+	lent     []*model.Lease // leases of services that borrow reserved devices
 }
 
 func newTrial(v *View) *trial {
@@ -43,7 +44,8 @@ func (t *trial) add(j *model.Job) {
 	}
 }
 
-// remove removes a job with its claim, and returns a copy without that.
+// remove removes a job and its claim from the trial, and returns a copy of the job with no claim or
+// gates.
 func (t *trial) remove(number uint64) *model.Job {
 	j := *t.jobs[number]
 	if delete(t.jobs, number); scheduler.Considers(&j) {
@@ -86,7 +88,7 @@ func (t *trial) chargesOf(d *model.Device) charges {
 	return combineCharges(holder, t.v.chargeFor(claimant, d), lent)
 }
 
-// freeCounted is free, except that the devices still count for the hard limit of their holder.
+// freeCounted is like free, but the devices continue to count against the holder's hard limit.
 func (t *trial) freeCounted(l *model.Lease) {
 	for _, id := range l.Devices {
 		c := t.chargesOf(t.device(id))
@@ -95,17 +97,19 @@ func (t *trial) freeCounted(l *model.Lease) {
 	t.free(l)
 }
 
-// trialPass receives what a pass does. Each function may be nil.
+// trialPass holds the callbacks for a simulated pass. Either may be nil.
 type trialPass struct {
-	// placed receives each job with one lease for all its devices, and the uptime at which it has left them at the
-	// latest; 0: it has no time limit.
+	// placed is called for each job that starts. l covers its devices on all hosts. endMS is the
+	// uptime by which it releases them, or 0 if it has no time limit.
 	placed func(j *model.Job, l *model.Lease, endMS int64)
-	// claimed receives each job that claims devices. It returns the uptime at which it gets them at the latest.
+	// claimed is called for each job that claims devices. It returns the uptime by which the job
+	// will start.
 	claimed func(j *model.Job, devices []string) (startMS int64)
 }
 
-// place places all queued jobs that can start at an uptime, and lets others claim devices.
+// place simulates scheduling at uptimeMS, starting jobs and making claims until nothing changes.
 func (t *trial) place(uptimeMS int64, pass trialPass) {
+	// As in settleClaims, jobs whose claimed devices are vacant start before the pass.
 	for _, number := range takeAll(&t.freed) {
 		if j := t.jobs[number]; j != nil && !slices.ContainsFunc(j.Claim, func(id string) bool { return !t.isReady(id) }) {
 			t.start(number, j.Claim, uptimeMS, pass)
@@ -120,7 +124,8 @@ func (t *trial) place(uptimeMS int64, pass trialPass) {
 
 func (t *trial) isReady(id string) bool { return t.device(id).State == model.DeviceReady }
 
-// limitEnd returns the uptime at which a job that starts on devices has left them at the latest, or 0.
+// limitEnd returns the uptime by which a job that starts at startMS releases its devices, or 0 if
+// there is no bound.
 func (t *trial) limitEnd(j model.Job, devices []string, startMS int64) int64 {
 	keptMS := int64(0)
 	if j.EndByMS != 0 {
@@ -170,10 +175,10 @@ func (t *trial) claim(number uint64, devices []string, uptimeMS int64, pass tria
 	t.add(j)
 }
 
-// isLive reports whether a lease with devices has not ended.
+// isLive reports whether l is still active in the trial. The lease must have devices.
 func (t *trial) isLive(l *model.Lease) bool { return t.device(l.Devices[0]).Lease == l.Number }
 
-// free ends a lease with devices.
+// free ends l in the trial and releases its devices.
 func (t *trial) free(l *model.Lease) {
 	party, n := scheduler.PartyOfLease(l)
 	t.sched.Use(party, -n)

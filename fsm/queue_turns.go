@@ -7,12 +7,13 @@ import (
 	"rcd/scheduler"
 )
 
-// With fair_turns, a party (see scheduler.PartyOf) has a row in View.turns while it has queued jobs or
-// devices. A later job is submitted after the last start, so nothing is lost with the row. The job that has
-// the reservation is in metaRow. The rule is in package scheduler.
+// This file stores the state for fair_turns; package scheduler implements the ordering. A party
+// (see scheduler.PartyOf) has a row in View.turns while it has queued jobs or devices. Deleting the
+// row afterward loses nothing, because any new job's submission is later than the recorded start.
+// metaRow stores which job holds the reservation.
 
-// Standing returns what the turns of a party depend on, and whether it has queued jobs or devices
-// while fair_turns is on.
+// Standing returns the usage that determines a party's turn. The boolean reports whether fair_turns
+// is on and the party has queued jobs or devices.
 func (v *View) Standing(party string) (scheduler.Standing, bool) {
 	row := v.turns.get(party)
 	if row == nil {
@@ -25,7 +26,7 @@ func (v *View) kept() scheduler.Kept {
 	return scheduler.Kept{Job: v.meta.KeptJob, Standing: scheduler.Standing{SinceMS: v.meta.KeptSinceMS, Devices: v.meta.KeptDevices}}
 }
 
-// loadTurns prepares a new scheduler.
+// loadTurns loads the stored fair_turns state into a new scheduler.
 func (v *View) loadTurns(s *scheduler.Scheduler) {
 	if !v.settings.FairTurns {
 		return
@@ -36,14 +37,15 @@ func (v *View) loadTurns(s *scheduler.Scheduler) {
 	}
 }
 
-// use adds the devices of a lease to those of its holder, or subtracts them if sign is -1. A copy and a job
-// inside a hold get none, so they take no turn.
+// use adds a lease's devices to its party's usage, or subtracts them if sign is -1. File transfer
+// jobs and jobs inside a hold acquire no devices, so they do not use a turn.
 func (t *txn) use(l *model.Lease, sign int) {
 	party, n := scheduler.PartyOfLease(l)
 	t.hold(party, n*sign)
 }
 
-// hold adds devices to those of a party, which is its turn, or subtracts them.
+// hold changes a party's device count by n. An increase uses the party's turn, which restarts its
+// waiting time.
 func (t *txn) hold(party string, n int) {
 	if n == 0 {
 		return
@@ -63,8 +65,9 @@ func (t *txn) hold(party string, n int) {
 	t.turns.put(row)
 }
 
-// awaitsTurn reports whether a job is in the queue or at a gate. It is not while it waits for the end of its other
-// ranks, whose devices keep the row.
+// awaitsTurn reports whether j is competing for devices or blocked by a gate. It excludes a job
+// that is waiting for its other ranks to end, because their devices already keep the party's row
+// alive.
 func awaitsTurn(j *model.Job) bool { return j != nil && (j.InQueue() || j.Gated()) }
 
 // queuedOf returns the number of jobs of a party that await their turn.
@@ -80,7 +83,8 @@ func (v *View) queuedOf(party string) int64 {
 	return own[heldQueued] - own[heldQueuedSlots] - own[heldQueuedBackground]
 }
 
-// noteTurn is called for each change of a job. old is nil for a new one.
+// noteTurn maintains the party's row when a job enters or leaves the queue. It is called for every
+// job change, with a nil old for a new job.
 func (t *txn) noteTurn(old, now *model.Job) {
 	switch was := awaitsTurn(old); {
 	case !t.settings.FairTurns || was == awaitsTurn(now):
@@ -97,9 +101,10 @@ func (t *txn) noteTurn(old, now *model.Job) {
 	}
 }
 
-// beginsToWait reports whether the waiting of a party with a new job must count from now. Otherwise a priority above
-// max_priority would move the job back to the last start of its owner, and so before those of others. counted is 1 if the
-// table has the job, or one that it replaces.
+// beginsToWait reports whether a submission must restart the party's waiting time, because
+// priorities are capped and the party has no other queued job. Otherwise, a priority above
+// max_priority would backdate the job to the party's last start, ahead of other users. counted is 1
+// if the table already contains the job or one that it replaces, and 0 otherwise.
 func (v *View) beginsToWait(party string, counted int64) bool {
 	return v.settings.PriorityLimit() < model.MaxPriority && v.settings.AgingMS != 0 && v.queuedOf(party) == counted
 }
@@ -116,15 +121,16 @@ func capped(priority int8, byAdmin bool, limit int8) int8 {
 	return min(priority, limit)
 }
 
-// mayLeave makes settleTurns examine the row of a party. Until then it stays, for a job that is retried.
+// mayLeave marks a party's row for possible deletion by settleTurns. Deletion is deferred so that a
+// job retried in this entry keeps its party's standing.
 func (t *txn) mayLeave(party string) {
 	if n := len(t.leaving); n == 0 || t.leaving[n-1] != party {
 		t.leaving = append(t.leaving, party)
 	}
 }
 
-// settleTurns runs after the last pass of an entry. It stores the job with the reservation, and deletes the rows
-// of parties without queued jobs and devices.
+// settleTurns runs after an entry's last pass. It stores the reserving, promised and next-in-line
+// jobs, and deletes the rows of parties with neither queued jobs nor devices.
 func (t *txn) settleTurns() {
 	kept := t.sched.Kept()
 	t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = kept.Job, kept.SinceMS, kept.Devices
@@ -141,7 +147,8 @@ func (t *txn) settleTurns() {
 // reviewTurns makes settleTurns examine all rows, after jobs were deleted.
 func (t *txn) reviewTurns() { t.leaving = append(t.leaving, t.turns.tree.Keys()...) }
 
-// adjustTurns is called after the settings have changed.
+// adjustTurns rebuilds the scheduler if a settings change affects fair turns. was holds the
+// previous settings.
 func (t *txn) adjustTurns(was *model.Settings) {
 	switch on := t.settings.FairTurns; {
 	case on != was.FairTurns:
@@ -154,8 +161,8 @@ func (t *txn) adjustTurns(was *model.Settings) {
 	t.sched = newScheduler(t.View)
 }
 
-// rebuildTurns deletes all state of turns, and creates it again if they are on. The job with the reservation
-// keeps it.
+// rebuildTurns rebuilds the queue indexes and, if fair_turns is on, the parties' rows. The
+// reserving job keeps its reservation.
 func (t *txn) rebuildTurns() {
 	t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = 0, 0, 0
 	t.queue.clear()
@@ -175,14 +182,15 @@ func (t *txn) rebuildTurns() {
 	if t.reservation == nil || t.reservation.Promise {
 		return
 	}
-	if j := t.jobs.get(t.reservation.Job); j != nil && j.InQueue() { // it is that of the last entry
+	// The reservation dates from the previous entry, so its job may have left the queue.
+	if j := t.jobs.get(t.reservation.Job); j != nil && j.InQueue() {
 		own, _ := t.Standing(j.Submitter)
 		t.meta.KeptJob, t.meta.KeptSinceMS, t.meta.KeptDevices = j.Number, own.SinceMS, own.Devices
 	}
 }
 
-// turnsOfRows returns the turns that follow from the leases and the queued jobs. The last start is that of
-// the newest live lease, or claim that preempts.
+// turnsOfRows derives the parties' rows from the leases and queued jobs. A party's last start is
+// the time of its newest live lease or preempting claim.
 func (v *View) turnsOfRows() (rows []model.Turn) {
 	at := map[string]int{} // the index in rows; never iterated
 	of := func(party string) *model.Turn {
@@ -209,7 +217,8 @@ func (v *View) turnsOfRows() (rows []model.Turn) {
 	return rows
 }
 
-// turns verifies the state of turns against the other rows, and against a scheduler that was built from them.
+// turns verifies the state of turns against the other rows, and against a scheduler that was built
+// from them.
 func (c *checker) turns(s *scheduler.Scheduler) {
 	v := c.v
 	var want []model.Turn

@@ -8,11 +8,13 @@ import (
 	"rcd/scheduler"
 )
 
-// A job claims the devices of preemptible jobs only when its whole set is open. With a promise, that is too late:
-// their grace time would delay the start. So preemptible jobs on its devices are signalled earlier, by the longest
-// time to stop a job, with which the scheduler has computed that start.
+// A job normally claims devices only once all of them are free or preemptible. That is too late for
+// a promised job, because the victims' grace periods would delay its start. Preemptible jobs on
+// promised devices are therefore signaled without a claim, scheduler.StopAllowanceMS before the
+// promised time.
 
-// vacateAtMS returns the uptime at which the preemptible job on a device of a reservation is signalled, or 0.
+// vacateAtMS returns the uptime at which to signal the victim on reserved device d, or 0 if no
+// signal is needed. d.Victim must not be nil.
 func (v *View) vacateAtMS(r *scheduler.Reservation, d *model.Device) int64 {
 	if !r.Promise || r.UntilMS == 0 {
 		return 0
@@ -20,13 +22,15 @@ func (v *View) vacateAtMS(r *scheduler.Reservation, d *model.Device) int64 {
 	if d.Victim.Stopping {
 		return 0
 	}
-	if d.FreeByMS != 0 && d.FreeByMS <= r.UntilMS && !d.Victim.Fetching { // its time limit ends it in time
+	// No signal is needed if the job reaches its time limit by the promised start.
+	if d.FreeByMS != 0 && d.FreeByMS <= r.UntilMS && !d.Victim.Fetching {
 		return 0
 	}
 	return max(r.UntilMS-scheduler.StopAllowanceMS, d.Victim.DueMS(v.settings.PreemptAfter()), 1)
 }
 
-// vacatesInTime reports whether a preemptible job does not need its time limit to end before a promised start.
+// vacatesInTime reports whether preemption alone, regardless of j's time limit, can free j's
+// devices by the promised start.
 func (v *View) vacatesInTime(r *scheduler.Reservation, j *model.Job) bool {
 	if !r.Promise || r.UntilMS == 0 || len(j.Devices) == 0 {
 		return true
@@ -35,7 +39,8 @@ func (v *View) vacatesInTime(r *scheduler.Reservation, j *model.Job) bool {
 	return victim != nil && max(v.UptimeMS(), victim.DueMS(v.settings.PreemptAfter()))+scheduler.StopAllowanceMS <= r.UntilMS
 }
 
-// dueToVacate yields the devices of a reservation, which can be nil, with a vacateAtMS.
+// dueToVacate yields each reserved device whose victim needs a signal, with the uptime at which to
+// send it. r may be nil.
 func (v *View) dueToVacate(r *scheduler.Reservation) iter.Seq2[*model.Device, int64] {
 	return func(yield func(*model.Device, int64) bool) {
 		if r == nil {
@@ -53,7 +58,8 @@ func (v *View) dueToVacate(r *scheduler.Reservation) iter.Seq2[*model.Device, in
 	}
 }
 
-// vacate signals the preemptible jobs that are due for the promise. It reports whether there were any.
+// vacate signals the jobs that must begin stopping now for the promised job to start on time. It
+// reports whether there were any.
 func (t *txn) vacate() (signalled bool) {
 	r := t.sched.Reservation()
 	for d, atMS := range t.dueToVacate(r) {
@@ -65,7 +71,8 @@ func (t *txn) vacate() (signalled bool) {
 	return signalled
 }
 
-// stopsBy returns Device.FreeByMS for a device whose preemptible job begins to stop at the present uptime.
+// stopsBy returns Device.FreeByMS for a device whose preemptible job begins to stop at the present
+// uptime.
 func (v *View) stopsBy(d *model.Device) int64 {
 	if v.meta.Feature < levelQueue {
 		return d.FreeByMS
@@ -74,7 +81,8 @@ func (v *View) stopsBy(d *model.Device) int64 {
 	return min(atMS, cmp.Or(d.FreeByMS, atMS))
 }
 
-// fetchesStoppably returns model.Lease.Fetches for the new lease of a job.
+// fetchesStoppably reports whether j's new lease can be preempted and begins by downloading files
+// from another host (model.Lease.Fetches).
 func (v *View) fetchesStoppably(j *model.Job, l *model.Lease) bool {
 	if v.meta.Feature < levelLend || !l.Stoppable() {
 		return false

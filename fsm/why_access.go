@@ -12,10 +12,11 @@ import (
 
 // This file explains the waits that follow from hard limits, groups, full GPUs and display cards.
 
-// IsFull reports whether jobs that do not name a device wait instead of getting it, because of processes outside rc.
+// IsFull reports whether processes outside rc use so much of d's memory that only jobs requesting d
+// by name may use it.
 func (v *View) IsFull(d *model.Device) bool { return v.settings.SkipFullGPUs && d.Full() }
 
-// fullReason returns the reason of a job for which matching devices are full.
+// fullReason explains that matching GPUs are full. full must not be empty.
 func (v *View) fullReason(full []candidate, nowMS int64) WaitReason {
 	r := WaitReason{Code: WaitDeviceFull}
 	r.Devices, r.More = v.waitDevices(full, nowMS)
@@ -28,7 +29,8 @@ func (v *View) fullReason(full []candidate, nowMS int64) WaitReason {
 	return r
 }
 
-// groupReason returns the reason of a job that cannot use matching hosts of groups.
+// groupReason explains that matching hosts belong to other groups. lent says whether to consider
+// suggesting --preemptible to run there as a guest.
 func groupReason(j *model.Job, foreign []hostCause, lent bool) WaitReason {
 	text := showCauses("it cannot use "+textfmt.Count(len(foreign), "host")+" of other groups", foreign)
 	if lent && j.Serves == nil && couldBePreemptible(&j.JobSpec) {
@@ -37,7 +39,8 @@ func groupReason(j *model.Job, foreign []hostCause, lent bool) WaitReason {
 	return WaitReason{Code: WaitGroup, Message: text + "; see: rc group"}
 }
 
-// promisedTo returns how many common devices the promise adds to those of a user, unless it is that of a job.
+// promisedTo returns how many devices the promise adds to the hard limit count of j's user. It
+// returns 0 if j is the promised job.
 func (v *View) promisedTo(j *model.Job, held *scheduler.Tally) (devices int64) {
 	r := v.reservation
 	if r == nil || !r.Promise || r.Job == j.FirstRank() {
@@ -52,7 +55,8 @@ func (v *View) promisedTo(j *model.Job, held *scheduler.Tally) (devices int64) {
 	return with.Devices() - held.Devices()
 }
 
-// nextInLineBefore returns the job of the same owner for which a job must leave room, or the zero value.
+// nextInLineBefore returns the user's next-in-line job if j must leave hard limit allowance for it,
+// or the zero value.
 func (v *View) nextInLineBefore(j *model.Job) scheduler.NextInLine {
 	next := v.inLine[j.Submitter]
 	if j.Serves != nil || j.FirstRank() == v.meta.Promised || !next.Place.Less(scheduler.Order{At: j.QueueAtMS, Number: j.FirstRank()}) {
@@ -61,8 +65,9 @@ func (v *View) nextInLineBefore(j *model.Job) scheduler.NextInLine {
 	return next
 }
 
-// competesOn reports whether the queued jobs of a party may get the hosts of a group, which can be nil, before a job.
-// It takes a name for a member, and a user with a job in line for one at the limit.
+// competesOn estimates whether party's queued jobs compete with j for g's hosts, or for unowned
+// hosts if g is nil. It judges membership by user name alone, and assumes that a user with a
+// next-in-line job is at the hard limit.
 func (v *View) competesOn(g *model.Group, party string, j *model.Job) bool {
 	user, _ := scheduler.UserOf(party)
 	if g != nil {
@@ -75,8 +80,9 @@ func (v *View) competesOn(g *model.Group, party string, j *model.Job) bool {
 	return !atLimit || user == j.Submitter
 }
 
-// applyLimit sets the reason of a job whose hard limit keeps it from common devices, and removes these if it can
-// get none. It must agree with package scheduler.
+// applyLimit adds a wait reason to the survey if the hard limit restricts its job. If the job can
+// use no unowned host, it also removes those hosts' devices from the survey. The calculation must
+// agree with package scheduler.
 func (v *View) applyLimit(s *survey) {
 	j := s.job
 	most, limited := v.limitOf(j)
@@ -91,6 +97,7 @@ func (v *View) applyLimit(s *survey) {
 	hosts, perHost := int(max(j.Hosts, 1)), max(j.PerHost(), len(j.PinnedDevices()))
 	size, inLine := int64(hosts*perHost), v.nextInLineBefore(j)
 	own := scheduler.OwnHostsNeeded(hosts, perHost, room-inLine.Devices)
+	// The whole job fits within the remaining allowance.
 	if own == 0 {
 		return
 	}
@@ -122,7 +129,8 @@ func (v *View) applyLimit(s *survey) {
 	s.limit = []WaitReason{{Code: WaitLimit, Message: text}}
 }
 
-// reservationOf returns the reservation that has a device, or else the first one.
+// reservationOf returns the additional reservation that includes a device, or otherwise the main
+// reservation, which may be nil.
 func (v *View) reservationOf(device string) *scheduler.Reservation {
 	for i := range v.further {
 		if slices.Contains(v.further[i].Devices, device) {
@@ -132,15 +140,15 @@ func (v *View) reservationOf(device string) *scheduler.Reservation {
 	return v.reservation
 }
 
-// withoutReserved returns the devices that are not reserved for another job than j, and the ID of
-// the first other one, or "".
+// withoutReserved filters out the devices that another job's reservation prevents j from using. It
+// also returns the first removed device's ID, or "".
 func (v *View) withoutReserved(devices []candidate, j *model.Job) (rest []candidate, first string) {
 	for _, c := range devices {
 		r := v.reservationOf(c.device.ID)
 		switch {
 		case r == nil, r.Tentative, r.Job == j.Number, !slices.Contains(r.Devices, c.device.ID):
 			rest = append(rest, c)
-		case j.Preemptible && !r.Promise: // the reservation does not hold for it
+		case j.Preemptible && !r.Promise: // only a promise blocks preemptible jobs
 			rest = append(rest, c)
 		case v.usesReserved(j) && v.leavesInTime(r) && c.device.Free():
 			rest = append(rest, c)
@@ -151,7 +159,8 @@ func (v *View) withoutReserved(devices []candidate, j *model.Job) (rest []candid
 	return rest, first
 }
 
-// decisive returns the queued jobs that can keep a job from free devices.
+// decisive returns the queued jobs that can keep j off free devices: the reserving jobs and its
+// user's next-in-line job.
 func (v *View) decisive(j *model.Job) (jobs []uint64) {
 	if v.reservation != nil {
 		jobs = append(jobs, v.reservation.Job)
@@ -165,7 +174,7 @@ func (v *View) decisive(j *model.Job) (jobs []uint64) {
 	return jobs
 }
 
-// displayReason returns the reason of a job that does not get these display cards, although they match.
+// displayReason explains that a job skips these matching GPUs because they are display GPUs.
 func displayReason(cards []*model.Device) WaitReason {
 	r := WaitReason{Code: WaitDisplay, Message: "it cannot use " + displayText(cards[0])}
 	if len(cards) > 1 {

@@ -10,49 +10,52 @@ import (
 	"rcd/scheduler"
 )
 
-// Advice comes from forecasts for variants of one job. It only reads a view, and no entry depends on it.
+// This file suggests options that would start a job sooner, by running forecasts for variants of
+// the job. It only reads a view and never affects how Raft entries are applied.
 
-// MaxAdvice is the maximum number of variants that are advised for one job.
+// MaxAdvice is the maximum number of suggestions for one job.
 const MaxAdvice = 2
 
 const (
 	// minAdvisedWaitMS is the shortest wait for which there is advice.
 	minAdvisedWaitMS = minuteMS
-	// minGainMS is how much earlier a variant must start, unless it starts at once. It must also halve the wait.
+	// minGainMS is how much earlier a variant must start, unless it starts at once. It must also
+	// halve the wait.
 	minGainMS = 10 * minuteMS
-	// unknownWaitMS is the time within which a variant must start if the wait of the job is not known.
+	// unknownWaitMS is how soon a variant must start if the original job's wait is unknown.
 	unknownWaitMS = 60 * minuteMS
-	// reactionMS is for how long a time limit should still fit before a reservation, so that a person can use it.
+	// reactionMS is how long a suggested time limit should remain short enough to backfill, so that
+	// the user has time to act.
 	reactionMS = minuteMS
 )
 
-// Advice is one other option with which a job would start much sooner. Exactly one of the first four fields
-// is set.
+// Advice suggests changing one option so that a job starts much sooner. Exactly one of the first
+// four fields is set.
 type Advice struct {
 	MaxRuntimeS  int64
 	Count, Hosts uint32
 	Preemptible  bool
-	// WaitMS is the time until the latest start, as in a Forecast; 0: the job starts at once.
+	// WaitMS is the longest expected wait, as in a Forecast. 0 means an immediate start.
 	WaitMS int64
-	// InPlace: the advice is for a command.JobChange. Otherwise a queued job is cancelled first, and then
-	// submitted again.
+	// InPlace is set if a command.JobChange can apply the advice. Otherwise, a queued job must be
+	// canceled and resubmitted.
 	InPlace bool
 }
 
-// AdviceLimits are what the caller knows about a job besides its specification.
+// AdviceLimits rules out suggestions that the caller knows to be unsuitable for the job.
 type AdviceLimits struct {
 	MinRuntimeS      int64 // no shorter time limit is advised
 	NeverPreemptible bool
 }
 
-// Advise is AdviseFor a submitter who is in no group.
+// Advise is like AdviseFor, for a submitter who belongs to no group.
 func (v *View) Advise(spec model.JobSpec, limits AdviceLimits, nowMS int64) []Advice {
 	return v.AdviseFor("", spec, limits, nowMS)
 }
 
-// AdviseFor returns advice for a job that would be submitted at nowMS in cluster time with a token of this scope,
-// the earliest start first. The selector must be valid. It runs some tens of forecasts at most, each with
-// MaxForecast jobs at most.
+// AdviseFor returns advice for a hypothetical job submitted at cluster time nowMS, earliest start
+// first. identity is the scope of the submitter's token. The selector must be valid. It runs up to
+// a few dozen forecasts, each limited by MaxForecast.
 func (v *View) AdviseFor(identity string, spec model.JobSpec, limits AdviceLimits, nowMS int64) []Advice {
 	if v.afterGate(spec.After) != 0 {
 		return nil
@@ -60,12 +63,14 @@ func (v *View) AdviseFor(identity string, spec model.JobSpec, limits AdviceLimit
 	return v.advise(v.hypothetical(identity, spec, nowMS), limits, nowMS)
 }
 
-// AdviseJob is Advise for a job of the lease table. There is none unless it competes for devices.
+// AdviseJob is like Advise, for an existing job. It returns nil unless the job is competing for
+// devices.
 func (v *View) AdviseJob(j *model.Job, limits AdviceLimits, nowMS int64) []Advice {
 	if j = v.Ranks(j)[0]; !j.InQueue() {
 		return nil
 	}
-	if grace, err := model.ParseGraceSignal(j.Env[model.GraceSignalEnv]); err == nil { // it must not come at the start
+	// The time limit must exceed the grace period, or the job would be signaled as it starts.
+	if grace, err := model.ParseGraceSignal(j.Env[model.GraceSignalEnv]); err == nil {
 		limits.MinRuntimeS = max(limits.MinRuntimeS, grace.Before.Milliseconds()/secondMS+1)
 	}
 	preemptible := j.JobSpec
@@ -79,17 +84,19 @@ type adviser struct {
 	v     *View
 	job   *model.Job
 	nowMS int64
-	// others are the first jobs of the queue and the decisive ones, without job. No other job can
-	// start now (law 6), so they decide exactly whether a variant starts at once.
+	// others contains the first MaxForecast queued jobs and those from View.decisive, excluding
+	// job. By invariant 6 no other job can start now, so these suffice to decide whether a variant
+	// starts immediately.
 	others []*model.Job
-	// limited: the queue is longer. beyond: job is not among its first ones, and lastBeyond: a new job with its
-	// options would not be.
+	// limited is set if the queue exceeds MaxForecast jobs. beyond is set if job lies past that
+	// cutoff, and lastBeyond if it would after resubmission.
 	limited, beyond, lastBeyond bool
 	withinMS                    int64 // the longest wait that is worth advice
 }
 
 func (v *View) advise(j *model.Job, limits AdviceLimits, nowMS int64) (all []Advice) {
 	a := v.newAdviser(j, nowMS)
+	// Forecast the unchanged job to decide how soon a variant must start.
 	switch waitMS, known := a.wait(Advice{InPlace: true}, nowMS, maxRuntimeS*secondMS); {
 	case !known:
 		a.withinMS = unknownWaitMS
@@ -104,6 +111,7 @@ func (v *View) advise(j *model.Job, limits AdviceLimits, nowMS int64) (all []Adv
 		kinds = append(kinds, count, hosts, a.preemptible(limits))
 	}
 	for _, variants := range kinds {
+		// Nothing can improve on a full list of immediate starts.
 		if len(all) == MaxAdvice && all[MaxAdvice-1].WaitMS == 0 {
 			break
 		}
@@ -142,19 +150,20 @@ func (v *View) newAdviser(j *model.Job, nowMS int64) *adviser {
 	return a
 }
 
-// canSubmitAgain reports whether there can be advice for a new job in place of this one.
+// canSubmitAgain reports whether it is safe to suggest canceling and resubmitting the job.
 func (a *adviser) canSubmitAgain() bool {
-	// The devices that are reserved for the job could go to one that the forecast does not have.
+	// Canceling could release the job's reserved devices to a job that the forecast omits.
 	unsure := a.limited && slices.Contains(a.v.decisive(a.job), a.job.Number)
-	// A new job would not have its children, nor the output and the directory of its earlier attempts.
+	// Resubmitting would lose the job's dependents, and its earlier attempts' logs and directory.
 	needed := a.job.Phase().RanBefore || a.v.dependents.any(model.Dependency{Job: a.job.Number})
 	return !unsure && !needed && !a.job.InArray() && a.job.FilesHost == "" && a.job.Serves == nil
 }
 
-// shorter returns the shorter time limits that the scheduler tells apart, the longest first.
+// shorter returns variants with shorter time limits of at least leastS seconds, longest first. It
+// tries only band edges, because the scheduler treats all limits within a band alike.
 func (a *adviser) shorter(leastS int64) (variants []Advice) {
 	if a.job.Number != forecastJob && a.v.meta.Feature < command.LevelRequeue {
-		return nil // it cannot be changed
+		return nil // queued jobs cannot be modified at this feature level
 	}
 	var limits []int64
 	for s := scheduler.LongestLimit(maxRuntimeS * secondMS); s > 0; s = scheduler.LongestLimit(scheduler.OccupationMS(s) - 1) {
@@ -174,7 +183,8 @@ func (a *adviser) shorter(leastS int64) (variants []Advice) {
 	return variants
 }
 
-// smaller returns the variants with fewer devices on each host, and those with fewer hosts, the largest first.
+// smaller returns the variants with fewer devices on each host, and those with fewer hosts, the
+// largest first.
 func (a *adviser) smaller() (count, hosts []Advice) {
 	if a.job.Pinned != "" {
 		return nil, nil
@@ -188,13 +198,14 @@ func (a *adviser) smaller() (count, hosts []Advice) {
 	return count, hosts
 }
 
-// preemptible returns that variant, if the cluster would accept it.
+// preemptible returns the job's preemptible variant, if the cluster would accept it.
 func (a *adviser) preemptible(limits AdviceLimits) []Advice {
 	if a.job.Preemptible || limits.NeverPreemptible || a.v.meta.Feature < command.LevelRequeue {
 		return nil
 	}
 	advice := Advice{Preemptible: true}
-	if ids := a.job.PinnedDevices(); ids != nil { // a selector excludes older hosts by itself
+	// Only named devices need this check, because selectors already exclude older agents.
+	if ids := a.job.PinnedDevices(); ids != nil {
 		if d := a.v.devices.get(ids[0]); d == nil || !scheduler.Supports(d, &a.variant(advice, a.nowMS).JobSpec) {
 			return nil
 		}
@@ -202,8 +213,9 @@ func (a *adviser) preemptible(limits AdviceLimits) []Advice {
 	return []Advice{advice}
 }
 
-// firstBetter returns the first variant that starts soon enough. The search assumes that no variant starts
-// later than one before it. Where that is wrong, it misses advice, but its result is true.
+// firstBetter returns the first variant that starts soon enough. Its binary search assumes that
+// each variant starts no later than the previous one. If that is false, it may miss a suggestion,
+// but never returns an incorrect one.
 func (a *adviser) firstBetter(variants []Advice) (Advice, bool) {
 	better := func(i int) (ok bool) {
 		variants[i].WaitMS, ok = a.wait(variants[i], a.nowMS, a.withinMS)
@@ -214,6 +226,7 @@ func (a *adviser) firstBetter(variants []Advice) (Advice, bool) {
 		return Advice{}, false
 	}
 	i := sort.Search(last, better)
+	// Prefer the next shorter time limit if this one would stop fitting before the user can act.
 	if found := variants[i]; found.MaxRuntimeS != 0 && found.WaitMS == 0 && i < last {
 		if _, stays := a.wait(found, a.nowMS+reactionMS, 0); !stays && better(i+1) && variants[i+1].WaitMS == 0 {
 			i++
@@ -239,8 +252,8 @@ func (a *adviser) variant(advice Advice, nowMS int64) *model.Job {
 	return &j
 }
 
-// wait returns how long the job waits after following advice at nowMS. ok is false if that is unknown, or more
-// than withinMS.
+// wait returns how long the job waits after following advice at nowMS. ok is false if that is
+// unknown, or more than withinMS.
 func (a *adviser) wait(advice Advice, nowMS, withinMS int64) (waitMS int64, ok bool) {
 	t, j := a.v.newForecaster(nowMS), a.variant(advice, nowMS)
 	for _, other := range a.others {
@@ -251,7 +264,9 @@ func (a *adviser) wait(advice Advice, nowMS, withinMS int64) (waitMS int64, ok b
 		beyond = a.lastBeyond || (a.limited && j.Preemptible)
 		t.pass() // other jobs get what was reserved for the cancelled one
 	}
-	if beyond { // an earlier job of its owner, which the forecast does not have, may have the lowest priority
+	// Past the cutoff, only an immediate start can be predicted. Assume the lowest priority, which
+	// the job could inherit from an earlier job of its user that the forecast omits.
+	if beyond {
 		withinMS, j.Priority, j.Large = 0, model.MinPriority, false
 	}
 	if party := scheduler.PartyOf(j); j.Number == forecastJob && a.isNew(party) {
@@ -269,7 +284,8 @@ func (a *adviser) wait(advice Advice, nowMS, withinMS int64) (waitMS int64, ok b
 	}
 }
 
-// isNew reports whether a party waits from now on if it submits a job after this one is cancelled.
+// isNew reports whether the party's waiting time would restart if a.job were canceled and the party
+// submitted a new job.
 func (a *adviser) isNew(party string) bool {
 	standing, known := a.v.Standing(party)
 	onlyJob := a.job.Number != forecastJob && party == scheduler.PartyOf(a.job) && a.v.queuedOf(party) == 1

@@ -9,7 +9,8 @@ import (
 	"rcd/scheduler"
 )
 
-// higherInQueue is jobsAhead.higher without fair_turns. It reads at most MaxForecast jobs.
+// higherInQueue returns a higher-priority job ahead of j when fair_turns is off, or the zero key.
+// It reads at most MaxForecast jobs.
 func (v *View) higherInQueue(j *model.Job, counts func(*lineKey) bool) lineKey {
 	job, read := lineKeyOf(j), 0
 	for other := range v.Queued() {
@@ -24,7 +25,8 @@ func (v *View) higherInQueue(j *model.Job, counts func(*lineKey) bool) lineKey {
 	return lineKey{}
 }
 
-// priorityNote returns the end of the reason of a job behind one with a higher priority, or "" for the zero key.
+// priorityNote returns a wait reason suffix that identifies the higher-priority job ahead of j, or
+// "" if higher is zero.
 func (v *View) priorityNote(higher lineKey, j *model.Job) string {
 	if higher == (lineKey{}) {
 		return ""
@@ -59,7 +61,8 @@ func (v *View) usingOneOf(devices []*model.Device) func(*lineKey) bool {
 	}
 }
 
-// competingOn is usingOneOf without the jobs that a group or a hard limit keeps from the devices, unlike a job.
+// competingOn is like usingOneOf, but excludes jobs that cannot take the devices before j because
+// of groups or hard limits.
 func (v *View) competingOn(devices []*model.Device, j *model.Job) func(*lineKey) bool {
 	var groups []*model.Group
 	byGroup := map[*model.Group][]*model.Device{} // never iterated
@@ -84,7 +87,7 @@ func (v *View) competingOn(devices []*model.Device, j *model.Job) func(*lineKey)
 	}
 }
 
-// aheadInOrder counts some of the jobs before one, without fair_turns.
+// aheadInOrder returns how many jobs ahead of j satisfy counts when fair_turns is off.
 func (v *View) aheadInOrder(j *model.Job, counts func(*lineKey) bool) (ahead int) {
 	for other := range v.Queued() {
 		k := lineKeyOf(other)
@@ -98,7 +101,8 @@ func (v *View) aheadInOrder(j *model.Job, counts func(*lineKey) bool) (ahead int
 	return ahead
 }
 
-// behindOn returns the reason of a job behind others that could use one of the devices, if there are any.
+// behindOn explains that jobs ahead of j could use the devices. The boolean reports whether there
+// are any such jobs.
 func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool) {
 	barriers, counts := v.groups.len()+len(v.inLine) > 0, v.usingOneOf(devices)
 	if barriers {
@@ -116,6 +120,7 @@ func (v *View) behindOn(devices []*model.Device, j *model.Job) (WaitReason, bool
 	ahead := v.aheadInTurns(j, counts)
 	r := behind(ahead.count)
 	r.Message += v.priorityNote(ahead.higher, j)
+	// If a job is ahead only because users take turns, explain why it goes first.
 	if first := ahead.later; first != (lineKey{}) && scheduler.IsBackground(first.party) == j.Preemptible {
 		own, _ := v.Standing(scheduler.PartyOf(j))
 		other, _ := v.Standing(first.party)

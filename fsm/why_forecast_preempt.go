@@ -8,17 +8,18 @@ import (
 	"rcd/scheduler"
 )
 
-// In a forecast, a victim uses all of its grace time and returns to the queue. There it can delay later jobs
-// again, by its minimum runtime.
+// A forecast assumes that each victim uses its full grace period and then returns to the queue.
+// Once restarted, the victim can delay other jobs again by its minimum runtime.
 
-// Stop is when a preemptible job has left its devices to another one at the latest.
+// Stop describes an expected preemption: the time by which the job releases its devices, and for
+// which job.
 type Stop struct {
 	AtMS int64  // Unix milliseconds of cluster time
-	For  uint64 // the other job
+	For  uint64 // the preempting job
 }
 
-// StopOf returns the expected preemption of a running job, or of a queued one after its expected start. It is zero
-// if there is none.
+// StopOf returns the expected preemption of a running job, or of a queued one after its expected
+// start. It is zero if there is none.
 func (f *Forecast) StopOf(j *model.Job) Stop { return f.stops[j.Number] }
 
 // backgroundRun is an attempt of a preemptible job.
@@ -28,7 +29,7 @@ type backgroundRun struct {
 	stopping bool
 }
 
-// track adds a lease to the run of its job.
+// track adds a stoppable lease to its job's backgroundRun. It ignores other leases.
 func (t *forecaster) track(j *model.Job, l *model.Lease) {
 	if !l.Stoppable() {
 		return
@@ -41,7 +42,7 @@ func (t *forecaster) track(j *model.Job, l *model.Lease) {
 	run.leases = append(run.leases, l)
 }
 
-// addPreemption adds the preemptible jobs that run, and the claims.
+// addPreemption loads the running preemptible jobs and existing claims into the forecast.
 func (t *forecaster) addPreemption() {
 	v := t.v
 	var killed []*model.Job
@@ -55,6 +56,7 @@ func (t *forecaster) addPreemption() {
 			}
 		}
 	}
+	// Stop these jobs only now that the leases of all their ranks are tracked.
 	for _, j := range killed {
 		claimant := uint64(0)
 		if other := v.PreemptedFor(j); other != nil {
@@ -67,23 +69,26 @@ func (t *forecaster) addPreemption() {
 			t.claimed(j, j.Claim)
 			continue
 		}
-		// It takes over a hold, which is being killed. The jobs inside end after it.
+		// The job is taking over a hold that is being killed. Allow time for the hold to end, and
+		// then for the jobs inside it.
 		if l := v.leases.get(v.devices.get(j.Claim[0]).Lease); l != nil {
 			heap.Push(&t.ends, release{atMS: t.uptimeMS + 2*scheduler.EndAllowanceMS, job: l.Jobs[0], lease: l})
 		}
 	}
 }
 
-// victimNumber returns model.Victim.Job for the lease of a preemptible job, also if a host is silent.
+// victimNumber returns model.Victim.Job for a stoppable lease. Unlike victimOf, it works even if a
+// host is unreachable.
 func (v *View) victimNumber(l *model.Lease) uint64 {
 	j := v.jobs.get(l.Jobs[0])
-	if j.Hold != 0 { // only the jobs inside are left
+	if j.Hold != 0 { // the lease's original job has ended, leaving only jobs inside it
 		return j.Hold
 	}
 	return j.FirstRank()
 }
 
-// runsOn returns the runs on devices, and the uptime at which all of them can be signalled.
+// runsOn returns the preemptible attempts on the devices, and the earliest uptime at which all of
+// them can be signaled.
 func (t *forecaster) runsOn(devices []string) (runs []*backgroundRun, dueMS int64) {
 	dueMS = t.uptimeMS
 	for _, id := range devices {
@@ -99,7 +104,8 @@ func (t *forecaster) runsOn(devices []string) (runs []*backgroundRun, dueMS int6
 	return runs, dueMS
 }
 
-// claimed is trialPass.claimed.
+// claimed implements trialPass.claimed. It schedules the signal to j's victims and returns the
+// uptime by which they will have stopped.
 func (t *forecaster) claimed(j *model.Job, devices []string) (startMS int64) {
 	runs, dueMS := t.runsOn(devices)
 	t.claimedAfter[j.Number] = t.after
@@ -123,7 +129,8 @@ func (t *forecaster) signal(number uint64) {
 	}
 }
 
-// stop ends a run after its grace time. claimant is the job for which that happens, or 0.
+// stop schedules a run to end after its grace period, or at its time limit if that is sooner.
+// claimant is the preempting job, or 0.
 func (t *forecaster) stop(run *backgroundRun, claimant uint64) {
 	if run.stopping {
 		return
@@ -150,7 +157,8 @@ func (t *forecaster) stop(run *backgroundRun, claimant uint64) {
 	}
 }
 
-// endRun is called after the end of a lease. After its last one, a victim returns to the queue.
+// endRun is called when one of a job's leases ends. It returns a preempted job to the queue once
+// all its leases have ended.
 func (t *forecaster) endRun(number uint64) {
 	run := t.runs[number]
 	if run == nil || slices.ContainsFunc(run.leases, t.isLive) {
@@ -168,8 +176,8 @@ func (t *forecaster) endRun(number uint64) {
 	t.returned[number] = true
 }
 
-// showPromise moves the start of the job with the promise to the promised time. It may start earlier in the
-// forecast, but other jobs can still use the time in between.
+// showPromise delays the promised job's forecast start to the promised time. The simulation may
+// start the job sooner, but other jobs are still allowed to backfill until then.
 func (t *forecaster) showPromise() {
 	r := t.v.reservation
 	if r == nil || !r.Promise || r.UntilMS == 0 {
@@ -187,8 +195,8 @@ func (t *forecaster) showPromise() {
 	t.starts[r.Job] = start
 }
 
-// vacateBefore signals the first preemptible job that is due for the promise before an uptime, and moves the time
-// to then. It reports whether there is one.
+// vacateBefore finds the first job that must be signaled before uptime limitMS to keep the promise,
+// advances the simulated clock, and stops that job. It reports whether it found one.
 func (t *forecaster) vacateBefore(limitMS int64) bool {
 	r := t.sched.Reservation()
 	if r == nil {

@@ -6,14 +6,15 @@ import (
 	"rcd/model"
 )
 
-// The end of a job can put others into the queue: the next member of its array, its children, or with Requeue the
-// job itself. They can be ahead of a job that already waits, so a forecast runs them too. It does not report their
-// starts, and assumes that each parent succeeds.
+// When a job ends, its successors can start competing for devices: the next array member, dependent
+// jobs, or the job itself if it is requeued. Successors can be ahead of jobs that are already
+// waiting, so a forecast simulates them too. It assumes that every parent succeeds, and does not
+// report successors' start times.
 
-// successors is the state of a forecaster about these jobs. Its maps are never iterated.
+// successors holds a forecaster's state for simulating successors. Its maps are never iterated.
 type successors struct {
 	begun  map[uint64]*model.Job     // the jobs that the forecast has placed
-	over   map[model.Dependency]bool // the parents that have ended, without Any
+	over   map[model.Dependency]bool // finished parents; Any is false in every key
 	opened map[uint64]model.Gates
 	arrays map[uint64]*arrayProgress
 	added  int
@@ -23,7 +24,7 @@ type successors struct {
 type arrayProgress struct {
 	left    int          // members that have not ended
 	atOnce  int          // as in model.Array
-	limited []*model.Job // those at GateAtOnce, in order
+	limited []*model.Job // members blocked at GateAtOnce, in order
 }
 
 func newSuccessors() successors {
@@ -33,10 +34,11 @@ func newSuccessors() successors {
 	}
 }
 
-// exhausted reports whether the forecast lacks a successor, so that later starts could be too early.
+// exhausted reports whether successors were omitted because there are too many. Start times
+// predicted after that point could be too early.
 func (s *successors) exhausted() bool { return s.added > MaxForecast }
 
-// endLease ends the lease of a release, with its jobs.
+// endLease ends r's lease and all jobs that share it.
 func (t *forecaster) endLease(r release) {
 	t.free(r.lease)
 	t.endRun(r.job)
@@ -56,7 +58,7 @@ func (t *forecaster) endAttempt(number uint64) {
 		j = t.v.Ranks(j)[0]
 	}
 	switch {
-	case t.jobs[j.Number] != nil: // a victim, which has returned
+	case t.jobs[j.Number] != nil: // a preempted job that endRun has already requeued
 	case returnsAtEnd(j):
 		again := *j
 		again.State, again.Devices, again.KillRequested, again.Retrying = model.JobQueued, nil, false, false
@@ -79,14 +81,16 @@ func returnsAtEnd(j *model.Job) bool {
 	return j.Requeue && j.Requeues < model.MaxRequeues
 }
 
-// hasDevices reports whether a rank of a job of the view still has its lease.
+// hasDevices reports whether any rank of j still holds the lease that it had when the forecast
+// began.
 func (t *forecaster) hasDevices(j *model.Job) bool {
 	return slices.ContainsFunc(t.v.Ranks(j), func(rank *model.Job) bool {
 		return rank.State.Active() && len(rank.Devices) > 0 && t.device(rank.Devices[0]).Lease == rank.Lease
 	})
 }
 
-// endMember gives the turn of a member that has ended to the next one.
+// endMember records that an array member finished. It unblocks the next member if the concurrency
+// limit allows, and the array's dependents once no members remain.
 func (t *forecaster) endMember(array uint64) {
 	p := t.arrays[array]
 	if p == nil {
@@ -134,7 +138,8 @@ func (t *forecaster) isPending(d model.Dependency) bool {
 	return verdict == VerdictPending && !t.over[model.Dependency{Job: d.Job, Array: d.Array}]
 }
 
-// open opens a gate of a job, and queues the job after its last one. Results are assumed to be stored by then.
+// open opens one of j's gates and queues the job if no others remain. It ignores GateResults,
+// assuming that results are stored by then.
 func (t *forecaster) open(j *model.Job, gate model.Gates) {
 	if j.Rank != 0 || t.opened[j.Number]&gate != 0 {
 		return
@@ -155,7 +160,8 @@ func (t *forecaster) addSuccessor(j *model.Job) {
 	}
 }
 
-// joinRanks makes one release of those of the ranks of a job that have the same time.
+// joinRanks merges the simultaneous releases of a multi-node job's ranks, so that their devices
+// become free together as in queue_hand_over.go.
 func (v *View) joinRanks(ends releases) (joined releases) {
 	at := map[release]int{} // the index in joined, by the time and the first rank; never iterated
 	for _, end := range ends {

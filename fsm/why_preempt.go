@@ -9,7 +9,7 @@ import (
 	"rcd/scheduler"
 )
 
-// preemptibleReason is the first reason of a preemptible job that some device could run.
+// preemptibleReason is the first wait reason shown for a preemptible job that has matching devices.
 var preemptibleReason = WaitReason{Code: WaitPreemptible, Message: "it is preemptible, so it waits for devices that no ordinary job can use"}
 
 // open returns the devices that are free for the job, or that it could claim from preemptible jobs.
@@ -17,7 +17,7 @@ func (s *survey) open() []candidate {
 	return append(slices.DeleteFunc(slices.Clone(s.busy), func(c candidate) bool { return !s.mayClaim(c.device) }), s.free...)
 }
 
-// mayClaim reports whether the job of a survey could preempt the one on a device in the pool.
+// mayClaim reports whether the surveyed job could preempt the job on d, which must be in service.
 func (s *survey) mayClaim(d *model.Device) bool {
 	if d.Victim == nil || d.ClaimedBy != 0 || s.job.NoWait {
 		return false
@@ -28,7 +28,7 @@ func (s *survey) mayClaim(d *model.Device) bool {
 	return d.AwaitedBy == 0 && s.view.mayEvict(s.job, d)
 }
 
-// freeFor is freeMS for the job of a survey, which may preempt the one on the device.
+// freeFor is like freeMS, but accounts for the surveyed job preempting the job on d.
 func (v *View) freeFor(s *survey, d *model.Device, nowMS int64) int64 {
 	limitMS := v.freeMS(d, nowMS)
 	if !d.InPool() || !s.mayClaim(d) {
@@ -41,7 +41,8 @@ func (v *View) freeFor(s *survey, d *model.Device, nowMS int64) int64 {
 	return min(limitMS, stoppedMS)
 }
 
-// inUse returns the reasons for devices in the pool that are not free.
+// inUse returns the wait reasons for in-service devices that are busy, claimed, or waiting for
+// other ranks to finish.
 func (v *View) inUse(s *survey, nowMS int64) (reasons []WaitReason) {
 	onHost := map[string]int{} // never iterated
 	for _, c := range slices.Concat(s.free, s.busy, s.out) {
@@ -50,7 +51,7 @@ func (v *View) inUse(s *survey, nowMS int64) (reasons []WaitReason) {
 	var held, claimed, waiting []candidate
 	for _, c := range s.busy {
 		switch {
-		case onHost[c.device.Host] < s.job.PerHost(): // the end of its job would not help
+		case onHost[c.device.Host] < s.job.PerHost(): // too few matching devices on this host anyway
 		case c.device.ClaimedBy != 0, c.device.AwaitedBy != 0 && c.device.Lease == 0:
 			claimed = append(claimed, c)
 		case c.device.HandOverAtMS != 0:
@@ -80,13 +81,13 @@ func (v *View) inUse(s *survey, nowMS int64) (reasons []WaitReason) {
 	return append(reasons, r)
 }
 
-// wouldPreempt returns the reason of a hypothetical job that would claim devices at once.
+// wouldPreempt explains that a hypothetical job would start after preempting the victims.
 func wouldPreempt(victims []*model.Job) WaitReason {
 	return WaitReason{Code: WaitClaim, Message: "it would start after preempting these jobs: " + jobList(victims)}
 }
 
-// ReturnedSince yields the jobs with an earlier attempt that ended at or after a time in cluster time, the
-// latest first.
+// ReturnedSince yields the jobs with an earlier attempt that ended at or after cluster time fromMS,
+// most recent first.
 func (v *View) ReturnedSince(fromMS int64) iter.Seq[*model.Job] {
 	return func(yield func(*model.Job) bool) {
 		v.returned.tree.Reverse(func(o scheduler.Order) bool { return o.At >= fromMS && yield(v.jobs.get(o.Number)) })
