@@ -5,21 +5,22 @@ import (
 	"rcd/model"
 )
 
-// A change of a row, such as the end of an attempt, has consequences for other rows. The code that
-// makes the change only notes them in deferred. This file has the order in which they follow; each
-// step is in the file of its topic.
+// Changing one row, for example to end an attempt, often requires updating other rows. The code
+// that makes the change only records that follow-up work in deferred. This file defines the order
+// of the follow-up steps, and each step is implemented in its topic's file.
 //
-// The order decides the effect of an entry, so a change of it needs a new feature level.
+// The order determines the effect of a log entry, so changing it requires a new feature level.
 
-// deferred is what the steps must examine. Each step empties its fields.
-// A note that a later step adds is dropped with the entry, so it must have no consequences.
+// deferred lists the pending work for each follow-up step. Each step clears its own fields. Work
+// that is added after its step has last run is discarded with the entry, so it must be safe to
+// skip.
 type deferred struct {
 	retries        []returning        // for retryAll
 	unsettled      []uint64           // arrays for settleArrays
 	endedParents   []model.Dependency // jobs and arrays for settleAfter
 	work           deferredWork       // for settleWork
 	changedServing []uint64           // jobs for settleServices
-	finished       inheritance        // of the job that the command has finished, for settleServices
+	finished       inheritance        // devices of the job that just exited, for settleServices
 	refusals       deferredRefusals   // for settleRefused
 	changedVictims []uint64           // leases for settleClaims
 	changedClaims  []uint64           // jobs for settleClaims
@@ -28,7 +29,7 @@ type deferred struct {
 	leaving        []string           // parties for settleTurns
 }
 
-// settleCommand runs after each command, so that the next one sees its consequences.
+// settleCommand runs a command's follow-up work, so that the next command sees its full effect.
 func (t *txn) settleCommand() {
 	t.settleDisplays()
 	t.retryAll() // from here on, a job that has ended stays ended
@@ -43,24 +44,25 @@ func (t *txn) settleEntry() {
 	t.forgetSecrets() // no step after this one may end a job
 }
 
-// settleEnds passes the ends of jobs on to their arrays, dependents, readers and services.
+// settleEnds updates the arrays, dependent jobs, result readers and services of jobs that ended.
 func (t *txn) settleEnds() {
 	t.settleLaterAttempts()
-	t.settleArrays() // it can end an array for which others wait
+	t.settleArrays() // may finish an array that other jobs depend on
 	t.settleDependents()
 	for t.settleServices() {
 		t.settleDependents()
 	}
 }
 
-// settleDependents releases or cancels the jobs that wait for others, and then for their results.
+// settleDependents unblocks or cancels jobs that wait for other jobs, and then updates jobs that
+// wait for results.
 func (t *txn) settleDependents() {
 	t.settleAfter()
 	t.settleReaders()
 }
 
-// settleReaders updates the jobs that wait for results. One that it cancels can be a member of an
-// array, or have dependents.
+// settleReaders updates the jobs that wait for results. It loops because canceling one of them can
+// affect that job's array and dependents.
 func (t *txn) settleReaders() {
 	for t.settleWork() {
 		t.settleArrays()
@@ -70,6 +72,7 @@ func (t *txn) settleReaders() {
 
 // schedule ends the queued jobs that can no longer start, and places the others on free devices.
 func (t *txn) schedule() {
+	// End jobs first, so that the scheduler sees only jobs that can still start.
 	t.removeAbsentSlots()
 	t.endLate()
 	t.settleEnds()
@@ -85,11 +88,11 @@ func (t *txn) schedule() {
 	t.endNotPlaced()
 	t.settleDependents()
 	t.placeQueued()       // a no-wait job may have had the reservation
-	for t.moveLeaving() { // the reservation may have left devices
+	for t.moveLeaving() { // the reservation may have released devices
 		t.placeQueued()
 	}
 
-	// A woken service queues last, so that it does not take the devices that it has just yielded.
+	// Woken services are queued last, so that they do not take back the devices they just yielded.
 	for t.startWoken(); len(t.changedServing) > 0; t.startWoken() {
 		t.settleEnds()
 		t.placeQueued()
@@ -126,10 +129,10 @@ func (t *txn) runPasses() {
 	}
 }
 
-// endNotPlaced ends the no-wait jobs of the entry that got no device.
+// endNotPlaced ends this entry's no-wait jobs that are still queued after scheduling.
 func (t *txn) endNotPlaced() {
 	for _, number := range t.noWait {
-		// A command of the same entry may have ended and pruned it.
+		// A command in this entry may already have ended and pruned the job.
 		if j := t.jobs.get(number); j != nil && j.State == model.JobQueued {
 			t.endJob(j, ending{end: model.EndNoDevice, reason: "no-wait: device busy", origin: model.OriginDevice})
 			t.notPlaced = append(t.notPlaced, number)

@@ -11,8 +11,8 @@ import (
 	"rcd/scheduler"
 )
 
-// arrayEnqueue queues one job for each combination of values, or none. It checks the shared
-// specification once.
+// arrayEnqueue atomically queues one job for each combination of parameter values. The shared
+// specification is validated only once.
 func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
 	if len(b.Jobs) != 1 {
 		return reject(command.BadRequest, "an array with values has one job, and this request has %d; submit them separately", len(b.Jobs))
@@ -50,6 +50,7 @@ func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
 			t.readSources(&model.JobSpec{Resume: row.Resume})
 		}
 		row.VolumeSubdir = t.volumeSubdir(&row)
+		// row is reused, so the gate also applies to all later members.
 		if array.AtOnce > 0 && i == array.AtOnce {
 			row.Gates |= model.GateAtOnce
 		}
@@ -59,7 +60,8 @@ func (t *txn) arrayEnqueue(b *command.JobEnqueue, identity string) outcome {
 	return outcome{array: array.Number}
 }
 
-// selectMemberHosts is model.JobSpec.SelectHosts for a template, whose members can also resume jobs.
+// selectMemberHosts calls model.JobSpec.SelectHosts on an array template. If the members resume
+// earlier jobs, it sets Resume temporarily so that host selection accounts for that.
 func selectMemberHosts(s *model.JobSpec, resumes []uint64) {
 	if len(resumes) > 0 && s.Resume == 0 {
 		s.Resume = resumes[0]
@@ -68,7 +70,7 @@ func selectMemberHosts(s *model.JobSpec, resumes []uint64) {
 	s.SelectHosts()
 }
 
-// checkTemplate returns the number of members of an array, or a rejection.
+// checkTemplate validates an array template and returns the member count, or a rejection.
 func (t *txn) checkTemplate(template *model.Template, only []uint32, identity string) (int, outcome) {
 	size, err := template.ValidateOptions()
 	switch {
@@ -95,7 +97,8 @@ func (t *txn) checkTemplate(template *model.Template, only []uint32, identity st
 	return size, t.checkSpec(&template.Spec, identity)
 }
 
-// ownedArray is owned for an array. It also returns the members.
+// ownedArray returns an array and its members. It returns a rejection unless the caller is an
+// administrator or owns every member.
 func (t *txn) ownedArray(number uint64, by, identity string, admin bool) (*model.ArraySummary, []*model.Job, outcome) {
 	s := t.Array(number)
 	if s == nil {
@@ -145,7 +148,7 @@ func (t *txn) arrayKill(b *command.JobKill) outcome {
 	return a
 }
 
-// noteMember makes settleArrays consider the array of a member that has ended or returned to the queue.
+// noteMember marks an array for settleArrays when a member ends or returns to the queue.
 func (t *txn) noteMember(old, now *model.Job) {
 	if now.Template == nil || old == nil || old.State == now.State || now.State.Active() {
 		return
@@ -155,8 +158,8 @@ func (t *txn) noteMember(old, now *model.Job) {
 	}
 }
 
-// settleArrays applies the limits of the arrays in which members have ended. It runs after retryAll, so
-// an attempt that is retried is no failure and keeps its turn.
+// settleArrays enforces the concurrency and failure limits of arrays whose members have ended. It
+// runs after retryAll, so a retried member does not count as failed and keeps its turn.
 func (t *txn) settleArrays() {
 	for len(t.unsettled) > 0 {
 		number := t.unsettled[0]
@@ -180,8 +183,8 @@ func (t *txn) settleArrays() {
 	}
 }
 
-// cancelRest cancels the queued members of an array. Those that have a device continue, because their
-// work may be nearly done.
+// cancelRest cancels an array's queued members. Placed members continue, because their work may be
+// nearly done.
 func (t *txn) cancelRest(s *model.ArraySummary, reason string) {
 	if s.Stopped == "" {
 		s.Stopped = reason
@@ -195,9 +198,10 @@ func (t *txn) cancelRest(s *model.ArraySummary, reason string) {
 	}
 }
 
-// nextLimited returns the next member that waits because of AtOnce. Members pass that gate in order, so
-// those at the gate are the last queued ones. The exceptions are a member that was adopted and is retried,
-// and one that has returned after a change of the limit.
+// nextLimited returns the next member to release from GateAtOnce. Members pass that gate in order,
+// so the blocked members are normally the last s.Limited queued ones. The search continues backward
+// to handle two exceptions: an adopted member that is retried, and a member that returned to the
+// queue after the limit changed.
 func (t *txn) nextLimited(s *model.ArraySummary) *model.Job {
 	end := t.byState.rank(scheduler.Order{At: int64(model.JobQueued), Number: s.Number + uint64(s.Size)})
 	for at := end - s.Limited; ; at-- {
@@ -210,7 +214,7 @@ func (t *txn) nextLimited(s *model.ArraySummary) *model.Job {
 	}
 }
 
-// resultText returns the results of the members, such as "197 succeeded, 3 failed".
+// resultText summarizes the members' outcomes, such as "197 succeeded, 3 failed".
 func resultText(s *model.ArraySummary) string {
 	text := fmt.Sprint(s.Succeeded, " succeeded")
 	if s.CutShort > 0 {
@@ -228,7 +232,8 @@ func resultText(s *model.ArraySummary) string {
 	return text
 }
 
-// firstStart reports whether a member with Notify is the first of its array that starts.
+// firstStart reports whether j's start should trigger its array's only start notification. If so,
+// it marks the array as announced.
 func (t *txn) firstStart(j *model.Job) bool {
 	row := *t.arrays.get(j.Array)
 	if len(j.Notify) == 0 || row.Announced {
@@ -239,7 +244,7 @@ func (t *txn) firstStart(j *model.Job) bool {
 	return true
 }
 
-// notifyArrayEnd notifies of the end of an array, if a member that has ended was its last.
+// notifyArrayEnd sends the array's completion notification if j was its last unfinished member.
 func (t *txn) notifyArrayEnd(j *model.Job) {
 	if own, _ := t.tallies.all.Get(j.Array); !own.Ended() {
 		return

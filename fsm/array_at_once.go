@@ -6,8 +6,9 @@ import (
 	"rcd/model"
 )
 
-// applyAtOnce opens or closes GateAtOnce, so that as many members compete or run as the array allows. After a
-// change of the limit, more can run. They continue, and wait at the gate if they return to the queue.
+// applyAtOnce opens or closes GateAtOnce so that the number of unblocked members matches the
+// array's concurrency limit. After the limit is lowered, excess running members continue, but are
+// blocked if they return to the queue.
 func (t *txn) applyAtOnce(s *model.ArraySummary) {
 	room := s.AtOnce - (s.Queued + s.Running - s.Limited)
 	if s.AtOnce == 0 {
@@ -22,7 +23,7 @@ func (t *txn) applyAtOnce(s *model.ArraySummary) {
 	}
 }
 
-// holdBack closes GateAtOnce for up to n queued members of an array, from the last one on.
+// holdBack blocks up to n queued array members at GateAtOnce, highest number first.
 func (t *txn) holdBack(array uint64, n int) {
 	for _, j := range slices.Backward(t.ArrayMembers(array)) {
 		if j.State != model.JobQueued || j.Gates&model.GateAtOnce != 0 {

@@ -6,11 +6,11 @@ import (
 	"rcd/scheduler"
 )
 
-// The members of an array with a template have the same submitter, name and pinned devices. So the indexes
-// of the history have one key for all of them, with this value in At and the number of the array.
+// wholeArray is the At value of a history index key that represents a whole templated array. The
+// members share a submitter, name and pinned devices, so one key with the array's number suffices.
 const wholeArray = 1
 
-// indexHistory adds the keys of the array of a member, or drops them if sign is -1.
+// indexHistory adds the history index keys for j's array, or removes them if sign is -1.
 func (v *View) indexHistory(j *model.Job, sign int64) {
 	change := func(x *index[namedKey], name string) {
 		if key := (namedKey{name, scheduler.Order{At: wholeArray, Number: j.Array}}); sign > 0 {
@@ -28,7 +28,7 @@ func (v *View) indexHistory(j *model.Job, sign int64) {
 	}
 }
 
-// history returns the list of the jobs with this name in an index of the history, including members.
+// history lists the jobs stored under name in a history index, expanding array keys to members.
 func (v *View) history(x *index[namedKey], name string) list {
 	single := named(x, name)
 	return func(atMost uint64) (uint64, bool) {

@@ -10,11 +10,13 @@ import (
 	"rcd/model"
 )
 
-// A host without the program or directory of an array is always free, so it would fail nearly all members. The row
-// of the array counts these failures, and the scheduler keeps the other members from the host. A missing account counts
-// too: no ability covers it, so the host would refuse each member.
+// A host that lacks an array's program or working directory fails each member immediately. That
+// host is therefore always free, and would fail nearly the whole array. The array row counts these
+// failures per host so that the scheduler can avoid the host. A missing Unix account also counts,
+// because no model.Ability reports it and the host would refuse each member in turn.
 
-// noteResult updates the array of a member whose host has reported its end. j is the row after that.
+// noteResult updates an array's per-host failure counts from a member's exit report. j is the
+// member's row after the report was applied.
 func (t *txn) noteResult(j *model.Job, b *command.JobFinish) {
 	switch {
 	case !j.InArray() || j.Hold != 0 || t.meta.Feature < levelRefusals:
@@ -25,8 +27,8 @@ func (t *txn) noteResult(j *model.Job, b *command.JobFinish) {
 	}
 }
 
-// withHost adds the host to the reason of a member that lacks its program or directory. Lists of members do not
-// show their hosts.
+// withHost prefixes the failure reason with the host name if an array member's program or directory
+// was missing. Member listings do not otherwise show the host.
 func (t *txn) withHost(reason string, b *command.JobFinish, j *model.Job) string {
 	missing := b.ProgramMissing || b.CwdMissing
 	if !missing || !j.InArray() || t.meta.Feature < levelRefusals {
@@ -44,14 +46,14 @@ func hasStarted(j *model.Job) bool {
 	return j.StartUptimeMS != 0 || exited
 }
 
-// countMissing counts a member that has lacked its program, directory or account.
+// countMissing records that a member's program, directory or account was missing on its host.
 func (t *txn) countMissing(j *model.Job) {
 	array := t.Array(j.Array)
 	m := missingOn(&array.Array, j.Host)
 	if m.Failed == model.MaxMissing || array.Ended() {
 		return
 	}
-	if m.Failed++; m.Failed == model.MaxMissing { // so the members are read once for each host
+	if m.Failed++; m.Failed == model.MaxMissing { // scan the members only once per host
 		m.Started = slices.ContainsFunc(t.ArrayMembers(j.Array), func(other *model.Job) bool { return startedOn(other, j.Host) })
 	}
 	t.putMissing(array.Array, m)
@@ -68,7 +70,7 @@ func startedOn(j *model.Job, host string) bool {
 	})
 }
 
-// noteStart lets an array use the host of a member that has started after all.
+// noteStart stops an array from avoiding a host once a member has started there successfully.
 func (t *txn) noteStart(j *model.Job) {
 	if !j.InArray() {
 		return
@@ -96,7 +98,8 @@ func missingOn(a *model.Array, host string) model.MissingOn {
 	return model.MissingOn{Host: host}
 }
 
-// putMissing stores an array with the new count of a host, and updates the scheduler.
+// putMissing stores an array's updated record for one host, and tells the scheduler which hosts to
+// avoid.
 func (t *txn) putMissing(array model.Array, m model.MissingOn) {
 	var hosts []model.MissingOn
 	if array.Missing != nil {
@@ -112,8 +115,8 @@ func (t *txn) putMissing(array model.Array, m model.MissingOn) {
 	t.sched.Shun(array.Number, array.AvoidedHosts(), func() []*model.Job { return t.ArrayMembers(array.Number) })
 }
 
-// forgetMissing deletes the counts of an array that has ended, which the scheduler would consider at each change
-// of the pool.
+// forgetMissing deletes a finished array's per-host failure counts. Otherwise the scheduler would
+// reconsider them whenever the device pool changes.
 func (t *txn) forgetMissing(j *model.Job) {
 	if !j.InArray() {
 		return
@@ -126,8 +129,8 @@ func (t *txn) forgetMissing(j *model.Job) {
 	}
 }
 
-// shun removes the hosts that the array of a job avoids from a survey. It must agree with the function shuns in
-// package scheduler.
+// shun removes from a survey the hosts that the job's array avoids, unless no other host could run
+// the job. It must agree with the function shuns in package scheduler.
 func (v *View) shun(s *survey) {
 	array := v.arrays.get(s.job.Array)
 	if array == nil || !s.job.InArray() || s.job.Pinned != "" {

@@ -9,12 +9,13 @@ import (
 	"rcd/scheduler"
 )
 
-// memberSample is how many members in each state are compared with one that has failed, so that the cost
-// does not depend on the size of the array.
+// memberSample limits how many members worksElsewhere examines in each state, so that its cost does
+// not depend on the array's size.
 const memberSample = 100
 
-// failedSubmit returns the entry in Device.QuickFailures for a job that has failed quickly on a device. The
-// members of an array share one, because their program is the likely cause, unless it works elsewhere.
+// failedSubmit returns the number under which Device.QuickFailures records j's failure. An array's
+// failures count once, under the array's number, because the program is the likely cause. They
+// count separately if the program works on other devices.
 func (v *View) failedSubmit(j *model.Job, device string) uint64 {
 	if v.meta.Feature >= levelMembers && j.InArray() && v.worksElsewhere(j.Array, device) {
 		return j.Number
@@ -22,9 +23,12 @@ func (v *View) failedSubmit(j *model.Job, device string) uint64 {
 	return cmp.Or(j.Array, j.Number)
 }
 
-// worksElsewhere reports whether a member of an array has succeeded on other devices, or runs there for longer
-// than a quick failure takes, and than those that have failed there. A member that has just started proves
-// nothing: an array that fails everywhere always has some. Neither does one that may still build its environment.
+// worksElsewhere reports whether an array's program works on other devices. That is true if a
+// member succeeded there. It is also true if a member has been running there for quickFailureMS and
+// has outlasted the members that failed there.
+//
+// Recently started members prove nothing, because even an array that fails everywhere always has
+// some. Running members with a setup command are ignored, because they may still be in setup.
 func (v *View) worksElsewhere(array uint64, device string) bool {
 	for range v.membersElsewhere(array, model.JobSucceeded, device) {
 		return true
@@ -46,8 +50,8 @@ func (v *View) worksElsewhere(array uint64, device string) bool {
 	return true
 }
 
-// membersElsewhere yields those of the first memberSample members in a state that have or had devices, but not
-// this one.
+// membersElsewhere examines an array's first memberSample members in the given state, and yields
+// those that were placed on devices other than device.
 func (v *View) membersElsewhere(array uint64, state model.JobState, device string) iter.Seq[*model.Job] {
 	return func(yield func(*model.Job) bool) {
 		end, left := scheduler.Order{At: int64(state), Number: array + uint64(v.Array(array).Size)}, memberSample

@@ -11,8 +11,8 @@ import (
 	"rcd/scheduler"
 )
 
-// The members of an array with a template are complete rows in memory, whose texts, slices and maps are
-// those of the template. Digests and snapshots contain them without that part.
+// In memory, the members of a templated array are complete job rows that share the template's
+// strings, slices and maps. Digests and snapshots omit the shared fields from each member.
 
 // Array returns the array whose first job has this number, or nil. Its cost does not depend on the size
 // of the array. The caller owns the summary, but not the rows in it.
@@ -42,8 +42,10 @@ func (v *View) Arrays() []*model.ArraySummary {
 	return all
 }
 
-// ArrayMembers returns the members of an array that have not been deleted, by number. The caller owns the
-// slice. Another job can be between them: one that was adopted after a restore had deleted it.
+// ArrayMembers returns an array's unpruned members, sorted by number. The caller owns the slice.
+//
+// The array's number range can contain a non-member: a job that a restore deleted and that was
+// later adopted from its host. Code that scans the range must therefore check Job.Array.
 func (v *View) ArrayMembers(number uint64) []*model.Job {
 	own, ok := v.tallies.all.Get(number)
 	if !ok {
@@ -73,12 +75,12 @@ func (v *View) membersOf(array uint64) list {
 	}
 }
 
-// tally counts the rows of an array.
+// tally counts an array's unpruned members by state.
 type tally struct {
 	model.ArrayCounts
 	gated     int // at any gate
 	limited   int // at GateAtOnce
-	uploading int // have ended, and their results are being stored
+	uploading int // finished, with results still uploading
 }
 
 // plus returns the tally with another added, or subtracted if sign is -1.
@@ -102,10 +104,10 @@ func tallyOf(j *model.Job) (t tally) {
 	return t
 }
 
-// tallies is the index of the arrays that have members.
+// tallies indexes member counts by array number. Arrays without member rows are omitted.
 type tallies struct {
 	all  sorted.Map[uint64, tally]
-	open sorted.Map[uint64, struct{}] // those that have not ended
+	open sorted.Map[uint64, struct{}] // unfinished arrays
 }
 
 func (x *tallies) clear() {
@@ -147,8 +149,8 @@ func (v *View) indexMember(old, now *model.Job) {
 	}
 }
 
-// indexTemplate updates what counts once for all members of the array of a job: their history, their bundle,
-// their selector and the memory of the template.
+// indexTemplate updates the indexes that count a templated array once instead of per member:
+// history, bundle, selector and template memory. was and is are the old and new tallies.
 func (v *View) indexTemplate(j *model.Job, was, is tally) {
 	if sign := begins(was.Total() > 0, is.Total() > 0); sign != 0 {
 		v.indexHistory(j, sign)
@@ -186,7 +188,7 @@ func begins(was, is bool) int64 {
 	return -1
 }
 
-// firstUnended returns the first job from a number on that has not ended. There must be one.
+// firstUnended returns the first unfinished job numbered from or higher. Such a job must exist.
 func (v *View) firstUnended(from uint64) *model.Job {
 	first := v.meta.LastJob
 	for _, state := range []model.JobState{model.JobQueued, model.JobAssigned, model.JobRunning} {
@@ -200,8 +202,9 @@ func (v *View) firstUnended(from uint64) *model.Job {
 	return v.jobs.get(first)
 }
 
-// templateCounts returns the limit against which the template counts: that of the queue while a member is
-// queued, and that of finished jobs after the end. Otherwise it returns resources, which is none.
+// templateCounts returns the resource to which the template's memory is charged: queued bytes while
+// any member is queued, and finished bytes once the array has ended. Otherwise it returns the
+// sentinel resources, meaning no charge.
 func (t tally) templateCounts() resource {
 	switch {
 	case t.Queued > 0:
@@ -236,7 +239,7 @@ func templateBytes(template *model.Template) int64 {
 	return n
 }
 
-// withOwn returns a specification with those fields of a member's that can differ from its template.
+// withOwn returns s with the fields that can vary between array members copied from member.
 func withOwn(s model.JobSpec, member *model.JobSpec) model.JobSpec {
 	s.MaxRuntimeS, s.IdleTimeoutS, s.StartWithinMS = member.MaxRuntimeS, member.IdleTimeoutS, member.StartWithinMS
 	s.Count, s.Hold, s.NoResults = member.Count, member.Hold, member.NoResults
@@ -245,7 +248,8 @@ func withOwn(s model.JobSpec, member *model.JobSpec) model.JobSpec {
 	return s
 }
 
-// storedJob returns a job as digests and snapshots contain it. It may use scratch for that.
+// storedJob returns a job as it is encoded in digests and snapshots, without its template's fields.
+// The result may point to scratch.
 func storedJob(j, scratch *model.Job) *model.Job {
 	if j.Template == nil {
 		return j
@@ -255,14 +259,14 @@ func storedJob(j, scratch *model.Job) *model.Job {
 	return scratch
 }
 
-// link gives a member the part that its array stores.
+// link fills in the fields that a member shares with its array. It is the inverse of storedJob.
 func link(j *model.Job, a *model.Array) {
 	if a != nil && a.Template != nil {
 		j.JobSpec, j.Identity, j.Template = withOwn(a.Template.Spec, &j.JobSpec), a.Identity, a.Template
 	}
 }
 
-// linkMembers completes the members that were read from a snapshot.
+// linkMembers restores the template fields of array members that were read from a snapshot.
 func (v *View) linkMembers() {
 	for number, a := range v.arrays.scan {
 		for _, j := range v.jobs.from(number) {
@@ -276,8 +280,8 @@ func (v *View) linkMembers() {
 	}
 }
 
-// deleteJob deletes a job without updating the scheduler. The array of a member keeps its result, and is
-// deleted with the last one.
+// deleteJob deletes a job without updating the scheduler. A finished member's outcome is added to
+// Array.Pruned, and the array row is deleted with its last member.
 func (t *txn) deleteJob(number uint64) {
 	j := t.mustJob(number)
 	if j.InArray() && (j.Template != nil || t.meta.Feature >= levelArrays) {
@@ -295,13 +299,15 @@ func (t *txn) deleteJob(number uint64) {
 	t.noteWork(j, nil)
 }
 
-// hidesSuccess reports whether a deleted member must not return from a backup. A job waits that has seen its
-// array meet the condition, and the array would return with only some of its results.
+// hidesSuccess reports whether a pruned member must not be restored from a backup. A waiting job
+// assumes that the pruned array met its dependency. Restoring the array from a backup taken before
+// it finished would bring back only some outcomes and contradict that assumption.
 func (t *txn) hidesSuccess(backup *View, j *model.Job) bool {
 	return j.InArray() && t.dependents.any(model.Dependency{Job: j.Array, Array: true}) && t.Array(j.Array) == nil && !backup.Array(j.Array).Ended()
 }
 
-// restoreMember prepares the array for a deleted job that returns from a backup, and links the job to it.
+// restoreMember updates or recreates the array row for a pruned member that is restored from a
+// backup, and links the member to that row.
 func (t *txn) restoreMember(backup *View, j *model.Job) {
 	if !j.InArray() {
 		return
@@ -309,9 +315,9 @@ func (t *txn) restoreMember(backup *View, j *model.Job) {
 	row := t.arrays.get(j.Array)
 	if row == nil {
 		if j.Template == nil && (t.meta.Feature < levelArrays || t.Array(j.Array) != nil) {
-			return // a batch whose size follows from its rows
+			return // a batch needs no array row while its members give its size
 		}
-		// All members were deleted. The results of those that ended after the backup stay unknown.
+		// The whole array was pruned. Members that ended after the backup have unknown outcomes.
 		s := backup.Array(j.Array)
 		s.Pruned = model.ArrayCounts{Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled, Started: s.Started, CutShort: s.CutShort}
 		row = &s.Array
@@ -319,7 +325,7 @@ func (t *txn) restoreMember(backup *View, j *model.Job) {
 	array := *row
 	if less := array.Pruned.Plus(j.Tally(), -1); min(less.Succeeded, less.Failed, less.Cancelled, less.Started, less.CutShort) >= 0 {
 		array.Pruned = less
-	} else if t.Array(j.Array).Total() >= array.Size { // an older build has deleted it
+	} else if t.Array(j.Array).Total() >= array.Size { // an older version pruned it uncounted
 		array.Size++
 	}
 	now, _ := t.arrays.put(array)
@@ -343,7 +349,7 @@ func (c *checker) array(a *model.Array) {
 	}
 }
 
-// member verifies that a job has the template of its array, and that a restore would give the same row.
+// member verifies that a job matches its array's template and survives a snapshot unchanged.
 func (c *checker) member(j *model.Job) {
 	a, restored := c.v.arrays.get(j.Array), *storedJob(j, new(model.Job))
 	link(&restored, a)

@@ -6,8 +6,9 @@ import (
 	"rcd/fsm/command"
 )
 
-// The log is compacted after a few thousand entries. So from levelAudit on, the lease table keeps the
-// changes of tokens, settings, quotas, groups and controllers.
+// The Raft log is compacted after a few thousand entries, so it cannot serve as an audit trail.
+// From levelAudit, the lease table records changes to tokens, settings, quotas, groups and
+// controllers.
 const (
 	levelAudit      = 4
 	auditDays       = 90
@@ -17,45 +18,46 @@ const (
 // AuditRecord is an accepted change of tokens, settings, quotas, groups or controllers.
 type AuditRecord struct {
 	Number uint64 `cbor:"375,keyasint"` // increases with each record
-	// Index is that of the log entry; 0: the entry was in the log of a lost cluster.
+	// Index is the entry's Raft index, or 0 if the record was restored from a lost cluster.
 	Index    uint64 `cbor:"376,keyasint"`
 	Position int    `cbor:"377,keyasint"` // of the command in its entry
 	AtMS     int64  `cbor:"378,keyasint"` // cluster time
 	UptimeMS int64  `cbor:"379,keyasint"`
-	// Command is the encoded command with its caller and its request ID, and without any hash of a secret.
+	// Command is the encoded command, including its caller and request ID but no secret hashes.
 	Command []byte `cbor:"380,keyasint"`
 }
 
 // AuditRecords yields the records, oldest first.
 func (v *View) AuditRecords() iter.Seq2[uint64, *AuditRecord] { return v.audit.scan }
 
-// dispatchAndRecord runs a command, and adds its record if it is accepted.
+// dispatchAndRecord runs a command, and adds an audit record if it is accepted and audited.
 func (t *txn) dispatchAndRecord(c command.Command) outcome {
 	body := t.auditedBody(c)
 	result := t.dispatch(c)
 	if result.Code == command.OK {
-		t.reserveName(c.Caller.Name) // it may have no token
+		t.reserveName(c.Caller.Name) // the caller may have no token
 	}
 	if body == nil || result.Code != command.OK {
 		return result
 	}
-	// The scope and the digest of a request follow from secrets.
+	// Omit the request's scope and digest, because they are derived from secrets.
 	data, err := command.Command{Request: command.Request{ID: c.Request.ID}, Caller: c.Caller, Body: body}.Encode()
 	assert(err == nil, "an accepted command cannot be encoded")
 	t.appendAudit(AuditRecord{Index: t.atIndex, Position: t.position, AtMS: t.NowMS(), UptimeMS: t.UptimeMS(), Command: data})
 	return result
 }
 
-// auditedBody returns what the record of a command contains, or nil if it gets none. Call it before the command runs.
+// auditedBody returns the redacted command body to record, or nil if the command is not audited.
+// Call it before the command runs, because it examines the previous state.
 func (v *View) auditedBody(c command.Command) any {
 	if v.meta.Feature < levelAudit {
 		return nil
 	}
-	// The leader records controllers by itself, so these two need no caller.
+	// The leader proposes membership changes itself, so they are audited even without a caller.
 	switch b := c.Body.(type) {
 	case *command.MemberPut:
 		if old := v.members.get(b.ID); old != nil && old.Incarnation == b.Incarnation {
-			return nil // an upgrade
+			return nil // an upgrade, not a membership change
 		}
 		return &command.MemberPut{ID: b.ID}
 	case *command.MemberRemove:
@@ -76,7 +78,7 @@ func (v *View) auditedBody(c command.Command) any {
 		return &command.TokenExchange{}
 	case *command.SignIn:
 		if v.PersonWith(b.Subject) != nil {
-			return nil // for the same reason
+			return nil // repeated sign-ins could also displace all records
 		}
 		return &command.SignIn{Name: b.Name, Issuer: b.Issuer}
 	case *command.IssuerSet, *command.IssuerRemove, *command.PersonSet:
@@ -109,8 +111,8 @@ func (t *txn) pruneAudit() {
 	}
 }
 
-// mergeAudit appends the records of this cluster to those of a lost one, whose table has replaced own. The uptime
-// has advanced by passedMS.
+// mergeAudit combines audit records after a lost cluster's table has replaced own, this cluster's
+// previous state. The records of own are appended, with their uptimes advanced by passedMS.
 func (t *txn) mergeAudit(own *View, passedMS int64) {
 	for _, row := range t.audit.all() {
 		lost := *row

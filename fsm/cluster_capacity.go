@@ -7,12 +7,12 @@ import (
 	"rcd/model"
 )
 
-// The capacity is the time for which devices have existed. The table of usage contains only the changes
-// of their number, so a host that does not change needs no rows. The capacity since a day follows from
-// the present number and the changes since then.
+// Capacity is the total time for which devices existed in a period. The usage table stores only
+// changes in the device count, so an unchanged host needs no rows. Past capacity is computed
+// backward from the current count and those changes.
 
-// capacityOf returns 1 for a device that counts as capacity, and else 0. One in quarantine counts, and
-// so does one that is no longer declared while a job still uses it.
+// capacityOf returns 1 if a device counts toward capacity, and otherwise 0. Quarantined devices
+// count, as do leased devices that their host no longer declares.
 func capacityOf(d *model.Device) int64 {
 	if d == nil || d.IsSlot() {
 		return 0
@@ -23,7 +23,8 @@ func capacityOf(d *model.Device) int64 {
 	return 1
 }
 
-// countCapacity records the change of a device. old is nil for a new one, and now for a deleted one.
+// countCapacity records a change in a host's device count. old is nil for a new device, and now is
+// nil for a deleted one.
 func (t *txn) countCapacity(old, now *model.Device) {
 	added := capacityOf(now) - capacityOf(old)
 	if added == 0 || t.meta.Feature < levelCapacity {
@@ -36,8 +37,8 @@ func (t *txn) countCapacity(old, now *model.Device) {
 	t.countUsage(model.Usage{Day: day, Devices: added, DeviceMS: added * ((day+1)*dayMS - t.NowMS())}, model.UsageCapacity, now.Host)
 }
 
-// beginCapacity records that the capacity until today is not known, if the rows are of an earlier
-// feature level that has not recorded it.
+// beginCapacity marks capacity as unknown through today when a cluster with existing devices or
+// usage first reaches levelCapacity. earlier is the previous feature level.
 func (t *txn) beginCapacity(earlier uint32) {
 	if earlier < levelCapacity && t.meta.Feature >= levelCapacity && t.devices.len()+t.usage.len() > 0 {
 		t.countUsage(model.Usage{Day: t.NowMS() / dayMS}, model.UsageCapacityBegins, "")
@@ -48,9 +49,9 @@ func (t *txn) beginCapacity(earlier uint32) {
 // empty if that is not known for the whole period.
 type Capacity struct {
 	TotalMS int64
-	HostMS  map[string]int64 // of the hosts that had devices, also retired ones; never nil
-	// KnownFromMS is the start of the first day whose capacity is known, if the period begins
-	// earlier. It is 0 if the period does not, or if the cluster records no capacity yet.
+	HostMS  map[string]int64 // by host, including retired hosts; never nil
+	// KnownFromMS is the start of the first day with known capacity. It is set only if the period
+	// begins before that day, and is 0 if the cluster does not record capacity yet.
 	KnownFromMS int64
 }
 
@@ -70,6 +71,7 @@ func (v *View) Capacity(fromMS, nowMS int64) Capacity {
 			delete(c.HostMS, host)
 		}
 	}
+	// Assume that today's devices existed throughout, then correct for each recorded change.
 	for _, d := range v.devices.scan {
 		add(d.Host, capacityOf(d)*periodMS)
 	}
@@ -84,7 +86,8 @@ func (v *View) Capacity(fromMS, nowMS int64) Capacity {
 	return c
 }
 
-// CapacityBetween is Capacity until untilMS, which is the start of a day or after nowMS.
+// CapacityBetween is like Capacity for a period ending at untilMS, which must be the start of a day
+// or later than nowMS.
 func (v *View) CapacityBetween(fromMS, untilMS, nowMS int64) Capacity {
 	c := v.Capacity(fromMS, nowMS)
 	if c.KnownFromMS != 0 || untilMS > nowMS {

@@ -9,7 +9,7 @@ import (
 	"rcd/model"
 )
 
-// This file has the table of groups and its commands. queue_access.go applies it to jobs.
+// This file contains the group table and its commands. queue_access.go enforces groups for jobs.
 
 // Group returns the group with a name, or nil.
 func (v *View) Group(name string) *model.Group { return v.groups.get(name) }
@@ -17,7 +17,7 @@ func (v *View) Group(name string) *model.Group { return v.groups.get(name) }
 // Groups returns all groups, sorted by name. The caller owns the slice.
 func (v *View) Groups() []*model.Group { return v.groups.all() }
 
-// GroupOf returns the group that owns a host, or nil if the host is common.
+// GroupOf returns the group that owns a host, or nil if the host is unowned.
 func (v *View) GroupOf(host string) *model.Group { return v.groupOf[host] }
 
 // ShareGroup reports whether two accounts, as model.Job.Account returns them, are members of one group.
@@ -40,7 +40,7 @@ func (v *View) indexGroups() {
 	}
 }
 
-// groupSet creates a group, or changes the parts that the command names.
+// groupSet creates a group, or updates the fields that the command sets.
 func (t *txn) groupSet(b *command.GroupSet) outcome {
 	g := model.Group{Name: b.Name}
 	if old := t.groups.get(b.Name); old != nil {
@@ -68,7 +68,8 @@ func (t *txn) groupSet(b *command.GroupSet) outcome {
 	return outcome{}
 }
 
-// editMembers applies the fields of a command for single members and for the claim.
+// editMembers adds and removes individual members, and sets the single sign-on claim that grants
+// membership.
 func (v *View) editMembers(g *model.Group, b *command.GroupSet) outcome {
 	if len(b.Add) > 0 {
 		g.Members = slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Members, b.Add))))
@@ -99,7 +100,8 @@ func (v *View) editMembers(g *model.Group, b *command.GroupSet) outcome {
 	return outcome{}
 }
 
-// withMember returns sorted names with or without one. It does not change the list.
+// withMember adds name to a sorted list if member is true, and otherwise removes it. The input
+// slice is not modified.
 func withMember(names []string, name string, member bool) []string {
 	switch at, found := slices.BinarySearch(names, name); {
 	case member && !found:
@@ -110,10 +112,10 @@ func withMember(names []string, name string, member bool) []string {
 	return names
 }
 
-// maxGroupName is the length of the name of a group in bytes.
+// maxGroupName is the maximum length of a group name, in bytes.
 const maxGroupName = 64
 
-// isGroupName reports whether a name can stand in a path and in a command without quotes.
+// isGroupName reports whether a name is safe to use unquoted in a path or shell command.
 func isGroupName(name string) bool {
 	const first = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 	return name != "" && len(name) <= maxGroupName && strings.Contains(first, name[:1]) && strings.Trim(name, first+"._-") == ""
@@ -142,7 +144,8 @@ func (v *View) checkGroup(g *model.Group) outcome {
 	return outcome{}
 }
 
-// isFutureHost reports whether a host that has not joined may have a name. A device or a pattern is a mistake.
+// isFutureHost reports whether name is plausible for a host that has not joined yet. Device IDs and
+// wildcard patterns are rejected as likely mistakes.
 func isFutureHost(name string) bool {
 	return name != "" && !badName(name) && !strings.ContainsAny(name, ":*") && !strings.ContainsFunc(name, unicode.IsSpace)
 }
@@ -156,8 +159,8 @@ func (t *txn) groupRemove(b *command.GroupRemove) outcome {
 	return outcome{}
 }
 
-// Foreign returns the active jobs and holds on the hosts of a group that could not start there now, by
-// host and number. The caller owns the slice.
+// Foreign returns the active jobs and holds on a group's hosts that the group's current rules would
+// not admit, sorted by host and number. The caller owns the slice.
 func (v *View) Foreign(g *model.Group) (jobs []*model.Job) {
 	for _, host := range g.Hosts {
 		for _, j := range v.LiveJobsOn(host) {

@@ -11,7 +11,7 @@ import (
 // Issuer returns the issuer with a name, or nil.
 func (v *View) Issuer(name string) *model.Issuer { return v.issuers.get(name) }
 
-// Issuers returns the issuers by name. The caller owns the slice.
+// Issuers returns all single sign-on issuers, sorted by name. The caller owns the slice.
 func (v *View) Issuers() []*model.Issuer { return v.issuers.all() }
 
 // badCondition reports whether a text is not CLAIM=VALUE.

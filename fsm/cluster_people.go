@@ -8,7 +8,8 @@ import (
 	"rcd/model"
 )
 
-// This file decides who has a name. A name owns jobs, files and a Unix account, so no sign-in gets one that was in use.
+// This file binds user names to single sign-on identities. A name grants access to jobs, files and
+// a Unix account, so a new identity must not receive a previously used name merely by signing in.
 
 // Person returns the person who is bound to a name, or nil.
 func (v *View) Person(name string) *model.Person {
@@ -18,12 +19,12 @@ func (v *View) Person(name string) *model.Person {
 	return nil
 }
 
-// People returns those who are bound to a name, by name. The caller owns the slice.
+// People returns everyone who is bound to a name, sorted by name. The caller owns the slice.
 func (v *View) People() []*model.Person {
 	return slices.DeleteFunc(v.people.all(), func(p *model.Person) bool { return p.Subject == "" })
 }
 
-// PersonWith returns the person with a result of model.SubjectAt, or nil.
+// PersonWith returns the person with the given subject, as built by model.SubjectAt, or nil.
 func (v *View) PersonWith(subject string) *model.Person {
 	for _, p := range v.people.scan {
 		if p.Subject == subject && subject != "" {
@@ -33,13 +34,15 @@ func (v *View) PersonWith(subject string) *model.Person {
 	return nil
 }
 
-// IsSelfChosen reports whether a person may have chosen a name, so that it proves no Unix account.
+// IsSelfChosen reports whether a person may have picked this name at the identity provider. Such a
+// name does not prove ownership of the matching Unix account.
 func (v *View) IsSelfChosen(name string) bool {
 	p := v.people.get(name)
 	return p != nil && p.Issuer != "" && !p.Vouched && !p.Fixed
 }
 
-// eachUsedName calls use with the names in all records, many of them repeatedly.
+// eachUsedName calls use for each user name in tokens, jobs, services, usage and audit records.
+// Names can repeat.
 func (v *View) eachUsedName(use func(string)) {
 	use("root") // the administrators of a controller's machine need no token
 	use("rcd")
@@ -69,15 +72,17 @@ func (v *View) eachUsedName(use func(string)) {
 	}
 }
 
-// reserveName keeps a name taken after its records are gone, if the cluster has ever had an issuer.
+// reserveName prevents a sign-in from taking a name even after that name's records are pruned. It
+// does nothing in a cluster that has never had an issuer.
 func (t *txn) reserveName(name string) {
 	if t.issuers.len()+t.people.len() > 0 && isPlainName(name) && t.people.get(name) == nil {
 		t.people.put(model.Person{Name: name})
 	}
 }
 
-// isTaken ignores case, as some user databases do. A member of a group may not have a token yet, so only
-// an issuer with fixed names can give that name.
+// isTaken reports whether a name is unavailable to a new identity. It ignores case, as some user
+// databases do. Groups can list members who have no token yet, and only an issuer with FixedNames
+// may assign those names.
 func (v *View) isTaken(name string, issuer *model.Issuer) (taken bool) {
 	same := func(other string) bool { return strings.EqualFold(name, other) }
 	v.eachUsedName(func(other string) { taken = taken || same(other) })
@@ -92,7 +97,8 @@ func (v *View) isTaken(name string, issuer *model.Issuer) (taken bool) {
 	return taken
 }
 
-// block ends the sign-ins of a person, and refuses further ones. It reports whether the name is bound.
+// block revokes a person's sign-in tokens and rejects further sign-ins. It reports whether the name
+// is bound to a person.
 func (t *txn) block(name string) bool {
 	p := t.Person(name)
 	if p != nil {
@@ -138,7 +144,8 @@ func (t *txn) personSet(b *command.PersonSet) outcome {
 	return outcome{}
 }
 
-// unbind leaves the name of a person taken. p can be nil.
+// unbind detaches a person's identity from their name and revokes their sign-in tokens. The name
+// stays reserved. p can be nil.
 func (t *txn) unbind(p *model.Person) {
 	if p != nil {
 		row := *p

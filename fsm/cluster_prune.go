@@ -2,16 +2,17 @@ package fsm
 
 import "rcd/internal/sorted"
 
-// From levelTransfers on, transfers (model.JobSpec.IsTransfer) use only the room that jobs leave in the history.
-// The client of a transfer reads its last data and its result after the end, so the newest ones stay
-// for a moment even without room.
+// From levelTransfers, finished transfers (model.JobSpec.IsTransfer) use only the history space
+// that other jobs leave free. A client reads its transfer's remaining data and outcome after the
+// transfer ends, so recent transfers are retained briefly even if the history is full.
 const (
 	levelTransfers     = 7
 	recentTransferMS   = minuteMS
 	maxRecentTransfers = 1000
 )
 
-// exceedsHistory reports whether so many finished jobs, which include the spared ones, exceed a limit.
+// exceedsHistory reports whether the given finished-job totals exceed a history limit. rows must
+// include the jobs that are exempt from pruning (see isSpared), which are subtracted here.
 func (v *View) exceedsHistory(rows int, bytes int64) bool {
 	return int64(rows-v.spared.len()) > v.settings.MaxFinished || bytes > v.settings.MaxFinishedBytes
 }
@@ -50,8 +51,8 @@ func (t *txn) pruneTransfers(limit int) int {
 // pruneJobs deletes up to limit finished jobs. Call it after pruneTransfers.
 func (t *txn) pruneJobs(limit int) {
 	if limit > 0 && t.meta.Feature >= levelTransfers && t.historyOverflows() {
-		// Only recent transfers are left. They leave the indexes during the choice, because they would
-		// count towards the shares of their owners.
+		// Only recent transfers remain. Remove them from the indexes until this function returns,
+		// so that they do not count toward their owners' shares of the history.
 		for _, k := range t.transfers.tree.Items() {
 			transfer := t.mustJob(k.Number)
 			t.indexJob(transfer, nil)
@@ -71,8 +72,8 @@ func (t *txn) pruneJobs(limit int) {
 	}
 }
 
-// largestHistories returns the users among whom a prune chooses first: the largest holders of the resource
-// whose limit is exceeded.
+// largestHistories returns the history resource to prune by, and the users who hold the most of it.
+// Their jobs are considered for pruning first.
 func (v *View) largestHistories() (resource, []holder) {
 	r := heldFinishedBytes
 	if int64(v.byEnd.len()) > v.settings.MaxFinished {
@@ -84,8 +85,9 @@ func (v *View) largestHistories() (resource, []holder) {
 	return r, v.held.largest(r)
 }
 
-// jobToPrune returns the finished job to delete in place of the oldest one: the oldest of the user with
-// the most, if that is more than a quarter of all. So one user cannot displace the history of the others.
+// jobToPrune returns the next finished job to delete, which is normally oldest. If oldest has not
+// expired and the largest user holds over a quarter of the history, it returns that user's oldest
+// job instead. One user therefore cannot displace everyone else's history.
 func (v *View) jobToPrune(oldest uint64, r resource, largest []holder) uint64 {
 	if v.UptimeMS()-v.jobs.get(oldest).EndUptimeMS > v.settings.FinishedAgeMS {
 		return oldest
@@ -95,7 +97,7 @@ func (v *View) jobToPrune(oldest uint64, r resource, largest []holder) uint64 {
 		if own := v.held.of(h.user)[r]; own > most {
 			most = own
 			sorted.SetTree(v.byUserEnd.tree).Ascend(namedKey{h.user, firstOrder}, func(k namedKey) bool {
-				if k.name == h.user { // all of its jobs may be spared
+				if k.name == h.user { // all of the user's jobs may be exempt from pruning
 					oldest = k.Number
 				}
 				return false

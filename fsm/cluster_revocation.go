@@ -9,7 +9,8 @@ import (
 )
 
 // A refresh recreates an expired sign-in token with the same secret, so deleting a token does not
-// revoke it for good. This file keeps the history that tells the two cases apart.
+// revoke it permanently. This file keeps the history that distinguishes revoked from expired
+// tokens.
 
 // maxSignInHistory limits each list in a model.SignInHistory. It exceeds model.MaxSignIns to leave
 // space for the expired tokens of rarely used machines.

@@ -10,13 +10,14 @@ import (
 	"rcd/model"
 )
 
-// PreviewSignIn returns the name that a sign-in would get, or its refusal.
+// PreviewSignIn returns the user name or rejection that a sign-in would produce, without applying
+// it.
 func (v *View) PreviewSignIn(b *command.SignIn) (string, command.Result) {
 	p, a := v.personFor(b)
 	return p.Name, a.Result
 }
 
-// personFor returns the row of the person who signs in, which may be new.
+// personFor validates a sign-in and returns the person's row, which may not be stored yet.
 func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
 	p = model.Person{Name: b.Name, Subject: b.Subject, History: v.historyOfName(b.Name)}
 	switch issuer, known := v.Issuer(b.Issuer), v.PersonWith(b.Subject); {
@@ -29,6 +30,7 @@ func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
 	case len(v.People()) >= model.MaxPeople:
 		return p, reject(command.LimitExceeded, "%d people have signed in, which is the limit; ask an administrator for a join code", model.MaxPeople)
 	case v.Person(b.Name) == nil && v.provesName(b.Earlier, b.Name):
+		// An existing token proves that this person already owns the name.
 		p.Vouched = true
 	case !isPlainName(b.Name):
 		return p, reject(command.NameTaken, "%q cannot be a name, which has only ASCII letters, digits and . _ - + @", short(b.Name))
@@ -49,7 +51,7 @@ func (v *View) personFor(b *command.SignIn) (p model.Person, _ outcome) {
 	return p, outcome{}
 }
 
-// provesName reports whether the token with a hash can submit jobs under a name.
+// provesName reports whether hash identifies an unexpired token that can submit jobs as name.
 func (v *View) provesName(hash []byte, name string) bool {
 	t := v.Token(hash)
 	if t == nil || t.Name != name || t.Expired(v.UptimeMS()) {
@@ -58,7 +60,8 @@ func (v *View) provesName(hash []byte, name string) bool {
 	return t.Role == model.RoleClient || t.Role == model.RoleAdmin
 }
 
-// isPlainName excludes names that look like another one, or that a shell or a list would split.
+// isPlainName reports whether a name is free of characters that could imitate another name, or that
+// would split it in a shell command or list.
 func isPlainName(name string) bool {
 	return !badTokenName(name) && isGroupName(strings.NewReplacer("@", ".", "+", ".").Replace(name))
 }
@@ -82,6 +85,7 @@ func (t *txn) signIn(b *command.SignIn) outcome {
 	}
 	t.recordSignIn(&p, b.Hash)
 	t.people.put(p)
+	// Synchronize group membership with the claims that the issuer just sent.
 	for _, g := range t.Groups() {
 		row := *g
 		row.SignedIn = withMember(g.SignedIn, p.Name, g.Issuer == b.Issuer && slices.Contains(b.Claims, g.Claim))
@@ -98,7 +102,7 @@ func (v *View) signInsOf(name string) []*model.Token {
 	return slices.DeleteFunc(v.Tokens(), func(row *model.Token) bool { return row.Name != name || row.Issuer == "" })
 }
 
-// keepSignIns deletes the signed-in tokens of a name, except the n that last longest.
+// keepSignIns deletes a user's sign-in tokens, except the n that expire last.
 func (t *txn) keepSignIns(name string, n int) {
 	own := t.signInsOf(name)
 	slices.SortStableFunc(own, func(a, b *model.Token) int { return cmp.Compare(a.ExpiryUptimeMS, b.ExpiryUptimeMS) })
@@ -107,7 +111,8 @@ func (t *txn) keepSignIns(name string, n int) {
 	}
 }
 
-// ageSignIns counts a time without a leader, which uptime does not include, against signed-in tokens.
+// ageSignIns shortens the lifetime of sign-in tokens by ms, a period without a leader. Tokens
+// expire by uptime, which does not advance during such a period.
 func (t *txn) ageSignIns(ms int64) {
 	for _, old := range t.tokens.all() {
 		if old.Issuer != "" && ms > 0 {

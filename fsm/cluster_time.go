@@ -9,8 +9,9 @@ import (
 	"rcd/model"
 )
 
-// Rows have cluster times, and the table records where cluster time has jumped. So the uptime between two times
-// of any rows is known, and a jump can be undone. DESIGN.md has an example.
+// Row timestamps use cluster time, the replicated wall clock. The table records each jump in that
+// clock as a gap, so that it can compute the uptime between any two timestamps and undo a jump. See
+// "Cluster time" in DESIGN.md for an example.
 
 // levelGaps is the feature level from which the table records the jumps of cluster time.
 const levelGaps = 6
@@ -19,14 +20,15 @@ const (
 	// ClockToleranceMS is the smallest jump that is recorded, and the smallest difference that clock.set corrects.
 	// Elections and restarts stay below it.
 	ClockToleranceMS = minuteMS
-	// maxGaps allows for a controller that is switched off every night, for longer than results stay by default.
-	// Beyond it, the shortest gap counts as uptime.
+	// maxGaps covers a controller that is switched off every night for longer than the default
+	// result retention. Beyond this limit, withoutOneGap drops a gap, which then counts as uptime.
 	maxGaps = 64
-	// earliestClockMS is 1990. A clock before it has never been set.
+	// earliestClockMS is the start of 1990. An earlier clock reading is treated as unset.
 	earliestClockMS = 631_152_000_000
 )
 
-// gap is a period of cluster time without uptime: an outage of all controllers, or the error of a clock.
+// gap is a period of cluster time in which no uptime passed, because all controllers were down or a
+// clock was wrong.
 type gap struct {
 	FromMS int64 `cbor:"1,keyasint"`
 	ToMS   int64 `cbor:"2,keyasint"`
@@ -43,7 +45,7 @@ func (v *View) uptimeBetween(fromMS, toMS int64) int64 {
 	return ms
 }
 
-// TimeAfter returns the cluster time at which some uptime has passed since atMS, if no further gap occurs.
+// TimeAfter returns the cluster time that is uptimeMS of uptime after atMS, assuming no new gaps.
 func (v *View) TimeAfter(atMS, uptimeMS int64) int64 {
 	endMS := atMS + uptimeMS
 	for _, g := range v.meta.Gaps {
@@ -54,7 +56,7 @@ func (v *View) TimeAfter(atMS, uptimeMS int64) int64 {
 	return endMS
 }
 
-// timeBefore returns the cluster time since which some uptime has passed at atMS.
+// timeBefore returns the cluster time that is uptimeMS of uptime before atMS.
 func (v *View) timeBefore(atMS, uptimeMS int64) int64 {
 	startMS := atMS - uptimeMS
 	for _, g := range slices.Backward(v.meta.Gaps) {
@@ -65,7 +67,8 @@ func (v *View) timeBefore(atMS, uptimeMS int64) int64 {
 	return startMS
 }
 
-// CorrectsTime reports whether clock.set with a wall clock would change the cluster time nowMS.
+// CorrectsTime reports whether a clock.set command with the clock reading wallMS would change the
+// cluster time nowMS.
 func (v *View) CorrectsTime(nowMS, wallMS int64) bool {
 	if v.meta.Feature < command.LevelClockSet || wallMS < earliestClockMS {
 		return false
@@ -73,7 +76,8 @@ func (v *View) CorrectsTime(nowMS, wallMS int64) bool {
 	return wallMS-nowMS >= ClockToleranceMS || nowMS-wallMS >= ClockToleranceMS
 }
 
-// clockSet moves cluster time to a wall clock. It ends no deadline, because no time has passed.
+// clockSet sets cluster time to a wall clock reading. No deadline expires, because no uptime
+// passes.
 func (t *txn) clockSet(b *command.ClockSet) outcome {
 	switch {
 	case !t.CorrectsTime(t.NowMS(), b.WallMS):
@@ -85,8 +89,8 @@ func (t *txn) clockSet(b *command.ClockSet) outcome {
 	return outcome{}
 }
 
-// passIdle moves cluster time without a gap to a time until which the previous leader has had an idle log. It
-// returns by how much.
+// passIdle advances cluster time to untilMS without recording a gap, and returns the increase. The
+// previous leader was running until then, but had nothing to append to the Raft log.
 func (t *txn) passIdle(untilMS int64) int64 {
 	fromMS := t.NowMS()
 	if t.meta.Feature >= levelGaps {
@@ -99,8 +103,8 @@ func (t *txn) raiseTime(toMS int64) {
 	t.meta.Now = max(t.meta.Now, min(max(toMS, 0), math.MaxInt64/nsPerMS)*nsPerMS)
 }
 
-// advanceTime moves cluster time to a wall clock that is ahead of it. It returns the length of the jump, without
-// the part that has only undone the setting of a clock that was behind.
+// advanceTime moves cluster time forward to wallMS and records a large jump as a gap. It returns
+// the jump's length, excluding any part that only reverses an earlier setTimeBack.
 func (t *txn) advanceTime(wallMS int64) (outageMS int64) {
 	fromMS := t.NowMS()
 	t.raiseTime(wallMS)
@@ -108,6 +112,7 @@ func (t *txn) advanceTime(wallMS int64) (outageMS int64) {
 	if t.meta.Feature < levelGaps || jumpMS < ClockToleranceMS {
 		return jumpMS
 	}
+	// A matching forward jump shows that the earlier backward correction was wrong, so undo it.
 	if backMS := t.meta.SetBackMS; backMS != 0 && jumpMS > backMS-ClockToleranceMS {
 		backMS = min(backMS, jumpMS)
 		t.meta.SetBackMS = 0
@@ -118,7 +123,7 @@ func (t *txn) advanceTime(wallMS int64) (outageMS int64) {
 	return t.NowMS() - fromMS
 }
 
-// addGap records that no uptime has passed since a cluster time.
+// addGap records that no uptime passed between the cluster time fromMS and now.
 func (t *txn) addGap(fromMS int64) {
 	if t.meta.Feature < levelGaps || t.NowMS()-fromMS < ClockToleranceMS {
 		return
@@ -130,7 +135,7 @@ func (t *txn) addGap(fromMS int64) {
 	t.meta.Gaps = gaps
 }
 
-// withoutOneGap removes the oldest gap if it is before a time, and else the shortest one.
+// withoutOneGap removes the oldest gap if it ended before beforeMS, and otherwise the shortest gap.
 func withoutOneGap(gaps []gap, beforeMS int64) []gap {
 	if gaps[0].ToMS < beforeMS {
 		return gaps[1:]
@@ -139,9 +144,11 @@ func withoutOneGap(gaps []gap, beforeMS int64) []gap {
 	return slices.DeleteFunc(gaps, func(g gap) bool { return g == shortest })
 }
 
-// setTimeBack undoes the newest gaps, so that what happened before a wrong clock keeps its times. If they are too
-// short, the clock has either been ahead for longer than the table knows, or is behind now. Then all times move,
-// and the table remembers by how much.
+// setTimeBack moves cluster time back by shrinking the newest gaps, so that events from before the
+// clock error keep their timestamps.
+//
+// If the gaps are too short, either the clock was ahead before they were recorded or it is behind
+// now. All timestamps then move equally, and SetBackMS lets advanceTime reverse the move.
 func (t *txn) setTimeBack(byMS int64) {
 	gapsMS := t.NowMS() - t.uptimeBetween(0, t.NowMS())
 	t.meta.Now -= byMS * nsPerMS
@@ -150,14 +157,16 @@ func (t *txn) setTimeBack(byMS int64) {
 		t.moveHistory(-byMS)
 		return
 	}
+	// Distribute the correction over the gaps, newest first.
 	old, gaps := t.meta.Gaps, slices.Clone(t.meta.Gaps)
 	cutMS := make([]int64, len(old))
 	for i := len(old) - 1; i >= 0; i-- {
 		cutMS[i] = min(byMS, old[i].lengthMS())
 		byMS -= cutMS[i]
 	}
+	// Each timestamp moves back by the amount of gap time removed before it.
 	move := func(atMS int64) int64 {
-		movedMS := atMS - byMS // what the gaps lack, which is below the tolerance
+		movedMS := atMS - byMS // the small remainder that the gaps could not absorb
 		for i, g := range old {
 			movedMS -= min(max(atMS-(g.ToMS-cutMS[i]), 0), cutMS[i])
 		}
@@ -184,9 +193,10 @@ func (t *txn) moveHistory(byMS int64) {
 	t.moveTimes(func(atMS int64) int64 { return atMS + byMS })
 }
 
-// mover changes the cluster times of rows. It replaces what they point to, because rows are immutable.
+// mover adjusts the timestamps in rows. It copies nested values before changing them, because
+// stored rows are immutable.
 type mover struct {
-	to    func(atMS int64) int64 // keeps the order of times
+	to    func(atMS int64) int64 // must preserve the order of timestamps
 	moved bool
 }
 
@@ -201,7 +211,7 @@ func (m *mover) move(times ...*int64) {
 	}
 }
 
-// moveRows calls change with a copy of each row, and put with those in which it has moved a time.
+// moveRows calls change on a copy of each row, and stores the copy with put if a timestamp moved.
 func moveRows[V any](m *mover, rows []*V, change func(*V), put func(V)) {
 	for _, old := range rows {
 		row := *old
@@ -212,7 +222,7 @@ func moveRows[V any](m *mover, rows []*V, change func(*V), put func(V)) {
 	}
 }
 
-// edited returns a changed copy of a part of a row, which can be nil.
+// edited returns a copy of *part with change applied, or nil if part is nil.
 func edited[V any](part *V, change func(*V)) *V {
 	if part == nil {
 		return nil
@@ -222,7 +232,7 @@ func edited[V any](part *V, change func(*V)) *V {
 	return &own
 }
 
-// editedAll is edited for each element of a list.
+// editedAll returns a copy of list with change applied to each element.
 func editedAll[V any](list []V, change func(*V)) []V {
 	own := slices.Clone(list)
 	for i := range own {
@@ -231,7 +241,8 @@ func editedAll[V any](list []V, change func(*V)) []V {
 	return own
 }
 
-// moveTimes changes every cluster time in the table. No decision changes with that, so it emits no event.
+// moveTimes maps every timestamp in the table through the given function. It emits no events,
+// because the adjustment changes no decision.
 func (t *txn) moveTimes(to func(atMS int64) int64) {
 	m := &mover{to: to}
 	moveRows(m, t.jobs.all(), m.job, func(j model.Job) {
@@ -250,7 +261,7 @@ func (t *txn) moveTimes(to func(atMS int64) int64) {
 	moveRows(m, t.problems.all(), m.problem, func(p model.Problem) { t.problems.put(p) })
 	moveRows(m, t.people.all(), m.person, func(p model.Person) { t.people.put(p) })
 	t.moveUsage(to)
-	t.sched = newScheduler(t.View) // it has the old rows
+	t.sched = newScheduler(t.View) // the old scheduler references the replaced rows
 }
 
 func (m *mover) lease(l *model.Lease)     { m.move(&l.AcquiredAtMS) }
@@ -301,7 +312,8 @@ func (m *mover) agent(a *model.Agent) {
 
 func (m *mover) drain(d *model.Drain) { m.move(&d.SinceMS, &d.DeadlineMS) }
 
-// moveUsage adds the usage of each day to the day on which its noon now lies, or to today if that is earlier.
+// moveUsage reassigns each day's usage to the day that contains its adjusted noon, but never to a
+// future day.
 func (t *txn) moveUsage(to func(atMS int64) int64) {
 	var moved []model.Usage
 	for _, old := range t.usage.all() {

@@ -10,13 +10,16 @@ import (
 	"rcd/scheduler"
 )
 
-// Whether a device is a display card depends on the other cards of its host. This file stores the result in
-// Device.Display, so that every rule reads one row, and names it in the refusal of a job that needs the card.
+// Whether a GPU is a display card depends on the host's other GPUs. This file caches the answer in
+// Device.Display, so that other rules read only one row. It also explains the rejection of a job
+// that would fit only with a display card.
 
-// levelWeakCards is the feature level from which small and old cards come last, and hosts have display cards.
+// levelWeakCards is the feature level from which small and old GPUs are chosen last, and display
+// cards are recognized.
 const levelWeakCards = 6
 
-// noteCard is called for each change of a device. old is nil for a new one, now for a removed one.
+// noteCard marks a host for settleDisplays when one of its GPUs changes. old is nil for a new
+// device, and now is nil for a removed one.
 func (t *txn) noteCard(old, now *model.Device) {
 	switch {
 	case now == nil:
@@ -33,8 +36,8 @@ func (t *txn) noteAllCards() {
 	}
 }
 
-// settleDisplays updates Device.Display on the hosts whose cards have changed. A job that runs on a new
-// display card continues; one that has only claimed it loses its claim.
+// settleDisplays updates Device.Display on hosts whose GPUs changed. If a GPU becomes a display
+// card, its running job continues, but a job that only claimed it loses the claim.
 func (t *txn) settleDisplays() {
 	hosts := t.changedCards
 	t.changedCards = nil
@@ -58,7 +61,7 @@ func (t *txn) settleDisplays() {
 	}
 }
 
-// blameDisplay replaces the message of a job for which too few devices match, if it would fit with display cards.
+// blameDisplay rewrites a rejection's message if the job would fit by using display cards.
 func (t *txn) blameDisplay(s *model.JobSpec, a outcome) outcome {
 	if a.Code != command.NoMatchingDevice && a.Code != command.RuntimeAboveLimit {
 		return a
@@ -96,7 +99,7 @@ func (t *txn) blameDisplay(s *model.JobSpec, a outcome) outcome {
 	return a
 }
 
-// matchingWithDisplays returns the devices of a host that a job could get if none were a display card.
+// matchingWithDisplays returns a host's devices that match a job, including display cards.
 func (v *View) matchingWithDisplays(host string, s *model.JobSpec, parsed selector.Selector) []*model.Device {
 	devices := v.DevicesOn(host)
 	whole := scheduler.NeedsWhole(s, parsed)

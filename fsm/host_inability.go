@@ -8,7 +8,8 @@ type UnableHost struct {
 	Inabilities []model.Inability
 }
 
-// Inabilities returns what a host has reported that it cannot do at present. The caller owns the slice.
+// Inabilities returns the abilities that a host currently reports as unavailable. The caller owns
+// the slice.
 func (v *View) Inabilities(host string) []model.Inability {
 	for _, d := range v.DevicesOn(host) {
 		if !d.Absent {
@@ -18,7 +19,8 @@ func (v *View) Inabilities(host string) []model.Inability {
 	return nil
 }
 
-// UnableHosts returns the hosts in contact that lack an ability, by name. The caller owns the slice.
+// UnableHosts returns the reachable hosts that lack an ability, sorted by name. The caller owns the
+// slice.
 func (v *View) UnableHosts() (hosts []UnableHost) {
 	for host, a := range v.agents.scan {
 		if all := v.Inabilities(host); len(all) > 0 && !a.Silent {

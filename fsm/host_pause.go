@@ -6,18 +6,18 @@ import (
 	"rcd/model"
 )
 
-// A pause keeps a bad device from failing one queued job after the other. A person who has nothing queued
-// loses nothing without it, and is most likely correcting a program.
+// Pausing a suspect device prevents it from failing one queued job after another. A user with no
+// queued jobs needs no such protection and is probably debugging a program, so that user is exempt.
 
-// levelOwnErrors is the feature level from which one user's failures pause a device only if that user has
-// queued jobs for GPUs. Those at a gate count: the rest of a sweep can wait there.
+// levelOwnErrors is the feature level from which a user's failures pause a device only if that user
+// has queued GPU jobs. Jobs blocked by a gate count, because the rest of an array may wait there.
 const levelOwnErrors = 6
 
-// pauseAfterFailure updates the pause of a suspect device on which a job has failed quickly. added: the job's
-// owner has just become one of its FailedUsers.
+// pauseAfterFailure starts or updates a suspect device's pause after j failed soon after starting.
+// added reports whether j's owner was just added to d.FailedUsers.
 func (t *txn) pauseAfterFailure(d *model.Device, j *model.Job, added bool) {
 	user := j.Submitter
-	// A user who is paused already cannot prolong the pause for the others.
+	// Repeated failures by the same user must not prolong the pause for other users.
 	begins := added || d.PauseEndUptimeMS == 0 || t.meta.Feature < levelPause
 	switch {
 	case t.meta.Feature < levelOwnErrors || len(d.FailedUsers) == model.SuspectUsers:
@@ -38,7 +38,8 @@ func (t *txn) pauseAfterFailure(d *model.Device, j *model.Job, added bool) {
 	}
 }
 
-// namesWithout returns a copy of a list without one name. It is nil if none is left, as in a decoded row.
+// namesWithout returns a copy of names without drop. An empty result is nil, to match a decoded
+// row.
 func namesWithout(names []string, drop string) (rest []string) {
 	for _, name := range names {
 		if name != drop {

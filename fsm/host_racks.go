@@ -12,7 +12,7 @@ import (
 
 // Rack is a rack with at least one device host.
 type Rack struct {
-	Name  string         // as its first host writes it
+	Name  string         // as spelled by the rack's first host
 	Hosts []*model.Agent // by name
 }
 
@@ -22,7 +22,7 @@ func (v *View) RackOf(host string) string { return model.RackOf(slices.Values(v.
 // levelRackKeys is the feature level at which racks are compared by model.RackKey, as selectors do from then on.
 const levelRackKeys = levelNominal
 
-// rackKey returns what the names of one rack have in common at the feature level of v.
+// rackKey normalizes a rack name for comparison, according to v's feature level.
 func (v *View) rackKey(name string) string {
 	if v.meta.Feature < levelRackKeys {
 		return name
@@ -30,7 +30,7 @@ func (v *View) rackKey(name string) string {
 	return model.RackKey(name)
 }
 
-// Racks returns the racks by name.
+// Racks returns all racks, sorted by name.
 func (v *View) Racks() (racks []Rack) {
 	for _, a := range v.agents.scan {
 		name := v.RackOf(a.Host)
@@ -46,7 +46,7 @@ func (v *View) Racks() (racks []Rack) {
 	return racks
 }
 
-// rack returns the rack with a name. It has no hosts if there is none.
+// rack returns the named rack, or the zero Rack if it does not exist.
 func (v *View) rack(name string) Rack {
 	for _, r := range v.Racks() {
 		if v.rackKey(r.Name) == v.rackKey(name) {
@@ -56,17 +56,18 @@ func (v *View) rack(name string) Rack {
 	return Rack{}
 }
 
-// SilentRacks returns the racks that are Silent, by name.
+// SilentRacks returns the racks for which Rack.Silent is true, sorted by name.
 func (v *View) SilentRacks() []Rack {
 	for _, a := range v.agents.scan {
-		if a.Silent { // the leader asks at each tick, and usually no host is
+		if a.Silent { // build the racks only if needed, since the leader calls this every tick
 			return slices.DeleteFunc(v.Racks(), func(r Rack) bool { return !r.Silent() })
 		}
 	}
 	return nil
 }
 
-// OneRackIsSilent reports whether exactly one rack is silent, and most other hosts are in contact.
+// OneRackIsSilent reports whether exactly one rack is unreachable while most other hosts are
+// reachable.
 func (v *View) OneRackIsSilent() bool {
 	racks := v.SilentRacks()
 	if len(racks) != 1 {
@@ -81,7 +82,7 @@ func (v *View) OneRackIsSilent() bool {
 	return 2*inContact > v.agents.len()-len(racks[0].Hosts)
 }
 
-// SilentHosts returns the names of its silent hosts, sorted.
+// SilentHosts returns the sorted names of the rack's unreachable hosts.
 func (r Rack) SilentHosts() (names []string) {
 	for _, a := range r.Hosts {
 		if a.Silent {
@@ -91,13 +92,14 @@ func (r Rack) SilentHosts() (names []string) {
 	return names
 }
 
-// Silent reports whether several hosts of the rack are silent, and more than half. It does not require
-// all: hosts fail some seconds apart, return minutes apart, and one may have another power supply.
+// Silent reports whether more than half of the rack's hosts, and at least two, are unreachable.
+// Requiring all hosts would miss outages: hosts fail seconds apart, return minutes apart, and one
+// may use a different power supply.
 func (r Rack) Silent() bool { return r.isMost(len(r.SilentHosts())) }
 
 func (r Rack) isMost(hosts int) bool { return hosts > 1 && 2*hosts > len(r.Hosts) }
 
-// reported counts the hosts whose present silence was reported with that of the rack.
+// reported counts the unreachable hosts that a rack outage report already covers.
 func (r Rack) reported() (hosts int) {
 	for _, a := range r.Hosts {
 		if a.Silent && a.SilentRack != "" {
@@ -107,7 +109,7 @@ func (r Rack) reported() (hosts int) {
 	return hosts
 }
 
-// racksToReport returns the silent racks, if the cluster reports them.
+// racksToReport returns the unreachable racks, or nil below levelRacks.
 func (v *View) racksToReport() []Rack {
 	if v.meta.Feature < levelRacks {
 		return nil
@@ -115,8 +117,8 @@ func (v *View) racksToReport() []Rack {
 	return v.SilentRacks()
 }
 
-// rackReportDue returns the uptime at which a silent rack is reported, or 0 if it needs no report. That is
-// when the first of its hosts could be written off, also if the write-off is withheld.
+// rackReportDue returns the uptime at which to report a rack outage, or 0 if no report is needed.
+// The report is due when the first host could be written off, even if write-offs are withheld.
 func (v *View) rackReportDue(r Rack) (uptimeMS int64) {
 	if r.isMost(r.reported()) {
 		return 0
@@ -131,7 +133,8 @@ func (v *View) rackReportDue(r Rack) (uptimeMS int64) {
 	return uptimeMS
 }
 
-// reportSilentRacks reports each silent rack once. Hosts that become silent later join that report.
+// reportSilentRacks reports each rack outage once. Hosts that become unreachable later are marked
+// as covered by the existing report.
 func (t *txn) reportSilentRacks() {
 	for _, r := range t.racksToReport() {
 		if due := t.rackReportDue(r); due != 0 && due <= t.UptimeMS() {
@@ -151,8 +154,8 @@ func (t *txn) reportSilentRacks() {
 	}
 }
 
-// reportRackReturn reports the end of the silence of a rack, if the contact with this host ends it. The
-// row of the host has not changed yet.
+// reportRackReturn reports the end of a rack outage if this host's reconnection ends it. Call it
+// before updating the host's row.
 func (t *txn) reportRackReturn(host string) {
 	a := t.agents.get(host)
 	if a == nil || !a.Silent || a.SilentRack == "" {
@@ -168,7 +171,7 @@ func (t *txn) reportRack(name string, event command.EventKind, kind model.Webhoo
 	t.addWebhook(model.Webhook{Kind: kind, Rack: name, Reason: reason})
 }
 
-// reportedRack returns the rack whose report includes this reason for the quarantine of a device, or "".
+// reportedRack returns the rack whose outage report already covers a device's quarantine, or "".
 func (v *View) reportedRack(d *model.Device, reason model.Reason) string {
 	if a := v.agents.get(d.Host); a != nil && reason == model.ReasonWorkerLost {
 		return a.SilentRack
@@ -176,7 +179,8 @@ func (v *View) reportedRack(d *model.Device, reason model.Reason) string {
 	return ""
 }
 
-// rackDrain is hostDrain for the present hosts of a rack. No job can move from one of them to the next.
+// rackDrain applies hostDrain to every host currently in a rack. One command drains them all, so
+// that no job moves to a host that is about to be drained.
 func (t *txn) rackDrain(b *command.HostDrain) outcome {
 	r := t.rack(b.Rack)
 	if len(r.Hosts) == 0 {
@@ -186,7 +190,7 @@ func (t *txn) rackDrain(b *command.HostDrain) outcome {
 		one := *b
 		one.Host, one.Rack = a.Host, ""
 		if result := t.hostDrain(&one); result.Code != command.OK {
-			return result // for the first host, because only the options can be wrong
+			return result // only invalid options fail, so no host has been drained yet
 		}
 	}
 	return outcome{}
@@ -203,7 +207,7 @@ func (t *txn) rejectRack(name string) outcome {
 	return reject(command.NotFound, "no such rack %q; the racks with hosts are %s; see: rc hosts", short(name), firstNames(known))
 }
 
-// Limits of a message: the names in a list, and the characters of a rack among them.
+// Limits on the number of names that a message lists, and on the characters in each rack name.
 const (
 	maxNamesShown = 10
 	maxRackShown  = 64

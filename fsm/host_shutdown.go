@@ -8,11 +8,12 @@ import (
 	"rcd/scheduler"
 )
 
-// From feature level 5 on, the shutdown of a host is the deadline of a drain for its jobs. The lease table
-// orders the stops that have a grace time or a next attempt. The host kills everything else itself, and all
-// jobs if it reaches no leader. Then the same decision follows from model.Outcome.Shutdown.
+// From feature level 5, a host shutdown acts like an expired drain deadline. The lease table stops
+// jobs that have a grace period or can run again. The host kills the remaining jobs itself, or all
+// jobs if it cannot reach a leader. In that case, model.Outcome.Shutdown in the exit report leads
+// to the same decision.
 
-// shutdownDecides reports whether a shutdown of its host decides how an attempt ends.
+// shutdownDecides reports whether the host shutdown rules apply to the end of j's attempt.
 func (v *View) shutdownDecides(j *model.Job) bool {
 	if v.meta.Feature < command.LevelServed || j.KillRequested {
 		return false
@@ -20,8 +21,8 @@ func (v *View) shutdownDecides(j *model.Job) bool {
 	return j.Kind == model.KindJob && j.Hold == 0 && j.Serves == nil
 }
 
-// shutdownStops returns the jobs that are still to be stopped when a host announces its shutdown. An older
-// agent would cut such a stop short with its own kill.
+// shutdownStops returns the jobs to stop when a host announces its shutdown. Jobs on older agents
+// are excluded, because those agents would kill them before the stop completes.
 func (v *View) shutdownStops(host string) []*model.Job {
 	return slices.DeleteFunc(v.LiveJobsOn(host), func(j *model.Job) bool {
 		if !j.State.Active() || !v.shutdownDecides(j) || scheduler.ProtocolOf(v.devices.get(j.Devices[0])) < model.ProtocolServed {
@@ -31,7 +32,8 @@ func (v *View) shutdownStops(host string) []*model.Job {
 	})
 }
 
-// stopForShutdown is stopForDrain for a shutdown. It returns the new row.
+// stopForShutdown preempts or ends a job whose host is shutting down, as stopForDrain does for a
+// drain. It returns the updated row.
 func (t *txn) stopForShutdown(j *model.Job) *model.Job {
 	if t.returnsFromDrain(j) {
 		return t.killRanks(j, "preempted by the shutdown of host "+j.Host, model.KillPreempted)

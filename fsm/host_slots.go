@@ -8,20 +8,20 @@ import (
 	"rcd/scheduler"
 )
 
-// Slots are rows of the table of devices, see model.SlotName. Only a registration at feature level 3
+// CPU slots are rows in the device table (model.SlotName). Only a registration at feature level 3
 // creates them. They differ from other devices in these points:
 //
-//   - They count for no limit, quota, usage or capacity, and have no webhooks of their own.
+//   - They count toward no limit, quota, usage or capacity, and have no webhooks of their own.
 //   - They have no hardware, so they are never suspect, and enter quarantine only because of a job.
-//   - One that its host no longer declares is removed when its lease ends.
+//   - A slot that its host no longer declares is removed when its lease ends.
 
-// Slots returns all slots by ID. The caller owns the slice.
+// Slots returns all CPU slots, sorted by ID. The caller owns the slice.
 func (v *View) Slots() []*model.Device {
 	return slices.DeleteFunc(v.devices.all(), func(d *model.Device) bool { return !d.IsSlot() })
 }
 
-// FullSlots returns the queued jobs without a GPU for which each suitable slot in the pool has a lease, in the order
-// of the queue, and these slots by ID.
+// FullSlots returns the queued CPU-only jobs whose eligible slots are all leased, in queue order.
+// It also returns those slots, sorted by ID.
 func (v *View) FullSlots() (waiting []*model.Job, full []*model.Device) {
 	if v.held.total[heldQueuedSlots]+v.held.total[heldQueuedBackground] == 0 {
 		return nil, nil
@@ -50,7 +50,7 @@ func (v *View) FullSlots() (waiting []*model.Job, full []*model.Device) {
 	return waiting, slices.DeleteFunc(slots, func(d *model.Device) bool { return !wanted[d.ID] })
 }
 
-// slotsIfFull returns the IDs of the slots in the pool that suit a job, or nil if one of them has no lease.
+// slotsIfFull returns the IDs of the in-service slots that could run j, or nil if any is free.
 func (v *View) slotsIfFull(j *model.Job, slots []*model.Device) (ids []string) {
 	suits := v.suitable(j)
 	for _, d := range slots {
@@ -70,12 +70,13 @@ func withoutSlots(devices []*model.Device) []*model.Device {
 	return slices.DeleteFunc(devices, (*model.Device).IsSlot)
 }
 
-// LacksSlots reports whether the cluster can store slots, and has none of a registered agent.
+// LacksSlots reports whether a registered agent has no slot rows although the feature level
+// supports slots.
 func (v *View) LacksSlots(host, instance string) bool {
 	return v.meta.Feature >= command.LevelSlots && v.Registered(host, instance) && !slices.ContainsFunc(v.DevicesOn(host), (*model.Device).IsSlot)
 }
 
-// checkSlots rejects a registration with invalid slots, or with a device that has the name of one.
+// checkSlots rejects a registration with invalid slots, or with a real device named like a slot.
 func (t *txn) checkSlots(b *command.AgentRegister) outcome {
 	if t.meta.Feature < command.LevelSlots {
 		if len(b.Slots) > 0 {
@@ -100,7 +101,8 @@ func (t *txn) checkSlots(b *command.AgentRegister) outcome {
 	return outcome{}
 }
 
-// slotsAsDevices returns a checked registration whose devices include its slots.
+// slotsAsDevices returns a validated registration with its slots merged into Devices. It does not
+// modify b.
 func slotsAsDevices(b *command.AgentRegister) *command.AgentRegister {
 	if len(b.Slots) == 0 {
 		return b
@@ -110,7 +112,7 @@ func slotsAsDevices(b *command.AgentRegister) *command.AgentRegister {
 	return &all
 }
 
-// addSlots adds the slots of an agent that has registered before the cluster could store them.
+// addSlots adds the slots of an agent that registered before the feature level supported slots.
 func (t *txn) addSlots(b *command.AgentRegister) outcome {
 	if a := t.reporter(b.Host, b.Instance); a.Code != command.OK {
 		return a
@@ -125,7 +127,7 @@ func (t *txn) addSlots(b *command.AgentRegister) outcome {
 	return outcome{}
 }
 
-// withSlotLabel returns the declared labels of a device, for a slot with the label that marks it.
+// withSlotLabel returns a device's declared labels, adding model.SlotLabel if the device is a slot.
 func withSlotLabel(name string, declared []model.KV) []model.KV {
 	if !model.IsSlot(name) {
 		return declared

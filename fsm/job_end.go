@@ -8,7 +8,8 @@ import (
 	"rcd/scheduler"
 )
 
-// This file carries out what decideEnd decides: endJob writes the end, and retryAll the next attempt.
+// This file carries out the decisions of decideEnd. endJob records the end of an attempt, and
+// retryAll queues the next attempt.
 
 // returning is a job that has ended in this command and returns to the queue after it.
 type returning struct {
@@ -16,8 +17,8 @@ type returning struct {
 	decision
 }
 
-// endJob makes a job terminal, until the end of the command if it returns to the queue. The caller
-// releases the lease.
+// endJob puts a job in a terminal state. If the job returns to the queue, that state lasts only
+// until the current command completes. The caller releases the lease.
 func (t *txn) endJob(j *model.Job, e ending) *model.Job {
 	assert(!j.State.Terminal(), "a terminal state is final")
 	d := decideEnd(t.attemptOf(j), e)
@@ -43,6 +44,7 @@ func (t *txn) endJob(j *model.Job, e ending) *model.Job {
 	if d.webhook != model.WebhookNone {
 		t.addWebhook(model.Webhook{Kind: d.webhook, Device: j.Device(), Job: j.Number, Reason: d.reason})
 	}
+	// Notifications and dependent jobs react only to a final end.
 	if !d.returns() {
 		t.notifyEnd(j, now)
 		t.noteEnd(now)
@@ -54,7 +56,7 @@ func (t *txn) endJob(j *model.Job, e ending) *model.Job {
 	return now
 }
 
-// attemptOf returns what decideEnd must know of a job.
+// attemptOf collects the state of a job and its other ranks that decideEnd needs.
 func (t *txn) attemptOf(j *model.Job) attempt {
 	a := attempt{Job: j, level: t.meta.Feature}
 	if j.Hosts <= 1 {
@@ -72,7 +74,7 @@ func (t *txn) attemptOf(j *model.Job) attempt {
 	return a
 }
 
-// unreachable reports whether a host is silent or going down.
+// unreachable reports whether a host is out of contact or shutting down.
 func (v *View) unreachable(host string) bool {
 	a := v.agents.get(host)
 	return a != nil && (a.Silent || shuttingDown(a))
@@ -83,10 +85,10 @@ func (t *txn) retried(j *model.Job) bool {
 	return j.Retrying || slices.ContainsFunc(t.retries, func(r returning) bool { return r.job == j.Number })
 }
 
-// endedElsewhere reports whether a job on several hosts has ended finally on another one.
+// endedElsewhere reports whether another rank of a multi-node job has ended permanently.
 func (t *txn) endedElsewhere(j *model.Job) bool {
 	ranks := t.Ranks(j)
-	if len(ranks) < int(j.Hosts) { // one that has ended was pruned
+	if len(ranks) < int(j.Hosts) { // a finished rank was pruned
 		return true
 	}
 	return slices.ContainsFunc(ranks, func(other *model.Job) bool {
@@ -94,7 +96,7 @@ func (t *txn) endedElsewhere(j *model.Job) bool {
 	})
 }
 
-// returnedRank returns a job on another host that is already queued for the next attempt, or nil.
+// returnedRank returns another rank that has already moved on to the next attempt, or nil.
 func (v *View) returnedRank(j *model.Job) *model.Job {
 	for _, other := range v.Ranks(j) {
 		if other.Attempt > j.Attempt {
@@ -104,7 +106,7 @@ func (v *View) returnedRank(j *model.Job) *model.Job {
 	return nil
 }
 
-// endsRanks reports whether the end of a job also ends it on its other hosts.
+// endsRanks reports whether the end of one rank must also end the job's other ranks.
 func (t *txn) endsRanks(ended *model.Job, d decision) bool {
 	if d.ranksDone {
 		return false
@@ -113,15 +115,16 @@ func (t *txn) endsRanks(ended *model.Job, d decision) bool {
 		return true
 	}
 	if ended.Hosts > 1 && ended.Rank == 0 && ended.StartUptimeMS == 0 {
-		return true // the others start at the address that rank 0 reports, so they never would
+		return true // the other ranks cannot start without the address from rank 0
 	}
-	// A rank that waits for this one, to be retried with it, would wait forever.
+	// A queued rank that is waiting to be retried together with this one would wait forever.
 	awaited := slices.ContainsFunc(t.Ranks(ended), func(other *model.Job) bool { return other.Retrying })
 	return awaited && !d.returns() && t.meta.Feature >= levelRetry
 }
 
-// retryAll queues the jobs that return after this command, so that no other command sees them as
-// ended. On several hosts, a job waits in the queue until all have ended it.
+// retryAll requeues the returning jobs after a command, so that no other command sees them as
+// finished. The ranks of a multi-node job stay marked Retrying until every rank's attempt has
+// ended.
 func (t *txn) retryAll() {
 	for _, r := range t.retries {
 		ended := t.mustJob(r.job)
@@ -131,6 +134,7 @@ func (t *txn) retryAll() {
 		if next.Retrying {
 			continue
 		}
+		// The last rank has returned, so all ranks can compete for devices again.
 		for _, other := range t.Ranks(&next) {
 			if ready := *other; ready.Retrying {
 				ready.Retrying = false
@@ -142,8 +146,8 @@ func (t *txn) retryAll() {
 	t.retries = nil
 }
 
-// nextAttempt returns the queued row of a job that has ended. What describes the attempt is reset, and
-// so is the deadline, which was for the first start.
+// nextAttempt builds the queued row for a job's next attempt. Per-attempt fields are reset,
+// including the start deadline, which applies only to the first start.
 func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 	was := *ended
 	if was.FilesHost != "" {
@@ -166,8 +170,9 @@ func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 	}
 	t.countReturn(ended, &next, d)
 	t.restrictNext(ended, &next, d)
-	// Without its session, a job that awaits files would keep its next device if its client is gone, and a
-	// requeue would detach a job from the client that it is to end with.
+	// Retain the client session in two cases. A job that awaits files would otherwise occupy its
+	// next device even if the client is gone. A job that must end with its client would otherwise
+	// be detached by a requeue.
 	endsWithClient := !next.SessionQueue && next.RetriesUsed() == ended.RetriesUsed()
 	if !next.AwaitsFiles() && !endsWithClient {
 		next.SessionS, next.SessionQueue = 0, false
@@ -178,8 +183,8 @@ func (t *txn) nextAttempt(ended *model.Job, d decision) model.Job {
 	return next
 }
 
-// countReturn sets the counters and the place in the queue of the next attempt of a job. The rank that
-// returns first decides for all.
+// countReturn sets the counters and queue position of a job's next attempt. In a multi-node job,
+// the first rank to return determines them for all ranks.
 func (t *txn) countReturn(ended, next *model.Job, d decision) {
 	if first := t.returnedRank(ended); first != nil && t.meta.Feature >= command.LevelRequeue {
 		next.Requeues, next.Preemptions, next.Refusals = first.Requeues, first.Preemptions, first.Refusals
@@ -205,8 +210,9 @@ func (t *txn) countReturn(ended, next *model.Job, d decision) {
 	}
 }
 
-// yieldTurn makes the owner of a job that goes behind the others wait from now on, unless it has other
-// queued jobs. Without aging, turns ignore how long a job has waited, so the job would be first again.
+// yieldTurn restarts the owner's wait for a turn when a job is requeued behind other jobs, unless
+// the owner has more jobs queued. Without aging, turns ignore a job's own waiting time, so the job
+// would otherwise be first again.
 func (t *txn) yieldTurn(j *model.Job) {
 	party := scheduler.PartyOf(j)
 	was := t.turns.get(party)

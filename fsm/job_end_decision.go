@@ -9,7 +9,7 @@ import (
 	"rcd/model"
 )
 
-// ending is what has happened to an attempt.
+// ending describes how an attempt ended. It is the input to decideEnd.
 type ending struct {
 	end     model.EndKind
 	reason  string
@@ -21,16 +21,17 @@ type ending struct {
 	reported  bool // its host has reported the end
 	warned    bool // see model.Outcome.Warned
 	cutShort  bool // see model.Job.CutShort
-	inputRead bool // the job has read input of its client
+	inputRead bool // the job has read stdin from its client
 	over      bool // its host has ended the job, and the result is unknown
 	hostGone  bool // its host is written off or retired
 	returned  bool // a lost lease table has already queued the job again
-	ranksDone bool // the caller ends the jobs on the other hosts
+	ranksDone bool // endJob must not end the other ranks
 
 	setupFailed bool // see model.Outcome.SetupFailed
 
 	refusal *refusal // nil unless its host has refused a job that can return to the queue
-	// unfetched: a source has not served its files, and the job can return to the queue.
+	// unfetched is set if the job's files could not be fetched from another host, and the job can
+	// return to the queue.
 	unfetched bool
 }
 
@@ -48,24 +49,24 @@ func (e *ending) byMachine() bool {
 	return e.origin == model.OriginHost || e.origin == model.OriginDevice
 }
 
-// exitedItself reports whether rc has not ended the main process.
+// exitedItself reports whether the main process ended without being terminated by rc.
 func (e *ending) exitedItself() bool {
 	return e.end == model.EndExited || e.end == model.EndSignaled || e.end == model.EndOutOfMemory
 }
 
-// attempt is a job that has not ended, with what decideEnd must know of the rest of the table.
+// attempt is an unfinished job together with the surrounding state that decideEnd needs.
 type attempt struct {
 	*model.Job
 	level uint32 // the feature level
 
-	endedElsewhere  bool // another rank has ended finally
+	endedElsewhere  bool // another rank has ended permanently
 	rankReturned    bool // another rank is queued for the next attempt
 	rankRetried     bool // a rank has ended its attempt and returns to the queue
 	rankRefused     bool // a rank has returned to the queue because of a refusal
 	rankUnreachable bool // another rank is active on a host that is silent or going down
 }
 
-// fate is what follows an attempt. It names the counter that increases.
+// fate says whether a job returns to the queue after an attempt, and which counter then increases.
 type fate uint8
 
 const (
@@ -77,18 +78,18 @@ const (
 	fateUnfetched      // counts in Job.Unfetched
 )
 
-// decision is the end that the row of a job gets, and what follows.
+// decision is the result of decideEnd: the ending to record, and what happens to the job next.
 type decision struct {
 	ending
 	fate fate
-	// goesBehind: the job waits from now on. Otherwise it keeps its place in the queue.
+	// goesBehind restarts the job's waiting time. Otherwise the job keeps its queue position.
 	goesBehind bool
 }
 
 func (d *decision) returns() bool { return d.fate != fateFinal }
 
-// decideEnd decides the end of an attempt. It reads nothing but its arguments. DESIGN.md has the
-// rules as a table.
+// decideEnd decides whether an attempt's end is final or the job returns to the queue. It is a pure
+// function. See "How an attempt ends" in DESIGN.md for the rules.
 func decideEnd(a attempt, e ending) decision {
 	if a.State == model.JobQueued {
 		return e.final()
@@ -122,7 +123,7 @@ func decideEnd(a attempt, e ending) decision {
 
 func (e ending) final() decision { return decision{ending: e} }
 
-// finalBecause returns the end of a job that was meant to return.
+// finalBecause makes the end final, and appends why the job cannot return to the queue.
 func (e ending) finalBecause(why string) decision {
 	e.reason = strings.TrimPrefix(e.reason+"; "+why, "; ")
 	return e.final()
@@ -139,7 +140,7 @@ func (e ending) behind(f fate) decision {
 	return d
 }
 
-// stopping reports whether a job is, or was at its end, being stopped to return to the queue.
+// stopping reports whether a job has received a stop: a kill that returns it to the queue.
 func stopping(j *model.Job) bool { return j.KillRequested && j.KillCause.Returns() }
 
 // requeuesAtLimit reports whether a job with this end returns to the queue because of JobSpec.Requeue.
@@ -147,9 +148,9 @@ func requeuesAtLimit(j *model.Job, end model.EndKind) bool {
 	return j.Requeue && !j.KillRequested && end == model.EndTimedOut
 }
 
-// attribute gives a program that has exited because of a stop or of its time limit the end of that
-// cause. It keeps its exit code. Programs exit with any code after they have saved their state, so
-// the code does not show whether the work is complete.
+// attribute records a kill, stop or time limit as the cause of the end if the program exited in
+// response to it. The exit code is preserved. Programs exit with arbitrary codes after saving a
+// checkpoint, so the code does not show whether the work is complete.
 func (a attempt) attribute(e ending) ending {
 	if a.missedKill(e) {
 		e.end, e.reason = a.KillCause.End(), a.KillBy
@@ -166,7 +167,7 @@ func (a attempt) attribute(e ending) ending {
 		return e
 	}
 	if a.exitedForLimit(e) {
-		// The other hosts may still save their state, and have their own limits.
+		// Other ranks may still be saving checkpoints, and their own time limits will end them.
 		e.ranksDone = (a.noRequeuesLeft() || a.endedElsewhere) && e.succeeded()
 		e.end, e.webhook = model.EndTimedOut, model.WebhookWatchdogTrip
 	}
@@ -174,12 +175,13 @@ func (a attempt) attribute(e ending) ending {
 	return e
 }
 
-// interrupted reports whether the grace signal has reached the program, at a feature level at which that
-// always shows in the result.
+// interrupted reports whether the program received its grace signal. It is false below
+// command.LevelResults, from which the job's outcome always reflects that signal.
 func (a attempt) interrupted(e ending) bool { return e.warned && a.level >= command.LevelResults }
 
-// missedKill reports whether the host has carried out a stop that a kill had replaced.
-// After an interrupt, a program can also exit with another rank before its own signal arrives.
+// missedKill reports whether the end must be attributed to a kill that the host's report does not
+// show. The host may have carried out a stop that the kill had overridden. An interrupted program
+// can also exit along with another rank, before its own signal arrives.
 func (a attempt) missedKill(e ending) bool {
 	if a.Interrupted && e.exitedItself() {
 		return true
@@ -222,7 +224,8 @@ func (a attempt) exitedForLimit(e ending) bool {
 
 func (a attempt) noRequeuesLeft() bool { return a.Requeues >= model.MaxRequeues }
 
-// yields reports whether a stop or JobSpec.Requeue applies to the end, so that the job needs no retry.
+// yields reports whether the end is due to a stop or JobSpec.Requeue, neither of which uses a
+// retry.
 func (a attempt) yields(e ending) bool {
 	if !stopping(a.Job) {
 		return requeuesAtLimit(a.Job, e.end)
@@ -233,7 +236,7 @@ func (a attempt) yields(e ending) bool {
 	if a.KillCause != model.KillPreempted || a.rankReturned {
 		return true
 	}
-	// A preemption does not repeat a job that has come to an end of its own.
+	// Do not rerun a preempted job whose program finished on its own.
 	if e.over || e.succeeded() {
 		return false
 	}
@@ -260,7 +263,8 @@ func (a attempt) decideYield(e ending) decision {
 	return e.inPlace(fatePreempted)
 }
 
-// decideReturned follows the decision of a lost table. Its cause is unknown, so no limit applies.
+// decideReturned repeats a lost lease table's decision to requeue a job. The original cause is
+// unknown, so no retry or requeue limit applies.
 func (a attempt) decideReturned(e ending) decision {
 	if a.Preemptible {
 		e.end = model.EndPreempted
@@ -281,7 +285,8 @@ func (a attempt) howToContinue(e ending) string {
 	return advice
 }
 
-// deservesRetry reports whether the end is one for which JobSpec.Retries exists.
+// deservesRetry reports whether JobSpec.Retries covers this end, typically a host or device
+// failure. decideRetry checks whether a retry is still possible.
 func (a attempt) deservesRetry(e ending) bool {
 	if a.Retries == 0 || a.Hold != 0 || a.Kind != model.KindJob {
 		return false
@@ -304,7 +309,7 @@ func (a attempt) deservesRetry(e ending) bool {
 	if e.byMachine() {
 		return true
 	}
-	// Programs that have lost contact with each other end with an error.
+	// A multi-node program exits with an error when it loses contact with another rank.
 	return a.rankUnreachable && a.level >= levelRetry
 }
 

@@ -11,20 +11,22 @@ import (
 	"rcd/scheduler"
 )
 
-// The devices of a failed job with KeepS go to a hold of its owner, and from there to the job that repeats it.
-// Each has a lease of its own, and gets the devices by a claim, because the earlier lease can outlast the entry.
+// This file implements --keep. A failed job's devices pass to a hold for its owner, and then to the
+// job that reruns it (a takeover). Each successor has its own lease and obtains the devices through
+// a claim, because the previous lease can outlast the current entry.
 //
-// The hold has the Device.FreeByMS of the failed job, although it ends sooner: the next job may use all of
-// that time, and a reservation that relied on the end of the hold would be delayed.
+// The hold inherits the failed job's Device.FreeByMS even though the hold expires sooner. The rerun
+// may use all of that time, which would delay a reservation that relied on the hold's expiry.
 
-// minKeepS is the time that must be left of the limit of a failed job. In less, no person can use a hold.
+// minKeepS is how much of a failed job's time limit must remain for its devices to be kept. A
+// shorter hold would expire before anyone could use it.
 const minKeepS = 10
 
-// MaxKeptHolds is the number of holds of failed jobs that a user can have, from feature level 4 on. A person
-// examines one failure at a time, and a loop of submits must not turn all devices into holds.
+// MaxKeptHolds limits each user's --keep holds, from feature level 4. People debug one failure at a
+// time, and a script that submits failing jobs must not tie up every device.
 const MaxKeptHolds = 2
 
-// checkKeep rejects a time above the setting.
+// checkKeep rejects a --keep duration above the max_keep_ms setting.
 func (t *txn) checkKeep(s *model.JobSpec) outcome {
 	switch mostS := t.settings.MaxKeep() / secondMS; {
 	case s.KeepS <= mostS:
@@ -36,7 +38,7 @@ func (t *txn) checkKeep(s *model.JobSpec) outcome {
 	}
 }
 
-// checkKeepInArray rejects an array of which a job has KeepS.
+// checkKeepInArray rejects an array in which any job sets KeepS.
 func checkKeepInArray(b *command.JobEnqueue) outcome {
 	if (b.HasTemplate() || len(b.Jobs) > 1) && slices.ContainsFunc(b.Jobs, func(s model.JobSpec) bool { return s.KeepS != 0 }) {
 		return reject(command.BadRequest, "the jobs of an array cannot keep their devices; omit keep, or submit a single job")
@@ -44,12 +46,13 @@ func checkKeepInArray(b *command.JobEnqueue) outcome {
 	return outcome{}
 }
 
-// programFailed reports whether a job has ended by an error that its owner can correct.
+// programFailed reports whether a job failed because of its own program, which the owner can fix.
 func programFailed(j *model.Job, b *command.JobFinish) bool {
 	return j.State == model.JobFailed && j.Origin == model.OriginJob && !j.KillRequested && !b.Warned
 }
 
-// endBy returns Job.EndByMS for the successors of a job with KeepS that still has its lease.
+// endBy returns the Job.EndByMS that j's successors inherit, or 0 if j does not use --keep. j must
+// still hold its lease.
 func (t *txn) endBy(j *model.Job) int64 {
 	if j.KeepS == 0 {
 		return 0
@@ -57,7 +60,8 @@ func (t *txn) endBy(j *model.Job) int64 {
 	return t.limitEndMS(j)
 }
 
-// limitEndMS is endBy for any job that has its lease.
+// limitEndMS returns the uptime at which j's time limit expires, or 0 if there is none. j must
+// still hold its lease.
 func (t *txn) limitEndMS(j *model.Job) int64 {
 	freeByMS := t.mustDevice(j.Devices[0]).FreeByMS
 	if freeByMS == 0 {
@@ -68,7 +72,7 @@ func (t *txn) limitEndMS(j *model.Job) int64 {
 	case j.StartedAtMS == 0:
 	case j.PlacedTerm == t.meta.Term: // within an epoch, only a corrected clock leaves a gap
 		endMS = min(endMS, t.uptimeAt(t.TimeAfter(j.StartedAtMS, j.MaxRuntimeS*secondMS)))
-	default: // it has also run while the cluster had no leader, and uptime stood still
+	default: // include gaps, because the job kept running while there was no leader
 		endMS = min(endMS, t.uptimeAt(j.StartedAtMS+j.MaxRuntimeS*secondMS))
 	}
 	if j.EndByMS != 0 {
@@ -77,7 +81,7 @@ func (t *txn) limitEndMS(j *model.Job) int64 {
 	return max(endMS, 1)
 }
 
-// keptUntilMS returns the Device.FreeByMS of the failed job whose devices a hold or job gets.
+// keptUntilMS returns the Device.FreeByMS that j inherits from the failed job, or 0 if unlimited.
 func keptUntilMS(j *model.Job) int64 {
 	if j.EndByMS == 0 {
 		return 0
@@ -85,14 +89,14 @@ func keptUntilMS(j *model.Job) int64 {
 	return j.EndByMS + scheduler.OccupationMS(0)
 }
 
-// longestLimitS returns the longest time limit of a hold or job with EndByMS that is placed at an uptime. It
-// can be negative.
+// longestLimitS returns the longest time limit that respects j.EndByMS if j is placed at the uptime
+// placedMS. The result can be negative.
 func longestLimitS(j *model.Job, placedMS int64) int64 {
 	return (keptUntilMS(j) - placedMS - occupationMS(&model.Job{JobSpec: model.JobSpec{Kind: j.Kind}})) / secondMS
 }
 
-// keep creates the hold of a job that has just left its lease, if its program has failed. endByMS is the
-// result of endBy.
+// keep creates the --keep hold for a job whose program failed. Call it just after the job leaves
+// its lease, with the value that endBy returned before.
 func (t *txn) keep(j *model.Job, b *command.JobFinish, endByMS int64) {
 	if j.KeepS == 0 || !programFailed(j, b) || t.retried(j) {
 		return
@@ -115,7 +119,7 @@ func (t *txn) keep(j *model.Job, b *command.JobFinish, endByMS int64) {
 	}
 }
 
-// putKeptHold stores the hold of a failed job with its claim, and returns its number.
+// putKeptHold stores a --keep hold, claims the failed job's devices for it, and returns its number.
 func (t *txn) putKeptHold(failed, hold model.Job) uint64 {
 	t.meta.LastJob++
 	hold.Number, failed.KeptBy = t.meta.LastJob, t.meta.LastJob
@@ -125,8 +129,8 @@ func (t *txn) putKeptHold(failed, hold model.Job) uint64 {
 	return hold.Number
 }
 
-// holdAfter returns the row of the hold for a failed job, without a number. The jobs inside start as those
-// inside the failed job would.
+// holdAfter builds the unnumbered row of a failed job's hold. The hold copies the job's
+// environment, so commands inside it start as they would inside the failed job.
 func (t *txn) holdAfter(j *model.Job, endByMS int64) model.Job {
 	hold := t.newJob(&model.JobSpec{
 		Kind: model.KindHold, Pinned: strings.Join(j.Devices, ","), Submitter: j.Submitter, Name: j.Name, Note: "kept after " + j.ID(),
@@ -160,7 +164,7 @@ func (t *txn) whyNotKept(hold, failed *model.Job) string {
 	return cmp.Or(t.whyUnavailable(failed.Devices, 0), t.whyNoTakeover(hold, failed, failed.Devices))
 }
 
-// keptHoldsOf returns the number of holds of failed jobs of a user that are not ending.
+// keptHoldsOf counts a user's holds that keep a failed job's devices and are not being killed.
 func (v *View) keptHoldsOf(user string) (n int) {
 	for _, j := range slices.AppendSeq(v.Active(), v.claimants) {
 		if j.HeldAfter != 0 && j.Submitter == user && !j.KillRequested {
@@ -170,8 +174,9 @@ func (v *View) keptHoldsOf(user string) (n int) {
 	return n
 }
 
-// ExpectedFreeMS returns Device.FreeByMS, or for the hold of a failed job the end of the hold, unless that is before
-// uptimeMS. Only a takeover or an extension uses the time between the two.
+// ExpectedFreeMS returns the uptime at which a device is expected to become free. That is normally
+// Device.FreeByMS. For a --keep hold that is not overdue at uptimeMS, it is the hold's earlier
+// expiry, because only a takeover or an extension uses the remaining time.
 func (v *View) ExpectedFreeMS(d *model.Device, uptimeMS int64) int64 {
 	l := v.leases.get(d.Lease)
 	if l == nil {
@@ -189,14 +194,14 @@ func (v *View) ExpectedFreeMS(d *model.Device, uptimeMS int64) int64 {
 	return endMS
 }
 
-// suitsPromise reports whether the job with the promise could get a device. Its start must not rely on the end of a
-// hold there, because other jobs may run until Device.FreeByMS.
+// suitsPromise reports whether a device matches the job with the promised start time. That job's
+// forecast must not rely on a hold's expiry, because other jobs may run until Device.FreeByMS.
 func (v *View) suitsPromise(d *model.Device) bool {
 	j := v.jobs.get(v.meta.Promised)
 	return j != nil && v.suitable(j)(d)
 }
 
-// whyUnavailable returns why one of the devices cannot go to the job with a number, or "".
+// whyUnavailable returns why the job numbered claimant cannot have one of the devices, or "".
 func (v *View) whyUnavailable(devices []string, claimant uint64) string {
 	for _, id := range devices {
 		switch d := v.devices.get(id); {
@@ -220,8 +225,8 @@ func (v *View) KeptHold(failed *model.Job) *model.Job {
 	return hold
 }
 
-// keptDevices returns the hold of the failed job that a command repeats, and those of its devices that the new
-// job takes over; nil if it must queue.
+// keptDevices returns the hold and the devices that j takes over when it reruns a failed job. Both
+// are nil if j must queue normally.
 func (t *txn) keptDevices(b *command.JobEnqueue, j *model.Job) (hold *model.Job, devices []string) {
 	failed := t.jobs.get(b.Repeats)
 	if failed == nil || len(b.Jobs) > 1 {
@@ -234,7 +239,8 @@ func (t *txn) keptDevices(b *command.JobEnqueue, j *model.Job) (hold *model.Job,
 	if hold = t.KeptHold(failed); hold == nil || !hold.OwnedBy(j.Identity, j.Submitter) {
 		return nil, nil
 	}
-	// Labels such as vram_free may still show the failed job, so the same request is not matched again.
+	// Skip matching if the request is unchanged, because labels such as vram_free may still reflect
+	// the failed job's usage.
 	devices = failed.Devices
 	if j.Pinned != failed.Pinned || j.Selector != failed.Selector || j.PerHost() != len(devices) {
 		devices = t.sched.Among(j, devices)
@@ -251,15 +257,15 @@ func (t *txn) keptDevices(b *command.JobEnqueue, j *model.Job) (hold *model.Job,
 	return hold, devices
 }
 
-// takeOver ends a hold, and lets a new job claim devices of it.
+// takeOver releases a hold and stores a new job with a claim on the given devices.
 func (t *txn) takeOver(row model.Job, hold *model.Job, devices []string) {
 	t.killJob(hold, "taken over by "+row.ID(), model.KillRelease, false)
 	row.Takeover, row.EndByMS, row.NoWait = &model.Takeover{Hold: hold.Number, NoWait: row.NoWait}, hold.EndByMS, false
 	t.claim(t.putJob(row), devices)
 }
 
-// settleKept ends the holds of failed jobs that have a device with a new fault, and settles the claims of
-// such holds and of takeovers.
+// settleKept kills --keep holds whose devices have a new fault. It then places the holds and
+// takeovers whose claimed devices are free, and drops claims that can no longer succeed.
 func (t *txn) settleKept() {
 	for i := range len(t.events) {
 		if t.events[i].Kind == command.EventDeviceState {
@@ -281,7 +287,7 @@ func (t *txn) settleKept() {
 	}
 }
 
-// endKeptAtFault kills the hold of a failed job if this device of it has a fault.
+// endKeptAtFault kills the --keep hold on a device if that device has a fault.
 func (t *txn) endKeptAtFault(id string) {
 	d := t.devices.get(id)
 	if d == nil || d.Reason != model.ReasonFault || d.Lease == 0 {
@@ -308,7 +314,8 @@ func (t *txn) whyClaimIsLost(j *model.Job) string {
 	return ""
 }
 
-// loseKept ends a hold that has not got its devices. A job goes to the queue.
+// loseKept handles a failed claim on kept devices. A hold or no-wait job ends, and any other job
+// queues normally.
 func (t *txn) loseKept(j *model.Job, why string) {
 	if j.HeldAfter != 0 || j.Takeover.NoWait {
 		t.endJob(j, ending{end: model.EndNoDevice, reason: why, origin: model.OriginDevice})
@@ -317,7 +324,7 @@ func (t *txn) loseKept(j *model.Job, why string) {
 	t.dropTakeover(j)
 }
 
-// dropTakeover is dropClaim for a job that may have been about to take over devices.
+// dropTakeover drops a job's claim and clears its pending takeover, if any.
 func (t *txn) dropTakeover(j *model.Job) {
 	row := *j
 	row.Takeover, row.EndByMS = nil, 0
@@ -361,8 +368,8 @@ func (t *txn) spareMS(l *model.Lease) int64 {
 	return (longestLimitS(j, l.AcquiredUptimeMS) - j.MaxRuntimeS) * secondMS
 }
 
-// checkKeptExtension rejects a longer time limit that the failed job, whose devices a hold or job has got, or
-// the setting does not allow.
+// checkKeptExtension rejects an extension on kept devices beyond max_keep_ms or the failed job's
+// original time limit. A service's hold cannot be extended at all.
 func (t *txn) checkKeptExtension(j *model.Job, limitS int64) outcome {
 	if service := t.keptService(j); service != "" {
 		return reject(command.NotExtendable, "hold %s keeps the devices of service %s for at most %s; correct the service with rc service set",
@@ -377,7 +384,7 @@ func (t *txn) checkKeptExtension(j *model.Job, limitS int64) outcome {
 			model.Seconds(mostS), lessOr(mostS-j.MaxRuntimeS), again)
 	}
 	l := t.leases.get(j.Lease)
-	if j.EndByMS == 0 || l == nil { // cutLimit applies to a queued one
+	if j.EndByMS == 0 || l == nil { // cutLimit caps a queued job at placement
 		return outcome{}
 	}
 	if mostS := longestLimitS(j, l.AcquiredUptimeMS); limitS > mostS {
@@ -391,7 +398,7 @@ func (t *txn) checkKeptExtension(j *model.Job, limitS int64) outcome {
 	return outcome{}
 }
 
-// lessOr returns the first next step after a rejected extension, if some seconds are left.
+// lessOr returns the advice to request a shorter extension, or "" if no time remains.
 func lessOr(leftS int64) string {
 	if leftS < 1 {
 		return ""
@@ -399,7 +406,7 @@ func lessOr(leftS int64) string {
 	return "request at most " + model.Seconds(leftS) + " more, or "
 }
 
-// kept verifies the fields of a hold of a failed job, and of a takeover.
+// kept verifies the invariants of --keep holds and takeovers.
 func (c *checker) kept(j *model.Job) {
 	switch {
 	case j.HeldAfter != 0 && (j.Kind != model.KindHold || j.HeldAfter >= j.Number):
@@ -415,7 +422,7 @@ func (c *checker) kept(j *model.Job) {
 	}
 }
 
-// takesOver reports whether a job has got the devices that were kept after the failure of another.
+// takesOver reports whether j takes over the devices that were kept for the job failed.
 func takesOver(j, failed *model.Job) bool {
 	return j.Takeover != nil && j.Takeover.Hold == failed.KeptBy
 }

@@ -11,37 +11,43 @@ import (
 	"rcd/scheduler"
 )
 
-// A job that a host has refused returns to its place in the queue, and the scheduler keeps it from the hosts in
-// its RefusedBy. It fails when no host is left (job_refusal_hosts.go), at once or later in the queue. A job that is
-// bound to a host has no other, so it forgets the refusal after a while instead. So does a job that awaits room.
+// A host refuses a job when a local problem prevents the start. The job returns to its queue
+// position, and the scheduler avoids the hosts in RefusedBy. The job fails as soon as no eligible
+// host remains (see job_refusal_hosts.go). A job that is pinned to the host, or is waiting for disk
+// space, instead tries the same host again after a delay.
 
-// levelRefusals is the feature level at which hosts refuse jobs and lack abilities, and retries prefer other hosts.
+// levelRefusals is the feature level from which hosts can refuse jobs and report missing abilities,
+// and retries prefer a different host.
 const levelRefusals = command.LevelResults
 
 // levelAwaitRoom is the feature level at which a job without files waits for a host whose disk is full.
 const levelAwaitRoom = 6
 
-// levelOneLastResort is the feature level at which a job gets another last resort only after all its ranks have run.
+// levelOneLastResort is the feature level from which takeLastResort can apply to a job again only
+// after all its ranks have run.
 const levelOneLastResort = 6
 
-// A bound job pauses for refusalPauseMS after its first refusal and that much longer after each further one, up to
-// maxRefusalPauseMS. The causes that no ability covers, such as a missing account, need an operator.
+// A job pinned to a refusing host waits refusalPauseMS for each refusal so far, up to
+// maxRefusalPauseMS. Causes that no model.Ability reports, such as a missing account, last until an
+// operator fixes them.
 const (
 	refusalPauseMS    = minuteMS
 	maxRefusalPauseMS = 10 * minuteMS
 )
 
-// maxRefusalReason limits model.HostRefusal.Reason, which has room for a path and the error of an engine.
+// maxRefusalReason limits model.HostRefusal.Reason. It fits a path and a container engine error.
 const maxRefusalReason = 400
 
 // refusal describes the refusal of an attempt for decideEnd.
 type refusal struct {
-	by []model.HostRefusal // RefusedBy with this one
-	// noHost is why the job cannot start elsewhere, and names each host; "": it can.
+	by []model.HostRefusal // Job.RefusedBy, including this refusal
+	// noHost explains, host by host, why the job cannot start elsewhere. It is empty if the job
+	// can.
 	noHost string
 }
 
-// refusalIn returns the refusal that the host of a job reports, or nil without one, or if the job cannot return.
+// refusalIn extracts the refusal from an exit report. It returns nil if there is none, or if the
+// job cannot return to the queue.
 func (t *txn) refusalIn(b *command.JobFinish, j *model.Job) *refusal {
 	if b.Refusal == model.RefusalNone || b.End != model.EndStartFailed || t.meta.Feature < levelRefusals {
 		return nil
@@ -60,7 +66,7 @@ func (t *txn) refusalIn(b *command.JobFinish, j *model.Job) *refusal {
 	return r
 }
 
-// canMove reports whether a placed job could as well have got another host.
+// canMove reports whether a placed job can return to the queue to try another host.
 func (t *txn) canMove(j *model.Job) bool {
 	if j.Kind == model.KindCopy || j.Hold != 0 || j.HeldAfter != 0 || j.Files {
 		return false
@@ -69,10 +75,11 @@ func (t *txn) canMove(j *model.Job) bool {
 	if j.NoWait || takeoverCannotWait {
 		return false
 	}
-	return len(t.mustLease(j.Lease).Jobs) == 1 // jobs inside have its host
+	return len(t.mustLease(j.Lease).Jobs) == 1 // jobs running inside j tie it to this host
 }
 
-// withRefusals returns a list with others added for the hosts that it does not have. It changes neither.
+// withRefusals merges others into a list sorted by host, skipping hosts that are already listed.
+// The inputs are not modified.
 func withRefusals(list []model.HostRefusal, others ...model.HostRefusal) []model.HostRefusal {
 	for _, r := range others {
 		i, found := slices.BinarySearchFunc(list, r.Host, func(r model.HostRefusal, host string) int { return cmp.Compare(r.Host, host) })
@@ -83,8 +90,8 @@ func withRefusals(list []model.HostRefusal, others ...model.HostRefusal) []model
 	return list
 }
 
-// refused reports whether an attempt ends because its host, or that of another rank, has refused it or
-// could not fetch its files.
+// refused reports whether an attempt ends because any rank's host refused the job or could not
+// fetch its files.
 func (a attempt) refused(e ending) bool {
 	if a.KillRequested {
 		return a.KillCause == model.KillWithRank && a.rankRefused
@@ -109,13 +116,13 @@ func (a attempt) decideRefusal(e ending) decision {
 	return e.inPlace(fateRefused)
 }
 
-// rankRefused reports whether another rank of a job has returned to the queue because of a refusal.
+// rankRefused reports whether another rank returned to the queue after a refusal or failed fetch.
 func (v *View) rankRefused(j *model.Job) bool {
 	first := v.returnedRank(j)
 	return first != nil && (first.Refusals > j.Refusals || first.Unfetched > j.Unfetched)
 }
 
-// restrictNext sets the hosts that the next attempt of a job avoids. Its counters are set.
+// restrictNext sets the hosts that a job's next attempt avoids. Call it after countReturn.
 func (t *txn) restrictNext(ended, next *model.Job, d decision) {
 	if t.meta.Feature < levelRefusals {
 		return
@@ -125,7 +132,8 @@ func (t *txn) restrictNext(ended, next *model.Job, d decision) {
 		next.Earlier[len(next.Earlier)-1].Refused = next.Refusals > ended.Refusals
 		return
 	}
-	// When one rank is late, all are killed for a fault of the host.
+	// If one rank starts too late, all ranks are killed with KillByHost. Do not blame the hosts
+	// whose ranks did start.
 	blameless := ended.Hosts > 1 && ended.KillCause == model.KillByHost && ended.StartUptimeMS != 0
 	if d.end == model.EndHostLost && t.countsProgress() { // see stopOtherRanks
 		blameless = false
@@ -135,7 +143,8 @@ func (t *txn) restrictNext(ended, next *model.Job, d decision) {
 	}
 }
 
-// shareRestriction gives all ranks of a job that is complete again the hosts that one of them avoids.
+// shareRestriction makes every rank avoid the hosts that any rank avoids. Call it once all ranks
+// are back in the queue.
 func (t *txn) shareRestriction(j *model.Job) {
 	if j.Hosts <= 1 {
 		return
@@ -169,14 +178,16 @@ func refusedKey(j *model.Job) scheduler.Order {
 	return scheduler.Order{Number: j.Number}
 }
 
-// noteRefused is called for each change of a job.
+// noteRefused marks a queued job with refusals for settleRefused. It is called for every job
+// change.
 func (t *txn) noteRefused(now *model.Job) {
 	if refusedKey(now).Number != 0 {
 		t.refusals.jobs = append(t.refusals.jobs, now.Number)
 	}
 }
 
-// noteAbilities is called for each change of a device. old is nil for a new one.
+// noteAbilities tells settleRefused when a device leaves service, or loses or regains an ability.
+// old is nil for a new device.
 func (t *txn) noteAbilities(old, now *model.Device) {
 	if old == nil || t.refused.len()+t.bound.len() == 0 {
 		return
@@ -193,13 +204,13 @@ func (t *txn) noteAbilities(old, now *model.Device) {
 	}
 }
 
-// mayReturn reports whether a device is in the pool, or only out of contact. A job that waits for it must not fail
-// because its agent restarts. If the silence lasts, the device goes into quarantine.
+// mayReturn reports whether a device is in service or merely unreachable. A job that waits for the
+// device must not fail just because the agent restarts. A longer outage quarantines the device.
 func mayReturn(d *model.Device) bool {
 	return d.State != model.DeviceUnhealthy && !d.Absent && d.Drain == nil
 }
 
-// settleRefused ends the refused jobs in the queue for which no host is left. It returns false if
+// settleRefused fails queued, refused jobs that have no eligible host left. It returns false if
 // there was nothing to do.
 func (t *txn) settleRefused() bool {
 	if len(t.refusals.jobs)+len(t.refusals.recovered) == 0 && !t.refusals.fewer {
@@ -207,6 +218,7 @@ func (t *txn) settleRefused() bool {
 	}
 	todo := t.refusals
 	t.refusals = deferredRefusals{}
+	// Jobs that are waiting for a recovered host can try it again immediately.
 	for _, host := range slices.Compact(todo.recovered) {
 		t.forgetRefusals(t.jobsNamed(&t.bound, host))
 		for _, j := range t.jobsNamed(&t.bound, host) {
@@ -221,6 +233,7 @@ func (t *txn) settleRefused() bool {
 			t.updateBarred(j)
 		}
 	}
+	// Any refused job may have just lost its last eligible host.
 	if todo.fewer {
 		for key := range t.refused.tree.Scan {
 			todo.jobs = append(todo.jobs, key.Number)
@@ -243,16 +256,17 @@ func (t *txn) settleRefused() bool {
 	return true
 }
 
-// outlastsRefusals reports whether a job awaits room, or has written files that only hosts have. It does not fail for
-// lack of a host, but waits like a bound job.
+// outlastsRefusals reports whether a job stays queued even if every host has refused it. That
+// applies if the job is waiting for disk space, or has written files that exist only on hosts.
 func (v *View) outlastsRefusals(j *model.Job) bool {
 	return v.awaitsRoom(j) || slices.ContainsFunc(ownInputs(v.Ranks(j)), func(in input) bool {
 		return in.of.Work != nil && v.locateInput(in, in.of.Work).run != nil
 	})
 }
 
-// awaitsRoom reports whether a host has lacked room for a job that brings neither files nor an image. The job cannot
-// be the cause. No ability keeps such jobs from that host, so the whole queue would fail there.
+// awaitsRoom reports whether a job without files or an image was refused because of a full disk.
+// Such a job cannot have caused the problem, so it waits. It requires no ability that would steer
+// it away from that host, where the whole queue would otherwise fail.
 func (v *View) awaitsRoom(j *model.Job) bool {
 	if v.meta.Feature < levelAwaitRoom || j.Needs() != 0 || len(j.RefusedBy) >= model.MaxRefusals {
 		return false
@@ -260,8 +274,9 @@ func (v *View) awaitsRoom(j *model.Job) bool {
 	return slices.ContainsFunc(j.RefusedBy, func(r model.HostRefusal) bool { return r.Cause == model.RefusalNoRoom })
 }
 
-// mayHaveRoom reports whether a host that has refused a job for lack of room does not report a full disk, and so
-// will not report its end either. full has the answers for hosts so far.
+// mayHaveRoom reports whether a host refused j for lack of disk space but does not report a full
+// disk. That host will never announce a recovery, so j must try again on a timer. full caches which
+// hosts report a full disk.
 func (v *View) mayHaveRoom(j *model.Job, full map[string]bool) bool {
 	return slices.ContainsFunc(j.RefusedBy, func(r model.HostRefusal) bool {
 		if _, known := full[r.Host]; !known {
@@ -271,7 +286,8 @@ func (v *View) mayHaveRoom(j *model.Job, full map[string]bool) bool {
 	})
 }
 
-// awaitingRoomOn returns the ranks of the queued jobs that await room, and that a host has refused.
+// awaitingRoomOn returns all ranks of the queued jobs that host refused and that wait for disk
+// space.
 func (v *View) awaitingRoomOn(host string) (jobs []*model.Job) {
 	for key := range v.refused.tree.Scan {
 		if j := v.jobs.get(key.Number); v.awaitsRoom(j) && j.RefusalOf(host) != nil {
@@ -281,7 +297,8 @@ func (v *View) awaitingRoomOn(host string) (jobs []*model.Job) {
 	return jobs
 }
 
-// couldMakeRoom reports whether a host that has refused a job may have old last copies that it could delete.
+// couldMakeRoom reports whether a refusal was due to a full disk on a host that might free space by
+// deleting the last copies of old results.
 func (v *View) couldMakeRoom(r model.HostRefusal) bool {
 	return r.Cause == model.RefusalNoRoom && v.servesResults(r.Host)
 }
@@ -290,7 +307,8 @@ func (v *View) hasLastResort(j *model.Job) bool {
 	if v.meta.Feature < command.LevelServed || j.Work == nil || j.Work.LastResort {
 		return false
 	}
-	// The start of a rank clears only its own mark, and another rank can be refused after that each time.
+	// Check every rank. A starting rank clears only its own LastResort flag, and another rank could
+	// then be refused again, repeating the cycle forever.
 	marked := func(rank *model.Job) bool { return rank.Work != nil && rank.Work.LastResort }
 	if v.meta.Feature >= levelOneLastResort && slices.ContainsFunc(v.Ranks(j), marked) {
 		return false
@@ -298,7 +316,8 @@ func (v *View) hasLastResort(j *model.Job) bool {
 	return slices.ContainsFunc(j.RefusedBy, v.couldMakeRoom)
 }
 
-// takeLastResort lets a job for which no host is left try those without room once more.
+// takeLastResort gives a job with no eligible host one more try on the hosts that refused it for
+// lack of disk space.
 func (t *txn) takeLastResort(j *model.Job) {
 	for _, rank := range t.Ranks(j) {
 		row := *rank
@@ -309,7 +328,7 @@ func (t *txn) takeLastResort(j *model.Job) {
 	}
 }
 
-// forgetRefusals lets queued jobs get the hosts that have refused them.
+// forgetRefusals clears RefusedBy, so that queued jobs can try those hosts again.
 func (t *txn) forgetRefusals(jobs []*model.Job) {
 	for _, j := range jobs {
 		if row := *t.mustJob(j.Number); len(row.RefusedBy) > 0 {
@@ -319,14 +338,14 @@ func (t *txn) forgetRefusals(jobs []*model.Job) {
 	}
 }
 
-// isBarred reports whether the host of a bound job has refused it, or lacks an ability that it needs.
+// isBarred reports whether the host to which j is pinned has refused j or lacks a required ability.
 func (v *View) isBarred(j *model.Job) bool {
 	needed := func(n model.Inability) bool { return n.Ability&j.Needs() != 0 }
 	return j.RefusalOf(j.BoundTo()) != nil || slices.ContainsFunc(v.Inabilities(j.BoundTo()), needed)
 }
 
-// updateBarred starts the time after which a bound job is released from a host that cannot start it. That time
-// continues while the job tries again.
+// updateBarred starts the timer that eventually unpins a job from a host that cannot start it. The
+// timer keeps running while the job tries that host again.
 func (t *txn) updateBarred(j *model.Job) {
 	switch {
 	case j.Work == nil:
@@ -344,8 +363,8 @@ func (t *txn) setBarred(j *model.Job, atMS int64) {
 	}
 }
 
-// refusalPauses yields the jobs that are bound to a host that has refused them, or that wait for a host with room,
-// with the uptime at which they try again.
+// refusalPauses yields the refused jobs that will try the same hosts again, each with the uptime of
+// that try. These jobs are pinned to a host, wait for disk space, or fetch files from another host.
 func (v *View) refusalPauses(yield func(*model.Job, int64) bool) {
 	full := map[string]bool{} // never iterated
 	for key := range v.refused.tree.Scan {
@@ -387,7 +406,7 @@ func (t *txn) endRefusalPauses() {
 	t.forgetRefusals(due)
 }
 
-// refusals verifies the refusals of a row alone.
+// refusals verifies a job's refusal count against its number of attempts.
 func (c *checker) refusals(j *model.Job) {
 	if j.Refusals > 0 && j.Requeues+j.Preemptions+j.Refusals > j.Attempt {
 		c.found("job %d has %d refusals, too many for %d attempts", j.Number, j.Refusals, j.Attempt)

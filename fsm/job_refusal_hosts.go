@@ -11,9 +11,10 @@ import (
 	"rcd/scheduler"
 )
 
-// This file finds the hosts that are left for a refused job, and the cause for each other host.
+// This file finds the hosts that remain eligible for a refused job, and explains why others are
+// not.
 
-// hostRequest is all that decides which hosts could run a job, apart from its refusals.
+// hostRequest contains every job field that determines eligible hosts, apart from refusals.
 type hostRequest struct {
 	pinned, selector              string
 	perHost, hosts                int
@@ -23,21 +24,21 @@ type hostRequest struct {
 	submitter, account            string
 }
 
-// hostCache has the results of findHosts while no device changes, so that the members of an array share one. It is
-// never iterated.
+// hostCache caches findHosts, so that array members share one search. It is valid only while no
+// device changes, and is never iterated.
 type hostCache map[hostRequest]*foundHosts
 
 // foundHosts are the hosts that match a request.
 type foundHosts struct {
-	able   []string // they could run the job; complete only if they are too few for some refusals
+	able   []string // hosts that could run the job; findHosts may stop before listing all
 	unable []hostCause
 }
 
 // hostCause is why a host does not run a job.
 type hostCause struct{ host, cause string }
 
-// whyNoHost returns why a refused job cannot start anywhere, or "" if it can wait for a host. inPool selects the
-// devices that it can wait for.
+// whyNoHost returns why a refused job cannot start anywhere, or "" if enough hosts remain. inPool
+// selects the devices that are worth waiting for.
 func (v *View) whyNoHost(j *model.Job, inPool func(*model.Device) bool, cache hostCache) string {
 	var causes []hostCause
 	for _, r := range j.RefusedBy {
@@ -73,7 +74,8 @@ func (v *View) whyNoHost(j *model.Job, inPool func(*model.Device) bool, cache ho
 	return listCauses("no host can start it", causes)
 }
 
-// findHosts examines the hosts until it has enough for any number of refusals. It ignores labels that change with the load.
+// findHosts sorts matching hosts into able and unable ones, ignoring load-dependent labels. It
+// stops once enough able hosts would remain after the maximum number of refusals.
 func (v *View) findHosts(j *model.Job, inPool func(*model.Device) bool) *foundHosts {
 	found, matches := new(foundHosts), v.matchesStable(j)
 	enough := int(max(j.Hosts, 1)) + model.MaxRefusals
@@ -98,7 +100,7 @@ func (v *View) findHosts(j *model.Job, inPool func(*model.Device) bool) *foundHo
 	return found
 }
 
-// matchesStable returns a test for the devices that a job could get in some state and at some load.
+// matchesStable returns a predicate for devices that match j, ignoring their state and load.
 func (v *View) matchesStable(j *model.Job) func(*model.Device) bool {
 	suits, whole := v.suitable(j), false
 	if parsed, err := v.parseSelector(j.Selector); j.Pinned == "" && err == nil {
@@ -112,8 +114,8 @@ func (v *View) matchesStable(j *model.Job) func(*model.Device) bool {
 	}
 }
 
-// lacksOnlyEngine reports whether a device would match a job with an image if its engine responded. Until then, it
-// does not have model.ContainerLabel.
+// lacksOnlyEngine reports whether a device would match a container job if the host's container
+// engine were responding. model.ContainerLabel is absent while the engine is down.
 func lacksOnlyEngine(j *model.Job, parsed selector.Selector, d *model.Device) bool {
 	if j.Needs()&model.AbilityContainers == 0 || d.Lacks()&model.AbilityContainers == 0 {
 		return false
@@ -150,19 +152,19 @@ func whyUnable(j *model.Job, devices []*model.Device, inPool func(*model.Device)
 	return cause
 }
 
-// lackOf returns the first inability that keeps a job from a device. There must be one.
+// lackOf returns the first ability that j needs and d lacks. There must be one.
 func lackOf(d *model.Device, j *model.Job) model.Inability {
 	all := d.Inabilities()
 	return all[slices.IndexFunc(all, func(n model.Inability) bool { return n.Ability&j.Needs() != 0 })]
 }
 
-// listCauses returns the reason that the row of a job gets when no host can start it.
+// listCauses formats the stored failure reason for a job that no host can start.
 func listCauses(summary string, causes []hostCause) string {
 	return fitCauses(summary, causes, model.MaxRefusals, maxNote)
 }
 
-// fitCauses returns a message of at most maxBytes that names the first hosts. They share its length, and hosts in
-// a row with the same cause share that.
+// fitCauses formats the causes of up to maxHosts hosts in at most maxBytes. Consecutive hosts with
+// the same cause are grouped, and each group receives an equal share of the space.
 func fitCauses(summary string, causes []hostCause, maxHosts, maxBytes int) string {
 	more := ""
 	if n := len(causes) - maxHosts; n > 0 {
@@ -186,14 +188,15 @@ func fitCauses(summary string, causes []hostCause, maxHosts, maxBytes int) strin
 	return textfmt.Ellipsis(summary+"; "+strings.Join(parts, "; ")+more, maxBytes)
 }
 
-// barredHosts are the hosts in the pool with matching devices that a job does not get, by kind of reason.
+// barredHosts lists the in-service hosts that match a job but are unavailable to it, by reason.
 type barredHosts struct {
 	refused, unable, shunned, foreign []hostCause
-	lent                              bool // one of foreign has guests
-	awaitsRoom                        bool // the job will try those of refused again
+	lent                              bool // a host in foreign accepts guest jobs
+	awaitsRoom                        bool // the job will try the hosts in refused again
 }
 
-// bar records why a job does not get a device at present, and returns false if it can get it.
+// bar reports whether a group, refusal or missing ability excludes the surveyed job from a device,
+// and records that reason in s.
 func (v *View) bar(s *survey, d *model.Device) bool {
 	j := s.job
 	if g := v.GroupOf(d.Host); g.AccessOf(j) == model.AccessNone {
@@ -216,7 +219,7 @@ func (v *View) bar(s *survey, d *model.Device) bool {
 	return true
 }
 
-// appendHost adds a host unless it is the last one.
+// appendHost appends a host unless the list already ends with it.
 func appendHost(list []hostCause, host, cause string) []hostCause {
 	if n := len(list); n > 0 && list[n-1].host == host {
 		return list
@@ -224,7 +227,7 @@ func appendHost(list []hostCause, host, cause string) []hostCause {
 	return append(list, hostCause{host, cause})
 }
 
-// reasons returns a reason for each kind.
+// reasons returns one WaitReason for each nonempty category of hosts.
 func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
 	if len(b.refused) > 0 {
 		summary := "it avoids " + hostsThat(b.refused, "has", "have") + " refused it"

@@ -6,9 +6,9 @@ import (
 	"rcd/scheduler"
 )
 
-// A job returns to the queue without using a retry after a stop, which is a kill whose cause Returns, and
-// with JobSpec.Requeue at its time limit. It takes the path of a retry (job_end.go), so no other command sees
-// it as ended.
+// A job returns to the queue without using a retry when it is stopped (model.KillCause.Returns), or
+// reaches its time limit with JobSpec.Requeue. Both cases use the retry code in job_end.go, so no
+// other command sees the job as finished.
 
 // jobRequeue stops a placed job on all its hosts, so that it returns to the queue. It changes nothing for a
 // job that is queued or already being stopped.
@@ -40,7 +40,7 @@ func (t *txn) jobRequeue(b *command.JobRequeue) outcome {
 	return accepted
 }
 
-// checkRequeueKind rejects what never returns to the queue.
+// checkRequeueKind rejects finished jobs and the kinds of jobs that can never be requeued.
 func (t *txn) checkRequeueKind(j *model.Job) outcome {
 	switch {
 	case j.Kind == model.KindHold:
@@ -57,7 +57,7 @@ func (t *txn) checkRequeueKind(j *model.Job) outcome {
 	return outcome{}
 }
 
-// checkRequeue rejects the stop of a placed job that could not return, or would lose its work.
+// checkRequeue rejects requeuing a placed job that could not run again or would lose its work.
 func (t *txn) checkRequeue(j *model.Job) outcome {
 	again := t.againCommand(j)
 	instead := "let it finish, or kill it and use: " + again
@@ -87,8 +87,9 @@ func (t *txn) checkRequeue(j *model.Job) outcome {
 	return outcome{}
 }
 
-// pastRequeue reports whether a job is too close to its end for a request to requeue it. During a drain it is not,
-// because programs for Slurm send that request when they get their signal.
+// pastRequeue reports whether a job is already being killed and can no longer be requeued. A job in
+// a drain's grace period still can, because programs written for Slurm request a requeue when they
+// receive the signal.
 func pastRequeue(j *model.Job) bool { return j.KillRequested && !j.SavesForDrain() }
 
 // startsNoMore reports whether settleArrays would cancel a member that returns to the queue.
@@ -97,7 +98,7 @@ func startsNoMore(s *model.ArraySummary) bool {
 	return s.Stopped != "" || tooManyFailures
 }
 
-// attemptCause returns why a job runs again, for its owner.
+// attemptCause returns a user-facing explanation of why a job is running again.
 func attemptCause(j *model.Job) string {
 	if len(j.Earlier) > 0 {
 		switch last := j.Earlier[len(j.Earlier)-1]; {

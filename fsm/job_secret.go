@@ -7,11 +7,12 @@ import (
 	"rcd/scheduler"
 )
 
-// The table has the values of secrets only while a job may still start with them. The hold of a failed job has
-// its own copy, and the jobs inside a hold or job get the values from its host. The names stay.
+// Secret values are stored only while a job may still start with them, while their names remain
+// afterward. A --keep hold has its own copy of the values. Jobs inside a hold or another job
+// receive the values from the host.
 
-// forgetSecrets deletes the values of the jobs and arrays that have ended. It runs at the end of an entry: before
-// that, a job that has ended can return to the queue, or pass its environment to a hold.
+// forgetSecrets deletes the secret values of finished jobs and arrays. It runs last in an entry,
+// because until then an ended job can return to the queue or pass its environment to a hold.
 func (t *txn) forgetSecrets() {
 	for j := range t.jobs.written {
 		switch {
@@ -29,7 +30,8 @@ func (t *txn) forgetSecrets() {
 	}
 }
 
-// forgetSecretsOfArray deletes the values from the template of an array, if its last member has ended.
+// forgetSecretsOfArray deletes the secret values from an array's template once all members have
+// ended.
 func (t *txn) forgetSecretsOfArray(number uint64) {
 	template := t.arrays.get(number).Template
 	if template == nil || len(template.Spec.Secrets) == 0 {
@@ -48,13 +50,15 @@ func (t *txn) forgetSecretsOfArray(number uint64) {
 	}
 }
 
-// replaceEnded is putJob for a job that has ended, after the effects of the entry are settled.
+// replaceEnded stores and reindexes a finished job without triggering follow-up work. Use it
+// instead of putJob once the entry has been settled.
 func (t *txn) replaceEnded(row model.Job) {
 	now, old := t.jobs.put(row)
 	t.indexJob(old, now)
 }
 
-// secrets verifies that a job or an array has the values of its secrets until its end, and none after it.
+// secrets verifies that a job or array stores all its secret values until it ends, and none
+// afterward.
 func (c *checker) secrets(what string, number uint64, s *model.JobSpec, ended bool) {
 	switch values := len(s.SecretValues()); {
 	case ended && values > 0:
@@ -64,8 +68,9 @@ func (c *checker) secrets(what string, number uint64, s *model.JobSpec, ended bo
 	}
 }
 
-// SharedHosts returns the hosts on which a job with secrets can run in an account that other users have, too. They
-// are sorted. A job that has a host can still move, by a refusal or a requeue.
+// SharedHosts returns the sorted hosts on which a job with secrets could run under a Unix account
+// shared with other users. It considers all matching hosts even for a placed job, because a refusal
+// or requeue can move the job.
 func (v *View) SharedHosts(j *model.Job) (hosts []string) {
 	if len(j.Secrets) == 0 {
 		return nil

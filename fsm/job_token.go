@@ -12,17 +12,18 @@ import (
 	"rcd/model"
 )
 
-// Each attempt of a job has a token, whose hash its host reports with the start. With it, a job can read
-// and requeue itself, and start commands inside its leases. The API checks the secret. Commands name the
-// attempt, so that one that is applied late has no effect on the next attempt.
+// Each attempt has a job token, whose hash the host reports at the start. The token lets the job
+// inspect and requeue itself, and start commands inside its leases. The API verifies the secret.
+// Commands identify the attempt, so a delayed command cannot affect the next attempt.
 
-// JobCaller is a running job that uses its token.
+// JobCaller is a running job that authenticated with its job token.
 type JobCaller struct {
-	// Self has the token. For is the job whose rights it has: itself, or for a job inside another, that one.
+	// Self is the job that owns the token. For is the job whose permissions apply, which can be an
+	// enclosing job (see actsFor).
 	Self, For *model.Job
 }
 
-// JobCaller returns the caller with the token of an attempt, or false unless that attempt runs.
+// JobCaller returns the caller for an attempt's token, or false if that attempt is not running.
 func (v *View) JobCaller(ref model.JobRef) (JobCaller, bool) {
 	self := v.jobs.get(ref.Job)
 	if self == nil || self.Lease != ref.Lease || self.State != model.JobRunning || len(self.CredentialHash) == 0 {
@@ -32,8 +33,8 @@ func (v *View) JobCaller(ref model.JobRef) (JobCaller, bool) {
 	return c, c.For != nil && c.For.State.Active() && c.For.Lease == ref.Lease
 }
 
-// actsFor returns the job whose rights a job has, or nil if it was pruned. A job never gets those of a
-// hold, or of a job in another container.
+// actsFor returns the job whose permissions j's token carries, or nil if that job was pruned. A job
+// never gains the permissions of a hold, or of a job in a different container.
 func (v *View) actsFor(j *model.Job) *model.Job {
 	if j.Hold == 0 {
 		return j
@@ -50,15 +51,15 @@ func (v *View) actsFor(j *model.Job) *model.Job {
 	return j
 }
 
-// Is reports whether j is the job of the caller, on any of its hosts.
+// Is reports whether j is the calling job or any rank of the job that it acts for.
 func (c JobCaller) Is(j *model.Job) bool {
 	return j.Number == c.Self.Number || j.FirstRank() == c.For.FirstRank()
 }
 
-// Started reports whether the job of the caller has started j with a token.
+// Started reports whether the calling job started j using a job token.
 func (c JobCaller) Started(j *model.Job) bool { return j.StartedBy == c.For.FirstRank() }
 
-// setCredential stores the hash that the host has reported with the start of a job.
+// setCredential stores the job token hash from a host's start report. An invalid hash clears it.
 func setCredential(row *model.Job, reported string) {
 	row.CredentialHash = nil
 	if hash, err := hex.DecodeString(reported); err == nil && len(hash) == sha256.Size {
@@ -71,8 +72,8 @@ func attemptEnded(code command.Code, ref model.JobRef) outcome {
 	return reject(code, "the attempt of job %s that sent this request has ended; use the token of a running job, or a login", model.JobID(ref.Job))
 }
 
-// commandEnqueue starts a command for a job. It belongs to the owner of that job, and gets no more than the
-// job has.
+// commandEnqueue starts a command submitted with a job token. The command belongs to the calling
+// job's owner, and is confined to that job's resources and permissions.
 func (t *txn) commandEnqueue(b *command.JobEnqueue) outcome {
 	c, runs := t.JobCaller(*b.FromJob)
 	switch {
@@ -81,7 +82,7 @@ func (t *txn) commandEnqueue(b *command.JobEnqueue) outcome {
 	case len(b.Jobs) != 1 || b.HasTemplate():
 		return reject(command.NotJobOwner, "the token of a job starts one command at a time; submit each separately")
 	}
-	s := &b.Jobs[0] // its fields can be replaced, but the journal shares what they refer to
+	s := &b.Jobs[0] // fields may be reassigned, but the journal shares their slices and maps
 	if err := s.CheckCommandOfJob(); err != nil {
 		return reject(command.NotJobOwner, "%s", err)
 	}
@@ -106,8 +107,8 @@ func (t *txn) commandEnqueue(b *command.JobEnqueue) outcome {
 	return a
 }
 
-// commandTarget returns the job of the caller on the host where a command runs. Besides these jobs, the
-// command can name what the variables RC_JOB_ID and RC_HOLD_ID of the caller contain.
+// commandTarget returns the rank of the calling job in which a command should run. The command can
+// name any rank, or the caller's RC_JOB_ID or RC_HOLD_ID.
 func (t *txn) commandTarget(c JobCaller, s *model.JobSpec) (*model.Job, outcome) {
 	named := cmp.Or(s.Of, s.Hold)
 	if named == c.Self.Number || named == c.Self.Hold {
@@ -119,8 +120,8 @@ func (t *txn) commandTarget(c JobCaller, s *model.JobSpec) (*model.Job, outcome)
 	return nil, reject(command.NotJobOwner, "the token of job %s cannot start commands in %s; use rc exec %[1]s, or a login", c.For.ID(), model.JobID(named))
 }
 
-// confineContainer rejects a command with another container than a job has. The working directory is a
-// mount, too.
+// confineContainer rejects a command whose image or mounts differ from j's. A working directory on
+// the host also counts as a mount.
 func confineContainer(s *model.JobSpec, j *model.Job) outcome {
 	switch {
 	case s.Image != "" && s.Image != j.Image, len(s.Mounts) > 0 && !slices.Equal(s.Mounts, j.Mounts):
@@ -136,8 +137,8 @@ func confineContainer(s *model.JobSpec, j *model.Job) outcome {
 	return outcome{}
 }
 
-// runBeside changes a command of a job that runs inside a hold itself. The command is a job of the same hold,
-// with the devices, limits, directory and container of j instead of those of the hold.
+// runBeside adapts a command started by j when j itself runs inside a hold. The command joins the
+// same hold, but uses j's devices, limits, directory and container.
 func runBeside(s *model.JobSpec, j *model.Job) outcome {
 	if j.KillRequested {
 		return reject(command.HoldEnded, "job %s is ending (%s); start the command in another job", j.ID(), j.KillBy)
@@ -162,5 +163,5 @@ func runBeside(s *model.JobSpec, j *model.Job) outcome {
 	return outcome{}
 }
 
-// lowerLimit returns the lower of two limits, of which 0 means none.
+// lowerLimit returns the lower of two limits, where 0 means unlimited.
 func lowerLimit[T int64 | uint32](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a)) }
