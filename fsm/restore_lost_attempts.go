@@ -8,32 +8,33 @@ import (
 	"rcd/model"
 )
 
-// A table that replaces a lost one can have an attempt of a job after which the lost table has started
-// another one. The result of the old attempt is then not that of the job (law 9). Only the host of the later
-// attempt knows it, and hosts register in any order. So the job waits at model.GateRestore until a host
-// reports it, and is lost if all hosts have registered without it.
+// After a restore, the table may record an attempt that the lost table had already replaced with a
+// later one. The old attempt's outcome must not become the job's outcome (invariant 9). Only the
+// later attempt's host knows about it, and hosts register in any order. The job therefore waits at
+// model.GateRestore until a host reports it, and is marked lost if no host does.
 
 // WaitRestore means that a job may run on a host that has not registered since the lease table was replaced.
 const WaitRestore WaitCode = "restore"
 
 const restoreText = "it may already run on a host that has not connected since the restore"
 
-// endedWhileLost is the end of a job whose result only the lost table had.
+// endedWhileLost is the ending for a job whose outcome was recorded only in the lost table.
 var endedWhileLost = ending{end: model.EndSupervisorDied, reason: "it ended while the lease table was lost", origin: model.OriginAgent, over: true}
 
-// returnedWhileLost is the end of an attempt after which the lost table has queued the job again.
+// returnedWhileLost is the ending for an attempt that the lost table had already requeued.
 var returnedWhileLost = ending{
 	end: model.EndRequeued, origin: model.OriginAgent, over: true, returned: true,
 	reason: "it returned to the queue while the lease table was lost",
 }
 
-// laterAttemptLost is the end of a job whose later attempt no host has.
+// laterAttemptLost is the ending for a job whose later attempt no host reports.
 var laterAttemptLost = ending{
 	end: model.EndSupervisorDied, origin: model.OriginAgent, over: true,
 	reason: "it was interrupted while the lease table was lost, and may have run since",
 }
 
-// attemptOfLost reports whether a job is active under a lease of a lost table, and could be adopted again.
+// attemptOfLost reports whether j is active under a lease issued by a lost table, and is a kind of
+// job whose later attempt could be adopted.
 func (t *txn) attemptOfLost(j *model.Job) bool {
 	if t.meta.Feature < command.LevelResults || defect.Attempt {
 		return false
@@ -44,8 +45,8 @@ func (t *txn) attemptOfLost(j *model.Job) bool {
 	return j.Kind == model.KindJob && j.Hold == 0 && j.Hosts <= 1
 }
 
-// dropEarlierAttempts ends the attempts of which a host reports a later one, so that adopt finds their jobs in
-// the queue.
+// dropEarlierAttempts ends a job's recorded attempt if the registering host reports a later one, so
+// that adopt finds the job in the queue.
 func (t *txn) dropEarlierAttempts(b *command.AgentRegister) {
 	for _, ref := range b.Jobs {
 		j := t.jobs.get(ref.Job)
@@ -64,7 +65,8 @@ func (t *txn) dropEarlierAttempts(b *command.AgentRegister) {
 	}
 }
 
-// markUnreported notes that the first job of a lease has ended if its host does not report it.
+// markUnreported flags a lease's first job if the lease comes from a lost table and the registering
+// host no longer lists the job, which means that the attempt has ended.
 func (t *txn) markUnreported(b *command.AgentRegister, l *model.Lease) {
 	j := t.mustJob(l.Jobs[0])
 	if t.attemptOfLost(j) && !slices.Contains(b.Jobs, model.JobRef{Job: j.Number, Lease: l.Number}) {
@@ -74,7 +76,7 @@ func (t *txn) markUnreported(b *command.AgentRegister, l *model.Lease) {
 	}
 }
 
-// endOvertaken ends a lease whose devices have a later one.
+// endOvertaken ends a lease whose devices turn out to be in use under a newer lease.
 func (t *txn) endOvertaken(l *model.Lease) {
 	if j := t.mustJob(l.Jobs[0]); t.mayRunElsewhere(j) {
 		t.awaitLaterAttempt(j, updateState)
@@ -83,8 +85,9 @@ func (t *txn) endOvertaken(l *model.Lease) {
 	t.loseLease(l, endedWhileLost, updateState)
 }
 
-// mayRunElsewhere reports whether a job whose devices have a later lease may run on a host that has not
-// registered yet. A job without one of these options would only lose its output by waiting in the queue.
+// mayRunElsewhere reports whether a job whose devices were reused may now be running on a host that
+// has not registered yet. Jobs that would not have returned to the queue are excluded, because
+// waiting there would only discard their logs.
 func (t *txn) mayRunElsewhere(j *model.Job) bool {
 	if !t.attemptOfLost(j) || !t.awaitsHosts() {
 		return false
@@ -92,7 +95,8 @@ func (t *txn) mayRunElsewhere(j *model.Job) bool {
 	return j.Preemptible || j.Requeue || j.Retries > 0 || stopping(j)
 }
 
-// returnedInLost reports whether a lost table has received this outcome and has queued the job again.
+// returnedInLost reports whether a lost table already received this exit report and requeued the
+// job.
 func (t *txn) returnedInLost(j *model.Job, b *command.JobFinish) bool {
 	if !j.Unreported || !t.attemptOfLost(j) {
 		return false
@@ -108,7 +112,7 @@ func (t *txn) returnedInLost(j *model.Job, b *command.JobFinish) bool {
 	return d.returns() && d.fate != fateRetried // a failed attempt gets its retry in this table
 }
 
-// stoppedByLost reports whether an outcome shows a stop that only a lost table has ordered.
+// stoppedByLost reports whether an ending results from a stop that only the lost table recorded.
 func (t *txn) stoppedByLost(j *model.Job, e ending) bool {
 	if !t.attemptOfLost(j) || j.KillRequested {
 		return false
@@ -119,7 +123,8 @@ func (t *txn) stoppedByLost(j *model.Job, e ending) bool {
 	return e.warned && e.exitedItself() && !t.mayBeNearLimit(j)
 }
 
-// mayBeNearLimit reports whether a job of a lost table may have received the signal of its time limit.
+// mayBeNearLimit reports whether a job from a lost table may have received its grace signal because
+// of its time limit.
 func (t *txn) mayBeNearLimit(j *model.Job) bool {
 	if submissionLost(j) {
 		return true
@@ -135,8 +140,9 @@ func (t *txn) mayBeNearLimit(j *model.Job) bool {
 	return t.NowMS() >= startMS+j.MaxRuntimeS*secondMS-grace.Before.Milliseconds()
 }
 
-// completeLostStop returns the row and the ending of a job for which stoppedByLost is true. The stop may have been
-// that of a drain, so a job that has not requested to run again ends, unless its host reports a requeue.
+// completeLostStop reconstructs the stop that stoppedByLost detected, and returns the updated row
+// and ending. A drain may have caused the stop, so the job runs again only if its options allow
+// that or its host reports a requeue.
 func (t *txn) completeLostStop(j *model.Job, e ending) (*model.Job, ending) {
 	const reason = "stopped before the lease table was replaced"
 	mayRequeue := t.checkRequeue(j).Code == command.OK
@@ -171,6 +177,7 @@ func (t *txn) finishReturned(j *model.Job, b *command.JobFinish) outcome {
 // awaitLaterAttempt ends the lease of a job, and queues the job at model.GateRestore. after updates the devices.
 func (t *txn) awaitLaterAttempt(j *model.Job, after func(*txn, *model.Device)) {
 	d := decideEnd(t.attemptOf(j), returnedWhileLost)
+	// End the jobs inside j first, so that j is the last to leave the lease.
 	for _, inside := range slices.Backward(t.mustLease(j.Lease).Jobs[1:]) {
 		t.endJob(t.mustJob(inside), endedWhileLost)
 		t.leaveLease(t.mustLease(j.Lease), inside, after)
@@ -187,7 +194,8 @@ func (t *txn) awaitLaterAttempt(j *model.Job, after func(*txn, *model.Device)) {
 	t.emit(command.Event{Kind: command.EventJobRequeued, Job: j.Number, Lease: j.Lease, Host: j.Host, Reason: d.reason})
 }
 
-// awaitsHosts reports whether a host has not registered since the table was replaced, and is not written off.
+// awaitsHosts reports whether any host has neither registered nor been written off since the
+// restore.
 func (v *View) awaitsHosts() bool {
 	return slices.ContainsFunc(v.Agents(), func(a *model.Agent) bool { return a.Instance == "" && !a.WrittenOff })
 }

@@ -8,11 +8,11 @@ import (
 	"rcd/scheduler"
 )
 
-// This file records what happens to the results of a job: the start and the end of a program, and the
-// reports of its host. Whether an upload is wanted follows from the row (model.Job.WantsUpload).
-// results_wait.go derives from this how queued jobs wait.
+// This file tracks a job's results as its program starts and ends and its host reports uploads.
+// model.Job.WantsUpload derives from the row whether an upload is needed. results_wait.go uses this
+// state to decide how queued jobs wait. See "Results" in DESIGN.md for the terms.
 
-// followsWork reports whether the row of a job gets a model.Work.
+// followsWork reports whether the table tracks j's files in a model.Work.
 func (v *View) followsWork(j *model.Job) bool {
 	return v.meta.Feature >= command.LevelResults && j.Kind == model.KindJob && j.HasDirectory()
 }
@@ -23,12 +23,13 @@ func (t *txn) putWork(j *model.Job, w model.Work) *model.Job {
 	return t.putJob(row)
 }
 
-// emitResults reports a change of the results of a job. text is for users, and has no name of a file.
+// emitResults emits an event for a change to a job's results. text is shown to users and must not
+// contain file names.
 func (t *txn) emitResults(j *model.Job, text string) {
 	t.emit(command.Event{Kind: command.EventResults, Job: j.Number, Host: j.Work.Run.Host, Reason: text})
 }
 
-// chooseDirectory decides whether a job that gets a host starts in the directory of its last attempt.
+// chooseDirectory decides at placement whether a job reuses an earlier attempt's directory.
 func (t *txn) chooseDirectory(row *model.Job) {
 	if !t.followsWork(row) {
 		return
@@ -52,18 +53,20 @@ func (t *txn) chooseDirectory(row *model.Job) {
 	default:
 		w.Reuses = true
 	}
-	// The host fetches the layers now. An upload that ends before the program starts comes too late.
+	// Record missing sources now, when the host fetches the layers. An upload that finishes between
+	// now and the program's start is too late to be included.
 	w.Lacks = nil
 	if row.Rank == 0 || row.KeepsAll {
 		w.Lacks = t.missingOfSources(row)
 	}
 }
 
-// levelFreshRank is the feature level from which a rank that has never run gets the results of the others.
+// levelFreshRank is the feature level from which a rank that has never run receives the other
+// ranks' results.
 const levelFreshRank = 6
 
-// needsOtherRanks reports whether a rank of a job has written results that a new directory would get.
-// The ranks share the name of their directory, so one that exists can be from an older attempt of another rank.
+// needsOtherRanks reports whether any rank has results that a new directory would receive. All
+// ranks use the same directory name, so an existing directory may be another rank's outdated one.
 func (v *View) needsOtherRanks(j *model.Job) bool {
 	return v.meta.Feature >= levelFreshRank && slices.ContainsFunc(v.Ranks(j), func(rank *model.Job) bool {
 		w := rank.WorkState()
@@ -71,7 +74,8 @@ func (v *View) needsOtherRanks(j *model.Job) bool {
 	})
 }
 
-// cannotMove reports whether a job has written something that is neither stored nor served.
+// cannotMove reports whether a job's latest files are unavailable to other hosts, because they are
+// neither stored on the controllers nor served by their host.
 func cannotMove(j *model.Job) bool {
 	w := j.WorkState()
 	return !w.Run.IsZero() && !w.Current() && !w.Run.Served
@@ -81,7 +85,8 @@ func isUnreadable(w *model.Work) bool {
 	return w.Unsaved == model.UnsavedUnreadable || w.RestUnsaved == model.UnsavedUnreadable
 }
 
-// nextWork returns the Work of an attempt that starts, with what stays of the Work before.
+// nextWork builds the Work for a starting attempt, carrying over the fields that outlive an
+// attempt.
 func (t *txn) nextWork(row *model.Job, before *model.Work) model.Work {
 	w := model.Work{Run: row.AsRun(), Stored: before.Stored, Rest: before.Rest, Saved: before.Saved, Read: before.Read, Notes: before.Notes}
 	w.Run.Served = row.KeepsAll && t.servesResults(row.Host)
@@ -89,14 +94,14 @@ func (t *txn) nextWork(row *model.Job, before *model.Work) model.Work {
 	return w
 }
 
-// beginRun records in a row that its program has started. From then on, the upload of the attempt before is
-// not wanted. prepared is nil if the host has not reported it.
+// beginRun records that a job's program has started, which abandons the previous attempt's upload.
+// prepared is the host's description of the directory, or nil if it sent none.
 func (t *txn) beginRun(row *model.Job, prepared *model.Prepared) {
 	if !t.followsWork(row) {
 		return
 	}
 	before := *row
-	before.StartedAtMS = 0 // or WorkState would derive this attempt
+	before.StartedAtMS = 0 // make WorkState describe the previous attempt
 	w := before.WorkState()
 	before.Work = &w
 	next := t.nextWork(row, &w)
@@ -115,7 +120,8 @@ func (t *txn) beginRun(row *model.Job, prepared *model.Prepared) {
 	row.Work = &next
 }
 
-// adoptRun is beginRun for a program that a lost lease table has started, with the files that it knew.
+// adoptRun is like beginRun for a program that a lost lease table started. It adds no notes,
+// because only that table knew which files the program received.
 func (t *txn) adoptRun(row *model.Job) {
 	if t.followsWork(row) {
 		w := row.WorkState()
@@ -123,7 +129,8 @@ func (t *txn) adoptRun(row *model.Job) {
 	}
 }
 
-// withUnreportedRun returns the row of an assigned job whose outcome shows that its program has run.
+// withUnreportedRun returns j with its run recorded if the exit report shows that the program ran
+// although no start was reported. The row is not stored.
 func (t *txn) withUnreportedRun(j *model.Job, b *command.JobFinish) *model.Job {
 	if j.State != model.JobAssigned || !t.followsWork(j) {
 		return j
@@ -138,7 +145,7 @@ func (t *txn) withUnreportedRun(j *model.Job, b *command.JobFinish) *model.Job {
 	return &row
 }
 
-// endRun records in the row of a job with a lease that its attempt has ended.
+// endRun updates a placed job's Work when its attempt ends. The caller stores the row.
 func (t *txn) endRun(row *model.Job) {
 	if !t.followsWork(row) {
 		return
@@ -157,12 +164,13 @@ func (t *txn) endRun(row *model.Job) {
 			setUnsaved(&w, model.UnsavedHostLost)
 		}
 	} else {
+		// The program never started, so Run still describes an earlier attempt.
 		t.reclaimForgone(&w)
 	}
 	row.Work = &w
 }
 
-// uploadObstacle returns why a host cannot store results, or 0.
+// uploadObstacle returns why a host cannot upload results, or 0 if it can.
 func (v *View) uploadObstacle(host string) model.Unsaved {
 	if a := v.agents.get(host); a == nil || a.WrittenOff {
 		return model.UnsavedHostLost
@@ -173,14 +181,15 @@ func (v *View) uploadObstacle(host string) model.Unsaved {
 	return 0
 }
 
-// storesResults reports whether the agent of a host has model.ProtocolResults.
+// storesResults reports whether a host's agent supports model.ProtocolResults.
 func (v *View) storesResults(host string) bool {
+	// Test with a dummy job that requires this protocol.
 	needs := &model.JobSpec{Resume: 1}
 	return slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool { return !d.Absent && scheduler.Supports(d, needs) })
 }
 
-// abandonUploads gives up the uploads of a host that can no longer make them, which releases the jobs
-// that wait for them. What a host serves is given up only when the host is removed; see abandonServed.
+// abandonUploads marks a host's outstanding uploads as failed, so that jobs stop waiting for them.
+// Served results are abandoned only when the host is removed; see abandonServed.
 func (t *txn) abandonUploads(host string, cause model.Unsaved) {
 	for _, j := range t.jobsNamed(&t.directories, host) {
 		if j.Work == nil || j.Work.Run.EndedAtMS == 0 || j.Work.Current() || j.Work.Unsaved.Final() {
@@ -197,7 +206,7 @@ func (t *txn) abandonUploads(host string, cause model.Unsaved) {
 	}
 }
 
-// resumeUpload wants the results of a lost job after all, when its host has reported its end.
+// resumeUpload requests a lost job's upload again after its host returns and reports the job's end.
 func (t *txn) resumeUpload(j *model.Job) {
 	if j.Work == nil || j.Work.Unsaved != model.UnsavedHostLost || j.Work.Run.Lease != j.Lease || !t.storesResults(j.Host) {
 		return
@@ -207,7 +216,7 @@ func (t *txn) resumeUpload(j *model.Job) {
 	t.emitResults(t.putWork(j, w), "")
 }
 
-// resultsSave records a request of rc save.
+// resultsSave records an rc save request, which asks the host to upload a running job's results.
 func (t *txn) resultsSave(b *command.ResultsSave) outcome {
 	c, runs := t.JobCaller(b.JobRef)
 	if !runs {
@@ -230,7 +239,7 @@ func (t *txn) resultsSave(b *command.ResultsSave) outcome {
 	return outcome{jobs: []uint64{j.Number}}
 }
 
-// WantsReport reports whether the table waits for the upload that a report ends.
+// WantsReport reports whether the table is still waiting for the upload that b describes.
 func (v *View) WantsReport(b *command.ResultsReport) bool {
 	j := v.jobs.get(b.Job)
 	if j == nil || j.Work == nil {
@@ -253,7 +262,7 @@ func (v *View) WantsReport(b *command.ResultsReport) bool {
 	return j.WantsSave() && w.Answered < b.Request && b.Request <= w.Requested
 }
 
-// resultsReport records the end of an upload. After a failure, the previous version stays.
+// resultsReport records an upload's outcome. A failed upload preserves the previous version.
 func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 	if !t.WantsReport(b) {
 		return reject(command.UploadNotWanted, "the results of job %s under lease %s are not wanted; stop the upload", model.JobID(b.Job), model.LeaseID(b.Lease))
@@ -266,6 +275,7 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 		return reject(command.BadRequest, "a report has a bundle or a known cause of its failure; upgrade the controllers")
 	}
 	j := t.mustJob(b.Job)
+	// Request 0 is the upload after the attempt ended. Other numbers answer an rc save.
 	w, final := *j.Work, b.Request == 0
 	switch {
 	case final:
@@ -288,6 +298,7 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 		w.Rest = version(b.Bundle)
 	case !final && j.KeepsAll:
 		w.Stored, w.Saved = version(b.Bundle), version(b.Bundle)
+		// The --results paths are saved. Request the remaining files next, if there are any.
 		if t.meta.Feature >= command.LevelSavedRest && j.HasRest() && w.Run.Served {
 			w.RestRequest, w.RestSaveFailed = b.Request, 0
 			if b.Sizes != nil && b.Sizes.RestFiles == 0 {
@@ -298,7 +309,8 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 		w.Stored = version(b.Bundle)
 	}
 	if b.Sizes != nil && w.Run.Served {
-		// An empty rest needs no upload. A later report is no proof of that, because the host may have deleted it.
+		// If there are no files outside --results, that part needs no upload. Ignore a zero count
+		// that follows a nonzero one, because the host may have deleted the files since.
 		if final && b.Sizes.RestFiles == 0 && mayLackRest(j) && b.Part == model.PartPaths {
 			w.Rest = version(nil)
 		}
@@ -311,7 +323,8 @@ func (t *txn) resultsReport(b *command.ResultsReport) outcome {
 	return outcome{jobs: []uint64{j.Number}}
 }
 
-// mayLackRest reports whether nothing is known yet of the files that a job has written outside of its paths.
+// mayLackRest reports whether a job's files outside --results are unstored, and no earlier report
+// shows that any exist.
 func mayLackRest(j *model.Job) bool {
 	return j.HasRest() && !j.Work.RestCurrent() && (j.Work.Sizes == nil || j.Work.Sizes.RestFiles == 0)
 }
@@ -333,7 +346,8 @@ func reportText(b *command.ResultsReport, run model.Run) string {
 	return files + " are stored"
 }
 
-// markRestored notes for the jobs of a table that replaces a lost one that they may have run since.
+// markRestored flags unfinished jobs after a restore, because they may have run and written newer
+// files since the backup.
 func (t *txn) markRestored() {
 	for _, j := range slices.Concat(t.jobsAt(&t.byState, int64(model.JobQueued)), t.Active()) {
 		if t.followsWork(j) && j.Rank == 0 {
@@ -344,7 +358,7 @@ func (t *txn) markRestored() {
 	}
 }
 
-// confirmAttempts removes that mark from the jobs whose host still has the attempt of the backup.
+// confirmAttempts clears Work.Restored for jobs whose host still runs the attempt in the backup.
 func (t *txn) confirmAttempts(b *command.AgentRegister) {
 	for _, ref := range b.Jobs {
 		if j := t.jobs.get(ref.Job); j != nil && j.Work != nil && j.Work.Restored && j.State.Active() && j.Lease == ref.Lease {
@@ -355,8 +369,8 @@ func (t *txn) confirmAttempts(b *command.AgentRegister) {
 	}
 }
 
-// restoreWork corrects the row of a deleted job that returns from a backup. No job reads it, and its host
-// may be gone.
+// restoreWork adjusts the Work of a pruned job that is restored from a backup. The job no longer
+// has readers, and its host may be gone.
 func (t *txn) restoreWork(row *model.Job) {
 	if row.Work == nil {
 		return
@@ -377,8 +391,8 @@ func storedBundle(j *model.Job) *model.Bundle {
 	return j.Work.Stored.Bundle
 }
 
-// maxDirectory limits model.Job.Directory, in bytes. A part of a path would be wrong, so a longer one is
-// not stored.
+// maxDirectory limits model.Job.Directory, in bytes. A longer path is dropped, because a truncated
+// path would be wrong.
 const maxDirectory = 1024
 
 // setDirectory records where the host has put the files of a job.

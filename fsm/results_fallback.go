@@ -35,7 +35,7 @@ func (t *txn) passFallback(before *model.Job, next *model.Work, prepared *model.
 	case prepared.Reused: // it runs in the directory of its fallback
 	case t.lacksOwn(before):
 		if !before.NoResults && !isUnreadable(w) {
-			next.Fallback = w.Fallback // it has started with that, or with something newer
+			next.Fallback = w.Fallback // this attempt started from the fallback or a newer copy
 		}
 	default:
 		next.Fallback = new(w.Run)
@@ -66,7 +66,8 @@ func oldDirectory(j *model.Job, run *model.Run) model.OldDirectory {
 	return model.OldDirectory{Host: run.Host, Number: j.FirstRank(), Lease: run.Lease}
 }
 
-// oldHosts returns the sorted hosts that have the fallback of a job or a superseded directory. j can be nil.
+// oldHosts returns the sorted hosts that hold a job's fallback or superseded directories. j can be
+// nil.
 func oldHosts(j *model.Job) (hosts []string) {
 	if j == nil || j.Work == nil {
 		return nil
@@ -94,12 +95,12 @@ func (v *View) indexOldDirectories(old, now *model.Job) {
 	}
 }
 
-// reliesOnFallback reports whether the fallback of a job has its newest files that can be reached.
+// reliesOnFallback reports whether a job's fallback directory contains its newest available files.
 func (v *View) reliesOnFallback(j *model.Job) bool {
 	w := j.Work
 	a := v.agents.get(w.Run.Host)
 	away := a == nil || a.Silent
-	// Ranks start one after the other, and the later ones get the files that this one has started with.
+	// Ranks start at different times, and later ranks fetch the files that this rank started with.
 	ranksFetch := w.Run.EndedAtMS == 0 && slices.ContainsFunc(v.Ranks(j), func(rank *model.Job) bool { return rank.State == model.JobAssigned })
 	return slices.ContainsFunc(bothParts[:], func(part model.Part) bool {
 		l := storedLocation(j, w, part)
@@ -147,7 +148,7 @@ func (v *View) OldDirectories(host string) (fallbacks, superseded []model.OldDir
 	return fallbacks, superseded
 }
 
-// neededFallbacks returns the numbers of the fallbacks on a host that an unfinished job needs.
+// neededFallbacks returns the numbers of a host's fallback directories that unfinished jobs need.
 func (v *View) neededFallbacks(host string) (numbers []uint64) {
 	for _, j := range v.jobsNamed(&v.earlierDirs, host) {
 		if hasFallbackOn(j, host) && (!j.State.Terminal() || j.Work.Read) && v.reliesOnFallback(j) {

@@ -7,7 +7,8 @@ import (
 	"rcd/scheduler"
 )
 
-// workKeys are the keys of a job in the indexes about results. The zero key means that it is not in the index.
+// workKeys are a job's keys in the result indexes. A zero key means that the job is not in that
+// index.
 type workKeys struct{ directory, bound, away, spared namedKey }
 
 func workKeysOf(j *model.Job) (k workKeys) {
@@ -42,12 +43,13 @@ func (v *View) indexWork(old, now *model.Job) {
 	v.readers.move(old, now, sourcesOfReader, sharesSources)
 }
 
-// isSpared reports whether a job has ended, and must not be pruned yet.
+// isSpared reports whether a finished job is exempt from pruning, because its results have a reader
+// or are being uploaded.
 func isSpared(j *model.Job) bool {
 	return j.State.Terminal() && j.Work != nil && (j.Work.Read || j.Storing())
 }
 
-// neededDirectory returns the host whose directory of a job is needed or is to be uploaded, or "".
+// neededDirectory returns the host on which j's directory is still needed or awaits upload, or "".
 func neededDirectory(j *model.Job) string {
 	switch {
 	case !j.State.Terminal() && j.FilesHost != "":
@@ -62,12 +64,12 @@ func neededDirectory(j *model.Job) string {
 	return ""
 }
 
-// servesRest reports whether only its host has the files of a job outside of its paths.
+// servesRest reports whether a job's files outside --results are available only from its host.
 func servesRest(j *model.Job) bool {
 	return j.Work.Run.Served && j.HasRest() && !j.Work.RestCurrent() && !j.Work.RestUnsaved.Final()
 }
 
-// jobsNamed returns the jobs with a name in an index, by number.
+// jobsNamed returns the jobs stored under name in an index, sorted by number.
 func (v *View) jobsNamed(x *index[namedKey], name string) (rows []*model.Job) {
 	x.tree.Ascend(namedKey{name, firstOrder}, func(k namedKey) bool {
 		if k.name == name {
@@ -78,14 +80,16 @@ func (v *View) jobsNamed(x *index[namedKey], name string) (rows []*model.Job) {
 	return rows
 }
 
-// UploadsOn returns the jobs whose results a host must store, by number. The caller owns the slice.
+// UploadsOn returns the jobs whose results a host must upload, sorted by number. The caller owns
+// the slice.
 func (v *View) UploadsOn(host string) []*model.Job {
 	return slices.DeleteFunc(v.jobsNamed(&v.directories, host), func(j *model.Job) bool {
 		return !j.WantsUpload() && !j.WantsRest() && !j.WantsSave() && !j.WantsSavedRest()
 	})
 }
 
-// BoundJobs returns the queued jobs that are bound to a host, by host and number. The caller owns the slice.
+// BoundJobs returns the queued jobs that are pinned to the host holding their input files, sorted
+// by host and number. The caller owns the slice.
 func (v *View) BoundJobs() (rows []*model.Job) {
 	for k := range v.bound.tree.Scan {
 		rows = append(rows, v.jobs.get(k.Number))
@@ -93,8 +97,8 @@ func (v *View) BoundJobs() (rows []*model.Job) {
 	return rows
 }
 
-// KeptDirectories returns the numbers of the directories that a host must not delete, sorted. The results of a
-// finished job that cannot be stored expire like others, unless a job needs them.
+// KeptDirectories returns the sorted numbers of the job directories that a host must not delete. A
+// finished job's directory expires normally even if its upload failed, unless another job needs it.
 func (v *View) KeptDirectories(host string) (numbers []uint64) {
 	numbers = v.neededFallbacks(host)
 	for _, j := range v.jobsNamed(&v.directories, host) {

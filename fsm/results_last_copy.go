@@ -32,10 +32,11 @@ func keptSinceMS(j *model.Job) int64 {
 	return max(j.FinishedAtMS, j.Work.Stored.AtMS)
 }
 
-// retentionCutoffMS returns the earliest keptSinceMS of results that have not expired at a cluster time.
+// retentionCutoffMS returns the oldest keptSinceMS for which results are still retained at nowMS.
 func (v *View) retentionCutoffMS(nowMS int64) int64 { return v.timeBefore(nowMS, v.KeepResultsMS()) }
 
-// storedKeys are the keys of a job in the indexes about stored results. The zero key means that it is not in the index.
+// storedKeys are a job's keys in the indexes of stored results. A zero key means that the job is
+// not in that index.
 type storedKeys struct {
 	needed           [3]namedKey // one for each of model.Work.Bundles
 	retained, gaveUp scheduler.Order
@@ -63,7 +64,8 @@ func storedKeysOf(j *model.Job) (k storedKeys) {
 	return k
 }
 
-// indexStored updates these indexes. old is nil for a new row, now for a deleted one.
+// indexStored updates the indexes of stored results. old is nil for a new row, and now is nil for a
+// deleted one.
 func (v *View) indexStored(old, now *model.Job) {
 	was, is := storedKeysOf(old), storedKeysOf(now)
 	if was.needed != is.needed { // a bundle can change its position
@@ -88,23 +90,25 @@ func (v *View) jobsSince(x *index[scheduler.Order], atMS int64) (rows []*model.J
 	return rows
 }
 
-// EvictedSince returns the jobs of which a last copy was evicted since a time, oldest first. The caller owns the slice.
+// EvictedSince returns the jobs that lost a last copy to eviction since atMS, oldest first. The
+// caller owns the slice.
 func (v *View) EvictedSince(atMS int64) []*model.Job { return v.jobsSince(&v.gaveUp, atMS) }
 
-// KeptBundle has results of a finished job that have not expired.
+// KeptBundle describes a bundle that contains a finished job's unexpired results.
 type KeptBundle struct {
 	Owner   string // see model.OwnerKey
 	ID      string
 	Job     *model.Job
 	SinceMS int64 // the given time minus the uptime that counts for View.KeepResultsMS
-	// Last: no host is known to have these files. It is never set below command.LevelServed.
+	// Last is set if no host is known to have these files. It is never set below
+	// command.LevelServed.
 	Last bool
-	// Outdated: it is from rc save, and the job has later results.
+	// Outdated is set if the bundle comes from rc save and the job has newer results.
 	Outdated bool
 }
 
-// KeptResults returns the bundles of finished jobs at a cluster time, oldest first, and once for each job that
-// has them. Some can also be among NeededBundles. The caller owns the slice.
+// KeptResults returns finished jobs' bundles that are unexpired at nowMS, oldest first. A shared
+// bundle appears once per job, and may also be in NeededBundles. The caller owns the slice.
 func (v *View) KeptResults(nowMS int64) (all []KeptBundle) {
 	for _, j := range v.jobsSince(&v.keptResults, v.retentionCutoffMS(nowMS)) {
 		w, owner := j.Work, j.OwnerKey()
@@ -122,7 +126,7 @@ func (v *View) KeptResults(nowMS int64) (all []KeptBundle) {
 	return all
 }
 
-// hostHasResults reports whether the directory of the last attempt of a job is expected to have its results.
+// hostHasResults reports whether the last attempt's host is expected to still have the results.
 func (v *View) hostHasResults(w *model.Work) bool {
 	a := v.agents.get(w.Run.Host)
 	return a != nil && !a.WrittenOff && !w.LastCopy && !w.Unsaved.Final()
@@ -201,7 +205,8 @@ func (v *View) isEvictableRest(owner, id string) bool {
 	})
 }
 
-// dropEvictableRest removes a bundle from the rows that need it, if it isEvictableRest.
+// dropEvictableRest removes a bundle from the job rows that need it, if isEvictableRest allows
+// that.
 func (t *txn) dropEvictableRest(owner, id string) {
 	if !t.isEvictableRest(owner, id) {
 		return
@@ -242,9 +247,9 @@ func (t *txn) resultsEvict(b *command.ResultsEvict) outcome {
 	return outcome{}
 }
 
-// withoutBundles returns a Work without the versions that are in some bundles. ids is sorted.
+// withoutBundles returns w without the versions stored in the given bundles. ids must be sorted.
 func withoutBundles(w model.Work, ids []string) model.Work {
-	cause := model.UnsavedHostLost // which may return with them
+	cause := model.UnsavedHostLost // the host may still return with the files
 	if w.LastCopy {
 		cause = model.UnsavedEvicted
 	}
@@ -266,7 +271,7 @@ func withoutBundles(w model.Work, ids []string) model.Work {
 	return w
 }
 
-// EvictionText tells the owner of a job with model.Work.EvictedAtMS what is gone.
+// EvictionText describes which files were evicted, for a job with model.Work.EvictedAtMS set.
 func EvictionText(w *model.Work) string {
 	what := "its last rc save"
 	switch {
@@ -278,7 +283,8 @@ func EvictionText(w *model.Work) string {
 	return "the controllers have deleted the last copy of " + what + " to make room for unfinished jobs"
 }
 
-// notifyEviction adds one webhook for the jobs of an owner, also if they have no Notify.
+// notifyEviction queues one webhook for all of an owner's evicted results, even if the jobs do not
+// set Notify. others counts the affected jobs besides j.
 func (t *txn) notifyEviction(j *model.Job, others int) {
 	if !t.meta.Webhooks {
 		return
@@ -333,7 +339,7 @@ func (v *View) insteadOfResults(number uint64, r resource, largest []holder) uin
 		}
 	}
 	first, end := v.byUserEnd.rank(namedKey{user, firstOrder}), v.byUserEnd.rank(namedKey{user, lastOrder})
-	if first == end { // all are spared
+	if first == end { // all of the user's jobs are exempt from pruning
 		return number
 	}
 	oldest, _ := v.byUserEnd.tree.GetAt(first)

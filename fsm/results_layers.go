@@ -34,7 +34,7 @@ func (v *View) Layers(j *model.Job) (layers []model.Layer) {
 	others := slices.DeleteFunc(v.Ranks(j), func(rank *model.Job) bool { return rank.Number == j.Number })
 	paths, rest := v.resumedInputs(j)
 	resumed := own
-	if j.Rank > 0 && narrowsResults(j, paths) { // rank 0 inherits the files that are now outside
+	if j.Rank > 0 && narrowsResults(j, paths) { // rank 0 owns files now outside --results
 		add(j.Resume, borrowed, paths)
 		resumed.Only = j.Results
 	}
@@ -62,7 +62,8 @@ func (v *View) resumedRests(ranks []*model.Job) (all []input) {
 	return all
 }
 
-// ResultsOf returns the stored results of a job on all its hosts. It has no parts if there are none.
+// ResultsOf returns the stored results of all of a job's ranks. The layer is empty if there are
+// none.
 func (v *View) ResultsOf(j *model.Job) model.Layer {
 	parts := partsOf(inputsOf(v.Ranks(j), model.PartPaths), func(in input) (model.LayerPart, uint32) {
 		l := location{version: in.of.WorkState().Stored}
@@ -96,7 +97,7 @@ func partAt(in input, l location) model.LayerPart {
 	return part
 }
 
-// partFor returns where the host of a job reads an input, and the attempt that has written it.
+// partFor returns where j's host reads an input, and the attempt that wrote that copy.
 func (v *View) partFor(j *model.Job, in input) (model.LayerPart, uint32) {
 	l := v.obtained(j, in)
 	part := partAt(in, l)
@@ -128,7 +129,7 @@ func readsLocally(j *model.Job, in input) bool {
 	return !w.Current() && !w.Unsaved.Final()
 }
 
-// sourceInputs returns what a new directory of a job gets from other jobs.
+// sourceInputs returns the inputs that a job's new directory receives from other jobs.
 func (v *View) sourceInputs(j *model.Job) []input {
 	paths, rest := v.resumedInputs(j)
 	return slices.Concat(v.fromInputs(j), paths, rest)
@@ -153,7 +154,8 @@ func (v *View) RowsRead(reader *model.Job, d model.Dependency) []*model.Job {
 	return slices.DeleteFunc(rows, func(j *model.Job) bool { return j.State != model.JobSucceeded })
 }
 
-// repeatsFailed reports whether an array repeats the failed members of an earlier one, also through other repeats.
+// repeatsFailed reports whether array reruns the failed members of earlier, directly or through a
+// chain of reruns.
 func (v *View) repeatsFailed(array, earlier uint64) bool {
 	a := v.Array(array)
 	if a == nil {

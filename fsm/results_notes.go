@@ -7,9 +7,11 @@ import (
 	"rcd/model"
 )
 
-// An attempt that starts with other files than its owner expects gets a note.
+// This file builds the notes that warn an owner when an attempt starts with missing or outdated
+// files.
 
-// startNotes returns the notes for the start of a job. Its row still has the Work of the attempt before.
+// startNotes returns the notes for a starting attempt. j must still contain the previous attempt's
+// Work.
 func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.WorkNote) {
 	add := func(n model.WorkNote) {
 		n.Attempt, n.AtMS = j.Attempt+1, t.NowMS()
@@ -20,7 +22,8 @@ func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.
 	if prepared != nil {
 		reused = prepared.Reused
 	}
-	// Any other directory is that of an older attempt, or of one without a report and so without notes.
+	// Only the last run's directory counts as reused. Any other directory belongs to an older
+	// attempt, or to one whose start was never reported and so produced no notes.
 	reused = reused && w.Run.Host == j.Host
 	if w.Restored && !j.NoResults {
 		add(model.WorkNote{Kind: model.NoteRestored, WrittenAtMS: max(j.QueuedAtMS, w.Run.EndedAtMS)})
@@ -31,6 +34,7 @@ func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.
 	if note, ok := t.missingUnreported(j, prepared); ok {
 		add(note)
 	}
+	// The remaining notes concern only a newly built directory.
 	if reused {
 		return notes
 	}
@@ -62,7 +66,8 @@ func (t *txn) startNotes(j *model.Job, prepared *model.Prepared) (notes []model.
 	return notes
 }
 
-// missingPathNotes returns the notes for the report of a host, which can be nil. It ignores what is invalid there.
+// missingPathNotes returns notes for the requested paths that a host did not find, ignoring invalid
+// entries. missing can be nil.
 func missingPathNotes(j *model.Job, missing *model.MissingPaths) (notes []model.WorkNote) {
 	if missing == nil {
 		return nil
@@ -79,16 +84,17 @@ func missingPathNotes(j *model.Job, missing *model.MissingPaths) (notes []model.
 	return notes
 }
 
-// notesSource reports whether a rank of a job has a note about a source for the present attempt. Rank 0 alone
-// cannot tell: it may be on the host of the source, and each rank resumes other files outside of the paths.
+// notesSource reports whether any rank already has a note about a source for this attempt. Checking
+// only rank 0 would miss problems: it may run on the source's host, and each rank resumes different
+// files outside --results.
 func (v *View) notesSource(j *model.Job) bool {
 	return slices.ContainsFunc(v.Ranks(j), func(rank *model.Job) bool {
 		return slices.ContainsFunc(rank.WorkState().Notes, func(n model.WorkNote) bool { return n.Attempt == j.Attempt+1 && n.Source != 0 })
 	})
 }
 
-// missingOwn returns the note about what the last attempt of a job has written and this one lacks. Rank 0
-// starts first, and has the note for all.
+// missingOwn returns a note if this attempt lacks files that the previous attempt wrote. Rank 0
+// starts first and carries the note for all ranks.
 func (v *View) missingOwn(j *model.Job, reused bool) (model.WorkNote, bool) {
 	if j.Rank != 0 {
 		return model.WorkNote{}, false
@@ -117,8 +123,9 @@ func (v *View) missingOwn(j *model.Job, reused bool) (model.WorkNote, bool) {
 	return model.WorkNote{}, false
 }
 
-// missingUnreported returns the note about an attempt since Work.Run that was lost before its start was reported,
-// unless the job starts in the directory of that attempt. Rank 0 has the note for all.
+// missingUnreported returns a note if an attempt after Work.Run was lost before reporting its
+// start, because it may have written files. No note is needed if the job reuses that attempt's
+// directory. Rank 0 carries the note for all ranks.
 func (v *View) missingUnreported(j *model.Job, prepared *model.Prepared) (model.WorkNote, bool) {
 	if j.Rank != 0 || j.NoResults {
 		return model.WorkNote{}, false
@@ -141,7 +148,7 @@ func (v *View) missingUnreported(j *model.Job, prepared *model.Prepared) (model.
 	return model.WorkNote{}, false
 }
 
-// missingOfSources returns the note about the sources of a job that it does not get completely, or nil.
+// missingOfSources returns a note about sources whose latest results j does not receive, or nil.
 func (v *View) missingOfSources(j *model.Job) (note *model.WorkNote) {
 	for _, in := range v.sourceInputs(j) {
 		l := v.obtained(j, in)
@@ -160,7 +167,7 @@ func (v *View) missingOfSources(j *model.Job) (note *model.WorkNote) {
 	return note
 }
 
-// unsavedNote returns the note about an input of which a job gets only an outdated copy, or none.
+// unsavedNote returns the note for an input whose available copy is outdated or missing.
 func unsavedNote(in input, got location) model.WorkNote {
 	run := in.of.WorkState().Run
 	note := model.WorkNote{Kind: model.NoteUnsaved, Host: run.Host, WrittenAtMS: run.EndedAtMS, Cause: got.unsaved}
@@ -175,7 +182,7 @@ func unsavedNote(in input, got location) model.WorkNote {
 	return note
 }
 
-// storedAtMS returns when a rank of a job has last stored files, or 0.
+// storedAtMS returns when any of a job's ranks last stored results, or 0.
 func (v *View) storedAtMS(j *model.Job) (atMS int64) {
 	for _, each := range v.Ranks(j) {
 		if storedBundle(each) != nil {
@@ -185,7 +192,7 @@ func (v *View) storedAtMS(j *model.Job) (atMS int64) {
 	return atMS
 }
 
-// sourcesStoredAtMS returns when a source of a job has last stored files, or 0.
+// sourcesStoredAtMS returns when any of a job's sources last stored results, or 0.
 func (v *View) sourcesStoredAtMS(j *model.Job) (atMS int64) {
 	for _, in := range v.sourceInputs(j) {
 		if in.part == model.PartPaths {

@@ -5,12 +5,14 @@ import (
 	"rcd/model"
 )
 
-// The progress of some files is how long programs have run to write them, in uptime: over all attempts of their job,
-// and over the jobs that it resumes. What an attempt has beyond the next best copy is lost with its host.
+// A copy's progress is the running time that went into its files, measured in uptime across all of
+// the job's attempts and the jobs that it resumes. Losing a host loses the difference between the
+// progress there and that of the best remaining copy.
 
 func (v *View) countsProgress() bool { return v.meta.Feature >= command.LevelRetryWait }
 
-// runProgress returns the progress of the last attempt of a job, as far as it is known.
+// runProgress returns the progress of a job's latest attempt, counted up to the last contact with
+// its host.
 func (v *View) runProgress(j *model.Job, run *model.Run) int64 {
 	if run.EndedAtMS != 0 || j.StartUptimeMS == 0 {
 		return run.ProgressMS
@@ -26,7 +28,8 @@ func (v *View) runProgress(j *model.Job, run *model.Run) int64 {
 	return run.ProgressMS + max(untilMS-j.StartUptimeMS, 0)
 }
 
-// bestProgress returns the progress of what a rank continues from, if find returns the copies that it gets.
+// bestProgress returns the highest progress among the copies from which a rank could continue. find
+// chooses the copy of each input.
 func (v *View) bestProgress(j *model.Job, find func(input) location) (ms int64) {
 	paths, rest := v.resumedInputs(j)
 	for _, inputs := range [...][]input{ownInputs([]*model.Job{j}), paths, rest} {
@@ -44,8 +47,8 @@ func (v *View) bestProgress(j *model.Job, find func(input) location) (ms int64) 
 	return ms
 }
 
-// startProgress returns the progress with which an attempt starts, and the part of it that the controllers have. Its
-// row still has the Work of the attempt before.
+// startProgress returns an attempt's initial progress, and how much of it is stored on the
+// controllers. j must still contain the previous attempt's Work.
 func (v *View) startProgress(j *model.Job, prepared *model.Prepared) (startMS, storedMS int64) {
 	switch {
 	case prepared == nil || prepared.Lost:
@@ -70,7 +73,7 @@ func (v *View) startProgress(j *model.Job, prepared *model.Prepared) (startMS, s
 	return startMS, startMS
 }
 
-// progressAtRisk returns the part of the progress of a running job that only its host has.
+// progressAtRisk returns how much progress a running job would lose with its host.
 func (v *View) progressAtRisk(j *model.Job) int64 {
 	elsewhere := v.bestProgress(j, func(in input) location {
 		l := v.locateInput(in, in.of.Work)
@@ -79,13 +82,13 @@ func (v *View) progressAtRisk(j *model.Job) int64 {
 		}
 		return l
 	})
-	// A copy without which the attempt has started has none of its work.
+	// A copy that this attempt did not start from contains none of its work, so cap the credit.
 	elsewhere = min(elsewhere, max(j.Work.Run.ProgressMS, j.Work.StoredProgressMS))
 	return max(v.runProgress(j, &j.Work.Run)-elsewhere, 0)
 }
 
-// storesAll reports whether the controllers have both parts in the state of a report that has not failed. w has
-// its version already.
+// storesAll reports whether a successful upload leaves both parts of a job's files up to date on
+// the controllers. w must already contain the uploaded version.
 func storesAll(j *model.Job, w *model.Work, b *command.ResultsReport) bool {
 	if w.Stored == nil || w.Stored.Lease != b.Lease {
 		return false
@@ -100,7 +103,8 @@ func storesAll(j *model.Job, w *model.Work, b *command.ResultsReport) bool {
 	return w.Rest != nil && w.Rest.Lease == b.Lease && w.Rest.ProgressMS >= w.Stored.ProgressMS
 }
 
-// lostProgress returns how much a part of a rank lacks in a new directory of a job with a host.
+// lostProgress returns how much progress one part of rank's files loses when j starts in a new
+// directory on its assigned host.
 func (v *View) lostProgress(j, rank *model.Job, part model.Part) int64 {
 	var versionMS int64 // a part can be newer than Work.StoredProgressMS
 	gotMS := v.bestProgress(rank, func(in input) location {
@@ -116,13 +120,14 @@ func (v *View) lostProgress(j, rank *model.Job, part model.Part) int64 {
 	return max(rank.WorkState().Run.ProgressMS-max(gotMS, versionMS), 0)
 }
 
-// withLoss adds to the note about an input of a job how much work it lacks.
+// withLoss adds the amount of lost work to a note about an outdated input.
 func (v *View) withLoss(note model.WorkNote, j *model.Job, in input) model.WorkNote {
 	note.LostMS = v.lostProgress(j, in.of, in.part)
 	if in.part == model.PartRest || !in.of.HasRest() || !in.of.WorkState().Run.Served {
 		return note
 	}
-	// An empty rest has no version, so it counts as stored with the paths.
+	// If no files exist outside --results, that part has no version. StoredProgressMS then counts
+	// it as stored along with the --results paths.
 	unstoredMS := in.of.Work.Run.ProgressMS - in.of.Work.StoredProgressMS
 	if restMS := min(v.lostProgress(j, in.of, model.PartRest), unstoredMS); restMS > note.LostMS {
 		note.RestLostMS = restMS

@@ -8,7 +8,8 @@ import (
 	"rcd/model"
 )
 
-// resultsDelete lets the controllers delete the stored files of a job. Without Purge, only audits need it.
+// resultsDelete removes a job's stored files from its rows so that the controllers can delete them.
+// Without Purge, the command changes nothing and exists only for auditing.
 func (t *txn) resultsDelete(b *command.ResultsDelete) outcome {
 	job := t.jobs.get(b.Job)
 	if !b.Purge || job == nil {
@@ -36,13 +37,14 @@ func (t *txn) resultsDelete(b *command.ResultsDelete) outcome {
 	return outcome{}
 }
 
-// BundleUser is a job or a service with the IDs of the bundles that it names.
+// BundleUser is a job or service, with the IDs of the bundles that it references.
 type BundleUser struct {
 	Name    string // such as j-7 or service qwen
 	Bundles []string
 }
 
-// BundleUsers returns the services and jobs with the same owner as a job that name bundles, the newest job first.
+// BundleUsers returns the services and jobs that reference bundles and have the same owner as like.
+// Services come first, followed by jobs from newest to oldest.
 func (v *View) BundleUsers(like *model.Job) (all []BundleUser) {
 	owner := like.OwnerKey()
 	add := func(name string, j *model.Job) {
@@ -60,7 +62,8 @@ func (v *View) BundleUsers(like *model.Job) (all []BundleUser) {
 	return all
 }
 
-// BundlesOf returns the IDs of the bundles with the submit and the results of a job.
+// BundlesOf returns the bundle IDs of a job's submitted files and results, including purged
+// results.
 func BundlesOf(j *model.Job) (ids []string) {
 	for _, b := range append(j.Work.Bundles(), j.Bundle) {
 		if b != nil {

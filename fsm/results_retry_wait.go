@@ -8,23 +8,24 @@ import (
 	"rcd/model"
 )
 
-// A running job that would return to the queue keeps its lease on a silent host for as long as the work took that
-// only this host has. So a retry never throws away more than it saves. If the host returns, the usual rules apply:
-// the job continues, or its attempt ends on a host in contact, which has its files.
+// When a host becomes unreachable, retrying its job immediately would discard the work that exists
+// only there. The job therefore keeps its lease for about as long as redoing that work would take.
+// If the host returns in time, the job either continues or ends with its files still available.
 
-// RetryWait describes a running job on a silent host that returns to the queue when the wait is over.
+// RetryWait describes a running job that waits for its unreachable host before returning to the
+// queue.
 type RetryWait struct {
 	// Job is the rank on that host.
 	Job *model.Job
-	// AtRiskMS is how long the work took that only the host has.
+	// AtRiskMS is the running time that would be lost with the host.
 	AtRiskMS int64
-	// EndUptimeMS is the earliest end of the wait. The holdoff and a mass silence delay it.
+	// EndUptimeMS is the earliest end of the wait. The holdoff or a mass outage can delay it.
 	EndUptimeMS int64
-	// Stopped: the owner has ended the wait, so it lasts only until the host is written off.
+	// Stopped is set if the owner canceled the wait, which then ends when the host is written off.
 	Stopped bool
 }
 
-// RetryWaits returns the waits of the ranks of a job, by rank.
+// RetryWaits returns a RetryWait for each of a job's waiting ranks, in rank order.
 func (v *View) RetryWaits(j *model.Job) (waits []RetryWait) {
 	for _, rank := range v.Ranks(j) {
 		if w, ok := v.RetryWaitOf(rank); ok {
@@ -51,6 +52,7 @@ func (t *txn) retryWait(j *model.Job) (w RetryWait, ok bool) {
 	if !j.Work.Run.Served && !t.storesResults(j.Host) {
 		return w, false
 	}
+	// Wait only if losing the host would return the job to the queue.
 	lost := hostGone("")
 	lost.inputRead = j.Stdio != model.StdioLogs // as in loseLease
 	if d := decideEnd(t.attemptOf(j), lost); !d.returns() {
@@ -65,15 +67,15 @@ func (t *txn) retryWait(j *model.Job) (w RetryWait, ok bool) {
 	return w, true
 }
 
-// awaitsReturn reports whether the first job of a lease keeps it although its host is written off. The epoch is
-// epochMS old.
+// awaitsReturn reports whether a lease's first job keeps the lease despite its host's write-off.
+// epochMS is the age of the current epoch.
 func (t *txn) awaitsReturn(l *model.Lease, epochMS int64) bool {
 	w, ok := t.retryWait(t.mustJob(l.Jobs[0]))
 	return ok && t.EpochUptimeMS()+epochMS < w.EndUptimeMS
 }
 
-// stopOtherRanks frees the devices of a job whose rank waits for its host. That rank is killed too, because it cannot
-// continue alone.
+// stopOtherRanks kills a multi-node job's ranks to free their devices while one rank waits for its
+// host. The waiting rank is also killed, because it cannot continue alone.
 func (t *txn) stopOtherRanks(waiting *model.Job) {
 	if waiting.Hosts <= 1 {
 		return
@@ -86,7 +88,7 @@ func (t *txn) stopOtherRanks(waiting *model.Job) {
 	}
 }
 
-// onlyStopsWaiting reports whether a change is one that a running job accepts.
+// onlyStopsWaiting reports whether a change sets only StopWaiting, which a running job can accept.
 func onlyStopsWaiting(b *command.JobChange) bool {
 	others := *b
 	others.StopWaiting = false
@@ -100,7 +102,8 @@ func (t *txn) anyRetryWaits(rows []*model.Job) bool {
 	})
 }
 
-// stopRetryWaits lets the next sweep give up the silent hosts of some jobs. It has no effect on a later silence.
+// stopRetryWaits cancels the jobs' waits for unreachable hosts, which a later liveness sweep acts
+// on. Future outages are unaffected.
 func (t *txn) stopRetryWaits(rows []*model.Job) {
 	for _, row := range rows {
 		j := t.mustJob(row.Number)
@@ -113,8 +116,9 @@ func (t *txn) stopRetryWaits(rows []*model.Job) {
 	}
 }
 
-// hasWaitedFor reports whether an attempt of a job was lost with the host that has an input. The wait for that
-// attempt has covered its fallback and the job that it resumes, so the job does not wait for them again.
+// hasWaitedFor reports whether j already lost an attempt on host, which holds the input in. That
+// attempt's wait also covered its fallback and the job it resumes, so j does not wait for them
+// again.
 func (v *View) hasWaitedFor(j *model.Job, in input, host string) bool {
 	if first := in.of.FirstRank(); first != j.FirstRank() && first != j.Resume {
 		return false

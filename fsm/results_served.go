@@ -15,14 +15,15 @@ import (
 
 var bothParts = [...]model.Part{model.PartPaths, model.PartRest}
 
-// servesResults reports whether the agent of a host has model.ProtocolServed.
+// servesResults reports whether a host's agent supports model.ProtocolServed.
 func (v *View) servesResults(host string) bool {
+	// Test with a dummy job that requires this protocol.
 	needs := &model.JobSpec{FromPaths: []model.SourcePath{{}}}
 	return slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool { return !d.Absent && scheduler.Supports(d, needs) })
 }
 
-// isDowngraded reports whether a host is known to lack model.ProtocolServed. One whose devices are all absent, as
-// after a failed update of its driver, still serves its files.
+// isDowngraded reports whether a host is known to lack model.ProtocolServed. A host whose devices
+// are all absent, for example after a failed driver update, still serves its files.
 func (v *View) isDowngraded(host string) bool {
 	return !v.servesResults(host) && slices.ContainsFunc(v.DevicesOn(host), func(d *model.Device) bool { return !d.Absent })
 }
@@ -32,7 +33,7 @@ func (v *View) isDowngraded(host string) bool {
 type location struct {
 	version *model.Version // on the controllers
 	run     *model.Run     // or in the directory of this attempt
-	// outdated: the job may have written more since.
+	// outdated is set if the job may have written newer files than this copy.
 	outdated bool
 	// unsaved is why the last attempt has not stored the part.
 	unsaved model.Unsaved
@@ -50,7 +51,7 @@ func (l location) attempt() uint32 {
 	return 0
 }
 
-// storedLocation returns what the controllers have of a part.
+// storedLocation returns the controllers' copy of one part of a job's files.
 func storedLocation(j *model.Job, w *model.Work, part model.Part) location {
 	if part == model.PartPaths {
 		return location{version: w.Stored, unsaved: w.Unsaved, outdated: !w.Run.IsZero() && !w.Current()}
@@ -75,6 +76,7 @@ func (v *View) locate(j *model.Job, w *model.Work, part model.Part) location {
 	if !l.outdated || !w.Run.Served || j.NoResults {
 		return l
 	}
+	// The stored copy is outdated. Prefer the last run's directory, then a newer fallback.
 	if w.Run.EndedAtMS != 0 && !l.unsaved.Final() && v.agents.get(w.Run.Host) != nil {
 		return location{run: &w.Run, unsaved: l.unsaved}
 	}
@@ -92,7 +94,7 @@ func isOlder(version *model.Version, run *model.Run) bool {
 	return version.Attempt == run.Attempt && !version.Final
 }
 
-// obstacle returns why a job on a host cannot get a copy now, or 0.
+// obstacle returns why a job on host cannot currently obtain the copy l, or 0 if it can.
 func (v *View) obstacle(l location, host string) model.Unsaved {
 	switch {
 	case l.run == nil || l.run.Host == host:
@@ -123,7 +125,7 @@ func (v *View) locateInput(in input, w *model.Work) location {
 	return v.locate(in.of, w, in.part)
 }
 
-// inputsOf returns a part of each job.
+// inputsOf returns one input per job for the given part.
 func inputsOf(rows []*model.Job, part model.Part) (all []input) {
 	for _, j := range rows {
 		all = append(all, input{of: j, part: part})
@@ -210,7 +212,8 @@ func isStoring(in input) bool {
 	return in.of.Storing()
 }
 
-// addFetch makes the host of an input the preferred one, if it is the largest so far.
+// addFetch records an input to fetch. The host that serves the largest input becomes the preferred
+// host.
 func (n *need) addFetch(in input, l location) {
 	var bytes int64
 	if sizes := in.of.Work.Sizes; sizes != nil && in.part == model.PartPaths {
@@ -278,7 +281,7 @@ func unsavedOf(w *model.Work, part model.Part) *model.Unsaved {
 	return &w.Unsaved
 }
 
-// setUnsaved sets the cause for both parts.
+// setUnsaved records why results are unstored. For a served run, the cause applies to both parts.
 func setUnsaved(w *model.Work, cause model.Unsaved) {
 	w.Unsaved = cause
 	if w.Run.Served {
@@ -296,7 +299,7 @@ func (t *txn) noteContact(host string) {
 	}
 }
 
-// abandonServed gives up the files that a host served until it was removed.
+// abandonServed marks the files that a removed host served as lost, and drops its fallbacks.
 func (t *txn) abandonServed(host string) {
 	for _, j := range slices.Concat(t.jobsNamed(&t.directories, host), t.jobsNamed(&t.earlierDirs, host)) {
 		w := j.WorkState()
@@ -325,8 +328,8 @@ func (t *txn) stopServing(host string) {
 	}
 }
 
-// recordFetchFault stores why an assigned job has not got one of its inputs. It reports whether the job should
-// return to the queue, where it then waits for that input or finds another copy.
+// recordFetchFault records why an assigned job failed to fetch an input. It reports whether the job
+// should return to the queue to wait for that input or use another copy.
 func (t *txn) recordFetchFault(j *model.Job, fault *model.FetchFault) bool {
 	source := t.jobs.get(fault.Job)
 	if source == nil || source.Work == nil || !t.MayRead(j, source) {

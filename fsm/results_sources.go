@@ -10,13 +10,14 @@ import (
 	"rcd/model"
 )
 
-// The sources of a job are the jobs and arrays in From, and the job of Resume. The job is their reader until
-// it ends. Meanwhile their rows have Work.Read, so that their results are stored and they are not pruned.
+// A job's sources are the jobs and arrays in From and Resume, whose results it starts with. The job
+// is their reader until it ends. During that time, Work.Read is set on the sources so that their
+// results are uploaded and their rows are not pruned.
 
-// maxSpared limits the finished jobs of a user that prunes must skip: five of the largest arrays.
+// maxSpared limits each user's jobs that are exempt from pruning, to five maximum-size arrays.
 const maxSpared = 5 * model.MaxMembers
 
-// sourceRows returns the ranks or members of a source that exist.
+// sourceRows returns a source's unpruned ranks or array members.
 func (v *View) sourceRows(d model.Dependency) []*model.Job {
 	if d.Array {
 		return v.ArrayMembers(d.Job)
@@ -38,8 +39,8 @@ func (v *View) SourceJobs(s *model.JobSpec) (rows []*model.Job) {
 	return rows
 }
 
-// resumed returns the job whose results a job with this Resume gets, or nil if it does not exist. One that has
-// ended before its start has the results that it would have got.
+// resumed returns the job whose results are used when resuming number, or nil if it does not exist.
+// If that job was itself resuming another and ended without running, the other job is used.
 func (v *View) resumed(number uint64) *model.Job {
 	j := v.jobs.get(number)
 	if j != nil && j.Resume != 0 && j.State.Terminal() && !v.hasRun(j) {
@@ -53,8 +54,7 @@ func (v *View) hasRun(j *model.Job) bool {
 	return slices.ContainsFunc(v.Ranks(j), func(each *model.Job) bool { return !each.WorkState().Run.IsZero() })
 }
 
-// acceptSources replaces the sources of a submitted job by their stored form and adds From to After, or
-// rejects them.
+// acceptSources validates a submitted job's sources, normalizes them in s, and adds From to After.
 func (t *txn) acceptSources(s *model.JobSpec, identity string) outcome {
 	if !s.HasSources() {
 		return outcome{}
@@ -76,7 +76,8 @@ func (t *txn) acceptSources(s *model.JobSpec, identity string) outcome {
 	return t.checkAvailable(s, false)
 }
 
-// checkSelection rejects a path or a version that a source cannot have.
+// checkSelection rejects --saved if the source has no saved version, and --from paths outside the
+// source's --results.
 func (t *txn) checkSelection(s *model.JobSpec) outcome {
 	saved := func(j *model.Job) bool { return t.reopened(j).Saved != nil }
 	if s.ResumeSaved && s.Resume != 0 && !slices.ContainsFunc(t.parentRanks(s.Resume), saved) {
@@ -92,14 +93,15 @@ func (t *txn) checkSelection(s *model.JobSpec) outcome {
 	return outcome{}
 }
 
-// mayHave reports whether the paths of results of a job overlap with a path.
+// mayHave reports whether a job's results could contain files at or below path.
 func mayHave(j *model.Job, path string) bool {
 	return !j.HasRest() || path == "." || slices.ContainsFunc(j.Results, func(p string) bool {
 		return strings.HasPrefix(p+"/", path+"/") || strings.HasPrefix(path, p+"/")
 	})
 }
 
-// acceptResumes is acceptSources for the jobs that the members of an array resume. s is its template.
+// acceptResumes validates and normalizes the jobs that individual array members resume. s is the
+// array's template.
 func (t *txn) acceptResumes(s *model.JobSpec, resumes []uint64, members int, identity string) outcome {
 	if len(resumes) == 0 {
 		return outcome{}
@@ -120,7 +122,8 @@ func (t *txn) acceptResumes(s *model.JobSpec, resumes []uint64, members int, ide
 	return t.checkSources(rows, identity, s.Submitter)
 }
 
-// resolveResume replaces the number of a job to resume by that of the job with its results.
+// resolveResume replaces *number with the first rank of the job whose results will be resumed. It
+// rejects a missing or unfinished job.
 func (t *txn) resolveResume(number *uint64) outcome {
 	j := t.resumed(*number)
 	if j == nil {
@@ -133,7 +136,7 @@ func (t *txn) resolveResume(number *uint64) outcome {
 	return outcome{}
 }
 
-// checkSources rejects sources that a user may not read, or too many.
+// checkSources rejects sources that the user cannot read, or that would exceed maxSpared.
 func (t *txn) checkSources(rows []*model.Job, identity, submitter string) outcome {
 	spared := t.spared.rank(namedKey{submitter, lastOrder}) - t.spared.rank(namedKey{submitter, firstOrder})
 	for _, j := range rows {
@@ -150,7 +153,8 @@ func (t *txn) checkSources(rows []*model.Job, identity, submitter string) outcom
 	return outcome{}
 }
 
-// checkAvailable rejects a job that can never get the results of its sources. member is as in needOfSources.
+// checkAvailable rejects a job whose source results are permanently unavailable. See needOfSources
+// for member.
 func (t *txn) checkAvailable(s *model.JobSpec, member bool) outcome {
 	if gone := t.needOfSources(s, member, s.Sources(), t.reopened).gone; gone != "" {
 		return reject(command.SourceGone, "%s; run that job again, or submit this one without it", gone)
@@ -158,7 +162,8 @@ func (t *txn) checkAvailable(s *model.JobSpec, member bool) outcome {
 	return outcome{}
 }
 
-// resolveFrom keeps the order of From, because later sources replace the files of earlier ones.
+// resolveFrom normalizes From and FromPaths, and adds each source to After. It preserves the order
+// of From, because later sources overwrite the files of earlier ones.
 func (t *txn) resolveFrom(s *model.JobSpec) outcome {
 	after, rejection := t.ResolveAfter(s.After)
 	if rejection.Code != command.OK {
@@ -193,7 +198,7 @@ func (t *txn) resolveFrom(s *model.JobSpec) outcome {
 	return outcome{}
 }
 
-// withSources returns the dependencies of a job that is not submitted, with those that its sources imply.
+// withSources returns after plus the dependencies implied by from, for a job not yet submitted.
 func withSources(after, from []model.Dependency) []model.Dependency {
 	for _, d := range from {
 		if !slices.ContainsFunc(after, func(other model.Dependency) bool { return parentKey(other) == parentKey(d) }) {
@@ -215,12 +220,12 @@ func checkSource(j *model.Job, identity, submitter string) outcome {
 	return outcome{}
 }
 
-// reopened returns the Work of a source for a new reader. Its host may have returned or left since its end,
-// and the controllers may have evicted its bundle.
+// reopened returns a source's Work, refreshed for a new reader. Since the source ended, its host
+// may have returned or left, and the controllers may have evicted its bundles.
 func (t *txn) reopened(j *model.Job) model.Work {
 	w := j.WorkState()
 	if j.State.Terminal() && !w.Read && w.RestUnsaved == model.UnsavedUnreadable {
-		w.RestUnsaved = 0 // no upload would show that the owner has repaired it
+		w.RestUnsaved = 0 // try again, since no upload would reveal that the owner fixed the files
 	}
 	w.Read = true
 	if !j.State.Terminal() || w.Run.Lease == 0 {
@@ -247,7 +252,7 @@ func (t *txn) reopened(j *model.Job) model.Work {
 	return w
 }
 
-// unlessEvicted returns a version, or nil if the submit has named its bundle as gone.
+// unlessEvicted returns version, or nil if the current submission lists its bundle as evicted.
 func (t *txn) unlessEvicted(version *model.Version) *model.Version {
 	if version != nil && version.Bundle != nil {
 		if _, evicted := slices.BinarySearch(t.evicted, version.Bundle.ID); evicted {
@@ -257,7 +262,8 @@ func (t *txn) unlessEvicted(version *model.Version) *model.Version {
 	return version
 }
 
-// reopenedCause returns why a part that a host serves is not stored, now that the host may have left or returned.
+// reopenedCause updates the reason why a served part is unstored, since its host may have been
+// removed or become reachable again.
 func (v *View) reopenedCause(host string, was model.Unsaved) model.Unsaved {
 	a := v.agents.get(host)
 	switch {
@@ -271,7 +277,7 @@ func (v *View) reopenedCause(host string, was model.Unsaved) model.Unsaved {
 	return was
 }
 
-// sameCopies reports whether reopened has changed nothing but Read.
+// sameCopies reports whether a and b agree in the fields that reopened can change, except Read.
 func sameCopies(a, b *model.Work) bool {
 	if a.Stored != b.Stored || a.Rest != b.Rest || a.Saved != b.Saved {
 		return false
@@ -279,7 +285,7 @@ func sameCopies(a, b *model.Work) bool {
 	return a.Unsaved == b.Unsaved && a.RestUnsaved == b.RestUnsaved && a.Run.Served == b.Run.Served
 }
 
-// readSources marks the sources of a job that was accepted.
+// readSources sets Work.Read on an accepted job's sources, which requests any missing uploads.
 func (t *txn) readSources(s *model.JobSpec) {
 	for _, j := range t.SourceJobs(s) {
 		w := t.reopened(j)
@@ -292,7 +298,7 @@ func (t *txn) readSources(s *model.JobSpec) {
 	}
 }
 
-// unread removes the mark from the rows of a source that no job or service reads any more.
+// unread clears Work.Read on a source's rows once no job or service needs them.
 func (t *txn) unread(d model.Dependency) {
 	isRead := t.sourceTest()
 	if isRead(d) {
@@ -307,7 +313,7 @@ func (t *txn) unread(d model.Dependency) {
 	}
 }
 
-// sourcesOfReader returns the sources of a job that has not ended, each once.
+// sourcesOfReader returns an unfinished job's sources without duplicates, or nil for any other job.
 func sourcesOfReader(j *model.Job) []model.Dependency {
 	if j == nil || j.State.Terminal() || !j.HasSources() {
 		return nil
@@ -318,7 +324,8 @@ func sourcesOfReader(j *model.Job) []model.Dependency {
 	return j.Sources()
 }
 
-// MayRead reports whether the host of a job may fetch the results of another: one of its ranks or sources.
+// MayRead reports whether reader's host may fetch the results of source, which must be one of
+// reader's own ranks or sources.
 func (v *View) MayRead(reader, source *model.Job) bool {
 	if reader.FirstRank() == source.FirstRank() {
 		return true
@@ -329,17 +336,18 @@ func (v *View) MayRead(reader, source *model.Job) bool {
 	})
 }
 
-// need is what a queued job must wait for because of results. If gone is set, it can never start.
+// need describes how a queued job waits for the results that it requires. If gone is set, the job
+// can never start.
 type need struct {
 	upload *model.Job    // a job whose upload is in progress
 	bound  *model.Job    // a job whose results are only on its host, to which the queued job is bound
 	host   string        // that host
-	cause  model.Unsaved // why it cannot store them; 0: it is storing them
-	gone   string        // the reason
+	cause  model.Unsaved // why the host cannot upload them, or 0 while it is uploading
+	gone   string        // why the results are permanently unavailable
 
 	away     *model.Job // a job whose files are only on awayHost, which is silent
 	awayHost string
-	// fetch is the host that serves the largest input, which has fetchBytes.
+	// fetch is the host that serves the largest input, and fetchBytes is that input's size.
 	fetch      string
 	fetchBytes int64
 }
@@ -347,7 +355,8 @@ type need struct {
 // gated reports whether the job waits at model.GateResults.
 func (n need) gated() bool { return n.upload != nil || n.away != nil }
 
-// bind adds a job whose results cannot leave their host.
+// bind pins the waiting job to the only host where j's results are available. It sets gone if the
+// job is already pinned to a different host.
 func (n *need) bind(j *model.Job, host string, cause model.Unsaved) {
 	if n.bound == nil {
 		n.bound, n.host, n.cause = j, host, cause
@@ -356,7 +365,8 @@ func (n *need) bind(j *model.Job, host string, cause model.Unsaved) {
 	}
 }
 
-// decide returns the one way in which a job with a specification waits.
+// decide reduces the collected needs to one. Lost results take precedence, followed by an
+// unreachable host, a pending upload, and pinning to a host.
 func (n need) decide(s *model.JobSpec) need {
 	pinned, _ := model.SplitDeviceID(firstOf(s.PinnedDevices()))
 	switch {
@@ -372,8 +382,9 @@ func (n need) decide(s *model.JobSpec) need {
 	return n
 }
 
-// needOfSources returns how a job with a specification waits for those of its sources that have ended. member:
-// the job is in an array with a template, which one lost member of the array that it resumes must not stop.
+// needOfSources returns how a job must wait for the results of its finished sources. member is true
+// for a member of a templated array, which may start even if the failed job that it resumes has
+// lost its results.
 func (v *View) needOfSources(s *model.JobSpec, member bool, sources []model.Dependency, workOf func(*model.Job) model.Work) (n need) {
 	for _, d := range sources {
 		rows := v.sourceRows(d)
@@ -413,7 +424,7 @@ func (v *View) isComplete(d model.Dependency, rows []*model.Job) bool {
 	return len(rows) >= int(rows[0].Hosts)
 }
 
-// add adds the row of a source, which has the Work w.
+// add updates n for one source row j, whose Work is w.
 func (n *need) add(j *model.Job, w model.Work, member, resumed bool) {
 	if !j.State.Terminal() || w.Run.IsZero() || w.Current() {
 		return
@@ -431,9 +442,9 @@ func (n *need) add(j *model.Job, w model.Work, member, resumed bool) {
 	}
 }
 
-// whyUnusable returns why a job cannot start with a source whose last results will never be stored. It returns
-// "" if the job starts with a note: one that expects a failed source is served by what that has saved, and a
-// report on an array by the other members.
+// whyUnusable returns why a reader cannot start when the source j's final results will never be
+// stored. It returns "" if the reader can start with a note instead. An older copy suffices for a
+// failed or resumed source, and a failed array member can be omitted.
 func whyUnusable(j *model.Job, w model.Work, member, resumed bool) string {
 	failed := j.State != model.JobSucceeded
 	hasOlder := w.Stored != nil || w.Fallback != nil

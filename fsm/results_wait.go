@@ -9,20 +9,23 @@ import (
 	"rcd/scheduler"
 )
 
-// A queued job waits for results in one of two ways: at GateResults, or bound to the host that has them.
-// needOf derives which from the rows, and settleWork stores it after each command.
+// A queued job waits for results in one of two ways: blocked at GateResults, or pinned ("bound") to
+// the host that has them. needOf derives the wait from the rows, and settleWork applies it after
+// each command.
 
-// releaseAfterMS is how long a job stays bound to a host that cannot run it, or at most waits for a silent one.
+// releaseAfterMS limits how long a job stays pinned to a host that cannot run it, or waits for an
+// unreachable host.
 const releaseAfterMS = 24 * 60 * minuteMS
 
 // deferredWork is what settleWork must examine.
 type deferredWork struct {
-	unread  []model.Dependency // sources of which a reader has ended
+	unread  []model.Dependency // sources that lost a reader
 	changed []model.Dependency // sources whose results have changed
-	queued  []uint64           // jobs that may have to wait in another way
+	queued  []uint64           // queued jobs whose need may have changed
 }
 
-// noteWork defers what follows from the change of a row. old is nil for a new row, now for a deleted one.
+// noteWork records the work that a job change creates for settleWork. old is nil for a new row, and
+// now is nil for a deleted one.
 func (t *txn) noteWork(old, now *model.Job) {
 	if was := sourcesOfReader(old); was != nil && sourcesOfReader(now) == nil {
 		t.work.unread = appendNew(t.work.unread, was...)
@@ -34,7 +37,8 @@ func (t *txn) noteWork(old, now *model.Job) {
 		return
 	}
 	parents := asParents(now)
-	// While other members are uploading, one more that is stored changes nothing for the readers of the array.
+	// One finished upload cannot unblock the array's readers while other members are still
+	// uploading.
 	if own, _ := t.tallies.all.Get(now.Array); now.InArray() && own.uploading > 0 && t.isStoredInContact(now) {
 		parents = parents[:1]
 	}
@@ -45,7 +49,8 @@ func (v *View) isStoredInContact(j *model.Job) bool {
 	return j.Work != nil && j.Work.Current() && (!j.Work.Run.Served || !v.unreachable(j.Work.Run.Host))
 }
 
-// deferWaits has settleWork examine a job, or the readers that name it as one of parents.
+// deferWaits marks j for settleWork if it is queued. If j is a finished source, it marks the
+// readers of parents instead.
 func (t *txn) deferWaits(j *model.Job, parents []model.Dependency) {
 	if j.State == model.JobQueued {
 		t.work.queued = append(t.work.queued, j.FirstRank())
@@ -55,7 +60,8 @@ func (t *txn) deferWaits(j *model.Job, parents []model.Dependency) {
 	}
 }
 
-// appendNew appends sources that are not among the last ones, as those of the members of an array are.
+// appendNew appends sources, skipping any found near the end of list. This cheaply avoids the
+// duplicates that consecutive array members produce.
 func appendNew(list []model.Dependency, sources ...model.Dependency) []model.Dependency {
 	last := list[max(len(list)-2*len(sources), 0):]
 	for _, d := range sources {
@@ -66,8 +72,9 @@ func appendNew(list []model.Dependency, sources ...model.Dependency) []model.Dep
 	return list
 }
 
-// settleWork brings gates, bindings and the marks of sources in line with the results. It must run after
-// settleAfter, which opens the gate before this one. It returns false if there was nothing to do.
+// settleWork updates gates, host pinning and Work.Read after results change. It must run after
+// settleAfter, because GateAfter opens before GateResults. It returns false if there was nothing to
+// do.
 func (t *txn) settleWork() bool {
 	work := t.work
 	t.work = deferredWork{}
@@ -89,9 +96,10 @@ func (t *txn) settleWork() bool {
 	return busy
 }
 
-// queuedReaders returns the queued jobs that read a source, unless nothing can have changed for them.
+// queuedReaders returns the queued jobs that read a source, or nil if the source is an unfinished
+// array.
 func (t *txn) queuedReaders(d model.Dependency) (numbers []uint64) {
-	if own, _ := t.tallies.all.Get(d.Job); d.Array && !own.Ended() { // they are at GateAfter
+	if own, _ := t.tallies.all.Get(d.Job); d.Array && !own.Ended() { // readers are still at GateAfter
 		return nil
 	}
 	for _, entry := range t.readers.of(d) {
@@ -108,7 +116,8 @@ func (t *txn) queuedReaders(d model.Dependency) (numbers []uint64) {
 	return numbers
 }
 
-// awaitsResults reports whether results are the next thing for which a job can wait.
+// awaitsResults reports whether needOf applies to j: a queued rank 0 that is not waiting for
+// dependencies or other ranks.
 func awaitsResults(j *model.Job) bool {
 	phase := j.Phase()
 	return phase.Queued() && phase.Step != model.StepAwaitingRanks && phase.Gates&model.GateAfter == 0 && j.Rank == 0
@@ -117,17 +126,18 @@ func awaitsResults(j *model.Job) bool {
 // sharesSources reports whether a job has the same sources as the other members of its array.
 func sharesSources(j *model.Job) bool { return j.Template != nil && j.Resume == 0 }
 
-// needCache has the need of the last array with sources, which its members share.
+// needCache caches the source needs of the most recently examined array, which its members share.
 type needCache struct {
 	template *model.Template
 	need
 }
 
-// needOf returns how a queued job of rank 0 waits for results.
+// needOf returns how a queued job must wait for its own and its sources' results. j must be rank 0.
 func (v *View) needOf(j *model.Job, cache *needCache) need {
+	// Waiting for the job's own earlier files takes precedence over waiting for its sources.
 	var own need
 	ranks := v.Ranks(j)
-	if !j.Files { // such a job stays on its host
+	if !j.Files { // a job with directly copied files never changes hosts
 		v.addServed(&own, j, ownInputs(ranks))
 	}
 	switch uploading := slices.IndexFunc(ranks, (*model.Job).Uploading); {
@@ -150,7 +160,7 @@ func (v *View) needOf(j *model.Job, cache *needCache) need {
 		*cache = needCache{j.Template, v.needOfReader(j)}
 	}
 	n := cache.need
-	if n.gone != "" && canContinueInPlace(j) { // its directory still has what it got from them
+	if n.gone != "" && canContinueInPlace(j) { // its directory still has the sources' files
 		return need{bound: j, host: j.Work.Run.Host, cause: model.UnsavedDeleted}
 	}
 	if own.fetch != "" && !n.gated() {
@@ -159,13 +169,13 @@ func (v *View) needOf(j *model.Job, cache *needCache) need {
 	return n
 }
 
-// canContinueInPlace reports whether the directory of the last attempt of a job still exists, as far as is known.
+// canContinueInPlace reports whether a single-host job's last directory is believed to still exist.
 func canContinueInPlace(j *model.Job) bool {
 	w := j.Work
 	return j.Hosts <= 1 && w != nil && w.Run.Served && !w.Unsaved.Final()
 }
 
-// needOfReader returns how a queued job of rank 0 waits for its sources.
+// needOfReader returns how a queued job must wait for its sources' results. j must be rank 0.
 func (v *View) needOfReader(j *model.Job) (n need) {
 	if !isReleased(j) {
 		n = v.needOfSources(&j.JobSpec, j.Template != nil, v.requiredSources(j), (*model.Job).WorkState)
@@ -183,7 +193,7 @@ func (v *View) needOfReader(j *model.Job) (n need) {
 	return n.decide(&j.JobSpec)
 }
 
-// isApplied reports whether a queued job waits in this way.
+// isApplied reports whether a queued job's gates and Work already reflect n.
 func (n need) isApplied(j *model.Job) bool {
 	if gated := j.Gates&model.GateResults != 0; gated != n.gated() {
 		return false
@@ -191,15 +201,15 @@ func (n need) isApplied(j *model.Job) bool {
 	return n.isStored(j)
 }
 
-// isStored is isApplied for the Work alone.
+// isStored reports whether j's Work reflects n, ignoring gates.
 func (n need) isStored(j *model.Job) bool {
 	return j.BoundTo() == n.host && j.FetchFrom() == n.fetch && awaitsHost(j) == (n.away != nil)
 }
 
-// awaitsHost reports whether a job waits for the files of a silent host.
+// awaitsHost reports whether a job is waiting for files on an unreachable host.
 func awaitsHost(j *model.Job) bool { return j.Work != nil && j.Work.AwaySinceMS != 0 }
 
-// AwaitedHost returns the silent host for whose files a queued job of rank 0 waits, or "".
+// AwaitedHost returns the unreachable host whose files a queued job needs, or "". j must be rank 0.
 func (v *View) AwaitedHost(j *model.Job) string { return v.needOf(j, &needCache{}).awayHost }
 
 // requiredSources returns the sources without which a job does not start.
@@ -213,7 +223,8 @@ func (v *View) requiredSources(j *model.Job) []model.Dependency {
 	return j.Sources()
 }
 
-// applyNeed lets a queued job wait as it needs to, or cancels it.
+// applyNeed updates a queued job's gate and host pinning to match n, or cancels the job if the
+// results are gone.
 func (t *txn) applyNeed(j *model.Job, n need) {
 	if n.gone != "" {
 		t.endJob(j, ending{end: model.EndDependency, reason: clip(n.gone), origin: model.OriginHost})
@@ -224,7 +235,7 @@ func (t *txn) applyNeed(j *model.Job, n need) {
 		return
 	}
 	if len(j.Claim) > 0 && !claimServes(j, n) {
-		t.giveUpClaim(j) // which defers the job again
+		t.giveUpClaim(j) // marks the job for settleWork again
 		return
 	}
 	if !n.isStored(j) {
@@ -246,7 +257,7 @@ func (t *txn) applyNeed(j *model.Job, n need) {
 	}
 }
 
-// waiting returns the Work of a job with a need. A wait that continues keeps its beginning.
+// waiting returns w updated for n. An ongoing wait keeps its start time.
 func (t *txn) waiting(w model.Work, n need) model.Work {
 	if n.host == "" {
 		w.BoundAtMS = 0
@@ -262,7 +273,8 @@ func (t *txn) waiting(w model.Work, n need) model.Work {
 	return w
 }
 
-// endWait removes from the row of a job that is not queued how it has waited.
+// endWait clears the wait fields of a job that has left the queue. FetchFrom remains set while the
+// job is assigned.
 func endWait(row *model.Job) {
 	fetched := row.FetchFrom() != "" && row.State != model.JobAssigned
 	if row.BoundTo() == "" && !awaitsHost(row) && !fetched {
@@ -276,7 +288,7 @@ func endWait(row *model.Job) {
 	row.Work = &w
 }
 
-// claimServes reports whether a job with a need can start on the devices of its claim.
+// claimServes reports whether a job can still start on its claimed devices, given n.
 func claimServes(j *model.Job, n need) bool {
 	host, _ := model.SplitDeviceID(j.Claim[0])
 	if n.fetch != "" && j.FetchFrom() == "" && j.Preempts != nil { // it may have claimed an older host, or reserved devices
@@ -294,7 +306,8 @@ func (t *txn) giveUpClaim(j *model.Job) {
 	t.returnTurn(j)
 }
 
-// releaseWork lets a row start without the results for which it waits. It gets a note then.
+// releaseWork allows a job to start without the results that it is waiting for. The attempt then
+// receives a note about the missing files. The caller stores the row.
 func (t *txn) releaseWork(row *model.Job) {
 	if t.followsWork(row) {
 		w := row.WorkState()
@@ -303,7 +316,7 @@ func (t *txn) releaseWork(row *model.Job) {
 	}
 }
 
-// releaseOverdue releases the jobs whose host has been unable to take them for releaseAfterMS.
+// releaseOverdue lets jobs start without their files after waiting releaseAfterMS for a host.
 func (t *txn) releaseOverdue() {
 	var overdue []*model.Job
 	for j, dueMS := range t.releasesDue {
@@ -328,15 +341,15 @@ func (t *txn) releaseOverdue() {
 	}
 }
 
-// releasesDue yields the bound jobs whose host cannot take them and the jobs that wait for a silent host, with the
-// cluster time of their release.
+// releasesDue yields the jobs that wait for an unreachable host or are pinned to a host that cannot
+// run them, each with the cluster time at which it stops waiting.
 func (v *View) releasesDue(yield func(*model.Job, int64) bool) {
 	for key := range v.away.tree.Scan {
 		if j := v.jobs.get(key.Number); !yield(j, v.TimeAfter(j.Work.AwaySinceMS, releaseAfterMS)) {
 			return
 		}
 	}
-	type request struct { // all that unableSince reads of a job, so that the members of an array share its result
+	type request struct { // cache key for unableSince, so that array members share one call
 		host, pinned, selector string
 		devices                int
 		slot                   bool
@@ -360,7 +373,8 @@ func (v *View) releasesDue(yield func(*model.Job, int64) bool) {
 	}
 }
 
-// unableSince returns since when the host of a bound job has too few devices in the pool for it.
+// unableSince reports whether, and since when, the host to which j is pinned has too few matching
+// devices in service. sinceMS is 0 if no recorded outage explains the shortage.
 func (v *View) unableSince(j *model.Job) (sinceMS int64, unable bool) {
 	var outages []int64
 	missing, suits := j.PerHost(), v.suitable(j)
@@ -380,7 +394,8 @@ func (v *View) unableSince(j *model.Job) (sinceMS int64, unable bool) {
 	return outages[len(outages)-missing], true // the device whose loss has left too few
 }
 
-// suitable returns a test for the devices that a job names or selects. It ignores labels that change with the load.
+// suitable returns a predicate for the devices that j names or selects, ignoring load-dependent
+// labels.
 func (v *View) suitable(j *model.Job) func(*model.Device) bool {
 	if pinned := j.PinnedDevices(); pinned != nil {
 		return func(d *model.Device) bool { return slices.Contains(pinned, d.ID) }
@@ -391,7 +406,7 @@ func (v *View) suitable(j *model.Job) func(*model.Device) bool {
 	}
 }
 
-// resultsReason returns the reason of a job at GateResults.
+// resultsReason explains why a job is blocked at GateResults.
 func (v *View) resultsReason(j *model.Job) WaitReason {
 	r := WaitReason{Code: WaitResults, Message: "waiting for results to be stored"}
 	if first := v.jobs.get(j.FirstRank()); first != nil {
@@ -406,7 +421,7 @@ func (v *View) resultsReason(j *model.Job) WaitReason {
 	return r
 }
 
-// boundReason returns the reason of a job that is bound to a host.
+// boundReason explains why a job is pinned to a host.
 func (v *View) boundReason(j *model.Job) WaitReason {
 	n := v.needOf(j, &needCache{})
 	whose, flag := "its results", "--no-results"
@@ -427,7 +442,7 @@ func (v *View) boundReason(j *model.Job) WaitReason {
 		"it is bound to host %s, %s; to start elsewhere without them: rc change %s %s", j.BoundTo(), why, j.ID(), flag)}
 }
 
-// work verifies the Work of a row alone.
+// work verifies one job's Work. See waits for the checks that involve several jobs.
 func (c *checker) work(j *model.Job) {
 	switch w := j.Work; {
 	case w == nil:
@@ -442,7 +457,7 @@ func (c *checker) work(j *model.Job) {
 	}
 }
 
-// waits verifies what settleWork derives from several rows.
+// waits verifies that Work.Read, gates and host pinning match what settleWork would derive.
 func (c *checker) waits() {
 	var needs needCache
 	isRead := c.v.sourceTest()

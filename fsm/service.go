@@ -11,8 +11,8 @@ import (
 // levelStoppedBy is the feature level from which a service stores who has stopped it, and why.
 const levelStoppedBy = 7
 
-// This file has the commands about services. service_life.go follows their jobs, and service_sweep.go the
-// reports and the silence of their hosts.
+// This file implements the service commands. service_life.go derives a service's state from its
+// job, and service_sweep.go handles readiness reports and unreachable hosts.
 
 // Service returns the service with a name, or nil.
 func (v *View) Service(name string) *model.Service { return v.services.get(name) }
@@ -20,7 +20,8 @@ func (v *View) Service(name string) *model.Service { return v.services.get(name)
 // Services returns all services, sorted by name. The caller owns the slice.
 func (v *View) Services() []*model.Service { return v.services.all() }
 
-// serviceSet creates or replaces a service. Its new job is queued at once, while the old one is ending.
+// serviceSet creates or replaces a service. The new job is queued immediately, without waiting for
+// the old job to exit.
 func (t *txn) serviceSet(b *command.ServiceSet) outcome {
 	if b.Spec.Serves == nil {
 		return reject(command.BadRequest, "the service has no name; give it one")
@@ -43,6 +44,7 @@ func (t *txn) serviceSet(b *command.ServiceSet) outcome {
 	}
 	var in inheritance
 	if old != nil {
+		// Read the old job's devices before ending it, which can drop its claim.
 		in = t.inheritanceOfService(old)
 		t.allowCorrection(&row, old)
 		t.endJobOf(old, "service "+row.Name+" was set again", model.KillReplaced)
@@ -51,8 +53,8 @@ func (t *txn) serviceSet(b *command.ServiceSet) outcome {
 	return outcome{jobs: []uint64{t.startServiceWith(row, "", in).Job}}
 }
 
-// checkServiceOwner rejects a service whose name another user has, or for which there is no room. old is nil
-// if the name is free.
+// checkServiceOwner rejects a service if another user owns its name or a service limit is reached.
+// old is nil if the name is free.
 func (v *View) checkServiceOwner(old, s *model.Service) outcome {
 	if old != nil {
 		if old.OwnedBy(s.Identity, s.Spec.Submitter) {
@@ -75,7 +77,8 @@ func (v *View) checkServiceOwner(old, s *model.Service) outcome {
 	return outcome{}
 }
 
-// acceptService checks a service like the submit of its job, and gives its specification the stored form.
+// acceptService validates a service like a job submission, normalizes s.Spec, and marks its sources
+// as needed.
 func (t *txn) acceptService(s *model.Service) outcome {
 	spec := s.Spec
 	spec.SelectHosts()
@@ -98,8 +101,8 @@ func ownerText(s *model.Service, identity string) string {
 	return "service " + s.Name + " belongs to " + s.Spec.Submitter
 }
 
-// ownedService returns a service that the caller may change, or a rejection. otherwise is the next step for
-// other callers.
+// ownedService returns a service that the caller may change, or a rejection. otherwise is the
+// advice shown to a caller without permission.
 func (v *View) ownedService(ref command.ServiceRef, otherwise string) (*model.Service, outcome) {
 	s := v.services.get(ref.Name)
 	switch {
@@ -117,7 +120,7 @@ func noService(name string) outcome {
 	return reject(command.NotFound, "no such service %q; see: rc service list", short(name))
 }
 
-// serviceStart starts a service that has no job, without waiting for the end of a pause.
+// serviceStart starts a service that has no job, skipping any remaining restart backoff.
 func (t *txn) serviceStart(b *command.ServiceStart) outcome {
 	ref := b.ServiceRef
 	ref.Admin = false // the job would run as the owner
@@ -158,7 +161,7 @@ func (t *txn) serviceStop(b *command.ServiceStop) outcome {
 	return a
 }
 
-// serviceRemove deletes a service with its secrets. Its job ends like any that is killed.
+// serviceRemove deletes a service, including its secrets, and kills its job.
 func (t *txn) serviceRemove(b *command.ServiceRemove) outcome {
 	s, a := t.ownedService(b.ServiceRef, askOwnerOrAdmin)
 	if s == nil {
@@ -175,7 +178,8 @@ func serviceReason(verb string, s *model.Service, ref command.ServiceRef) string
 	return killReason(verb, jobOfService(s), ref.By, !s.OwnedBy(ref.Identity, ref.By))
 }
 
-// jobOfService returns a row that stands for all jobs of a service, whether one exists or not.
+// jobOfService returns a synthetic job row with a service's specification and owner, for functions
+// that take a job.
 func jobOfService(s *model.Service) *model.Job {
 	return &model.Job{Number: s.Job, JobSpec: s.Spec, Identity: s.Identity}
 }
@@ -212,7 +216,8 @@ func namedService(body any) string {
 	return ""
 }
 
-// sourceTest returns a test for the jobs and arrays whose results a service or a job that has not ended needs.
+// sourceTest returns a predicate for the jobs and arrays whose results a service or unfinished job
+// needs.
 func (v *View) sourceTest() func(model.Dependency) bool {
 	var keys []int64
 	for _, s := range v.services.scan {
@@ -251,7 +256,7 @@ func (c *checker) service(s *model.Service) {
 	}
 }
 
-// serves verifies that at most one job of a service is not ending.
+// serves verifies that a service job is either the current one, finished, or being killed.
 func (c *checker) serves(j *model.Job) {
 	if j.Serves == nil {
 		return

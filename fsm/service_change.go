@@ -5,7 +5,7 @@ import (
 	"rcd/model"
 )
 
-// serviceChange sets options of a service. Its state stays, and its job continues.
+// serviceChange updates a service's options without changing its state or restarting its job.
 func (t *txn) serviceChange(b *command.ServiceChange) outcome {
 	ref := b.ServiceRef
 	ref.Admin = false // an administrator could give itself access

@@ -6,10 +6,11 @@ import (
 	"rcd/model"
 )
 
-// From feature level 5 on, a service on a drained host serves until it can move, or is the last
-// work there. It moves before a pass, because on a busy cluster no device is free after one.
+// From feature level 5, a service on a drained host keeps serving until it can move or only
+// services remain there. It moves before the scheduler runs, because a busy cluster has no free
+// devices afterward.
 
-// beginLeaving makes moveLeaving consider the service of a job.
+// beginLeaving marks j's service as Leaving, so that moveLeaving tries to move it.
 func (t *txn) beginLeaving(j *model.Job) {
 	if s := t.servedBy(j); s != nil && !s.Leaving {
 		row := *s
@@ -18,8 +19,8 @@ func (t *txn) beginLeaving(j *model.Job) {
 	}
 }
 
-// moveLeaving replaces the jobs of services on drained hosts whose time has come, and reports whether
-// there was one. A pass must follow then, and also if one was pending.
+// moveLeaving replaces the jobs of Leaving services that can or must move now, and reports whether
+// any moved. The caller must run the scheduler if one moved or a pass was already pending.
 func (t *txn) moveLeaving() (moved bool) {
 	var leaving []string
 	for name, s := range t.eachService {
@@ -38,7 +39,8 @@ func (t *txn) moveLeaving() (moved bool) {
 	return moved
 }
 
-// leave is moveLeaving for one service.
+// leave replaces one service's job if devices are free elsewhere, or if only services remain on the
+// drained host.
 func (t *txn) leave(s model.Service) (replaced bool) {
 	j := t.jobs.get(s.Job)
 	if t.servedBy(j) == nil || !j.State.Active() || t.agents.get(j.Host).Drain == nil {
@@ -72,7 +74,7 @@ func (t *txn) freeElsewhere(s *model.Service) []string {
 	return free
 }
 
-// isOtherWork reports whether a job neither belongs to a service nor runs inside the job of one.
+// isOtherWork reports whether j is neither a service job nor running inside one.
 func (v *View) isOtherWork(j *model.Job) bool {
 	if outer := v.jobs.get(j.Hold); outer != nil {
 		j = outer

@@ -11,14 +11,15 @@ import (
 	"rcd/scheduler"
 )
 
-// From feature level 5 on, the next job of a service takes over the devices of the last one, with
-// the claims of job_keep.go. While the service has no job, a hold can keep them, as after --keep.
+// From feature level 5, a service's next job takes over its predecessor's devices, using the claims
+// in job_keep.go. Between jobs, a hold can keep the devices, as with --keep.
 
-// correctionMS is the time in which the owner can correct a specification that has replaced a
-// ready one. It counts from the first failed start, because a model can load for longer.
+// correctionMS is how long devices are kept for the owner to fix a specification that replaced a
+// working one. It counts from the first failed start, because loading a model can take longer.
 const correctionMS = 5 * minuteMS
 
-// inheritance is what a job or a hold passes to the next job of a service. The zero value is nothing.
+// inheritance describes the devices that a job or hold passes to a service's next job. The zero
+// value passes none.
 type inheritance struct {
 	from    uint64
 	devices []string
@@ -27,7 +28,8 @@ type inheritance struct {
 	matched *model.JobSpec
 }
 
-// inheritanceOf returns what the job of a service passes on, while it still has its lease or claim.
+// inheritanceOf returns the devices that a service job can pass on. Call it while the job still has
+// its lease or claim.
 func (t *txn) inheritanceOf(j *model.Job) inheritance {
 	switch {
 	case t.meta.Feature < command.LevelServed || j.Serves == nil || t.isStoppable(j) || defect.Restart:
@@ -40,7 +42,7 @@ func (t *txn) inheritanceOf(j *model.Job) inheritance {
 	return inheritance{}
 }
 
-// inheritanceOfService returns what the job or the hold of a service passes on.
+// inheritanceOfService returns the devices that a service's hold or current job can pass on.
 func (t *txn) inheritanceOfService(s *model.Service) inheritance {
 	if hold := t.HoldOf(s); hold != nil {
 		return inheritance{hold.Number, hold.PinnedDevices(), hold.EndByMS, &s.Spec}
@@ -51,7 +53,8 @@ func (t *txn) inheritanceOfService(s *model.Service) inheritance {
 	return inheritance{}
 }
 
-// inheritanceOfEnded returns what a job passes on, if its host has reported its end in this command.
+// inheritanceOfEnded returns the devices that j passes on, provided that the current command is its
+// exit report.
 func (t *txn) inheritanceOfEnded(j *model.Job) inheritance {
 	if t.finished.from != j.Number {
 		return inheritance{}
@@ -74,19 +77,20 @@ func (t *txn) inheritedDevices(j model.Job, in inheritance) []string {
 		return nil
 	case j.Pinned != "":
 		return devices
-	case j.Selector == in.matched.Selector: // labels such as vram_free still show the last job
+	case j.Selector == in.matched.Selector: // labels such as vram_free still reflect the last job
 		return devices[:j.PerHost()]
 	}
 	return t.sched.Among(&j, devices)
 }
 
-// mayKeep reports whether a job could get a device that is free, whatever its volatile labels are.
+// mayKeep reports whether j could use a device once it is free, ignoring load-dependent labels.
 func (t *txn) mayKeep(j *model.Job, id string) bool {
 	if t.whyUnavailable([]string{id}, 0) != "" {
 		return false
 	}
 	d := t.mustDevice(id)
-	// Without a pause, the job queues and gets the suspect device last.
+	// Give up a suspect device even if the user is exempt from its pause. The job then queues, and
+	// the scheduler chooses that device last.
 	if j.Pinned == "" && (d.PausedFor(j.Submitter) || slices.Contains(d.SparedUsers, j.Submitter)) {
 		return false
 	}
@@ -109,8 +113,8 @@ func (t *txn) putServiceJob(j model.Job, in inheritance) {
 	t.claim(t.putJob(j), devices)
 }
 
-// allowCorrection lets the failed starts of a new specification keep the devices, if the old one was
-// ready. A correction that fails too gets only the rest of the time.
+// allowCorrection lets a new specification keep its devices across failed starts if the old one was
+// ready. Further changes before it becomes ready inherit the existing deadline.
 func (v *View) allowCorrection(s, old *model.Service) {
 	switch {
 	case v.meta.Feature < command.LevelServed:
@@ -121,8 +125,8 @@ func (v *View) allowCorrection(s, old *model.Service) {
 	}
 }
 
-// holdForCorrection creates the hold that keeps the devices of a failed start, if the service may
-// have one. The caller stores the service.
+// holdForCorrection creates a hold that keeps a Correctable service's devices after a failed start.
+// The caller stores the service.
 func (t *txn) holdForCorrection(s *model.Service, j *model.Job) {
 	if !s.Correctable {
 		return
@@ -158,7 +162,8 @@ func (v *View) keptService(hold *model.Job) string {
 	return ""
 }
 
-// isPermanent returns model.Device.Permanent for the devices of a job that is placed or takes them over.
+// isPermanent reports whether j is a service job that occupies its devices indefinitely. It
+// determines model.Device.Permanent.
 func (v *View) isPermanent(j *model.Job) bool {
 	if v.meta.Feature < command.LevelServed || j.Serves == nil || j.KillRequested {
 		return false
@@ -166,8 +171,8 @@ func (v *View) isPermanent(j *model.Job) bool {
 	return j.MaxRuntimeS == 0 && j.EndByMS == 0 && j.Serves.YieldAfterMS == 0 && !v.isStoppable(j)
 }
 
-// updatePermanent updates model.Device.Permanent after a change of a job. A claim on a device decides
-// over its lease.
+// updatePermanent updates model.Device.Permanent after a job changes. On a claimed device, the
+// claiming job takes precedence over the leaseholder.
 func (t *txn) updatePermanent(j *model.Job) {
 	devices := j.Devices
 	if j.HasKeptClaim() {
@@ -185,7 +190,7 @@ func (t *txn) updatePermanent(j *model.Job) {
 	}
 }
 
-// beginPermanent marks the devices of the services that were placed at an earlier feature level.
+// beginPermanent sets model.Device.Permanent for services placed at an earlier feature level.
 func (t *txn) beginPermanent() {
 	for _, s := range t.eachService {
 		if s.State.HasJob() {
@@ -194,7 +199,7 @@ func (t *txn) beginPermanent() {
 	}
 }
 
-// nextUser returns the job that has claimed a device, or else the one on it, or nil.
+// nextUser returns the job that has claimed a device, otherwise its leaseholder, or nil.
 func (v *View) nextUser(d *model.Device) *model.Job {
 	if l := v.leases.get(d.Lease); d.ClaimedBy == 0 && l != nil && len(l.Jobs) > 0 {
 		return v.jobs.get(l.Jobs[0])

@@ -7,13 +7,14 @@ import (
 	"rcd/scheduler"
 )
 
-// A service with --yield-after that finds only reserved devices gets them with model.Lease.Lent. It is then a victim
-// like a preemptible job, except that it sleeps instead of returning to the queue. It is an ordinary job again
-// when none of its devices is reserved or claimed.
+// A service with --yield-after can borrow reserved devices if no others are free
+// (model.Lease.Lent). It can then be preempted, but sleeps instead of returning to the queue. The
+// loan ends, leaving an ordinary service job, once none of its devices is reserved or claimed.
 
 const levelLend = 6 // scheduler.Scheduler.Lend
 
-// IsLent reports whether a job runs on devices that it has got although they were reserved, and can be stopped there.
+// IsLent reports whether j is a service job that runs on borrowed reserved devices and can be
+// preempted.
 func (v *View) IsLent(j *model.Job) bool {
 	if j.Serves == nil || !j.State.Active() {
 		return false
@@ -22,10 +23,10 @@ func (v *View) IsLent(j *model.Job) bool {
 	return l != nil && l.Lent
 }
 
-// isStoppable reports whether a job with devices is stopped for another one that needs them.
+// isStoppable reports whether a placed job can be preempted.
 func (v *View) isStoppable(j *model.Job) bool { return j.Preemptible || v.IsLent(j) }
 
-// LentBy returns the job for which the devices of a job with IsLent are claimed or reserved, or nil.
+// LentBy returns the job that has claimed or reserved the devices that j borrowed, or nil.
 func (v *View) LentBy(j *model.Job) *model.Job {
 	if !v.IsLent(j) {
 		return nil
@@ -41,12 +42,13 @@ func (v *View) LentBy(j *model.Job) *model.Job {
 	return nil
 }
 
-// sleepFor stops a service on lent devices for a queued job.
+// sleepFor puts a service on borrowed devices to sleep so that the queued job j can start.
 func (t *txn) sleepFor(s *model.Service, j *model.Job) {
 	t.sleep(s, "it ran on reserved devices, and "+j.ID()+" of "+j.Submitter+" needs them", j.Number)
 }
 
-// staysLent reports whether a device of a lease is reserved or claimed after a pass, or its job is ending.
+// staysLent reports whether a loan continues after a scheduler pass, because one of the lease's
+// devices is still reserved or claimed, or its job is stopping.
 func staysLent(s *scheduler.Scheduler, l *model.Lease, device func(id string) *model.Device) bool {
 	all := s.FurtherReservations()
 	if r := s.Reservation(); r != nil {
@@ -62,7 +64,8 @@ func staysLent(s *scheduler.Scheduler, l *model.Lease, device func(id string) *m
 	})
 }
 
-// endLoans makes ordinary jobs of the services whose devices are no longer reserved. It reports whether there was one.
+// endLoans clears Lease.Lent for services whose devices are no longer reserved, and reports whether
+// any loan ended.
 func (t *txn) endLoans() (ended bool) {
 	for _, s := range t.eachService {
 		j := t.jobs.get(s.Job)
@@ -82,7 +85,7 @@ func (t *txn) endLoans() (ended bool) {
 	return ended
 }
 
-// endLoans is txn.endLoans in a trial.
+// endLoans mirrors txn.endLoans in a scheduling simulation.
 func (t *trial) endLoans() (ended bool) {
 	t.lent = slices.DeleteFunc(t.lent, func(l *model.Lease) bool {
 		if !t.isLive(l) {
@@ -98,7 +101,8 @@ func (t *trial) endLoans() (ended bool) {
 	return ended
 }
 
-// usesReserved reports whether a queued job can be stopped, and so can get reserved devices without a time limit.
+// usesReserved reports whether a queued job can be preempted, and may therefore use reserved
+// devices without a time limit.
 func (v *View) usesReserved(j *model.Job) bool {
 	return v.meta.Feature >= levelLend && (j.Preemptible || scheduler.YieldsWhenIdle(j))
 }

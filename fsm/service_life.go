@@ -9,25 +9,27 @@ import (
 	"rcd/scheduler"
 )
 
-// The job of a service is ended by the same code as any other. putJob notes each change of it, and
-// settleServices derives the state of the service after the command. DESIGN.md has the rules as a table.
+// Service jobs end through the same code as other jobs. putJob records each change to them, and
+// settleServices derives the service's state after the command. See "Services" in DESIGN.md for the
+// rules.
 
 const (
-	// The pause before a restart doubles from firstPauseMS to longestPauseMS. It is the first one again after a
-	// job has served for steadyMS. The last two are those of Kubernetes.
+	// The restart backoff doubles from firstPauseMS to longestPauseMS, and resets once a job has
+	// served for steadyMS. The last two values match those of Kubernetes.
 	firstPauseMS   = secondMS
 	longestPauseMS = 5 * minuteMS
 	steadyMS       = 10 * minuteMS
-	// The failed starts of a specification that was once ready probably have an outside cause, such as a
-	// file server. Their pauses grow to longestRetryPauseMS, and it fails after longestFailingMS.
+	// If a specification was ready before, its failed starts probably have an external cause, such
+	// as a file server outage. The backoff then grows to longestRetryPauseMS, and the service fails
+	// only after longestFailingMS.
 	longestRetryPauseMS = hourMS
 	longestFailingMS    = dayMS
-	// longestYieldMS limits the wait of a woken service for jobs that do not end. It is twice the time that
-	// hosts give open requests.
+	// longestYieldMS limits how long a woken service waits for yielding jobs to exit. It is twice
+	// the time that hosts allow for in-flight requests to finish.
 	longestYieldMS = 10 * minuteMS
 )
 
-// servedBy returns the service whose requests a job gets or will get, or nil.
+// servedBy returns the service whose current job is j, or nil.
 func (v *View) servedBy(j *model.Job) *model.Service {
 	if j == nil || j.Serves == nil {
 		return nil
@@ -38,7 +40,8 @@ func (v *View) servedBy(j *model.Job) *model.Service {
 	return nil
 }
 
-// enterState stores a service in a state, and clears the fields of other states.
+// enterState moves a service to state, clears fields that no longer apply, stores the row and emits
+// an event.
 func (t *txn) enterState(row model.Service, state model.ServiceState, reason string) *model.Service {
 	row.State, row.Reason, row.SinceMS = state, clip(reason), t.NowMS()
 	row.StoppedBy, row.StopReason = "", ""
@@ -59,7 +62,7 @@ func (t *txn) enterState(row model.Service, state model.ServiceState, reason str
 	return s
 }
 
-// emitService reports the state of a service, with a reason or "".
+// emitService emits an event with a service's state. reason can be empty.
 func (t *txn) emitService(s *model.Service, reason string) {
 	e := command.Event{Kind: command.EventService, Service: s.Name, Job: s.Job, Headline: s.State.String()}
 	if reason != "" {
@@ -69,8 +72,8 @@ func (t *txn) emitService(s *model.Service, reason string) {
 	t.emit(e)
 }
 
-// startService queues the next job of a service. The limits of the queue do not apply: a restart has no client
-// that could try again, and the number of services is limited.
+// startService queues a service's next job. Queue size limits do not apply, because no client could
+// retry a rejected restart and the number of services is already limited.
 func (t *txn) startService(row model.Service, reason string) *model.Service {
 	var in inheritance
 	if t.HoldOf(&row) != nil {
@@ -80,7 +83,8 @@ func (t *txn) startService(row model.Service, reason string) *model.Service {
 	return t.startServiceWith(row, reason, in)
 }
 
-// startServiceWith is startService for a job that takes over devices, if they fit.
+// startServiceWith queues a service's next job, which takes over the inherited devices if they
+// match.
 func (t *txn) startServiceWith(row model.Service, reason string, in inheritance) *model.Service {
 	t.creditReadiness(&row)
 	if row.Restored {
@@ -111,9 +115,9 @@ func (t *txn) startServiceWith(row model.Service, reason string, in inheritance)
 	return t.enterState(row, model.ServiceStarting, reason)
 }
 
-// moveBeforeOwn gives the new job of a woken service the place before the queued jobs of its owner, which may be
-// its callers. Jobs at a gate count, because they keep their places. It gets at least the priority of the first,
-// because with a lower one it would delay their turns.
+// moveBeforeOwn queues a woken service's job ahead of its owner's other jobs, which may be its
+// clients. Jobs blocked by a gate count, because they keep their positions. The service job
+// receives at least the first job's priority, since a lower priority would delay the owner's turn.
 func (v *View) moveBeforeOwn(j *model.Job) {
 	first, party := j, scheduler.PartyOf(j)
 	for _, other := range v.jobsAt(&v.byState, int64(model.JobQueued)) {
@@ -140,7 +144,7 @@ func (t *txn) endJobOf(s *model.Service, reason string, cause model.KillCause) {
 	}
 }
 
-// endServing cancels or kills a job, and leaves its service as it is.
+// endServing cancels or kills a service job without updating the service row.
 func (t *txn) endServing(j *model.Job, reason string, cause model.KillCause) {
 	if j.State == model.JobQueued {
 		t.endJob(j, ending{end: model.EndCancelled, reason: reason, origin: model.OriginUser})
@@ -149,7 +153,7 @@ func (t *txn) endServing(j *model.Job, reason string, cause model.KillCause) {
 	t.flagKill(j, reason, cause)
 }
 
-// stopWithJob stops the service whose newest job a user kills, also if that job is already ending.
+// stopWithJob stops a service when a user kills its newest job, even if that job is already ending.
 func (t *txn) stopWithJob(j *model.Job, by string) {
 	if j.Serves == nil {
 		return
@@ -159,7 +163,7 @@ func (t *txn) stopWithJob(j *model.Job, by string) {
 	}
 }
 
-// sleep kills the job of a service, because a queued job waits for its devices.
+// sleep kills a service's job to free its devices for the queued job numbered waiting.
 func (t *txn) sleep(s *model.Service, reason string, waiting uint64) {
 	t.endJobOf(s, "service "+s.Name+" sleeps: "+reason, model.KillSleep)
 	row := *s
@@ -167,8 +171,9 @@ func (t *txn) sleep(s *model.Service, reason string, waiting uint64) {
 	t.enterState(row, model.ServiceSleeping, reason)
 }
 
-// wake starts a service that has gone to sleep. While the job for which it sleeps is queued, the start is left to
-// startWoken: the owner of the service may have the earlier turn, and would get the devices back.
+// wake restarts a sleeping service. If the job that it yielded to is still queued, the restart is
+// deferred to startWoken. Otherwise the service's owner might have the earlier turn and take the
+// devices back.
 func (t *txn) wake(s *model.Service, reason string) {
 	switch {
 	case !t.isQueued(s.SleptFor):
@@ -183,7 +188,8 @@ func (v *View) isQueued(job uint64) bool {
 	return j != nil && j.State == model.JobQueued
 }
 
-// startWoken queues the jobs of woken services that have left their devices. It runs after a pass of the scheduler.
+// startWoken queues the jobs of woken services that have finished yielding their devices. It runs
+// after a scheduler pass.
 func (t *txn) startWoken() {
 	var woken []*model.Service
 	for _, s := range t.eachService {
@@ -202,8 +208,8 @@ func (t *txn) startWoken() {
 	}
 }
 
-// idleJobsEnding reports whether a host in contact is ending a job for a queued one, which can need the devices
-// of several.
+// idleJobsEnding reports whether any idle job or sleeping service is still exiting on a reachable
+// host. All of them matter, because one queued job can need the devices of several.
 func (v *View) idleJobsEnding() bool {
 	for _, l := range v.leases.scan {
 		j := v.jobs.get(l.Jobs[0])
@@ -219,8 +225,8 @@ func (t *txn) restartAfter(row model.Service, pauseMS int64, reason string) {
 	t.enterState(row, model.ServiceRestarting, reason)
 }
 
-// settleServices brings services in line with their jobs. It must run after retryAll, because a job that a host
-// has refused has not ended. It returns false if there was nothing to do.
+// settleServices updates the services whose jobs changed. It must run after retryAll, so that a
+// refused job is not mistaken for a finished one. It returns false if there was nothing to do.
 func (t *txn) settleServices() bool {
 	changed := takeAll(&t.changedServing)
 	for _, number := range changed {
@@ -238,7 +244,7 @@ func (t *txn) settleServices() bool {
 	return len(changed) > 0
 }
 
-// followJob changes a service whose job has changed.
+// followJob updates a service's state after its current job changes.
 func (t *txn) followJob(s model.Service, j *model.Job) {
 	switch {
 	case j.KillRequested && j.KillCause.ByUser():
@@ -255,10 +261,10 @@ func (t *txn) followJob(s model.Service, j *model.Job) {
 	}
 }
 
-// followEnd changes a service whose job has ended without an order.
+// followEnd updates a service whose job ended without being deliberately stopped or replaced.
 func (t *txn) followEnd(s model.Service, j *model.Job) {
 	reason := j.ID() + ": " + j.StoredEndText()
-	if j.State == model.JobSucceeded && !j.CutShort { // for a server, that is no success
+	if j.State == model.JobSucceeded && !j.CutShort { // a server is not supposed to exit
 		reason = j.ID() + ": exited with code 0"
 	}
 	t.creditReadiness(&s)
@@ -277,7 +283,8 @@ func (t *txn) followEnd(s model.Service, j *model.Job) {
 	}
 }
 
-// creditReadiness updates a service whose job is ending or has ended, if that was ready.
+// creditReadiness marks a service as Proven and resets its failure tracking if its outgoing job
+// became ready.
 func (v *View) creditReadiness(s *model.Service) {
 	if v.meta.Feature < command.LevelServed || !s.WasReady {
 		return
@@ -294,7 +301,8 @@ func (v *View) isSteady(s *model.Service) bool {
 	return s.State == model.ServiceReady && v.NowMS()-s.SinceMS >= steadyMS
 }
 
-// followCrash restarts a service whose job was ready. Unless it is in a crash loop, it keeps its devices.
+// followCrash restarts a service whose job exited after becoming ready. The service keeps its
+// devices if possible, except in a crash loop.
 func (t *txn) followCrash(s model.Service, j *model.Job, reason string) {
 	if t.meta.Feature < command.LevelServed && j.FinishedAtMS-j.StartedAtMS >= steadyMS {
 		s.Exits = 0
@@ -310,7 +318,8 @@ func (t *txn) followCrash(s model.Service, j *model.Job, reason string) {
 	t.startServiceWith(s, reason, in)
 }
 
-// followFailedStart changes a service whose job has ended without having been ready.
+// followFailedStart handles a job that ended without becoming ready. It schedules a restart, or
+// marks the service as failed.
 func (t *txn) followFailedStart(s model.Service, j *model.Job, reason string) {
 	s.FailedStarts++
 	t.holdForCorrection(&s, j)
@@ -320,14 +329,14 @@ func (t *txn) followFailedStart(s model.Service, j *model.Job, reason string) {
 	switch {
 	case s.Proven && t.UptimeMS()-s.FailingSinceMS < longestFailingMS:
 		t.pause(s, longestRetryPauseMS, reason)
-	case s.FailedStarts < model.MaxFailedStarts: // a proven one may have spent the time in the queue
+	case s.FailedStarts < model.MaxFailedStarts: // a Proven service may have been queued all day
 		t.pause(s, longestPauseMS, reason)
 	default:
 		t.enterState(s, model.ServiceFailed, fmt.Sprintf("%d starts in a row never became ready; %s", s.FailedStarts, reason))
 	}
 }
 
-// pause counts an exit, and restarts a service after a time that doubles with each, up to longestMS.
+// pause counts an exit and schedules a restart with exponential backoff, capped at longestMS.
 func (t *txn) pause(s model.Service, longestMS int64, reason string) {
 	const enough = 20 // doublings to exceed the longest pause
 	pauseMS := min(int64(firstPauseMS)<<min(s.Exits, enough), longestMS)
@@ -335,7 +344,8 @@ func (t *txn) pause(s model.Service, longestMS int64, reason string) {
 	t.restartAfter(s, pauseMS, reason)
 }
 
-// noteWasReady records that a job had become ready. A job that ends soon is in no sweep.
+// noteWasReady records the readiness given in a job's exit report. A short-lived job can exit
+// before any liveness sweep reports it as ready.
 func (t *txn) noteWasReady(j *model.Job) {
 	if s := t.servedBy(j); s != nil && !s.WasReady {
 		row := *s
@@ -346,8 +356,8 @@ func (t *txn) noteWasReady(j *model.Job) {
 
 const stoppedByRestore = "it had no running job after a restore of the lease table"
 
-// restoreServices stops the services of a lost lease table, unless their job runs. That table may have stopped or
-// replaced them.
+// restoreServices stops restored services that have no running job, because their owners may have
+// stopped or replaced them since the backup. The others wait for their hosts to report readiness.
 func (t *txn) restoreServices() {
 	for _, s := range t.Services() {
 		j := t.jobs.get(s.Job)
@@ -368,8 +378,8 @@ func (t *txn) stopRestored(s *model.Service) {
 	t.enterState(*s, model.ServiceStopped, stoppedByRestore)
 }
 
-// earlierFailure returns the job that stands for all quick failures of a service on a device. Its restarts must not
-// make the device suspect.
+// earlierFailure returns the job number under which a device records this service's quick failures.
+// They count as one, so that a crash loop does not make the device suspect.
 func (v *View) earlierFailure(j *model.Job, d *model.Device) uint64 {
 	i := slices.IndexFunc(d.QuickFailures, func(number uint64) bool {
 		other := v.jobs.get(number)

@@ -7,10 +7,11 @@ import (
 	"rcd/model"
 )
 
-// replaceAfterMS is the silence of its host after which the job of a service is replaced.
+// replaceAfterMS is how long a host can be unreachable before its service jobs are replaced.
 const replaceAfterMS = minuteMS
 
-// reportedJob returns the running job that a report is about, or nil. The report of a silent host is out of date.
+// reportedJob returns the running job that a report describes, or nil. Reports from unreachable
+// hosts are ignored as stale.
 func (v *View) reportedJob(r model.ServiceReport) *model.Job {
 	j := v.jobs.get(r.Job)
 	if j == nil || j.Lease != r.Lease || j.State != model.JobRunning || j.KillRequested {
@@ -22,7 +23,7 @@ func (v *View) reportedJob(r model.ServiceReport) *model.Job {
 	return j
 }
 
-// becomesReady returns the service for which a report is news, or nil.
+// becomesReady returns the service whose readiness or listener a report changes, or nil.
 func (v *View) becomesReady(r model.ServiceReport) *model.Service {
 	s := v.servedBy(v.reportedJob(r))
 	if s == nil {
@@ -34,8 +35,8 @@ func (v *View) becomesReady(r model.ServiceReport) *model.Service {
 	return s
 }
 
-// orphan returns the job of a report if a lost lease table has started it, or nil. No request can reach it, and it
-// would keep its devices forever.
+// orphan returns the reported job if only a lost lease table knew its service, or nil. No request
+// can reach such a job, and it would occupy its devices forever.
 func (v *View) orphan(r model.ServiceReport) *model.Job {
 	if j := v.reportedJob(r); j != nil && j.Serves == nil && j.Submitter == UnknownSubmitter && submissionLost(j) {
 		return j
@@ -43,8 +44,9 @@ func (v *View) orphan(r model.ServiceReport) *model.Job {
 	return nil
 }
 
-// ReadyReports returns those of the reports that a sweep must contain whatever the queue is: above all, of jobs that
-// have become ready. mayEnd: the holdoff is over. The caller owns the slice.
+// ReadyReports returns the reports that a liveness sweep must include regardless of the queue:
+// those of newly ready jobs and, if mayEnd is set, orphaned jobs. mayEnd means that the holdoff is
+// over. The caller owns the slice.
 func (v *View) ReadyReports(reports []model.ServiceReport, mayEnd bool) (worth []model.ServiceReport) {
 	for _, r := range reports {
 		if v.becomesReady(r) != nil || (mayEnd && v.orphan(r) != nil) {
@@ -67,8 +69,9 @@ func (t *txn) applyReady(reports []model.ServiceReport, holdoffOver bool) {
 	}
 }
 
-// discountUnready removes the time of failed probes from the readiness of a service whose job ends in this
-// command. Otherwise an engine that always dies after five minutes would never be in a crash loop.
+// discountUnready subtracts the time spent failing probes from how long a service was ready, when
+// its job ends. Otherwise a server that always hangs after five minutes could appear steady, and
+// never count as crash looping.
 func (t *txn) discountUnready(j *model.Job, unreadyMS int64) {
 	if s := t.servedBy(j); s != nil && s.State == model.ServiceReady && unreadyMS > 0 {
 		row := *s
@@ -77,7 +80,7 @@ func (t *txn) discountUnready(j *model.Job, unreadyMS int64) {
 	}
 }
 
-// addUnused adds the jobs of services that have had no request for their Serves.YieldAfterMS.
+// addUnused appends to due the service jobs that have received no request for Serves.YieldAfterMS.
 func (v *View) addUnused(due []idleJob, reports []model.ServiceReport, uptimeMS int64) []idleJob {
 	for _, r := range reports {
 		j := v.reportedJob(r)
@@ -92,8 +95,8 @@ func (v *View) addUnused(due []idleJob, reports []model.ServiceReport, uptimeMS 
 	return due
 }
 
-// ReplaceDue reports whether a sweep would replace the job of a service on a host after silenceMS without contact.
-// The epoch is epochMS old.
+// ReplaceDue reports whether a liveness sweep would replace a service job on a host that has been
+// unreachable for silenceMS. epochMS is the age of the current epoch.
 func (v *View) ReplaceDue(host string, epochMS, silenceMS int64) bool {
 	return len(v.jobsToReplace(host, epochMS, silenceMS)) > 0
 }
@@ -110,8 +113,9 @@ func (v *View) jobsToReplace(host string, epochMS, silenceMS int64) []*model.Job
 	return jobs
 }
 
-// replaceOnSilent kills the jobs of services on hosts that have been silent for too long. They keep their leases.
-// It must run after all silence of the sweep is applied, which shows whether many hosts are silent.
+// replaceOnSilent kills service jobs whose hosts have been unreachable for too long. The jobs keep
+// their leases. Call it after the liveness sweep has marked all unreachable hosts, so that it can
+// recognize a mass outage.
 func (t *txn) replaceOnSilent(silent []command.AgentSilence, age int64) {
 	for _, s := range silent {
 		a := t.agents.get(s.Host)
@@ -125,7 +129,7 @@ func (t *txn) replaceOnSilent(silent []command.AgentSilence, age int64) {
 	}
 }
 
-// restartDue starts the services whose pause is over.
+// restartDue starts the services whose restart backoff has expired.
 func (t *txn) restartDue() {
 	for _, s := range t.Services() {
 		if s.State == model.ServiceRestarting && s.RestartUptimeMS <= t.UptimeMS() {

@@ -9,17 +9,17 @@ import (
 	"rcd/model"
 )
 
-// This file applies the rule of package fair to the limits of the lease table. A user is a submitter,
-// as for quotas.
+// This file uses package fair to keep one user from exhausting the lease table's limits. As with
+// quotas, users are identified by submitter name.
 
-// queueLimit is a limit of the queue, with what a submit adds to it.
+// queueLimit is one queue limit, with its current total and the amount that a submission would add.
 type queueLimit struct {
 	resource           resource
 	limit, total, more int64
 }
 
-// admitToQueue rejects jobs for which their submitter has no room in the queue. A single job that can
-// start is accepted. One row stands for all members of an array with a template.
+// admitToQueue rejects jobs that exceed their submitter's share of a queue limit. A single job that
+// can start immediately is accepted anyway. For a templated array, one row represents all members.
 func (t *txn) admitToQueue(rows []model.Job, jobs, bytes int64) outcome {
 	limits := [...]queueLimit{
 		{heldQueued, t.settings.MaxQueued, int64(t.queueLen() + t.gated.len()), jobs},
@@ -30,9 +30,9 @@ func (t *txn) admitToQueue(rows []model.Job, jobs, bytes int64) outcome {
 		if l.more == 0 || t.admits(l, rows) {
 			continue
 		}
-		// The device may go to a job of an earlier command in this entry. Without the bound, the
-		// queue could grow with each such entry. Scheduler.Pending would not do: it can differ
-		// on a controller that has restored a snapshot.
+		// An earlier command in this entry may take the free device, leaving this job queued. Cap
+		// the exception so that such entries cannot grow the queue forever. Scheduler.Pending
+		// cannot be used here, because it can differ on a controller that restored a snapshot.
 		bounded := len(t.events) == 0 || l.total < 2*fair.Ceiling(l.limit)
 		if jobs == 1 && rows[0].Gates == 0 && bounded && t.sched.Placeable(new(rows[0]), t.UptimeMS()) {
 			continue
@@ -42,8 +42,9 @@ func (t *txn) admitToQueue(rows []model.Job, jobs, bytes int64) outcome {
 	return outcome{}
 }
 
-// selectorLimit returns the limit of selectors. One that jobs at gates share with others counts once; finding
-// these costs a scan, so the total can be too high while there is room.
+// selectorLimit returns the limit on distinct selectors. A selector used by both blocked and
+// competing jobs counts once. Finding those duplicates requires a scan, so the total is corrected
+// only if it would exceed the limit.
 func (t *txn) selectorLimit(rows []model.Job) queueLimit {
 	l := queueLimit{heldSelectors, t.settings.MaxSelectors, int64(t.sched.Selectors() + t.held.gated.Len()), int64(t.newSelectors(rows))}
 	if l.more == 0 || l.total+l.more <= l.limit {
@@ -57,7 +58,7 @@ func (t *txn) selectorLimit(rows []model.Job) queueLimit {
 	return l
 }
 
-// admits reports whether a limit has room for an array, whichever of its submitters it counts for.
+// admits reports whether a submission fits within a limit, whichever of its submitters is charged.
 func (t *txn) admits(l queueLimit, rows []model.Job) bool {
 	if l.total+l.more <= l.limit {
 		return true
@@ -79,7 +80,8 @@ func (t *txn) queueFull(l queueLimit) outcome {
 	return reject(command.QueueFull, "the queue is full (max_queued is %d)%s; try again when some jobs have started", l.limit, whose(top, "job"))
 }
 
-// admitCopy rejects a copy of a user on a host that has these copies, by submitter.
+// admitCopy rejects a file transfer that exceeds the user's share on a host. submitters contains
+// one name for each transfer already on that host.
 func admitCopy(host, user string, submitters []string) outcome {
 	count := map[string]int64{} // never iterated
 	for _, name := range submitters {
@@ -95,7 +97,7 @@ func admitCopy(host, user string, submitters []string) outcome {
 	return reject(command.CopiesFull, "host %s has too many copies of files at once (the limit is %d)%s; try again when some have ended", host, maxCopies, whose(top, "transfer"))
 }
 
-// requester returns the user for whom the request IDs of a command count, or "" if they count for none.
+// requester returns the user who is charged for a command's request IDs, or "" if nobody is.
 func (t *txn) requester(c command.Command) string {
 	if b, ok := c.Body.(*command.JobEnqueue); ok && len(b.Jobs) > 0 && t.meta.Feature >= levelFair {
 		return b.Jobs[0].Submitter
@@ -106,13 +108,14 @@ func (t *txn) requester(c command.Command) string {
 	return ""
 }
 
-// admitsRequests reports whether a user can add request IDs to a table that is full of recent ones.
-// Only those of submits count, so that other commands cannot use up the reserve.
+// admitsRequests reports whether a user can add request IDs when the table is full of recent ones.
+// Only submissions count, so that other commands cannot exhaust the reserve.
 func (t *txn) admitsRequests(user string, ids int) bool {
 	return user != "" && fair.Admits(t.settings.MaxRequests, t.held.total[heldRequests], t.held.of(user)[heldRequests], int64(ids))
 }
 
-// admitsWebhook reports whether a job can add a webhook. Those of the same sort share a limit.
+// admitsWebhook reports whether j's owner may queue another webhook. sort selects the webhook kinds
+// that share the limit.
 func (t *txn) admitsWebhook(j *model.Job, limit int64, sort func(model.WebhookKind) bool) bool {
 	if int64(t.webhooks.len()) < limit {
 		return true
@@ -123,7 +126,8 @@ func (t *txn) admitsWebhook(j *model.Job, limit int64, sort func(model.WebhookKi
 			continue
 		}
 		total++
-		// A job may have been deleted. If its webhooks counted for no user, each could use the reserve.
+		// Charge the webhooks of pruned jobs to the current user. If they counted for nobody, a
+		// user could keep drawing on the reserve.
 		if other := t.jobs.get(w.Job); other == nil || other.Submitter == j.Submitter {
 			own++
 		}

@@ -7,28 +7,29 @@ import (
 	"rcd/model"
 )
 
-// The lease table only names bundles. Which controller has one is not in the log.
+// The lease table only references bundles by ID. The Raft log does not record which controllers
+// store them.
 
-// NeededBundle is a bundle that a service names or a job which has not ended, or that has results which these need.
+// NeededBundle is a bundle of project files or results that a service or unfinished job needs.
 type NeededBundle struct {
 	Owner string // see model.OwnerKey
 	ID    string
 	Job   *model.Job // the first of these jobs; for a service, a row with the number of its last job
-	// Results: it has the results of Job, and no job has it as the files of its submit.
+	// Results is set if the bundle contains Job's results and is not also needed as project files.
 	Results bool
-	// Spare: results.evict may take it all the same, because it is only the saved rest of running jobs whose hosts
-	// are in contact.
+	// Spare is set if results.evict may remove the bundle anyway; see isEvictableRest.
 	Spare bool
 }
 
-// NeededBundles returns each needed bundle once for each owner. Its cost depends on their number, not on
-// that of the jobs. The caller owns the slice.
+// NeededBundles returns each needed bundle once per owner. Its cost depends on the number of
+// bundles, not jobs. The caller owns the slice.
 func (v *View) NeededBundles() []NeededBundle {
 	var all []NeededBundle
 	for at := 0; at < v.bundles.len(); {
 		key, _ := v.bundles.tree.GetAt(at)
 		owner, id, _ := strings.Cut(key.name, "/")
 		all = append(all, NeededBundle{Owner: owner, ID: id, Job: v.firstUnended(key.Number)})
+		// Skip the other jobs that use this bundle.
 		at = v.bundles.rank(namedKey{key.name, lastOrder})
 	}
 	ofServices := map[string]bool{} // by name in the index; never iterated
@@ -55,11 +56,12 @@ func (v *View) NeededBundles() []NeededBundle {
 	return all
 }
 
-// bundleName returns the name of the bundle of a job in the index.
+// bundleName returns the index key for a job's project bundle.
 func bundleName(j *model.Job) string { return j.OwnerKey() + "/" + j.Bundle.ID }
 
-// checkBundleHosts rejects a job with a bundle and a valid selector if it would wait for an upgrade of hosts.
-// Its client can copy the files instead, unless another option needs the upgrade anyway.
+// checkBundleHosts rejects a job if too few hosts are new enough to fetch its bundle, so that the
+// client can copy the files directly. The job is accepted if another option requires a host upgrade
+// anyway. The selector must be valid.
 func (t *txn) checkBundleHosts(s *model.JobSpec) outcome {
 	needsUpgrade := s.UsesResults() || len(s.Secrets) > 0 || s.Serves != nil || s.Setup != "" || len(s.Volumes) > 0
 	if s.Bundle == nil || needsUpgrade || t.sched.EnoughHostsSupport(s) {

@@ -9,8 +9,8 @@ import (
 	"rcd/model"
 )
 
-// jobChange changes a queued job on all of its hosts. It keeps its time of submit, and so has the place that
-// a submit with the new options would have given it.
+// jobChange changes the options of all ranks of a queued job. The submission time is preserved, so
+// the job is positioned as if it had been submitted with the new options.
 func (t *txn) jobChange(b *command.JobChange) outcome {
 	if b.Typed && !b.Array {
 		return t.jobTyped(b)
@@ -57,7 +57,7 @@ func (t *txn) jobChange(b *command.JobChange) outcome {
 	return outcome{jobs: []uint64{j.Number}}
 }
 
-// jobTyped makes the output of a job with a screen private.
+// jobTyped makes a job's logs private because its owner has typed into its terminal.
 func (t *txn) jobTyped(b *command.JobChange) outcome {
 	j, a := t.owned(b.Job, b.By, b.Identity, false)
 	switch {
@@ -74,7 +74,7 @@ func (t *txn) jobTyped(b *command.JobChange) outcome {
 	return outcome{jobs: []uint64{j.Number}}
 }
 
-// arrayChange changes all queued members of an array, or none.
+// arrayChange atomically changes all queued members of an array.
 func (t *txn) arrayChange(b *command.JobChange) outcome {
 	s, members, a := t.ownedArray(b.Job, b.By, b.Identity, b.Admin)
 	switch {
@@ -90,6 +90,7 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 	case s.Queued == 0 && changesJobs(b):
 		return reject(command.NotChangeable, "no job of array %s is queued; to give a running one more time, use rc extend", s.ID())
 	}
+	// Validate every member before changing any, so that a rejection has no effect.
 	checked := false // the members of a template need the same devices
 	for _, j := range members {
 		alreadyChecked := checked && j.Claim == nil
@@ -124,7 +125,7 @@ func (t *txn) arrayChange(b *command.JobChange) outcome {
 	return outcome{array: s.Number}
 }
 
-// changesJobs reports whether a command changes an option of jobs, and not only the limit of an array.
+// changesJobs reports whether a command changes any option other than an array's concurrency limit.
 func changesJobs(b *command.JobChange) bool {
 	return b.MaxRuntimeS != nil || b.Priority != nil || b.Name != nil || b.NoResults || b.StopWaiting
 }
@@ -157,13 +158,14 @@ func (t *txn) replaceTemplate(s *model.ArraySummary, template *model.Template) *
 	array, _ := t.arrays.put(s.Array)
 	own, _ := t.tallies.all.Get(s.Number)
 	first := *s.First
+	// Remove the old template's index entries, then add the new template's.
 	t.indexTemplate(&first, own, tally{})
 	link(&first, array)
 	t.indexTemplate(&first, tally{}, own)
 	return array
 }
 
-// checkChange rejects values that no job can have.
+// checkChange rejects a change that is empty or has values that are invalid for any job.
 func checkChange(b *command.JobChange) outcome {
 	var s model.JobSpec
 	applyChange(&s, b)
@@ -194,7 +196,7 @@ func (t *txn) checkStillQueued(j *model.Job) outcome {
 	return reject(command.NotChangeable, "job %s has already ended (%s); submit it with other options: %s", j.ID(), j.State, t.againCommand(j))
 }
 
-// checkNewLimit rejects a time limit that a queued job cannot get. nil is no new limit.
+// checkNewLimit validates a queued job's new time limit. A nil limitS means no change.
 func (t *txn) checkNewLimit(j *model.Job, limitS *int64) outcome {
 	if limitS == nil {
 		return outcome{}
@@ -204,7 +206,7 @@ func (t *txn) checkNewLimit(j *model.Job, limitS *int64) outcome {
 	switch {
 	case *limitS == 0 && j.Kind == model.KindHold:
 		return reject(command.BadRequest, "a hold requires a duration")
-	case longer && (j.Claim != nil || j.EndByMS != 0): // it was given them because it ends before the reservation needs them
+	case longer && (j.Claim != nil || j.EndByMS != 0): // a longer limit could delay a reservation
 		return reject(command.NotChangeable, "devices are being freed for job %s with its time limit of %s; request less, or use rc extend after its start", j.ID(), model.Seconds(j.MaxRuntimeS))
 	case j.Claim != nil:
 		return t.checkRuntime(j.Claim, *limitS)
@@ -227,7 +229,8 @@ func applyChange(s *model.JobSpec, b *command.JobChange) {
 	}
 }
 
-// putChanged stores a queued job with its new options. what describes them.
+// putChanged applies a change to a queued job and stores it. what describes the change for the
+// event.
 func (t *txn) putChanged(row model.Job, b *command.JobChange, what string) {
 	applyChange(&row.JobSpec, b)
 	if b.MaxRuntimeS != nil {
@@ -243,7 +246,7 @@ func (t *txn) putChanged(row model.Job, b *command.JobChange, what string) {
 	t.emit(command.Event{Kind: command.EventJobChanged, Job: row.Number, Reason: what})
 }
 
-// notePriority stores whether the new priority of a job is from an administrator.
+// notePriority records whether an administrator set a job's new priority.
 func (t *txn) notePriority(row *model.Job, b *command.JobChange) {
 	if b.Priority != nil && t.meta.Feature >= levelQueue {
 		row.AdminPriority, row.AddedPriority = b.Admin, 0

@@ -13,15 +13,15 @@ import (
 	"rcd/scheduler"
 )
 
-// resource is what users hold of a limit that they share.
+// resource identifies a quantity that is counted per user, usually against a shared limit.
 type resource int
 
 const (
 	heldQueued           resource = iota // jobs in the queue
 	heldQueuedBytes                      // by jobBytes
-	heldQueuedSlots                      // those of heldQueued that need a slot and are not preemptible; it has no limit
-	heldQueuedBackground                 // those of heldQueued that are preemptible; it has no limit
-	heldQueuedGPU                        // those of heldQueued that need no slot; it has no limit
+	heldQueuedSlots                      // queued non-preemptible CPU-only jobs; unlimited
+	heldQueuedBackground                 // queued preemptible jobs; unlimited
+	heldQueuedGPU                        // queued GPU jobs; unlimited
 	heldSelectors                        // different selectors and lists of devices in the queue
 	heldFinished                         // jobs
 	heldFinishedBytes                    // by jobBytes
@@ -32,7 +32,7 @@ const (
 // amounts contains a number for each resource.
 type amounts [resources]int64
 
-// holdings is an index of what each submitter holds, so that a submit need not read the queue.
+// holdings indexes each submitter's resource totals, so that a submission need not scan the queue.
 type holdings struct {
 	users     sorted.Map[string, amounts] // without users that hold nothing
 	selectors sorted.Map[string, int64]   // number of queued jobs, by submitter and selector
@@ -126,8 +126,8 @@ func countKey[K string | uint64](counters sorted.Map[K, int64], key K, sign int6
 // targetKey returns the key of a job in holdings.gated.
 func targetKey(j *model.Job) string { return j.Pinned + "\x00" + j.Selector }
 
-// selectorKey returns the key of a job in holdings.selectors, or "" if it names one device. A
-// submitter contains no control character.
+// selectorKey returns a job's key in holdings.selectors, or "" if the job names a single device.
+// NUL is a safe separator, because submitter names contain no control characters.
 func selectorKey(j *model.Job) string {
 	if j.Pinned != "" && j.PerHost() == 1 {
 		return ""
@@ -142,7 +142,7 @@ func (h *holdings) countRequest(q *model.Request, sign int64) {
 	}
 }
 
-// holder is a user with an amount.
+// holder pairs a user with the amount of a resource that the user holds.
 type holder struct {
 	user   string
 	amount int64
@@ -151,7 +151,8 @@ type holder struct {
 // maxHolders is the number of users that a rejection names.
 const maxHolders = 3
 
-// largest returns the users that hold the most of a resource, the largest first. It reads all users.
+// largest returns up to maxHolders users with the most of a resource, largest first. It scans all
+// users.
 func (h *holdings) largest(r resource) (top []holder) {
 	for user, own := range h.users.Scan {
 		if own[r] > 0 {

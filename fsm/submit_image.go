@@ -5,7 +5,8 @@ import (
 	"rcd/model"
 )
 
-// checkDefaultCommand rejects a job without a command as earlier builds do, so that their logs replay.
+// checkDefaultCommand rejects a job without a command below command.LevelImageOptions, so that Raft
+// logs from earlier versions replay identically.
 func (t *txn) checkDefaultCommand(s *model.JobSpec) outcome {
 	if s.Kind == model.KindJob && len(s.Command) == 0 && t.meta.Feature < command.LevelImageOptions {
 		return reject(command.BadRequest, "no command given")
@@ -13,10 +14,10 @@ func (t *txn) checkDefaultCommand(s *model.JobSpec) outcome {
 	return outcome{}
 }
 
-// inheritsImage reports whether a job inside a hold runs in the image of the hold, if that has one.
+// inheritsImage reports whether a job inside a hold uses the hold's image, if there is one.
 func inheritsImage(s *model.JobSpec) bool { return s.Image == "" && !s.OwnProgram() }
 
-// checkImageInside rejects options of containers for a job inside a hold that would run on the host.
+// checkImageInside rejects container options for a job in a hold that would run in no container.
 func checkImageInside(s *model.JobSpec, hold *model.Job) outcome {
 	if s.Image == "" && s.HasImageOptions() && (hold.Image == "" || s.OwnProgram()) {
 		return reject(command.BadRequest, "%s", model.ErrNoImage)
@@ -24,8 +25,9 @@ func checkImageInside(s *model.JobSpec, hold *model.Job) outcome {
 	return outcome{}
 }
 
-// inheritImage gives a job the container of its hold, unless it has an image of its own. The entrypoint and
-// the pull policy of a running job were for its own start, so only a hold passes them on.
+// inheritImage copies the hold's image and mounts to a job that inherits its container. hold can
+// also be a running job. Its entrypoint and pull policy then applied only to its own start, and are
+// not inherited.
 func inheritImage(row, hold *model.Job) {
 	if !inheritsImage(&row.JobSpec) {
 		return
@@ -49,7 +51,7 @@ func setUsedImage(row *model.Job, reported *model.UsedImage) {
 	}
 }
 
-// startsInImage reports whether the working directory of a job is not on its host.
+// startsInImage reports whether a job's working directory is inside its container image.
 func startsInImage(j *model.Job) bool {
 	if j.Image != "" && model.InImage(j.Cwd) {
 		return true

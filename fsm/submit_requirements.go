@@ -12,7 +12,7 @@ import (
 	"rcd/model/selector"
 )
 
-// hostSize is the memory and the CPUs of a host. A value that it has not reported is 0.
+// hostSize contains a host's memory in bytes and its CPU count. Unreported values are 0.
 type hostSize struct {
 	host         string
 	memory, cpus int64
@@ -31,7 +31,8 @@ func (h hostSize) suits(s *model.JobSpec) bool {
 	return h.memory >= s.MemoryBytes && h.cpus >= int64(s.CPUs)
 }
 
-// describe returns the values of the size that a job asks for, such as "64G of memory and 16 CPUs".
+// describe formats h, such as "64G of memory and 16 CPUs", omitting resources that s does not
+// request.
 func (h hostSize) describe(s *model.JobSpec) string {
 	var parts []string
 	if s.MemoryBytes != 0 {
@@ -43,7 +44,7 @@ func (h hostSize) describe(s *model.JobSpec) string {
 	return strings.Join(parts, " and ")
 }
 
-// wanted returns the memory and the CPUs that a job asks for, in words.
+// wanted formats a job's memory and CPU request for a message.
 func wanted(s *model.JobSpec) string {
 	return hostSize{memory: s.MemoryBytes, cpus: int64(s.CPUs)}.describe(s)
 }
@@ -57,7 +58,8 @@ func (t *txn) checkHostSize(device string, s *model.JobSpec) outcome {
 	return reject(command.NoMatchingDevice, "the job needs %s, and host %s has %s; request less, or use another host", wanted(s), d.Host, sizeOf(d).describe(s))
 }
 
-// checkRequirementsInside rejects a job that asks for what its hold cannot give it.
+// checkRequirementsInside rejects a job whose resource request does not fit its enclosing hold or
+// job h.
 func (t *txn) checkRequirementsInside(s *model.JobSpec, h *model.Job) outcome {
 	switch {
 	case s.NoGPU && model.CountDevices(h.Devices) > 0:
@@ -68,8 +70,8 @@ func (t *txn) checkRequirementsInside(s *model.JobSpec, h *model.Job) outcome {
 	return t.checkHostSize(h.Devices[0], s)
 }
 
-// blameRequirements replaces the message of a job for which too few devices match, if the cause is that it
-// asks for a slot, for memory or for CPUs.
+// blameRequirements rewrites a NoMatchingDevice message if the job's slot, memory or CPU request
+// caused the rejection.
 func (t *txn) blameRequirements(s *model.JobSpec, a outcome) outcome {
 	if a.Code != command.NoMatchingDevice || !s.HasRequirements() {
 		return a
@@ -82,12 +84,13 @@ func (t *txn) blameRequirements(s *model.JobSpec, a outcome) outcome {
 	return a
 }
 
-// unmetRequirement returns why no host meets the requirements of a job with a valid selector, or "" if one
-// does or they are not the cause.
+// unmetRequirement explains why no host meets a job's slot, memory or CPU request. It returns "" if
+// a host does, or if the request is not the cause. The selector must be valid.
 func (v *View) unmetRequirement(s *model.JobSpec) string {
 	if !s.HasRequirements() || s.Selector == "" {
 		return ""
 	}
+	// Match without the memory and CPU terms, to see whether they are the cause.
 	submitted := model.WithoutProtocol(s.Selector)
 	anySize := model.JobSpec{Selector: submitted, NoGPU: s.NoGPU}
 	anySize.SelectHosts()
@@ -109,8 +112,8 @@ func (v *View) unmetRequirement(s *model.JobSpec) string {
 	return fmt.Sprintf("no host with slots matches %q; see: rc devices --slots", short(submitted))
 }
 
-// largestHost returns the largest host with a matching device, or whether one suits the job. Hosts are
-// compared by their memory if none has enough, and else by their CPUs.
+// largestHost returns a matching host that is large enough for the job, and true. If there is none,
+// it returns the closest host, comparing memory up to the requested amount and then CPUs.
 func (v *View) largestHost(sel selector.Selector, s *model.JobSpec) (largest hostSize, suits bool) {
 	for _, d := range v.devices.scan {
 		if d.Absent || !sel.MatchStable(d.Label) {

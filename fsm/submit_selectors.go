@@ -8,7 +8,7 @@ import (
 // levelNominal is the feature level of scheduler.Scheduler.Nominal, and of the operators > and <.
 const levelNominal = command.LevelResults
 
-// parseSelector returns a selector that compares as the scheduler does at the feature level of v. The
+// parseSelector parses a selector with the scheduler's comparison rules at v's feature level. The
 // error is a *selector.Error.
 func (v *View) parseSelector(text string) (selector.Selector, error) {
 	if v.meta.Feature >= levelNominal {
@@ -30,14 +30,15 @@ func (v *View) parseNewSelector(text string) (selector.Selector, error) {
 	return parsed, parsed.CheckUnits()
 }
 
-// lastSelector is the last valid selector of a submit. Submits in a row mostly have the same.
+// lastSelector caches the most recently submitted valid selector, which consecutive submissions
+// usually share.
 type lastSelector struct {
 	text   string
-	level  uint32 // the feature level with which it was parsed; 0: none was
+	level  uint32 // the feature level used for parsing, or 0 if the cache is empty
 	parsed selector.Selector
 }
 
-// parse returns the result of v.parseNewSelector.
+// parse returns the result of v.parseNewSelector, from the cache if possible.
 func (l *lastSelector) parse(v *View, text string) (selector.Selector, error) {
 	if l.level == v.meta.Feature && l.text == text {
 		return l.parsed, nil

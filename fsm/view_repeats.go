@@ -12,7 +12,7 @@ import (
 // MaxRepeats limits the result of View.RepeatsOf.
 const MaxRepeats = 10
 
-// repeatedBy returns what a job repeats, as a key of View.repeats.
+// repeatedBy returns the job or array that j reruns, as a key for View.repeats.
 func repeatedBy(j *model.Job) []model.Dependency {
 	if j == nil || j.Repeats == nil {
 		return nil
@@ -22,8 +22,9 @@ func repeatedBy(j *model.Job) []model.Dependency {
 
 func sharesSubmit(j *model.Job) bool { return j.Array != 0 }
 
-// RepeatsOf returns the first stored job of the newest submits that repeat a job or an array, oldest first. For an
-// array, they include those that repeat one of its members. The caller owns the slice.
+// RepeatsOf returns the newest reruns of a job or array, oldest first, each represented by its
+// first unpruned job. An array's reruns include those of individual members. The caller owns the
+// slice.
 func (v *View) RepeatsOf(of model.Dependency) []*model.Job {
 	jobs := v.repeatsBetween(parentKey(of), parentKey(of))
 	if a := v.Array(of.Job); of.Array && a != nil {
@@ -33,7 +34,8 @@ func (v *View) RepeatsOf(of model.Dependency) []*model.Job {
 	return jobs[max(len(jobs)-MaxRepeats, 0):]
 }
 
-// repeatsBetween returns a job of each of the last entries whose parentKey is in a range.
+// repeatsBetween returns one job from each of the last MaxRepeats index entries whose parentKey is
+// between low and high, inclusive.
 func (v *View) repeatsBetween(low, high int64) (jobs []*model.Job) {
 	v.repeats.byParent.tree.Descend(scheduler.Order{At: high, Number: math.MaxUint64}, func(k scheduler.Order) bool {
 		if k.At < low {

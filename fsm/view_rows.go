@@ -7,7 +7,8 @@ import (
 	"rcd/model"
 )
 
-// Rows are the contents of a lease table without leases that does not come from a log of this build.
+// Rows describes a lease table that is built directly, instead of by applying this version's Raft
+// log. It cannot contain leases.
 type Rows struct {
 	Index              uint64 // of the last entry
 	NowNS, UptimeNS    int64  // cluster time and uptime at that entry

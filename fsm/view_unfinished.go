@@ -25,22 +25,23 @@ func (f *UnfinishedFilter) matches(j *model.Job) bool {
 	return (f.Submitter == "" || j.Submitter == f.Submitter) && (f.Name == "" || j.Name == f.Name)
 }
 
-// Selects reports whether a job passes the filter, in whatever state it is.
+// Selects reports whether a job passes the filter, regardless of its state.
 func (f *UnfinishedFilter) Selects(j *model.Job) bool {
 	return f.matches(j) && (len(f.Numbers) == 0 || slices.Contains(f.Numbers, j.Number))
 }
 
-// Listed is a job that has not ended, with its position among all jobs.
+// Listed is an unfinished job with its position in the unfiltered queue.
 type Listed struct {
 	Job *model.Job
-	// Place counts from 1 among the jobs of Queued that name the same devices, or none. It is 0 for other jobs.
+	// Place is the 1-based position among the jobs in View.Queued that are pinned to the same
+	// devices, or likewise unpinned. It is 0 for jobs outside View.Queued.
 	Place int
-	// Position counts from 1 among the jobs of AllQueued. It is 0 for a job that has devices.
+	// Position is the 1-based position in View.AllQueued, or 0 for a placed job.
 	Position int
 }
 
-// Unfinished yields the matching jobs of Active, and then those of AllQueued. A filter finds its jobs in the
-// indexes. Their places cost a scan of the keys of the queue, up to the last of them.
+// Unfinished yields the matching jobs from Active, followed by those from AllQueued. Filters use
+// the indexes, but computing positions scans the queue's keys up to the last match.
 func (v *View) Unfinished(f UnfinishedFilter) iter.Seq[Listed] {
 	return func(yield func(Listed) bool) {
 		var active, queued []*model.Job
@@ -87,7 +88,7 @@ func (v *View) matching(f *UnfinishedFilter, state model.JobState) (rows []*mode
 		}
 		first := last
 		if j := v.jobs.get(last); j.InArray() && state == model.JobQueued {
-			first = j.Array // the members are neighbours, so one search finds all
+			first = j.Array // members are numbered consecutively, so one scan finds them all
 		}
 		for number, j := range v.jobs.from(first) {
 			if number > last {
@@ -114,7 +115,7 @@ func (v *View) listQueue(yield func(Listed) bool) {
 	}
 }
 
-// listAmongQueue yields those of the jobs that AllQueued has, in its order.
+// listAmongQueue yields the given jobs in AllQueued order, skipping any that AllQueued omits.
 func (v *View) listAmongQueue(jobs []*model.Job, yield func(Listed) bool) {
 	sought := make(map[uint64]*model.Job, len(jobs)) // never iterated
 	var gated []Listed
@@ -146,7 +147,7 @@ func (v *View) listAmongQueue(jobs []*model.Job, yield func(Listed) bool) {
 	}
 }
 
-// places yields the number of each job of Queued, with its place and position but without its row.
+// places yields the number, Place and Position of each job in Queued, leaving Listed.Job nil.
 func (v *View) places(yield func(uint64, Listed) bool) {
 	position, unpinned := 0, 0
 	pinned := map[string]int{} // never iterated
