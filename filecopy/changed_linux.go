@@ -6,7 +6,8 @@ import (
 	"syscall"
 )
 
-// changeTime returns the time of the last change of a file in Unix nanoseconds, which no program can set.
+// changeTime returns a file's ctime in Unix nanoseconds. Unlike the modification time, programs
+// cannot set it.
 func changeTime(info fs.FileInfo) int64 {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
 		return stat.Ctim.Nano()

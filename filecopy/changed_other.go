@@ -7,5 +7,5 @@ import (
 	"math"
 )
 
-// changeTime lets every file count as changed: only Linux hosts run jobs.
+// changeTime treats every file as changed. The real value matters only on hosts, which run Linux.
 func changeTime(fs.FileInfo) int64 { return math.MaxInt64 }

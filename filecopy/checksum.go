@@ -6,10 +6,12 @@ import (
 	"hash/crc32"
 )
 
-// newChecksum returns the checksum for the transfer of a file: a crcPair if quick, or SHA-256.
+// newChecksum returns the hash that verifies a transferred file: a crcPair if quick is set, and
+// SHA-256 otherwise.
 //
-// A file that is sent from its start needs a check only against errors on the way, for which SHA-256
-// would be the largest cost of a copy. SHA-256 decides whether bytes that were not sent are equal.
+// A file sent in full only needs protection against corruption in transit, and SHA-256 would
+// dominate the cost of the copy. SHA-256 is used to prove that data already at the destination
+// matches the source.
 func newChecksum(quick bool) hash.Hash {
 	if quick {
 		return crcPair{crc32.NewIEEE(), crc32.New(crc32.MakeTable(crc32.Castagnoli))}
@@ -17,7 +19,7 @@ func newChecksum(quick bool) hash.Hash {
 	return sha256.New()
 }
 
-// crcPair is a checksum of 64 bits: the two CRCs that common CPUs compute in hardware.
+// crcPair is a 64-bit checksum made of the two CRC-32 variants that common CPUs accelerate.
 type crcPair [2]hash.Hash32
 
 func (c crcPair) Write(p []byte) (int, error) {

@@ -13,8 +13,8 @@ import (
 	"rcd/internal/room"
 )
 
-// ConfinedCommand is the command of rcd for a copy that can only download the files of a job. Its arguments are
-// the group that owns the host, and the directories of the job.
+// ConfinedCommand is the rcd subcommand that serves a download-only copy of a job's files. Its
+// arguments are the group that owns the host, followed by the job's directories.
 const ConfinedCommand = "copy-confined"
 
 // ServeConfined is like Serve, but rejects uploads and sends only files inside dirs. group appears
@@ -93,7 +93,8 @@ func (c *confinedFiles) hasEntry(name string) bool {
 	return c.has(name)
 }
 
-// leadsIn reports whether a name is a parent of one of the directories. An absolute pattern passes through these.
+// leadsIn reports whether name is an allowed directory or one of its ancestors. Expanding an
+// absolute pattern requires an lstat of each ancestor.
 func (c *confinedFiles) leadsIn(name string) bool {
 	path := resolved(name)
 	return path != "" && slices.ContainsFunc(c.dirs, func(dir string) bool { return isIn(dir, path) })

@@ -9,14 +9,15 @@ import (
 	"rcd/internal/room"
 )
 
-// ErrDeleted means that the host no longer has the directory of the job. The text of the error states when and why
-// it was deleted. Such an error also matches ErrNotFound.
+// ErrDeleted means that the host has deleted the job's directory. Errors that match it also match
+// ErrNotFound, and their message says when and why the directory was deleted.
 var ErrDeleted = errors.New("the host has deleted the directory of the job")
 
-// deletion is what the host has deleted of the directory in which Serve works. The zero value is nothing.
+// deletion describes what the host has deleted from the job's directory. The zero value means that
+// nothing was deleted.
 type deletion room.Deleted
 
-// covers reports whether a path of a request is in the directory of the job.
+// covers reports whether a requested path is inside the affected job directory.
 func (d deletion) covers(name string) bool {
 	if d.Dir == "" || name == "~" || strings.HasPrefix(name, "~/") {
 		return false
@@ -28,12 +29,13 @@ func (d deletion) coversAny(r *request) bool {
 	return d.covers(string(r.Path)) || slices.ContainsFunc(r.More, func(name []byte) bool { return d.covers(string(name)) })
 }
 
-// refuses reports whether a request names a directory that is gone.
+// refuses reports whether r requests a path in a job directory that was deleted entirely.
 func (d deletion) refuses(r *request) bool { return d.All && d.coversAny(r) }
 
 func (d deletion) refusal() error { return &userError{d.Message, errors.Join(ErrDeleted, ErrNotFound)} }
 
-// explain adds the deletion to the error of a missing source, or to the notes of a pull that may lack files.
+// explain tells the user about a partial deletion. It appends the explanation to a not-found error,
+// or sends it as a note if the pull may be missing files.
 func (d deletion) explain(r *request, s *source, err error) error {
 	switch {
 	case !d.coversAny(r):

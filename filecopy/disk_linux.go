@@ -11,8 +11,8 @@ import (
 // syncFileSystem flushes the file system that contains f.
 func syncFileSystem(f *os.File) error { return unix.Syncfs(int(f.Fd())) }
 
-// checkHostReserve returns an error if new files would reach into the reserve, where the agent
-// begins to evict results that exist nowhere else.
+// checkHostReserve returns an error if the new files would use the host's reserved disk space. The
+// agent would then start evicting results that have no other copy.
 func checkHostReserve(dir string, bytes, files int64) error {
 	d, err := room.Stat(dir)
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 	"rcd/internal/room"
 )
 
-// revisionEdits is the first revision with opEdits.
+// revisionEdits is the first protocol revision that supports opEdits.
 const revisionEdits = 4
 
-// ExchangeEdits calls talk with a stream to the agent on the other side of conn, where Serve must run.
-// The messages on it are internal to rc push. It uses only o.Silence, and closes conn. The error can be
-// a *RemoteError, and match ErrOldHost and ErrSilent.
+// ExchangeEdits opens a stream to the host's agent and passes it to talk, which speaks the internal
+// rc push protocol. The peer on conn must run Serve. ExchangeEdits ignores all options except
+// o.Silence, and closes conn. The error can be a *RemoteError, or match ErrOldHost or ErrSilent.
 func ExchangeEdits(ctx context.Context, conn io.ReadWriteCloser, talk func(io.ReadWriter) error, o Options) error {
 	l := newLink(conn)
 	_, stop := l.guard(ctx, o.Silence)
@@ -38,7 +38,8 @@ func ExchangeEdits(ctx context.Context, conn io.ReadWriteCloser, talk func(io.Re
 	return stop(err)
 }
 
-// dataStream presents the kindData messages of a link as a stream, which kindDone ends.
+// dataStream adapts a link's kindData messages to an io.ReadWriter. A kindDone message reads as
+// io.EOF.
 type dataStream struct {
 	link   *link
 	unread []byte

@@ -10,9 +10,9 @@ import (
 	"rcd/internal/room"
 )
 
-// fileSystem has the files of a source: the disks of this machine, or an fs.FS.
+// fileSystem is the storage that a sender reads from: the local disks or an fs.FS.
 type fileSystem interface {
-	// These take names as the user has written them, and follow links as package os does.
+	// These methods take user-supplied paths, and follow symlinks as package os does.
 	stat(name string) (fs.FileInfo, error)
 	lstat(name string) (fs.FileInfo, error)
 	readLink(name string) (string, error)
@@ -21,18 +21,19 @@ type fileSystem interface {
 
 	// enter checks that the directory of an origin can be read.
 	enter(o *origin) error
-	// These take a path below an origin, and follow no link out of it. openIn ignores the path if the origin is a file.
+	// These methods take a path relative to an origin, and never follow a symlink out of it. openIn
+	// ignores the path if the origin is a file.
 	readDirIn(o *origin, below string) ([]fs.DirEntry, error)
 	readLinkIn(o *origin, below string) (string, error)
 	openIn(o *origin, below string) (openFile, error)
 
 	same(a, b fs.FileInfo) bool
-	// unchanged is entry.Unchanged.
+	// unchanged reports whether the job started with this file and has not modified it.
 	unchanged(fs.FileInfo) bool
 	close()
 }
 
-// openFile is a file of a source.
+// openFile is a source file opened for reading.
 type openFile interface {
 	fs.File
 	io.Seeker
@@ -40,12 +41,12 @@ type openFile interface {
 
 // localFiles is the fileSystem of this machine.
 type localFiles struct {
-	prepared int64   // see room.PreparedEnv; 0: unknown
+	prepared int64   // when the job's directory was ready (room.PreparedEnv), or 0 if unknown
 	current  *origin // the directory that is open in dirs, or nil
 	dirs     dirs
 }
 
-// hostFiles returns the fileSystem of a copy that an agent has started.
+// hostFiles returns the local fileSystem for a copy process started by an agent.
 func hostFiles() *localFiles { return &localFiles{prepared: room.PreparedFromEnv()} }
 
 func (*localFiles) stat(name string) (fs.FileInfo, error)      { return os.Stat(name) }
@@ -59,7 +60,8 @@ func (l *localFiles) unchanged(info fs.FileInfo) bool {
 	return l.prepared != 0 && changeTime(info) < l.prepared
 }
 
-// enter opens the directory of an origin in dirs. Only one is open, because there can be thousands.
+// enter opens an origin's directory and closes the previous one. A copy can have thousands of
+// origins, so they cannot all stay open.
 func (l *localFiles) enter(o *origin) error {
 	if l.current == o {
 		return nil
@@ -104,7 +106,7 @@ func (l *localFiles) readLinkIn(o *origin, below string) (string, error) {
 	return l.dirs.root.Readlink(below)
 }
 
-// openIn never waits for the other end of a pipe that has replaced the file.
+// openIn uses O_NONBLOCK so that it cannot hang if the file has been replaced by a named pipe.
 func (l *localFiles) openIn(o *origin, below string) (openFile, error) {
 	if !o.info.IsDir() {
 		return os.OpenFile(o.path, os.O_RDONLY|syscall.O_NONBLOCK, 0)

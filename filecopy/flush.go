@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// maxSyncedEntries is the size of a copy up to which each entry is flushed separately. Flushing the
-// whole file system takes only one call, but also waits for whatever running jobs have written.
+// maxSyncedEntries is the largest number of entries that are flushed individually. Larger copies
+// flush the whole file system, which takes one call but also waits for data written by running
+// jobs.
 const maxSyncedEntries = 64
 
 // Tests replace these, because a flush has no visible effect.
@@ -45,7 +46,7 @@ func (r *receiver) syncEntries() error {
 		}
 	}
 	for _, name := range names {
-		// A file that has not arrived was already reported.
+		// Files that failed to transfer have already been reported.
 		if err := syncAt(r.target.root, name, syncFile); err != nil && !os.IsNotExist(err) {
 			return err
 		}
@@ -77,7 +78,8 @@ func syncAt(root *os.Root, name string, sync func(*os.File) error) error {
 	return sync(f)
 }
 
-// whileWorking runs a slow disk operation to its end, and keeps the other side from timing out.
+// whileWorking runs a slow disk operation while sending keepalives, so that the peer does not time
+// out. Once the operation has started, canceling ctx does not interrupt it.
 func (l *link) whileWorking(ctx context.Context, operation func() error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -23,14 +23,14 @@ type Guard interface {
 
 // Arrival describes an incoming file or link whose name already exists at the destination.
 type Arrival struct {
-	Name     string    // without its directory
-	Size     int64     // of a file
-	Modified time.Time // of a file
-	Target   string    // of a link
+	Name     string    // base name
+	Size     int64     // files only
+	Modified time.Time // files only
+	Target   string    // symlinks only
 	// Unchanged is set if the job started with this file and did not modify it. Older hosts never
 	// set it.
 	Unchanged bool
-	// Path is Name with its directories below the source, separated by slashes.
+	// Path is the slash-separated path relative to the source.
 	Path string
 }
 
@@ -40,7 +40,7 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 		return false
 	}
 	source := string(e.Path)
-	if i == 0 { // the only file; it has a Name if a pattern has matched it
+	if i == 0 { // a single-file copy; Name is set only if a pattern matched the file
 		source = string(e.Name)
 	}
 	isSource := i == 0 || len(r.sources) > 1
@@ -51,6 +51,7 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 	if isSource && slices.ContainsFunc(r.sources, func(from string) bool { return nameOf(from) == source }) {
 		return false
 	}
+	// An entry that already matches the local file needs no protection.
 	if e.Type == typeLink {
 		if to, err := dir.Readlink(name); err == nil && to == string(e.Target) {
 			return false

@@ -7,15 +7,15 @@ import (
 	"slices"
 )
 
-// hole is the shortest run of zeros that is not written.
+// hole is a block of zeros. Its length is the smallest hole that holeWriter creates.
 var hole [64 << 10]byte
 
-// holeWriter appends to a file whose offset is at its end. Long runs of zeros become holes, so that a sparse file
-// stays sparse, whatever the version of its sender.
+// holeWriter appends to a file, turning long runs of zeros into holes. Sparse files thus stay
+// sparse without any support from the sender. The file offset must be at the end of the file.
 type holeWriter struct{ file *os.File }
 
 func (w holeWriter) Write(data []byte) (written int, err error) {
-	end := 0 // data[written:end] is to be written
+	end := 0 // data[written:end] is pending
 	for piece := range slices.Chunk(data, len(hole)) {
 		if !bytes.Equal(piece, hole[:]) {
 			end += len(piece)
@@ -34,7 +34,8 @@ func (w holeWriter) Write(data []byte) (written int, err error) {
 	return written + n, err
 }
 
-// skip extends the file at once, because an interrupted copy continues at its size.
+// skip appends a hole of n bytes. It extends the file immediately, because an interrupted copy
+// resumes from the file's size.
 func (w holeWriter) skip(n int) error {
 	size, err := w.file.Seek(int64(n), io.SeekCurrent)
 	if err != nil {

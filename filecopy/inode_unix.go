@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// inodeOf returns a file's inode number, and a text that identifies its file system among those of
-// all machines. Each is zero if it is unknown.
+// inodeOf returns a file's inode number and a file system ID that is unique across machines.
+// Unknown values are zero.
 func inodeOf(info fs.FileInfo) (inode uint64, disk string) {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {

@@ -9,20 +9,21 @@ import (
 	"time"
 )
 
-// ownerBits are the permissions of a directory that always follow the source.
+// ownerBits are the directory permissions that are always copied from the source.
 const ownerBits fs.FileMode = 0o700
 
-// specialBits are never sent. A directory keeps those that it has, or has inherited from its parent.
+// specialBits are never transferred. A destination directory retains its existing or inherited
+// special bits.
 const specialBits = fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky
 
-// isRefused reports whether an error means that the file system or the owner of a file does not
-// permit an operation, as SMB and FAT do for permissions and links.
+// isRefused reports whether err means that an operation is not permitted or not supported. For
+// example, SMB and FAT can reject chmod and symlinks.
 func isRefused(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL)
 }
 
-// optional ignores that permissions or times cannot be set, with one note for the whole copy. The
-// contents matter more.
+// optional suppresses an error that matches isRefused, and warns once per copy. Being unable to set
+// permissions or timestamps should not prevent copying the contents.
 func (r *receiver) optional(err error) error {
 	if !isRefused(err) {
 		return err
@@ -33,12 +34,12 @@ func (r *receiver) optional(err error) error {
 	return nil
 }
 
-// setMetadata sets the permissions and the time of an existing file.
+// setMetadata sets an existing file's permissions and timestamps.
 func (r *receiver) setMetadata(dir *os.Root, name string, mode fs.FileMode, modified time.Time) error {
 	return errors.Join(r.optional(dir.Chmod(name, mode)), r.optional(dir.Chtimes(name, modified, modified)))
 }
 
-// setDirMode sets those permissions of a directory that are in mask.
+// setDirMode updates only the directory permission bits selected by mask.
 func (r *receiver) setDirMode(dir *os.Root, name string, mode, mask fs.FileMode) error {
 	info, err := dir.Stat(name)
 	if err != nil {
@@ -51,8 +52,9 @@ func (r *receiver) setDirMode(dir *os.Root, name string, mode, mask fs.FileMode)
 	return nil
 }
 
-// completeDir sets the permissions and the time of a directory, after all that is in it. One that
-// existed before keeps the permissions of its group and of others, who may share it.
+// completeDir sets a directory's permissions and timestamps after its contents have been written.
+// If the destination already existed, only the owner's permissions change, because other users may
+// share the directory.
 func (r *receiver) completeDir(e *entry) error {
 	name, mask := string(e.Path), ownerBits
 	if r.target.parent != nil {
@@ -65,7 +67,8 @@ func (r *receiver) completeDir(e *entry) error {
 	return unlessForeign(r.target.root.Chtimes(name, modified, modified))
 }
 
-// unlessForeign ignores that the time of a directory cannot be set, which is usual for a shared one.
+// unlessForeign suppresses a refusal to set a directory's timestamps, which is expected if another
+// user owns the directory.
 func unlessForeign(err error) error {
 	if isRefused(err) {
 		return nil

@@ -14,21 +14,21 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// names finds the entries of a list that the destination cannot store under their names. That depends
-// on the disk, not on the system: Linux mounts exFAT, and macOS has disks that keep case apart. So a
-// doubtful name is tried on the disk.
+// names detects file names that the destination rejects or treats as duplicates. The rules depend
+// on the file system rather than the operating system: Linux can mount exFAT, and macOS volumes can
+// be case-sensitive. Questionable names are therefore tested on the destination itself.
 type names struct {
 	try      nameTrial
-	accepted map[foldedName][]string // the last parts of the accepted paths
-	storable map[[2]string]bool      // the directories and doubtful characters that have passed a trial
-	omitted  map[string]bool         // paths
+	accepted map[foldedName][]string // base names accepted so far
+	storable map[[2]string]bool      // {directory, doubtful characters} pairs that passed a test
+	omitted  map[string]bool         // skipped paths
 }
 
-// nameTrial reports whether a directory of the destination can have a file with this name, and which of
-// the other names would then open that file, if any.
+// nameTrial tests whether name can be created in the destination directory dir. If one of others
+// would refer to the same file, it is returned as alias.
 type nameTrial func(dir, name string, others []string) (storable bool, alias string)
 
-// foldedName is equal for all names in a directory that some disk treats as one.
+// foldedName is a map key that groups the names in a directory that might collide.
 type foldedName struct{ dir, name string }
 
 const unsupportedName = "the destination does not support the name"
@@ -37,7 +37,8 @@ func newNames(try nameTrial) names {
 	return names{try: try, accepted: map[foldedName][]string{}, storable: map[[2]string]bool{}, omitted: map[string]bool{}}
 }
 
-// admit records the next path of the list. It returns why the entry must be left out, or "".
+// admit checks and records the next listed path. It returns the reason to skip the entry, or "" to
+// accept it.
 func (n *names) admit(entry string) (problem string) {
 	defer func() {
 		if problem != "" {
@@ -53,7 +54,7 @@ func (n *names) admit(entry string) (problem string) {
 	}
 	key, doubtful := foldedName{dir, fold(name)}, doubtfulCharacters(name)
 	others := n.accepted[key]
-	if slices.Contains(others, name) { // two sources have it
+	if slices.Contains(others, name) { // two sources contain the same path
 		return ""
 	}
 	mayBeUnsupported := doubtful != "" && !n.storable[[2]string{dir, doubtful}]
@@ -71,15 +72,15 @@ func (n *names) admit(entry string) (problem string) {
 	return ""
 }
 
-// fold removes the differences that disks ignore: case, the composition of accents (macOS), and dots
-// and spaces at the end (Windows).
+// fold removes the differences that some file systems ignore: case, Unicode normalization (macOS),
+// and trailing dots and spaces (Windows).
 func fold(name string) string {
 	name = norm.NFD.String(strings.TrimRight(name, ". "))
 	name = strings.Map(func(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }, name)
 	return strings.ReplaceAll(name, "ß", "ss")
 }
 
-// doubtfulCharacters returns the characters of a name that some disk rejects.
+// doubtfulCharacters returns the characters in name that some file systems reject.
 func doubtfulCharacters(name string) string {
 	var found []rune
 	for i, r := range name {
@@ -91,8 +92,9 @@ func doubtfulCharacters(name string) string {
 	return string(found)
 }
 
-// tryName is the nameTrial of a real disk. It uses a new directory, which inherits the rules of its
-// parent. A disk that is full or read-only passes, so that the copy reports that.
+// tryName implements nameTrial by creating the file in a temporary subdirectory, which inherits its
+// parent's naming rules. If the disk is full or read-only, the name is accepted so that the copy
+// reports the real problem.
 func (t *target) tryName(dir, name string, others []string) (storable bool, alias string) {
 	scratch := path.Join(dir, partName(rand.Text(), 0))
 	if t.root.Mkdir(scratch, ownerBits) != nil {

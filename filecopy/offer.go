@@ -18,10 +18,11 @@ import (
 // the caller can replace a sender that fails. Then PullOffers presents the merged list to an
 // ordinary Pull, and routes each file request to the right sender.
 
-// Offer is the list of files that one side has sent for a pull. It must be passed to PullOffers, or closed.
+// Offer is a sender's file list, with the open connection for downloading those files. The caller
+// must pass it to PullOffers or close it.
 type Offer struct {
-	// Attempt is the job attempt that left the files. Set it if the offers of a pull come from
-	// different attempts, and pass those of the latest attempt first.
+	// Attempt is the job attempt that the files come from. When combining different attempts, set
+	// it on every offer and pass the latest attempt's offers first.
 	Attempt uint32
 
 	link   *link
@@ -29,12 +30,12 @@ type Offer struct {
 	list   []entry
 	listed listed
 	failed bool
-	// selected has the paths that Select has left; nil: all.
+	// selected contains the paths chosen by Select, or is nil to include every path.
 	selected map[string]bool
 }
 
-// Request starts a Pull, and returns when the other side has listed its files. After an error, which is as
-// for Pull, conn is closed.
+// Request starts a pull and returns the sender's file list without downloading any files. It
+// returns the same errors as Pull, and closes conn on failure.
 func Request(ctx context.Context, conn io.ReadWriteCloser, from string, o Options) (*Offer, error) {
 	return requestOffer(ctx, conn, pullRequest(from, o), o)
 }
@@ -56,7 +57,7 @@ func requestOffer(ctx context.Context, conn io.ReadWriteCloser, ask *request, o 
 }
 
 func (o *Offer) receiveList() error {
-	r := &receiver{} // it checks the entries
+	r := &receiver{} // used only to validate and collect the entries
 	r.changed.L = &r.mu
 	for {
 		k, body, err := o.link.receive(o.note)
@@ -76,7 +77,7 @@ func (o *Offer) receiveList() error {
 	}
 }
 
-// Close ends the pull of an offer that is not used.
+// Close cancels an unused offer and closes its connection.
 func (o *Offer) Close() { o.link.close(errors.New("the client has cancelled the copy")) }
 
 // Failed reports whether this sender or its connection caused PullOffers to fail.
@@ -85,8 +86,8 @@ func (o *Offer) Failed() bool { return o.failed }
 // offered is an entry of the merged list.
 type offered struct {
 	entry
-	by    int // the offer
-	index int // in its list
+	by    int // index of the offer that supplies the entry
+	index int // index in that offer's list
 }
 
 func (o *Offer) copyOf(e entry) rankcopy.Copy {
@@ -100,7 +101,7 @@ func mergeLists(offers []*Offer) []offered {
 	first := offers[0].list[0]
 	several := slices.ContainsFunc(offers, func(o *Offer) bool { return o.list[0].Several || string(o.list[0].Name) != string(first.Name) })
 	var all []offered
-	if several { // a pattern has other matches on each side
+	if several { // multiple top-level names need a synthetic root directory
 		all = append(all, offered{entry: entry{Path: []byte("."), Type: typeDir, Mode: 0o755, Modified: time.Now().UnixNano(), Several: true}})
 	}
 	places := map[string]int{}
@@ -123,7 +124,7 @@ func mergeLists(offers []*Offer) []offered {
 			}
 		}
 	}
-	hidden := map[string]bool{} // paths that are no directories of the result
+	hidden := map[string]bool{} // paths whose children must be dropped
 	return slices.DeleteFunc(all, func(e offered) bool {
 		name := string(e.Path)
 		below := hidden[path.Dir(name)]
@@ -142,7 +143,7 @@ func PullOffers(ctx context.Context, offers []*Offer, from, to string, o Options
 	here, there := net.Pipe()
 	m := &merger{link: newLink(there), offers: offers, list: mergeLists(offers), note: func(string) {}}
 	var work sync.WaitGroup
-	work.Go(func() { _, _ = m.run() }) // Pull has the same outcome
+	work.Go(func() { _, _ = m.run() }) // Pull reports any failure
 	result, err := Pull(ctx, inProcess{here}, from, to, o)
 	work.Wait()
 	if err != nil && m.culprit != nil && ctx.Err() == nil {
@@ -157,22 +158,23 @@ type merger struct {
 	offers []*Offer
 	list   []offered
 	note   func(string) // for notes from the receiver
-	meter  *relayMeter  // or nil; guarded by sending
+	meter  *relayMeter  // optional; guarded by sending
 
-	sending sync.Mutex // held from the begin of a file to its end
+	sending sync.Mutex // held from a file's kindBegin message to its kindEnd
 
 	mu      sync.Mutex     // guards the fields below
-	wanted  map[[2]int]int // the indexes in list of the requested files, by offer and index
-	ended   bool           // the receiver has, so that errors of the offers are consequences
-	culprit *Offer         // the first that has failed before that, with cause
+	wanted  map[[2]int]int // maps a requested {offer, index in offer} to its index in list
+	ended   bool           // the receiver has finished, so later sender errors are ignored
+	culprit *Offer         // the first offer that failed; cause is its error
 	cause   error
 }
 
+// run relays messages until the receiver finishes, and then closes all connections.
 func (m *merger) run() (done, error) {
 	m.wanted = map[[2]int]int{}
 	var work sync.WaitGroup
 	for by, o := range m.offers {
-		o.link.alive = func() { _ = m.link.working() } // the next message gets the same error
+		o.link.alive = func() { _ = m.link.working() } // a failure recurs on the next send
 		work.Go(func() { m.forwardFiles(by) })
 	}
 	work.Go(func() { _ = m.sendList() }) // it fails only if the receiver has ended
@@ -183,7 +185,7 @@ func (m *merger) run() (done, error) {
 	for _, o := range m.offers {
 		work.Go(func() {
 			if err == nil {
-				_ = o.link.sendValue(kindDone, done{Path: finished.Path, Revision: revision}) // the files have arrived
+				_ = o.link.sendValue(kindDone, done{Path: finished.Path, Revision: revision}) // the files are already received
 			}
 			o.link.close(err)
 		})
@@ -224,7 +226,8 @@ func (m *merger) sendList() error {
 	return m.link.sendValue(kindListed, all)
 }
 
-// forwardWants passes each request of the receiver to the offer with the file, until the receiver has ended.
+// forwardWants routes each file request to the sender that offered the file, until the receiver
+// finishes.
 func (m *merger) forwardWants() (finished done, err error) {
 	for {
 		k, body, err := m.link.receive(m.note)
@@ -233,7 +236,7 @@ func (m *merger) forwardWants() (finished done, err error) {
 			return finished, err
 		case k == kindDone:
 			return finished, decode(body, &finished)
-		case k != kindWant: // the request, which the offers have had
+		case k != kindWant: // the initial request, which the senders have already received
 			continue
 		}
 		var w want
@@ -266,7 +269,7 @@ func (m *merger) forwardFiles(by int) {
 			err = m.forward(by, k, body)
 		}
 		if err != nil {
-			m.fail(o, err) // before another file can follow a part of this one
+			m.fail(o, err) // before unlocking, so that no file follows a truncated one
 		}
 		if inFile && (err != nil || k == kindEnd) {
 			m.sending.Unlock()

@@ -12,18 +12,20 @@ import (
 	"strings"
 )
 
-// RequestFS is Request for the files of fsys, which this process reads. Relative names start at its root, and others
-// do not exist. Its files must implement io.Seeker, and FileInfo.Sys must differ between its directories. A FileInfo with
-// a method Received() bool reports with it that the job has not changed the file.
+// RequestFS is like Request, but serves the files from fsys within this process. Relative paths
+// start at the root of fsys, and paths outside it do not exist.
 //
-// If a file cannot be read, PullOffers fails with that error.
+// Files must implement io.Seeker, and FileInfo.Sys must be unique for each directory. A FileInfo
+// may implement Received() bool to report that the job started with the file and did not change it.
+//
+// If reading a file fails, PullOffers returns that error.
 func RequestFS(ctx context.Context, fsys fs.FS, from string, o Options) (*Offer, error) {
 	here, there := net.Pipe()
 	serving, fail := context.WithCancelCause(ctx)
 	served := &servedFS{Conn: here, serving: serving, done: make(chan struct{})}
 	files := &fsFiles{fsys: fsys, fail: func(err error) {
 		fail(err)
-		_ = there.Close() // at once, so that the other side gets the error itself, and not its text
+		_ = there.Close() // close now, so that the caller sees the error value, not just its text
 	}}
 	go func() {
 		defer close(served.done)
@@ -33,10 +35,10 @@ func RequestFS(ctx context.Context, fsys fs.FS, from string, o Options) (*Offer,
 	return Request(ctx, served, from, o)
 }
 
-// servedFS is the connection to the goroutine of RequestFS.
+// servedFS is the connection to the sender goroutine that RequestFS starts.
 type servedFS struct {
 	net.Conn
-	serving context.Context // its cause is the error of a file
+	serving context.Context // canceled with the cause if reading a file fails
 	stop    func()
 	done    chan struct{}
 }
@@ -65,19 +67,20 @@ func (s *servedFS) Close() error {
 	return err
 }
 
-// fsFiles is the fileSystem of RequestFS.
+// fsFiles adapts an fs.FS to the fileSystem interface.
 type fsFiles struct {
 	fsys fs.FS
 	fail func(error) // ends the copy
 }
 
-// fsName returns the name in an fs.FS for one that a user has written, or false if it is outside.
+// fsName converts a user-supplied path to an fs.FS name. It returns false if the path is outside
+// the root.
 func fsName(name string) (string, bool) {
 	name = path.Clean(filepath.ToSlash(name))
 	return name, name == "." || isLocal(name)
 }
 
-// inFS calls a function of package fs with a name that a user has written.
+// inFS calls an io/fs function, such as fs.Stat, on a user-supplied path.
 func inFS[T any](f *fsFiles, name string, call func(fs.FS, string) (T, error)) (result T, err error) {
 	clean, inside := fsName(name)
 	if !inside {
@@ -138,7 +141,8 @@ func (f *fsFiles) openIn(o *origin, below string) (openFile, error) {
 	return fsFile{seeks, f.fail}, nil
 }
 
-// fsFile ends the copy if it cannot be read. The cause, such as a lost connection, would hit the other files too.
+// fsFile aborts the whole copy on a read error, because the cause, such as a lost connection, would
+// affect the other files too.
 type fsFile struct {
 	openFile
 	fail func(error)

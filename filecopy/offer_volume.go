@@ -13,39 +13,41 @@ import (
 	"rcd/internal/volumedir"
 )
 
-// This file offers parts of a volume, so that one copy both lists and downloads its files.
+// This file builds an Offer from parts of a volume, so that one connection can both list and
+// download the files.
 
-// VolumeParts selects parts of a volume, by clean paths from its top. "." is the whole volume. A
-// path that does not exist, or leads through a link, selects nothing.
+// VolumeParts selects parts of a volume by clean paths relative to its root. "." selects the whole
+// volume. A path that does not exist or traverses a symlink selects nothing.
 type VolumeParts struct {
 	// Named are the paths that the user asked for.
 	Named [][]byte `cbor:"1,keyasint,omitempty"`
-	// Scanned are listed only if the user has run rc volume add for the directory.
+	// Scanned are the paths that rc checks automatically. The host lists them only if the user has
+	// run rc volume add for the directory.
 	Scanned [][]byte `cbor:"2,keyasint,omitempty"`
 }
 
-// volumeTop describes the directory of a volume.
+// volumeTop describes a volume's root directory.
 type volumeTop struct {
 	NotAdded bool   `cbor:"1,keyasint,omitempty"`
 	Inode    uint64 `cbor:"2,keyasint,omitempty"`
 	Disk     string `cbor:"3,keyasint,omitempty"` // see inodeOf
 }
 
-// RequestVolume is Request for parts of the volume with the given model.Volume.Dir.
+// RequestVolume is like Request, but lists parts of a volume. dir is the volume's model.Volume.Dir.
 func RequestVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, q VolumeParts, o Options) (*Offer, error) {
 	return requestOffer(ctx, conn, &request{Version: version, Operation: opPull, Path: []byte(dir), Parts: &q}, o)
 }
 
 // OfferedFile is a file, link or directory in an offer.
 type OfferedFile struct {
-	Path     string // from the source, with slashes
+	Path     string // slash-separated, relative to the source
 	Size     int64
 	Modified time.Time   // zero for a link
 	Mode     fs.FileMode // permissions, and fs.ModeDir
-	Target   string      // of a link
+	Target   string      // symlink target
 }
 
-// Files returns what is below the source, parents first.
+// Files iterates over the entries below the source directory, parents first.
 func (o *Offer) Files() iter.Seq[OfferedFile] {
 	return func(yield func(OfferedFile) bool) {
 		for _, e := range o.list[1:] {
@@ -66,11 +68,13 @@ func (o *Offer) Files() iter.Seq[OfferedFile] {
 // Unread returns the number of files and directories that could not be listed.
 func (o *Offer) Unread() int { return o.listed.Unread }
 
-// NotAdded reports whether the host ignored VolumeParts.Scanned.
+// NotAdded reports whether the host ignored VolumeParts.Scanned because the user has not run rc
+// volume add for the directory.
 func (o *Offer) NotAdded() bool { return o.list[0].Top != nil && o.list[0].Top.NotAdded }
 
-// IsLocal reports whether the volume is the given directory of this machine. A network file system
-// has a different device number on each machine, so the modification time identifies it instead.
+// IsLocal reports whether the volume and the local directory dir are the same directory. The inode
+// numbers must match, as must either the file system or the modification time. The latter covers
+// network file systems, whose device numbers differ between machines.
 func (o *Offer) IsLocal(dir fs.FileInfo) bool {
 	top := o.list[0].Top
 	inode, disk := inodeOf(dir)
@@ -81,13 +85,14 @@ func (o *Offer) IsLocal(dir fs.FileInfo) bool {
 	return sameDisk || dir.ModTime().UnixNano() == o.list[0].Modified
 }
 
-// Finish ends an offer from which nothing is needed. Unlike Close, it lets the copy succeed.
+// Finish closes an offer without downloading anything. Unlike Close, it reports success to the
+// sender.
 func (o *Offer) Finish() {
 	_ = o.link.sendValue(kindDone, done{Revision: revision}) // the caller already has the list
 	o.link.close(nil)
 }
 
-// openVolumeParts returns the source for a RequestVolume.
+// openVolumeParts implements the host's side of RequestVolume, and returns the source to send.
 func openVolumeParts(files fileSystem, dir string, q *VolumeParts, o Options) (*source, error) {
 	owner, err := volumedir.Current()
 	if err != nil {
@@ -113,7 +118,7 @@ func openVolumeParts(files fileSystem, dir string, q *VolumeParts, o Options) (*
 	return s, nil
 }
 
-// partialFiles hides everything below an origin but some paths and their parents.
+// partialFiles is a fileSystem that lists only selected paths, their contents and their ancestors.
 type partialFiles struct {
 	fileSystem
 	whole   map[string]bool // included with their contents

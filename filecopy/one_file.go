@@ -13,15 +13,17 @@ import (
 var (
 	// ErrNotFile means that the source is a directory.
 	ErrNotFile = errors.New("the source is not a file")
-	// ErrChanged means that the file was written or replaced while it was read. A log that only grows is not.
+	// ErrChanged means that the file was modified or replaced during the transfer. Appending to a
+	// file, such as a log, does not cause this error.
 	ErrChanged = errors.New("the file changed while it was being read")
 )
 
-// PullFile is Pull for one file, without a disk. It calls open with the size, and writes the contents to its result.
-// The last bytes are written only after the whole file is verified, so a reader that knows the size notices every
-// failure. It uses only Silence of the options, and closes conn.
+// PullFile streams one remote file to the writer returned by open, which is called with the file
+// size. The last block is withheld until the checksum is verified, so a reader that knows the size
+// can detect any failure. PullFile ignores all options except o.Silence, and closes conn.
 //
-// The error can be that of open or its writer, or as for Pull, or match ErrNotFile and ErrChanged.
+// In addition to Pull's errors, it can return ErrNotFile, ErrChanged, or an error from open or the
+// writer.
 func PullFile(ctx context.Context, conn io.ReadWriteCloser, from string, o Options, open func(size int64) (io.Writer, error)) error {
 	l := newLink(conn)
 	_, stop := l.guard(ctx, o.Silence)
@@ -36,7 +38,7 @@ func PullFile(ctx context.Context, conn io.ReadWriteCloser, from string, o Optio
 	return stop(err)
 }
 
-// pullOut is Pull with Options.Out.
+// pullOut implements Pull when Options.Out is set.
 func pullOut(ctx context.Context, conn io.ReadWriteCloser, from string, o Options) (Result, error) {
 	offer, err := Request(ctx, conn, from, o)
 	if err != nil {
@@ -101,7 +103,7 @@ func receiveOneFile(l *link, open func(size int64) (io.Writer, error)) error {
 	var (
 		out  io.Writer // nil until the file begins
 		left int64
-		held []byte // the last block
+		held []byte // the last block, withheld until the checksum is verified
 		sum  = newChecksum(false)
 	)
 	for {
@@ -139,7 +141,7 @@ func receiveOneFile(l *link, open func(size int64) (io.Writer, error)) error {
 	}
 }
 
-// checkEnd returns nil if the message that ends a file confirms what has arrived.
+// checkEnd verifies the received data against the sender's kindEnd message.
 func checkEnd(body []byte, complete bool, sum []byte) error {
 	var e end
 	switch err := decode(body, &e); {

@@ -9,33 +9,34 @@ import (
 	"rcd/internal/compress"
 )
 
-// acceptsPacked is the payload of the kindAlive with which a receiver permits kindPacked. A sender
-// without compression ignores that payload, but would reject a field of the request.
+// acceptsPacked is the kindAlive payload with which a receiver advertises support for compressed
+// (kindPacked) messages. Older senders ignore this payload, but would reject a new request field.
 const acceptsPacked = "zstd"
 
 // inProcess is a connection to a goroutine of this process.
 type inProcess struct{ net.Conn }
 
-// acceptPacked permits the other side to compress its messages.
+// acceptPacked tells the peer that it may compress messages, unless the peer is in this process.
 func (l *link) acceptPacked() {
 	switch l.conn.(type) {
 	case inProcess, *servedFS:
 	default:
-		_ = l.send(kindAlive, []byte(acceptsPacked)) // the next message gets the same error
+		_ = l.send(kindAlive, []byte(acceptsPacked)) // a failure recurs on the next send
 	}
 }
 
 // messageSize returns the size of the message that begins with this header, including the header.
 func messageSize(header []byte) int64 { return headerSize + int64(binary.BigEndian.Uint32(header[1:])) }
 
-// pack returns what to write for whole messages. It compresses them in groups, because small files
-// gain little alone, and the other side has no progress until a group is complete.
+// pack compresses a buffer of complete messages in place, if the link is slow and the peer supports
+// compression. It compresses groups of about batchSize bytes: small files compress poorly on their
+// own, but the peer sees no progress until a whole group arrives.
 func (l *link) pack(messages []byte) []byte {
 	if !l.mayPack.Load() || !l.speed.Slow() {
 		l.speed.Count(len(messages))
 		return messages
 	}
-	out := messages[:0] // no group grows
+	out := messages[:0] // safe, because the output never outgrows the input
 	for len(messages) > 0 {
 		n := 0
 		for n < min(len(messages), batchSize) {
@@ -51,7 +52,8 @@ func (l *link) pack(messages []byte) []byte {
 	return out
 }
 
-// readUnpacked is read with the messages of each kindPacked in its place. It does not unpack these again.
+// readUnpacked is like read, but decompresses each kindPacked message and returns the contained
+// messages one at a time. Nested kindPacked messages are not decompressed.
 func (l *link) readUnpacked() (kind, []byte, error) {
 	if len(l.unpacked) == 0 {
 		k, body, err := l.read()

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// maxAlternatives limits the patterns that the braces of one pattern stand for.
+// maxAlternatives limits the number of patterns that brace expansion can produce.
 const maxAlternatives = 1024
 
 // isPattern reports whether a shell would expand a name.
 func isPattern(name string) bool { return strings.ContainsAny(name, `*?[{\`) }
 
-// matches returns the existing paths that match a pattern, as a shell finds them.
+// matches expands a shell-style pattern to the existing paths that match it.
 func matches(files fileSystem, pattern string) ([]string, error) {
 	patterns, err := alternatives(pattern)
 	var all []string
@@ -28,8 +28,8 @@ func matches(files fileSystem, pattern string) ([]string, error) {
 	return all, err
 }
 
-// extend returns the existing paths that consist of one of dirs and a match of part. All of these
-// directories are empty or end with a slash, and part can end with one.
+// extend matches one pattern component, part, in each of dirs and returns the paths that exist.
+// Each element of dirs must be "" or end with a slash. part may also end with a slash.
 func extend(files fileSystem, dirs []string, part string) []string {
 	pattern := strings.TrimSuffix(part, "/")
 	var found []string
@@ -54,8 +54,8 @@ func extend(files fileSystem, dirs []string, part string) []string {
 	return found
 }
 
-// matchName reports whether a name matches a pattern without braces. Only a dot matches a dot at
-// the start.
+// matchName reports whether name matches a pattern without braces. As in a shell, wildcards do not
+// match a leading dot.
 func matchName(pattern, name string) bool {
 	if strings.HasPrefix(name, ".") && !strings.HasPrefix(pattern, ".") {
 		return false
@@ -64,7 +64,7 @@ func matchName(pattern, name string) bool {
 	return ok
 }
 
-// alternatives expands the braces of a pattern: a.{b,c} is a.b and a.c.
+// alternatives performs brace expansion: a.{b,c} becomes a.b and a.c.
 func alternatives(pattern string) ([]string, error) {
 	var done []string
 	for todo := []string{pattern}; len(todo) > 0; {
@@ -85,8 +85,8 @@ func alternatives(pattern string) ([]string, error) {
 	return done, nil
 }
 
-// braces returns the positions of the first outer pair of braces with commas, and of these commas
-// between them. It returns nil without such a pair.
+// braces finds the first outermost brace group that contains a comma. It returns the offsets of the
+// opening brace, each comma and the closing brace, or nil if there is no such group.
 func braces(pattern string) []int {
 	var open [][]int
 	var first []int
@@ -109,8 +109,8 @@ func braces(pattern string) []int {
 	return first
 }
 
-// requested returns a function that reports whether one of the sources of a Pull can have a name.
-// The other side must not choose other names, such as that of a startup file.
+// requested returns a predicate that reports whether a top-level name matches one of the requested
+// sources. This stops a malicious sender from creating other files, such as .bashrc.
 func requested(sources []string) func(name string) bool {
 	literal := map[string]bool{}
 	var patterns []string
@@ -124,7 +124,7 @@ func requested(sources []string) func(name string) bool {
 		}
 	}
 	return func(name string) bool {
-		contents := literal[""] // of a directory, with any names
+		contents := literal[""] // a directory's contents were requested, so any name is valid
 		return contents || literal[name] || slices.ContainsFunc(patterns, func(p string) bool { return matchName(p, name) })
 	}
 }

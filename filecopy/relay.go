@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// Relay connects a Pull to a destination on another host. It calls push once, with a connection to
-// Serve, which push closes. It returns the error of push, or a better explanation of that error.
-// Failures of the source are not errors of push.
+// Relay connects a Pull to a destination on another host. It must call push once, with a connection
+// to Serve on that host, and return push's error or a more informative one. push closes the
+// connection. Source failures are reported by Pull, not by push.
 type Relay func(ctx context.Context, push func(io.ReadWriteCloser) error) error
 
-// pullRelayed is Pull with Options.Relay. It only forwards messages, so the two hosts compare, resume
-// and verify files as in any other copy.
+// pullRelayed implements Pull when Options.Relay is set. It only forwards messages, so the two
+// hosts compare, resume and verify files as in any other copy.
 func pullRelayed(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Options) (Result, error) {
 	offer, err := Request(ctx, conn, from, o)
 	if err != nil {
@@ -53,8 +53,8 @@ func pullRelayed(ctx context.Context, conn io.ReadWriteCloser, from, to string, 
 	return result, cmp.Or(err, sourceErr)
 }
 
-// relayedName returns the request.Name for the destination. It rejects names that were not
-// requested, because the destination cannot know which were.
+// relayedName returns the request.Name to send to the destination. It also rejects listed names
+// that the user did not request, because the destination never sees the original request.
 func relayedName(list []entry, from string, o Options) (string, error) {
 	if !pullRequest(from, o).selects() {
 		return nameOf(from), nil
@@ -78,7 +78,7 @@ func relayedName(list []entry, from string, o Options) (string, error) {
 // relayMeter derives progress from forwarded messages. Files are requested in order, so the
 // destination has everything before the current one.
 type relayMeter struct {
-	before []int64 // for each entry, the size of those that precede it
+	before []int64 // total size of the entries preceding each entry
 	now    Progress
 	report func(Progress)
 }

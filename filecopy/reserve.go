@@ -6,19 +6,19 @@ import (
 )
 
 const (
-	// reserveStep is how many bytes can be requested between two checks of the disk of a host.
+	// reserveStep is the number of bytes requested between disk space checks on a host.
 	reserveStep = 4 << 20
-	// fileOverhead is the space that a file can need in addition to its size: its last block.
+	// fileOverhead allows for rounding a file's size up to a whole disk block.
 	fileOverhead = 4 << 10
 )
 
-// reserveAll waits until a host has room for a new directory. Knowing the total, its agent removes old
-// files only if that is enough.
+// reserveAll waits until the host has disk space for an entire new directory. Requesting the total
+// up front lets the agent evict old files only if that would free enough space.
 func (r *receiver) reserveAll(ctx context.Context) error {
 	if !r.onHost || r.target.parent == nil || r.target.resumed {
 		return nil
 	}
-	if _, err := r.next(maxList); err != nil { // the end of the list
+	if _, err := r.next(maxList); err != nil { // wait for the complete file list
 		return err
 	}
 	r.mu.Lock()
@@ -27,8 +27,9 @@ func (r *receiver) reserveAll(ctx context.Context) error {
 	return r.awaitRoom(ctx, bytes, files)
 }
 
-// reserve waits until a host has room for the requested files and for extra bytes. It is called for each
-// file with its size. Files are replaced one after the other, so only one needs room twice.
+// reserve waits until the host has disk space for the pending files plus extra bytes. It is called
+// with each file's size, but checks the disk only for the first file and then every reserveStep
+// bytes.
 func (r *receiver) reserve(ctx context.Context, size, extra int64) error {
 	if !r.onHost {
 		return nil
@@ -37,9 +38,12 @@ func (r *receiver) reserve(ctx context.Context, size, extra int64) error {
 	if r.unreserved += size + fileOverhead; !first && r.unreserved < reserveStep {
 		return nil
 	}
+	// Restart the count at 1, because 0 identifies the first call.
 	r.unreserved = 1
 	r.mu.Lock()
 	files := int64(len(r.wanted)) + 1
+	// Files are replaced one at a time, so only one needs space for both its old and new versions.
+	// growth is the net increase in size, and twice is the largest such overlap.
 	var growth, twice int64
 	for _, in := range r.wanted {
 		left := max(in.entry.Size-in.arrived.Load(), 0)

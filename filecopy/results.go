@@ -10,12 +10,12 @@ import (
 	"rcd/internal/room"
 )
 
-// revisionResults is the first revision with opResults.
+// revisionResults is the first protocol revision that supports opResults.
 const revisionResults = 2
 
-// ListResults writes to list what the agent on the other side of conn reports about the results of the job. Serve
-// must run there. It uses only Silence of the options, and closes conn. The error can be a *RemoteError, and match
-// ErrDeleted, ErrOldHost and ErrSilent.
+// ListResults writes the agent's listing of a job's results to list. The peer on conn must run
+// Serve. ListResults ignores all options except o.Silence, and closes conn. The error can be a
+// *RemoteError, or match ErrDeleted, ErrOldHost or ErrSilent.
 func ListResults(ctx context.Context, conn io.ReadWriteCloser, list io.Writer, o Options) error {
 	l := newLink(conn)
 	_, stop := l.guard(ctx, o.Silence)
@@ -47,7 +47,7 @@ func receiveResults(l *link, list io.Writer) error {
 	}
 }
 
-// sendResults passes on what the agent writes to its pipe.
+// sendResults forwards the result listing from the agent's named pipe to the client.
 func sendResults(l *link) error {
 	name := os.Getenv(room.ResultsEnv)
 	if name == "" {

@@ -6,9 +6,9 @@ import (
 	"path"
 )
 
-// Select limits the offer of a directory to the regular files for which wanted returns true, and to
-// the directories that lead to them. These stay writable for their owner, so that the caller can
-// move the files elsewhere. The paths begin at the source, and have slashes.
+// Select restricts a directory's offer to the regular files that wanted accepts, and their parent
+// directories. The directories are made owner-writable so that the caller can move the files out.
+// wanted receives slash-separated paths relative to the source.
 func (o *Offer) Select(wanted func(path string) bool) {
 	o.selected = map[string]bool{".": true}
 	for i := range o.list {
@@ -25,9 +25,10 @@ func (o *Offer) Select(wanted func(path string) bool) {
 	}
 }
 
-// Seed lets the next pull of a file of some size into dir begin with the contents of earlier, as
-// if a copy had been interrupted there. The pull sends only the rest if the source begins with them.
-// Seed does nothing if that would not save time, or if a copy has already left a part of the file.
+// Seed copies an earlier version of a file into dir as a partial download of name, whose full
+// length is size. If the source still starts with those bytes, as a growing log does, the next pull
+// transfers only the remainder. Seed does nothing if it would not save time, or if a partial
+// download already exists.
 func Seed(dir *os.Root, name string, size int64, earlier *os.File) error {
 	info, err := earlier.Stat()
 	if err != nil || info.Mode()&fs.ModeType != 0 || info.Size() < minKept || info.Size() > size {

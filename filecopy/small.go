@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// maxSmall is the size up to which a file is verified in memory and then written at once. It needs no
-// locked part that another copy could continue, which takes three times as many system calls.
+// maxSmall is the size limit for files that are verified in memory and written in one call. Larger
+// files use a locked, resumable partial file, which takes three times as many system calls.
 const maxSmall = 64 << 10
 
-// writeSmall writes the data in held to a file.
+// writeSmall creates or replaces a file with the buffered contents in r.held.
 func (r *receiver) writeSmall(dir *os.Root, name string, mode fs.FileMode, modified time.Time) error {
-	if r.target.parent != nil { // the new directory gets its name only when all files are complete
+	if r.target.parent != nil { // write directly: the staging directory is renamed once complete
 		if err := r.createFile(dir, name, mode, modified); !errors.Is(err, fs.ErrExist) {
 			return err
 		}
@@ -23,19 +23,20 @@ func (r *receiver) writeSmall(dir *os.Root, name string, mode fs.FileMode, modif
 	err := r.createFile(dir, temporary, mode, modified)
 	if err == nil {
 		if err = dir.Rename(temporary, name); err != nil {
-			_ = dir.Remove(temporary) // the first error explains more
+			_ = dir.Remove(temporary) // best-effort cleanup
 		}
 	}
 	if !errors.Is(err, fs.ErrExist) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	// Another copy writes the same file, or was killed while it did.
-	_ = dir.RemoveAll(temporary) // it is only in the way
+	// Another copy is writing the same file, or was killed while doing so. Fall back to a locked
+	// partial file.
+	_ = dir.RemoveAll(temporary) // best-effort cleanup
 	p, err := openPart(dir, name)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = p.Close() }() // commit reports the errors of writing
+	defer func() { _ = p.Close() }() // commit reports write errors
 	if err := p.Truncate(0); err != nil {
 		return err
 	}
@@ -45,7 +46,7 @@ func (r *receiver) writeSmall(dir *os.Root, name string, mode fs.FileMode, modif
 	return p.commit(dir, mode, modified, r.optional)
 }
 
-// createFile writes held to a new file. After an error, nothing is left of it.
+// createFile writes r.held to a new file, and removes the file if writing fails.
 func (r *receiver) createFile(dir *os.Root, name string, mode fs.FileMode, modified time.Time) error {
 	// O_NONBLOCK has no effect on a file, but saves package os four system calls.
 	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NONBLOCK, 0o600)
@@ -59,7 +60,7 @@ func (r *receiver) createFile(dir *os.Root, name string, mode fs.FileMode, modif
 		err = r.optional(dir.Chtimes(name, modified, modified))
 	}
 	if err != nil {
-		_ = dir.Remove(name) // the first error explains more
+		_ = dir.Remove(name) // best-effort cleanup
 	}
 	return err
 }

@@ -9,12 +9,14 @@ import (
 	"slices"
 )
 
-// isOutside reports whether an entry is a link to something that exists and is not copied.
+// isOutside reports whether e is a symlink that points outside the copied tree and is not known to
+// be broken.
 func (e *entry) isOutside() bool {
 	return e.Type == typeLink && e.Link != linkBroken && leadsOut(string(e.Path), string(e.Target))
 }
 
-// checkLinks counts the links that work at the source, but not at the complete destination.
+// checkLinks counts the symlinks that resolve at the source but are broken at the destination. It
+// must run after all files are in place.
 func (r *receiver) checkLinks(d *done) {
 	for i := range r.list {
 		e := &r.list[i]
@@ -26,7 +28,7 @@ func (r *receiver) checkLinks(d *done) {
 			continue
 		}
 		if _, err := os.Readlink(name); err != nil {
-			continue // it was reported as missing
+			continue // the link itself is missing, which was already reported
 		}
 		if d.Broken++; d.Broken == 1 {
 			d.Example = i
@@ -34,13 +36,14 @@ func (r *receiver) checkLinks(d *done) {
 	}
 }
 
-// countLinks sets the fields about links.
+// countLinks fills in the result's symlink counts and chooses an example link.
 func (r *Result) countLinks(list []entry, d done) {
 	for i := range list {
 		if !list[i].isOutside() {
 			continue
 		}
 		r.OutsideLinks++
+		// Older receivers do not check symlinks, so assume that these relative links are broken.
 		if d.Revision == 0 && !path.IsAbs(string(list[i].Target)) {
 			if d.Broken++; d.Broken == 1 {
 				d.Example = i
@@ -56,12 +59,13 @@ func (r *Result) countLinks(list []entry, d done) {
 	}
 }
 
-// linkedDir returns what a link at the destination points to, where the source has a directory. A
-// link that leads out of the destination is an error,
-// because the other side, or another user, may have created it.
+// linkedDir handles a destination symlink at a path where the source has a directory, and returns
+// information about the link's target. A link that escapes the destination is an error, because the
+// peer or another user may have planted it.
 //
-// It removes a broken relative link, as a copy without FollowLinks leaves it, and returns nil. An
-// absolute one may lead to a disk that is not mounted.
+// For a broken relative link, such as one left by a copy without FollowLinks, linkedDir removes the
+// link and returns nil. A broken absolute link is an error, because it may point to an unmounted
+// disk.
 func (r *receiver) linkedDir(e *entry, dir *os.Root, name string) (fs.FileInfo, error) {
 	if r.target.resumed { // the link was left or planted in the staging directory
 		return nil, dir.Remove(name)

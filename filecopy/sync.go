@@ -10,7 +10,8 @@ import (
 	"rcd/internal/worktree"
 )
 
-// walkWorktree completes the list with the files that Sync selects. working is called regularly.
+// walkWorktree adds the project files that the Sync option selects to the list. It calls working
+// periodically as a keepalive.
 func (s *source) walkWorktree(ctx context.Context, working func() error) error {
 	o := s.origins[0]
 	if !o.info.IsDir() {
@@ -43,7 +44,8 @@ func (s *source) walkWorktree(ctx context.Context, working func() error) error {
 	return nil
 }
 
-// listWorktree calls working while it lists, so that a slow disk does not look like a lost connection.
+// listWorktree lists the project in dir. Meanwhile, it calls working periodically so that the peer
+// does not mistake a slow disk for a lost connection.
 func listWorktree(ctx context.Context, dir string, mountPoints []string, working func() error) (tree *worktree.Tree, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

@@ -12,14 +12,16 @@ import (
 	"time"
 )
 
-// This file is the client's side of rc volume. Each function takes the Dir of a model.Volume, needs
-// Serve on the other side of conn, and closes conn. Errors can be a *RemoteError, and match ErrOldHost.
+// This file implements the client side of rc volume. In the functions that take a conn, dir is a
+// model.Volume.Dir, the peer must run Serve, and conn is closed on return. Errors can be a
+// *RemoteError, or match ErrOldHost.
 
-// revisionVolumeActions is the first revision with opVolume.
+// revisionVolumeActions is the first protocol revision that supports opVolume.
 const revisionVolumeActions = 3
 
-// volumeAction is what opVolume does. The host answers volumeSeed like a push, and the others with
-// any entries and then a VolumeStatus in place of done.
+// volumeAction selects the operation for an opVolume request. volumeSeed proceeds like a push. For
+// other actions, the host sends any requested entries, followed by a kindDone message containing a
+// VolumeStatus.
 type volumeAction uint8
 
 const (
@@ -49,11 +51,12 @@ type VolumeStatus struct {
 	// Denied is set if the account cannot reach or list the directory.
 	Denied   bool `cbor:"6,keyasint,omitempty"`
 	Writable bool `cbor:"7,keyasint,omitempty"`
-	// Added is set if this user has seeded or adopted the directory, and Created unless they chose it.
+	// Added is set if this user has seeded or adopted the directory. Created is also set if rc
+	// manages the directory, meaning that the user did not choose it with --dir.
 	Added    bool  `cbor:"8,keyasint,omitempty"`
 	Created  bool  `cbor:"9,keyasint,omitempty"`
-	Modified int64 `cbor:"10,keyasint,omitempty"` // of the directory, in Unix nanoseconds
-	// Files and Bytes count the regular files, if a VolumeQuery requests that.
+	Modified int64 `cbor:"10,keyasint,omitempty"` // the directory's mtime, in Unix nanoseconds
+	// Files and Bytes total the regular files if VolumeQuery.Count is set.
 	Files int   `cbor:"11,keyasint,omitempty"`
 	Bytes int64 `cbor:"12,keyasint,omitempty"`
 	// Inode is the same on all hosts that share the directory.
@@ -67,7 +70,7 @@ type VolumeEntry struct {
 	Mode     fs.FileMode // permissions, and fs.ModeDir
 	Size     int64
 	Modified int64  // in Unix nanoseconds
-	Target   string // of a link
+	Target   string // symlink target
 	// HostPath is the absolute path on the host from which SeedVolume copies a file. If it is empty,
 	// the file is uploaded.
 	HostPath string
@@ -121,21 +124,23 @@ func InspectVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, q V
 	return askVolume(ctx, conn, dir, volumeRequest{Action: volumeInspect, Count: q.Count, List: q.Tree != nil}, q.Tree, o)
 }
 
-// AdoptVolume records that the user has added an existing directory. Unless the user has chosen the
-// directory explicitly, it must be one that SeedVolume would accept.
+// AdoptVolume records that the user has added an existing directory as a volume. chosen means that
+// the user specified the directory explicitly. Otherwise, dir must have the form that SeedVolume
+// requires.
 func AdoptVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, chosen bool, o Options) error {
 	_, err := askVolume(ctx, conn, dir, volumeRequest{Action: volumeAdopt, Chosen: chosen}, nil, o)
 	return err
 }
 
-// ClearVolume deletes a clean path below a volume with VolumeStatus.Created. For ".", it
-// empties the volume, or discards an incomplete one. It follows no links. The error can match ErrNotFound.
+// ClearVolume deletes the clean relative path below from a volume that rc manages (see
+// VolumeStatus.Created). If below is ".", it empties the volume or discards an incomplete one. It
+// never follows symlinks. The error can match ErrNotFound.
 func ClearVolume(ctx context.Context, conn io.ReadWriteCloser, dir, below string, o Options) error {
 	_, err := askVolume(ctx, conn, dir, volumeRequest{Action: volumeClear, Below: []byte(below)}, nil, o)
 	return err
 }
 
-// RemoveVolume is ClearVolume for ".", but also deletes the directory itself.
+// RemoveVolume empties a volume like ClearVolume, and then deletes its directory.
 func RemoveVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, o Options) error {
 	_, err := askVolume(ctx, conn, dir, volumeRequest{Action: volumeRemove}, nil, o)
 	return err
@@ -207,7 +212,8 @@ func SeedVolume(ctx context.Context, conn io.ReadWriteCloser, dir, local string,
 	return s.result(s.done), err
 }
 
-// seedSource returns a source whose list is already complete.
+// seedSource builds a source from tree instead of walking a directory. It adds any parent
+// directories that tree omits.
 func seedSource(local string, tree VolumeTree, note func(string)) (*source, error) {
 	s := &source{files: &localFiles{}, note: note}
 	implied := entry{Path: []byte("."), Type: typeDir, Mode: 0o755, Modified: time.Now().UnixNano()}

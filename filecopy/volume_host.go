@@ -21,7 +21,8 @@ type hostVolume struct {
 	path  string // absolute
 }
 
-// stage is where the volume is assembled. rc cp uses the same name for a new directory.
+// stage returns the staging directory in which the volume is assembled. rc cp would use the same
+// staging directory when copying to v.path.
 func (v *hostVolume) stage() string {
 	return filepath.Join(filepath.Dir(v.path), partName(filepath.Base(v.path), 0))
 }
@@ -131,7 +132,7 @@ func (v *hostVolume) adopt(chosen bool) error {
 	return v.owner.Save(v.dir, volumedir.Record{Created: !chosen})
 }
 
-// clear only deletes, so that it works on a full disk.
+// clear implements ClearVolume. It creates no files, so it works on a full disk.
 func (v *hostVolume) clear(below string) error {
 	if below != "." && !isLocal(below) {
 		return errMessage
@@ -154,6 +155,7 @@ func (v *hostVolume) clear(below string) error {
 	if below == "." {
 		return removeContents(root, ".")
 	}
+	// Check each path component, because os.Root follows symlinks that stay inside the volume.
 	reached := "."
 	for element := range strings.SplitSeq(below, "/") {
 		reached = path.Join(reached, element)
@@ -196,7 +198,8 @@ func (v *hostVolume) discardStage() error {
 	return removeTree(t.parent, t.stage)
 }
 
-// removeTree is RemoveAll that also handles read-only directories, which data sets often contain.
+// removeTree is like RemoveAll, but also removes read-only directories, which are common in
+// datasets.
 func removeTree(root *os.Root, name string) error {
 	err := root.RemoveAll(name)
 	if !errors.Is(err, fs.ErrPermission) {
@@ -226,7 +229,7 @@ func makeWritable(root *os.Root, dir string) {
 	}
 }
 
-// readRootDir does not use package io/fs, which rejects names that are not UTF-8.
+// readRootDir lists a directory in root. It avoids io/fs, which rejects names that are not UTF-8.
 func readRootDir(root *os.Root, dir string) ([]fs.DirEntry, error) {
 	d, err := root.Open(dir)
 	if err != nil {

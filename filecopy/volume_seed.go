@@ -17,14 +17,15 @@ import (
 	"rcd/internal/volumedir"
 )
 
-// This file contains the ways in which a receiver that seeds a volume differs from one for a push.
+// This file implements the host's side of seeding, which creates a volume with its initial files.
+// Seeding uses the same receiver as a push, with the additional steps below.
 
 const (
-	// seedSilence limits how long a seed whose client has vanished blocks the next attempt. It is
-	// longer than a leader election or an agent restart.
+	// seedSilence is the idle timeout after which an abandoned upload releases the staging
+	// directory. It is long enough to survive a leader election or an agent restart.
 	seedSilence = 30 * time.Second
 	stagePoll   = 100 * time.Millisecond
-	// hostCopyStep is how much of a file on the host is copied between checks for an interruption.
+	// hostCopyStep is the number of bytes that copyHostFile copies between cancellation checks.
 	hostCopyStep = 64 << 20
 )
 
@@ -63,6 +64,7 @@ func (v *hostVolume) tryLockStage() (locked *target, err error) {
 			t.close()
 		}
 	}()
+	// After locking, verify that another copy has not renamed or replaced the staging directory.
 	if t.using, err = t.root.Open("."); err != nil || !lock(t.using) || !t.is(t.stage) {
 		return nil, err
 	}
@@ -75,7 +77,8 @@ func (v *hostVolume) tryLockStage() (locked *target, err error) {
 	return t, nil
 }
 
-// openVolume waits for the whole list and for the staging directory, and checks that the rest fits.
+// openVolume waits for the complete file list, locks the staging directory, and checks that there
+// is disk space for the files not yet staged.
 func (r *receiver) openVolume(ctx context.Context, first *entry) (err error) {
 	if first.Type != typeDir {
 		return errMessage
@@ -110,7 +113,7 @@ func (r *receiver) openVolume(ctx context.Context, first *entry) (err error) {
 		return nil
 	}
 	if err := checkHostReserve(r.target.path, max(missing.bytes, 0), missing.files); err != nil {
-		_ = r.target.parent.Remove(r.target.stage) // only if it is empty
+		_ = r.target.parent.Remove(r.target.stage) // succeeds only if nothing is staged
 		return err
 	}
 	return nil
@@ -118,8 +121,8 @@ func (r *receiver) openVolume(ctx context.Context, first *entry) (err error) {
 
 type stageTally struct{ bytes, files int64 }
 
-// pruneStage deletes what an earlier attempt has staged but this one cannot use, and subtracts the
-// rest from missing.
+// pruneStage deletes files from an interrupted upload that cannot be reused, and subtracts the
+// reusable ones from missing.
 func (r *receiver) pruneStage(missing *stageTally) error {
 	listed, partial := make(map[string]*entry, len(r.list)), map[string]bool{}
 	for i := range r.list {
@@ -160,8 +163,9 @@ func (r *receiver) pruneStage(missing *stageTally) error {
 	return nil
 }
 
-// copyHostFile copies a job's result into the volume. A hard link would let later jobs overwrite
-// that result, but file systems with copy-on-write still share the blocks.
+// copyHostFile copies a job's result file into the volume on the same host. It avoids a hard link,
+// through which later jobs could overwrite the original. Copy-on-write file systems still share the
+// data blocks.
 func (r *receiver) copyHostFile(ctx context.Context, e *entry) error {
 	dir, name, err := r.old.of(string(e.Path))
 	if err != nil {
@@ -199,7 +203,9 @@ func (r *receiver) copyHostFile(ctx context.Context, e *entry) error {
 	return p.commit(dir, fs.FileMode(e.Mode), time.Unix(0, e.Modified), r.optional)
 }
 
-// finishVolume runs before the rename, so that a volume never lacks files or its record.
+// finishVolume checks that all files were copied, and records that the user has added the volume.
+// It runs before the staging directory is renamed, so a visible volume is always complete and
+// recorded.
 func (r *receiver) finishVolume(ctx context.Context) error {
 	if r.unread > 0 || r.absent > 0 {
 		return errors.New("some files could not be copied, so the volume is incomplete; fix or remove them")
