@@ -1,9 +1,9 @@
 // Package fetch downloads a job's results to where a local run would have written them.
 //
-// It must never destroy the user's work, and trusts no name that a host sends. A fetch lists the
-// results (fetch.go), downloads the new ones (choose.go) to a staging directory, and inspects the
-// local files (observe.go). Package fetchplan then decides about each path, and apply.go carries
-// that out.
+// It must never destroy the user's work or trust a file name sent by a host. A fetch lists the
+// results (fetch.go), downloads the new ones to a staging directory (choose.go), and inspects the
+// local files (observe.go). Package fetchplan then chooses an action for each path, and apply.go
+// executes the plan.
 //
 // Start with DESIGN.md, and then transfer.bring.
 package fetch

@@ -24,7 +24,7 @@ func DatabaseOf(name string) string {
 	return ""
 }
 
-// journalsOf returns the local journals of a database that contain data.
+// journalsOf returns the database's local journals that are not empty.
 func (p *planner) journalsOf(database string) (names []string) {
 	for _, suffix := range dataJournals {
 		if journal := p.local(database + suffix); journal.Kind == File && journal.Size > 0 {
@@ -34,8 +34,10 @@ func (p *planner) journalsOf(database string) (names []string) {
 	return names
 }
 
-// splitsDatabase reports whether writing a result to at would pair a database with a foreign journal.
+// splitsDatabase reports whether writing r to the path at would pair a database with another
+// database's journal.
 func (p *planner) splitsDatabase(r Result, at string) bool {
+	// If r is a journal, it must end up next to its own database.
 	if neighbor := DatabaseOf(at); neighbor != "" {
 		own := DatabaseOf(r.Name)
 		if ownAt := p.placed[own]; ownAt != "" {
@@ -44,6 +46,7 @@ func (p *planner) splitsDatabase(r Result, at string) bool {
 		isOwn := neighbor == own && p.wasGiven(own)
 		return p.local(neighbor).Kind == File && !isOwn
 	}
+	// If r is a database, the job's journals must replace every local journal at the destination.
 	for _, journal := range p.journalsOf(at) {
 		replacement := Result{Name: r.Name + strings.TrimPrefix(journal, at), Kind: File}
 		if _, replaceable := p.mayOverwrite(replacement, journal); !replaceable || !p.written[replacement.Name] {
@@ -53,8 +56,8 @@ func (p *planner) splitsDatabase(r Result, at string) bool {
 	return false
 }
 
-// foreignParts returns the local databases and journals that would be paired with a result, although
-// they come from elsewhere.
+// foreignParts returns the local databases and journals that SQLite would pair with r although they
+// do not belong to this job's results.
 func (p *planner) foreignParts(r Result) (names []string) {
 	if database := DatabaseOf(r.Name); database != "" && !p.written[database] {
 		if p.local(database).Contents != "" && !p.wasGiven(database) {

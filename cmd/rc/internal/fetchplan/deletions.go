@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Gone returns the paths that no longer exist in the job's directory, contents before directories. It
-// returns none before the job's final results are known and downloaded.
+// Gone returns the paths that no longer exist in the job's directory, children before parents. It
+// returns nil until the job's final results have been listed and downloaded.
 func (in Input) Gone() []string {
 	if !in.Job.Final || in.Job.Incomplete || in.Job.Interrupted {
 		return nil
@@ -17,7 +17,8 @@ func (in Input) Gone() []string {
 	for _, name := range in.Deleted {
 		gone[name] = true
 	}
-	// The host reports only files that it was sent. --watch may have fetched others, which the job deleted later.
+	// The host reports deletions only for files that the job started with. The job may also have
+	// deleted files of its own after --watch downloaded them.
 	for name, output := range in.Outputs {
 		if output.By == in.Job.Job && in.Job.ListsAll {
 			gone[name] = true
@@ -29,10 +30,12 @@ func (in Input) Gone() []string {
 	return slices.SortedFunc(maps.Keys(gone), compareRemovals)
 }
 
-// MayRemove reports whether the plan can remove outputs, and therefore needs in.Untracked.
+// MayRemove reports whether the plan might remove generated files, in which case the caller must
+// set in.Untracked.
 func (in Input) MayRemove() bool { return in.Job.Force || len(in.Gone()) > 0 }
 
-// planDeletions returns a step for each path that is gone, assuming that its folder goes in place.
+// planDeletions returns a Delete or Skip step for each path in Gone. planFolders later cancels the
+// deletions in diverted folders.
 func (p *planner) planDeletions() (steps []Step) {
 	p.deleting = map[string]bool{}
 	for _, name := range p.Gone() {
@@ -46,12 +49,14 @@ func (p *planner) planDeletions() (steps []Step) {
 	return steps
 }
 
-// whyNotDeleted returns why a local entry stays although the job no longer has it, or "".
+// whyNotDeleted returns the reason to preserve a local entry that the job no longer has, or "" if
+// the entry may be deleted.
 func (p *planner) whyNotDeleted(name string) Reason {
 	if !p.Job.InScope(name) {
 		return NotRequested
 	}
-	// An old journal would corrupt the database that replaces its own.
+	// After a host failure, a missing file does not prove a deletion. Journals are the exception,
+	// because a stale journal would corrupt the newly downloaded database.
 	if p.Job.Lost && !p.written[DatabaseOf(name)] {
 		return LostAttempt
 	}
@@ -64,7 +69,8 @@ func (p *planner) whyNotDeleted(name string) Reason {
 	return ""
 }
 
-// whyNotRemovable returns why an entry belongs to the user, or "" if it is just a job's output.
+// whyNotRemovable returns the reason that an entry belongs to the user, or "" if it is an unedited
+// generated file that git does not track.
 func (p *planner) whyNotRemovable(name string) Reason {
 	output, known := p.Outputs[name]
 	if !known || output.Code || !p.Untracked[name] {

@@ -2,7 +2,8 @@ package fetchplan
 
 import "path"
 
-// planResult puts a result in its place, or alongside if that place is taken.
+// planResult plans to write result i to its own path, or under an alternative name if that path
+// must not be overwritten.
 func (p *planner) planResult(i int) Step {
 	r := p.Results[i]
 	switch r.State {
@@ -41,7 +42,8 @@ func (p *planner) firstUsableName(i int, wanted string) Step {
 	return step
 }
 
-// directory returns the local path for a directory of the results. It never leads through a link.
+// directory returns the local path for a result directory. If a file or symlink occupies a path
+// component, an alternative name is used, so results are never written through a symlink.
 func (p *planner) directory(name, jobID string) string {
 	if name == "." {
 		return name
@@ -60,10 +62,12 @@ func (p *planner) blocksDirectory(name string) bool {
 	return kind != Absent && kind != Dir
 }
 
-// maxCandidates ends the search for a journal's name if it cannot match that of its database.
+// maxCandidates bounds the search for a name that keeps a journal with its database. Such a name
+// may not exist, for example if long names are truncated.
 const maxCandidates = 100
 
-// mayUse reports whether a result may be written to at, the nth candidate for its name, and why.
+// mayUse reports whether r may be written to the path at, which is its nth candidate name, and
+// gives the reason.
 func (p *planner) mayUse(r Result, at string, n int) (Reason, bool) {
 	if n == 0 && p.isForbiddenName(r, at) {
 		return Protected, false
@@ -75,7 +79,8 @@ func (p *planner) mayUse(r Result, at string, n int) (Reason, bool) {
 	return p.mayOverwrite(r, at)
 }
 
-// isForbiddenName reports whether even creating the file would let the job decide what rc sends or runs.
+// isForbiddenName reports whether creating a file at this path would let the job control what rc
+// later uploads or runs.
 func (p *planner) isForbiddenName(r Result, at string) bool {
 	if IsGitignore(at) {
 		return !r.SafeIgnore
@@ -101,7 +106,7 @@ func (p *planner) mayOverwrite(r Result, at string) (Reason, bool) {
 	}
 	inPlace := at == r.Name
 	if inPlace && local.Secret && r.Kind == Link {
-		return Protected, false // --env-file would follow the link, and send an ignored file's variables
+		return Protected, false // --env-file would follow the link and upload an ignored file's secrets
 	}
 	asFetched := local.Contents == last.Contents
 	if asFetched && last.SameJob {
@@ -113,7 +118,8 @@ func (p *planner) mayOverwrite(r Result, at string) (Reason, bool) {
 	if inPlace && p.wasGiven(at) {
 		return Given, true
 	}
-	// Without --mirror, a job does not receive earlier outputs, but a rerun should still replace them.
+	// Without --mirror, a job does not start with earlier results, but a rerun should still replace
+	// them.
 	if asFetched && last.BeforeSubmit && !p.Job.Mirror {
 		return Superseded, true
 	}
@@ -126,7 +132,8 @@ func (p *planner) wasGiven(name string) bool {
 	return inherited || p.Sent[name]
 }
 
-// isUneditedOutput reports whether an entry is as a fetch left it. Directories have no contents to edit.
+// isUneditedOutput reports whether a generated file is unchanged since it was fetched. Directories
+// always count as unedited.
 func (p *planner) isUneditedOutput(name string) bool {
 	output, local := p.Outputs[name], p.local(name)
 	if output.Contents == "" {
@@ -135,7 +142,7 @@ func (p *planner) isUneditedOutput(name string) bool {
 	return output.Contents == local.Contents
 }
 
-// whyForeign classifies a local entry that the job was not given.
+// whyForeign returns the reason to preserve a local entry that the job did not start with.
 func (p *planner) whyForeign(name string) Reason {
 	_, isOutput := p.Outputs[name]
 	switch {

@@ -8,12 +8,14 @@ import (
 	"rcd/cmd/rc/internal/mirror"
 )
 
-// With --mirror, the results of a folder stay together: either all go in place, or all go to the
-// job's own directory. Otherwise one checkpoint could consist of files from two runs.
+// A folder is a top-level directory of the project, or the set of all top-level files. With
+// --mirror, a folder's results are either all written in place, or all diverted to a directory
+// named after the job, such as j-12/. Otherwise a checkpoint could mix files from two runs.
 
 // Folder returns the name of the result's folder.
 func (r Result) Folder() string { return mirror.FolderOf(r.Name, r.Kind == Dir) }
 
+// planFolders plans a --mirror fetch: first each folder's results, then the deletions.
 func (p *planner) planFolders() {
 	deletions := p.planDeletions()
 	members := map[string][]int{}
@@ -33,12 +35,14 @@ func (p *planner) planFolders() {
 	}
 }
 
+// planFolder plans one folder. members contains indexes into p.Results.
 func (p *planner) planFolder(name string, members []int) Folder {
 	var results []Result
 	for _, i := range members {
 		results = append(results, p.Results[i])
 	}
 	folder := Folder{Name: name}
+	// A folder that is already partly written in place must be finished in place.
 	if !p.Started[name] {
 		folder = p.judgeFolder(name, results)
 		if p.Job.Force && folder.Diverted == "" {
@@ -56,7 +60,7 @@ func (p *planner) planFolder(name string, members []int) Folder {
 	return folder
 }
 
-// planDiverted puts a result into the job's own directory.
+// planDiverted plans to save result i under the directory named after the job.
 func (p *planner) planDiverted(i int, reason Reason) Step {
 	r := p.Results[i]
 	if r.State != Staged || r.Kind == Dir || p.Job.Interrupted {
@@ -67,7 +71,7 @@ func (p *planner) planDiverted(i int, reason Reason) Step {
 	return step
 }
 
-// judgeFolder decides whether the results of a folder can go in place.
+// judgeFolder decides whether a folder's results are written in place or diverted.
 func (p *planner) judgeFolder(name string, results []Result) Folder {
 	if p.splitsDirectory(results) {
 		return Folder{Name: name, Diverted: PartOfFolder}
@@ -117,7 +121,7 @@ func (p *planner) lacksFiles(results []Result) bool {
 	})
 }
 
-// conflictsOf returns the local entries that keep a result out of its place.
+// conflictsOf returns the local paths that prevent r from being written in place.
 func (p *planner) conflictsOf(r Result) []string {
 	if !r.downloaded() {
 		return nil
@@ -127,7 +131,8 @@ func (p *planner) conflictsOf(r Result) []string {
 			return []string{dir}
 		}
 	}
-	// A protected file never yields, so it cannot hold back the folder; its result is saved alongside.
+	// Even --force never overwrites a protected file, so such a file must not block the folder. The
+	// job's version is saved alongside it.
 	if reason, usable := p.mayUse(r, r.Name, 0); !usable && reason != Protected {
 		return append([]string{r.Name}, p.foreignParts(r)...)
 	}

@@ -9,23 +9,25 @@ import (
 	"rcd/internal/bundle"
 )
 
-// Input is everything that a plan depends on. Paths use slashes, and are relative to the destination.
-// Contents are identified as by mirror.ContentsOf.
+// Input is everything that a plan depends on. Paths are slash-separated and relative to the
+// destination. Contents fields hold fingerprints from mirror.ContentsOf.
 type Input struct {
 	Job Job
-	// Results and Deleted are what the job produced. A directory precedes its contents, and a database
-	// its journals.
+	// Results and Deleted list what the job wrote and deleted. In Results, a directory must precede
+	// its contents, and a database must precede its journals.
 	Results []Result
 	Deleted []string
 
-	// Local is what exists locally. Make reports the paths that it needs and does not find here.
+	// Local describes the local files. It can be incomplete: Make returns any paths that it still
+	// needs.
 	Local map[string]Entry
 	// Untracked contains the project's entries that git does not track. It is only needed if MayRemove is true.
 	Untracked map[string]bool
 
 	// Sent contains the paths of Local whose current contents were uploaded with the job.
 	Sent map[string]bool
-	// Recipients lists all jobs that were sent those contents. It is only needed for Job.Force.
+	// Recipients maps a path to all jobs that were submitted with its current contents. It is only
+	// needed for Job.Force.
 	Recipients map[string][]mirror.Job
 
 	// Fetched describes the last download to each path of Local. Outputs, Unfetched and Predecessors
@@ -42,16 +44,17 @@ type Input struct {
 // Job describes the job, and how it is being fetched.
 type Job struct {
 	mirror.Job
-	Sources []string // the results that it started with, as values of --from
+	Sources []string // the job's --from values
 	Mirror  bool
-	Force   bool // local files yield to the job's
+	Force   bool // move conflicting local files aside
 
 	Ended bool
 	Lost  bool // its host failed, so a missing file does not prove a deletion
 	// ListsAll is set if Results covers everything that the job wrote and did not delete. An earlier
 	// attempt may have lost files.
 	ListsAll bool
-	// Final is set if these are the job's last results, and they have never been in place completely.
+	// Final is set if these are the finished job's results, and no earlier fetch has installed all
+	// of them.
 	Final bool
 	Scope []string // the requested paths; empty for all
 
@@ -68,7 +71,8 @@ func (j Job) StartedFrom(other mirror.Job, name string) bool {
 	})
 }
 
-// Inherits reports whether the job wrote an output, or started from a job that wrote or replaced it.
+// Inherits reports whether the job wrote the generated file o, or started from a job that wrote or
+// replaced it.
 func (j Job) Inherits(name string, o mirror.Output) bool {
 	related := func(other mirror.Job) bool { return other == j.Job || j.StartedFrom(other, name) }
 	wroteIt := related(o.By) && !o.IsAdopted()
@@ -94,15 +98,15 @@ const (
 	Other // a special file, or one that is unreadable or changed during the fetch
 )
 
-// State tells how far a result has traveled.
+// State is a result's download status.
 type State int
 
 // The states of a result.
 const (
 	Missing     State = iota // not downloaded
 	Postponed                // too large for an automatic fetch
-	Staged                   // downloaded by this fetch; directories always are
-	Aside                    // in the job's own directory, such as j-12/
+	Staged                   // in this fetch's staging directory; set for all directories
+	Aside                    // diverted earlier to a directory such as j-12/
 	Present                  // already delivered
 	Unrequested              // outside the requested paths, or impossible to store
 )
@@ -110,17 +114,17 @@ const (
 // Result is a file, link or directory that the job wrote.
 type Result struct {
 	JobID    string // differs between the members of an array
-	Name     string // where it belongs
+	Name     string // intended path
 	Kind     Kind
 	State    State
-	At       string // where it is now; "" if it is not on this machine
-	Contents string // if it is Staged or Aside
+	At       string // current local path, or "" if not downloaded
+	Contents string // set only if State is Staged or Aside
 	// SafeIgnore is set for a .gitignore that keeps all of the user's ignored files ignored.
 	SafeIgnore bool
 }
 
-// IsData reports whether the result is a regular file with an ordinary name. Only a conflict of such a
-// file keeps its whole folder out of place.
+// IsData reports whether the result is a regular file other than a .gitignore or a reserved file.
+// Only conflicts on data files cause a whole folder to be diverted.
 func (r Result) IsData() bool { return r.Kind == File && !selectsFiles(r.Name) }
 
 func (r Result) downloaded() bool { return r.State == Staged || r.State == Aside }
@@ -128,17 +132,17 @@ func (r Result) downloaded() bool { return r.State == Staged || r.State == Aside
 // Entry is what exists at a local path.
 type Entry struct {
 	Kind     Kind
-	Contents string // of a File or a Link
+	Contents string // set only for a File or a Link
 	Size     int64
 
 	Login         bool // rc keeps its configuration or credentials at this path
 	Secret        bool // the name suggests credentials, as .env does
-	SuppliesRules bool // it selects the files to send, like the target of a symlinked .rcignore
+	SuppliesRules bool // contains upload rules, like the target of a symlinked .rcignore
 }
 
 // Download is the version of a file that rc last wrote.
 type Download struct {
 	Contents     string
 	SameJob      bool // it came from the job that is being fetched
-	BeforeSubmit bool // it arrived before that job was submitted
+	BeforeSubmit bool // it was downloaded before that job was submitted
 }

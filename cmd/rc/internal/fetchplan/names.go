@@ -9,8 +9,9 @@ import (
 	"unicode/utf8"
 )
 
-// Spelling returns one form for all names that some disk treats as the same. macOS ignores invisible
-// characters, and Windows dots and spaces at the end.
+// Spelling normalizes a file name so that variants that a file system may treat as identical
+// compare equal. It ignores case, invisible characters (macOS), and trailing dots and spaces
+// (Windows).
 func Spelling(name string) string {
 	return strings.TrimRight(strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Cf, r) {
@@ -20,8 +21,8 @@ func Spelling(name string) string {
 	}, name), ". ")
 }
 
-// IsReserved reports whether a file decides what later jobs send and run. A fetch never writes such a
-// file, even if it does not exist yet.
+// IsReserved reports whether a file controls what later jobs upload and run. A fetch never creates
+// or overwrites such a file.
 func IsReserved(name string) bool {
 	return slices.Contains([]string{".rc.yaml", ".rcignore", ".rc-fetched"}, Spelling(path.Base(name)))
 }
@@ -31,7 +32,8 @@ func IsGitignore(name string) bool { return Spelling(path.Base(name)) == ".gitig
 
 func selectsFiles(name string) bool { return IsReserved(name) || IsGitignore(name) }
 
-// FirstCandidate returns the lowest n for which a result can be written to Candidate.
+// FirstCandidate returns the first n to pass to Candidate. Reserved names start at 1, because they
+// must always be renamed.
 func FirstCandidate(name string) int {
 	if IsReserved(name) {
 		return 1
@@ -39,7 +41,7 @@ func FirstCandidate(name string) int {
 	return 0
 }
 
-// maxName is the longest name of a file on common disks, in bytes.
+// maxName is the maximum file name length on common file systems, in bytes.
 const maxName = 255
 
 // Candidate returns the nth choice for the name of a result: loss.png, then
@@ -48,6 +50,7 @@ func Candidate(name, jobID string, n int) string {
 	if n == 0 {
 		return name
 	}
+	// SQLite finds a journal by its database's name, so runs.db-wal becomes runs.j-12.db-wal.
 	if database := DatabaseOf(name); database != "" && len(name) < maxName/2 {
 		return Candidate(database, jobID, n) + name[len(database):]
 	}

@@ -11,7 +11,7 @@ type Action string
 
 // The actions of a step.
 const (
-	Write         Action = "write"          // move the result into its place
+	Write         Action = "write"          // move the result to its intended path
 	SaveAlongside Action = "save alongside" // move it to Step.To, such as loss.j-12.png or j-12/out/loss.png
 	Delete        Action = "delete"         // move a file to the trash, or remove a directory if it is empty
 	Displace      Action = "displace"       // move a local entry out of the way, and keep it indefinitely
@@ -63,20 +63,21 @@ type Step struct {
 	Reason Reason
 	// The remaining fields are set for Write and SaveAlongside.
 	To       string
-	Diverted bool // To is in the job's own directory
+	Diverted bool // To is under the directory named after the job
 	Result   int  // index in Input.Results
-	// Replaces is why the entry at To may be overwritten, or New if there must be none.
+	// Replaces is the reason that the entry at To may be overwritten, or New if To must not exist.
 	Replaces Reason
 }
 
-// Folder is the decision about a top-level directory of a job with --mirror, or about all top-level files.
+// Folder is the decision for one top-level directory, or for all top-level files together. It
+// applies only with --mirror.
 type Folder struct {
 	Name string
-	// Diverted is why the results go to the job's own directory, or "" if they go in place. Cause is
-	// the path that is responsible, if there is one.
+	// Diverted is the reason that the results are saved under a directory named after the job, or
+	// "" if they are written in place. Cause is the path responsible, if any.
 	Diverted Reason
 	Cause    string
-	// Behind is set if a part of the folder's newest state remains in the cluster.
+	// Behind is set if some of the folder's newest files have not been downloaded yet.
 	Behind bool
 }
 
@@ -88,8 +89,9 @@ type Plan struct {
 
 // Make plans a fetch. It does not modify in.
 //
-// Which local paths matter depends on the decisions, because a taken name leads to the next one. If
-// in.Local lacks some, Make returns them in unknown, with an empty plan. Add them and call it again.
+// The caller cannot know in advance which local paths matter, because each name conflict leads to
+// another candidate name. If in.Local lacks any, Make returns an empty plan and lists them in
+// unknown. Add them to in.Local and call Make again.
 func Make(in Input) (plan Plan, unknown []string) {
 	p := &planner{
 		Input: in, unknown: map[string]bool{}, displaced: map[string]bool{},
@@ -122,8 +124,8 @@ type planner struct {
 	plan      Plan
 	unknown   map[string]bool
 	written   map[string]bool   // the names of the requested results
-	placed    map[string]string // where each result ends up, as far as that is decided
-	deleting  map[string]bool   // deleted if their folder goes in place
+	placed    map[string]string // each result's destination, once decided
+	deleting  map[string]bool   // paths to delete unless their folder is diverted
 	displaced map[string]bool
 }
 
@@ -132,7 +134,8 @@ func (p *planner) add(folder string, s Step) {
 	p.plan.Steps = append(p.plan.Steps, s)
 }
 
-// local returns the entry at a path, after the displacements that are planned so far.
+// local returns the entry at a path as it will be after the displacements planned so far. It
+// records paths missing from p.Local in p.unknown.
 func (p *planner) local(name string) Entry {
 	entry, known := p.Local[name]
 	if !known {

@@ -24,26 +24,29 @@ import (
 	"rcd/wire"
 )
 
-// List is the results of a job or an array, at or below a path.
+// List contains the result files of a job or job array, at or below a path.
 type List struct {
 	ID    string `json:"id"`
-	Files []File `json:"files"` // by job, and then by path
+	Files []File `json:"files"` // sorted by job, then by path
 	Bytes int64  `json:"bytes"`
-	// Incomplete: the results of a host or of a member could not be listed. Warnings has the cause.
+	// Incomplete is set if a host's or array member's results could not be listed. Warnings
+	// explains why.
 	Incomplete bool `json:"incomplete,omitempty"`
 	// PartlyDeleted is set if the results of a rank or member no longer exist.
 	PartlyDeleted bool     `json:"-"`
 	Warnings      []string `json:"warnings,omitempty"`
 
-	// Deleted has the paths that a job with --mirror has deleted, as far as the list is from its hosts.
+	// Deleted contains the paths that a --mirror job deleted. Only hosts report deletions; see
+	// Query.Deleted.
 	Deleted []string `json:"-"`
 
 	path       string        // as requested
 	only       []string      // as in Query
 	needsHosts bool          // Query.Deleted
 	job        *wire.Job     // nil for an array
-	volumes    model.Volumes // of the job, or of a member
-	// shared has Warnings in words that do not differ between the members of an array.
+	volumes    model.Volumes // the job's volumes, or one array member's
+	// shared parallels Warnings, but omits job IDs from the text so that identical warnings from
+	// array members can be grouped.
 	shared []sharedWarning
 }
 
@@ -54,7 +57,7 @@ func (l *List) warn(text string, shared sharedWarning) {
 	l.Warnings, l.shared = append(l.Warnings, text), append(l.shared, shared)
 }
 
-// unlisted is the error of a job whose results cannot be listed.
+// unlisted is the error returned when a job's results cannot be listed.
 type unlisted struct {
 	error
 	shared sharedWarning
@@ -62,34 +65,34 @@ type unlisted struct {
 
 func (e *unlisted) Unwrap() error { return e.error }
 
-// File is a file or a link, or with Query.Directories a directory.
+// File is a result file or symlink. It can be a directory only if Query.Directories is set.
 type File struct {
 	JobID string `json:"job_id"`
-	Path  string `json:"path"` // from the top of the directory of the job, with slashes
-	// RawPath has the bytes of a path that is not UTF-8, which a string in JSON cannot have.
+	Path  string `json:"path"` // slash-separated, relative to the job's directory
+	// RawPath is set if the path is not valid UTF-8, which a JSON string cannot represent.
 	RawPath  []byte      `json:"raw_path,omitempty"`
 	Bytes    int64       `json:"bytes"`
 	Modified time.Time   `json:"modified"`
-	Target   string      `json:"target,omitempty"` // of a link
-	Mode     fs.FileMode `json:"-"`                // its permissions, and fs.ModeDir
+	Target   string      `json:"target,omitempty"` // symlink target
+	Mode     fs.FileMode `json:"-"`                // permission bits and fs.ModeDir
 	Place
 
-	received bool // as in bundle.Entry
+	received bool // the job started with this file and did not change it
 }
 
 // Place is where a file was found.
 type Place struct {
-	Host string `json:"host,omitempty"` // "": on the controllers
+	Host string `json:"host,omitempty"` // empty if stored on the controllers
 	// Until is when the file expires, unless it is evicted earlier to free disk space. It is zero
 	// while a job needs the file.
 	Until time.Time `json:"until,omitzero"`
 
-	stored  *stored.Results // without Host
-	rank    *wire.Job       // with Host
-	attempt uint32          // the attempt that left the file
+	stored  *stored.Results // set if Host is empty
+	rank    *wire.Job       // set if Host is not empty
+	attempt uint32          // the job attempt that the file comes from
 }
 
-// add adds an entry, unless it is outside of the paths.
+// add appends an entry unless it is outside the requested paths.
 func (l *List) add(e bundle.Entry, at Place) {
 	name := string(e.Path)
 	if !Covers([]string{l.path}, name) {
@@ -108,7 +111,8 @@ func (l *List) add(e bundle.Entry, at Place) {
 	l.Files = append(l.Files, f)
 }
 
-// CleanPath returns a path as OfJob and OfArray need it; for "" that is ".".
+// CleanPath normalizes a user-supplied path for Query.Path. An empty path becomes ".", and a path
+// outside the job's directory is an error.
 func CleanPath(typed string) (string, error) {
 	clean := path.Clean(filepath.ToSlash(typed))
 	if path.IsAbs(clean) || bundle.Within(clean, "..") {
@@ -125,19 +129,19 @@ type Resolver interface {
 // Query selects among the results of a job.
 type Query struct {
 	Path  string // see CleanPath
-	Saved bool   // the version of the last rc save
+	Saved bool   // list the version stored by the last rc save
 	// Only, unless it is empty, narrows the list to these clean paths, which need not exist.
 	Only        []string
-	Directories bool            // they are listed, too
-	Except      map[string]bool // the members of an array that are left out
+	Directories bool            // include directories
+	Except      map[string]bool // IDs of array members to skip
 	// Fetched contains the members that the caller already has. They are skipped if their results were deleted.
 	Fetched map[string]bool
-	// AwaitsQueued: members that have not started cause no warning until their array has ended.
+	// AwaitsQueued suppresses the warning about unstarted members until the array has finished.
 	AwaitsQueued bool
-	Deleted      bool // List.Deleted is needed, also for stored results
+	Deleted      bool // fill List.Deleted, even if that requires contacting the hosts
 }
 
-// Of lists the results of the job or the array that a user has named.
+// Of lists the results for a user-supplied job ID or array ID.
 func Of(ctx context.Context, c *client.Client, jobs Resolver, id string, q Query) (*List, error) {
 	if describe.IsArrayID(id) {
 		return OfArray(ctx, c, id, q)
@@ -207,10 +211,11 @@ type notStarted struct{ error }
 
 func (e notStarted) Unwrap() error { return e.error }
 
-// IsNotStarted reports whether a list has failed because the job or array has not started.
+// IsNotStarted reports whether err means that the job or array has not started.
 func IsNotStarted(err error) bool { return errors.As(err, new(notStarted)) }
 
-// finish completes a list, or returns the error for a path without results.
+// finish removes unrequested directories and totals the file sizes. It returns an error if the
+// requested path matches nothing.
 func (l *List) finish(q Query) (*List, error) {
 	if !q.Directories {
 		l.Files = slices.DeleteFunc(l.Files, func(f File) bool { return f.Mode.IsDir() })
@@ -261,7 +266,7 @@ func (f *File) rankCopy() rankcopy.Copy {
 	return rankcopy.Copy{Received: f.received, Modified: f.Modified.UnixNano(), Attempt: f.attempt}
 }
 
-// OfArray is OfJob for the members of an array that have started.
+// OfArray is like OfJob, but lists every array member that has started.
 func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, error) {
 	array, err := c.ArrayMembers(ctx, id, client.MembersOptions{})
 	if err != nil {
@@ -296,7 +301,8 @@ func OfArray(ctx context.Context, c *client.Client, id string, q Query) (*List, 
 	return l.finish(q)
 }
 
-// ofMember is ofJob for a member of an array.
+// ofMember lists one array member. If the caller has already fetched the member, deleted results
+// cause only a warning.
 func ofMember(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
 	l, err := ofJob(ctx, c, view, q)
 	deleted := (err == nil && l.PartlyDeleted) || (err != nil && failure.CodeOf(err) == failure.ExitNotFound)
@@ -309,7 +315,8 @@ func ofMember(ctx context.Context, c *client.Client, view *wire.JobView, q Query
 	return l, nil
 }
 
-// parallel is how many jobs are listed at once: a small part of the 32 copies that a host allows for all users.
+// parallel is the number of jobs listed concurrently. It is well below a host's limit of 32 file
+// transfers, which all users share.
 const parallel = 4
 
 // addEach lists n jobs concurrently and appends their files in order. A failure marks l as
@@ -360,10 +367,11 @@ func (l *List) addEach(ctx context.Context, n int, list func(ctx context.Context
 	return nil
 }
 
-// codeNotOwner is a code of package fsm, which rc does not import.
+// codeNotOwner duplicates a rejection code from package fsm, which rc does not import.
 const codeNotOwner = "not_job_owner"
 
-// affectsAll reports whether every other job or place would fail in the same way.
+// affectsAll reports whether err would recur for every other job or host, so that trying them is
+// pointless.
 func affectsAll(err error) bool {
 	if err == nil {
 		return false

@@ -44,7 +44,8 @@ func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView)
 	return err
 }
 
-// addDeleted adds what the ranks have deleted, which only their hosts know.
+// addDeleted asks each rank's host which files the job deleted. The controllers do not store
+// deletions.
 func (l *List) addDeleted(ctx context.Context, c *client.Client, ranks []wire.Job) {
 	for i := range ranks {
 		var onHost List
@@ -56,7 +57,8 @@ func (l *List) addDeleted(ctx context.Context, c *client.Client, ranks []wire.Jo
 	}
 }
 
-// namedRanks returns the ranks for addStored. As in rc cp, the ID of a later rank names only its own files.
+// namedRanks returns the ranks to pass to addStored, or nil for all. As in rc cp, the ID of a rank
+// above 0 selects only that rank's files.
 func namedRanks(view *wire.JobView) []string {
 	if view.Job.Rank > 0 {
 		return []string{view.Job.ID}
@@ -64,7 +66,8 @@ func namedRanks(view *wire.JobView) []string {
 	return nil
 }
 
-// scope returns which results of a job the list can contain.
+// scope returns NamedResults if the requested paths are all within the job's --results paths, and
+// AllResults otherwise.
 func (l *List) scope(job *wire.Job) stored.Scope {
 	outside := func(name string) bool { return !Covers(job.Results, name) }
 	if outside(l.path) && (len(l.only) == 0 || slices.ContainsFunc(l.only, outside)) {
@@ -73,7 +76,7 @@ func (l *List) scope(job *wire.Job) stored.Scope {
 	return stored.NamedResults
 }
 
-// addSaved adds the version of the last rc save.
+// addSaved adds the files stored by the last rc save.
 func (l *List) addSaved(ctx context.Context, c *client.Client, view *wire.JobView) error {
 	if err := failure.CheckSaved(&view.Job); err != nil {
 		return &unlisted{err, sharedWarning{l.ID, err.Error()}}
@@ -81,7 +84,8 @@ func (l *List) addSaved(ctx context.Context, c *client.Client, view *wire.JobVie
 	return l.addStored(ctx, stored.Saved{Client: c}, view.Job.Work.Saved, namedRanks(view)...)
 }
 
-// addStoredRank adds all that the controllers have of a rank. It describes what they lack outside of --results.
+// addStoredRank adds the files that the controllers store for a rank. If files outside --results
+// are unavailable, missing explains that to the user.
 func (l *List) addStoredRank(ctx context.Context, c *client.Client, rank *wire.Job) (missing string, err error) {
 	results, restExpired, err := stored.OpenRank(ctx, c, rank)
 	if err != nil {
@@ -114,6 +118,7 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 	if err == nil || affectsAll(err) || ctx.Err() != nil {
 		return err
 	}
+	// The host could not be listed. Discard any partial listing and try the controllers.
 	l.Files = nil
 	why, elsewhere := whyNotOnHost(ctx, c, rank, err), "the controllers do not have them"
 	if s := describe.StoredVersion(rank); s != nil {
@@ -148,7 +153,7 @@ func (l *List) addRank(ctx context.Context, c *client.Client, rank *wire.Job) er
 	}
 }
 
-// whyNotOnHost explains an error of addHost.
+// whyNotOnHost turns an addHost error into an explanation for the user.
 func whyNotOnHost(ctx context.Context, c *client.Client, rank *wire.Job, err error) string {
 	switch {
 	case errors.Is(err, filecopy.ErrOldHost):
@@ -163,16 +168,18 @@ func whyNotOnHost(ctx context.Context, c *client.Client, rank *wire.Job, err err
 	return fmt.Sprintf("the request to host %s failed: %s", stored.Host(rank), failure.Of(err).Message)
 }
 
-// isRetired reports whether the cluster no longer has a host; false if that is not known.
+// isRetired reports whether a host has been removed from the cluster. It returns false if the
+// lookup fails.
 func isRetired(ctx context.Context, c *client.Client, host string) bool {
 	hosts, err := c.Hosts(ctx)
 	return err == nil && !slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host })
 }
 
-// codeHostSilent is a code of package fsm, which rc does not import.
+// codeHostSilent duplicates a rejection code from package fsm, which rc does not import.
 const codeHostSilent = "host_silent"
 
-// addStored adds the version that the controllers have of all ranks, or of the named ones.
+// addStored adds the files that the controllers store for the given ranks, or for all ranks if none
+// are given.
 func (l *List) addStored(ctx context.Context, c stored.Cluster, version *wire.StoredResults, ranks ...string) error {
 	results, err := stored.Open(ctx, c, l.ID, ranks...)
 	if err != nil {
@@ -192,7 +199,7 @@ func (l *List) addVersion(results *stored.Results, version *wire.StoredResults) 
 	}
 }
 
-// addHost adds what the directory of a rank has now.
+// addHost adds a rank's current results, as listed by its host.
 func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) error {
 	var list bytes.Buffer
 	_, _, err := client.ResumeCopy(ctx, client.CopyOptions{}, func() (string, filecopy.Result, error) {
@@ -223,10 +230,10 @@ func lastEnd(job *wire.Job) time.Time {
 	return *job.FinishedAt
 }
 
-// ErrTooLarge means that a file is larger than the limit of Read.
+// ErrTooLarge means that a file exceeds the limit passed to File.Read.
 var ErrTooLarge = errors.New("the file is too large")
 
-// Read returns the contents of a file that is no link, if it has at most limit bytes.
+// Read returns the contents of a regular file, or ErrTooLarge if it exceeds limit bytes.
 func (f *File) Read(ctx context.Context, c *client.Client, limit int64) ([]byte, error) {
 	if f.Bytes > limit {
 		return nil, ErrTooLarge
@@ -252,7 +259,7 @@ func (f *File) readOnHost(ctx context.Context, c *client.Client, limit int64) ([
 	defer cancel(nil)
 	o := client.CopyOptions{JobID: f.rank.ID, From: pathOnHost(f.rank, f.Path), To: filepath.Join(dir, "file")}
 	o.Progress = func(p filecopy.Progress) {
-		if max(p.Total, p.Done) > limit { // it has grown since the list
+		if max(p.Total, p.Done) > limit { // the file has grown since it was listed
 			cancel(ErrTooLarge)
 		}
 	}

@@ -17,7 +17,8 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// Quoted returns a path for a terminal. If it has anything that could be misread, it is a string of Go, in quotes.
+// Quoted makes a path safe to print. A path that contains control characters or could be misread is
+// returned as a quoted Go string.
 func Quoted(name string) string {
 	quoted := strconv.Quote(name)
 	if quoted[1:len(quoted)-1] != name || strings.TrimSpace(name) != name || strings.Contains(name, " -> ") {
@@ -26,7 +27,8 @@ func Quoted(name string) string {
 	return name
 }
 
-// Print prints the files in a format of -o. On a terminal, long paths lose their beginning.
+// Print writes the list in the given -o format. On a terminal, long paths are truncated on the
+// left.
 func (l *List) Print(w io.Writer, output string, now time.Time) error {
 	if len(l.Files) == 0 && !table.IsData(output) {
 		return nil
@@ -52,7 +54,8 @@ func (l *List) Print(w io.Writer, output string, now time.Time) error {
 	return listing.Print(w, output, l.Files, l)
 }
 
-// clockSlack is how far the clock of a host can be ahead of rc's estimate of the time of the cluster.
+// clockSlack is the tolerated clock skew between a host and the cluster. Modification times less
+// than this far in the future are displayed as the current time.
 const clockSlack = time.Minute
 
 func (f *File) age(now time.Time) string {
@@ -62,7 +65,7 @@ func (f *File) age(now time.Time) string {
 	return human.Ago(&f.Modified, now)
 }
 
-// shown returns the end of the path in at most n characters, and the target of a link.
+// shown returns the path, truncated on the left to n characters, followed by any symlink target.
 func (f *File) shown(n int) string {
 	name := Quoted(f.Path)
 	if count := utf8.RuneCountInString(name); count > n {
@@ -78,7 +81,8 @@ func (f *File) arrow() string {
 	return " -> " + Quoted(f.Target)
 }
 
-// Summary returns the size of the results, where they are, and until when; or why there are none.
+// Summary describes the results' size, location and expiration date, or explains why there are
+// none.
 func (l *List) Summary() string {
 	subject := "array " + l.ID
 	if l.job != nil {
@@ -89,7 +93,7 @@ func (l *List) Summary() string {
 	}
 	links := 0
 	var hosts []string
-	var until time.Time // the earliest
+	var until time.Time // earliest expiration
 	onControllers := false
 	for _, f := range l.Files {
 		if f.Target != "" {
@@ -141,7 +145,8 @@ func (l *List) whyNone() string {
 	return ", because it wrote no file in its directory"
 }
 
-// CopyHint returns a sentence if the paths of rc cp begin elsewhere than those of the list, or "".
+// CopyHint returns a note if rc cp resolves paths against a different directory than the list does,
+// or "" otherwise.
 func (l *List) CopyHint() string {
 	if l.job == nil || len(l.Files) == 0 || path.Clean(l.job.Cwd) == "." {
 		return ""
@@ -149,10 +154,11 @@ func (l *List) CopyHint() string {
 	return fmt.Sprintf("these paths are relative to the job's directory, but rc cp paths are relative to %s", Quoted(l.job.Cwd))
 }
 
-// maxWarnings limits ShortWarnings.
+// maxWarnings is the number of warnings that ShortWarnings retains when it truncates the list.
 const maxWarnings = 3
 
-// ShortWarnings returns the first warnings, and the number of the others. Members of an array share a line.
+// ShortWarnings returns the first few warnings and a count of the rest. Identical warnings from
+// array members are combined into one line.
 func (l *List) ShortWarnings() []string {
 	lines := l.Warnings
 	if l.job == nil {
@@ -177,7 +183,7 @@ func (l *List) groupedWarnings() (lines []string) {
 	return append(lines, members.Lines()...)
 }
 
-// CopyCommand returns the command that fetches a file of a job.
+// CopyCommand returns the rc cp command that downloads f. It must not be called on an array's list.
 func (l *List) CopyCommand(f *File) string {
 	name := f.Path
 	if cwd := path.Clean(l.job.Cwd); cwd != "." {

@@ -14,15 +14,16 @@ import (
 	"rcd/wire"
 )
 
-// source is where some files of a job are. One field is set.
+// source is a download location: the controllers or one rank's host. Exactly one field is set.
 type source struct {
 	stored *stored.Results
 	rank   *wire.Job
 }
 
-// Pull copies regular files of one job into the directory to, each under its path and from where it
-// was listed. A file that has vanished since, or cannot be read, is left out with a note. It returns
-// the bytes that it has transferred, which is also all that it reports in o.Progress.
+// Pull downloads one job's regular files into the directory to, preserving their relative paths.
+// Each file is read from the location where it was listed. Missing or unreadable files are skipped
+// with a note. Pull returns the number of bytes transferred, and sets only Done and Sent in
+// progress reports.
 func Pull(ctx context.Context, c *client.Client, submitter string, wanted []File, to string, o filecopy.Options) (sent int64, err error) {
 	bySource := map[source]map[string]bool{}
 	for _, f := range wanted {
@@ -51,7 +52,7 @@ func Pull(ctx context.Context, c *client.Client, submitter string, wanted []File
 }
 
 func (s source) pull(ctx context.Context, c *client.Client, submitter string, paths map[string]bool, to string, o filecopy.Options) (filecopy.Result, error) {
-	dir := commonDirectory(paths) // a host lists all that is below the source
+	dir := commonDirectory(paths) // keeps the host's recursive listing small
 	to = filepath.Join(to, filepath.FromSlash(dir))
 	if err := os.MkdirAll(to, 0o700); err != nil {
 		return filecopy.Result{}, err
@@ -77,7 +78,8 @@ func (s source) pull(ctx context.Context, c *client.Client, submitter string, pa
 	return result, err
 }
 
-// pathOnHost returns a path of the results as the source of a copy, which starts in the working directory.
+// pathOnHost converts a result path to a copy source on the host. Result paths are relative to the
+// job's directory, but copy sources are relative to its working directory.
 func pathOnHost(rank *wire.Job, name string) string {
 	if v, found := rank.Volumes.At(name); found {
 		return stored.VolumePath(rank, v, name)
@@ -101,7 +103,7 @@ func commonDirectory(paths map[string]bool) (dir string) {
 	return dir
 }
 
-// Covers reports whether an entry is one of some clean paths, or below one.
+// Covers reports whether entry equals or is below any of paths, which must be clean.
 func Covers(paths []string, entry string) bool {
 	for _, p := range paths {
 		if p == "." || bundle.Within(entry, p) {

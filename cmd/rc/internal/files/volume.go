@@ -27,8 +27,8 @@ type VolumeRequest struct {
 	filecopy.VolumeParts
 }
 
-// Volume is the current contents of a volume. It keeps a copy running on each host until Pull or
-// Close, so that a download needs no second one.
+// Volume lists a volume's current contents. It holds a file transfer open on each host until Pull
+// or Close, so that listing and downloading share one transfer.
 type Volume struct {
 	model.Volume
 	// Files are sorted, with the newest version of each path. Their paths are the mount point
@@ -36,7 +36,7 @@ type Volume struct {
 	Files    []File
 	NotAdded bool  // see filecopy.Offer.NotAdded
 	Unread   int   // files and directories that could not be listed
-	Err      error // of a host that could not be listed
+	Err      error // set if a host could not be listed
 
 	open map[string]volumeCopy // by host
 }
@@ -46,7 +46,8 @@ type volumeCopy struct {
 	offer *filecopy.Offer
 }
 
-// OpenVolume lists a volume on the hosts that are the keys of requests. The caller closes the result.
+// OpenVolume lists a volume on each host in requests, which is keyed by host name. The caller must
+// close the result.
 func OpenVolume(ctx context.Context, c *client.Client, volume model.Volume, requests map[string]*VolumeRequest, o client.CopyOptions) *Volume {
 	v := &Volume{Volume: volume, open: map[string]volumeCopy{}}
 	var all List
@@ -70,7 +71,7 @@ func OpenVolume(ctx context.Context, c *client.Client, volume model.Volume, requ
 			if f.Modified.IsZero() {
 				f.Modified = request.Rank.SubmittedAt
 			}
-			// Among received files, merge chooses the newest.
+			// Marking every file as received makes merge choose the newest version.
 			all.Files = append(all.Files, File{
 				Path: v.Path + "/" + f.Path, Bytes: f.Size, Modified: f.Modified, Target: f.Target, Mode: f.Mode,
 				Place: Place{Host: host, rank: request.Rank}, received: true,
@@ -97,7 +98,8 @@ func (v *Volume) connect(ctx context.Context, c *client.Client, host string, q f
 	return nil
 }
 
-// IsLocal reports whether the volume is the given directory of this machine, which may be nil.
+// IsLocal reports whether the volume and the local directory dir are the same directory. It returns
+// false if dir is nil.
 func (v *Volume) IsLocal(dir fs.FileInfo) bool {
 	for _, each := range v.open {
 		if dir != nil && each.offer.IsLocal(dir) {
@@ -107,8 +109,8 @@ func (v *Volume) IsLocal(dir fs.FileInfo) bool {
 	return false
 }
 
-// Pull copies some of the regular files into to, which corresponds to the volume's top. It can be
-// called once, and reports only Done and Sent as its progress.
+// Pull downloads the wanted regular files into the directory to, which corresponds to the volume's
+// root. It may be called only once, and sets only Done and Sent in progress reports.
 func (v *Volume) Pull(ctx context.Context, wanted []File, to string, o filecopy.Options) error {
 	byHost := map[string]map[string]bool{}
 	for _, f := range wanted {
@@ -138,7 +140,7 @@ func (v *Volume) Pull(ctx context.Context, wanted []File, to string, o filecopy.
 	return nil
 }
 
-// Close ends the remaining copies.
+// Close finishes the file transfers that Pull did not use.
 func (v *Volume) Close() {
 	for _, each := range v.open {
 		each.offer.Finish()
@@ -146,7 +148,8 @@ func (v *Volume) Close() {
 	clear(v.open)
 }
 
-// addVolume adds what is now at the list's path, which is in a volume, under the names that the job sees.
+// addVolume adds the current files at l.path, which must be inside a volume. It reports their paths
+// as the job sees them.
 func (l *List) addVolume(ctx context.Context, c *client.Client, view *wire.JobView) error {
 	volume, _ := l.job.Volumes.At(l.path)
 	inside := stored.InVolume(l.job, volume, l.path)
@@ -171,7 +174,7 @@ func (l *List) addVolume(ctx context.Context, c *client.Client, view *wire.JobVi
 	return v.Err
 }
 
-// omitVolumes drops what the job's directory has or lacks underneath its mounts.
+// omitVolumes removes the files and deletions that are hidden by the job's volume mounts.
 func (l *List) omitVolumes() {
 	hidden := func(name string) bool {
 		_, found := l.job.Volumes.At(name)
@@ -198,7 +201,8 @@ func (l *List) VolumeHint() string {
 	return "files in volumes are not included. List them: " + strings.Join(commands, "; ")
 }
 
-// NotInVolume returns the error for a path at which a volume of a job or an array has no files.
+// NotInVolume returns the error for a path that matches no files in volume v. id is the job ID or
+// array ID.
 func NotInVolume(id string, v model.Volume, name string) error {
 	return failure.NotFound(fmt.Sprintf("volume %q has no files at %.100q; name a file or a directory, not a pattern. List: rc files %s %s",
 		v.Path, name, id, textfmt.ShellWord(v.Path)))
