@@ -8,19 +8,22 @@ import (
 	"rcd/wire"
 )
 
-// Limits of wire.Directories.Uploads. The next ones follow when these are reported.
+// These constants limit wire.Directories.Uploads. Uploads that do not fit are requested after the
+// host reports on the earlier ones.
 const (
-	maxUploads     = 32 // of those that have not failed
+	maxUploads     = 32 // does not restrict rc save requests or retries of failed uploads
 	maxUploadBytes = wire.MaxAgentMessage / 2
 )
 
-// DirectoryBackend is a Backend that knows what the lease table needs of the directories of a host.
+// DirectoryBackend is an optional Backend interface that lists the job directories that a host must
+// retain and the results that it must upload.
 type DirectoryBackend interface {
 	// Directories returns false, like Backend.Desired, if the lease table belongs to another epoch.
 	Directories(host string, term uint64) (list wire.Directories, known bool)
 }
 
-// DirectoryHandler is a Handler that receives each wire.Directories of the leader. It must not block.
+// DirectoryHandler is an optional Handler interface that receives the leader's directory lists. It
+// must not block.
 type DirectoryHandler interface {
 	Directories(wire.Directories)
 }
@@ -33,12 +36,14 @@ type DirectoryTable interface {
 	UploadsOn(host string) []*model.Job
 }
 
-// oldDirectoryTable is a DirectoryTable that knows the directories of earlier attempts.
+// oldDirectoryTable is an optional DirectoryTable interface that lists the directories left by
+// earlier job attempts.
 type oldDirectoryTable interface {
 	OldDirectories(host string) (fallbacks, superseded []model.OldDirectory)
 }
 
-// DirectoriesOf returns the message for a host, without its generation.
+// DirectoriesOf builds the message that tells a host which job directories to retain and which
+// results to upload. The caller must set its Generation.
 func DirectoriesOf(view DirectoryTable, host string) wire.Directories {
 	list := wire.Directories{Index: view.Index(), Keep: view.KeptDirectories(host)}
 	list.MaxBytes, _ = view.Settings().BundleLimits()
@@ -52,6 +57,7 @@ func DirectoriesOf(view DirectoryTable, host string) wire.Directories {
 			list.Uploads = append(list.Uploads, u)
 		}
 	}
+	// Uploads are added in priority order, starting with rc save requests.
 	for _, j := range jobs {
 		if j.WantsSave() {
 			add(j, model.PartPaths)
@@ -59,7 +65,7 @@ func DirectoriesOf(view DirectoryTable, host string) wire.Directories {
 			add(j, model.PartRest)
 		}
 	}
-	// A job that waits in the queue comes before those that have ended.
+	// Next come finished attempts. Requeued jobs take priority over jobs that have ended.
 	for _, ended := range []bool{false, true} {
 		for _, j := range jobs {
 			switch {
@@ -71,6 +77,7 @@ func DirectoriesOf(view DirectoryTable, host string) wire.Directories {
 			}
 		}
 	}
+	// Retries of failed uploads use the remaining space in the message.
 	for _, j := range jobs {
 		if j.WantsUpload() && !j.Uploading() && bytes <= maxUploadBytes {
 			add(j, model.PartPaths)
@@ -103,7 +110,8 @@ func uploadOf(j *model.Job, part model.Part) wire.Upload {
 	return u
 }
 
-// workdirOf returns wire.StartJob.Workdir.
+// workdirOf returns the job directory instructions for wire.StartJob.Workdir, or nil if j uses no
+// job directory.
 func workdirOf(view JobTable, j *model.Job) *wire.DirectoryOrder {
 	of := view.Job(j.DirectoryJob())
 	if !j.HasDirectory() || of == nil || of.Work == nil {
@@ -118,8 +126,9 @@ func workdirOf(view JobTable, j *model.Job) *wire.DirectoryOrder {
 	return order
 }
 
-// isLastResort reports whether any rank of a job has model.Work.LastResort. A rank loses its mark when it starts, and
-// gets no new one while another rank still has its own.
+// isLastResort reports whether any rank of j has model.Work.LastResort, which lets a host evict
+// results that have no other copy. All ranks are checked, because a rank's flag is cleared when it
+// starts and is not set again while another rank is still flagged.
 func isLastResort(view JobTable, j *model.Job) bool {
 	for rank := range uint64(max(j.Hosts, 1)) {
 		if each := view.Job(j.FirstRank() + rank); each != nil && each.Work != nil && each.Work.LastResort {
@@ -129,13 +138,14 @@ func isLastResort(view JobTable, j *model.Job) bool {
 	return false
 }
 
-// sendDirectories sends the list of the host if it has changed, or an outcome was acknowledged since the last.
+// sendDirectories sends the host its directory list if the list has changed, or if a job outcome
+// has been acknowledged since the last send.
 func (s *controlSession) sendDirectories(role Role) error {
 	backend, ok := s.hub.backend.(DirectoryBackend)
 	if !ok || s.hello.Protocol < model.ProtocolResults {
 		return nil
 	}
-	due := s.listDue.Swap(false) // first, so that the list is not older than the outcome
+	due := s.listDue.Swap(false) // before reading the list, so that the list reflects the outcome
 	list, known := backend.Directories(s.hello.Host, role.Term)
 	if !known {
 		return nil
@@ -148,13 +158,14 @@ func (s *controlSession) sendDirectories(role Role) error {
 	return s.out.send(wire.AgentMessage{Directories: &list})
 }
 
-// sameOrders reports whether two lists differ only in their age.
+// sameOrders reports whether two lists are equal apart from Generation and Index.
 func sameOrders(a, b wire.Directories) bool {
 	a.Generation, a.Index = b.Generation, b.Index
 	return reflect.DeepEqual(a, b)
 }
 
-// handleDirectories passes a list to the host, unless a newer leader is known.
+// handleDirectories passes a directory list to the agent's handler. It rejects lists from a former
+// leader.
 func (s *linkSession) handleDirectories(list wire.Directories) error {
 	handler, ok := s.link.handler.(DirectoryHandler)
 	if !ok || !s.welcomed {
