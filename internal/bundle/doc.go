@@ -1,12 +1,13 @@
-// Package bundle defines how the files of a job are stored: as objects of at most 1 MiB that are named by
-// their SHA-256, so that a tree shares its unchanged parts with earlier ones.
+// Package bundle defines the storage format for a job's files. A bundle is a directory snapshot
+// split into objects of at most 1 MiB. Objects are named by their SHA-256 hash, so snapshots share
+// unchanged data.
 //
-//	manifest   the names and sizes of all other objects; its own name is the ID of the bundle
-//	lists      the directories, files and links, parents first
-//	data       the contents of the files, one after the other in the order of the lists
+// There are three kinds of objects. The manifest contains the names and sizes of all other objects,
+// and its hash is the bundle ID. List objects describe the directories, files and symlinks, parents
+// first. Data objects contain the file contents, concatenated in list order.
 //
-// Controllers read only manifests. The client decides where an object ends: a reader may not assume that a
-// file begins or ends with one. The format is stored on disks, so fields can only be added.
+// Controllers read only manifests. The client chooses the object boundaries, so readers must not
+// assume that they align with files. The format is persisted, so fields may only be added.
 //
 // Start with Manifest in format.go.
 package bundle

@@ -1,4 +1,4 @@
-// Package exe writes programs that a test then runs.
+// Package exe writes executable files for tests to run.
 package exe
 
 import (

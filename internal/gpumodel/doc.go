@@ -1,8 +1,9 @@
-// Package gpumodel finds GPUs by the short names that people use, such as a100 for
-// "NVIDIA A100-SXM4-80GB".
+// Package gpumodel matches short GPU model names, such as a100, to full names, such as "NVIDIA
+// A100-SXM4-80GB".
 //
-// The lease table and the scheduler must never use it. A name is resolved before its job reaches
-// the log, so the rules can change without a feature level.
+// The replicated state machine and the scheduler must never use this package. Names are resolved
+// before a job is written to the Raft log, so the matching rules can change without a new feature
+// level.
 //
 // Start with Labels.
 package gpumodel

@@ -1,5 +1,8 @@
-// Package jobtoken writes and parses the token of a job, and finds its secret in other data. It checks no
-// token: package fsm decides what one permits.
+// Package jobtoken encodes and parses job tokens, the credentials that jobs use to call the
+// cluster. It also detects and masks their secrets in data such as logs. It never authorizes a
+// request; package fsm decides what a token permits.
+//
+// Start with Token.
 package jobtoken
 
 import (

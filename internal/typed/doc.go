@@ -1,9 +1,10 @@
-// Package typed parses the sizes, durations and booleans that people type. Flags, variables,
-// settings, YAML, query parameters, labels and selectors all use it, so they share one grammar.
-// Letter case and surrounding spaces never matter. An error quotes the text and shows what to write.
+// Package typed parses user-entered sizes, durations and booleans. It provides one syntax for
+// flags, environment variables, settings, YAML, query parameters, labels and selectors. Parsing
+// ignores case and surrounding spaces. Errors quote the input and show the expected format.
 //
-// It must never use a float, a clock or I/O, because the lease table compares labels with it. For
-// the same reason, a new unit of sizes needs a new feature level.
+// The replicated state machine uses this package to compare labels, so it must be deterministic: no
+// floating point, clock or I/O. For the same reason, adding a size unit requires a new feature
+// level.
 //
 // Start with Size, Duration and Bool.
 package typed

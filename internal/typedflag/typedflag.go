@@ -1,7 +1,8 @@
-// Package typedflag makes the flags, arguments and variables of rc and rcd use package typed, and
-// accept the words of an enumeration in any letter case.
+// Package typedflag connects package typed to the flags, arguments and environment variables of rc
+// and rcd. It also makes enum values case-insensitive.
 //
-// It must never parse a value itself, so that flags have the same grammar as files.
+// It must leave all value parsing to package typed, so that flags and configuration files accept
+// the same syntax.
 //
 // Start with Options.
 package typedflag

@@ -1,5 +1,5 @@
-// Package version names this build and the releases. docs/reference/upgrades.md has the table of all
-// versions.
+// Package version identifies the version of this build and of past releases. See
+// docs/reference/upgrades.md for the full version table.
 package version
 
 import (

@@ -1,6 +1,6 @@
-// Package witness logs the jobs on each simulated device, so that rcd agent witness can show whether two
-// leases ever used one device. The locks of package devlock detect and prevent that; the log only keeps
-// their results, and an error of it must never affect a job.
+// Package witness records which jobs used each simulated device, so that rcd agent witness can show
+// whether a device was ever allocated to two leases concurrently. Package devlock detects and
+// prevents such conflicts; this package only logs them. A logging failure must never affect a job.
 package witness
 
 import (

@@ -1,5 +1,6 @@
-// Command rcd-shim is `rcd shim` without the rest of rcd, so it starts sooner and needs less memory.
-// scripts/build embeds it in rcd, and the agent writes it to its data directory. It is never installed.
+// Command rcd-shim is a standalone build of `rcd shim`, the process that supervises a job. It
+// starts faster and uses less memory than the full rcd binary. Users never install it:
+// scripts/build embeds it in rcd, and the agent extracts it to its data directory.
 package main
 
 import (

@@ -1,9 +1,11 @@
-// Package audit stores how the lease table decided about recent commands. The Raft log contains only
-// the commands, so an audit needs both.
+// Package audit records whether the replicated state machine accepted or rejected recent commands.
+// An audit needs these decisions because the Raft log contains only the commands.
 //
-// It never guesses: a decision that it has dropped, or that is older than a snapshot, is unknown.
+// The package never guesses. A decision that was evicted or predates a snapshot is reported as
+// unknown.
 //
-// Decisions is public as api.Decisions, so what only api needs is a function and not a method.
+// Start with Decisions. That type is exported as api.Decisions, so internal operations are
+// functions rather than methods, to keep them out of the public API.
 package audit
 
 import (

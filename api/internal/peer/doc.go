@@ -1,8 +1,10 @@
-// Package peer is the HTTP protocol between controllers: its routes, messages and client, and the
-// headers with which a follower forwards a request to the leader.
+// Package peer implements the HTTP protocol between controllers: the routes, messages and client,
+// and the headers that a follower uses to forward requests to the leader.
 //
-// It trusts its connections. Serve it only on the authenticated forward channel. Controllers of
-// different builds use it together, so no route, header or field may change.
+// The handlers trust every connection, so they must be served only on the authenticated forward
+// channel. Routes, headers and fields must never change, because a cluster's controllers can run
+// different versions.
 //
-// Start with Register and Client in peer.go. messages.go has the bodies, and copy.go the streams of output.
+// Start with Register and Client in peer.go. messages.go defines the message bodies, and copy.go
+// streams job logs.
 package peer

@@ -1,5 +1,5 @@
-// Package amdtree writes the files that the kernel's drivers amdgpu and amdkfd have in /sys and /dev,
-// for tests.
+// Package amdtree simulates AMD GPUs for tests by creating the /sys and /dev files that the amdgpu
+// and amdkfd kernel drivers expose.
 //
 // Start with New.
 package amdtree

@@ -1,8 +1,8 @@
-// Package frameworks gives a test the Python that has PyTorch and the other packages of
-// requirements.txt. Assign such a test to the tier frameworks in scripts/tiers.
+// Package frameworks provides tests with a Python environment containing PyTorch and the other
+// packages in requirements.txt. Assign these tests to the "frameworks" tier in scripts/tiers.
 //
-// It never installs anything. scripts/frameworks does that, and then starts the test program in a
-// network without a way out, with the environment first in PATH. Agents pass that PATH on to jobs.
+// The package never installs anything. scripts/frameworks builds the environment, puts it first in
+// PATH, and runs the tests without external network access. Agents pass that PATH on to jobs.
 //
 // Start with Python.
 package frameworks

@@ -1,5 +1,5 @@
-// Package nonzero fills values for tests that visit each field of a type, so that a new field is tested
-// without a change of the test.
+// Package nonzero generates nonzero values for tests that check every field of a type, so that new
+// fields are covered automatically.
 package nonzero
 
 import (

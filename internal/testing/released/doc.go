@@ -1,9 +1,11 @@
-// Package released checks that programs which were written against a released commit keep working. Its
-// test compares the working tree with each commit in scripts/released:
+// Package released checks backward compatibility: programs written against a released commit must
+// keep working. Its test compares the working tree with each commit listed in scripts/released:
 //
 //	go test ./internal/testing/released -run Released
 //
-// Both trees are read in the same way, and neither is compiled or run. Each kind of name is found by
-// how the code uses it, never by its file or its package, so code can move. Start with compare.go,
-// which lists the kinds. excuses.txt lists the differences that break no program.
+// Both trees are analyzed statically, and neither is compiled or run. Public names, such as flags
+// and routes, are recognized by usage rather than location, so code can move.
+//
+// Start with compare.go, which lists what is compared. excuses.txt lists known harmless
+// differences.
 package released

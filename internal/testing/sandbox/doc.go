@@ -1,7 +1,7 @@
-// Package sandbox runs servers for tests and measurements, and removes their processes and files afterwards.
+// Package sandbox runs servers for tests and benchmarks, and cleans up their processes and files.
 //
-// Isolate gives a program its own network and process table, for servers that cannot be limited to loopback. A Site
-// is the directory and the processes of one system.
+// Isolate runs a program in its own network and PID namespaces, for servers that cannot be
+// restricted to loopback.
 //
-// Start with Site.
+// Start with Site, which owns the directory and processes of one system under test.
 package sandbox

@@ -1,8 +1,8 @@
-// Package seed gives tests their random numbers. They are the same in each run, unless the variable
-// RC_SEED selects others, as ./scripts/test --long does.
+// Package seed provides reproducible random numbers for tests. The seed is fixed unless the RC_SEED
+// environment variable overrides it, as in ./scripts/test --long.
 //
-// A test must take its choices from here or from a constant seed, never from the clock or from the
-// functions of math/rand. Names and addresses that only have to be unique are not choices.
+// Tests must derive random behavior from this package or a constant seed, never from the clock or
+// the global math/rand functions. Names and addresses that only need to be unique are exempt.
 package seed
 
 import (

@@ -1,9 +1,11 @@
-// Package slurm starts a private Slurm cluster for tests and measurements: munged, one slurmctld, and for each node
-// a slurmd with simulated GPUs. It never uses the configuration or the services of the machine.
+// Package slurm starts a private Slurm cluster for tests and benchmarks. The cluster consists of
+// munged, one slurmctld, and one slurmd per node with simulated GPUs. It never uses the machine's
+// own configuration or services.
 //
-// The daemons and srun listen on all addresses, so the cluster starts only inside sandbox.Isolate, one at a time.
+// The daemons and srun listen on all interfaces, so clusters must run inside sandbox.Isolate, one
+// at a time.
 //
-// Start with Start.
+// The entry point is Start.
 package slurm
 
 import (

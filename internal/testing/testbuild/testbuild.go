@@ -1,8 +1,8 @@
-// Package testbuild compiles the programs that tests run. ./scripts/test builds each of them once,
-// before any test starts, because a compiler takes the CPUs from the clusters beside it. With plain
-// go test, a program is built when a test needs it.
+// Package testbuild compiles the binaries that tests run. ./scripts/test builds them all before any
+// test starts, so that the compiler does not starve running test clusters of CPU time. With plain
+// go test, binaries are built on demand.
 //
-// Start with Program. The list of what is built in advance is in internal/testing/tiers.
+// Start with Program. internal/testing/tiers lists the binaries that are built in advance.
 package testbuild
 
 import (

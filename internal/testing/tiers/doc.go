@@ -1,10 +1,10 @@
-// Package tiers runs the tests of the project in three tiers, as the file scripts/tiers assigns
-// them. For each tier, ./scripts/test builds all programs first, then runs the tests, and ends with
-// the skipped tests and a line of counts. Plain go test runs only the tests of the quick tier.
-// The tier frameworks and fuzzing are further steps, which only their own flags start.
+// Package tiers runs the project's tests in the three tiers defined by scripts/tiers. For each
+// tier, ./scripts/test builds the binaries, runs the tests, and prints the skipped tests and
+// totals. Plain go test runs only the quick tier. Fuzzing and the additional "frameworks" tier run
+// only when requested by their flags.
 //
-// It must never run a failed test again, and never leave a test out of all tiers. It imports no
-// package of the product, because their tests import it.
+// The package must never retry a failed test or leave a test without a tier. It must not import
+// product packages, because their tests import it.
 //
-// Start with runTier for ./scripts/test, and with Run for go test; plan.go reads the assignment.
+// Start with runTier for ./scripts/test, or Run for go test. plan.go parses the tier assignments.
 package tiers
