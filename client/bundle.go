@@ -20,18 +20,21 @@ import (
 
 // Errors about bundles, for use with errors.Is.
 var (
-	// ErrBundleUnsupported: a controller, or each host that could run the job, is too old for bundles.
-	// StoreBundle and Submit return it. SubmitOptions.Files works with them.
+	// ErrBundleUnsupported means that a controller, or every host that could run the job, is too
+	// old for bundles. StoreBundle and Submit return it. Use SubmitOptions.Files instead.
 	ErrBundleUnsupported = errors.New("bundles are not supported")
-	// ErrBundleNoRoom: the bundle exceeds a limit, or the disks of the controllers are full.
+	// ErrBundleNoRoom means that the bundle exceeds a limit, or that the controllers' disks are
+	// full.
 	ErrBundleNoRoom = errors.New("no room for the bundle")
-	// ErrBundleMissing: Submit named a bundle that the cluster does not have for this owner. Store it again.
+	// ErrBundleMissing means that Submit referred to a bundle that the cluster does not store for
+	// this owner. Call StoreBundle again.
 	ErrBundleMissing = errors.New("the bundle is not stored")
-	// ErrBundleLost: no controller has the files of the job any more.
+	// ErrBundleLost means that the job's files are no longer stored on any controller.
 	ErrBundleLost = errors.New("the bundle is lost")
 )
 
-// BundleSource is a bundle to store.
+// BundleSource supplies a bundle to upload. A bundle is a directory snapshot that consists of a
+// manifest and content-addressed objects.
 type BundleSource struct {
 	Manifest []byte
 	// Object returns the object with this SHA-256. It is called concurrently. StoreBundle wraps its error.
@@ -40,7 +43,8 @@ type BundleSource struct {
 
 // BundleOptions are the options of StoreBundle.
 type BundleOptions struct {
-	// Submitter must be that of the jobs; "": that of the client.
+	// Submitter must match the submitter of the jobs that will use the bundle. It defaults to the
+	// client's submitter.
 	Submitter string
 	// Progress, if not nil, is called after each step, never concurrently.
 	Progress func(BundleProgress)
@@ -48,9 +52,10 @@ type BundleOptions struct {
 
 // BundleProgress is the state of an upload, in bytes.
 type BundleProgress struct {
-	// Sent of Total have been sent. Total excludes what the cluster already had.
+	// Sent is the amount uploaded so far, out of Total. Total excludes objects that the cluster
+	// already had.
 	Sent, Total int64
-	// Pending is what other controllers must still receive, after all has been sent.
+	// Pending is the amount that remains to be replicated to other controllers after the upload.
 	Pending int64
 }
 
@@ -61,28 +66,34 @@ type StoredBundle struct {
 }
 
 const (
-	// objectsAtOnce is the number of concurrent requests of an upload, and of idle connections to a controller.
+	// objectsAtOnce limits both an upload's concurrent requests and the idle connections per
+	// controller.
 	objectsAtOnce = 4
-	// leaderFrom is the number of objects from which an upload looks for the leader. A follower in between could
-	// receive each object twice: from the client, and as its own copy.
+	// leaderFrom is the object count at which an upload connects directly to the leader. A follower
+	// that forwards the upload could receive each object twice: once from the client, and again
+	// through replication.
 	leaderFrom = 8
-	// objectTimeout limits the upload of an object without a sign of progress, as controllers do.
+	// objectTimeout is how long an object upload may stall. Controllers apply the same limit.
 	objectTimeout = 2 * time.Minute
-	// storeWait is how long a controller may wait for the others before it reports their progress.
+	// storeWait is how long a controller may wait for replication before it responds with the
+	// progress so far.
 	storeWait = 3 * time.Second
-	// maxUploadRounds limits how often an upload begins. A new leader may have none of the objects.
+	// maxUploadRounds limits the attempts at one upload. An upload must restart if a new leader
+	// lacks its objects.
 	maxUploadRounds = 10
 )
 
-// StoreBundle sends the objects that the cluster lacks, and returns when a majority of the controllers has
-// the bundle on disk. Submit the jobs that name it within a few minutes. It retries each request up to
-// LongRetryTimeout, and continues with a new leader. An error creates no job, and the next call sends only
-// what is still missing.
+// StoreBundle uploads the objects that the cluster lacks, and returns once a quorum of controllers
+// has the bundle on disk. Submit the jobs that use the bundle within a few minutes.
+//
+// StoreBundle retries each request for up to LongRetryTimeout, and survives leader changes. It
+// never creates a job. After an error, the next call uploads only what is still missing.
 func (c *Client) StoreBundle(ctx context.Context, source BundleSource, o BundleOptions) (StoredBundle, error) {
 	return c.storeBundle(ctx, "/v1/bundles", "?submitter="+url.QueryEscape(cmp.Or(o.Submitter, c.submitter)), source, o.Progress)
 }
 
-// storeBundle is StoreBundle for the routes below a path.
+// storeBundle uploads a bundle through the API routes under path. Project files and job results use
+// the same protocol on different routes.
 func (c *Client) storeBundle(ctx context.Context, path, query string, source BundleSource, report func(BundleProgress)) (StoredBundle, error) {
 	manifest, err := bundle.DecodeManifest(source.Manifest)
 	if err != nil {
@@ -106,17 +117,18 @@ func (c *Client) storeBundle(ctx context.Context, path, query string, source Bun
 	}
 }
 
-// pace is how long the transfer of an object has taken recently. It delays second attempts where no progress
-// is visible: proxies and older controllers do not signal it.
+// pace tracks how long recent object transfers took, so that a slow transfer is not retried too
+// early. It is needed because proxies and older controllers do not report progress.
 type pace struct{ took atomic.Int64 }
 
-// record halves an earlier time at most, because the sizes of objects differ.
+// record updates the estimate after a transfer. The estimate drops by at most half, because a fast
+// transfer may just have been a small object.
 func (p *pace) record(begun time.Time) { p.took.Store(max(int64(time.Since(begun)), p.took.Load()/2)) }
 
 // allowance returns the time to add to the timeouts of the next transfer.
 func (p *pace) allowance() time.Duration { return min(2*time.Duration(p.took.Load()), objectTimeout) }
 
-// bundleUpload is one call of StoreBundle.
+// bundleUpload holds the state of one StoreBundle call.
 type bundleUpload struct {
 	c               *Client
 	source          BundleSource
@@ -128,7 +140,8 @@ type bundleUpload struct {
 	progress BundleProgress
 }
 
-// round does all steps of the upload with one leader.
+// round makes one upload attempt: it sends the manifest, uploads the missing objects, and waits for
+// replication.
 func (u *bundleUpload) round(ctx context.Context) error {
 	state, _, err := fetch[wire.BundleState](ctx, u.c, u.call(http.MethodPost, "", u.source.Manifest, storeWait))
 	if err != nil {
@@ -140,6 +153,7 @@ func (u *bundleUpload) round(ctx context.Context) error {
 	if err := u.sendAll(ctx, state.Missing); err != nil {
 		return uploadError(err)
 	}
+	// Poll until a quorum stores the bundle. Time out only if replication stops making progress.
 	var moved progress.Mark
 	moved.Touch()
 	ctx = progress.Observe(ctx, moved.Touch)
@@ -165,8 +179,8 @@ func (u *bundleUpload) round(ctx context.Context) error {
 	return nil
 }
 
-// isLarge reports whether some objects are worth a connection to the leader. A slow follower would delay a
-// megabyte by a second.
+// isLarge reports whether the objects are numerous or large enough to justify connecting directly
+// to the leader. A slow follower can add a second per megabyte.
 func (u *bundleUpload) isLarge(sums []string) bool {
 	var bytes int64
 	for _, sum := range sums {
@@ -175,7 +189,8 @@ func (u *bundleUpload) isLarge(sums []string) bool {
 	return len(sums) >= leaderFrom || bytes >= bundle.MaxObject
 }
 
-// call returns a step of the upload. The request ID only makes it a change for the retries.
+// call builds one upload request. It sets a request ID only so that the retry logic treats the
+// request as a write.
 func (u *bundleUpload) call(method, path string, object []byte, waits time.Duration) *call {
 	r := &call{method: method, path: u.path + path + u.query, requestID: NewRequestID(), retryTimeout: u.c.longRetryTimeout, waits: waits}
 	if object != nil {
@@ -186,10 +201,10 @@ func (u *bundleUpload) call(method, path string, object []byte, waits time.Durat
 	return r
 }
 
-// uploadError returns the error of a step as that of StoreBundle.
+// uploadError converts a request error into the error that StoreBundle returns.
 func uploadError(err error) error {
 	if outage, ok := errors.AsType[*OutageError](err); ok {
-		outage.Unknown = false // there is no job that could exist
+		outage.Unknown = false // an upload cannot have created a job
 	}
 	if old, ok := errors.AsType[*APIError](err); ok && (old.Code == codeUnknownRoute || old.Status == http.StatusMethodNotAllowed) {
 		return &APIError{Status: http.StatusConflict, Code: wire.CodeBundleUnsupported, Node: old.Node,
@@ -206,7 +221,7 @@ func (u *bundleUpload) update(change func(*BundleProgress)) {
 	}
 }
 
-// sendAll sends objects, several at once, until the first error.
+// sendAll uploads objects concurrently, and stops at the first error.
 func (u *bundleUpload) sendAll(ctx context.Context, sums []string) error {
 	todo, total := make(chan bundle.Ref, len(sums)), int64(0)
 	for _, sum := range sums {
@@ -251,14 +266,14 @@ func (u *bundleUpload) send(ctx context.Context, ref bundle.Ref) error {
 	return nil
 }
 
-// BundleObject returns the object with this SHA-256 from the bundle of a job, after it has checked the hash.
-// The manifest is the object with the ID of the bundle. jobID must be complete. Only the owner of the job may
-// call it, and the host of the job until it ends. It retries up to RetryTimeout.
+// BundleObject downloads the object with the given SHA-256 from a job's bundle, and verifies its
+// hash. To read the manifest, pass the bundle ID as sum. jobID must be a full ID. Only the job's
+// owner may call it, or the job's host until the job finishes. It retries for up to RetryTimeout.
 func (c *Client) BundleObject(ctx context.Context, jobID, sum string) ([]byte, error) {
 	return c.object(ctx, jobPath(jobID, "/bundle/"+sum+"?submitter="+url.QueryEscape(c.submitter)), sum)
 }
 
-// object reads the object with a SHA-256 at a path.
+// object downloads an object from an API path, and verifies that its SHA-256 is sum.
 func (c *Client) object(ctx context.Context, path, sum string) ([]byte, error) {
 	want, err := bundle.ParseSum(sum)
 	if err != nil {

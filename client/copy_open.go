@@ -5,7 +5,7 @@ import (
 	"context"
 )
 
-// OpenedCopy is the connection to a copy on a host, for filecopy.Request.
+// OpenedCopy is a connection to a file transfer job on a host. Pass it to filecopy.Request.
 type OpenedCopy struct {
 	*Pipe
 	JobID     string
@@ -13,8 +13,9 @@ type OpenedCopy struct {
 	submitter string
 }
 
-// OpenCopy is the first step of Copy, for a caller that pulls from several hosts at once. Of the options, it uses
-// those that select the host. After an error of package filecopy, call Explain.
+// OpenCopy starts a file transfer job and connects to it without transferring anything, so that a
+// caller can download from several hosts at once. It uses the options that select the host, and
+// ignores the paths. If package filecopy then returns an error, call Explain.
 func (c *Client) OpenCopy(ctx context.Context, o CopyOptions) (*OpenedCopy, error) {
 	if o.Note != nil {
 		o.Options.Note = o.Note
@@ -27,12 +28,12 @@ func (c *Client) OpenCopy(ctx context.Context, o CopyOptions) (*OpenedCopy, erro
 	return &OpenedCopy{Pipe: c.OpenPipe(ctx, job.ID, o.Submitter), JobID: job.ID, client: c, submitter: o.Submitter}, nil
 }
 
-// Explain ends a copy that has failed, and returns the *CopyError that Copy would.
+// Explain stops a failed transfer, and returns the *CopyError that Copy would have returned.
 func (o *OpenedCopy) Explain(ctx context.Context, err error) error {
 	return o.client.explainCopy(ctx, o.JobID, o.submitter, o.Pipe, err)
 }
 
-// Abandon closes the connection and requests the end of the copy, without waiting for its host.
+// Abandon closes the connection and kills the file transfer job, without waiting for its host.
 func (o *OpenedCopy) Abandon(ctx context.Context) error {
 	o.cancel()
 	return cmp.Or(o.Close(), o.client.Kill(ctx, o.JobID, o.submitter))

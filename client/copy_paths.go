@@ -15,9 +15,9 @@ import (
 
 // Errors of a copy, for use with errors.Is.
 var (
-	// ErrCopySilent: no data was transferred for the time of CopyOptions.Silence.
+	// ErrCopySilent means that the transfer stalled for longer than CopyOptions.Silence.
 	ErrCopySilent = filecopy.ErrSilent
-	// ErrCopyTarget: the destination exists and cannot be replaced.
+	// ErrCopyTarget means that the destination exists and cannot be replaced.
 	ErrCopyTarget = filecopy.ErrTarget
 )
 
@@ -35,38 +35,40 @@ const (
 	CopyEnding   CopyStep = "finishing"
 )
 
-// CopyResult is a successful copy.
+// CopyResult describes a successful copy.
 type CopyResult struct {
-	JobID string // of the copy
+	JobID string // the file transfer job
 	Hold  string // always empty: a copy needs no hold
 	Path  string // the final destination
-	// Bytes is the size of all files, and ResumedFrom the part of it that the destination had already.
+	// Bytes is the total size of the files. ResumedFrom is how much of that was already at the
+	// destination.
 	Bytes, ResumedFrom int64
 	SHA256             string // of the local file, in hex; empty for a directory, or if it cannot be read
 	Took               time.Duration
 }
 
-// CopyTo copies the file or directory Local to Remote on a host. If Remote ends with a slash, the source
-// is copied into that directory. Otherwise Remote is the new name.
+// CopyTo copies the file or directory Local to Remote on a host. If Remote ends with a slash, the
+// source is copied into that directory. Otherwise Remote is the new name.
 //
-// The errors are those of Copy. Files that could not be read are a *CopyError, too.
+// CopyTo returns the same errors as Copy, and also a *CopyError if any file was unreadable.
 func (c *Client) CopyTo(ctx context.Context, o CopyOptions) (CopyResult, error) {
 	info, err := os.Stat(o.Local)
 	if err != nil {
 		return CopyResult{}, err
 	}
 	o.Push, o.To = true, o.Remote
-	if o.From, err = filepath.Abs(o.Local); err != nil { // . and .. are copied with their names
+	if o.From, err = filepath.Abs(o.Local); err != nil { // resolves . and .. to real names
 		return CopyResult{}, err
 	}
 	if info.IsDir() && namesEntry(o.Remote) {
-		o.From += "/" // its contents, also if Remote exists
+		o.From += "/" // copy the contents, even if Remote already exists
 	}
 	return c.copyPaths(ctx, o)
 }
 
-// CopyFrom is CopyTo in the other direction. If Local is a directory, the source is copied into it. A
-// link that leads out of a copied directory is a filecopy.ErrOutsideLink, unless OutsideLinks is set.
+// CopyFrom copies Remote on a host to Local, following the rules of CopyTo. If Local is a
+// directory, the source is copied into it. A symlink that points outside a copied directory causes
+// filecopy.ErrOutsideLink, unless OutsideLinks is set.
 func (c *Client) CopyFrom(ctx context.Context, o CopyOptions) (CopyResult, error) {
 	o.Push, o.From, o.To, o.ConfineLinks = false, withoutFinalSlash(o.Remote), o.Local, !o.OutsideLinks
 	if !namesEntry(o.From) && isDirectory(o.Local) {
@@ -75,7 +77,8 @@ func (c *Client) CopyFrom(ctx context.Context, o CopyOptions) (CopyResult, error
 	return c.copyPaths(ctx, o)
 }
 
-// isDirectory reports whether a local destination is a directory, or is written as one.
+// isDirectory reports whether a local path is an existing directory, is empty, or ends with a
+// slash.
 func isDirectory(local string) bool {
 	info, err := os.Stat(local)
 	if err == nil && info.IsDir() {
@@ -84,16 +87,18 @@ func isDirectory(local string) bool {
 	return local == "" || strings.HasSuffix(local, "/")
 }
 
-// withoutFinalSlash returns a source that Copy copies with its name.
+// withoutFinalSlash removes trailing slashes, so that Copy copies a directory itself rather than
+// its contents.
 func withoutFinalSlash(source string) string { return cmp.Or(strings.TrimRight(source, "/"), source) }
 
-// namesEntry reports whether the last part of a remote path is a name.
+// namesEntry reports whether a remote path ends in a file or directory name, unlike "dir/", ".",
+// ".." and "~".
 func namesEntry(remote string) bool {
 	_, name := path.Split(remote)
 	return name != "" && name != "." && name != ".." && remote != "~"
 }
 
-// copyPaths runs the copy of CopyTo or CopyFrom.
+// copyPaths is the shared implementation of CopyTo and CopyFrom.
 func (c *Client) copyPaths(ctx context.Context, o CopyOptions) (CopyResult, error) {
 	begun := time.Now()
 	if o.Progress != nil {

@@ -8,16 +8,17 @@ import (
 	"rcd/filecopy"
 )
 
-// maxCopyTries ends a copy whose input another client really keeps taking over.
+// maxCopyTries limits the attempts, in case another client really does keep taking over the
+// transfer job's stdin.
 const maxCopyTries = 4
 
-// ResumeCopy calls try, which runs the copy that o describes in a new job, and calls it again after
-// ErrInputLost unless that could duplicate data. It returns the results of the last call, with the
-// bytes that all calls have sent. Copy does this itself; callers of OpenCopy can use it too.
+// ResumeCopy calls try, which must run the copy that o describes in a new job. It retries after
+// ErrInputLost, unless a retry could duplicate data. It returns the last call's results, with Sent
+// summed over all calls. Copy already does this; callers of OpenCopy can use it too.
 //
-// A copy can lose its input without a second client. If a controller is slow, the client also attaches
-// through the next one, and the abandoned request can reach the host last. The host also takes the
-// input away from a client that was disconnected for wire.StdinTimeout.
+// ErrInputLost does not always mean that a second client took over stdin. If a controller is slow,
+// the client also attaches through the next one, and the abandoned request can reach the host last.
+// The host also revokes stdin from a client that was disconnected for wire.StdinTimeout.
 func ResumeCopy(ctx context.Context, o CopyOptions, try func() (jobID string, _ filecopy.Result, _ error)) (string, filecopy.Result, error) {
 	var sent int64
 	for tries := 1; ; tries++ {

@@ -13,12 +13,13 @@ import (
 const (
 	codeTooManyCopies = "too_many_copies"
 
-	// The pause between two attempts doubles, because each one is an entry of the Raft log.
+	// Retries back off exponentially, because each attempt adds an entry to the Raft log.
 	firstCopyPause = 250 * time.Millisecond
 	lastCopyPause  = 4 * time.Second
 )
 
-// submitCopy submits the job of a copy. While the host has too many copies, it waits until ctx ends.
+// submitCopy submits a file transfer job. If the host has too many concurrent transfers, it retries
+// until ctx is done.
 func (c *Client) submitCopy(ctx context.Context, o CopyOptions) (*wire.Job, error) {
 	for pause := firstCopyPause; ; pause = min(2*pause, lastCopyPause) {
 		job, err := c.Submit(ctx, SubmitOptions{

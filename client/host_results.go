@@ -7,9 +7,9 @@ import (
 	"rcd/filecopy"
 )
 
-// HostResults writes the list of the results that are in the directory of a job now, on the host of its last attempt.
-// The format is internal to rc. Like Copy, it needs a host in contact, and only the owner may call it. The error can
-// match filecopy.ErrDeleted and filecopy.ErrOldHost.
+// HostResults writes a listing of the results that are currently in a job's directory, on the host
+// of its last attempt. The format is internal to rc. As with Copy, the host must be reachable and
+// the caller must own the job. The error can match filecopy.ErrDeleted or filecopy.ErrOldHost.
 func (c *Client) HostResults(ctx context.Context, jobID string, list io.Writer) error {
 	job, err := c.submitCopy(ctx, CopyOptions{JobID: jobID})
 	if err != nil {

@@ -15,17 +15,20 @@ import (
 
 // Errors about results, for use with errors.Is.
 var (
-	// ErrUploadNotWanted means that the attempt is not the last one, or that its results are no longer needed.
+	// ErrUploadNotWanted means that the job has a newer attempt, or that its results are no longer
+	// needed.
 	ErrUploadNotWanted = errors.New("the results are not wanted")
-	// ErrResultsChanged means that a job has stored a newer version. Request its parts again.
+	// ErrResultsChanged means that the job stored newer results while they were being read. Request
+	// the list of parts again.
 	ErrResultsChanged = errors.New("the job has stored newer results")
 )
 
 // saveWait is how long a controller may wait for the host before it reports that a save is not done.
 const saveWait = 5 * time.Second
 
-// SaveResults stores the results of a running job, and returns when a majority of the controllers has them. The
-// client must have the token of that job, see ConnectAsJob. After an error, the previous version stays.
+// SaveResults stores a running job's results, and returns once a quorum of controllers has them.
+// The client must use that job's token; see ConnectAsJob. After an error, the previous version
+// remains stored.
 func (c *Client) SaveResults(ctx context.Context, jobID string) (wire.StoredResults, error) {
 	save, _, err := fetch[wire.Save](ctx, c, &call{
 		method: http.MethodPost, path: jobPath(jobID, "/save"), requestID: NewRequestID(), retryTimeout: c.longRetryTimeout,
@@ -41,18 +44,20 @@ func (c *Client) SaveResults(ctx context.Context, jobID string) (wire.StoredResu
 	return *save.Stored, nil
 }
 
-// StoredResults returns the parts of the results that the controllers have of a job, on all its hosts. Only the owner
-// may call it. ResultsObject reads them.
+// StoredResults lists the parts of a job's results that are stored on the controllers, across all
+// of the job's hosts. Only the owner may call it. Use ResultsObject to read a part.
 func (c *Client) StoredResults(ctx context.Context, jobID string) (model.Layer, error) {
 	return c.storedVersion(ctx, jobID, url.Values{})
 }
 
-// AllStoredResults is StoredResults with the parts of wire.Work.Rest after the others.
+// AllStoredResults is like StoredResults, but appends the parts that contain the files written
+// outside the job's result paths (wire.Work.Rest).
 func (c *Client) AllStoredResults(ctx context.Context, jobID string) (model.Layer, error) {
 	return c.storedVersion(ctx, jobID, url.Values{"version": {"all"}})
 }
 
-// SavedResults is StoredResults for the last rc save of a job with wire.Work.Saved.
+// SavedResults is like StoredResults, but returns the snapshot from the last rc save. The job's
+// wire.Work.Saved must be set.
 func (c *Client) SavedResults(ctx context.Context, jobID string) (model.Layer, error) {
 	return c.storedVersion(ctx, jobID, url.Values{"version": {"saved"}})
 }
@@ -66,7 +71,7 @@ func (c *Client) storedVersion(ctx context.Context, jobID string, query url.Valu
 	return *layer, nil
 }
 
-// UnstoredResults lists the jobs in the history and the queue with results that only this host has.
+// UnstoredResults lists the queued and past jobs whose results exist only on the given host.
 func (c *Client) UnstoredResults(ctx context.Context, host string) ([]wire.UnstoredResults, error) {
 	list, err := get[[]wire.UnstoredResults](ctx, c, "/v1/hosts/"+url.PathEscape(host)+"/results")
 	if err != nil {
@@ -75,7 +80,8 @@ func (c *Client) UnstoredResults(ctx context.Context, host string) ([]wire.Unsto
 	return *list, nil
 }
 
-// JobLayers returns what the host of a job writes over the files of its submit. Only that host may call it.
+// JobLayers returns the earlier results that a job's host must unpack on top of the submitted
+// files. Only that host may call it.
 func (c *Client) JobLayers(ctx context.Context, jobID string) (wire.Layers, error) {
 	layers, _, err := fetch[wire.Layers](ctx, c, c.readResults(jobID, "/layers"))
 	if err != nil {
@@ -88,14 +94,16 @@ func (c *Client) readResults(jobID, rest string) *call {
 	return &call{method: http.MethodGet, path: jobPath(jobID, rest), retryTimeout: c.retryTimeout}
 }
 
-// ResultsObject is BundleObject for a part of StoredResults or JobLayers. readerID is the job that was passed to these.
+// ResultsObject is like BundleObject, but reads from a part that StoredResults or JobLayers
+// returned. readerID is the job ID that was passed to that call.
 func (c *Client) ResultsObject(ctx context.Context, readerID string, part model.LayerPart, sum string) ([]byte, error) {
 	query := url.Values{"of": {part.Job}, "submitter": {c.submitter}}
 	return c.object(ctx, jobPath(readerID, "/results/"+url.PathEscape(part.Bundle)+"/"+sum+"?"+query.Encode()), sum)
 }
 
-// UploadResults is StoreBundle for the host of an upload. It marks the manifest as results, so pass the ID that it
-// returns to ReportResults.
+// UploadResults is like StoreBundle, but is called by a host that was asked to store a job's
+// results. It marks the manifest as results, which changes the bundle ID, so pass the returned ID
+// to ReportResults.
 func (c *Client) UploadResults(ctx context.Context, u wire.Upload, source BundleSource) (StoredBundle, error) {
 	query := fmt.Sprintf("?lease=%d&request=%d", u.Lease, u.Request)
 	if u.Part != model.PartPaths {
@@ -104,7 +112,8 @@ func (c *Client) UploadResults(ctx context.Context, u wire.Upload, source Bundle
 	return c.uploadResults(ctx, u.Job, query, source)
 }
 
-// OfferResults is UploadResults for a job with a mirror, whose results the leader keeps only while it has free room.
+// OfferResults is like UploadResults, but caches the results of a --mirror job. The leader stores
+// them only while it has free disk space.
 func (c *Client) OfferResults(ctx context.Context, job model.JobRef, source BundleSource) error {
 	_, err := c.uploadResults(ctx, job.Job, fmt.Sprintf("?lease=%d&offer=1", job.Lease), source)
 	return err
@@ -120,7 +129,8 @@ func (c *Client) uploadResults(ctx context.Context, job uint64, query string, so
 	return c.storeBundle(ctx, jobPath(model.JobID(job), "/uploads"), query, source, nil)
 }
 
-// ReportResults ends an upload. After ErrBundleMissing, upload the bundle again.
+// ReportResults reports the outcome of a results upload. After ErrBundleMissing, upload the bundle
+// again.
 func (c *Client) ReportResults(ctx context.Context, jobID string, report wire.ResultsReport) error {
 	_, err := c.answer(ctx, &call{
 		method: http.MethodPost, path: jobPath(jobID, "/results"), in: report, requestID: NewRequestID(), retryTimeout: c.longRetryTimeout,
@@ -128,8 +138,8 @@ func (c *Client) ReportResults(ctx context.Context, jobID string, report wire.Re
 	return err
 }
 
-// UnsavedOf returns the cause that a host reports for an error of UploadResults. It returns 0 if the controllers have
-// not refused the results, so that the next try can succeed.
+// UnsavedOf converts an UploadResults error into the reason that the host reports. It returns 0 if
+// the controllers did not reject the results, in which case a retry may succeed.
 func UnsavedOf(err error) model.Unsaved {
 	refusal, ok := errors.AsType[*APIError](err)
 	if !ok {
@@ -153,7 +163,8 @@ func (c *Client) ResultsSize(ctx context.Context, jobID string) (*wire.HostResul
 	return get[wire.HostResults](ctx, c, jobPath(jobID, "/results/size"))
 }
 
-// AddResultsSize sets Work.OnHosts of a job with results that only its hosts have. It leaves other jobs unchanged.
+// AddResultsSize sets job.Work.OnHosts if some of the job's results exist only on its hosts.
+// Otherwise, it leaves the job unchanged.
 func (c *Client) AddResultsSize(ctx context.Context, job *wire.Job) (err error) {
 	w := job.Work
 	if w == nil || len(w.Hosts) == 0 || w.Gone() {

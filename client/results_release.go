@@ -9,16 +9,19 @@ import (
 	"rcd/wire"
 )
 
-// ErrNoLastCopies means that the cluster is below feature level 5, and cannot record a last copy.
+// ErrNoLastCopies means that the cluster is below feature level 5, so it cannot record that the
+// controllers hold the only copy of a job's results.
 var ErrNoLastCopies = errors.New("the cluster does not record last copies")
 
-// ReleaseResults requests that a host may delete the results that it has stored. It returns nil only if the lease
-// table has recorded that the copy of the controllers is the last one, and a majority has that copy. It can be
-// repeated. The error matches ErrBundleMissing if the cluster does not keep the results, or ErrNoLastCopies.
+// ReleaseResults requests permission for a host to delete results that it has uploaded. It returns
+// nil only if a quorum stores the results and the cluster state records them as the last copy. It
+// is safe to repeat. The error matches ErrBundleMissing if the cluster does not store the results,
+// or ErrNoLastCopies if the cluster is too old.
 func (c *Client) ReleaseResults(ctx context.Context, jobID string, release wire.ResultsRelease) error {
 	_, err := c.answer(ctx, &call{method: http.MethodPost, path: jobPath(jobID, "/results/release"), in: release, requestID: NewRequestID()})
 	refusal, ok := errors.AsType[*APIError](err)
-	// The route itself never responds with not_found, so that is a controller without it.
+	// This route never returns not_found, so that code means that the controller predates the
+	// route.
 	if ok && (refusal.Code == wire.CodeNotFound || refusal.Code == "feature_not_supported") {
 		return fmt.Errorf("%w: %w", ErrNoLastCopies, err)
 	}
