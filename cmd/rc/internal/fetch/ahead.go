@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// aheadFor is how long a prepared Fetcher is used. Its connections then close.
+	// aheadFor is the maximum age of a prepared Fetcher, because idle connections eventually close.
 	aheadFor = 25 * time.Second
 	// copiesOfAFetch is the number of connections that a fetch needs: one for the listing and one
 	// for the files.
@@ -22,8 +22,8 @@ type Ahead struct {
 	id      string
 	begun   time.Time
 	cancel  context.CancelFunc
-	hurry   context.CancelFunc // ends only the opening of connections
-	fetcher chan *Fetcher      // receives one, or is closed
+	hurry   context.CancelFunc // stops opening more connections
+	fetcher chan *Fetcher      // closed without a value if preparation fails
 	end     *wire.JobView
 }
 
@@ -37,18 +37,18 @@ func Prepare(ctx context.Context, cluster job.Cluster, id, submitter string) *Ah
 		defer close(a.fetcher)
 		f, err := New(ctx, cluster, id, Options{Submitter: submitter})
 		if err != nil {
-			return // Run tries again, and reports it
+			return // Run retries and reports the error
 		}
-		if _, err := f.owner.Job(idle, id); err == nil { // the response names the leader
+		if _, err := f.owner.Job(idle, id); err == nil { // discovers the leader
 			f.owner.Prepare(idle, copiesOfAFetch)
 		}
 		a.fetcher <- f
-		cluster.Client.Prepare(idle, 1) // for the request of the job's end
+		cluster.Client.Prepare(idle, 1) // for requesting the job's final state
 	}()
 	return a
 }
 
-// Close releases what Run has not used.
+// Close stops the preparation, and closes the Fetcher unless Run has used it.
 func (a *Ahead) Close() {
 	a.cancel()
 	for f := range a.fetcher {
@@ -58,7 +58,7 @@ func (a *Ahead) Close() {
 
 // Ended supplies the finished job so that Run does not have to request it again. a may be nil.
 func (a *Ahead) Ended(j *wire.Job) {
-	if a != nil && a.id == j.ID && j.Hosts <= 1 { // only the view has the other ranks
+	if a != nil && a.id == j.ID && j.Hosts <= 1 { // a multi-node job needs the full JobView
 		a.end = &wire.JobView{Job: *j}
 	}
 }

@@ -23,22 +23,25 @@ type changedError struct{ path string }
 
 func (e *changedError) Error() string { return files.Quoted(e.path) + " changed during the fetch" }
 
-// apply carries out a plan, and returns the one that was in effect at the end.
+// apply executes a plan, replanning as necessary, and returns the final plan.
 //
-// A path can change after it was observed: the user saves it, or the disk treats two results as one
-// name. That entry is then preserved, and the remaining work is planned again.
+// A path can change after it was observed, because the user saves the file or because the file
+// system treats two result names as one. apply then preserves that entry and replans the remaining
+// steps.
 func (t *transfer) apply(plan fetchplan.Plan) fetchplan.Plan {
-	clear(t.to.dirs) // they were seen before the download
+	clear(t.to.dirs) // the cache predates the download and may be stale
 	t.broken, t.vacated = map[string]bool{}, map[string]bool{}
 	for {
 		changed := t.applySteps(plan.Steps)
 		if changed == nil {
 			break
 		}
+		// Present the path to the planner as an entry that the job never received.
 		t.input.Local[changed.path] = fetchplan.Entry{Kind: fetchplan.Other}
 		t.input.Sent[changed.path] = false
 		plan = t.makePlan()
 	}
+	// Finish children first, because a directory's time is derived from its entries.
 	for _, r := range slices.Backward(t.results) {
 		if r.Mode.IsDir() {
 			t.to.finishDirectory(r)
@@ -47,7 +50,8 @@ func (t *transfer) apply(plan fetchplan.Plan) fetchplan.Plan {
 	return plan
 }
 
-// applySteps stops at the first path that has changed. Other errors are stored in t.failed.
+// applySteps executes steps until it finds a path that has changed since it was observed. It
+// continues after other errors, and stores the first in t.failed.
 func (t *transfer) applySteps(steps []fetchplan.Step) *changedError {
 	blocked := map[string]bool{} // folders in which a conflicting entry could not be displaced
 	for _, step := range steps {
@@ -108,6 +112,7 @@ func (t *transfer) write(step fetchplan.Step) error {
 	if r.state == fetchplan.Aside {
 		t.vacated[path.Dir(r.at)] = true
 	}
+	// Update the plan input, so that replanning does not repeat this step.
 	r.state, r.at, r.moved = fetchplan.Present, step.To, true
 	if step.Diverted {
 		r.state = fetchplan.Aside
@@ -119,14 +124,15 @@ func (t *transfer) write(step fetchplan.Step) error {
 	return nil
 }
 
-// hasOnlyGrown reports whether a result begins with the contents of a local file.
+// hasOnlyGrown reports whether the local file is a prefix of the result, as with a growing log.
 func (t *transfer) hasOnlyGrown(r *result, name string) bool {
 	local := t.input.Local[name]
 	start, _ := mirror.ContentsOf(t.to.root, r.at, local.Size)
 	return start == local.Contents
 }
 
-// verify returns a *changedError if there is an entry at name, unless it is expected and unchanged.
+// verify checks that name is safe to write: it must either not exist, or be expected and unchanged
+// since it was observed. Otherwise, verify returns a *changedError.
 func (t *transfer) verify(name string, expected bool) error {
 	now, err := t.to.root.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -191,7 +197,7 @@ func (t *transfer) discard(name string) error {
 	return nil
 }
 
-// displace moves a local entry out of the way.
+// displace moves a conflicting local entry to .rc/displaced.
 func (t *transfer) displace(name string) error {
 	if err := t.moveToBin(&t.report.DisplacedTo, displacedDir, name); err != nil {
 		return err
@@ -201,7 +207,7 @@ func (t *transfer) displace(name string) error {
 	return nil
 }
 
-// forget drops what is known about an entry that was removed.
+// forget deletes a removed entry from the mirror record, the plan input and the directory cache.
 func (t *transfer) forget(name string) {
 	delete(t.record.Outputs, name)
 	delete(t.input.Local, name)

@@ -13,14 +13,16 @@ import (
 	"rcd/internal/worktree"
 )
 
-// This file tracks the results that wait in a job's own directory, such as j-12/, so that --force can
-// put them in place even after the cluster has deleted its copy.
+// This file tracks results that were set aside: saved in a directory such as j-12/ instead of at
+// their project paths. --force can then move them into place even after the cluster has deleted its
+// copy.
 
-// recordAside updates the job's mirror.Aside, and removes the directories that have become empty.
-// complete tells whether this fetch has left nothing in the cluster.
+// recordAside updates the job's mirror.Aside, and removes directories that have become empty. gone
+// lists the paths that the job deleted. complete means that no results remain to be downloaded.
 func (t *transfer) recordAside(gone []string, complete bool) {
 	self := t.input.Job
 	aside := t.record.Aside[self.Job]
+	// Carry over earlier entries that this fetch may not have listed.
 	waiting := map[string]mirror.AsideEntry{}
 	for name, entry := range aside.Entries {
 		if !complete || !self.InScope(name) {
@@ -39,6 +41,7 @@ func (t *transfer) recordAside(gone []string, complete bool) {
 			delete(waiting, r.name)
 		}
 	}
+	// Track only folders in which at least one file is still set aside.
 	diverted := map[string]bool{}
 	for name, entry := range waiting {
 		if entry.At != "" {
@@ -72,7 +75,8 @@ func (t *transfer) removeEmptyAside() {
 	worktree.RemoveFetched(t.to.root, t.id)
 }
 
-// reportFolders reports the folders whose results are in the job's own directory.
+// reportFolders adds to the report the folders that were set aside, and the unrelated outputs that
+// were left in place.
 func (t *transfer) reportFolders(plan fetchplan.Plan) {
 	waiting := map[string]bool{}
 	for _, r := range t.input.Results {
@@ -92,7 +96,7 @@ func (t *transfer) reportFolders(plan fetchplan.Plan) {
 	}
 }
 
-// explain says why a folder is not in place, and what to do.
+// explain returns a message that says why a folder was set aside and how to resolve that.
 func (t *transfer) explain(f fetchplan.Folder) string {
 	cause, force := t.report.shown(f.Cause), mirror.ForceAdvice(t.id)
 	switch f.Diverted {

@@ -17,22 +17,22 @@ import (
 
 // This file chooses what to download. It compares only sizes and times, and changes nothing.
 
-// result is an entry of the job's results, and its progress during a fetch.
+// result tracks one file, symlink or directory of the job's results through a fetch.
 type result struct {
 	files.File
-	name     string // where it belongs in the destination
+	name     string // intended path, relative to the destination
 	state    fetchplan.State
-	at       string // where it is now, or ""
-	contents string // set once it is downloaded
-	original string // the contents that the job wrote, if the result was listed from the record
-	isTable  bool   // it is the members.csv of an array
+	at       string // current local path, or ""
+	contents string // see mirror.ContentsOf; set after the download
+	original string // contents as the job wrote them; set only with transfer.fromRecord
+	isTable  bool   // this is an array's members.csv
 	moved    bool   // this fetch moved it to at
 	earlier  string // a local file that may be an earlier version, or ""
-	unseen   string // the job whose version it replaced without having received that, or ""
+	unseen   string // the job whose version was replaced but not sent to this job, or ""
 }
 
-// wasEdited reports whether the user changed the result while it was in j-12/. It then goes in place as
-// an edited output, which no later fetch of this job overwrites.
+// wasEdited reports whether the user changed the result while it was set aside in j-12/. Such a
+// file is moved into place as an edited output, which later fetches of this job do not overwrite.
 func (r *result) wasEdited() bool { return r.original != "" && r.original != r.contents }
 
 // planned returns the result as the planner sees it.
@@ -52,6 +52,7 @@ func (t *transfer) choose() (wanted []*result) {
 	for _, r := range t.unchosen {
 		r.state, r.at = fetchplan.Unrequested, t.find(r, r.name)
 	}
+	// With --mirror, postpone downloads folder by folder. Otherwise, all files form one group.
 	groups := map[string][]*result{}
 	for _, r := range t.results {
 		r.state, r.at = t.locate(r)
@@ -84,7 +85,8 @@ func sizeOf(results []*result) (size int64) {
 	return size
 }
 
-// postpone returns all results if they fit, or else the small ones that do.
+// postpone returns the results to download within a budget of room bytes. If they do not all fit,
+// it returns only the small files that do, and marks the rest as postponed.
 func (t *transfer) postpone(wanted []*result, room int64) []*result {
 	if sizeOf(wanted) <= room {
 		return wanted
@@ -109,7 +111,8 @@ func (t *transfer) locate(r *result) (state fetchplan.State, at string) {
 		return fetchplan.Aside, r.at
 	}
 	at = t.find(r, r.name)
-	// With --mirror, only links and special names count as delivered under another name.
+	// With --mirror, a copy under an alternative name such as link.j-12 counts as present only for
+	// symlinks and special names, and never with --force.
 	mustBeInPlace := t.mirrors() && (r.planned().IsData() || t.Force)
 	if at == r.name || (at != "" && !mustBeInPlace) {
 		return fetchplan.Present, at
@@ -122,8 +125,8 @@ func (t *transfer) locate(r *result) (state fetchplan.State, at string) {
 	return fetchplan.Missing, ""
 }
 
-// find returns the path that holds a result, among name and its alternatives, or "". It sets r.earlier
-// if it comes across another file.
+// find returns the local path that already contains a result, or "". It tries name, and then
+// alternatives such as loss.j-12.png. If it finds a different file there, it sets r.earlier.
 func (t *transfer) find(r *result, name string) string {
 	parent := t.to.findDirectory(path.Dir(name), r.JobID)
 	if parent == "" {
@@ -131,21 +134,24 @@ func (t *transfer) find(r *result, name string) string {
 	}
 	for n := fetchplan.FirstCandidate(name); ; n++ {
 		local := path.Join(parent, fetchplan.Candidate(path.Base(name), r.JobID, n))
-		info, err := os.Lstat(t.to.absolute(local)) // parent has no links, and root.Lstat would reopen it
+		// parent contains no symlinks, so os.Lstat is safe. root.Lstat would reopen parent.
+		info, err := os.Lstat(t.to.absolute(local))
 		if err == nil && t.to.holds(local, info, r) {
 			return local
 		}
 		if err == nil && info.Mode().IsRegular() {
 			r.earlier = local
 		}
-		// Journals and ignore files can skip a free name.
+		// An unused name normally ends the search. However, database journals and ignore files may
+		// have been saved under a later alternative.
 		if err != nil && !t.to.exists(fetchplan.DatabaseOf(local)) && !fetchplan.IsGitignore(local) {
 			return ""
 		}
 	}
 }
 
-// findDirectory returns the existing local directory for one of the results, or "".
+// findDirectory returns the existing local directory that corresponds to a result directory,
+// possibly under an alternative name. It returns "" if there is none.
 func (d *destination) findDirectory(name, jobID string) string {
 	if name == "." || d.dirs[name] {
 		return name
@@ -167,7 +173,8 @@ func (d *destination) findDirectory(name, jobID string) string {
 	}
 }
 
-// holds reports whether a local entry is a result. Like rc cp, it compares size and time.
+// holds reports whether a local entry is an up-to-date copy of a result. Like rc cp, it compares
+// size and modification time.
 func (d *destination) holds(local string, info fs.FileInfo, r *result) bool {
 	if r.Target != "" {
 		target, _ := d.root.Readlink(local)
@@ -177,7 +184,7 @@ func (d *destination) holds(local string, info fs.FileInfo, r *result) bool {
 		return false
 	}
 	same := info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode)
-	if same && !d.verifies { // without reading the ledger, which is slow for a large volume
+	if same && !d.verifies { // skip the ledger, which is slow for a large volume
 		return true
 	}
 	last := d.ledger.get(d.absolute(local))

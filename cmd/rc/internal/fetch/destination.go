@@ -17,12 +17,12 @@ import (
 
 // destination is the local directory of a fetch.
 type destination struct {
-	root *os.Root // its name is absolute
+	root *os.Root // opened with an absolute path
 	// submit identifies the job or array across clusters. submitted is the submission time on the
 	// local clock, or zero if the job was submitted from another machine.
 	submit    string
 	submitted time.Time
-	sent      func() *resultfs.Results // the files of --sync; it returns nil if they are not known
+	sent      func() *resultfs.Results // returns the job's uploaded files, or nil if unavailable
 	ledger    *ledger
 
 	// verifies requires a ledger entry before a local file is recognized as a result. It is set if
@@ -36,10 +36,10 @@ type destination struct {
 
 	dirs    map[string]bool     // local paths that are known to be real directories
 	created map[string]bool     // the directories that this fetch created
-	read    map[string]readFile // by local path
+	read    map[string]readFile // hash cache, by local path
 }
 
-// newDestination returns a destination. The caller adds what it knows about the submission.
+// newDestination returns a destination for root. The caller fills in submit, submitted and sent.
 func newDestination(ctx context.Context, root *os.Root, ledger *ledger, mountPoints ...string) *destination {
 	d := &destination{root: root, ledger: ledger, dirs: map[string]bool{}, created: map[string]bool{}, read: map[string]readFile{}}
 	ctx = context.WithoutCancel(ctx) // a canceled listing would leave a folder half replaced
@@ -74,7 +74,7 @@ func sameUse(local, result fs.FileMode) bool {
 	return filepath.Separator != '/' || local&0o100 == result&0o100
 }
 
-// readFile is a result of contentsOf.
+// readFile is a cache entry for contentsOf.
 type readFile struct {
 	info     fs.FileInfo
 	contents string
@@ -84,7 +84,7 @@ func unchanged(before, now fs.FileInfo) bool {
 	return os.SameFile(before, now) && before.Size() == now.Size() && before.ModTime().Equal(now.ModTime())
 }
 
-// contentsOf is mirror.ContentsOf. It reads a large file again only after a change.
+// contentsOf calls mirror.ContentsOf, and caches the hash of a large file until the file changes.
 func (d *destination) contentsOf(name string) (string, error) {
 	info, err := d.root.Lstat(name)
 	if err != nil {
@@ -117,6 +117,6 @@ func (d *destination) matchesUpload(name string) bool {
 		return false
 	}
 	defer func() { _ = f.Close() }()
-	equal, _ := sent.Equal(name, f, info.Size()) // in doubt, it stays
+	equal, _ := sent.Equal(name, f, info.Size()) // an error counts as a mismatch
 	return equal
 }

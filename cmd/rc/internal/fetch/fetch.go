@@ -35,10 +35,10 @@ const (
 
 // Options are the options of a fetch. The zero value is valid.
 type Options struct {
-	// Paths are the files and directories to fetch, as the user has typed them. Without any, those of
-	// the job's --results are fetched, or else all results.
+	// Paths lists the files and directories to fetch, as the user typed them. The default is the
+	// job's --results paths or, without those, all results.
 	Paths []string
-	Saved bool // the version of the last rc save
+	Saved bool // fetch the snapshot from the last rc save
 	// Force puts the results of a job with --mirror in place, and moves conflicting files to .rc/displaced.
 	Force bool
 	// Repeats is set if the caller fetches repeatedly until the job finishes. It suppresses
@@ -50,10 +50,11 @@ type Options struct {
 	// Here is the base for relative paths, and the parent of result directories such as j-12/ and
 	// a-12/. The default is the working directory.
 	Here string
-	// Submitter names the owner, for tokens that have no name; "" is that of the configuration.
+	// Submitter identifies the owner if the token has no name. It defaults to the configured
+	// submitter.
 	Submitter string
-	// Progress and Note may be nil. They receive the progress of the copy, and why it waits. Calls can
-	// be concurrent.
+	// Progress receives download progress, and Note receives messages that explain delays. Both may
+	// be nil, and may be called concurrently.
 	Progress func(filecopy.Progress)
 	Note     func(line string)
 
@@ -68,15 +69,15 @@ type Fetcher struct {
 	Options
 	id       string
 	job      *wire.Job      // the job, or a member of the array
-	end      *wire.JobView  // the job after its end; nil: each run requests it
-	owner    *client.Client // it sends the submitter
+	end      *wire.JobView  // the finished job; if nil, each Run requests it
+	owner    *client.Client // identifies itself as Submitter
 	origin   job.Place
 	sources  []string    // see sourcesOf
 	oldHost  string      // see job.Cluster.OldHostText
 	cluster  job.Cluster // for advice
 	advisor  mirror.Advisor
 	ledger   *ledger
-	complete map[string]bool // the members that were fetched after their end
+	complete map[string]bool // array members that were fetched after they finished
 }
 
 // Run creates a Fetcher, fetches once, and closes it.
@@ -89,7 +90,7 @@ func Run(ctx context.Context, cluster job.Cluster, id string, o Options) (*Repor
 	return f.Run(ctx)
 }
 
-// New returns the fetcher of an array or a job. The caller closes it.
+// New returns a Fetcher for a job or an array. The caller must close it.
 func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fetcher, err error) {
 	f = &Fetcher{Options: o, id: id, ledger: newLedger(), complete: map[string]bool{}}
 	if f.Progress == nil {
@@ -118,7 +119,8 @@ func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fet
 	return f, err
 }
 
-// findJob sets the job, its complete ID and its origin.
+// findJob resolves f.id, which may also be a service name, and sets f.job, f.origin and the full
+// ID. With --force, it falls back to the mirror record if the cluster no longer knows the job.
 func (f *Fetcher) findJob(ctx context.Context, cluster job.Cluster) (err error) {
 	f.job, err = cluster.JobOrMember(ctx, f.id)
 	if service, _ := cluster.ServiceNamed(ctx, f.id, err); service != nil && service.Job != "" {
@@ -152,22 +154,22 @@ func (f *Fetcher) findOrigin() {
 // Close releases the connections.
 func (f *Fetcher) Close() { f.owner.Close() }
 
-// ID returns the complete ID of the job or array.
+// ID returns the full ID of the job or array.
 func (f *Fetcher) ID() string { return f.id }
 
-// submitID identifies the job or array among those of all clusters.
+// submitID returns an identifier for the job or array that is unique across clusters.
 func (f *Fetcher) submitID() string { return fmt.Sprint(f.id, ".", f.job.SubmittedAt.UnixMilli()) }
 
 func (f *Fetcher) isArray() bool { return describe.IsArrayID(f.id) }
 
-// mountPoints returns the paths that a listing of the project skips.
+// mountPoints returns the job's volume paths inside the project, which project listings skip.
 func (f *Fetcher) mountPoints() []string { return job.MountPoints(f.job.Volumes) }
 
 // mirrors reports whether the rules of --mirror apply.
 func (f *Fetcher) mirrors() bool { return f.origin.Mirror && f.origin.Dir != "" && !f.isArray() }
 
-// Run brings the results that differ from the local files. The report is nil only if nothing was
-// listed; otherwise an error means that some results are missing.
+// Run downloads the results that differ from the local files. The report is nil only if the fetch
+// failed before listing anything. An error with a report means that some results are missing.
 func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 	if len(f.job.Volumes) > 0 {
 		return f.runWithVolumes(ctx)
@@ -175,7 +177,7 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 	return f.runResults(ctx)
 }
 
-// runResults is Run for the job's own directory.
+// runResults fetches from the job's own directory, excluding volumes.
 func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 	t := &transfer{Fetcher: f}
 	t.copy = t.pull
@@ -250,7 +252,8 @@ func makeMarked(root *os.Root, name string) error {
 	return nil
 }
 
-// sentFiles returns the files of --sync, or nil if the cluster does not have them.
+// sentFiles returns the files that were uploaded with the job, or nil if they are unavailable or
+// the job is an array.
 func (f *Fetcher) sentFiles(ctx context.Context) *resultfs.Results {
 	if f.job.Bundle == nil || f.isArray() {
 		return nil
@@ -279,7 +282,7 @@ func (f *Fetcher) meanings(typed string) (paths []string, err error) {
 	return nil, err
 }
 
-// list sets the results and the report.
+// list fills t.results with the job's results, and initializes t.report.
 func (t *transfer) list(ctx context.Context) error {
 	if t.Force {
 		return t.listForced(func() error { return t.listCluster(ctx) })
@@ -300,7 +303,8 @@ func (t *transfer) listCluster(ctx context.Context) error {
 	case len(t.Paths) == 0:
 	case !t.mirrors():
 		q.Only = slices.Concat(meanings...)
-	case len(q.Only) > 0: // the other files show whether a folder is whole
+	case len(q.Only) > 0:
+		// Also list unrequested results, to detect partially fetched folders.
 		q.Only = append(slices.Concat(meanings...), q.Only...)
 	}
 	list, err := t.query(ctx, q)
@@ -334,7 +338,7 @@ func (t *transfer) listCluster(ctx context.Context) error {
 		}
 		if at := slices.IndexFunc(paths, exists); at >= 0 {
 			chosen = append(chosen, paths[at])
-		} else if len(t.complete) == 0 { // else a member that is left out may have it
+		} else if len(t.complete) == 0 { // otherwise an already fetched member may contain it
 			t.absent = append(t.absent, t.Paths[i])
 		}
 	}
@@ -348,7 +352,8 @@ func (t *transfer) add(f files.File, chosen bool) {
 	switch why := refusal(f.Path); {
 	case why == "" && !chosen:
 		t.unchosen = append(t.unchosen, &result{File: f, name: f.Path})
-	case !chosen, t.origin.Mirror && files.Covers([]string{".git"}, f.Path): // an older host lists that
+	case !chosen, t.origin.Mirror && files.Covers([]string{".git"}, f.Path):
+		// Skip silently. Older hosts include .git in the results of a --mirror job.
 	case why != "":
 		t.report.refuse(f, why)
 	case t.isArray():

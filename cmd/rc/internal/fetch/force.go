@@ -29,8 +29,9 @@ func (f *Fetcher) checkForce() error {
 	return nil
 }
 
-// forgottenJob describes a job that has left the cluster's history, if its results are waiting in the
-// project around the working directory. Otherwise it returns nil.
+// forgottenJob reconstructs a job that has expired from the cluster's history, and sets f.origin.
+// It searches the projects that enclose f.Here for the job's set-aside results, and returns nil if
+// there are none.
 func (f *Fetcher) forgottenJob() (found *wire.Job) {
 	for dir := f.Here; found == nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if !mirror.Exists(dir) {
@@ -65,6 +66,8 @@ func (t *transfer) listForced(listCluster func() error) error {
 		results, missing := t.resultsOf(aside, record)
 		var warnings []string
 		if len(missing) > 0 {
+			// Prefer to download the missing files again. If the cluster has deleted them, use what
+			// remains locally.
 			if err := listCluster(); err == nil || failure.CodeOf(err) != failure.ExitNotFound {
 				return err
 			}
@@ -79,7 +82,8 @@ func (t *transfer) listForced(listCluster func() error) error {
 	})
 }
 
-// resultsOf returns the results that are waiting, and the names of those that were removed or replaced.
+// resultsOf returns the set-aside results that still exist locally, and the names of results that
+// have since been removed or replaced.
 func (t *transfer) resultsOf(aside mirror.Aside, record *mirror.Record) (results []*result, missing []string) {
 	for _, name := range slices.Sorted(maps.Keys(aside.Entries)) {
 		entry := aside.Entries[name]
@@ -96,6 +100,7 @@ func (t *transfer) resultsOf(aside mirror.Aside, record *mirror.Record) (results
 			r.Target, _ = os.Readlink(local)
 			results = append(results, r)
 		default:
+			// The file was already in place. Check that it is still the job's version.
 			output := record.Outputs[name]
 			if output.Contents != entry.Contents || output.Size != info.Size() || output.Modified != info.ModTime().UnixNano() {
 				missing = append(missing, name)

@@ -16,7 +16,8 @@ import (
 
 const gitignore = ".gitignore"
 
-// harmlessNegations only keep a placeholder in an otherwise ignored directory.
+// harmlessNegations are the "!" patterns that only re-include a placeholder file in an otherwise
+// ignored directory.
 var harmlessNegations = []string{"!.gitignore", "!/.gitignore", "!.gitkeep", "!/.gitkeep"}
 
 // weakensGitignore reports whether moving a staged entry to local could stop a file from being
@@ -65,8 +66,8 @@ func (d *destination) readPatterns(name string) (lines []string, ok bool) {
 	return slices.DeleteFunc(lines, func(line string) bool { return line == "" || line[0] == '#' }), true
 }
 
-// suppliesRules reports whether an existing file selects what is sent although its name does not show
-// that, like a .dockerignore to which .rcignore links. The first call lists the project.
+// suppliesRules reports whether an existing file provides ignore rules under another name, such as
+// a .dockerignore to which .rcignore links. The first call lists the project.
 func (d *destination) suppliesRules(local string) bool {
 	info, err := os.Stat(d.absolute(local))
 	if err != nil {

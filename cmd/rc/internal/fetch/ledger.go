@@ -18,12 +18,13 @@ const ledgerRetention = 365 * 24 * time.Hour
 type record struct {
 	Contents string    `json:"contents"` // see contentsOf
 	Submit   string    `json:"submit"`   // see destination.submit
-	At       time.Time `json:"at"`       // by the clock of this machine
-	// Stamps has the size, time and mode of the result and of its copy, which differ on a disk such as exFAT.
+	At       time.Time `json:"at"`       // fetch time, on the local clock
+	// Stamps encodes the size, modification time and mode of both the result and its local copy.
+	// The two can differ on file systems such as exFAT.
 	Stamps string `json:"stamps,omitempty"`
 	// Original is set if the user's file already had these contents, and the job only touched it.
 	Original bool `json:"original,omitempty"`
-	// Uploaded is set if rc volume add has uploaded the file since.
+	// Uploaded is set if rc volume add has uploaded the file since the last fetch.
 	Uploaded upload `json:"uploaded,omitzero"`
 }
 
@@ -35,7 +36,7 @@ type records map[string]record
 // record is safe: the fetched file is then protected as the user's own work. The ledger therefore
 // takes no lock and reports no errors.
 type ledger struct {
-	store   string             // the directory of the files; "": only memory
+	store   string             // cache directory, or "" to keep records only in memory
 	known   map[string]records // by absolute directory
 	unsaved map[string]records
 }
@@ -80,7 +81,8 @@ func (l *ledger) put(path string, r record) {
 	l.unsaved[dir][strconv.Quote(name)] = r
 }
 
-// save adds the new records to those that other processes have written meanwhile.
+// save merges the unsaved records into the cache files, which other processes may have updated. It
+// also deletes expired cache files.
 func (l *ledger) save() {
 	clear(l.known)
 	if l.store == "" || len(l.unsaved) == 0 || os.MkdirAll(l.store, 0o700) != nil {

@@ -10,7 +10,8 @@ import (
 
 func (t *transfer) memberDir(id string) string { return filepath.Join(t.Here, t.id, id) }
 
-// recordMembers notes the finished members after a fetch that left nothing behind.
+// recordMembers marks the finished members as fetched. Call it only if no file failed or was
+// postponed.
 func (t *transfer) recordMembers() {
 	for _, m := range t.members.Members {
 		finished := m.FinishedAt != nil

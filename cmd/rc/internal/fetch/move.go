@@ -10,14 +10,15 @@ import (
 	"time"
 )
 
-// move renames an entry. A directory of the destination can be on another disk.
+// move renames an entry. If the target is on another file system, it copies the entry to a
+// temporary name there first, so that the replacement is still atomic.
 func (d *destination) move(staged, local string) error {
 	err := d.root.Rename(staged, local)
 	if !errors.Is(err, syscall.EXDEV) {
 		return err
 	}
 	part := path.Join(path.Dir(local), "."+d.submit+partSuffix)
-	_ = d.root.Remove(part) // of an interrupted fetch
+	_ = d.root.Remove(part) // left over from an interrupted fetch
 	if target, linkErr := d.root.Readlink(staged); linkErr == nil {
 		err = d.root.Symlink(target, part)
 	} else {
@@ -33,8 +34,8 @@ func (d *destination) move(staged, local string) error {
 	return d.root.Remove(staged)
 }
 
-// extend appends to a file that has grown. TensorBoard and tail -f keep it open, and would not notice
-// a new file with its name.
+// extend appends the new data to a local file instead of replacing the file, because TensorBoard
+// and tail -f keep it open and would miss a replacement. It falls back to move.
 func (d *destination) extend(staged, local string) error {
 	if d.appendRest(staged, local, 0) != nil {
 		return d.move(staged, local)
@@ -42,7 +43,8 @@ func (d *destination) extend(staged, local string) error {
 	return d.root.Remove(staged)
 }
 
-// appendRest completes a file with the rest of a staged one, and gives it the same mode and time.
+// appendRest appends the staged bytes that lie beyond the local file's current length, and copies
+// the mode and modification time.
 func (d *destination) appendRest(staged, local string, flags int) error {
 	from, err := d.root.Open(staged)
 	if err != nil {
@@ -64,21 +66,23 @@ func (d *destination) appendRest(staged, local string, flags int) error {
 	if err := errors.Join(err, to.Close()); err != nil {
 		return err
 	}
-	// Some disks have neither, and the contents matter more.
+	// Ignore errors, because some file systems support neither modes nor times.
 	_ = d.root.Chmod(local, info.Mode())
 	_ = d.root.Chtimes(local, time.Time{}, info.ModTime())
 	return nil
 }
 
-// finishDirectory gives a directory that this fetch has created the permissions of the job's. Its
-// time is that of its newest entry, so that ls -t orders checkpoints as the job wrote them.
+// finishDirectory applies the job's permissions to a directory that this fetch created. It takes
+// the modification time from the newest entry, so that ls -t orders checkpoints as the job wrote
+// them.
 func (d *destination) finishDirectory(r *result) {
 	local := r.at
 	info, err := d.root.Lstat(local)
 	if err != nil || !d.created[local] {
 		return
 	}
-	_ = d.root.Chmod(local, info.Mode()&fs.ModeSetgid|r.Mode.Perm()|0o700) // later fetches write there
+	// Keep the directory writable for later fetches.
+	_ = d.root.Chmod(local, info.Mode()&fs.ModeSetgid|r.Mode.Perm()|0o700)
 	dir, err := d.root.Open(local)
 	if err != nil {
 		return

@@ -9,10 +9,10 @@ import (
 	"rcd/internal/worktree"
 )
 
-// partSuffix ends the names under which copies collect their files.
+// partSuffix marks staging directories and partially copied files.
 const partSuffix = ".rc-part"
 
-// refusal returns why a path of the results is never written, or "".
+// refusal returns the reason why a result path must never be written, or "" if the path is allowed.
 func refusal(name string) string {
 	const ofRecord = "the name is reserved for --mirror metadata"
 	parent := ""
@@ -35,7 +35,7 @@ func refusal(name string) string {
 	return ""
 }
 
-// isRecordName reports whether rc uses a name inside the project's .rc directory.
+// isRecordName reports whether a name inside the project's .rc directory is reserved for rc.
 func isRecordName(name string) bool {
 	name = path.Join(worktree.RecordDir, name)
 	return strings.HasPrefix(name, worktree.RecordFile) || name == trashDir || name == displacedDir

@@ -16,7 +16,7 @@ import (
 
 // This file gathers the input of a plan. It changes nothing outside the staging directory.
 
-// collect identifies the contents of the downloaded results, and creates the links among them.
+// collect hashes the downloaded results, and creates symlink results in the staging directory.
 func (t *transfer) collect(ctx context.Context) {
 	for i, r := range t.results {
 		if ctx.Err() != nil {
@@ -38,12 +38,13 @@ func (t *transfer) collectStaged(r *result, staged string) {
 	contents, err := t.to.contentsOf(staged)
 	if err == nil {
 		r.state, r.at, r.contents = fetchplan.Staged, staged, contents
-	} else if !errors.Is(err, fs.ErrNotExist) { // the download has reported that
+	} else if !errors.Is(err, fs.ErrNotExist) { // the download reports missing files
 		t.note(fmt.Sprintf("cannot read %s: %v", files.Quoted(r.name), err))
 	}
 }
 
-// collectAside prefers the ledger, so that --watch does not read a checkpoint in every round.
+// collectAside sets the hash of a set-aside result. It uses the ledger's hash if possible, so that
+// --watch does not reread a checkpoint in every round.
 func (t *transfer) collectAside(r *result) {
 	last := t.ledger.get(t.to.absolute(r.at))
 	info, err := t.to.root.Lstat(r.at)
@@ -66,7 +67,7 @@ func (t *transfer) collectLink(r *result, staged string) {
 	}
 }
 
-// prepareInput sets t.input, except for the local entries that only the planner can name.
+// prepareInput builds t.input. makePlan adds local entries later, as the planner requests them.
 func (t *transfer) prepareInput(ctx context.Context) error {
 	t.observed = map[string]fs.FileInfo{}
 	t.input = fetchplan.Input{
@@ -85,7 +86,8 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	in := &t.input
 	if t.record != nil {
 		in.Outputs, in.Unfetched, in.Predecessors = t.record.Outputs, t.record.Unfetched, t.record.Predecessors
-		// The host may have evicted its list of deletions since a conflict postponed them.
+		// Include deletions that an earlier conflict postponed, because the host may since have
+		// evicted its own list.
 		in.Deleted = slices.Concat(in.Deleted, t.record.Aside[in.Job.Job].Deleted)
 		in.Job.Final = t.ended && !t.Saved && !t.record.Jobs[in.Job.Job].Fetched
 	}
@@ -97,6 +99,7 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 		}
 		in.Results = append(in.Results, planned)
 	}
+	// Listing the project is slow, and is needed only to decide which files may be removed.
 	if !in.MayRemove() {
 		return nil
 	}
@@ -107,13 +110,15 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	}
 	in.Untracked = map[string]bool{}
 	for _, e := range tree.Entries {
-		_, inVolume := t.job.Volumes.At(e.Path) // it may be an output from before the volume existed
+		// Never remove files under a mount point, including outputs that predate the volume.
+		_, inVolume := t.job.Volumes.At(e.Path)
 		in.Untracked[e.Path] = !e.Tracked && !inVolume
 	}
 	return nil
 }
 
-// makePlan observes the paths that the planner asks for, until it can decide.
+// makePlan runs the planner repeatedly, observing the local paths that it requests, until the plan
+// is complete.
 func (t *transfer) makePlan() fetchplan.Plan {
 	for {
 		plan, unknown := fetchplan.Make(t.input)
@@ -139,12 +144,14 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 	t.input.Sent[name] = false
 	if entry.Contents != "" {
 		last := t.ledger.get(t.to.absolute(name))
-		sameJob := last.Submit == t.to.submit || t.fromVolume // a volume continues the work of all earlier jobs
+		// Jobs share a volume, so it may replace a version that was fetched from any earlier job.
+		sameJob := last.Submit == t.to.submit || t.fromVolume
 		t.input.Fetched[name] = fetchplan.Download{Contents: last.Contents, SameJob: sameJob, BeforeSubmit: last.At.Before(t.to.submitted)}
 		if t.Force {
 			t.input.Recipients[name] = t.record.RecipientsOf(name, entry.Contents)
 		}
-		// The last checks list the project and ask the cluster, so they are skipped where possible.
+		// suppliesRules lists the project and wasSent may query the cluster, so skip them where
+		// possible.
 		fromJob := last.Contents == entry.Contents && !last.Original
 		entry.Secret = worktree.UsuallySecret(name)
 		entry.SuppliesRules = !fromJob && t.to.suppliesRules(name)
@@ -156,7 +163,8 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 	return entry
 }
 
-// inspect describes a local entry. The FileInfo is from before the contents were read.
+// inspect describes a local entry. It obtains the FileInfo before hashing, so that apply detects an
+// edit made during the read.
 func (d *destination) inspect(name string) (fetchplan.Entry, fs.FileInfo) {
 	info, err := d.root.Lstat(name)
 	if err != nil {

@@ -34,7 +34,7 @@ func pushedKey(attempt *wire.Job, absolute string) string {
 	return fmt.Sprint("pushed ", mirror.JobOf(attempt), " ", stored.HostAttempt(attempt), " ", absolute)
 }
 
-// push is one run of Push.
+// push holds the state of one Push call.
 type push struct {
 	*Fetcher
 	root *os.Root
@@ -42,7 +42,7 @@ type push struct {
 
 	written  map[string]int64 // sizes, by path
 	skipped  map[string]edits.Verdict
-	received map[version]int // the number of ranks
+	received map[version]int // how many ranks received each version
 }
 
 type version struct{ name, contents string }
@@ -140,7 +140,8 @@ func (p *push) toRank(ctx context.Context, rank *wire.Job, candidates []edits.Fi
 	return fmt.Errorf("cannot push to %s: %w", rank.ID, err)
 }
 
-// sendBatch narrows a batch down to the files that the agent wants, and sends those.
+// sendBatch asks the agent which files it needs, and uploads those. Large files are hashed only if
+// the agent asks for them in the first round.
 func (p *push) sendBatch(agent io.ReadWriter, batch []edits.File) (err error) {
 	for round := 0; len(batch) > 0; round++ {
 		request := edits.Request{Files: batch, Write: round > 0}
@@ -162,7 +163,8 @@ func (p *push) sendBatch(agent io.ReadWriter, batch []edits.File) (err error) {
 	return nil
 }
 
-// exchange sends a request, records the verdicts, and returns the wanted files.
+// exchange sends one request, records the agent's decision for each file, and returns the files
+// that the agent still needs.
 func (p *push) exchange(agent io.ReadWriter, request edits.Request) (wanted []edits.File, err error) {
 	err = edits.Write(agent, request)
 	for _, f := range request.Files {
@@ -226,7 +228,8 @@ func (p *push) remember(ctx context.Context, ranks int) error {
 	}
 	return mirror.Update(ctx, p.root.Name(), p.Note, func(record *mirror.Record) error {
 		for v := range p.received {
-			// The file has left the job's results, which a fetch must not mistake for a deletion.
+			// A pushed file is no longer among the job's results. Reduce By to the ID, so that a
+			// fetch does not mistake the absence for a deletion.
 			if output := record.Outputs[v.name]; output.By == mirror.JobOf(p.job) {
 				output.By = mirror.Job{ID: p.job.ID}
 				record.Outputs[v.name] = output

@@ -14,8 +14,9 @@ import (
 	"rcd/wire"
 )
 
-// A receipt tells the hosts of a finished job which results have arrived. Each host compares it with
-// the job's directory, so a receipt for only some of the results has no effect.
+// A receipt tells a finished job's hosts which results were downloaded, so that they can evict its
+// directory first. Each host compares the receipt with the directory, so a partial receipt has no
+// effect.
 
 const (
 	// receiptTimeout limits how long an unresponsive cluster can delay a finished fetch.
@@ -24,8 +25,9 @@ const (
 	parallelReceipts = 8
 )
 
-// sendReceipts reports a fetch that ended with fetchErr. It gives up silently at the first failure,
-// because a host without a receipt only keeps the directory for longer.
+// sendReceipts sends receipts if the fetch, which returned fetchErr, downloaded all listed files.
+// It gives up silently at the first failure, because a host without a receipt merely keeps the
+// directory longer.
 func (t *transfer) sendReceipts(ctx context.Context, fetchErr error) {
 	if t.fromRecord || !t.hasAllListedFiles(fetchErr) || t.leavesProjectBehind() {
 		return
@@ -72,7 +74,8 @@ func (t *transfer) filesOfFinishedJobs() map[string][]files.File {
 	return byJob
 }
 
-// receiptFor returns the receipt for the files of one job.
+// receiptFor builds the receipt for one job's files. Each host's digest covers the files from that
+// host plus the files from the controllers.
 func receiptFor(fetched []files.File) wire.FetchedRequest {
 	var stored resultlist.Digest
 	for _, f := range fetched {

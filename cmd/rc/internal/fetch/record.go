@@ -10,10 +10,10 @@ import (
 	"rcd/cmd/rc/internal/mirror"
 )
 
-// This file keeps the project's mirror.Record in step with a fetch.
+// This file updates the project's mirror.Record during a fetch.
 
-// deliverMirrored plans and applies a fetch under the lock of the record. Once files are being moved,
-// Ctrl-C no longer interrupts it.
+// deliverMirrored plans and applies a --mirror fetch. The caller must hold the record's lock. Once
+// files are being moved, Ctrl-C no longer interrupts the fetch.
 func (t *transfer) deliverMirrored(ctx context.Context, record *mirror.Record) error {
 	t.record = record
 	if err := t.prepareInput(ctx); err != nil {
@@ -34,8 +34,9 @@ func (t *transfer) deliverMirrored(ctx context.Context, record *mirror.Record) e
 	return nil
 }
 
-// recordIntent marks the folders that are about to change or remain incomplete, and saves the record.
-// If rc is killed while it moves files, the mark keeps half a folder from being sent.
+// recordIntent marks folders as unfetched if they are about to change or will remain incomplete,
+// and saves the record. If rc is killed while moving files, the marks prevent a half-updated folder
+// from being uploaded.
 func (t *transfer) recordIntent(plan fetchplan.Plan) error {
 	self := t.input.Job
 	pending := map[string][]string{}
@@ -49,7 +50,9 @@ func (t *transfer) recordIntent(plan fetchplan.Plan) error {
 		case len(pending[f.Name]) == 0, fetchplan.IsReserved(f.Name):
 			continue
 		case f.Diverted == "":
-			_ = t.to.makeDirectories(f.Name) // before Await, so that it gets the job's mode; apply reports an error
+			// Create the folder before Await does, so that it receives the job's permissions. apply
+			// reports any error.
+			_ = t.to.makeDirectories(f.Name)
 		case f.Behind && self.Final:
 			t.addSuccessor(pending[f.Name])
 		default:
@@ -87,6 +90,7 @@ func (t *transfer) addSuccessor(names []string) {
 func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 	t.addOutputs(t.record)
 	t.settle(plan, gone)
+	// Only an error-free fetch of all of a finished job's results can mark the job as fetched.
 	requestedAll := t.ended && !t.Saved && len(t.Paths) == 0
 	everything := requestedAll && !t.incomplete && t.failed == nil
 	behind := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Behind })
@@ -119,7 +123,8 @@ func (t *transfer) leftOutdated() string {
 	return ""
 }
 
-// settle clears the marks of recordIntent, and those of earlier fetches that this one has caught up with.
+// settle clears the unfetched marks that this fetch has resolved, whether recordIntent or an
+// earlier fetch set them.
 func (t *transfer) settle(plan fetchplan.Plan, gone []string) {
 	self := t.input.Job
 	folders := map[string]fetchplan.Folder{}
@@ -145,6 +150,8 @@ func (t *transfer) settle(plan fetchplan.Plan, gone []string) {
 			if by == self.Job {
 				return !omitted[name]
 			}
+			// Clear another job's mark only if this job started from that version, and replaced or
+			// deleted it.
 			return f.Diverted == "" && superseded[name] && self.StartedFrom(by, name)
 		})
 	}
@@ -177,7 +184,8 @@ func (t *transfer) addOutputs(record *mirror.Record) {
 	}
 }
 
-// outdate is Record.Outdate for all results, because --from can also supply those that are not in place.
+// outdate calls Record.Outdate with the time of the newest result. It includes results that are not
+// in place, because a later job can still receive them through --from.
 func (t *transfer) outdate(record *mirror.Record) {
 	var built time.Time
 	for _, r := range t.results {

@@ -18,27 +18,27 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// maxNamed limits the files that a message names.
+// maxNamed limits how many files a message lists.
 const maxNamed = 3
 
-// Report is what a fetch has done.
+// Report describes the outcome of a fetch.
 type Report struct {
 	failure.Fetched
 	ID       string
-	Warnings []string // about the list and the copy
+	Warnings []string // from listing and downloading
 
-	none      string             // why there are no results
-	ended     bool               // the job or array will write no more
+	none      string             // the summary to show if there are no results
+	ended     bool               // the job or array has finished
 	here      string             // Options.Here
-	refused   map[string]refused // by the reason
-	advice    string             // how later jobs avoid postponed files
+	refused   map[string]refused // keyed by reason
+	advice    string             // suggests volumes for postponed files
 	unseen    []*result          // see result.unseen
 	unrelated []string           // outputs of other jobs that --force left among the results
 
 	volumeNotes []string
 }
 
-// refused are the files that are never written for one reason.
+// refused summarizes the files that were skipped for the same reason; see refusal.
 type refused struct {
 	first string
 	count int
@@ -72,7 +72,8 @@ func (r *Report) add(result *result, info fs.FileInfo) {
 	if result.state == fetchplan.Aside {
 		name = path.Join(result.JobID, name)
 	}
-	// The files of a directory that is beside its place count as one.
+	// If a whole directory was saved under an alternative name, report it once instead of listing
+	// each file.
 	for name != local && path.Base(name) == path.Base(local) {
 		name, local = path.Dir(name), path.Dir(local)
 	}
@@ -81,7 +82,7 @@ func (r *Report) add(result *result, info fs.FileInfo) {
 	}
 }
 
-// Empty reports whether the job has no results that a fetch would bring.
+// Empty reports whether the fetch found no result files, not even unchanged or skipped ones.
 func (r *Report) Empty() bool {
 	return len(r.Written)+r.Unchanged+r.Postponed+r.Missing+r.Refused == 0
 }
@@ -120,7 +121,8 @@ func (r *Report) Summary() string {
 	return text + ": " + strings.Join(tops, ", ")
 }
 
-// relative returns a path of the destination as the user would type it.
+// relative converts a destination path for display. The result is relative to the user's directory,
+// unless the absolute path is at least as short.
 func (r *Report) relative(name string) string {
 	local := filepath.Join(r.Directory, filepath.FromSlash(name))
 	if short, err := filepath.Rel(r.here, local); err == nil && len(short) < len(local) {
@@ -131,7 +133,8 @@ func (r *Report) relative(name string) string {
 
 func (r *Report) shown(name string) string { return files.Quoted(r.relative(name)) }
 
-// shownTop is shown for the first directory of a path that is not above the user.
+// shownTop abbreviates a path for display to its first directory that is neither the user's
+// directory nor an ancestor of it.
 func (r *Report) shownTop(name string) string {
 	for top := range len(name) + 1 {
 		if top == 0 && strings.HasPrefix(name, "../") {
@@ -148,7 +151,7 @@ func (r *Report) shownTop(name string) string {
 	return r.shown(name)
 }
 
-// andMore names the first of some files.
+// andMore summarizes count files as, for example, "loss.png and 2 more".
 func andMore(first string, count int) string {
 	if count == 1 {
 		return first
@@ -217,8 +220,8 @@ func (r *Report) DeletedNote() string {
 	return fmt.Sprintf("moved %s to %s (deleted by the job)", andMore(r.shown(r.Deleted[0]), len(r.Deleted)), files.Quoted(r.relative(trashDir)+"/"))
 }
 
-// include adds the report of a volume. Its paths start in the project, but those of an array's
-// results start in a-12/.
+// include merges a volume's report into r. It converts the paths, because a volume's are relative
+// to the project, while an array's are relative to a directory such as a-12/.
 func (r *Report) include(volume *Report) {
 	r.Directory = cmp.Or(r.Directory, volume.Directory)
 	prefix, err := filepath.Rel(r.Directory, volume.Directory)

@@ -7,16 +7,17 @@ import (
 	"rcd/wire"
 )
 
-// maxResumed limits the chain of --resume that a fetch follows.
+// maxResumed limits how many --resume predecessors a fetch looks up.
 const maxResumed = 20
 
-// sourcesOf returns the results with which a job has started, as values of --from.
+// sourcesOf returns the earlier results that a job started with, in --from syntax. It includes the
+// chain of jobs that the job resumed.
 func (f *Fetcher) sourcesOf(ctx context.Context, j *wire.Job) []string {
 	sources := slices.Clone(j.FromPaths)
 	if sources == nil {
 		sources = slices.Clone(j.From)
 	}
-	var err error // it only makes a fetch more careful
+	var err error // safe to ignore: with fewer sources, the fetch replaces fewer files
 	for n := 0; err == nil && j.Resume != "" && n < maxResumed; n++ {
 		sources = append(sources, j.Resume)
 		j, err = f.owner.Job(ctx, j.Resume)

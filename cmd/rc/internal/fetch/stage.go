@@ -15,14 +15,14 @@ import (
 	"rcd/internal/filelock"
 )
 
-// lockPoll is how often a fetch checks whether another one of the same job has ended.
+// lockPoll is how often a fetch retries the staging directory's lock.
 const lockPoll = 100 * time.Millisecond
 
 // stage is a temporary directory inside the destination that receives downloads. It survives an
 // interruption so that the next fetch can resume.
 type stage struct {
 	root *os.Root // the destination
-	name string   // in root
+	name string   // relative to root
 	lock *os.File
 }
 
@@ -65,6 +65,7 @@ func (s *stage) tryLock() (bool, error) {
 		return false, err
 	}
 	if filelock.Try(f) {
+		// The previous holder may have deleted the lock file after this process opened it.
 		mine, errMine := f.Stat()
 		there, errThere := s.root.Lstat(name)
 		if errMine == nil && errThere == nil && os.SameFile(mine, there) {
@@ -91,7 +92,7 @@ func (s *stage) prepare() error {
 	if err != nil {
 		return err
 	}
-	// Neither git nor --sync must pick up what an interrupted fetch leaves.
+	// Hide the leftovers of an interrupted fetch from git and --sync.
 	return s.writeFile(gitignore, []byte("*\n"), 0o600)
 }
 
@@ -105,7 +106,8 @@ func (s *stage) writeFile(name string, data []byte, mode fs.FileMode) error {
 	return s.root.WriteFile(name, data, mode)
 }
 
-// makeRealDirectory creates a directory, unless it exists. A link to one is an error.
+// makeRealDirectory creates a directory unless it exists. It rejects a symlink, even to a
+// directory.
 func makeRealDirectory(root *os.Root, name string, mode fs.FileMode) error {
 	err := root.Mkdir(name, mode)
 	if !errors.Is(err, fs.ErrExist) {
@@ -120,7 +122,8 @@ func makeRealDirectory(root *os.Root, name string, mode fs.FileMode) error {
 // of returns a result's staging path, relative to the destination.
 func (s *stage) of(jobID, name string) string { return path.Join(s.name, jobID, name) }
 
-// seed lets the copy of a result begin with the contents of a local file. A failure only costs time.
+// seed primes a download with the earlier local version, so that matching data need not be
+// transferred again. It ignores errors, which only slow down the download.
 func (s *stage) seed(r *result) {
 	earlier, err := s.root.Open(r.earlier)
 	if err != nil {
@@ -137,7 +140,8 @@ func (s *stage) seed(r *result) {
 	}
 }
 
-// hasFiles reports whether the stage has collected anything with which a fetch could continue.
+// hasFiles reports whether the stage contains downloaded data from which a later fetch could
+// resume.
 func (s *stage) hasFiles() (found bool) {
 	_ = fs.WalkDir(s.root.FS(), s.name, func(name string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() || path.Dir(name) == s.name {
@@ -158,7 +162,7 @@ func (s *stage) close(more bool) {
 	remove := !more || !s.hasFiles()
 	removed := remove && s.root.RemoveAll(s.name) == nil
 	_ = s.lock.Close()
-	if remove && !removed { // Windows deletes no open file
+	if remove && !removed { // Windows cannot delete the lock file while it is open
 		_ = s.root.RemoveAll(s.name)
 	}
 }

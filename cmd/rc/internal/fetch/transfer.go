@@ -36,36 +36,36 @@ const parallelJobs = 4
 // membersFile lists the parameter values and states of an array's members.
 const membersFile = "members.csv"
 
-// ErrAbsent is wrapped by the error for a path at which the job has no results.
+// ErrAbsent indicates that the job has no results at a requested path.
 var ErrAbsent = errors.New("no such result")
 
-// transfer is one run of a Fetcher.
+// transfer holds the state of a single fetch.
 type transfer struct {
 	*Fetcher
 	report     *Report
 	results    []*result          // parents first
-	members    *wire.ArrayMembers // nil for a job
+	members    *wire.ArrayMembers // nil except for an array
 	attempt    *wire.Job          // the job when it was listed; nil for an array
-	ended      bool               // before the list was made
-	incomplete bool               // the list lacks a host or a member
+	ended      bool               // the job finished before it was listed
+	incomplete bool               // a host or array member could not be listed
 	rankGone   bool               // see fetchplan.Job
 	fromVolume bool               // the results are the files of an output volume
-	absent     []string           // the typed paths without results
+	absent     []string           // requested paths that matched no results
 	to         *destination
 	stage      *stage
 	copy       func(context.Context, []*result) // pull, except in tests
 
-	input    fetchplan.Input        // its first results are those of results, in the same order
-	observed map[string]fs.FileInfo // of the entries in input.Local
+	input    fetchplan.Input        // Results starts with t.results, in the same order
+	observed map[string]fs.FileInfo // file info for each entry in input.Local
 
 	// Only for --mirror:
-	record    *mirror.Record // while it is locked
-	unchosen  []*result      // outside of Paths
-	scope     []string       // the paths in which the job's deletions count; none: all
-	deleted   []string       // by the job
+	record    *mirror.Record // valid only while the record is locked
+	unchosen  []*result      // results that Paths excludes
+	scope     []string       // paths in which deletions apply; empty means all
+	deleted   []string       // paths that the job deleted
 	succeeded bool
 	lost      bool
-	listsAll  bool            // a file that the list lacks was deleted, and not lost
+	listsAll  bool            // an unlisted file is known to be deleted, not lost
 	broken    map[string]bool // folders in which a step failed
 	vacated   map[string]bool // directories in j-12/ from which files were moved
 
@@ -75,8 +75,8 @@ type transfer struct {
 
 	mu       sync.Mutex // guards the fields below
 	progress filecopy.Progress
-	notes    []string // of the copies
-	failed   error    // the first error of a copy or a file
+	notes    []string // messages from the downloads
+	failed   error    // the first download or file error
 }
 
 // bring downloads the missing results and moves them into place. Errors for individual files are
@@ -94,14 +94,15 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 			return t.cannotWrite(t.to.root.Name(), err)
 		}
 		defer func() {
-			t.ledger.save() // before a fetch that waits reads it
+			t.ledger.save() // save before unlocking, because a waiting fetch reads it
 			t.stage.close(t.failed != nil || ctx.Err() != nil || len(t.Paths) > 0 || t.report.Postponed > 0)
 		}()
-		if waited { // the other fetch has brought some
+		if waited { // the other fetch may have downloaded some of the files
 			clear(t.ledger.known)
 			wanted = t.choose()
 		}
 	}
+	// Download and hash before locking the mirror record, so that submissions are not blocked.
 	t.copy(ctx, wanted)
 	t.collect(ctx)
 	defer t.count()
@@ -117,7 +118,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	}
 	t.apply(t.makePlan())
 	t.results = slices.DeleteFunc(t.results, func(r *result) bool { return r.isTable })
-	if mirror.Exists(t.origin.Dir) { // other jobs of the project have --mirror
+	if mirror.Exists(t.origin.Dir) { // other jobs in this project use --mirror
 		err := mirror.Update(ctx, t.origin.Dir, t.Note, t.recordPlain)
 		if !errors.Is(err, mirror.ErrUntrusted) { // this fetch does not need the record
 			return err
@@ -126,7 +127,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	return nil
 }
 
-// count adds the files that this fetch did not move to the report.
+// count adds the numbers of unchanged and missing files to the report.
 func (t *transfer) count() {
 	for _, r := range t.results {
 		if r.moved || r.isTable || r.Mode.IsDir() {
@@ -137,7 +138,7 @@ func (t *transfer) count() {
 			t.report.Unchanged++
 		case fetchplan.Missing, fetchplan.Staged:
 			t.report.Missing++
-		case fetchplan.Postponed, fetchplan.Unrequested: // counted when they got that state
+		case fetchplan.Postponed, fetchplan.Unrequested: // already counted, where relevant
 		}
 	}
 }
@@ -175,7 +176,7 @@ func (t *transfer) prepareDownloads(ctx context.Context, wanted []*result) map[s
 	return byJob
 }
 
-// download runs the copy of some files, and reports its progress and any long silence.
+// download calls pull for a list of files, and reports progress and long stalls.
 func (t *transfer) download(list []files.File, pull func(filecopy.Options) error) error {
 	var last filecopy.Progress
 	silence := t.watchSilence(hostsOf(list))
@@ -195,7 +196,8 @@ func (t *transfer) download(list []files.File, pull func(filecopy.Options) error
 // is longer than a leader election.
 const longSilence = 15 * time.Second
 
-// watchSilence returns a timer that names the hosts for which the fetch waits.
+// watchSilence starts a timer that tells the user, after longSilence, which hosts the fetch is
+// waiting for. The caller must stop the timer.
 func (t *transfer) watchSilence(hosts []string) *time.Timer {
 	source := "the controllers"
 	if len(hosts) > 0 {
@@ -221,7 +223,7 @@ func (t *transfer) note(line string) {
 	t.notes = append(t.notes, line)
 }
 
-// advance adds the progress of one copy since last.
+// advance adds one download's progress since *last to the total, and updates *last.
 func (t *transfer) advance(last *filecopy.Progress, now filecopy.Progress) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -233,23 +235,24 @@ func (t *transfer) advance(last *filecopy.Progress, now filecopy.Progress) {
 
 // lacksLinks reports whether err means that symbolic links are unsupported or not permitted.
 func lacksLinks(err error) bool {
-	const invalidFunction, privilegeNotHeld = syscall.Errno(1), syscall.Errno(1314) // of Windows
+	const invalidFunction, privilegeNotHeld = syscall.Errno(1), syscall.Errno(1314) // Windows codes
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EPERM) || errors.Is(err, invalidFunction) || errors.Is(err, privilegeNotHeld)
 }
 
 func (t *transfer) stageLink(r *result, staged string) error {
-	_ = t.to.root.RemoveAll(staged) // of an interrupted fetch
+	_ = t.to.root.RemoveAll(staged) // left over from an interrupted fetch
 	if err := t.to.root.Symlink(filepath.FromSlash(r.Target), staged); err != nil {
 		return err
 	}
 	if dir, err := t.to.root.OpenRoot(path.Dir(staged)); err == nil {
-		_ = unpack.SetLinkTime(dir, path.Base(staged), r.Modified.UnixNano()) // not each disk can
+		_ = unpack.SetLinkTime(dir, path.Base(staged), r.Modified.UnixNano()) // best effort
 		_ = dir.Close()
 	}
 	return nil
 }
 
-// stageTable adds the values and states of the members as another result, so that the same rules apply.
+// stageTable generates an array's members.csv and adds it as a result, so that the usual overwrite
+// rules apply to it.
 func (t *transfer) stageTable() error {
 	var table bytes.Buffer
 	if err := array.PrintCSV(&table, t.members); err != nil {

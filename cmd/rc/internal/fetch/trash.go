@@ -23,7 +23,8 @@ const (
 	trashRetention = 7 * 24 * time.Hour
 	// largeTrash is the size above which a fetch explains how to empty the trash.
 	largeTrash = 1 << 30
-	// binTime begins the name of a bin. File times would not survive a copy of the project.
+	// binTime is the timestamp format in a bin's name. Expiry uses the name because modification
+	// times may not survive copying the project.
 	binTime = "20060102T150405Z"
 )
 
@@ -44,8 +45,8 @@ func (t *transfer) moveToBin(bin *string, parent, name string) (err error) {
 	return t.to.move(name, to)
 }
 
-// newBin creates a bin that did not exist before. It is private, because its files may come from a
-// private directory.
+// newBin creates a bin with a unique name. Only the owner can access the bin, because its files may
+// come from a private directory.
 func newBin(root *os.Root, parent, jobID string) (string, error) {
 	if err := makeRealDirectory(root, parent, 0o777); err != nil {
 		return "", err

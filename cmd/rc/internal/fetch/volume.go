@@ -23,19 +23,20 @@ import (
 	"rcd/model"
 )
 
-// This file updates the local copies of output volumes. Each is a separate transfer under the plain
-// rules, which never touches the project's mirror.Record and sends no receipt.
+// This file updates the local copies of output volumes. Each volume is a separate transfer that
+// follows the rules for --fetch without --mirror. It never touches the project's mirror.Record and
+// sends no receipt.
 
 const (
 	// volumeMark replaces the job ID in the stage's name and in names such as loss.volume.png. Jobs
 	// share a volume, so their fetches take turns, and a conflict leaves one extra copy in total.
 	volumeMark = "volume"
-	// largeStage is for large files, so that their download neither delays automatic fetches nor is
-	// discarded by them.
+	// largeStage is a separate staging directory for large files, so that automatic fetches neither
+	// wait for a large download nor discard a partial one.
 	largeStage = "volume-large"
 )
 
-// runWithVolumes is Run for a job that has volumes.
+// runWithVolumes fetches the job's results, and then its output volumes.
 func (f *Fetcher) runWithVolumes(ctx context.Context) (report *Report, err error) {
 	s, err := f.selection()
 	if err != nil {
@@ -45,7 +46,8 @@ func (f *Fetcher) runWithVolumes(ctx context.Context) (report *Report, err error
 		results := *f
 		results.Paths = s.results
 		report, err = results.runResults(ctx)
-		// Any other failure, such as an evicted directory, does not affect the volumes.
+		// Stop only for errors that would also affect the volumes. An evicted job directory, for
+		// example, does not.
 		hopeless := ctx.Err() != nil || files.IsNotStarted(err) || errors.Is(err, client.ErrUnreachable) || errors.As(err, new(*failure.Usage))
 		if hopeless || f.Saved || !f.job.Volumes.HasOutputs() {
 			return report, err
@@ -66,7 +68,7 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 	}
 	report.ended = ended
 	open := f.openDestination
-	if f.origin.Dir != "" { // for an array too
+	if f.origin.Dir != "" { // even an array's volumes go into the project
 		open = func() (*os.Root, error) { return os.OpenRoot(f.origin.Dir) }
 	}
 	root, err := open()
@@ -104,7 +106,8 @@ type volumeTransfer struct {
 	found  map[string]bool // the entries of selection.named that exist
 }
 
-// newVolumeTransfer prepares a transfer, in a fetch that has already written some bytes.
+// newVolumeTransfer prepares the transfer of one volume. written is the number of bytes fetched so
+// far, which count against f.Limit.
 func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope volumeScope, written int64) *volumeTransfer {
 	plain := *f
 	plain.origin.Mirror, plain.Force = false, false
@@ -140,7 +143,8 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 	} else if v.Err == nil {
 		t.tell("showing the current contents of volume %q, which other jobs may have changed", v.Path)
 	}
-	if errors.Is(v.Err, filecopy.ErrNotFound) && len(t.volume.named) == 0 { // the job's failure explains it
+	if errors.Is(v.Err, filecopy.ErrNotFound) && len(t.volume.named) == 0 {
+		// The job's own failure already reports a missing volume.
 		t.tell("%v", v.Err)
 		v.Err = nil
 	}
@@ -148,7 +152,8 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 	err := t.update(ctx, v.Files)
 	if err == nil && t.report.Missing+v.Unread > 0 {
 		t.report.Warnings = append(t.report.Warnings, t.notes...)
-		// Otherwise it is no error, because another job may be rotating its checkpoints.
+		// Missing files are an error only if the user requested specific paths, because another job
+		// may be rotating its checkpoints.
 		if len(t.volume.named) > 0 {
 			err = &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: fmt.Sprintf("some files in volume %q could not be fetched", v.Path)}
 		}
@@ -195,8 +200,9 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	return t.failed
 }
 
-// obstacle returns a local entry that keeps the mount point from being a real directory, or "". The
-// planner would save the whole volume next to it, from where the next submission would upload it.
+// obstacle returns a local file or symlink at or above the mount point, or "". Given such an entry,
+// the planner would save the whole volume under an alternative name, and the next submission would
+// upload it.
 func (t *volumeTransfer) obstacle() (found string) {
 	for name := t.volume.Path; name != "."; name = path.Dir(name) {
 		if info, err := t.to.root.Lstat(name); err == nil && !info.IsDir() {
@@ -246,8 +252,9 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 	}
 }
 
-// changedOnlyLocally reports whether the volume still has the version that rc last transferred, of a
-// file that the user has since edited or deleted. Only an explicit rc fetch restores a deleted file.
+// changedOnlyLocally reports whether to skip a file that the user has edited or deleted, because
+// the volume still contains the version that rc last transferred. Only an explicit rc fetch
+// restores a deleted file.
 func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
 	edited, automatic := r.earlier != "", t.Limit > 0
 	return (edited || automatic) && t.ledger.get(t.to.absolute(r.name)).isOfVersion(r.Bytes, r.Modified)
@@ -266,14 +273,15 @@ func (t *volumeTransfer) warn(format string, args ...any) {
 	t.report.Warnings = append(t.report.Warnings, fmt.Sprintf(format, args...))
 }
 
-// tell adds a note that would be noise after every run, so only rc fetch prints it.
+// tell adds a note only for an explicit rc fetch. After every automatic fetch, the note would be
+// noise.
 func (t *volumeTransfer) tell(format string, args ...any) {
 	if t.Limit == 0 {
 		t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf(format, args...))
 	}
 }
 
-// pathWord returns a path of the project as an argument for a command in the user's directory.
+// pathWord formats a project path as a shell argument that works from the user's directory.
 func (t *volumeTransfer) pathWord(name string) string {
 	if t.origin.Dir != "" {
 		name = t.report.relative(name)
@@ -284,8 +292,9 @@ func (t *volumeTransfer) pathWord(name string) string {
 	return textfmt.ShellWord(name)
 }
 
-// addCommand returns the rc volume add that accepts an existing volume. It does not
-// repeat a directory from the project's defaults, because --dir vouches for that directory.
+// addCommand returns the rc volume add command that registers an existing volume. It omits a
+// directory that came from the project's defaults, because passing --dir declares that the user
+// trusts the directory.
 func (t *volumeTransfer) addCommand(v model.Volume) string {
 	command := "rc volume add " + t.pathWord(v.Path) + " --outputs"
 	if len(v.Hosts) > 0 {

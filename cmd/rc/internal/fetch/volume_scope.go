@@ -22,11 +22,11 @@ import (
 
 // This file decides which parts of which output volumes a fetch covers.
 
-// selection divides the typed paths between a job's results and its volumes.
+// selection splits the requested paths between the job's results and its volumes.
 type selection struct {
-	results []string // as typed
-	named   []string // in output volumes, from the project's root; files of any size are fetched
-	scanned []string // the volumes below these directories supply their small files
+	results []string // paths outside volumes, as typed
+	named   []string // project paths in output volumes, fetched regardless of size
+	scanned []string // directories whose volumes are scanned for small files
 }
 
 func (f *Fetcher) selection() (s selection, err error) {
@@ -35,7 +35,9 @@ func (f *Fetcher) selection() (s selection, err error) {
 	}
 	for _, typed := range f.Paths {
 		meanings, err := f.meanings(typed)
-		if err != nil { // it can still be in a volume outside the project; otherwise the listing reports it
+		if err != nil {
+			// The path may be in a volume outside the project. If not, the listing reports the
+			// error.
 			meanings = []string{path.Clean(filepath.ToSlash(typed)), path.Join(f.job.Cwd, filepath.ToSlash(typed))}
 		}
 		v, name := f.volumeAt(meanings)
@@ -54,7 +56,8 @@ func (f *Fetcher) selection() (s selection, err error) {
 	return s, nil
 }
 
-// volumeAt returns the first of some paths that is in a volume, or "".
+// volumeAt returns the first name that is inside a volume, along with that volume. The name is ""
+// if there is none.
 func (f *Fetcher) volumeAt(names []string) (model.Volume, string) {
 	for _, name := range names {
 		if v, found := f.job.Volumes.At(name); found {
@@ -109,11 +112,11 @@ func (f *Fetcher) memberViews(ctx context.Context) (views []*wire.JobView, ended
 	return views, list.Array.Ended(), requests.Wait()
 }
 
-// volumeScope is what a fetch covers in one volume.
+// volumeScope describes which parts of one volume to fetch.
 type volumeScope struct {
 	model.Volume
 	requests map[string]*files.VolumeRequest // by host
-	named    map[string][]string             // for a local path, the entries of selection.named that mean it
+	named    map[string][]string             // maps local paths to selection.named entries
 }
 
 func (s selection) scopeOf(v model.Volume, ranks []wire.Job) volumeScope {
@@ -139,7 +142,8 @@ func (s selection) scopeOf(v model.Volume, ranks []wire.Job) volumeScope {
 			if !v.Contains(name) {
 				continue
 			}
-			// A member's file can be named as the member sees it, or by its local path.
+			// Each array member mounts its own subdirectory of the volume. Accept the path either
+			// as the member sees it, or as it appears locally, with the subdirectory.
 			inside := stored.InVolume(rank, v, name)
 			switch local := strings.TrimPrefix(name, v.Path+"/"); {
 			case top == ".":

@@ -20,7 +20,7 @@ type upload struct {
 	Contents string `json:"contents,omitempty"` // omitted for a large file, to avoid reading it twice
 }
 
-// versionOf returns a size and a time, in the form with which record.Stamps begins.
+// versionOf encodes a size and modification time. The format must match the start of record.Stamps.
 func versionOf(size int64, modified time.Time) string { return fmt.Sprint(size, modified.UnixNano()) }
 
 // isOfVersion reports whether the last transfer of a file, in either direction, had this size and time.
@@ -46,7 +46,8 @@ func PrepareUpload(ctx context.Context, dir string, tree filecopy.VolumeTree) (c
 	if root, err := os.OpenRoot(dir); err == nil {
 		defer func() { _ = root.Close() }()
 		for name, e := range tree {
-			// A local file that lost to a job's result is not uploaded, so it stays the user's.
+			// If a job's result takes precedence (HostPath), the local file is not uploaded and
+			// must remain protected.
 			if e.Mode.IsDir() || e.HostPath != "" || ctx.Err() != nil {
 				continue
 			}
