@@ -24,11 +24,12 @@ import (
 	"rcd/wire"
 )
 
-// The directory of --sync is stored in the cluster as a bundle before the submit. If that is not possible,
-// the job is submitted with SubmitOptions.Files instead, and SendFiles copies the directory to its host.
+// Before submitting a job, rc uploads the --sync directory to the controllers as a bundle. If that
+// is not possible, rc submits the job with SubmitOptions.Files instead, and SendFiles copies the
+// directory directly to the host.
 
-// maxStores limits how often the files are stored for one job, because they have changed meanwhile or
-// the cluster has evicted them.
+// maxStores limits the upload attempts for one job. An upload is repeated if a file changes during
+// it, or if the cluster evicts the bundle before the submission.
 const maxStores = 5
 
 // The steps of storing a bundle, for Tracker.Progress.
@@ -56,10 +57,12 @@ func WithSync(o client.SubmitOptions, dir string) client.SubmitOptions {
 	return o
 }
 
-// outsideFiles reports whether a working directory is not relative to the files of its job.
+// outsideFiles reports whether a working directory refers to the host or the container image,
+// rather than to the job's uploaded files.
 func outsideFiles(cwd string) bool { return path.IsAbs(cwd) || model.InImage(cwd) }
 
-// submitWithFiles stores the files, unless RunInside has done that, and submits the job.
+// submitWithFiles uploads the project, unless RunInside already has, and submits the job. It
+// uploads again if the cluster has evicted the bundle.
 func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
 	var evicted *wire.Bundle
 	for stores := 1; ; stores++ {
@@ -71,7 +74,7 @@ func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
 		}
 		o.Bundle, o.Files, o.StartBy = r.bundle, r.Copies, r.startBy()
 		if r.Copies && r.Session == 0 {
-			o.QueueSession = QueueSession // without rc, the job would never get its files
+			o.QueueSession = QueueSession // the job cannot receive its files after rc exits
 		}
 		err := r.submitMirrored(o)
 		switch {
@@ -93,7 +96,8 @@ func (r *Tracker) submitWithFiles(o client.SubmitOptions) error {
 	}
 }
 
-// checkRepeated handles a job that an earlier run has submitted with the same request ID.
+// checkRepeated handles a reused request ID, for which the cluster returns the existing job. It
+// adjusts r.Copies to match that job, and warns if the job uses different files.
 func (r *Tracker) checkRepeated() {
 	switch earlier := r.Job.Bundle; {
 	case earlier == nil:
@@ -112,13 +116,15 @@ func (r *Tracker) prepareFiles(o client.SubmitOptions) error {
 	}
 	placed := sync.OnceValue(func() error { return r.checkPlace(o) })
 	var err error
-	if r.Mirror { // git needs as long as these requests, and the upload then has two connections
+	if r.Mirror {
+		// Send these requests while git lists the files, which takes about as long. That also opens
+		// two connections for the upload.
 		early := r.sizeLimit
 		r.sizeLimit = sync.OnceValue(func() int64 {
 			if limit := early(); limit > 0 || placed() != nil {
 				return limit
 			}
-			return r.readSizeLimit(r.ctx) // an outage has ended
+			return r.readSizeLimit(r.ctx) // retry, since the cluster is reachable now
 		})
 		go early()
 		go func() { _ = placed() }()
@@ -160,7 +166,7 @@ func (r *Tracker) checkPlace(o client.SubmitOptions) error {
 	case errors.Is(err, client.ErrUnreachable) && ctx.Err() != nil && !r.interrupted():
 		return r.abort(failure.ExitDeadline, "no controller accepted the job within "+model.FormatDuration(r.Timeout)+"; nothing was submitted")
 	case errors.Is(err, client.ErrNotFound):
-		return nil // the controller lacks the route
+		return nil // the controller is too old for this check
 	default:
 		return r.explainRejection(o, err)
 	}
@@ -183,7 +189,8 @@ func (r *Tracker) checkDevices(ctx context.Context, o client.SubmitOptions) erro
 	if o.Setup == "" {
 		return nil
 	}
-	_, err := r.Client.Explain(ctx, client.ExplainOptions{Selector: describe.GPULabel, Setup: true}) // fails below its feature level
+	// This request fails if the cluster's feature level does not support setup commands.
+	_, err := r.Client.Explain(ctx, client.ExplainOptions{Selector: describe.GPULabel, Setup: true})
 	return err
 }
 
@@ -202,13 +209,13 @@ func (r *Tracker) checkSelector(ctx context.Context, o client.SubmitOptions) err
 	case hasRequirements(o) && (!r.AnyGPU || r.clusterHasGPU(ctx)):
 		return rejection(failure.CodeNoMatch, e.Reasons[0].Message)
 	case r.AnyGPU || o.Count > 1 || o.Hosts > 1:
-		return nil // the submit tries any device next, or states how many there are
+		return nil // the submission falls back to any device, or reports the device count
 	}
 	return rejection(failure.CodeNoMatch, fmt.Sprintf("no registered device matches %q; see: rc devices", o.Selector))
 }
 
-// storeUnchanged stores the files, and begins again if one changes between reading and sending it. placed
-// returns the result of checkPlace.
+// storeUnchanged snapshots and uploads the project, and starts over if a file changes in between.
+// placed returns the result of checkPlace.
 func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) error {
 	begun := time.Now()
 	options := pack.Options{
@@ -224,7 +231,8 @@ func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) er
 		if err != nil {
 			return err
 		}
-		if err := r.checkCwd(tree, o.Cwd); err != nil && !hasSources(o) { // they may have the directory
+		// Results from --from or --resume may provide a directory that the project lacks.
+		if err := r.checkCwd(tree, o.Cwd); err != nil && !hasSources(o) {
 			return err
 		}
 		if stores == 1 {
@@ -238,16 +246,17 @@ func (r *Tracker) storeUnchanged(o client.SubmitOptions, placed func() error) er
 			return fmt.Errorf("%w, %d times in a row; stop the program that writes it, or exclude it in .rcignore", err, stores)
 		default:
 			r.emit(CopyNote{Text: err.Error() + "; starting again"})
-			options.Note = nil // they would repeat
+			options.Note = nil // do not repeat the warnings
 		}
 	}
 }
 
-// quickToRead is the size of files that are read in about the time of a request.
+// quickToRead is the amount of data that can be read in about the time of one request. For smaller
+// projects, checking the size limit first saves nothing.
 const quickToRead = 16 << 20
 
-// checkSize refuses a tree above the limit of the cluster before its files are read. The controllers
-// check it again, so an error of the request does not matter.
+// checkSize rejects a project that exceeds the cluster's size limit, before its files are read. It
+// passes if the limit is unknown, because the controllers check again.
 func (r *Tracker) checkSize(_, bytes int64) error {
 	if bytes <= quickToRead {
 		return nil
@@ -272,9 +281,9 @@ func (c Cluster) readSizeLimit(ctx context.Context) int64 {
 	return s.Settings["max_bundle_bytes"]
 }
 
-// store sends what the cluster lacks of a tree, and sets r.bundle.
+// store uploads the parts of a snapshot that the cluster lacks, and sets r.bundle.
 func (r *Tracker) store(tree *pack.Snapshot, begun time.Time) error {
-	var unread atomic.Pointer[error] // it names the file, which is all that the user needs
+	var unread atomic.Pointer[error] // a local read error, reported without StoreBundle's wrapping
 	source := client.BundleSource{Manifest: tree.Manifest, Object: func(sum [32]byte) ([]byte, error) {
 		object, err := tree.Object(sum)
 		if err != nil {
@@ -315,6 +324,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 	if r.listed != nil && !errors.Is(reason, client.ErrBundleUnsupported) {
 		advice = r.advisor(o).ForSize(r.listed)
 	}
+	// Check for features that a direct copy to one host cannot support.
 	needs := ""
 	switch {
 	case r.Members != nil:
@@ -396,7 +406,8 @@ func (r *Tracker) checkCwd(tree *pack.Snapshot, cwd string) error {
 	return &failure.Usage{Text: fmt.Sprintf("working directory %q is not a directory in the copy of %q; add --explain to list its files", cwd, r.Files)}
 }
 
-// isDirectory reports whether a relative path leads to a directory of a tree, and never leaves the tree.
+// isDirectory reports whether a relative path resolves to a directory without leaving the tree.
+// places contains the tree's directories and symlinks.
 func isDirectory(places map[string]bundle.Entry, name string) bool {
 	at, rest := ".", strings.Split(name, "/")
 	for links := 0; len(rest) > 0; {

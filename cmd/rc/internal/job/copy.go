@@ -26,16 +26,18 @@ import (
 // Remote is a path on a device host. Exactly one of Device and Job is set.
 type Remote struct{ Device, Job, Path string }
 
-// onSlot matches the beginning of a path on the host of a slot.
+// onSlot matches a CPU slot prefix such as "host:cpu/0:", whose device ID contains a slash.
 var onSlot = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^([^:/]+:cpu/[0-9]+):`) })
 
-// ParseRemote parses JOB:PATH and HOST:NAME:PATH. Except for a slot, the ID ends before the first slash. Both the
-// path and the name of a host can contain colons, so isDevice is called if there are several readings.
+// ParseRemote parses JOB:PATH and HOST:NAME:PATH. The ID ends before the first slash, except for a
+// CPU slot. Paths and host names can both contain colons, so isDevice is called to resolve
+// ambiguous arguments.
 func ParseRemote(arg string, isDevice func(id string) bool) (Remote, bool) {
 	if m := onSlot().FindStringSubmatch(arg); m != nil && !describe.JobID.MatchString(arg[:strings.Index(arg, ":")]) {
 		return Remote{Device: m[1], Path: arg[len(m[0]):]}, true
 	}
 	head, _, _ := strings.Cut(arg, "/")
+	// Try each colon as the separator between the ID and the path.
 	var readings []Remote
 	for i := range len(head) {
 		if head[i] != ':' {
@@ -51,6 +53,7 @@ func ParseRemote(arg string, isDevice func(id string) bool) (Remote, bool) {
 	if len(readings) == 0 {
 		return Remote{}, false
 	}
+	// Prefer the longest ID that is a known device, and fall back to the shortest.
 	for _, r := range slices.Backward(readings[1:]) {
 		if isDevice(r.Device) {
 			return r, true
@@ -122,7 +125,7 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 	var copies []client.CopyOptions
 	for _, source := range sources {
 		from, pull := ParseRemote(source, isDevice)
-		if pull && push && exists(source) { // a local name with colons, perhaps from a pattern
+		if pull && push && exists(source) { // a local name with colons, perhaps from a glob
 			pull = false
 		}
 		o := base
@@ -144,6 +147,7 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 		default:
 			o.Patterns, o.DeviceID, o.JobID, o.From, o.To = true, from.Device, from.Job, from.Path, destination
 		}
+		// Sources that involve the same job or device share one transfer.
 		if i := slices.IndexFunc(copies, func(c client.CopyOptions) bool { return c.DeviceID == o.DeviceID && c.JobID == o.JobID }); i >= 0 {
 			copies[i].More = append(copies[i].More, o.From)
 		} else {
@@ -153,7 +157,7 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 	if copies[0].Push && !slices.ContainsFunc(sources, exists) {
 		return nil, failure.NotFound("no such file or directory: " + sources[0])
 	}
-	if !push && filepath.Clean(destination) == copies[0].JobID { // as in the commands that rc prints
+	if !push && filepath.Clean(destination) == copies[0].JobID { // rc suggests such destinations
 		if err := checkJobDirectory(copies[0].JobID); err != nil {
 			return nil, err
 		}
@@ -176,8 +180,8 @@ func checkJobDirectory(dir string) error {
 	return &failure.Usage{Text: fmt.Sprintf("%q is a symbolic link to %q; remove the link, or choose another destination", dir, target)}
 }
 
-// NewDirectoryOfJob returns the destination of the copies if it is new and named after their job or array, as in
-// the commands that rc prints. Otherwise it returns "".
+// NewDirectoryOfJob returns the download destination if it does not exist yet and is named after
+// the job or array, as in "rc cp j-12:. j-12". Otherwise, it returns "".
 func NewDirectoryOfJob(copies []client.CopyOptions) string {
 	o := copies[0]
 	if o.Push || IsSyncPath(o.From) || filepath.Clean(o.To) != o.JobID || exists(o.To) {
@@ -196,8 +200,9 @@ func asDirectory(name string) string { return strings.TrimSuffix(cmp.Or(name, ".
 // CopyFunc runs one copy, like (*client.Client).Copy.
 type CopyFunc func(context.Context, client.CopyOptions) (string, filecopy.Result, error)
 
-// RunCopies runs the copies of PlanCopies until one fails. It returns the ID of the last one, and the
-// sum of the results. A source that is missing counts as unread, unless all are.
+// RunCopies runs the copies from PlanCopies until one fails. It returns the last transfer's job ID
+// and the combined result. Missing sources are counted in Unread, and are an error only if every
+// source is missing.
 func RunCopies(ctx context.Context, run CopyFunc, copies []client.CopyOptions) (string, filecopy.Result, error) {
 	var id string
 	var sum filecopy.Result
@@ -239,7 +244,8 @@ func addResult(sum *filecopy.Result, r filecopy.Result) {
 	sum.OutsideLinks, sum.BrokenLinks = sum.OutsideLinks+r.OutsideLinks, sum.BrokenLinks+r.BrokenLinks
 }
 
-// copyFromOldHost does what is possible with a host that accepts only one literal source.
+// copyFromOldHost copies each source separately, for an older host that supports neither patterns
+// nor multiple sources.
 func copyFromOldHost(ctx context.Context, run CopyFunc, o client.CopyOptions) (string, filecopy.Result, error) {
 	if o.FollowLinks {
 		return "", filecopy.Result{}, fmt.Errorf("%w for -L; upgrade it, or run cp -rL in a job and copy the result", filecopy.ErrOldHost)
@@ -272,7 +278,8 @@ func eachSource(o client.CopyOptions) (copies []client.CopyOptions) {
 // of rc cp; r.Path must use the same notation as the destination.
 func CheckCopy(r filecopy.Result, paths []string, outsideLinks bool) (warning string, err error) {
 	follow := "use -L to copy the files instead of the links"
-	// The destination exists now, so the same paths with -L could create a second copy inside of it.
+	// Suggest a trailing slash. The destination exists now, so repeating the same paths with -L
+	// could nest a second copy inside it.
 	if source := paths[0]; len(paths) == 2 && !strings.ContainsAny(source, "*?[{") && strings.TrimRight(source, `/\:.`) == source {
 		follow += fmt.Sprintf(" (rc cp -L %s %s)", textfmt.ShellWord(source+"/"), textfmt.ShellWord(human.Clean(r.Path)))
 	}

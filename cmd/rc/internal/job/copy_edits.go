@@ -69,8 +69,9 @@ func (c Cluster) submittedAs(ctx context.Context, id string) (*wire.Job, error) 
 	return &view.Job, nil
 }
 
-// returnsToOrigin reports whether the destination of a copy is the submitted directory, or a subdirectory of it
-// that contains a source in the job. Any other subdirectory has only copies, such as those of an earlier job.
+// returnsToOrigin reports whether a download could overwrite the user's original files. That is the
+// case if the destination is the submitted directory, or a subdirectory along a source's path.
+// Other subdirectories hold only copies, such as downloads from an earlier job.
 func returnsToOrigin(job *wire.Job, o client.CopyOptions) bool {
 	top := originOf(job).Sync
 	destination, err := os.Stat(o.To)
@@ -99,7 +100,7 @@ type submittedFile struct {
 	size, modified int64 // 0 for a link
 }
 
-// submittedFiles returns the files of the submit of a job, or nil if the controllers do not have them.
+// submittedFiles returns the files that were uploaded with a job, or nil if they are unavailable.
 func (c Cluster) submittedFiles(ctx context.Context, job *wire.Job, submitter string) map[submittedFile]bool {
 	if job.Bundle == nil {
 		return nil
@@ -122,7 +123,8 @@ func (c Cluster) submittedFiles(ctx context.Context, job *wire.Job, submitter st
 			files[submittedFile{name: name, target: string(e.Target)}] = true
 		case bundle.File:
 			files[submittedFile{name: name, size: e.Size, modified: e.Modified}] = true
-			whole := time.Unix(0, e.Modified).Truncate(time.Second) // all that some file systems keep
+			// Some file systems store only whole seconds.
+			whole := time.Unix(0, e.Modified).Truncate(time.Second)
 			files[submittedFile{name: name, size: e.Size, modified: whole.UnixNano()}] = true
 		}
 	}
@@ -145,7 +147,7 @@ type editGuard struct {
 func (g *editGuard) Protects(a filecopy.Arrival) bool {
 	files := g.submitted()
 	switch {
-	case g.pushed[pushLogLine(a.Name, a.Size)]: // the host chose its time
+	case g.pushed[pushLogLine(a.Name, a.Size)]: // the host assigns a pushed file's time
 		return true
 	case files == nil:
 		predatesJob := a.Target == "" && a.Modified.Before(g.job.SubmittedAt)
@@ -156,7 +158,7 @@ func (g *editGuard) Protects(a filecopy.Arrival) bool {
 	return files[submittedFile{name: a.Name, size: a.Size, modified: a.Modified.UnixNano()}]
 }
 
-// Kept records a file for the note.
+// Kept records a file that was not overwritten, so that note can list it.
 func (g *editGuard) Kept(path string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -17,7 +17,8 @@ import (
 // Mbit/s.
 const largeRelay = 750e6
 
-// Relaying returns run for downloads whose destination is on another host, not on this machine.
+// Relaying wraps run so that downloads are streamed through this machine to a destination on
+// another host.
 func (c Cluster) Relaying(run CopyFunc, to Remote) CopyFunc {
 	var hint sync.Once
 	return func(ctx context.Context, o client.CopyOptions) (_ string, _ filecopy.Result, err error) {

@@ -14,8 +14,9 @@ import (
 	"rcd/internal/worktree"
 )
 
-// keepingRules wraps a guarded copy into a project, so that it does not replace the files that select
-// what is sent. New files can change that selection too, so it warns if an ignored path is exposed.
+// keepingRules wraps a download into a project so that it does not overwrite ignore rules or other
+// files that control uploads. New files can also change the rules, so it warns if a path is no
+// longer ignored afterward. The copy's Guard must already be set.
 func keepingRules(run CopyFunc, project string) CopyFunc {
 	return func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 		guard := &ruleGuard{next: o.Guard}
@@ -53,13 +54,14 @@ func firstExposed(ctx context.Context, before *worktree.Tree) string {
 	return ""
 }
 
-// selectsFiles reports whether a file affects what is sent, as git's index and configuration also do.
+// selectsFiles reports whether a file controls what rc uploads: an ignore file, anything in .git,
+// or the mirror record.
 func selectsFiles(file string) bool {
 	file = "/" + strings.ToLower(filepath.ToSlash(file))
 	return worktree.IsRuleFile(filepath.Base(file)) || strings.Contains(file+"/", "/.git/") || strings.HasSuffix(file, "/"+worktree.RecordFile)
 }
 
-// ruleGuard extends a guard to the files that select what is sent.
+// ruleGuard wraps a filecopy.Guard to also protect the files that selectsFiles matches.
 type ruleGuard struct {
 	next filecopy.Guard
 

@@ -43,7 +43,8 @@ func namesContents(typed string) bool {
 	return last == "" || last == "." || last == ".." || typed == "~"
 }
 
-// redirected returns where a path of a job is on its host.
+// redirected translates a path inside one of the job's volumes to its location on the host. It
+// returns other paths unchanged.
 func redirected(job *wire.Job, typed string) string {
 	name := projectPath(job, typed)
 	v, found := job.Volumes.At(name)
@@ -74,13 +75,14 @@ func mountBelow(dir string, v model.Volume) (string, bool) {
 	return strings.CutPrefix(v.Path, dir+"/")
 }
 
-// mayMatch reports whether a source of a download could select a name.
+// mayMatch reports whether a glob could match name. Any pattern with braces is assumed to match.
 func mayMatch(pattern, name string) bool {
 	matched, _ := path.Match(pattern, name)
 	return matched || pattern == name || strings.Contains(pattern, "{")
 }
 
-// noteOmittedVolumes names the volumes that a download passes over, as that of JOB:. or JOB:*/log does.
+// noteOmittedVolumes tells the user about volumes that a source such as JOB:. or JOB:*/log appears
+// to include, but does not.
 func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) {
 	for _, v := range job.Volumes {
 		passesOver := func(source string) bool {
@@ -94,7 +96,7 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 		}
 		if v.InProject() && slices.ContainsFunc(sourcesOf(o), passesOver) {
 			advice := ". Copy it: rc cp " + CopyArgument(job, v.Path) + " ."
-			if job.Array != "" { // identical notes of members are printed once
+			if job.Array != "" { // omit the job ID, so that the members' notes can be merged
 				advice = "; name it as the source to copy it"
 			}
 			note(fmt.Sprintf("volume %q is not included%s", v.Path, advice))
@@ -128,7 +130,8 @@ func redirectUpload(job *wire.Job, o client.CopyOptions) (string, error) {
 	return o.To, nil
 }
 
-// checkVolumeExists keeps an upload from creating a volume, which would then count as complete.
+// checkVolumeExists returns an error if a volume does not exist on the job's host. Otherwise, the
+// upload would create the directory, and jobs would treat it as a complete volume.
 func (c Cluster) checkVolumeExists(ctx context.Context, job *wire.Job, v model.Volume, submitter string) error {
 	_, err := c.listOnHost(ctx, job, v.Dir, filecopy.VolumeParts{}, submitter)
 	if errors.Is(err, filecopy.ErrNotFound) {
@@ -154,7 +157,8 @@ func (c Cluster) listOnHost(ctx context.Context, job *wire.Job, dir string, part
 	return slices.Collect(offer.Files()), nil
 }
 
-// checkNoLinkToVolume refuses an upload that a symbolic link would lead underneath a mount.
+// checkNoLinkToVolume rejects an upload whose destination resolves through a symlink to a volume's
+// mount point. The mount would hide the uploaded files from the job.
 func (c Cluster) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o client.CopyOptions) error {
 	if len(job.Volumes) == 0 || job.Directory == "" {
 		return nil
@@ -162,10 +166,10 @@ func (c Cluster) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o clien
 	const maxLinks = 40 // as in Linux
 	name := projectPath(job, o.To)
 	for n := 0; n < maxLinks && name != "." && filepath.IsLocal(name); n++ {
-		// Naming an impossible child lists the path without its contents.
+		// Request a child that cannot exist, to list the path's components without its contents.
 		parents, err := c.listOnHost(ctx, job, job.Directory, filecopy.VolumeParts{Named: [][]byte{[]byte(name + "/\x00")}}, o.Submitter)
 		if errors.Is(err, filecopy.ErrNotFound) {
-			return nil // the copy explains it
+			return nil // the copy itself reports this error
 		}
 		at := slices.IndexFunc(parents, func(f filecopy.OfferedFile) bool { return f.Target != "" })
 		if at < 0 {
@@ -189,8 +193,8 @@ func (c Cluster) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o clien
 	return nil
 }
 
-// partAt returns the part of a source that would be copied to a path below the destination
-// directory, or "". That part need not exist.
+// partAt returns the source path that would be copied to below, which is relative to the
+// destination directory. It returns "" if none could be, and does not check that the path exists.
 func partAt(source, below string) string {
 	source = filepath.ToSlash(source)
 	if namesContents(source) {

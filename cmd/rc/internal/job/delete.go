@@ -17,17 +17,20 @@ import (
 )
 
 const (
-	// deletePause is the time between two requests for a deletion, and inUseTries how many are made for a directory
-	// in use. A host needs a moment to release it after the end of a job, a copy or a small upload.
+	// deletePause is the delay between deletion requests. inUseTries limits the attempts while a
+	// directory is in use, which it briefly is after a job, a copy or a small upload finishes.
 	deletePause = 250 * time.Millisecond
 	inUseTries  = 20
-	// protectedWait is longer than a host counts results.
+	// protectedWait is the timeout for result sizes. It exceeds the time that a host spends
+	// counting.
 	protectedWait = 1500 * time.Millisecond
-	// notableBytes is the size from which protected results are worth a note. Deleting less helps no disk.
+	// notableBytes is the minimum size of protected results that rc mentions. Deleting less would
+	// free little space.
 	notableBytes = 10_000_000
 )
 
-// ResultsProtected means that hosts keep the results of jobs that have not succeeded, whatever room they lack.
+// ResultsProtected reports that hosts retain the results of unsuccessful jobs, even if their disks
+// are full.
 type ResultsProtected struct {
 	JobIDs []string // the largest first
 	Size   wire.ProtectedResults
@@ -42,7 +45,8 @@ func (e ResultsProtected) String() string {
 		subject, describe.Size(e.Size.Files, e.Size.Bytes), e.JobIDs[0])
 }
 
-// reportProtected emits ResultsProtected for those of some jobs that it applies to, if their hosts respond in time.
+// reportProtected emits one ResultsProtected event for the unsuccessful jobs in jobs, if their
+// results are large enough. It skips hosts that do not respond in time.
 func (c Cluster) reportProtected(ctx context.Context, jobs []wire.Job) {
 	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !client.Terminal(&job) || job.State == "succeeded" || !hasRun(job) })
 	jobs = jobs[:min(len(jobs), maxCounted)]
@@ -73,12 +77,13 @@ func (e Deleting) String() string {
 type Deletion struct {
 	ID   string                 `json:"id"`
 	Jobs []wire.ResultsDeletion `json:"jobs"`
-	// Stored are the jobs of which the controllers still have files.
+	// Stored lists the jobs that still have files on the controllers.
 	Stored []string `json:"stored,omitempty"`
 }
 
-// DeleteResults deletes the directories of a finished job, or of each job of a finished array, on their hosts. After
-// an error, the result has the jobs before it. purge: the controllers delete their files, too.
+// DeleteResults deletes the host directories of a finished job, or of every member of a finished
+// array. If purge is set, it also deletes their files from the controllers. After an error, the
+// result lists the jobs processed so far.
 func (c Cluster) DeleteResults(ctx context.Context, id string, purge bool) (*Deletion, error) {
 	out := &Deletion{ID: id, Jobs: []wire.ResultsDeletion{}}
 	jobs, err := c.jobsToDelete(ctx, id)
@@ -128,10 +133,13 @@ func (c Cluster) deleteOnHosts(ctx context.Context, id string, purge bool) (*wir
 	if purge {
 		request = c.Client.PurgeFiles
 	}
+	// Accumulate across requests, because a host that has finished deleting reports nothing to
+	// delete.
 	began, freed := map[string]bool{}, map[string]int64{}
 	for try := 1; ; try++ {
 		done, err := request(ctx, id)
-		if failure.HasCode(err, wire.CodeNotFound, "http_404", "http_405") { // the job exists, so the route does not
+		if failure.HasCode(err, wire.CodeNotFound, "http_404", "http_405") {
+			// The job is known to exist, so "not found" refers to the API route.
 			text := "the controller is too old to delete results; complete the upgrade, see: rc version"
 			return nil, &failure.State{Exit: failure.ExitFailed, Code: "feature_not_supported", Text: text}
 		} else if err != nil {
@@ -161,7 +169,8 @@ func (c Cluster) deleteOnHosts(ctx context.Context, id string, purge bool) (*wir
 	}
 }
 
-// Lines describes the deletion for people. complete is false if a host may still have a directory.
+// Lines returns a human-readable summary. complete is false if files may remain on a host or, after
+// a purge, on a controller.
 func (d *Deletion) Lines() (lines []string, complete bool) {
 	complete = true
 	for _, job := range d.Jobs {
@@ -179,7 +188,8 @@ func (d *Deletion) Lines() (lines []string, complete bool) {
 	if len(d.Stored) > 0 {
 		lines = append(lines, "files stored on the controllers were not deleted. List: rc files "+d.ID)
 	}
-	if n := len(d.Jobs); n > 0 && d.Jobs[n-1].Purge != nil { // the last request for an array includes the others
+	if n := len(d.Jobs); n > 0 && d.Jobs[n-1].Purge != nil {
+		// For an array, the last member's response also covers the earlier members.
 		left := new(*d.Jobs[n-1].Purge)
 		for _, job := range d.Jobs[:n-1] {
 			for _, name := range job.Purge.SameFiles {

@@ -23,7 +23,8 @@ import (
 	"rcd/wire"
 )
 
-// A copy from a job reads each rank from its host, or else from the results that the controllers have stored.
+// This file implements rc cp from a job. Each rank's files are read from its host, with the results
+// stored on the controllers as a fallback.
 
 // These timeouts limit the wait for a host to start a copy before rc falls back to stored results,
 // because the controllers take longer to detect an unreachable host. finalPatience applies if the
@@ -46,17 +47,18 @@ type fetcher struct {
 	// owner is a client that sends the copy's submitter, which is needed to access stored files.
 	owner *client.Client
 	hosts func() ([]wire.Host, error)
-	away  sync.Map // by host, the reason why it starts no copy
-	saved bool     // it reads the last rc save, and no host
+	away  sync.Map // maps an unavailable host's name to its error
+	saved bool     // read the last rc save snapshot instead of the hosts
 }
 
-// newFetcher returns a fetcher for a submitter. The caller closes its owner.
+// newFetcher returns a fetcher for a submitter. The caller must close the fetcher's owner client.
 func (c Cluster) newFetcher(ctx context.Context, submitter string) (*fetcher, error) {
 	owner, err := c.Config.NewClient(client.Options{Submitter: submitter})
 	return &fetcher{Cluster: c, owner: owner, hosts: sync.OnceValues(func() ([]wire.Host, error) { return c.Client.Hosts(ctx) })}, err
 }
 
-// fetch is Client.Copy from a job. fromStored receives a line if files do not come from their host.
+// fetch downloads from all ranks of a job. fromStored receives notes about omitted volumes, and
+// about files that were read from the controllers instead of a host.
 func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored func(line string)) (string, filecopy.Result, error) {
 	view, err := f.Client.JobView(ctx, o.JobID)
 	if err != nil {
@@ -92,7 +94,9 @@ func (f *fetcher) fetch(ctx context.Context, o client.CopyOptions, fromStored fu
 // fromHostOnly copies from a job for which the controllers have no files.
 func (f *fetcher) fromHostOnly(ctx context.Context, job *wire.Job, o client.CopyOptions) (string, filecopy.Result, error) {
 	run := f.Client.Copy
-	if job.Array != "" { // it notices a host that is away, which would otherwise hold up each of its members
+	if job.Array != "" {
+		// pullRanks detects an unavailable host, which would otherwise delay every member that ran
+		// there.
 		run = func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 			return f.pullRanks(ctx, []wire.Job{*job}, o, o.Note)
 		}
@@ -119,13 +123,13 @@ func removedError(job *wire.Job) error {
 	return failure.NotFound(fmt.Sprintf("the directory of job %s has no files; hosts delete them when keep_directories expires or the disk fills up; for the submitted files, copy %[1]s:%s", job.ID, SyncPath))
 }
 
-// side is where the files of one rank come from.
+// side is the source of one rank's files: either its host or the controllers.
 type side struct {
-	offer   *filecopy.Offer     // nil: see err
-	copy    *client.OpenedCopy  // nil: the files come from the controllers
-	attempt uint32              // that has left the files
-	note    string              // why they come from the controllers
-	version *wire.StoredResults // that the controllers have
+	offer   *filecopy.Offer     // the file listing; nil if err is set
+	copy    *client.OpenedCopy  // nil if the source is the controllers
+	attempt uint32              // the attempt that wrote the files
+	note    string              // explains why the source is the controllers
+	version *wire.StoredResults // the version stored on the controllers
 	err     error
 	// absent is set if err only means that the rank has no such file.
 	absent bool
@@ -211,7 +215,8 @@ func storedNote(sides []side) string {
 	return fmt.Sprintf("%s (%d ranks are read from the controllers)", shown.note, len(sides))
 }
 
-// explainPull ends the copies on the hosts after an error, and returns the best explanation.
+// explainPull stops the hosts' transfer jobs after an error, and returns the most specific
+// explanation.
 func explainPull(ctx context.Context, sides []side, err error) error {
 	explained := make([]error, len(sides))
 	var work sync.WaitGroup
@@ -236,6 +241,7 @@ func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	if f.saved {
 		return f.openSaved(ctx, rank, o)
 	}
+	// Time out on a slow host only if there are stored results to fall back on.
 	var patience time.Duration
 	switch {
 	case !hasStored(rank, o):
@@ -265,7 +271,8 @@ func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	return s
 }
 
-// openHost gets the list from the host of a rank. See awaitAway for patience.
+// openHost lists a rank's files on its host. patience limits the wait for the transfer to start;
+// zero means no limit.
 func (f *fetcher) openHost(ctx context.Context, rank *wire.Job, o client.CopyOptions, patience time.Duration) side {
 	host := stored.Host(rank)
 	if err, known := f.away.Load(host); known && patience > 0 {
@@ -278,12 +285,13 @@ func (f *fetcher) openHost(ctx context.Context, rank *wire.Job, o client.CopyOpt
 	if err != nil {
 		return side{err: err}
 	}
+	// Watch the host while requesting the listing. Abandoning the transfer unblocks the request.
 	waiting, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	var away error
 	watch.Go(func() {
 		if away = f.awaitAway(waiting, host, opened.JobID, patience); away != nil {
-			_ = opened.Abandon(ctx) // otherwise the copy ends because it has no client
+			_ = opened.Abandon(ctx) // if this fails, the job ends for lack of a client
 		}
 	})
 	offer, err := filecopy.Request(ctx, opened, redirected(rank, o.From), o.Options)
@@ -308,19 +316,19 @@ func (f *fetcher) orAway(ctx context.Context, host string, err error) error {
 	if _, begun := errors.AsType[*client.CopyError](err); !begun || fromHost {
 		return err
 	}
-	hosts, _ := f.Client.Hosts(ctx) // without them, the error stays
+	hosts, _ := f.Client.Hosts(ctx) // on failure, return the original error
 	if !slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host && h.State == wire.HostUnreachable }) {
 		return err
 	}
 	return f.markAway(host, &hostAway{host: host, state: "is unreachable"})
 }
 
-// awaitAway returns an error if a host loses contact before it has started a copy, or has not started it after
-// patience, unless that is 0. It returns nil when the copy has started, or ctx ends.
+// awaitAway polls a transfer job until it starts or ctx is done, and then returns nil. It returns a
+// *hostAway if the host becomes unreachable first, or if a nonzero patience expires.
 func (f *fetcher) awaitAway(ctx context.Context, host, copyID string, patience time.Duration) error {
 	for begun := time.Now(); clock.Sleep(ctx, startPoll) == nil; {
 		switch view, err := f.Client.JobView(ctx, copyID); {
-		case err != nil: // the copy reports an outage
+		case err != nil: // the transfer itself reports outages
 		case view.Job.StartedAt != nil:
 			return nil
 		case view.NoContactSince != nil:
@@ -339,7 +347,8 @@ func (f *fetcher) markAway(host string, err error) error {
 	return first.(error)
 }
 
-// openStored gets the list from the stored results of a rank, whose host has failed with cause.
+// openStored lists a rank's results on the controllers. cause is the error that prevented reading
+// from the host.
 func (f *fetcher) openStored(ctx context.Context, rank *wire.Job, o client.CopyOptions, cause error) side {
 	version := describe.StoredVersion(rank)
 	names, _ := storedNames(rank, o)
@@ -387,7 +396,7 @@ type hostAway struct {
 
 func (e *hostAway) Error() string { return "host " + e.host + " " + e.state }
 
-// awayError returns why the controllers have refused a copy from a host.
+// awayError explains a codeHostSilent rejection: the host is either retired or unreachable.
 func (f *fetcher) awayError(host string) error {
 	hosts, err := f.hosts()
 	if err == nil && !slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Name == host }) {
@@ -418,7 +427,8 @@ func withCause(cause error, text string) error {
 	return fmt.Errorf("%w; %s", cause, text)
 }
 
-// notStored is filecopy.ErrNotFound for the stored results.
+// notStored reports a path that is missing from the stored results. It matches
+// filecopy.ErrNotFound.
 type notStored struct{ text string }
 
 func (e *notStored) Error() string { return e.text }
@@ -436,7 +446,7 @@ func hasStored(rank *wire.Job, o client.CopyOptions) bool {
 func storedNames(rank *wire.Job, o client.CopyOptions) (names []string, inside bool) {
 	for _, name := range append([]string{o.From}, o.More...) {
 		if name == "~" || strings.HasPrefix(name, "~/") {
-			names = append(names, "/"+name) // outside, also if the job has a file with this name
+			names = append(names, "/"+name) // never match a result that is literally named ~
 			continue
 		}
 		if !path.IsAbs(name) && rank.Cwd != "" && !model.InImage(rank.Cwd) {
@@ -455,7 +465,7 @@ func storedNames(rank *wire.Job, o client.CopyOptions) (names []string, inside b
 	return names, inside
 }
 
-// isWanted reports whether a file with this name would be stored for the paths of --results.
+// isWanted reports whether the --results paths cover name. An empty list covers everything.
 func isWanted(results []string, name string) bool {
 	return len(results) == 0 || slices.ContainsFunc(results, func(p string) bool { return p == "." || bundle.Within(path.Clean(name), p) })
 }

@@ -16,12 +16,12 @@ import (
 	"rcd/wire"
 )
 
-// parallelCopies is how many members are copied at once: enough to hide the start of each copy, and a small
-// part of the 32 that a host allows for all users.
+// parallelCopies is how many array members are copied concurrently. It is enough to hide startup
+// latency, but well below a host's limit of 32 transfers, which all users share.
 const parallelCopies = 4
 
-// fetchArray is fetch for an array. It copies from each member that has started, into a directory with the ID
-// of that job. A member whose copy fails counts as unread, unless all fail.
+// fetchArray downloads from each array member that has started, into a subdirectory named after its
+// job ID. Failed members are counted in Unread, and are an error only if all of them fail.
 func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	id := o.JobID
 	list, err := f.Client.ArrayMembers(ctx, id, client.MembersOptions{})
@@ -51,7 +51,7 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 	stored := make([][]string, len(members))
 	var work sync.WaitGroup
 	slots := make(chan struct{}, parallelCopies)
-	if o.Out != nil { // the files of the members must not mix
+	if o.Out != nil { // do not interleave the members' files on one stream
 		slots = make(chan struct{}, 1)
 	}
 	for i, m := range members {
@@ -68,7 +68,7 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 				return f.fetch(ctx, o, func(line string) { notes = append(notes, line) })
 			}, []client.CopyOptions{one})
 			if errors.Is(err, client.ErrUnreachable) || errors.Is(err, client.ErrForbidden) {
-				cancel(err) // every member would get it
+				cancel(err) // every other member would fail the same way
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -85,6 +85,7 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 	if err := context.Cause(ctx); err != nil {
 		return id, sum, err
 	}
+	// Group identical notes and errors, so that each is printed once.
 	var lines describe.MemberLines
 	for i, m := range members {
 		for _, line := range stored[i] {
@@ -96,7 +97,7 @@ func (f *fetcher) fetchArray(ctx context.Context, o client.CopyOptions) (string,
 		}
 	}
 	grouped, copied := lines.Lines(), slices.Contains(failed, nil)
-	if copied || len(grouped) > 1 { // otherwise the error is enough
+	if copied || len(grouped) > 1 { // otherwise the returned error says the same
 		for _, line := range grouped {
 			o.Note(line)
 		}

@@ -50,7 +50,7 @@ func (r *Tracker) willMiss(tree *worktree.Tree, name string, o client.SubmitOpti
 		return true
 	}
 	top, _, _ := strings.Cut(name, "/")
-	isEnvironment := exists(filepath.Join(tree.Dir, top, "pyvenv.cfg")) // the host builds its own
+	isEnvironment := exists(filepath.Join(tree.Dir, top, "pyvenv.cfg")) // hosts build their own
 	fromOtherJob := o.Resume != "" || slices.ContainsFunc(o.From, func(source string) bool {
 		_, only, _ := strings.Cut(source, ":")
 		only = path.Clean(only)

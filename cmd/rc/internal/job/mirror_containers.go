@@ -24,9 +24,11 @@ var (
 	plainWords = strings.NewReplacer("\\\n", " ", `",`, " ", `',`, " ", `"`, "", `'`, "", "\t", " ")
 )
 
-// containerWarning returns a warning if a command, or a script that it runs, starts a container that does
-// not work with --mirror. The command starts in the local directory dir. project is an absolute path.
+// containerWarning returns a warning if a command, or a script that it runs, starts a container
+// that does not work with --mirror. dir is the command's local working directory, and project is
+// the project's absolute path.
 func containerWarning(command []string, dir, project string) string {
+	// Collect the command and the beginning of each script that it runs, directly or indirectly.
 	texts := []string{strings.Join(command, " ")}
 	calls := script.Calls(command)
 	for i := 0; i < min(len(calls), maxScripts); i++ {

@@ -14,7 +14,8 @@ import (
 	"rcd/wire"
 )
 
-// nameUnfetched warns about the finished jobs in open whose outputs the new job will not see.
+// nameUnfetched warns about finished jobs whose results have not been fetched, and which the new
+// job will therefore not see. open lists the jobs to check.
 func (r *Tracker) nameUnfetched(open []mirror.Job) {
 	ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
 	defer cancel()

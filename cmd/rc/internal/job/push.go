@@ -16,9 +16,9 @@ import (
 	"rcd/wire"
 )
 
-// PushTarget is where rc push reads and writes.
+// PushTarget describes the source and destinations of rc push.
 type PushTarget struct {
-	Job   *wire.Job  // for a kept hold, the failed job
+	Job   *wire.Job  // for a hold created by --keep, the job that failed
 	Ranks []wire.Job // the running jobs that receive the files
 	Dir   string     // the local project, absolute
 }
@@ -85,7 +85,8 @@ func (c Cluster) jobOrServiceJob(ctx context.Context, name string) (*wire.JobVie
 	return nil, notRunning("service %s is not running; start it with: rc service start %[1]s", name)
 }
 
-// ProjectAdvice explains how to get the project, for a hold or a job that lacks it.
+// ProjectAdvice explains how to include the project files, for a hold or job that started without
+// them.
 func ProjectAdvice(j *wire.Job) string {
 	if j.Kind == model.KindHold.String() && !client.Terminal(j) {
 		return fmt.Sprintf("hold %s does not contain your project. For a shell that does, run locally: rc run --in %[1]s --mirror --tty", j.ID)
@@ -144,7 +145,7 @@ func RecordPushed(j *wire.Job, sizes map[string]int64) error {
 
 // readPushLog returns the set of lines in pushLog.
 func readPushLog(j *wire.Job) map[string]bool {
-	data, _ := os.ReadFile(pushLog(j)) // most jobs have none
+	data, _ := os.ReadFile(pushLog(j)) // most jobs have no push log
 	lines := map[string]bool{}
 	for line := range strings.Lines(string(data)) {
 		lines[line] = true

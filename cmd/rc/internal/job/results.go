@@ -21,7 +21,8 @@ import (
 	"rcd/wire"
 )
 
-// ResultPaths returns the values of a flag or an argument as SubmitOptions.Results.
+// ResultPaths validates, cleans and deduplicates paths for SubmitOptions.Results. flag is used in
+// error messages.
 func ResultPaths(flag string, values []string) (paths []string, err error) {
 	for _, value := range values {
 		clean, err := model.CleanResultPath(filepath.ToSlash(value))
@@ -31,7 +32,7 @@ func ResultPaths(flag string, values []string) (paths []string, err error) {
 		if strings.ContainsAny(clean, "*?") { // it would match nothing, and the job would store nothing
 			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is a pattern; name a file, or the directory that contains the files", flag, value)}
 		}
-		if value == "~" || strings.HasPrefix(value, "~/") { // ./~ names a directory with that name
+		if value == "~" || strings.HasPrefix(value, "~/") { // use ./~ for a directory named ~
 			return nil, &failure.Usage{Text: fmt.Sprintf("%s: %.100q is in the home directory, but results must be in the job's directory; use a relative path such as out, and let the job write there", flag, value)}
 		}
 		if !slices.Contains(paths, clean) {
@@ -60,7 +61,8 @@ func SourceIDs(flag string, values []string) ([]string, error) {
 	return ids, nil
 }
 
-// Replacement returns the values of a flag for AgainOptions: nil without any, and an empty list for "".
+// Replacement parses a list flag for AgainOptions. It returns nil if the flag was not given, and a
+// pointer to an empty list if its only value is "".
 func Replacement(flag string, values []string, parse func(string, []string) ([]string, error)) (*[]string, error) {
 	if values == nil {
 		return nil, nil
@@ -121,14 +123,14 @@ func within(name, dir string) bool {
 	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
 }
 
-// Noted is a note about the files with which a job has started.
+// Noted is an informational event about a job's input files or results.
 type Noted struct{ JobID, Text string }
 
 func (e Noted) String() string { return fmt.Sprintf("note for job %s: %s", e.JobID, e.Text) }
 
 // noteReporter reports each note once. It is safe for concurrent use.
 type noteReporter struct {
-	seen sync.Map // by the job and the message, which has the attempt
+	seen sync.Map // keyed by job ID and message; messages include the attempt number
 }
 
 func (t *noteReporter) update(emit func(Event), job *wire.Job) {
@@ -145,38 +147,39 @@ func (t *noteReporter) update(emit func(Event), job *wire.Job) {
 	}
 }
 
-// ReportNotes reports the notes that a job has now.
+// ReportNotes emits a Noted event for each of the job's current notes.
 func (c Cluster) ReportNotes(job *wire.Job) { new(noteReporter).update(c.emit, job) }
 
-// ResultsKept is where the results of a job are after its end, and how to fetch them.
+// ResultsKept reports where a finished job's results are stored, and how to fetch them.
 type ResultsKept struct{ Job *wire.Job }
 
 func (e ResultsKept) String() string {
 	return fmt.Sprintf("job %s: %s. %s", e.Job.ID, describe.ResultsAtEnd(e.Job), fetchHint(e.Job.ID))
 }
 
-// ArrayKept means that the members of an array with --results have some.
+// ArrayKept reports that an array submitted with --results has results to fetch.
 type ArrayKept struct{ ID string }
 
 func (e ArrayKept) String() string {
 	return fmt.Sprintf("the jobs of array %s have results. %s", e.ID, fetchHint(e.ID))
 }
 
-// fetchHint returns the commands for the results of a job or an array.
+// fetchHint returns the commands that download and list the results of a job or an array.
 func fetchHint(id string) string { return fmt.Sprintf("Fetch: rc fetch %s   List: rc files %[1]s", id) }
 
 // uploadWait is how long rc waits for a finished job's results to be stored. It is enough for small
 // results and for most failures to appear. The upload continues if rc exits.
 const uploadWait = 2 * time.Second
 
-// awaitUpload waits a short time for the results of a job that has ended, and returns its last known state.
+// awaitUpload waits briefly for a finished job's results to reach the controllers, and returns the
+// job's last known state.
 func (c Cluster) awaitUpload(ctx context.Context, job *wire.Job) *wire.Job {
 	if !describe.StoresAtEnd(job) || !job.Work.Uploading || job.FinishedAt == nil {
 		return job
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(job.FinishedAt.Add(uploadWait).Sub(c.Now()), uploadWait))
 	defer cancel()
-	// After an error, the message states that the upload continues.
+	// On an error or timeout, the caller simply reports that the upload is still in progress.
 	_, _ = c.Client.Watch(ctx, job.ID, func(view *wire.JobView) bool {
 		job = &view.Job
 		return job.Work == nil || !job.Work.Uploading
@@ -184,8 +187,9 @@ func (c Cluster) awaitUpload(ctx context.Context, job *wire.Job) *wire.Job {
 	return job
 }
 
-// ReportResults reports what has become of the results of an ended job with --results, after waiting a short
-// time for their upload. For any job, it reports protected results. It returns the last known state of the job.
+// ReportResults reports whether a finished job's --results were stored, after waiting briefly for
+// the upload. It also reports protected results, even without --results. It returns the job's last
+// known state.
 func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 	switch job = c.awaitUpload(ctx, job); {
 	case !describe.StoresAtEnd(job):
@@ -205,7 +209,7 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 	return job
 }
 
-// maxChecked is the number of stored files up to which warnOfPaths fetches their list.
+// maxChecked is the largest number of stored files for which warnOfPaths downloads the listing.
 const maxChecked = 1000
 
 // warnOfPaths warns about --results paths that a successful job never wrote, and about links whose
@@ -236,13 +240,13 @@ func (c Cluster) warnOfPaths(ctx context.Context, job *wire.Job) {
 	}
 }
 
-// ArrayNote is a line about the notes or the results of the members of an array.
+// ArrayNote is an informational event that summarizes the notes or results of array members.
 type ArrayNote struct{ Text string }
 
 func (e ArrayNote) String() string { return e.Text }
 
-// ReportArray is ReportMembers for an array whose members were not read.
-// It returns them as membersWithFiles does.
+// ReportArray loads an array's members with membersWithFiles, passes them to ReportMembers, and
+// returns them.
 func (c Cluster) ReportArray(ctx context.Context, a *wire.Array) *wire.ArrayMembers {
 	list := c.membersWithFiles(ctx, a)
 	c.ReportMembers(ctx, list)
@@ -259,7 +263,8 @@ func (c Cluster) membersWithFiles(ctx context.Context, a *wire.Array) *wire.Arra
 	return &wire.ArrayMembers{Array: *a}
 }
 
-// ReportMembers reports the notes of the members of an array and, after its end, how to fetch their results.
+// ReportMembers emits the array members' notes. If the array has finished, it also explains how to
+// fetch the results.
 func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
 	for _, line := range describe.ArrayNotes(list) {
 		c.emit(ArrayNote{Text: line})
@@ -289,7 +294,8 @@ func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
 	c.emit(ArrayKept{ID: list.Array.ID})
 }
 
-// firstMember returns a member of an array, or nil if none can be read at once. The exit code must not depend on it.
+// firstMember returns one member of an array, or nil after an error or a short timeout. The lookup
+// is best effort, so the exit code must not depend on it.
 func (c Cluster) firstMember(ctx context.Context, a *wire.Array) *wire.Job {
 	ctx, cancel := context.WithTimeout(ctx, keptTimeout)
 	defer cancel()
@@ -300,7 +306,7 @@ func (c Cluster) firstMember(ctx context.Context, a *wire.Array) *wire.Job {
 	return &members[0]
 }
 
-// Saving means that the host has been storing the results of a running job for some time.
+// Saving is emitted periodically while rc save is in progress.
 type Saving struct {
 	JobID string
 	For   time.Duration
@@ -310,7 +316,7 @@ func (e Saving) String() string {
 	return fmt.Sprintf("still storing the results of job %s, after %s", e.JobID, human.Duration(e.For))
 }
 
-// Saved means that the cluster has the results of a running job.
+// Saved reports that rc save has stored a running job's results.
 type Saved struct {
 	JobID  string
 	Stored wire.StoredResults
@@ -332,8 +338,8 @@ func (e Saved) String() string {
 	return fmt.Sprintf("stored the results of job %s: %s", e.JobID, describe.StoredSize(&e.Stored)) + rest
 }
 
-// Save stores the results of the job whose token the client has, and reports Saving at an interval. It returns
-// the ID of that job.
+// Save stores the results of the job that the client's token belongs to, and returns that job's ID.
+// While it waits, it emits Saving at the given interval.
 func (c Cluster) Save(ctx context.Context, every time.Duration) (string, wire.StoredResults, error) {
 	who, err := c.Client.Whoami(ctx)
 	if err != nil {

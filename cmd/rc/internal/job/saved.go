@@ -16,7 +16,7 @@ import (
 	"rcd/wire"
 )
 
-// CopySaved is Copy from the version of the last rc save of a job, or of each member of an array.
+// CopySaved is like Copy, but reads the last rc save snapshot of a job, or of each array member.
 func (c Cluster) CopySaved(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	if o.Push || o.JobID == "" || IsSyncPath(o.From) {
 		return "", filecopy.Result{}, &failure.Usage{Text: "--saved copies only results of a job or an array, as in: rc cp --saved j-12:out .", Verb: "cp"}
@@ -24,7 +24,8 @@ func (c Cluster) CopySaved(ctx context.Context, o client.CopyOptions) (string, f
 	return c.copyFromJob(ctx, o, true)
 }
 
-// openSaved is openRank for the last rc save. A rank that has never saved has no files.
+// openSaved lists a rank's last rc save snapshot. A rank that never saved is treated as having no
+// files.
 func (f *fetcher) openSaved(ctx context.Context, rank *wire.Job, o client.CopyOptions) side {
 	if err := failure.CheckSaved(rank); err != nil {
 		return side{err: err, absent: true}
@@ -47,8 +48,8 @@ func (f *fetcher) openSaved(ctx context.Context, rank *wire.Job, o client.CopyOp
 	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version}
 }
 
-// checkSaved refuses to resume a job or an array without a version of rc save. An older controller would ignore the
-// option, and resume the last results.
+// checkSaved rejects --saved for a job or array that has no rc save snapshot. An older controller
+// would ignore the option and resume from the latest results.
 func (r *Tracker) checkSaved(id string, earlier *wire.Job) error {
 	if !describe.IsArrayID(id) {
 		return failure.CheckSaved(earlier)

@@ -37,7 +37,8 @@ func (r *Tracker) listProject(ctx context.Context, dir string) (*worktree.Tree, 
 	return worktree.ListExcept(ctx, dir, nil, MountPoints(r.Volumes))
 }
 
-// ListFiles returns what would be sent of the directory of --sync, or nil without one.
+// ListFiles lists the files that a submission would upload. It returns nil if there is no --sync
+// directory.
 func (r *Tracker) ListFiles(o client.SubmitOptions) (*describe.FileList, error) {
 	if r.Files == "" {
 		return nil, nil
@@ -79,8 +80,8 @@ func (r *Tracker) ListFiles(o client.SubmitOptions) (*describe.FileList, error) 
 	return list, nil
 }
 
-// SendFiles waits until the job has a host, and copies the directory of --sync to its working
-// directory. The job starts after that.
+// SendFiles waits until the job is assigned a host, and then copies the --sync directory to the
+// job's working directory. The job starts once the copy is complete.
 func (r *Tracker) SendFiles() error {
 	for {
 		if err := r.WaitInQueue(); err != nil || client.Terminal(r.Job) {
@@ -94,7 +95,7 @@ func (r *Tracker) SendFiles() error {
 		if r.interrupted() {
 			return r.stopExec("interrupted", failure.ExitInterrupted)
 		}
-		// If the host was lost, the job has ended or waits for another one.
+		// If the host was lost, the job has either finished or been requeued.
 		if view, viewErr := r.Client.JobView(r.ctx, r.Job.ID); viewErr == nil {
 			r.Job = &view.Job
 		}
@@ -110,7 +111,7 @@ func (r *Tracker) SendFiles() error {
 	}
 }
 
-// sync copies the directory once.
+// sync makes one attempt to copy the directory, and then tells the cluster that the job can start.
 func (r *Tracker) sync() error {
 	o := client.CopyOptions{JobID: r.Job.ID, Submitter: r.Submitter, Push: true, From: r.Files}
 	o.Sync, o.Progress, o.Note = true, r.Progress, func(line string) { r.emit(CopyNote{Text: line}) }

@@ -19,7 +19,7 @@ import (
 	"rcd/internal/bundle/unpack"
 )
 
-// SyncPath is the path in JOB:PATH that stands for the files with which the job started.
+// SyncPath is the special PATH in JOB:PATH that refers to the files uploaded with the job.
 const SyncPath = "@sync"
 
 // IsSyncPath reports whether the path of a job is SyncPath. "./@sync" names a file.
@@ -59,7 +59,7 @@ func (c Cluster) copyFromJob(ctx context.Context, o client.CopyOptions, saved bo
 	return f.fetch(ctx, o, o.Note)
 }
 
-// fetchSync is fetch for SyncPath.
+// fetchSync downloads JOB:@sync from the controllers.
 func (f *fetcher) fetchSync(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	c := f.Cluster
 	c.Client = f.owner
@@ -67,8 +67,8 @@ func (f *fetcher) fetchSync(ctx context.Context, o client.CopyOptions) (string, 
 	return o.JobID, result, err
 }
 
-// FetchSynced writes the files with which a job started to dir, which must be new or empty, so that it
-// contains nothing else. A new directory appears when it is complete. progress may be nil.
+// FetchSynced downloads the files that were uploaded with a job into dir, which must be new or
+// empty. A new directory appears only once it is complete. progress may be nil.
 func (c Cluster) FetchSynced(ctx context.Context, id, dir string, progress func(filecopy.Progress)) (filecopy.Result, error) {
 	job, err := c.Client.Job(ctx, id)
 	switch {
@@ -126,7 +126,7 @@ func intoEmpty(dir string, fill func(dir string) error) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(parent) }()
-	partial := filepath.Join(parent, "files") // unlike its parent, it has the mode that the umask gives
+	partial := filepath.Join(parent, "files") // a subdirectory, because MkdirTemp forces mode 0700
 	if err := os.Mkdir(partial, 0o777); err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ type download struct {
 	pending []*request   // in the order of use
 }
 
-// request is the request for one object. The other fields are set when done is closed.
+// request is the download of one object. object and err are valid once done is closed.
 type request struct {
 	ref    bundle.Ref
 	done   chan struct{}
@@ -187,7 +187,7 @@ func (d *download) open(_ context.Context, ref bundle.Ref) (io.ReadCloser, error
 	if len(d.pending) > 0 && d.pending[0].ref == ref {
 		r, d.pending = d.pending[0], d.pending[1:]
 	} else {
-		r = d.request(ref) // a list
+		r = d.request(ref) // file lists are not prefetched
 	}
 	<-r.done
 	return io.NopCloser(bytes.NewReader(r.object)), r.err

@@ -16,24 +16,27 @@ import (
 	"rcd/wire"
 )
 
-// This file advises --sync after the failure of a job whose command names a local file.
+// This file suggests --sync when a job fails and its command refers to a local file that was not
+// uploaded.
 
-// errorLines is how much of the end of the output is searched for a missing file. torchrun prints
-// about 40 lines after the error of Python.
+// errorLines is how many trailing log lines are searched for a missing-file error. torchrun prints
+// about 40 lines after the Python error.
 const errorLines = 100
 
-// missingWords are how common programs report a missing file, in lower case. A program has no code for it.
+// missingWords are the lowercase phrases with which common programs report a missing file. No exit
+// code identifies that error.
 var missingWords = []string{"no such file", "not found", "cannot open", "can't open", "cannot find", "not exist", "unable to find", "no module named"}
 
 // localFile is a file below the current directory that a command names.
 type localFile struct {
-	word     string // as in the command
-	relative string // to the current directory
+	word     string // as written in the command
+	relative string // path relative to the current directory
 	isDir    bool
-	absolute bool // the word, or the directory of an earlier cd
+	absolute bool // word, or the target of an earlier cd, is an absolute path
 }
 
-// FailedWithoutFiles reports whether the program of a job has failed, and its submit has sent no files.
+// FailedWithoutFiles reports whether a job was submitted without files, and its program was missing
+// or exited with an error.
 func FailedWithoutFiles(j *wire.Job) bool {
 	if j.State != model.JobFailed.String() || j.Bundle != nil || j.Files || IsBatch(j) {
 		return false
@@ -42,8 +45,9 @@ func FailedWithoutFiles(j *wire.Job) bool {
 	return j.ProgramMissing || exitedWithoutSignal
 }
 
-// SyncHint returns a line that advises --sync if a job has failed without a local file that its
-// command names, else "".
+// SyncHint suggests --sync if a job failed because a local file in its command was not uploaded.
+// For other jobs, it may give a hint about ignored files or missing packages. It returns "" if
+// there is no hint.
 func (c Cluster) SyncHint(ctx context.Context, j *wire.Job) string {
 	return c.syncHint(ctx, j, nil)
 }
@@ -62,8 +66,8 @@ func (c Cluster) ArraySyncHint(ctx context.Context, a *wire.Array) string {
 	return c.syncHint(ctx, j, a)
 }
 
-// ResumeFlag returns " --resume" for a command that repeats a job or jobs of an array, if one that has not
-// succeeded can have results.
+// ResumeFlag returns " --resume" if an unsuccessful job or array member may have results to resume
+// from, and "" otherwise. Callers append it to a suggested rerun command.
 func (c Cluster) ResumeFlag(ctx context.Context, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
@@ -81,7 +85,8 @@ func (c Cluster) ResumeFlag(ctx context.Context, id string) string {
 	return ""
 }
 
-// firstWith returns the first job of an array with a result, or nil, also after an error.
+// firstWith returns the first array member with the given outcome. It returns nil if there is none
+// or a request fails.
 func (c Cluster) firstWith(ctx context.Context, array string, result wire.ArrayState) *wire.Job {
 	list, err := c.Client.ArrayMembers(ctx, array, client.MembersOptions{Result: result, Limit: 1})
 	if err != nil || len(list.Members) == 0 {
@@ -110,7 +115,8 @@ func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) s
 	defer cancel()
 	at := c.reportedMissing(ctx, j, files)
 	if at < 0 && (array == nil || array.Succeeded == 0) && !c.mayHaveFiles(ctx, j) {
-		// The host can have an absolute path, and a word such as "train" is a directory by chance.
+		// The logs mention no missing file, so guess. Skip absolute paths, which may exist on the
+		// host, and directories, which a word such as "train" can match by chance.
 		at = slices.IndexFunc(files, func(f localFile) bool { return !f.isDir && !f.absolute })
 	}
 	lacksProjectFile := at >= 0 && !files[at].absolute
@@ -123,7 +129,8 @@ func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) s
 	return syncAdvice(j, array, files[at])
 }
 
-// needsInit reports whether a job would still fail with --sync, because this directory lists packages.
+// needsInit reports whether --sync alone would not be enough, because the current directory
+// declares dependencies but has no .rc.yaml.
 func needsInit(j *wire.Job) bool {
 	lists := []string{"requirements.txt", "pyproject.toml", "environment.yml", "pixi.toml"}
 	return j.Image == "" && j.Hold == "" && !exists(".rc.yaml") && slices.ContainsFunc(lists, exists)
@@ -148,7 +155,7 @@ func syncAdvice(j *wire.Job, array *wire.Array, file localFile) string {
 	return text + ". Send this directory: rc again " + j.ID + " " + flags
 }
 
-// localFiles returns the files in the command of a job that --sync . can send.
+// localFiles returns the paths in a job's command that exist under the current directory.
 func localFiles(j *wire.Job) (files []localFile) {
 	here, err := os.Getwd()
 	if err != nil {
@@ -177,7 +184,7 @@ func localFiles(j *wire.Job) (files []localFile) {
 			add(call.File, call.File)
 		}
 		for i, word := range call.Args {
-			if i > 0 && call.Args[i-1] == "-m" { // a module of Python
+			if i > 0 && call.Args[i-1] == "-m" { // a Python module
 				add(word, strings.ReplaceAll(word, ".", "/")+".py")
 			}
 			add(word, word)
@@ -189,10 +196,11 @@ func localFiles(j *wire.Job) (files []localFile) {
 	return files
 }
 
-// maxErrorBytes limits the output that is searched: one line with a progress bar can have gigabytes.
+// maxErrorBytes limits how much of the logs is searched, because a single progress bar line can
+// grow to gigabytes.
 const maxErrorBytes = 1 << 20
 
-// shortOutput is a writer that fails when it has maxErrorBytes.
+// shortOutput is a buffer that rejects further writes once it holds maxErrorBytes.
 type shortOutput []byte
 
 func (o *shortOutput) Write(p []byte) (int, error) {
@@ -203,7 +211,7 @@ func (o *shortOutput) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// missingLines returns the last messages of a job or its host about missing files.
+// missingLines returns the lines that report a missing file; see linesWith.
 func (c Cluster) missingLines(ctx context.Context, j *wire.Job) []string {
 	return c.linesWith(ctx, j, missingWords)
 }
@@ -214,10 +222,12 @@ func mentions(line string, phrases ...string) bool {
 	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(lower, phrase) })
 }
 
-// linesWith returns the last messages of a job or its host that mention one of the phrases.
+// linesWith returns the lines in a job's status message and log tail that contain one of the
+// phrases.
 func (c Cluster) linesWith(ctx context.Context, j *wire.Job, phrases []string) (lines []string) {
 	var output shortOutput
-	_ = c.Client.LogsWith(ctx, j.ID, &output, client.LogsOptions{Tail: new(errorLines)}) // a terminal has no stored output
+	// Ignore errors: a job with a terminal has no stored logs.
+	_ = c.Client.LogsWith(ctx, j.ID, &output, client.LogsOptions{Tail: new(errorLines)})
 	for line := range strings.Lines(j.Message + "\n" + string(output)) {
 		if mentions(line, phrases...) {
 			lines = append(lines, line)
@@ -236,8 +246,8 @@ func (c Cluster) reportedMissing(ctx context.Context, j *wire.Job, files []local
 	return -1
 }
 
-// namesAsMissing reports whether the message about a missing file is about name. A name at its
-// start is that of the script that runs, as in "train.sh: line 3: nvcc: not found".
+// namesAsMissing reports whether an error line identifies name as the missing file. A name at the
+// start of the line is the running script instead, as in "train.sh: line 3: nvcc: not found".
 func namesAsMissing(line, name string) bool {
 	if strings.HasPrefix(line, name+":") {
 		return false
@@ -246,7 +256,8 @@ func namesAsMissing(line, name string) bool {
 	return strings.Contains(line, " "+name+" ") || strings.Contains(line, "/"+name+" ")
 }
 
-// mayHaveFiles reports whether a job may have got the files without --sync, or has failed before it needed them.
+// mayHaveFiles reports whether a job could have accessed the files without --sync, or failed before
+// it needed them.
 func (c Cluster) mayHaveFiles(ctx context.Context, j *wire.Job) bool {
 	switch {
 	case j.ProgramMissing, j.Hold != "", j.Image != "", j.Cwd != "", describe.HasSources(j):
@@ -255,5 +266,6 @@ func (c Cluster) mayHaveFiles(ctx context.Context, j *wire.Job) bool {
 		return false
 	}
 	device, err := c.Client.Describe(ctx, j.DeviceID)
-	return err != nil || device.Account == string(model.AccountSubmitter) // it starts jobs in the directory of rc
+	// A host that runs jobs under the submitter's account starts them in rc's working directory.
+	return err != nil || device.Account == string(model.AccountSubmitter)
 }

@@ -35,7 +35,7 @@ func (c Cluster) Advisor(ctx context.Context, o client.SubmitOptions) mirror.Adv
 	}
 }
 
-// AdvisorFor is Advisor for the successors of a job.
+// AdvisorFor returns an Advisor for future jobs that use the same device and volumes as j.
 func (c Cluster) AdvisorFor(ctx context.Context, j *wire.Job) mirror.Advisor {
 	return c.Advisor(ctx, client.SubmitOptions{DeviceID: j.DeviceID, Volumes: j.Volumes})
 }
@@ -50,7 +50,9 @@ func (r *Tracker) advisor(o client.SubmitOptions) mirror.Advisor {
 	return a
 }
 
-// volumeHost narrows the hosts by each preference in turn, and skips those that no host meets.
+// volumeHost chooses the host to suggest for a new volume. It applies preferences in order of
+// priority, skipping any that no remaining host meets. writer is the job that wrote the files, or
+// "".
 func (c Cluster) volumeHost(ctx context.Context, o client.SubmitOptions, writer string) mirror.VolumeHost {
 	if c.Client == nil {
 		return mirror.VolumeHost{}
@@ -94,12 +96,13 @@ func (c Cluster) volumeHost(ctx context.Context, o client.SubmitOptions, writer 
 }
 
 func isThisMachine(h wire.Host) bool {
-	name, _ := os.Hostname() // no host has an empty name
+	name, _ := os.Hostname() // on error, "" matches no host
 	short, _, _ := strings.Cut(name, ".")
 	return strings.EqualFold(h.Name, name) || strings.EqualFold(h.Name, short)
 }
 
-// adviseOnLinks completes a tree's notes about links that leave the project.
+// adviseOnLinks appends volume advice to the tree's notes about symlinks that point outside the
+// project.
 func adviseOnLinks(a mirror.Advisor, tree *worktree.Tree) {
 	for _, e := range tree.Entries {
 		if e.Target == "" || e.Ignored { // an ignored link is sent on purpose
@@ -119,7 +122,8 @@ func WithAdvice(message, advice string) string {
 	return message + ". " + advice
 }
 
-// ResultsAdvice returns how later jobs can keep such results on their host, or "".
+// ResultsAdvice suggests volumes that would keep the named results on the host in later jobs. It
+// returns "" if it has no advice.
 func (c Cluster) ResultsAdvice(ctx context.Context, j *wire.Job, names []string) string {
 	dir := PlaceOf(j).Dir
 	hasProject := dir != "" && (j.Bundle != nil || j.Files)
@@ -180,14 +184,16 @@ func (c Cluster) outsideHint(ctx context.Context, j *wire.Job, root, word string
 	if !info.IsDir() {
 		name, source = path.Dir(name), filepath.Dir(source)
 	}
-	// Take all of ../datasets, or the next job would fail at the next subdirectory.
+	// Suggest all of ../datasets, or the next job would fail on another subdirectory.
 	for !path.IsAbs(name) && path.Base(name) != ".." && path.Base(path.Dir(name)) != ".." {
 		name, source = path.Dir(name), filepath.Dir(source)
 	}
 	top, _, _ := strings.Cut(strings.TrimPrefix(source, "/"), "/")
 	toProject, _ := filepath.Rel(source, root)
 	home, _ := os.UserHomeDir()
-	private := source == home || strings.Contains(filepath.ToSlash(source), "/.") // the job chose this path
+	// The path comes from the job's logs, so never suggest uploading the home directory or a hidden
+	// one.
+	private := source == home || strings.Contains(filepath.ToSlash(source), "/.")
 	systemPath := path.IsAbs(name) && slices.Contains(systemDirs, top)
 	if private || filepath.IsLocal(toProject) || systemPath {
 		return ""

@@ -67,7 +67,8 @@ func ApplyVolumeFlags(all model.Volumes, flags []string, root, here string) (mod
 			return nil, &failure.Usage{Text: err.Error()}
 		}
 		entry.Path = MountPoint(root, here, entry.Path)
-		// After a typo, the job would write to the volume that the user meant to protect.
+		// Reject the removal of an unknown volume. Otherwise, a typo would let the job write to the
+		// volume that the user meant to omit.
 		if v, _ := all.At(entry.Path); entry.Dir == "" && len(all) > 0 && v.Path != entry.Path {
 			return nil, &failure.Usage{Text: "there is no volume at " + entry.Path + " to omit; the path is relative to the current directory, and the job has " + volumeList(all)}
 		}

@@ -69,7 +69,8 @@ func writtenDir(id string, writer *wire.Job, v model.Volume) string {
 	return path.Join(v.Path, writer.VolumeSubdir)
 }
 
-// warnOfSourceVolume warns unless the new job finds the files in a source's volume at the same path.
+// warnOfSourceVolume warns if the new job will not find the files that a source job wrote to volume
+// v at the same path. own lists the new job's volumes.
 func (r *Tracker) warnOfSourceVolume(id string, writer *wire.Job, v model.Volume, own model.Volumes, resumes bool) {
 	mine, _ := own.At(v.Path)
 	shared := mine.Path == v.Path && mine.Dir == v.Dir
@@ -97,7 +98,8 @@ func (r *Tracker) mountsSubdir(v model.Volume) bool {
 	return v.Mode == model.VolumeOutputs && (r.Members != nil || repeatsMember)
 }
 
-// omitFlag returns the flag that omits a volume in the project, as ApplyVolumeFlags reads it.
+// omitFlag returns the "--volume PATH=" flag that removes v, with the path in the form that
+// ApplyVolumeFlags expects.
 func (r *Tracker) omitFlag(v model.Volume) string {
 	root, name := r.Files, v.Path
 	if root == "" && r.again != nil {
@@ -109,8 +111,8 @@ func (r *Tracker) omitFlag(v model.Volume) string {
 	return "--volume " + textfmt.ShellWord(filepath.ToSlash(name)+"=")
 }
 
-// sourceJob returns a job or a member of an array. After an error, it returns nil and leaves the
-// report to the submission.
+// sourceJob looks up a job, or one member of an array. It returns nil on an error, which the
+// submission will report.
 func (r *Tracker) sourceJob(id string) *wire.Job {
 	if r.again != nil && r.again.job.ID == id {
 		return r.again.job

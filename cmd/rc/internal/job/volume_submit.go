@@ -23,8 +23,8 @@ import (
 
 // This file contains the steps of a submission with volumes.
 
-// ExpandVolumes returns a copy of the volumes in which {user} is the name under which the cluster
-// knows the submitter.
+// ExpandVolumes returns a copy of the volumes with {user} replaced by the submitter's name in the
+// cluster.
 func (c Cluster) ExpandVolumes(ctx context.Context, submitter string, all model.Volumes) (model.Volumes, error) {
 	all = slices.Clone(all)
 	if !slices.ContainsFunc(all, func(v model.Volume) bool { return strings.Contains(v.Dir, model.VolumeUser) }) {
@@ -76,8 +76,9 @@ func (r *Tracker) UseProjectVolumes() error {
 	return err
 }
 
-// inheritVolumes sets Volumes for a repeat. If the project is sent again, only the entries that
-// changed since the earlier job apply, so that its profile and flags remain in effect.
+// inheritVolumes sets r.Volumes for a rerun, starting from the earlier job's volumes. If the
+// project is uploaded again, only the defaults that have changed since are applied, so that the
+// earlier job's profile and flags remain in effect.
 func (r *Tracker) inheritVolumes(a *Again, earlier *wire.Job) error {
 	current, err := r.projectVolumes()
 	if err != nil {
@@ -103,8 +104,8 @@ func (r *Tracker) inheritVolumes(a *Again, earlier *wire.Job) error {
 	return nil
 }
 
-// warnOfNewerVolumes warns if a repeat lacks a volume that the project has added or moved since. The
-// project's next job would not see the repeat's checkpoints.
+// warnOfNewerVolumes warns if a rerun lacks a volume that was added or moved after the original
+// submission. The project's next job would not see the rerun's checkpoints.
 func (r *Tracker) warnOfNewerVolumes(a *Again) {
 	if r.Files != "" || r.ProjectVolumes == nil || a.origin.Sync == "" || len(a.Volumes) > 0 {
 		return
@@ -113,7 +114,7 @@ func (r *Tracker) warnOfNewerVolumes(a *Again) {
 	if !r.Mirror {
 		flag = "--sync " + pathWord(a.origin.Sync)
 	}
-	current, _ := r.ProjectVolumes(r.Config, a.origin.Sync) // this repeat does not depend on the file
+	current, _ := r.ProjectVolumes(r.Config, a.origin.Sync) // an error only suppresses the warning
 	for _, v := range current {
 		if !slices.Contains(a.origin.Volumes, v.String()) {
 			r.emit(Warning{Text: fmt.Sprintf("volume %q was added or changed after %s was submitted, and the new job ignores that; to apply it, add %s", v.Path, a.ID, flag)})
@@ -121,7 +122,8 @@ func (r *Tracker) warnOfNewerVolumes(a *Again) {
 	}
 }
 
-// withVolumes returns o with Volumes, after checking the options that do not cover them.
+// withVolumes returns o with the expanded volumes. It also checks --results, --from and --resume,
+// which do not apply to files in volumes.
 func (r *Tracker) withVolumes(o client.SubmitOptions) (client.SubmitOptions, error) {
 	if err := r.checkVolumes(); err != nil {
 		return o, err
@@ -137,7 +139,8 @@ func (r *Tracker) withVolumes(o client.SubmitOptions) (client.SubmitOptions, err
 		return o, r.checkSourceVolumes(o.From, o)
 	}
 	changes, earlier := &r.again.Changes, r.again.job
-	if volumeList(o.Volumes) != volumeList(earlier.Volumes) { // an older leader rejects the field
+	// Set the field only if it changed, because an older leader rejects it.
+	if volumeList(o.Volumes) != volumeList(earlier.Volumes) {
 		changes.Volumes = new(o.Volumes)
 	}
 	results := *cmp.Or(changes.Results, &earlier.Results)
@@ -195,8 +198,8 @@ func (r *Tracker) onVolumeHosts(selector string) string {
 	return strings.TrimPrefix(selector+","+model.HostLabel+" in ("+strings.Join(hosts, ",")+")", ",")
 }
 
-// findUnfinished lists the submitter's unfinished jobs while the files are uploaded, if the new job
-// could share an output volume with them.
+// findUnfinished starts listing the submitter's unfinished jobs in the background, if the new job
+// could share an output volume with them. The returned function waits for the list.
 func (r *Tracker) findUnfinished(o client.SubmitOptions) (await func() []wire.Job) {
 	if !o.Volumes.HasOutputs() || r.Members != nil || r.Service != nil {
 		return func() []wire.Job { return nil }
@@ -212,7 +215,7 @@ func (r *Tracker) findUnfinished(o client.SubmitOptions) (await func() []wire.Jo
 		pages := make([][]wire.Job, len(states))
 		var requests sync.WaitGroup
 		for i, state := range states {
-			requests.Go(func() { // a failure costs only the warning
+			requests.Go(func() { // an error only suppresses the warning
 				pages[i], _ = r.Client.Jobs(ctx, client.JobsOptions{Submitter: owner, State: state.String(), Limit: pageSize, ByArray: true})
 			})
 		}
@@ -286,6 +289,7 @@ func (r *Tracker) reportVolumes(o client.SubmitOptions, unfinished []wire.Job) {
 	if r.Job.Hosts > 1 {
 		r.warnOfSeparateCopies(o.Volumes)
 	}
+	// Do not warn about the job itself, its hold, or jobs that it depends on.
 	related := slices.Concat([]string{r.Job.ID, r.hold, o.Resume}, client.Ranks(r.Job), o.After, o.AfterAny, model.SourceIDs(o.From))
 	for _, v := range outputs {
 		at := slices.IndexFunc(unfinished, func(j wire.Job) bool {

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// countWait is how long the end of a job waits for the size of its results.
+	// countWait is how long rc waits for hosts to report the size of a finished job's results.
 	countWait = 100 * time.Millisecond
-	// maxCounted limits the members of an array whose hosts are asked for it.
+	// maxCounted limits the number of array members whose result sizes are requested.
 	maxCounted = 32
 )
 
-// WroteText returns the line with which a job ends that has left files on its host, or "". A job with
-// --results has the line of ReportResults instead.
+// WroteText summarizes the files that a finished job left on its host, or returns "". ReportResults
+// covers jobs with --results instead.
 func (c Cluster) WroteText(ctx context.Context, job *wire.Job) string {
 	if !client.Terminal(job) || !describe.HasDirectory(job) || describe.StoresAtEnd(job) {
 		return ""
@@ -47,7 +47,7 @@ func (c Cluster) ArrayWroteText(ctx context.Context, list *wire.ArrayMembers) st
 	return c.wroteText(ctx, "array "+list.Array.ID, list.Array.ID, ran)
 }
 
-// jobsOf returns the members of an array with their state and their results.
+// jobsOf converts array members to jobs in which only ID, State and Work are set.
 func jobsOf(list *wire.ArrayMembers) (jobs []wire.Job) {
 	for _, m := range list.Members {
 		jobs = append(jobs, wire.Job{ID: m.JobID, State: m.State, Work: m.Work})
@@ -55,14 +55,15 @@ func jobsOf(list *wire.ArrayMembers) (jobs []wire.Job) {
 	return jobs
 }
 
-// addSizes gives jobs that have run a copy of their Work, with OnHosts if their hosts respond in time.
+// addSizes sets Work.OnHosts for each job whose hosts respond within wait. It copies Work first to
+// avoid modifying shared data, so Work must not be nil.
 func (c Cluster) addSizes(ctx context.Context, jobs []wire.Job, wait time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	var work sync.WaitGroup
 	for i := range jobs {
 		jobs[i].Work = new(*jobs[i].Work)
-		work.Go(func() { _ = c.Client.AddResultsSize(ctx, &jobs[i]) }) // then the size is unknown
+		work.Go(func() { _ = c.Client.AddResultsSize(ctx, &jobs[i]) }) // on error, the size is unknown
 	}
 	work.Wait()
 }
@@ -76,7 +77,7 @@ func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.
 	var files, bytes int64
 	exact := len(counted) == len(jobs)
 	for _, job := range counted {
-		exact = exact && !job.Volumes.HasOutputs() // hosts do not count these
+		exact = exact && !job.Volumes.HasOutputs() // hosts do not count files in volumes
 		switch w := job.Work; {
 		case w.Stored != nil && w.Stored.Complete:
 			files, bytes = files+w.Stored.Files, bytes+w.Stored.Bytes
@@ -99,7 +100,7 @@ func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.
 	return fmt.Sprintf("%s wrote %s. Fetch: rc fetch %s", subject, what, id)
 }
 
-// JobOrMember returns the job with an ID, or a member of the array with an ID.
+// JobOrMember looks up a job by ID. Given an array ID, it returns one of the array's members.
 func (c Cluster) JobOrMember(ctx context.Context, id string) (*wire.Job, error) {
 	if !describe.IsArrayID(id) {
 		view, err := c.ResolveJob(ctx, id)
