@@ -16,7 +16,8 @@ import (
 
 // This file finds outputs that the user has renamed or copied, and adopts them as outputs.
 
-// The search gives up after this many of the user's own entries, so that it never walks a data set.
+// A miss is an entry that did not come from a job. These limits keep the search from walking an
+// entire dataset.
 const (
 	maxMissesPerPath   = 200  // below one ignored path in an output directory
 	maxMissesPerFolder = 5000 // in all ignored paths of a folder
@@ -28,7 +29,7 @@ var unsearched = []string{".git", worktree.RecordDir, "__pycache__", ".DS_Store"
 // version identifies the state of a file without reading it. A rename preserves it.
 type version struct{ Size, Modified int64 }
 
-// hashedFile caches the contents of a file that has the same size as some job's file.
+// hashedFile caches the hash of a file whose size matches a file from some job.
 type hashedFile struct {
 	Version  version
 	Contents string
@@ -40,14 +41,14 @@ type candidate struct {
 	hashedFile
 }
 
-// search is one pass over a project.
+// search holds the state of one scan for renamed and copied outputs.
 type search struct {
 	*Record
 	ctx      context.Context
 	tree     *worktree.Tree
-	sizes    map[int64]bool        // of all Origins
+	sizes    map[int64]bool        // the file sizes that occur in Origins
 	vanished map[version]bool      // outputs that are no longer at their recorded paths
-	cached   map[string]hashedFile // Hashed, as the previous search left it
+	cached   map[string]hashedFile // Record.Hashed from the previous search
 	notes    []string              // warnings for the user
 }
 
@@ -55,10 +56,10 @@ type search struct {
 type findings struct {
 	matches []candidate
 	blanks  []candidate     // empty files and directories, which say nothing about their origin
-	mixed   map[string]bool // directories that directly contain a file of the user
-	own     string          // one of those files
+	mixed   map[string]bool // directories that directly contain a user file
+	own     string          // an example user file, for the warning
 	misses  int
-	strict  bool // a single file of the user disqualifies the whole path
+	strict  bool // any user file disqualifies the whole path
 }
 
 func (f *findings) disqualified() bool { return f.strict && len(f.mixed) > 0 }
@@ -67,7 +68,8 @@ func (f *findings) exhausted() bool {
 	return f.disqualified() || f.misses >= maxMissesPerPath || len(f.blanks) >= maxMissesPerPath+len(f.matches)
 }
 
-// listAdopting is List after adding renamed and copied outputs to Outputs.
+// listAdopting adds renamed and copied outputs to r.Outputs, and returns the updated project
+// listing.
 func (r *Record) listAdopting(ctx context.Context) (*worktree.Tree, error) {
 	tree, err := r.List(ctx)
 	if err != nil || len(r.Origins) == 0 {
@@ -176,7 +178,8 @@ func (s *search) searchIgnored() (found []candidate) {
 	return found
 }
 
-// visit searches a file or directory, without following links. What it cannot read stays private.
+// visit searches a file or directory without following symlinks. Unreadable entries are never
+// adopted.
 func (s *search) visit(name string, f *findings) {
 	if s.ctx.Err() != nil || slices.Contains(unsearched, path.Base(name)) || strings.HasSuffix(name, ".rc-part") {
 		return
@@ -247,7 +250,8 @@ func (s *search) examine(name string, info fs.FileInfo) (c candidate, fromJob bo
 	return candidate{name, file}, fromJob && !s.wasInput(name, file.Contents)
 }
 
-// wasInput reports whether a file was sent as the user's own. It stays so, even if a job copied it.
+// wasInput reports whether these contents were uploaded as the user's own file. Such a file does
+// not become an output, even if a job wrote a copy of it.
 func (s *search) wasInput(name, contents string) bool {
 	_, isOutput := s.Outputs[name]
 	sent := s.Sent[name]

@@ -12,7 +12,7 @@ import (
 	"rcd/model"
 )
 
-// This file chooses the .rcignore lines that send an ignored path.
+// This file suggests .rcignore lines that include an ignored path in uploads.
 
 // SendAdvice returns the shell command that makes later jobs receive an ignored path of a tree. The
 // command names the path's directory, unless that contains source code or is too large to send.
@@ -49,11 +49,11 @@ func sendLines(tree *worktree.Tree, name string) []string {
 	return pathLines(tree, name)
 }
 
-// linkLines sends the link through which name leads, because patterns never match below a link.
-// It also sends the target if that is an ignored part of the project.
+// linkLines returns .rcignore lines that include the symlink in name's path, because patterns never
+// match below a symlink. The lines also include the target if it is an ignored part of the project.
 func linkLines(tree *worktree.Tree, link, name string) []string {
 	lines := pathLines(tree, link)
-	full, _ := filepath.EvalSymlinks(filepath.Join(tree.Dir, name)) // "" fails below
+	full, _ := filepath.EvalSymlinks(filepath.Join(tree.Dir, name)) // on error, Rel fails too
 	target, err := filepath.Rel(tree.Dir, full)
 	if target = filepath.ToSlash(target); err != nil || !IsLeft(tree, target) {
 		return lines
@@ -64,8 +64,8 @@ func linkLines(tree *worktree.Tree, link, name string) []string {
 	return lines
 }
 
-// pathLines sends the highest suitable directory of a path, or else the files of the same type
-// beside it, or else only the path.
+// pathLines returns .rcignore lines that include name. It prefers the highest suitable directory,
+// then sibling files with the same extension, and finally the exact path.
 func pathLines(tree *worktree.Tree, name string) []string {
 	exact := []string{"!" + worktree.Pattern(name)}
 	if looksSecret(name) {
@@ -88,7 +88,8 @@ func pathLines(tree *worktree.Tree, name string) []string {
 	return exact
 }
 
-// containsCode reports whether a directory below the top contains more than data and placeholders.
+// containsCode reports whether a project subdirectory contains Python files, or tracked files other
+// than dotfiles and READMEs.
 func containsCode(tree *worktree.Tree, dir string) bool {
 	return slices.ContainsFunc(tree.Entries, func(e worktree.Entry) bool {
 		if e.Mode.IsDir() || e.Ignored || !strings.HasPrefix(e.Path, dir+"/") {
@@ -111,8 +112,9 @@ func containsOtherResults(tree *worktree.Tree, dir, name string) bool {
 	return err != nil || info.IsDir() || dir != path.Dir(name) || worktree.IsFetched(filepath.Join(tree.Dir, dir))
 }
 
-// directoryLines sends a directory except for its secrets, which a "!" line would otherwise include.
-// It returns nil if dir is not a directory, or exceeds the default size limit.
+// directoryLines returns .rcignore lines that include a directory but exclude any secrets in it. It
+// returns nil if dir is not a directory, exceeds the default size limit, or contains too many files
+// to count.
 func directoryLines(tree *worktree.Tree, dir string) []string {
 	if info, err := os.Lstat(filepath.Join(tree.Dir, dir)); err != nil || !info.IsDir() {
 		return nil

@@ -14,24 +14,26 @@ import (
 	"rcd/internal/worktree"
 )
 
-// Aside describes the results of a job that wait in its own directory, such as j-12/, because they
-// could not go in place. It contains everything that is needed to put them there without the cluster.
+// Aside describes results that a fetch set aside in a directory such as j-12/, because it could not
+// write them to their project paths. It contains everything needed to move them into place without
+// the cluster.
 type Aside struct {
-	Entries map[string]AsideEntry // by the path at which they belong
+	Entries map[string]AsideEntry // keyed by intended project path
 	Bundle  string
-	Sources []string // the job's values of --from
+	Sources []string // the job's --from values
 
-	// Complete is set if none of the job's results is left to download. Only then are the next fields valid.
+	// Complete is set if all of the job's results were downloaded. Deleted and Lost are valid only
+	// then.
 	Complete bool
 	Deleted  []string // the paths that the job deleted
 	Lost     bool
 }
 
-// AsideEntry is a result in a folder that is not in place.
+// AsideEntry describes one result in a folder that was set aside.
 type AsideEntry struct {
-	At       string      // where it is waiting; "" for a directory, and for a file that is already in place
-	Contents string      // of a file or link, as the job wrote it
-	Mode     fs.FileMode // of a directory
+	At       string      // current path; "" for a directory or a file that is already in place
+	Contents string      // ContentsOf the file or symlink, as the job wrote it
+	Mode     fs.FileMode // set only for a directory
 }
 
 // forgetResolved drops each Aside whose files have all been moved or deleted.
@@ -46,7 +48,8 @@ func (r *Record) forgetResolved() {
 	})
 }
 
-// isAwaited reports whether results that are waiting came from a bundle. The record then keeps it at any age.
+// isAwaited reports whether a job that used the bundle still has set-aside results. Such a bundle
+// never expires from the record.
 func (r *Record) isAwaited(bundle string) bool {
 	for _, aside := range r.Aside {
 		if aside.Bundle == bundle {
@@ -59,11 +62,12 @@ func (r *Record) isAwaited(bundle string) bool {
 // ForceAdvice returns the label and command that put a job's results in place.
 func ForceAdvice(id string) string { return "Put them in place: rc fetch " + id + " --force" }
 
-// asideWarnings returns a warning for each job whose results are not in place, oldest first. sources
-// is as in Outgoing.
+// asideWarnings returns a warning for each job whose set-aside results the new job will not see,
+// oldest first. sources is Outgoing.Sources.
 func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings []string) {
 	jobs := slices.Collect(maps.Keys(r.Aside))
-	// rc 0.7 records no Aside, and drops them all if it rewrites the record.
+	// Also detect set-aside results by their directory, because rc 0.7 does not record Aside and
+	// drops the field when it rewrites the record.
 	for j, progress := range r.Jobs {
 		if progress.Tried && !progress.Fetched && !progress.TracksAside && !r.lacks(j.ID) {
 			jobs = append(jobs, j)
@@ -79,8 +83,8 @@ func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings 
 	return warnings
 }
 
-// partialWarnings returns a warning for each job of which a fetch placed some files, but left an older
-// version of another.
+// partialWarnings returns a warning for each partial fetch that updated some of a folder's files
+// but left another outdated.
 func (r *Record) partialWarnings(tree *worktree.Tree) (warnings []string) {
 	for _, j := range slices.SortedFunc(maps.Keys(r.Jobs), Job.compare) {
 		name := r.Jobs[j].Outdated
@@ -94,7 +98,7 @@ func (r *Record) partialWarnings(tree *worktree.Tree) (warnings []string) {
 	return warnings
 }
 
-// RecipientsOf returns the fetched jobs that were sent these contents of a path.
+// RecipientsOf returns the fetched jobs whose upload included this version of a file.
 func (r *Record) RecipientsOf(name, contents string) (jobs []Job) {
 	for j, progress := range r.Jobs {
 		if r.WasGiven(progress.Bundle, name, contents) {
@@ -104,7 +108,8 @@ func (r *Record) RecipientsOf(name, contents string) (jobs []Job) {
 	return jobs
 }
 
-// receivesAside reports whether sources or volumes supply all of a job's waiting files from the cluster.
+// receivesAside reports whether the new job receives all of j's set-aside files anyway, through
+// sources or volumes.
 func (r *Record) receivesAside(tree *worktree.Tree, j Job, sources []string) bool {
 	if slices.Contains(sources, j.ID) {
 		return true

@@ -8,7 +8,9 @@ import (
 	"os"
 )
 
-// ContentsOf returns a text that identifies a link, or the first bytes of a regular file.
+// ContentsOf returns a string that identifies an entry's contents: the encoded target of a symlink,
+// or the hex SHA-256 of a regular file. first limits the number of bytes hashed. Other file types
+// cause fs.ErrInvalid.
 func ContentsOf(root *os.Root, name string, first int64) (string, error) {
 	info, err := root.Lstat(name)
 	if err != nil {

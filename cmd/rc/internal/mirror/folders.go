@@ -14,7 +14,7 @@ import (
 	"rcd/internal/worktree"
 )
 
-// maxNamed limits the folders that a note names.
+// maxNamed limits how many folders a note lists.
 const maxNamed = 4
 
 // folder contains the outputs of one folder, each mapped to the job that wrote it.
@@ -35,7 +35,7 @@ func (f *folder) String() string {
 	return fmt.Sprintf("%s and %d more", first, len(f.files)-1)
 }
 
-// folders are sorted with the largest first.
+// folders is a list of output folders. foldersOf sorts it by size, largest first.
 type folders []*folder
 
 func (all *folders) add(name string, by Job, bytes int64) {
@@ -83,12 +83,13 @@ func (o *Outgoing) names(f *folder) bool {
 	})
 }
 
-// jobs returns those that have written the files, the oldest first.
+// jobs returns the jobs that wrote the folder's files, oldest first.
 func (f *folder) jobs() []Job {
 	return slices.Compact(slices.SortedFunc(maps.Values(f.files), Job.compare))
 }
 
-// unfetched returns the folders whose newest state is only in the cluster, with the missing files.
+// unfetched returns the files that still await download, grouped by folder. It omits files that the
+// tree excludes.
 func (r *Record) unfetched(tree *worktree.Tree) (behind folders) {
 	for _, name := range slices.Sorted(maps.Keys(r.Unfetched)) {
 		if !tree.Excludes(name, false) {
@@ -109,12 +110,15 @@ func (r *Record) newest(name string, tree *worktree.Tree) *folder {
 	return merged
 }
 
-// unsendable returns the files that a job can only receive from the cluster.
+// unsendable returns the outputs that cannot be uploaded, because they are unfetched or exceed the
+// size limit. A job can receive them only through --from.
 func (o *Outgoing) unsendable(r *Record, tree *worktree.Tree) (all folders) {
 	excess := tree.Bytes - o.Limit()
 	for _, behind := range r.unfetched(tree) {
 		f := r.newest(behind.name, tree)
-		if oldest := behind.jobs()[0]; excess <= 0 { // older files are sent; newer ones would be overwritten
+		if oldest := behind.jobs()[0]; excess <= 0 {
+			// Files from older jobs can be uploaded. Files from newer jobs must also come from the
+			// cluster, or the unfetched job's results would overwrite them.
 			maps.DeleteFunc(f.files, func(_ string, by Job) bool { return by.compare(oldest) < 0 })
 		}
 		all = append(all, f)
@@ -142,7 +146,7 @@ func (o *Outgoing) checkFetched(r *Record, tree *worktree.Tree) error {
 	return o.refuse(r, tree, why, "Fetch it: "+strings.Join(fetches, " && "))
 }
 
-// joined returns the files of all folders as one.
+// joined merges the files of all folders into one unnamed folder.
 func (all folders) joined() *folder {
 	one := &folder{files: map[string]Job{}}
 	for _, f := range all {
@@ -151,8 +155,9 @@ func (all folders) joined() *folder {
 	return one
 }
 
-// warnOfStaleSources warns if Sources stand in for a folder, but do not add up to its newest state.
-// That happens when a command with --from is repeated after its job has written a new checkpoint.
+// warnOfStaleSources warns if a folder must come from Sources, but they do not provide its latest
+// version. That happens when a command with --from is repeated after its job has written a new
+// checkpoint.
 func (o *Outgoing) warnOfStaleSources(r *Record, tree *worktree.Tree) {
 	if strings.Join(o.Sources, "") == "" {
 		return
@@ -191,7 +196,7 @@ func (o *Outgoing) delivers(r *Record, name string, by Job) bool {
 // fit returns the output folders to upload. While the tree exceeds the size limit, it drops folders
 // that Sources provide. It returns a *Refusal if the remaining outputs still do not fit.
 func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) {
-	whole := *tree // drop replaces Entries
+	whole := *tree // a shallow copy suffices, because drop replaces Entries
 	for _, f := range r.foldersOf(tree, r.IsOutput) {
 		if o.fits(tree) || !o.names(r.newest(f.name, tree)) {
 			going = append(going, f)
@@ -204,7 +209,8 @@ func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) 
 	for _, f := range going {
 		code -= f.bytes
 	}
-	if len(going) == 0 || o.fits(tree) || code > o.Limit() { // the submit reports the last
+	// If the project is too large even without outputs, the submission reports that.
+	if len(going) == 0 || o.fits(tree) || code > o.Limit() {
 		return going, nil
 	}
 	why := fmt.Sprintf("with %s, the files exceed the limit of %s", describe(going[:1]), textfmt.Size(o.Limit()))
@@ -214,13 +220,13 @@ func (o *Outgoing) fit(r *Record, tree *worktree.Tree) (going folders, _ error) 
 // Refusal is the error for an output folder that cannot be uploaded completely.
 type Refusal struct {
 	Why  string
-	Ways []string // each is a label, and a command or flags
+	Ways []string // remedies, each a label followed by a command or flags
 }
 
 func (e *Refusal) Error() string { return e.Why + ". " + strings.Join(e.Ways, wayGap) }
 
-// refuse returns a Refusal whose ways cover every folder that cannot be sent, so that following one
-// does not lead to the next refusal.
+// refuse returns a *Refusal that lists remedies, including those in ways. The remedies cover every
+// folder that cannot be uploaded, so that following one does not lead to another refusal.
 func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...string) error {
 	needed := o.unsendable(r, tree)
 	plan := newVolumePlan(tree, r.IsOutput)
@@ -236,8 +242,9 @@ func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...st
 	return &Refusal{Why: why, Ways: append(ways, r.waysWithout(needed, tree)...)}
 }
 
-// fromFlags returns the flags that provide some files from the cluster. The newest job is last,
-// because a later source replaces the files of an earlier one.
+// fromFlags returns the --from flags that provide the needed files from the cluster, plus
+// --after-any for failed jobs. The newest job comes last, because later sources overwrite earlier
+// ones.
 func (r *Record) fromFlags(needed folders, tree *worktree.Tree) string {
 	cover, f := r.coverOf(tree), needed.joined()
 	var from []string
@@ -257,7 +264,8 @@ func (r *Record) fromFlags(needed folders, tree *worktree.Tree) string {
 	return strings.Join(from, " ")
 }
 
-// waysWithout returns how to submit a job without some folders.
+// waysWithout returns two remedies for submitting without the folders: ignoring them and deleting
+// them.
 func (r *Record) waysWithout(needed folders, tree *worktree.Tree) []string {
 	cover := r.coverOf(tree)
 	var patterns, paths []string
@@ -277,8 +285,10 @@ func (r *Record) waysWithout(needed folders, tree *worktree.Tree) []string {
 	}
 }
 
-// coverOf returns a function that finds the fewest paths which contain some outputs, and no file of the user.
+// coverOf returns a function that collapses a set of outputs into the fewest paths that contain
+// them all, without including any of the user's files.
 func (r *Record) coverOf(tree *worktree.Tree) func(files map[string]Job) []string {
+	// Mark the directories that contain anything other than outputs.
 	used := map[string]bool{".": true}
 	add := func(name string) {
 		for ; !used[name]; name = path.Dir(name) {
@@ -297,6 +307,8 @@ func (r *Record) coverOf(tree *worktree.Tree) func(files map[string]Job) []strin
 	return func(files map[string]Job) []string {
 		tops := map[string]bool{}
 		for name := range files {
+			// Climb to the highest unmarked directory, except under a path whose contents were not
+			// listed.
 			listed := !slices.ContainsFunc(unknown, func(dir string) bool { return strings.HasPrefix(name, dir+"/") })
 			for listed && !used[path.Dir(name)] {
 				name = path.Dir(name)

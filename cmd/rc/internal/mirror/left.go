@@ -14,15 +14,15 @@ import (
 	"rcd/internal/worktree"
 )
 
-// maxCounted limits the entries that are read for the size of one path. A data set can have millions.
+// maxCounted limits how many entries are read to measure one path. A dataset can contain millions.
 const maxCounted = 50_000
 
 // Left describes an ignored path, which is not uploaded.
 type Left struct {
-	Path  string `json:"path"` // that of a directory ends with a slash
+	Path  string `json:"path"` // ends with a slash for a directory
 	Bytes int64  `json:"bytes"`
-	More  bool   `json:"more,omitempty"` // it has too many files to count them all
-	Line  string `json:"line"`           // for .rcignore, to send it
+	More  bool   `json:"more,omitempty"` // Bytes is a lower bound; see maxCounted
+	Line  string `json:"line"`           // the .rcignore line that includes the path
 }
 
 // LeftBehind returns a tree's ignored paths, largest first. It omits volumes, Python bytecode, and
@@ -38,8 +38,9 @@ func LeftBehind(tree *worktree.Tree) (all []Left) {
 	return all
 }
 
-// inEnvironment reports whether a path is in a virtual or conda environment. uv ignores an
-// environment from inside, so the ignored paths can be its entries.
+// inEnvironment reports whether a path is in a virtual or conda environment. It checks parent
+// directories too, because uv puts a .gitignore inside the environment, which ignores the entries
+// rather than the directory.
 func inEnvironment(root, name string) bool {
 	for name = path.Clean(name); name != "."; name = path.Dir(name) {
 		if dir := filepath.Join(root, name); contains(dir, "pyvenv.cfg") || contains(dir, "conda-meta") {
@@ -53,7 +54,8 @@ func inEnvironment(root, name string) bool {
 func measure(tree *worktree.Tree, name string) Left {
 	left, count := Left{Path: name}, 0
 	top := filepath.Join(tree.Dir, name)
-	_ = filepath.WalkDir(top, func(file string, e fs.DirEntry, err error) error { // what cannot be read has no size
+	// Unreadable entries count as empty.
+	_ = filepath.WalkDir(top, func(file string, e fs.DirEntry, err error) error {
 		switch count++; {
 		case count > maxCounted:
 			left.More = true
@@ -81,7 +83,7 @@ func onlyVolumes(tree *worktree.Tree, name string) bool {
 	if !slices.ContainsFunc(tree.Volumes, func(v string) bool { return strings.HasPrefix(v, name+"/") }) {
 		return tree.InVolume(name)
 	}
-	entries, _ := os.ReadDir(filepath.Join(tree.Dir, name)) // what cannot be read cannot be sent
+	entries, _ := os.ReadDir(filepath.Join(tree.Dir, name)) // unreadable entries are never sent
 	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !onlyVolumes(tree, name+"/"+e.Name()) })
 }
 
@@ -122,9 +124,10 @@ func AppendCommand(dir string, lines ...string) string {
 	return strings.Join(append(words, ">>", word(file)), " ")
 }
 
-// word returns an absolute path for the user's shell: relative, if it is below the working directory.
+// word formats an absolute path as a shell argument, making it relative if it is under the working
+// directory.
 func word(name string) string {
-	here, _ := os.Getwd() // without it, the path stays absolute
+	here, _ := os.Getwd() // on error, the path stays absolute
 	here, _ = filepath.EvalSymlinks(here)
 	if short, err := filepath.Rel(here, name); err == nil && filepath.IsLocal(short) && short != "." && short[0] != '-' {
 		name = short

@@ -10,8 +10,8 @@ import (
 
 // This file records which contents came from jobs, and which directories jobs write to.
 
-// maxOrigins limits the remembered contents to about 10 MB of the record. Current outputs are
-// recognized regardless.
+// maxOrigins limits Record.Origins to about 10 MB. Current outputs are recognized regardless of the
+// limit.
 const maxOrigins = 100_000
 
 // origin describes file contents that a job produced.
@@ -21,9 +21,9 @@ type origin struct {
 	Seen  int64 // when the contents were last fetched or in place, in Unix seconds
 }
 
-// Remember records that contents (see ContentsOf) came from a job, although the file is not in its
-// place. If the user moves or copies the file to an output directory, the next submission makes it
-// an output. Add implies Remember.
+// Remember records that contents (see ContentsOf) came from a job, for a result that was not saved
+// at its project path. If the user moves or copies the file into an output directory, the next
+// submission adopts it as an output. Add implies Remember.
 func (r *Record) Remember(by Job, contents string, size int64) {
 	r.addOrigin(by, contents, size)
 	r.setAside[by.ID] = true
@@ -68,7 +68,8 @@ func (r *Record) rememberAsideDirs() {
 	}
 }
 
-// expireOrigins forgets the contents and directories that have been gone the longest.
+// expireOrigins drops origins and output directories that were not seen within the retention
+// period, and then the oldest origins beyond maxOrigins.
 func (r *Record) expireOrigins() {
 	oldest := time.Now().Add(-retention).Unix()
 	maps.DeleteFunc(r.OutputDirs, func(_ string, seen int64) bool { return seen < oldest })

@@ -11,10 +11,11 @@ import (
 	"rcd/internal/worktree"
 )
 
-// This file keeps secrets private that the user enters into a placeholder which a job created.
+// A job may create a configuration template that the user then fills in with secrets. This file
+// prevents such outputs from being uploaded.
 
 var (
-	// settingsExtensions are those of files that people fill in by hand.
+	// settingsExtensions lists the extensions of files that people typically edit by hand.
 	settingsExtensions = []string{"", ".cfg", ".conf", ".ini", ".json", ".local", ".properties", ".py", ".sh", ".toml", ".txt", ".yaml", ".yml"}
 	secretWords        = strings.Fields("apikey auth credential credentials creds key keys password passwords secret secrets token")
 )
@@ -32,11 +33,11 @@ func looksSecret(name string) bool {
 	return hasSecretWord && slices.Contains(settingsExtensions, ext)
 }
 
-// isFilledIn reports whether the user edited an output that may be meant for secrets: one with such a
-// name, or a private copy outside the output directories.
+// isFilledIn reports whether the user has edited an output that may now contain secrets: either its
+// name suggests secrets, or it is a copy that the user made outside the output directories.
 func (r *Record) isFilledIn(name string) bool {
 	output, touchedCopy := r.Outputs[name], false
-	if output.Outside { // it may be a large model, so its version is compared first
+	if output.Outside { // compare size and time first, to avoid hashing a large model
 		info, err := r.root.Lstat(name)
 		touchedCopy = err == nil && (info.Size() != output.Size || info.ModTime().UnixNano() != output.Modified)
 	}

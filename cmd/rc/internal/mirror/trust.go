@@ -11,8 +11,9 @@ import (
 	"rcd/internal/worktree"
 )
 
-// ErrUntrusted is wrapped by the error for a record that may have come with a repository. A record
-// decides which ignored files are sent and deleted, so rc neither reads nor writes such a record.
+// ErrUntrusted indicates a mirror record that may have come from a cloned repository. The record
+// determines which ignored files are uploaded and deleted, so rc neither reads nor writes an
+// untrusted one.
 var ErrUntrusted = errors.New("cannot trust this project's --mirror metadata")
 
 // checkTrusted returns an error if the record of a project is behind a symlink or tracked by git.
@@ -30,7 +31,7 @@ func checkTrusted(ctx context.Context, dir string) error {
 	if tracked, err := worktree.TracksRecord(ctx, dir); !tracked {
 		return err
 	}
-	remove := worktree.RecordFile // another program may keep files beside it
+	remove := worktree.RecordFile // not all of .rc, which another program may use
 	if _, err := os.Lstat(filepath.Join(dir, worktree.RecordDir, ".git")); err == nil {
 		remove = worktree.RecordDir
 	}

@@ -15,12 +15,13 @@ import (
 	"rcd/model"
 )
 
-// This file writes the rc volume add commands that size limits lead to.
+// This file suggests rc volume add commands for data that is too large to upload or is outside the
+// project.
 
 // wayGap separates the alternatives in a message.
 const wayGap = "   "
 
-// VolumeHost is where a new volume should be.
+// VolumeHost identifies the host to suggest for a new volume.
 type VolumeHost struct {
 	Name  string // "" if rc volume add needs no --on
 	Local bool   // the host is this machine
@@ -90,8 +91,8 @@ func isSource(name string) bool {
 	return slices.Contains([]string{".py", ".sh", ".ipynb", ".jl", ".R"}, ext) || slices.Contains(nativeSources, ext)
 }
 
-// dirOf returns the highest directory of a path that can be a volume, or "". The path of a
-// directory ends with a slash.
+// dirOf returns the highest directory in name's path that can become a volume, or "". If name is
+// itself a directory, it must end with a slash.
 func (p *volumePlan) dirOf(name string) string {
 	for _, dir := range lineage(path.Dir(name)) {
 		if p.blocked[dir] {
@@ -113,7 +114,8 @@ func (p *volumePlan) add(name string, written bool) {
 	}
 }
 
-// shrink adds the largest directories until the rest of the tree is within a limit.
+// shrink adds directories to the plan, largest first, until the remaining files total at most limit
+// bytes.
 func (p *volumePlan) shrink(limit int64) {
 	sizes, written := map[string]int64{}, map[string]bool{}
 	var rest int64
@@ -142,7 +144,7 @@ func (p *volumePlan) shrink(limit int64) {
 
 // command returns one shell command that adds volumes at paths of the project in root.
 func (a Advisor) command(root string, names []string, host VolumeHost, flags func(name string) string) string {
-	here, _ := os.Getwd() // without it, the command changes to the project
+	here, _ := os.Getwd() // on error, the command starts with a cd to the project
 	here, _ = filepath.EvalSymlinks(here)
 	worksHere := !a.Elsewhere && (here == root || hasProjectFile(here))
 	var steps []string
@@ -186,8 +188,8 @@ func contains(dir, name string) bool {
 
 func noFlags(string) string { return "" }
 
-// ways returns the advice for a plan. rc cannot tell prepared data from checkpoints, so it offers
-// both forms, the likelier one first.
+// ways formats a plan as labeled commands. rc cannot tell datasets from checkpoints, so it suggests
+// both a plain volume and an output volume, the likelier one first.
 func (a Advisor) ways(p *volumePlan, jobID string) string {
 	dirs := slices.Sorted(maps.Keys(p.dirs))
 	if len(dirs)+len(p.tree.Volumes) > model.MaxVolumes {
@@ -242,10 +244,10 @@ func readOnlyDir(dir string) string {
 	return " --dir " + textfmt.ShellWord(filepath.ToSlash(dir)) + " --ro"
 }
 
-// ForSize advises on a project that the cluster cannot store.
+// ForSize suggests volumes for a project that is too large for the cluster to store.
 func (a Advisor) ForSize(tree *worktree.Tree) string {
 	limit := a.limit()
-	if tree.Bytes <= limit { // a disk or the user's share is full
+	if tree.Bytes <= limit { // a full disk or the user's storage quota caused the rejection
 		limit = max(tree.Bytes/2, worthAVolume)
 	}
 	p := newVolumePlan(tree, noOutputs)
@@ -256,7 +258,8 @@ func (a Advisor) ForSize(tree *worktree.Tree) string {
 // worthAVolume is the size below which a project is probably just code.
 const worthAVolume = 16 << 20
 
-// ForResults advises on large files that a job wrote. The path of a directory ends with a slash.
+// ForResults suggests volumes for large files that a job wrote. Directories in names must end with
+// a slash.
 func (a Advisor) ForResults(tree *worktree.Tree, jobID string, names []string) string {
 	p := newVolumePlan(tree, noOutputs)
 	for _, name := range names {
@@ -290,6 +293,7 @@ func (a Advisor) ForIgnored(tree *worktree.Tree, name, label string) string {
 	if !own.fits(room) {
 		return a.ways(p, "")
 	}
+	// The path fits but its directory does not, so suggest both options.
 	lines := directoryLines(tree, name)
 	if lines == nil {
 		lines = []string{own.Line}
@@ -303,7 +307,7 @@ func (a Advisor) ForLink(tree *worktree.Tree, name string) string {
 	if _, err := os.Readlink(link); err != nil {
 		return ""
 	}
-	target, _ := filepath.EvalSymlinks(link) // Stat fails too
+	target, _ := filepath.EvalSymlinks(link) // on error, Stat fails below
 	relative, _ := filepath.Rel(tree.Dir, target)
 	if info, err := os.Stat(target); err != nil || !info.IsDir() || filepath.IsLocal(relative) {
 		return ""
@@ -311,8 +315,8 @@ func (a Advisor) ForLink(tree *worktree.Tree, name string) string {
 	return a.ForOutside(tree.Dir, name, target)
 }
 
-// ForOutside advises on the local directory source, which is outside the project in root, and which
-// jobs expect at mountPoint.
+// ForOutside suggests volumes that make source available to jobs at mountPoint. source is a local
+// directory outside the project at root.
 func (a Advisor) ForOutside(root, mountPoint, source string) string {
 	names, host := []string{mountPoint}, a.host("")
 	label, owner := "Read it from a shared disk: ", VolumeHost{}
@@ -328,14 +332,15 @@ func (a Advisor) ForNew(root, mountPoint string) string {
 	return "Keep data on the host: " + a.command(root, []string{mountPoint}, a.host(""), noFlags)
 }
 
-// ForProject returns lines about the data of a project that only volumes can provide. left is the
-// result of LeftBehind.
+// ForProject returns advice about project data that requires a volume, because it is too large or
+// is linked from outside the project. left is the result of LeftBehind.
 func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {
 	if tree.Bytes > worthAVolume && tree.Bytes > a.limit() {
 		lines = append(lines, fmt.Sprintf("the files exceed the limit of %s. %s", textfmt.Size(a.limit()), a.ForSize(tree)))
 	}
 	p := newVolumePlan(tree, noOutputs)
-	parts := map[string]Left{} // a pattern such as *.jpg ignores a data set file by file
+	// Total the sizes by directory, because a pattern such as *.jpg ignores a dataset file by file.
+	parts := map[string]Left{}
 	for _, l := range left {
 		if isInstallation(tree.Dir, l.Path) || InFetchedDir(tree.Dir, l.Path) {
 			continue
