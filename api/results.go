@@ -66,7 +66,7 @@ func (v *view) storedResults(r *http.Request, who Identity) (any, error) {
 	return layer, nil
 }
 
-// partsOf returns the bundles of a version of ranks, those of later attempts first.
+// partsOf returns each rank's bundle for the selected version of its results, latest attempt first.
 func partsOf(ranks []*model.Job, of versionOf, part model.Part) (parts []model.LayerPart) {
 	for _, j := range ranks {
 		if version, _ := of(new(j.WorkState())); version != nil && version.Bundle != nil {
@@ -85,14 +85,15 @@ func (v *view) layers(r *http.Request, who Identity) (any, error) {
 	return wire.Layers{Layers: append([]model.Layer{}, v.Layers(job)...), Members: v.membersTable(job)}, nil
 }
 
-// maxMembersTable limits wire.MembersFile with values, in bytes. A value is repeated in each row, so a small array
-// could otherwise fill the memory of a controller.
+// maxMembersTable is the size in bytes above which wire.MembersFile omits the axis columns. Axis
+// values repeat in every row, so even a small array could otherwise exhaust a controller's memory.
 const maxMembersTable = 16 << 20
 
 // memberColumns are the first columns of wire.MembersFile.
 var memberColumns = []string{"job", "array", "state", "exit_code"}
 
-// membersTable returns the content of wire.MembersFile for the sources of a job, or "" if none is an array.
+// membersTable returns the contents of wire.MembersFile, a CSV table of the array members whose
+// results reader starts with. It returns "" if reader depends on no array's results.
 func (v *view) membersTable(reader *model.Job) string {
 	arrays := slices.DeleteFunc(slices.Clone(reader.From), func(d model.Dependency) bool { return !d.Array })
 	if len(arrays) == 0 {
@@ -105,7 +106,7 @@ func (v *view) membersTable(reader *model.Job) string {
 	return text
 }
 
-// axisNames returns the names of the values of arrays, each once.
+// axisNames returns the distinct axis names of the given job arrays.
 func (v *view) axisNames(arrays []model.Dependency) (names []string) {
 	for _, d := range arrays {
 		a := v.Array(d.Job)
@@ -121,7 +122,8 @@ func (v *view) axisNames(arrays []model.Dependency) (names []string) {
 	return names
 }
 
-// membersCSV returns a row for each member, with the values that have these names. It stops soon after maxMembersTable.
+// membersCSV formats one row per array member, with a column for each axis in names. It returns an
+// incomplete table once the text exceeds maxMembersTable.
 func (v *view) membersCSV(reader *model.Job, arrays []model.Dependency, names []string) string {
 	var text strings.Builder
 	w, row := csv.NewWriter(&text), slices.Clone(memberColumns)
@@ -155,7 +157,7 @@ func (v *view) membersCSV(reader *model.Job, arrays []model.Dependency, names []
 	return text.String()
 }
 
-// resultsObject responds with an object of the results of a job.
+// resultsObject serves one object from a job's stored results.
 func (s *server) resultsObject(w http.ResponseWriter, r *http.Request, who Identity) error {
 	var sum bundle.Sum
 	if err := cmp.Or(s.ifHalted(), sumIn(r, "sum", &sum)); err != nil {
@@ -168,7 +170,7 @@ func (s *server) resultsObject(w http.ResponseWriter, r *http.Request, who Ident
 	return s.sendObject(w, r, source, r.PathValue("bundle"), sum)
 }
 
-// jobWithResults returns the job that has stored the bundle of a request, if the caller may read it.
+// jobWithResults authorizes a results download and returns the job that produced the bundle.
 func (v *view) jobWithResults(r *http.Request, who Identity) (*model.Job, error) {
 	reader, err := v.jobWithFiles(r, who)
 	if err != nil {
@@ -200,7 +202,7 @@ func (v *view) mayReadBundle(who Identity, reader, source *model.Job, id string)
 	})
 }
 
-// storedID returns the ID of the bundle with the results of a job, or "".
+// storedID returns the bundle ID of a job's latest stored results, or "" if there are none.
 func storedID(j *model.Job) string {
 	if j.Work == nil || j.Work.Stored == nil || j.Work.Stored.Bundle == nil {
 		return ""
@@ -208,7 +210,8 @@ func storedID(j *model.Job) string {
 	return j.Work.Stored.Bundle.ID
 }
 
-// findEvicted sets Evicted in a submit, so that the hosts store these results again.
+// findEvicted fills body.Evicted with the result bundles that the submitted jobs depend on but the
+// controllers no longer store, so that the hosts upload them again.
 func (s *server) findEvicted(ctx context.Context, who Identity, body *command.JobEnqueue) error {
 	bundles, ok := s.backend.(ResultsBackend)
 	specs := slices.Clip(body.Jobs)
@@ -234,7 +237,8 @@ func (s *server) findEvicted(ctx context.Context, who Identity, body *command.Jo
 	return nil
 }
 
-// storedSources returns the bundles of the sources that have ended, by owner. The lease table rejects those of others.
+// storedSources returns the result bundles of the finished jobs that specs depend on, grouped by
+// owner. It skips other users' jobs, because the lease table rejects such dependencies.
 func (v *view) storedSources(who Identity, specs []model.JobSpec) map[string][]bundle.Sum {
 	ids, seen := map[string][]bundle.Sum{}, map[uint64]bool{}
 	for i := range specs {

@@ -9,49 +9,49 @@ import (
 	"rcd/wire"
 )
 
-// The errors of a BundleBackend wrap one of these, or bundle.ErrInvalid for a manifest or an object that
-// no client sends. Their texts are complete messages for the user. After any other error, the caller
-// retries.
+// A BundleBackend error wraps one of these errors, or bundle.ErrInvalid for a malformed manifest or
+// object. Such errors can be shown to the user as they are. Callers should retry after any other
+// error.
 var (
-	// ErrBundleTooLarge means that a bundle exceeds the setting for one bundle.
+	// ErrBundleTooLarge means that a bundle exceeds the configured size limit.
 	ErrBundleTooLarge = errors.New("the files are too large")
-	// ErrBundleShare means that the other bundles of the owner leave too little of the owner's share.
+	// ErrBundleShare means that a bundle does not fit in the rest of its owner's storage share.
 	ErrBundleShare = errors.New("your share of the space for files is used")
-	// ErrBundleNoRoom means that fewer than a majority of the voters have room for a bundle.
+	// ErrBundleNoRoom means that no quorum of controllers has enough disk space for a bundle.
 	ErrBundleNoRoom = errors.New("the controllers have no room for the files")
-	// ErrBundleMissing means that the upload must begin again.
+	// ErrBundleMissing means that a bundle is not stored, so the client must restart the upload.
 	ErrBundleMissing = errors.New("the files are not stored on the controllers")
-	// ErrBundleLost means that every member has responded that it lacks an object.
+	// ErrBundleLost means that every controller has confirmed that it lacks an object.
 	ErrBundleLost = errors.New("no controller has the files of the job")
 	// ErrNotInBundle means that the manifest does not list an object.
 	ErrNotInBundle = errors.New("the object is not a part of the bundle")
 )
 
-// BundleBackend is a Backend that stores bundles. owner is any text that differs between owners. Every
-// method may be called concurrently, can be repeated, and returns soon after its context ends. Only the
-// leader calls the first four.
+// BundleBackend is a Backend that stores bundles. owner is an opaque key that identifies the
+// bundle's owner. All methods are idempotent, are safe for concurrent use, and return promptly when
+// their context is canceled. Followers call only BundleObject.
 type BundleBackend interface {
-	// BeginBundle checks the limits, reserves room, and returns the objects that are to be uploaded. The
-	// ID of the bundle is the sum of the manifest.
+	// BeginBundle starts an upload. It checks the limits, reserves disk space, and returns the
+	// objects that the client must send. The bundle ID is the manifest's checksum.
 	BeginBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, err error)
 
-	// PutBundleObject checks and stores an object of a bundle that was begun.
+	// PutBundleObject verifies and stores one object. Call BeginBundle first.
 	PutBundleObject(ctx context.Context, owner string, id, sum bundle.Sum, object []byte) error
 
-	// StoreBundle makes the other voters fetch an uploaded bundle. It returns when a majority has it on
-	// disk, at the latest after a few seconds.
+	// StoreBundle tells the other voters to fetch an uploaded bundle. It returns once a quorum has
+	// the bundle on disk, or after a few seconds with the progress so far.
 	StoreBundle(ctx context.Context, owner string, id bundle.Sum) (BundleProgress, error)
 
 	// ConfirmBundle returns the size of the files if a quorum has the bundle on disk. Those
 	// controllers retain it for a few minutes, so that the caller can submit the job that uses it.
 	ConfirmBundle(ctx context.Context, owner string, id bundle.Sum) (bytes int64, err error)
 
-	// BundleObject returns a checked object of a bundle, from this or another controller. The manifest is
-	// the object whose sum is id.
+	// BundleObject returns a verified object, fetching it from another controller if necessary. To
+	// read the manifest, pass id as sum.
 	BundleObject(ctx context.Context, owner string, id, sum bundle.Sum) ([]byte, error)
 }
 
-// ResultsBackend is a BundleBackend that stores the results of jobs, too.
+// ResultsBackend is a BundleBackend that also stores job results.
 type ResultsBackend interface {
 	BundleBackend
 
@@ -60,16 +60,17 @@ type ResultsBackend interface {
 	MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) ([]bundle.Sum, error)
 }
 
-// LastCopyBackend is a ResultsBackend that protects the last copies of results. Only the leader calls its methods.
+// LastCopyBackend is a ResultsBackend that protects last copies: results that no longer exist on
+// any host. Only the leader calls its methods.
 type LastCopyBackend interface {
 	ResultsBackend
 
-	// BeginNeededBundle is BeginBundle for files that an unfinished job needs. If nothing else makes room, it
-	// evicts last copies, and records that in the lease table.
+	// BeginNeededBundle is like BeginBundle for files that an unfinished job needs. As a last
+	// resort, it frees space by evicting last copies, and records the eviction in the lease table.
 	BeginNeededBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, err error)
 
-	// CheckBundle returns nil if a majority of the voters has a bundle on disk. These evict it only after they
-	// have read the lease table again.
+	// CheckBundle returns nil if a quorum has the bundle on disk. Those controllers will not evict
+	// the bundle without first rereading the lease table.
 	CheckBundle(ctx context.Context, owner string, id bundle.Sum) error
 }
 
@@ -101,6 +102,6 @@ type PurgeBackend interface {
 // BundleProgress is the result of BundleBackend.StoreBundle.
 type BundleProgress struct {
 	Stored bool
-	// Bytes is how much of Total, the size of the objects, a majority of the voters has.
+	// Total is the size of all objects, and Bytes is how much of that a quorum has received.
 	Bytes, Total int64
 }

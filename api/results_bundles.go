@@ -23,11 +23,12 @@ import (
 )
 
 const (
-	// maxUploads limits concurrent requests that store bundles, because their objects (up to 1 MiB) are in
-	// memory. They have slots of their own, so that an upload never delays a submit.
+	// maxUploads limits concurrent upload requests, each of which holds an object of up to 1 MiB in
+	// memory. Uploads have a separate limit so that they never delay job submissions.
 	maxUploads = 128
 
-	// objectDeadline limits each piece of an object. A laptop sends several at once over a slow link.
+	// objectDeadline is the timeout for transferring each chunk of an object. It is generous
+	// because a client may send several objects concurrently over a slow link.
 	objectDeadline = 2 * time.Minute
 )
 
@@ -63,7 +64,7 @@ func (s *server) bundleRoutes() []route {
 	}
 }
 
-// uploadStep is one request of an upload. id and sum are zero if its path does not have them.
+// uploadStep describes one request in an upload. id and sum are zero if the URL path omits them.
 type uploadStep struct {
 	owner   string
 	id, sum bundle.Sum
@@ -71,10 +72,11 @@ type uploadStep struct {
 	claim   roomClaim
 }
 
-// uploadOwner returns the owner of the bundle of a request, if its caller may store it. It runs on the leader.
+// uploadOwner authorizes an upload request and returns the bundle owner's key. It runs on the
+// leader.
 type uploadOwner func(context.Context, *http.Request, Identity) (string, error)
 
-// ownUpload is the uploadOwner for the files of a submit.
+// ownUpload is the uploadOwner for project files, which belong to the user who uploads them.
 func ownUpload(_ context.Context, r *http.Request, who Identity) (string, error) {
 	submitter := submitterOf(who, r.URL.Query().Get("submitter"))
 	if submitter == "" || !utf8.ValidString(submitter) || model.CheckSubmitter(submitter) != nil {
@@ -83,8 +85,8 @@ func ownUpload(_ context.Context, r *http.Request, who Identity) (string, error)
 	return model.OwnerKey(who.Scope, submitter), nil
 }
 
-// upload returns the handler of a step, which the leader executes. Steps can be repeated, so they need no
-// request ID.
+// upload returns a handler that runs one upload step on the leader. Steps are idempotent, so they
+// need no request ID.
 func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, BundleBackend, uploadStep) (any, error)) handler {
 	return within(s.uploads, func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		body, err := readObject(w, r)
@@ -96,7 +98,8 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 			return badRequest("the body is %v; send the object without Content-Encoding", err)
 		}
 		if r.Method == http.MethodPut {
-			r = r.WithContext(compress.WithObject(r.Context(), body)) // for its way to the leader
+			// Allow the object to be compressed if it is forwarded to the leader.
+			r = r.WithContext(compress.WithObject(r.Context(), body))
 		}
 		step := uploadStep{body: body}
 		if err := cmp.Or(sumIn(r, bundleInPath(r), &step.id), sumIn(r, "sum", &step.sum)); err != nil {
@@ -123,6 +126,7 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 			return s.writeForwarded(w, r, c, try)
 		}
 		rep, err := s.retry(w, r, c, try)
+		// An unknown outcome is harmless here, because the client can safely repeat the step.
 		if errors.Is(err, error(errOutcomeUnknown)) {
 			return refuse(wire.CodeNotReady, "the leader failed during the upload; send the request again")
 		}
@@ -133,7 +137,8 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 	})
 }
 
-// bundleInPath returns the name of the bundle in the path of an upload. Below a job, id is that of the job.
+// bundleInPath returns the name of the path parameter that holds the bundle ID. Under /v1/jobs/,
+// "id" is already taken by the job ID.
 func bundleInPath(r *http.Request) string {
 	if strings.HasPrefix(r.URL.Path, "/v1/jobs/") {
 		return "bundle"
@@ -141,7 +146,7 @@ func bundleInPath(r *http.Request) string {
 	return "id"
 }
 
-// readObject is readBody for an object.
+// readObject is like readBody, but applies the size limit and timeout for bundle objects.
 func readObject(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	control := http.NewResponseController(w)
 	in, stop := arrivingBody(w, r, objectDeadline)
@@ -160,7 +165,7 @@ func readObject(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	return body.Bytes(), nil
 }
 
-// sumIn reads a part of the path, if the route has it.
+// sumIn parses the named path parameter as a checksum. It does nothing if the parameter is absent.
 func sumIn(r *http.Request, name string, into *bundle.Sum) (err error) {
 	if text := r.PathValue(name); text != "" {
 		if *into, err = bundle.ParseSum(text); err != nil {
@@ -185,7 +190,8 @@ func beginBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (a
 	if err != nil {
 		return nil, err
 	}
-	if len(missing) == 0 { // an unchanged tree needs one request
+	// With nothing to upload, finish now to save the client a round trip.
+	if len(missing) == 0 {
 		return storeBundle(ctx, bundles, step)
 	}
 	state := wire.BundleState{ID: step.id.String()}
@@ -211,13 +217,14 @@ func storeBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (a
 var errBundleUnsupported = refuse(wire.CodeBundleUnsupported,
 	"a controller has an older version of rcd, so the cluster cannot store files; upgrade all controllers, or submit the job without a bundle")
 
-// usableBundles returns the store of bundles if the lease table accepts jobs that name one.
+// usableBundles returns the bundle backend, or an error if the cluster does not support bundles
+// yet.
 func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 	bundles, ok := s.backend.(BundleBackend)
 	if !ok {
 		return nil, errBundleUnsupported
 	}
-	// The level never falls, so the usual request does not wait for a read.
+	// The feature level never decreases, so try the local state before a consistent read.
 	for _, stale := range []bool{true, false} {
 		v, err := s.viewOnce(ctx, ReadOptions{Stale: stale})
 		if err != nil {
@@ -233,7 +240,8 @@ func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 	return nil, errBundleUnsupported
 }
 
-// bundleError converts an error of a BundleBackend. None of them leaves the outcome of a submit unknown.
+// bundleError converts a BundleBackend error to an API error. It never reports an unknown outcome,
+// because no job is submitted after such an error.
 func bundleError(err error) error {
 	code := wire.CodeNotReady
 	switch {
@@ -257,8 +265,9 @@ func bundleError(err error) error {
 	return refuse(code, "%v", err)
 }
 
-// confirmBundles refuses jobs unless a majority has their bundles on disk, for their owners, and sets the
-// sizes of the bundles. A repeated request passes, because it creates no job.
+// confirmBundles verifies that a quorum has each job's bundle on disk under the job's owner, and
+// fills in the bundle sizes. A retry of an accepted request always passes, because it creates no
+// job.
 func (s *server) confirmBundles(ctx context.Context, c *call, specs []model.JobSpec, requests ...command.Request) error {
 	if !slices.ContainsFunc(specs, func(spec model.JobSpec) bool { return spec.Bundle != nil }) {
 		return nil
@@ -275,7 +284,9 @@ func (s *server) confirmBundles(ctx context.Context, c *call, specs []model.JobS
 		return err
 	}
 	refused := confirmEach(ctx, bundles, c.who, specs)
-	if refused != nil { // a new leader may not have applied the first request yet
+	// Check again with a consistent read: a new leader may not have applied the original request
+	// yet.
+	if refused != nil {
 		if known, err := repeated(ReadOptions{}); known || (err != nil && ctx.Err() == nil) {
 			return err
 		}
@@ -306,8 +317,9 @@ func confirmEach(ctx context.Context, bundles BundleBackend, who Identity, specs
 	return nil
 }
 
-// withoutBundle returns a request as it is compared with a repetition, and whether it had a bundle. Another
-// checkout of the same files is another bundle, and a client of an older cluster sends Files instead.
+// withoutBundle normalizes a request for comparison with a retry, and reports whether it had a
+// bundle. The bundle must be ignored: a fresh checkout of the same files has a different bundle ID,
+// and clients send Files instead to an older cluster.
 func withoutBundle(in wire.SubmitRequest) (_ wire.SubmitRequest, had bool) {
 	if had = in.Bundle != nil; had {
 		in.Bundle, in.Files = nil, true
@@ -316,7 +328,7 @@ func withoutBundle(in wire.SubmitRequest) (_ wire.SubmitRequest, had bool) {
 	return in, had
 }
 
-// bundleObject responds with an object of the bundle of a job.
+// bundleObject serves one object from a job's uploaded project files.
 func (s *server) bundleObject(w http.ResponseWriter, r *http.Request, who Identity) error {
 	var sum bundle.Sum
 	if err := cmp.Or(s.ifHalted(), sumIn(r, "sum", &sum)); err != nil {
@@ -329,8 +341,8 @@ func (s *server) bundleObject(w http.ResponseWriter, r *http.Request, who Identi
 	return s.sendObject(w, r, job, job.Bundle.ID, sum)
 }
 
-// allowedRead returns the job that allow finds. The state of this controller is enough to allow a read, so that
-// hosts also fetch without a leader.
+// allowedRead runs the authorization check allow and returns its job. It tries the local state
+// first, so that hosts can download files even when there is no leader.
 func (s *server) allowedRead(r *http.Request, allow func(*view) (*model.Job, error)) (*model.Job, error) {
 	if v, err := s.viewOnce(r.Context(), ReadOptions{Stale: true}); err == nil {
 		if job, err := allow(v); err == nil {
@@ -344,7 +356,7 @@ func (s *server) allowedRead(r *http.Request, allow func(*view) (*model.Job, err
 	return allow(v)
 }
 
-// sendObject responds with an object of a bundle of a job.
+// sendObject writes one object from a job's bundle as the response.
 func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.Job, bundleID string, sum bundle.Sum) error {
 	bundles, ok := s.backend.(BundleBackend)
 	if !ok {
@@ -370,7 +382,7 @@ func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.J
 	return s.send(w, reply{status: http.StatusOK, raw: object, contentType: wire.ObjectMediaType, deadline: objectDeadline})
 }
 
-// jobWithBundle returns the job in the path of a request if the caller may read its bundle.
+// jobWithBundle is like jobWithFiles, but also requires the job to have uploaded project files.
 func (v *view) jobWithBundle(r *http.Request, who Identity) (*model.Job, error) {
 	job, err := v.jobWithFiles(r, who)
 	if err == nil && job.Bundle == nil {
@@ -379,8 +391,8 @@ func (v *view) jobWithBundle(r *http.Request, who Identity) (*model.Job, error) 
 	return job, err
 }
 
-// jobWithFiles returns the job in the path of a request if the caller may read its files. Administrators
-// are not exempt.
+// jobWithFiles returns the job in the URL path if the caller may read its files. Only the job's
+// owner and, while the job is active, its host may do so. Administrators are not exempt.
 func (v *view) jobWithFiles(r *http.Request, who Identity) (*model.Job, error) {
 	job, err := v.exactJob(r.PathValue("id"))
 	switch host := who.Role == model.RoleAgent; {

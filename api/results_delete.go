@@ -25,11 +25,13 @@ func (s *server) deleteResultsRoutes() []route {
 	}}
 }
 
-// recordWithin limits the wait for the entry of a deletion.
+// recordWithin is the timeout for committing a deletion's audit entry.
 const recordWithin = 2 * time.Second
 
-// deleteResults needs no entry and starts no copy, because both can fail while a disk is full. The lease table
-// learns of the deletion as of any other by a host: from its release, or from a job that needs the files.
+// deleteResults tells a finished job's hosts to delete its directories. Unless it purges, it
+// depends on neither a Raft log entry nor a file transfer job, because both can fail on a full
+// disk. As with any deletion on a host, the lease table finds out when the host releases the
+// results or another job needs them.
 func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResultsRequest) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
@@ -45,6 +47,7 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	if !owns && c.who.Role != model.RoleAdmin {
 		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s; only its owner, with the same token, or an administrator can delete its results", job.ID(), job.Submitter)
 	}
+	// Rank 0 stands for the whole multi-node job. A purge always covers all ranks.
 	ranks := []*model.Job{job}
 	if job.Rank == 0 || in.Purge {
 		ranks = v.Ranks(job)
@@ -63,6 +66,8 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	} else if err != nil {
 		s.Logger.Warn("the deletion is missing from the audit log", "job", job.Number, "err", err)
 	}
+	// Contact the hosts concurrently. Unreachable hosts and old agents are reported in the response
+	// and do not fail the request.
 	rankOn := v.ranksByHost(ranks)
 	hosts := slices.Sorted(maps.Keys(rankOn))
 	out, errs := wire.ResultsDeletion{JobID: job.ID(), Hosts: make([]wire.HostDeletion, len(hosts)), Purge: purged}, make([]error, len(hosts))
@@ -90,8 +95,8 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	return out, nil
 }
 
-// recordDeletion adds the entry for rc audit. A client repeats its request until the hosts are done, so the entry has
-// a request ID of its own.
+// recordDeletion records the deletion for rc audit. Clients repeat the request until all hosts are
+// done, so the request ID is derived from the job and user to avoid duplicate entries.
 func (s *server) recordDeletion(ctx context.Context, v *view, c *call, b *command.ResultsDelete) error {
 	request := command.Request{Scope: c.request().Scope, ID: storedRequestID("d:", model.JobID(b.Job)+" "+b.By)}
 	if v.FeatureLevel() < command.LevelResultsDelete || v.RequestFor(request.Scope, request.ID) != nil {
@@ -103,13 +108,13 @@ func (s *server) recordDeletion(ctx context.Context, v *view, c *call, b *comman
 	return err
 }
 
-// purge deletes the stored files of a job on the controllers. The lease table must give them up first, or
-// they would be fetched again.
+// purge deletes a job's files from the controllers. It records the purge in the lease table first,
+// because otherwise the controllers would restore the files from each other.
 func (s *server) purge(ctx context.Context, c *call, ranks []*model.Job, by string) (*wire.Purge, error) {
 	job := ranks[0]
 	bundles, ok := s.backend.(PurgeBackend)
 	if !ok {
-		return &wire.Purge{}, nil // it stores nothing
+		return &wire.Purge{}, nil // this backend stores no files
 	}
 	if _, err := s.viewAtLevel(ctx, command.LevelPurge, "purges"); err != nil {
 		return nil, err
@@ -145,7 +150,8 @@ func checkDeletable(ranks []*model.Job) error {
 	return nil
 }
 
-// ranksByHost returns the hosts of the cluster that may have a directory of some ranks, each with one of these.
+// ranksByHost maps each registered host that may hold a directory of these ranks, even from an
+// earlier attempt, to one such rank.
 func (v *view) ranksByHost(ranks []*model.Job) map[string]*model.Job {
 	rankOn := map[string]*model.Job{}
 	for _, j := range ranks {
@@ -165,7 +171,8 @@ func (v *view) ranksByHost(ranks []*model.Job) map[string]*model.Job {
 	return rankOn
 }
 
-// deleteOnHost also returns the error behind wire.DeletionHostAway.
+// deleteOnHost sends a deletion request to one host. On failure, it returns the state
+// wire.DeletionHostAway along with the underlying error.
 func (s *server) deleteOnHost(ctx context.Context, job *model.Job, host string, order *wire.DeleteOrder) (wire.HostDeletion, error) {
 	there := *job
 	there.Host = host

@@ -22,8 +22,8 @@ func (s *server) fetchedRoutes() []route {
 	}}
 }
 
-// resultsFetched writes no log entry, because rc run waits for the response, and a lost report only
-// keeps a directory for longer.
+// resultsFetched tells a job's hosts that the owner has downloaded the results. It bypasses the
+// Raft log because rc run waits for the response, and a lost report only delays cleanup.
 func (s *server) resultsFetched(ctx context.Context, c *call, in wire.FetchedRequest) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {

@@ -53,6 +53,7 @@ func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRel
 	return nil, checkVersions(ctx, bundles, job, versions)
 }
 
+// checkVersions verifies that a quorum stores every nonempty version of a job's results.
 func checkVersions(ctx context.Context, bundles LastCopyBackend, job *model.Job, versions []*model.Version) error {
 	for _, version := range versions {
 		if version.Bundle == nil {

@@ -9,12 +9,12 @@ import (
 	"rcd/wire"
 )
 
-// retryTime returns the end of a wait in cluster time.
+// retryTime returns the cluster time at which a retry stops waiting for an unreachable host.
 func (v *view) retryTime(w fsm.RetryWait) time.Time {
 	return wireTime(v.NowMS() + w.EndUptimeMS - v.UptimeMS())
 }
 
-// lastRetryWait returns the wait of the rank of a job that waits longest, or false if none waits.
+// lastRetryWait returns the wait that ends last among a job's ranks. ok is false if no rank waits.
 func (v *view) lastRetryWait(job *model.Job) (last fsm.RetryWait, ok bool) {
 	for _, w := range v.RetryWaits(job) {
 		if !ok || w.EndUptimeMS > last.EndUptimeMS {
@@ -32,8 +32,8 @@ func (v *view) retryAt(job *model.Job) *time.Time {
 	return nil
 }
 
-// describeRetryWait returns a text that follows the ID of the job, and the command that ends the wait. There is none
-// if it would not shorten the wait.
+// describeRetryWait returns a phrase to print after the job ID, and the command that stops the
+// wait. The command is empty if running it would not shorten the wait.
 func (v *view) describeRetryWait(w fsm.RetryWait) (text, command string) {
 	at := v.retryTime(w)
 	until := at.Format(time.RFC3339)
@@ -48,7 +48,8 @@ func (v *view) describeRetryWait(w fsm.RetryWait) (text, command string) {
 	return text, "rc change " + model.JobID(w.Job.FirstRank()) + " --stop-waiting"
 }
 
-// retryWaitText returns what rc why adds for a job that waits for a silent host, or "".
+// retryWaitText returns the clause that rc why appends if a job is waiting for an unreachable host,
+// or "" otherwise.
 func (v *view) retryWaitText(job *model.Job) string {
 	w, ok := v.lastRetryWait(job)
 	if !ok {
@@ -61,7 +62,8 @@ func (v *view) retryWaitText(job *model.Job) string {
 	return "; it " + text
 }
 
-// retryWaitProblems names the running jobs that wait for silent hosts. Those beyond maxNamed share one problem.
+// retryWaitProblems reports one problem per job that is waiting for an unreachable host. Jobs after
+// the first maxNamed are combined into a single problem.
 func (v *view) retryWaitProblems() (out []wire.Problem) {
 	var others []string
 	seen := map[uint64]bool{}

@@ -17,7 +17,8 @@ import (
 	"rcd/wire"
 )
 
-// servedRoutes are the routes for results that go from one host to another. Controllers only pass them on.
+// servedRoutes returns the routes for host-to-host result transfers. Controllers relay the data
+// without storing it.
 func (s *server) servedRoutes() []route {
 	return []route{
 		{
@@ -46,7 +47,8 @@ func (s *server) served(w http.ResponseWriter, r *http.Request, who Identity) er
 	return s.frames(w, r, who, s.parseServed)
 }
 
-// parseServed takes the host and the directory from the lease table, never from the request.
+// parseServed parses and authorizes a request for another host's results. The source host and
+// directory come from the lease table, so the caller cannot choose them.
 func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 	q := queryOf(r)
 	read := &wire.ServedRead{
@@ -71,7 +73,9 @@ func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 		return output{}, refuse(wire.CodeForbidden, "only the host of job %s can fetch these files, before the job runs; use rc cp", job.ID())
 	}
 	layers := v.Layers(job)
-	if read.Version == "" && len(read.Only) == 0 { // the host may list all names, as of stored results, to find the nearest
+	// As with stored results, the host may list all file names even if its job uses only some
+	// paths, so that it can find the closest match for a path.
+	if read.Version == "" && len(read.Only) == 0 {
 		for i := range layers {
 			layers[i].Only = nil
 		}
@@ -81,7 +85,8 @@ func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 		return output{}, refuse(wire.CodeResultsChanged, "no host serves these files to job %s; list its layers again", job.ID())
 	}
 	read.Owner = job.OwnerKey()
-	read.Part.Attempt = 0 // only the reader needs it, and a source of 0.6.0 rejects the field
+	// Only the receiving host needs Attempt, and a source host running 0.6.0 rejects the field.
+	read.Part.Attempt = 0
 	return output{job: job, index: v.Index(), served: read, query: r.URL.Query()}, nil
 }
 
@@ -101,7 +106,8 @@ func servedPart(layers []model.Layer, wanted model.LayerPart, only []string) (mo
 	return model.LayerPart{}, false
 }
 
-// openServed is openAttach for served results.
+// openServed connects to the host that serves the results. Like openAttach, it returns a function
+// that relays the stream to the caller's connection.
 func (s *server) openServed(ctx context.Context, want output) (func(net.Conn), error) {
 	there := *want.job
 	there.Host = want.served.Part.Host
@@ -131,7 +137,8 @@ func notServed(cause model.Unsaved) func(net.Conn) {
 	}
 }
 
-// fetchProgress requests the progress from the hosts of a job, so that it needs no log entries.
+// fetchProgress reports how much of its input a starting job has received from other hosts. It
+// queries the job's hosts directly, to keep progress updates out of the Raft log.
 func (s *server) fetchProgress(ctx context.Context, c *call) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
@@ -153,7 +160,7 @@ func (s *server) fetchProgress(ctx context.Context, c *call) (any, error) {
 	requests.Wait()
 	var sum wire.Fetch
 	for i, frame := range frames {
-		if errors.Is(errs[i], raftnode.ErrNotLeader) { // after another error, the host is away
+		if errors.Is(errs[i], raftnode.ErrNotLeader) { // other errors mean an unreachable host
 			return nil, errs[i]
 		}
 		if rank, err := frame.Fetch(); err == nil {

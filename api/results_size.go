@@ -11,8 +11,9 @@ import (
 	"rcd/wire"
 )
 
-// resultsSize requests the size of the results of a job from its hosts, to which only the leader is connected.
-// A size in the outcome would delay the next job by the time that the host needs to list the directory.
+// resultsSize asks a job's hosts for the size of its results. It runs on the leader, because only
+// the leader is connected to the hosts. Hosts do not report the size with the job's outcome, since
+// scanning the directory would delay the next job.
 func (s *server) resultsSize(ctx context.Context, c *call) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
@@ -32,7 +33,8 @@ func (s *server) resultsSize(ctx context.Context, c *call) (any, error) {
 	}
 	requests.Wait()
 	for _, err := range errs {
-		if errors.Is(err, raftnode.ErrNotLeader) { // after another error, the host is away or too old
+		// Any other error means that the host is unreachable or too old, so its size is unknown.
+		if errors.Is(err, raftnode.ErrNotLeader) {
 			return nil, err
 		}
 	}
@@ -60,7 +62,8 @@ func (s *server) sizeOnHost(ctx context.Context, v *view, job *model.Job) (wire.
 	return size, err
 }
 
-// sumOfSizes adds the sizes of ranks. A rank without a state is not known.
+// sumOfSizes totals the result sizes of a job's ranks. An empty State means that a rank's size is
+// unknown, which makes the total a lower bound.
 func sumOfSizes(sizes []wire.HostResults) wire.HostResults {
 	sum := wire.HostResults{Unchanged: len(sizes) > 0}
 	counted, deleted := 0, 0

@@ -14,7 +14,8 @@ import (
 	"rcd/wire"
 )
 
-// drainOf returns the drain of a host with its uploads, or nil. A host without contact has none in progress.
+// drainOf returns a host's drain status, including its pending result uploads, or nil if it has no
+// drain. Uploads on an unreachable host are listed as unsaved, not as in progress.
 func (v *view) drainOf(host string, drain *model.Drain) *wire.Drain {
 	out := wireDrain(drain)
 	if out == nil {
@@ -35,7 +36,8 @@ func (v *view) drainOf(host string, drain *model.Drain) *wire.Drain {
 	return out
 }
 
-// boundProblems lists the jobs that are bound to a host, one problem for each host.
+// boundProblems reports jobs that are pinned to a host by results that exist only there. It returns
+// one problem per host.
 func (v *view) boundProblems() (out []wire.Problem) {
 	for rest := v.BoundJobs(); len(rest) > 0; {
 		host, oldest := rest[0].BoundTo(), rest[0]
@@ -54,7 +56,7 @@ func (v *view) boundProblems() (out []wire.Problem) {
 	return out
 }
 
-// awayProblems names the jobs that wait for the files of silent hosts.
+// awayProblems reports queued jobs that are waiting for results on unreachable hosts.
 func (v *view) awayProblems() []wire.Problem {
 	var ids []string
 	var oldest *model.Job
@@ -76,7 +78,8 @@ func (v *view) awayProblems() []wire.Problem {
 	}}
 }
 
-// unstoredResults lists the results that only one host has. It reads all jobs, because an operator rarely needs it.
+// unstoredResults lists the results that exist only on the given host. It scans all jobs, which is
+// acceptable because operators rarely call it.
 func (v *view) unstoredResults(r *http.Request, _ Identity) (any, error) {
 	host := r.PathValue("id")
 	if v.Agent(host) == nil {
@@ -106,7 +109,8 @@ func (v *view) unstoredResults(r *http.Request, _ Identity) (any, error) {
 	return out, nil
 }
 
-// unstoredOf returns what the last attempt of a job has left only on its host, if it may have left something.
+// unstoredOf describes the files from a job's last attempt that may exist only on its host. ok is
+// false if there are none.
 func unstoredOf(j *model.Job) (out wire.UnstoredResults, ok bool) {
 	w := j.Work
 	if w.Run.EndedAtMS == 0 || j.NoResults {
@@ -133,7 +137,8 @@ func unstoredOf(j *model.Job) (out wire.UnstoredResults, ok bool) {
 	return out, paths || rest
 }
 
-// hasExpired estimates whether a host has deleted the files of a finished job. Hosts do not report that.
+// hasExpired estimates from the retention period whether the host has deleted a finished job's
+// files. Hosts do not report such deletions.
 func (v *view) hasExpired(j *model.Job) bool {
 	settings := v.Settings()
 	retentionMS := max(settings.KeepResults(), model.DefaultKeepResults.Milliseconds())
@@ -143,7 +148,7 @@ func (v *view) hasExpired(j *model.Job) bool {
 	return v.now.UnixMilli() > v.TimeAfter(j.FinishedAtMS, retentionMS)
 }
 
-// evictionShown is how long a status reports that a last copy was evicted.
+// evictionShown is how long rc status reports the eviction of the last copy of a job's results.
 const evictionShown = 7 * 24 * time.Hour
 
 // evictionProblems lists the jobs whose last copies were evicted, one problem for each user.

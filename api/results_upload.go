@@ -15,10 +15,10 @@ import (
 	"rcd/wire"
 )
 
-// saveWait is how long a read of a save waits for the report of the host.
+// saveWait is the long-poll timeout of awaitSave.
 const saveWait = 4 * time.Second
 
-// uploadRoutes are the routes with which a job requests that its results are stored, and its host stores them.
+// uploadRoutes returns the routes that jobs use for rc save and that hosts use to upload results.
 func (s *server) uploadRoutes() []route {
 	attempt := []parameter{
 		{"lease", "the attempt's lease number", uint64(0)},
@@ -76,7 +76,7 @@ func (s *server) save(ctx context.Context, c *call) (any, error) {
 	return wire.Save{Request: result.Jobs[0].WorkState().Requested}, nil
 }
 
-// awaitSave responds with the state of a save, when it has ended or after saveWait.
+// awaitSave waits up to saveWait for an rc save to finish, and responds with its state.
 func (s *server) awaitSave(w http.ResponseWriter, r *http.Request, who Identity) error {
 	ref, q := auth.Job(who), queryOf(r)
 	out := wire.Save{Request: uint32(q.int("request", 1, math.MaxUint32, 1))}
@@ -107,7 +107,8 @@ func (s *server) awaitSave(w http.ResponseWriter, r *http.Request, who Identity)
 	}
 }
 
-// saved returns what a request of a save has stored, or nil if the host has not answered it.
+// saved returns the results stored by the numbered save request. It returns nil while the save is
+// in progress, and an error if the save failed.
 func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error) {
 	switch w := j.WorkState(); {
 	case request > w.Requested:
@@ -124,7 +125,8 @@ func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error)
 	return stored, err
 }
 
-// addRestOfSave adds the files outside of the paths to the last save, as stored or as left out.
+// addRestOfSave accounts for files outside the result paths. It adds them to the totals if the last
+// save stored them, and otherwise reports them as unsaved.
 func addRestOfSave(stored *wire.StoredResults, w *model.Work) {
 	rest := w.SavedRest()
 	switch {
@@ -201,7 +203,7 @@ func hasFailureOf(w *model.Work, report *command.ResultsReport) bool {
 	return report.Unsaved == w.Unsaved
 }
 
-// ownerOfResults is the uploadOwner for a host.
+// ownerOfResults is the uploadOwner for results, which a host uploads on behalf of the job's owner.
 func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identity) (string, error) {
 	q := queryOf(r)
 	report := &command.ResultsReport{Request: uint32(q.int("request", 0, math.MaxUint32, 0))}
@@ -255,7 +257,8 @@ func checkResults(manifest []byte) error {
 	return err
 }
 
-// reportResults records the end of an upload. It has no request ID, because the lease table accepts only one report.
+// reportResults records the outcome of a results upload. It needs no request ID, because the lease
+// table accepts only one report per upload.
 func (s *server) reportResults(ctx context.Context, c *call, in wire.ResultsReport) (any, error) {
 	if in.Part > model.PartRest {
 		return nil, badRequest("results have no part %d; use 0 or 1", in.Part)
@@ -278,7 +281,7 @@ func (s *server) reportResults(ctx context.Context, c *call, in wire.ResultsRepo
 	return nil, err
 }
 
-// confirmResults returns the size of results that a majority has on disk.
+// confirmResults verifies that a quorum has a results bundle on disk, and returns its size.
 func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (int64, error) {
 	bundles, err := s.usableBundles(ctx)
 	if err != nil {
@@ -299,9 +302,9 @@ func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (in
 	return size, bundleError(err)
 }
 
-// roomClaim is what the upload of a bundle may evict.
+// roomClaim specifies what an upload may evict to free disk space.
 type roomClaim struct {
-	needed bool // last copies too
+	needed bool // may evict even the last copies of results
 	// bestEffort uploads evict only superseded results, and must leave the given number of bytes
 	// free in the owner's storage share.
 	bestEffort bool
@@ -312,7 +315,7 @@ type roomClaim struct {
 func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	number, ofJob := model.ParseJobID(r.PathValue("id"))
 	if !ofJob {
-		return roomClaim{needed: true} // the files of a submit
+		return roomClaim{needed: true} // project files for a submission
 	}
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil {
@@ -323,9 +326,11 @@ func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	if !isRest || q.int("request", 0, math.MaxUint32, 0) == 0 {
 		return roomClaim{needed: needsUpload(j)}
 	}
+	// During rc save, files outside the result paths are stored only if space allows.
 	claim := roomClaim{bestEffort: true}
 	if j != nil && j.Work != nil && j.Work.Sizes != nil {
-		claim.leave = j.Work.Sizes.Bytes // the next save needs room for new paths beside the present ones
+		// Leave space for the next save, which must coexist with the current one.
+		claim.leave = j.Work.Sizes.Bytes
 	}
 	return claim
 }

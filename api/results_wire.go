@@ -10,7 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// addResults adds the options about results, and their state on the host of one rank.
+// addResults copies one rank's result options and result state to out. Only the owner sees the
+// paths in the options.
 func addResults(out *wire.Job, who Identity, j *model.Job) {
 	out.Results, out.NoResults, out.From = j.Results, j.NoResults, sourceIDs(j.From)
 	if len(j.Results) > 0 && !j.OwnedBy(who.Scope, "") {
@@ -30,12 +31,13 @@ func addResults(out *wire.Job, who Identity, j *model.Job) {
 	if j.Work != nil || j.HasDirectory() {
 		out.Work = wireWork(who, []*model.Job{j})
 	}
-	if out.Directory == "" && j.Host == "" { // it waits again, or has ended while it did
+	// The job was requeued, and may have finished in the queue. Show its last directory.
+	if out.Directory == "" && j.Host == "" {
 		out.Directory = j.WorkState().Run.Directory
 	}
 }
 
-// sourceIDs keeps the order, because later sources replace the files of earlier ones.
+// sourceIDs returns the IDs of sources in order, since later sources override earlier ones.
 func sourceIDs(sources []model.Dependency) (ids []string) {
 	for _, d := range sources {
 		ids = append(ids, d.ID())
@@ -43,7 +45,8 @@ func sourceIDs(sources []model.Dependency) (ids []string) {
 	return ids
 }
 
-// wireWork returns the state of the results of the ranks of a job, or nil if there is nothing to tell.
+// wireWork combines the result state of a job's ranks. It returns nil if there is nothing to
+// report.
 func wireWork(who Identity, ranks []*model.Job) *wire.Work {
 	var out wire.Work
 	for _, j := range ranks {
@@ -78,7 +81,8 @@ func wireWork(who Identity, ranks []*model.Job) *wire.Work {
 	return &out
 }
 
-// addServed adds the state of what hosts serve.
+// addServed fills in the state of host-to-host transfers, the upload state of files outside the
+// result paths, and the total sizes.
 func addServed(out *wire.Work, ranks []*model.Job) {
 	out.Served = len(out.Hosts) > 0
 	for _, j := range ranks {
@@ -103,15 +107,17 @@ func addServed(out *wire.Work, ranks []*model.Job) {
 	}
 }
 
-// serves reports whether nothing is known that keeps the host of an attempt from serving its results.
+// serves reports whether an attempt's host can send the results to other hosts, as far as the lease
+// table knows.
 func serves(w *model.Work) bool {
 	return w.Run.Served && !w.Unsaved.Final() && w.Unsaved != model.UnsavedUnreadable
 }
 
-// wireStored returns the sum of what the cluster has of the ranks of a job, or nil if none has stored a version.
+// wireStored totals the latest stored results of a job's ranks, or returns nil if there are none.
 func wireStored(ranks []*model.Job) *wire.StoredResults { return wireVersion(ranks, storedVersion) }
 
-// A versionOf selects a version, which can be nil, and reports whether it has all that the job has written there.
+// A versionOf selects one stored version of a job's results, which can be nil. current reports
+// whether that version is up to date with the files that the job wrote.
 type versionOf func(*model.Work) (version *model.Version, current bool)
 
 func storedVersion(w *model.Work) (*model.Version, bool) { return w.Stored, w.Current() }
@@ -120,7 +126,7 @@ func restVersion(w *model.Work) (*model.Version, bool)   { return w.Rest, w.Rest
 
 func savedRestVersion(w *model.Work) (*model.Version, bool) { return w.SavedRest(), false }
 
-// wireVersion is wireStored for any version.
+// wireVersion is like wireStored for the version that the given function selects.
 func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 	out, needed := wire.StoredResults{Complete: true}, false
 	var until time.Time
@@ -146,13 +152,15 @@ func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 	if out.Attempt == 0 {
 		return nil
 	}
+	// Results do not expire while an unfinished job needs them.
 	if !needed && !until.IsZero() {
 		out.Until = &until
 	}
 	return &out
 }
 
-// notesOf returns the notes of a rank. The one about an eviction is derived from the row.
+// notesOf returns the notes about a rank's results. The eviction note is not stored, so it is
+// generated from EvictedAtMS.
 func notesOf(w *model.Work, owner bool) (notes []wire.WorkNote) {
 	for _, n := range w.Notes {
 		notes = append(notes, wire.WorkNote{Attempt: n.Attempt, At: wireTime(n.AtMS), Message: n.TextFor(owner)})
@@ -163,7 +171,8 @@ func notesOf(w *model.Work, owner bool) (notes []wire.WorkNote) {
 	return notes
 }
 
-// applyKeep corrects the times in a result of wireWork, which knows only the default of keep_results_ms.
+// applyKeep adjusts the expiration times in w to the cluster's keep_results_ms setting. wireWork
+// computes them from the default retention period.
 func (v *view) applyKeep(w *wire.Work) *wire.Work {
 	if w == nil {
 		return nil
