@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// countEvery is the interval at which the leader counts the copies of up to countStep bundles. It grows
-	// with their number.
+	// countEvery is how often the leader counts replicas. The interval grows by countEvery for
+	// every countStep bundles.
 	countEvery = 2 * time.Second
 	countStep  = 1000
-	// countWithin limits the wait for the count of a controller.
+	// countWithin is the timeout for a controller's response to a count request.
 	countWithin = 2 * time.Second
-	// maxNamed limits the jobs in a message.
+	// maxNamed is the maximum number of jobs listed in one message.
 	maxNamed = 5
 )
 
-// count returns how much the controllers that respond have of each bundle.
+// count asks nodes how much of each bundle they store. It omits nodes that fail to respond.
 func (k *Keeper) count(ctx context.Context, nodes []string, keys []store.Key) map[string][]holding {
 	counts := map[string][]holding{}
 	if len(keys) == 0 {
@@ -38,7 +38,7 @@ func (k *Keeper) count(ctx context.Context, nodes []string, keys []store.Key) ma
 	return counts
 }
 
-// census lists the controllers that have the needed bundles.
+// census records which controllers store each bundle in a list.
 type census struct {
 	needed []need
 	counts map[string][]holding // by controller, then in the order of needed
@@ -56,7 +56,7 @@ func keysOf(needed []need) []store.Key {
 	return keys
 }
 
-// anyReports reports whether a controller has this count for a bundle.
+// anyReports reports whether any controller reported state h for c.needed[i].
 func (c census) anyReports(i int, h holding) bool {
 	for _, held := range c.counts {
 		if held[i] == h {
@@ -66,8 +66,10 @@ func (c census) anyReports(i int, h holding) bool {
 	return false
 }
 
-// beyondRepair returns the results of finished jobs for which an operator can do nothing: those that are gone, and
-// second copies for which a controller has no room. A last copy may be on a member that has not responded.
+// beyondRepair returns the results of finished jobs that are not worth a warning. gone lists
+// results of which no controller has a complete copy. declined lists results that a host also
+// stores and a controller had no space for. A last copy counts as gone only if all members
+// responded.
 func (c census) beyondRepair(members int) (gone, declined []need) {
 	for i, n := range c.needed {
 		switch {
@@ -81,7 +83,7 @@ func (c census) beyondRepair(members int) (gone, declined []need) {
 	return gone, declined
 }
 
-// fewer returns the bundles that fewer than n of these controllers have completely.
+// fewer returns the bundles with fewer than n complete replicas among nodes.
 func (c census) fewer(n int, nodes []string) (list []need) {
 	for i, needed := range c.needed {
 		have := 0
@@ -97,7 +99,7 @@ func (c census) fewer(n int, nodes []string) (list []need) {
 	return list
 }
 
-// filesOf names bundles by their first jobs, or the services of these.
+// filesOf describes bundles for a message by listing the jobs or services that use them.
 func filesOf(list []need) string {
 	var jobs []string
 	named, what := map[string]bool{}, "results"
@@ -129,13 +131,15 @@ func without(list, others []need) []need {
 	return slices.DeleteFunc(slices.Clone(list), func(n need) bool { return other[n.key] })
 }
 
-// watcher maintains the alarm of the leader about needed and retained bundles that are on fewer than a majority.
+// watcher raises an alarm on the leader while a needed or retained bundle is not stored on a
+// quorum.
 type watcher struct {
 	k                *Keeper
 	needed, retained shortage
 }
 
-// shortage has the bundles of a list that were on fewer than a majority at the last count, and on none.
+// shortage lists the under-replicated bundles at the last count: few were not on a quorum, and none
+// were not on any controller that responded.
 type shortage struct {
 	counted   time.Time
 	few, none []need
@@ -178,12 +182,12 @@ func (w *watcher) step(ctx context.Context) {
 	k.c.RaiseAlarm(wire.AlarmBundlesAtRisk, k.c.Now(), message)
 }
 
-// Needed returns the number of needed bundles, and for the leader how many needed or retained ones fewer than a majority of
-// the voters had at the last count.
+// Needed returns the number of bundles in use. On the leader, atRisk is the number of needed or
+// retained bundles that were not stored on a quorum at the last count.
 func (k *Keeper) Needed() (all, atRisk int) { return len(*k.needed.Load()), int(k.atRisk.Load()) }
 
-// RemovalWarnings returns what the removal of a controller means for the needed and retained bundles. Call it before the
-// removal. It does not wait for the silent controllers.
+// RemovalWarnings warns about bundles that would be lost or under-replicated without node. Call it
+// before removing the controller. silent lists unreachable controllers, which are not queried.
 func (k *Keeper) RemovalWarnings(ctx context.Context, node string, silent ...string) (warnings []string) {
 	table := k.c.Table()
 	needed := needsOf(table)
@@ -196,6 +200,7 @@ func (k *Keeper) RemovalWarnings(ctx context.Context, node string, silent ...str
 	}
 	none := without(c.fewer(1, others(k.c.Members())), gone)
 	ignored := slices.Concat(none, gone, declined)
+	// Distinguish shortages that the removal would cause from those that already exist.
 	before := without(c.fewer(majority(len(voters)), voters), ignored)
 	after := without(c.fewer(majority(len(others(voters))), others(voters)), ignored)
 	if len(none) > 0 {

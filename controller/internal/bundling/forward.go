@@ -12,28 +12,30 @@ import (
 	"rcd/internal/progress"
 )
 
-// forwardWithin limits the time in which an object does not move. Objects that share a slow link pause for seconds.
+// forwardWithin is how long a forwarded object may stall before the transfer fails. Pauses of a few
+// seconds are normal when objects share a slow link.
 const forwardWithin = fetchWithin / 2
 
-// forwarder sends the objects of an upload to as many voters as complete a majority, while the upload continues.
-// They form a chain: each gets the objects from the one before it, so that no link carries an object twice.
+// forwarder replicates an upload to a quorum while the upload is still in progress. The recipients
+// form a chain in which each copies objects from its predecessor, so no link carries an object
+// twice.
 //
-// It reads the objects from the disk, so the upload never waits for a voter, and a slow one costs no memory.
-// Nothing depends on its success: in StoreBundle, each voter fetches what it still lacks. It also ends when
-// the lease of the bundle no longer names it.
+// Objects are read back from disk, so a slow voter neither blocks the upload nor consumes memory.
+// Forwarding is only an optimization: during StoreBundle, each voter fetches whatever it still
+// lacks. A forwarder stops sending once the bundle's lease no longer refers to it.
 type forwarder struct {
 	k      *Keeper
 	key    store.Key
-	upload []bundle.Sum // what this controller lacked at the start
+	upload []bundle.Sum // objects that this controller initially lacked
 
 	begun     time.Time
-	delivered chan struct{} // receives when a sender ends; capacity 1
+	delivered chan struct{} // signaled when a sender exits; capacity 1
 
-	aborted context.Context // ends the transfers in progress
+	aborted context.Context // canceled to abort running transfers
 	abort   context.CancelFunc
 
 	mu         sync.Mutex // guards the fields below, and those of the recipients
-	awaited    sums       // of upload
+	awaited    sums       // objects in upload that have not arrived yet
 	arrived    []bundle.Sum
 	recipients []*recipient
 	standby    []response[[]bundle.Sum] // voters that replace a failed recipient
@@ -50,18 +52,21 @@ func sumsOf(list []bundle.Sum) sums {
 	return set
 }
 
-// recipient is a voter that gets the objects of an upload.
+// recipient is a voter in the forwarding chain.
 type recipient struct {
 	node    string
 	lacks   sums
-	next    int // index in forwarder.arrived
-	senders int // goroutines
+	next    int // index in forwarder.arrived of the next object to send
+	senders int // number of running sender goroutines
 	failed  bool
-	direct  bool // this controller sends to it, because a copy has failed, or the voter before it has half the upload's pace
+	// direct makes this controller send the objects itself, bypassing the chain. It is set if a
+	// copy fails or the predecessor falls below half the upload speed.
+	direct bool
 }
 
-// newForwarder returns a forwarder for an upload. begun are the responses of all voters to begin. The first ones to
-// respond are the recipients, because they are probably near and healthy.
+// newForwarder returns a forwarder for an upload. begun holds every voter's response to begin, in
+// the order received. The fastest voters become the recipients, because they are probably nearby
+// and healthy. Tie-breakers are chosen last.
 func (k *Keeper) newForwarder(key store.Key, upload []bundle.Sum, begun []response[[]bundle.Sum]) *forwarder {
 	f := &forwarder{k: k, key: key, upload: upload, awaited: sumsOf(upload), begun: time.Now(), delivered: make(chan struct{}, 1)}
 	f.aborted, f.abort = context.WithCancel(context.Background())
@@ -82,17 +87,17 @@ func (k *Keeper) newForwarder(key store.Key, upload []bundle.Sum, begun []respon
 	return f
 }
 
-// nextRecipient removes the first voter from standby.
+// nextRecipient removes the first voter from standby and returns it as a recipient.
 func (f *forwarder) nextRecipient() *recipient {
 	begun := f.standby[0]
 	f.standby = f.standby[1:]
-	if begun.err != nil { // it has not responded yet
+	if begun.err != nil { // no response yet, so assume that it lacks the whole upload
 		begun.value = f.upload
 	}
 	return &recipient{node: begun.node, lacks: sumsOf(begun.value)}
 }
 
-// add sends an object that this controller has stored, unless that is a repetition. It does not block.
+// add queues a newly stored object for forwarding. It ignores duplicates and does not block.
 func (f *forwarder) add(sum bundle.Sum) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -104,14 +109,15 @@ func (f *forwarder) add(sum bundle.Sum) {
 	f.wake()
 }
 
-// wake starts the transfers that have become possible. It needs mu.
+// wake starts senders for all recipients with queued objects; mu is held.
 func (f *forwarder) wake() {
 	for _, r := range f.recipients {
 		f.startSenders(r)
 	}
 }
 
-// behind returns how many objects of the upload the end of the chain lacks; 0: there is no chain.
+// behind estimates how many received objects the slowest recipient still lacks. It returns 0 if the
+// forwarder has stopped or has too few recipients to form a chain.
 func (f *forwarder) behind() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -125,10 +131,13 @@ func (f *forwarder) behind() int {
 	return most
 }
 
-// await gives the chain a moment after the upload, because fetches of all voters would share the leader's link. It
-// returns the number of objects that are still worth waiting for: 0 if the chain has less than half the upload's pace.
+// await briefly lets the chain catch up after the upload, because otherwise all voters would fetch
+// over the leader's link. It returns the number of outstanding objects, or 0 if the chain runs at
+// less than half the upload speed and is not worth waiting for.
 func (f *forwarder) await(ctx context.Context) (left int) {
 	before := f.behind()
+	// Wait as long as the upload took for 2*pullWorkers objects, and expect half as many to be
+	// delivered in that time.
 	ctx, cancel := context.WithTimeout(ctx, min(time.Since(f.begun)*2*pullWorkers/time.Duration(len(f.upload)), storeWait))
 	defer cancel()
 	for left = before; left > 0 && left <= len(f.upload)/2 && ctx.Err() == nil; left = f.behind() {
@@ -143,8 +152,9 @@ func (f *forwarder) await(ctx context.Context) (left int) {
 	return left
 }
 
-// stop starts no further transfer. It reports whether the recipients are about to have the whole bundle, but only
-// at its first call. If not, it aborts the transfers, which the voters' fetches would repeat.
+// stop prevents new transfers. The first call reports whether the recipients have nearly the whole
+// bundle; later calls return false. When it returns false, stop also aborts running transfers,
+// which the voters' own fetches would duplicate.
 func (f *forwarder) stop() (nearlyDone bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -157,7 +167,8 @@ func (f *forwarder) stop() (nearlyDone bool) {
 	return nearlyDone
 }
 
-// startSenders needs mu.
+// startSenders starts goroutines that deliver r's queued objects, up to pullWorkers in total; mu is
+// held.
 func (f *forwarder) startSenders(r *recipient) {
 	for range min(pullWorkers-r.senders, len(f.arrived)-r.next) {
 		r.senders++
@@ -172,12 +183,13 @@ func (f *forwarder) startSenders(r *recipient) {
 	}
 }
 
-// take returns the next object for a recipient, and the voter that has it; "": this controller. Without an
-// object, the caller no longer counts as a sender.
+// take returns the next object for r and the voter to copy it from, or "" if this controller must
+// send it. If no object is ready, take decrements r.senders and the calling goroutine must exit.
 func (f *forwarder) take(r *recipient) (sum bundle.Sum, from string, ok bool) {
 	isCurrent := f.k.forwarderOf(f.key) == f
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	// Copy from the predecessor in the chain, unless it has fallen too far behind.
 	source := &recipient{}
 	if i := slices.Index(f.recipients, r); i > 0 && !r.direct {
 		before := f.recipients[i-1]
@@ -200,7 +212,8 @@ func (f *forwarder) take(r *recipient) (sum bundle.Sum, from string, ok bool) {
 	return sum, "", false
 }
 
-// deliver gives a recipient an object. One that is older than 0.7.0, or cannot reach the other voter, cannot copy it.
+// deliver asks r to copy an object from the given voter, and falls back to sending it directly. The
+// copy fails if r is older than 0.7.0 or cannot reach that voter.
 func (f *forwarder) deliver(ctx context.Context, r *recipient, sum bundle.Sum, from string) error {
 	if from != "" {
 		ctx, cancel := progress.WithTimeout(ctx, forwardWithin)
@@ -220,7 +233,8 @@ func (f *forwarder) send(ctx context.Context, node string, sum bundle.Sum) error
 		return err
 	}
 	defer f.k.forwards.Release(1)
-	// Unlike Get, this does not hash again what has just been checked. The recipient rejects a damaged object.
+	// Read the file directly, because Get would rehash an object that was just verified. The
+	// recipient rejects corrupt objects anyway.
 	path, err := f.k.store.Load().Path(f.key, sum)
 	if err != nil {
 		return err
@@ -234,7 +248,7 @@ func (f *forwarder) send(ctx context.Context, node string, sum bundle.Sum) error
 	return f.k.member(node).put(ctx, f.key, sum, object)
 }
 
-// record notes the result of a transfer, and replaces its recipient after an error.
+// record records a transfer's outcome. After an error, it replaces r with a standby voter, if any.
 func (f *forwarder) record(r *recipient, sum bundle.Sum, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 
 var _ api.LastCopyBackend = (*Keeper)(nil)
 
-// evictStep is the number of bundles in one results.evict.
+// evictStep is the maximum number of bundles per results.evict command.
 const evictStep = 1000
 
 // retainedOf returns the retained results of finished jobs, least valuable first, omitting
@@ -27,6 +27,7 @@ func (k *Keeper) retainedOf(table Table, needed []need) (list []need) {
 		if err != nil { // the lease table has checked it
 			continue
 		}
+		// Convert from cluster time to the local clock, which the store uses.
 		since := local.Add(time.Duration(b.SinceMS-nowMS) * time.Millisecond)
 		n := need{key: keyOf(b.Owner, id), job: b.Job.Number, results: true, value: secondCopy, since: since}
 		switch {
@@ -38,28 +39,30 @@ func (k *Keeper) retainedOf(table Table, needed []need) (list []need) {
 		list = append(list, n)
 	}
 	slices.SortStableFunc(list, func(a, b need) int { return int(a.value - b.value) })
-	best := map[store.Key]uint64{} // jobs can have the same results
+	// Jobs with identical results share a bundle. Keep its most valuable entry.
+	best := map[store.Key]uint64{}
 	for _, n := range list {
 		best[n.key] = n.job
 	}
 	return without(slices.DeleteFunc(list, func(n need) bool { return best[n.key] != n.job }), needed)
 }
 
-// value is what the loss of a bundle would cost.
+// value ranks bundles by how costly they would be to lose, lowest first.
 type value int8
 
 const (
-	secondCopy value = iota - 3 // a host has the files too
-	lastSave                    // the last copy of an rc save, after which the job has written other results
+	secondCopy value = iota - 3 // a host also stores the files
+	lastSave                    // the last copy of an rc save that newer results supersede
 	lastCopy
-	inUse // a job that has not ended needs it; the zero value
+	inUse // an unfinished job needs it; the zero value
 )
 
-// CheckBundle implements api.LastCopyBackend. It touches the bundle, so an eviction that has read an older lease
-// table skips it.
+// CheckBundle implements api.LastCopyBackend. It marks the bundle as used, so that a concurrent
+// eviction based on an older lease table skips it.
 func (k *Keeper) CheckBundle(ctx context.Context, owner string, id bundle.Sum) error {
 	key := keyOf(owner, id)
-	if errors.Is(k.whyDeclined(key), store.ErrShare) { // followers enforce no share, so they may still have it
+	// Check the owner's share here: followers that do not enforce it may still store the bundle.
+	if errors.Is(k.whyDeclined(key), store.ErrShare) {
 		return fmt.Errorf("%w: they are beyond the share of their owner; keep them on the host", api.ErrBundleMissing)
 	}
 	all := k.keepOn(ctx, k.c.Voters(), key, terms{noLease: true})
@@ -77,7 +80,9 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 	_, share := k.c.Table().Settings().BundleLimits()
 	from := reserveFrom
 	if k.hasCandidates() {
-		from = 1 // a follower that is full of last copies must refuse now, when room can still be made
+		// Reserve space on the followers even for a small bundle. A follower that is full of last
+		// copies must refuse now, while this function can still evict some.
+		from = 1
 	}
 	// First try without evicting any last copies.
 	missing, err := k.begin(ctx, owner, manifest, terms{share: share}, from)
@@ -96,13 +101,15 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 		return nil, err
 	}
 	missing, err = k.begin(ctx, owner, manifest, terms{share: share}, from)
-	if errors.Is(err, api.ErrBundleShare) { // last copies were above the share before; see store.Store.Plan
+	// If last copies already exceeded the owner's share, Plan frees only as much as the new bundle
+	// adds, so retry without the share limit.
+	if errors.Is(err, api.ErrBundleShare) {
 		return k.begin(ctx, owner, manifest, terms{}, from)
 	}
 	return missing, err
 }
 
-// hasCandidates reports whether results.evict could make room.
+// hasCandidates reports whether there are bundles that results.evict could remove to free space.
 func (k *Keeper) hasCandidates() bool {
 	if retained := *k.retained.Load(); len(retained) > 0 && retained[len(retained)-1].value > secondCopy {
 		return true
@@ -131,6 +138,7 @@ func (k *Keeper) plan(ctx context.Context, key store.Key, manifest []byte, share
 	if len(plans) < majority(len(voters)) {
 		return nil, false
 	}
+	// Choose the quorum whose members need the fewest evictions.
 	slices.SortFunc(plans, func(a, b []store.Key) int { return len(a) - len(b) })
 	return slices.Concat(plans[:majority(len(voters))]...), true
 }

@@ -10,50 +10,55 @@ import (
 	"rcd/internal/progress"
 )
 
-// member is a controller, as the steps of the leader and of repairs see it. Errors wrap those of package
-// store, or bundle.ErrInvalid. After others, the controller has not responded.
+// member is the interface to one controller's bundle store, local or remote. Rejections wrap an
+// error from package store or bundle.ErrInvalid. Any other error is treated as no response.
 type member interface {
-	// begin is store.Store.Begin, and starts a lease.
+	// begin calls store.Store.Begin and starts a lease that protects the bundle from eviction.
 	begin(ctx context.Context, key store.Key, manifest []byte, o terms) ([]bundle.Sum, error)
 	put(ctx context.Context, key store.Key, sum bundle.Sum, object []byte) error
-	// copy is put for an object that the controller gets from another one.
+	// copy is like put, but the controller downloads the object from the node named from.
 	copy(ctx context.Context, key store.Key, sum bundle.Sum, from string) error
-	// get returns store.ErrMissing unless the controller has the object, or knows that it is not listed.
+	// get returns an object. It fails with store.ErrNotListed if the manifest does not list the
+	// object, and with store.ErrMissing if the object or its bundle is not stored.
 	get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error)
-	// keep renews the lease of a bundle, and reports whether that is on the disk.
+	// keep renews a bundle's lease and reports how much of the bundle is on disk.
 	keep(ctx context.Context, key store.Key, o terms) (keepState, error)
-	// cache starts to fetch a bundle into free room, and does not wait for that.
+	// cache starts fetching a bundle into free disk space in the background.
 	cache(ctx context.Context, key store.Key, from string) error
 	// count returns how much the controller has of each bundle, without reading its disk.
 	count(ctx context.Context, keys []store.Key) ([]holding, error)
-	// purge deletes the bundles of an owner that are not in use, except some.
+	// purge deletes an owner's bundles, except those in use or listed in keep.
 	purge(ctx context.Context, owner store.Owner, keep []store.Key) error
-	// plan is store.Store.Plan with the last copies as candidates.
+	// plan returns the last copies to evict so that a bundle fits; see store.Store.Plan.
 	plan(ctx context.Context, key store.Key, manifest []byte, o terms) ([]store.Key, error)
 }
 
-// terms are the parameters of begin and keep.
+// terms holds the options for begin, keep and plan.
 type terms struct {
-	after uint64 // the last job of the leader
-	share int64  // for begin; 0: no limit
-	from  string // for keep: fetch what is missing, first from this controller, and wait up to storeWait
-	// unhurried, for keep: a majority has nearly everything, so leave most of the link to the host of the job.
+	after uint64 // the leader's latest job number; see lease.after
+	share int64  // the owner's storage share in bytes, or 0 for no limit
+	// from, if set, makes keep fetch missing objects, trying this node first, and wait up to
+	// storeWait for them.
+	from string
+	// unhurried makes keep fetch slowly, to leave bandwidth for the job's host. It is set when a
+	// quorum already has nearly the whole bundle.
 	unhurried bool
-	// noLease is for keep.
+	// noLease makes keep check the bundle without renewing its lease.
 	noLease bool
-	// optional, for begin: evict only demoted bundles.
+	// optional makes begin evict only demoted bundles.
 	optional bool
 }
 
-// keepState is how much of a bundle a controller has.
+// keepState is a controller's progress in storing a bundle.
 type keepState struct {
-	Stored bool  `json:"stored"` // all of it survives a power cut
-	Have   int64 `json:"have"`   // as in store.State, like the next two
+	Stored bool  `json:"stored"` // the bundle is complete and synced to disk
+	Have   int64 `json:"have"`   // Have, Total and Bytes are as in store.State
 	Total  int64 `json:"total"`
 	Bytes  int64 `json:"bytes"`
 }
 
-// holding is how much of a bundle a controller has. The values are part of the protocol.
+// holding says whether a controller stores none, part or all of a bundle. The numeric values are
+// part of the protocol.
 type holding byte
 
 const (
@@ -73,7 +78,7 @@ func (k *Keeper) member(node string) member {
 	return remote{k.c.Peer(node), &k.fetched}
 }
 
-// local is this controller.
+// local implements member for this controller's own store.
 type local struct{ k *Keeper }
 
 func (l local) begin(ctx context.Context, key store.Key, manifest []byte, o terms) ([]bundle.Sum, error) {
@@ -113,7 +118,7 @@ func (l local) receive(ctx context.Context, key store.Key, put func(*store.Store
 		return err
 	}
 	l.k.renew(key, 0)
-	s.Touch(key) // a long upload is not abandoned
+	s.Touch(key) // so that a long upload is not mistaken for an abandoned one
 	return nil
 }
 
@@ -162,7 +167,7 @@ func (l local) keep(ctx context.Context, key store.Key, o terms) (keepState, err
 	} else {
 		p := l.k.startPull(s, need{key: key}, o.from, 1)
 		if !o.unhurried {
-			p.workers.Store(pullWorkers) // also of a fetch that had begun without hurry
+			p.workers.Store(pullWorkers) // also speeds up a running low-priority pull
 		}
 		wait := time.NewTimer(storeWait)
 		defer wait.Stop()
@@ -171,7 +176,8 @@ func (l local) keep(ctx context.Context, key store.Key, o terms) (keepState, err
 			stored, err = p.err == nil, p.err
 		case <-wait.C:
 			if p.moved.Left(storeWait) > 0 {
-				progress.Report(ctx) // Have counts only complete objects
+				// Report progress explicitly, because Have counts only complete objects.
+				progress.Report(ctx)
 			}
 		case <-ctx.Done():
 			err = ctx.Err()

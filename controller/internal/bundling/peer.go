@@ -19,11 +19,12 @@ import (
 	"rcd/internal/progress"
 )
 
-// Each method of member is a POST to pathPrefix and its name, with the parameters in the query. Controllers
-// of different builds use this protocol together, so no route, parameter or code may change.
+// Each member method maps to a POST under pathPrefix, with its parameters in the query string.
+// Controllers of different versions share this protocol, so routes, parameters and error codes must
+// never change.
 const (
 	pathPrefix = "/internal/bundles/"
-	// headerError contains a key of errorCodes in a response that has the message as its body.
+	// headerError carries a key of errorCodes in an error response. The body holds the message.
 	headerError = "Rc-Bundle-Error"
 
 	sumSize = len(bundle.Sum{})
@@ -37,8 +38,8 @@ var errorCodes = map[string]error{
 	"missing": store.ErrMissing, "no_room": store.ErrNoRoom, "share": store.ErrShare,
 }
 
-// Handler serves the requests of other controllers about bundles, and passes other requests to next. It trusts
-// its connections: serve it only on the authenticated channel of the controllers.
+// Handler serves bundle requests from other controllers and passes all other requests to next. It
+// performs no authentication, so serve it only on the controllers' authenticated channel.
 func (k *Keeper) Handler(next http.Handler) http.Handler {
 	l := local{k}
 	routes := map[string]func(context.Context, request) ([]byte, error){
@@ -136,7 +137,7 @@ func parseRequest(q url.Values) (r request, err error) {
 	return r, errors.Join(errs[:]...)
 }
 
-// readBody reads and unpacks a body of this length, which is negative if it is unknown.
+// readBody reads and decompresses an HTTP body. length is its size, or negative if unknown.
 func readBody(h http.Header, body io.Reader, length int64) ([]byte, error) {
 	buffer := bytes.NewBuffer(make([]byte, 0, min(max(length, 0), bundle.MaxObject)+bytes.MinRead))
 	if _, err := buffer.ReadFrom(io.LimitReader(body, bundle.MaxObject+1)); err != nil {
@@ -148,13 +149,13 @@ func readBody(h http.Header, body io.Reader, length int64) ([]byte, error) {
 	return compress.UnpackBody(h, buffer.Bytes(), bundle.MaxObject)
 }
 
-// remote is another controller.
+// remote implements member by sending HTTP requests to another controller.
 type remote struct {
 	transport http.RoundTripper
 	fetched   *compress.Link
 }
 
-// refusal is an error that another controller has responded with.
+// refusal is an error response from another controller, as opposed to a transport failure.
 type refusal struct {
 	kind    error // may be nil
 	message string
@@ -168,7 +169,7 @@ func (m remote) call(ctx context.Context, method string, in request) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	r.Header["Idempotency-Key"] = nil // net/http then repeats it if an idle connection was closed
+	r.Header["Idempotency-Key"] = nil // lets net/http retry if an idle connection was closed
 	m.fetched.AcceptIfSlow(r.Header)
 	resp, err := progress.Ask(r, m.transport.RoundTrip)
 	if err != nil {
@@ -259,9 +260,10 @@ type response[T any] struct {
 	err   error
 }
 
-// askAll sends a request to controllers at once, and returns their responses as soon as enough reports true
-// for them, or after within without progress. The other requests then continue, so that a slow controller takes part
-// without delaying the result. Those without a response are at the end, with an error.
+// askAll calls ask concurrently for each node and collects the responses in the order received. It
+// returns when all nodes have responded, when enough (if not nil) returns true, or when there is no
+// progress for the duration within. Nodes that have not responded are listed last, with errSilent.
+// Their requests continue in the background, so slow controllers still do the work.
 func askAll[T any](ctx context.Context, k *Keeper, nodes []string, within time.Duration,
 	ask func(context.Context, member) (T, error), enough func([]response[T]) bool,
 ) (all []response[T]) {

@@ -13,6 +13,7 @@ import (
 
 // Purge implements api.PurgeBackend.
 func (k *Keeper) Purge(ctx context.Context, owner string, ids []string, users []fsm.BundleUser) (left wire.Purge) {
+	// Preserve the bundles of other jobs and services, and report which of those still hold files.
 	keep := map[store.Key]bool{}
 	own, s := keysNamed(owner, ids), k.store.Load()
 	for _, user := range users {
@@ -29,7 +30,9 @@ func (k *Keeper) Purge(ctx context.Context, owner string, ids []string, users []
 	own = slices.DeleteFunc(own, func(key store.Key) bool { return keep[key] })
 	ask := func(ctx context.Context, m member) ([]holding, error) {
 		keys := slices.Collect(maps.Keys(keep))
-		held, err := m.count(ctx, keys) // the history can name more bundles than fit into a request
+		// Send only the keys that this controller stores. The job history can refer to more bundles
+		// than fit in one purge request.
+		held, err := m.count(ctx, keys)
 		if err != nil {
 			return nil, err
 		}
@@ -67,7 +70,9 @@ func (l local) purge(ctx context.Context, owner store.Owner, keep []store.Key) e
 	if err != nil {
 		return err
 	}
-	// A job may have stored results since keep was made. Those that have no lease now are in the table afterwards.
+	// A job may have stored results since keep was computed. Collect the unprotected bundles first,
+	// without deleting any, and only then read the lease table. Results whose lease has already
+	// ended are certain to appear in that read.
 	chosen := map[store.Key]bool{}
 	if err := s.Delete(ctx, func(key store.Key) bool {
 		chosen[key] = key.Owner == owner && !slices.Contains(keep, key)

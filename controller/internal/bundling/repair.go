@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	tick        = time.Second      // interval of the checks for work
-	rescanEvery = time.Minute      // interval at which the needed bundles are read without a reason
-	sweepEvery  = 10 * time.Second // interval of the checks for bundles to evict
-	touchEvery  = time.Hour        // interval at which the use of needed bundles is written to the disk
-	retryLast   = 15 * time.Second // maximum pause after a failed repair
-	retrySecond = 10 * time.Minute // the same for a second copy
+	tick        = time.Second      // how often to check for work
+	rescanEvery = time.Minute      // how often to relist needed bundles without an event
+	sweepEvery  = 10 * time.Second // how often to look for bundles to evict
+	touchEvery  = time.Hour        // how often to persist the last use of needed bundles
+	retryLast   = 15 * time.Second // maximum backoff after a failed repair
+	retrySecond = 10 * time.Minute // maximum backoff for results that a host also stores
 
 	// scrubBytes is the budget for checksum verification per tick. Each object that is examined
 	// costs lookBytes, even if it is not read.
@@ -33,7 +33,8 @@ const (
 func (k *Keeper) Run(ctx context.Context) {
 	var wait sync.WaitGroup
 	defer wait.Wait()
-	every := func(step func(context.Context)) { // each can wait for the disk or for another controller
+	// Each task has its own goroutine, because any of them can block on the disk or the network.
+	every := func(step func(context.Context)) {
 		wait.Go(func() {
 			for clock.Tick(ctx, tick) == nil {
 				step(ctx)
@@ -46,7 +47,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	every((&watcher{k: k}).step)
 }
 
-// isDue reports whether an interval has passed since last, and then sets last.
+// isDue reports whether interval has elapsed since *last, and if so, resets *last to now.
 func isDue(last *time.Time, interval time.Duration) bool {
 	if time.Since(*last) < interval {
 		return false
@@ -64,7 +65,7 @@ func slowed(interval time.Duration, bundles int) time.Duration {
 type tracker struct {
 	k                       *Keeper
 	scanned, swept, touched time.Time
-	listed                  time.Time // of Keeper.retained
+	listed                  time.Time // when Keeper.retained was last refreshed
 }
 
 func (t *tracker) step(ctx context.Context) {
@@ -74,7 +75,8 @@ func (t *tracker) step(ctx context.Context) {
 		now = needsOf(k.c.Table())
 		k.needed.Store(&now)
 	}
-	if isDue(&t.listed, slowed(tick, len(*k.retained.Load()))) { // they change without an event, too
+	// Poll the retained results, because they can change without an event.
+	if isDue(&t.listed, slowed(tick, len(*k.retained.Load()))) {
 		k.retained.Store(new(k.retainedOf(k.c.Table(), now)))
 	}
 	k.endLeases(func(_ store.Key, l lease) bool { return !time.Now().Before(l.until) })
@@ -95,6 +97,7 @@ func (t *tracker) step(ctx context.Context) {
 		case k.replaced(n):
 			s.Demote(n.key)
 		case n.outputs:
+			// The owner has a local copy of these generated files, so evict them first.
 			s.Touch(n.key)
 			s.Demote(n.key)
 		default:
@@ -108,11 +111,11 @@ func (t *tracker) step(ctx context.Context) {
 	}
 }
 
-// scrubber looks for damage in the needed bundles and last copies, one after the other.
+// scrubber checks needed bundles and last copies for corruption, in round-robin order.
 type scrubber struct {
 	k      *Keeper
 	next   int
-	credit int64 // bytes; negative after a bundle with many objects
+	credit int64 // remaining budget in bytes; a bundle with many objects can overdraw it
 }
 
 func (r *scrubber) step(ctx context.Context) {
@@ -232,7 +235,7 @@ func (r *repairer) fetch(ctx context.Context, s *store.Store, due []need) {
 	}
 }
 
-// report raises the alarm of this controller, or clears it if err is nil.
+// report raises this controller's storage alarm, or clears it if err is nil.
 func (r *repairer) report(ctx context.Context, err error) {
 	k := r.k
 	if err == nil || ctx.Err() != nil || *k.limit.Load() == (copies.Limit{}) {

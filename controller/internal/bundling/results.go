@@ -28,7 +28,7 @@ func (k *Keeper) MissingBundles(ctx context.Context, owner string, ids []bundle.
 	return missing, nil
 }
 
-// storedResults returns the bundles with the stored results of a job, which can be nil.
+// storedResults returns the keys of a job's result bundles. j can be nil.
 func storedResults(j *model.Job) (keys []store.Key) {
 	if j == nil {
 		return nil
@@ -41,8 +41,9 @@ func storedResults(j *model.Job) (keys []store.Key) {
 	return keys
 }
 
-// recorded ends the lease of the results that the lease table has of a job. Otherwise a job that saves often would
-// fill its share with the versions of the last minutes.
+// recorded drops the leases on a job's result bundles once the lease table records them. Otherwise
+// a job that saves often would fill its owner's share with superseded versions that are still
+// leased.
 func (k *Keeper) recorded(j *model.Job) {
 	k.changed.Store(true)
 	k.mu.Lock()
@@ -52,8 +53,8 @@ func (k *Keeper) recorded(j *model.Job) {
 	}
 }
 
-// replaced reports whether a bundle has results of which the job has stored a newer version. It must be evicted
-// before the last version of any job.
+// replaced reports whether a results bundle has been superseded by a newer version. Superseded
+// bundles must be evicted before any job's latest results.
 func (k *Keeper) replaced(n need) bool {
 	return n.results && !slices.Contains(storedResults(k.c.Table().Job(n.job)), n.key)
 }
