@@ -14,34 +14,36 @@ import (
 )
 
 const (
-	// MaxObject limits each object, also a manifest. Proxies accept request bodies of this size.
+	// MaxObject is the maximum size of an object or manifest in bytes. Proxies accept request
+	// bodies of this size.
 	MaxObject = 1 << 20
-	// MaxObjects limits the objects of a bundle, so that its manifest fits into one.
+	// MaxObjects is the maximum number of objects per bundle, so that a manifest fits in MaxObject.
 	MaxObjects = 25_000
-	// MaxFile limits a file. It exceeds what a manifest can name, because hosts also copy results without one.
+	// MaxFile is the maximum file size in bytes. It exceeds the capacity of a stored bundle,
+	// because hosts also use this format to copy results directly.
 	MaxFile = 1 << 40
-	// MaxPath limits a path and the target of a link, as Linux does.
+	// MaxPath is the maximum length of a path or symlink target, matching Linux's PATH_MAX.
 	MaxPath = 4096
 
-	// Kept is how long the controllers keep a bundle after its last job, if they have room.
+	// Kept is how long controllers retain a bundle after a job last used it, space permitting.
 	Kept = 7 * 24 * time.Hour
 
 	version = 1
 )
 
-// ErrInvalid is wrapped by errors about an object that no client creates.
+// ErrInvalid is wrapped by errors about malformed objects, which a correct client never creates.
 var ErrInvalid = errors.New("invalid bundle")
 
 // Sum is the SHA-256 of an object.
 type Sum [sha256.Size]byte
 
-// SumOf returns the name of an object.
+// SumOf returns an object's checksum, which also serves as its name.
 func SumOf(object []byte) Sum { return sha256.Sum256(object) }
 
 // String returns the sum in lower-case hex.
 func (s Sum) String() string { return hex.EncodeToString(s[:]) }
 
-// ParseSum reads what String returns.
+// ParseSum parses the output of Sum.String.
 func ParseSum(text string) (Sum, error) {
 	raw, err := hex.DecodeString(text)
 	if err != nil || len(raw) != sha256.Size || text != strings.ToLower(text) {
@@ -62,7 +64,7 @@ type Manifest struct {
 	Version uint  `cbor:"1,keyasint"` // set by Encode
 	Lists   []Ref `cbor:"2,keyasint,omitempty"`
 	Data    []Ref `cbor:"3,keyasint,omitempty"`
-	// Results: a job has written the files. The controllers have less room for such bundles.
+	// Results marks files written by a job. Controllers apply a lower storage limit to results.
 	Results bool `cbor:"4,keyasint,omitempty"`
 }
 
@@ -72,7 +74,7 @@ func (m Manifest) Encode() []byte {
 	return codec.MustMarshal(m)
 }
 
-// DecodeManifest reads and checks what Encode returns.
+// DecodeManifest decodes and validates the output of Encode.
 func DecodeManifest(object []byte) (Manifest, error) {
 	var m Manifest
 	if err := codec.Unmarshal(object, &m); err != nil {
@@ -96,7 +98,7 @@ func DecodeManifest(object []byte) (Manifest, error) {
 	return m, nil
 }
 
-// Objects returns each list and each object with data once, in the order in which a reader needs them.
+// Objects returns the distinct list and data objects, in the order in which a reader needs them.
 func (m Manifest) Objects() []Ref {
 	seen := map[Sum]bool{}
 	return slices.DeleteFunc(slices.Concat(m.Lists, m.Data), func(ref Ref) bool {
@@ -124,8 +126,8 @@ const (
 	Link
 )
 
-// Entry is a file, a directory or a link below the root of the tree, which has no entry. Paths are bytes,
-// because they need not be UTF-8.
+// Entry describes a file, directory or symlink. The root directory has no entry. Paths are byte
+// slices because they need not be valid UTF-8.
 type Entry struct {
 	Path     []byte `cbor:"1,keyasint"` // relative, with slashes
 	Type     Type   `cbor:"2,keyasint"`
@@ -133,21 +135,23 @@ type Entry struct {
 	Size     int64  `cbor:"4,keyasint,omitempty"` // of a file
 	Modified int64  `cbor:"5,keyasint,omitempty"` // in Unix nanoseconds; 0: unknown
 	Target   []byte `cbor:"6,keyasint,omitempty"` // of a link
-	// Received, in the results of a job: the job has started with this entry, and has not changed it.
+	// Received is set in results if the job started with this entry and did not change it.
 	Received bool `cbor:"7,keyasint,omitempty"`
-	// Submitted, in the results of a job: the contents are still those of the submit, where the file has this
-	// value of Modified. The job has changed only its mode, its times or its names. 0: it has written the file.
+	// Submitted is set in results if the job changed only a submitted file's mode, times or names.
+	// It holds the file's Modified value in the submission, or 0 if the job wrote the contents.
 	Submitted int64 `cbor:"8,keyasint,omitempty"`
-	// Replaces, in the results of a job, is the sum of Modified and Size of the submitted file that the job has
-	// written over; 0: none, or unknown.
+	// Replaces is set in results to identify the submitted file that the job overwrote. It is that
+	// file's Modified + Size, or 0 if there was no such file or it is unknown.
 	Replaces int64 `cbor:"10,keyasint,omitempty"`
-	// Sparse, in the results of a job: the file has holes, so a reader should not write its blocks of zeros.
+	// Sparse is set in results if the file has holes, so extraction should skip blocks of zeros.
 	Sparse bool `cbor:"9,keyasint,omitempty"`
-	// Mirrored, in a submit: only --mirror has added the entry, so it is no code.
+	// Mirrored is set in a submission if the entry was included only because of --mirror. Such an
+	// entry does not count as source code.
 	Mirrored bool `cbor:"11,keyasint,omitempty"`
 }
 
-// ComparePaths is the order of the entries in results: by name, with the contents of a directory directly after it.
+// ComparePaths defines the order of entries in results: by name, with each directory immediately
+// followed by its contents.
 func ComparePaths(a, b []byte) int {
 	for i := range min(len(a), len(b)) {
 		switch {
@@ -169,11 +173,11 @@ func Within(path, dir string) bool {
 	return ok && (rest == "" || rest[0] == '/')
 }
 
-// EncodeList returns entries as an object. The caller keeps it within MaxObject.
+// EncodeList encodes entries as a list object. The caller must ensure that it fits in MaxObject.
 func EncodeList(entries []Entry) []byte { return codec.MustMarshal(entries) }
 
-// DecodeList reads what EncodeList returns, and checks each entry. It does not check that parents
-// are directories: the reader must never follow a link.
+// DecodeList decodes the output of EncodeList and validates each entry. It does not verify that an
+// entry's parents are directories, so the caller must never follow symlinks.
 func DecodeList(object []byte) ([]Entry, error) {
 	var entries []Entry
 	if err := codec.UnmarshalKnown(object, &entries); err != nil {

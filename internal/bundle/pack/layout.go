@@ -8,23 +8,25 @@ import (
 )
 
 const (
-	// largeFile is the size from which a file has objects of its own. Such a file also ends the object before
-	// it, so 2 GiB have at most 16,384 objects with data. The rest of bundle.MaxObjects is for lists.
+	// largeFile is the minimum size at which a file is stored in its own objects. A large file also
+	// ends the preceding shared object, so 2 GiB of files need at most 16,384 data objects. That
+	// leaves the rest of bundle.MaxObjects for file lists.
 	largeFile = 256 << 10
-	// maxShared limits an object with small files, and maxList a list. On average, they are half full.
+	// maxShared is the maximum size of an object shared by small files, and maxList is the maximum
+	// size of a file list. Both are half full on average.
 	maxShared = 512 << 10
 	maxList   = 128 << 10
-	// entryBytes is more than an encoded entry needs besides its path and its target.
+	// entryBytes is the allowance for an encoded entry, excluding its path and symlink target.
 	entryBytes = 48
 )
 
-// piece is an object with data: whole small files, or a part of one large file.
+// piece describes one data object: either whole small files, or a chunk of one large file.
 type piece struct {
 	files        []*worktree.Entry
 	offset, size int64 // offset is in the large file
 }
 
-// dataPieces divides the contents of all files.
+// dataPieces divides the file contents into data objects.
 func dataPieces(entries []worktree.Entry) []piece {
 	var pieces []piece
 	var small []*worktree.Entry
@@ -54,7 +56,7 @@ func dataPieces(entries []worktree.Entry) []piece {
 	return pieces
 }
 
-// listPieces divides the entries into lists.
+// listPieces divides the entries into list objects.
 func listPieces(entries []worktree.Entry) [][]*worktree.Entry {
 	all := make([]*worktree.Entry, len(entries))
 	for i := range entries {
@@ -63,8 +65,9 @@ func listPieces(entries []worktree.Entry) [][]*worktree.Entry {
 	return split(all, maxList, func(e *worktree.Entry) int64 { return int64(len(e.Path) + len(e.Target) + entryBytes) })
 }
 
-// split divides entries into groups of at most limit bytes. It cuts a group that is too large before the entry
-// with the lowest rank. So a cut depends only on the paths near it, and an edit moves no cut elsewhere.
+// split divides entries into groups of at most limit bytes. It recursively cuts an oversized group
+// before the entry with the lowest path hash (see rank). Boundaries therefore depend only on nearby
+// paths, so editing one file leaves most objects unchanged.
 func split(entries []*worktree.Entry, limit int64, size func(*worktree.Entry) int64) (groups [][]*worktree.Entry) {
 	ranks, before := make([]uint64, len(entries)), make([]int64, len(entries)+1)
 	for i, e := range entries {
@@ -91,8 +94,9 @@ func split(entries []*worktree.Entry, limit int64, size func(*worktree.Entry) in
 	return groups
 }
 
-// rank is FNV-1a with the last steps of SplitMix64, without which similar paths have similar ranks. After a
-// change of it, each tree is sent once more.
+// rank hashes a path with FNV-1a, then applies the SplitMix64 finalizer so that similar paths get
+// unrelated values. Changing this function moves object boundaries, which forces every project to
+// be uploaded again.
 func rank(path string) uint64 {
 	h := uint64(0xcbf29ce484222325)
 	for i := range len(path) {
@@ -103,7 +107,8 @@ func rank(path string) uint64 {
 	return h ^ h>>31
 }
 
-// encodeList keeps the times of files, for make. That of a directory also changes with ignored files.
+// encodeList encodes entries as a list object. It preserves file modification times for tools such
+// as make. It drops directory times, because even ignored files change them.
 func encodeList(entries []*worktree.Entry) []byte {
 	list := make([]bundle.Entry, len(entries))
 	for i, e := range entries {

@@ -18,16 +18,16 @@ import (
 	"rcd/internal/bundle"
 )
 
-// maxReaders limits the goroutines of Listing.Hash, and so its buffers and its share of a host that runs jobs.
+// maxReaders limits the concurrency of Listing.Hash, which competes with jobs for memory and CPU.
 const maxReaders = 8
 
-// ReadFunc fills buf with the contents of files, one after the other, from an offset in the first. It is called
-// concurrently. Its error wraps ErrChanged if a file is missing or too short.
+// ReadFunc fills buf with the concatenated contents of files, starting at offset in the first file.
+// It is called concurrently. Its error wraps ErrChanged if a file is missing or too short.
 type ReadFunc func(files []bundle.Entry, offset int64, buf []byte) error
 
-// Listing is a sequence of entries as a bundle, for a process that must stay small. Unlike a Snapshot, it keeps
-// only its lists, compressed. It has no index either, because a program can change a mapped file without
-// changing its times.
+// Listing builds a bundle from a stream of entries using little memory. Unlike a Snapshot, it holds
+// only compressed file lists. It does not cache checksums in an index, because a job can modify a
+// memory-mapped file without updating its timestamps.
 type Listing struct {
 	Files, Bytes int64 // Files includes links
 
@@ -35,26 +35,27 @@ type Listing struct {
 	lists  []packedList
 	pieces []span
 
-	mu      sync.Mutex // guards the last list that was decoded
+	mu      sync.Mutex // guards current and decoded, which cache one decoded list
 	current int
 	decoded []bundle.Entry
 }
 
-// packedList is a list.
+// packedList is a compressed list object.
 type packedList struct {
 	bundle.Ref
-	end      int // the number of the entry after its last
+	end      int // index in the whole listing of the first entry after this list
 	deflated []byte
 }
 
-// span is an object with data: the small files among some entries, or a part of one large file.
+// span describes one data object: the small files in a range of entries, or a chunk of one large
+// file.
 type span struct {
-	from, to     int // numbers of entries
+	from, to     int // half-open range of entry indexes
 	offset, size int64
 }
 
-// List divides entries into objects, without reading a file. The error is that of entries, or wraps ErrTooLarge if
-// the files have more than maxBytes; 0: no limit.
+// List divides entries into objects without reading any files. It returns the first error from
+// entries, or wraps ErrTooLarge if the files exceed maxBytes. A maxBytes of 0 means no limit.
 func List(entries iter.Seq2[bundle.Entry, error], read ReadFunc, maxBytes int64) (*Listing, error) {
 	l := &Listing{read: read, current: -1}
 	lists := cutter[bundle.Entry]{limit: maxList, emit: l.listWriter()}
@@ -91,9 +92,10 @@ func List(entries iter.Seq2[bundle.Entry, error], read ReadFunc, maxBytes int64)
 	return l, nil
 }
 
-// listWriter returns a function that appends a list.
+// listWriter returns a function that encodes and compresses entries, and appends them to l.lists.
 func (l *Listing) listWriter() func([]bundle.Entry, int64) {
-	var deflater *flate.Writer // large, and most jobs that are preempted have no results
+	// Allocate the compressor lazily: it is large, and most preempted jobs have no results.
+	var deflater *flate.Writer
 	var deflated bytes.Buffer
 	end := 0
 	return func(entries []bundle.Entry, _ int64) {
@@ -110,8 +112,9 @@ func (l *Listing) listWriter() func([]bundle.Entry, int64) {
 	}
 }
 
-// cutter is split for a stream. It ends a group before the item with the lowest rank within the limit. An item
-// with a lower rank than all near it begins a group wherever the one before began, so an edit moves few cuts.
+// cutter is the streaming counterpart of split. When the buffered items exceed limit, it cuts
+// before the item with the lowest rank. An item that ranks below all its neighbors starts a group
+// regardless of where the previous group started, so an edit moves few boundaries.
 type cutter[T any] struct {
 	limit int64
 	emit  func(group []T, size int64) // must not keep the slice
@@ -149,7 +152,8 @@ func (c *cutter[T]) cut(n int) {
 // IsEmpty reports whether the listing has no entry, not even a directory.
 func (l *Listing) IsEmpty() bool { return len(l.lists) == 0 }
 
-// object returns an object by its position in the manifest: lists, then data. It uses buf if that has room.
+// object returns the object at a manifest position, counting lists first and then data. It reuses
+// buf if buf is large enough.
 func (l *Listing) object(position int, buf []byte) ([]byte, error) {
 	if position < len(l.lists) {
 		list := &l.lists[position]
@@ -190,8 +194,9 @@ func (l *Listing) filesOf(piece span) (files []bundle.Entry, err error) {
 	return files, nil
 }
 
-// Unhashed returns the listing as a manifest and its objects, for a copy on this host. The names of its objects
-// are only their positions, so it reads each file once and has no limit.
+// Unhashed returns a manifest and a function that opens its objects, for copying files within this
+// host. Objects are identified by position instead of checksum, so each file is read only once and
+// bundle.MaxObjects does not apply.
 func (l *Listing) Unhashed() (bundle.Manifest, func(context.Context, bundle.Ref) (io.ReadCloser, error)) {
 	m := l.manifest()
 	for position := range len(m.Lists) + len(m.Data) {
@@ -203,7 +208,7 @@ func (l *Listing) Unhashed() (bundle.Manifest, func(context.Context, bundle.Ref)
 	}
 }
 
-// manifest returns a manifest without the sums of data.
+// manifest returns a manifest in which the data checksums are still zero.
 func (l *Listing) manifest() bundle.Manifest {
 	m := bundle.Manifest{Lists: make([]bundle.Ref, len(l.lists)), Data: make([]bundle.Ref, len(l.pieces))}
 	for i := range l.lists {
@@ -222,7 +227,7 @@ func refAt(m bundle.Manifest, position int) *bundle.Ref {
 	return &m.Data[position-len(m.Lists)]
 }
 
-// Hashed is a Listing whose objects have their names.
+// Hashed is a Listing whose object checksums have been computed.
 type Hashed struct {
 	*Listing
 	Manifest []byte
@@ -231,8 +236,9 @@ type Hashed struct {
 	positions map[bundle.Sum]int
 }
 
-// Hash reads all files. Each edit after it has begun to read one changes the times of that. The error is that of
-// ctx or of the ReadFunc, or wraps ErrTooLarge.
+// Hash reads all files and computes their object checksums. It first waits one file system clock
+// tick, so that a write during or after the read changes the file's timestamps. Errors come from
+// ctx or the ReadFunc, or wrap ErrTooLarge.
 func (l *Listing) Hash(ctx context.Context) (*Hashed, error) {
 	if n := len(l.lists) + len(l.pieces); n > bundle.MaxObjects {
 		return nil, fmt.Errorf("the files are %w: they need %d objects, and the limit is %d", ErrTooLarge, n, bundle.MaxObjects)
@@ -269,8 +275,8 @@ func (l *Listing) Hash(ctx context.Context) (*Hashed, error) {
 	return h, nil
 }
 
-// Object returns a list or data, which it reads again. The error wraps ErrChanged if the files differ now. It is
-// safe for concurrent use.
+// Object returns a list or data object, rereading data from the files. The error wraps ErrChanged
+// if the files have changed since Hash. It is safe for concurrent use.
 func (h *Hashed) Object(sum bundle.Sum) ([]byte, error) {
 	position, ok := h.positions[sum]
 	if !ok {

@@ -20,40 +20,43 @@ import (
 )
 
 const (
-	// attempts limits how often Tree begins again because a file has changed.
+	// attempts is how many times Tree tries to take a snapshot while files keep changing.
 	attempts = 4
-	// maxCached limits the data that a snapshot keeps in memory: that of files which changed in the last cachedAge,
-	// because they are likely to change again during the upload.
+	// maxCached limits the file data that a snapshot holds in memory. Only files changed within
+	// cachedAge are cached, because they are likely to change again during the upload.
 	maxCached = 32 << 20
 	cachedAge = time.Minute
 )
 
 var (
-	// ErrChanged is wrapped by errors about a file that has changed since it was listed. A new snapshot can succeed.
+	// ErrChanged means that a file changed after it was listed. Taking a new snapshot may succeed.
 	ErrChanged = errors.New("changed while it was read")
-	// ErrTooLarge is wrapped by the error about a tree above the limits of the format. No file has been read.
+	// ErrTooLarge means that a tree exceeds the bundle limits. It is detected before reading files.
 	ErrTooLarge = errors.New("too large for a bundle")
 )
 
-// Options are the options of Tree. Each one can be zero.
+// Options configures Tree. All fields are optional.
 type Options struct {
-	// IndexDir is the directory for the indexes of all trees. It is created if needed. Without it, all files are read.
+	// IndexDir stores the checksum indexes of all projects, and is created if needed. If it is
+	// empty, every file is read.
 	IndexDir string
 	// List replaces worktree.List.
 	List func(ctx context.Context, dir string) (*worktree.Tree, error)
-	// Check receives the number and the size of the files before any is read. Tree returns its error.
+	// Check is called with the file count and total size before any file is read. An error aborts
+	// Tree.
 	Check func(files, bytes int64) error
-	// Progress receives the bytes that have been read, and that have to be. Calls are not concurrent, and must not block.
+	// Progress is called with the bytes read so far and the total to read. Calls are serialized and
+	// must not block.
 	Progress func(done, total int64)
 	// Note receives messages for the user, before Tree returns a snapshot.
 	Note func(line string)
 }
 
-// Snapshot is a directory as a bundle.
+// Snapshot is a bundle that represents a directory at one point in time.
 type Snapshot struct {
 	Manifest []byte
 	ID       bundle.Sum
-	// Files, Bytes, Ignored, Commit and Modified are those of worktree.Tree.
+	// Files, Bytes, Ignored, Commit and Modified are copied from worktree.Tree.
 	Files, Bytes, Ignored int64
 	Commit                string
 	Modified              bool
@@ -96,8 +99,9 @@ func Tree(ctx context.Context, dir string, o Options) (*Snapshot, error) {
 // Listed returns the files of the snapshot. The caller must not change them.
 func (s *Snapshot) Listed() *worktree.Tree { return s.tree }
 
-// Object returns the manifest, a list or data. The caller must not change it. Most data is read again,
-// and the error wraps ErrChanged if the files differ now. It is safe for concurrent use.
+// Object returns the manifest, list or data object with the given checksum. The caller must not
+// modify it. Most data is reread from disk, and the error wraps ErrChanged if the files have
+// changed since the snapshot. It is safe for concurrent use.
 func (s *Snapshot) Object(sum bundle.Sum) ([]byte, error) {
 	if sum == s.ID {
 		return s.Manifest, nil
@@ -117,8 +121,9 @@ func (s *Snapshot) Object(sum bundle.Sum) ([]byte, error) {
 	if bundle.SumOf(object) == sum {
 		return object, nil
 	}
-	if changed == nil { // for example through mmap, which need not change the times
-		_ = os.Remove(s.indexFile) // else each later snapshot would have the same wrong name
+	// The contents can change without a new stamp, for example through mmap.
+	if changed == nil {
+		_ = os.Remove(s.indexFile) // otherwise later snapshots would reuse the stale checksum
 		return nil, fmt.Errorf("%q or a file after it %w", p.files[0].Path, ErrChanged)
 	}
 	return nil, changedError(changed)
@@ -126,7 +131,8 @@ func (s *Snapshot) Object(sum bundle.Sum) ([]byte, error) {
 
 func changedError(e *worktree.Entry) error { return fmt.Errorf("%q %w", e.Path, ErrChanged) }
 
-// read fills buf with the piece, and calls differs for each file that has another stamp now.
+// read fills buf with the piece's data, and calls differs for each file whose stamp has changed
+// since it was listed.
 func (p *piece) read(tree *worktree.Tree, buf []byte, differs func(*worktree.Entry, worktree.Stamp)) error {
 	for _, e := range p.files {
 		n := min(e.Size, int64(len(buf)))
@@ -145,12 +151,12 @@ func (p *piece) read(tree *worktree.Tree, buf []byte, differs func(*worktree.Ent
 	return nil
 }
 
-// packer has what the attempts of one Tree share.
+// packer holds the state that one call to Tree carries across its attempts.
 type packer struct {
 	Options
 	attempt   int
 	indexFile string
-	stored    index // as it was read
+	stored    index // the index as loaded from disk
 
 	mu          sync.Mutex // guards the following, and calls of Progress
 	known       index
@@ -159,7 +165,7 @@ type packer struct {
 	grown       map[string]int // the first attempt during which a file grew
 }
 
-// snapshot is one attempt. The tree has just been listed.
+// snapshot makes one attempt to pack a freshly listed tree.
 func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, error) {
 	p.leaveOutIndexes(tree)
 	if err := p.check(tree); err != nil {
@@ -188,7 +194,8 @@ func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, 
 		Files: tree.Files, Bytes: tree.Bytes, Ignored: tree.Ignored, Commit: tree.Commit,
 		tree: tree, indexFile: p.indexFile, cached: p.cached, data: map[bundle.Sum]*piece{},
 	}
-	// Git compares the files with the commit while they are read, and not at all if they are as last time.
+	// Ask Git for uncommitted changes in parallel with hashing. If all data is already in the
+	// index, the previous answer may be reusable instead.
 	unknown := slices.ContainsFunc(keys, func(key bundle.Sum) bool { _, ok := p.known[key]; return !ok })
 	var wg sync.WaitGroup
 	if unknown {
@@ -200,7 +207,8 @@ func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, 
 	}
 	s.Manifest = m.Encode()
 	s.ID = bundle.SumOf(s.Manifest)
-	// The index keeps the result of git as one more pair: the result with the commit, and the ID.
+	// The index caches Git's answer as an extra entry that maps the answer and commit to the bundle
+	// ID.
 	clean, modified := bundle.SumOf([]byte("clean "+tree.Commit)), bundle.SumOf([]byte("modified "+tree.Commit))
 	if !unknown && p.known[clean] != s.ID {
 		s.Modified = p.known[modified] == s.ID || tree.Modified(ctx)
@@ -208,6 +216,7 @@ func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, 
 	if err := context.Cause(ctx); err != nil {
 		return nil, err
 	}
+	// Rebuild the index from this snapshot, dropping obsolete entries.
 	current := index{clean: s.ID}
 	if s.Modified {
 		current = index{modified: s.ID}
@@ -225,7 +234,8 @@ func (p *packer) snapshot(ctx context.Context, tree *worktree.Tree) (*Snapshot, 
 	return s, nil
 }
 
-// leaveOutIndexes removes the indexes from a tree that contains them, because each snapshot would change it.
+// leaveOutIndexes excludes the index files if IndexDir is inside the tree. Otherwise each snapshot
+// would change the tree.
 func (p *packer) leaveOutIndexes(tree *worktree.Tree) {
 	dir, err := filepath.EvalSymlinks(p.IndexDir)
 	if err == nil {
@@ -244,7 +254,7 @@ func (p *packer) leaveOutIndexes(tree *worktree.Tree) {
 	})
 }
 
-// check returns the reason why a tree cannot be a bundle.
+// check returns an error if the tree has unreadable files or exceeds a limit.
 func (p *packer) check(tree *worktree.Tree) error {
 	if len(tree.Unread) > 0 {
 		return tree.Unread[0]
@@ -265,7 +275,8 @@ func (p *packer) check(tree *worktree.Tree) error {
 	return nil
 }
 
-// hash sets the references of all pieces. It reads those that are not in the index, and adds them.
+// hash fills refs with each piece's checksum and size. It reads only pieces that are missing from
+// the index, and adds them to the index.
 func (p *packer) hash(ctx context.Context, tree *worktree.Tree, pieces []piece, keys []bundle.Sum, refs []bundle.Ref) error {
 	var todo []int
 	var done, total int64
@@ -278,10 +289,12 @@ func (p *packer) hash(ctx context.Context, tree *worktree.Tree, pieces []piece, 
 	if len(todo) == 0 {
 		return nil
 	}
+	// Let the file system clock advance, so that any write from now on changes the file's stamp.
 	time.Sleep(tick - time.Since(tree.At))
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	var changed error // does not stop the others, so that the next attempt has little to read
+	// Keep hashing after finding a changed file, so that the next attempt has little left to read.
+	var changed error
 	buffers := make([][]byte, runtime.NumCPU())
 	parallel(len(todo), func(worker, n int) {
 		if ctx.Err() != nil {
@@ -325,8 +338,9 @@ func (p *packer) hash(ctx context.Context, tree *worktree.Tree, pieces []piece, 
 	return changed
 }
 
-// acceptGrowth reports whether to use the start of a file that has changed since the listing. That is right for a
-// log, but not for a file that was saved with a longer text, so the file must have grown in an earlier attempt too.
+// acceptGrowth reports whether a file that grew since it was listed may be uploaded at its listed
+// size. That suits a log file, but would truncate a source file that was just saved. To tell them
+// apart, the file must also have grown during an earlier attempt.
 func (p *packer) acceptGrowth(tree *worktree.Tree, e *worktree.Entry, now worktree.Stamp) bool {
 	if now.Inode != e.Inode || now.Size <= e.Size {
 		return false

@@ -9,9 +9,9 @@ import (
 	"rcd/internal/bundle"
 )
 
-// Equal reports whether name is a regular file with the contents of other, which has size bytes. It
-// fetches only the objects that the file shares with its neighbours, and compares the others by
-// their sums.
+// Equal reports whether name is a regular file whose contents equal the size bytes of other. It
+// compares whole objects by checksum, and downloads only objects that the file shares with adjacent
+// files.
 func (r *Results) Equal(name string, other io.ReaderAt, size int64) (bool, error) {
 	e, err := r.find("compare", name, false)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,7 +38,8 @@ func (r *Results) Equal(name string, other io.ReaderAt, size int64) (bool, error
 	return true, nil
 }
 
-// equalPiece compares the data of a part from an offset on, which lies in the object with an index.
+// equalPiece reports whether piece matches p's data at offset. The range must lie within the object
+// p.data[index].
 func (r *Results) equalPiece(p *part, index int, offset int64, piece []byte) (bool, error) {
 	if int64(len(piece)) == p.data[index].Size {
 		return bundle.SumOf(piece) == p.data[index].Sum, nil

@@ -11,19 +11,19 @@ import (
 	"rcd/internal/bundle"
 )
 
-// readAhead is the number of objects that a file requests at once, to hide the latency.
+// readAhead is the number of objects that a file fetches concurrently, to hide latency.
 const readAhead = 8
 
-// part is the data of the results of one rank.
+// part provides the concatenated file contents of one results bundle.
 type part struct {
 	fetch func(ctx context.Context, sum string) ([]byte, error)
 	data  []bundle.Ref
-	ends  []int64 // for each object, the offset after it
-	// last is the object that was read last, or nil. Small files share one.
+	ends  []int64 // the end offset of each object
+	// last caches the most recently read object, because small files share objects. It can be nil.
 	last *request
 }
 
-// request is the request for one object of a part. The other fields are set when done is closed.
+// request is the download of one object. object and err are valid once done is closed.
 type request struct {
 	index  int
 	done   chan struct{}
@@ -41,7 +41,7 @@ func newPart(data []bundle.Ref, fetch func(context.Context, string) ([]byte, err
 	return p
 }
 
-// indexOf returns the object with the byte at an offset, or len(p.data).
+// indexOf returns the index of the object that contains offset, or len(p.data) if there is none.
 func (p *part) indexOf(offset int64) int {
 	i, _ := slices.BinarySearch(p.ends, offset+1)
 	return i
@@ -52,12 +52,12 @@ type file struct {
 	*io.SectionReader
 	info info
 	part *part
-	end  int64 // the offset after its contents in the part
+	end  int64 // the file's end offset within the part
 
 	ctx     context.Context
 	cancel  context.CancelFunc
 	work    sync.WaitGroup
-	pending []*request // for consecutive objects
+	pending []*request // read-ahead requests for consecutive objects
 }
 
 func (p *part) open(ctx context.Context, about info, offset int64) *file {
@@ -75,7 +75,7 @@ func (f *file) Close() error {
 	return nil
 }
 
-// contents reads a file at the offsets of its part.
+// contents is an io.ReaderAt whose offsets are relative to the part, not the file.
 type contents struct{ *file }
 
 func (c contents) ReadAt(buf []byte, offset int64) (n int, err error) {
@@ -94,7 +94,7 @@ func (c contents) ReadAt(buf []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
-// object returns an object of the part, and requests the next ones of the file.
+// object returns the part's object at index, and starts prefetching the file's next objects.
 func (f *file) object(index int) ([]byte, error) {
 	p := f.part
 	if p.last != nil && p.last.index == index {

@@ -19,20 +19,20 @@ import (
 
 // Source is one stored bundle of results.
 type Source struct {
-	Bundle string // the sum of its manifest
+	Bundle string // the bundle ID
 	Fetch  func(ctx context.Context, sum string) ([]byte, error)
-	// MaxList limits its list of files in bytes, unless it is 0.
+	// MaxList is the maximum total size of the bundle's file lists in bytes, or 0 for no limit.
 	MaxList int64
-	// Attempt is as in model.LayerPart.
+	// Attempt is the job attempt that produced the files, starting at 1, or 0 if unknown.
 	Attempt uint32
 }
 
 // ErrLongList means that a list exceeds Source.MaxList.
 var ErrLongList = errors.New("the list of the results is too long")
 
-// Results is one version of the results of a job, as a file system whose root is the directory of the job. Names
-// need not be UTF-8. Links are followed, but one that leads out of the root is broken. FileInfo.Sys returns a
-// bundle.Entry. It is not safe for concurrent use.
+// Results presents one version of a job's results as a file system rooted at the job directory.
+// Names need not be valid UTF-8. Symlinks are followed, but those that point outside the root
+// appear broken. FileInfo.Sys returns a bundle.Entry. Results is not safe for concurrent use.
 type Results struct {
 	ctx     context.Context
 	opened  time.Time
@@ -46,8 +46,8 @@ var (
 	_ fs.StatFS     = (*Results)(nil)
 )
 
-// Open fetches and merges the lists of bundles. ctx also ends later reads. The errors of Open and of reads include
-// those of Fetch.
+// Open downloads and merges the file lists of sources. ctx also applies to later reads. Both Open
+// and reads pass on errors from Source.Fetch.
 func Open(ctx context.Context, sources []Source) (*Results, error) {
 	r := &Results{ctx: ctx, opened: time.Now()}
 	var lists []unpack.Part
@@ -83,15 +83,16 @@ func Open(ctx context.Context, sources []Source) (*Results, error) {
 	return r, nil
 }
 
-// WithContext returns the same results, whose reads end with ctx instead. Use only one of the two at a time.
+// WithContext returns a shallow copy of r whose reads use ctx. The two share a cache, so they must
+// not be used concurrently.
 func (r *Results) WithContext(ctx context.Context) *Results {
 	same := *r
 	same.ctx = ctx
 	return &same
 }
 
-// List yields the entry with a clean path and all entries below it, parents first; for "." all entries. It follows
-// no link, and yields nothing if there is no such entry.
+// List yields the named entry and its descendants, parents first. name must be a clean path, or "."
+// for all entries. List does not follow symlinks, and yields nothing if the entry does not exist.
 func (r *Results) List(name string) iter.Seq[bundle.Entry] {
 	return func(yield func(bundle.Entry) bool) {
 		for _, e := range r.within(name) {
@@ -122,7 +123,8 @@ func (r *Results) within(name string) []unpack.Located {
 // maxLinks is how many links Linux follows in one path.
 const maxLinks = 40
 
-// find returns the entry with a name. It follows the links in the name, but that at its end only with follow.
+// find resolves name to an entry, following symlinks. A symlink in the final component is followed
+// only if follow is set.
 func (r *Results) find(op, name string, follow bool) (unpack.Located, error) {
 	fail := func(err error) (unpack.Located, error) {
 		return unpack.Located{}, &fs.PathError{Op: op, Path: name, Err: err}
@@ -130,6 +132,7 @@ func (r *Results) find(op, name string, follow bool) (unpack.Located, error) {
 	if !fs.ValidPath(strings.ToValidUTF8(name, "?")) {
 		return fail(fs.ErrInvalid)
 	}
+	// trail is the stack of entries from the root to the current position, so ".." can pop one.
 	trail := []unpack.Located{{Entry: bundle.Entry{Path: []byte("."), Type: bundle.Dir, Mode: 0o755}}}
 	for rest, links := strings.Split(name, "/"), 0; len(rest) > 0; {
 		dir, next := trail[len(trail)-1], rest[0]
@@ -164,7 +167,7 @@ func (r *Results) find(op, name string, follow bool) (unpack.Located, error) {
 	return trail[len(trail)-1], nil
 }
 
-// Open opens a file or a directory. A file is an io.Seeker, and fetches only objects with its contents.
+// Open opens a file or directory. Files implement io.Seeker and download their contents on demand.
 func (r *Results) Open(name string) (fs.File, error) {
 	e, err := r.find("open", name, true)
 	if err != nil {
@@ -221,14 +224,15 @@ func (r *Results) children(dir unpack.Located) (all []fs.DirEntry) {
 	return all
 }
 
-// info is the fs.FileInfo of an entry. Behind a link, name is that of the link.
+// info implements fs.FileInfo. If the entry was reached through a symlink, name is the link's name.
 type info struct {
 	name     string
 	entry    bundle.Entry
 	modified time.Time
 }
 
-// infoOf gives an entry without a time, such as a directory, that of Open.
+// infoOf describes an entry. Entries without a modification time, such as directories, report the
+// time when the results were opened.
 func (r *Results) infoOf(name string, e unpack.Located) info {
 	if e.Modified == 0 {
 		return info{path.Base(name), e.Entry, r.opened}
@@ -236,7 +240,7 @@ func (r *Results) infoOf(name string, e unpack.Located) info {
 	return info{path.Base(name), e.Entry, time.Unix(0, e.Modified)}
 }
 
-// Received is for filecopy.RequestFS.
+// Received tells filecopy.RequestFS whether the job started with this file and left it unchanged.
 func (i info) Received() bool { return i.entry.Received }
 
 func (i info) Name() string       { return i.name }

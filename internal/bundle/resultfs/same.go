@@ -6,8 +6,8 @@ import (
 	"rcd/internal/bundle"
 )
 
-// Same reports whether name is a regular file with the same contents in both r and other. It fetches an
-// object only if the sums do not decide that.
+// Same reports whether name is a regular file with identical contents in r and other. It downloads
+// objects only where their checksums are inconclusive.
 func (r *Results) Same(name string, other *Results) (bool, error) {
 	a, err := r.find("compare", name, false)
 	if err != nil {
@@ -31,7 +31,7 @@ func (r *Results) Same(name string, other *Results) (bool, error) {
 	return true, nil
 }
 
-// place is an offset in the data of a part.
+// place is a position in a part's data, resolved to an object and an offset within that object.
 type place struct {
 	results  *Results
 	part     *part
@@ -49,12 +49,13 @@ func (r *Results) placeOf(part int, offset int64) place {
 	return at
 }
 
-// same compares the next n bytes, which lie in one object at each place.
+// same compares n bytes at x and y. Neither range may cross an object boundary.
 func (x place) same(y place, n int64) (bool, error) {
 	switch {
 	case x.object == y.object && x.inObject == y.inObject:
 		return true, nil
 	case n == x.object.Size && n == y.object.Size:
+		// Both ranges are whole objects, and their checksums differ.
 		return false, nil
 	}
 	a, err := x.read(n)

@@ -13,24 +13,27 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// maxRecord fits an entry with the longest path and target, and maxFailure a message with the longest path.
+// maxRecord is large enough for an entry with the longest path and symlink target. maxFailure is
+// large enough for an error message that quotes the longest path.
 const (
 	maxRecord  = 4 * bundle.MaxPath
 	maxFailure = 2 * bundle.MaxPath
 )
 
-// record has an entry, or else it is the last one.
+// record is one message in a list. A record without an Entry is the trailer, which ends the
+// entries.
 type record struct {
 	Entry   *bundle.Entry `cbor:"1,keyasint,omitempty"`
 	Failure []byte        `cbor:"2,keyasint,omitempty"` // why the list is not complete
 	KeptS   int64         `cbor:"3,keyasint,omitempty"`
-	// Deleted is the number of records that follow the last one, where older readers stop. Each has the path of
-	// an entry that the job has deleted.
+	// Deleted is the number of records after the trailer, each with a path that the job deleted.
+	// Older readers stop at the trailer and never see them.
 	Deleted int `cbor:"4,keyasint,omitempty"`
 }
 
-// Write writes entries up to their first error, which becomes a part of the list. retention is how long the host keeps
-// a directory after the end of its job. The error is that of w.
+// Write encodes entries to w, followed by the deleted paths. If entries yields an error, Write ends
+// the list and records the error for the reader; it returns only write errors. retention is how
+// long the host keeps the directory after the job finishes.
 func Write(w io.Writer, entries iter.Seq2[bundle.Entry, error], retention time.Duration, deleted ...[]byte) error {
 	out := bufio.NewWriterSize(w, 64<<10)
 	last := record{KeptS: int64(retention / time.Second), Deleted: len(deleted)}
@@ -54,16 +57,16 @@ func Write(w io.Writer, entries iter.Seq2[bundle.Entry, error], retention time.D
 	return out.Flush()
 }
 
-// ErrCut means that a list ends before its last record.
+// ErrCut means that a list was truncated.
 var ErrCut = errors.New("the agent of the host has stopped before the end of the list; try again")
 
-// Read calls each for the entries of a list, and returns the time that was passed to Write. If the list is not
-// complete, it returns an error.
+// Read calls each for every entry and returns the retention period that was passed to Write. It
+// returns an error if the list is incomplete.
 func Read(r io.Reader, each func(bundle.Entry)) (retention time.Duration, err error) {
 	return ReadAll(r, each, func(string) {})
 }
 
-// ReadAll is Read that also calls deleted for the paths that the job has deleted.
+// ReadAll is like Read, but also calls deleted for each path that the job deleted.
 func ReadAll(r io.Reader, each func(bundle.Entry), deleted func(path string)) (retention time.Duration, err error) {
 	in := bufio.NewReader(r)
 	for {

@@ -15,8 +15,8 @@ import (
 	"rcd/internal/bundle"
 )
 
-// Open reads the manifests in a directory, which need not exist. It deletes the files that no bundle
-// lists, and evicts nothing.
+// Open loads the store in options.Dir, which need not exist. It deletes files that no bundle
+// references, but evicts no bundles.
 func Open(ctx context.Context, options Options) (*Store, error) {
 	if options.Limit == nil {
 		options.Limit = func(int64) int64 { return math.MaxInt64 }
@@ -53,12 +53,13 @@ func Open(ctx context.Context, options Options) (*Store, error) {
 	return s, nil
 }
 
-// load enters the bundles of an owner.
+// load registers the bundles in one owner's directory.
 func (s *Store) load(ctx context.Context, owner Owner) error {
 	files, err := os.ReadDir(s.dir(owner))
 	if err != nil {
 		return err
 	}
+	// Read the manifests first, to learn which objects should exist.
 	listed := map[string]*object{}
 	for _, file := range files {
 		if err := ctx.Err(); err != nil {
@@ -79,6 +80,7 @@ func (s *Store) load(ctx context.Context, owner Owner) error {
 		}
 		listed[file.Name()] = e.manifest
 	}
+	// Mark those objects as present, and delete files that are unreferenced or have the wrong size.
 	a := s.owners[owner]
 	for _, file := range files {
 		o := listed[file.Name()]
@@ -92,7 +94,7 @@ func (s *Store) load(ctx context.Context, owner Owner) error {
 		}
 		o.present, o.modified = true, info.ModTime().UnixNano()
 		s.promised -= o.cost()
-		a.written++ // the last process may have ended before it synced the directory
+		a.written++ // the previous process may have exited before syncing the directory
 	}
 	return nil
 }

@@ -8,7 +8,8 @@ import (
 	"rcd/internal/bundle"
 )
 
-// shareOn returns the bytes that a share in Begin allows.
+// shareOn returns an owner's effective limit in bytes: share, capped at three quarters of the
+// store. A share of 0 means no limit.
 func shareOn(d disk, share int64) int64 {
 	if share == 0 {
 		return math.MaxInt64
@@ -16,14 +17,15 @@ func shareOn(d disk, share int64) int64 {
 	return min(share, d.limit-d.limit/4)
 }
 
-// load is what some bundles count towards each limit, in bytes.
+// load is the usage counted against each of four limits, in bytes: the whole store, all results,
+// one owner's bundles, and that owner's results.
 type load struct{ all, results, own, ownResults int64 }
 
 func (l load) within(most load) bool {
 	return l.all <= most.all && l.results <= most.results && l.own <= most.own && l.ownResults <= most.ownResults
 }
 
-// tally is the load of a set of bundles, which can share objects.
+// tally computes the load of a set of bundles, counting shared objects once.
 type tally struct {
 	load
 	owner            Owner
@@ -51,10 +53,12 @@ func (t *tally) count(e *entry, change int) {
 	}
 }
 
-// Plan returns the candidates that must go so that Begin has room for a manifest, if all other bundles go that are
-// not needed. It takes the earliest ones that help, first of owners with more than a quarter of the room for results.
-// An owner who is already above the share loses only as much as the manifest adds. If all candidates are not enough,
-// it returns ErrNoRoom. It changes nothing.
+// Plan returns the candidates that must be evicted for manifest to fit, assuming that every bundle
+// that is neither needed nor a candidate is evicted too. It does not change the store.
+//
+// Candidates are chosen in order, starting with owners who use over a quarter of the space for
+// results. An owner who already exceeds the share loses only enough to offset the new bundle. Plan
+// returns ErrNoRoom if evicting all candidates would not be enough.
 func (s *Store) Plan(owner Owner, manifest []byte, share int64, needed map[Key]bool, candidates []Key) (victims []Key, err error) {
 	m, err := bundle.DecodeManifest(manifest)
 	if err != nil {
@@ -71,6 +75,7 @@ func (s *Store) Plan(owner Owner, manifest []byte, share int64, needed map[Key]b
 	}
 	key := Key{owner, bundle.SumOf(manifest)}
 	wanted := s.bundles[key]
+	// Register the bundle temporarily, so that objects shared with other bundles count once.
 	if wanted == nil {
 		if wanted, err = s.add(key, int64(len(manifest)), m); err != nil {
 			return nil, err
@@ -95,14 +100,17 @@ func (s *Store) Plan(owner Owner, manifest []byte, share int64, needed map[Key]b
 	for _, e := range order {
 		t.count(e, 1)
 	}
+	// If the owner already exceeds the share without the new bundle, use that usage as the limit.
 	t.count(wanted, -1)
 	most.own, most.ownResults = max(most.own, t.own), max(most.ownResults, t.ownResults)
 	t.count(wanted, 1)
+	// Remove candidates until everything fits.
 	gone := 0
 	for ; !t.within(most); gone++ {
 		t.count(order[gone], -1)
 	}
-	for _, e := range slices.Backward(order[:gone]) { // those stay that have not helped
+	// Put back any whose removal turned out to be unnecessary.
+	for _, e := range slices.Backward(order[:gone]) {
 		t.count(e, 1)
 		if !t.within(most) {
 			t.count(e, -1)
@@ -112,7 +120,8 @@ func (s *Store) Plan(owner Owner, manifest []byte, share int64, needed map[Key]b
 	return victims, nil
 }
 
-// largeOwnersFirst returns the bundles with these keys in the order of Plan; mu is held.
+// largeOwnersFirst returns the stored bundles among keys, starting with those whose owners use over
+// a quarter of the space for results; mu is held.
 func (s *Store) largeOwnersFirst(keys []Key, d disk) []*entry {
 	var large, small []*entry
 	for _, key := range keys {

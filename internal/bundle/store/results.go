@@ -12,7 +12,7 @@ import (
 // With Options.HalfForResults, job results may use only half of the store, leaving the rest for
 // uploaded project files.
 
-// countResults counts a bundle that is added (1) or removed (-1); mu is held.
+// countResults updates the results usage when a bundle is added (1) or removed (-1); mu is held.
 func (s *Store) countResults(e *entry, change int) {
 	if !e.results {
 		return
@@ -56,7 +56,7 @@ func (s *Store) evictResults(owner Owner, d *disk, share int64, idle []*entry) (
 			d.free += s.remove(e)
 		}
 	}
-	// As in evict, owners with more than a quarter of the room come first.
+	// As in evict, start with demoted bundles and owners who use over a quarter of the space.
 	for _, above := range []int64{d.limit / 2 / 4, 0} {
 		for _, e := range results {
 			if s.results <= d.limit/2 || s.bundles[e.key] != e {

@@ -15,21 +15,22 @@ import (
 )
 
 const (
-	// abandonedAfter is how long Sweep leaves an incomplete bundle after its last use.
+	// abandonedAfter is how long an incomplete bundle may go unused before Sweep evicts it.
 	abandonedAfter = time.Hour
-	// failedFor is how long no bundle is begun after a write has failed.
+	// failedFor is how long new uploads are rejected after a write error.
 	failedFor = 10 * time.Second
 
-	// leastFree is the reserve of a large disk. For a small disk it is one part in freeShare.
+	// The store leaves leastFree bytes or 1/freeShare of the disk free, whichever is smaller.
 	leastFree = 2 << 30
 	freeShare = 10
 )
 
-// Reserve returns the bytes that stay free on a disk of this size, as for the copies of output.
+// Reserve returns the bytes to leave free on a disk of the given size. Job log storage uses the
+// same rule.
 func Reserve(disk int64) int64 { return min(disk/freeShare, leastFree) }
 
-// statDisk returns the size and the free space of the disk that contains a directory, or will contain it. A disk
-// with few free inodes has no free space.
+// statDisk returns the size and free space of the file system for dir, which need not exist yet. It
+// reports no free space if the file system is low on inodes.
 func statDisk(dir string) (size, free int64, err error) {
 	d, err := room.Stat(dir)
 	if d.Spare().Files <= 0 {
@@ -38,7 +39,7 @@ func statDisk(dir string) (size, free int64, err error) {
 	return d.Size.Bytes, d.Free.Bytes, err
 }
 
-// disk is the state of the disk, and the limits that follow from it.
+// disk holds the current free space, the space to leave free, and the store's limit, in bytes.
 type disk struct{ free, reserve, limit int64 }
 
 func (s *Store) disk() (disk, error) {
@@ -54,20 +55,20 @@ func (s *Store) diskFull(d disk, need int64) error {
 		ErrNoRoom, s.options.Dir, Size(d.free), Size(d.reserve), Size(need))
 }
 
-// Size returns a number of bytes for a message.
+// Size formats a byte count for display.
 func Size(n int64) string { return textfmt.Size(n) }
 
-// Begin stores the manifest of a bundle, whose ID is the sum of the manifest, and reserves room for its
-// objects. It returns those that are missing, in the order in which a reader needs them. It can be repeated.
-// Hold the bundle before, or have Options.Needed return it.
+// Begin stores a bundle's manifest and reserves disk space for its objects. The bundle ID is the
+// manifest's checksum. Begin returns the missing objects in the order in which a reader needs them,
+// and is idempotent. Protect the bundle first, with Hold or Options.Needed.
 //
-// It evicts bundles that are not in use, unless that cannot make enough room. If share is not 0, the bundles
-// of the owner may take that many bytes, and at most three quarters of the limit.
+// Begin evicts idle bundles if that frees enough space. A nonzero share limits the owner's bundles
+// to that many bytes, and to three quarters of the store's limit.
 func (s *Store) Begin(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
 	return s.begin(ctx, owner, manifest, share, s.inUse)
 }
 
-// BeginWithoutEviction is Begin without an eviction.
+// BeginWithoutEviction is like Begin, but uses only free space.
 func (s *Store) BeginWithoutEviction(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
 	return s.begin(ctx, owner, manifest, share, func(context.Context) (protection, error) {
 		return func(*entry) bool { return true }, nil
@@ -82,7 +83,7 @@ func (s *Store) BeginReplacing(ctx context.Context, owner Owner, manifest []byte
 	})
 }
 
-// Backdate sets the time of the last use, for a bundle that was copied from another store.
+// Backdate sets a bundle's last-use time, so that a copy from another store keeps its age.
 func (s *Store) Backdate(key Key, used time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,6 +104,7 @@ func (s *Store) begin(ctx context.Context, owner Owner, manifest []byte, share i
 	key := Key{owner, bundle.SumOf(manifest)}
 	defer s.Hold(key)()
 	s.Touch(key)
+	// Try without eviction first, because finding the protected bundles can be slow or fail.
 	err = s.admit(key, int64(len(manifest)), m, share, nil)
 	if errors.Is(err, errCrowded) {
 		var inUse protection
@@ -127,7 +129,8 @@ func (s *Store) begin(ctx context.Context, owner Owner, manifest []byte, share i
 // errCrowded means that a bundle does not fit without an eviction.
 var errCrowded = errors.New("eviction needed")
 
-// admit enters a bundle if it fits. It evicts only if inUse is not nil.
+// admit registers a bundle and reserves space for it, evicting bundles that inUse does not protect.
+// If inUse is nil, it returns errCrowded instead of evicting.
 func (s *Store) admit(key Key, size int64, m bundle.Manifest, share int64, inUse protection) (err error) {
 	d, errDisk := s.disk()
 	s.mu.Lock()
@@ -161,6 +164,7 @@ func (s *Store) admit(key Key, size int64, m bundle.Manifest, share int64, inUse
 	if inUse == nil {
 		return errCrowded
 	}
+	// Before evicting anything, check that eviction can free enough space.
 	idle := s.idle(inUse)
 	all, own := s.yield(idle, key.Owner)
 	switch {
@@ -171,6 +175,7 @@ func (s *Store) admit(key Key, size int64, m bundle.Manifest, share int64, inUse
 	case a.bytes-own > share:
 		return fmt.Errorf("%w: %s of %s", ErrShare, Size(a.bytes-own), Size(share))
 	}
+	// Enforce the narrowest limits first: results, then the owner's share, then the whole store.
 	if e.results {
 		if idle, err = s.evictResults(key.Owner, &d, share, idle); err != nil {
 			return err
@@ -185,7 +190,7 @@ func (s *Store) admit(key Key, size int64, m bundle.Manifest, share int64, inUse
 	return nil
 }
 
-// recentFailure returns the error of a write within failedFor; mu is held.
+// recentFailure returns the last write error if it occurred within failedFor; mu is held.
 func (s *Store) recentFailure() error {
 	if time.Since(s.failedAt) < failedFor {
 		return s.failure
@@ -193,13 +198,14 @@ func (s *Store) recentFailure() error {
 	return nil
 }
 
-// fits reports whether all bundles are within the limits, once they are complete; mu is held.
+// fits reports whether the store, including reserved space, is within its limits; mu is held.
 func (s *Store) fits(d disk) bool { return s.bytes <= d.limit && d.free-s.promised >= d.reserve }
 
-// protection reports whether a bundle must stay; mu is held.
+// protection reports whether a bundle is exempt from eviction. It is called with mu held.
 type protection func(*entry) bool
 
-// inUse protects the bundles that are held or needed, and those that are used after the call has begun.
+// inUse returns a protection for bundles that are held or needed. It also covers bundles used since
+// the call started, because the result of Options.Needed may predate their use.
 func (s *Store) inUse(ctx context.Context) (protection, error) {
 	s.mu.Lock()
 	before := s.uses
@@ -214,7 +220,8 @@ func (s *Store) inUse(ctx context.Context) (protection, error) {
 	return func(e *entry) bool { return needed[e.key] || s.holds[e.key] > 0 || e.use > before }, nil
 }
 
-// idle returns the bundles that may be evicted, the demoted and then the least recently used first; mu is held.
+// idle returns the unprotected bundles in eviction order: cache-only, then demoted, then the rest,
+// each least recently used first; mu is held.
 func (s *Store) idle(inUse protection) (list []*entry) {
 	for _, e := range s.bundles {
 		if !inUse(e) {
@@ -227,11 +234,13 @@ func (s *Store) idle(inUse protection) (list []*entry) {
 	return list
 }
 
-// yield returns the room that the eviction of bundles would make, in all and for one owner; mu is held.
+// yield returns the space that evicting bundles would free, in total and in owner's share; mu is
+// held.
 func (s *Store) yield(bundles []*entry, owner Owner) (all, own int64) {
 	refs := map[*object]int{}
 	for _, e := range bundles {
 		for o := range e.all {
+			// An object is freed only if every bundle that references it is evicted.
 			if refs[o]++; refs[o] < o.refs {
 				continue
 			}
@@ -243,8 +252,9 @@ func (s *Store) yield(bundles []*entry, owner Owner) (all, own int64) {
 	return all, own
 }
 
-// evict removes idle bundles until the others fit; mu is held. Owners with more than a quarter of the limit
-// come first, so that one cannot displace the bundles of all others.
+// evict removes idle bundles until the store is within its limits; mu is held. It starts with
+// demoted bundles and owners who use over a quarter of the limit, so that one user cannot displace
+// everyone else's bundles.
 func (s *Store) evict(d disk, idle []*entry) {
 	for _, above := range []int64{d.limit / 4, 0} {
 		for _, e := range idle {
@@ -258,7 +268,8 @@ func (s *Store) evict(d disk, idle []*entry) {
 	}
 }
 
-// expired reports whether a bundle that is not in use has stayed long enough; mu is held.
+// expired reports whether an idle bundle is past its retention period or is an abandoned upload; mu
+// is held.
 func (s *Store) expired(e *entry) bool {
 	age, keep := time.Since(e.used), s.options.Keep
 	if e.results && s.options.KeepResults != nil {
@@ -270,7 +281,7 @@ func (s *Store) expired(e *entry) bool {
 	return age >= abandonedAfter && !e.complete()
 }
 
-// saveAges stores the last uses for the next process.
+// saveAges persists the last-use times so that they survive a restart.
 func (s *Store) saveAges() {
 	if s.ages == nil {
 		return
@@ -288,7 +299,7 @@ func (s *Store) saveAges() {
 	}
 }
 
-// Delete removes the chosen bundles, except those in use. chosen is called with a lock.
+// Delete removes the idle bundles for which chosen returns true. chosen runs with the store locked.
 func (s *Store) Delete(ctx context.Context, chosen func(Key) bool) error {
 	inUse, err := s.inUse(ctx)
 	if err != nil {
@@ -304,8 +315,8 @@ func (s *Store) Delete(ctx context.Context, chosen func(Key) bool) error {
 	return nil
 }
 
-// Sweep evicts the bundles that are not in use and have expired or were abandoned, and more of them while
-// the store exceeds its limit or the disk has less free space than its reserve. Call it regularly.
+// Sweep evicts idle bundles that have expired or were abandoned. It then evicts other idle bundles
+// while the store exceeds its limit or free space is below the reserve. Call it periodically.
 func (s *Store) Sweep(ctx context.Context) error {
 	s.saveAges()
 	d, err := s.disk()
@@ -337,8 +348,8 @@ func (s *Store) Sweep(ctx context.Context) error {
 	return nil
 }
 
-// Free evicts bundles that are not in use and were not used for some time, the least recently used first, until that
-// has freed n bytes on the disk. It returns the bytes that it has freed.
+// Free tries to free n bytes by evicting bundles that have been idle for at least the duration
+// unused, in the usual eviction order. It returns the number of bytes freed.
 func (s *Store) Free(ctx context.Context, n int64, unused time.Duration) (freed int64, err error) {
 	inUse, err := s.inUse(ctx)
 	if err != nil {
@@ -354,14 +365,14 @@ func (s *Store) Free(ctx context.Context, n int64, unused time.Duration) (freed 
 	return freed, nil
 }
 
-// Usage is the space that a store takes.
+// Usage describes a store's disk usage.
 type Usage struct {
 	Bundles int
 	Bytes   int64 // on the disk
 	Limit   int64 // 0 if the size of the disk is unknown
 }
 
-// Usage returns the space that the store takes.
+// Usage returns the store's disk usage, excluding space reserved for missing objects.
 func (s *Store) Usage() Usage {
 	d, _ := s.disk()
 	s.mu.Lock()

@@ -18,11 +18,11 @@ import (
 
 // Errors of a Store wrap one of these, bundle.ErrInvalid, or an error of Options.Needed or of the context.
 var (
-	// ErrUnknown means that a bundle was not begun, or was evicted.
+	// ErrUnknown means that Begin was never called for a bundle, or that the bundle was evicted.
 	ErrUnknown = errors.New("the bundle is not stored here")
 	// ErrNotListed means that the manifest does not list an object.
 	ErrNotListed = errors.New("the object is not a part of the bundle")
-	// ErrMissing means that an object of a bundle was not put yet, or was damaged.
+	// ErrMissing means that an object has not been stored yet, or was discarded as corrupt.
 	ErrMissing = errors.New("the object is not stored here")
 	// ErrNoRoom means that the limit is reached, or that the disk is full or cannot be written.
 	ErrNoRoom = errors.New("no room")
@@ -33,7 +33,7 @@ var (
 // Owner identifies the owner of bundles. Owners share no objects.
 type Owner [16]byte
 
-// OwnerOf returns the Owner for any text that differs between owners.
+// OwnerOf derives an Owner from any string that uniquely identifies the owner.
 func OwnerOf(name string) Owner {
 	sum := bundle.SumOf([]byte(name))
 	return Owner(sum[:len(Owner{})])
@@ -42,7 +42,7 @@ func OwnerOf(name string) Owner {
 // String returns the name of the owner's directory.
 func (o Owner) String() string { return hex.EncodeToString(o[:]) }
 
-// ParseOwner reads what String returns.
+// ParseOwner parses the output of Owner.String.
 func ParseOwner(text string) (Owner, error) {
 	raw, err := hex.DecodeString(text)
 	if err != nil || len(raw) != len(Owner{}) || Owner(raw).String() != text {
@@ -63,44 +63,46 @@ func (k Key) name() string { return k.Owner.String() + "/" + k.ID.String() }
 // Options configures a Store. Its functions may be called concurrently.
 type Options struct {
 	Dir string // created when it is needed; nothing else may write to it
-	// Limit returns the most bytes that the store may use on a disk of this size. Nil: no limit.
+	// Limit returns the store's maximum size in bytes, given the disk size. Nil means no limit.
 	Limit func(disk int64) int64
-	// Reserve returns the bytes that must stay free on a disk of this size. Nil: the function Reserve.
+	// Reserve returns the bytes to leave free, given the disk size. It defaults to func Reserve.
 	Reserve func(disk int64) int64
-	// Keep is how long Sweep leaves a complete bundle after its last use. 0: until its room is needed.
+	// Keep is how long a complete bundle is retained after its last use. If it is 0, bundles are
+	// evicted only to free space.
 	Keep time.Duration
-	// AgesFile stores how long bundles have been unused, outside of Dir. "": after a restart, the wall clock and
-	// the times of their files decide.
+	// AgesFile is a file outside Dir that records how long each bundle has been unused. If it is
+	// empty, ages after a restart are derived from file times and the wall clock.
 	AgesFile string
-	// KeepResults replaces Keep for the results of HalfForResults. It is called with a lock. Nil: Keep.
+	// KeepResults, if set, overrides Keep for results when HalfForResults is true. It is called
+	// with the store locked.
 	KeepResults func() time.Duration
-	// HalfForResults limits the bundles with bundle.Manifest.Results to half of the limit and of each share.
+	// HalfForResults restricts job results to half of Limit and half of each owner's share.
 	HalfForResults bool
 	// Durable syncs each object to the disk before it counts as stored. A cache does not need it.
 	Durable bool
-	// Needed returns the bundles that must not be evicted, in addition to those that are held. It is
-	// called before each eviction, without a lock. After an error, nothing is evicted. Nil: none.
+	// Needed, if set, returns bundles to protect in addition to those protected by Hold. It is
+	// called before each eviction, with the store unlocked. If it fails, nothing is evicted.
 	Needed func(context.Context) (map[Key]bool, error)
-	// Disk replaces the function that returns the size and the free space of a disk.
+	// Disk, if set, overrides how the disk's size and free space are measured.
 	Disk   func(dir string) (size, free int64, err error)
 	Logger *slog.Logger
 }
 
-// Store is a directory with bundles. Its methods may be called concurrently. It has no goroutine.
+// Store manages a directory of bundles. It is safe for concurrent use and starts no goroutines.
 type Store struct {
 	options Options
 	ages    *ages.Book    // nil without Options.AgesFile
-	writers chan struct{} // has an element for each object that is being written
+	writers chan struct{} // semaphore for concurrent object writes
 
 	mu       sync.Mutex // guards the fields below, and those of all values that they refer to
 	owners   map[Owner]*account
 	bundles  map[Key]*entry
 	holds    map[Key]int
-	bytes    int64  // the cost of all bundles and objects, also of missing ones
-	promised int64  // the cost of the missing objects
-	results  int64  // the part of bytes that bundles with results list
-	uses     uint64 // counts the uses of bundles
-	failure  error  // of the last write, at failedAt
+	bytes    int64  // disk space for all manifests and objects, including missing ones
+	promised int64  // the part of bytes reserved for missing objects
+	results  int64  // the part of bytes referenced by results bundles
+	uses     uint64 // incremented whenever a bundle is used
+	failure  error  // the last write error, which occurred at failedAt
 	failedAt time.Time
 }
 
@@ -108,35 +110,36 @@ type Store struct {
 type account struct {
 	objects map[bundle.Sum]*object
 	bundles int
-	bytes   int64 // the weight of the objects and manifests
-	results int64 // the part of bytes that bundles with results list
-	// written counts the new names in the directory. The first synced of them are on the disk.
+	bytes   int64 // usage counted against the owner's share; see object.weight
+	results int64 // the part of bytes referenced by results bundles
+	// written counts the files added to the owner's directory. synced is the value that written had
+	// at the last directory fsync.
 	written, synced uint64
 }
 
-// entry is a bundle.
+// entry is the in-memory record of a bundle.
 type entry struct {
 	key       Key
 	manifest  *object   // not in account.objects
-	objects   []*object // each once, ordered by sum
-	bytes     int64     // of the files
-	results   bool      // it counts towards the half for results
+	objects   []*object // deduplicated and sorted by checksum
+	bytes     int64     // total file size
+	results   bool      // subject to Options.HalfForResults
 	demoted   bool      // see Demote
 	cacheOnly bool      // see BeginOffer
 	used      time.Time
-	use       uint64 // Store.uses at that time
+	use       uint64 // value of Store.uses at the last use
 }
 
-// object is a file of the store, or the room for it.
+// object is the in-memory record of a stored file, or of the space reserved for it.
 type object struct {
 	sum      bundle.Sum
 	size     int64
-	name     string // of a manifest; "" for other objects
-	refs     int    // the bundles that list it
-	results  int    // those of them with results
+	name     string // file name of a manifest; "" for other objects
+	refs     int    // number of bundles that reference the object
+	results  int    // number of results bundles among refs
 	present  bool
-	modified int64     // the time of the file when it was stored or found, in Unix nanoseconds
-	checked  time.Time // when this process last compared it with its sum
+	modified int64     // last known modification time of the file, in Unix nanoseconds
+	checked  time.Time // when this process last verified the checksum
 }
 
 const manifestSuffix = ".bundle"
@@ -150,7 +153,7 @@ func (s *Store) path(owner Owner, o *object) string {
 	return filepath.Join(s.dir(owner), o.sum.String())
 }
 
-// Hold protects a bundle from eviction until release is called. The bundle need not be begun yet.
+// Hold protects a bundle from eviction until release is called. It may be called before Begin.
 func (s *Store) Hold(key Key) (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,11 +194,12 @@ type State struct {
 	// Missing lists the objects that are not stored, ordered by sum. It includes the manifest if that was
 	// damaged.
 	Missing []bundle.Ref
-	// Have is the size of the stored objects, Total that of all objects, and Bytes that of the files.
+	// Have is the size of the stored objects, Total is the size of all objects, and Bytes is the
+	// size of the files once extracted.
 	Have, Total, Bytes int64
 }
 
-// State returns what is known about a bundle without reading the disk, or false if it is not begun.
+// State returns a bundle's state without reading the disk, or false if the bundle is unknown.
 func (s *Store) State(key Key) (State, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -256,8 +260,8 @@ func (s *Store) find(key Key, sum bundle.Sum) (*object, error) {
 	return e.objects[i], nil
 }
 
-// add enters a bundle, whose new objects are missing; mu is held. It fails if an object is known with
-// another size.
+// add registers a bundle and reserves space for its new objects; mu is held. It fails if the owner
+// already has an object with the same checksum but a different size.
 func (s *Store) add(key Key, size int64, m bundle.Manifest) (*entry, error) {
 	a, refs := s.owners[key.Owner], m.Objects()
 	if a == nil {
@@ -289,8 +293,8 @@ func (s *Store) add(key Key, size int64, m bundle.Manifest) (*entry, error) {
 	return e, nil
 }
 
-// remove deletes a bundle and the objects that no other lists, and returns the bytes that this frees on
-// the disk; mu is held.
+// remove deletes a bundle and any objects that no other bundle references. It returns the disk
+// space freed; mu is held.
 func (s *Store) remove(e *entry) (freed int64) {
 	a := s.owners[e.key.Owner]
 	s.countResults(e, -1)
@@ -315,7 +319,7 @@ func (s *Store) remove(e *entry) (freed int64) {
 	return freed
 }
 
-// discard deletes the file of an object, which is missing from then on; mu is held.
+// discard deletes an object's file and marks the object as missing; mu is held.
 func (s *Store) discard(owner Owner, o *object) {
 	if err := os.RemoveAll(s.path(owner, o)); err != nil {
 		s.options.Logger.Warn("cannot delete a file of a bundle", "err", err)
@@ -335,8 +339,9 @@ const (
 	manifestWeight = 8
 )
 
-// weight returns what an object counts towards the share of its owner. Tiny objects and manifests count more
-// than their size, so that a share also limits the memory for them, to about 2 % of it.
+// weight returns the bytes that an object counts against its owner's share. Tiny objects and
+// manifests count for more than their size, which limits their in-memory records to about 2% of the
+// share.
 func (o *object) weight() int64 {
 	if o.name != "" {
 		return max(o.size*manifestWeight, leastWeight)

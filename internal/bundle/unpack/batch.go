@@ -11,27 +11,30 @@ import (
 	"rcd/internal/bundle"
 )
 
-// batchEntries is the number of entries that wait in memory for their files to be written. Tests lower it.
+// batchEntries is the number of entries to buffer before writing their files. Tests lower it.
 var batchEntries = 8192
 
 const (
-	// fileCost is the number of bytes whose copy takes as long as the creation of a file.
+	// fileCost is the overhead of creating a file, expressed as an equivalent number of bytes
+	// copied.
 	fileCost = 32 << 10
-	// leastCost is worth a further writer, which reads the start of its first object in vain.
+	// leastCost is the minimum work that justifies another writer. Each writer wastes some time
+	// skipping to its position in its first object.
 	leastCost = 4 * bundle.MaxObject
 )
 
-// batch creates the entries of one layer. Directories and links are created at once, so that several writers
-// can then create the files, each a consecutive run and so mostly in its own directories.
+// batch extracts the entries of one layer. It creates directories and symlinks immediately, and
+// defers regular files so that they can be written in parallel. Each writer takes a consecutive run
+// of files, so writers rarely contend for a directory.
 type batch struct {
 	w     *writer
 	parts []Part
-	// report receives each entry in their order, and whether another entry has its place or that of a parent. If it
-	// is nil, such an entry is an error.
+	// report is called for each entry in order. taken means that the entry's path already exists or
+	// its parent is not a directory. If report is nil, such a conflict is an error.
 	report func(e Located, taken bool)
 
 	entries []pending
-	data    []contents // of the last writer, for each part; they continue in the next batch
+	data    []contents // the last writer's reader for each part, reused after a flush
 }
 
 // pending is an entry that has not been reported yet.
@@ -59,7 +62,7 @@ func closeAll(data []contents) {
 	}
 }
 
-// add creates an entry now or later. Call flush after the last one.
+// add creates an entry, or queues it for flush. Call flush after the last entry.
 func (b *batch) add(ctx context.Context, e Located) error {
 	p := pending{Located: e}
 	switch {
@@ -82,7 +85,7 @@ func (b *batch) add(ctx context.Context, e Located) error {
 	return nil
 }
 
-// flush creates the files that wait, and reports all results.
+// flush writes the queued files in parallel, then reports every buffered entry.
 func (b *batch) flush(ctx context.Context) error {
 	runs := b.runs()
 	writers, ctx := errgroup.WithContext(ctx)
@@ -94,6 +97,7 @@ func (b *batch) flush(ctx context.Context) error {
 			return b.createFiles(ctx, w, run, data)
 		})
 	}
+	// The last run uses b.data, so the readers end up positioned for the entries that follow.
 	writers.Go(func() error { return b.createFiles(ctx, b.w, runs[len(runs)-1], b.data) })
 	if err := writers.Wait(); err != nil {
 		return err
@@ -107,7 +111,8 @@ func (b *batch) flush(ctx context.Context) error {
 	return nil
 }
 
-// runs splits the entries into at least one run, and at most one for each writer, of about the same cost.
+// runs splits the entries into consecutive runs of similar cost, at most one per writer. It always
+// returns at least one run.
 func (b *batch) runs() (runs [][]pending) {
 	var total int64
 	for _, e := range b.entries {
@@ -129,7 +134,8 @@ func (w *writer) sibling() *writer {
 	return &writer{Options: w.Options, parents: parents{open: []*os.Root{w.root}}}
 }
 
-// createFiles creates the deferred entries of a run. It stores their errors, and returns a failure.
+// createFiles writes the deferred files in run and records each outcome. It stops at the first
+// fatal error.
 func (b *batch) createFiles(ctx context.Context, w *writer, run []pending, data []contents) error {
 	for i := range run {
 		e := &run[i]
@@ -144,7 +150,7 @@ func (b *batch) createFiles(ctx context.Context, w *writer, run []pending, data 
 	return nil
 }
 
-// isFailure reports whether the result of an entry stops the batch.
+// isFailure reports whether err is fatal to the batch, as opposed to a reportable path conflict.
 func (b *batch) isFailure(err error) bool {
 	isTaken := errors.Is(err, fs.ErrExist) || errors.Is(err, errNoParent)
 	return err != nil && (b.report == nil || !isTaken)

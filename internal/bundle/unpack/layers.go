@@ -17,15 +17,17 @@ type Layer struct {
 	Parts []Part
 	// Only, if set, restricts extraction to this path and its descendants.
 	Only string
-	// Within, if set, narrows the layer to these paths of its parts, and the directories that lead to them.
+	// Within, if set, restricts extraction to these bundle paths, their descendants and their
+	// parent directories.
 	Within []string
 	// Path is the destination of the layer's root, or of Only if that is set. It is clean, relative
 	// and slash-separated. It defaults to the target directory, or to the base name of Only.
 	Path string
-	// Skip, if set, reports whether to leave out a file or a link, which it receives with its path in the directory.
+	// Skip, if set, reports whether to omit a file or symlink. It receives the destination path.
 	Skip func(bundle.Entry) bool
-	// Written and Hidden, if set, receive each entry with its path in the directory: when it has been created, or
-	// when a later layer has taken its place. Directories of several layers are combined, and count as written.
+	// Written, if set, is called for each entry created, and Hidden for each entry that a later
+	// layer overrides. Both receive the destination path. A directory that occurs in several layers
+	// is merged, and counts as written.
 	Written, Hidden func(bundle.Entry)
 }
 
@@ -43,6 +45,7 @@ func Layers(ctx context.Context, layers []Layer, dir string, options Options) er
 			return err
 		}
 	}
+	// Apply directory metadata last, because a read-only directory would block extraction.
 	for _, l := range layers {
 		if err := w.finishLayer(ctx, l); err != nil {
 			return err
@@ -55,7 +58,8 @@ func Layers(ctx context.Context, layers []Layer, dir string, options Options) er
 // entry were hidden.
 func (l Layer) Data(ctx context.Context) ([][]bundle.Ref, error) {
 	needed := make([][]bundle.Ref, len(l.Parts))
-	next, starts := make([]int, len(l.Parts)), make([]int64, len(l.Parts)) // the first undecided object, and its offset
+	// For each part, track the index and offset of the first object not yet examined.
+	next, starts := make([]int, len(l.Parts)), make([]int64, len(l.Parts))
 	for e, err := range l.Entries(ctx) {
 		if err != nil {
 			return nil, err
@@ -74,7 +78,8 @@ func (l Layer) Data(ctx context.Context) ([][]bundle.Ref, error) {
 	return needed, nil
 }
 
-// Entries yields the entries with their paths in the directory, after the directories that lead to Path.
+// Entries yields the directories leading to Path, then the layer's entries with their destination
+// paths.
 func (l Layer) Entries(ctx context.Context) iter.Seq2[Located, error] {
 	return func(yield func(Located, error) bool) {
 		to, above := l.Path, l.Path

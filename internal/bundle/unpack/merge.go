@@ -9,8 +9,8 @@ import (
 	"rcd/internal/rankcopy"
 )
 
-// Part is a bundle. If a layer has several, the entries of each must be in the order of bundle.ComparePaths,
-// as they are in results.
+// Part is one bundle in a layer. If a layer has several parts, each must be sorted by
+// bundle.ComparePaths, as results are.
 type Part struct {
 	Manifest bundle.Manifest
 	Source   Source
@@ -18,7 +18,7 @@ type Part struct {
 	// contents start at offset, and fails with fs.ErrExist if name exists in dir. It is not called
 	// for empty files.
 	Place func(offset int64, dir *os.File, name string) error
-	// Attempt is as in model.LayerPart.
+	// Attempt is the job attempt that produced the files, starting at 1, or 0 if unknown.
 	Attempt uint32
 }
 
@@ -40,15 +40,15 @@ func Entries(ctx context.Context, parts []Part) iter.Seq2[bundle.Entry, error] {
 // Located is an entry together with the location of its contents.
 type Located struct {
 	bundle.Entry
-	Part   int   // its index
-	Offset int64 // in the data of the part
+	Part   int   // index of the part that contains the entry
+	Offset int64 // where the contents start in that part's data
 }
 
 // cursor is a position in the lists of a part.
 type cursor struct {
 	lists   []bundle.Ref   // not yet read
-	entries []bundle.Entry // the rest of the last list
-	offset  int64          // of the contents of entries[0]
+	entries []bundle.Entry // unconsumed entries of the current list
+	offset  int64          // data offset of entries[0]
 	attempt uint32
 }
 
@@ -72,7 +72,9 @@ func Locate(ctx context.Context, parts []Part) iter.Seq2[Located, error] {
 		for i, p := range parts {
 			cursors[i] = cursor{lists: p.Manifest.Lists, attempt: p.Attempt}
 		}
-		leaf := "" // the last file or link, which hides a directory of another part
+		// leaf is the last file or symlink yielded. If another part has a directory at that path,
+		// the directory's contents are skipped.
+		leaf := ""
 		for {
 			for i := range cursors {
 				if err := cursors[i].load(ctx, parts[i].Source); err != nil {
@@ -97,7 +99,8 @@ func Locate(ctx context.Context, parts []Part) iter.Seq2[Located, error] {
 	}
 }
 
-// popFirst removes the first path from all cursors, and returns the entry that wins.
+// popFirst advances all cursors past the smallest path, and returns the entry that takes precedence
+// for that path. ok is false if all cursors are exhausted.
 func popFirst(cursors []cursor) (first Located, ok bool) {
 	for i, c := range cursors {
 		if len(c.entries) == 0 {

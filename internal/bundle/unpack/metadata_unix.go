@@ -16,8 +16,8 @@ import (
 
 func (w *writer) setDirAccess(dir *os.File, e bundle.Entry) error { return w.setAccess(dir, e) }
 
-// createFile creates a file, and follows no link. Unlike the methods of os.Root, it and setFileTime need no further
-// system calls, which would take a sixth of the time for small files.
+// createFile creates a new file without following symlinks. Like setFileTime, it bypasses os.Root,
+// whose extra system calls would take a sixth of the extraction time for small files.
 func (w *writer) createFile(parent *os.Root, name string) (*os.File, error) {
 	fd, err := w.createRaw(parent, name)
 	if err != nil {
@@ -98,7 +98,8 @@ func (w *writer) setFileTime(parent *os.Root, name string, modified int64) error
 	}
 }
 
-// SetLinkTime sets the time of a link in Unix nanoseconds, unless that is 0. os.Root would follow it.
+// SetLinkTime sets a symlink's own modification time, whereas os.Root would follow the link.
+// modified is in Unix nanoseconds, and 0 leaves the time unchanged.
 func SetLinkTime(parent *os.Root, name string, modified int64) error {
 	if modified == 0 {
 		return nil

@@ -10,21 +10,23 @@ import (
 	"rcd/internal/bundle"
 )
 
-// errNoParent is wrapped by the error about an entry below a file, a link or nothing.
+// errNoParent means that an entry's parent is missing, or is a file or symlink.
 var errNoParent = errors.New("is not a directory")
 
-// parents keeps the directories above the latest entry open, because the next one has mostly the same.
+// parents keeps the latest entry's ancestor directories open, since the next entry usually shares
+// them.
 type parents struct {
 	open  []*os.Root // the root of the tree first
 	names []string   // of open[1:]
 
-	latest     *os.Root // the argument of descriptor
-	latestFile *os.File // the same directory
-	latestFD   int      // of latestFile, whose method Fd needs a system call
+	latest     *os.Root // the directory last passed to descriptor
+	latestFile *os.File // latest, opened as a file
+	latestFD   int      // cached, because latestFile.Fd makes a system call
 }
 
-// of returns the directory of an entry, valid until the next call, and the name of the entry in it.
-// It opens one directory at a time, because os.Root follows links that stay inside the tree.
+// of returns the parent directory and base name of path. The directory is valid until the next
+// call. Each component is checked separately, because os.Root would follow symlinks that stay
+// inside the tree.
 func (p *parents) of(path string) (*os.Root, string, error) {
 	if os.PathSeparator != '/' && strings.ContainsAny(path, `\:`) {
 		return nil, "", errors.New("this system does not allow the name")
@@ -55,7 +57,8 @@ func (p *parents) of(path string) (*os.Root, string, error) {
 	}
 }
 
-// descriptor returns the file descriptor of a directory from of, which is valid for as long.
+// descriptor returns a file descriptor for a directory returned by p.of. The descriptor is valid
+// until the next call to p.of.
 func (p *parents) descriptor(dir *os.Root) (int, error) {
 	if p.latest != dir {
 		p.closeLatest()

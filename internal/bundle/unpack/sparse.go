@@ -6,14 +6,15 @@ import (
 	"os"
 )
 
-// SparseFrom is how many bytes of holes make a file bundle.Entry.Sparse. Other files are copied in the kernel.
+// SparseFrom is the total hole size in bytes at which a file is marked bundle.Entry.Sparse. Other
+// files are copied in the kernel, without scanning for zeros.
 const SparseFrom = 64 << 10
 
-// zeros has the size of a block on most disks.
+// zeros is one block of zeros, at the most common file system block size.
 var zeros [4096]byte
 
-// Appender returns a writer to the end of a file. If sparse is set, blocks of zeros become holes. After
-// each write, the size of the file includes them.
+// Appender returns a writer that appends to f. If sparse is set, blocks of zeros become holes. The
+// file size is correct after every write, even if the data ends in a hole.
 func Appender(f *os.File, sparse bool) io.Writer {
 	if sparse {
 		return sparseFile{f}
@@ -43,8 +44,8 @@ func (s sparseFile) Write(data []byte) (written int, err error) {
 	return written, nil
 }
 
-// firstRun returns how many bytes at the start of data are in blocks of one kind: only zeros, or not. offset is
-// that of data in its file.
+// firstRun returns the length of the leading run of blocks that are either all holes or all data.
+// offset is the position of data in the file, which determines the block boundaries.
 func firstRun(data []byte, offset int64) (n int, hole bool) {
 	for n < len(data) {
 		size := min(len(data)-n, len(zeros)-int((offset+int64(n))%int64(len(zeros))))
