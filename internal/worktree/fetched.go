@@ -8,14 +8,15 @@ import (
 	"strings"
 )
 
-// fetchedMark is the file that marks a directory with the files of a job. It is not a .rcignore, because those
-// files can contain one, and because the directory itself can still be sent.
+// fetchedMark is the marker file for a directory of downloaded results. A .rcignore would not work:
+// the results may contain their own, and users must still be able to sync the directory explicitly.
 const fetchedMark = ".rc-fetched"
 
-// MarkFetched makes List and git ignore a directory in the trees that contain it, while it is named after a job or an array.
+// MarkFetched marks dir as downloaded results, so that List and Git skip it in the enclosing
+// project. The marker applies only while the directory is named after a job or job array.
 func MarkFetched(dir string) error {
 	const text = "rc created this directory and does not sync it. Delete this file to sync the directory.\n"
-	// The job may have written a link with this name.
+	// Use O_EXCL, because the job may have created a symlink with this name.
 	file, err := os.OpenFile(filepath.Join(dir, fetchedMark), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return err
@@ -27,7 +28,7 @@ func MarkFetched(dir string) error {
 	return file.Close()
 }
 
-// RemoveFetched removes a directory that has nothing but its mark.
+// RemoveFetched removes dir if it contains only the marker file.
 func RemoveFetched(root *os.Root, dir string) {
 	if entries, _ := fs.ReadDir(root.FS(), dir); len(entries) == 1 && root.Remove(path.Join(dir, fetchedMark)) == nil {
 		revealUnmarked(root.Name())
@@ -35,7 +36,7 @@ func RemoveFetched(root *os.Root, dir string) {
 	}
 }
 
-// IsFetched reports whether MarkFetched applies to a directory.
+// IsFetched reports whether dir contains the marker file and is named after a job or job array.
 func IsFetched(dir string) bool {
 	if !hasFetchedName(dir) {
 		return false

@@ -19,18 +19,19 @@ import (
 
 const (
 	gitDir = ".git"
-	// manyUntracked is the number of untracked names from which it pays to let git list them. That reads all
-	// directories once more, but takes a third of the time for each name.
+	// manyUntracked is the number of untracked paths above which listing them with git ls-files
+	// beats git check-ignore. Listing rereads all directories, but is three times faster per path.
 	manyUntracked = 500
 )
 
-// foreignVariables select another repository or change the meaning of paths. Git sets them for hooks.
+// foreignVariables are environment variables that point Git at another repository or change how it
+// interprets paths. They are removed because rc may run from a hook, where Git sets them.
 var foreignVariables = []string{
 	"GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_OBJECT_DIRECTORY",
 	"GIT_LITERAL_PATHSPECS", "GIT_GLOB_PATHSPECS", "GIT_NOGLOB_PATHSPECS", "GIT_ICASE_PATHSPECS",
 }
 
-// gitCommand returns a command that takes no lock in the repository, and starts no monitor of its files.
+// gitCommand returns a git command that takes no optional locks and does not start fsmonitor.
 func gitCommand(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "git", append([]string{"-c", "core.fsmonitor="}, args...)...)
 	cmd.Dir, cmd.WaitDelay = dir, time.Second
@@ -42,7 +43,7 @@ func gitCommand(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// runGit returns the output of git, also after an error.
+// runGit runs git in dir and returns its stdout, even if it fails.
 func runGit(ctx context.Context, dir string, args ...string) (string, error) {
 	var out strings.Builder
 	var stderr bytes.Buffer
@@ -52,7 +53,7 @@ func runGit(ctx context.Context, dir string, args ...string) (string, error) {
 	return out.String(), gitError(err, &stderr)
 }
 
-// gitError replaces an exit code by the message of git.
+// gitError replaces a bare exit status with the first line of Git's stderr.
 func gitError(err error, stderr *bytes.Buffer) error {
 	if line, _, _ := strings.Cut(strings.TrimSpace(stderr.String()), "\n"); err != nil && line != "" {
 		return fmt.Errorf("git reports %q", line)
@@ -63,17 +64,19 @@ func gitError(err error, stderr *bytes.Buffer) error {
 	return err
 }
 
-// repository is what git knows about a directory. Paths begin at the root of the walk, as those of patterns do.
+// repository answers which paths Git tracks or ignores. Paths are relative to the same root as the
+// walker's paths and patterns.
 type repository struct {
 	commit  string
-	tracked map[string]bool // true for a file or a submodule, and false for a directory above one
-	// outer is the repository around one that is no submodule. Its patterns apply too.
+	tracked map[string]bool // true for files and submodules, false for their parent directories
+	// outer is the enclosing repository if this one is nested but is not a submodule. The outer
+	// ignore rules also apply.
 	outer *repository
 
-	top  string // the directory with .git
-	skip int    // the length of its path with the slash
+	top  string // the directory that contains .git
+	skip int    // length of the prefix to strip to make a path relative to top
 
-	asked     atomic.Int64           // names
+	asked     atomic.Int64           // number of paths passed to ignores so far
 	untracked func() map[string]bool // the files that git would add; runs git once
 
 	mu      sync.Mutex // guards the following
@@ -84,7 +87,8 @@ type repository struct {
 	err     error
 }
 
-// openRepository requests the tracked files in dir, whose path is at. It returns nil if dir is in no work tree.
+// openRepository loads the tracked files under dir, prefixing their paths with at. It returns nil
+// if dir is not in a work tree.
 func openRepository(ctx context.Context, dir, at string, excludes []string) (*repository, error) {
 	var head string
 	var wg sync.WaitGroup
@@ -99,7 +103,8 @@ func openRepository(ctx context.Context, dir, at string, excludes []string) (*re
 	}
 	r := &repository{commit: commit, tracked: make(map[string]bool, strings.Count(files, "\x00"))}
 	r.untracked = sync.OnceValue(func() map[string]bool {
-		files, _ := runGit(ctx, dir, append([]string{"ls-files", "-z", "--others", "--exclude-standard"}, excludes...)...) // what is missing is checked by name
+		// A failure is harmless, because unlisted paths are passed to git check-ignore.
+		files, _ := runGit(ctx, dir, append([]string{"ls-files", "-z", "--others", "--exclude-standard"}, excludes...)...)
 		found := make(map[string]bool, strings.Count(files, "\x00"))
 		for name := range strings.SplitSeq(files, "\x00") {
 			found[join(at, name)] = true
@@ -119,7 +124,7 @@ func openRepository(ctx context.Context, dir, at string, excludes []string) (*re
 	return r, nil
 }
 
-// tracks reports whether name is tracked, or has tracked files. r can be nil.
+// tracks reports whether name is tracked or is a directory containing tracked files. r can be nil.
 func (r *repository) tracks(name string) bool {
 	if r == nil {
 		return false
@@ -139,7 +144,7 @@ func (r *repository) ignores(ctx context.Context, names []string) ([]bool, error
 	var open []int
 	for i, name := range names {
 		if !untracked[name] {
-			// "./" keeps a colon from being special.
+			// The "./" prefix stops Git from treating a leading colon as pathspec magic.
 			request, open = append(append(append(request, "./"...), name[r.skip:]...), 0), append(open, i)
 		}
 	}
@@ -156,8 +161,11 @@ func (r *repository) ignores(ctx context.Context, names []string) ([]bool, error
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { _, _ = r.request.Write(request) }) // a failure also ends the reply
-	for i := range 4 * len(open) {                    // the file with the pattern, its line, the pattern and the name
+	// Write concurrently to avoid a deadlock on full pipes. If the write fails, so does the read.
+	wg.Go(func() { _, _ = r.request.Write(request) })
+	// Each reply has four fields: source file, line number, pattern and path. An empty or negated
+	// pattern means that the path is not ignored.
+	for i := range 4 * len(open) {
 		field, err := r.reply.ReadString(0)
 		if err != nil {
 			r.err = r.stopChecker()
@@ -190,7 +198,8 @@ func (r *repository) startChecker(ctx context.Context) error {
 	return err
 }
 
-// stopChecker waits for the end of git check-ignore. Its exit code is 1 if it has ignored nothing.
+// stopChecker stops git check-ignore and waits for it. Git exits with status 1 if no path was
+// ignored, so an error does not always indicate a failure.
 func (r *repository) stopChecker() error {
 	if r.checker == nil {
 		return nil
@@ -207,7 +216,8 @@ func hasGit(dir string) bool {
 	return err == nil
 }
 
-// workTreeOf returns the nearest directory with a .git at or above an absolute one, or "".
+// workTreeOf returns the nearest directory at or above dir that contains .git, or "" if there is
+// none. dir must be absolute.
 func workTreeOf(dir string) string {
 	for ; !hasGit(dir); dir = filepath.Dir(dir) {
 		if dir == filepath.Dir(dir) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Identity returns a readable name for the project in dir, and a text that distinguishes it from
-// other projects with that name. Worktrees and full clones of a repository have the same text, which
-// derives from the first commit. Without a commit, the text is dir.
+// Identity returns a readable name for the project in dir, and a string that distinguishes it from
+// other projects with that name. The string derives from the root commit, so worktrees and full
+// clones share it. If there is no commit, the string is dir.
 func Identity(ctx context.Context, dir string) (name, text string) {
 	name = filepath.Base(dir)
 	first, err := runGit(ctx, dir, "rev-list", "--first-parent", "--max-parents=0", "HEAD", "--")

@@ -53,7 +53,8 @@ func TracksRecord(ctx context.Context, dir string) (bool, error) {
 	return false, context.Cause(ctx)
 }
 
-// mirrors reports whether --mirror sends a child that git ignores.
+// mirrors reports whether --mirror uploads c even though Git ignores it. That applies to generated
+// files and empty top-level directories.
 func (w *walker) mirrors(c *child) bool {
 	name := w.relative(c.Path)
 	if w.outputs == nil || c.isGit {
@@ -76,7 +77,7 @@ func isEmpty(name string) bool {
 	return errors.Is(err, io.EOF)
 }
 
-// Excludes reports whether .rcignore or a volume leaves out a path, which need not exist.
+// Excludes reports whether a path is excluded by .rcignore or lies in a volume. It need not exist.
 func (t *Tree) Excludes(name string, isDir bool) bool {
 	if t.InVolume(name) {
 		return true
@@ -93,7 +94,7 @@ func (t *Tree) Excludes(name string, isDir bool) bool {
 	return false
 }
 
-// Pattern returns the line of an ignore file at the top of a tree that matches only this path.
+// Pattern returns an escaped ignore pattern that matches name, anchored at the root of the tree.
 func Pattern(name string) string {
 	line := "/" + strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, " #", ` \#`, "\n", "?").Replace(name)
 	if short, cut := strings.CutSuffix(line, " "); cut {

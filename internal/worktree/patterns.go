@@ -12,19 +12,21 @@ import (
 	"rcd/internal/textfile"
 )
 
-// MaxIgnoreFile limits the size of a file with patterns.
+// MaxIgnoreFile is the maximum size of an ignore file in bytes.
 const MaxIgnoreFile = 1 << 20
 
-// patterns are the lines of one .gitignore or .rcignore file, and those of the directories above it. They match
-// a path itself, and not its parents, so that a file can be added from a directory that is removed. nil has none.
+// patterns holds the rules of one .gitignore or .rcignore file, linked to the rules of its parent
+// directories. Rules are matched against a path but not its parents, so a file inside an excluded
+// directory can be included again. A nil *patterns matches nothing.
 type patterns struct {
 	above *patterns
-	// All three have only negated patterns, because these never match a parent.
+	// All three matchers store their patterns negated, because the library never matches a negated
+	// pattern against a path's parents.
 	adds, removes *gitignore.Matcher
-	leads         *gitignore.Matcher // the directories on the way to what adds matches
+	leads         *gitignore.Matcher // directories to enter to reach what adds matches
 }
 
-// readPatterns returns the content of a file with patterns, or nothing if there is no such file.
+// readPatterns reads an ignore file. It returns nil if the file is missing or not a regular file.
 func readPatterns(file string) ([]byte, error) {
 	info, err := os.Stat(file)
 	switch {
@@ -38,7 +40,8 @@ func readPatterns(file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// with returns p and the patterns of a file in dir, which take precedence.
+// with returns p extended by data, the contents of an ignore file in dir. The new rules take
+// precedence.
 func (p *patterns) with(data []byte, dir string) *patterns {
 	if len(data) == 0 {
 		return p
@@ -55,7 +58,8 @@ func (p *patterns) with(data []byte, dir string) *patterns {
 		case line != "" && line[0] != '#':
 			removes = append(append(removes, '!'), line...)
 		}
-		adds, removes = append(adds, '\n'), append(removes, '\n') // each line keeps its number
+		// Preserve line numbers, which match compares to find the last matching rule.
+		adds, removes = append(adds, '\n'), append(removes, '\n')
 	}
 	compile := func(lines []byte) *gitignore.Matcher {
 		m := gitignore.New("")
@@ -65,8 +69,9 @@ func (p *patterns) with(data []byte, dir string) *patterns {
 	return &patterns{p, compile(adds), compile(removes), compile(leads)}
 }
 
-// appendLeads appends a pattern for each directory that a pattern names. One without a slash names none: a
-// search for it in all ignored directories would be slow, and find the files of installed packages.
+// appendLeads appends a pattern for each parent directory in an include pattern. A pattern without
+// a slash adds none, because searching every ignored directory would be slow and would pick up
+// files from installed packages.
 func appendLeads(leads []byte, pattern string) []byte {
 	parts := strings.Split(strings.Trim(strings.TrimRight(pattern, " \r"), "/"), "/")
 	for i, part := range parts {
@@ -79,14 +84,14 @@ func appendLeads(leads []byte, pattern string) []byte {
 	return leads
 }
 
-// verdict is what patterns decide about a path.
+// verdict is the result of matching a path against ignore rules.
 type verdict uint8
 
 const (
 	unmatched verdict = iota
 	removed
 	added
-	restored // a pattern removes it, and a later one adds it
+	restored // excluded by one pattern, then included by a later one
 )
 
 // match returns the verdict of the last matching line.
@@ -116,7 +121,7 @@ func (p *patterns) match(name string, isDir bool) verdict {
 	return added
 }
 
-// leadsInto reports whether a pattern can add something below dir.
+// leadsInto reports whether an include pattern could match something below dir.
 func (p *patterns) leadsInto(dir string) bool {
 	for ; p != nil; p = p.above {
 		if lead := p.leads.MatchDetail(dir + "/"); lead.Matched && namesGit(dir, lead) {
@@ -126,13 +131,14 @@ func (p *patterns) leadsInto(dir string) bool {
 	return false
 }
 
-// namesGit is false if only a wildcard matches .git, which has the history and can have passwords.
+// namesGit returns false if name is a .git entry and the pattern does not spell out ".git". A
+// wildcard must not include .git, which holds the history and may contain passwords.
 func namesGit(name string, m gitignore.MatchResult) bool {
 	isGitDir := name == gitDir || strings.HasSuffix(name, "/"+gitDir)
 	return !isGitDir || strings.Contains(m.Pattern, gitDir)
 }
 
-// removesPath reports whether the patterns remove dir or a directory above it.
+// removesPath reports whether the patterns exclude dir or any of its ancestors.
 func (p *patterns) removesPath(dir string) bool {
 	for i, c := range dir + "/" {
 		if c == '/' && i > 0 && p.match(dir[:i], true) == removed {

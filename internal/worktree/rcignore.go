@@ -18,14 +18,16 @@ var (
 	windowsSeparator = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[^\\])\\([\pL\pN_]|$)|[^\\]\\\*\.`) })
 )
 
-// parseRcignore returns the patterns of a .rcignore file in the syntax of git, each on its original line. It
-// corrects what can have only one meaning, and returns a doubt for each line that probably matches nothing. Git
-// accepts such lines silently, but here they would send files that the user has excluded.
+// parseRcignore converts a .rcignore file to Git's syntax, preserving line numbers. It corrects
+// unambiguous mistakes, and returns a warning in doubts for each line that probably matches
+// nothing. Git accepts such lines silently, but here they would upload files that the user meant to
+// exclude.
 func parseRcignore(data []byte) (text []byte, doubts []string, err error) {
 	if data, err = textfile.UTF8(data); err != nil {
 		return nil, nil, err
 	}
-	// Between the line ends of Unix, \r is part of a pattern: macOS has files named "Icon\r".
+	// Normalize line endings unless the file uses Unix newlines. In that case \r can be part of a
+	// pattern, because macOS creates files named "Icon\r".
 	if bytes.Count(data, []byte("\n")) == bytes.Count(data, []byte("\r\n")) {
 		data = []byte(strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n").Replace(string(data)))
 	}
@@ -39,7 +41,8 @@ func parseRcignore(data []byte) (text []byte, doubts []string, err error) {
 	return text, doubts, nil
 }
 
-// cleanPattern removes comments and blanks that no backslash protects, and replaces "./" at the start by "/".
+// cleanPattern drops comment lines, trims unescaped whitespace, and replaces a leading "./" with
+// "/".
 func cleanPattern(line string) string {
 	blank := func(r rune) bool { return r != '\r' && textfile.Blank(r) }
 	line = strings.TrimLeftFunc(line, blank)
@@ -59,7 +62,8 @@ func cleanPattern(line string) string {
 	return sign + line
 }
 
-// doubtAbout returns why a pattern probably matches nothing, and the next step, or "".
+// doubtAbout explains why a pattern probably matches nothing and how to fix it. It returns "" if
+// the pattern looks correct.
 func doubtAbout(pattern string) string {
 	switch {
 	case !utf8.ValidString(pattern):

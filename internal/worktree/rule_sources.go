@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// ruleFiles are the names of the files that select what is sent.
+// ruleFiles are the names of the files that control which files are uploaded.
 var ruleFiles = []string{".gitignore", ".rcignore", ".rc.yaml"}
 
-// IsRuleFile reports whether a file with this base name selects what is sent. It ignores case, as
-// some file systems do.
+// IsRuleFile reports whether a file with this base name controls which files are uploaded. It
+// ignores case, as some file systems do.
 func IsRuleFile(name string) bool { return slices.Contains(ruleFiles, strings.ToLower(name)) }
 
 // CouldExpose reports whether adding lines to the .gitignore in dir would ignore an untracked
@@ -37,8 +37,8 @@ func (t *Tree) CouldExpose(dir string, lines []string) bool {
 	})
 }
 
-// RuleSources returns the files that select what is sent under another name: the targets
-// of symlinked ignore files and project files, and git's configuration and exclude files.
+// RuleSources returns the files that control uploads but that IsRuleFile cannot recognize by name:
+// the targets of symlinked rule files, and Git's configuration and exclude files.
 func (t *Tree) RuleSources(ctx context.Context) ([]fs.FileInfo, error) {
 	paths := slices.Clone(t.Left)
 	for _, e := range t.Entries {

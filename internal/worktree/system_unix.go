@@ -10,9 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// These functions use system calls, because package os needs twice the time for a small file.
+// These functions make system calls directly, because package os takes twice as long on small
+// files.
 
-// openDir opens a directory, and never a link or a pipe that has replaced it.
+// openDir opens a directory. It fails if the directory has been replaced by a symlink or a pipe.
 func openDir(name string) (*os.File, error) {
 	return os.OpenFile(name, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 }
@@ -39,6 +40,8 @@ func stampOf(s *unix.Stat_t) Stamp {
 	return Stamp{Size: s.Size, Modified: s.Mtim.Nano(), Changed: s.Ctim.Nano(), Inode: s.Ino}
 }
 
+// readAt fills buf from a file and returns the file's stamp after the read. It returns
+// fs.ErrNotExist if the file is too short or is no longer a regular file.
 func readAt(name string, buf []byte, offset int64) (Stamp, error) {
 	var fd int
 	err := uninterrupted(func() (err error) {
@@ -72,7 +75,7 @@ func readAt(name string, buf []byte, offset int64) (Stamp, error) {
 	return stampOf(&s), err
 }
 
-// uninterrupted repeats a call that a signal interrupts, as network file systems allow.
+// uninterrupted retries call after EINTR, which network file systems can return.
 func uninterrupted(call func() error) error {
 	for {
 		if err := call(); !errors.Is(err, unix.EINTR) {

@@ -10,8 +10,8 @@ import (
 
 func openDir(name string) (*os.File, error) { return os.Open(name) }
 
-// lstat makes everything executable, because Windows does not know which files are. It does not use the
-// listing of dir, whose times can be out of date.
+// lstat reports every file as executable, because Windows has no executable bit. It queries the
+// file itself, because the timestamps in a directory listing can be stale.
 func lstat(dir *os.File, name string) (fs.FileMode, Stamp, error) {
 	info, err := os.Lstat(filepath.Join(dir.Name(), name))
 	if err != nil {

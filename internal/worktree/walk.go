@@ -14,47 +14,50 @@ import (
 	"sync"
 )
 
-// walkers is the number of directories that are read at once. Network file systems need more than there are CPUs.
+// walkers is the number of directories read concurrently. It is not tied to the CPU count, because
+// network file systems are limited by latency.
 const walkers = 16
 
-// walker selects the files of a tree. Its paths begin at the top of the repository, because patterns there apply.
+// walker selects the files of a tree. Its paths are relative to the repository root, because ignore
+// rules from directories above the tree also apply.
 type walker struct {
 	ctx     context.Context
 	fail    context.CancelCauseFunc
-	skip    int           // the length of the path of the tree, with the slash
-	slots   chan struct{} // one for each additional goroutine
+	skip    int           // length of the prefix to strip to make a path relative to the tree
+	slots   chan struct{} // semaphore for additional goroutines
 	places  *places
-	outputs map[string]bool // see ListWith
+	outputs map[string]bool // generated files to include; see ListWith
 
 	mu         sync.Mutex // guards the following
 	tree       *Tree
-	gitFailure bool // has a note
+	gitFailure bool // a Git failure has already been added to tree.Notes
 }
 
-// scope has the rules for the contents of a directory.
+// scope holds the selection rules that a directory's contents inherit.
 type scope struct {
-	git      *repository // nil where git has no answer
-	ignore   *patterns   // of the .gitignore files that git does not read
+	git      *repository // nil if Git is unavailable or does not apply
+	ignore   *patterns   // rules from .gitignore files that Git does not read
 	rcignore *patterns
-	// fallback is the verdict for what no .rcignore matches. If it is unmatched, git or .gitignore decides.
+	// fallback is the verdict for paths that no .rcignore rule matches. If it is unmatched, Git or
+	// .gitignore decides.
 	fallback  verdict
-	excluded  bool    // .rcignore removes the directory
+	excluded  bool    // .rcignore excludes the directory
 	ignored   bool    // git ignores the directory
-	foreign   bool    // the files are in a repository that the commit does not include
+	foreign   bool    // inside a nested repository that is not a submodule
 	secrecy   secrecy // of the directory
-	requested bool    // .rcignore adds the directory, with the credentials in it
+	requested bool    // .rcignore includes the directory, even its credentials
 }
 
-// child is a name in a directory.
+// child is a directory entry and its selection state.
 type child struct {
-	Entry    // Path begins at the top of the repository
+	Entry    // Path is relative to the repository root
 	isDir    bool
 	isGit    bool    // its name is .git
 	verdict  verdict // of .rcignore
 	tracked  bool
 	ignored  bool // by git or .gitignore
 	selected bool
-	withheld bool // as a credential
+	withheld bool // excluded as a credential
 	children []child
 }
 
@@ -65,7 +68,7 @@ func join(dir, name string) string {
 	return dir + "/" + name
 }
 
-// walk fills a tree that has only its Dir.
+// walk scans t.Dir and fills in t with the selected files.
 func walk(ctx context.Context, t *Tree, outputs map[string]bool) error {
 	if err := checkNotEmbedded(t.Dir); err != nil {
 		return err
@@ -95,7 +98,8 @@ func walk(ctx context.Context, t *Tree, outputs map[string]bool) error {
 	return nil
 }
 
-// rootScope returns the rules from above the tree, and the path of the tree in its repository.
+// rootScope returns the rules that the tree inherits from its parent directories, and the tree's
+// path within its repository.
 func (w *walker) rootScope() (s scope, at string) {
 	top := w.tree.Dir
 	for ; !hasGit(top); top = filepath.Dir(top) {
@@ -119,7 +123,8 @@ func (w *walker) rootScope() (s scope, at string) {
 		s = w.withPatterns(s, filepath.Join(top, above), above, ".rcignore")
 		above = join(above, name)
 	}
-	// The user can name a directory that is ignored, for example one with results. Then nothing above it applies.
+	// The user may explicitly sync an ignored directory, such as downloaded results. Drop the
+	// inherited rules in that case, since they would exclude everything.
 	if s.rcignore.removesPath(at) {
 		s.rcignore = nil
 	}
@@ -137,7 +142,8 @@ func (w *walker) rootScope() (s scope, at string) {
 	return s, at
 }
 
-// openRepository returns what git knows about a directory, or nil.
+// openRepository opens the repository for the directory at, or returns nil. Only the first Git
+// failure is reported to the user.
 func (w *walker) openRepository(at string) *repository {
 	r, err := openRepository(w.ctx, w.full(at), at, w.tree.volumeExcludes(w.full(at)))
 	if err != nil {
@@ -151,12 +157,13 @@ func (w *walker) openRepository(at string) *repository {
 	return r
 }
 
-// relative returns a path from the tree.
+// relative converts a repository-relative path to a tree-relative path.
 func (w *walker) relative(at string) string { return at[min(w.skip, len(at)):] }
 
 func (w *walker) full(at string) string { return w.tree.full(w.relative(at)) }
 
-// withPatterns adds a file with patterns in dir, whose path is at.
+// withPatterns returns s extended by the ignore file name in dir. at is the repository-relative
+// path of dir.
 func (w *walker) withPatterns(s scope, dir, at, name string) scope {
 	file := filepath.Join(dir, name)
 	data, err := readPatterns(file)
@@ -176,7 +183,8 @@ func (w *walker) withPatterns(s scope, dir, at, name string) scope {
 		w.unread(file, err)
 	case name == ".rcignore":
 		s.rcignore = s.rcignore.with(data, at)
-	case s.git == nil, s.ignore != nil, bytes.IndexByte(data, 0) >= 0: // git cannot read the UTF-16 that PowerShell writes
+	// Match the rules here if Git cannot, as with the UTF-16 files that PowerShell writes.
+	case s.git == nil, s.ignore != nil, bytes.IndexByte(data, 0) >= 0:
 		s.ignore = s.ignore.with(data, at)
 	}
 	return s
@@ -188,7 +196,7 @@ func (w *walker) note(format string, args ...any) {
 	w.tree.Notes = append(w.tree.Notes, fmt.Sprintf(format, args...))
 }
 
-// unread records an error, unless the file has just been deleted.
+// unread records that a file is unreadable, unless it was deleted during the walk.
 func (w *walker) unread(name string, err error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		w.mu.Lock()
@@ -197,7 +205,8 @@ func (w *walker) unread(name string, err error) {
 	}
 }
 
-// visit returns the contents of a directory. It returns an error only if it cannot list that directory.
+// visit recursively scans a directory and returns its children. It fails only if it cannot list
+// that directory; read errors below it are recorded in the tree.
 func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
 	if w.ctx.Err() != nil {
 		return nil, nil
@@ -216,6 +225,7 @@ func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
 		_, ok := slices.BinarySearchFunc(found, name, func(e fs.DirEntry, name string) int { return strings.Compare(e.Name(), name) })
 		return ok
 	}
+	// A submodule or nested repository has its own tracked files and ignore rules.
 	if !isRoot && s.fallback == unmatched && has(gitDir) {
 		if inner := w.openRepository(at); inner != nil {
 			defer func() { _ = inner.stopChecker() }() // it has responded to all requests
@@ -247,13 +257,14 @@ func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
 	for i := range children {
 		w.visitChild(dir, &children[i], s, &wg)
 	}
-	_ = dir.Close() // so that a wide tree needs few descriptors
+	_ = dir.Close() // close before waiting, so that a wide tree uses few file descriptors
 	wg.Wait()
 	w.account(children, s)
 	return children, nil
 }
 
-// markIgnored applies the rules of git to the untracked children for which they matter.
+// markIgnored marks the untracked children that Git's rules ignore. It skips children whose
+// selection .rcignore has already settled.
 func (w *walker) markIgnored(children []child, s scope) {
 	var open []*child
 	var names []string
@@ -280,7 +291,7 @@ func (w *walker) markIgnored(children []child, s scope) {
 	}
 }
 
-// decide returns whether a child is sent, and the fallback for its contents.
+// decide returns whether c is uploaded, and the fallback verdict that its contents inherit.
 func (c *child) decide(fallback verdict) (selected bool, below verdict) {
 	switch {
 	case c.verdict == removed:
@@ -289,7 +300,7 @@ func (c *child) decide(fallback verdict) (selected bool, below verdict) {
 		return true, added
 	case c.verdict != unmatched && fallback == added:
 		return true, added
-	case c.verdict != unmatched: // the pattern only cancels another one of .rcignore
+	case c.verdict != unmatched: // the rule only cancels an earlier .rcignore exclusion
 		return true, unmatched
 	case c.ignored, fallback == removed:
 		return false, removed
@@ -297,7 +308,8 @@ func (c *child) decide(fallback verdict) (selected bool, below verdict) {
 	return true, fallback
 }
 
-// visitChild completes a child of dir. A directory is complete after wg.Wait.
+// visitChild decides whether to select c and reads its metadata. If c is a directory, its contents
+// are ready only after wg.Wait. Clearing c.Path drops c without counting it as ignored.
 func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup) {
 	if w.isRecord(c) || w.tree.InVolume(w.relative(c.Path)) {
 		c.Path = ""
@@ -312,6 +324,7 @@ func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup)
 	if !c.selected && !s.excluded && w.mirrors(c) {
 		c.selected, c.Mirrored = true, true
 	}
+	// An excluded directory must still be searched if .rcignore may include something inside it.
 	if !c.selected && (!c.isDir || !s.rcignore.leadsInto(c.Path)) {
 		return
 	}
@@ -336,7 +349,7 @@ func (w *walker) visitChild(dir *os.File, c *child, s scope, wg *sync.WaitGroup)
 	}
 }
 
-// startVisit lists a directory, in another goroutine if one is free.
+// startVisit scans a directory in a new goroutine, or inline if the concurrency limit is reached.
 func (w *walker) startVisit(c *child, s scope, wg *sync.WaitGroup) {
 	visit := func() {
 		var err error
@@ -358,7 +371,8 @@ func (w *walker) startVisit(c *child, s scope, wg *sync.WaitGroup) {
 	}
 }
 
-// account records how the contents of a directory differ from the commit.
+// account records where the selection differs from the commit: excluded tracked files, and selected
+// untracked files.
 func (w *walker) account(children []child, s scope) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
