@@ -143,7 +143,7 @@ func (v *view) hasExpired(j *model.Job) bool {
 	settings := v.Settings()
 	retentionMS := max(settings.KeepResults(), model.DefaultKeepResults.Milliseconds())
 	if !j.Work.Run.Served {
-		retentionMS = bundle.Kept.Milliseconds()
+		retentionMS = bundle.Retention.Milliseconds()
 	}
 	return v.now.UnixMilli() > v.TimeAfter(j.FinishedAtMS, retentionMS)
 }

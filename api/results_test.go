@@ -159,7 +159,7 @@ func TestTheOwnerReadsTheResultsOfAFinishedJob(t *testing.T) {
 
 		n.storeResults(1, 0, firstResults)
 		at := wireTime(c.job(1).Work.Stored.AtMS)
-		stored := &wire.StoredResults{Files: 1, Bytes: 8, Attempt: 1, At: at, Complete: true, Until: new(at.Add(bundle.Kept))}
+		stored := &wire.StoredResults{Files: 1, Bytes: 8, Attempt: 1, At: at, Complete: true, Until: new(at.Add(bundle.Retention))}
 		wantSame(t, n.work("j-1"), wire.Work{Hosts: []string{"box"}, Stored: stored})
 		wantSame(t, fetchAs[model.Layer](n, clientToken, "GET", "/v1/jobs/j-1/results", "").Parts, []model.LayerPart{{Job: "j-1", Bundle: idOf(firstResults), Attempt: 1}})
 		wantSame(t, n.wants(200, "GET", objectOf("j-1", "", firstResults), clientToken, ""), sampleObject)

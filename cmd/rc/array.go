@@ -155,7 +155,7 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 	var latest atomic.Pointer[wire.Array]
 	latest.Store(submitted)
 	f.Seen = latest.Store
-	endChoice := r.offerArrayChoice(&latest)
+	endChoice := r.promptArrayChoice(&latest)
 	endLate := r.CancelLate(id)
 	_, err := f.Wait(a.ctx, id)
 	endLate()

@@ -54,8 +54,8 @@ func (r *runner) offerChoice(env map[string]string) (end func()) {
 	return r.handleCtrlC(c)
 }
 
-// offerArrayChoice is offerChoice for an array, whose state is in latest.
-func (r *runner) offerArrayChoice(latest *atomic.Pointer[wire.Array]) (end func()) {
+// promptArrayChoice is offerChoice for an array, whose state is in latest.
+func (r *runner) promptArrayChoice(latest *atomic.Pointer[wire.Array]) (end func()) {
 	if !r.app.getsCtrlC() {
 		return func() {}
 	}

@@ -20,7 +20,7 @@ func storedJobs(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: storedjobs")
 	}
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	until := at.Add(bundle.Kept)
+	until := at.Add(bundle.Retention)
 	list := bundle.EncodeList([]bundle.Entry{
 		{Path: []byte("out"), Type: bundle.Dir, Mode: 0o755},
 		{Path: []byte("out/a\nb"), Type: bundle.File, Modified: at.UnixNano()},

@@ -25,8 +25,8 @@ const (
 	// MaxPath is the maximum length of a path or symlink target, matching Linux's PATH_MAX.
 	MaxPath = 4096
 
-	// Kept is how long controllers retain a bundle after a job last used it, space permitting.
-	Kept = 7 * 24 * time.Hour
+	// Retention is how long controllers retain a bundle after a job last used it, space permitting.
+	Retention = 7 * 24 * time.Hour
 
 	version = 1
 )

@@ -25,7 +25,7 @@ import (
 //	KEY-RANDOM/tools      uv, if the host has none
 //	KEY-RANDOM/built      the record of the build, which is written last
 //	j-12-RANDOM           the clone of a job, which counts as a stopped build when that has ended
-//	spare-KEY-RANDOM      see spare.go; it counts as a cache while its environment exists
+//	spare-KEY-RANDOM      see recycle.go; it counts as a cache while its environment exists
 //	cache                 see cache.go; it counts as an environment that each build uses
 //	jobs/j-12             the Use of the job with this directory
 //	jobs/j-12.submitted   the paths of its submit, if the directory has other files too

@@ -64,7 +64,7 @@ func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool
 		return "", err
 	}
 	defer store.Close()
-	d.keepSpares(path, store) // the last job may have ended since the last sweep
+	d.recycleClones(path, store) // the last job may have ended since the last sweep
 	return path, user.Do(func() error { return store.SetSubmitted(filepath.Base(dir), submitted) })
 }
 
@@ -167,9 +167,9 @@ func eachStore(roots []string, do func(path string, store *setupenv.Store)) {
 	}
 }
 
-// keepSpares reclaims the clones of ended jobs for the store at path, and keeps one per environment.
-func (d *Dirs) keepSpares(path string, store *setupenv.Store) {
-	store.KeepSpares(d.runs, func(clone string) { d.reclaim(path, store, clone) })
+// recycleClones reclaims the clones of ended jobs for the store at path, and keeps one per environment.
+func (d *Dirs) recycleClones(path string, store *setupenv.Store) {
+	store.RecycleClones(d.runs, func(clone string) { d.reclaim(path, store, clone) })
 }
 
 // reclaim moves a clone out of its job's directory, if that job has ended and has used the store at path.
@@ -249,7 +249,7 @@ func (r *relief) freeEnvironments(ctx context.Context, goal room.Space, unused t
 // holds removing.
 func (d *Dirs) sweepStores(ctx context.Context) {
 	roots := d.Roots()
-	eachStore(roots[:], d.keepSpares)
+	eachStore(roots[:], d.recycleClones)
 	d.removeEnvironments(ctx, roots[:], cacheRetention, func() bool { return true })
 	for _, root := range roots {
 		present := map[string]bool{}

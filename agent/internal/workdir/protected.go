@@ -64,7 +64,7 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 	}
 	// The cache may contain results of any attempt. Clear them after the directories are gone, so
 	// that they cannot be cached again.
-	defer d.cache.DeleteOffers(cacheKey(d.Table().Cluster, order.Owner, bundle.Sum{}).Owner)
+	defer d.cache.DeleteCacheOnly(cacheKey(d.Table().Cluster, order.Owner, bundle.Sum{}).Owner)
 	dirs := d.directoriesOf(order)
 	switch {
 	case len(dirs) == 0:

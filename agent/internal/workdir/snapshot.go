@@ -110,7 +110,7 @@ func (s *Snapshot) Caching(ctx context.Context) func(sum [32]byte) ([]byte, erro
 	o, cache := readOrigin(s.dir), s.dirs.cache
 	key := cacheKey(o.Cluster, o.Owner, bundle.SumOf(s.Manifest))
 	if !cache.Has(key, key.ID) {
-		_, _ = cache.BeginOffer(ctx, key.Owner, s.Manifest, 0) // without room, it refuses each object
+		_, _ = cache.BeginCacheOnly(ctx, key.Owner, s.Manifest, 0) // without room, it refuses each object
 	}
 	return func(sum [32]byte) ([]byte, error) {
 		object, err := s.Object(sum)

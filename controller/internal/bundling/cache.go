@@ -32,7 +32,7 @@ func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []b
 		return nil, nil
 	}
 	_, share := o.c.Table().Settings().BundleLimits()
-	refs, err := s.BeginOffer(ctx, key.Owner, manifest, share)
+	refs, err := s.BeginCacheOnly(ctx, key.Owner, manifest, share)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", api.ErrBundleNoRoom, err)
 	}

@@ -177,7 +177,7 @@ func (k *Keeper) open(ctx context.Context) (*store.Store, error) {
 		return s, nil
 	}
 	s, err := store.Open(ctx, store.Options{
-		Dir: filepath.Join(k.config.DataDir, bundlesDir), Limit: k.limitOn, Keep: bundle.Kept, Durable: true, HalfForResults: true,
+		Dir: filepath.Join(k.config.DataDir, bundlesDir), Limit: k.limitOn, Keep: bundle.Retention, Durable: true, HalfForResults: true,
 		AgesFile: filepath.Join(k.config.DataDir, agesFile), KeepResults: k.keepResults, Needed: k.protected, Disk: k.config.Disk, Logger: k.config.Logger,
 	})
 	if ctx.Err() == nil && err != nil {

@@ -79,9 +79,9 @@ func (s *Store) Demote(key Key) {
 	}
 }
 
-// BeginOffer is like Begin for a cache-only bundle, whose sole purpose is to speed up a later
+// BeginCacheOnly is like Begin for a cache-only bundle, whose sole purpose is to speed up a later
 // upload. It evicts only other cache-only bundles. Until the bundle is used, it is evicted first.
-func (s *Store) BeginOffer(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
+func (s *Store) BeginCacheOnly(ctx context.Context, owner Owner, manifest []byte, share int64) ([]bundle.Ref, error) {
 	missing, err := s.begin(ctx, owner, manifest, share, func(ctx context.Context) (protection, error) {
 		inUse, err := s.inUse(ctx)
 		return func(e *entry) bool { return !e.cacheOnly || inUse(e) }, err
@@ -94,8 +94,8 @@ func (s *Store) BeginOffer(ctx context.Context, owner Owner, manifest []byte, sh
 	return missing, err
 }
 
-// DeleteOffers deletes an owner's cache-only bundles. The store must not use Options.Needed.
-func (s *Store) DeleteOffers(owner Owner) {
+// DeleteCacheOnly deletes an owner's cache-only bundles. The store must not use Options.Needed.
+func (s *Store) DeleteCacheOnly(owner Owner) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, e := range s.bundles {

@@ -116,15 +116,15 @@ func TestAnOfferEvictsOnlyOffersAlsoAfterARestart(t *testing.T) {
 	stored, offer := resultsOf(ann, "ab"), resultsOf(ann, "cd")
 	f.add(stored)
 	f.Demote(stored.key)
-	if _, err := f.BeginOffer(t.Context(), ann, resultsOf(ann, "efghi").manifest, 12*unit); !errors.Is(err, ErrShare) {
+	if _, err := f.BeginCacheOnly(t.Context(), ann, resultsOf(ann, "efghi").manifest, 12*unit); !errors.Is(err, ErrShare) {
 		t.Errorf("an offer without free room: %v", err)
 	}
-	if _, err := f.BeginOffer(t.Context(), ann, offer.manifest, 12*unit); err != nil {
+	if _, err := f.BeginCacheOnly(t.Context(), ann, offer.manifest, 12*unit); err != nil {
 		t.Fatal(err)
 	}
 	again, err := Open(t.Context(), f.Store.options)
 	if err == nil {
-		_, err = again.BeginOffer(t.Context(), ann, resultsOf(ann, "xyz").manifest, 12*unit)
+		_, err = again.BeginCacheOnly(t.Context(), ann, resultsOf(ann, "xyz").manifest, 12*unit)
 	}
 	if err != nil || again.Has(offer.key, offer.key.ID) || !again.Has(stored.key, stored.key.ID) {
 		t.Errorf("the next offer has not replaced only the first: %v", err)

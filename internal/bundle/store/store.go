@@ -125,7 +125,7 @@ type entry struct {
 	bytes     int64     // total file size
 	results   bool      // subject to Options.HalfForResults
 	demoted   bool      // see Demote
-	cacheOnly bool      // see BeginOffer
+	cacheOnly bool      // see BeginCacheOnly
 	used      time.Time
 	use       uint64 // value of Store.uses at the last use
 }

@@ -42,7 +42,7 @@ func TestNoChangeOfASpareReachesTheNextJob(t *testing.T) {
 			defer store.Close()
 			before, err := os.Lstat(filepath.Join(h.store, store.UseOf("j-1").Clone))
 			must(t, err)
-			store.KeepSpares(func(string) bool { return false }, func(string) {})
+			store.RecycleClones(func(string) bool { return false }, func(string) {})
 			h.want(h.command(p, files, check), "drwx a b link p p/c p/e a b a c\n", c.reason)
 			if !exists(filepath.Join(h.dir, "j-1", "list")) {
 				t.Error("a file outside of the spare is gone")

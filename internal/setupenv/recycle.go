@@ -17,9 +17,9 @@ import (
 // JobOf returns the job in the name of a clone.
 func JobOf(clone string) string { return clone[:max(strings.LastIndexByte(clone, '-'), 0)] }
 
-// KeepSpares saves the clones of finished jobs for reuse, at most one per environment. runs is as
+// RecycleClones saves the clones of finished jobs for reuse, at most one per environment. runs is as
 // for Unused. reclaim is called first with each clone's name; see Reclaim.
-func (s *Store) KeepSpares(runs func(job string) bool, reclaim func(clone string)) {
+func (s *Store) RecycleClones(runs func(job string) bool, reclaim func(clone string)) {
 	for _, e := range s.environments() {
 		job := JobOf(e.Name)
 		if runs(job) {
