@@ -206,6 +206,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	goal := need.Plus(keep)
 	if r.helps(ctx, c, nil, r.lack(goal).Minus(r.cacheSize())) {
 		r.freeFetched(ctx, need.Plus(comfortable(disk)))
+		r.freeAnyFetched(ctx, goal) // an optional cache upload must not cost anyone an environment
 	}
 	r.freeCache(ctx, goal, 0)
 	r.freeEnvironments(ctx, goal, 0)
