@@ -63,6 +63,9 @@ func (o bundleCache) StoreBundle(_ context.Context, owner string, id bundle.Sum)
 	if awaited := o.endCacheUpload(keyOf(owner, id)); awaited {
 		return api.BundleProgress{Stored: true}, nil // the submission replicates the objects
 	}
+	if s := o.store.Load(); s == nil || !s.Complete(keyOf(owner, id)) {
+		return api.BundleProgress{Stored: true}, nil // the host abandoned the upload
+	}
 	for _, node := range o.c.Voters() {
 		if node != o.config.NodeID && !o.c.IsTieBreaker(node) {
 			o.c.Spawn(func(ctx context.Context) {
