@@ -11,7 +11,7 @@ import (
 
 // Row timestamps use cluster time, the replicated wall clock. The table records each jump in that
 // clock as a gap, so that it can compute the uptime between any two timestamps and undo a jump. See
-// "Cluster time" in DESIGN.md for an example.
+// fsm/DESIGN.md, "Cluster time" for an example.
 
 // levelGaps is the feature level from which the table records the jumps of cluster time.
 const levelGaps = 6

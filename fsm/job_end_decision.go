@@ -89,7 +89,7 @@ type decision struct {
 func (d *decision) returns() bool { return d.fate != fateFinal }
 
 // decideEnd decides whether an attempt's end is final or the job returns to the queue. It is a pure
-// function. See "How an attempt ends" in DESIGN.md for the rules.
+// function. See fsm/DESIGN.md, "How an attempt ends" for the rules.
 func decideEnd(a attempt, e ending) decision {
 	if a.State == model.JobQueued {
 		return e.final()

@@ -10,7 +10,7 @@ import (
 
 // This file tracks a job's results as its program starts and ends and its host reports uploads.
 // model.Job.WantsUpload derives from the row whether an upload is needed. results_wait.go uses this
-// state to decide how queued jobs wait. See "Results" in DESIGN.md for the terms.
+// state to decide how queued jobs wait. See fsm/DESIGN.md, "Results" for the terms.
 
 // followsWork reports whether the table tracks j's files in a model.Work.
 func (v *View) followsWork(j *model.Job) bool {

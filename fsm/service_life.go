@@ -10,7 +10,7 @@ import (
 )
 
 // Service jobs end through the same code as other jobs. putJob records each change to them, and
-// settleServices derives the service's state after the command. See "Services" in DESIGN.md for the
+// settleServices derives the service's state after the command. See fsm/DESIGN.md, "Services" for the
 // rules.
 
 const (
