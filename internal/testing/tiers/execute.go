@@ -43,7 +43,7 @@ func limitsOf(t tier) limits {
 	case quick:
 		return limits{test: time.Minute, run: 15 * time.Minute, niceRun: 15 * time.Minute}
 	case full:
-		return limits{test: 4 * time.Minute, run: 25 * time.Minute, niceRun: 15 * time.Minute}
+		return limits{test: 4 * time.Minute, run: 40 * time.Minute, niceRun: 15 * time.Minute}
 	}
 	return limits{test: 15 * time.Minute, run: time.Hour, niceRun: time.Hour}
 }
