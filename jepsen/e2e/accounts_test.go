@@ -113,7 +113,7 @@ func (c *Cluster) colleague(name string) colleague {
 
 // try runs a script on the machine of the user, and returns its stdout. An error contains its stderr.
 func (u colleague) try(script string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-ec", script)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = u.home, u.env, 5*time.Second

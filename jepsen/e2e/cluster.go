@@ -97,7 +97,7 @@ type Cluster struct {
 	Agent *Proc
 	// Hosts contains Agent and those of AddHost.
 	Hosts []*Proc
-	// Timeout limits Eventually and MustRC; 0 means a minute.
+	// Timeout limits Eventually and MustRC; 0 means a minute and hangTimeout, respectively.
 	Timeout time.Duration
 
 	procs *procs
@@ -533,10 +533,14 @@ func (c *Cluster) RC(ctx context.Context, args ...string) (cmd *exec.Cmd, stdout
 	return cmd, stdout, stderr
 }
 
+// hangTimeout is when a command counts as hung. It must allow for an overloaded machine, where creating
+// a Python environment alone can take a minute.
+const hangTimeout = 5 * time.Minute
+
 // MustRC runs `rc args…` and returns its stdout.
 func (c *Cluster) MustRC(args ...string) string {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(c.Timeout, time.Minute))
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(c.Timeout, hangTimeout))
 	defer cancel()
 	cmd, stdout, stderr := c.RC(ctx, args...)
 	if err := cmd.Run(); err != nil {
