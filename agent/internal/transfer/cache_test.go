@@ -32,7 +32,7 @@ func TestACacheUploadBeginsImmediatelyButSendsAfterTheFetch(t *testing.T) {
 					tt.endFetch(m, s)
 				})
 				begun := time.Now()
-				m.Offer(model.JobRef{Job: 1, Lease: 5}, 1)
+				m.CacheResults(model.JobRef{Job: 1, Lease: 5}, 1)
 				if took := time.Since(begun); took < tt.want || took >= tt.want+fetchPoll {
 					t.Errorf("the objects were sent after %v, want %v", took, tt.want)
 				}
@@ -47,7 +47,7 @@ func TestACacheUploadOfDeletedResultsIsEndedOnTheLeader(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "model"), make([]byte, minCachedBytes), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s.running.Go(func() { m.Offer(model.JobRef{Job: 1, Lease: 5}, 1) })
+		s.running.Go(func() { m.CacheResults(model.JobRef{Job: 1, Lease: 5}, 1) })
 		s.after(t, fetchGap/2, "1")
 		if err := os.RemoveAll(dir); err != nil {
 			t.Fatal(err)

@@ -28,7 +28,7 @@ func (c *cluster) save(job uint64, b tree) {
 	time.Sleep(2 * tick)
 }
 
-func TestResultsAreRepairedAndKeptWhileTheyAreNeeded(t *testing.T) {
+func TestResultsAreRepairedAndRetainedWhileTheyAreNeeded(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		job, results := c.submit(treeOf("ann", "s")), resultsOf("ann", "abc")
 		time.Sleep(2 * tick)

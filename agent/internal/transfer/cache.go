@@ -26,12 +26,12 @@ const (
 	maxFetchWait = 30 * time.Minute
 )
 
-// Offer caches a directory's results on the leader if it has disk space, because the owner will
-// probably submit them again. A failure only slows that submission down.
+// CacheResults caches a directory's results on the leader if it has disk space, because the owner
+// will probably submit them again. A failure only slows that submission down.
 //
 // The manifest is sent immediately, so that the leader does not request the same objects from the
 // owner. The objects are sent after the owner's fetch, which uses the same links.
-func (m *Manager) Offer(job model.JobRef, directory uint64) {
+func (m *Manager) CacheResults(job model.JobRef, directory uint64) {
 	untilReceipt, received := context.WithCancel(m.ctx)
 	defer received()
 	m.receipts.Store(directory, &received)
@@ -86,7 +86,7 @@ func (m *Manager) Offer(job model.JobRef, directory uint64) {
 	if hasTurn {
 		<-m.caching
 	}
-	m.log.Debug("offered the results of a job", "job", job.Job, "err", err)
+	m.log.Debug("finished a cache upload", "job", job.Job, "err", err)
 }
 
 // Fetched tells the Manager that the owner has finished downloading from a directory.
