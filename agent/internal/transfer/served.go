@@ -18,17 +18,20 @@ import (
 )
 
 const (
-	// sourceTimeout is how long a fetch from another host may fail without progress. It outlasts the restart of an agent.
-	// As for FetchTimeout, time without a leader does not count.
+	// sourceTimeout is how long a download from another host may keep failing. It is long enough
+	// for that host's agent to restart. Time without a leader does not count.
 	sourceTimeout = time.Minute
-	// servedRecord is the size of the records of a stream, which package relay sends without collecting them.
+	// servedRecord is the size of a stream record, large enough that package relay sends it without
+	// batching.
 	servedRecord = 128 << 10
 )
 
-// errStalled ends a stream whose source is in contact and sends no data, as with a disk that hangs.
+// errStalled means that the source host is connected but sends no data, for example because its
+// disk hangs.
 var errStalled = errors.New("the source sends no data")
 
-// FaultError means that a host has not served files that a job needs. Its text is the reason for the user.
+// FaultError means that another host failed to serve files that a job needs. Its text is shown to
+// the user.
 type FaultError struct {
 	model.FetchFault
 	host string
@@ -38,7 +41,7 @@ func (e FaultError) Error() string {
 	return fmt.Sprintf("the results of %s could not be fetched from %s, because %s", model.JobID(e.Job), e.host, e.Cause.Text())
 }
 
-// servedFailure returns the error about a served part in err, or nil.
+// servedFailure returns the failed download from another host that err wraps, or nil.
 func servedFailure(err error) *workdir.SourceError {
 	if failed, ok := errors.AsType[*workdir.SourceError](err); ok && failed.Part.Host != "" {
 		return failed
@@ -70,7 +73,7 @@ func faultOf(failed *workdir.SourceError) FaultError {
 	return FaultError{fault, failed.Part.Host}
 }
 
-// writerFunc is a function as an io.Writer.
+// writerFunc adapts a function to io.Writer.
 type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
@@ -103,7 +106,8 @@ func (m *Manager) Progress(job uint64) wire.Fetch {
 	return progress
 }
 
-// Serve responds to the request of another host, which the leader has checked, and closes conn.
+// Serve streams results to another host and closes conn. The leader has already authorized the
+// request.
 func (m *Manager) Serve(ctx context.Context, conn net.Conn, read wire.ServedRead) {
 	ctx, cancel := context.WithCancel(ctx)
 	records := relay.NewConduit(0)
@@ -113,13 +117,13 @@ func (m *Manager) Serve(ctx context.Context, conn net.Conn, read wire.ServedRead
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if !errors.Is(err, workdir.ErrMoved) { // which is sent as an error to retry
+		if !errors.Is(err, workdir.ErrMoved) { // ErrMoved is sent unchanged, so the reader retries
 			m.log.Warn("cannot serve the results of a job", "job", read.Part.Job, "err", err)
 			err = &wire.StreamError{Code: unsavedOf(err).String(), Message: unsavedOf(err).Text()}
 		}
 		records.Fail(err)
 	})
-	_ = relay.Send(ctx, conn, read.From, records, relay.SendOptions{Compress: true}) // the reader requests what it lacks
+	_ = relay.Send(ctx, conn, read.From, records, relay.SendOptions{Compress: true}) // the reader resumes after an error
 	cancel()
 	reading.Wait()
 }

@@ -13,7 +13,7 @@ import (
 
 var _ api.OfferBackend = (*Keeper)(nil)
 
-// Offers implements api.OfferBackend.
+// Offers implements api.OfferBackend. It returns the backend for hosts' cache uploads.
 func (k *Keeper) Offers() api.BundleBackend { return bundleCache{k} }
 
 // bundleCache stores bundles on this controller and replicates them in the background, so a later
@@ -28,7 +28,7 @@ func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []b
 	}
 	key := keyOf(owner, bundle.SumOf(manifest))
 	// Requesting no objects leads to StoreBundle, so a host can end its upload by repeating the manifest.
-	if s.Has(key, key.ID) { // a job may name it, so it keeps its worth
+	if s.Has(key, key.ID) { // a job may use the bundle, so do not demote it to cache-only
 		return nil, nil
 	}
 	_, share := o.c.Table().Settings().BundleLimits()
@@ -71,7 +71,7 @@ func (o bundleCache) StoreBundle(_ context.Context, owner string, id bundle.Sum)
 			o.c.Spawn(func(ctx context.Context) {
 				ctx, cancel := context.WithTimeout(ctx, askWithin)
 				defer cancel()
-				_ = o.member(node).cache(ctx, keyOf(owner, id), o.config.NodeID) // otherwise it fetches at the submit
+				_ = o.member(node).cache(ctx, keyOf(owner, id), o.config.NodeID) // best effort
 			})
 		}
 	}
@@ -95,7 +95,7 @@ func (l local) cache(ctx context.Context, key store.Key, from string) error {
 		defer l.k.caching.Release(1)
 		var unhurried atomic.Int64
 		if unhurried.Store(1); !s.Has(key, key.ID) {
-			_ = l.k.pull(ctx, s, need{key: key, cacheOnly: true}, from, &unhurried) // otherwise it fetches at the submit
+			_ = l.k.pull(ctx, s, need{key: key, cacheOnly: true}, from, &unhurried) // best effort
 		}
 	})
 	return nil

@@ -28,11 +28,12 @@ const (
 	// bundlesDir is the directory for bundles, inside the data directory.
 	bundlesDir = "bundles"
 
-	// agesFile has their ages, in the same place.
+	// agesFile records the bundles' ages. It is also in the data directory.
 	agesFile = "bundle-ages.json"
-	// leaseTime is how long a bundle that no job needs is protected after a step of an upload or a submit.
+	// leaseTime is how long each upload or submission request protects a bundle from eviction, even
+	// if no job uses the bundle yet.
 	leaseTime = 5 * time.Minute
-	// readWithin limits the wait for a current lease table.
+	// readWithin is the timeout for a consistent read of the lease table.
 	readWithin = 5 * time.Second
 )
 
@@ -45,11 +46,11 @@ type Table interface {
 	Settings() model.Settings
 }
 
-// Controller is what a Keeper needs from its controller. Its methods may be called concurrently, and only
-// those with a context block.
+// Controller is what a Keeper needs from its controller. Its methods may be called concurrently.
+// Only methods that take a context may block.
 type Controller interface {
-	// Table returns the local lease table, which may be old. CurrentTable returns one with every
-	// acknowledged change.
+	// Table returns the local lease table, which may be stale. CurrentTable returns a table that
+	// includes every acknowledged change.
 	Table() Table
 	CurrentTable(ctx context.Context) (Table, error)
 	// Propose commits a command, if this controller leads.
@@ -57,16 +58,18 @@ type Controller interface {
 	// Now returns the cluster time.
 	Now() time.Time
 	IsLeader() bool
-	// Members returns the IDs of all controllers, and Voters those with a vote. The caller owns the slices.
+	// Members returns the IDs of all controllers, and Voters returns the voters' IDs. The caller
+	// owns the slices.
 	Members() []string
 	Voters() []string
-	// IsTieBreaker reports whether a controller is the last choice for data.
+	// IsTieBreaker reports whether a controller is a tie-breaker, and so the last choice for a
+	// replica.
 	IsTieBreaker(node string) bool
-	// Peer returns the round tripper to the Handler of another controller.
+	// Peer returns a transport that reaches another controller's Handler.
 	Peer(node string) http.RoundTripper
 
-	// Spawn runs f in a goroutine that the controller ends and waits for when it closes. It returns
-	// false if the controller is already closed.
+	// Spawn runs f in a goroutine, which the controller cancels and waits for when it closes. It
+	// returns false if the controller is already closed.
 	Spawn(f func(context.Context)) bool
 	// RaiseAlarm adds an alarm, or replaces the message of the one with this code.
 	RaiseAlarm(code string, since time.Time, message string)
@@ -76,7 +79,7 @@ type Controller interface {
 // Config configures a Keeper.
 type Config struct {
 	NodeID  string
-	DataDir string // of the controller
+	DataDir string // the controller's data directory
 	Limit   copies.Limit
 	Disk    func(dir string) (size, free int64, err error) // see store.Options
 	Logger  *slog.Logger
@@ -89,35 +92,36 @@ type Keeper struct {
 	config Config
 	limit  atomic.Pointer[copies.Limit] // never nil
 
-	sent, fetched compress.Link // the objects of get, with all other controllers
+	sent, fetched compress.Link // compression state for get requests, shared by all peers
 
-	opening *semaphore.Weighted // 1, held while the directory is read
+	opening *semaphore.Weighted // a lock, held while the store is being opened
 	store   atomic.Pointer[store.Store]
 
-	transfers *semaphore.Weighted    // one for each object that a pull has in memory
-	forwards  *semaphore.Weighted    // the same for forwarders
-	source    atomic.Pointer[string] // the controller that has last delivered an object; never nil
-	changed   atomic.Bool            // the needed bundles may differ from needed
+	transfers *semaphore.Weighted    // limits the objects that pulls hold in memory
+	forwards  *semaphore.Weighted    // limits the objects that forwarders hold in memory
+	source    atomic.Pointer[string] // the last controller to deliver an object; never nil
+	changed   atomic.Bool            // needed may be out of date
 	needed    atomic.Pointer[[]need] // as of the last tick; never nil
-	retained  atomic.Pointer[[]need] // see retainedOf; some ticks older; never nil
-	evicting  *semaphore.Weighted    // 1, held from a plan until its room is taken
-	caching   *semaphore.Weighted    // 1, held while a cache-only bundle is fetched
-	atRisk    atomic.Int64           // the needed bundles without a majority at the last census of this leader
+	retained  atomic.Pointer[[]need] // see retainedOf; refreshed less often; never nil
+	evicting  *semaphore.Weighted    // a lock, held from planning an eviction to using the space
+	caching   *semaphore.Weighted    // a lock, held while a cache-only bundle is fetched
+	atRisk    atomic.Int64           // bundles not on a quorum at this leader's last count
 
 	mu     sync.Mutex // guards the fields below
 	leases map[store.Key]lease
 	pulls  map[store.Key]*pull
-	// declined are the second copies for which this controller has no free room, with the reason.
+	// declined records the second copies that did not fit on this controller, and why.
 	declined map[store.Key]error
 	received map[string]*progress.Mark // see receivedFrom
 	// cacheUploads are the cache-only bundles whose objects a host has yet to send to this leader.
 	cacheUploads map[store.Key]bool
 }
 
-// lease protects a bundle between its upload and the job that names it.
+// lease protects a bundle from eviction between its upload and the job's submission.
 type lease struct {
 	until time.Time
-	// after is the last job when the lease was renewed. The end of a later job with the bundle ends the lease.
+	// after is the latest job number at the last renewal. The lease is dropped when a newer job
+	// that uses the bundle finishes.
 	after uint64
 	// target is the controller that receives the upload, if this one is the leader.
 	target string
@@ -127,20 +131,21 @@ type lease struct {
 	hosts hostWait
 }
 
-// need is a bundle that is needed or retained, and a job that names it.
+// need is a needed or retained bundle, and one job that refers to it.
 type need struct {
 	key       store.Key
 	job       uint64
-	results   bool          // it has the results of that job
-	serves    *model.Serves // of that job, which may have ended long ago
-	outputs   bool          // it is a submit with outputs of earlier jobs, of which its owner has a copy
-	cacheOnly bool          // no job names it; see bundleCache
+	results   bool          // the bundle contains the job's results
+	serves    *model.Serves // the job's service, which can outlive the job
+	outputs   bool          // the bundle includes generated files that the owner also stores
+	cacheOnly bool          // no job refers to the bundle; see bundleCache
 	value     value
 	optional  bool      // see fsm.NeededBundle
-	since     time.Time // unless inUse: when its time on the controllers has begun
+	since     time.Time // start of the retention period; unset for inUse
 }
 
-// New returns a Keeper. It serves requests at once, and repairs and evicts only while Run runs.
+// New returns a Keeper. It serves requests immediately, but background repair and eviction require
+// Run.
 func New(c Controller, config Config) *Keeper {
 	k := &Keeper{
 		c: c, config: config, opening: semaphore.NewWeighted(1), transfers: semaphore.NewWeighted(maxTransfers),
@@ -156,7 +161,8 @@ func New(c Controller, config Config) *Keeper {
 	return k
 }
 
-// SetLimit replaces the limit of all bundles. Those that are needed and last copies stay, also above it.
+// SetLimit changes the limit on the total size of bundles. Needed bundles and last copies are
+// retained even if they exceed it.
 func (k *Keeper) SetLimit(limit copies.Limit) { k.limit.Store(&limit) }
 
 func (k *Keeper) limitOn(disk int64) int64 {
@@ -201,12 +207,12 @@ func (k *Keeper) protected(ctx context.Context) (map[store.Key]bool, error) {
 	return keys, err
 }
 
-// readProtected returns the bundles that are needed or leased, and those that only results.evict may take: the optional
-// ones, and then the last copies in the order of retainedOf. The local lease table is not enough: after a restart,
-// and on a follower that is behind, it lacks jobs.
+// readProtected returns the needed or leased bundles as keys. last lists the bundles that only
+// results.evict may remove: optional bundles, then last copies in the order of retainedOf. It uses
+// a consistent read, because the local table of a restarted or lagging controller lacks jobs.
 func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, last []store.Key, err error) {
 	keys = map[store.Key]bool{}
-	k.mu.Lock() // before the read, which then has the job of each lease that has ended
+	k.mu.Lock() // leases first, so the table includes the job of any lease that has ended
 	for key, l := range k.leases {
 		keys[key] = time.Now().Before(l.until)
 	}
@@ -251,14 +257,15 @@ func (k *Keeper) endLeases(over func(store.Key, lease) bool) {
 	maps.DeleteFunc(k.leases, over)
 }
 
-// Applied is called for each entry by the goroutine of the state machine, and does not block.
+// Applied updates the leases after a log entry. It runs on the state machine's goroutine, and must
+// not block.
 func (k *Keeper) Applied(events []command.Event) {
 	var done *model.Job
 	for _, e := range slices.Backward(events) {
 		if e.Kind == command.EventResults {
 			k.recorded(k.c.Table().Job(e.Job))
 		}
-		if e.Kind == command.EventService { // it may have been the last one that needed a bundle
+		if e.Kind == command.EventService { // the service may have been a bundle's last user
 			k.changed.Store(true)
 		}
 		if e.Kind != command.EventJobQueued && e.Kind != command.EventJobPlaced && e.Kind != command.EventJobEnded {
@@ -271,7 +278,7 @@ func (k *Keeper) Applied(events []command.Event) {
 		if k.changed.Store(true); j.Bundle == nil {
 			continue
 		}
-		// Of the members of an array, which share their bundle, the last one decides.
+		// Array members share a bundle, so only the highest job number needs checking.
 		superseded := done != nil && done.Bundle == j.Bundle && done.Number > j.Number
 		if !j.State.Terminal() || superseded {
 			continue
@@ -288,10 +295,10 @@ func (k *Keeper) Applied(events []command.Event) {
 	}
 }
 
-// Restored marks all jobs as changed.
+// Restored schedules a refresh of the needed bundles after the lease table is replaced.
 func (k *Keeper) Restored() { k.changed.Store(true) }
 
-// Usage returns the space that the bundles take, or false until their directory was read.
+// Usage returns the bundles' disk usage, or false if the store is not open yet.
 func (k *Keeper) Usage() (store.Usage, bool) {
 	if s := k.store.Load(); s != nil {
 		return s.Usage(), true
@@ -299,7 +306,7 @@ func (k *Keeper) Usage() (store.Usage, bool) {
 	return store.Usage{}, false
 }
 
-// keyOf returns the key of a bundle. The directory of an owner is named by its model.OwnerKey.
+// keyOf returns a bundle's store key. owner is a model.OwnerKey, which determines the directory.
 func keyOf(owner string, id bundle.Sum) store.Key {
 	if parsed, err := store.ParseOwner(owner); err == nil {
 		return store.Key{Owner: parsed, ID: id}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// askWithin limits the wait for the response of a controller to a step of an upload.
+	// askWithin is the timeout for a controller's response to one upload step.
 	askWithin = storeWait + 2*time.Second
 	// reserveFrom is the minimum number of missing objects for which a quorum reserves disk space
 	// in advance. A smaller upload takes no longer than the reservation would.
@@ -35,7 +35,7 @@ var _ api.SpareBackend = (*Keeper)(nil)
 // because a voter that fetched the bundle later would evict other bundles to fit it.
 func (k *Keeper) BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
-	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1) // results have half of a share
+	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1) // results may use half a share
 }
 
 // begin starts an upload using o.share and o.optional, and returns the missing objects. If their
@@ -80,7 +80,7 @@ func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o ter
 	return missing, nil
 }
 
-// beginAnywhere begins a bundle on this controller or, if that has no room, on another voter.
+// beginAnywhere begins an upload on this controller or, if it lacks space, on another voter.
 func (k *Keeper) beginAnywhere(ctx context.Context, key store.Key, manifest []byte, o terms) (target string, missing []bundle.Sum, err error) {
 	missing, err = local{k}.begin(ctx, key, manifest, o)
 	if !isRefusal(err) {
@@ -199,7 +199,7 @@ func (k *Keeper) PutBundleObject(ctx context.Context, owner string, id, sum bund
 	case errors.Is(err, bundle.ErrInvalid), ctx.Err() != nil:
 		return err
 	}
-	return errBeginAgain // which finds another controller if this one is full or gone
+	return errBeginAgain // restarting picks another target if this one is full or down
 }
 
 // StoreBundle implements api.BundleBackend.
