@@ -86,7 +86,7 @@ func (m *Manager) CacheResults(job model.JobRef, directory uint64) {
 	if hasTurn {
 		<-m.caching
 	}
-	m.log.Debug("finished a cache upload", "job", job.Job, "err", err)
+	m.log.Debug("offered the results of a job", "job", job.Job, "err", err)
 }
 
 // Fetched tells the Manager that the owner has finished downloading from a directory.
