@@ -232,7 +232,7 @@ func (n *Node) Close() error {
 // leave transfers leadership if possible, waits for the entries in flight and stops raft.
 func (n *Node) leave(r *instance) {
 	if peers, _ := r.otherVoters(); len(peers) > 0 && r.raft.State() == raft.Leader && r.transport.streams.pausing() == nil {
-		ctx, cancel := context.WithTimeout(n.life.ctx, 2*n.config.scaled(baseElection))
+		ctx, cancel := context.WithTimeout(n.life.ctx, n.config.scaled(slowSuccessorTimeout+2*baseElection))
 		if err := r.transfer(ctx); err != nil {
 			n.logger.Warn("failed to transfer leadership before the shutdown", "err", err)
 		}

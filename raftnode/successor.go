@@ -13,8 +13,11 @@ import (
 )
 
 const (
-	// successorTimeout is how long a leader waits for a voter that can lead at once.
+	// successorTimeout is how long a leader waits for the answer of a voter that may be down.
 	successorTimeout = 200 * time.Millisecond
+	// slowSuccessorTimeout replaces successorTimeout for a voter that accepts heartbeats. It allows
+	// for a busy disk, or for opening a connection to a distant site.
+	slowSuccessorTimeout = time.Second
 	// replayBacklog is the number of unapplied entries above which a voter declines to become the
 	// leader. It could serve no request until it had applied them.
 	replayBacklog = 256
@@ -76,11 +79,13 @@ func (n *Node) compareVoters(a, b string) int {
 	return candidate{a, n.isTieBreaker(a)}.compare(candidate{b, n.isTieBreaker(b)})
 }
 
-// transfer transfers leadership to the best successor, or else to the voter with the longest log.
+// transfer transfers leadership to the best successor, or else to the voter with the longest log. A
+// voter that has not confirmed its readiness may be replaying its log, so it is chosen only if no
+// voter has confirmed.
 func (r *instance) transfer(ctx context.Context) error {
-	found := r.findSuccessors(ctx, r.config.scaled(successorTimeout))
-	if found.ready != "" {
-		return r.transferTo(ctx, found.ready)
+	found := r.findSuccessors(ctx, r.config.scaled(slowSuccessorTimeout))
+	if confirmed := cmp.Or(found.ready, found.readyTieBreaker); confirmed != "" {
+		return r.transferTo(ctx, confirmed)
 	}
 	others, _ := r.otherVoters()
 	raftMayChooseWorse := found.declined != "" || slices.ContainsFunc(others, r.isTieBreaker)
@@ -89,8 +94,8 @@ func (r *instance) transfer(ctx context.Context) error {
 			return err
 		}
 	}
-	if found.tieBreaker != "" {
-		return r.transferTo(ctx, found.tieBreaker)
+	if found.slowTieBreaker != "" {
+		return r.transferTo(ctx, found.slowTieBreaker)
 	}
 	if found.declined != "" { // raft might choose a voter that is down
 		if err := r.transferTo(ctx, found.declined); !errors.Is(err, ErrRefusedMember) {
@@ -107,13 +112,14 @@ type successors struct {
 	ready string
 	// slow responds to heartbeats, but has not responded to the request in time.
 	slow string
-	// tieBreaker is a ready or slow tie-breaker. The other two are never tie-breakers.
-	tieBreaker string
+	// Tie-breakers are recorded here instead of in ready and slow.
+	readyTieBreaker, slowTieBreaker string
 	// declined is replaying its log or cannot write to its disk.
 	declined string
 }
 
-// findSuccessors asks the other voters, and returns as soon as one is ready.
+// findSuccessors probes the other voters, and returns as soon as one that is not a tie-breaker is
+// ready.
 func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration) (found successors) {
 	others, _ := r.otherVoters()
 	request := probeRequest{Op: opDisk, Index: r.machine.current()}
@@ -123,20 +129,20 @@ func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration) (f
 	defer cancel()
 	for _, id := range others {
 		asking.Go(func() {
-			response, err := r.probes.ask(ctx, id, request)
+			response, err := r.askSuccessor(ctx, id, request)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
 			case err == nil && response.TieBreaker:
-				found.tieBreaker = id
+				found.readyTieBreaker = cmp.Or(found.readyTieBreaker, id)
 			case err == nil:
 				found.ready = cmp.Or(found.ready, id)
 				cancel()
 			case errors.Is(err, errRejected):
 				found.declined = id
-			case ctx.Err() == nil || !r.responds(id): // unreachable
+			case ctx.Err() == nil || !r.responds(id, r.config.heartbeat()): // unreachable
 			case r.isTieBreaker(id):
-				found.tieBreaker = cmp.Or(found.tieBreaker, id)
+				found.slowTieBreaker = id
 			default:
 				found.slow = id
 			}
@@ -146,9 +152,20 @@ func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration) (f
 	return found
 }
 
-// responds reports whether a follower has accepted a recent heartbeat of this leader.
-func (r *instance) responds(id string) bool {
-	return r.transport.ackedSince([]string{id}, r.raft.CurrentTerm(), time.Now().Add(-r.config.heartbeat())) > 0
+// askSuccessor probes a voter. It gives up after successorTimeout unless the voter has recently
+// accepted a heartbeat, because a stopping leader serves no requests while it waits.
+func (r *instance) askSuccessor(ctx context.Context, id string, request probeRequest) (probeResponse, error) {
+	if !r.responds(id, r.config.scaled(slowSuccessorTimeout)) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, r.config.scaled(successorTimeout))
+		defer cancel()
+	}
+	return r.probes.ask(ctx, id, request)
+}
+
+// responds reports whether a follower has accepted a heartbeat within the given time.
+func (r *instance) responds(id string, within time.Duration) bool {
+	return r.transport.ackedSince([]string{id}, r.raft.CurrentTerm(), time.Now().Add(-within)) > 0
 }
 
 // handOver transfers leadership while this node leads as a tie-breaker, until ctx ends.

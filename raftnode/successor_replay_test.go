@@ -11,19 +11,29 @@ import (
 )
 
 func TestAReplayingVoterIsAWorseSuccessorThanAnyOther(t *testing.T) {
-	for name, c3 := range map[string]struct{ tieBreaker, slow bool }{
-		"tie-breaker":      {tieBreaker: true},
-		"slow tie-breaker": {tieBreaker: true, slow: true},
-		"slow voter":       {slow: true},
+	// c2 declines a long replay. During a short one, it does not answer the probe until it is done.
+	const declines, misses = 2 * replayBacklog, replayBacklog - 50
+	const late, tooLate = successorTimeout + 50*time.Millisecond, slowSuccessorTimeout + 50*time.Millisecond
+	for name, tt := range map[string]struct {
+		entries    int
+		tieBreaker bool          // c3's role
+		delay      time.Duration // of c3's answer
+	}{
+		"declined, tie-breaker":             {declines, true, 0},
+		"declined, unconfirmed tie-breaker": {declines, true, tooLate},
+		"declined, unconfirmed voter":       {declines, false, tooLate},
+		"no answer, tie-breaker":            {misses, true, 0},
+		"no answer, late tie-breaker":       {misses, true, late},
+		"no answer, late voter":             {misses, false, late},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var replays, slow atomic.Bool
 			virtual(t, func(c *Config, d *Deps) {
 				// Raft alone would choose c2, the first follower with a complete log.
-				c.TieBreaker = c3.tieBreaker && c.NodeID == "c3"
+				c.TieBreaker = tt.tieBreaker && c.NodeID == "c3"
 				d.Disk = func(op func() error) error {
 					if slow.Load() && c.NodeID == "c3" {
-						time.Sleep(successorTimeout + 50*time.Millisecond)
+						time.Sleep(tt.delay)
 					}
 					return op()
 				}
@@ -32,19 +42,8 @@ func TestAReplayingVoterIsAWorseSuccessorThanAnyOther(t *testing.T) {
 				}
 			}, three, func(t *testing.T, r *rig) {
 				r.startAll()
-				if r.settled().id != "c1" {
-					r.transferTo("c1")
-				}
-				leader := r.leader()
-				for i := range 2 * replayBacklog {
-					leader.propose(t, strconv.Itoa(i))
-				}
-				r.stop("c2")
-				replays.Store(true)
-				state := r.start("c2").state
-				poll.True(t, "c2 to begin its replay", func() bool { return state.Index() > 50 })
-
-				slow.Store(c3.slow)
+				r.restartWithReplay("c2", tt.entries, &replays)
+				slow.Store(true)
 				time.AfterFunc(successorTimeout/2, func() { slow.Store(false) })
 				r.stop("c1")
 				if next := r.leader("c1"); next.id != "c3" {
@@ -53,4 +52,40 @@ func TestAReplayingVoterIsAWorseSuccessorThanAnyOther(t *testing.T) {
 			})
 		})
 	}
+}
+
+// restartWithReplay makes c1 the leader, appends entries and restarts a follower. It sets replays
+// while the follower is down, and returns once the replay has begun.
+func (r *rig) restartWithReplay(id string, entries int, replays *atomic.Bool) {
+	r.t.Helper()
+	if r.settled().id != "c1" {
+		r.transferTo("c1")
+	}
+	leader := r.leader()
+	for i := range entries {
+		leader.propose(r.t, strconv.Itoa(i))
+	}
+	r.stop(id)
+	replays.Store(true)
+	state := r.start(id).state
+	poll.True(r.t, id+" to begin its replay", func() bool { return state.Index() > 50 })
+}
+
+func TestAVoterThatDeclinedIsABetterSuccessorThanOneThatIsDown(t *testing.T) {
+	var replays atomic.Bool
+	virtual(t, func(_ *Config, d *Deps) {
+		if replays.Load() {
+			d.OnApply = func(uint64, uint64, []command.Event) { time.Sleep(20 * time.Millisecond) }
+		}
+	}, three, func(t *testing.T, r *rig) {
+		r.startAll()
+		r.restartWithReplay("c3", 2*replayBacklog, &replays)
+		r.kill("c2") // raft alone would still choose it
+		if err := r.hosts["c1"].node.TransferLeadership(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if next := r.leader("c1"); next.id != "c3" {
+			t.Errorf("%s became the leader, want c3", next.id)
+		}
+	})
 }
