@@ -70,9 +70,14 @@ func (o *oracle) decide(a *attempt) (*model.Job, []*model.Device) {
 
 // backgroundSets returns the sets of devices with a property on which a job that can be stopped delays no reservation.
 func (o *oracle) backgroundSets(j *model.Job, r *reserved, counts func(*model.Device) bool) [][]*model.Device {
+	return o.backgroundSetsOn(j, needsOf(j).hosts, r, counts)
+}
+
+// backgroundSetsOn is like backgroundSets, but for only hostCount of the job's hosts.
+func (o *oracle) backgroundSetsOn(j *model.Job, hostCount int, r *reserved, counts func(*model.Device) bool) [][]*model.Device {
 	asBackground := *j
 	asBackground.Preemptible, asBackground.Preempts = true, nil
-	return slices.DeleteFunc(o.openSets(j), func(set []*model.Device) bool {
+	return slices.DeleteFunc(o.openSetsOn(j, hostCount), func(set []*model.Device) bool {
 		startMS := o.nowMS
 		if slices.ContainsFunc(set, stoppable) {
 			startMS = o.price(set).signalMS + StopAllowanceMS
@@ -97,9 +102,7 @@ func (o *oracle) memberSets(j *model.Job, r *reserved) [][]*model.Device {
 		}
 		return d.Free() && j.Hosts > 1 && o.access(j, d) == model.AccessCommon
 	}
-	oneHost := *j
-	oneHost.Hosts = 1
-	if j.Hosts > 1 && len(o.backgroundSets(&oneHost, r, func(d *model.Device) bool { return own(d) && open(d) })) == 0 {
+	if j.Hosts > 1 && len(o.backgroundSetsOn(j, 1, r, func(d *model.Device) bool { return own(d) && open(d) })) == 0 {
 		return nil
 	}
 	free := o.backgroundSets(j, r, func(d *model.Device) bool { return d.Free() && open(d) })
@@ -205,6 +208,38 @@ func (p *preemption) drawYielding(j *model.Job) {
 		j.Submitter, j.Identity, j.Count, j.Hosts = "ben", model.UserScope("ben"), 3, 2
 	default:
 		j.Count, j.Hosts, j.Serves = min(max(j.Count, 1), 2), 1, &model.Serves{Service: j.ID(), YieldAfterMS: 1}
+	}
+}
+
+// A multi-node job cannot use MIG slices, even if it needs only one device per host.
+func TestSlicesOnAGroupsHostDoNotLetAMultiNodeJobOvertake(t *testing.T) {
+	for mig, want := range map[string]uint64{"on": 1, "off": 2} {
+		groups := []*model.Group{{Name: "vision", Members: []string{"ann"}, Hosts: []string{"h0"}}}
+		o, s := &oracle{gpus: true, lend: true, teams: &teams{groups: groups}}, New(nil)
+		s.Hardware = true
+		s.UseGroups(groups)
+		o.configure(s)
+		for _, host := range []string{"h0", "h1", "h2"} {
+			d := &model.Device{ID: host + ":0", Host: host}
+			if host == "h0" {
+				d.Detected = []model.Label{{Key: model.MIGLabel, Value: mig}}
+			}
+			o.put(d)
+			s.PutDevice(d)
+		}
+		for i, user := range []string{"ben", "ann"} {
+			j := &model.Job{Number: uint64(i + 1), QueueAtMS: int64(i)}
+			j.Submitter, j.Identity = user, model.UserScope(user)
+			j.Selector, j.Count, j.Hosts, j.Preemptible = "!zz", 1, 2, true
+			o.jobs = append(o.jobs, j)
+			s.Add(j)
+		}
+		if got, _ := s.Next(0); got != want {
+			t.Errorf("mig=%s: the scheduler starts job %d, want %d", mig, got, want)
+		}
+		if got, _ := o.first(); got == nil || got.Number != want {
+			t.Errorf("mig=%s: the oracle starts %+v, want job %d", mig, got, want)
+		}
 	}
 }
 

@@ -51,10 +51,15 @@ func (o *oracle) startsElsewhere(r *reserved) (*model.Job, []*model.Device) {
 }
 
 // openSets returns every set of open devices that fits a job.
-func (o *oracle) openSets(j *model.Job) (sets [][]*model.Device) {
+func (o *oracle) openSets(j *model.Job) [][]*model.Device {
+	return o.openSetsOn(j, needsOf(j).hosts)
+}
+
+// openSetsOn is like openSets, but returns the job's devices on only hostCount of its hosts.
+func (o *oracle) openSetsOn(j *model.Job, hostCount int) (sets [][]*model.Device) {
 	needs := needsOf(j)
 	hosts := o.hosts(func(d *model.Device) bool { return (d.Free() || stoppable(d)) && o.fits(j, d) && !o.rests(j, d) })
-	for _, names := range subsets(slices.Sorted(maps.Keys(hosts)), needs.hosts) {
+	for _, names := range subsets(slices.Sorted(maps.Keys(hosts)), hostCount) {
 		combined := [][]*model.Device{nil}
 		for _, name := range names {
 			var longer [][]*model.Device
