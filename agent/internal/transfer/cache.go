@@ -78,9 +78,13 @@ func (m *Manager) CacheResults(job model.JobRef, directory uint64) {
 	}
 	source := client.BundleSource{Manifest: snapshot.Manifest, Object: object}
 	err = sink.OfferResults(m.ctx, job, source)
-	if unreadable.Load() {
-		// The results were deleted or changed. Repeating the manifest ends the upload on the
-		// leader, so that no submission waits for it.
+	// If the results were deleted or changed, end the upload by repeating the manifest, so that no
+	// submission waits for it. A leader that is new or has evicted the manifest starts the upload
+	// again instead, which takes a second repeat to end.
+	for range 2 {
+		if !unreadable.Swap(false) {
+			break
+		}
 		_ = sink.OfferResults(m.ctx, job, source)
 	}
 	if hasTurn {

@@ -42,16 +42,32 @@ func TestACacheUploadBeginsImmediatelyButSendsAfterTheFetch(t *testing.T) {
 }
 
 func TestACacheUploadOfDeletedResultsIsEndedOnTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m, s, dir := idleUploader(t)
-		if err := os.WriteFile(filepath.Join(dir, "model"), make([]byte, minCachedBytes), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		s.running.Go(func() { m.CacheResults(model.JobRef{Job: 1, Lease: 5}, 1) })
-		s.after(t, fetchGap/2, "1")
-		if err := os.RemoveAll(dir); err != nil {
-			t.Fatal(err)
-		}
-		s.after(t, fetchGap, "2")
-	})
+	for name, tt := range map[string]struct {
+		remembers bool
+		uploads   string
+	}{
+		"same leader": {true, "1"},
+		"new leader":  {false, "2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m, s, dir := idleUploader(t)
+				if err := os.WriteFile(filepath.Join(dir, "model"), make([]byte, minCachedBytes), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				s.running.Go(func() { m.CacheResults(model.JobRef{Job: 1, Lease: 5}, 1) })
+				s.after(t, fetchGap/2, "1")
+				if err := os.RemoveAll(dir); err != nil {
+					t.Fatal(err)
+				}
+				s.with(func() { s.caching = tt.remembers })
+				s.after(t, fetchGap, tt.uploads)
+				s.with(func() {
+					if s.caching {
+						t.Error("the leader still awaits the objects, want the upload to be ended")
+					}
+				})
+			})
+		})
+	}
 }

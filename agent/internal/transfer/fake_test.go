@@ -34,6 +34,7 @@ type fakeHost struct {
 	changed chan struct{}
 	before  func(context.Context, wire.Upload) error // of each upload; may be nil
 	uploads int
+	caching bool // the leader awaits the objects of a cache upload
 	reports []wire.ResultsReport
 }
 
@@ -127,8 +128,17 @@ func (s *fakeHost) ReportResults(ctx context.Context, _ string, report wire.Resu
 	return nil
 }
 
+// OfferResults begins a cache upload or, like the leader, ends one whose manifest is repeated.
 func (s *fakeHost) OfferResults(ctx context.Context, job model.JobRef, source client.BundleSource) error {
+	var repeated bool
+	s.with(func() { repeated, s.caching = s.caching, !s.caching })
+	if repeated {
+		return nil
+	}
 	_, err := s.UploadResults(ctx, wire.Upload{JobRef: job}, source)
+	if err == nil {
+		s.with(func() { s.caching = false })
+	}
 	return err
 }
 
