@@ -71,6 +71,29 @@ func TestACacheUploadDelaysEvictionButNeverDisplacesALastCopy(t *testing.T) {
 	}
 }
 
+func TestACacheUploadNeverDisplacesAnEnvironment(t *testing.T) {
+	for name, evict := range map[string]func(*host){
+		"disk full": func(h *host) { h.squeeze(0) },
+		"new job": func(h *host) {
+			_, err := h.free(h.t.Context(), h.Roots()[0], room.Space{Bytes: 10 * unit}, ClaimNone)
+			h.must(err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHost(t, 100)
+			h.train(2, 15)
+			store := h.environment(1, "torch", time.Hour)
+			defer h.KeepForCaching(2)()
+			h.MarkFetched(t.Context(), h.download(2, "model"))
+			h.squeeze(15)
+			h.want(filepath.Base(store) + " j-1 j-2")
+			evict(h)
+			h.want(filepath.Base(store) + " j-1")
+			h.wantEnvironments(store, "torch")
+		})
+	}
+}
+
 func TestAFetchedDirectoryStaysIfItStillMatters(t *testing.T) {
 	type step func(*host, *wire.FetchedOrder)
 	fail := func(h *host, _ *wire.FetchedOrder) { h.updateOrigin(1, func(o *origin) { o.Succeeded = false }) }

@@ -2,6 +2,7 @@ package bundling
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -28,5 +29,17 @@ func TestASubmitCopiesNothingThatWasCached(t *testing.T) {
 
 		c.leader().Purge(t.Context(), b.owner, nil, nil)
 		c.on(b)
+	})
+}
+
+func TestAnAbandonedCacheUploadIsNotReplicated(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		b := c.announce(treeOf("ann", "ab"))
+		_, err := c.leader().Offers().StoreBundle(t.Context(), b.owner, b.id)
+		c.must(err)
+		synctest.Wait()
+		if sent := c.leader().sent.Load(); sent != 0 {
+			t.Errorf("the leader sent %d objects, want none", sent)
+		}
 	})
 }
