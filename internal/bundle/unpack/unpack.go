@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"path"
 	"slices"
@@ -46,8 +47,12 @@ func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir stri
 	if err := w.createTree(ctx, Part{Manifest: manifest, Source: source}); err != nil {
 		return err
 	}
-	// Directories are finished last and children first: a new entry changes the time of its parent,
-	// and the mode of the parent may forbid it.
+	return w.finishDirs()
+}
+
+// finishDirs sets the metadata of w.dirs. It must run last, and handles children first, because a
+// new entry changes its parent's time and the parent's mode may forbid access.
+func (w *writer) finishDirs() error {
 	for _, e := range slices.Backward(w.dirs) {
 		if err := w.finishDir(e); err != nil {
 			return entryError(e, err)
@@ -59,29 +64,42 @@ func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir stri
 func (w *writer) createTree(ctx context.Context, part Part) error {
 	b := w.newBatch([]Part{part}, nil)
 	defer closeAll(b.data)
-	var offset int64
-	for _, ref := range part.Manifest.Lists {
-		entries, err := readList(ctx, part.Source, ref)
+	for e, err := range allEntries(ctx, part) {
 		if err != nil {
 			return err
 		}
-		for _, e := range entries {
-			if err := b.add(ctx, Located{Entry: e, Offset: offset}); err != nil {
-				return err
-			}
-			offset += e.Size
-			if e.Type == bundle.Dir {
-				w.dirs = append(w.dirs, e)
-			}
+		if err := b.add(ctx, e); err != nil {
+			return err
+		}
+		if e.Type == bundle.Dir {
+			w.dirs = append(w.dirs, e.Entry)
 		}
 	}
-	if err := b.flush(ctx); err != nil {
-		return err
+	return b.flush(ctx)
+}
+
+// allEntries yields the entries of one bundle, and stops after an error. Unlike Locate, it does not
+// skip colliding entries, and it reports data that belongs to no file.
+func allEntries(ctx context.Context, part Part) iter.Seq2[Located, error] {
+	return func(yield func(Located, error) bool) {
+		var offset int64
+		for _, ref := range part.Manifest.Lists {
+			entries, err := readList(ctx, part.Source, ref)
+			if err != nil {
+				yield(Located{}, err)
+				return
+			}
+			for _, e := range entries {
+				if !yield(Located{Entry: e, Offset: offset}, nil) {
+					return
+				}
+				offset += e.Size
+			}
+		}
+		if offset < part.Manifest.Bytes() {
+			yield(Located{}, fmt.Errorf("%w: it has more data than its files", bundle.ErrInvalid))
+		}
 	}
-	if offset < part.Manifest.Bytes() {
-		return fmt.Errorf("%w: it has more data than its files", bundle.ErrInvalid)
-	}
-	return nil
 }
 
 // Size estimates the bytes that the entries of a layer need on a disk with blocks of that size, and returns their
@@ -129,7 +147,7 @@ type writer struct {
 	Options
 	root    *os.Root
 	parents parents
-	dirs    []bundle.Entry   // the directories that createTree created
+	dirs    []bundle.Entry   // the directories for finishDirs
 	newest  map[string]int64 // by the path of a directory: the latest time of the entries below it
 }
 
