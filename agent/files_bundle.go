@@ -14,6 +14,7 @@ import (
 	"rcd/agent/internal/workdir"
 	"rcd/client"
 	"rcd/internal/bundle"
+	"rcd/internal/clock"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -133,7 +134,17 @@ func (a *agent) makeDirectory(j *job, start *wire.StartJob, as config.Account) (
 	if errors.As(err, new(transfer.SourceError)) {
 		return prepared, cannotStart(err, model.OriginJob)
 	}
+	if err == nil && order.Mirror != nil {
+		a.wait.Go(func() { a.prepareDraft(order) })
+	}
 	return prepared, a.unpackFailed(ctx, j, err)
+}
+
+// prepareDraft extracts files ahead of time for the next job of a mirrored project.
+func (a *agent) prepareDraft(order workdir.Bundle) {
+	if clock.Sleep(a.ctx, workdir.DraftDelay) == nil {
+		a.files.PrepareDraft(a.ctx, order)
+	}
 }
 
 // sendFetch sends how much a job has fetched from other hosts.

@@ -81,6 +81,8 @@ type Dirs struct {
 	listings sync.Map // see listingFor
 	caching  sync.Map // the directory numbers passed to KeepForCaching
 
+	minDraftFiles int64 // lower in tests
+
 	watches  map[uint64]watch // by device; only for Relieve
 	released atomic.Int64     // when a directory may last have stopped being needed, in Unix nanoseconds
 	low      atomic.Pointer[wire.LowDisk]
@@ -93,6 +95,7 @@ type Dirs struct {
 	fetching map[store.Key]chan struct{} // closed when the fetch has ended
 	measured map[string]usage            // by directory
 	stalls   map[string]stall            // by root
+	drafts   []*draft                    // oldest first
 }
 
 // Open reads the cache. It creates nothing.
@@ -116,7 +119,7 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 		config.Table = func() Table { return Table{} }
 	}
 	d := &Dirs{
-		Config: config, removing: make(chan struct{}, 1), stalls: map[string]stall{},
+		Config: config, removing: make(chan struct{}, 1), stalls: map[string]stall{}, minDraftFiles: minDraftFiles,
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
 		measured: map[string]usage{}, watches: map[uint64]watch{}, counter: counter{slow: map[uint64]count{}},
 	}
@@ -159,7 +162,7 @@ type Job struct {
 	User    *unpack.Owner // nil: that of the agent
 	Groups  []uint32      // the supplementary groups of User
 	Serves  bool          // it is the job of a service; only for Describe
-	Mirror  *model.Mirror // only for Describe
+	Mirror  *model.Mirror // nil without --mirror
 	Claim   Claim
 	// MountPoints are the paths in the directory at which the job sees volumes.
 	MountPoints []string

@@ -11,7 +11,7 @@
 //	.j-N                    beside a directory: the job for which it was made
 //	old-j-N-RANDOM          a directory that a later job with that number could not use
 //	room-j-N                the requests of a copy, see package room
-//	tmp-RANDOM              a directory that is being made or removed
+//	tmp-RANDOM              a directory that is being made or removed, or a draft (draft.go)
 //
 // Incoming files must never use the disk reserve defined by package room. Under disk pressure,
 // replaceable data is evicted before results (pressure.go). The package must never evict the only

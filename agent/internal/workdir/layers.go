@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"path"
 	"path/filepath"
 	"runtime"
@@ -255,14 +256,37 @@ func (p *plan) fillCache(ctx context.Context) error {
 // writers is the number of files that one job creates at once, if the host has as many CPUs.
 const writers = 8
 
-// write writes the layers into an empty directory.
-func (p *plan) write(ctx context.Context, dir string) error {
+// writeBeside writes the layers into a temporary directory beside dir, starting from a draft if
+// possible. The caller must call release, even after an error.
+func (p *plan) writeBeside(ctx context.Context, dir string) (temp string, release func(), _ error) {
 	options := unpack.Options{Owner: p.job.User, Progress: p.room.use, Writers: min(runtime.GOMAXPROCS(0), writers)}
+	if submit, ok := p.onlySubmit(); ok {
+		if s := p.dirs.takeDraft(ctx, p.job); s != nil {
+			return s.path, s.release, s.files.Complete(ctx, submit, options)
+		}
+	}
+	temp, release = p.dirs.temporary(dir)
+	if err := os.Mkdir(temp, 0o700); err != nil {
+		return temp, release, err
+	}
+	return temp, release, p.write(ctx, temp, options)
+}
+
+// write writes the layers into an empty directory.
+func (p *plan) write(ctx context.Context, dir string, options unpack.Options) error {
 	if len(p.remotes) > 0 {
 		return p.writeStaged(ctx, dir, options)
 	}
-	if submit := p.layers[0].Parts; len(p.layers) == 1 && len(submit) == 1 { // Tree also rejects entries that collide
-		return unpack.Tree(ctx, submit[0].Manifest, submit[0].Source, dir, options)
+	if submit, ok := p.onlySubmit(); ok { // Tree also rejects entries that collide
+		return unpack.Tree(ctx, submit.Manifest, submit.Source, dir, options)
 	}
 	return unpack.Layers(ctx, p.layers, dir, options)
+}
+
+// onlySubmit returns the submitted bundle, if the job starts with nothing else.
+func (p *plan) onlySubmit() (unpack.Part, bool) {
+	if len(p.layers) != 1 || len(p.layers[0].Parts) != 1 {
+		return unpack.Part{}, false
+	}
+	return p.layers[0].Parts[0], true
 }

@@ -12,7 +12,7 @@ import (
 	"rcd/wire"
 )
 
-// Under disk pressure, replaceable data is evicted first: copy job records, fetched directories
+// Under disk pressure, replaceable data is evicted first: drafts, copy job records, fetched directories
 // (fetched.go), the cache, inputs of finished jobs, results stored on the controllers, and
 // directories that a later attempt has replaced. Last copies (last_copy.go) are evicted only after
 // these.
@@ -70,6 +70,7 @@ func (d *Dirs) newRelief(ctx context.Context, disk room.Disk) *relief {
 			continue
 		}
 		r.roots = append(r.roots, root)
+		d.dropDrafts(root, 0)
 		d.removeLeftovers(ctx, root)
 		for _, e := range d.list(root) {
 			settling := d.isSettling(e) // first, so that a directory that is released meanwhile is in one of the lists

@@ -1,0 +1,197 @@
+package workdir
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"rcd/internal/bundle"
+	"rcd/internal/bundle/unpack"
+	"rcd/internal/room"
+)
+
+// Creating files dominates the start of a job in a large repository. So after starting a --mirror
+// job, the host extracts its bundle a second time, into a draft. The project's next job takes the
+// draft and writes only what differs. No job has run in a draft, so each still gets a fresh
+// directory.
+
+const (
+	// DraftDelay is how long to wait between Prepare and PrepareDraft, so that the draft slows down
+	// neither the job's start nor the fetch after a short job.
+	DraftDelay = time.Second
+	// minDraftFiles is the project size below which a draft saves too little time.
+	minDraftFiles = 3000
+	// maxDraftFiles and maxDraftBytes limit the memory and the disk space of one draft.
+	maxDraftFiles = 100_000
+	maxDraftBytes = 1 << 30
+	maxDrafts     = 4
+	draftLifetime = time.Hour
+)
+
+// draftKey identifies the jobs that may take a draft.
+type draftKey struct {
+	root                    string // one of Dirs.Roots
+	cluster, owner, project string
+	account                 unpack.Owner
+}
+
+// draftKeyOf returns false for a job that does not use drafts.
+func (d *Dirs) draftKeyOf(b Bundle) (draftKey, bool) {
+	if b.Mirror == nil {
+		return draftKey{}, false
+	}
+	key := draftKey{root: filepath.Dir(d.Path(b.Job)), cluster: b.Cluster, owner: b.Owner, project: b.Mirror.Path}
+	if b.User != nil {
+		key.account = *b.User
+	}
+	return key, true
+}
+
+// draft is a temporary directory, so Sweep removes it after release or an agent restart.
+type draft struct {
+	key     draftKey
+	path    string
+	release func()
+	created time.Time
+
+	stopping atomic.Bool
+	done     chan struct{} // closed when the fields below are final
+	files    *unpack.Draft // nil if the extraction failed
+	stamps   string        // see stampsBelow
+}
+
+// stop ends the extraction early, and waits for it.
+func (s *draft) stop() {
+	s.stopping.Store(true)
+	<-s.done
+}
+
+// PrepareDraft prepares files for the job after b, if the project is large and the disk has plenty of
+// space. Call it after Prepare. It reads only from the cache, and a failure only costs that job time.
+func (d *Dirs) PrepareDraft(ctx context.Context, b Bundle) {
+	key, ok := d.draftKeyOf(b)
+	if !ok {
+		return
+	}
+	submit := d.cachedSubmit(d.Path(b.Job))
+	size, files, err := unpack.Layer{Parts: []unpack.Part{submit}}.Size(ctx, room.Block)
+	if err != nil || files < d.minDraftFiles {
+		return
+	}
+	budget := room.Space{Bytes: min(size, maxDraftBytes), Files: min(files, maxDraftFiles)}
+	if disk, err := d.disk(key.root); err != nil || !disk.Free.Covers(budget.Plus(comfortable(disk))) {
+		return
+	}
+	s := &draft{key: key, created: time.Now(), done: make(chan struct{})}
+	defer close(s.done)
+	s.path, s.release = d.temporary(d.Path(b.Job))
+	if !d.addDraft(s) {
+		s.release()
+		return
+	}
+	if err := s.extract(ctx, submit, b.User, budget); err != nil {
+		d.Log.Debug("failed to prepare files for a project's next job", "job", b.Number, "err", err)
+	}
+}
+
+func (s *draft) extract(ctx context.Context, submit unpack.Part, user *unpack.Owner, budget room.Space) error {
+	// The directory itself belongs to the agent until install is done with it.
+	if err := os.Mkdir(s.path, 0o700); err != nil {
+		return err
+	}
+	var used room.Space
+	files, err := unpack.NewDraft(ctx, submit, s.path, user, func(e bundle.Entry) bool {
+		blocks := (e.Size + room.Block - 1) / room.Block
+		used = used.Plus(room.Space{Bytes: blocks * room.Block, Files: 1})
+		return budget.Covers(used) && !s.stopping.Load()
+	})
+	if err != nil {
+		return err
+	}
+	if s.stamps, err = stampsBelow(ctx, s.path); err != nil {
+		return err
+	}
+	s.files = files
+	return nil
+}
+
+// addDraft registers a draft unless its project has one. It drops the oldest if there are too many.
+func (d *Dirs) addDraft(s *draft) (added bool) {
+	var oldest *draft
+	d.mu.Lock()
+	added = !slices.ContainsFunc(d.drafts, func(other *draft) bool { return other.key == s.key })
+	if added {
+		d.drafts = append(d.drafts, s)
+	}
+	if len(d.drafts) > maxDrafts {
+		oldest = d.drafts[0]
+		d.drafts = slices.Delete(d.drafts, 0, 1)
+	}
+	d.mu.Unlock()
+	if oldest != nil {
+		oldest.stop()
+		oldest.release()
+	}
+	return added
+}
+
+// detachDraft unregisters and stops the oldest matching draft, or returns nil. The caller must
+// release it.
+func (d *Dirs) detachDraft(matches func(*draft) bool) (s *draft) {
+	d.mu.Lock()
+	if i := slices.IndexFunc(d.drafts, matches); i >= 0 {
+		s = d.drafts[i]
+		d.drafts = slices.Delete(d.drafts, i, i+1)
+	}
+	d.mu.Unlock()
+	if s != nil {
+		s.stop()
+	}
+	return s
+}
+
+// dropDrafts releases the drafts below root that are at least minAge old, for removeLeftovers.
+func (d *Dirs) dropDrafts(root string, minAge time.Duration) {
+	matches := func(s *draft) bool { return s.key.root == root && time.Since(s.created) >= minAge }
+	for s := d.detachDraft(matches); s != nil; s = d.detachDraft(matches) {
+		s.release()
+	}
+}
+
+// takeDraft returns an intact draft for a job, or nil. The caller must release it.
+func (d *Dirs) takeDraft(ctx context.Context, b Bundle) *draft {
+	key, ok := d.draftKeyOf(b)
+	if !ok {
+		return nil
+	}
+	s := d.detachDraft(func(s *draft) bool { return s.key == key })
+	if s == nil {
+		return nil
+	}
+	// An operator's cleanup or a job in the agent's account could have changed the files.
+	if stamps, err := stampsBelow(ctx, s.path); err != nil || s.files == nil || stamps != s.stamps {
+		s.release()
+		return nil
+	}
+	return s
+}
+
+// stampsBelow returns a hash that changes when any entry in dir is added, removed or modified.
+func stampsBelow(ctx context.Context, dir string) (string, error) {
+	h := stampHasher{newVersionHash()}
+	err := walk(ctx, dir, h)
+	return h.String(), err
+}
+
+// stampHasher is the visitor of stampsBelow.
+type stampHasher struct{ *versionHash }
+
+func (h stampHasher) enter(n *node) (bool, error) {
+	h.add(file{Entry: bundle.Entry{Path: []byte(n.path)}, stamp: stampOf(&n.stat)})
+	return n.isDir(), nil
+}
+
+func (stampHasher) leave(*node) error { return nil }
