@@ -23,7 +23,11 @@ import (
 const (
 	// format must be incremented when an older rc can no longer safely read the record. The record
 	// is encoded with gob, so the field names of the stored types must not change.
-	format = 1
+	format = 2
+	// Format 2 replaces state.Sent with state.Columns. Projects with fewer than columnsFrom files
+	// gain little from that, so they stay in mapFormat, which rc 0.7 can read.
+	mapFormat   = 1
+	columnsFrom = 5000
 	// retention is how long jobs stay in the record: enough for a long job plus the 30 days for
 	// which its results are stored.
 	retention = 90 * 24 * time.Hour
@@ -109,6 +113,7 @@ type state struct {
 	Built   int64 // the time of the newest result, in Unix nanoseconds
 	Bundles map[string]submit
 	Sent    map[string]*sentFile
+	Columns *sentColumns // set only in the file
 	Jobs    map[Job]Progress
 	Outputs map[string]Output
 	// Unfetched maps each file that awaits download to the job with its newest version.

@@ -23,13 +23,23 @@ func (r *Record) read() (err error) {
 		r.state = last.state
 		return nil
 	}
-	return gob.NewDecoder(bytes.NewReader(r.encoded)).Decode(&r.state)
+	if err := gob.NewDecoder(bytes.NewReader(r.encoded)).Decode(&r.state); err != nil || r.Columns == nil {
+		return err
+	}
+	r.Sent, err = r.Columns.files()
+	r.Columns = nil
+	return err
 }
 
 // write replaces the record's file.
 func (r *Record) write() error {
+	stored := r.state
+	stored.Format = mapFormat
+	if len(r.Sent) >= columnsFrom {
+		stored.Format, stored.Sent, stored.Columns = format, nil, columnsOf(r.Sent)
+	}
 	buf := bytes.NewBuffer(r.encoded[:0])
-	if err := gob.NewEncoder(buf).Encode(r.state); err != nil {
+	if err := gob.NewEncoder(buf).Encode(stored); err != nil {
 		return err
 	}
 	r.encoded = buf.Bytes()
