@@ -46,7 +46,7 @@ func (m *Manager) CacheResults(job model.JobRef, directory uint64) {
 	defaultMax, _ := model.Settings{}.BundleLimits()
 	attempt := workdir.Attempt{Cluster: m.files.Table().Cluster, Number: directory, AnyOwner: true}
 	m.hashing.Lock()
-	snapshot, err := m.files.Snapshot(m.ctx, attempt, workdir.Selection{}, cmp.Or(maxBytes, defaultMax))
+	snapshot, err := m.files.SnapshotForCache(m.ctx, attempt, cmp.Or(maxBytes, defaultMax))
 	m.hashing.Unlock()
 	if err != nil || snapshot.Bytes < minCachedBytes {
 		return

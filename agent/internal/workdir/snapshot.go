@@ -69,6 +69,29 @@ func (d *Dirs) Snapshot(ctx context.Context, a Attempt, s Selection, maxBytes in
 	return d.snapshot(ctx, dir, s, maxBytes, nil)
 }
 
+// SnapshotForCache is Snapshot for results whose data is only cached, and never restored. It saves
+// time by not comparing them with the submitted files.
+func (d *Dirs) SnapshotForCache(ctx context.Context, a Attempt, maxBytes int64) (*Snapshot, error) {
+	dir, err := d.find(a)
+	if err != nil {
+		return nil, err
+	}
+	read, err := readerOf(dir)
+	if err != nil {
+		return nil, err
+	}
+	stamps := newVersionHash()
+	listing, err := pack.List(hashed(d.results(ctx, dir, Selection{}), stamps), read, maxBytes)
+	if err != nil {
+		return nil, err
+	}
+	objects, err := listing.Hash(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &Snapshot{Hashed: objects, dirs: d, dir: dir, version: Version{Stamps: stamps.String()}}, nil
+}
+
 // LiveSnapshot is Snapshot for a running attempt. Log files may grow; the snapshot includes them up
 // to their size when listed.
 func (d *Dirs) LiveSnapshot(ctx context.Context, a Attempt, s Selection, maxBytes int64) (*Snapshot, error) {
