@@ -94,15 +94,19 @@ func (s *pathSet) has(path string) bool {
 
 // baselineWriter is the visitor of writeBaseline.
 type baselineWriter struct {
-	out    *bufio.Writer
-	own    pathSet
-	newest int64 // of the times of the last change
+	out     *bufio.Writer
+	own     pathSet
+	observe func(*node)
+	newest  int64 // of the times of the last change
 }
 
 func (w *baselineWriter) enter(n *node) (bool, error) {
 	s, own := stampOf(&n.stat), byte(0)
 	if w.own.has(n.path) {
 		own = 1
+	}
+	if w.observe != nil {
+		w.observe(n)
 	}
 	w.newest = max(w.newest, s.changed)
 	_, err := w.out.Write(s.appendTo(append(append(w.out.AvailableBuffer(), n.path...), 0, own)))
@@ -112,14 +116,15 @@ func (w *baselineWriter) enter(n *node) (bool, error) {
 func (*baselineWriter) leave(*node) error { return nil }
 
 // writeBaseline writes dir's baseline to file. own contains the job's earlier results. It waits for
-// the file system clock to advance, so that any later change produces a different stamp.
-func writeBaseline(ctx context.Context, dir, file string, own pathSet) (err error) {
+// the file system clock to advance, so that any later change produces a different stamp. observe,
+// unless nil, is called for each entry.
+func writeBaseline(ctx context.Context, dir, file string, own pathSet, observe func(*node)) (err error) {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, f.Close()) }()
-	w := &baselineWriter{out: bufio.NewWriterSize(f, 64<<10), own: own}
+	w := &baselineWriter{out: bufio.NewWriterSize(f, 64<<10), own: own, observe: observe}
 	if err := cmp.Or(walk(ctx, dir, w), w.out.Flush()); err != nil {
 		return err
 	}
@@ -147,7 +152,7 @@ func (d *Dirs) RecordCopied(ctx context.Context, j Job) error {
 	if _, err := os.Lstat(file); err == nil || !isDir(dir) {
 		return nil
 	}
-	return writeBaseline(ctx, dir, file, pathSet{})
+	return writeBaseline(ctx, dir, file, pathSet{}, nil)
 }
 
 // provenance says where the current version of an entry came from.

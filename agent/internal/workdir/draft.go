@@ -2,11 +2,14 @@ package workdir
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/unpack"
@@ -60,7 +63,7 @@ type draft struct {
 	stopping atomic.Bool
 	done     chan struct{} // closed when the fields below are final
 	files    *unpack.Draft // nil if the extraction failed
-	stamps   string        // see stampsBelow
+	sealed   int64         // no file in the draft has a later ctime, and every later change has
 }
 
 // stop ends the extraction early, and waits for it.
@@ -111,11 +114,24 @@ func (s *draft) extract(ctx context.Context, submit unpack.Part, user *unpack.Ow
 	if err != nil {
 		return err
 	}
-	if s.stamps, err = stampsBelow(ctx, s.path); err != nil {
+	if s.sealed, err = seal(s.path); err != nil {
 		return err
 	}
 	s.files = files
 	return nil
+}
+
+// seal returns the current time on the file system of dir, once that time has passed.
+func seal(dir string) (int64, error) {
+	f, err := os.CreateTemp(dir, "")
+	if err != nil {
+		return 0, err
+	}
+	var stat unix.Stat_t
+	if err = unix.Fstat(int(f.Fd()), &stat); err == nil {
+		err = awaitTick(f, stat.Ctim.Nano())
+	}
+	return stat.Ctim.Nano(), errors.Join(err, f.Close(), os.Remove(f.Name()))
 }
 
 // addDraft registers a draft unless its project has one. It drops the oldest if there are too many.
@@ -161,37 +177,38 @@ func (d *Dirs) dropDrafts(root string, minAge time.Duration) {
 	}
 }
 
-// takeDraft returns an intact draft for a job, or nil. The caller must release it.
+// takeDraft returns the draft for a job, or nil. The caller must release it.
 func (d *Dirs) takeDraft(ctx context.Context, b Bundle) *draft {
 	key, ok := d.draftKeyOf(b)
 	if !ok {
 		return nil
 	}
 	s := d.detachDraft(func(s *draft) bool { return s.key == key })
-	if s == nil {
-		return nil
-	}
-	// An operator's cleanup or a job in the agent's account could have changed the files.
-	if stamps, err := stampsBelow(ctx, s.path); err != nil || s.files == nil || stamps != s.stamps {
+	if s != nil && s.files == nil {
 		s.release()
 		return nil
 	}
 	return s
 }
 
-// stampsBelow returns a hash that changes when any entry in dir is added, removed or modified.
-func stampsBelow(ctx context.Context, dir string) (string, error) {
-	h := stampHasher{newVersionHash()}
-	err := walk(ctx, dir, h)
-	return h.String(), err
+// complete turns the draft into a job's directory, and writes its baseline. It fails if the draft
+// was modified, for example by an operator's cleanup or a job in the agent's account.
+func (s *draft) complete(ctx context.Context, submit unpack.Part, options unpack.Options, baseline string) error {
+	if err := s.files.Complete(ctx, submit, options); err != nil {
+		return err
+	}
+	entries, untouched := 0, 0
+	err := writeBaseline(ctx, s.path, baseline, pathSet{}, func(n *node) {
+		entries++
+		if !n.isDir() && n.stat.Ctim.Nano() <= s.sealed {
+			untouched++
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if entries != s.files.Entries || untouched != s.files.Reused {
+		return errors.New("another process has modified them")
+	}
+	return nil
 }
-
-// stampHasher is the visitor of stampsBelow.
-type stampHasher struct{ *versionHash }
-
-func (h stampHasher) enter(n *node) (bool, error) {
-	h.add(file{Entry: bundle.Entry{Path: []byte(n.path)}, stamp: stampOf(&n.stat)})
-	return n.isDir(), nil
-}
-
-func (stampHasher) leave(*node) error { return nil }

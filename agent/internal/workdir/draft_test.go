@@ -32,13 +32,28 @@ func newHostWithDraft(t *testing.T) (*host, string) {
 	return h, h.drafts[0].path
 }
 
+// runsIn runs job 2, checks its file, and reports whether dir became its directory.
+func (h *host) runsIn(dir, name string) bool {
+	f, err := os.Open(dir) // keeps the inode from being reused
+	h.must(err)
+	defer func() { _ = f.Close() }()
+	before, err := f.Stat()
+	h.must(err)
+	next := h.mirrored(2, name)
+	h.run(next, name, 1)
+	after, err := os.Stat(h.Path(next.Job))
+	h.must(err)
+	return os.SameFile(before, after)
+}
+
 func TestTheNextJobOfAProjectTakesItsDraft(t *testing.T) {
 	for _, name := range []string{"a", "edited with the same size and time"} {
-		h, _ := newHostWithDraft(t)
-		next := h.mirrored(2, name)
-		h.run(next, name, 1)
+		h, dir := newHostWithDraft(t)
+		if !h.runsIn(dir, name) {
+			t.Error("the job did not get the draft")
+		}
 		h.want("j-1 j-2")
-		for e, err := range h.Results(t.Context(), next.Job, Selection{}) {
+		for e, err := range h.Results(t.Context(), Job{Number: 2}, Selection{}) {
 			t.Errorf("%s counts as a result: %v", e.Path, err)
 		}
 	}
@@ -70,9 +85,9 @@ func TestAModifiedDraftIsNotUsed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h, dir := newHostWithDraft(t)
 			h.must(modify(filepath.Join(dir, "data")))
-			h.run(h.mirrored(2, "a"), "a", 1)
-			h.want("j-1 j-2 tmp")
-			h.Sweep(t.Context(), time.Time{})
+			if h.runsIn(dir, "a") {
+				t.Error("the job got the modified draft")
+			}
 			h.want("j-1 j-2")
 		})
 	}

@@ -256,20 +256,32 @@ func (p *plan) fillCache(ctx context.Context) error {
 // writers is the number of files that one job creates at once, if the host has as many CPUs.
 const writers = 8
 
-// writeBeside writes the layers into a temporary directory beside dir, starting from a draft if
-// possible. The caller must call release, even after an error.
-func (p *plan) writeBeside(ctx context.Context, dir string) (temp string, release func(), _ error) {
+// writeBeside writes the layers into a temporary directory beside dir, and its baseline to a file.
+// It starts from a draft if possible. The caller must call release, even after an error.
+func (p *plan) writeBeside(ctx context.Context, dir, baseline string) (temp string, release func(), _ error) {
 	options := unpack.Options{Owner: p.job.User, Progress: p.room.use, Writers: min(runtime.GOMAXPROCS(0), writers)}
 	if submit, ok := p.onlySubmit(); ok {
 		if s := p.dirs.takeDraft(ctx, p.job); s != nil {
-			return s.path, s.release, s.files.Complete(ctx, submit, options)
+			err := s.complete(ctx, submit, options, baseline)
+			if err == nil || ctx.Err() != nil {
+				return s.path, s.release, err
+			}
+			p.dirs.Log.Info("cannot use the files prepared for a job; starting over", "job", p.job.Number, "err", err)
+			_ = removeAll(s.path) // it occupies reserved space; after a failure, Sweep tries again
+			s.release()
 		}
 	}
 	temp, release = p.dirs.temporary(dir)
 	if err := os.Mkdir(temp, 0o700); err != nil {
 		return temp, release, err
 	}
-	return temp, release, p.write(ctx, temp, options)
+	if err := p.write(ctx, temp, options); err != nil {
+		return temp, release, err
+	}
+	if p.hidden != nil {
+		return temp, release, p.hidden
+	}
+	return temp, release, writeBaseline(ctx, temp, baseline, p.own, nil)
 }
 
 // write writes the layers into an empty directory.

@@ -19,6 +19,10 @@ const maxDraftFile = 256 << 10
 type Draft struct {
 	dir     string
 	entries map[string]fingerprint // by path
+
+	// Complete sets Entries to the size of the new bundle, and Reused to the number of regular files
+	// that it did not have to write.
+	Entries, Reused int
 }
 
 // fingerprint is equal for two entries only if extracting them gives the same result. Contents are
@@ -133,14 +137,18 @@ func (d *Draft) match(ctx context.Context, w *writer, to Part) (missing []Locate
 		if err != nil {
 			return nil, err
 		}
+		d.Entries++
 		if e.Type == bundle.Dir {
 			w.dirs = append(w.dirs, e.Entry)
 		}
-		if id, ok := fingerprints.of(e); ok && id == d.entries[string(e.Path)] {
-			delete(d.entries, string(e.Path))
-			w.recordTime(e.Entry)
-		} else {
+		if id, ok := fingerprints.of(e); !ok || id != d.entries[string(e.Path)] {
 			missing = append(missing, e)
+			continue
+		}
+		delete(d.entries, string(e.Path))
+		w.recordTime(e.Entry)
+		if e.Type == bundle.File {
+			d.Reused++
 		}
 	}
 	return missing, nil
