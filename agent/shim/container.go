@@ -162,7 +162,7 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	if err := s.addVolumes(&p, in, volumes, roots); err != nil {
 		return err
 	}
-	f.offerRC(&p, image)
+	f.mountRC(&p, image)
 	if f.Environment != nil {
 		f.Environment.enterContainer(&p, image)
 	}

@@ -35,8 +35,8 @@ type pump struct {
 	last  atomic.Int64 // time of the last output, or of the end of the last pause, since began
 	held  atomic.Bool  // output is being written, or the job is paused because its output is not read
 
-	pipes    [2]int // stdout, stderr; -1 when closed
-	arrivals *arrivals
+	pipes     [2]int // stdout, stderr; -1 when closed
+	pipeOrder *pipeOrder
 	// masks remove the tokens of jobs from stored output, which other users can read. Many scripts print
 	// their environment.
 	masks [2]jobtoken.Mask
@@ -70,7 +70,7 @@ func (p *pump) hide(values *mask.Set) { p.secrets = [2]mask.Styled{values.Styled
 // start starts to read the streams of a running job.
 func (p *pump) start(job streams) {
 	p.began, p.pipes = time.Now(), [2]int{job.stdout, job.stderr}
-	p.arrivals = job.arrivals
+	p.pipeOrder = job.pipeOrder
 	go p.run()
 }
 
@@ -104,7 +104,7 @@ func (p *pump) wake() {
 // run reads until both pipes have ended, or until finish.
 func (p *pump) run() {
 	defer close(p.done)
-	defer p.arrivals.close()
+	defer p.pipeOrder.close()
 	room := make([]byte, pumpChunk)
 	finishing := false // finish was called
 	var left [2]int    // how much each pipe can contain that was written before
@@ -201,7 +201,7 @@ func (p *pump) hold(held bool) bool {
 // ready, and returns their sizes.
 func (p *pump) copyReady(stdout, stderr bool, room []byte) (sizes [2]int) {
 	var bar []byte
-	if stdout && stderr && p.arrivals.first() == 1 {
+	if stdout && stderr && p.pipeOrder.first() == 1 {
 		b := p.read(1, room)
 		at := newBarAt(b)
 		sizes[1], bar, stderr = len(b), bytes.Clone(b[at:]), false
@@ -238,7 +238,7 @@ func (p *pump) read(i int, room []byte) []byte {
 		p.end(i)
 		return nil
 	}
-	p.arrivals.consumed(i)
+	p.pipeOrder.consumed(i)
 	return room[:n]
 }
 

@@ -38,8 +38,8 @@ func (s Spec) checkRC() error {
 	return nil
 }
 
-// offerRC adds the rc of the host to a container, behind the programs of its image.
-func (s Spec) offerRC(p *container.Program, image container.Image) {
+// mountRC adds the rc of the host to a container, behind the programs of its image.
+func (s Spec) mountRC(p *container.Program, image container.Image) {
 	if s.RC != "" && s.checkRC() == nil {
 		p.RC = s.RC
 		p.Env["PATH"] = cmp.Or(p.Env["PATH"], image.Path, defaultPath) + ":" + path.Dir(container.RCPath)

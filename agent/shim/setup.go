@@ -18,6 +18,6 @@ func (s *Setup) enterContainer(p *container.Program, image container.Image) {
 		p.Command = image.Command(p.Command)
 	}
 	plan := s.Plan
-	plan.Image, plan.Fallback = image.ID, "" // see offerRC
+	plan.Image, plan.Fallback = image.ID, "" // see mountRC
 	p.Command, p.NoEntrypoint, p.Setup = plan.Command(container.SetupPath, p.Command), true, s.Program
 }

@@ -17,8 +17,8 @@ type streams struct {
 
 	stdin          int // for the job's input; non-blocking
 	stdout, stderr int // for the job's output; a terminal or a single pipe has only stdout
-	// arrivals is nil unless there are two pipes for output.
-	arrivals *arrivals
+	// pipeOrder is nil unless there are two pipes for output.
+	pipeOrder *pipeOrder
 	// peer keeps the job's side of a terminal open until all processes have ended. Otherwise the
 	// terminal would end when a job closes it temporarily.
 	peer int
@@ -68,7 +68,7 @@ func (s *streams) pipes(input func() error, onePipe bool) error {
 	if err := s.outputPipe(&s.stderr); err != nil {
 		return err
 	}
-	s.arrivals = watchArrivals(s.stdout, s.stderr)
+	s.pipeOrder = watchPipeOrder(s.stdout, s.stderr)
 	return nil
 }
 
@@ -151,7 +151,7 @@ func (s *streams) closeOurs() {
 	for _, fd := range []*int{&s.stdin, &s.stdout, &s.stderr} {
 		shut(fd)
 	}
-	s.arrivals.close()
+	s.pipeOrder.close()
 	s.hangUp()
 }
 

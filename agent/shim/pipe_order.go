@@ -6,22 +6,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// arrivals records which of a job's two pipes became ready first. poll does not report that, but an
-// edge-triggered epoll lists its events in the order in which they happened. A nil *arrivals has no
+// pipeOrder records which of a job's two pipes became ready first. poll does not report that, but an
+// edge-triggered epoll lists its events in the order in which they happened. A nil *pipeOrder has no
 // order. It is not safe for concurrent use.
-type arrivals struct {
+type pipeOrder struct {
 	epoll int
 	queue []int // the pipes with unread output, oldest first; 0 is stdout, 1 is stderr
 }
 
-// watchArrivals must be called before the job can write. It returns nil if the kernel refuses, because
+// watchPipeOrder must be called before the job can write. It returns nil if the kernel refuses, because
 // the order is no reason to fail a job.
-func watchArrivals(stdout, stderr int) *arrivals {
+func watchPipeOrder(stdout, stderr int) *pipeOrder {
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil
 	}
-	a := &arrivals{epoll: epoll}
+	a := &pipeOrder{epoll: epoll}
 	for i, fd := range []int{stdout, stderr} {
 		event := unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: int32(i)}
 		if unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, fd, &event) != nil {
@@ -33,7 +33,7 @@ func watchArrivals(stdout, stderr int) *arrivals {
 }
 
 // first returns the pipe to read first if both are ready.
-func (a *arrivals) first() int {
+func (a *pipeOrder) first() int {
 	if a == nil {
 		return 0
 	}
@@ -49,7 +49,7 @@ func (a *arrivals) first() int {
 
 // consumed records that a pipe has just been read. The kernel then drops its event, whose old
 // position the next output would otherwise inherit.
-func (a *arrivals) consumed(pipe int) {
+func (a *pipeOrder) consumed(pipe int) {
 	if a != nil {
 		a.queue = slices.DeleteFunc(a.queue, func(queued int) bool { return queued == pipe })
 		a.collect()
@@ -57,7 +57,7 @@ func (a *arrivals) consumed(pipe int) {
 }
 
 // collect appends the pipes that have become ready to the queue.
-func (a *arrivals) collect() {
+func (a *pipeOrder) collect() {
 	var events [2]unix.EpollEvent
 	n, _ := unix.EpollWait(a.epoll, events[:], 0) // after an error, only the order is lost
 	for _, event := range events[:max(n, 0)] {
@@ -68,7 +68,7 @@ func (a *arrivals) collect() {
 }
 
 // close releases the epoll instance. It can be repeated.
-func (a *arrivals) close() {
+func (a *pipeOrder) close() {
 	if a != nil {
 		shut(&a.epoll)
 	}
