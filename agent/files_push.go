@@ -10,8 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// offerPush creates the pipes for rc push and passes their paths to a copy job.
-func (a *agent) offerPush(j *job, start *wire.StartJob, w workdir.Job) {
+// attachPushPipes creates the pipes for rc push and passes their paths to a copy job.
+func (a *agent) attachPushPipes(j *job, start *wire.StartJob, w workdir.Job) {
 	requests, responses, err := a.files.PushPipes(w, j.job)
 	if err != nil {
 		a.log.Warn("a copy cannot push files to its job", "job", j.job, "err", err)

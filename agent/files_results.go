@@ -16,8 +16,8 @@ import (
 // To list results that are only on the host, rc files starts a copy job, which provides the
 // ownership check and the connection to the client.
 
-// offerResults creates the pipe for the result listing and passes its path to a copy job.
-func (a *agent) offerResults(j *job, start *wire.StartJob, w workdir.Job) {
+// attachResultsPipe creates the pipe for the result listing and passes its path to a copy job.
+func (a *agent) attachResultsPipe(j *job, start *wire.StartJob, w workdir.Job) {
 	pipe, err := a.files.ResultsPipe(w, j.job)
 	if err != nil {
 		a.log.Warn("a copy cannot list the results of its job", "job", j.job, "err", err) // it may only transfer files

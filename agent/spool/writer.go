@@ -388,7 +388,7 @@ func (realDisk) spare(dir string) int64 {
 	if err != nil {
 		return math.MaxInt64
 	}
-	return d.Spare().Bytes
+	return d.Available().Bytes
 }
 
 // span is a range of offsets in a segment file and its size on disk.

@@ -94,12 +94,12 @@ func (d Disk) Keeping(reserve Space) Disk {
 	return d
 }
 
-// Spare returns what can be used before the reserve. It is negative if a part of that is used.
-func (d Disk) Spare() Space { return d.Free.Minus(d.Reserve()) }
+// Available returns what can be used before the reserve. It is negative if a part of that is used.
+func (d Disk) Available() Space { return d.Free.Minus(d.Reserve()) }
 
 // Check returns a *FullError unless need fits before the reserve.
 func (d Disk) Check(need Space) error {
-	if d.Spare().Covers(need) {
+	if d.Available().Covers(need) {
 		return nil
 	}
 	return &FullError{d, need}
@@ -113,7 +113,7 @@ type FullError struct {
 
 func (e *FullError) Error() string {
 	d := e.Disk
-	if d.Spare().Bytes >= e.Need.Bytes {
+	if d.Available().Bytes >= e.Need.Bytes {
 		return fmt.Sprintf("no room on the disk of %s: the files need %d inodes, %d are free, and %d must stay free",
 			d.Dir, e.Need.Files, max(d.Free.Files, 0), d.Reserve().Files)
 	}

@@ -29,9 +29,9 @@ import (
 const (
 	// cacheRetention is how long a bundle stays after its last use.
 	cacheRetention = 7 * 24 * time.Hour
-	// retryKept is how long the directory of a job that may be retried stays even if room is needed,
+	// retryRetention is how long the directory of a job that may be retried stays even if room is needed,
 	// unless the leader lists the directories to keep.
-	retryKept = 24 * time.Hour
+	retryRetention = 24 * time.Hour
 	// maxCache limits the cache, and cacheShare its part of the disk.
 	maxCache   = 100 << 30
 	cacheShare = 10
@@ -57,7 +57,7 @@ type Config struct {
 	// Sync replaces the sync of the file system of a directory.
 	Sync func(dir string) error
 	// Release returns nil if the host may delete the stored results of a job; nil: it always may. The error
-	// wraps ErrNotKept, or that of ctx if the cluster does not respond.
+	// wraps ErrNotStored, or that of ctx if the cluster does not respond.
 	Release func(ctx context.Context, job uint64, request wire.ResultsRelease) error
 	// LeaderSilence returns the time since the last message of a leader; nil: none. It must not block.
 	LeaderSilence func() time.Duration
@@ -195,7 +195,7 @@ func (d *Dirs) Returns(job uint64) {
 // happened to it since. Directories from older agents have none.
 type origin struct {
 	Cluster string `json:"cluster"`
-	// Retries means that a later attempt may need the files. They are retained for retryKept, and
+	// Retries means that a later attempt may need the files. They are retained for retryRetention, and
 	// synced to disk if they came from a bundle.
 	Retries bool `json:"retries,omitempty"`
 

@@ -28,7 +28,7 @@ func (d *Dirs) Full(ctx context.Context, root string, wasFull bool) bool {
 	if wasFull {
 		need = need.Plus(margin(disk))
 	}
-	if disk.Spare().Covers(need) {
+	if disk.Available().Covers(need) {
 		return false
 	}
 	unlock, err := d.lockRemoval(ctx)
@@ -40,7 +40,7 @@ func (d *Dirs) Full(ctx context.Context, root string, wasFull bool) bool {
 	if disk, err = d.Stat(root); err != nil { // another goroutine may have removed files
 		return wasFull
 	}
-	lack := need.Minus(disk.Spare())
+	lack := need.Minus(disk.Available())
 	if r.cached {
 		lack.Bytes -= d.cache.Usage().Bytes
 	}

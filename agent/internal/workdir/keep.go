@@ -185,7 +185,7 @@ func (d *Dirs) listed(e entry) (protected, current bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	current = k.list.follows(table)
-	if !current && time.Since(k.list.At) > retryKept {
+	if !current && time.Since(k.list.At) > retryRetention {
 		return false, false
 	}
 	if _, found := slices.BinarySearch(k.list.Keep, e.job); found || k.ended[e.job] != 0 {
@@ -215,7 +215,7 @@ func (d *Dirs) needed(e entry) bool {
 	// Without a list, the host can only guess whether the job is about to start, or is queued for a retry.
 	o := readOrigin(e.path)
 	mayStart := time.Now().Before(o.Awaited)
-	mayRetry := o.Retries && time.Since(e.ended) < retryKept
+	mayRetry := o.Retries && time.Since(e.ended) < retryRetention
 	return mayStart || mayRetry
 }
 

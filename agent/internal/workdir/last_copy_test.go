@@ -63,7 +63,7 @@ func TestFilesOutsideOfThePathsStayAsLongAsTheOthers(t *testing.T) {
 func TestStoredResultsGoOnlyWhenTheClusterHasConfirmed(t *testing.T) {
 	h := newHost(t, 100*gibUnits)
 	h.train(4, 3)
-	responses := map[uint64]error{1: ErrNotKept, 3: context.DeadlineExceeded}
+	responses := map[uint64]error{1: ErrNotStored, 3: context.DeadlineExceeded}
 	h.Release = func(_ context.Context, job uint64, r wire.ResultsRelease) error {
 		if len(h.removing) != 0 || r.Lease != job || job == 4 {
 			t.Errorf("a request under the lock, of another lease or during an outage: job %d, %+v", job, r)

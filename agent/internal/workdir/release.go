@@ -12,8 +12,8 @@ import (
 // The controllers can evict results that a host has too. So before the host deletes stored results, the
 // lease table must record that the controllers have the last copy.
 
-// ErrNotKept is the error of Config.Release if the cluster does not have the results.
-var ErrNotKept = errors.New("the cluster does not keep the results")
+// ErrNotStored is the error of Config.Release if the cluster does not have the results.
+var ErrNotStored = errors.New("the cluster does not keep the results")
 
 const (
 	// releaseTimeout is longer than an election, and shorter than the retries of a client.
@@ -27,7 +27,7 @@ const (
 func (d *Dirs) release(ctx context.Context, e entry) error {
 	mark, o := d.readMark(e.path), readOrigin(e.path)
 	if mark.Stamps == "" {
-		return ErrNotKept
+		return ErrNotStored
 	}
 	run := o.runIn(e.path)
 	request := wire.ResultsRelease{Lease: run.Lease, Rest: d.isStored(ctx, e.path, model.PartRest)}
@@ -65,10 +65,10 @@ func (r *relief) removeStored(ctx context.Context, e entry) (removed bool) {
 		err = r.confirm(ctx, e)
 	}
 	if err == nil && !r.isStored(ctx, e.path, u.work.Part) {
-		err = ErrNotKept
+		err = ErrNotStored
 	}
 	if err != nil {
-		u.unconfirmed, u.releaseDenied = time.Now(), errors.Is(err, ErrNotKept)
+		u.unconfirmed, u.releaseDenied = time.Now(), errors.Is(err, ErrNotStored)
 		r.remember(e.path, u)
 		return false
 	}

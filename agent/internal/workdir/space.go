@@ -68,7 +68,7 @@ func (p *promise) use(bytes int64) error {
 	}
 	p.giveBack(room.Space{Bytes: min(p.unchecked, p.left.Bytes)})
 	p.unchecked = 0
-	if disk, err := p.dirs.Stat(p.disk.Dir); err == nil && !disk.Spare().Covers(room.Space{}) {
+	if disk, err := p.dirs.Stat(p.disk.Dir); err == nil && !disk.Available().Covers(room.Space{}) {
 		return disk.Check(p.left)
 	}
 	return nil
@@ -273,7 +273,7 @@ func (r *relief) expire(ctx context.Context, e entry) {
 	if r.needed(e) {
 		return
 	}
-	if err := r.confirm(ctx, e); err == nil || errors.Is(err, ErrNotKept) {
+	if err := r.confirm(ctx, e); err == nil || errors.Is(err, ErrNotStored) {
 		r.remove(e, causeExpired)
 	}
 }

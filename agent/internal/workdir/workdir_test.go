@@ -248,7 +248,7 @@ func TestTheOldestFinishedJobsMakeRoom(t *testing.T) {
 	h.running.Store(uint64(1), true)
 	for job := range uint64(6) {
 		h.run(h.bundle(job+1, fmt.Sprint(job), 10), fmt.Sprint(job), 10)
-		if d, _ := h.stat(""); !d.Spare().Covers(room.Space{}) {
+		if d, _ := h.stat(""); !d.Available().Covers(room.Space{}) {
 			t.Errorf("job %d has used the reserve", job+1)
 		}
 	}
@@ -279,7 +279,7 @@ func TestADirectoryWaitsADayForARetry(t *testing.T) {
 	} {
 		for end, release := range map[string]func(*host){
 			"last attempt": func(h *host) { h.Finished(1) },
-			"a day":        func(h *host) { h.Ended(1, time.Now().Add(-retryKept-time.Minute)) },
+			"a day":        func(h *host) { h.Ended(1, time.Now().Add(-retryRetention-time.Minute)) },
 		} {
 			t.Run(name+", "+end, func(t *testing.T) {
 				h := newHost(t, 48)

@@ -33,7 +33,7 @@ func Reserve(disk int64) int64 { return min(disk/freeShare, leastFree) }
 // reports no free space if the file system is low on inodes.
 func statDisk(dir string) (size, free int64, err error) {
 	d, err := room.Stat(dir)
-	if d.Spare().Files <= 0 {
+	if d.Available().Files <= 0 {
 		return d.Size.Bytes, 0, err
 	}
 	return d.Size.Bytes, d.Free.Bytes, err
