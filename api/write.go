@@ -45,7 +45,7 @@ type call struct {
 	strict        bool      // see wire.HeaderStrict
 	startBy       time.Time // a submitted job must not start after this time; zero: no limit
 	queueSessionS int64     // see wire.HeaderQueueSession; 0: none
-	wishes        wishes
+	submitHints   submitHints
 	repeats       uint64 // see command.JobEnqueue; set by the attempt
 
 	again *model.Repeat // see command.JobEnqueue; set by the attempt
@@ -243,7 +243,7 @@ func readCall(w http.ResponseWriter, r *http.Request, who Identity, maxBody int)
 	if c.queueSessionS, err = numberIn(r, wire.HeaderQueueSession); err != nil {
 		return nil, err
 	}
-	if c.wishes, err = wishesIn(r); err != nil {
+	if c.submitHints, err = submitHintsIn(r); err != nil {
 		return nil, err
 	}
 	body, err := readBody(w, r, maxBody)
@@ -312,8 +312,8 @@ func (s *server) proposeBoth(ctx context.Context, c *call, request, also command
 	if err := s.resolveModels(ctx, body, request, also); err != nil {
 		return command.Result{}, err
 	}
-	if enqueue, ok := body.(*command.JobEnqueue); ok && len(c.wishes) > 0 {
-		if err := s.grantWishes(ctx, c.wishes, enqueue); err != nil {
+	if enqueue, ok := body.(*command.JobEnqueue); ok && len(c.submitHints) > 0 {
+		if err := s.applySubmitHints(ctx, c.submitHints, enqueue); err != nil {
 			return command.Result{}, err
 		}
 	}
@@ -371,7 +371,7 @@ func (s *server) forward(ctx context.Context, leader Leader, c *call, deadline t
 	if c.queueSessionS > 0 {
 		r.Header.Set(wire.HeaderQueueSession, strconv.FormatInt(c.queueSessionS, 10))
 	}
-	for name, value := range c.wishes {
+	for name, value := range c.submitHints {
 		r.Header.Set(name, value)
 	}
 	resp, err := progress.Ask(r, s.backend.Forward(leader.ID).RoundTrip)

@@ -9,13 +9,13 @@ import (
 	"rcd/wire"
 )
 
-// wishes holds the headers that request optional behavior for a submission. Older controllers
+// submitHints holds the headers that request optional behavior for a submission. Older controllers
 // ignore them, and they do not affect whether a request is a duplicate.
-type wishes map[string]string
+type submitHints map[string]string
 
-// wishesIn validates and returns a request's optional submission headers.
-func wishesIn(r *http.Request) (wishes, error) {
-	found := wishes{}
+// submitHintsIn validates and returns a request's optional submission headers.
+func submitHintsIn(r *http.Request) (submitHints, error) {
+	found := submitHints{}
 	if screen := model.Screen(r.Header.Get(wire.HeaderScreen)); screen != "" {
 		if err := screen.Check(); err != nil {
 			return nil, badRequest("%s: %v", wire.HeaderScreen, err)
@@ -34,8 +34,8 @@ func wishesIn(r *http.Request) (wishes, error) {
 	return found, nil
 }
 
-// grantWishes applies the optional headers to the jobs that support them.
-func (s *server) grantWishes(ctx context.Context, requested wishes, submit *command.JobEnqueue) error {
+// applySubmitHints applies the optional headers to the jobs that support them.
+func (s *server) applySubmitHints(ctx context.Context, requested submitHints, submit *command.JobEnqueue) error {
 	// The level only rises, so the local state is enough, and the submit does not wait for a read.
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || v.FeatureLevel() < command.LevelMerge {
