@@ -33,8 +33,8 @@ type choice struct {
 // getsCtrlC reports whether SIGINT comes from a key. In an interactive job, it comes once, from the host.
 func (a *app) getsCtrlC() bool { return term.GetsCtrlC() && a.env(model.InteractiveEnv) == "" }
 
-// offerChoice handles Ctrl-C until end, while rc follows a job with these variables.
-func (r *runner) offerChoice(env map[string]string) (end func()) {
+// promptJobChoice handles Ctrl-C until end, while rc follows a job with these variables.
+func (r *runner) promptJobChoice(env map[string]string) (end func()) {
 	grace := model.FormatDuration(model.InterruptGrace((&model.JobSpec{Env: env}).StopGrace()))
 	c := choice{kind: "job", id: r.Job.ID}
 	switch {
@@ -54,7 +54,7 @@ func (r *runner) offerChoice(env map[string]string) (end func()) {
 	return r.handleCtrlC(c)
 }
 
-// promptArrayChoice is offerChoice for an array, whose state is in latest.
+// promptArrayChoice is promptJobChoice for an array, whose state is in latest.
 func (r *runner) promptArrayChoice(latest *atomic.Pointer[wire.Array]) (end func()) {
 	if !r.app.getsCtrlC() {
 		return func() {}

@@ -363,7 +363,7 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 	r.app.endRoutine()
 	defer r.prepareFetch()()
 	defer r.WatchContact()()
-	defer r.offerChoice(o.Env)()
+	defer r.promptJobChoice(o.Env)()
 	show := r.follow
 	switch r.Stdio {
 	case job.StdioTTY:
@@ -492,7 +492,7 @@ func (a *app) cluster(c *client.Client) job.Cluster {
 			if a.routine.on || a.routine.quiet {
 				return // the meter shows a slow upload
 			}
-		case job.ResultsKept, job.ArrayKept:
+		case job.ResultsAvailable, job.ArrayResultsAvailable:
 			if a.outcome != nil || a.fetches {
 				return
 			}

@@ -19,7 +19,7 @@ func (a *app) replaceProcess(program string, argv []string) error {
 	return fmt.Errorf("start %s: %w", program, syscall.Exec(program, argv, os.Environ()))
 }
 
-// leaveKey is the key that leaves a job running, see offerChoice. notifyLeave makes it send SIGQUIT.
+// leaveKey is the key that leaves a job running, see promptJobChoice. notifyLeave makes it send SIGQUIT.
 const leaveKey = `Ctrl-\`
 
 func notifyLeave(signals chan os.Signal) { signal.Notify(signals, syscall.SIGQUIT) }

@@ -146,7 +146,7 @@ func viewListing(now time.Time) table.Listing[*wire.JobView] {
 		State: func(view *wire.JobView) string { return jobs.State(view.Job) },
 	}
 	for _, c := range jobs.Columns {
-		l.Columns = append(l.Columns, table.Column[*wire.JobView]{Heading: c.Heading, In: c.In, Optional: c.Optional, Spare: c.Spare, Cell: func(view *wire.JobView) string { return c.Cell(view.Job) }})
+		l.Columns = append(l.Columns, table.Column[*wire.JobView]{Heading: c.Heading, In: c.In, Optional: c.Optional, Droppable: c.Droppable, Cell: func(view *wire.JobView) string { return c.Cell(view.Job) }})
 	}
 	return l
 }

@@ -64,7 +64,7 @@ func ListingOfDevices(devices []wire.DeviceView) table.Listing[wire.DeviceView] 
 	if slices.ContainsFunc(devices, func(d wire.DeviceView) bool { return d.Load != nil }) {
 		listing.Columns = slices.Clone(listing.Columns)
 		for i, c := range listing.Columns {
-			listing.Columns[i].Spare = c.Spare || c.Heading == "ELAPSED"
+			listing.Columns[i].Droppable = c.Droppable || c.Heading == "ELAPSED"
 		}
 	}
 	return listing

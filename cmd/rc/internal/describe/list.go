@@ -50,7 +50,7 @@ func JobListing(now time.Time) table.Listing[wire.Job] {
 			{Heading: "STATE", In: table.NarrowOnly, Cell: func(j wire.Job) string { return withNotes(briefState(&j), jobNotes(&j, now)) }},
 			{Heading: "STATE", In: table.WideOnly, Cell: func(j wire.Job) string { return withNotes(stateText(&j), jobNotes(&j, now)) }},
 			{Heading: "SUBMITTER", In: table.AllTables, Cell: func(j wire.Job) string { return j.Submitter }},
-			{Heading: "STARTED", In: table.NarrowOnly, Spare: true, Cell: func(j wire.Job) string { return human.Ago(j.StartedAt, now) }},
+			{Heading: "STARTED", In: table.NarrowOnly, Droppable: true, Cell: func(j wire.Job) string { return human.Ago(j.StartedAt, now) }},
 			{Heading: "SUBMITTED", In: table.WideOnly, Cell: func(j wire.Job) string { return human.FullTime(&j.SubmittedAt) }},
 			{Heading: "STARTED", In: table.WideOnly, Cell: func(j wire.Job) string { return human.FullTime(j.StartedAt) }},
 			{Heading: "FINISHED", In: table.WideOnly, Cell: func(j wire.Job) string { return human.FullTime(j.FinishedAt) }},

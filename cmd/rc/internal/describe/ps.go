@@ -153,14 +153,14 @@ func PsListing(now time.Time) table.Listing[*wire.JobRow] {
 			{Heading: "DEVICE", In: table.NarrowOnly, Cell: rowDevices},
 			{Heading: "DEVICE", In: table.WideOnly, Cell: func(r row) string { return Ranges(r.DeviceID) }},
 			{Heading: "STATE", In: table.AllTables, Cell: func(r row) string { return RowState(r, now) }},
-			{Heading: "START", In: table.AllTables, Spare: true, Instead: both, Cell: func(r row) string { return rowStart(r, now) }},
+			{Heading: "START", In: table.AllTables, Droppable: true, Instead: both, Cell: func(r row) string { return rowStart(r, now) }},
 			{Heading: "SUBMITTER", In: table.AllTables, Cell: func(r row) string { return r.Submitter }},
 			{Heading: "KIND", In: table.WideOnly, Cell: func(r row) string { return human.WithNote(cmp.Or(r.Kind, model.KindJob.String()), r.Reason) }},
 			{Heading: "SUBMITTED", In: table.WideOnly, Cell: func(r row) string { return human.Ago(r.SubmittedAt, now) }},
 			{Heading: "PRIORITY", In: table.WideOnly, Cell: func(r row) string { return strconv.Itoa(r.Priority) }},
 			{Heading: "SELECTOR", In: table.WideOnly, Cell: func(r row) string { return r.Selector }},
 			{Heading: "HOLD", In: table.WideOnly, Cell: func(r row) string { return r.Hold }},
-			{Heading: "DURATION", In: table.AllTables, Spare: true, Cell: func(r row) string { return rowDuration(r, now) }},
+			{Heading: "DURATION", In: table.AllTables, Droppable: true, Cell: func(r row) string { return rowDuration(r, now) }},
 			{Heading: "COMMAND", In: table.NarrowOnly, Cell: func(r row) string {
 				return commandText(&wire.Job{Kind: r.Kind, Reason: r.Reason, Command: r.Command, Image: r.Image})
 			}},

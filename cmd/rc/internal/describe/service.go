@@ -95,9 +95,9 @@ func ServiceListing(now time.Time) table.Listing[wire.Service] {
 		Columns: []table.Column[row]{
 			{Heading: "NAME", In: table.AllTables, Cell: func(s row) string { return s.Name }},
 			{Heading: "STATE", In: table.AllTables, Cell: func(s row) string { return ServiceState(&s) }},
-			{Heading: "SINCE", In: table.AllTables, Spare: true, Cell: func(s row) string { return human.Ago(&s.Since, now) }},
+			{Heading: "SINCE", In: table.AllTables, Droppable: true, Cell: func(s row) string { return human.Ago(&s.Since, now) }},
 			{Heading: "OWNER", In: table.AllTables, Cell: func(s row) string { return s.Owner }},
-			{Heading: "SHARE", In: table.AllTables, Spare: true, Cell: func(s row) string { return strings.Join(s.Share, ",") }},
+			{Heading: "SHARE", In: table.AllTables, Droppable: true, Cell: func(s row) string { return strings.Join(s.Share, ",") }},
 			{Heading: "JOB", In: table.AllTables, Cell: func(s row) string { return s.Job }},
 			{Heading: "DEVICE", In: table.AllTables, Cell: func(s row) string { return Ranges(strings.Join(s.Devices, ",")) }},
 			{Heading: "YIELD AFTER", In: table.WideOnly, Cell: func(s row) string { return yieldAfter(&s) }},

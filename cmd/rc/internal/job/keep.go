@@ -78,15 +78,15 @@ func (e TakesOver) String() string {
 	return fmt.Sprintf("%s; it can run for at most %s, the rest of the earlier time limit", text, human.Duration(left))
 }
 
-// keptTimeout limits the read of a hold for a message. The result of the job must not depend on it.
-const keptTimeout = 3 * time.Second
+// lookupTimeout limits the read of a hold for a message. The result of the job must not depend on it.
+const lookupTimeout = 3 * time.Second
 
 // liveHold returns the hold with an ID, or nil if the ID is empty, or the hold has ended or cannot be read.
 func (c Cluster) liveHold(ctx context.Context, id string) *wire.Job {
 	if id == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, keptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	hold, err := c.Client.Job(ctx, id)
 	if err != nil || client.Terminal(hold) {

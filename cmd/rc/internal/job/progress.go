@@ -154,7 +154,7 @@ func (c Cluster) WatchAttempts(ctx context.Context, job *wire.Job) (stop func())
 			return
 		}
 		// The output of a short attempt can end before the watch has seen its note.
-		ctx, cancel := context.WithTimeout(ctx, keptTimeout)
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		if last, err := c.Client.Job(ctx, job.ID); err == nil {
 			attempts.notes.update(c.emit, last)

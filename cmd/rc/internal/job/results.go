@@ -150,17 +150,17 @@ func (t *noteReporter) update(emit func(Event), job *wire.Job) {
 // ReportNotes emits a Noted event for each of the job's current notes.
 func (c Cluster) ReportNotes(job *wire.Job) { new(noteReporter).update(c.emit, job) }
 
-// ResultsKept reports where a finished job's results are stored, and how to fetch them.
-type ResultsKept struct{ Job *wire.Job }
+// ResultsAvailable reports where a finished job's results are stored, and how to fetch them.
+type ResultsAvailable struct{ Job *wire.Job }
 
-func (e ResultsKept) String() string {
+func (e ResultsAvailable) String() string {
 	return fmt.Sprintf("job %s: %s. %s", e.Job.ID, describe.ResultsAtEnd(e.Job), fetchHint(e.Job.ID))
 }
 
-// ArrayKept reports that an array submitted with --results has results to fetch.
-type ArrayKept struct{ ID string }
+// ArrayResultsAvailable reports that an array submitted with --results has results to fetch.
+type ArrayResultsAvailable struct{ ID string }
 
-func (e ArrayKept) String() string {
+func (e ArrayResultsAvailable) String() string {
 	return fmt.Sprintf("the jobs of array %s have results. %s", e.ID, fetchHint(e.ID))
 }
 
@@ -196,9 +196,9 @@ func (c Cluster) ReportResults(ctx context.Context, job *wire.Job) *wire.Job {
 	case describe.NothingToFetch(job):
 		c.emit(Warning{Text: fmt.Sprintf("job %s: %s", job.ID, describe.ResultsAtEnd(job))})
 	case job.Work.Unsaved != "" && !job.Work.Served:
-		c.emit(Warning{Text: ResultsKept{Job: job}.String()})
+		c.emit(Warning{Text: ResultsAvailable{Job: job}.String()})
 	default:
-		c.emit(ResultsKept{Job: job})
+		c.emit(ResultsAvailable{Job: job})
 		c.warnOfPaths(ctx, job)
 	}
 	if text := describe.RestText(job); text != "" && describe.StoresAtEnd(job) && !job.Work.Uploading {
@@ -218,7 +218,7 @@ func (c Cluster) warnOfPaths(ctx context.Context, job *wire.Job) {
 	if s := job.Work.Stored; s == nil || !s.Complete || s.Files > maxChecked || slices.Contains(job.Results, ".") {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, keptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	owner, err := c.Config.NewClient(client.Options{Submitter: c.Config.Submitter})
 	if err != nil {
@@ -291,13 +291,13 @@ func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
 		c.emit(Warning{Text: fmt.Sprintf("no job of array %s has results in %s", list.Array.ID, human.WholeCommand(member.Results))})
 		return
 	}
-	c.emit(ArrayKept{ID: list.Array.ID})
+	c.emit(ArrayResultsAvailable{ID: list.Array.ID})
 }
 
 // firstMember returns one member of an array, or nil after an error or a short timeout. The lookup
 // is best effort, so the exit code must not depend on it.
 func (c Cluster) firstMember(ctx context.Context, a *wire.Array) *wire.Job {
-	ctx, cancel := context.WithTimeout(ctx, keptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	members, err := c.Client.Jobs(ctx, client.JobsOptions{Array: a.ID, Limit: 1})
 	if err != nil || len(members) == 0 {

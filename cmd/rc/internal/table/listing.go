@@ -52,10 +52,10 @@ type Column[T any] struct {
 	Optional bool
 	// OmitEmpty is like Optional, but the cells never move.
 	OmitEmpty bool
-	// Spare: if the table is too wide even with Short cells, the column is omitted, or replaced by
+	// Droppable: if the table is too wide even with Short cells, the column is omitted, or replaced by
 	// Instead if that is set.
-	Spare   bool
-	Instead *Column[T]
+	Droppable bool
+	Instead   *Column[T]
 }
 
 // after returns a column whose cells begin with those of another one.
@@ -143,7 +143,7 @@ func (l Listing[T]) Table(w io.Writer, items []T, wide bool) error {
 	if l.Short != nil && tooWide(rows, cols) {
 		rows = l.shortRows(items, below)
 		if tableWidth(rows)-cols > columnGap { // a character or two less are not worth a column
-			l.Columns = withoutSpare(l.Columns)
+			l.Columns = withoutDroppable(l.Columns)
 			rows = l.shortRows(items, below)
 		}
 	}
@@ -210,12 +210,12 @@ func (l Listing[T]) shortRows(items []T, below []string) [][]string {
 	return rows
 }
 
-// withoutSpare returns the columns of a table that has too little room.
-func withoutSpare[T any](all []Column[T]) (columns []Column[T]) {
+// withoutDroppable returns the columns of a table that has too little room.
+func withoutDroppable[T any](all []Column[T]) (columns []Column[T]) {
 	for _, c := range all {
 		if c.Instead != nil {
 			columns = append(columns, *c.Instead)
-		} else if !c.Spare {
+		} else if !c.Droppable {
 			columns = append(columns, c)
 		}
 	}
