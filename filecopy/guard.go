@@ -62,9 +62,9 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 	return r.guard.Protects(Arrival{Name: path.Base(source), Path: source, Size: e.Size, Modified: time.Unix(0, e.Modified), Target: string(e.Target), Unchanged: e.Unchanged})
 }
 
-// spare leaves a protected local file untouched. If only the modification time is known to differ,
+// skipProtected leaves a protected local file untouched. If only the modification time is known to differ,
 // it asks the sender to compare checksums, so that identical files are not reported as conflicts.
-func (r *receiver) spare(ctx context.Context, i int, e *entry, dir *os.Root, name string, there fs.FileInfo) error {
+func (r *receiver) skipProtected(ctx context.Context, i int, e *entry, dir *os.Root, name string, there fs.FileInfo) error {
 	if e.Type != typeFile || !there.Mode().IsRegular() || there.Size() != e.Size {
 		r.settle(e.Size, 0)
 		r.reportProtected(e)
@@ -79,7 +79,7 @@ func (r *receiver) spare(ctx context.Context, i int, e *entry, dir *os.Root, nam
 		return err
 	}
 	defer func() { _ = f.Close() }() // it was only read
-	in := &incoming{entry: e, want: want{Index: i}, sum: sha256.New(), spared: true}
+	in := &incoming{entry: e, want: want{Index: i}, sum: sha256.New(), compareOnly: true}
 	if in.want.From, err = readInto(in.sum, f, e.Size, r.buf, func() error { return r.working(ctx) }); err != nil {
 		return err
 	}

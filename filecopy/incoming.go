@@ -238,7 +238,7 @@ func (r *receiver) commit(in *incoming, sum []byte) error {
 	if err != nil {
 		return err
 	}
-	if in.spared {
+	if in.compareOnly {
 		return r.discard(in, dir)
 	}
 	if in.small {

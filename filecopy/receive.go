@@ -76,17 +76,17 @@ type receiver struct {
 
 // incoming is a requested file.
 type incoming struct {
-	entry    *entry
-	want     want
-	replaces int64 // size of the file at the destination
-	tries    int
-	arrived  atomic.Int64 // at, for the goroutine that compares
-	part     *part        // nil until it is needed
-	sum      hash.Hash    // of the bytes before at
-	at       int64
-	begin    begin
-	small    bool // its data is collected in memory
-	spared   bool // it is only compared, see spare
+	entry       *entry
+	want        want
+	replaces    int64 // size of the file at the destination
+	tries       int
+	arrived     atomic.Int64 // at, for the goroutine that compares
+	part        *part        // nil until it is needed
+	sum         hash.Hash    // of the bytes before at
+	at          int64
+	begin       begin
+	small       bool // its data is collected in memory
+	compareOnly bool // it is only compared, see skipProtected
 }
 
 // run receives everything and moves it to the destination.
@@ -258,7 +258,7 @@ func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 	}
 	switch {
 	case r.guarded(i, e, dir, name, there):
-		return r.spare(ctx, i, e, dir, name, there)
+		return r.skipProtected(ctx, i, e, dir, name, there)
 	case e.Type == typeDir:
 		r.made[string(e.Path)] = there == nil
 		return r.makeDir(e, dir, name, there)
