@@ -27,7 +27,7 @@ const (
 // uses what, and why does my job wait.
 type overviewPage struct {
 	Status    *wire.Status
-	Spare     int // controllers that may fail
+	Tolerated int // controllers that may fail
 	Today     wire.UsageRow
 	Needs     []need // the first ones, serious before minor
 	MoreNeeds int
@@ -97,7 +97,7 @@ func (v *visit) overview() (any, error) {
 	}
 	p.Free = p.Status.Devices.Of(wire.DeviceFree)
 	v.expectStart(&p)
-	p.Today, p.Spare = today.Total, max(p.Status.Controllers.Spare(), 0)
+	p.Today, p.Tolerated = today.Total, max(p.Status.Controllers.Spare(), 0)
 	next := slices.Clone(p.Queue.Jobs)
 	for _, a := range p.Queue.Arrays {
 		if a.Next != nil {
