@@ -354,7 +354,7 @@ func (l *load) final() (err error) {
 	defer func() { // after the jobs, so that each one that has exited has its use
 		uses, usesErr := l.uses()
 		counters, countersErr := l.counters()
-		l.h.Uses, l.h.Counters, err = uses, counters, errors.Join(err, usesErr, countersErr, l.countArrivals())
+		l.h.Uses, l.h.Counters, err = uses, counters, errors.Join(err, usesErr, countersErr, l.countDeliveries())
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), progressLimit)
 	defer cancel()

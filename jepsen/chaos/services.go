@@ -107,8 +107,8 @@ func (l *load) call(u *user, name string, asleep bool) (job string) {
 	return c.Response
 }
 
-// countArrivals adds to each call how often the programs have received it. The clients must have ended.
-func (l *load) countArrivals() error {
+// countDeliveries adds to each call how often the programs have received it. The clients must have ended.
+func (l *load) countDeliveries() error {
 	text, err := os.ReadFile(filepath.Join(l.locks, "arrivals"))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
