@@ -15,13 +15,14 @@ import (
 // A directory's mtime is only used to detect changes. Its age is tracked in an ages.Book, so a jump
 // of the wall clock cannot expire it early.
 
-// agesFile and cacheAgesFile are the books of the directories and of the cache, in the data directory.
+// agesFile and cacheAgesFile, in the data directory, store the ages of job directories and of
+// cached bundles.
 const (
 	agesFile      = "ages.json"
 	cacheAgesFile = "cache-ages.json"
 )
 
-// entryOf returns the entry of a directory.
+// entryOf describes the job directory at path, looking up its age.
 func (d *Dirs) entryOf(path string, job uint64, info fs.FileInfo) entry {
 	return entry{path: path, job: job, modified: info.ModTime(), ended: d.ages.Since(path, info.ModTime())}
 }
@@ -46,15 +47,15 @@ func (d *Dirs) Reported(job uint64, at time.Time) {
 
 func (d *Dirs) setEnd(path string, modified, end time.Time) {
 	if os.Chtimes(path, time.Time{}, modified) != nil {
-		return // most jobs have none
+		return // most jobs have no directory
 	}
 	if info, err := os.Lstat(path); err == nil { // the file system may have rounded the time
 		d.ages.Set(path, info.ModTime(), end)
 	}
 }
 
-// ObserveUptime receives the uptime of the cluster, so that the time without an agent counts too. It reports
-// whether Sweep has new work, and does not wait for the disk.
+// ObserveUptime records the cluster's uptime, so that directories also age while the agent is down.
+// It reports whether Sweep has new work, and does no disk I/O.
 func (d *Dirs) ObserveUptime(uptimeMS int64) (sweep bool) {
 	table := d.Table()
 	return d.ages.Observe(ages.Reading{Of: fmt.Sprint(table.Cluster, "/", table.Generation), UptimeMS: uptimeMS})

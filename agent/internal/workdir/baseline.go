@@ -29,7 +29,8 @@ const (
 	maxTick = 2 * time.Second
 )
 
-// recordFiles returns the files about the results of a directory, which must be removed with it.
+// recordFiles returns the paths of the metadata that tracks dir's results. They must be removed
+// together with dir.
 func recordFiles(dir string) []string {
 	name := originFile(dir)
 	return []string{name + baselineSuffix, name + storedSuffix, name + deletedSuffix, name + pushedSuffix}
@@ -38,7 +39,7 @@ func recordFiles(dir string) []string {
 // removeRecords removes the recordFiles of a directory.
 func removeRecords(dir string) {
 	for _, file := range recordFiles(dir) {
-		_ = os.RemoveAll(file) // it may have none
+		_ = os.RemoveAll(file) // best effort
 	}
 }
 
@@ -75,7 +76,7 @@ func (s stamp) sameData(old stamp) bool {
 	return s.inode == old.inode && s.size == old.size && s.modified == old.modified
 }
 
-// pathSet is a set of paths that needs a few bytes for each. The zero value is empty.
+// pathSet is a set of paths that stores only their hashes, to save memory. The zero value is empty.
 type pathSet struct{ hashes map[uint64]struct{} }
 
 var pathSeed = maphash.MakeSeed()
@@ -92,12 +93,12 @@ func (s *pathSet) has(path string) bool {
 	return ok
 }
 
-// baselineWriter is the visitor of writeBaseline.
+// baselineWriter writes a baseline record for each entry that walk visits.
 type baselineWriter struct {
 	out     *bufio.Writer
 	own     pathSet
 	observe func(*node)
-	newest  int64 // of the times of the last change
+	newest  int64 // the latest ctime seen
 }
 
 func (w *baselineWriter) enter(n *node) (bool, error) {
@@ -136,7 +137,7 @@ func writeBaseline(ctx context.Context, dir, file string, own pathSet, observe f
 func awaitTick(f *os.File, newest int64) error {
 	for begun := time.Now(); time.Since(begun) < maxTick; time.Sleep(time.Millisecond) {
 		var stat unix.Stat_t
-		for range 2 { // newer kernels give an exact time to a file whose time has been read
+		for range 2 { // newer kernels use a precise timestamp once the previous one has been read
 			if err := cmp.Or(f.Chmod(0o600), unix.Fstat(int(f.Fd()), &stat)); err != nil || stat.Ctim.Nano() > newest {
 				return err
 			}
@@ -160,9 +161,9 @@ type provenance uint8
 
 const (
 	written  provenance = iota // created or changed by the job
-	received                   // an own result with which the directory was made
-	input                      // from the submit or from another job
-	touched                    // an input with its size and time of modification, as after chmod or ln
+	received                   // restored from the job's own earlier results
+	input                      // submitted, or inherited from another job
+	touched                    // an input with the same size and mtime, but changed by chmod or ln
 )
 
 // baseline classifies entries, which it must receive in the order of bundle.ComparePaths.
@@ -182,10 +183,10 @@ func (d *Dirs) openBaseline(ctx context.Context, dir string) (baseline, func(), 
 	return &baselineReader{in: bufio.NewReaderSize(f, 64<<10)}, func() { _ = f.Close() }, nil
 }
 
-// baselineReader reads a baseline once.
+// baselineReader reads a baseline file in a single forward pass.
 type baselineReader struct {
 	in     *bufio.Reader
-	path   []byte // of the last record
+	path   []byte // path of the current record
 	record [1 + stampSize]byte
 	ended  bool
 }

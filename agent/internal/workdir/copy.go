@@ -14,17 +14,17 @@ import (
 
 // A job without a bundle receives its files from a copy job, which runs before the job starts.
 
-// awaitedFor is how long the files stay between the copy and the start, even if room is needed. The
-// lease table waits that long for the client.
+// awaitedFor is how long copied files are protected from eviction while their job has yet to start.
+// It matches how long the lease table waits for the client.
 const awaitedFor = 10 * time.Minute
 
 // Create creates a job's directory for a copy job to fill, unless it exists. Call it only if
 // Deleted reports false.
 func (d *Dirs) Create(ctx context.Context, j Job) error {
 	dir := d.Path(j)
-	if !isDir(dir) { // else the copy may be there to save results
+	if !isDir(dir) { // evict nothing for a copy job that may only be downloading results
 		if _, err := d.free(ctx, filepath.Dir(dir), room.Space{Bytes: 2 * room.Block, Files: 2}, j.Claim); ctx.Err() != nil {
-			return err // without room, the copy reports it
+			return err // the copy job reports a full disk itself
 		}
 	}
 	if err := makeRoot(dir); err != nil {
@@ -47,15 +47,16 @@ func (d *Dirs) Create(ctx context.Context, j Job) error {
 	case !errors.Is(err, fs.ErrExist):
 		return err
 	}
-	return chown(dir, j.User) // an earlier agent may have ended before this
+	return chown(dir, j.User) // a previous agent may have exited between Mkdir and chown
 }
 
-// Copied records that a copy for a job has succeeded, so that the job may start soon.
+// Copied records that a job's files were copied successfully, so the job may start soon.
 func (d *Dirs) Copied(job uint64) {
 	d.updateUnstarted(job, func(o *origin) { o.Awaited = time.Now().Add(awaitedFor) })
 }
 
-// Started records that a job no longer waits for copied files. retries: another attempt may follow.
+// Started records that a job is no longer waiting for copied files. retries means that another
+// attempt may follow.
 func (d *Dirs) Started(job uint64, retries bool) {
 	d.updateUnstarted(job, func(o *origin) { o.Unstarted, o.Awaited, o.Retries = false, time.Time{}, retries })
 }
@@ -68,10 +69,10 @@ func (d *Dirs) updateUnstarted(job uint64, change func(*origin)) {
 	})
 }
 
-// requestPrefix and the ID of a copy name the file with which it requests room.
+// requestPrefix, followed by a copy job's ID, names that job's RequestFile.
 const requestPrefix = "room-"
 
-// RequestFile creates the file with which a copy requests room for the directory of a job.
+// RequestFile creates the file through which a copy job requests disk space for j's directory.
 func (d *Dirs) RequestFile(j Job, copy uint64) (string, error) {
 	file := filepath.Join(filepath.Dir(d.Path(j)), requestPrefix+model.JobID(copy))
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -83,7 +84,7 @@ func (d *Dirs) RequestFile(j Job, copy uint64) (string, error) {
 // Serve frees disk space for the requests in a file from RequestFile, until ctx ends.
 func (d *Dirs) Serve(ctx context.Context, file string) {
 	room.Serve(ctx, file, func(need room.Space) (useReserve bool) {
-		keep, _ := d.free(ctx, filepath.Dir(file), need, ClaimOld) // the copy checks the disk itself
+		keep, _ := d.free(ctx, filepath.Dir(file), need, ClaimOld) // the copy job checks for space itself
 		return keep == room.Space{}
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"rcd/internal/bundle"
 )
 
-// deletedSuffix names the file with the paths that a job has deleted. Each ends with a zero.
+// deletedSuffix names the file that lists the paths a job deleted, each terminated by a NUL.
 const deletedSuffix = ".deleted"
 
 // RecordDeletions records which baseline entries a --mirror job deleted. Call it when the job ends,
@@ -24,7 +24,7 @@ func (d *Dirs) RecordDeletions(dir string) error {
 	if !o.Stripped.IsZero() {
 		return nil
 	}
-	_ = os.Remove(originFile(dir) + deletedSuffix) // of an earlier attempt
+	_ = os.Remove(originFile(dir) + deletedSuffix) // discard an earlier attempt's list
 	if o.Boot != "" && o.Boot != d.BootID {
 		return nil
 	}
@@ -55,9 +55,9 @@ func (d *Dirs) RecordDeletions(dir string) error {
 	return os.WriteFile(originFile(dir)+deletedSuffix, deleted, 0o600)
 }
 
-// deletionsOf returns the complete paths that RecordDeletions has written.
+// deletionsOf returns the paths that RecordDeletions stored, ignoring a truncated last one.
 func deletionsOf(dir string) [][]byte {
-	data, _ := os.ReadFile(originFile(dir) + deletedSuffix) // most jobs have none
+	data, _ := os.ReadFile(originFile(dir) + deletedSuffix) // missing if nothing was deleted
 	paths := bytes.Split(data, []byte{0})
 	return paths[:len(paths)-1]
 }
@@ -66,7 +66,7 @@ func deletionsOf(dir string) [][]byte {
 // for each file.
 type listings struct {
 	root    *os.Root
-	parents []dirListing // of the last path, outermost first
+	parents []dirListing // ancestors of the last path looked up, outermost first
 }
 
 type dirListing struct {

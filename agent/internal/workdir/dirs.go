@@ -27,12 +27,12 @@ import (
 )
 
 const (
-	// cacheRetention is how long a bundle stays after its last use.
+	// cacheRetention is how long a bundle remains cached after its last use.
 	cacheRetention = 7 * 24 * time.Hour
-	// retryRetention is how long the directory of a job that may be retried stays even if room is needed,
-	// unless the leader lists the directories to keep.
+	// retryRetention is how long a retryable job's directory is protected from eviction when there
+	// is no current keep list from the leader.
 	retryRetention = 24 * time.Hour
-	// maxCache limits the cache, and cacheShare its part of the disk.
+	// The cache uses at most maxCache bytes, and at most 1/cacheShare of the disk.
 	maxCache   = 100 << 30
 	cacheShare = 10
 
@@ -44,53 +44,55 @@ const (
 type Config struct {
 	DataDir string // absolute
 	BootID  string
-	// InUse reports whether a job or a copy that has not ended uses the directory of this job. It must
-	// report true before the job is passed to a method of Dirs, and must not call one.
+	// InUse reports whether an active job or copy job is using this job's directory. It must return
+	// true before the job is passed to any Dirs method, and must not call Dirs itself.
 	InUse func(job uint64) bool
-	// Unacked reports whether a job that used the directory has ended, and the leader has not acked that; nil: never.
+	// Unacked, if set, reports whether a job that used the directory has ended without the leader
+	// acknowledging it yet.
 	Unacked func(job uint64) bool
-	// Table returns the lease table that the host follows; nil: the zero value. It must not block.
+	// Table, if set, identifies the cluster's current lease table. It must not block.
 	Table func() Table
 	Log   *slog.Logger
-	// Stat replaces room.Stat.
+	// Stat measures a disk. It defaults to room.Stat.
 	Stat func(dir string) (room.Disk, error)
-	// Sync replaces the sync of the file system of a directory.
+	// Sync flushes the file system that contains dir. It defaults to syncfs.
 	Sync func(dir string) error
-	// Release returns nil if the host may delete the stored results of a job; nil: it always may. The error
-	// wraps ErrNotStored, or that of ctx if the cluster does not respond.
+	// Release, if set, asks the cluster for permission to delete a job's uploaded results. Its
+	// error wraps ErrNotStored, or ctx's error if the cluster does not respond.
 	Release func(ctx context.Context, job uint64, request wire.ResultsRelease) error
-	// LeaderSilence returns the time since the last message of a leader; nil: none. It must not block.
+	// LeaderSilence, if set, returns the time since the leader's last message. It must not block.
 	LeaderSilence func() time.Duration
-	// WrittenOutside returns, by job, the size of the files on a disk that running jobs have open for writing
-	// outside of these directories; nil: none.
+	// WrittenOutside, if set, returns for each running job the total size of the files on a disk
+	// that it has open for writing outside the job directories.
 	WrittenOutside func(device uint64) map[uint64]int64
-	// RemoveCopyRecords deletes the data that finished copies have left in DataDir. It may be nil.
+	// RemoveCopyRecords, if set, deletes the data that finished copy jobs left in DataDir.
 	RemoveCopyRecords func(context.Context)
 }
 
-// Dirs are the directories of a host. Its methods may be called concurrently, and wait for the disk.
+// Dirs manages a host's job directories. Its methods are safe for concurrent use, and may block on
+// disk I/O.
 type Dirs struct {
 	Config
 	cache    *store.Store
 	ages     *ages.Book
-	removing chan struct{} // has an element while space is freed or directories are removed
-	unsynced atomic.Bool   // a directory may wait for sync
+	removing chan struct{} // cancelable lock for eviction and removal; see lockRemoval
+	unsynced atomic.Bool   // syncForRetries may have work to do
 	keeper   keeper
 	counter  counter
 	journals journals
-	listings sync.Map // see listingFor
+	listings sync.Map // cache for listingFor
 	caching  sync.Map // the directory numbers passed to KeepForCaching
 
 	minDraftFiles int64 // lower in tests
 
-	watches  map[uint64]watch // by device; only for Relieve
-	released atomic.Int64     // when a directory may last have stopped being needed, in Unix nanoseconds
+	watches  map[uint64]watch // by device; accessed only by Relieve
+	released atomic.Int64     // when a directory may last have become evictable, in Unix nanoseconds
 	low      atomic.Pointer[wire.LowDisk]
 
 	names sync.Mutex // held while a directory or its origin is checked and then changed
 
 	mu       sync.Mutex                  // guards the fields below
-	promised map[uint64]room.Space       // what Unpack will still write, by device
+	promised map[uint64]room.Space       // space reserved but not yet written, by device
 	busy     map[string]bool             // the temporary files that are in use
 	fetching map[store.Key]chan struct{} // closed when the fetch has ended
 	measured map[string]usage            // by directory
@@ -98,7 +100,7 @@ type Dirs struct {
 	drafts   []*draft                    // oldest first
 }
 
-// Open reads the cache. It creates nothing.
+// Open loads the bundle cache and the state left by the previous agent. It creates no files.
 func Open(ctx context.Context, config Config) (*Dirs, error) {
 	if config.Stat == nil {
 		config.Stat = room.Stat
@@ -123,7 +125,7 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 		promised: map[uint64]room.Space{}, busy: map[string]bool{}, fetching: map[store.Key]chan struct{}{},
 		measured: map[string]usage{}, watches: map[uint64]watch{}, counter: counter{slow: map[uint64]count{}},
 	}
-	d.unsynced.Store(true) // by an earlier agent
+	d.unsynced.Store(true) // the previous agent may have left unsynced directories
 	d.ages = ages.Open(filepath.Join(config.DataDir, agesFile))
 	d.loadList()
 	d.loadStalls()
@@ -150,7 +152,8 @@ func Open(ctx context.Context, config Config) (*Dirs, error) {
 
 func (d *Dirs) cacheDir() string { return filepath.Join(d.DataDir, "cache") }
 
-// Roots returns the parents of the directories: for jobs of the agent's user, and for those of others.
+// Roots returns the two parents of job directories. The first is for jobs that run as the agent's
+// user, and the second for all other jobs.
 func (d *Dirs) Roots() [2]string {
 	return [2]string{filepath.Join(d.DataDir, "files"), d.DataDir + "-files"}
 }
@@ -159,16 +162,18 @@ func (d *Dirs) Roots() [2]string {
 type Job struct {
 	Cluster string
 	Number  uint64
-	User    *unpack.Owner // nil: that of the agent
+	User    *unpack.Owner // nil means the agent's user
 	Groups  []uint32      // the supplementary groups of User
-	Serves  bool          // it is the job of a service; only for Describe
+	Serves  bool          // the job belongs to a service; used only by Describe
 	Mirror  *model.Mirror // nil without --mirror
 	Claim   Claim
 	// MountPoints are the paths in the directory at which the job sees volumes.
 	MountPoints []string
-	// Seeded are the MountPoints whose volumes take the place of other jobs' results there.
+	// Seeded lists the MountPoints under which earlier results are skipped, because the volume
+	// replaces them.
 	Seeded []string
-	// Ref is the attempt; only for Describe. KeepsAll is as in model.Job.
+	// Ref identifies the attempt, for Describe. KeepsAll means that every file the job writes is
+	// preserved, even outside --results (see model.Job).
 	Ref      model.JobRef
 	KeepsAll bool
 }
@@ -182,7 +187,7 @@ func (d *Dirs) Path(j Job) string {
 	return filepath.Join(root, model.JobID(j.Number))
 }
 
-// Finished records that no attempt of a job follows, so that its directory may make room for others.
+// Finished records that a job will not be retried, so its directory may be evicted.
 func (d *Dirs) Finished(job uint64) { d.updateOrigin(job, func(o *origin) { o.Retries = false }) }
 
 // Returns records that a job may be requeued, even if it has no retries. Call Sweep afterwards.
@@ -195,11 +200,12 @@ func (d *Dirs) Returns(job uint64) {
 // happened to it since. Directories from older agents have none.
 type origin struct {
 	Cluster string `json:"cluster"`
-	// Retries means that a later attempt may need the files. They are retained for retryRetention, and
-	// synced to disk if they came from a bundle.
+	// Retries means that a later attempt may need the files. They are retained for retryRetention,
+	// and synced to disk if they came from a bundle.
 	Retries bool `json:"retries,omitempty"`
 
-	// Results is model.JobSpec.Results, separated by zeros, and Cwd the working directory of the job, if it is below.
+	// Results lists the --results paths, separated by NULs. Cwd is the job's working directory
+	// relative to this directory, or "" if it is not a subdirectory.
 	Results string `json:"results,omitempty"`
 	Cwd     string `json:"cwd,omitempty"`
 	// Groups are the supplementary groups of the job's user, separated by spaces.
@@ -207,27 +213,30 @@ type origin struct {
 	// Serves marks a service's directory. Every start duplicates the inputs, so the directory is
 	// stripped as soon as its job ends.
 	Serves bool `json:"serves,omitempty"`
-	// Mirror is model.Mirror.Path. Outputs is as in that type; the directory is then stripped as that of a service.
+	// Mirror is the project's path with --mirror. Outputs means that the inputs include generated
+	// files, so the directory is stripped as soon as its job ends.
 	Mirror  string `json:"mirror,omitempty"`
 	Outputs bool   `json:"outputs,omitempty"`
-	// MountPoints is Job.MountPoints, separated by zeros.
+	// MountPoints lists the paths of the job's volumes, separated by NULs.
 	MountPoints string `json:"mount_points,omitempty"`
-	// Stripped is when all but the results were deleted, and StrippedIn the generation of the lease table then.
+	// Stripped is when everything but the results was deleted. StrippedIn is the lease table
+	// generation at that time, and StrippedFor is the reason.
 	Stripped    time.Time `json:"stripped,omitzero"`
 	StrippedIn  uint64    `json:"stripped_in,omitempty"`
 	StrippedFor cause     `json:"stripped_for,omitempty"`
-	// RestDeleted: that included files that the job had written outside of its paths. Only version 0.5.0 sets it.
+	// RestDeleted means that stripping also deleted files that the job wrote outside --results.
+	// Only version 0.5.0 sets it.
 	RestDeleted bool    `json:"rest_deleted,omitempty"`
 	Run         lastRun `json:"run,omitzero"`
 	RunBefore   lastRun `json:"run_before,omitzero"` // see Dirs.NotRun
-	KeepsAll    bool    `json:"keeps_all,omitempty"` // as in model.Job
+	KeepsAll    bool    `json:"keeps_all,omitempty"` // copied from Job.KeepsAll
 	Succeeded   bool    `json:"succeeded,omitempty"` // see Dirs.Succeeded
 	// Fetched is the Version.Stamps of the results that the owner has downloaded; see Dirs.MarkFetched.
 	Fetched string `json:"fetched,omitempty"`
-	// Store is the name of the directory with the environment of --setup; "": the job has none.
+	// Store names the directory that holds the job's --setup environment, if any.
 	Store string `json:"store,omitempty"`
 
-	// For a bundle:
+	// These fields describe a directory that Prepare built.
 	Generation uint64 `json:"generation,omitempty"`
 	Lease      uint64 `json:"lease,omitempty"`
 	Attempt    uint32 `json:"attempt,omitempty"`
@@ -235,12 +244,13 @@ type origin struct {
 	Bundle     string `json:"bundle,omitempty"`
 	UID        int    `json:"uid,omitempty"`
 	Unused     bool   `json:"unused,omitempty"` // see Dirs.Unused
-	// Boot is the boot ID of the host until the files are synced. After a power cut, they may be damaged.
+	// Boot holds the host's boot ID until the files are synced. If it differs from the current ID,
+	// a power failure may have damaged the files.
 	Boot string `json:"boot,omitempty"`
 
-	// For copied files:
+	// These fields describe a directory that a copy job fills.
 	Unstarted bool      `json:"unstarted,omitempty"`
-	Awaited   time.Time `json:"awaited,omitzero"` // the job may start until then
+	Awaited   time.Time `json:"awaited,omitzero"` // deadline for the job to start
 }
 
 func originFile(dir string) string { return filepath.Join(filepath.Dir(dir), "."+filepath.Base(dir)) }
@@ -253,7 +263,7 @@ func readOrigin(dir string) (o origin) {
 	return o
 }
 
-// writeOrigin replaces the origin of a directory. Unless synced, a power cut can damage it.
+// writeOrigin replaces a directory's origin. The write is crash-safe only if synced is true.
 func writeOrigin(dir string, o origin, synced bool) error {
 	data, err := json.Marshal(o)
 	if err != nil {
@@ -279,7 +289,8 @@ func overwrite(path string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// updateOrigin changes the origin of the directory of a job, if there is one and change does anything.
+// updateOrigin applies change to the job's origin in both roots, and saves it if it changed. change
+// receives the zero value for a missing origin.
 func (d *Dirs) updateOrigin(job uint64, change func(*origin)) {
 	d.names.Lock()
 	defer d.names.Unlock()
@@ -300,7 +311,7 @@ func makeRoot(dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o711); err != nil {
 		return err
 	}
-	return os.Chmod(filepath.Dir(dir), 0o711) // the agent can have a umask
+	return os.Chmod(filepath.Dir(dir), 0o711) // override the agent's umask
 }
 
 func chown(path string, user *unpack.Owner) error {
@@ -315,8 +326,8 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// setAside renames a directory that belongs to another job, if it exists. It may have results, so it
-// expires like the others. The caller holds names.
+// setAside renames dir, if it exists, so that a new directory can take its name. It may contain
+// results, so it is left to expire normally. The caller holds d.names.
 func (d *Dirs) setAside(dir string) error {
 	old := filepath.Join(filepath.Dir(dir), oldPrefix+filepath.Base(dir)+"-"+rand.Text())
 	switch err := os.Rename(dir, old); {
@@ -333,7 +344,7 @@ func (d *Dirs) setAside(dir string) error {
 	return nil
 }
 
-// temporary returns a new name beside a directory. After release, Sweep removes what has that name.
+// temporary returns an unused path beside dir. After release, Sweep removes anything left there.
 func (d *Dirs) temporary(dir string) (path string, release func()) {
 	path = filepath.Join(filepath.Dir(dir), tempPrefix+rand.Text())
 	d.mu.Lock()
@@ -346,8 +357,8 @@ func (d *Dirs) temporary(dir string) (path string, release func()) {
 	}
 }
 
-// syncForRetries writes the directories of jobs with retries to the disk, so that an attempt after a restart
-// of the host can use them. The first attempt does not wait for this.
+// syncForRetries flushes the directories of retryable jobs to disk, so that they can be reused
+// after a reboot. The first attempt does not wait for this.
 func (d *Dirs) syncForRetries() error {
 	if !d.unsynced.Swap(false) {
 		return nil

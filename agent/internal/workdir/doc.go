@@ -3,14 +3,14 @@
 // this package, a copy is a file transfer job, such as the one behind rc cp.
 //
 //	DATA/cache              bundles, for each cluster and owner; only the agent can read them
-//	DATA/keep.json          the directories that must stay, from the leader
-//	DATA/ages.json          how old directories are; cache-ages.json has that for the cache
+//	DATA/keep.json          the keep list: directories that the leader still needs
+//	DATA/ages.json          directory ages; cache-ages.json stores bundle ages
 //	DATA/deleted.jsonl      when and why directories were deleted
-//	DATA/files/j-N          the directory of a job that runs as the user of the agent
-//	DATA-files/j-N          that of a job of another user, who has no access to DATA
-//	.j-N                    beside a directory: the job for which it was made
+//	DATA/files/j-N          the directory of a job that runs as the agent's user
+//	DATA-files/j-N          a job directory for another user, who cannot access DATA
+//	.j-N                    a directory's origin: metadata about its job
 //	old-j-N-RANDOM          a directory that a later job with that number could not use
-//	room-j-N                the requests of a copy, see package room
+//	room-j-N                a copy job's requests for disk space; see package room
 //	tmp-RANDOM              a directory that is being made or removed, or a draft (draft.go)
 //
 // Incoming files must never use the disk reserve defined by package room. Under disk pressure,

@@ -48,7 +48,7 @@ func (d *Dirs) OpenStore(ctx context.Context, j Job, owner string, pristine bool
 		return "", err
 	}
 	d.updateOrigin(j.Number, func(o *origin) {
-		if o.Cluster == j.Cluster && *o != (origin{}) { // it has no origin in the other root
+		if o.Cluster == j.Cluster && *o != (origin{}) { // skip the root that the job does not use
 			o.Store = filepath.Base(path)
 		}
 	})
@@ -104,7 +104,7 @@ func (d *Dirs) submittedPaths(ctx context.Context, dir string) ([][]byte, error)
 	return paths, nil
 }
 
-// StoreOf returns the store of the job of a directory, or "" if it has no --setup.
+// StoreOf returns the path of the environment store for the job in dir, or "" without --setup.
 func StoreOf(dir string) string {
 	if name := readOrigin(dir).Store; name != "" {
 		return filepath.Join(filepath.Dir(dir), name)
@@ -112,7 +112,7 @@ func StoreOf(dir string) string {
 	return ""
 }
 
-// UseOf returns which environment the job of a directory has, or the zero value.
+// UseOf describes the environment used by the job in dir, or returns the zero value.
 func UseOf(dir string) setupenv.Use {
 	store, err := setupenv.Open(StoreOf(dir))
 	if err != nil {
@@ -150,10 +150,10 @@ func (b *withGiven) provenanceOf(path string, s stamp) provenance {
 	return input
 }
 
-// eachStore calls do for the stores below some roots.
+// eachStore calls do for each environment store in roots.
 func eachStore(roots []string, do func(path string, store *setupenv.Store)) {
 	for _, root := range roots {
-		files, _ := os.ReadDir(root) // as in list
+		files, _ := os.ReadDir(root) // the root may not exist yet
 		for _, file := range files {
 			if !strings.HasPrefix(file.Name(), storePrefix) {
 				continue
@@ -186,12 +186,12 @@ func (d *Dirs) reclaim(path string, store *setupenv.Store, clone string) {
 // runs reports whether a job or a hold may still be using the named directory.
 func (d *Dirs) runs(name string) bool {
 	number, ok := model.ParseJobID(name)
-	return ok && (d.InUse(number) || d.Unacked(number)) // a kept hold begins only when the leader has the outcome
+	return ok && (d.InUse(number) || d.Unacked(number)) // a --keep hold starts only after the leader learns the outcome
 }
 
 // removeEnvironments removes environments that have been idle for at least unused, oldest first,
 // while more returns true. Interrupted builds and clones are removed at any age, as are caches
-// under disk pressure. The caller holds removing.
+// under disk pressure. The caller holds d.removing.
 func (d *Dirs) removeEnvironments(ctx context.Context, roots []string, unused time.Duration, more func() bool) {
 	type stored struct {
 		setupenv.Environment
@@ -229,7 +229,7 @@ func (d *Dirs) removeEnvironment(path, name string) {
 	defer release()
 	store.Withdraw(name, d.runs, func() {
 		d.reclaim(path, store, name)
-		if err = os.Rename(filepath.Join(path, name), temp); err != nil { // a full disk may have no room for a name
+		if err = os.Rename(filepath.Join(path, name), temp); err != nil { // even a rename can fail on a full disk
 			err = removeAll(filepath.Join(path, name))
 		}
 	})
@@ -238,15 +238,15 @@ func (d *Dirs) removeEnvironment(path, name string) {
 	}
 }
 
-// freeEnvironments is removeEnvironments until the disk has that much free.
+// freeEnvironments removes idle environments until free space reaches goal.
 func (r *relief) freeEnvironments(ctx context.Context, goal room.Space, unused time.Duration) {
 	if r.short(goal) {
 		r.removeEnvironments(ctx, r.roots, unused, func() bool { return r.short(goal) })
 	}
 }
 
-// sweepStores removes old environments, and the records of jobs whose directories are gone. The caller
-// holds removing.
+// sweepStores removes old environments, and the records of jobs whose directories are gone. The
+// caller holds d.removing.
 func (d *Dirs) sweepStores(ctx context.Context) {
 	roots := d.Roots()
 	eachStore(roots[:], d.recycleClones)

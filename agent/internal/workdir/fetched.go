@@ -73,8 +73,8 @@ func (r *relief) freeAnyFetched(ctx context.Context, goal room.Space) {
 	r.each(ctx, goal, func(e entry) bool { return r.informed() && isFetched(e) && r.removeFetched(ctx, e) })
 }
 
-// removeFetched removes a fetched directory. If a hold or a copy has changed the results since the
-// fetch, it clears the mark instead.
+// removeFetched removes a fetched directory. If a hold or a copy job has changed the results since
+// the fetch, it clears the mark instead.
 func (r *relief) removeFetched(ctx context.Context, e entry) (removed bool) {
 	_ = r.confirm(ctx, e) // the controllers should know if their copy becomes the cluster's last
 	o := readOrigin(e.path)

@@ -6,7 +6,7 @@ import (
 	"rcd/internal/room"
 )
 
-// smallJob is what the directory of the smallest jobs needs.
+// smallJob is the disk space that a minimal job directory needs.
 var smallJob = room.Space{Bytes: 16 * room.Block, Files: 8}
 
 // margin is the extra space that a full disk must regain to count as usable, so that a nearly full

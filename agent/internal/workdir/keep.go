@@ -28,28 +28,28 @@ type Table struct {
 	Generation uint64 `json:"generation"`
 }
 
-// keepList is the last list of the leader.
+// keepList is the leader's latest list of directories that must not be deleted.
 type keepList struct {
 	Table
 	Keep []uint64  `json:"keep"` // sorted
-	At   time.Time `json:"at"`   // when it arrived; zero: none ever has
+	At   time.Time `json:"at"`   // when the list was received; zero if never
 }
 
-// keeper has the state of the list.
+// keeper tracks which directories must not be deleted.
 type keeper struct {
 	saving sync.Mutex // held while the file is written
 
 	mu    sync.Mutex // guards the fields below
 	list  keepList
-	index uint64 // of list; 0: an earlier agent has received it
+	index uint64 // Raft index of list; 0 if it was loaded from disk
 	// ended maps the directories of attempts acknowledged after list to the Raft index of the ack.
 	ended     map[uint64]uint64
-	uploading []uint64 // the directories of the uploads that have not failed
+	uploading []uint64 // directories with pending uploads
 	unsaved   bool
 	silent    time.Time // when the host was last out of contact
 
 	fallbacks, superseded []model.OldDirectory
-	pinned                []string // a directory for each call of pin
+	pinned                []string // directories being read, once per call to pin
 }
 
 func (d *Dirs) loadList() {
@@ -66,8 +66,8 @@ func (d *Dirs) loadList() {
 	}
 }
 
-// Keep replaces the list of the leader. It does not wait for the disk; call SaveList afterwards. It reports
-// whether Sweep has new work.
+// Keep installs a new keep list from the leader, and reports whether Sweep has new work. It does no
+// disk I/O; call SaveList afterward.
 func (d *Dirs) Keep(list wire.Directories) (sweep bool) {
 	next := keepList{Table: Table{d.Table().Cluster, list.Generation}, Keep: slices.Clone(list.Keep), At: time.Now()}
 	var uploading []uint64
@@ -105,7 +105,7 @@ func (d *Dirs) Keep(list wire.Directories) (sweep bool) {
 // is longer than an election.
 const staleAfter = 15 * time.Second
 
-// noteSilence records that the host is out of contact, if it is.
+// noteSilence records the current time if the leader has been silent for longer than staleAfter.
 func (d *Dirs) noteSilence() {
 	if d.LeaderSilence() > staleAfter {
 		d.keeper.mu.Lock()
@@ -132,10 +132,10 @@ func (d *Dirs) informed() bool {
 }
 
 // Acked records the Raft index at which the lease table recorded the end of a job that used the
-// directory. Call it before Config.Unacked changes. It does not wait for the disk.
+// directory. Call it before Config.Unacked changes. It does no disk I/O.
 func (d *Dirs) Acked(number, index uint64) {
 	for _, root := range d.Roots() {
-		d.forget(filepath.Join(root, model.JobID(number))) // a copy or a hold may have changed it
+		d.forget(filepath.Join(root, model.JobID(number))) // a copy job or a hold may have changed it
 	}
 	d.released.Store(time.Now().UnixNano())
 	table, k := d.Table(), &d.keeper
@@ -150,8 +150,8 @@ func (d *Dirs) Acked(number, index uint64) {
 // send lists.
 func (l *keepList) follows(t Table) bool { return !l.At.IsZero() && l.Table == t }
 
-// SaveList stores the list for the next agent, if it has changed. That agent also keeps the directories of
-// the jobs that have ended since, so this need not be called at once.
+// SaveList persists the keep list if it has changed. The call can be delayed, because a restarted
+// agent also retains the directories of jobs that ended after the saved list arrived.
 func (d *Dirs) SaveList() error {
 	k := &d.keeper
 	k.saving.Lock()
@@ -179,7 +179,8 @@ func (d *Dirs) SaveList() error {
 	return err
 }
 
-// listed reports whether the list protects a directory, and whether it is that of the present lease table.
+// listed reports whether the keep list protects a directory, and whether the list came from the
+// current lease table.
 func (d *Dirs) listed(e entry) (protected, current bool) {
 	table, k := d.Table(), &d.keeper
 	k.mu.Lock()
@@ -194,12 +195,13 @@ func (d *Dirs) listed(e entry) (protected, current bool) {
 	return current && k.index == 0 && !e.modified.Before(k.list.At), current
 }
 
-// needed reports whether a job, a hold, a copy or an upload uses a directory, or may do so later.
+// needed reports whether a job, a hold, a copy job or an upload uses a directory, or may do so
+// later.
 func (d *Dirs) needed(e entry) bool {
 	if d.isPinned(e.path) {
 		return true
 	}
-	if e.job == 0 { // other ranks of its job may fetch from it
+	if e.job == 0 { // set aside, but other ranks of its job may still fetch from it
 		e.job = numberOf(e.path)
 		protected, _ := d.listed(e)
 		return protected && readOrigin(e.path).KeepsAll && !d.isReplaced(e.path)
@@ -207,7 +209,7 @@ func (d *Dirs) needed(e entry) bool {
 	if d.InUse(e.job) {
 		return true
 	}
-	unacked := d.Unacked(e.job) // before the list, which takes over from it
+	unacked := d.Unacked(e.job) // read first, because an ack moves the protection to the list
 	protected, current := d.listed(e)
 	if protected || current {
 		return protected || unacked

@@ -12,16 +12,17 @@ const (
 	// Warnings omit a job that uses less than 1/largestShare of the disk: stopping it would not
 	// help.
 	largestShare = 100
-	// largestTime limits the measurement of one directory in use. The next measurement follows after
-	// largestPause times the duration of the last, so that jobs with many files cost little.
+	// largestTime limits the time spent measuring one active directory. After a search, the next
+	// one waits largestPause times as long as it took, which bounds the cost of jobs with many
+	// files.
 	largestTime  = 2 * time.Second
 	largestPause = 20
 )
 
-// largest is the last search for the largest job on a disk.
+// largest caches the result of findLargest.
 type largest struct {
-	job     *wire.JobBytes // nil: none is large
-	outside bool           // as in wire.LowDisk
+	job     *wire.JobBytes // nil if no job is large enough to report
+	outside bool           // the files are outside the job's directory
 	next    time.Time
 }
 

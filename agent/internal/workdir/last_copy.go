@@ -12,7 +12,7 @@ import (
 	"rcd/internal/room"
 )
 
-// A last copy is a directory with work that is not known to be anywhere else.
+// A last copy is a directory containing results that are not known to exist anywhere else.
 
 // oldAfter is the age at which a last copy may be evicted for a job that has no other host.
 const oldAfter = 7 * 24 * time.Hour
@@ -42,17 +42,17 @@ func (c Claim) covers(e entry) bool {
 	return c == ClaimLegacy && !readOrigin(e.path).KeepsAll
 }
 
-// mayTake reports whether a last copy may be deleted for a claim.
+// mayTake reports whether claim c currently permits evicting the last copy e.
 func (r *relief) mayTake(e entry, c Claim) bool {
 	return !r.uninformed && r.informed() && !r.isStalled() && c.covers(e)
 }
 
-// freeLastCopies deletes last copies, if that reaches the goal.
+// freeLastCopies evicts last copies, but only if doing so can raise free space to goal.
 func (r *relief) freeLastCopies(ctx context.Context, goal room.Space, c Claim) {
 	if len(r.victims(ctx, goal, c)) == 0 {
 		return
 	}
-	r.sync(r.finished[0]) // what was deleted before may be enough
+	r.sync(r.finished[0]) // earlier deletions may free enough once they are committed
 	why := causeRoom
 	if c == claimAll {
 		why = causeFull
@@ -60,7 +60,7 @@ func (r *relief) freeLastCopies(ctx context.Context, goal room.Space, c Claim) {
 	for _, v := range r.victims(ctx, goal, c) {
 		due := func() bool { return ctx.Err() == nil && r.short(goal) && r.mayTake(v.entry, c) }
 		if due() && r.measure(ctx, v.entry).unconfirmed.IsZero() {
-			_ = r.confirm(ctx, v.entry) // the controllers may have a part
+			_ = r.confirm(ctx, v.entry) // notify the controllers, which may store some of the results
 		}
 		if due() {
 			r.removeAndMeasure(v, why, r.lack(goal))
@@ -69,7 +69,7 @@ func (r *relief) freeLastCopies(ctx context.Context, goal room.Space, c Claim) {
 	r.finished = slices.DeleteFunc(r.finished, func(e entry) bool { return !isDir(e.path) })
 }
 
-// victims returns the last copies that must go to reach a goal.
+// victims selects the last copies to evict so that free space reaches goal.
 func (r *relief) victims(ctx context.Context, goal room.Space, c Claim) []victim {
 	if !r.short(goal) {
 		return nil
@@ -82,7 +82,7 @@ func (r *relief) victims(ctx context.Context, goal room.Space, c Claim) []victim
 		u := r.measure(ctx, e)
 		v := victim{e, ownerOf(e.path), u.total}
 		all = append(all, v)
-		if u.stored && !u.releaseDenied { // the cluster has only failed to respond
+		if u.stored && !u.releaseDenied { // uploaded, but the cluster has not confirmed it
 			likelyStored = append(likelyStored, v)
 		}
 	}
@@ -113,7 +113,7 @@ func (r *relief) floor(ctx context.Context, c Claim) room.Space {
 	return r.disk.HostReserve()
 }
 
-// ownerOf returns the key of the owner of the job of a directory, or else its user ID.
+// ownerOf returns the owner key of the job in dir, falling back to the directory's user ID.
 func ownerOf(dir string) string {
 	if o := readOrigin(dir); o.Owner != "" {
 		return o.Owner

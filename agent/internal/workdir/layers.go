@@ -24,7 +24,7 @@ import (
 
 // SourceError is a failure to read an earlier job's results while building a directory.
 type SourceError struct {
-	Source string // as in model.Layer
+	Source string // the job that produced the results
 	Part   model.LayerPart
 	Err    error
 }
@@ -36,23 +36,23 @@ func (e *SourceError) Unwrap() error { return e.Err }
 type plan struct {
 	dirs    *Dirs
 	job     Bundle
-	layers  []unpack.Layer             // that of the submit first, which may have no part
-	sources map[*unpack.Part]*source   // of all bundles
+	layers  []unpack.Layer             // starts with the submitted files, even if there are none
+	sources map[*unpack.Part]*source   // for parts that are stored as bundles
 	from    map[string][][]unpack.Part // the parts of each layer, by model.Layer.From
 	room    *promise
 
-	served   bool                     // a part has a Host
-	remotes  map[*unpack.Part]*remote // for those of other hosts
+	served   bool                     // some part is served by a host instead of the controllers
+	remotes  map[*unpack.Part]*remote // for parts that other hosts serve
 	stage    string                   // the staging directory
 	progress wire.Fetch
 
-	own       pathSet // the entries that own layers have written
-	replaced  uint32  // the files of the submit that other layers have hidden
-	continued uint32  // those of them that had no edit which the job's own results lack
-	hidden    error   // see noteHidden
+	own       pathSet // entries restored from the job's own earlier results
+	replaced  uint32  // number of submitted files overridden by results
+	continued uint32  // how many of those lost no edit; see hasSourceOf
+	hidden    error   // set if a volume would hide results
 
 	mu    sync.Mutex // guards unpin during load
-	unpin []func()   // for the directories of this host that are read
+	unpin []func()   // releases the local directories being read
 }
 
 func (d *Dirs) newPlan(b Bundle, stage string) *plan {
@@ -78,7 +78,7 @@ func (p *plan) load(ctx context.Context, more wire.Layers) error {
 			p.replaced++
 		}
 	}}
-	later := ctx // the index is read after load, when the context of the group has ended
+	later := ctx // the index is built lazily, after the group's context is canceled
 	index := sync.OnceValue(func() submitIndex { return indexOf(later, p.layers[0].Parts...) })
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(fetchers)
@@ -253,7 +253,7 @@ func (p *plan) fillCache(ctx context.Context) error {
 	return group.Wait()
 }
 
-// writers is the number of files that one job creates at once, if the host has as many CPUs.
+// writers limits how many files a job extracts concurrently. The CPU count also limits it.
 const writers = 8
 
 // writeBeside writes the layers into a temporary directory beside dir, and its baseline to a file.

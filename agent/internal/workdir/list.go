@@ -21,13 +21,14 @@ import (
 // full disk, and the directory is walked only if the pipe is opened.
 
 const (
-	// pipePrefix and the ID of a copy name its pipe.
+	// pipePrefix, followed by a copy job's ID, names that job's pipe.
 	pipePrefix = "list-"
-	// pipePoll is how often the agent checks for a reader. An open that waits for one cannot be cancelled.
+	// pipePoll is how often the agent checks for a reader. It polls because a blocking open cannot
+	// be canceled.
 	pipePoll = 20 * time.Millisecond
 )
 
-// ResultsPipe creates the pipe from which a copy can read the list of the results of a job.
+// ResultsPipe creates the pipe from which a copy job reads j's result listing.
 func (d *Dirs) ResultsPipe(j Job, copy uint64) (string, error) {
 	pipe := filepath.Join(filepath.Dir(d.Path(j)), pipePrefix+model.JobID(copy))
 	return pipe, makePipe(pipe, j)
@@ -68,11 +69,11 @@ func (d *Dirs) ServeResults(ctx context.Context, number, copy uint64, retention 
 		}, retention, deletionsOf(dir)...)
 		stop()
 		_ = out.Close()
-		_ = os.Remove(pipe) // or else Sweep does
+		_ = os.Remove(pipe) // Sweep retries after a failure
 	}
 }
 
-// awaitReader opens a pipe for writing, when it has a reader.
+// awaitReader waits until a pipe has a reader, and opens it for writing.
 func awaitReader(ctx context.Context, pipe string) (*os.File, error) {
 	for {
 		out, err := os.OpenFile(pipe, os.O_WRONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
@@ -85,7 +86,7 @@ func awaitReader(ctx context.Context, pipe string) (*os.File, error) {
 	}
 }
 
-// explainListing returns an error of Results for the owner of the job.
+// explainListing rewords an error from Results for the job's owner.
 func explainListing(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

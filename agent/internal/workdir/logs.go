@@ -21,21 +21,23 @@ import (
 // to distinguish an append from an overwrite.
 
 const (
-	// maxLogs limits the files that may grow during a save: those that have changed last.
+	// maxLogs limits how many files may grow during a save. The most recently changed files
+	// qualify.
 	maxLogs = 1000
 	// logBlock is how much of a log is read at once.
 	logBlock = 64 << 10
 )
 
-// logs are the logs of a directory at one time, by path.
+// logs records the state of a directory's log files, by path.
 type logs map[string]logState
 
 type logState struct {
 	stamp
-	sum uint32 // of the contents
+	sum uint32 // CRC-32 of the contents
 }
 
-// findLogs reads the logs among files. It reads none if the files have more than maxBytes; 0: no limit.
+// findLogs identifies and checksums the logs among files. It reads nothing if the files total more
+// than maxBytes. A maxBytes of 0 means no limit.
 func findLogs(ctx context.Context, dir string, files iter.Seq2[file, error], maxBytes int64) (logs, error) {
 	var recent []file
 	var total int64
@@ -66,7 +68,8 @@ func changedLast(files []file) []file {
 	return files[:min(len(files), maxLogs)]
 }
 
-// readLog returns the checksum of the first bytes of a file, if all of it can be read and is a log.
+// readLog returns the checksum of a file's prefix of length first. ok is false if the file is
+// shorter than that, is unreadable, or is not a log.
 func readLog(ctx context.Context, dir string, e bundle.Entry, first int64, buf []byte) (sum uint32, ok bool) {
 	read, err := readerOf(dir)
 	if err != nil {
@@ -84,10 +87,10 @@ func readLog(ctx context.Context, dir string, e bundle.Entry, first int64, buf [
 
 // isLog reports whether a block of a file can belong to a log.
 func isLog(name string, offset int64, block []byte) bool {
-	if strings.Contains(path.Base(name), ".tfevents.") { // of TensorBoard, which ignores a last record that is cut
+	if strings.Contains(path.Base(name), ".tfevents.") { // TensorBoard ignores a truncated last record
 		return true
 	}
-	if offset == 0 && path.Ext(name) == ".json" { // an object in each line is a log, and a part of one object is useless
+	if offset == 0 && path.Ext(name) == ".json" { // accept only JSON Lines; a truncated document is useless
 		if line, _, whole := bytes.Cut(block, []byte("\n")); !whole || !bytes.HasSuffix(line, []byte("}")) {
 			return false
 		}
