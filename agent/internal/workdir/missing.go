@@ -16,14 +16,14 @@ import (
 
 // The search for a similar path delays the start of a job, so it has limits.
 const (
-	nearestTimeout = 10 * time.Second // for all paths of a job
-	nearestLayers  = 4                // members of an array, which mostly write the same names
+	nearestTimeout = 10 * time.Second // total for all of a job's paths
+	nearestLayers  = 4                // enough for an array, whose jobs mostly write the same names
 	nearestNames   = 20_000
 )
 
 // missingPaths returns the wanted paths at which the loaded layers have no file, or nil.
 func (p *plan) missingPaths(ctx context.Context, layers []model.Layer) *model.MissingPaths {
-	if slices.ContainsFunc(layers, func(l model.Layer) bool { return !l.Own && l.From == "" }) { // an older controller
+	if slices.ContainsFunc(layers, func(l model.Layer) bool { return !l.Own && l.From == "" }) { // older controllers do not set From
 		return nil
 	}
 	searching, cancel := context.WithTimeout(ctx, nearestTimeout)
@@ -60,8 +60,8 @@ func (p *plan) brings(ctx context.Context, wanted model.SourcePath) bool {
 	return false
 }
 
-// findNearest returns the path of a source that is most similar to one that it lacks, or "". It lists the source
-// again, because hosts have listed only the wanted paths.
+// findNearest returns the source job's path that most resembles the missing one, or "". It lists
+// the source again, because the first listing covered only the wanted paths.
 func (p *plan) findNearest(ctx context.Context, layers []model.Layer, wanted model.SourcePath) string {
 	if wanted.Path == "." {
 		return ""
@@ -84,7 +84,7 @@ func (p *plan) findNearest(ctx context.Context, layers []model.Layer, wanted mod
 	return nearestPath(wanted.Path, candidates(ctx, listed.from[wanted.ID()], wanted.Path))
 }
 
-// candidates returns the paths in layers that are not deeper than a missing one, or have its last element.
+// candidates returns the paths in layers that are no deeper than missing, or share its base name.
 func candidates(ctx context.Context, layers [][]unpack.Part, missing string) (names []string) {
 	for _, parts := range layers {
 		for e, err := range unpack.Locate(ctx, parts) {

@@ -41,15 +41,15 @@ func comfortable(disk room.Disk) room.Space {
 	return room.Space{Bytes: max(wanted(disk).Bytes, 2*disk.HostReserve().Bytes), Files: 2 * disk.HostReserve().Files}
 }
 
-// relief is one eviction pass over one disk. The caller holds removing while using it.
+// relief is one eviction pass over one disk. The caller holds Dirs.removing while using it.
 type relief struct {
 	*Dirs
 	disk     room.Disk // as of the last call of lack
-	finished []entry   // the directories that nothing needs, the oldest first
-	settling []entry   // see settleTime
+	finished []entry   // unneeded directories, oldest first
+	settling []entry   // directories whose jobs have just ended; see settleTime
 	cached   bool      // the cache is on this disk
-	roots    []string  // on this disk
-	outage   error     // see confirm
+	roots    []string  // the roots on this disk
+	outage   error     // set once a release request has timed out
 	// uninformed means that the pass began without a current list from the leader. It may have
 	// skipped replaceable data, so it must not evict last copies.
 	uninformed bool
@@ -73,7 +73,7 @@ func (d *Dirs) newRelief(ctx context.Context, disk room.Disk) *relief {
 		d.dropDrafts(root, 0)
 		d.removeLeftovers(ctx, root)
 		for _, e := range d.list(root) {
-			settling := d.isSettling(e) // first, so that a directory that is released meanwhile is in one of the lists
+			settling := d.isSettling(e) // check first, so that a concurrent release cannot omit e from both lists
 			if !d.needed(e) {
 				r.finished = append(r.finished, e)
 			} else if settling {
@@ -95,7 +95,7 @@ func (r *relief) lack(goal room.Space) room.Space {
 
 func (r *relief) short(goal room.Space) bool { return !(room.Space{}).Covers(r.lack(goal)) }
 
-// reclaimable returns how much of a directory can be deleted without a loss of work.
+// reclaimable returns how much of a directory can be deleted without losing results.
 func (r *relief) reclaimable(ctx context.Context, e entry) room.Space {
 	switch u := r.measure(ctx, e); {
 	case u.unstarted, u.isRedundant(), u.results.Files == 0, r.isReplaced(e.path), isFetched(e):
@@ -123,7 +123,7 @@ func (r *relief) helps(ctx context.Context, c Claim, settling []entry, lack room
 	return sum.Covers(lack)
 }
 
-// cacheSize returns what the bundles take of this disk.
+// cacheSize returns the space that the bundle cache uses on this disk.
 func (r *relief) cacheSize() room.Space {
 	if !r.cached {
 		return room.Space{}
@@ -131,13 +131,13 @@ func (r *relief) cacheSize() room.Space {
 	return room.Space{Bytes: r.cache.Usage().Bytes}
 }
 
-// freeCache deletes what can be fetched again: bundles that were not used for some time, and then the files of
-// interrupted fetches.
+// freeCache evicts data that can be downloaded again until free space reaches goal: first bundles
+// idle for at least unused, then interrupted fetches.
 func (r *relief) freeCache(ctx context.Context, goal room.Space, unused time.Duration) {
 	defer r.freeStaged(goal)
 	// The cache may free less than it counts, because directories share its blocks.
 	for r.cached && r.short(goal) {
-		if freed, _ := r.cache.Free(ctx, max(r.lack(goal).Bytes, 1), unused); freed == 0 { // it has no error without Options.Needed
+		if freed, _ := r.cache.Free(ctx, max(r.lack(goal).Bytes, 1), unused); freed == 0 { // cannot fail without Options.Needed
 			return
 		}
 	}
@@ -169,16 +169,17 @@ func (r *relief) each(ctx context.Context, goal room.Space, free func(entry) (re
 	})
 }
 
-// mustWait reports whether directories that may be released soon would make a difference.
+// mustWait reports whether space is short, but goal would be reachable once the directories of jobs
+// that have just ended are released.
 func (r *relief) mustWait(ctx context.Context, goal room.Space, c Claim) bool {
 	return len(r.settling) > 0 && r.short(goal) && r.helps(ctx, c, r.settling, r.lack(goal))
 }
 
-// errSettling means that directories that may be released soon would make room.
+// errSettling tells free to retry, because a job that has just ended may soon release enough space.
 var errSettling = errors.New("a job has just ended")
 
-// free removes files until need fits on the disk of root. The error is a *room.FullError if it cannot.
-// keep is what must stay free besides, as in room.Disk.
+// free evicts files until need fits on root's disk, or returns a *room.FullError. keep is the
+// additional space that must remain free; pass it to room.Disk.Keeping.
 func (d *Dirs) free(ctx context.Context, root string, need room.Space, c Claim) (keep room.Space, _ error) {
 	for {
 		keep, err := d.freeOnce(ctx, root, need, c)
@@ -215,7 +216,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 		r.freeAnyFetched(ctx, goal)
 		r.freeReclaimable(ctx, goal)
 	}
-	keep = r.floor(ctx, c) // stored results can have turned out to be last copies
+	keep = r.floor(ctx, c) // recompute, since uploaded results may have proved to be last copies
 	goal = need.Plus(disk.Keeping(keep).Reserve())
 	// Prefer waiting for a job that has just ended to evicting a last copy.
 	if r.mustWait(ctx, goal, c) {
@@ -226,7 +227,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	return keep, cmp.Or(ctx.Err(), r.disk.Keeping(keep).Check(need))
 }
 
-// watch is what Relieve remembers of a disk.
+// watch holds a disk's state between calls to Relieve.
 type watch struct {
 	checked time.Time
 	free    room.Space
@@ -274,7 +275,7 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	r.freeAnyFetched(ctx, disk.HostReserve())
 	r.freeCache(ctx, wanted(disk), cacheGrace)
 	r.freeCache(ctx, disk.HostReserve(), 0)
-	goal := wanted(disk).Minus(r.cacheSize()) // the retained bundles displace nothing, because they cost the least
+	goal := wanted(disk).Minus(r.cacheSize()) // count the cache as free, since it is the cheapest to evict later
 	goal.Bytes = max(goal.Bytes, disk.HostReserve().Bytes)
 	r.freeEnvironments(ctx, goal, environmentGrace)
 	r.freeReclaimable(ctx, goal)
@@ -317,5 +318,5 @@ func (r *relief) warning(ctx context.Context) *wire.LowDisk {
 	return low
 }
 
-// LowDisk returns the warning of the last Relieve, or nil. It does not wait for the disk.
+// LowDisk returns the latest warning from Relieve, or nil. It does no disk I/O.
 func (d *Dirs) LowDisk() *wire.LowDisk { return d.low.Load() }

@@ -20,7 +20,7 @@ import (
 // maxProtectedNamed limits wire.ProtectedJobs.Largest, which is in each heartbeat.
 const maxProtectedNamed = 3
 
-// Succeeded records that the job in a directory has completed its work, and that no attempt follows.
+// Succeeded records that a job finished successfully, which ends its last copy's protection.
 func (d *Dirs) Succeeded(number uint64) {
 	d.updateOrigin(number, func(o *origin) { o.Succeeded = o.KeepsAll })
 }
@@ -49,9 +49,9 @@ func protectedJobs(bytes map[uint64]int64) *wire.ProtectedJobs {
 	return all
 }
 
-// Delete removes the directories of all attempts of a job, as its owner or an administrator has requested. It
-// returns one of the states of wire.HostDeletion, and the bytes that it has freed. It needs no room on the disk,
-// and can take minutes.
+// Delete removes the directories of all of a job's attempts, at the request of its owner or an
+// administrator. It returns a wire.HostDeletion state and the number of bytes freed. It works on a
+// full disk, and can take minutes.
 func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string, freed int64) {
 	unlock, err := d.lockRemoval(ctx)
 	if err != nil {
@@ -60,7 +60,7 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 	defer unlock()
 	if id, err := bundle.ParseSum(order.Bundle); err == nil {
 		cached := cacheKey(d.Table().Cluster, order.Owner, id)
-		_ = d.cache.Delete(ctx, func(key store.Key) bool { return key == cached }) // it has no error without Options.Needed
+		_ = d.cache.Delete(ctx, func(key store.Key) bool { return key == cached }) // cannot fail without Options.Needed
 	}
 	// The cache may contain results of any attempt. Clear them after the directories are gone, so
 	// that they cannot be cached again.
@@ -84,7 +84,7 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 		_ = d.release(ctx, e)
 		size := sizeBelow(ctx, e.path)
 		switch {
-		case !isDir(e.path): // another deletion has ended during the release
+		case !isDir(e.path): // deleted concurrently, while release had dropped the lock
 		case d.remove(e, why):
 			freed += size.Bytes
 		case d.needed(e):

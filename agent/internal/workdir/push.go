@@ -21,9 +21,9 @@ import (
 	"rcd/model"
 )
 
-// rc push reaches the agent through a copy, which only the job's owner can start.
+// rc push reaches the agent through a copy job, which only the target job's owner can start.
 
-// These prefixes and the ID of a copy name its pipes.
+// These prefixes, followed by a copy job's ID, name that job's pipes.
 const (
 	pushRequestsPrefix  = "push-requests-"
 	pushResponsesPrefix = "push-responses-"
@@ -36,14 +36,14 @@ func pushPipes(root string, copy uint64) (requests, responses string) {
 	return filepath.Join(root, pushRequestsPrefix+model.JobID(copy)), filepath.Join(root, pushResponsesPrefix+model.JobID(copy))
 }
 
-// PushPipes creates the pipes through which a copy can push files into a job's directory.
+// PushPipes creates the pipes through which a copy job can push files into a job's directory.
 func (d *Dirs) PushPipes(j Job, copy uint64) (requests, responses string, err error) {
 	requests, responses = pushPipes(filepath.Dir(d.Path(j)), copy)
 	return requests, responses, cmp.Or(makePipe(requests, j), makePipe(responses, j))
 }
 
-// ServePush answers the requests on a copy's pipes until the copy closes them or ctx ends, and then
-// removes them. accepts returns an error unless the job can receive files at that moment.
+// ServePush answers the requests on a copy job's pipes until the copy job closes them or ctx ends,
+// and then removes them. accepts returns an error unless the job can receive files at that moment.
 func (d *Dirs) ServePush(ctx context.Context, number, copy uint64, accepts func(dir string) error) {
 	for _, root := range d.Roots() {
 		requests, responses := pushPipes(root, copy)
@@ -51,7 +51,7 @@ func (d *Dirs) ServePush(ctx context.Context, number, copy uint64, accepts func(
 			d.servePushPipes(ctx, filepath.Join(root, model.JobID(number)), requests, out, accepts)
 			_ = out.Close()
 		}
-		_ = os.Remove(requests) // or else Sweep does
+		_ = os.Remove(requests) // Sweep retries after a failure
 		_ = os.Remove(responses)
 	}
 }
@@ -156,7 +156,8 @@ func (d *Dirs) push(ctx context.Context, dir string, request edits.Request, in i
 	return verdicts, nil
 }
 
-// openStash returns a directory's user and its stash, which that user can reach only through the descriptor.
+// openStash opens dir's stash (see push_journal.go), and also returns the job's user. That user can
+// reach the stash only through the returned descriptor.
 func openStash(dir string) (user *proc.User, fd int, err error) {
 	if user, err = userOf(dir); err == nil {
 		err = os.MkdirAll(stashDir(dir), 0o700)

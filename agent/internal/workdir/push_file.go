@@ -28,7 +28,7 @@ type pusher struct {
 	journal     *journal
 	log         *os.File // the journal's file
 	accepts     func(dir string) error
-	initial     baseline // without setup and pushes
+	initial     baseline // excludes files added by --setup and by pushes
 	base        baseline
 	mountPoints []string
 }
@@ -91,7 +91,7 @@ func (p *pusher) judge(f edits.File) (verdict edits.Verdict, now stamp, err erro
 	switch {
 	case contents == f.Contents && sameMode && p.journal.isPushed(name, now):
 		verdict = edits.PushedBefore
-	case contents == f.Contents && (sameMode || from != input): // a chmod by the job stays
+	case contents == f.Contents && (sameMode || from != input): // preserve a chmod by the job
 		verdict = edits.Same
 	case from == input, from == touched:
 		verdict = edits.Wanted
@@ -139,7 +139,7 @@ func contentsAt(parent int, name string, s stamp) (string, error) {
 // receive reads a file's data, and installs it if it is still wanted.
 func (p *pusher) receive(f edits.File, data io.Reader) (verdict edits.Verdict, err error) {
 	staged := tempPrefix + rand.Text()
-	defer func() { _ = unix.Unlinkat(p.stash, staged, 0) }() // unless it was installed
+	defer func() { _ = unix.Unlinkat(p.stash, staged, 0) }() // does nothing if the file was installed
 	if err := p.user.Do(func() error { return p.stage(f, data, staged) }); err != nil {
 		return "", err
 	}
@@ -183,9 +183,10 @@ func (p *pusher) install(staged, name string, old stamp) (edits.Verdict, error) 
 	}
 	defer func() { _ = unix.Close(parent) }()
 	if err := unix.Faccessat(parent, ".", unix.W_OK, unix.AT_EACCESS); err != nil {
-		return "", err // before the journal lists a file that never arrives
+		return "", err // fail early, so that the journal does not list an unwritten file
 	}
-	// Python validates a .pyc by whole seconds, and autoreload requires a later time.
+	// Advance the mtime to a later second. Python validates a .pyc by whole seconds, and autoreload
+	// requires a newer time.
 	nextSecond := time.Unix(0, old.modified).Truncate(time.Second).Add(time.Second)
 	modified := unix.NsecToTimespec(max(time.Now().UnixNano(), nextSecond.UnixNano()))
 	if err := unix.UtimesNanoAt(p.stash, staged, []unix.Timespec{modified, modified}, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -221,7 +222,8 @@ func (p *pusher) stashOriginal(parent int, name string, old stamp) error {
 	return unix.Linkat(parent, path.Base(name), p.stash, stashName(name), 0)
 }
 
-// makeParents is openBelow, but creates missing directories.
+// makeParents opens a subdirectory without following symlinks, creating and journaling any missing
+// directories.
 func (p *pusher) makeParents(below string) (int, error) {
 	fd, err := openBelow(p.dir, below)
 	if !errors.Is(err, unix.ENOENT) || below == "" {

@@ -35,7 +35,7 @@ func stashDir(dir string) string    { return filepath.Join(originFile(dir)+pushe
 // stashName returns the name of a replaced file in the stash.
 func stashName(name string) string { return bundle.SumOf([]byte(name)).String() }
 
-// journalKind is stored in the journal.
+// journalKind is the type of a journal entry. Its values are stored on disk.
 type journalKind byte
 
 const (
@@ -60,7 +60,7 @@ type journal struct {
 
 	mu      sync.Mutex // guards the fields below
 	entries map[string][]journalEntry
-	size    int64 // of the complete records in the file
+	size    int64 // total bytes of the complete records in the file
 }
 
 // journals holds the journals that are in use.
@@ -102,7 +102,7 @@ func (j *journal) load(data []byte) {
 	}
 }
 
-// add records an entry. The caller holds changing.
+// add records an entry. The caller holds j.changing.
 func (j *journal) add(file *os.File, name string, e journalEntry) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -192,7 +192,7 @@ func (j *journal) revert(dir string, stash int, name string) error {
 		return err
 	}
 	if now.mode&unix.S_IFMT == unix.S_IFDIR {
-		_ = unix.Unlinkat(parent, base, unix.AT_REMOVEDIR) // it may contain results
+		_ = unix.Unlinkat(parent, base, unix.AT_REMOVEDIR) // fails, as intended, if it contains results
 		return nil
 	}
 	err = unix.Renameat(stash, stashName(name), parent, base)

@@ -9,21 +9,22 @@ import (
 	"rcd/wire"
 )
 
-// The controllers can evict results that a host has too. So before the host deletes stored results, the
-// lease table must record that the controllers have the last copy.
+// The controllers may evict results that still exist on a host. Before a host deletes uploaded
+// results, the lease table must therefore record that the controllers hold the last copy.
 
-// ErrNotStored is the error of Config.Release if the cluster does not have the results.
+// ErrNotStored is returned by Config.Release if the cluster does not store the results.
 var ErrNotStored = errors.New("the cluster does not keep the results")
 
 const (
-	// releaseTimeout is longer than an election, and shorter than the retries of a client.
+	// releaseTimeout outlasts an election, but expires before the client stops retrying.
 	releaseTimeout = 8 * time.Second
-	// releasePause is how long results count as unstored after a failed request, before the next one.
+	// releasePause is the delay before a failed release is retried. Until then, the results are
+	// treated as a last copy.
 	releasePause = time.Minute
 )
 
 // release asks the cluster for permission to delete a directory's uploaded results. The caller
-// holds removing, which is unlocked during the request.
+// holds d.removing, which is unlocked during the request.
 func (d *Dirs) release(ctx context.Context, e entry) error {
 	mark, o := d.readMark(e.path), readOrigin(e.path)
 	if mark.Stamps == "" {
@@ -54,7 +55,7 @@ func (r *relief) confirm(ctx context.Context, e entry) error {
 	return err
 }
 
-// removeStored removes a directory if the cluster confirms that it has all the work in it.
+// removeStored removes a directory if the cluster confirms that it stores all of its results.
 func (r *relief) removeStored(ctx context.Context, e entry) (removed bool) {
 	u := r.measure(ctx, e)
 	if !u.isRedundant() {

@@ -9,14 +9,14 @@ import (
 	"rcd/model"
 )
 
-// When a later attempt has got the files of a directory, the leader lists that directory as a fallback,
-// and later as superseded. The host does not store these lists, because a fallback can become the last
-// copy at any time.
+// Once a later attempt has received a directory's files, the leader lists the directory as a
+// fallback, and eventually as superseded. The host does not persist these lists, because a fallback
+// can become the last copy at any time.
 
 // lastRun identifies the last attempt that was started in a directory.
 type lastRun struct {
 	Generation uint64 `json:"generation"`
-	Job        uint64 `json:"job"` // of its rank
+	Job        uint64 `json:"job"` // in a multi-node job, this rank's job number
 	Lease      uint64 `json:"lease"`
 }
 
@@ -29,7 +29,7 @@ func (d *Dirs) NotRun(number, lease uint64) {
 	})
 }
 
-// numberOf returns the number in the name of a directory, also if it was set aside.
+// numberOf returns the job number in a directory's name, even if it was set aside.
 func numberOf(dir string) uint64 {
 	name, old := strings.CutPrefix(filepath.Base(dir), oldPrefix)
 	if old {
@@ -39,7 +39,8 @@ func numberOf(dir string) uint64 {
 	return number
 }
 
-// runIn returns the last attempt in a directory. Earlier builds have recorded only the first.
+// runIn returns the last attempt that ran in dir. Older agents recorded only the first attempt, so
+// it falls back to that.
 func (o *origin) runIn(dir string) lastRun {
 	return cmp.Or(o.Run, lastRun{Generation: o.Generation, Job: numberOf(dir), Lease: o.Lease})
 }
@@ -71,7 +72,7 @@ func (d *Dirs) isReplaced(dir string) bool {
 	return fallback || superseded
 }
 
-// pin protects a directory from pressure and expiry while it is read.
+// pin protects a directory from eviction and expiry while it is being read.
 func (d *Dirs) pin(dir string) (unpin func()) {
 	k := &d.keeper
 	k.mu.Lock()

@@ -26,9 +26,9 @@ import (
 
 // Selection narrows the results of a directory. The zero value selects all.
 type Selection struct {
-	Paths []string   `json:"paths,omitempty"` // as in model.JobSpec.Results
+	Paths []string   `json:"paths,omitempty"` // the job's --results paths
 	Part  model.Part `json:"part,omitempty"`
-	Only  []string   `json:"only,omitempty"` // as in model.Layer
+	Only  []string   `json:"only,omitempty"` // if set, selects only entries at or below these paths
 }
 
 // covers reports whether entry is at or below one of paths. An empty list covers everything.
@@ -36,7 +36,7 @@ func covers(paths []string, entry string) bool {
 	return len(paths) == 0 || slices.ContainsFunc(paths, func(p string) bool { return p == "." || bundle.Within(entry, p) })
 }
 
-// leadsTo reports whether a directory is one of some paths, or above one.
+// leadsTo reports whether dir is one of paths or an ancestor of one.
 func leadsTo(dir string, paths []string) bool {
 	return slices.ContainsFunc(paths, func(p string) bool { return bundle.Within(p, dir) })
 }
@@ -46,9 +46,9 @@ const gitDir = ".git"
 // cacheMarks are the files that mark their directory as a cache or a virtual environment.
 var cacheMarks = [...]string{"CACHEDIR.TAG", "pyvenv.cfg"}
 
-// Results yields the results of a job in the order of bundle.ComparePaths, each after the directories that lead
-// to it. It reads as the user of the job, and follows no link. An error is last. It wraps fs.ErrNotExist
-// if there is no directory, or fs.ErrPermission if the user cannot read a part of it.
+// Results yields a job's results in bundle.ComparePaths order, parents first. It reads as the job's
+// user, never follows symlinks, and stops after an error. The error wraps fs.ErrNotExist if the
+// directory is missing, or fs.ErrPermission if the user cannot read all of it.
 func (d *Dirs) Results(ctx context.Context, j Job, s Selection) iter.Seq2[bundle.Entry, error] {
 	return func(yield func(bundle.Entry, error) bool) {
 		for f, err := range d.results(ctx, d.Path(j), s) {
@@ -59,14 +59,14 @@ func (d *Dirs) Results(ctx context.Context, j Job, s Selection) iter.Seq2[bundle
 	}
 }
 
-// file is an entry of a directory.
+// file is a directory entry, classified as a result or not.
 type file struct {
-	bundle.Entry // only Path, unless it is a result
+	bundle.Entry // only Path is valid unless result is true
 	stamp        stamp
 	result       bool
 }
 
-// results is Results for the path of a directory.
+// results yields the results in dir with their stamps. See Results for order and errors.
 func (d *Dirs) results(ctx context.Context, dir string, s Selection) iter.Seq2[file, error] {
 	return d.classify(ctx, dir, s, true)
 }
@@ -124,15 +124,16 @@ func (d *Dirs) classify(ctx context.Context, dir string, s Selection, results bo
 	}
 }
 
-// classifier is the visitor of classify.
+// classifier decides whether each entry that walk visits is a result.
 type classifier struct {
 	Selection
 	base    baseline
-	names   []string // see namesOf
-	mirrors bool     // the job has --mirror, and so may have a gitDir from rc
+	names   []string // the directory's absolute paths; see namesOf
+	mirrors bool     // the job uses --mirror, so rc may have supplied its .git
 	emit    func(file)
-	cache   string // the outermost cache above the current entry; "": none
-	// pending are the innermost directories above the current entry, which are emitted if they contain a result.
+	cache   string // the outermost cache directory containing the current entry, or ""
+	// pending holds the current entry's ancestors that have not been emitted yet. They become
+	// results if they turn out to contain one.
 	pending []file
 }
 
@@ -217,19 +218,19 @@ func isCache(dir *node) bool {
 	})
 }
 
-// describe completes the entry of a node. A socket, a pipe, a device or a link that has vanished gets no type.
+// describe fills in e from n. It leaves Type zero for a socket, pipe, device or vanished symlink.
 func describe(n *node, e *bundle.Entry) error {
 	e.Mode = n.stat.Mode & 0o777
 	switch n.stat.Mode & unix.S_IFMT {
 	case unix.S_IFDIR:
-		e.Type, e.Modified = bundle.Dir, n.stat.Mtim.Nano() // programs find their newest checkpoint by it
+		e.Type, e.Modified = bundle.Dir, n.stat.Mtim.Nano() // programs find their newest checkpoint by mtime
 	case unix.S_IFREG:
 		e.Type, e.Size, e.Modified = bundle.File, n.stat.Size, n.stat.Mtim.Nano()
 		e.Sparse = n.stat.Blocks*512+unpack.SparseFrom <= n.stat.Size
 	case unix.S_IFLNK:
 		var target [bundle.MaxPath]byte
 		length, err := unix.Readlinkat(n.parent, n.name, target[:])
-		if errors.Is(err, unix.EINVAL) { // it is no link any more
+		if errors.Is(err, unix.EINVAL) { // no longer a symlink
 			return nil
 		}
 		if err != nil {
@@ -240,7 +241,8 @@ func describe(n *node, e *bundle.Entry) error {
 	return nil
 }
 
-// namesOf returns the absolute paths under which a job sees its directory, also in a container.
+// namesOf returns the absolute paths by which a job may refer to its directory: dir itself, and dir
+// with symlinks resolved.
 func namesOf(dir string) []string {
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
 		return []string{dir, resolved}
@@ -256,7 +258,7 @@ func portableTarget(link, target string, names []string) string {
 		if !bundle.Within(target, dir) || !filepath.IsLocal("./"+below) {
 			continue
 		}
-		// filepath.Rel would drop a ".." after another link.
+		// Avoid filepath.Rel, which would wrongly collapse a ".." that follows a symlink.
 		from, to := strings.Split(link, "/"), strings.FieldsFunc(below, func(c rune) bool { return c == '/' })
 		for len(from) > 1 && len(to) > 0 && from[0] == to[0] {
 			from, to = from[1:], to[1:]
@@ -296,7 +298,7 @@ func (d *Dirs) versionOf(ctx context.Context, dir string, s Selection) (Version,
 	return Version{s, stamps}, err
 }
 
-// hashStamps returns Version.Stamps.
+// hashStamps hashes the paths and stamps of files, for Version.Stamps.
 func hashStamps(files iter.Seq2[file, error]) (string, error) {
 	h := newVersionHash()
 	for f, err := range files {
@@ -308,9 +310,10 @@ func hashStamps(files iter.Seq2[file, error]) (string, error) {
 	return h.String(), nil
 }
 
-// storedMark is the content of the file with storedSuffix. A part that is not stored has no Stamps.
+// storedMark records which versions of a directory's results were uploaded. It is saved in the
+// storedSuffix file. Stamps is empty for a part that was not uploaded.
 type storedMark struct {
-	Version         // of model.PartPaths
+	Version         // covers the --results paths (model.PartPaths)
 	Rest    Version `json:"rest,omitzero"`
 	// Table is the lease table that recorded the versions. A restored backup may not contain them.
 	Table Table `json:"table"`
@@ -323,7 +326,7 @@ func (m *storedMark) of(part model.Part) *Version {
 	return &m.Version
 }
 
-// readMark returns what the present lease table has recorded of a directory.
+// readMark returns dir's storedMark, or an empty one if it belongs to another lease table.
 func (d *Dirs) readMark(dir string) (mark storedMark) {
 	table := d.Table()
 	data, err := os.ReadFile(originFile(dir) + storedSuffix)
@@ -333,10 +336,10 @@ func (d *Dirs) readMark(dir string) (mark storedMark) {
 	return mark
 }
 
-// markStored records that the cluster has a version of one part of the results of a directory. A mark that is
-// lost only keeps the results on this host for longer.
+// markStored records that one part of dir's results was uploaded at version v. Losing the mark only
+// makes the host retain the results for longer.
 func (d *Dirs) markStored(dir string, v Version) error {
-	d.names.Lock() // both parts can end at once
+	d.names.Lock() // both parts' uploads can finish concurrently
 	defer d.names.Unlock()
 	mark := d.readMark(dir)
 	*mark.of(v.Part) = v
@@ -347,12 +350,12 @@ func (d *Dirs) markStored(dir string, v Version) error {
 	return os.WriteFile(originFile(dir)+storedSuffix, data, 0o600)
 }
 
-// isStored reports whether the cluster has received a part of the results that a directory has now, after the end of
-// its job. It lists them, because a later attempt, a hold or a copy may have changed them. A part without a mark is
-// not stored, even if it is empty.
+// isStored reports whether the current version of a part of dir's results was uploaded after the
+// job ended. It rescans dir, because a later attempt, a hold or a copy job may have changed it. A
+// part without a mark counts as not stored, even if it is empty.
 func (d *Dirs) isStored(ctx context.Context, dir string, part model.Part) bool {
 	mark := d.readMark(dir)
-	if part == model.PartAll { // here, an empty rest needs no mark
+	if part == model.PartAll { // as an exception, an empty PartRest needs no mark
 		empty := Version{Selection{Paths: mark.Paths, Part: model.PartRest}, newVersionHash().String()}
 		return d.hasVersion(ctx, dir, mark.Version) && (d.hasVersion(ctx, dir, mark.Rest) || d.hasVersion(ctx, dir, empty))
 	}

@@ -25,14 +25,15 @@ import (
 // listingTTL is how long a listing is cached, so that data requests need not walk the directory.
 const listingTTL = time.Minute
 
-// ErrMoved means that a directory was renamed while it was read. The next request finds it, or ErrDeleted.
+// ErrMoved means that a directory was renamed while being read. A retry either finds it under the
+// new name or returns ErrDeleted.
 var ErrMoved = errors.New("the directory has been renamed")
 
 // partListing is a listing of one part of a directory's results.
 type partListing struct {
 	unpack.Part
 	dir     string
-	info    os.FileInfo // of dir
+	info    os.FileInfo // identifies dir, to detect a rename
 	version Version
 }
 
@@ -53,7 +54,8 @@ func (d *Dirs) findPart(a Attempt, part model.LayerPart) (string, error) {
 	return "", ErrDeleted
 }
 
-// hasPart reports whether a directory has a part of the results of an attempt, and not those of an earlier or later one.
+// hasPart reports whether dir contains the given part of attempt a's results, rather than another
+// attempt's.
 func hasPart(dir string, a Attempt, part model.Part) bool {
 	switch o := readOrigin(dir); {
 	case o.Cluster != a.Cluster, cmp.Or(o.Owner, a.Owner) != a.Owner:
@@ -65,7 +67,8 @@ func hasPart(dir string, a Attempt, part model.Part) bool {
 	}
 }
 
-// listPart lists the files that a layer takes from a directory of this host. a needs no Number and no Lease.
+// listPart lists the files that a layer takes from a local directory. It sets a.Number and a.Lease
+// from part.
 func (d *Dirs) listPart(ctx context.Context, a Attempt, part model.LayerPart, only []string) (*partListing, error) {
 	a.Number, a.Lease = part.Directory, part.Lease
 	dir, err := d.findPart(a, part)
@@ -78,7 +81,7 @@ func (d *Dirs) listPart(ctx context.Context, a Attempt, part model.LayerPart, on
 	}
 	listing, version, err := d.listResults(ctx, dir, Selection{Paths: part.Results, Part: part.Part, Only: only}, 0)
 	switch again, gone := d.findPart(a, part); {
-	case gone != nil: // the listing has skipped what has vanished
+	case gone != nil: // deleted during the walk, so the listing may be incomplete
 		return nil, gone
 	case again != dir:
 		return nil, ErrMoved
@@ -90,13 +93,14 @@ func (d *Dirs) listPart(ctx context.Context, a Attempt, part model.LayerPart, on
 	return o, nil
 }
 
-// moved reports whether the path of the directory leads elsewhere now, such as to the files of a later attempt.
+// moved reports whether the directory has been removed or replaced since it was listed.
 func (o *partListing) moved() bool {
 	now, err := os.Lstat(o.dir)
 	return err != nil || !os.SameFile(now, o.info)
 }
 
-// listingFor returns the listing to which a request refers. A request for the index gets a new one.
+// listingFor returns the listing for a request. Data requests use a cached listing if possible,
+// while index requests always rescan.
 func (d *Dirs) listingFor(ctx context.Context, read wire.ServedRead) (*partListing, error) {
 	key := fmt.Sprintf("%#v %q %q", read.Part, read.Only, read.Owner)
 	if cached, ok := d.listings.Load(key); ok {
@@ -118,8 +122,9 @@ func (d *Dirs) listingFor(ctx context.Context, read wire.ServedRead) (*partListi
 	return o, nil
 }
 
-// ServePart writes the response to the request of another host. It reads as the user of the job, and follows no link. The
-// error wraps ErrDeleted, ErrMoved, fs.ErrPermission, pack.ErrChanged, or that of out, of ctx or of the disk.
+// ServePart answers another host's request for results. It reads as the job's user and never
+// follows symlinks. Errors wrap ErrDeleted, ErrMoved, fs.ErrPermission or pack.ErrChanged, or come
+// from out, ctx or the disk.
 func (d *Dirs) ServePart(ctx context.Context, read wire.ServedRead, out io.Writer) error {
 	o, err := d.listingFor(ctx, read)
 	if err != nil {
@@ -168,7 +173,7 @@ func (o *partListing) writeData(ctx context.Context, out io.Writer, from, until 
 }
 
 func (o *partListing) writeObject(ctx context.Context, out io.Writer, ref bundle.Ref, from, until int64) error {
-	object, err := o.Source(ctx, ref) // it is in memory
+	object, err := o.Source(ctx, ref) // in memory, so it need not be closed
 	if o.moved() {
 		return ErrMoved
 	}
@@ -178,14 +183,14 @@ func (o *partListing) writeObject(ctx context.Context, out io.Writer, ref bundle
 	switch {
 	case err != nil:
 	case until == ref.Size:
-		_, err = io.Copy(out, object) // needs no buffer
+		_, err = io.Copy(out, object) // unlike CopyN, this allocates no buffer
 	default:
 		_, err = io.CopyN(out, object, until-from)
 	}
 	return err
 }
 
-// readIndex reads what writeIndex writes. The part has only lists.
+// readIndex decodes the output of writeIndex. The returned part has file lists but no data.
 func readIndex(in io.Reader) (part unpack.Part, version string, _ error) {
 	first, err := readSized(in)
 	if err != nil {
@@ -204,7 +209,7 @@ func indexEntries(in io.Reader) iter.Seq2[bundle.Entry, error] {
 	return func(yield func(bundle.Entry, error) bool) {
 		for {
 			list, err := readSized(in)
-			if err == io.EOF { // the error of a lost connection can wrap it
+			if err == io.EOF { // not errors.Is, because a lost connection's error can wrap io.EOF
 				return
 			}
 			var entries []bundle.Entry

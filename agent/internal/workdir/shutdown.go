@@ -1,10 +1,10 @@
 package workdir
 
-// ShutDown records that an orderly shutdown has ended the attempt of a job, before or after the boot. Unlike
-// after a power cut, its files are complete, so the next attempt can use the directory.
+// ShutDown records that an orderly host shutdown ended a job's attempt. It may be called before or
+// after the reboot. The files are intact, so the next attempt can reuse the directory.
 func (d *Dirs) ShutDown(job uint64) {
 	for _, root := range d.Roots() {
-		_ = syncDisk(root) // it may not exist, and the shutdown syncs all disks again
+		_ = syncDisk(root) // the root may not exist, and the shutdown syncs all disks anyway
 	}
 	d.updateOrigin(job, func(o *origin) { o.Boot = "" })
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// countTime limits Count, for which the leader waits 3 s.
+	// countTime is the timeout for Count. It must be below the 3 s that the leader waits.
 	countTime = time.Second
 	// A count that takes longer than slowCount is cached for countTTL, because any user can request
 	// one and the dashboard polls it.
@@ -22,7 +22,7 @@ const (
 	countTTL  = 30 * time.Second
 )
 
-// counter has the recent slow counts.
+// counter caches the results of recent slow calls to Count.
 type counter struct {
 	mu   sync.Mutex // held during a count
 	slow map[uint64]count
@@ -39,7 +39,7 @@ type count struct {
 	at time.Time
 }
 
-// Count returns the number and the size of the results in the directory with a number.
+// Count returns the file count and total size of the results in a job's directory.
 func (d *Dirs) Count(ctx context.Context, number uint64) wire.HostResults {
 	ctx, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()
@@ -105,8 +105,8 @@ func (d *Dirs) withRest(ctx context.Context, dir string, paths []string, size wi
 	return &all
 }
 
-// Sizes returns the sizes of both parts of the results of an attempt, or nil if it cannot list them completely.
-// paths are as in Selection.
+// Sizes measures an attempt's results inside and outside its --results paths. It returns nil if it
+// cannot list them all.
 func (d *Dirs) Sizes(ctx context.Context, a Attempt, paths []string) *model.ResultSizes {
 	dir, err := d.find(a)
 	if err != nil {
@@ -126,7 +126,7 @@ func (d *Dirs) Sizes(ctx context.Context, a Attempt, paths []string) *model.Resu
 			sizes.RestBytes += f.Size
 		}
 	}
-	if !isDir(dir) { // a removal renames it first, and the walk has skipped what has vanished
+	if !isDir(dir) { // removed during the walk, so the sizes may be incomplete
 		return nil
 	}
 	return &sizes

@@ -26,13 +26,13 @@ var ErrDeleted = errors.New("the host no longer has the directory")
 type Attempt struct {
 	Cluster    string
 	Number     uint64
-	Owner      string // as in Bundle
-	AnyOwner   bool   // the caller has run the attempt, and so needs no Owner
+	Owner      string // the key of the job's owner
+	AnyOwner   bool   // skip the Owner check, because the caller ran the attempt itself
 	Generation uint64
-	Lease      uint64 // 0: the last one on this host
+	Lease      uint64 // 0 means the latest attempt on this host
 }
 
-// find returns the directory of an attempt, of whichever user.
+// find returns an attempt's directory from either root, or ErrDeleted.
 func (d *Dirs) find(a Attempt) (string, error) {
 	d.names.Lock()
 	defer d.names.Unlock()
@@ -50,17 +50,18 @@ func (d *Dirs) find(a Attempt) (string, error) {
 	return "", ErrDeleted
 }
 
-// Snapshot is the results of a directory as a bundle. It reads the files again for each object.
+// Snapshot presents a directory's results as a bundle. It rereads the files for each object.
 type Snapshot struct {
 	*pack.Hashed
 	dirs    *Dirs
 	dir     string
 	version Version
-	logs    logs // nil, unless the job runs
+	logs    logs // set only for a running job
 }
 
-// Snapshot lists and reads the results of an attempt. maxBytes is as in pack.List. The
-// error wraps ErrDeleted, fs.ErrPermission, pack.ErrTooLarge, pack.ErrChanged, or that of ctx or of the disk.
+// Snapshot lists and hashes an attempt's results. maxBytes limits their total size, unless it is 0.
+// Errors wrap ErrDeleted, fs.ErrPermission, pack.ErrTooLarge or pack.ErrChanged, or come from ctx
+// or the disk.
 func (d *Dirs) Snapshot(ctx context.Context, a Attempt, s Selection, maxBytes int64) (*Snapshot, error) {
 	dir, err := d.find(a)
 	if err != nil {
@@ -69,8 +70,8 @@ func (d *Dirs) Snapshot(ctx context.Context, a Attempt, s Selection, maxBytes in
 	return d.snapshot(ctx, dir, s, maxBytes, nil)
 }
 
-// SnapshotForCache is Snapshot for results whose data is only cached, and never restored. It saves
-// time by not comparing them with the submitted files.
+// SnapshotForCache takes a snapshot of results that will only be cached, never restored. It is
+// faster than Snapshot because it does not compare them with the submitted files.
 func (d *Dirs) SnapshotForCache(ctx context.Context, a Attempt, maxBytes int64) (*Snapshot, error) {
 	dir, err := d.find(a)
 	if err != nil {
@@ -92,8 +93,8 @@ func (d *Dirs) SnapshotForCache(ctx context.Context, a Attempt, maxBytes int64) 
 	return &Snapshot{Hashed: objects, dirs: d, dir: dir, version: Version{Stamps: stamps.String()}}, nil
 }
 
-// LiveSnapshot is Snapshot for a running attempt. Log files may grow; the snapshot includes them up
-// to their size when listed.
+// LiveSnapshot takes a snapshot while the attempt is running. Log files may grow; the snapshot
+// includes them up to their size when listed.
 func (d *Dirs) LiveSnapshot(ctx context.Context, a Attempt, s Selection, maxBytes int64) (*Snapshot, error) {
 	dir, err := d.find(a)
 	if err != nil {
@@ -133,7 +134,7 @@ func (s *Snapshot) Caching(ctx context.Context) func(sum [32]byte) ([]byte, erro
 	o, cache := readOrigin(s.dir), s.dirs.cache
 	key := cacheKey(o.Cluster, o.Owner, bundle.SumOf(s.Manifest))
 	if !cache.Has(key, key.ID) {
-		_, _ = cache.BeginCacheOnly(ctx, key.Owner, s.Manifest, 0) // without room, it refuses each object
+		_, _ = cache.BeginCacheOnly(ctx, key.Owner, s.Manifest, 0) // on failure, PutChecked rejects the objects
 	}
 	return func(sum [32]byte) ([]byte, error) {
 		object, err := s.Object(sum)
@@ -144,7 +145,7 @@ func (s *Snapshot) Caching(ctx context.Context) func(sum [32]byte) ([]byte, erro
 	}
 }
 
-// MarkStored records that the cluster has the snapshot as the results of an attempt that has ended.
+// MarkStored records that the cluster has stored this snapshot as an attempt's final results.
 func (s *Snapshot) MarkStored() error { return s.dirs.markStored(s.dir, s.version) }
 
 func (d *Dirs) listResults(ctx context.Context, dir string, s Selection, maxBytes int64) (*pack.Listing, Version, error) {
@@ -152,7 +153,7 @@ func (d *Dirs) listResults(ctx context.Context, dir string, s Selection, maxByte
 	return listing, Version{s, stamps}, err
 }
 
-// listFiles returns results of a directory as a listing, and their Version.Stamps.
+// listFiles builds a bundle listing from files, and also returns their hash for Version.Stamps.
 func (d *Dirs) listFiles(ctx context.Context, dir string, files iter.Seq2[file, error], maxBytes int64) (*pack.Listing, string, error) {
 	read, err := readerOf(dir)
 	if err != nil {
@@ -163,7 +164,7 @@ func (d *Dirs) listFiles(ctx context.Context, dir string, files iter.Seq2[file, 
 	return listing, stamps.String(), err
 }
 
-// readerOf returns a function that reads files of a directory as its user.
+// readerOf returns a function that reads files in dir as the job's user.
 func readerOf(dir string) (pack.ReadFunc, error) {
 	user, err := userOf(dir)
 	if err != nil {
@@ -174,7 +175,7 @@ func readerOf(dir string) (pack.ReadFunc, error) {
 	}, nil
 }
 
-// hashed yields the entries of files, and adds these to a hash.
+// hashed yields the bundle entry of each file, and adds the file's path and stamp to h.
 func hashed(files iter.Seq2[file, error], h *versionHash) iter.Seq2[bundle.Entry, error] {
 	return func(yield func(bundle.Entry, error) bool) {
 		for f, err := range files {
@@ -212,7 +213,8 @@ func readFiles(dir string, files []bundle.Entry, offset int64, buf []byte) error
 	return nil
 }
 
-// openBelow opens a directory without following a link. below is "", or ends with a slash.
+// openBelow opens a subdirectory of dir without following symlinks. below must be empty or end with
+// a slash.
 func openBelow(dir, below string) (int, error) {
 	fd, err := openAt(unix.AT_FDCWD, dir, dirFlags)
 	for name := range strings.SplitSeq(below, "/") {
@@ -225,7 +227,7 @@ func openBelow(dir, below string) (int, error) {
 	return fd, err
 }
 
-// readAt returns io.EOF if the entry is too short, or no longer a file.
+// readAt fills buf from a file. It returns io.EOF if the file is too short or no longer regular.
 func readAt(parent int, name string, buf []byte, offset int64) error {
 	fd, err := openAt(parent, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_CLOEXEC)
 	if err != nil {

@@ -16,15 +16,16 @@ import (
 	"rcd/internal/bundle/store"
 )
 
-// source reads the objects of a bundle from the cache, and fetches what is not there. So the cache
-// never causes a failure, and a bundle for which it has no room goes directly into the directory.
+// source reads a bundle's objects from the cache, and downloads any that are missing. Cache
+// failures are never fatal: a bundle that does not fit is streamed directly into the job's
+// directory.
 type source struct {
 	dirs        *Dirs
 	key         store.Key
 	fetchObject fetchFunc
-	elsewhere   fetchFunc // may be nil
+	elsewhere   fetchFunc // downloads from a second controller; may be nil
 	manifest    []byte
-	release     func() // of the bundle in the cache
+	release     func() // lets the cache evict the bundle again
 }
 
 func (s *source) close() {
@@ -33,7 +34,7 @@ func (s *source) close() {
 	}
 }
 
-// load returns the manifest, and adds it and the lists to the cache if that has room.
+// load returns the manifest. It also caches the manifest and file lists if they fit.
 func (s *source) load(ctx context.Context) (bundle.Manifest, error) {
 	unlock, err := s.dirs.lockFetch(ctx, s.key)
 	if err != nil {
@@ -49,13 +50,13 @@ func (s *source) load(ctx context.Context) (bundle.Manifest, error) {
 	if err != nil {
 		return bundle.Manifest{}, err
 	}
-	if _, err := s.dirs.cache.Begin(ctx, s.key.Owner, s.manifest, 0); err != nil { // fill repeats it
+	if _, err := s.dirs.cache.Begin(ctx, s.key.Owner, s.manifest, 0); err != nil { // fill tries again
 		return manifest, nil
 	}
 	return manifest, s.cacheAll(ctx, manifest.Lists)
 }
 
-// fill fetches the bundle into the cache, if that has room, and holds it there.
+// fill downloads the bundle into the cache if it fits, and protects it from eviction until close.
 func (s *source) fill(ctx context.Context) error {
 	unlock, err := s.dirs.lockFetch(ctx, s.key)
 	if err != nil {
@@ -99,7 +100,7 @@ func (s *source) cacheFromBothEnds(ctx context.Context, missing []bundle.Ref) er
 	return err
 }
 
-// lockFetch waits until no other job fetches a bundle.
+// lockFetch takes a per-bundle lock, so that concurrent jobs do not download the same objects.
 func (d *Dirs) lockFetch(ctx context.Context, key store.Key) (unlock func(), err error) {
 	for {
 		d.mu.Lock()
@@ -125,7 +126,7 @@ func (d *Dirs) lockFetch(ctx context.Context, key store.Key) (unlock func(), err
 	}
 }
 
-// cacheAll fetches objects into the cache, until that refuses one.
+// cacheAll downloads objects into the cache. It stops without an error if the cache rejects one.
 func (s *source) cacheAll(ctx context.Context, missing []bundle.Ref) error {
 	group, fetching := errgroup.WithContext(ctx)
 	group.SetLimit(fetchers)
@@ -168,6 +169,6 @@ func (s *source) open(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error
 	if err != nil {
 		return nil, err
 	}
-	_ = s.dirs.cache.PutChecked(ctx, s.key, ref.Sum, object) // if the cache has room for the bundle
+	_ = s.dirs.cache.PutChecked(ctx, s.key, ref.Sum, object) // caching is best effort
 	return io.NopCloser(bytes.NewReader(object)), nil
 }

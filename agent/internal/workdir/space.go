@@ -14,7 +14,8 @@ import (
 	"rcd/model"
 )
 
-// checkEvery is how many bytes Unpack writes between two checks of the disk, which jobs fill too.
+// checkEvery is the number of bytes extracted between checks of free space, which running jobs also
+// consume.
 const checkEvery = 1 << 20
 
 // disk returns the state of dir's disk, with reserved space counted as used.
@@ -34,14 +35,14 @@ type promise struct {
 	unchecked int64
 }
 
-// promise frees space below root, and keeps it from other jobs until it is used or released.
+// promise reserves space on root's disk until it is used or released, evicting files if necessary.
 func (d *Dirs) promise(ctx context.Context, root string, need room.Space, c Claim) (*promise, error) {
 	for {
 		keep, err := d.free(ctx, root, need, c)
 		if err != nil {
 			return nil, err
 		}
-		if p := d.tryPromise(root, need, keep); p != nil { // else another job was faster
+		if p := d.tryPromise(root, need, keep); p != nil { // retry if another job took the space first
 			return p, nil
 		}
 	}
@@ -61,7 +62,8 @@ func (d *Dirs) tryPromise(root string, need, keep room.Space) *promise {
 	return &promise{dirs: d, disk: disk, left: need}
 }
 
-// use records that bytes were written. It fails if the rest no longer fits.
+// use deducts written bytes from the reservation. It fails if free space has fallen below the
+// disk's reserve.
 func (p *promise) use(bytes int64) error {
 	if p.unchecked += bytes; p.unchecked < checkEvery {
 		return nil
@@ -83,7 +85,7 @@ func (p *promise) giveBack(s room.Space) {
 	p.dirs.promised[p.disk.Device] = p.dirs.promised[p.disk.Device].Minus(s)
 }
 
-// lockRemoval waits until no other goroutine removes directories.
+// lockRemoval acquires d.removing, which serializes eviction and directory removal.
 func (d *Dirs) lockRemoval(ctx context.Context) (unlock func(), err error) {
 	select {
 	case d.removing <- struct{}{}:
@@ -96,14 +98,14 @@ func (d *Dirs) lockRemoval(ctx context.Context) (unlock func(), err error) {
 // entry is the directory of a job.
 type entry struct {
 	path string
-	job  uint64 // 0: it was set aside
+	job  uint64 // 0 if the directory was set aside
 	// modified is the directory's mtime. ended is when that mtime was set, on the monotonic clock.
 	modified, ended time.Time
 }
 
 // list returns the directories of jobs below a root.
 func (d *Dirs) list(root string) (all []entry) {
-	files, _ := os.ReadDir(root) // it exists only after the first job with files
+	files, _ := os.ReadDir(root) // the root may not exist yet
 	for _, file := range files {
 		job, ok := model.ParseJobID(file.Name())
 		if !ok && !strings.HasPrefix(file.Name(), oldPrefix) {
@@ -116,16 +118,17 @@ func (d *Dirs) list(root string) (all []entry) {
 	return all
 }
 
-// idle reports whether a directory is not needed, and no job has ended in it since it was listed. The caller holds names.
+// idle reports whether a directory is not needed, and no job has ended in it since it was listed.
+// The caller holds d.names.
 func (d *Dirs) idle(e entry) bool {
 	if d.needed(e) {
 		return false
 	}
-	info, err := os.Lstat(e.path) // after that, because the end of a job changes the time
+	info, err := os.Lstat(e.path) // must follow needed, because a job that ends updates the mtime
 	return err == nil && info.ModTime().Equal(e.modified)
 }
 
-// remove removes a directory if it is idle, and leaves a tombstone. The caller holds removing.
+// remove removes a directory if it is idle, and leaves a tombstone. The caller holds d.removing.
 func (d *Dirs) remove(e entry, why cause) bool {
 	temp, release := d.temporary(e.path)
 	defer release()
@@ -134,10 +137,10 @@ func (d *Dirs) remove(e entry, why cause) bool {
 	// Check and rename under the lock, so that no job starts here. The slow deletion comes later.
 	idle, o := d.idle(e), readOrigin(e.path)
 	if idle {
-		if err = os.Rename(e.path, temp); err != nil { // a full disk may have no room for a name
+		if err = os.Rename(e.path, temp); err != nil { // even a rename can fail on a full disk
 			err = removeAll(e.path)
 		}
-		_ = os.Remove(originFile(e.path)) // it may have none
+		_ = os.Remove(originFile(e.path)) // the origin file may not exist
 		removeRecords(e.path)
 	}
 	d.names.Unlock()
@@ -149,11 +152,11 @@ func (d *Dirs) remove(e entry, why cause) bool {
 	if t.Cluster = cmp.Or(o.Cluster, t.Cluster); o.Unstarted {
 		t.Cause = causeUnstarted
 	}
-	recorded := e.job == 0 || d.addTombstone(t) == nil // first, because the removal can take long
+	recorded := e.job == 0 || d.addTombstone(t) == nil // record first, because deleting can be slow
 	if err = errors.Join(err, removeAll(temp)); err != nil {
 		d.Log.Warn("failed to remove the files of a job", "dir", e.path, "err", err)
 	}
-	if !recorded { // now there may be room
+	if !recorded { // retry now that space has been freed
 		if err := d.addTombstone(t); err != nil {
 			d.Log.Warn("failed to record the removal of the files of a job", "dir", e.path, "err", err)
 		}
@@ -166,12 +169,13 @@ func (d *Dirs) remove(e entry, why cause) bool {
 	return err == nil
 }
 
-// removeAll is os.RemoveAll, also for directories without permissions. It follows no link out of dir.
+// removeAll is like os.RemoveAll, but also removes read-only and unreadable directories. It never
+// follows a symlink out of dir.
 func removeAll(dir string) error {
 	if err := os.RemoveAll(dir); !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	_ = os.Chmod(dir, 0o700) // the last call reports what cannot be removed
+	_ = os.Chmod(dir, 0o700) // the final RemoveAll reports any failure
 	if root, err := os.OpenRoot(dir); err == nil {
 		permit(root)
 		_ = root.Close()
@@ -195,7 +199,7 @@ func permit(root *os.Root) {
 
 // removeLeftovers removes the temporary files below a root that are no longer in use.
 func (d *Dirs) removeLeftovers(ctx context.Context, root string) {
-	files, _ := os.ReadDir(root) // as in list
+	files, _ := os.ReadDir(root) // the root may not exist yet
 	for _, file := range files {
 		if path := filepath.Join(root, file.Name()); ctx.Err() == nil && d.isLeftover(path) {
 			if err := removeAll(path); err != nil {
@@ -217,8 +221,9 @@ func (d *Dirs) isLeftover(path string) bool {
 	return strings.HasPrefix(filepath.Base(path), tempPrefix) && !d.busy[path]
 }
 
-// Sweep removes the directories of jobs that ended before a time unless they are protected, superseded ones, temporary
-// files, and old bundles and environments. It strips the directories that services have left, and syncs new directories. It can take minutes.
+// Sweep performs periodic cleanup, and can take minutes. It removes the unprotected directories of
+// jobs that ended before the given time, superseded directories, temporary files, and old bundles
+// and environments. It also strips duplicated inputs and syncs the directories of retryable jobs.
 func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	if err := d.syncForRetries(); err != nil {
 		d.Log.Warn("failed to sync the files of jobs", "err", err)
@@ -264,7 +269,7 @@ func (d *Dirs) hasDuplicateInputs(ctx context.Context, e entry) bool {
 	if o.Stripped.IsZero() {
 		return true
 	}
-	return o.Outputs && d.measure(ctx, e).inputs // a fetch interrupts a strip
+	return o.Outputs && d.measure(ctx, e).inputs // a fetch may have interrupted the stripping
 }
 
 // expire removes an expired directory once the controllers have responded to its release. They may
@@ -278,7 +283,7 @@ func (r *relief) expire(ctx context.Context, e entry) {
 	}
 }
 
-// ExpireInputs strips the directories of jobs that ended before a time. It can take minutes.
+// ExpireInputs deletes the inputs of jobs that ended before the given time. It can take minutes.
 func (d *Dirs) ExpireInputs(ctx context.Context, before time.Time) {
 	for _, root := range d.Roots() {
 		for _, e := range d.list(root) {

@@ -29,7 +29,7 @@ import (
 
 const (
 	stagePrefix = "fetch-"
-	// stageRetention is how long the files of an interrupted fetch stay, if the disk has room.
+	// stageRetention is how long an interrupted fetch is retained, unless its space is needed.
 	stageRetention = 7 * 24 * time.Hour
 	// skipFrom is the gap size at which a new request is cheaper than reading unwanted data.
 	skipFrom = 1 << 20
@@ -45,12 +45,13 @@ func stageOf(dir string) string {
 // remote is a part that another host serves.
 type remote struct {
 	read    wire.ServedRead
-	named   func(error) error // wraps an error of the source
-	dir     string            // in the staging directory
-	missing []stagedFile      // by offset
+	named   func(error) error // wraps an error in a SourceError
+	dir     string            // this part's staging subdirectory
+	missing []stagedFile      // incomplete files, sorted by offset
 }
 
-// stagedFile is a file of a remote. The offsets are in its data; the bytes before next have arrived.
+// stagedFile is a file's byte range in a remote's data stream. The bytes from start to next have
+// been downloaded.
 type stagedFile struct {
 	start, next, end int64
 	sparse           bool
@@ -64,7 +65,7 @@ func (p *plan) loadRemote(ctx context.Context, into *unpack.Part, l model.Layer,
 	var reading sync.WaitGroup
 	reading.Go(func() { _ = out.CloseWithError(p.job.ReadServed(ctx, r.read, out)) })
 	part, version, err := readIndex(in)
-	_ = in.Close() // a pipe has no errors
+	_ = in.Close() // closing a pipe cannot fail
 	if reading.Wait(); err != nil {
 		return err
 	}
@@ -96,8 +97,8 @@ func (p *plan) cleanStage() error {
 	for _, r := range p.remotes {
 		used[r.dir] = true
 	}
-	p.dirs.names.Lock()           // waits for a removeStaged that has found the job absent
-	old, _ := os.ReadDir(p.stage) // the first attempt has none
+	p.dirs.names.Lock()           // wait for any removeStaged that checked InUse before this job started
+	old, _ := os.ReadDir(p.stage) // missing on the first attempt
 	p.dirs.names.Unlock()
 	for _, e := range old {
 		if path := filepath.Join(p.stage, e.Name()); !used[path] {
@@ -140,7 +141,7 @@ func (p *plan) findMissing(ctx context.Context) (staged room.Space, _ error) {
 
 // fetchMissing completes the staged files, from one host at a time, and syncs them.
 func (p *plan) fetchMissing(ctx context.Context) error {
-	defer func() { _ = os.Chtimes(p.stage, time.Time{}, time.Now()) }() // for stageRetention
+	defer func() { _ = os.Chtimes(p.stage, time.Time{}, time.Now()) }() // stageRetention counts from now
 	for _, l := range p.layers {
 		for i := range l.Parts {
 			if r := p.remotes[&l.Parts[i]]; r != nil {
@@ -150,7 +151,7 @@ func (p *plan) fetchMissing(ctx context.Context) error {
 			}
 		}
 	}
-	return syncDisk(p.stage) // here, because a preemption during that wait still keeps the files
+	return syncDisk(p.stage) // sync while staged, so that a preemption meanwhile loses no files
 }
 
 func (p *plan) fetchRemote(ctx context.Context, r *remote) error {
@@ -182,19 +183,19 @@ func (p *plan) fetchRemote(ctx context.Context, r *remote) error {
 	return nil
 }
 
-// stageWriter divides a range of the data of a remote into files.
+// stageWriter splits a range of a remote's data stream into staged files.
 type stageWriter struct {
 	plan   *plan
 	remote *remote
-	files  []stagedFile // the incomplete ones
-	offset int64        // of the next byte
+	files  []stagedFile // files that are still incomplete
+	offset int64        // stream offset of the next byte
 	open   *os.File     // files[0], or nil
-	failed error        // of this host, not of the source
+	failed error        // a local write error, which must not be blamed on the source
 }
 
 func (w *stageWriter) Write(data []byte) (int, error) {
 	for rest := data; len(rest) > 0 && len(w.files) > 0; {
-		n := min(int64(len(rest)), w.files[0].next-w.offset) // to skip
+		n := min(int64(len(rest)), w.files[0].next-w.offset) // unwanted bytes before the next file
 		if n == 0 {
 			n = min(int64(len(rest)), w.files[0].end-w.offset)
 			if w.failed = w.extend(rest[:n]); w.failed != nil {
@@ -263,7 +264,7 @@ func (p *plan) writeStaged(ctx context.Context, dir string, options unpack.Optio
 // removeStaged removes each interrupted fetch below root for which should, given the time of the
 // interruption, returns true.
 func (d *Dirs) removeStaged(root string, should func(stopped time.Time) bool) {
-	files, _ := os.ReadDir(root) // as in list
+	files, _ := os.ReadDir(root) // the root may not exist yet
 	for _, file := range files {
 		id, staged := strings.CutPrefix(file.Name(), stagePrefix)
 		if !staged {

@@ -12,7 +12,7 @@ import (
 // When that happens, eviction of last copies stalls on that disk until free space increases.
 
 const (
-	// stallFile is in a root. It keeps the stall for the next agent, if the disk has room for it.
+	// stallFile, in each root, preserves a stall across agent restarts. Writing it is best effort.
 	stallFile = ".stalled"
 	// noise is how many bytes other programs may plausibly write during a deletion. It is capped at
 	// 1% of the disk.
@@ -22,10 +22,10 @@ const (
 	gainShare = 10
 )
 
-// stall is what deletions have failed to free below a root.
+// stall tracks the deletions in a root that failed to free space.
 type stall struct {
-	Missing int64 `json:"missing"` // in bytes, since the last deletion that has freed room
-	// Until is the free space in bytes at which the stall ends; 0: there is none.
+	Missing int64 `json:"missing"` // bytes deleted since the last effective deletion
+	// Until is the free space in bytes at which eviction resumes, or 0 if it is not stalled.
 	Until int64 `json:"until"`
 }
 
@@ -75,23 +75,24 @@ func (r *relief) isStalled() bool {
 	return false
 }
 
-// sync lets the file system account for what was deleted. btrfs and ZFS do that only when they commit.
+// sync flushes e's file system, because btrfs and ZFS report freed space only after a commit.
 func (r *relief) sync(e entry) {
 	if err := r.Sync(filepath.Dir(e.path)); err != nil {
 		r.Log.Warn("failed to sync a disk", "dir", filepath.Dir(e.path), "err", err)
 	}
 }
 
-// removeAndMeasure removes a last copy, and stalls if that frees no room. lack is what the disk needs.
+// removeAndMeasure removes a last copy, and stalls eviction if that frees too little space. lack is
+// the amount that still has to be freed.
 func (r *relief) removeAndMeasure(v victim, why cause, lack room.Space) {
 	root := filepath.Dir(v.path)
 	before, err := r.Stat(root)
 	if err != nil || !r.remove(v.entry, why) {
 		return
 	}
-	unsynced, _ := r.Stat(root) // a running job can use the room during the sync
+	unsynced, _ := r.Stat(root) // measure now too, because a job may use the space during the sync
 	r.sync(v.entry)
-	after, _ := r.Stat(root) // after an error, nothing is free
+	after, _ := r.Stat(root) // an error counts as no free space
 	free := max(unsynced.Free.Bytes, after.Free.Bytes)
 	var s stall
 	if lack.Bytes > 0 && free-before.Free.Bytes < v.size.Bytes/gainShare {

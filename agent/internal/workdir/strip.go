@@ -23,7 +23,7 @@ import (
 // uploaded, but no job can start in a stripped directory.
 
 // Describe records a starting job's details in its directory's origin, for later eviction and
-// result listing. results is as in model.JobSpec, and cwd is absolute.
+// result listing. results lists the --results paths, and cwd is absolute.
 func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 	below, inside := strings.CutPrefix(cwd, d.Path(j)+"/")
 	if !inside {
@@ -31,7 +31,7 @@ func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 	}
 	run := lastRun{Generation: d.Table().Generation, Job: j.Ref.Job, Lease: j.Ref.Lease}
 	d.updateOrigin(j.Number, func(o *origin) {
-		if o.Cluster == j.Cluster && *o != (origin{}) { // it has no origin in the other root
+		if o.Cluster == j.Cluster && *o != (origin{}) { // skip the root that the job does not use
 			o.Owner, o.Results, o.Cwd = cmp.Or(o.Owner, owner), strings.Join(results, "\x00"), below
 			o.Groups, o.Serves = strings.Trim(fmt.Sprint(j.Groups), "[]"), j.Serves
 			o.KeepsAll, o.Succeeded = j.KeepsAll, false
@@ -63,16 +63,17 @@ func (o *origin) groups() (ids []uint32) {
 	return ids
 }
 
-// usage is the space that a directory takes.
+// usage describes a directory's disk usage, and how much of it can be evicted.
 type usage struct {
 	total     room.Space
-	work      Selection  // all that the job has written
-	results   room.Space // the part of total that work takes
+	work      Selection  // selects everything that the job wrote
+	results   room.Space // the space used by those files
 	inputs    bool       // strip would delete something
-	unstarted bool       // as in origin
-	stored    bool       // the cluster has received the work
+	unstarted bool       // files were copied, but the job never started
+	stored    bool       // all results were uploaded
 
-	// unconfirmed is when a release has last failed, and releaseDenied whether the cluster has denied it.
+	// unconfirmed is when a release request last failed. releaseDenied means that it failed with
+	// ErrNotStored, rather than going unanswered.
 	unconfirmed   time.Time
 	releaseDenied bool
 
@@ -81,7 +82,7 @@ type usage struct {
 	ended, marked time.Time
 }
 
-// isRedundant reports whether the cluster has all the work in the directory, as far as the host knows.
+// isRedundant reports whether all results were uploaded, and no release has failed recently.
 func (u *usage) isRedundant() bool { return u.stored && time.Since(u.unconfirmed) > releasePause }
 
 // measure returns the usage of a directory that no job uses.
@@ -100,7 +101,7 @@ func (d *Dirs) measure(ctx context.Context, e entry) usage {
 	now.total, now.work = sizeBelow(ctx, e.path), o.allWork()
 	now.stored, now.unstarted = d.isStored(ctx, e.path, now.work.Part), o.Unstarted
 	var err error
-	if now.results, err = d.sizeOfResults(ctx, e.path, now.work); err != nil { // what cannot be read may be a result
+	if now.results, err = d.sizeOfResults(ctx, e.path, now.work); err != nil { // assume that everything is a result
 		now.results = now.total
 	}
 	now.inputs = now.total.Files > now.results.Files
@@ -126,12 +127,13 @@ func (d *Dirs) forget(dir string) {
 // links counts the hard links seen so far, by inode.
 type links map[uint64]uint64
 
-// sizeOf returns what the removal of one more entry frees. Only the last name of a file frees its blocks.
+// sizeOf returns the space freed by removing an entry after those already seen. Only a file's last
+// hard link frees its blocks.
 func (l links) sizeOf(info fs.FileInfo) room.Space {
 	stat := info.Sys().(*syscall.Stat_t)
 	if !info.IsDir() && stat.Nlink > 1 {
 		l[stat.Ino]++
-		if l[stat.Ino] < uint64(stat.Nlink) { //nolint:unconvert // it has 32 bits on ARM
+		if l[stat.Ino] < uint64(stat.Nlink) { //nolint:unconvert // Nlink has 32 bits on ARM
 			return room.Space{}
 		}
 		delete(l, stat.Ino)
@@ -139,10 +141,10 @@ func (l links) sizeOf(info fs.FileInfo) room.Space {
 	return room.Space{Bytes: stat.Blocks * 512, Files: 1}
 }
 
-// sizeBelow returns the space that the entries of a directory take, as far as they can be read.
+// sizeBelow returns the disk space used by dir's contents, skipping unreadable entries.
 func sizeBelow(ctx context.Context, dir string) (sum room.Space) {
 	seen := links{}
-	_ = filepath.WalkDir(dir, func(path string, file fs.DirEntry, err error) error { // it returns only the error of ctx
+	_ = filepath.WalkDir(dir, func(path string, file fs.DirEntry, err error) error { // fails only if ctx ends
 		if err == nil && path != dir {
 			if info, err := file.Info(); err == nil {
 				sum = sum.Plus(seen.sizeOf(info))
@@ -166,7 +168,8 @@ func (d *Dirs) sizeOfResults(ctx context.Context, dir string, work Selection) (s
 	return sum, nil
 }
 
-// strip deletes all but the results in a directory, unless it is needed. The caller holds removing.
+// strip deletes all but the results in a directory, unless it is needed. The caller holds
+// d.removing.
 func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 	o, root, err := d.beginStrip(e, why)
 	interrupted := false
@@ -175,7 +178,7 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 		interrupted = d.InUse(e.job)
 		_ = root.Close() // nothing was written through it
 		if !d.InUse(e.job) {
-			_ = os.Chtimes(e.path, time.Time{}, e.modified) // it is the end of the job; otherwise the directory stays longer
+			_ = os.Chtimes(e.path, time.Time{}, e.modified) // restore the job's end time, or expiry would be delayed
 		}
 		d.Log.Info("removed all but the results of a finished job to free space", "dir", e.path)
 	}
@@ -183,7 +186,7 @@ func (d *Dirs) strip(ctx context.Context, e entry, why cause) {
 		d.Log.Warn("failed to remove files of a finished job", "dir", e.path, "err", err)
 	}
 	d.forget(e.path)
-	if left := d.measure(ctx, e); (root != nil || err != nil) && ctx.Err() == nil && !interrupted { // do not try again in vain
+	if left := d.measure(ctx, e); (root != nil || err != nil) && ctx.Err() == nil && !interrupted { // a retry would remove nothing more
 		left.inputs = false
 		d.remember(e.path, left)
 	}
@@ -236,7 +239,8 @@ func (d *Dirs) removeInputs(ctx context.Context, e entry, root *os.Root, work Se
 	return first
 }
 
-// removeExcept removes a path with its contents, except for the directories that lead to cwd, where copies start.
+// removeExcept removes path recursively, but preserves cwd and its ancestors, because copy jobs
+// start in cwd.
 func removeExcept(root *os.Root, path, cwd string) error {
 	if !bundle.Within(cwd, path) {
 		return removeBelow(root, path)
@@ -251,7 +255,7 @@ func removeExcept(root *os.Root, path, cwd string) error {
 	return err
 }
 
-// removeBelow is removeAll for a path in a root.
+// removeBelow recursively removes a path inside root, fixing directory permissions if necessary.
 func removeBelow(root *os.Root, path string) error {
 	err := root.RemoveAll(path)
 	if !errors.Is(err, fs.ErrPermission) {

@@ -26,8 +26,8 @@ func (d *Dirs) cachedSubmit(dir string) unpack.Part {
 		return unpack.Part{}
 	}
 	key := cacheKey(o.Cluster, o.Owner, id)
-	object, _ := d.cache.Get(key, id)            // what is missing cannot be decoded,
-	manifest, _ := bundle.DecodeManifest(object) // and then has no entries
+	object, _ := d.cache.Get(key, id)            // a missing manifest fails to decode below
+	manifest, _ := bundle.DecodeManifest(object) // on error, the part is empty
 	return unpack.Part{Manifest: manifest, Source: func(_ context.Context, ref bundle.Ref) (io.ReadCloser, error) {
 		path, err := d.cache.Path(key, ref.Sum)
 		if err != nil {
@@ -37,12 +37,12 @@ func (d *Dirs) cachedSubmit(dir string) unpack.Part {
 	}}
 }
 
-// submitIndex has the files and links of a submit, by the hash of their path.
+// submitIndex holds the submitted files and symlinks, keyed by path hash.
 type submitIndex map[uint64]submitEntry
 
 type submitEntry struct{ size, modified, offset int64 }
 
-// indexOf returns the entries as far as they can be read.
+// indexOf indexes the submitted files. After a read error, it returns a partial index.
 func indexOf(ctx context.Context, submit ...unpack.Part) submitIndex {
 	index := submitIndex{}
 	for e, err := range unpack.Locate(ctx, submit) {
@@ -75,7 +75,8 @@ func markSubmitted(ctx context.Context, files iter.Seq2[file, error], submit unp
 	})
 }
 
-// hasData reports whether a file has the bytes at an offset in the data of cachedSubmit.
+// hasData reports whether e's contents equal the bytes at offset in submit, which must come from
+// cachedSubmit.
 func hasData(ctx context.Context, e bundle.Entry, read pack.ReadFunc, submit unpack.Part, offset int64) bool {
 	var done int64
 	for data := submit.Manifest.Data; len(data) > 0 && done < e.Size; data = data[1:] {

@@ -14,8 +14,9 @@ import (
 	"rcd/internal/room"
 )
 
-// A tombstone records when and why the directory of a job was deleted, so that a copy can report that. They
-// are lines of one file, because a file for each would take a block of a disk that is nearly full.
+// A tombstone records when and why a job's directory was deleted, so that a copy job can tell the
+// user. All tombstones share one file, because separate files would each use a block of a nearly
+// full disk.
 
 const (
 	tombstoneFile = "deleted.jsonl"
@@ -27,13 +28,13 @@ const (
 type cause string
 
 const (
-	causeExpired   cause = "expired"   // its time is over
-	causeUnstarted cause = "unstarted" // room was needed, and no program has run in it
-	causeStored    cause = "stored"    // room was needed, and the cluster has received the results
+	causeExpired   cause = "expired"   // the retention period ended
+	causeUnstarted cause = "unstarted" // the job never started
+	causeStored    cause = "stored"    // space was needed, and the results were uploaded
 	causeFetched   cause = "fetched"   // space was needed, and the owner has downloaded the results
 	causeFull      cause = "full"      // the disk was below the reserve
-	causeRoom      cause = "room"      // a job without another host needed the room
-	causeReplaced  cause = "replaced"  // a later attempt has got the files
+	causeRoom      cause = "room"      // space was needed for a job that had no other host
+	causeReplaced  cause = "replaced"  // a later attempt received the files
 	causeOwner     cause = "owner"     // see Dirs.Delete
 	causeAdmin     cause = "admin"
 )
@@ -45,7 +46,7 @@ type tombstone struct {
 	Cause cause     `json:"cause"`
 }
 
-// addTombstone records a deletion. The caller holds removing.
+// addTombstone records a deletion. The caller holds d.removing.
 func (d *Dirs) addTombstone(t tombstone) error {
 	line, err := json.Marshal(t)
 	if err != nil {
@@ -56,7 +57,7 @@ func (d *Dirs) addTombstone(t tombstone) error {
 	if err != nil {
 		return err
 	}
-	// The newline is first, so that a line that was cut short damages no other.
+	// Write the newline first, so that a previously truncated line cannot corrupt this one.
 	_, err = f.Write(append([]byte("\n"), line...))
 	info, statErr := f.Stat()
 	if err := cmp.Or(err, statErr, f.Close()); err != nil || info.Size() < maxTombstones {
@@ -71,7 +72,7 @@ func (d *Dirs) addTombstone(t tombstone) error {
 
 // lastTombstone returns the newest tombstone of a job.
 func (d *Dirs) lastTombstone(j Job) (tombstone, bool) {
-	all, _ := os.ReadFile(filepath.Join(d.DataDir, tombstoneFile)) // it exists after the first deletion
+	all, _ := os.ReadFile(filepath.Join(d.DataDir, tombstoneFile)) // missing until the first deletion
 	mark := fmt.Appendf(nil, `"job":%d,`, j.Number)
 	for _, line := range slices.Backward(bytes.Split(all, []byte("\n"))) {
 		var t tombstone
@@ -110,7 +111,7 @@ func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
 	return gone, ran || ranInThisGeneration
 }
 
-// Stripped reports whether a directory has lost the files with which it was made, so that no job can start in it.
+// Stripped reports whether a directory's inputs were deleted, so that no job can start in it.
 func (d *Dirs) Stripped(j Job) bool { return !readOrigin(d.Path(j)).Stripped.IsZero() }
 
 func dateOf(t time.Time) string { return t.UTC().Format("2006-01-02 at 15:04 UTC") }

@@ -38,7 +38,7 @@ func (b withMountPoints) provenanceOf(path string, s stamp) provenance {
 
 // HiddenError means that a volume would hide results that a job has requested with --from or --resume.
 type HiddenError struct {
-	Source     string // as in model.Layer
+	Source     string // the job that produced the results
 	MountPoint string
 }
 
@@ -58,13 +58,13 @@ func hidingPoint(points []string, file string) string {
 	return ""
 }
 
-// isSeeded reports whether a volume takes the place of an entry of another job's results.
+// isSeeded reports whether an inherited result is replaced by a volume; see Job.Seeded.
 func (p *plan) isSeeded(e bundle.Entry) bool {
 	return slices.ContainsFunc(p.job.Seeded, func(point string) bool { return bundle.Within(string(e.Path), point) })
 }
 
-// noteHidden records whether a volume would hide an entry of another job's results. A job that has
-// already run continues with the warning of HiddenFiles instead.
+// noteHidden sets p.hidden if a volume would hide an inherited result. Later attempts do not fail
+// for this; they only get a warning from HiddenFiles.
 func (p *plan) noteHidden(source string, e bundle.Entry) {
 	if e.Type == bundle.Dir || p.job.Attempt > 0 {
 		return
@@ -86,7 +86,7 @@ func HiddenFiles(ctx context.Context, dir string, points []string) (warnings []s
 	return warnings
 }
 
-// hiddenSearch is the visitor of HiddenFiles.
+// hiddenSearch is a visitor that finds the first file under a mount point.
 type hiddenSearch struct {
 	points []string
 	found  string

@@ -27,8 +27,8 @@ const (
 
 // node is an entry that walk has found. It is valid during the call that receives it.
 type node struct {
-	path   string // below the root, with slashes
-	parent int    // a file descriptor
+	path   string // slash-separated, relative to the walk's root
+	parent int    // file descriptor of the parent directory
 	name   string
 	stat   unix.Stat_t
 }
@@ -37,7 +37,7 @@ func (n *node) isDir() bool { return n.stat.Mode&unix.S_IFMT == unix.S_IFDIR }
 
 // visitor receives the entries of walk.
 type visitor interface {
-	// enter reports whether to visit the contents of a directory. leave follows them.
+	// enter reports whether to visit a directory's contents. If so, leave is called after them.
 	enter(n *node) (descend bool, err error)
 	leave(n *node) error
 }
@@ -51,7 +51,7 @@ func walk(ctx context.Context, dir string, v visitor) error {
 	return walkOpen(ctx, fd, "", v)
 }
 
-// walkOpen closes fd.
+// walkOpen visits the entries of the open directory fd, and closes it.
 func walkOpen(ctx context.Context, fd int, prefix string, v visitor) error {
 	f := os.NewFile(uintptr(fd), prefix)
 	defer func() { _ = f.Close() }()
@@ -96,7 +96,7 @@ func visit(ctx context.Context, n *node, v visitor) error {
 	return v.leave(n)
 }
 
-// failure returns the error of a system call, or nil if the entry has vanished.
+// failure adds the node's path to a system call error. It returns nil if the entry has vanished.
 func (n *node) failure(op string, err error) error {
 	if isGone(err) {
 		return nil
@@ -104,7 +104,8 @@ func (n *node) failure(op string, err error) error {
 	return &fs.PathError{Op: op, Path: n.path, Err: err}
 }
 
-// isGone reports whether an entry no longer exists, or has become a link or a file.
+// isGone reports whether err means that a path was deleted, or replaced by a symlink or
+// non-directory.
 func isGone(err error) bool {
 	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP)
 }
@@ -146,7 +147,7 @@ func asUser[T any](ctx context.Context, dir string, produce func(ctx context.Con
 		batches := make(chan []T, 1)
 		defer func() {
 			cancel()
-			for range batches { // until the goroutine has ended
+			for range batches { // drain until the goroutine exits
 			}
 		}()
 		go func() {
