@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// tick is more than a step of the clock that gives files their times: 10 ms on Linux, 16 ms on Windows. An edit
-	// that is a tick later than the listing changes the stamp, so reading begins only then. No clocks are compared,
-	// because that of a file server can be wrong.
+	// tick exceeds the resolution of file timestamps: 10 ms on Linux, 16 ms on Windows. Reading
+	// starts one tick after the listing, so that any further edit changes the file's stamp. Waiting
+	// avoids relying on a file server's clock, which can be wrong.
 	tick = 20 * time.Millisecond
-	// coarseTick is the same for file systems that keep only seconds, or even seconds as FAT does. It is too long
-	// to wait for, so files of this age are read again the next time.
+	// coarseTick exceeds the resolution of file systems with one- or two-second timestamps, such as
+	// FAT. That is too long to wait, so newer files are left out of the index and reread next time.
 	coarseTick = 3 * time.Second
-	// indexAge is the time after its last change for which the index of another directory is kept.
+	// indexAge is how long another project's index is retained after its last update.
 	indexAge = 30 * 24 * time.Hour
 
 	indexSuffix = worktree.CacheSuffix
@@ -30,7 +30,8 @@ const (
 	sumSize     = sha256.Size
 )
 
-// index maps the key of a piece to its name. The file has a header, these pairs, and the SHA-256 of both.
+// index maps each piece's key to its checksum. On disk, it consists of a header, the pairs, and a
+// SHA-256 of both.
 type index map[bundle.Sum]bundle.Sum
 
 // key identifies the content of a piece without reading it.
@@ -46,7 +47,7 @@ func (p *piece) key() bundle.Sum {
 	return bundle.Sum(h.Sum(nil))
 }
 
-// isRacy reports whether an edit after now could leave the key as it is.
+// isRacy reports whether coarse timestamps could let a later edit leave the piece's key unchanged.
 func (p *piece) isRacy(now time.Time) bool {
 	for _, e := range p.files {
 		for _, at := range [...]int64{e.Modified, e.Changed} {
@@ -58,7 +59,7 @@ func (p *piece) isRacy(now time.Time) bool {
 	return false
 }
 
-// UserIndexDir returns the directory for the indexes of this user, or "" without a cache directory.
+// UserIndexDir returns the current user's index directory, or "" if there is no cache directory.
 func UserIndexDir() string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -67,7 +68,7 @@ func UserIndexDir() string {
 	return filepath.Join(cache, "rc", "index")
 }
 
-// indexFile returns the name of the index of a tree, or "" if there is no directory for indexes.
+// indexFile returns the path of a tree's index, or "" if indexDir is empty.
 func indexFile(indexDir, tree string) string {
 	if indexDir == "" {
 		return ""
@@ -77,7 +78,7 @@ func indexFile(indexDir, tree string) string {
 
 // readIndex returns an empty index if the file is missing or damaged.
 func readIndex(file string) index {
-	data, _ := os.ReadFile(file) // what is missing fails the check
+	data, _ := os.ReadFile(file) // missing data fails the checksum test
 	return decodeIndex(data)
 }
 
@@ -102,8 +103,9 @@ func (x index) encode() []byte {
 	return append(data, sum[:]...)
 }
 
-// replace stores x in a file that had old. Of several processes the last one wins, and its pairs are true for
-// all. A failure only costs time, so it reports none and does not wait for the disk.
+// replace writes x to file if it differs from old. Concurrent writers are safe, because any of
+// their indexes is valid. Losing an index only costs time, so replace ignores errors and does not
+// sync.
 func (x index) replace(file string, old index) {
 	dir := filepath.Dir(file)
 	if file == "" || maps.Equal(x, old) || os.MkdirAll(dir, 0o700) != nil {
@@ -117,13 +119,13 @@ func (x index) replace(file string, old index) {
 	if f.Close() != nil || err != nil || os.Rename(f.Name(), file) != nil {
 		_ = os.Remove(f.Name())
 	}
-	if len(old) == 0 { // the directory has grown
+	if len(old) == 0 { // clean up only when adding a new index
 		removeOldIndexes(dir)
 	}
 }
 
 func removeOldIndexes(dir string) {
-	found, _ := os.ReadDir(dir) // they stay until the next time
+	found, _ := os.ReadDir(dir) // cleanup is best effort
 	for _, f := range found {
 		if info, err := f.Info(); err == nil && strings.HasSuffix(f.Name(), indexSuffix) && time.Since(info.ModTime()) > indexAge {
 			_ = os.Remove(filepath.Join(dir, f.Name()))

@@ -23,7 +23,7 @@ const (
 // piece describes one data object: either whole small files, or a chunk of one large file.
 type piece struct {
 	files        []*worktree.Entry
-	offset, size int64 // offset is in the large file
+	offset, size int64 // offset is nonzero only within a large file
 }
 
 // dataPieces divides the file contents into data objects.

@@ -105,7 +105,7 @@ func (l *Listing) listWriter() func([]bundle.Entry, int64) {
 		object := bundle.EncodeList(entries)
 		deflated.Reset()
 		deflater.Reset(&deflated)
-		_, _ = deflater.Write(object) // a buffer has no errors
+		_, _ = deflater.Write(object) // writing to a buffer cannot fail
 		_ = deflater.Close()
 		end += len(entries)
 		l.lists = append(l.lists, packedList{bundle.Ref{Sum: bundle.SumOf(object), Size: int64(len(object))}, end, slices.Clone(deflated.Bytes())})

@@ -40,7 +40,7 @@ type Options struct {
 	// IndexDir stores the checksum indexes of all projects, and is created if needed. If it is
 	// empty, every file is read.
 	IndexDir string
-	// List replaces worktree.List.
+	// List selects the files. It defaults to worktree.List.
 	List func(ctx context.Context, dir string) (*worktree.Tree, error)
 	// Check is called with the file count and total size before any file is read. An error aborts
 	// Tree.
