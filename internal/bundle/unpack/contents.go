@@ -10,13 +10,14 @@ import (
 	"rcd/internal/bundle"
 )
 
-// contents reads the data of a bundle from its start to its end. It opens no object that is skipped as a whole.
+// contents reads a bundle's data objects as one forward-only stream. It never opens an object that
+// is skipped entirely.
 type contents struct {
 	source  Source
-	objects []bundle.Ref  // those after object
-	object  io.ReadCloser // nil: none is open
+	objects []bundle.Ref  // objects not yet opened or skipped
+	object  io.ReadCloser // the open object, or nil
 	left    int64         // the unread bytes of object
-	offset  int64         // of the next byte of object, or else of objects, in all data
+	offset  int64         // stream offset of the next unread byte
 	wanted  int64         // the offset at which copyTo continues; never below offset
 
 	buffer *bufio.Reader // reads ahead in object
@@ -30,7 +31,7 @@ const (
 
 func (c *contents) close() {
 	if c.object != nil {
-		_ = c.object.Close() // it was only read
+		_ = c.object.Close() // read-only, so no data can be lost
 	}
 	c.offset += c.left
 	c.object, c.left = nil, 0
@@ -57,7 +58,7 @@ func (c *contents) copyTo(ctx context.Context, w io.Writer, size int64, progress
 	return nil
 }
 
-// seek opens the object with the wanted byte, and discards the bytes before that.
+// seek advances the stream to c.wanted, opening another object if necessary.
 func (c *contents) seek(ctx context.Context) error {
 	if c.wanted >= c.offset+c.left {
 		c.close()

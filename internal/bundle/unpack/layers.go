@@ -23,7 +23,7 @@ type Layer struct {
 	// Path is the destination of the layer's root, or of Only if that is set. It is clean, relative
 	// and slash-separated. It defaults to the target directory, or to the base name of Only.
 	Path string
-	// Skip, if set, reports whether to omit a file or symlink. It receives the destination path.
+	// Skip, if set, reports whether to omit an entry. It receives the destination path.
 	Skip func(bundle.Entry) bool
 	// Written, if set, is called for each entry created, and Hidden for each entry that a later
 	// layer overrides. Both receive the destination path. A directory that occurs in several layers
@@ -31,7 +31,7 @@ type Layer struct {
 	Written, Hidden func(bundle.Entry)
 }
 
-// Layers is like Tree for a stack of layers, where later layers take precedence. It extracts the
+// Layers extracts a stack of layers into dir, with later layers taking precedence. It extracts the
 // last layer first, so it never overwrites a file. Existing files in dir take precedence over all
 // layers.
 func Layers(ctx context.Context, layers []Layer, dir string, options Options) error {

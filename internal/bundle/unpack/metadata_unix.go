@@ -38,7 +38,8 @@ func (w *writer) createRaw(parent *os.Root, name string) (fd int, _ error) {
 	return fd, err
 }
 
-// writeSmallFile is writeFile without an os.File, whose setup takes a tenth of the time for a small file.
+// writeSmallFile writes a file through a raw descriptor, because setting up an os.File would take a
+// tenth of the time for a small file.
 func (w *writer) writeSmallFile(ctx context.Context, parent *os.Root, name string, e bundle.Entry, data *contents) error {
 	fd, err := w.createRaw(parent, name)
 	if err != nil {

@@ -17,7 +17,7 @@ var errNoParent = errors.New("is not a directory")
 // them.
 type parents struct {
 	open  []*os.Root // the root of the tree first
-	names []string   // of open[1:]
+	names []string   // base names of open[1:]
 
 	latest     *os.Root // the directory last passed to descriptor
 	latestFile *os.File // latest, opened as a file

@@ -16,28 +16,28 @@ import (
 	"rcd/internal/bundle"
 )
 
-// Source opens an object, whose hash it has checked. From an *os.File, Linux copies the data in the
-// kernel, and clones it where the file system can. Tree opens lists once, and data once for each
-// occurrence in the manifest and each writer that needs it.
+// Source opens an object whose hash has been verified. If it returns an *os.File, Linux can copy or
+// clone the data in the kernel. Tree opens each list once, but may open a data object once per
+// occurrence in the manifest and per writer.
 type Source func(ctx context.Context, ref bundle.Ref) (io.ReadCloser, error)
 
 // Owner is a user and a group.
 type Owner struct{ UID, GID int }
 
-// Options are the options of Tree. The zero value is valid.
+// Options configures extraction. The zero value is valid.
 type Options struct {
-	Owner *Owner // of all entries; nil: the user of this process
-	// Progress, if set, is called after each write with the number of its bytes. An error stops Tree.
-	// It is never called concurrently.
+	Owner *Owner // owner of the created entries; nil means the current user
+	// Progress, if set, is called with the size of each write. An error stops the extraction. Calls
+	// are serialized.
 	Progress func(bytes int64) error
 	// Writers is the number of files that may be written at once. Above 1, a Source is called concurrently, and
 	// not in the order of the manifest.
 	Writers int
 }
 
-// Tree creates the entries of a bundle in dir, with their modes and times. dir must exist, and its own
-// mode and owner do not change. Nothing is synced, and after an error a part of the entries remains.
-// The error wraps that of source, bundle.ErrInvalid, or fs.ErrExist if dir has one of the entries.
+// Tree extracts a bundle into dir, restoring modes and times. dir must exist, and keeps its own
+// mode and owner. Tree does not sync, or clean up after an error. Errors can come from source, or
+// wrap bundle.ErrInvalid, or fs.ErrExist if an entry already exists.
 func Tree(ctx context.Context, manifest bundle.Manifest, source Source, dir string, options Options) error {
 	w, err := newWriter(dir, options)
 	if err != nil {
@@ -102,8 +102,8 @@ func allEntries(ctx context.Context, part Part) iter.Seq2[Located, error] {
 	}
 }
 
-// Size estimates the bytes that the entries of a layer need on a disk with blocks of that size, and returns their
-// number. It reads only the lists.
+// Size returns a layer's estimated disk usage for the given block size, and its entry count. It
+// reads only the file lists.
 func (l Layer) Size(ctx context.Context, block int64) (bytes, entries int64, err error) {
 	for e, err := range l.Entries(ctx) {
 		if err != nil {
@@ -134,7 +134,7 @@ func readList(ctx context.Context, source Source, ref bundle.Ref) ([]bundle.Entr
 	return bundle.DecodeList(object)
 }
 
-// entryError names the entry instead of the path in the error, which is incomplete or temporary.
+// entryError adds the entry's path to err, replacing any partial or temporary path in it.
 func entryError(e bundle.Entry, err error) error {
 	if inner, ok := err.(*fs.PathError); ok {
 		err = inner.Err
@@ -148,10 +148,10 @@ type writer struct {
 	root    *os.Root
 	parents parents
 	dirs    []bundle.Entry   // the directories for finishDirs
-	newest  map[string]int64 // by the path of a directory: the latest time of the entries below it
+	newest  map[string]int64 // for each directory, the latest mtime of its descendants
 }
 
-// newWriter opens a directory. The caller closes the parents of the writer.
+// newWriter returns a writer for dir. The caller must close it with parents.closeFrom(0).
 func newWriter(dir string, options Options) (*writer, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -168,8 +168,9 @@ func newWriter(dir string, options Options) (*writer, error) {
 	return &writer{Options: options, root: root, parents: parents{open: []*os.Root{root}}}, nil
 }
 
-// recordTime adds an entry to newest. The directories of a submit have no time. With that of their creation, they
-// would look newer than all that an earlier attempt has written.
+// recordTime updates w.newest for an entry's ancestors. Submitted directories carry no mtime, so
+// they take their newest descendant's. Using the extraction time would make them look newer than
+// everything an earlier attempt wrote.
 func (w *writer) recordTime(e bundle.Entry) {
 	if w.newest == nil {
 		w.newest = map[string]int64{}
