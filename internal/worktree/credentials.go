@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// maxNamed limits the credentials that one note names.
+// maxNamed limits how many credential paths a note lists.
 const maxNamed = 20
 
 // secrecy states when a file may be sent. A higher value is stricter.
@@ -19,13 +19,13 @@ type secrecy uint8
 
 const (
 	ordinary   secrecy = iota
-	settings           // always, because the program may read it; named unless git tracks it or .rcignore adds it
-	credential         // only if git tracks it or .rcignore adds it
-	ownLogin           // never
+	settings           // sent, but with a warning unless Git tracks it or .rcignore includes it
+	credential         // sent only if Git tracks it or .rcignore includes it
+	ownLogin           // rc's own credentials, which are never sent
 )
 
-// usualPlaces are the ends of the paths at which programs keep credentials. They apply at any depth, because a
-// tree can contain a copy of a home directory. A slash at the end marks a directory.
+// usualPlaces lists the path suffixes where programs store credentials. They match at any depth,
+// because a tree can contain a copy of a home directory. A trailing slash marks a directory.
 var usualPlaces = map[secrecy][]string{
 	credential: {
 		".ssh/", "id_rsa", "id_dsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk",
@@ -57,8 +57,8 @@ func isSignIn(name string) bool {
 	return matches
 }
 
-// originalOf returns the path of the file that a temporary file of package durable or an editor's
-// backup is a copy of. It returns other paths unchanged.
+// originalOf maps an editor backup, or a temporary file from package durable, to the original
+// file's path. It returns other paths unchanged.
 func originalOf(file string) string {
 	dir, name := path.Split(file)
 	ext := path.Ext(name)
@@ -78,16 +78,16 @@ func originalOf(file string) string {
 // credentials only in the home directory.
 var settingsFiles = []string{".env", ".env.local", ".npmrc"}
 
-// movedDirs are the variables that replace the start of a usual place.
+// movedDirs maps environment variables to the usualPlaces prefixes that they relocate.
 var movedDirs = map[string]string{
 	"XDG_CONFIG_HOME": ".config/", "XDG_CACHE_HOME": ".cache/", "XDG_DATA_HOME": ".local/share/",
 	"HF_HOME": ".cache/huggingface/", "DOCKER_CONFIG": ".docker/", "CARGO_HOME": ".cargo/",
 }
 
-// fileVariables name files with credentials.
+// fileVariables lists environment variables that point to credential files.
 var fileVariables = []string{"AWS_SHARED_CREDENTIALS_FILE", "GOOGLE_APPLICATION_CREDENTIALS", "HF_TOKEN_PATH", "KUBECONFIG", "NETRC"}
 
-// UsuallySecret reports whether files with this path, which has slashes, usually contain credentials.
+// UsuallySecret reports whether a file at this slash-separated path usually contains credentials.
 func UsuallySecret(name string) bool {
 	if base := path.Base(name); slices.Contains(settingsFiles, base) || strings.HasPrefix(base, ".env") || strings.HasSuffix(base, ".env") {
 		return true
@@ -99,19 +99,20 @@ func UsuallySecret(name string) bool {
 
 // place is a file or a directory with credentials.
 type place struct {
-	path    string // with slashes
-	whole   bool   // path is absolute, and not only the end of a path
+	path    string // slash-separated
+	whole   bool   // path is absolute, rather than a suffix
 	isDir   bool
 	secrecy secrecy
 }
 
-// places recognizes credentials. It opens no file.
+// places recognizes credential files without reading them.
 type places struct {
-	byName map[string][]place // by the last element of the path
-	logins []os.FileInfo      // to find them under another name, such as a hard link
+	byName map[string][]place // keyed by base name
+	logins []os.FileInfo      // rc's login files, to recognize hard links to them
 }
 
-// findPlaces returns the usual places, and those to which the links and the variables of the user lead.
+// findPlaces returns the standard credential locations, plus those that the user's symlinks and
+// environment variables point to.
 func findPlaces() *places {
 	p := &places{byName: map[string][]place{}}
 	home, _ := os.UserHomeDir() // "" without a home directory
@@ -140,8 +141,8 @@ func findPlaces() *places {
 	return p
 }
 
-// LoginMatcher returns a function that reports whether rc reads its configuration or credentials from
-// a path, which is absolute and without links. The file need not exist.
+// LoginMatcher returns a function that reports whether rc reads its configuration or credentials
+// from a path. The path must be absolute with symlinks resolved, but need not exist.
 func LoginMatcher() func(full string) bool {
 	p := &places{byName: map[string][]place{}}
 	p.addLogins()
@@ -160,7 +161,8 @@ func (p *places) addLogins() {
 	for _, name := range []string{"credentials.json", "admin-key.json"} {
 		p.addResolved(os.Getenv("RCD_DATA"), name, false, ownLogin)
 	}
-	// These are the paths of package login, which is in a higher layer. Its tests compare them.
+	// These paths duplicate those in package login, which this package cannot import. That
+	// package's tests check that they match.
 	configs := []string{os.Getenv("RC_CONFIG")}
 	if dir, err := os.UserConfigDir(); err == nil {
 		configs = append(configs, filepath.Join(dir, "rc", "config.yaml"))
@@ -187,7 +189,8 @@ func (p *places) add(at place) {
 	p.byName[name] = append(p.byName[name], at)
 }
 
-// addResolved adds what a name in dir leads to, if it exists. dir can be "" for none.
+// addResolved adds dir/name with symlinks resolved. It does nothing if dir is empty or the path
+// does not exist.
 func (p *places) addResolved(dir, name string, isDir bool, kind secrecy) {
 	if dir == "" {
 		return
@@ -205,7 +208,7 @@ func (p *places) addResolved(dir, name string, isDir bool, kind secrecy) {
 	}
 }
 
-// secrecyOf returns the secrecy of a file or a directory by its path, which is absolute and without links.
+// secrecyOf classifies a path, which must be absolute with symlinks resolved.
 func (p *places) secrecyOf(full string, isDir bool) secrecy {
 	full = filepath.ToSlash(full)
 	if !isDir && (isSignIn(path.Base(full)) || p.lookUp(originalOf(full), false) == ownLogin) {
@@ -214,7 +217,7 @@ func (p *places) secrecyOf(full string, isDir bool) secrecy {
 	return p.lookUp(full, isDir)
 }
 
-// mayBeSecret reports whether a file of the tree, which need not exist, is in a place for credentials.
+// mayBeSecret reports whether a path in the tree is in a credential location. It need not exist.
 func (t *Tree) mayBeSecret(name string) bool {
 	secret := t.places.secrecyOf(t.full(name), false) != ordinary
 	for !secret && name != "." {
@@ -224,7 +227,7 @@ func (t *Tree) mayBeSecret(name string) bool {
 	return secret
 }
 
-// lookUp returns the strictest secrecy of the places that match a path with slashes.
+// lookUp returns the strictest secrecy among the places that match a slash-separated path.
 func (p *places) lookUp(full string, isDir bool) secrecy {
 	kind := ordinary
 	for _, at := range p.byName[path.Base(full)] {
@@ -237,7 +240,7 @@ func (p *places) lookUp(full string, isDir bool) secrecy {
 	return kind
 }
 
-// isLogin reports whether a file with a stamp is a login of rc, whatever its name.
+// isLogin reports whether a file is one of rc's login files, even under another name.
 func (p *places) isLogin(full string, stamp Stamp) bool {
 	return slices.ContainsFunc(p.logins, func(login os.FileInfo) bool {
 		if login.Size() != stamp.Size {
@@ -256,7 +259,8 @@ func (w *walker) withholdCredentials(c *child, s scope) scope {
 	if c.Mode.IsRegular() && w.places.isLogin(full, c.Stamp) {
 		s.secrecy = ownLogin
 	}
-	// "/*" and "!src/" only choose a directory, and do not ask for the credentials in it.
+	// The rules "/*" and "!src/" select a directory, but do not opt in to sending credentials
+	// inside it.
 	restoresCredential := c.verdict == restored && s.secrecy != ordinary
 	s.requested = s.requested || c.verdict == added || restoresCredential
 	allowed := s.requested || c.tracked
@@ -264,7 +268,7 @@ func (w *walker) withholdCredentials(c *child, s scope) scope {
 	case s.secrecy == ordinary, s.secrecy != ownLogin && allowed, !c.selected:
 		return s
 	case c.Mode.IsDir() && (s.secrecy == ownLogin || s.rcignore.leadsInto(c.Path)):
-		return s // each of its files is decided and named
+		return s // descend, to check and report each file separately
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -277,7 +281,8 @@ func (w *walker) withholdCredentials(c *child, s scope) scope {
 	return s
 }
 
-// credentialNotes returns the notes that name the credentials which are left out, and the files of settings which are not.
+// credentialNotes returns warnings about excluded credentials, and about uploaded settings files
+// that may contain secrets.
 func (t *Tree) credentialNotes() (notes []string) {
 	if names := t.withheld[credential]; len(names) > 0 {
 		notes = append(notes, fmt.Sprintf("excluded credentials: %s; to send one, add the line !PATH to .rcignore", nameList(names)))

@@ -204,7 +204,7 @@ func (r *repository) stopChecker() error {
 	if r.checker == nil {
 		return nil
 	}
-	_ = r.request.Close() // Wait reports what matters
+	_ = r.request.Close() // Wait reports any failure
 	err := r.checker.Wait()
 	r.checker = nil
 	return gitError(err, &r.stderr)
@@ -237,7 +237,7 @@ func indexMentions(top, file string) bool {
 			dir = filepath.Join(top, dir)
 		}
 	}
-	index, _ := os.ReadFile(filepath.Join(dir, "index")) // a new repository has none
+	index, _ := os.ReadFile(filepath.Join(dir, "index")) // a new repository has no index
 	name, err := filepath.Rel(top, file)
 	return err == nil && bytes.Contains(bytes.ToLower(index), bytes.ToLower([]byte(filepath.ToSlash(name)+"\x00")))
 }

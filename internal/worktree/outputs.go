@@ -72,7 +72,7 @@ func isEmpty(name string) bool {
 	if err != nil {
 		return false
 	}
-	defer func() { _ = dir.Close() }() // it was only read
+	defer func() { _ = dir.Close() }() // read-only, so no data can be lost
 	_, err = dir.Readdirnames(1)
 	return errors.Is(err, io.EOF)
 }

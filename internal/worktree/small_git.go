@@ -19,27 +19,29 @@ import (
 )
 
 const (
-	// maxCommits limits the history, to about 5 MB. Beyond it, the repository has only HEAD.
+	// maxCommits limits the uploaded history to about 5 MB. A longer history is reduced to HEAD.
 	maxCommits = 20_000
-	// maxBlob limits the committed version of an edited file. Without it, git diff fails for that file.
+	// maxBlob is the size limit for uploading an edited file's committed version. For larger files,
+	// git diff fails in the job.
 	maxBlob = 10 << 20
 )
 
-// smallGit collects a repository that gives true answers about the commit and the edits of a tree. After an
-// error of git, its other methods do nothing.
+// smallGit builds a minimal .git directory, so that Git reports the correct commit and uncommitted
+// changes inside a job. After the first error, which is stored in err, run does nothing.
 type smallGit struct {
 	ctx     context.Context
 	tree    *Tree
-	top     string            // of the real repository
-	temp    string            // a directory
-	files   map[string][]byte // below .git
+	top     string            // root of the real repository
+	temp    string            // scratch directory
+	files   map[string][]byte // generated files, by path relative to .git
 	objects []string
 	ignored func() map[string]bool // listIgnored, cached
 	err     error
 }
 
-// AddGit adds a .git without remotes, hooks and unchanged contents, unless the tree has one, has no commit, or
-// .rcignore leaves it out. It changes nothing in the real repository. Call it after all changes of Entries.
+// AddGit adds a minimal .git to the tree, omitting remotes, hooks and the blobs of unchanged files.
+// It does nothing if the tree already includes .git, has no commit, or excludes .git in .rcignore.
+// It never modifies the real repository. Call it once Entries is final.
 func (t *Tree) AddGit(ctx context.Context) error {
 	at, found := slices.BinarySearchFunc(t.Entries, gitDir, func(e Entry, name string) int { return comparePaths(e.Path, name) })
 	if found || t.Commit == "" || t.Excludes(gitDir, true) {
@@ -75,7 +77,7 @@ func (t *Tree) AddGit(ctx context.Context) error {
 	return nil
 }
 
-// Project returns a text that is the same for all work trees of the tree's directory.
+// Project returns an identifier for the project that is the same in all of its Git worktrees.
 func (t *Tree) Project(ctx context.Context) string {
 	common, err := runGit(ctx, t.Dir, "rev-parse", "--git-common-dir")
 	if common = strings.TrimSpace(common); !filepath.IsAbs(common) {
@@ -94,10 +96,11 @@ func comparePaths(a, b string) int {
 	return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/"))
 }
 
-// wayUp returns the path from the tree to the top of its repository.
+// wayUp returns the relative path from the tree to its repository root, such as "../../".
 func (t *Tree) wayUp() string { return strings.Repeat("../", strings.Count(join(t.prefix, ""), "/")) }
 
-// run runs git with an input, and with a copy of the index.
+// run runs git against the temporary index with input on stdin, and returns its stdout. It records
+// a failure in g.err.
 func (g *smallGit) run(input string, args ...string) string {
 	if g.err != nil {
 		return ""
@@ -115,7 +118,7 @@ func (g *smallGit) run(input string, args ...string) string {
 	return string(out)
 }
 
-// find returns the output of a command that fails if it has no answer.
+// find returns the trimmed output of a git query. It ignores failure, which means "not found".
 func (g *smallGit) find(args ...string) string {
 	out, _ := runGit(g.ctx, g.top, args...)
 	return strings.TrimSpace(out)
@@ -145,7 +148,8 @@ func (g *smallGit) addHistory() {
 			tags, forks = append(tags, ref), append(append(forks, ref), ends...)
 		}
 	}
-	// Each branch that was merged after a tag must lead to an ancestor of the tag, or git would count that too.
+	// Extend the history until every branch merged after a tag reaches an ancestor of that tag.
+	// Otherwise git describe would count too many commits.
 	var since []string
 	if base := g.find(append([]string{"merge-base", "--octopus"}, forks...)...); base != "" {
 		since = []string{"^" + base}
@@ -166,7 +170,7 @@ func (g *smallGit) addHistory() {
 		roots := g.find(append([]string{"rev-list", "--max-parents=0", head}, since...)...)
 		g.addOldestTrees(append(strings.Fields(roots), ends...))
 	}
-	shallow, _ := os.ReadFile(g.ownFile("shallow")) // most repositories have none
+	shallow, _ := os.ReadFile(g.ownFile("shallow")) // exists only in shallow clones
 	if ends = append(ends, strings.Fields(string(shallow))...); len(ends) > 0 {
 		g.files["shallow"] = []byte(strings.Join(ends, "\n") + "\n")
 	}
@@ -186,7 +190,7 @@ func (g *smallGit) addOldestTrees(commits []string) {
 	g.objects = append(g.objects, strings.Fields(string(trees))...)
 }
 
-// commits returns those from HEAD back to a limit, and their other parents.
+// commits returns the commits from HEAD back to limit, and the boundary commits just beyond them.
 func (g *smallGit) commits(limit ...string) (commits, ends []string) {
 	args := append([]string{"rev-list", "--boundary", fmt.Sprint("--max-count=", maxCommits+1), g.tree.Commit}, limit...)
 	for id := range strings.FieldsSeq(g.run("", args...)) {
@@ -199,7 +203,8 @@ func (g *smallGit) commits(limit ...string) (commits, ends []string) {
 	return commits, ends
 }
 
-// addIndex adds HEAD's trees, an index with the times of the unchanged files, and the committed version of the others.
+// addIndex adds HEAD's trees, an index with the timestamps of unchanged files, and the committed
+// versions of changed files.
 func (g *smallGit) addIndex() {
 	differs := g.prepareIndex()
 	sent := make(map[string]bool, len(g.tree.Entries))
@@ -252,13 +257,13 @@ func (g *smallGit) addBlobs(list string) {
 	g.addPack("git-blobs", small)
 }
 
-// leavesOut reports whether the tree would lack a committed file even if that existed.
+// leavesOut reports whether a committed file is excluded from the upload, rather than just deleted.
 func (g *smallGit) leavesOut(tracked string) bool {
 	name, inside := strings.CutPrefix(tracked, join(g.tree.prefix, ""))
 	if !inside || g.tree.isRemoved(name) || g.tree.Excludes(name, false) {
 		return true
 	}
-	_, err := os.Lstat(g.tree.full(name)) // it remains after git rm --cached
+	_, err := os.Lstat(g.tree.full(name)) // the file still exists after git rm --cached
 	return err == nil || g.ignored()[tracked]
 }
 
@@ -284,7 +289,7 @@ func (g *smallGit) addFile(name, from string) {
 }
 
 func (g *smallGit) addSettings() {
-	// The files have other inodes and owners on the host.
+	// Make Git ignore inodes, owners and ctimes, which differ on the host.
 	config := fmt.Sprintf("[gc]\nauto = 0\n[core]\nbare = false\ncheckStat = minimal\ntrustctime = false\nabbrev = %d\nfilemode = %s\n",
 		len(g.find("rev-parse", "--short", g.tree.Commit)), cmp.Or(g.find("config", "--bool", "core.filemode"), "true"))
 	config += "autocrlf = " + cmp.Or(g.find("config", "core.autocrlf"), "false") + "\n"
@@ -297,7 +302,8 @@ func (g *smallGit) addSettings() {
 		config += "repositoryformatversion = 0\n"
 	}
 	g.files["config"] = []byte(config)
-	// The job lacks the user's own patterns, and those above the tree.
+	// List the ignored paths explicitly, because the job does not receive the user's global ignore
+	// rules or those from above the tree.
 	exclude, last := []byte("__pycache__/\n.venv\n"), "/"
 	for _, e := range g.tree.Entries {
 		if e.Ignored && !strings.HasPrefix(e.Path, last) {
@@ -310,7 +316,8 @@ func (g *smallGit) addSettings() {
 	g.files["info/exclude"] = exclude
 }
 
-// entries returns the files with their directories. They are newer than all tracked files, so that git trusts the index.
+// entries returns the generated files and their directories as tree entries. The files are dated
+// after all tracked files, so that Git trusts the index.
 func (g *smallGit) entries() []Entry {
 	var newest int64
 	for _, e := range g.tree.Entries {

@@ -76,8 +76,8 @@ func (g *smallGit) isRacy(differs map[string]bool) bool {
 	})
 }
 
-// restoreIndex is prepareIndex with the cached index. It fails if a file has new timestamps but the
-// committed contents, because the index then needs a refresh.
+// restoreIndex restores the cached index and returns the paths of the changed files. It fails if a
+// file has new timestamps but the committed contents, because the index then needs a refresh.
 func (g *smallGit) restoreIndex(key string) (differs map[string]bool, ok bool) {
 	index, found := g.tree.ReadCache("git-index", key)
 	if !found || os.WriteFile(g.indexFile(), index, 0o600) != nil {

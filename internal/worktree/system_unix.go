@@ -54,7 +54,7 @@ func readAt(name string, buf []byte, offset int64) (Stamp, error) {
 	if err != nil {
 		return Stamp{}, err
 	}
-	defer func() { _ = unix.Close(fd) }() // it was only read
+	defer func() { _ = unix.Close(fd) }() // read-only, so no data can be lost
 	for n := 0; len(buf) > 0; buf, offset = buf[n:], offset+int64(n) {
 		err = uninterrupted(func() (err error) {
 			n, err = unix.Pread(fd, buf, offset)

@@ -38,7 +38,7 @@ func readAt(name string, buf []byte, offset int64) (Stamp, error) {
 	if err != nil {
 		return Stamp{}, err
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // read-only, so no data can be lost
 	_, readErr := f.ReadAt(buf, offset)
 	info, err := f.Stat()
 	if err != nil {

@@ -15,23 +15,23 @@ import (
 	"rcd/internal/textfile"
 )
 
-// maxNotes limits the notes about one tree.
+// maxNotes limits the number of per-file warnings for a tree.
 const maxNotes = 10
 
 // Entry is a regular file, a directory or a link.
 type Entry struct {
-	Path   string      // below the tree, with slashes
+	Path   string      // slash-separated, relative to the tree
 	Mode   fs.FileMode // type and permissions
-	Target string      // of a link, with slashes
-	Stamp              // of a file; a directory has only Modified
+	Target string      // slash-separated symlink target
+	Stamp              // for a directory, only Modified is set
 
-	Tracked, Ignored bool // by git
-	// Mirrored: only ListWith or AddGit has added the entry.
+	Tracked, Ignored bool // according to Git
+	// Mirrored means that the entry is included only because of --mirror, by ListWith or AddGit.
 	Mirrored bool
-	// NotBefore is the time that the copy of a file gets if Modified is earlier. The caller can set it.
+	// NotBefore is a lower bound for the uploaded file's mtime. The caller may set it.
 	NotBefore int64
 
-	data string // of a file that is not on the disk
+	data string // contents of a file that AddGit generated in memory
 }
 
 // LinkNote returns the line in Tree.Notes for a link whose target is not sent.
@@ -39,29 +39,30 @@ func (e *Entry) LinkNote() string {
 	return fmt.Sprintf("%q is a link to %q, which is not copied", e.Path, e.Target)
 }
 
-// Stamp is what the file system reports about the content of a file. Each edit changes it, except within the
-// precision of the times.
+// Stamp is the metadata used to detect changes to a file. Every edit changes it, subject to the
+// file system's timestamp resolution.
 type Stamp struct {
 	Size int64
-	// Modified and Changed are the mtime and the ctime in Unix nanoseconds. Windows has only the first for both.
+	// Modified and Changed are the mtime and ctime in Unix nanoseconds. On Windows, both are the
+	// mtime.
 	Modified, Changed int64
 	Inode             uint64 // 0 on Windows
 }
 
-// Tree is the result of List.
+// Tree describes the files selected for upload from a directory.
 type Tree struct {
-	Dir     string  // absolute, without links
+	Dir     string  // absolute, with symlinks resolved
 	Entries []Entry // each directory is followed by its contents, sorted by name
 	// Files and Bytes are the number and the size of the regular files.
 	Files, Bytes int64
-	// Ignored counts what patterns have left out. A directory counts once.
+	// Ignored counts the paths that ignore rules exclude. A directory counts once.
 	Ignored int64
-	Left    []string // their paths
-	Private []string // the paths of the credentials and the .git directories that are left out
+	Left    []string // the ignored paths
+	Private []string // excluded credentials and .git directories
 	Volumes []string // the mount points, which are neither read nor counted as ignored
-	// Commit is the HEAD of the repository, or "" if git has none for Dir.
+	// Commit is the repository's HEAD, or "" if there is no repository or commit.
 	Commit string
-	// At is the end of the listing.
+	// At is when the listing finished.
 	At time.Time
 	// Notes are messages for the user, for example that the tree is empty.
 	Notes []string
@@ -72,8 +73,8 @@ type Tree struct {
 
 	places    *places
 	prefix    string               // the path of Dir in its repository
-	rcignores map[string]*patterns // for the top, and each directory with such a file
-	untracked bool                 // a file is sent that git would add
+	rcignores map[string]*patterns // rules for the root and each directory with a .rcignore
+	untracked bool                 // the tree includes an untracked file that Git does not ignore
 	edited    bool                 // AddGit found that a file to send differs from the commit
 	removed   map[string]bool      // the tracked files and directories that .rcignore removes
 	withheld  map[secrecy][]string // the credentials that are left out
@@ -82,12 +83,12 @@ type Tree struct {
 
 // ReadError is a file or directory of a tree that cannot be read.
 type ReadError struct {
-	Path string // below the tree
+	Path string // relative to the tree
 	Err  error
 }
 
 func (e *ReadError) Error() string {
-	if _, ok := errors.AsType[*textfile.Error](e.Err); ok { // it has the next step
+	if _, ok := errors.AsType[*textfile.Error](e.Err); ok { // this error already suggests a fix
 		return fmt.Sprintf("cannot read %q: %v", e.Path, e.Err)
 	}
 	return fmt.Sprintf("cannot read %q: %v; make it readable, or exclude it in .rcignore", e.Path, e.Err)
@@ -102,17 +103,20 @@ func readError(name string, err error) *ReadError {
 	return &ReadError{name, err}
 }
 
-// List returns the files to send from dir, which can be a link to a directory. What it cannot read below dir is
-// in Tree.Unread, and no error. It opens only the files with patterns.
+// List returns the files to upload from dir, which may be a symlink to a directory. Unreadable
+// entries are reported in Tree.Unread rather than as an error. It reads ignore files, but not the
+// contents of other project files.
 func List(ctx context.Context, dir string) (*Tree, error) { return ListWith(ctx, dir, nil) }
 
-// ListWith is List for --mirror, unless outputs is nil. It adds the ignored entries whose paths are in outputs, and
-// the empty directories at the top. .rcignore and the rules for credentials apply to them.
+// ListWith is like List, but if outputs is not nil, it also includes the ignored paths in outputs
+// and empty top-level directories, as --mirror requires. .rcignore and the credential rules still
+// apply.
 func ListWith(ctx context.Context, dir string, outputs map[string]bool) (*Tree, error) {
 	return ListExcept(ctx, dir, outputs, nil)
 }
 
-// ListExcept is ListWith for a project with volumes at these clean, relative paths.
+// ListExcept is like ListWith, but skips the mount points in volumes, which must be clean, relative
+// paths.
 func ListExcept(ctx context.Context, dir string, outputs map[string]bool, volumes []string) (*Tree, error) {
 	full, err := resolve(dir)
 	if err != nil {
@@ -152,8 +156,8 @@ func ListExcept(ctx context.Context, dir string, outputs map[string]bool, volume
 	return t, nil
 }
 
-// omitEmptyVenv drops a .venv that ignores its own contents, as those of uv and Python 3.13 do. The
-// empty directory would take the place of the job's environment.
+// omitEmptyVenv drops a .venv whose contents are all ignored, as when uv or Python 3.13 created it.
+// The empty directory would take the place of the job's environment.
 func (t *Tree) omitEmptyVenv() {
 	const venv = ".venv"
 	if _, err := os.Stat(t.full(venv + "/pyvenv.cfg")); err != nil {
@@ -164,9 +168,9 @@ func (t *Tree) omitEmptyVenv() {
 	}
 }
 
-// absolute returns the absolute path of an existing file, without links.
+// absolute returns the absolute path of an existing file, with symlinks resolved.
 func absolute(name string) (string, error) {
-	// Links come first, because Abs would shorten "link/.." to ".".
+	// Resolve symlinks first, because Abs would shorten "link/.." to ".".
 	full, err := filepath.EvalSymlinks(name)
 	if err == nil && !filepath.IsAbs(full) {
 		var here string
@@ -193,7 +197,7 @@ func resolve(dir string) (string, error) {
 	return full, nil
 }
 
-// breaks reports whether a link leaves the tree, or leads to a file that is left out.
+// breaks reports whether a symlink points outside the tree or to an excluded file.
 func (t *Tree) breaks(link *Entry) bool {
 	if path.IsAbs(link.Target) || filepath.IsAbs(link.Target) || !filepath.IsLocal(path.Join(path.Dir(link.Path), link.Target)) {
 		return true
@@ -203,7 +207,7 @@ func (t *Tree) breaks(link *Entry) bool {
 	}
 	target, err := filepath.EvalSymlinks(t.full(link.Path))
 	if err != nil {
-		return false // the job may create it
+		return false // the job may create the target
 	}
 	name, err := filepath.Rel(t.Dir, target)
 	if err != nil || name == "." {
@@ -217,14 +221,14 @@ func (t *Tree) breaks(link *Entry) bool {
 
 func (t *Tree) full(name string) string { return filepath.Join(t.Dir, filepath.FromSlash(name)) }
 
-// Modified reports whether the files differ from Commit: one is edited, deleted or new. What git ignores and what
-// .rcignore removes does not count. It is false without a commit, and true if git fails. It can take as long as
-// git status.
+// Modified reports whether any file was edited, deleted or added since Commit, apart from files
+// that Git ignores or .rcignore excludes. It returns false without a commit, and true if git fails.
+// It can take as long as git status.
 func (t *Tree) Modified(ctx context.Context) bool {
 	if t.Commit == "" || t.untracked || t.edited {
 		return t.Commit != ""
 	}
-	// The status has paths from the root of the repository, whatever the directory.
+	// git status --porcelain prints paths relative to the repository root.
 	prefix, err := runGit(ctx, t.Dir, "rev-parse", "--show-prefix")
 	if err != nil {
 		return true

@@ -34,9 +34,9 @@ func IsPlaceholder(name string) bool {
 	return slices.Contains(placeholders, strings.ToLower(path.Base(name)))
 }
 
-// HiddenBy returns the tracked files that volumes at these paths of dir would hide, apart from
-// placeholders and symlinks at the mount points. It reads only git's index. As for List, nothing
-// counts as tracked if git cannot run.
+// HiddenBy returns the tracked files in dir that volumes at mountPoints would hide, apart from
+// placeholders and symlinks at the mount points. It uses Git's index, and returns nothing if git
+// cannot run.
 func HiddenBy(ctx context.Context, dir string, mountPoints ...string) (hidden []string) {
 	dir, err := absolute(dir)
 	if err != nil || len(mountPoints) == 0 || workTreeOf(dir) == "" {

@@ -44,7 +44,7 @@ type scope struct {
 	excluded  bool    // .rcignore excludes the directory
 	ignored   bool    // git ignores the directory
 	foreign   bool    // inside a nested repository that is not a submodule
-	secrecy   secrecy // of the directory
+	secrecy   secrecy // the directory's credential classification
 	requested bool    // .rcignore includes the directory, even its credentials
 }
 
@@ -53,7 +53,7 @@ type child struct {
 	Entry    // Path is relative to the repository root
 	isDir    bool
 	isGit    bool    // its name is .git
-	verdict  verdict // of .rcignore
+	verdict  verdict // result of matching .rcignore
 	tracked  bool
 	ignored  bool // by git or .gitignore
 	selected bool
@@ -86,7 +86,7 @@ func walk(ctx context.Context, t *Tree, outputs map[string]bool) error {
 	}
 	children, err := w.visit(at, s, true)
 	if s.git != nil {
-		_ = s.git.stopChecker() // it has responded to all requests
+		_ = s.git.stopChecker() // all replies were read, so the exit status is irrelevant
 	}
 	if err != nil {
 		return readError(".", err).Err
@@ -135,7 +135,7 @@ func (w *walker) rootScope() (s scope, at string) {
 		if ignored, err := s.git.ignores(w.ctx, []string{at}); err != nil {
 			w.fail(err)
 		} else if ignored[0] {
-			_ = s.git.stopChecker() // it has responded
+			_ = s.git.stopChecker() // the reply was read, so the exit status is irrelevant
 			return scope{}, at
 		}
 	}
@@ -215,7 +215,7 @@ func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = dir.Close() }() // it was only read
+	defer func() { _ = dir.Close() }() // read-only, so no data can be lost
 	found, err := dir.ReadDir(-1)
 	if err != nil {
 		return nil, err
@@ -228,7 +228,7 @@ func (w *walker) visit(at string, s scope, isRoot bool) ([]child, error) {
 	// A submodule or nested repository has its own tracked files and ignore rules.
 	if !isRoot && s.fallback == unmatched && has(gitDir) {
 		if inner := w.openRepository(at); inner != nil {
-			defer func() { _ = inner.stopChecker() }() // it has responded to all requests
+			defer func() { _ = inner.stopChecker() }() // all replies were read, so the exit status is irrelevant
 			inner.top, inner.skip = dir.Name(), len(at)+1
 			if s.git == nil || !s.git.tracked[at] {
 				inner.outer, s.foreign = s.git, true
