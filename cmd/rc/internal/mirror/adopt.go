@@ -23,7 +23,7 @@ const (
 	maxMissesPerFolder = 5000 // in all ignored paths of a folder
 )
 
-// unsearched are the names that neither contain outputs nor count as the user's files.
+// unsearched lists names that the search skips. They are neither outputs nor the user's files.
 var unsearched = []string{".git", worktree.RecordDir, "__pycache__", ".DS_Store"}
 
 // version identifies the state of a file without reading it. A rename preserves it.

@@ -108,10 +108,10 @@ func LeftText(all []Left, n int) string {
 	return text.String()
 }
 
-// AppendCommand returns the command that adds lines to the .rcignore of a project.
+// AppendCommand returns a shell command that appends lines to a project's .rcignore.
 func AppendCommand(dir string, lines ...string) string {
 	file := filepath.Join(dir, ".rcignore")
-	if data, _ := os.ReadFile(file); len(data) > 0 && data[len(data)-1] != '\n' { // it need not exist
+	if data, _ := os.ReadFile(file); len(data) > 0 && data[len(data)-1] != '\n' { // the file may not exist
 		lines = append([]string{""}, lines...)
 	}
 	words := []string{"echo"}

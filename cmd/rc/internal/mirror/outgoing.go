@@ -20,7 +20,7 @@ import (
 // interval may have the same stamp both times.
 const coarseTick = 2 * time.Second
 
-// nativeSources are the extensions of the files from which torch builds.
+// nativeSources lists the extensions of source files that PyTorch compiles into extensions.
 var nativeSources = strings.Fields(".c .cc .cpp .cxx .c++ .h .hh .hpp .hxx .inc .inl .ipp .tpp .cu .cuh .hip .sycl")
 
 // Outgoing selects the files to upload for one submission.
@@ -33,9 +33,9 @@ type Outgoing struct {
 	MountPoints []string
 	// Limit returns the maximum total upload size in bytes. It may wait for the cluster.
 	Limit func() int64
-	// Advisor completes a Refusal.
+	// Advisor supplies the volume suggestions in a Refusal.
 	Advisor Advisor
-	// CacheDir is as in worktree.Tree.
+	// CacheDir, if set, is the directory for worktree's cache, which speeds up building .git.
 	CacheDir string
 
 	// Select sets the following fields. Warnings and Notes are lines for the user.
@@ -45,13 +45,13 @@ type Outgoing struct {
 	// Withheld lists the output directories that an array does not receive, sorted.
 	Withheld []string
 
-	assumed int64 // a size that counts as within Limit
+	assumed int64 // sizes up to this are assumed to fit without calling Limit
 }
 
 // List calls Select and prepares the tree for upload: it hashes new files and adds a minimal .git
 // directory.
 func (o *Outgoing) List(ctx context.Context, r *Record) (*worktree.Tree, error) {
-	o.assumed = quickToRead // git works while Limit waits for the cluster
+	o.assumed = quickToRead // lets git run before the cluster has reported its limit
 	tree, err := o.list(ctx, r)
 	// Select again if the real limit turns out to be too low for the chosen outputs.
 	if o.assumed = 0; err == nil && o.Mirror.Outputs && !o.fits(tree) {
@@ -81,7 +81,7 @@ func (o *Outgoing) list(ctx context.Context, r *Record) (*worktree.Tree, error) 
 	return tree, nil
 }
 
-// quickToRead is the size of files that are read in about a second.
+// quickToRead is roughly the number of bytes that can be read in a second.
 const quickToRead = 512 << 20
 
 // Select returns the source files and the output folders to upload. The error can be a *Refusal.
@@ -120,7 +120,7 @@ func (o *Outgoing) Select(ctx context.Context, r *Record) (*worktree.Tree, error
 	return tree, err
 }
 
-// WithOutputs begins the note that names the outputs that are sent.
+// WithOutputs is the prefix of the note that lists the uploaded outputs.
 const WithOutputs = "with generated files: "
 
 // zoneName returns the name of this machine's time zone, or "".
@@ -130,7 +130,7 @@ func zoneName() string {
 		name = "/etc/localtime"
 	}
 	if name = strings.TrimPrefix(name, ":"); filepath.IsAbs(name) {
-		target, _ := os.Readlink(name) // it may be the zone's own file
+		target, _ := os.Readlink(name) // name may be a zoneinfo file rather than a symlink
 		_, name, _ = strings.Cut(name+target, "zoneinfo/")
 	}
 	if _, err := time.LoadLocation(name); err != nil {
@@ -179,7 +179,7 @@ func (r *Record) identify(ctx context.Context, tree *worktree.Tree) (string, err
 	return fmt.Sprintf("%x", sha256.Sum256(sources)), context.Cause(ctx)
 }
 
-// identifyFile returns the record of a file or a link.
+// identifyFile updates and returns the r.Sent entry for a file or symlink, hashing it if necessary.
 func (r *Record) identifyFile(e *worktree.Entry) *sentFile {
 	f := r.Sent[e.Path]
 	if f == nil {

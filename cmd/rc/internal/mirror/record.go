@@ -41,7 +41,7 @@ const (
 	Top = "."
 )
 
-// Job identifies a job among those of all clusters.
+// Job identifies a job. The submission time distinguishes equal IDs from different clusters.
 type Job struct {
 	ID          string
 	SubmittedMS int64
@@ -50,31 +50,32 @@ type Job struct {
 // JobOf returns the identity of a job.
 func JobOf(j *wire.Job) Job { return Job{j.ID, j.SubmittedAt.UnixMilli()} }
 
-// compare orders jobs by submission. The number in the ID separates those with the same time.
+// compare orders jobs by submission time, then by job number.
 func (j Job) compare(other Job) int {
 	return cmp.Or(cmp.Compare(j.SubmittedMS, other.SubmittedMS), cmp.Compare(len(j.ID), len(other.ID)), cmp.Compare(j.ID, other.ID))
 }
 
-// Progress is what a project knows about one of its jobs.
+// Progress records how much of a job's results the project has fetched.
 type Progress struct {
-	Tried   bool // a fetch after its end has brought its results, or has recorded them as unfetched
-	Fetched bool // all of its results were in place once, after its end
-	Failed  bool // it has ended without success
+	Tried   bool // a fetch after the job ended downloaded its results, or marked them unfetched
+	Fetched bool // all of the job's final results were put in place
+	Failed  bool // the job ended unsuccessfully
 	// TracksAside is set if Record.Aside is accurate for the job.
 	TracksAside bool
-	Bundle      string // set by its first fetch
+	Bundle      string // ID of the job's submitted bundle; set by the first fetch
 	// Outdated is an output that a partial fetch left at the older version OutdatedContents.
 	Outdated, OutdatedContents string
 }
 
-// Output is an entry as a fetch has written it, or the user's renamed or copied version of one.
+// Output describes a downloaded file, symlink or directory, or one that the user renamed or copied.
 type Output struct {
-	// By contains only the ID if the user chose the path. It then equals no job, because the entry's
-	// absence from that job's results must not be mistaken for a deletion.
+	// By is the job that wrote the output. For a renamed or copied output, only the ID is set, so
+	// By matches no job. Otherwise the path's absence from that job's results would look like a
+	// deletion.
 	By             Job
-	Contents       string // see ContentsOf; "": a directory
+	Contents       string // from ContentsOf; "" for a directory
 	Size, Modified int64  // of the local file
-	Code           bool   // the job has only edited a file of the user, which git does not ignore
+	Code           bool   // a non-ignored user file that the job only edited
 	// Outside is set for a copy that the user made outside the output directories.
 	Outside bool
 	// Heirs lists the jobs that received this version and wrote a newer one that is not in the
@@ -85,13 +86,13 @@ type Output struct {
 // IsAdopted reports whether the user chose the path of an output, by renaming or copying one.
 func (o Output) IsAdopted() bool { return o.By.SubmittedMS == 0 }
 
-// sentFile is the last version of a file that a submit has sent.
+// sentFile describes the most recently uploaded version of a file.
 type sentFile struct {
 	Contents string
-	Stamp    worktree.Stamp // with which it had these contents; zero: read it again
+	Stamp    worktree.Stamp // metadata when Contents was computed; zero forces a rehash
 	Ignored  bool
-	First    int      // the first submit with any version
-	Spans    [][2]int // the first and last submits with this version
+	First    int      // number of the first submission that included the file
+	Spans    [][2]int // inclusive ranges of the submissions that included this version
 	// NotBefore is the earliest modification time that the file may have in a job, in Unix
 	// nanoseconds. It is later than every output built from another version of the file.
 	NotBefore int64
@@ -106,14 +107,14 @@ type submit struct {
 	At     time.Time
 }
 
-// state is the stored part of a Record. Paths begin at the top of the project.
+// state is the stored part of a Record. Paths are relative to the project root.
 type state struct {
 	Format  int
 	Submits int
 	Built   int64 // the time of the newest result, in Unix nanoseconds
 	Bundles map[string]submit
 	Sent    map[string]*sentFile
-	Columns *sentColumns // set only in the file
+	Columns *sentColumns // on-disk form of Sent in large projects; nil after loading
 	Jobs    map[Job]Progress
 	Outputs map[string]Output
 	// Unfetched maps each file that awaits download to the job with its newest version.
@@ -122,12 +123,12 @@ type state struct {
 	// Predecessors lists, for each job, the jobs whose outputs it replaced.
 	Predecessors map[Job][]Job
 
-	Origins    map[string]origin     // by contents
-	OutputDirs map[string]int64      // top-level directories that jobs write to; values as origin.Seen
+	Origins    map[string]origin     // keyed by ContentsOf
+	OutputDirs map[string]int64      // top-level directories that jobs write to, with the Unix time last seen
 	Hashed     map[string]hashedFile // the files that the last search for renamed outputs compared
 }
 
-// Record is what a project has sent and fetched. It is not safe for concurrent use.
+// Record tracks a project's uploads and downloads. It is not safe for concurrent use.
 type Record struct {
 	state
 	root *os.Root
@@ -197,9 +198,9 @@ func (r *Record) forgetDeleted() {
 	}
 }
 
-// Update calls change under the project's lock, and then saves the record unless change has failed. note
-// receives a line about a long wait.
-// The caller must not use the record or its maps after change returns.
+// Update calls change under the project's lock, and saves the record if change succeeds. note
+// receives a message if the lock is slow to acquire. The caller must not use the record or its maps
+// after change returns.
 func Update(ctx context.Context, dir string, note func(string), change func(*Record) error) error {
 	if err := checkTrusted(ctx, dir); err != nil {
 		return err
@@ -244,7 +245,7 @@ func openLock(dir string) (*os.File, error) {
 	return root.OpenFile(worktree.RecordLock, os.O_RDWR|os.O_CREATE, 0o666)
 }
 
-// create writes a file unless its name exists.
+// create writes a file unless the path already exists.
 func create(root *os.Root, name, text string) error {
 	if _, err := root.Lstat(name); err == nil {
 		return nil
@@ -268,7 +269,7 @@ func (r *Record) Save() error {
 	return r.write()
 }
 
-// FolderOf returns the folder of an entry.
+// FolderOf returns a path's top-level directory, or Top for a file in the project root.
 func FolderOf(name string, isDir bool) string {
 	if top, _, below := strings.Cut(name, "/"); below || isDir {
 		return top
@@ -283,7 +284,7 @@ func (r *Record) WasGiven(bundle, name, contents string) bool {
 	return f != nil && f.Contents == contents && f.wasIn(r.Bundles[bundle].Number)
 }
 
-// Add records an entry that a fetch has put in its place.
+// Add records an output that a fetch wrote to its project path.
 func (r *Record) Add(name string, by Job, contents string) {
 	info, err := r.root.Lstat(name)
 	if err != nil {
@@ -321,7 +322,7 @@ func (r *Record) Await(by Job, folder string, names []string) error {
 	info, err := r.root.Lstat(folder)
 	notDirectory := err == nil && !info.IsDir()
 	if len(names) == 0 || notDirectory {
-		return nil // nothing would go out
+		return nil // these files would not be uploaded anyway
 	}
 	for _, name := range names {
 		if r.Unfetched[name].compare(by) < 0 {
@@ -346,7 +347,7 @@ func (r *Record) Settle(folder string, done func(name string, by Job) bool) {
 		}
 	}
 	if !remains {
-		_ = r.root.Remove(markOf(folder)) // it has no effect without files
+		_ = r.root.Remove(markOf(folder)) // a leftover marker is harmless
 	}
 }
 
@@ -356,7 +357,7 @@ func (r *Record) Recent(n int) []Job {
 	return all[max(len(all)-n, 0):]
 }
 
-// List returns the files of the project with its outputs.
+// List returns the project's files, including outputs that Git ignores.
 func (r *Record) List(ctx context.Context) (*worktree.Tree, error) {
 	wanted := map[string]bool{}
 	for name, o := range r.Outputs {

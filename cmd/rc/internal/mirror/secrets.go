@@ -44,7 +44,7 @@ func (r *Record) isFilledIn(name string) bool {
 	if !looksSecret(name) && !touchedCopy {
 		return false
 	}
-	contents, _ := ContentsOf(r.root, name, math.MaxInt64) // "" for a directory, as in Output
+	contents, _ := ContentsOf(r.root, name, math.MaxInt64) // "" for a directory, which matches Output.Contents
 	return contents != output.Contents
 }
 

@@ -14,7 +14,8 @@ import (
 	"rcd/internal/worktree"
 )
 
-// Limits of the code that is searched at each submit, in bytes. A file counts as at least minSource.
+// These limits, in bytes, bound how much source code each submission searches. Every file counts as
+// at least minSource.
 const (
 	minSource  = 4 << 10
 	maxSource  = 512 << 10
@@ -22,11 +23,13 @@ const (
 )
 
 const (
-	// families are read by libraries, so the code does not name them.
+	// families matches variables that libraries read, so they need not appear in the project's
+	// code.
 	families = `ACCELERATE_* CLEARML_* COMET_* CUBLAS_* CUDA_LAUNCH_BLOCKING HF_* HYDRA_* JAX_* KERAS_* MLFLOW_* NCCL_* NEPTUNE_*
 		OMP_* PL_* PYTHONBREAKPOINT PYTHONHASHSEED PYTHONWARNINGS PYTORCH_* TF_* TOKENIZERS_* TORCH* TQDM_* TRANSFORMERS_* TRITON_* VLLM_*
 		WANDB_* XLA_*`
-	// ofTheMachine describe a login, a terminal or an installation. The host has its own, or none.
+	// ofTheMachine matches variables that describe the local login, terminal or installation. Jobs
+	// should not inherit them.
 	ofTheMachine = `_* *PATH *_HOME *_PROXY *_VISIBLE_DEVICES *APPDATA *PAGER *FLAGS *_CA_BUNDLE BASH* BROWSER CC CI CLICOLOR COLOR* COLUMNS
 		COMPUTERNAME COMSPEC CONDA* CXX DBUS_* DESKTOP_* *DISPLAY EDITOR GIT_* HOME HOMEBREW_* HOMEDRIVE HOST HOSTNAME HOSTTYPE ITERM_* KITTY_*
 		LANG LANGUAGE LC_* LESS* LINES LOGNAME LS*COLORS MAIL MAMBA_* NUMBER_OF_PROCESSORS OLDPWD OS PATHEXT PIP_* PROCESSOR_* PROGRAMFILES* PS1 PWD
@@ -42,15 +45,15 @@ func among(patterns, name string) bool {
 	})
 }
 
-// UnsentVariables returns the sorted names of the variables in environ that the code in a tree would read, and
-// that are not among those of its job.
+// UnsentVariables returns the sorted names of variables in environ that the project probably reads,
+// but that are missing from the job's environment, sent.
 func UnsentVariables(tree *worktree.Tree, environ []string, sent map[string]string) (names []string) {
 	var open []string
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(pair, "=")
 		switch _, has := sent[name]; {
 		case has || name == "" || among(ofTheMachine, strings.ToUpper(name)):
-		case among(families, name) && !filepath.IsAbs(value): // a path is a cache on this machine
+		case among(families, name) && !filepath.IsAbs(value): // an absolute path is only meaningful locally
 			names = append(names, name)
 		default:
 			open = append(open, name)
@@ -117,8 +120,8 @@ func searchSources(tree *worktree.Tree, names []string) (found []string) {
 	return slices.Compact(found)
 }
 
-// reads applies the pattern only around the places at which a name is quoted or expanded. With a short name, a
-// search of all code would take seconds.
+// reads reports whether code reads the variable name. It applies pattern only near places where
+// name is quoted or expanded, because matching all the code could take seconds.
 func reads(code []byte, pattern, name string) bool {
 	const around = 80
 	for from := 1; from < len(code); {
@@ -133,14 +136,15 @@ func reads(code []byte, pattern, name string) bool {
 			continue
 		}
 		near := code[max(before-around, 0):min(from+around, len(code))]
-		if found, _ := regexp.Match(strings.ReplaceAll(pattern, "NAME", regexp.QuoteMeta(name)), near); found { // fails for a name that is no text
+		if found, _ := regexp.Match(strings.ReplaceAll(pattern, "NAME", regexp.QuoteMeta(name)), near); found { // fails if name is not valid UTF-8
 			return true
 		}
 	}
 	return false
 }
 
-// readPattern returns how the language of a file reads the variable NAME, or "".
+// readPattern returns a regular expression that matches a read of the variable NAME in a file's
+// language, or "" for an unknown language.
 func readPattern(file string) string {
 	switch path.Ext(file) {
 	case ".py", ".jl", ".R", ".c", ".cc", ".cpp", ".cu", ".go", ".rs":

@@ -168,8 +168,8 @@ func (a Advisor) command(root string, names []string, host VolumeHost, flags fun
 	return "(cd " + textfmt.ShellWord(root) + " && " + strings.Join(steps, " && ") + ")"
 }
 
-// hasProjectFile reports whether a .rc.yaml applies to dir: its own, or one above it in the same
-// repository. Otherwise rc volume add would take dir for the project.
+// hasProjectFile reports whether dir, or a parent in the same repository, contains a .rc.yaml.
+// Without one, rc volume add would treat dir as the project root.
 func hasProjectFile(dir string) bool {
 	found := false
 	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
@@ -301,7 +301,7 @@ func (a Advisor) ForIgnored(tree *worktree.Tree, name, label string) string {
 	return a.ways(p, "") + wayGap + "Send only this path: " + AppendCommand(tree.Dir, lines...)
 }
 
-// ForLink advises on a symlink to a directory outside the project.
+// ForLink suggests volumes to replace a symlink to a directory outside the project.
 func (a Advisor) ForLink(tree *worktree.Tree, name string) string {
 	link := filepath.Join(tree.Dir, name)
 	if _, err := os.Readlink(link); err != nil {
@@ -327,7 +327,7 @@ func (a Advisor) ForOutside(root, mountPoint, source string) string {
 	return label + mount + wayGap + "Keep data on the host: " + a.command(root, names, host, noFlags)
 }
 
-// ForNew advises on a directory that jobs need to create at mountPoint, outside the project in root.
+// ForNew suggests a volume for a directory that jobs need to create outside the project at root.
 func (a Advisor) ForNew(root, mountPoint string) string {
 	return "Keep data on the host: " + a.command(root, []string{mountPoint}, a.host(""), noFlags)
 }
