@@ -23,10 +23,10 @@ import (
 	"rcd/wire"
 )
 
-// This file has the steps of a submit with --mirror.
+// This file implements job submission with --mirror.
 
 const (
-	// recentJobs is the number of a project's jobs that a submit checks for results that are not fetched.
+	// recentJobs is how many of a project's latest jobs a submission checks for unfetched results.
 	recentJobs = 10
 	otherPath  = "the job runs at a different path from your project, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not be downloaded"
 	noHome     = "HOME is unchanged, and paths such as ../data may be read-only"
@@ -34,12 +34,12 @@ const (
 
 func (r *Tracker) note(line string) { r.emit(CopyNote{Text: line}) }
 
-// Routine is a note that most runs have.
+// Routine is an informational note that appears in most runs.
 type Routine CopyNote
 
 func (e Routine) String() string { return e.Text }
 
-// newOutgoing returns the selection for a job with these sources.
+// newOutgoing returns the file selector for a job that inherits results from sources.
 func (r *Tracker) newOutgoing(sources []string) *mirror.Outgoing {
 	return &mirror.Outgoing{Array: r.Members != nil, Sources: sources, MountPoints: MountPoints(r.Volumes), Limit: func() int64 {
 		usual, _ := model.Settings{}.BundleLimits()
@@ -47,7 +47,8 @@ func (r *Tracker) newOutgoing(sources []string) *mirror.Outgoing {
 	}}
 }
 
-// snapshot is pack.Tree for Files. With Mirror, it sets r.outgoing.
+// snapshot packs r.Files into a bundle. With --mirror, it includes generated files, updates the
+// project's record and sets r.outgoing.
 func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *pack.Snapshot, err error) {
 	advisor := r.advisor(o)
 	review := func(listed *worktree.Tree, err error) (*worktree.Tree, error) {
@@ -137,7 +138,8 @@ func explainRefusal(err error) error {
 	return err
 }
 
-// submitMirrored submits the job with the mirror of the stored files, if they have one.
+// submitMirrored submits the job, adding the --mirror settings if its files were uploaded as a
+// bundle.
 func (r *Tracker) submitMirrored(o client.SubmitOptions) error {
 	if r.outgoing != nil && !r.Copies {
 		o.Mirror = &r.outgoing.Mirror
@@ -182,7 +184,7 @@ func (r *Tracker) recordMirror() {
 	}
 }
 
-// OldHostText returns a line for a job with a mirror whose host ignores that, or "".
+// OldHostText returns a warning if a job's host is too old for --mirror or --mirror-home, or "".
 func (c Cluster) OldHostText(ctx context.Context, j *wire.Job) string {
 	if j.Mirror == nil {
 		return ""
@@ -210,7 +212,7 @@ func (c Cluster) OldHostText(ctx context.Context, j *wire.Job) string {
 func projectOf(j *wire.Job) (found string) {
 	for dir := realPath("."); found == "" && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if mirror.Exists(dir) {
-			_ = mirror.View(dir, func(record *mirror.Record) error { // the next submit reports a damaged record
+			_ = mirror.View(dir, func(record *mirror.Record) error { // the next submission reports a damaged record
 				if _, known := record.Jobs[mirror.JobOf(j)]; known {
 					found = dir
 				}
@@ -268,7 +270,8 @@ func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
 	return outside
 }
 
-// inProject returns the path in dir of an existing file that a job has named, or "".
+// inProject interprets a word from a job's logs as a path. It returns the path relative to dir if
+// it exists there, or "".
 func inProject(word string, j *wire.Job, dir string) string {
 	name := filepath.Join(j.Cwd, word)
 	if strings.HasPrefix(word, "/") {
