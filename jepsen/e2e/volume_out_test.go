@@ -44,6 +44,9 @@ func TestSmallFilesComeBackFromAnOutputVolume(t *testing.T) {
 	u.says(0, "for d in $(grep -o 'rc-volumes/[^:]*' .rc.yaml | sed s/{user}/ann/); do rc cp box:$d/ far:$d; done", "copied to far")
 	add := u.says(0, "sed -i s/=box:/=far:/ .rc.yaml; rc run sh step", `not added it.* run: (.*)`)
 	u.wants("cat out/step; "+add+" >&2; rc fetch; cat out/step", "3\n4")
+	// The copy on the previous host replaces a newer file only on request.
+	u.says(0, "rc fetch "+id+"; cat out/step", `(?s)has moved.*\n4\n`)
+	u.wants("rc fetch "+id+" out/step; cat out/step; rc fetch; cat out/step", "3\n4")
 	u.wants(`sed -i s/=far:/=box,far:/ .rc.yaml; rc run --hosts 2 sh -c 'mktemp out/rank.XXXX' >&2; ls out/rank.* | wc -l; cat out/step`, "2\n4")
 	add = u.says(0, "rc cp src/ far:plots; rc run --volume plots=far:plots:outputs true", `not added it.* run: (.*)`)
 	u.must("test ! -e plots; " + add + "; rc fetch; test -e plots/a")

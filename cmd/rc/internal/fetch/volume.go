@@ -82,6 +82,15 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 		if len(scope.requests) == 0 {
 			continue
 		}
+		// The copy that a move left behind would replace newer local files.
+		if f.cluster.VolumeMoved(f.job, v) {
+			moved := fmt.Sprintf("volume %q has moved since %s was submitted", v.Path, f.id)
+			if len(scope.named) == 0 {
+				report.Warnings = append(report.Warnings, moved+", so it is not fetched; fetch a newer job, or name a path to read the old copy")
+				continue
+			}
+			report.Warnings = append(report.Warnings, moved+", so this fetch reads the old copy; for current files, fetch a newer job")
+		}
 		_, _, err := client.ResumeCopy(ctx, client.CopyOptions{}, func() (string, filecopy.Result, error) {
 			t := f.newVolumeTransfer(ctx, root, scope, report.Bytes)
 			err := t.run(ctx)
