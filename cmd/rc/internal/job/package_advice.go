@@ -236,6 +236,9 @@ func (a packageAdvisor) afterFailedSetup(output, module string) string {
 		name, _, _ := strings.Cut(module, ".")
 		return fmt.Sprintf("a package needs %q to build; edit %s: add --no-build-isolation to the failed command, and run this before it: %s setuptools wheel %s",
 			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(distributions[name], name)))
+	// After its last retry, pip reports an unreachable index as a package without versions.
+	case says(`(?s)Retry\(total=0,.*from versions: none`), says(`error sending request for url.*\s*(.*(?i:cause|─▶|hint|help).*\s*)*(rc: .*\s*)*$`):
+		return "the host could not connect to a package server; check the index URL, or ask an administrator about the host's network, proxy and certificates"
 	case says(`No solution found|No matching distribution|ResolutionImpossible`):
 		list := regexp.MustCompile(`[\w./-]*requirements[\w./-]*\.txt`).FindString(a.commands)
 		return "the requirements cannot be resolved; correct or unpin the package that the installer names, in " + cmp.Or(list, "your dependencies or "+a.setupName())

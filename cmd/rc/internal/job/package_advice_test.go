@@ -37,6 +37,10 @@ func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
 		{setup: "uv sync", inSetup: true, output: "error: No interpreter found for Python 3.13\n\nhint: x\n", want: ".python-version"},
 		{setup: list, inSetup: true, output: "No interpreter found for Python 3.13\nrc: warning\nmake: not found", want: "edit setup"},
 		{setup: list, inSetup: true, output: "No solution found", want: "in requirements.txt"},
+		{setup: list, inSetup: true, output: "Retrying (Retry(total=0, connect=None))\n(from versions: none)\nNo matching distribution", want: "could not connect"},
+		{setup: list, inSetup: true, output: "Retrying (Retry(total=4, connect=None))\n(from versions: none)\nNo matching distribution", want: "in requirements.txt"},
+		{setup: list, inSetup: true, output: "  cause: error sending request for url (x)\r\n  cause: dns error\r\n", want: "could not connect"},
+		{setup: list, inSetup: true, output: "error sending request for url (x)\nrc: using the host's Python\nNo solution found", want: "in requirements.txt"},
 	} {
 		j := &wire.Job{Setup: c.setup, Command: strings.Fields(c.command), State: model.JobFailed.String(), SetupFailed: c.inSetup}
 		if c.output == "" {
