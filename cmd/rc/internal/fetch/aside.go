@@ -103,7 +103,7 @@ func (t *transfer) explain(f fetchplan.Folder) string {
 	case fetchplan.PartOfFolder:
 		return "they are only part of a directory. Fetch all: rc fetch " + t.id
 	case fetchplan.AwaitsRest:
-		return "the rest of the folder has not been downloaded"
+		return "the rest of the directory has not been downloaded"
 	case fetchplan.AwaitsSource:
 		return fmt.Sprintf("they depend on files from %s. Fetch both: rc fetch %[1]s && rc fetch %s", t.record.Unfetched[f.Cause].ID, t.id)
 	case fetchplan.Obstructed:

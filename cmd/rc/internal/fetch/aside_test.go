@@ -39,6 +39,16 @@ func TestAConflictIsReportedUntilItIsResolved(t *testing.T) {
 	}
 }
 
+func TestExcludingAnUnfetchedDirectoryEndsTheWarning(t *testing.T) {
+	p := newMirror(t)
+	p.write("out/plot", "mine")
+	p.start(1, "out/plot", "1").fetch()
+	p.write(".rcignore", "/out\n")
+	if got := p.start(2).warnings; got != "" {
+		t.Errorf("got %q, want no warning about files that the job would not receive anyway", got)
+	}
+}
+
 func TestDeletingTheJobsDirectoryEndsTheWarning(t *testing.T) {
 	for _, olderRC := range []bool{false, true} {
 		p := newMirror(t)

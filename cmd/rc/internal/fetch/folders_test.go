@@ -263,6 +263,18 @@ func TestTheAdviceToDeleteExcludesTheUsersFiles(t *testing.T) {
 	}
 }
 
+func TestTheAdviceToFetchStatesTheUploadLimit(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "out/model", "111111111").fetch(tooLarge)
+	err := mirror.View(p.dir, func(record *mirror.Record) error {
+		_, err := (&mirror.Outgoing{Limit: func() int64 { return 2 << 30 }}).Select(t.Context(), record)
+		return err
+	})
+	if !strings.Contains(fmt.Sprint(err), "2.1 GB") {
+		t.Errorf("got %v, want the limit of 2.1 GB", err)
+	}
+}
+
 func TestASmallLimitAppliesToTheOutputs(t *testing.T) {
 	p := newMirror(t)
 	p.start(1, "out/model", strings.Repeat("1", 2000)).fetch()

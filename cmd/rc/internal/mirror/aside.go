@@ -88,7 +88,7 @@ func (r *Record) asideWarnings(tree *worktree.Tree, sources []string) (warnings 
 func (r *Record) partialWarnings(tree *worktree.Tree) (warnings []string) {
 	for _, j := range slices.SortedFunc(maps.Keys(r.Jobs), Job.compare) {
 		name := r.Jobs[j].Outdated
-		if tree.InVolume(name) {
+		if name == "" || tree.Excludes(name, false) {
 			continue
 		}
 		if output, known := r.Outputs[name]; known && output.Contents == r.Jobs[j].OutdatedContents && !r.lacks(name) {
@@ -109,7 +109,7 @@ func (r *Record) RecipientsOf(name, contents string) (jobs []Job) {
 }
 
 // receivesAside reports whether the new job receives all of j's set-aside files anyway, through
-// sources or volumes.
+// sources or volumes. Files that .rcignore excludes do not count.
 func (r *Record) receivesAside(tree *worktree.Tree, j Job, sources []string) bool {
 	if slices.Contains(sources, j.ID) {
 		return true
@@ -119,7 +119,7 @@ func (r *Record) receivesAside(tree *worktree.Tree, j Job, sources []string) boo
 			id, dir, _ := strings.Cut(source, ":")
 			return id == j.ID && bundle.Within(name, path.Clean(dir))
 		})
-		if entry.At != "" && !supplied && !tree.InVolume(name) {
+		if entry.At != "" && !supplied && !tree.Excludes(name, false) {
 			return false
 		}
 	}

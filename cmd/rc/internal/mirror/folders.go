@@ -142,7 +142,9 @@ func (o *Outgoing) checkFetched(r *Record, tree *worktree.Tree) error {
 	for _, j := range behind.joined().jobs() {
 		fetches = append(fetches, "rc fetch "+j.ID)
 	}
-	why := fmt.Sprintf("the latest version of %s has not been fetched, so the job cannot resume from it", behind[0])
+	// The record has no sizes for unfetched files. Stating the limit can save a useless download.
+	why := fmt.Sprintf("the latest version of %s has not been fetched, so the job cannot resume from it; fetching helps only if the project stays under %s",
+		behind[0], textfmt.Size(o.Limit()))
 	return o.refuse(r, tree, why, "Fetch it: "+strings.Join(fetches, " && "))
 }
 
