@@ -25,7 +25,9 @@ func TestVolumeAddContinuesFromUnfetchedResults(t *testing.T) {
 	first := detached(ann, "sh -c 'sh step; echo best >out/best'")
 	second := detached(ann, "--from "+first+":out sh step")
 	ann.says(125, "rc volume add out --on box", "are on far.*Create it there: rc volume add out --on far")
+	outside := detached(ann, "touch score")
 	ann.says(0, "rc volume add out", "uploaded 5 B")
+	ann.says(0, "rc run true", "will not see the results of "+outside+", which") // the volume has the others
 	ann.wants("rc run sh -c 'echo out/*; sh step'", "out/at-3 out/best out/notes out/step\n4")
 	ann.wants("cat out/step; rc cp "+second+":out/step -", "1\n3")
 	ann.says(0, "echo 0 >out/step; echo new >out/new; rc volume add out", `(?s)rc cp out/ far:.*warning: jobs will not see.*lacks older results`)

@@ -163,6 +163,22 @@ func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 	return l.finish(q)
 }
 
+// ChangedPaths returns the files that a job wrote or deleted, and whether all of them could be listed.
+func ChangedPaths(ctx context.Context, c *client.Client, id string) (paths []string, complete bool) {
+	view, err := c.JobView(ctx, id)
+	if err != nil {
+		return nil, false
+	}
+	list, err := OfJob(ctx, c, view, Query{Path: ".", Deleted: true})
+	if err != nil {
+		return nil, false
+	}
+	for _, f := range list.Files {
+		paths = append(paths, f.Path)
+	}
+	return append(paths, list.Deleted...), !list.Incomplete
+}
+
 func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {
 	job := &view.Job
 	if err := checkJob(job); err != nil {

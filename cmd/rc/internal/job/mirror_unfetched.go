@@ -27,7 +27,8 @@ func (r *Tracker) nameUnfetched(open []mirror.Job) {
 		}
 		requests.Go(func() {
 			j, err := r.Client.Job(ctx, each.ID)
-			if err == nil && mirror.JobOf(j) == each && client.Terminal(j) && r.mayHaveResults(ctx, j) {
+			finished := err == nil && mirror.JobOf(j) == each && client.Terminal(j)
+			if finished && r.mayHaveResults(ctx, j) && !r.volumesCoverResults(ctx, j) {
 				ids[i] = j.ID
 			}
 		})
@@ -52,4 +53,19 @@ func (r *Tracker) mayHaveResults(ctx context.Context, j *wire.Job) bool {
 		return true
 	}
 	return !onHosts.Unchanged
+}
+
+// volumesCoverResults reports whether everything that j changed lies under the new job's volumes, as
+// after rc volume add has copied j's results. Fetching j would then not affect the new job.
+func (r *Tracker) volumesCoverResults(ctx context.Context, j *wire.Job) bool {
+	// A job's results are never in its own volumes.
+	sameVolumes := slices.Equal(MountPoints(r.Volumes), MountPoints(j.Volumes))
+	if sameVolumes || r.ChangedPaths == nil {
+		return false
+	}
+	changed, complete := r.ChangedPaths(ctx, r.Client, j.ID)
+	return complete && !slices.ContainsFunc(changed, func(name string) bool {
+		_, covered := r.Volumes.At(name)
+		return !covered
+	})
 }
