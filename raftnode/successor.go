@@ -84,8 +84,13 @@ func (n *Node) compareVoters(a, b string) int {
 // voter has confirmed.
 func (r *instance) transfer(ctx context.Context) error {
 	found := r.findSuccessors(ctx, r.config.scaled(slowSuccessorTimeout))
-	if confirmed := cmp.Or(found.ready, found.readyTieBreaker); confirmed != "" {
-		return r.transferTo(ctx, confirmed)
+	if found.ready != "" {
+		return r.transferTo(ctx, found.ready)
+	}
+	if found.readyTieBreaker != "" { // it may have stopped while the others were probed
+		if err := r.transferTo(ctx, found.readyTieBreaker); !errors.Is(err, ErrRefusedMember) {
+			return err
+		}
 	}
 	others, _ := r.otherVoters()
 	raftMayChooseWorse := found.declined != "" || slices.ContainsFunc(others, r.isTieBreaker)
@@ -130,6 +135,7 @@ func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration) (f
 	for _, id := range others {
 		asking.Go(func() {
 			response, err := r.askSuccessor(ctx, id, request)
+			timedOut := ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
@@ -140,7 +146,7 @@ func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration) (f
 				cancel()
 			case errors.Is(err, errRejected):
 				found.declined = id
-			case ctx.Err() == nil || !r.responds(id, r.config.heartbeat()): // unreachable
+			case !timedOut || !r.responds(id, r.config.heartbeat()): // unreachable
 			case r.isTieBreaker(id):
 				found.slowTieBreaker = id
 			default:
@@ -160,7 +166,11 @@ func (r *instance) askSuccessor(ctx context.Context, id string, request probeReq
 		ctx, cancel = context.WithTimeout(ctx, r.config.scaled(successorTimeout))
 		defer cancel()
 	}
-	return r.probes.ask(ctx, id, request)
+	response, err := r.probes.ask(ctx, id, request)
+	if err != nil {
+		err = errors.Join(err, ctx.Err())
+	}
+	return response, err
 }
 
 // responds reports whether a follower has accepted a heartbeat within the given time.

@@ -61,6 +61,31 @@ func TestATieBreakerIsTheLastChoiceAsASuccessor(t *testing.T) {
 	}
 }
 
+func TestATieBreakerIsTheLastChoiceIfNoVoterConfirms(t *testing.T) {
+	var slow atomic.Bool
+	virtual(t, func(c *Config, d *Deps) {
+		firstBreaksTies(c, d)
+		d.Disk = func(op func() error) error {
+			if slow.Load() && c.NodeID != "c2" {
+				time.Sleep(slowSuccessorTimeout + 50*time.Millisecond)
+			}
+			return op()
+		}
+	}, three, func(t *testing.T, r *rig) {
+		r.startAll()
+		if r.settled().id != "c2" {
+			r.transferTo("c2")
+			r.settled()
+		}
+		slow.Store(true)
+		time.AfterFunc(successorTimeout/2, func() { slow.Store(false) })
+		r.stop("c2")
+		if next := r.leader("c2"); next.id != "c3" {
+			t.Errorf("%s became the leader, want c3", next.id)
+		}
+	})
+}
+
 func TestATieBreakerHandsOverOnceInFiveMinutes(t *testing.T) {
 	virtual(t, firstBreaksTies, three, func(t *testing.T, r *rig) {
 		r.startAll()
