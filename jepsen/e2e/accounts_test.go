@@ -22,10 +22,15 @@ const ownAccounts = `cp -a /etc /tmp/etc && echo HOME=/tmp/homes >/tmp/etc/defau
 // startPerUser starts a cluster whose hosts have one device each and run_as: per-user, after a script on each.
 func startPerUser(t *testing.T, script string, more ...string) *Cluster {
 	t.Helper()
+	return startPerUserWith(t, Options{Controllers: 1, Devices: 1, Slots: 1}, script, more...)
+}
+
+func startPerUserWith(t *testing.T, options Options, script string, more ...string) *Cluster {
+	t.Helper()
 	if _, err := os.Stat("/usr/sbin/useradd"); err != nil || !canSeparate() {
 		t.Skip("only root can create accounts, with useradd: run the tests as root")
 	}
-	c := Start(t, bin, Options{Controllers: 1, Devices: 1, Slots: 1})
+	c := Start(t, bin, options)
 	for i, name := range more {
 		c.AddHost(name, i+2)
 	}

@@ -63,7 +63,7 @@ type draft struct {
 	stopping atomic.Bool
 	done     chan struct{} // closed when the fields below are final
 	files    *unpack.Draft // nil if the extraction failed
-	sealed   int64         // no file in the draft has a later ctime, and every later change has
+	sealed   int64         // a later ctime means that a file was written after the extraction
 }
 
 // stop ends the extraction early, and waits for it.
@@ -72,11 +72,22 @@ func (s *draft) stop() {
 	<-s.done
 }
 
+// remove deletes a stopped draft.
+func (s *draft) remove() {
+	_ = removeAll(s.path) // after a failure, Sweep tries again
+	s.release()
+}
+
+func (s *draft) isExpired() bool { return time.Since(s.created) >= draftLifetime }
+
 // PrepareDraft prepares files for the job after b, if the project is large and the disk has plenty of
 // space. Call it after Prepare. It reads only from the cache, and a failure only costs that job time.
 func (d *Dirs) PrepareDraft(ctx context.Context, b Bundle) {
 	key, ok := d.draftKeyOf(b)
-	if !ok {
+	d.mu.Lock()
+	exists := d.hasDraft(key)
+	d.mu.Unlock()
+	if !ok || exists {
 		return
 	}
 	submit := d.cachedSubmit(d.Path(b.Job))
@@ -97,6 +108,7 @@ func (d *Dirs) PrepareDraft(ctx context.Context, b Bundle) {
 	}
 	if err := s.extract(ctx, submit, b.User, budget); err != nil {
 		d.Log.Debug("failed to prepare files for a project's next job", "job", b.Number, "err", err)
+		_ = removeAll(s.path) // or draft.remove does so later
 	}
 }
 
@@ -134,11 +146,16 @@ func seal(dir string) (int64, error) {
 	return stat.Ctim.Nano(), errors.Join(err, f.Close(), os.Remove(f.Name()))
 }
 
+// hasDraft reports whether a project has a draft. The caller holds d.mu.
+func (d *Dirs) hasDraft(key draftKey) bool {
+	return slices.ContainsFunc(d.drafts, func(s *draft) bool { return s.key == key })
+}
+
 // addDraft registers a draft unless its project has one. It drops the oldest if there are too many.
 func (d *Dirs) addDraft(s *draft) (added bool) {
 	var oldest *draft
 	d.mu.Lock()
-	added = !slices.ContainsFunc(d.drafts, func(other *draft) bool { return other.key == s.key })
+	added = !d.hasDraft(s.key)
 	if added {
 		d.drafts = append(d.drafts, s)
 	}
@@ -149,7 +166,7 @@ func (d *Dirs) addDraft(s *draft) (added bool) {
 	d.mu.Unlock()
 	if oldest != nil {
 		oldest.stop()
-		oldest.release()
+		oldest.remove()
 	}
 	return added
 }
@@ -169,23 +186,27 @@ func (d *Dirs) detachDraft(matches func(*draft) bool) (s *draft) {
 	return s
 }
 
-// dropDrafts releases the drafts below root that are at least minAge old, for removeLeftovers.
-func (d *Dirs) dropDrafts(root string, minAge time.Duration) {
-	matches := func(s *draft) bool { return s.key.root == root && time.Since(s.created) >= minAge }
+// removeDrafts deletes the matching drafts.
+func (d *Dirs) removeDrafts(matches func(*draft) bool) {
 	for s := d.detachDraft(matches); s != nil; s = d.detachDraft(matches) {
-		s.release()
+		s.remove()
 	}
 }
 
+// freeDrafts deletes the drafts on the disk that needs space.
+func (r *relief) freeDrafts() {
+	r.removeDrafts(func(s *draft) bool { return slices.Contains(r.roots, s.key.root) })
+}
+
 // takeDraft returns the draft for a job, or nil. The caller must release it.
-func (d *Dirs) takeDraft(ctx context.Context, b Bundle) *draft {
+func (d *Dirs) takeDraft(b Bundle) *draft {
 	key, ok := d.draftKeyOf(b)
 	if !ok {
 		return nil
 	}
 	s := d.detachDraft(func(s *draft) bool { return s.key == key })
 	if s != nil && s.files == nil {
-		s.release()
+		s.remove()
 		return nil
 	}
 	return s

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"rcd/internal/bundle/unpack"
+	"rcd/internal/room"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // mirrored returns a --mirror job of a project whose only file has the contents called name.
@@ -70,7 +72,7 @@ func TestOtherJobsCannotTakeADraft(t *testing.T) {
 		h, _ := newHostWithDraft(t)
 		b := h.mirrored(2, "a")
 		change(&b)
-		if h.takeDraft(t.Context(), b) != nil {
+		if h.takeDraft(b) != nil {
 			t.Errorf("a job with another %s took the draft", name)
 		}
 	}
@@ -124,5 +126,38 @@ func TestAHostLimitsItsDrafts(t *testing.T) {
 	h.want("j-1 tmp tmp tmp tmp")
 	if isDir(oldest) {
 		t.Error("the oldest draft remains")
+	}
+}
+
+func TestPurgingAJobDeletesItsDraft(t *testing.T) {
+	h, _ := newHostWithDraft(t)
+	b := h.mirrored(1, "a")
+	h.Delete(t.Context(), wire.DeleteOrder{Directory: 1, Owner: b.Owner, Bundle: b.ID.String()})
+	h.want("")
+}
+
+func TestALateDraftIsEvictedBeforeALastCopy(t *testing.T) {
+	h, _ := newHostWithDraft(t)
+	disk, err := h.stat(h.base)
+	h.must(err)
+	unlock, err := h.lockRemoval(t.Context())
+	h.must(err)
+	defer unlock()
+	r := h.newRelief(t.Context(), disk)
+	h.PrepareDraft(t.Context(), h.mirrored(1, "a"))
+	r.freeLastCopies(t.Context(), room.Space{Bytes: disk.Free.Bytes + 1}, claimAll)
+	h.want("j-1")
+}
+
+func TestEachAccountHasItsOwnDraft(t *testing.T) {
+	h := newHost(t, 1000)
+	keyOf := func(uid int) draftKey {
+		b := h.mirrored(1, "a")
+		b.User = &unpack.Owner{UID: uid}
+		key, _ := h.draftKeyOf(b)
+		return key
+	}
+	if keyOf(7) == keyOf(8) {
+		t.Error("two accounts share a draft")
 	}
 }

@@ -49,6 +49,7 @@ func (r *relief) mayTake(e entry, c Claim) bool {
 
 // freeLastCopies evicts last copies, but only if doing so can raise free space to goal.
 func (r *relief) freeLastCopies(ctx context.Context, goal room.Space, c Claim) {
+	r.freeDrafts() // one may have appeared since the pass began
 	if len(r.victims(ctx, goal, c)) == 0 {
 		return
 	}

@@ -261,14 +261,13 @@ const writers = 8
 func (p *plan) writeBeside(ctx context.Context, dir, baseline string) (temp string, release func(), _ error) {
 	options := unpack.Options{Owner: p.job.User, Progress: p.room.use, Writers: min(runtime.GOMAXPROCS(0), writers)}
 	if submit, ok := p.onlySubmit(); ok {
-		if s := p.dirs.takeDraft(ctx, p.job); s != nil {
+		if s := p.dirs.takeDraft(p.job); s != nil {
 			err := s.complete(ctx, submit, options, baseline)
 			if err == nil || ctx.Err() != nil {
 				return s.path, s.release, err
 			}
 			p.dirs.Log.Info("cannot use the files prepared for a job; starting over", "job", p.job.Number, "err", err)
-			_ = removeAll(s.path) // it occupies reserved space; after a failure, Sweep tries again
-			s.release()
+			s.remove() // now, because the job needs the space
 		}
 	}
 	temp, release = p.dirs.temporary(dir)

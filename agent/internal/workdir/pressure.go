@@ -70,7 +70,6 @@ func (d *Dirs) newRelief(ctx context.Context, disk room.Disk) *relief {
 			continue
 		}
 		r.roots = append(r.roots, root)
-		d.dropDrafts(root, 0)
 		d.removeLeftovers(ctx, root)
 		for _, e := range d.list(root) {
 			settling := d.isSettling(e) // check first, so that a concurrent release cannot omit e from both lists
@@ -81,6 +80,7 @@ func (d *Dirs) newRelief(ctx context.Context, disk room.Disk) *relief {
 			}
 		}
 	}
+	r.freeDrafts()
 	slices.SortFunc(r.finished, func(a, b entry) int { return cmp.Or(a.ended.Compare(b.ended), cmp.Compare(a.job, b.job)) })
 	return r
 }

@@ -62,6 +62,8 @@ func (d *Dirs) Delete(ctx context.Context, order wire.DeleteOrder) (state string
 		cached := cacheKey(d.Table().Cluster, order.Owner, id)
 		_ = d.cache.Delete(ctx, func(key store.Key) bool { return key == cached }) // cannot fail without Options.Needed
 	}
+	// A draft may contain the job's files. This follows the cache, from which drafts are extracted.
+	d.removeDrafts(func(s *draft) bool { return s.key.owner == order.Owner })
 	// The cache may contain results of any attempt. Clear them after the directories are gone, so
 	// that they cannot be cached again.
 	defer d.cache.DeleteCacheOnly(cacheKey(d.Table().Cluster, order.Owner, bundle.Sum{}).Owner)

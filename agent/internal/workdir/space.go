@@ -233,9 +233,9 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 		return
 	}
 	defer unlock()
+	d.removeDrafts((*draft).isExpired)
 	r := &relief{Dirs: d}
 	for _, root := range d.Roots() {
-		d.dropDrafts(root, draftLifetime)
 		d.removeLeftovers(ctx, root)
 		d.removeStaged(root, func(stopped time.Time) bool { return time.Since(stopped) > stageRetention })
 		for _, e := range d.list(root) {

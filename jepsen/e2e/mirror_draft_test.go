@@ -1,0 +1,28 @@
+package e2e
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+)
+
+func TestALargeProjectsNextJobStartsFromADraft(t *testing.T) {
+	t.Parallel()
+	// The host needs its own disk, because it prepares no draft on one that is nearly full.
+	c := startPerUserWith(t, Options{Controllers: 1, Devices: 1, Disks: map[string]int64{"box": 400}}, "true")
+	c.awaitAccounts("per-user")
+	u := c.inProject("ann")
+	u.must("mkdir src; seq 3000 | split -l 1 -d -a 4 - src/; touch src/empty; rc wait $(rc run --detach rm src/0002)")
+	var drafts []string
+	c.Eventually("a draft", func() (err error) {
+		if drafts, err = filepath.Glob(c.Agent.Path(c.Agent.DataDir + "-files/tmp-*/src/empty")); len(drafts) == 0 {
+			return errors.Join(err, errors.New("the host has none"))
+		}
+		return nil
+	})
+	prepared := c.onHost(c.Hosts[0], "stat -c '%i %.9Z' "+c.Agent.DataDir+"-files/tmp-*/src/2999")
+	u.wants("rc run stat -c '%i %.9Z %U' src/2999", prepared+" rc-ann")
+
+	u.must("echo x >src/0000; rm src/0001")
+	u.wants("rc run sh -c 'cat src/000[0-2]; find src ! -user rc-ann'", "x\n3")
+}
