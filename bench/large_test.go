@@ -34,12 +34,6 @@ func TestALargeRepository(t *testing.T) {
 	if *largeRuns == 0 || *against == "" {
 		t.Skip("measures only with -bench.large N and -bench.against COMMIT")
 	}
-	const (
-		warmUps = 2 // the first upload, and the first run with generated files
-		// A host deletes a job's inputs after 10 s, and ext4 can be slow to create files for 5 s after that.
-		// Without this pause, one build would pay for the other's cleanup.
-		pause = 17 * time.Second
-	)
 	bin, err := e2e.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -52,27 +46,37 @@ func TestALargeRepository(t *testing.T) {
 	for i, bin := range []e2e.Binaries{bin, {RC: filepath.Join(other, "rc"), RCD: filepath.Join(other, "rcd")}} {
 		builds[i] = startLargeProject(t, bin)
 	}
-	var times [len(builds)]figures
-	for round := range warmUps + *largeRuns {
-		if round >= warmUps {
-			time.Sleep(pause)
-		}
-		for _, i := range []int{round % 2, 1 - round%2} {
-			time.Sleep(time.Second)
-			syscall.Sync()
-			times[i] = append(times[i], builds[i](round).Round(time.Millisecond))
-		}
-		t.Logf("round %d: %v; the other build: %v", round, times[0][round], times[1][round])
+	// A host deletes a job's inputs after 10 s, and ext4 can be slow to create files for 5 s after that.
+	// Without this pause, one build would pay for the other's background work.
+	const pause = 17 * time.Second
+	const warmUps = 2 // the first upload, and the first run with generated files
+	for edit := range warmUps {
+		builds[0](edit)
+		builds[1](edit)
 	}
-	ours, theirs := times[0][warmUps:], times[1][warmUps:]
+	var afterPause, backToBack [len(builds)]figures
+	for round := range *largeRuns {
+		for i, run := range builds {
+			time.Sleep(pause)
+			syscall.Sync()
+			afterPause[i] = append(afterPause[i], run(warmUps+2*round))
+			backToBack[i] = append(backToBack[i], run(warmUps+2*round+1))
+		}
+	}
+	compareMedians(t, "back to back", backToBack[0], backToBack[1])
+	if compareMedians(t, "after a pause", afterPause[0], afterPause[1]) > 0.5 {
+		t.Error("the goal is at most half the median of the other build")
+	}
+	t.Logf("machine: %s", machine(t))
+}
+
+// compareMedians logs two builds' times, and returns the ratio of their medians.
+func compareMedians(t *testing.T, what string, ours, theirs figures) float64 {
 	slices.Sort(ours)
 	slices.Sort(theirs)
 	ratio := ours[len(ours)/2].Seconds() / theirs[len(theirs)/2].Seconds()
-	t.Logf("this build: %v; the other build: %v; ratio %.2f", ours, theirs, ratio)
-	t.Logf("machine: %s", machine(t))
-	if ratio > 0.5 {
-		t.Error("the goal is at most half the median of the other build")
-	}
+	t.Logf("%s: this build: %v; the other build: %v; ratio %.2f", what, ours, theirs, ratio)
+	return ratio
 }
 
 // startLargeProject returns a function that edits a different file in each round, and times a job that
@@ -89,7 +93,7 @@ func startLargeProject(t *testing.T, bin e2e.Binaries) func(round int) time.Dura
 		leader := c.Leader().Addr
 		begun := time.Now()
 		l.run(leader, "$RC run --mirror sh -ec 'mkdir -p out; cp "+file+" out/result'")
-		took := time.Since(begun)
+		took := time.Since(begun).Round(time.Millisecond)
 		if got := l.run("", "cat out/result"); got != text {
 			t.Fatalf("the result is %q, want %q", got, text)
 		}
