@@ -46,9 +46,9 @@ func TestALargeRepository(t *testing.T) {
 	for i, bin := range []e2e.Binaries{bin, {RC: filepath.Join(other, "rc"), RCD: filepath.Join(other, "rcd")}} {
 		builds[i] = startLargeProject(t, bin)
 	}
-	// A host deletes a job's inputs after 10 s, and ext4 can be slow to create files for 5 s after that.
+	// A host starts deleting a job's inputs after 10 s, and ext4 is slow to create files until 5 s after it ends.
 	// Without this pause, one build would pay for the other's background work.
-	const pause = 17 * time.Second
+	const pause = 25 * time.Second
 	const warmUps = 2 // the first upload, and the first run with generated files
 	for edit := range warmUps {
 		builds[0](edit)
