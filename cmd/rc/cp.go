@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -138,7 +139,12 @@ func (v *cpCmd) Run(a *app) error {
 		a.outcome.copy = &failure.Copied{Destination: result.Path, Files: result.Files, Bytes: result.Bytes, Sent: result.Sent, Unread: result.Unread, Seconds: took.Seconds()}
 	}
 	if !v.Quiet && !prints {
-		a.logf("copied to %s: %s", human.Clean(result.Path), describe.CopiedText(result, took))
+		shown := result.Path
+		if namedHost := v.Paths[len(paths)-1] != paths[len(paths)-1]; namedHost {
+			host, _, _ := strings.Cut(v.Paths[len(paths)-1], ":")
+			shown = host + strings.TrimPrefix(shown, to.Device)
+		}
+		a.logf("copied to %s: %s", human.Clean(shown), describe.CopiedText(result, took))
 	}
 	warning, err := job.CheckCopy(result, v.Paths, v.OutsideLinks)
 	if warning != "" {
