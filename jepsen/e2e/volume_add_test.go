@@ -60,6 +60,7 @@ func TestVolumeAddIncludesAPostponedCheckpoint(t *testing.T) {
 	u.says(0, "rc run sh -c 'mkdir out/run; cd out/run; sh ../../step'", "fetched")
 	u.says(0, "rc run --no-results sh -c 'truncate -s 1100M out/large; cd out/run; sh ../../step'", "left 1 large file")
 	u.says(0, "rc volume add out/run", "uploaded 0 B")
+	u.says(2, "rc run --volume out/run= true", `resume from it. Use the existing volume "out/run"[^:]*files like "out/large"`)
 	u.wants("rm -r out; rc run sh -c 'cd out/run; echo out/*; sh ../../step'", "out/at-2 out/step\n3")
 }
 

@@ -263,15 +263,51 @@ func TestTheAdviceToDeleteExcludesTheUsersFiles(t *testing.T) {
 	}
 }
 
-func TestTheAdviceToFetchStatesTheUploadLimit(t *testing.T) {
+func TestAFetchIsSuggestedOnlyIfTheResultsCanBeUploaded(t *testing.T) {
+	for name, c := range map[string]struct {
+		file        string
+		size        int
+		deleted     []string
+		plain, want bool
+	}{
+		"too large":          {file: "out/old", size: 1100},
+		"without --mirror":   {file: "out/old", size: 1100, plain: true},
+		"too large together": {file: "out/new", size: 600},
+		"overwritten":        {file: "out/old", size: 700, want: true},
+		"rotated":            {file: "out/new", size: 600, deleted: []string{"out/old"}, want: true},
+	} {
+		p := newMirror(t)
+		p.start(1, "out/old", strings.Repeat("1", 600)).fetch()
+		r := p.start(2, c.file, strings.Repeat("2", c.size))
+		r.deleted, r.plain = c.deleted, c.plain
+		r.fetch(tooLarge)
+		submit := func() error {
+			return mirror.View(p.dir, func(record *mirror.Record) error {
+				_, err := (&mirror.Outgoing{Limit: func() int64 { return 1000 }}).Select(t.Context(), record)
+				return err
+			})
+		}
+		if err := submit(); err == nil || strings.Contains(err.Error(), "rc fetch j-2") != c.want {
+			t.Errorf("%s: got %v, want a refusal that suggests a fetch: %v", name, err, c.want)
+		}
+		r.fetch()
+		if err := submit(); (err == nil) != c.want {
+			t.Errorf("%s: got %v after the fetch, want success: %v", name, err, c.want)
+		}
+	}
+}
+
+func TestAFileDeletedAfterAnEarlyFetchIsStillAChange(t *testing.T) {
 	p := newMirror(t)
-	p.start(1, "out/model", "111111111").fetch(tooLarge)
-	err := mirror.View(p.dir, func(record *mirror.Record) error {
-		_, err := (&mirror.Outgoing{Limit: func() int64 { return 2 << 30 }}).Select(t.Context(), record)
-		return err
-	})
-	if !strings.Contains(fmt.Sprint(err), "2.1 GB") {
-		t.Errorf("got %v, want the limit of 2.1 GB", err)
+	r := p.start(1, "out/lock", "1", "out/model", "1")
+	r.fetch(func(t *transfer) { t.ended = false })
+	changes := map[string]time.Time{"out/model": r.job.SubmittedAt, "out/absent": {}}
+	must(t, mirror.View(p.dir, func(record *mirror.Record) error {
+		record.DropFetched(mirror.JobOf(&r.job), changes)
+		return nil
+	}))
+	if _, found := changes["out/lock"]; !found || len(changes) != 1 {
+		t.Errorf("got %v, want only out/lock", changes)
 	}
 }
 

@@ -20,7 +20,7 @@ func (t *transfer) deliverMirrored(ctx context.Context, record *mirror.Record) e
 		return err
 	}
 	plan, gone := t.makePlan(), t.input.Gone()
-	if err := t.recordIntent(plan); err != nil || t.input.Job.Interrupted {
+	if err := t.recordIntent(plan, gone); err != nil || t.input.Job.Interrupted {
 		return err
 	}
 	plan = t.apply(plan)
@@ -37,7 +37,7 @@ func (t *transfer) deliverMirrored(ctx context.Context, record *mirror.Record) e
 // recordIntent marks folders as unfetched if they are about to change or will remain incomplete,
 // and saves the record. If rc is killed while moving files, the marks prevent a half-updated folder
 // from being uploaded.
-func (t *transfer) recordIntent(plan fetchplan.Plan) error {
+func (t *transfer) recordIntent(plan fetchplan.Plan, gone []string) error {
 	self := t.input.Job
 	pending := map[string][]string{}
 	for _, r := range t.input.Results {
@@ -62,12 +62,29 @@ func (t *transfer) recordIntent(plan fetchplan.Plan) error {
 			return err
 		}
 	}
+	t.expectSizes(t.record)
+	for _, name := range gone {
+		if self.InScope(name) && !self.Lost {
+			t.record.ExpectSize(self.Job, name, 0)
+		}
+	}
 	t.outdate(t.record)
 	progress := t.record.Jobs[self.Job]
 	progress.Failed = t.ended && !t.succeeded
 	progress.Bundle = t.bundleID()
 	t.record.Jobs[self.Job] = progress
 	return t.record.Save()
+}
+
+// expectSizes records the sizes of the results that await download, so that a submission can tell
+// whether they would fit in an upload.
+func (t *transfer) expectSizes(record *mirror.Record) {
+	self := mirror.JobOf(t.job)
+	for _, r := range t.results {
+		if record.Unfetched[r.name] == self {
+			record.ExpectSize(self, r.name, r.Bytes)
+		}
+	}
 }
 
 // addSuccessor records that the job has a newer version of some outputs, so that jobs that start from it
@@ -225,5 +242,6 @@ func (t *transfer) recordPlain(record *mirror.Record) (err error) {
 		record.Settle(folder, func(name string, by mirror.Job) bool { return by == self && here[name] })
 		err = cmp.Or(err, record.Await(self, folder, names))
 	}
+	t.expectSizes(record)
 	return err
 }

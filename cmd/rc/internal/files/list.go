@@ -164,7 +164,8 @@ func OfJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 }
 
 // ChangedPaths returns the files that a job wrote or deleted, and whether all of them could be listed.
-func ChangedPaths(ctx context.Context, c *client.Client, id string) (paths []string, complete bool) {
+// Each path maps to its modification time, which is zero for a deletion.
+func ChangedPaths(ctx context.Context, c *client.Client, id string) (paths map[string]time.Time, complete bool) {
 	view, err := c.JobView(ctx, id)
 	if err != nil {
 		return nil, false
@@ -173,10 +174,14 @@ func ChangedPaths(ctx context.Context, c *client.Client, id string) (paths []str
 	if err != nil {
 		return nil, false
 	}
-	for _, f := range list.Files {
-		paths = append(paths, f.Path)
+	paths = map[string]time.Time{}
+	for _, name := range list.Deleted {
+		paths[name] = time.Time{}
 	}
-	return append(paths, list.Deleted...), !list.Incomplete
+	for _, f := range list.Files {
+		paths[f.Path] = f.Modified
+	}
+	return paths, !list.Incomplete
 }
 
 func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (*List, error) {

@@ -70,10 +70,10 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 	r.outgoing = r.newOutgoing(append(slices.Clip(sources), o.Resume))
 	r.outgoing.Advisor = advisor
 	r.outgoing.CacheDir = options.IndexDir
-	var open []mirror.Job
+	var open []openJob
 	var unsent func() []string
 	err = mirror.Update(r.ctx, r.Files, r.note, func(record *mirror.Record) error {
-		open = slices.DeleteFunc(record.Recent(recentJobs), func(j mirror.Job) bool { return record.Jobs[j].Tried })
+		open = openJobs(record)
 		options.List = func(ctx context.Context, _ string) (*worktree.Tree, error) {
 			listed, err := review(r.outgoing.List(ctx, record))
 			if err == nil && first && unsent == nil {

@@ -14,12 +14,27 @@ import (
 	"rcd/wire"
 )
 
+// openJob is a job that has not been fetched in full since it finished.
+type openJob struct {
+	mirror.Job
+	fetchedBefore bool // while it was running, or in part
+}
+
+func openJobs(record *mirror.Record) (open []openJob) {
+	for _, j := range record.Recent(recentJobs) {
+		if progress := record.Jobs[j]; !progress.Tried {
+			open = append(open, openJob{Job: j, fetchedBefore: progress.Bundle != ""})
+		}
+	}
+	return open
+}
+
 // nameUnfetched warns about finished jobs whose results have not been fetched, and which the new
 // job will therefore not see. open lists the jobs to check.
-func (r *Tracker) nameUnfetched(open []mirror.Job) {
+func (r *Tracker) nameUnfetched(open []openJob) {
 	ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
 	defer cancel()
-	ids := make([]string, len(open))
+	missed := make([]bool, len(open))
 	var requests sync.WaitGroup
 	for i, each := range open {
 		if r.outgoing.Array || slices.Contains(model.SourceIDs(r.outgoing.Sources), each.ID) {
@@ -27,15 +42,24 @@ func (r *Tracker) nameUnfetched(open []mirror.Job) {
 		}
 		requests.Go(func() {
 			j, err := r.Client.Job(ctx, each.ID)
-			finished := err == nil && mirror.JobOf(j) == each && client.Terminal(j)
-			if finished && r.mayHaveResults(ctx, j) && !r.volumesCoverResults(ctx, j) {
-				ids[i] = j.ID
-			}
+			finished := err == nil && mirror.JobOf(j) == each.Job && client.Terminal(j)
+			missed[i] = finished && r.mayHaveResults(ctx, j) && r.missesChanges(ctx, j, each.fetchedBefore)
 		})
 	}
 	requests.Wait()
-	if ids = strings.Fields(strings.Join(ids, " ")); len(ids) > 0 {
-		r.note(fmt.Sprintf("this job will not see the results of %s, which you have not fetched. Fetch: rc fetch %s", strings.Join(ids, ", "), strings.Join(ids, " && rc fetch ")))
+	var ids []string
+	format := "this job will not see the results of %s, which you have not fetched. Fetch: rc fetch %s"
+	for i, each := range open {
+		if !missed[i] {
+			continue
+		}
+		ids = append(ids, each.ID)
+		if each.fetchedBefore {
+			format = "this job may not see all of the final results of %s. Fetch: rc fetch %s"
+		}
+	}
+	if len(ids) > 0 {
+		r.note(fmt.Sprintf(format, strings.Join(ids, ", "), strings.Join(ids, " && rc fetch ")))
 	}
 }
 
@@ -55,17 +79,29 @@ func (r *Tracker) mayHaveResults(ctx context.Context, j *wire.Job) bool {
 	return !onHosts.Unchanged
 }
 
-// volumesCoverResults reports whether everything that j changed lies under the new job's volumes, as
-// after rc volume add has copied j's results. Fetching j would then not affect the new job.
-func (r *Tracker) volumesCoverResults(ctx context.Context, j *wire.Job) bool {
+// missesChanges reports whether fetching j could affect the new job. It could not if each of j's
+// changes was already fetched, or lies under one of the new job's volumes, as after rc volume add.
+func (r *Tracker) missesChanges(ctx context.Context, j *wire.Job, fetchedBefore bool) bool {
 	// A job's results are never in its own volumes.
 	sameVolumes := slices.Equal(MountPoints(r.Volumes), MountPoints(j.Volumes))
-	if sameVolumes || r.ChangedPaths == nil {
-		return false
+	worthListing := fetchedBefore || !sameVolumes
+	if !worthListing || r.ChangedPaths == nil {
+		return true
 	}
 	changed, complete := r.ChangedPaths(ctx, r.Client, j.ID)
-	return complete && !slices.ContainsFunc(changed, func(name string) bool {
-		_, covered := r.Volumes.At(name)
-		return !covered
-	})
+	if !complete {
+		return true
+	}
+	if fetchedBefore {
+		_ = mirror.View(r.Files, func(record *mirror.Record) error { // on error, the reminder remains
+			record.DropFetched(mirror.JobOf(j), changed)
+			return nil
+		})
+	}
+	for name := range changed {
+		if _, covered := r.Volumes.At(name); !covered {
+			return true
+		}
+	}
+	return false
 }

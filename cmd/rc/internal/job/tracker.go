@@ -57,8 +57,8 @@ type Cluster struct {
 	UnknownDirectory bool
 	// ProjectVolumes returns the default volumes in .rc.yaml for a synced directory; it may be nil.
 	ProjectVolumes func(conf config.Config, root string) (model.Volumes, error)
-	// ChangedPaths returns the files that a job wrote or deleted; it may be nil.
-	ChangedPaths func(ctx context.Context, c *client.Client, id string) (paths []string, complete bool)
+	// ChangedPaths is files.ChangedPaths; it may be nil.
+	ChangedPaths func(ctx context.Context, c *client.Client, id string) (paths map[string]time.Time, complete bool)
 }
 
 func (c Cluster) emit(e Event) {

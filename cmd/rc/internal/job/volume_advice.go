@@ -25,6 +25,7 @@ func (c Cluster) Advisor(ctx context.Context, o client.SubmitOptions) mirror.Adv
 	forLocalFiles := sync.OnceValue(func() mirror.VolumeHost { return c.volumeHost(ctx, o, "") })
 	return mirror.Advisor{
 		Elsewhere: c.UnknownDirectory,
+		Existing:  c.defaultMountPoints,
 		Limit:     sync.OnceValue(func() int64 { return c.readSizeLimit(ctx) }),
 		Host: func(jobID string) mirror.VolumeHost {
 			if jobID == "" {
@@ -33,6 +34,14 @@ func (c Cluster) Advisor(ctx context.Context, o client.SubmitOptions) mirror.Adv
 			return c.volumeHost(ctx, o, jobID)
 		},
 	}
+}
+
+func (c Cluster) defaultMountPoints(root string) []string {
+	if c.ProjectVolumes == nil {
+		return nil
+	}
+	all, _ := c.ProjectVolumes(c.Config, root) // rc volume add reports an invalid file
+	return MountPoints(all)
 }
 
 // AdvisorFor returns an Advisor for future jobs that use the same device and volumes as j.

@@ -138,14 +138,35 @@ func (o *Outgoing) checkFetched(r *Record, tree *worktree.Tree) error {
 	if len(behind) == 0 {
 		return nil
 	}
+	writer := slices.MaxFunc(behind[0].jobs(), Job.compare)
+	why := fmt.Sprintf("the version of %s from %s has not been fetched, so the job cannot resume from it", behind[0], writer.ID)
+	if o.sizeAfterFetch(r, tree, behind) > o.Limit() {
+		return o.refuse(r, tree, why+"; after a fetch, the project would exceed the upload limit of "+textfmt.Size(o.Limit()))
+	}
 	var fetches []string
 	for _, j := range behind.joined().jobs() {
 		fetches = append(fetches, "rc fetch "+j.ID)
 	}
-	// The record has no sizes for unfetched files. Stating the limit can save a useless download.
-	why := fmt.Sprintf("the latest version of %s has not been fetched, so the job cannot resume from it; fetching helps only if the project stays under %s",
-		behind[0], textfmt.Size(o.Limit()))
 	return o.refuse(r, tree, why, "Fetch it: "+strings.Join(fetches, " && "))
+}
+
+// sizeAfterFetch estimates how many bytes the job would have to upload once behind is fetched.
+func (o *Outgoing) sizeAfterFetch(r *Record, tree *worktree.Tree, behind folders) (size int64) {
+	provided := map[string]bool{} // the folders that fit may drop
+	for _, f := range r.foldersOf(tree, r.IsOutput) {
+		provided[f.name] = o.names(r.newest(f.name, tree))
+	}
+	for _, e := range tree.Entries {
+		_, replaced := r.FetchedSizes[e.Path]
+		dropped := r.IsOutput(e) && provided[FolderOf(e.Path, false)]
+		if e.Mode.IsRegular() && !replaced && !dropped {
+			size += e.Size
+		}
+	}
+	for name := range behind.joined().files {
+		size += r.FetchedSizes[name]
+	}
+	return size
 }
 
 // joined merges the files of all folders into one unnamed folder.
@@ -231,7 +252,7 @@ func (e *Refusal) Error() string { return e.Why + ". " + strings.Join(e.Ways, wa
 // folder that cannot be uploaded, so that following one does not lead to another refusal.
 func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...string) error {
 	needed := o.unsendable(r, tree)
-	plan := newVolumePlan(tree, r.IsOutput)
+	plan := o.Advisor.newVolumePlan(tree, r.IsOutput)
 	for _, name := range slices.Sorted(maps.Keys(r.unfetched(tree).joined().files)) {
 		plan.add(name, true)
 	}

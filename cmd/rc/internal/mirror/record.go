@@ -119,7 +119,10 @@ type state struct {
 	Outputs map[string]Output
 	// Unfetched maps each file that awaits download to the job with its newest version.
 	Unfetched map[string]Job
-	Aside     map[Job]Aside
+	// FetchedSizes maps files in unfetched folders to the size that they will have after the fetch,
+	// which is 0 if it deletes them. Records written by rc 0.7 lack it.
+	FetchedSizes map[string]int64
+	Aside        map[Job]Aside
 	// Predecessors lists, for each job, the jobs whose outputs it replaced.
 	Predecessors map[Job][]Job
 
@@ -162,7 +165,7 @@ func viewTrusted(dir string, look func(*Record) error) error {
 	r := &Record{root: root, setAside: map[string]bool{}, state: state{
 		Format: format, Bundles: map[string]submit{}, Sent: map[string]*sentFile{},
 		Jobs: map[Job]Progress{}, Outputs: map[string]Output{}, Unfetched: map[string]Job{},
-		Aside: map[Job]Aside{}, Predecessors: map[Job][]Job{},
+		Aside: map[Job]Aside{}, Predecessors: map[Job][]Job{}, FetchedSizes: map[string]int64{},
 		Origins: map[string]origin{}, OutputDirs: map[string]int64{},
 	}}
 	err = r.read()
@@ -263,6 +266,7 @@ func (r *Record) lacks(name string) bool {
 func (r *Record) Save() error {
 	r.rememberAsideDirs()
 	r.expireOrigins()
+	r.forgetSettledSizes()
 	maps.DeleteFunc(r.Bundles, func(id string, s submit) bool { return time.Since(s.At) > retention && !r.isAwaited(id) })
 	maps.DeleteFunc(r.Predecessors, func(j Job, _ []Job) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention })
 	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention })
@@ -331,6 +335,40 @@ func (r *Record) Await(by Job, folder string, names []string) error {
 	}
 	const text = "The newest outputs of this folder are still in the cluster. rc run --explain shows how to continue.\n"
 	return cmp.Or(r.root.MkdirAll(folder, 0o777), create(r.root, markOf(folder), text))
+}
+
+// ExpectSize records the size that a file will have once a job is fetched, unless a newer job's
+// version also awaits download.
+func (r *Record) ExpectSize(by Job, name string, bytes int64) {
+	if r.Unfetched[name].compare(by) <= 0 {
+		r.FetchedSizes[name] = bytes
+	}
+}
+
+func (r *Record) forgetSettledSizes() {
+	awaited := map[string]bool{}
+	for name := range r.Unfetched {
+		awaited[FolderOf(name, false)] = true
+	}
+	maps.DeleteFunc(r.FetchedSizes, func(name string, _ int64) bool { return !awaited[FolderOf(name, false)] })
+}
+
+// DropFetched reduces a finished job's changes to those that the project lacks. changes maps each
+// path to its modification time, which is zero for a deletion.
+func (r *Record) DropFetched(by Job, changes map[string]time.Time) {
+	// Hosts do not report files that the job both created and deleted.
+	for name, output := range r.Outputs {
+		if _, listed := changes[name]; !listed && output.By == by && output.Contents != "" {
+			changes[name] = time.Time{}
+		}
+	}
+	maps.DeleteFunc(changes, func(name string, modified time.Time) bool {
+		if modified.IsZero() {
+			return r.lacks(name)
+		}
+		output, known := r.Outputs[name]
+		return known && output.Modified >= modified.Truncate(time.Microsecond).UnixNano() // Windows drops nanoseconds
+	})
 }
 
 // Settle stops waiting for the folder's unfetched files for which done returns true. It removes the

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/internal/bundle"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -34,6 +35,8 @@ type Advisor struct {
 	Host func(jobID string) VolumeHost
 	// Limit returns the cluster's size limit for a project, or 0 if that is unknown.
 	Limit func() int64
+	// Existing returns the mount points of the default volumes of the project in root.
+	Existing func(root string) []string
 	// Elsewhere means that the user's working directory is unknown.
 	Elsewhere bool
 }
@@ -59,11 +62,15 @@ type volumePlan struct {
 	isOutput func(worktree.Entry) bool
 	blocked  map[string]bool // directories that contain code, tracked files or a volume
 	dirs     map[string]bool // true if jobs write to the directory
+	existing []string        // the project's default volumes, which the job may omit
 	stuck    string          // a large file that no volume can contain
 }
 
-func newVolumePlan(tree *worktree.Tree, isOutput func(worktree.Entry) bool) *volumePlan {
+func (a Advisor) newVolumePlan(tree *worktree.Tree, isOutput func(worktree.Entry) bool) *volumePlan {
 	p := &volumePlan{tree: tree, isOutput: isOutput, blocked: map[string]bool{".": true}, dirs: map[string]bool{}}
+	if a.Existing != nil {
+		p.existing = a.Existing(tree.Dir)
+	}
 	block := func(name string) {
 		for dir := path.Dir(name); !p.blocked[dir]; dir = path.Dir(dir) {
 			p.blocked[dir] = true
@@ -76,7 +83,7 @@ func newVolumePlan(tree *worktree.Tree, isOutput func(worktree.Entry) bool) *vol
 			block(e.Path)
 		}
 	}
-	for _, name := range slices.Concat(tree.Volumes, tree.UnsentTracked()) {
+	for _, name := range slices.Concat(tree.Volumes, p.existing, tree.UnsentTracked()) {
 		if !worktree.IsPlaceholder(name) {
 			block(name)
 		}
@@ -200,8 +207,16 @@ func (a Advisor) ways(p *volumePlan, jobID string) string {
 	}
 	host := a.host(jobID)
 	var ways []string
+	// Adding a volume again would not help a job that omits it.
+	for _, volume := range p.existing {
+		inside := func(dir string) bool { return bundle.Within(dir, volume) }
+		if slices.ContainsFunc(dirs, inside) {
+			ways = append(ways, fmt.Sprintf("Use the existing volume %q, which new jobs mount unless --volume or a profile omits it", volume))
+			dirs = slices.DeleteFunc(dirs, inside)
+		}
+	}
 	if len(dirs) > 0 {
-		ways = a.directoryWays(p, dirs, host)
+		ways = append(ways, a.directoryWays(p, dirs, host)...)
 	}
 	if p.stuck != "" {
 		verb, example, flag := "move", "data", ""
@@ -250,7 +265,7 @@ func (a Advisor) ForSize(tree *worktree.Tree) string {
 	if tree.Bytes <= limit { // a full disk or the user's storage quota caused the rejection
 		limit = max(tree.Bytes/2, worthAVolume)
 	}
-	p := newVolumePlan(tree, noOutputs)
+	p := a.newVolumePlan(tree, noOutputs)
 	p.shrink(limit)
 	return a.ways(p, "")
 }
@@ -261,7 +276,7 @@ const worthAVolume = 16 << 20
 // ForResults suggests volumes for large files that a job wrote. Directories in names must end with
 // a slash.
 func (a Advisor) ForResults(tree *worktree.Tree, jobID string, names []string) string {
-	p := newVolumePlan(tree, noOutputs)
+	p := a.newVolumePlan(tree, noOutputs)
 	for _, name := range names {
 		if !tree.InVolume(name) {
 			p.add(name, true)
@@ -279,7 +294,7 @@ func (a Advisor) ForIgnored(tree *worktree.Tree, name, label string) string {
 			return send + wayGap + ways
 		}
 	}
-	p := newVolumePlan(tree, noOutputs)
+	p := a.newVolumePlan(tree, noOutputs)
 	room := a.limit() - tree.Bytes
 	own := measure(tree, name)
 	whole := own
@@ -338,7 +353,7 @@ func (a Advisor) ForProject(tree *worktree.Tree, left []Left) (lines []string) {
 	if tree.Bytes > worthAVolume && tree.Bytes > a.limit() {
 		lines = append(lines, fmt.Sprintf("the files exceed the limit of %s. %s", textfmt.Size(a.limit()), a.ForSize(tree)))
 	}
-	p := newVolumePlan(tree, noOutputs)
+	p := a.newVolumePlan(tree, noOutputs)
 	// Total the sizes by directory, because a pattern such as *.jpg ignores a dataset file by file.
 	parts := map[string]Left{}
 	for _, l := range left {
