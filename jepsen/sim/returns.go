@@ -259,6 +259,26 @@ func reachedLimit(o model.Outcome) bool {
 	return o.End == model.EndTimedOut || (o.End == model.EndExited && o.Warned)
 }
 
+// endedFirst reports whether rank a ended before rank b, if both ended in this entry. Reports apply
+// in the order of their commands, and other ends in the order of the ranks.
+func (s *step) endedFirst(a, b *model.Job) bool {
+	_, aReported := s.reportedEnd(a)
+	_, bReported := s.reportedEnd(b)
+	if aReported && bReported {
+		for _, c := range s.commands {
+			if finish, ok := c.Body.(*command.JobFinish); ok {
+				switch finish.JobRef {
+				case model.JobRef{Job: a.Number, Lease: a.Lease}:
+					return true
+				case model.JobRef{Job: b.Number, Lease: b.Lease}:
+					return false
+				}
+			}
+		}
+	}
+	return a.Number < b.Number
+}
+
 // nextAttempt checks a job that has returned to the queue after a run.
 func (s *step) nextAttempt(was, is *model.Job) {
 	if is.Attempt != was.Attempt+1 || !was.State.Active() || is.Requeues > mostRequeues {
@@ -276,7 +296,7 @@ func (s *step) nextAttempt(was, is *model.Job) {
 		if other.Requeues != is.Requeues || other.Preemptions != is.Preemptions || other.Refusals != is.Refusals || other.Unfetched != is.Unfetched {
 			s.fail("job %d counts its attempts differently from its job %d on another host", is.Number, other.Number)
 		}
-		if before := s.old.Job(other.Number); other.Number > is.Number && before.Attempt != other.Attempt {
+		if before := s.old.Job(other.Number); before.Attempt != other.Attempt && s.endedFirst(was, before) {
 			continue // both return in this entry
 		}
 		return // the first one has decided
