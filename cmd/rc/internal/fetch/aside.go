@@ -52,10 +52,15 @@ func (t *transfer) recordAside(gone []string, complete bool) {
 		return !diverted[mirror.FolderOf(name, entry.Mode.IsDir())]
 	})
 	aside.Entries, aside.Bundle, aside.Sources = waiting, t.bundleID(), t.sources
+	// A repeated fetch can set aside part of a folder that an earlier, complete fetch put in place.
+	lacksFile := slices.ContainsFunc(slices.Concat(t.results, t.unchosen), func(r *result) bool {
+		_, known := waiting[r.name]
+		return !known && !r.Mode.IsDir() && diverted[mirror.FolderOf(r.name, false)]
+	})
 	if complete {
 		aside.Complete, aside.Lost = true, t.lost
 		aside.Deleted = slices.DeleteFunc(slices.Clone(gone), func(name string) bool { return !self.InScope(name) })
-	} else if t.Saved {
+	} else if t.Saved || lacksFile {
 		aside.Complete = false
 	}
 	t.record.Aside[self.Job] = aside
