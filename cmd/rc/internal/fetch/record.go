@@ -58,6 +58,7 @@ func (t *transfer) recordIntent(plan fetchplan.Plan, gone []string) error {
 		default:
 			continue
 		}
+		t.noteRivals(f, pending[f.Name])
 		if err := t.record.Await(self.Job, f.Name, pending[f.Name]); err != nil {
 			return err
 		}
@@ -74,6 +75,25 @@ func (t *transfer) recordIntent(plan fetchplan.Plan, gone []string) error {
 	progress.Bundle = t.bundleID()
 	t.record.Jobs[self.Job] = progress
 	return t.record.Save()
+}
+
+// noteRivals handles files that also await download from a parallel job. Record.Unfetched remembers
+// only the newer job, so the older one must count as unfetched for submissions to mention it.
+func (t *transfer) noteRivals(folder fetchplan.Folder, names []string) {
+	self := t.input.Job
+	for _, name := range names {
+		rival, found := t.record.Unfetched[name]
+		if !found || rival == self.Job || self.StartedFrom(rival, name) {
+			continue
+		}
+		if rival.Before(self.Job) {
+			progress := t.record.Jobs[rival]
+			progress.Tried = false
+			t.record.Jobs[rival] = progress
+		} else if folder.Behind {
+			t.unmarked = true
+		}
+	}
 }
 
 // expectSizes records the sizes of the results that await download, so that a submission can tell
@@ -118,7 +138,7 @@ func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 	if name := t.leftOutdated(); name != "" {
 		progress.Outdated, progress.OutdatedContents = name, t.record.Outputs[name].Contents
 	}
-	if everything {
+	if everything && !t.unmarked {
 		progress.Tried, progress.TracksAside = true, true
 		progress.Outdated = ""
 	}

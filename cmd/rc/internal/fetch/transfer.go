@@ -66,6 +66,7 @@ type transfer struct {
 	succeeded bool
 	lost      bool
 	listsAll  bool            // an unlisted file is known to be deleted, not lost
+	unmarked  bool            // a postponed file is missing from Record.Unfetched; see noteRivals
 	broken    map[string]bool // folders in which a step failed
 	vacated   map[string]bool // directories in j-12/ from which files were moved
 

@@ -80,7 +80,7 @@ func (r *Tracker) mayHaveResults(ctx context.Context, j *wire.Job) bool {
 }
 
 // missesChanges reports whether fetching j could affect the new job. It could not if each of j's
-// changes was already fetched, or lies under one of the new job's volumes, as after rc volume add.
+// changes was already fetched, is excluded by .rcignore, or lies under one of the new job's volumes.
 func (r *Tracker) missesChanges(ctx context.Context, j *wire.Job, fetchedBefore bool) bool {
 	// A job's results are never in its own volumes.
 	sameVolumes := slices.Equal(MountPoints(r.Volumes), MountPoints(j.Volumes))
@@ -99,7 +99,7 @@ func (r *Tracker) missesChanges(ctx context.Context, j *wire.Job, fetchedBefore 
 		})
 	}
 	for name := range changed {
-		if _, covered := r.Volumes.At(name); !covered {
+		if _, covered := r.Volumes.At(name); !covered && !r.listed.Excludes(name, false) {
 			return true
 		}
 	}

@@ -55,6 +55,9 @@ func (j Job) compare(other Job) int {
 	return cmp.Or(cmp.Compare(j.SubmittedMS, other.SubmittedMS), cmp.Compare(len(j.ID), len(other.ID)), cmp.Compare(j.ID, other.ID))
 }
 
+// Before reports whether j was submitted before other.
+func (j Job) Before(other Job) bool { return j.compare(other) < 0 }
+
 // Progress records how much of a job's results the project has fetched.
 type Progress struct {
 	Tried   bool // a fetch after the job ended downloaded its results, or marked them unfetched
