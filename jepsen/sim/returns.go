@@ -259,20 +259,16 @@ func reachedLimit(o model.Outcome) bool {
 	return o.End == model.EndTimedOut || (o.End == model.EndExited && o.Warned)
 }
 
-// endedFirst reports whether rank a ended before rank b, if both ended in this entry. Reports apply
-// in the order of their commands, and other ends in the order of the ranks.
+// endedFirst reports whether rank a ended before rank b, if both ended in this entry. Reported ends
+// come first, in the order of their commands, and other ends follow in the order of the ranks.
 func (s *step) endedFirst(a, b *model.Job) bool {
-	_, aReported := s.reportedEnd(a)
-	_, bReported := s.reportedEnd(b)
-	if aReported && bReported {
-		for _, c := range s.commands {
-			if finish, ok := c.Body.(*command.JobFinish); ok {
-				switch finish.JobRef {
-				case model.JobRef{Job: a.Number, Lease: a.Lease}:
-					return true
-				case model.JobRef{Job: b.Number, Lease: b.Lease}:
-					return false
-				}
+	for _, c := range s.commands {
+		if finish, ok := c.Body.(*command.JobFinish); ok {
+			switch finish.JobRef {
+			case model.JobRef{Job: a.Number, Lease: a.Lease}:
+				return true
+			case model.JobRef{Job: b.Number, Lease: b.Lease}:
+				return false
 			}
 		}
 	}
