@@ -78,7 +78,7 @@ func (p *project) start(number int, wrote ...string) *run {
 		record.Commit(id, tree)
 		r.warnings = strings.Join(outgoing.Warnings, "\n")
 		for j, progress := range record.Jobs {
-			if !progress.Tried {
+			if progress.NeedsReminder() {
 				r.unfetched = append(r.unfetched, j.ID)
 			}
 		}

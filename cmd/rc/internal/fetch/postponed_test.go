@@ -3,6 +3,9 @@ package fetch
 import (
 	"slices"
 	"testing"
+	"time"
+
+	"rcd/cmd/rc/internal/mirror"
 )
 
 func TestPostponedResultsAreNotForgottenForThoseOfAParallelJob(t *testing.T) {
@@ -16,6 +19,18 @@ func TestPostponedResultsAreNotForgottenForThoseOfAParallelJob(t *testing.T) {
 		runs[1].fetch()
 		if got := p.start(3).unfetched; !slices.Equal(got, []string{"j-1"}) {
 			t.Errorf("postponed in the order %v: reminded of %v, want j-1", order, got)
+		}
+		changed := map[string]time.Time{"out/runs/a": time.Unix(1, 0)}
+		must(t, mirror.View(p.dir, func(record *mirror.Record) error {
+			record.DropFetched(mirror.JobOf(&runs[0].job), changed)
+			return nil
+		}))
+		if len(changed) == 0 {
+			t.Error("the file of j-2 counts as that of j-1")
+		}
+		runs[0].fetch()
+		if slices.Contains(p.start(4).unfetched, "j-1") {
+			t.Error("the reminder remains after j-1 was fetched")
 		}
 	}
 }

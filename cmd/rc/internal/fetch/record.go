@@ -58,7 +58,7 @@ func (t *transfer) recordIntent(plan fetchplan.Plan, gone []string) error {
 		default:
 			continue
 		}
-		t.noteRivals(f, pending[f.Name])
+		t.noteRivals(t.record, pending[f.Name], f.Behind)
 		if err := t.record.Await(self.Job, f.Name, pending[f.Name]); err != nil {
 			return err
 		}
@@ -78,19 +78,20 @@ func (t *transfer) recordIntent(plan fetchplan.Plan, gone []string) error {
 }
 
 // noteRivals handles files that also await download from a parallel job. Record.Unfetched remembers
-// only the newer job, so the older one must count as unfetched for submissions to mention it.
-func (t *transfer) noteRivals(folder fetchplan.Folder, names []string) {
+// only the newer job, so the older one needs a flag for submissions to mention it.
+func (t *transfer) noteRivals(record *mirror.Record, names []string, postponed bool) {
 	self := t.input.Job
 	for _, name := range names {
-		rival, found := t.record.Unfetched[name]
+		rival, found := record.Unfetched[name]
 		if !found || rival == self.Job || self.StartedFrom(rival, name) {
 			continue
 		}
 		if rival.Before(self.Job) {
-			progress := t.record.Jobs[rival]
-			progress.Tried = false
-			t.record.Jobs[rival] = progress
-		} else if folder.Behind {
+			if progress, mirrors := record.Jobs[rival]; mirrors {
+				progress.Unmarked = true
+				record.Jobs[rival] = progress
+			}
+		} else if postponed {
 			t.unmarked = true
 		}
 	}
@@ -138,7 +139,8 @@ func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 	if name := t.leftOutdated(); name != "" {
 		progress.Outdated, progress.OutdatedContents = name, t.record.Outputs[name].Contents
 	}
-	if everything && !t.unmarked {
+	if everything {
+		progress.Unmarked = t.unmarked
 		progress.Tried, progress.TracksAside = true, true
 		progress.Outdated = ""
 	}
@@ -260,6 +262,7 @@ func (t *transfer) recordPlain(record *mirror.Record) (err error) {
 	}
 	for folder, names := range postponed {
 		record.Settle(folder, func(name string, by mirror.Job) bool { return by == self && here[name] })
+		t.noteRivals(record, names, true)
 		err = cmp.Or(err, record.Await(self, folder, names))
 	}
 	t.expectSizes(record)

@@ -22,7 +22,7 @@ type openJob struct {
 
 func openJobs(record *mirror.Record) (open []openJob) {
 	for _, j := range record.Recent(recentJobs) {
-		if progress := record.Jobs[j]; !progress.Tried {
+		if progress := record.Jobs[j]; progress.NeedsReminder() {
 			open = append(open, openJob{Job: j, fetchedBefore: progress.Bundle != ""})
 		}
 	}

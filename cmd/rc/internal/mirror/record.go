@@ -68,7 +68,13 @@ type Progress struct {
 	Bundle      string // ID of the job's submitted bundle; set by the first fetch
 	// Outdated is an output that a partial fetch left at the older version OutdatedContents.
 	Outdated, OutdatedContents string
+	// Unmarked is set if a postponed file is missing from Record.Unfetched, because a newer parallel
+	// job wrote the same path.
+	Unmarked bool
 }
+
+// NeedsReminder reports whether the job may have results that the record does not list.
+func (p Progress) NeedsReminder() bool { return !p.Tried || p.Unmarked }
 
 // Output describes a downloaded file, symlink or directory, or one that the user renamed or copied.
 type Output struct {
@@ -359,6 +365,9 @@ func (r *Record) forgetSettledSizes() {
 // DropFetched reduces a finished job's changes to those that the project lacks. changes maps each
 // path to its modification time, which is zero for a deletion.
 func (r *Record) DropFetched(by Job, changes map[string]time.Time) {
+	if r.Jobs[by].Unmarked { // a newer local file may be the parallel job's
+		return
+	}
 	// Hosts do not report files that the job both created and deleted.
 	for name, output := range r.Outputs {
 		if _, listed := changes[name]; !listed && output.By == by && output.Contents != "" {
