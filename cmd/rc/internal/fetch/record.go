@@ -63,6 +63,7 @@ func (t *transfer) recordIntent(plan fetchplan.Plan, gone []string) error {
 			return err
 		}
 	}
+	t.noteNoResults(t.record)
 	t.expectSizes(t.record)
 	for _, name := range gone {
 		if self.InScope(name) && !self.Lost {
@@ -94,6 +95,13 @@ func (t *transfer) noteRivals(record *mirror.Record, names []string, postponed b
 		} else if postponed {
 			t.unmarked = true
 		}
+	}
+}
+
+// noteNoResults records that the job ran with --no-results, so that no submission suggests it for --from.
+func (t *transfer) noteNoResults(record *mirror.Record) {
+	if t.job.NoResults {
+		record.NoResults[mirror.JobOf(t.job)] = true
 	}
 }
 
@@ -265,6 +273,7 @@ func (t *transfer) recordPlain(record *mirror.Record) (err error) {
 		t.noteRivals(record, names, true)
 		err = cmp.Or(err, record.Await(self, folder, names))
 	}
+	t.noteNoResults(record)
 	t.expectSizes(record)
 	return err
 }

@@ -189,8 +189,11 @@ func (o *Outgoing) warnOfStaleSources(r *Record, tree *worktree.Tree) {
 	for _, f := range needed {
 		for _, name := range slices.Sorted(maps.Keys(f.files)) {
 			if by := f.files[name]; by.SubmittedMS != 0 && !o.delivers(r, name, by) {
-				o.Warnings = append(o.Warnings, fmt.Sprintf("this job may not get the newest %s, which %s wrote. For the newest files, replace --from with: %s",
-					textfmt.Line(name), by.ID, r.fromFlags(needed, tree)))
+				warning := fmt.Sprintf("this job may not get the newest %s, which %s wrote", textfmt.Line(name), by.ID)
+				if from := r.fromFlags(needed, tree); from != "" {
+					warning += ". For the newest files, replace --from with: " + from
+				}
+				o.Warnings = append(o.Warnings, warning)
 				return
 			}
 		}
@@ -267,13 +270,16 @@ func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...st
 
 // fromFlags returns the --from flags that provide the needed files from the cluster, plus
 // --after-any for failed jobs. The newest job comes last, because later sources overwrite earlier
-// ones.
+// ones. It returns "" if --from cannot provide the files.
 func (r *Record) fromFlags(needed folders, tree *worktree.Tree) string {
 	cover, f := r.coverOf(tree), needed.joined()
 	var from []string
 	for _, j := range f.jobs() {
 		if j.SubmittedMS == 0 { // renamed or copied, so the cluster does not have these paths
 			continue
+		}
+		if r.NoResults[j] { // the other jobs alone could provide an outdated checkpoint
+			return ""
 		}
 		own := maps.Clone(f.files)
 		maps.DeleteFunc(own, func(_ string, by Job) bool { return by != j })

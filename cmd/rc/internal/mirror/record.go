@@ -58,6 +58,9 @@ func (j Job) compare(other Job) int {
 // Before reports whether j was submitted before other.
 func (j Job) Before(other Job) bool { return j.compare(other) < 0 }
 
+// expired reports whether a job is too old to stay in the record.
+func (j Job) expired() bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention }
+
 // Progress records how much of a job's results the project has fetched.
 type Progress struct {
 	Tried   bool // a fetch after the job ended downloaded its results, or marked them unfetched
@@ -134,6 +137,8 @@ type state struct {
 	Aside        map[Job]Aside
 	// Predecessors lists, for each job, the jobs whose outputs it replaced.
 	Predecessors map[Job][]Job
+	// NoResults holds the fetched jobs that ran with --no-results, which --from rejects.
+	NoResults map[Job]bool
 
 	Origins    map[string]origin     // keyed by ContentsOf
 	OutputDirs map[string]int64      // top-level directories that jobs write to, with the Unix time last seen
@@ -175,7 +180,7 @@ func viewTrusted(dir string, look func(*Record) error) error {
 		Format: format, Bundles: map[string]submit{}, Sent: map[string]*sentFile{},
 		Jobs: map[Job]Progress{}, Outputs: map[string]Output{}, Unfetched: map[string]Job{},
 		Aside: map[Job]Aside{}, Predecessors: map[Job][]Job{}, FetchedSizes: map[string]int64{},
-		Origins: map[string]origin{}, OutputDirs: map[string]int64{},
+		Origins: map[string]origin{}, OutputDirs: map[string]int64{}, NoResults: map[Job]bool{},
 	}}
 	err = r.read()
 	switch file := filepath.Join(dir, worktree.RecordFile); {
@@ -277,8 +282,9 @@ func (r *Record) Save() error {
 	r.expireOrigins()
 	r.forgetSettledSizes()
 	maps.DeleteFunc(r.Bundles, func(id string, s submit) bool { return time.Since(s.At) > retention && !r.isAwaited(id) })
-	maps.DeleteFunc(r.Predecessors, func(j Job, _ []Job) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention })
-	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return time.Since(time.UnixMilli(j.SubmittedMS)) > retention })
+	maps.DeleteFunc(r.Predecessors, func(j Job, _ []Job) bool { return j.expired() })
+	maps.DeleteFunc(r.Jobs, func(j Job, _ Progress) bool { return j.expired() })
+	maps.DeleteFunc(r.NoResults, func(j Job, _ bool) bool { return j.expired() })
 	return r.write()
 }
 
