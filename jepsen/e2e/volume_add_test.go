@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -62,6 +63,28 @@ func TestVolumeAddIncludesAPostponedCheckpoint(t *testing.T) {
 	u.says(0, "rc volume add out/run", "uploaded 0 B")
 	u.says(2, "rc run --volume out/run= true", `resume from it. Use the existing volume "out/run"[^:]*files like "out/large"`)
 	u.wants("rm -r out; rc run sh -c 'cd out/run; echo out/*; sh ../../step'", "out/at-2 out/step\n3")
+}
+
+func TestPostponedCheckpointsOfParallelJobs(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	if !c.Separate() {
+		t.Skip("the host needs its own home: run the tests as root")
+	}
+	u := c.inProject("ann")
+	u.env = append(c.Env(ClientToken), u.env...)
+	// The hold keeps both jobs queued until both are submitted. Their large files postpone all of out/.
+	u.must(`hold=$(rc hold --ttl 1h --detach --reason test)
+		for text in old newer; do
+			rc run --no-results sh -c "mkdir -p out/run; echo $text >out/run/model; truncate -s 1100M out/large" 2>../$text.log &
+			until grep -qs 'j-[0-9]' ../$text.log; do sleep 0.1; done
+		done
+		rc release $hold; wait`)
+	if refusal := u.says(2, "rc run true", `(?s)(.*rc volume add.*)`); strings.Contains(refusal, "--from") {
+		t.Errorf("--from is suggested for a job with --no-results: %s", refusal)
+	}
+	u.must(u.says(125, "rc volume add out/run", "conflicting versions.*Use j-2"+addStep))
+	u.wants("rm -r out; rc run cat out/run/model", "old")
 }
 
 func TestVolumeAddAndClearGuardTheUsersFiles(t *testing.T) {

@@ -157,7 +157,7 @@ func (f *finder) awaitedJobs() map[string]mirror.Job {
 // isSettled reports whether a fetch has put all results of a job with --mirror in place. Whatever the
 // local directory lacks of them, the user has deleted.
 func (f *finder) isSettled(j *wire.Job) bool {
-	return f.record.Jobs[mirror.JobOf(j)].Tried && len(f.awaitedJobs()) == 0
+	return !f.record.Jobs[mirror.JobOf(j)].NeedsReminder() && len(f.awaitedJobs()) == 0
 }
 
 // candidates returns the jobs that may have unfetched results for the volume.
@@ -166,7 +166,7 @@ func (f *finder) candidates(ctx context.Context) (ids []string, _ error) {
 	err := f.Cluster.Client.EachJob(ctx, client.JobsOptions{Submitter: f.Submitter, Limit: historyPage, ByArray: true}, func(j *wire.Job) bool {
 		_, hasVolume := model.Volumes(j.Volumes).At(f.entry.Path)
 		isSingleJob := j.Kind == model.KindJob.String() && j.Array == "" && j.Service == "" && j.Rank == 0
-		mayHaveResults := isSingleJob && !hasVolume && stored.HasRun(j) && !f.record.Jobs[mirror.JobOf(j)].Tried
+		mayHaveResults := isSingleJob && !hasVolume && stored.HasRun(j) && f.record.Jobs[mirror.JobOf(j)].NeedsReminder()
 		if mayHaveResults && job.PlaceOf(j).Dir == f.File.Root {
 			ids = append(ids, j.ID)
 		}
