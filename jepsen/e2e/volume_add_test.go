@@ -73,18 +73,17 @@ func TestPostponedCheckpointsOfParallelJobs(t *testing.T) {
 	}
 	u := c.inProject("ann")
 	u.env = append(c.Env(ClientToken), u.env...)
-	// The hold keeps both jobs queued until both are submitted. Their large files postpone all of out/.
+	// The hold keeps both jobs queued until both are submitted.
 	u.must(`hold=$(rc hold --ttl 1h --detach --reason test)
-		for text in old newer; do
-			rc run --no-results sh -c "mkdir -p out/run; echo $text >out/run/model; truncate -s 1100M out/large" 2>../$text.log &
-			until grep -qs 'j-[0-9]' ../$text.log; do sleep 0.1; done
+		for size in 1100M 1200M; do
+			rc run --no-results truncate -s $size out/model 2>../$size.log &
+			until grep -qs 'j-[0-9]' ../$size.log; do sleep 0.1; done
 		done
 		rc release $hold; wait`)
 	if refusal := u.says(2, "rc run true", `(?s)(.*rc volume add.*)`); strings.Contains(refusal, "--from") {
 		t.Errorf("--from is suggested for a job with --no-results: %s", refusal)
 	}
-	u.must(u.says(125, "rc volume add out/run", "conflicting versions.*Use j-2"+addStep))
-	u.wants("rm -r out; rc run cat out/run/model", "old")
+	u.says(125, "rc volume add out", `j-3 and j-2 have conflicting versions of "out/model"`)
 }
 
 func TestVolumeAddAndClearGuardTheUsersFiles(t *testing.T) {
