@@ -282,16 +282,16 @@ func (w *walker) withholdCredentials(c *child, s scope) scope {
 }
 
 // credentialNotes returns warnings about excluded credentials, and about uploaded settings files
-// that may contain secrets.
-func (t *Tree) credentialNotes() (notes []string) {
+// that may contain secrets. rcignore is how they refer to the file with the exceptions.
+func (t *Tree) credentialNotes(rcignore string) (notes []string) {
 	if names := t.withheld[credential]; len(names) > 0 {
-		notes = append(notes, fmt.Sprintf("excluded credentials: %s; to send one, add the line !PATH to .rcignore", nameList(names)))
+		notes = append(notes, fmt.Sprintf("excluded credentials: %s; to send one, add the line !PATH to %s", nameList(names), rcignore))
 	}
 	if names := t.withheld[ownLogin]; len(names) > 0 {
 		notes = append(notes, "excluded rc login credentials, which are never sent: "+nameList(names))
 	}
 	if len(t.settings) > 0 {
-		notes = append(notes, fmt.Sprintf("sending %s, which may contain secrets; add PATH to .rcignore to exclude a file, or !PATH to hide this warning", nameList(t.settings)))
+		notes = append(notes, fmt.Sprintf("sending %s, which may contain secrets; add PATH to %s to exclude a file, or !PATH to hide this warning", nameList(t.settings), rcignore))
 	}
 	return notes
 }

@@ -7,5 +7,5 @@
 // modifies the directory or its repository, and never follows symbolic links inside it.
 //
 // Start with List in tree.go. walk.go selects the files using git.go, patterns.go, rcignore.go and
-// credentials.go.
+// credentials.go. volume_credentials.go applies the same credential rules to a volume.
 package worktree

@@ -143,7 +143,7 @@ func ListExcept(ctx context.Context, dir string, outputs map[string]bool, volume
 	if more := len(t.Notes) - maxNotes; more > 1 {
 		t.Notes = append(t.Notes[:maxNotes], fmt.Sprintf("%d more file warnings omitted", more))
 	}
-	t.Notes = append(t.Notes, t.credentialNotes()...)
+	t.Notes = append(t.Notes, t.credentialNotes(".rcignore")...)
 	switch {
 	case t.Files > 0:
 	case len(t.withheld) > 0:
