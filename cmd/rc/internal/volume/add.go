@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
 	"rcd/model"
 )
 
@@ -39,6 +40,7 @@ type adder struct {
 	dir      string        // entry.Dir with {user} expanded
 	local    string        // the absolute local path
 	contents func() (*seed, error)
+	reviewed bool // see reviewUpload
 }
 
 // Add creates or adopts a volume, records it in the project's file, and returns a summary.
@@ -106,8 +108,7 @@ func (a *adder) addOn(ctx context.Context, host string) error {
 	case err != nil:
 		return err
 	case status.CannotMount != "":
-		return refuse("%s cannot mount volumes, because %s; ask an operator to run rcd agent doctor there, or use an absolute path in your program, after: %s",
-			host, textfmt.Line(status.CannotMount), command("cp", a.shown(a.entry.Path)+"/", host+":"+status.Path))
+		return a.cannotMountError(ctx, host, status)
 	case status.Denied:
 		return accessError(host, status, "read")
 	case status.Exists:
@@ -122,6 +123,20 @@ func (a *adder) addOn(ctx context.Context, host string) error {
 		}
 	}
 	return err
+}
+
+func (a *adder) cannotMountError(ctx context.Context, host string, status filecopy.VolumeStatus) error {
+	text := fmt.Sprintf("%s cannot mount volumes, because %s; ask an operator to run rcd agent doctor there, or use an absolute path in your program", host, textfmt.Line(status.CannotMount))
+	if local, err := a.listUpload(ctx, a.entry.Path); err != nil || !a.canCopyWhole(ctx, local) {
+		return refuse("%s, after copying the files that it needs with rc cp", text)
+	}
+	return refuse("%s, after: %s", text, command("cp", a.shown(a.entry.Path)+"/", host+":"+status.Path))
+}
+
+// canCopyWhole reports whether rc may suggest rc cp for the whole local directory. That command
+// neither skips credentials nor asks before it follows a tracked link.
+func (a *adder) canCopyWhole(ctx context.Context, local *upload) bool {
+	return len(local.skipped) == 0 && worktree.TrackedLink(ctx, a.local) == ""
 }
 
 func accessError(host string, status filecopy.VolumeStatus, access string) error {
@@ -166,8 +181,20 @@ func (a *adder) adopt(ctx context.Context, host string, status filecopy.VolumeSt
 		a.Note(fmt.Sprintf("%s lists the existing directory %q on %s; nothing was copied", a.File.Name, status.Path, host))
 		return nil
 	}
+	if a.movesOwnVolume(ctx, host) {
+		a.claim(ctx, a.entry.Volume, host)
+	}
 	a.explainExisting(ctx, host, status)
 	return context.Cause(ctx)
+}
+
+// movesOwnVolume reports whether the entry keeps its directory on a new host, and the project owns
+// that directory on a host that was listed before.
+func (a *adder) movesOwnVolume(ctx context.Context, to string) bool {
+	if a.listed == nil || !a.isManaged() || a.listed.IsOn(to) {
+		return false
+	}
+	return slices.ContainsFunc(a.listed.Hosts, func(host string) bool { return a.owns(ctx, *a.listed, host) })
 }
 
 // create seeds the volume on a host that does not have it.
@@ -182,12 +209,13 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	if err := a.checkResults(seed, host); err != nil {
 		return err
 	}
-	if hasSource := seed.localDir != "" || len(seed.tree) > 0; !hasSource && a.entry.Mode == model.VolumeReadOnly {
+	if hasSource := seed.local.dir != "" || len(seed.tree) > 0; !hasSource && a.entry.Mode == model.VolumeReadOnly {
 		return refuse("%q does not exist, so the read-only volume would be empty; check the path, put the data there, or name a directory on the host with --dir", a.shown(a.entry.Path))
 	}
-	if err := a.confirmOutsideSource(host); err != nil {
+	if err := a.reviewUpload(ctx, seed.local); err != nil {
 		return err
 	}
+	a.claim(ctx, a.entry.Volume, host)
 	a.announce(ctx, seed, host, status)
 	recordUpload := func() {}
 	if a.entry.Mode == model.VolumeOutputs {
@@ -195,7 +223,7 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	}
 	var result filecopy.Result
 	err = a.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
-		result, err = filecopy.SeedVolume(ctx, conn, a.dir, seed.localDir, seed.tree, o)
+		result, err = filecopy.SeedVolume(ctx, conn, a.dir, seed.local.dir, seed.tree, o)
 		return err
 	})
 	if errors.Is(err, filecopy.ErrNotFound) && len(seed.results) > 0 {
@@ -211,12 +239,36 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 		a.Note(fmt.Sprintf("created the volume on %s with %s (%s; uploaded %s)", host, textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
 	}
 	if result.OutsideLinks > 0 {
-		link := path.Join(a.entry.Path, result.Link)
-		a.Warn(fmt.Sprintf("the volume has %s to outside paths, which jobs may not find, such as %q. Copy its target instead: %s && %s", textfmt.Count(result.OutsideLinks, "symbolic link"),
-			result.Link, a.volumeCommand("clear", link, "--yes"), command("cp", "-L", a.shown(link), host+":"+path.Join(a.dir, result.Link))))
+		a.warnOfOutsideLinks(host, result)
 	}
 	a.Note("local edits and deletions no longer affect jobs. To empty the volume: " + a.volumeCommand("clear", a.entry.Path))
 	return nil
+}
+
+// reviewUpload confirms the source and reports its credentials, once for all hosts.
+func (a *adder) reviewUpload(ctx context.Context, local *upload) error {
+	if a.reviewed {
+		return nil
+	}
+	if err := a.confirmUpload(ctx, a.entry.Path, local, a.listed != nil); err != nil {
+		return err
+	}
+	a.reviewed = true
+	for _, warning := range local.warnings {
+		a.Warn(warning)
+	}
+	return nil
+}
+
+func (a *adder) warnOfOutsideLinks(host string, result filecopy.Result) {
+	link := path.Join(a.entry.Path, result.Link)
+	text := fmt.Sprintf("the volume has %s to outside paths, which jobs may not find, such as %q", textfmt.Count(result.OutsideLinks, "symbolic link"), result.Link)
+	if worktree.LeadsToCredentials(a.localPath(link)) {
+		a.Warn(text + "; that link leads to credentials, which were not uploaded")
+		return
+	}
+	a.Warn(fmt.Sprintf("%s. rc cp does not exclude credentials, so check its target. Copy its target instead: %s && %s", text,
+		a.volumeCommand("clear", link, "--yes"), command("cp", "-L", a.shown(link), host+":"+path.Join(a.dir, result.Link))))
 }
 
 // checkNoOtherCopy keeps outdated local files from replacing a volume that exists on another host.

@@ -2,17 +2,13 @@ package volume
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
-	"rcd/filecopy"
 	"rcd/model"
 )
 
@@ -40,55 +36,24 @@ func (s *Session) Clear(ctx context.Context, typed, oldHost string) (string, err
 	if err := s.loadHosts(ctx); err != nil {
 		return "", err
 	}
-	if v.Dir, err = s.dirOf(ctx, v); err != nil {
-		return "", err
-	}
 	if oldHost != "" {
 		if err := s.checkOldCopy(ctx, v, oldHost); err != nil {
 			return "", err
 		}
 		v.Hosts = []string{oldHost}
 	}
-	if v.Hosts, err = s.clearableHosts(ctx, v); err != nil {
-		return "", err
-	}
-	users, err := s.jobsUsing(ctx, v)
+	what, err := s.deleteFiles(ctx, deletion{entry: v, below: below, removeDir: oldHost != ""})
 	if err != nil {
 		return "", err
-	}
-	what := fmt.Sprintf("%q in %s", below, v.Location())
-	if below == "." {
-		what = "everything in " + v.Location()
-	}
-	if len(users) > 0 && below == "." {
-		return "", refuse("%s uses this volume and has not finished. Wait: rc wait %[1]s   Stop it: rc kill %[1]s", users[0])
-	} else if len(users) > 0 {
-		s.Warn(fmt.Sprintf("%s uses this volume and has not finished; it may still need %q", users[0], below))
-	}
-	if err := s.Confirm("permanently delete " + what); err != nil {
-		return "", err
-	}
-	found := false
-	for _, host := range v.Hosts {
-		err := s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
-			if oldHost != "" {
-				return filecopy.RemoveVolume(ctx, conn, v.Dir, o)
-			}
-			return filecopy.ClearVolume(ctx, conn, v.Dir, below, o)
-		})
-		if err != nil && !errors.Is(err, filecopy.ErrNotFound) {
-			return "", err
-		}
-		found = found || err == nil
-	}
-	if !found {
-		return "", failure.NotFound(fmt.Sprintf("there is no %s; name a file or directory, not a pattern", what))
 	}
 	return "deleted " + what + "; local files were kept", nil
 }
 
 // checkOldCopy refuses to delete a copy unless the volume's hosts have a separate, current one.
-func (s *Session) checkOldCopy(ctx context.Context, v model.Volume, oldHost string) error {
+func (s *Session) checkOldCopy(ctx context.Context, v model.Volume, oldHost string) (err error) {
+	if v.Dir, err = s.dirOf(ctx, v); err != nil {
+		return err
+	}
 	old, err := s.readCopy(ctx, oldHost, v.Dir)
 	if err != nil {
 		return err
@@ -109,41 +74,4 @@ func (s *Session) checkOldCopy(ctx context.Context, v model.Volume, oldHost stri
 		}
 	}
 	return nil
-}
-
-// clearableHosts returns the hosts that have the volume. It fails unless all of them would accept
-// the deletion, so that their copies stay identical.
-func (s *Session) clearableHosts(ctx context.Context, v model.Volume) (hosts []string, _ error) {
-	for _, host := range s.hostsOf(v) {
-		status, err := s.inspect(ctx, host, v.Dir, filecopy.VolumeQuery{})
-		switch {
-		case err != nil:
-			return nil, err
-		case status.Created, status.Incomplete:
-			hosts = append(hosts, host)
-		case status.Exists, status.Denied:
-			return nil, refuse("rc volume add did not create %q on %s for you, so rc does not delete files in it; use rm in a job or on the host", status.Path, host)
-		}
-	}
-	if len(hosts) == 0 {
-		return nil, failure.NotFound(fmt.Sprintf("the volume does not exist on %s. Create it: %s", strings.Join(s.hostsOf(v), ", "), s.volumeCommand("add", v.Path)))
-	}
-	return hosts, nil
-}
-
-// jobsUsing returns the user's running and queued jobs that mount a volume, whose Dir is expanded.
-func (s *Session) jobsUsing(ctx context.Context, v model.Volume) (ids []string, _ error) {
-	state, err := s.Cluster.Client.State(ctx)
-	if err != nil {
-		return nil, err
-	}
-	same := func(other model.Volume) bool {
-		return strings.HasPrefix(other.Dir+"/", v.Dir+"/") && slices.ContainsFunc(v.Hosts, other.IsOn)
-	}
-	for _, j := range slices.Concat(state.Jobs, state.Queued) {
-		if slices.ContainsFunc(j.Volumes, same) {
-			ids = append(ids, j.ID)
-		}
-	}
-	return ids, nil
 }

@@ -5,4 +5,5 @@
 // writes to a volume that is already complete.
 //
 // Start with add.go. results.go finds the unfetched job results, and merge.go chooses between versions.
+// upload.go selects the local files, and delete.go guards every deletion.
 package volume

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -186,14 +185,4 @@ func (a *adder) checkEntry() error {
 		a.Warn("jobs cannot start yet: " + err.Error()) // a project moves one volume at a time
 	}
 	return a.File.Check(a.entry)
-}
-
-// confirmOutsideSource asks before a cloned .rc.yaml makes a pasted command upload a directory
-// such as ~/.ssh, where the repository's code could read it.
-func (a *adder) confirmOutsideSource(host string) error {
-	source, err := filepath.EvalSymlinks(a.local)
-	if err != nil || a.listed == nil || isWithin(source, a.File.Root) {
-		return nil
-	}
-	return a.Confirm(fmt.Sprintf("upload %q from outside the project to %s", source, host))
 }

@@ -64,7 +64,7 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	a.suggestOverwrite(seed, there.tree, host)
+	a.suggestOverwrite(ctx, seed, there.tree, host)
 	names, newest := notIn(there.tree, seed.tree), there.newest()
 	byJob := map[*jobResults][]string{}
 	for _, name := range names {
@@ -88,7 +88,7 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 }
 
 // suggestOverwrite prints the command that uploads the local directory, if that would change anything.
-func (a *adder) suggestOverwrite(seed *seed, there filecopy.VolumeTree, host string) {
+func (a *adder) suggestOverwrite(ctx context.Context, seed *seed, there filecopy.VolumeTree, host string) {
 	differs, newer := false, 0
 	for name, local := range seed.tree {
 		remote, found := there[name]
@@ -102,6 +102,10 @@ func (a *adder) suggestOverwrite(seed *seed, there filecopy.VolumeTree, host str
 		if remote.Modified > local.Modified {
 			newer++
 		}
+	}
+	if differs && !a.canCopyWhole(ctx, seed.local) {
+		a.Note(fmt.Sprintf("your local files differ; copy the ones that you need by name with rc cp, because copying all of %q could upload credentials", seed.local.dir))
+		return
 	}
 	upload := a.copyCommand(a.shown(a.entry.Path), host)
 	if newer > 0 {

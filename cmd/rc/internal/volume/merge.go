@@ -42,7 +42,7 @@ type conflict struct {
 
 // seed is the contents of a new volume.
 type seed struct {
-	localDir string // "" if it does not exist
+	local    *upload
 	tree     filecopy.VolumeTree
 	results  map[string]source // the files and links of tree that come from jobs
 	conflict *conflict         // if not nil, tree has the newest job's version

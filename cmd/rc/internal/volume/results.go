@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -19,7 +18,6 @@ import (
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
-	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -35,15 +33,11 @@ const (
 // planSeed lists the local directory and the unfetched results, and merges them.
 func (a *adder) planSeed(ctx context.Context) (planned *seed, err error) {
 	f := &finder{adder: a, record: &mirror.Record{}, views: map[string]*wire.JobView{}}
-	localDir := a.local
-	if _, err := os.Lstat(a.local); errors.Is(err, fs.ErrNotExist) {
-		localDir = ""
-	} else if f.tree, err = filecopy.ReadVolumeTree(ctx, a.local, filecopy.Options{Note: a.Warn}); errors.Is(err, filecopy.ErrNotFound) {
-		return nil, refuse("%v; fix or remove the link, or name a directory on the host with --dir", err)
-	} else if err != nil {
+	local, err := a.listUpload(ctx, a.entry.Path)
+	if err != nil {
 		return nil, err
 	}
-	delete(f.tree, worktree.UnfetchedMark)
+	f.tree = local.files
 	var jobs []*jobResults
 	if !a.NoResults && a.entry.InProject() {
 		err := mirror.View(a.File.Root, func(r *mirror.Record) error {
@@ -58,7 +52,7 @@ func (a *adder) planSeed(ctx context.Context) (planned *seed, err error) {
 		}
 	}
 	planned = merge(f.tree, jobs, f.supersedes)
-	planned.localDir = localDir
+	planned.local = local
 	if a.From != "" {
 		planned.conflict = nil
 	}

@@ -1,0 +1,90 @@
+package volume
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"rcd/cmd/rc/internal/project"
+	"rcd/internal/worktree"
+	"rcd/model"
+)
+
+func TestADeletionNeverCrossesIntoAMount(t *testing.T) {
+	const dir = "rc-volumes/ann/yolo"
+	for _, c := range []struct {
+		point, target string
+		refused       bool
+	}{
+		{"/home/rc-volumes/ann/yolo/out/a/b", "out", true},
+		{"/large/ann/yolo/out/a", "out/a", true},
+		{"/large/ann/yolo/out/a", "out/a/b", true},
+		{`/large/ann/yolo/out/a\040b`, "out/a b/c", true},
+		{"/large/ann/yolo/out", "out/a", true},
+		{"/large/ann/yolo", "out", true},
+		{"/large/ann/yolo/.out.rc-part/a", ".", true},
+		{"/large/ann/yolo/out/a", "out/ab", false},
+		{"/large/ann/yolo/out/ab", "out/a", false},
+		{"/large/ann/yolo/data", "out", false},
+		{"/large/joann/yolo/out", "out", false},
+		{"/large/ann", "out", false},
+		{"/home/rc-volumes", "out", false},
+	} {
+		table := "1 1 8:1 / / rw - ext4 /dev/sda1 rw\n2 1 8:1 /other " + c.point + " rw - ext4 /dev/sda1 rw\n"
+		if point, err := mountInTheWay(table, dir, c.target); err != nil || (point != "") != c.refused {
+			t.Errorf("%+v: got %q, %v", c, point, err)
+		}
+	}
+	for _, table := range []string{"", "1 1 8:1 / / rw", "unknown\n"} {
+		if _, err := mountInTheWay(table, dir, "out"); err == nil {
+			t.Errorf("accepted the table %q", table)
+		}
+	}
+}
+
+func TestAProjectOwnsOnlyTheVolumesThatItCreates(t *testing.T) {
+	base, home := t.TempDir(), t.TempDir()
+	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"} {
+		t.Setenv(name, home)
+	}
+	shell := func(script string) {
+		t.Helper()
+		cmd := exec.Command("sh", "-ec", script)
+		cmd.Dir, cmd.Env = base, []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1"}
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, out)
+		}
+	}
+	in := func(dir string) *Session { return &Session{File: &project.VolumeFile{Root: filepath.Join(base, dir)}} }
+	newEntry := func(dir string) model.Volume {
+		name, identity := worktree.Identity(t.Context(), filepath.Join(base, dir))
+		return model.Volume{Path: "out", Dir: managedDir(name, identity, "out")}
+	}
+	check := func(dir string, v model.Volume, host string, want bool) {
+		t.Helper()
+		if got := in(dir).owns(t.Context(), v, host); got != want {
+			t.Errorf("%s owns %s on %s: got %v, want %v", dir, v, host, got, want)
+		}
+	}
+
+	shell("git init -q cats; mkdir -p other/cats")
+	early := newEntry("cats")
+	shell("git -C cats -c user.name=ann -c user.email=ann@example.org commit -q --allow-empty -m start; git clone -q cats dogs")
+	out := newEntry("cats")
+	check("cats", early, "box", true)
+	check("cats", out, "box", true)
+	check("cats", model.Volume{Path: "baseline", Dir: out.Dir}, "box", false)
+	check("cats", out.ForUser("ann"), "box", false)
+	check("other/cats", out, "box", false)
+	check("dogs", out, "box", false)
+
+	in("dogs").claim(t.Context(), out, "far")
+	check("dogs", out, "far", true)
+	check("dogs", out, "box", false)
+	shell("git clone -q cats birds")
+	check("birds", out, "far", false)
+	shell("mv dogs wolves")
+	check("wolves", out, "far", true)
+	check("other/cats", out, "far", false)
+}

@@ -1,0 +1,77 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"rcd/filecopy"
+	"rcd/internal/worktree"
+)
+
+// This file decides which local files may be uploaded to a volume.
+
+// upload is what a volume's local directory has to send. Its paths are relative to that directory.
+type upload struct {
+	dir   string              // absolute, without symlinks; "" if the directory does not exist
+	files filecopy.VolumeTree // with size, time and mode; includes directories and symlinks
+	// skipped are the credentials that files omits, sorted. A directory stands for its contents.
+	skipped  []string
+	warnings []string // about credentials, to show when the upload begins
+}
+
+// listUpload lists the local directory at a mount point. It includes ignored files, but skips
+// credentials as a submission does. Call confirmUpload before sending anything.
+func (s *Session) listUpload(ctx context.Context, mountPoint string) (*upload, error) {
+	local := s.localPath(mountPoint)
+	if _, err := os.Lstat(local); errors.Is(err, fs.ErrNotExist) {
+		return &upload{}, nil
+	}
+	all, err := filecopy.ReadVolumeTree(ctx, local, filecopy.Options{Note: s.Warn})
+	if errors.Is(err, filecopy.ErrNotFound) {
+		return nil, refuse("%v; fix or remove the link, or name a directory on the host with --dir", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	delete(all, worktree.UnfetchedMark)
+	entries := make([]worktree.Entry, 0, len(all))
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		e := worktree.Entry{Path: name, Mode: all[name].Mode, Stamp: worktree.Stamp{Size: all[name].Size}}
+		if all[name].Target != "" {
+			e.Mode |= fs.ModeSymlink
+		}
+		entries = append(entries, e)
+	}
+	screened, err := worktree.Screen(ctx, s.File.Root, local, entries)
+	if err != nil {
+		return nil, err
+	}
+	u := &upload{files: make(filecopy.VolumeTree, len(screened.Allowed)), skipped: screened.Skipped, warnings: screened.Notes}
+	for _, name := range screened.Allowed {
+		u.files[name] = all[name]
+	}
+	u.dir, err = filepath.EvalSymlinks(local)
+	return u, err
+}
+
+// confirmUpload asks before uploading a directory that a cloned repository may have chosen, and
+// whose files the repository's code could then read. The repository can do that with a tracked
+// symlink, or with a mount point that is listed in .rc.yaml.
+func (s *Session) confirmUpload(ctx context.Context, mountPoint string, u *upload, listed bool) error {
+	if u.dir == "" {
+		return nil
+	}
+	if link := worktree.TrackedLink(ctx, s.localPath(mountPoint)); link != "" {
+		return s.Confirm(fmt.Sprintf("follow the symbolic link %q, which git tracks, and upload %q", link, u.dir))
+	}
+	if listed && !isWithin(u.dir, s.File.Root) {
+		return s.Confirm(fmt.Sprintf("upload %q from outside the project", u.dir))
+	}
+	return context.Cause(ctx)
+}
