@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/bench/internal/report"
 	"rcd/internal/base"
 	"rcd/jepsen/addr"
 	"rcd/jepsen/e2e"
@@ -85,20 +86,18 @@ func TestSyncOnASlowLink(t *testing.T) {
 	})
 	ours, ourBytes := sync(tree)
 	t.Logf("this repository: %v and %d bytes; rsync -z: %v and %d bytes", ours, ourBytes, theirs, theirBytes)
-	if ours > theirs*5/4 {
-		t.Error("the goal is at most 1.25 times the time of rsync -z")
-	}
+	t.Log(report.Goal("the time relative to rsync -z", ours.Seconds()/theirs.Seconds(), 1.25))
 
 	const size = 10_000_000
 	took, bytes := sync(localTree(t, fmt.Sprintf("head -c %d /dev/urandom >model", size)))
 	t.Logf("%d random bytes: %v and %d bytes", size, took, bytes)
 	if bytes > size*11/10 {
-		t.Error("the goal is at most 1.1 times their size")
+		t.Error("want at most 1.1 times their size to be sent")
 	}
 }
 
-// TestSyncBetweenMachinesMeetsItsGoals runs the links and mirror commands, whose namespaces need a separate process.
-func TestSyncBetweenMachinesMeetsItsGoals(t *testing.T) {
+// TestSyncBetweenMachines runs the links and mirror commands, whose namespaces need a separate process.
+func TestSyncBetweenMachines(t *testing.T) {
 	if !*equalLinks || os.Geteuid() != 0 {
 		t.Skip("measures only with -bench.links, as root")
 	}
@@ -148,8 +147,7 @@ func TestAGigabyteOnLoopback(t *testing.T) {
 		slices.Sort(ours)
 		slices.Sort(theirs)
 		t.Logf("%s: %v; the other build: %v", name, []time.Duration(ours), []time.Duration(theirs))
-		if middle := len(ours) / 2; ours[middle] > theirs[middle]*11/10 {
-			t.Error("the goal is at most 1.1 times the median of the other build")
-		}
+		middle := len(ours) / 2
+		t.Log(report.Goal("the median relative to the other build", ours[middle].Seconds()/theirs[middle].Seconds(), 1.1))
 	}
 }

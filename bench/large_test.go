@@ -29,7 +29,7 @@ git repack -dq
 `
 
 // TestALargeRepository times rc run --mirror after one edit, alternating between this build and
-// another one. Each build has its own cluster and project. The goal assumes that the other is 0.7.0.
+// another one. Each build has its own cluster and project.
 func TestALargeRepository(t *testing.T) {
 	if *largeRuns == 0 || *against == "" {
 		t.Skip("measures only with -bench.large N and -bench.against COMMIT")
@@ -64,19 +64,16 @@ func TestALargeRepository(t *testing.T) {
 		}
 	}
 	compareMedians(t, "back to back", backToBack[0], backToBack[1])
-	if compareMedians(t, "after a pause", afterPause[0], afterPause[1]) > 0.5 {
-		t.Error("the goal is at most half the median of the other build")
-	}
+	compareMedians(t, "after a pause", afterPause[0], afterPause[1])
 	t.Logf("machine: %s", machine(t))
 }
 
-// compareMedians logs two builds' times, and returns the ratio of their medians.
-func compareMedians(t *testing.T, what string, ours, theirs figures) float64 {
+// compareMedians logs two builds' times and the ratio of their medians.
+func compareMedians(t *testing.T, what string, ours, theirs figures) {
 	slices.Sort(ours)
 	slices.Sort(theirs)
 	ratio := ours[len(ours)/2].Seconds() / theirs[len(theirs)/2].Seconds()
 	t.Logf("%s: this build: %v; the other build: %v; ratio %.2f", what, ours, theirs, ratio)
-	return ratio
 }
 
 // startLargeProject returns a function that edits a different file in each round, and times a job that

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/bench/internal/report"
 	"rcd/jepsen/e2e"
 )
 
@@ -96,7 +97,7 @@ func counter(t *testing.T, agent *e2e.Proc, file, name string) int64 {
 	return n
 }
 
-// TestResults measures what results cost. Each part checks its goal.
+// TestResults measures what results cost. Each part prints its goal.
 func TestResults(t *testing.T) {
 	if *resultsRounds == 0 {
 		t.Skip("measures only with -bench.results N")
@@ -113,12 +114,11 @@ func TestResults(t *testing.T) {
 	t.Run("handover", func(t *testing.T) { measureHandover(t, bin) })
 }
 
-// compareTimes logs two series, and fails if the ratio of their medians is above a goal.
+// compareTimes logs two series, and the ratio of their medians with its goal.
 func compareTimes(t *testing.T, measured, floor figures, goal float64) {
 	t.Logf("%s; without results: %s", measured.percentiles(), floor.percentiles()) // sorts them
-	if ratio := measured[len(measured)/2].Seconds() / floor[len(floor)/2].Seconds(); ratio > goal {
-		t.Errorf("the ratio is %.2f, and the goal at most %.2f", ratio, goal)
-	}
+	ratio := measured[len(measured)/2].Seconds() / floor[len(floor)/2].Seconds()
+	t.Log(report.Goal("the ratio", ratio, goal))
 }
 
 // measureMove compares 1 GB of results with a first --sync. Each has a new cluster, so that the disk does not fill.
@@ -176,9 +176,8 @@ func measureGrowth(t *testing.T, bin e2e.Binaries, script string) {
 	t.Logf("the results reach the other host in %v", c.move(script))
 	for i, host := range c.Hosts {
 		grown := (counter(t, host, "status", "VmHWM") - before[i]) >> 10
-		if t.Logf("agent %s grows by %d MiB from %d MiB", host.ID, grown, before[i]>>10); grown > 64 {
-			t.Error("the goal is at most 64 MiB")
-		}
+		t.Logf("agent %s grows by %d MiB from %d MiB", host.ID, grown, before[i]>>10)
+		t.Log(report.Goal("the memory growth in MiB", float64(grown), 64))
 	}
 }
 

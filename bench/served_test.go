@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/bench/internal/report"
 	"rcd/jepsen/e2e"
 )
 
@@ -68,9 +69,9 @@ func TestServed(t *testing.T) {
 	for i, p := range all {
 		grown, written := (counter(t, p, "status", "VmHWM")-memory[i])>>10, (diskUse(p.DataDir)-disk[i])>>10
 		t.Logf("%s grows by %d MiB, and its directory by %d KiB", p.ID, grown, written)
-		controllerWroteFiles := i < len(controllers) && written > 1024
-		if grown > 128 || controllerWroteFiles {
-			t.Error("the goal is at most 128 MiB, and only entries of the log on the disk of a controller")
+		t.Log(report.Goal("the memory growth in MiB", float64(grown), 128))
+		if i < len(controllers) && written > 1024 {
+			t.Error("want a controller to store only Raft log entries")
 		}
 	}
 	if now := c.Term(); now != term {
@@ -82,7 +83,6 @@ func TestServed(t *testing.T) {
 	c.MustRC("cp", source+":model", local)
 	c.MustRC("cp", local, id+":model")
 	copies := time.Since(begun)
-	if t.Logf("the fetch takes %v, and rc cp down and up %v", fetch, copies); fetch > copies {
-		t.Error("the fetch is slower")
-	}
+	t.Logf("the fetch takes %v, and rc cp down and up %v", fetch, copies)
+	t.Log(report.Goal("the time relative to rc cp", fetch.Seconds()/copies.Seconds(), 1))
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/bench/internal/report"
 	"rcd/jepsen/e2e"
 )
 
@@ -18,7 +19,6 @@ func TestStartWithABuiltEnvironment(t *testing.T) {
 	if *setupRuns == 0 {
 		t.Skip("measures only with -bench.setup N")
 	}
-	const goal = 50 * time.Millisecond
 	bin, err := e2e.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +39,6 @@ func TestStartWithABuiltEnvironment(t *testing.T) {
 		}
 	}
 	t.Logf("machine: %s\nwithout --setup: %s\nwith --setup: %s", machine(t), times[0].percentiles(), times[1].percentiles())
-	if later := times[1][*setupRuns/2] - times[0][*setupRuns/2]; later > goal {
-		t.Errorf("the median is %v later, want at most %v", later, goal)
-	}
+	later := times[1][*setupRuns/2] - times[0][*setupRuns/2]
+	t.Log(report.Goal("the added time in ms", report.MS(later), 50))
 }

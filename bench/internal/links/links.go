@@ -26,6 +26,9 @@ const (
 	fiveAdd    = 0.2 // to both, with five controllers
 )
 
+// slowMbit is the rate of the slow follower's link in the row "behind".
+const slowMbit = 10
+
 // Options configure Run.
 type Options struct {
 	Programs    string   // directory of rc and rcd
@@ -69,7 +72,7 @@ type bench struct {
 	copyTime time.Duration // of rc cp
 }
 
-// Run writes a Markdown table to out, and fails if a goal is missed. It must run in sandbox.Isolate.
+// Run writes a Markdown table and the goals to out. It must run in sandbox.Isolate.
 func Run(ctx context.Context, o Options, out, progress io.Writer) (err error) {
 	if !sandbox.Isolated() {
 		return errors.New("the links need network namespaces; run the command as root")
@@ -95,7 +98,7 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) (err error) {
 		return err
 	}
 	table := [][]string{{"command", "until a majority has the files", "until the job starts"}}
-	var missed error
+	var goals []string
 	add := fiveAdd * float64(o.Controllers/5)
 	for _, r := range rows {
 		if o.Rows != nil && !slices.Contains(o.Rows, r.key) {
@@ -107,13 +110,21 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) (err error) {
 			return fmt.Errorf("%s: %w", r.key, err)
 		}
 		table = append(table, []string{r.title, b.cell(took.stored), b.cell(took.start)})
-		if r.hasGoals && (b.ratio(took.stored) > submitGoal+add || b.ratio(took.start) > startGoal+add) {
-			missed = fmt.Errorf("the row %s misses a goal: %.1f for the files, and %.1f for the start", r.key, submitGoal+add, startGoal+add)
+		if r.hasGoals {
+			goals = append(goals, report.Goal("storage in the row "+r.key, b.ratio(took.stored), submitGoal+add))
+		}
+		if r.hasGoals && took.start > 0 {
+			goals = append(goals, report.Goal("job start in the row "+r.key, b.ratio(took.start), startGoal+add))
+		}
+		if r.key == "behind" {
+			// If the file had passed the slow link, that alone would take twice as long.
+			half := float64(o.MB*8) / slowMbit / 2
+			goals = append(goals, report.Goal("job start in seconds behind a slow follower", took.start.Seconds(), half))
 		}
 	}
-	_, err = fmt.Fprintf(out, "\n%s\nThe figures are multiples of the %s s that rc cp needs for %d MB at %d Mbit/s.\n",
-		report.Markdown(table), report.Number(b.copyTime.Seconds()), o.MB, o.Mbit)
-	return errors.Join(err, missed)
+	_, err = fmt.Fprintf(out, "\n%s\nThe figures are multiples of the %s s that rc cp needs for %d MB at %d Mbit/s.\n%s\n",
+		report.Markdown(table), report.Number(b.copyTime.Seconds()), o.MB, o.Mbit, strings.Join(goals, "\n"))
+	return err
 }
 
 func (b *bench) ratio(d time.Duration) float64 { return float64(d) / float64(b.copyTime) }
@@ -214,23 +225,17 @@ func (b *bench) syncToAllHosts(ctx context.Context) (t times, err error) {
 
 // syncBehindEachSlowFollower slows a follower before the submit. The client or a host may prefer any of them.
 func (b *bench) syncBehindEachSlowFollower(ctx context.Context) (times, error) {
-	const slowMbit = 10
 	followers, err := b.followers(ctx)
 	if err != nil {
 		return times{}, err
 	}
-	most, err := b.slowest(ctx, followers, func(follower string) (times, error) {
+	return b.slowest(ctx, followers, func(follower string) (times, error) {
 		return b.slowest(ctx, hosts, func(host string) (times, error) {
 			limitErr := b.limit(ctx, follower, slowMbit)
 			t, err := b.sync(ctx, host)
 			return t, errors.Join(limitErr, err, b.limit(ctx, follower, b.Mbit))
 		})
 	})
-	// If the file had passed the slow link, that alone would take twice as long.
-	if half := time.Duration(b.MB*8) * time.Second / slowMbit / 2; err == nil && most.start > half {
-		err = fmt.Errorf("a job has started after %v, and the goal is at most %v", most.start, half)
-	}
-	return most, err
 }
 
 func (b *bench) save(ctx context.Context) (times, error) {

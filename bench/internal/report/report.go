@@ -37,6 +37,16 @@ func Number(value float64) string {
 // Count formats a whole number with commas.
 func Count(n int) string { return Number(float64(n)) }
 
+// Goal describes a measurement and the upper limit that rc aims for. Speed and memory use depend on
+// the machine, so benchmarks print their goals and fail only on wrong results.
+func Goal(what string, value, atMost float64) string {
+	verdict := "met"
+	if value > atMost {
+		verdict = "MISSED"
+	}
+	return fmt.Sprintf("goal %s: %s is %.4g, goal at most %.4g", verdict, what, value, atMost)
+}
+
 // Markdown returns a table whose first row is the heading.
 func Markdown(rows [][]string) string {
 	var b strings.Builder

@@ -16,3 +16,14 @@ func TestTheMedianOfAnEvenCountIsBetweenTheMiddleValues(t *testing.T) {
 		t.Errorf("got %v and %v, want 2 and 3", odd, even)
 	}
 }
+
+func TestAGoalIsMissedOnlyAboveItsLimit(t *testing.T) {
+	for value, want := range map[float64]string{
+		1.25: "goal met: the ratio is 1.25, goal at most 1.25",
+		1.26: "goal MISSED: the ratio is 1.26, goal at most 1.25",
+	} {
+		if got := Goal("the ratio", value, 1.25); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
