@@ -2,20 +2,26 @@ package tiers
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 )
 
 // parts are the ranges of --parts. A search for bugs takes hours, so it can be run in pieces.
+// A range without an end has last == openEnd.
 type parts []struct{ first, last int }
 
-// set reads a list such as 3,7-12.
+const openEnd = math.MaxInt
+
+// set reads a list such as 3,7-12,40-.
 func (p *parts) set(text string) error {
 	for word := range strings.SplitSeq(text, ",") {
 		from, to, isRange := strings.Cut(word, "-")
 		if !isRange {
 			to = from
+		} else if to == "" {
+			to = strconv.Itoa(openEnd)
 		}
 		first, errFirst := strconv.Atoi(from)
 		last, errLast := strconv.Atoi(to)
@@ -37,6 +43,9 @@ func (p parts) choose(runs []run) (chosen []run, err error) {
 		return runs, nil
 	}
 	for _, r := range p {
+		if r.last == openEnd {
+			r.last = max(r.first, len(runs))
+		}
 		if r.last > len(runs) {
 			return nil, fmt.Errorf("there is no part %d; the last one is %d", r.last, len(runs))
 		}

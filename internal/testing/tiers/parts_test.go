@@ -9,7 +9,7 @@ func TestPartsChooseRunsByTheirNumbers(t *testing.T) {
 	runs := []run{{pkg: "a"}, {pkg: "b"}, {pkg: "c"}}
 	for text, want := range map[string]string{
 		"2": "2/3 b", "3,1-2": "3/3 c 1/3 a 2/3 b", "1-3": "1/3 a 2/3 b 3/3 c",
-		"": "", "0": "", "4": "", "2-4": "", "3-2": "", "2-": "", "a": "",
+		"": "", "0": "", "4": "", "2-4": "", "3-2": "", "2-": "2/3 b 3/3 c", "4-": "", "-2": "", "a": "",
 	} {
 		var p parts
 		var chosen []run
