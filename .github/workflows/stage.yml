@@ -1,0 +1,42 @@
+name: One stage of .ci/run
+
+on:
+  workflow_call:
+    inputs:
+      stage:
+        type: string
+        required: true
+      parts:
+        description: The parts of the long tier
+        type: string
+        default: ""
+      timeout-minutes:
+        type: number
+        required: true
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.timeout-minutes }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the tests build the released commits
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26" # as GO_VERSION in ci.yml
+          check-latest: true
+          cache: false # root has its own caches
+      - name: Run .ci/run as root
+        env:
+          STAGE: ${{ inputs.stage }}
+          PARTS: ${{ inputs.parts }}
+        # Git refuses a clone of another user, so root gets a copy. Ubuntu's package chromium is a
+        # snap, which cannot read the files of tests.
+        run: |
+          sudo cp -R "$GITHUB_WORKSPACE" /srv/rc
+          sudo -H env PATH="$PATH" CHROMIUM=google-chrome bash /srv/rc/.ci/run "$STAGE" "$PARTS"
