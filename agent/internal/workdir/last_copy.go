@@ -3,6 +3,7 @@ package workdir
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"slices"
 	"strconv"
@@ -54,20 +55,43 @@ func (r *relief) freeLastCopies(ctx context.Context, goal room.Space, c Claim) {
 		return
 	}
 	r.sync(r.finished[0]) // earlier deletions may free enough once they are committed
+	for ctx.Err() == nil && r.short(goal) {
+		// The disk may have filled up since the caller stopped evicting replaceable data.
+		if exhausted := r.freeReplaceable(ctx, goal); !exhausted {
+			continue
+		}
+		if r.mustWait(ctx, goal, c) {
+			break
+		}
+		denied := r.evictVictims(ctx, goal, c)
+		r.finished = slices.DeleteFunc(r.finished, func(e entry) bool { return !isDir(e.path) })
+		if !denied {
+			break
+		}
+	}
+}
+
+// evictVictims selects last copies and evicts them. It stops if the controllers deny the release of
+// a victim whose results were uploaded, because the selection assumed that they still store them.
+func (r *relief) evictVictims(ctx context.Context, goal room.Space, c Claim) (denied bool) {
 	why := causeRoom
 	if c == claimAll {
 		why = causeFull
 	}
 	for _, v := range r.victims(ctx, goal, c) {
 		due := func() bool { return ctx.Err() == nil && r.short(goal) && r.mayTake(v.entry, c) }
-		if due() && r.measure(ctx, v.entry).unconfirmed.IsZero() {
-			_ = r.confirm(ctx, v.entry) // notify the controllers, which may store some of the results
+		if u := r.measure(ctx, v.entry); due() && u.unconfirmed.IsZero() {
+			err := r.confirm(ctx, v.entry) // notify the controllers, which may store some of the results
+			if errors.Is(err, ErrNotStored) && u.stored && u.results.Files > 0 {
+				r.noteUnconfirmed(v.entry, u, err)
+				return true
+			}
 		}
 		if due() {
 			r.removeAndMeasure(v, why, r.lack(goal))
 		}
 	}
-	r.finished = slices.DeleteFunc(r.finished, func(e entry) bool { return !isDir(e.path) })
+	return false
 }
 
 // victims selects the last copies to evict so that free space reaches goal.

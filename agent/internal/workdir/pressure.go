@@ -53,6 +53,8 @@ type relief struct {
 	// uninformed means that the pass began without a current list from the leader. It may have
 	// skipped replaceable data, so it must not evict last copies.
 	uninformed bool
+	// reached is set whenever short finds enough free space; see freeReplaceable.
+	reached bool
 }
 
 func (d *Dirs) newRelief(ctx context.Context, disk room.Disk) *relief {
@@ -93,7 +95,12 @@ func (r *relief) lack(goal room.Space) room.Space {
 	return goal.Minus(r.disk.Free)
 }
 
-func (r *relief) short(goal room.Space) bool { return !(room.Space{}).Covers(r.lack(goal)) }
+// short measures the disk again and reports whether free space is below goal.
+func (r *relief) short(goal room.Space) bool {
+	enough := (room.Space{}).Covers(r.lack(goal))
+	r.reached = r.reached || enough
+	return !enough
+}
 
 // reclaimable returns how much of a directory can be deleted without losing results.
 func (r *relief) reclaimable(ctx context.Context, e entry) room.Space {
@@ -158,6 +165,18 @@ func (r *relief) freeReclaimable(ctx context.Context, goal room.Space) {
 	})
 	r.each(ctx, goal, func(e entry) bool { return r.informed() && r.removeStored(ctx, e) })
 	r.each(ctx, goal, func(e entry) bool { return r.informed() && r.isReplaced(e.path) && r.remove(e, causeReplaced) })
+}
+
+// freeReplaceable evicts all kinds of replaceable data until goal is reached. It reports whether
+// space was short throughout. Otherwise, replaceable data may remain even if space is short again,
+// because running jobs keep writing.
+func (r *relief) freeReplaceable(ctx context.Context, goal room.Space) (exhausted bool) {
+	r.reached = false
+	r.freeAnyFetched(ctx, goal)
+	r.freeCache(ctx, goal, 0)
+	r.freeReclaimable(ctx, goal)
+	r.freeEnvironments(ctx, goal, 0)
+	return !r.reached
 }
 
 // each calls free for the finished jobs, the oldest first, until the goal is reached.

@@ -69,9 +69,14 @@ func (r *relief) removeStored(ctx context.Context, e entry) (removed bool) {
 		err = ErrNotStored
 	}
 	if err != nil {
-		u.unconfirmed, u.releaseDenied = time.Now(), errors.Is(err, ErrNotStored)
-		r.remember(e.path, u)
+		r.noteUnconfirmed(e, u, err)
 		return false
 	}
 	return r.remove(e, causeStored)
+}
+
+// noteUnconfirmed records that the release of a directory with the usage u failed with err.
+func (r *relief) noteUnconfirmed(e entry, u usage, err error) {
+	u.unconfirmed, u.releaseDenied = time.Now(), errors.Is(err, ErrNotStored)
+	r.remember(e.path, u)
 }
