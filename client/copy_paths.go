@@ -68,7 +68,8 @@ func (c *Client) CopyTo(ctx context.Context, o CopyOptions) (CopyResult, error) 
 
 // CopyFrom copies Remote on a host to Local, following the rules of CopyTo. If Local is a
 // directory, the source is copied into it. A symlink that points outside a copied directory causes
-// filecopy.ErrOutsideLink, unless OutsideLinks is set.
+// filecopy.ErrOutsideLink, unless OutsideLinks is set. A directory never changes an existing local
+// .git; see filecopy.Pull.
 func (c *Client) CopyFrom(ctx context.Context, o CopyOptions) (CopyResult, error) {
 	o.Push, o.From, o.To, o.ConfineLinks = false, withoutFinalSlash(o.Remote), o.Local, !o.OutsideLinks
 	if !namesEntry(o.From) && isDirectory(o.Local) {

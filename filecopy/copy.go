@@ -33,11 +33,14 @@ type Options struct {
 	Patterns bool
 	// Guard, if not nil, protects local files from a Pull.
 	Guard Guard
+	// NoClobber makes Pull keep every existing local file, even if its source was named. A note lists
+	// those that differ from the source. Guard is not consulted.
+	NoClobber bool
 	// Out, if not nil, receives the contents of the sources of a Pull, one after the other, in place of the
 	// destination. If one is a directory, Pull writes nothing and fails with ErrNotFile.
 	Out io.Writer
 	// Relay, if not nil, makes the destination of a Pull a path on another host. Nothing is stored on this
-	// machine. Guard and ConfineLinks do not apply.
+	// machine. Guard, NoClobber and ConfineLinks do not apply.
 	Relay Relay
 	// Silence is the maximum time without progress, or zero for no limit.
 	Silence time.Duration
@@ -76,6 +79,8 @@ type Result struct {
 	// Unread is the number of files and directories that are missing, because they could not be
 	// read. There was a note for each.
 	Unread int
+	// Kept is the number of local files that differ from the source, and that NoClobber has kept.
+	Kept int
 	// Ignored is the number of files and directories that Sync has left out.
 	Ignored int
 	// OutsideLinks is the number of links that lead out of the copy, and BrokenLinks the number of
@@ -174,6 +179,9 @@ func resultOf(list []entry, d done) Result {
 }
 
 // Pull is Push in the other direction. The error can also match ErrOldHost.
+//
+// A directory or a pattern never changes an existing local .git. Pull skips it with a note, or fails
+// with ErrTarget if it contains the whole destination.
 func Pull(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Options) (Result, error) {
 	if o.Relay != nil {
 		return pullRelayed(ctx, conn, from, to, o)
@@ -181,11 +189,19 @@ func Pull(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Optio
 	if o.Out != nil {
 		return pullOut(ctx, conn, from, o)
 	}
+	summarize := o.Note
+	if summarize == nil {
+		summarize = func(string) {}
+	}
 	o.normalize()
 	l := newLink(conn)
 	ctx, stop := l.guard(ctx, o.Silence)
-	r := &receiver{link: l, to: to, name: nameOf(from), confine: o.ConfineLinks, guard: o.Guard, note: o.Note, report: o.Progress}
+	r := &receiver{link: l, to: to, name: nameOf(from), confine: o.ConfineLinks, guard: o.Guard, note: o.Note, summarize: summarize, report: o.Progress}
 	r.sources = append([]string{from}, o.More...)
+	existing := &keepAll{}
+	if o.NoClobber {
+		r.guard, r.guardsNamed = existing, true
+	}
 	ask := pullRequest(from, o)
 	r.selects = ask.selects()
 	l.acceptPacked()
@@ -195,7 +211,10 @@ func Pull(ctx context.Context, conn io.ReadWriteCloser, from, to string, o Optio
 	}
 	err := ask.explain(stop(r.run(ctx)))
 	result := resultOf(r.list, r.done)
-	result.Sent = r.now.Sent
+	result.Sent, result.Kept = r.now.Sent, len(existing.kept)
+	if result.Kept > 0 {
+		r.summarize(existing.note())
+	}
 	return result, err
 }
 

@@ -3,11 +3,14 @@ package filecopy
 import (
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 )
 
@@ -34,6 +37,33 @@ type Arrival struct {
 	Path string
 }
 
+// keepAll is the Guard of Options.NoClobber.
+type keepAll struct {
+	mu   sync.Mutex // guards kept
+	kept []string
+}
+
+// Protects implements Guard.
+func (*keepAll) Protects(Arrival) bool { return true }
+
+// Kept implements Guard.
+func (k *keepAll) Kept(path string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.kept = append(k.kept, printable(path))
+}
+
+// note lists the first few kept files. The copy must have ended.
+func (k *keepAll) note() string {
+	const maxNames = 20
+	slices.Sort(k.kept)
+	names := strings.Join(k.kept[:min(len(k.kept), maxNames)], ", ")
+	if more := len(k.kept) - maxNames; more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	return "kept your " + names + ", although the source differs; to download its version, choose another destination, or omit --no-clobber to overwrite yours"
+}
+
 // guarded reports whether entry i must not overwrite the existing local file, described by there.
 func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.FileInfo) bool {
 	if r.guard == nil || there == nil || e.Type == typeDir {
@@ -44,11 +74,9 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 		source = string(e.Name)
 	}
 	isSource := i == 0 || len(r.sources) > 1
-	if source == "" {
-		return false
-	}
 	// A source that the user named explicitly may replace a local file.
-	if isSource && slices.ContainsFunc(r.sources, func(from string) bool { return nameOf(from) == source }) {
+	named := source == "" || (isSource && slices.ContainsFunc(r.sources, func(from string) bool { return nameOf(from) == source }))
+	if named && !r.guardsNamed {
 		return false
 	}
 	// An entry that already matches the local file needs no protection.

@@ -44,12 +44,16 @@ type receiver struct {
 	note    func(string)
 	report  func(Progress)
 
+	guardsNamed bool         // guard also applies to sources that the user named
+	summarize   func(string) // of a Pull; like note, but exempt from maxNotes
+
 	done    done      // the result
 	refused sync.Once // see optional
 
 	target     *target
 	names      names
-	old        dirs // for comparing, like buf
+	git        *gitState // nil unless a Pull copies into an existing directory
+	old        dirs      // for comparing, like buf
 	buf        []byte
 	unreserved int64           // bytes that were requested since the last check of the disk
 	made       map[string]bool // directories that this copy has created, so that they have no old files
@@ -226,13 +230,35 @@ func (r *receiver) open(ctx context.Context, first *entry) (err error) {
 	default:
 		name = named
 	}
-	r.target, err = openTarget(r.to, name, first.Type == typeDir, name == r.name)
-	return err
+	isDir, chosen := first.Type == typeDir, name == r.name
+	protectsGit := !r.onHost && (isDir || !chosen)
+	if protectsGit {
+		if err := checkOutsideGit(r.to, name); err != nil {
+			return err
+		}
+	}
+	if r.target, err = openTarget(r.to, name, isDir, chosen); err != nil {
+		return err
+	}
+	if protectsGit && isDir && r.target.parent == nil {
+		r.git = &gitState{dirs: map[string]gitPlace{}, staged: map[string]string{}}
+	}
+	return nil
 }
 
 func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 	if err := r.working(ctx); err != nil {
 		return err
+	}
+	skip, err := r.avoidGit(e)
+	if err != nil {
+		return err
+	}
+	if skip {
+		r.names.omitted[string(e.Path)] = true
+		r.settle(e.Size, 0)
+		r.leaveOut(e)
+		return nil
 	}
 	if problem := r.names.admit(string(e.Path)); problem != "" {
 		r.missing("skipped " + string(e.Path) + ": " + problem)
@@ -484,6 +510,9 @@ func (r *receiver) finish(ctx context.Context) error {
 	if isNew := r.target.parent != nil; isNew && r.list[0].Whole && r.unread > 0 {
 		return fmt.Errorf("%q was not created, because some files could not be copied; fix or remove them, and run the command again. The rest is kept in %q",
 			r.target.path, filepath.Join(filepath.Dir(r.target.path), r.target.stage))
+	}
+	if err := r.finishGit(); err != nil {
+		return err
 	}
 	if r.volume != nil {
 		if err := r.finishVolume(ctx); err != nil {

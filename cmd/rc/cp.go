@@ -26,6 +26,7 @@ import (
 type cpCmd struct {
 	Paths        []string      `arg:"" name:"path" help:"Source paths followed by the destination. Remote paths are JOB:PATH, HOST:PATH or HOST:NAME:PATH. Use - as the destination for stdout."`
 	Dereference  bool          `short:"L" help:"Follow symlinks and copy their targets."`
+	NoClobber    bool          `help:"Never overwrite local files, and list those that differ. Downloads only."`
 	Saved        bool          `help:"Copy the files stored by the job's last rc save."`
 	As           string        `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	Timeout      time.Duration `placeholder:"D" help:"Fail if the transfer stalls for this long (default: 5m). Total time is unlimited."`
@@ -67,6 +68,7 @@ func (v *cpCmd) Run(a *app) error {
 		}
 	}}
 	base.Progress, base.FollowLinks = show.update, v.Dereference
+	base.NoClobber = v.NoClobber
 	if prints {
 		base.Out = a.stdout
 	}

@@ -217,6 +217,7 @@ var topics = []struct{ title, flags string }{
 	{"Interruptions", "retries requeue preemptible keep"},
 	{"Arrays", "each failed at-once max-fails"},
 	{"Input, output", "interactive tty detach no-stdin merge quiet output notify no-notify"},
+	{"Overwriting", "no-clobber"},
 	{"Links", "dereference outside-links"},
 }
 

@@ -119,6 +119,9 @@ func PlanCopies(paths []string, base client.CopyOptions, isDevice func(id string
 	}
 	sources, destination := paths[:len(paths)-1], paths[len(paths)-1]
 	to, push := ParseRemote(destination, isDevice)
+	if push && base.NoClobber {
+		return nil, refuse("--no-clobber applies only to downloads; to keep the files on the host, copy to a new directory")
+	}
 	if push {
 		destination = to.Path
 	}
@@ -242,6 +245,7 @@ func addResult(sum *filecopy.Result, r filecopy.Result) {
 	}
 	sum.Files, sum.Bytes, sum.Sent, sum.Unread = sum.Files+r.Files, sum.Bytes+r.Bytes, sum.Sent+r.Sent, sum.Unread+r.Unread
 	sum.OutsideLinks, sum.BrokenLinks = sum.OutsideLinks+r.OutsideLinks, sum.BrokenLinks+r.BrokenLinks
+	sum.Kept += r.Kept
 }
 
 // copyFromOldHost copies each source separately, for an older host that supports neither patterns
@@ -280,7 +284,8 @@ func CheckCopy(r filecopy.Result, paths []string, outsideLinks bool) (warning st
 	follow := "use -L to copy the files instead of the links"
 	// Suggest a trailing slash. The destination exists now, so repeating the same paths with -L
 	// could nest a second copy inside it.
-	if source := paths[0]; len(paths) == 2 && !strings.ContainsAny(source, "*?[{") && strings.TrimRight(source, `/\:.`) == source {
+	// The command would overwrite the files that --no-clobber has kept, so it is omitted then.
+	if source := paths[0]; r.Kept == 0 && len(paths) == 2 && !strings.ContainsAny(source, "*?[{") && strings.TrimRight(source, `/\:.`) == source {
 		follow += fmt.Sprintf(" (rc cp -L %s %s)", textfmt.ShellWord(source+"/"), textfmt.ShellWord(human.Clean(r.Path)))
 	}
 	links := func(n int, one, many string) string {

@@ -17,6 +17,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/unpack"
+	"rcd/internal/gitdir"
 )
 
 // SyncPath is the special PATH in JOB:PATH that refers to the files uploaded with the job.
@@ -75,7 +76,7 @@ func (c Cluster) FetchSynced(ctx context.Context, id, dir string, progress func(
 	case err != nil:
 		return filecopy.Result{}, err
 	case job.Bundle == nil && job.Files:
-		return filecopy.Result{}, failure.NotFound(fmt.Sprintf("the files of job %s were copied to its host, and not stored in the cluster; copy their present state with: rc cp %[1]s:. DIR", job.ID))
+		return filecopy.Result{}, failure.NotFound(fmt.Sprintf("the files of job %s were copied to its host, and not stored in the cluster; copy their present state with: rc cp %[1]s:. NEW_DIR", job.ID))
 	case job.Bundle == nil:
 		return filecopy.Result{}, failure.NotFound(fmt.Sprintf("job %s was submitted without --sync; for a file with this name, write %[1]s:./%s", job.ID, SyncPath))
 	}
@@ -109,6 +110,9 @@ func (c Cluster) FetchSynced(ctx context.Context, id, dir string, progress func(
 // intoEmpty calls fill on dir if it is empty. If dir does not exist, it fills a temporary directory
 // and renames that to dir.
 func intoEmpty(dir string, fill func(dir string) error) error {
+	if gitdir.Contains(dir) {
+		return &failure.Usage{Text: fmt.Sprintf("copying to %q would change an existing .git; choose another destination", dir)}
+	}
 	switch entries, err := os.ReadDir(dir); {
 	case err == nil && len(entries) == 0:
 		return fill(dir)
