@@ -168,7 +168,7 @@ func TestAPageOfAnotherOriginStartsNoCopy(t *testing.T) {
 func TestTheCommandThatCopiesAResultStartsWhereRcCpDoes(t *testing.T) {
 	for cwd, want := range map[string]string{"": "out/a", "src/x": "../../out/a", "/home/ann": "/data/j-3/out/a", "image:/app": "out/a"} {
 		s := resultSource{job: &wire.Job{ID: "j-3", Cwd: cwd, Directory: "/data/j-3"}}
-		if got := s.copyCommand("out/a"); got != "rc cp j-3:"+want+" ." {
+		if got := s.copyCommand("out/a"); got != "rc cp --no-clobber j-3:"+want+" ." {
 			t.Errorf("with the working directory %q: %s", cwd, got)
 		}
 	}
@@ -206,7 +206,7 @@ func TestListsAndPreviewsAreBounded(t *testing.T) {
 		listed = append(listed, resultFile{Entry: bundle.Entry{Path: fmt.Appendf(nil, "out/samples/%d", i), Type: bundle.File, Size: 2}})
 	}
 	rows := (&resultSource{job: &wire.Job{ID: "j-3"}}).rows(listed, "out")
-	if len(rows) != 2 || rows[0].Download != "" || rows[0].Command != "rc cp 'j-3:out/a b.pt' ." || rows[1].Name != "samples/" || rows[1].Bytes != 2*maxFlat {
+	if len(rows) != 2 || rows[0].Download != "" || rows[0].Command != "rc cp --no-clobber 'j-3:out/a b.pt' ." || rows[1].Name != "samples/" || rows[1].Bytes != 2*maxFlat {
 		t.Errorf("rows %+v", rows)
 	}
 }
@@ -238,7 +238,7 @@ func TestAStoredListThatIsTooLongIsNotRead(t *testing.T) {
 	sum := bundle.SumOf(manifest).String()
 	a.objects[sum], a.bodies["/v1/jobs/j-3/results"] = manifest, model.Layer{Parts: []model.LayerPart{{Job: "j-3", Bundle: sum}}}
 	b.shows("/jobs/j-3/results", 200, "too many files", "rc files j-3")
-	b.shows("/jobs/j-3/results/download?stored&path=a", 413, "rc cp j-3:a .")
+	b.shows("/jobs/j-3/results/download?stored&path=a", 413, "rc cp --no-clobber j-3:a .")
 	delete(a.bodies, "/v1/jobs/j-3/results")
 	b.shows("/jobs/j-3/results", 200, "cannot be read now", "!no copy")
 }

@@ -142,7 +142,8 @@ func (s *resultSource) fetchCommand(dir string) string {
 	return "rc fetch " + s.job.ID + " " + textfmt.ShellWord(dir)
 }
 
-// copyCommand returns the command that copies a result to the current directory.
+// copyCommand returns the command that copies a result to the current directory, without
+// overwriting a local file.
 func (s *resultSource) copyCommand(name string) string {
 	switch cwd := path.Clean(cmp.Or(s.job.Cwd, ".")); { // rc cp starts there, unless it is in an image
 	case path.IsAbs(cwd):
@@ -152,5 +153,5 @@ func (s *resultSource) copyCommand(name string) string {
 	case strings.HasPrefix(name, "~"), strings.HasPrefix(name, "@"):
 		name = "./" + name
 	}
-	return "rc cp " + textfmt.ShellWord(s.job.ID+":"+name) + " ."
+	return "rc cp --no-clobber " + textfmt.ShellWord(s.job.ID+":"+name) + " ."
 }

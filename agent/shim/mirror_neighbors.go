@@ -84,7 +84,7 @@ func (n *neighbors) note(host string) string {
 	if len(created) > 1 {
 		others = fmt.Sprintf(" (and %d more)", len(created)-1)
 	}
-	return fmt.Sprintf("%s%s was created outside the project, so it stays on %s; to download it: rc cp %s %s",
+	return fmt.Sprintf("%s%s was created outside the project, so it stays on %s; to download it: rc cp --no-clobber %s %s",
 		name, others, host, textfmt.ShellWord(host+":"+created[0]), textfmt.ShellWord(filepath.Dir(name)+"/"))
 }
 

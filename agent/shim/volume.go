@@ -111,7 +111,7 @@ func (s Spec) volumeAdvice(failure *samepath.VolumeError) error {
 	case samepath.BadMountPoint:
 		return fmt.Errorf("a volume cannot be mounted at %q on %s; choose another path; for the cause, see: rc logs %s", path, host, model.JobID(s.Job))
 	case samepath.CannotMount:
-		return fmt.Errorf("%s cannot mount volume %q; ask an operator to run rcd agent doctor there, or remove the volume and use an absolute path in your program, after: rc cp %s %[1]s:/ABSOLUTE/PATH",
+		return fmt.Errorf("%s cannot mount volume %q; ask an operator to run rcd agent doctor there, or remove the volume and use an absolute path in your program, after: rc cp %s %[1]s:/NEW/DIRECTORY",
 			host, path, textfmt.ShellWord(s.typedPath(path)+"/"))
 	}
 	return fmt.Errorf("the directory of volume %q is unusable on %s; repair it or choose another; for the cause, see: rc logs %s", path, host, model.JobID(s.Job))

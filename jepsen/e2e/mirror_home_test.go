@@ -21,6 +21,8 @@ func TestEachKindOfJobGetsTheMirroredHome(t *testing.T) {
 	seen := home + " row row " + home + "/project/step"
 
 	download := u.says(0, "rc run --hosts 2 sh -c 'mkdir ../data; echo row >../data/x'", `/data was created outside the project, so it stays on box.*: (rc cp .*)`)
+	u.says(0, "mkdir ../data; echo mine >../data/x; "+download, `kept your \S*/data/x`)
+	u.wants("cat ../data/x; rm -r ../data", "mine")
 	u.wants(download+" >&2; cat ../data/x; rm -r ../data", "row")
 	u.wants("rc run"+look+" 2>../log; grep outside ../log || rc again last --mirror", seen+"\n"+seen)
 	u.wants("rc run --setup true"+look, seen)

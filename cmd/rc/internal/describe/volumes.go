@@ -49,7 +49,7 @@ func printVolumeAdvice(w io.Writer, view *wire.JobView) {
 	}
 	_, _ = fmt.Fprintln(w)
 	table.PrintWrapped(w, "", human.Clean("To use "+host+", run these commands in the project's root, then cancel this job and submit it again:"))
-	advice := "The data passes through rc, so run large copies on a cluster machine."
+	advice := "The copy overwrites files with the same names on " + human.Clean(host) + ". The data passes through rc, so run large copies on a cluster machine."
 	for _, v := range missing {
 		for _, command := range volumeCopyCommands(v, host) {
 			_, _ = fmt.Fprintln(w, "  "+human.WholeCommand(command))

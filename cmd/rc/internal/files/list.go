@@ -218,7 +218,7 @@ func checkJob(job *wire.Job) error {
 	case job.Kind != "job":
 		return failure.NotFound(fmt.Sprintf("%s is a %s, which has no results; name a job", job.ID, job.Kind))
 	case !describe.HasDirectory(job):
-		return failure.NotFound(fmt.Sprintf("job %s has no job directory, so it has no results; use rc init or --results for future jobs, or copy this job's files with: rc cp %[1]s:PATH .", job.ID))
+		return failure.NotFound(fmt.Sprintf("job %s has no job directory, so it has no results; use rc init or --results for future jobs, or copy this job's files with: rc cp --no-clobber %[1]s:PATH .", job.ID))
 	case stored.HasRun(job):
 		return nil
 	case client.Terminal(job):

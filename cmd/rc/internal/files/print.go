@@ -183,7 +183,8 @@ func (l *List) groupedWarnings() (lines []string) {
 	return append(lines, members.Lines()...)
 }
 
-// CopyCommand returns the rc cp command that downloads f. It must not be called on an array's list.
+// CopyCommand returns the rc cp command that downloads f without overwriting a local file. It must
+// not be called on an array's list.
 func (l *List) CopyCommand(f *File) string {
 	name := f.Path
 	if cwd := path.Clean(l.job.Cwd); cwd != "." {
@@ -192,5 +193,5 @@ func (l *List) CopyCommand(f *File) string {
 			name = strings.Repeat("../", strings.Count(cwd, "/")+1) + f.Path
 		}
 	}
-	return "rc cp " + textfmt.ShellWord(l.ID+":"+name) + " ."
+	return "rc cp --no-clobber " + textfmt.ShellWord(l.ID+":"+name) + " ."
 }

@@ -95,7 +95,7 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 			return !v.Contains(name) && slices.EqualFunc(patterns[:n], parts[:n], mayMatch)
 		}
 		if v.InProject() && slices.ContainsFunc(sourcesOf(o), passesOver) {
-			advice := ". Copy it: rc cp " + CopyArgument(job, v.Path) + " ."
+			advice := ". Copy it: rc cp --no-clobber " + CopyArgument(job, v.Path) + " ."
 			if job.Array != "" { // omit the job ID, so that the members' notes can be merged
 				advice = "; name it as the source to copy it"
 			}
@@ -122,7 +122,7 @@ func redirectUpload(job *wire.Job, o client.CopyOptions) (string, error) {
 		}
 		for _, source := range sourcesOf(o) {
 			if hidden := partAt(source, below); hidden != "" && (!o.Push || exists(hidden)) {
-				return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q of job %s would hide the copy of %q; name the other files individually. Copy into the volume: rc cp %s %s",
+				return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q of job %s would hide the copy of %q; name the other files individually. Copy into the volume, overwriting its files: rc cp %s %s",
 					v.Path, job.ID, hidden, sourceWords(o, hidden+"/"), CopyArgument(job, v.Path))}
 			}
 		}

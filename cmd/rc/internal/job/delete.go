@@ -41,7 +41,7 @@ func (e ResultsProtected) String() string {
 	if len(e.JobIDs) > 1 {
 		subject = fmt.Sprintf("job %s and %d more did not succeed, so their hosts keep their", e.JobIDs[0], len(e.JobIDs)-1)
 	}
-	return fmt.Sprintf("%s results (%s) for at least a day, even on a full disk. Delete: rc files %s --delete",
+	return fmt.Sprintf("%s results (%s) for at least a day, even on a full disk. This may be the only copy. Delete: rc files %s --delete",
 		subject, describe.Size(e.Size.Files, e.Size.Bytes), e.JobIDs[0])
 }
 

@@ -310,7 +310,7 @@ func (r *Record) waysWithout(needed folders, tree *worktree.Tree) []string {
 	}
 	return []string{
 		"Run without it: " + AppendCommand(tree.Dir, patterns...),
-		"Delete it: rm -r " + strings.Join(paths, " "),
+		"This may be the only copy. Delete it: rm -r " + strings.Join(paths, " "),
 	}
 }
 
