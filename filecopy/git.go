@@ -24,6 +24,22 @@ type gitState struct {
 	skipped []string            // the topmost skipped paths
 	stages  []gitStage          // parents first
 	staged  map[string]string   // maps the listed paths in stages to their temporary paths
+	// enclosed means that the destination's files belong to a repository in a parent directory. A
+	// new .git would hide that repository from them, so it is skipped like an existing one.
+	enclosed bool
+}
+
+func newGitState(t *target) *gitState {
+	g := &gitState{dirs: map[string]gitPlace{}, staged: map[string]string{}}
+	if _, err := t.root.Lstat(partName(gitdir.Name, 0)); err == nil {
+		return g // the files come from an interrupted copy
+	}
+	if dir, err := t.root.Open("."); err == nil {
+		names, _ := dir.Readdirnames(1) // none if it is empty
+		_ = dir.Close()                 // it was only read
+		g.enclosed = len(names) > 0 && gitdir.InWorkTree(t.path)
+	}
+	return g
 }
 
 // gitPlace describes a destination directory.
@@ -117,7 +133,7 @@ func (r *receiver) placeOf(dir string) gitPlace {
 		place.inGit = r.isGitOrBelow(dir) || (isLink && gitdir.Contains(r.target.pathOf(dir)))
 	}
 	_, err := r.target.root.Lstat(path.Join(dir, gitdir.Name))
-	place.hasGit = err == nil
+	place.hasGit = err == nil || (dir == "." && r.git.enclosed)
 	r.git.dirs[dir] = place
 	return place
 }
@@ -136,7 +152,7 @@ func (r *receiver) finishGit() error {
 		if more := len(g.skipped) - 1; more > 0 {
 			names += fmt.Sprintf(" and %d more", more)
 		}
-		r.summarize("skipped " + names + ", because a directory copy never changes an existing .git")
+		r.summarize("skipped " + names + ", because a directory copy never changes or hides an existing .git")
 	}
 	listed := make(map[string]bool, len(g.staged))
 	for name, local := range g.staged {

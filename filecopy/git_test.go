@@ -102,6 +102,26 @@ func TestADestinationInGitIsRefused(t *testing.T) {
 	}
 }
 
+func TestANewGitNeverHidesTheEnclosingRepository(t *testing.T) {
+	src := t.TempDir()
+	write(t, src+"/.git/shallow", "x", 0o644)
+	write(t, src+"/model", "weights", 0o644)
+	t.Chdir(t.TempDir())
+	write(t, "repo/.git/HEAD", "mine", 0o600)
+	write(t, "repo/project/train.py", "mine", 0o600)
+	write(t, "plain/train.py", "mine", 0o600)
+	if err := os.Mkdir("repo/empty", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for to, wantGit := range map[string]bool{"repo/project": false, "repo/empty": true, "repo/new": true, "plain": true} {
+		mustCopy(t, "pull", src+"/", to, Options{})
+		wantText(t, to+"/model", "weights")
+		if _, err := os.Lstat(to + "/.git"); (err == nil) != wantGit {
+			t.Errorf("%s: got %v, want a .git: %t", to, err, wantGit)
+		}
+	}
+}
+
 func TestOtherCopiesMayWriteToGit(t *testing.T) {
 	src := t.TempDir()
 	t.Chdir(t.TempDir())

@@ -241,7 +241,7 @@ func (r *receiver) open(ctx context.Context, first *entry) (err error) {
 		return err
 	}
 	if protectsGit && isDir && r.target.parent == nil {
-		r.git = &gitState{dirs: map[string]gitPlace{}, staged: map[string]string{}}
+		r.git = newGitState(r.target)
 	}
 	return nil
 }

@@ -45,6 +45,22 @@ func Contains(path string) bool {
 	return isBelow(written) || isBelow(resolve(path))
 }
 
+// InWorkTree reports whether dir or one of its parents has a .git.
+func InWorkTree(dir string) bool {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return false
+	}
+	for dir = resolve(dir); ; dir = filepath.Dir(dir) {
+		if _, err := os.Lstat(filepath.Join(dir, Name)); err == nil {
+			return true
+		}
+		if dir == filepath.Dir(dir) {
+			return false
+		}
+	}
+}
+
 // resolve follows the symlinks in the longest existing prefix of an absolute path.
 func resolve(path string) string {
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
