@@ -17,5 +17,6 @@
 // that need feature level 3, pipeline_test.go the jobs and services that need level 4, team_test.go
 // the groups, hard limits, served results and journal of level 5, and project_test.go the environments
 // and records of fetches of level 6. For level 7, sign_in_test.go adds issuers, people and their saved
-// logins, and mirror_test.go a project's .rc directory.
+// logins, and mirror_test.go a project's .rc directory. For level 8, volume_test.go adds volumes and
+// their records, and mirror_test.go the second format of .rc/mirror.
 package stored

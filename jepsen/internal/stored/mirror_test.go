@@ -1,21 +1,42 @@
 package stored
 
 import (
+	"bytes"
+	"encoding/gob"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"rcd/fsm/command"
+	"rcd/wire"
 )
 
-// mirrored is a Git repository in ann's home that uses --mirror, which exists from feature level 7
-// on. Git ignores out/ and private/, and only the record in .rc/ says that a job wrote out/.
+// mirrorProject is the name of a Git repository in ann's home that uses --mirror, which exists from
+// feature level 7 on.
+type mirrorProject string
+
+func (p mirrorProject) path(name string) string { return filepath.Join(loginDir, string(p), name) }
+
+// mirrored is a project with fetched outputs. Git ignores out/ and private/, and only the record in
+// .rc/ says that a job wrote out/.
 type mirrored struct {
-	Name string `json:"name"`
+	Name mirrorProject `json:"name"`
+	// Format is that of the record. It is set from feature level 8 on, where the record also says
+	// that model.py was edited after the outputs were built.
+	Format int `json:"format,omitempty"`
 }
 
-func (m mirrored) path(name string) string { return filepath.Join(loginDir, m.Name, name) }
+// The formats of .rc/mirror. rc writes largeFormat for a project with at least largeFrom files.
+const (
+	smallFormat = 1
+	largeFormat = 2
+	largeFrom   = 5000
+)
 
 // trainScript resumes from the last checkpoint and replaces it.
 const trainScript = `set -e
@@ -29,53 +50,124 @@ echo $n > out/step
 echo $n > out/checkpoint-$n
 `
 
-// inProject runs a program as ann in the project's directory.
-func (s *site) inProject(m mirrored, program string, args ...string) {
-	s.t.Helper()
+// commandIn returns a command that runs as ann in the project's directory.
+func (s *site) commandIn(p mirrorProject, program string, args ...string) *exec.Cmd {
 	cmd := s.command(s.t.Context(), []string{"HOME=" + s.path(loginDir)}, program, args...)
-	cmd.Dir = s.path(m.path("."))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		s.t.Fatalf("%s %q: %v\n%s", program, args, err, out)
-	}
+	cmd.Dir = s.path(p.path("."))
+	return cmd
 }
 
-func (s *site) train(m mirrored) {
+// inProject runs such a command, which must succeed, and returns its stdout.
+func (s *site) inProject(p mirrorProject, program string, args ...string) string {
 	s.t.Helper()
-	s.inProject(m, s.bin.RC, "run", "-d", "box:gpu0", "--", "sh", "train.sh")
+	cmd := s.commandIn(p, program, args...)
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		s.t.Fatalf("%s %q: %v\n%s%s", program, args, err, out, &stderr)
+	}
+	return string(out)
+}
+
+// initProject runs rc init and commits the project's files.
+func (w *writer) initProject(p mirrorProject) {
+	w.inProject(p, "git", "init", "--template=")
+	w.inProject(p, w.bin.RC, "init")
+	w.inProject(p, "git", "add", ".")
+	w.inProject(p, "git", "-c", "user.name=ann", "-c", "user.email=ann@example.org", "commit", "-m", "start")
 }
 
 // leaveMirror adds a project with fetched outputs. It queues no job, because that job would later
 // create its mount point under storedDir, outside of the test's directory.
-func (w *writer) leaveMirror(name string) {
+func (w *writer) leaveMirror(name string, format int) {
 	if !w.supports(command.LevelMirror) {
 		return
 	}
-	m := mirrored{Name: "mirror-" + name}
-	w.write(m.path("train.sh"), trainScript)
-	w.write(m.path(".gitignore"), "out/\nprivate/\n")
-	w.write(m.path("private/notes"), "mine\n")
-	w.inProject(m, "git", "init", "--template=")
-	w.inProject(m, w.bin.RC, "init")
-	w.inProject(m, "git", "add", ".")
-	w.inProject(m, "git", "-c", "user.name=ann", "-c", "user.email=ann@example.org", "commit", "-m", "start")
-	w.train(m)
-	w.expectFile(m.path("out/checkpoint-1"), "1\n")
+	p := mirrorProject("mirror-" + name)
+	w.write(p.path("train.sh"), trainScript)
+	w.write(p.path("model.py"), "layers = 1\n")
+	w.write(p.path(".gitignore"), "out/\nprivate/\n")
+	w.write(p.path("private/notes"), "mine\n")
+	w.initProject(p)
+	w.inProject(p, w.bin.RC, "run", "-d", "box:gpu0", "--", "sh", "train.sh")
+	w.expectFile(p.path("out/checkpoint-1"), "1\n")
+	m := mirrored{Name: p}
+	if w.supports(command.LevelVolumes) { // the same release added largeFormat
+		m.Format = format
+		w.submitEdit(m)
+	}
 	w.Mirrors = append(w.Mirrors, m)
+}
+
+// submitEdit submits a changed model.py, with enough other files to get the format of the record.
+// It then deletes those files on both machines, because unpacking them would slow down every test.
+func (w *writer) submitEdit(m mirrored) {
+	p := m.Name
+	w.write(p.path("model.py"), "layers = 2\n")
+	if m.Format == largeFormat {
+		limit := read[wire.Settings](w.site, "/v1/settings").Settings["max_bundle_bytes"]
+		w.admin("settings", "max_bundle_bytes", "10000000")
+		defer w.admin("settings", "max_bundle_bytes", fmt.Sprint(limit))
+		for i := range largeFrom {
+			w.write(p.path(fmt.Sprint("many/", i)), "")
+		}
+	}
+	id := strings.TrimSpace(w.inProject(p, w.bin.RC, "run", "--detach", "-d", "box:gpu0", "--", "sh", "-c", ":"))
+	w.inProject(p, w.bin.RC, "wait", id, "--fetch")
+	w.ann("files", id, "--delete")
+	must(w.t, os.RemoveAll(w.path(p.path("many"))))
+	w.expectFormat(m)
+}
+
+func (s *site) expectFormat(m mirrored) {
+	s.t.Helper()
+	data, err := os.ReadFile(s.path(m.Name.path(".rc/mirror")))
+	must(s.t, err)
+	var record struct{ Format int }
+	must(s.t, gob.NewDecoder(bytes.NewReader(data)).Decode(&record))
+	if record.Format != m.Format {
+		s.t.Fatalf("the record of %s has the format %d, want %d", m.Name, record.Format, m.Format)
+	}
 }
 
 // useMirrors requires that the next job receives the outputs that the old rc fetched, and that its
 // fetch replaces and deletes them.
 func (o *opened) useMirrors() {
-	if o.oldLevel() >= command.LevelMirror && len(o.old.Mirrors) != 2 {
-		o.t.Fatalf("the archive has %d mirrored projects, want 2", len(o.old.Mirrors))
+	all := o.old.Mirrors
+	if o.oldLevel() >= command.LevelMirror && len(all) != 2 {
+		o.t.Fatalf("the archive has %d mirrored projects, want 2", len(all))
 	}
-	for _, m := range o.old.Mirrors {
-		o.train(m)
-		o.expectFile(m.path("out/step"), "2\n")
-		o.expectFile(m.path("out/checkpoint-2"), "2\n")
-		o.expectFile(m.path("private/notes"), "mine\n")
-		if _, err := os.Stat(o.path(m.path("out/checkpoint-1"))); !errors.Is(err, fs.ErrNotExist) {
-			o.t.Errorf("%s still contains the checkpoint that the job deleted: %v", m.Name, err)
+	if o.oldLevel() >= command.LevelVolumes && (all[0].Format != smallFormat || all[1].Format != largeFormat) {
+		o.t.Fatalf("the archive has the mirrored projects %+v, want one of each format", all)
+	}
+	for _, m := range all {
+		p, script := m.Name, "sh train.sh"
+		if m.Format != 0 {
+			o.expectFormat(m)
+			o.backdateEdit(p)
+			script = "[ model.py -nt train.sh ] || { echo the edit of model.py is forgotten; exit 1; }; " + script
 		}
+		o.inProject(p, o.bin.RC, "run", "-d", "box:gpu0", "--", "sh", "-c", script)
+		o.expectFile(p.path("out/step"), "2\n")
+		o.expectFile(p.path("out/checkpoint-2"), "2\n")
+		o.expectFile(p.path("private/notes"), "mine\n")
+		o.expectDeleted(p.path("out/checkpoint-1"))
+	}
+}
+
+// backdateEdit makes model.py look older than train.sh. In a job, it is then newer only if rc has
+// read the record's list of sent files, in which the two formats differ.
+func (o *opened) backdateEdit(p mirrorProject) {
+	for name, year := range map[string]int{"model.py": 2001, "train.sh": 2002} {
+		modified := time.Date(year, time.January, 1, 0, 0, 0, 0, time.UTC)
+		must(o.t, os.Chtimes(o.path(p.path(name)), modified, modified))
+	}
+}
+
+func (s *site) expectDeleted(name string) {
+	s.t.Helper()
+	if _, err := os.Stat(s.path(name)); !errors.Is(err, fs.ErrNotExist) {
+		s.t.Errorf("%s was not deleted: %v", name, err)
 	}
 }

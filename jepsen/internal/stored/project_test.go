@@ -73,7 +73,7 @@ func (o *opened) useProjects() {
 	defer o.makeRemovable()
 	for _, p := range o.old.Projects {
 		o.expectEnd(p.Queued, "succeeded", p.output(p.Builder))
-		o.moveRecords(p)
+		o.moveRecords(p.path("."), ".")
 		o.write(p.path("notes"), "edited\n")
 		o.ann("fetch", p.Queued)
 		o.expectFile(p.path("plot"), p.Queued+"\n")
@@ -108,15 +108,18 @@ func (o *opened) makeRemovable() {
 
 // moveRecords points rc's records to the present path of a project, because only root could unpack it
 // at the old one. It repeats how 0.6.0 names a record of fetches, so a change of that fails the test.
-func (o *opened) moveRecords(p project) {
-	old := filepath.Join(storedDir, p.path("."))
-	current, err := filepath.EvalSymlinks(o.path(p.path(".")))
+// fetched lists the project's directories that have such a record.
+func (o *opened) moveRecords(root string, fetched ...string) {
+	old := filepath.Join(storedDir, root)
+	current, err := filepath.EvalSymlinks(o.path(root))
 	must(o.t, err)
 	cache := filepath.Join(loginDir, ".cache", "rc")
 	fetches := func(dir string) string {
 		return o.path(cache, "fetched", fmt.Sprintf("%.16x", sha256.Sum256([]byte(dir+"/"))))
 	}
-	must(o.t, os.Rename(fetches(old), fetches(current)))
+	for _, dir := range fetched {
+		must(o.t, os.Rename(fetches(filepath.Join(old, dir)), fetches(filepath.Join(current, dir))))
+	}
 	for _, f := range readFiles(o.t, o.dir, filepath.Join(cache, "origins")) {
 		if f.mode.IsRegular() {
 			o.write(f.name, strings.ReplaceAll(string(f.data), old, current))

@@ -14,7 +14,7 @@ import (
 // comes last: it waits for its host, which a new cluster lacks.
 func queueByUser(t *testing.T, path, response string) string {
 	t.Helper()
-	field, ok := map[string]string{"/v1/state": "queued", "/v1/queue": "jobs"}[path]
+	field, ok := map[string]string{"/v1/state": "queued", "/v1/queue": "jobs", wholeQueue: "jobs"}[path]
 	if !ok {
 		return response
 	}

@@ -20,8 +20,10 @@ const (
 )
 
 const (
-	allJobs   = "/v1/jobs?limit=100"
-	batchPath = "/v1/jobs:batch"
+	allJobs    = "/v1/jobs?limit=200"  // the highest limit
+	fewerJobs  = "/v1/jobs?limit=100"  // is its key in archives below feature level 8
+	wholeQueue = "/v1/queue?limit=200" // a restore changes which jobs are on a shorter page
+	batchPath  = "/v1/jobs:batch"
 )
 
 func outputPath(job string) string { return "/v1/jobs/" + job + "/logs?timestamps=true" }
@@ -48,6 +50,7 @@ type shown struct {
 	Projects   []project    `json:"projects,omitempty"`   // from feature level 6 on
 	Issuers    []issuer     `json:"issuers,omitempty"`    // from feature level 7 on
 	Mirrors    []mirrored   `json:"mirrors,omitempty"`    // from feature level 7 on
+	Volumes    *volumes     `json:"volumes,omitempty"`    // from feature level 8 on
 }
 
 type exchange struct {

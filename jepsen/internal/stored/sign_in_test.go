@@ -48,7 +48,11 @@ func (w *writer) leaveIssuer(p *provider, name string) {
 		return
 	}
 	i := issuer{Name: name, Member: "zoe-" + name, Blocked: "eve-" + name}
-	w.admin("issuer", "set", name, providerURL, "--client", "rc", "--name-claim", "name", "--require", "groups=gpu")
+	set := []string{"issuer", "set", name, providerURL, "--client", "rc", "--name-claim", "name", "--require", "groups=gpu"}
+	if w.supports(command.LevelClientSecret) {
+		set = append(set, "--client-secret", "public-"+name)
+	}
+	w.admin(set...)
 	w.admin("group", "set", "staff-"+name, "--issuer", name, "--claim", "groups=gpu")
 	w.admin("group", "set", "staff-"+name, "--add", "ann")
 	for _, person := range []string{i.Member, i.Blocked} {

@@ -1,7 +1,6 @@
 package stored
 
 import (
-	"bytes"
 	"errors"
 	"flag"
 	"fmt"
@@ -78,21 +77,27 @@ func testArchives(t *testing.T, commits []string) {
 	}
 }
 
-// currentPrograms returns rc and rcd for a machine without /etc/machine-id. A cluster refuses a known host from
-// another machine, and without that file an agent uses the ID in its data directory. Only root could hide the file
-// on every system, so its path is changed in a copy of the program.
+// currentPrograms returns rc and rcd for a machine without these files:
+//
+//   - /etc/machine-id. A cluster refuses a known host from another machine, and without that file an
+//     agent uses the ID in its data directory.
+//   - /etc/passwd. Volumes are in the home of the jobs' account, which is then $HOME.
+//
+// Only root could hide the files on every system, so their paths are changed in a copy of the program.
 func currentPrograms(t *testing.T) e2e.Binaries {
-	const path, missing = "/etc/machine-id", "/dev/null/no-id" // of the same length
-	dir := t.TempDir()
-	bin, err := e2e.Build(dir)
+	bin, err := e2e.Build(t.TempDir())
 	must(t, err)
-	program, err := os.ReadFile(bin.RCD)
+	data, err := os.ReadFile(bin.RCD)
 	must(t, err)
-	if !bytes.Contains(program, []byte(path)) {
-		t.Fatalf("rcd does not contain %q; find another way to give the agent its stored machine ID", path)
+	program := string(data)
+	for path, missing := range map[string]string{"/etc/machine-id": "/dev/null/no-id", "/etc/passwd": "/dev/null/x"} { // of the same length
+		if !strings.Contains(program, path) {
+			t.Fatalf("rcd does not contain %q; find another way to hide that file from the agent", path)
+		}
+		program = strings.ReplaceAll(program, path, missing)
 	}
 	bin.RCD = filepath.Join(t.TempDir(), "rcd")
-	must(t, exe.Write(bin.RCD, strings.ReplaceAll(string(program), path, missing)))
+	must(t, exe.Write(bin.RCD, program))
 	return bin
 }
 
@@ -114,6 +119,10 @@ func open(t *testing.T, bin e2e.Binaries, commit string) *opened {
 	text, err := os.ReadFile(o.path(shownFile))
 	must(t, err)
 	o.old = decode[shown](t, string(text))
+	if list, found := o.old.API[fewerJobs]; found {
+		o.old.API[allJobs] = list
+		delete(o.old.API, fewerJobs)
+	}
 	o.token = o.old.AdminToken
 	return o
 }
@@ -277,10 +286,14 @@ func (o *opened) testAgent() {
 	o.useTeams()
 	o.useProjects()
 	o.useMirrors()
+	o.useVolumes()
 	o.runNewJob("box:gpu0")
-	if log := o.log(agentDir); strings.Contains(log, "level=ERROR") {
-		o.t.Errorf("the agent has logged an error:\n%s", log)
-	}
+	defer func() {
+		if log := o.log(agentDir); strings.Contains(log, "level=ERROR") {
+			o.t.Errorf("the agent has logged an error:\n%s", log)
+		}
+	}()
+	o.runWithVolumes()
 }
 
 // checkFence reads the agent's state as the agent does, because no command shows it. It must not let a stored

@@ -103,7 +103,7 @@ func (o *opened) withoutHosts(path, old string) string {
 	if len(o.old.Teams) == 0 {
 		return old
 	}
-	if path == "/v1/queue" || slices.ContainsFunc(o.old.Pipelines, func(p pipeline) bool { return path == "/v1/jobs/"+p.Bound }) {
+	if strings.HasPrefix(path, "/v1/queue") || slices.ContainsFunc(o.old.Pipelines, func(p pipeline) bool { return path == "/v1/jobs/"+p.Bound }) {
 		old = queuePosition.ReplaceAllString(old, "")
 	}
 	old = inService.ReplaceAllString(old, `"availability":"no_contact"`)

@@ -52,7 +52,8 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.leavePipeline("snapshot")
 	w.leaveTeam("snapshot")
 	w.leaveProject("snapshot")
-	w.leaveMirror("snapshot")
+	w.leaveMirror("snapshot", smallFormat)
+	w.leaveVolumes()
 	w.leaveIssuer(provider, "snapshot")
 	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
 	// A controller writes a snapshot after 8,192 entries. Those that join afterwards have no earlier ones.
@@ -64,7 +65,8 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.leavePipeline("log")
 	w.leaveTeam("log")
 	w.leaveProject("log")
-	w.leaveMirror("log")
+	w.leaveMirror("log", largeFormat)
+	w.leaveVolumeArray()
 	w.leaveIssuer(provider, "log")
 	w.admin("drain", "spare", "--reason", "new disks", "--deadline", "2h", "--detach")
 	w.leaveUnfinished("log", "box:gpu7", "box:gpu8")
@@ -86,6 +88,9 @@ func writeArchive(t *testing.T, commit, programs string) {
 	files := readFiles(t, w.dir, append([]string{agentDir, loginDir, backupFile}, controllers...)...)
 	if len(w.Issuers) > 0 {
 		files = append(files, readFiles(t, w.dir, peopleDir)...)
+	}
+	if w.Volumes != nil {
+		files = append(files, readFiles(t, w.dir, managedVolumes, volumeRecords, existingVolume)...)
 	}
 	w.showWebhooks()
 
@@ -270,7 +275,7 @@ func (w *writer) showOutput() {
 // showRunning records what the cluster shows.
 func (w *writer) showRunning() {
 	w.asked = "c2" // its history begins with the snapshot, as after a restart
-	paths := []string{"/v1/state", "/v1/devices", "/v1/hosts", "/v1/queue", allJobs, "/v1/settings", "/v1/quotas", "/v1/tokens", "/v1/whoami",
+	paths := []string{"/v1/state", "/v1/devices", "/v1/hosts", wholeQueue, allJobs, "/v1/settings", "/v1/quotas", "/v1/tokens", "/v1/whoami",
 		"/v1/ca", "/v1/members", "/v1/audit?who=operator", "/v1/audit?who=ann"}
 	for _, by := range []string{"user", "host"} {
 		paths = append(paths, "/v1/usage?by="+by+"&since="+w.Written.Format(time.RFC3339))
@@ -278,7 +283,11 @@ func (w *writer) showRunning() {
 	for _, d := range read[[]wire.DeviceView](w.site, "/v1/devices") {
 		paths = append(paths, "/v1/devices/"+d.Device.ID+"/describe")
 	}
-	for _, job := range read[wire.JobList](w.site, allJobs).Jobs {
+	jobs := read[wire.JobList](w.site, allJobs).Jobs
+	if oldest := jobs[len(jobs)-1].ID; oldest != "j-1" {
+		w.t.Fatalf("%s omits the jobs before %s; write fewer jobs", allJobs, oldest)
+	}
+	for _, job := range jobs {
 		paths = append(paths, "/v1/jobs/"+job.ID)
 	}
 	for _, p := range w.Pipelines {

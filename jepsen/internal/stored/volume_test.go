@@ -1,0 +1,164 @@
+package stored
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/agent"
+	"rcd/fsm/command"
+	"rcd/wire"
+)
+
+// Directories in the home of the jobs' account, which is the site's directory.
+const (
+	managedVolumes = "rc-volumes"
+	volumeRecords  = ".rc-volumes"
+	existingVolume = "nfs-plots"
+)
+
+// volumeProject is a repository in ann's home. rc volume add has created its read-only volume data
+// and its output volume out, and has added existingVolume as the output volume plots.
+const volumeProject = mirrorProject("volumes")
+
+// volumes describes the volumes of volumeProject, which exist from feature level 8 on.
+type volumes struct {
+	List    string            `json:"list"`    // output of rc volume list
+	Dirs    map[string]string `json:"dirs"`    // by mount point, relative to the site's directory
+	Trained string            `json:"trained"` // has written to both output volumes, and is fetched
+	Queued  string            `json:"queued"`  // is in the snapshot
+	Member  string            `json:"member"`  // of a queued array that is only in the log
+}
+
+// volumeScript fails unless data is read-only, and resumes from the step in out.
+const volumeScript = `set -e
+if (echo changed > data/input) 2>/dev/null; then exit 9; fi
+read input < data/input
+n=0
+[ ! -e out/step ] || read n < out/step
+n=$((n + 1))
+echo $n > out/step
+echo "$input $n" > plots/loss
+`
+
+const readDataScript = `read input < data/input; echo $input`
+
+// submitWithVolumes omits --mirror, for the reason given at leaveMirror.
+func (w *writer) submitWithVolumes(args ...string) string {
+	return strings.TrimSpace(w.inProject(volumeProject, w.bin.RC, slices.Concat([]string{"run", "--detach", "--no-mirror"}, args)...))
+}
+
+// leaveVolumes adds volumeProject.
+func (w *writer) leaveVolumes() {
+	if !w.supports(command.LevelVolumes) {
+		return
+	}
+	p := volumeProject
+	w.write(p.path("train.sh"), volumeScript)
+	w.write(p.path(".gitignore"), "data/\nout/\nplots/\n")
+	w.write(p.path("data/input"), "samples\n")
+	w.write(p.path("out/uploaded"), "initial\n")
+	w.write(p.path("out/edited"), "initial\n")
+	w.write(existingVolume+"/earlier", "not from rc\n")
+	w.initProject(p)
+	for _, args := range [][]string{{"data", "--ro"}, {"out", "--outputs"}, {"plots", "--outputs", "--dir", existingVolume}} {
+		w.inProject(p, w.bin.RC, slices.Concat([]string{"volume", "add", "--on", agentDir}, args)...)
+	}
+	v := &volumes{Dirs: map[string]string{}}
+	v.Trained = w.submitWithVolumes("-d", "box:gpu0", "--", "sh", "train.sh")
+	w.token = w.annsToken() // only the owner sees a job's volumes
+	for _, volume := range w.waitJob(v.Trained, "succeeded").Volumes {
+		v.Dirs[volume.Path] = volume.Dir
+	}
+	w.token = w.AdminToken
+	w.inProject(p, w.bin.RC, "fetch", v.Trained)
+	w.expectFile(p.path("out/step"), "1\n")
+	w.expectFile(p.path("plots/loss"), "samples 1\n")
+	v.List = w.inProject(p, w.bin.RC, "volume", "list", "-o", "json")
+	v.Queued = w.submitWithVolumes("-d", "box:gpu2", "--", "sh", "-c", readDataScript)
+	w.Volumes = v
+}
+
+// leaveVolumeArray queues an array, whose member has its own subdirectory of each output volume.
+func (w *writer) leaveVolumeArray() {
+	if w.Volumes == nil {
+		return
+	}
+	array := w.submitWithVolumes("-d", "box:gpu2", "--each", "seed=4", "--", "sh", "-c", "echo {seed} > out/score")
+	jobs := read[wire.JobList](w.site, allJobs).Jobs
+	w.Volumes.Member = jobs[slices.IndexFunc(jobs, func(j wire.Job) bool { return j.Array == array })].ID
+}
+
+// moveVolumes points the host's and rc's records to the present paths of the volumes. It repeats how
+// 0.8.0 names a host record, so a change of that fails the test.
+func (o *opened) moveVolumes() {
+	home, err := filepath.EvalSymlinks(o.dir)
+	must(o.t, err)
+	for _, dir := range o.old.Volumes.Dirs {
+		record := func(home string) string {
+			return o.path(volumeRecords, fmt.Sprintf("%.16x.json", sha256.Sum256([]byte("ann\x00"+filepath.Join(home, dir)))))
+		}
+		must(o.t, os.Rename(record(storedDir), record(home)))
+	}
+	o.moveRecords(volumeProject.path("."), "out", "plots")
+}
+
+// useVolumes requires that rc finds the volumes in .rc.yaml, and that the stored records still decide
+// which files it may download, replace and delete. None of this needs a mount.
+func (o *opened) useVolumes() {
+	if o.oldLevel() < command.LevelVolumes {
+		return
+	}
+	p, v := volumeProject, o.old.Volumes
+	if v == nil || len(v.Dirs) != 3 {
+		o.t.Fatalf("the archive has the volumes %+v, want 3", v)
+	}
+	o.moveVolumes()
+	// The queued array may have added a file.
+	compare(o.t, "rc volume list", strings.ReplaceAll(v.List, storedDir+"/", o.dir+"/"), o.inProject(p, o.bin.RC, "volume", "list", "-o", "json"), "files", "bytes")
+
+	o.write(p.path("out/edited"), "mine\n")
+	for name, text := range map[string]string{"out/uploaded": "newer\n", "out/edited": "newer\n", "plots/loss": "newer\n"} {
+		o.write(v.onHost(name), text)
+	}
+	o.inProject(p, o.bin.RC, "fetch", v.Trained)
+	for name, want := range map[string]string{"out/uploaded": "newer\n", "out/edited": "mine\n", "out/edited.volume": "newer\n", "plots/loss": "newer\n"} {
+		o.expectFile(p.path(name), want)
+	}
+
+	o.inProject(p, o.bin.RC, "volume", "clear", "out/uploaded", "--yes")
+	o.expectDeleted(v.onHost("out/uploaded"))
+	if out, err := o.commandIn(p, o.bin.RC, "volume", "clear", "plots/earlier", "--yes").CombinedOutput(); err == nil {
+		o.t.Errorf("rc clears a volume that was added with --dir:\n%s", out)
+	}
+	o.expectFile(v.onHost("plots/earlier"), "not from rc\n")
+}
+
+// onHost returns where the host stores a path of the project.
+func (v *volumes) onHost(name string) string {
+	mountPoint, rest, _ := strings.Cut(name, "/")
+	return filepath.Join(v.Dirs[mountPoint], rest)
+}
+
+// runWithVolumes requires that queued and new jobs mount the stored volumes. It can skip the test,
+// so it must be the last step.
+func (o *opened) runWithVolumes() {
+	p, v := volumeProject, o.old.Volumes
+	if v == nil {
+		return
+	}
+	if err := agent.TryMount(); err != nil {
+		o.t.Skipf("jobs cannot mount the stored volumes, because %v; run the tests as root", err)
+	}
+	o.expectEnd(v.Queued, "succeeded", "samples\n")
+	member := o.waitJob(v.Member, "succeeded")
+	o.expectFile(v.onHost("out/"+member.Array+"/"+member.ID+"/score"), "4\n")
+
+	o.inProject(p, o.bin.RC, "run", "-d", "box:gpu0", "--", "sh", "train.sh")
+	o.expectFile(v.onHost("out/step"), "2\n")
+	o.expectFile(p.path("out/step"), "2\n")
+	o.expectFile(p.path("plots/loss"), "samples 2\n")
+}
