@@ -34,6 +34,9 @@ const lastOfLevel6 = "97368f83bc93e4b308b141521555353fc32fbf31"
 // lastOfLevel7 is the last released commit below feature level 8.
 const lastOfLevel7 = "6a4482d3ffdb5dfc9815548a7a7c653978c8d8c5"
 
+// lastOfLevel8 is the last released commit below feature level 9.
+const lastOfLevel8 = "f9aad4d800323a5d49ae03a745a8122aa9ee4f15"
+
 // upgrade is a cluster of one of these commits, whose operator follows docs/operate/maintenance.md.
 type upgrade struct {
 	*versions
@@ -106,7 +109,7 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.sameTables("at the end")
 		u.checkNoCrash()
 		u.returnByBackup(backup)
-	}, lastWithoutResults, lastWithoutServing, lastWithoutSetup, lastOfLevel6, lastOfLevel7)
+	}, lastWithoutResults, lastWithoutServing, lastWithoutSetup, lastOfLevel6, lastOfLevel7, lastOfLevel8)
 }
 
 func startUpgrade(t *testing.T, old Binaries) *upgrade {

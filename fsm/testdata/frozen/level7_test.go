@@ -16,7 +16,10 @@ func TestWholeLogsFromLevel7(t *testing.T) {
 			l.ok(&command.TokenRevoke{Target: target})
 			l.refused(command.SignInBlocked, signInOf("zoe", "1"))
 			l.ok(&command.PersonSet{Name: "zoe", Unblock: true})
-			l.ok(signInOf("zoe", "1", "g=vision"))
+			again := signInOf("zoe", "1", "g=vision")
+			l.one(again) // from level 8, the revoked token stays invalid
+			again.Hash = secretHash(target)
+			l.ok(again)
 		}
 	})
 	t.Run("names are bound", func(t *testing.T) {
