@@ -119,6 +119,20 @@ func TestFetchKeepsTheEditsOfTheAfternoon(t *testing.T) {
 	}
 }
 
+// A write through a memory map can leave a file's size and time unchanged. touch imitates that.
+func TestTheLastFetchFindsChangesThatKeepSizeAndTime(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "true", "far")
+	c.awaitAccounts("per-user")
+	u := c.inProject("ann")
+	u.must("mkdir -p out; rc volume add out --on box --outputs")
+	u.wants(`id=$(rc run --detach -d box:gpu0 sh -c 'put() { for f in map out/map; do yes $1 | head -c 100000 >new; touch -d @$t new; mv new $f; done; }
+			t=$(date +%s); put one; echo started; until test -e out/stop; do sleep .1; done; put two')
+		until rc logs $id | grep -q started; do sleep .1; done
+		rc fetch $id; head -qn1 map out/map; touch stop; rc cp stop $id:out/; rc wait $id >&2; rc fetch $id; head -qn1 map out/map`, "one\none\ntwo\ntwo")
+	u.says(0, "rc fetch -o json", `"written":\[\],"bytes":0,"sent":0`)
+}
+
 func TestFetchBringsArraysRanksAndStoredResults(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 1, Devices: 1})

@@ -80,12 +80,13 @@ func TestAMirrorSendsRenamedOutputsAndAdvisesOnIgnoredPaths(t *testing.T) {
 	u.wants(u.says(1, "rc run cat data/mine.csv", advice)+"; rc run cat data/mine.csv", "mine")
 }
 
-func TestAMirrorRemindsOnlyOfChangesSinceAnEarlyFetch(t *testing.T) {
+func TestAMirrorRemindsOfAnEarlyFetchUntilItsFilesAreCompared(t *testing.T) {
 	t.Parallel()
 	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
 	const fetchEarly = `id=$(rc run --detach sh -c 'echo %d >out/step; exec sleep 600')
 		until rc cp $id:out/step - | grep -q %[1]d; do sleep .1; done; rc fetch $id; %s; rc kill $id; rc wait $id; rc run cat out/step`
-	if out := u.says(0, fmt.Sprintf(fetchEarly, 1, "true"), `(?s).*\n1\n.*`); strings.Contains(out, "not see") {
+	compare := u.says(0, fmt.Sprintf(fetchEarly, 1, "true"), `final results of j-\d+. Fetch: (.*)`)
+	if out := u.says(0, compare+" out; rc run cat out/step", `(?s).*already here.*\n1\n.*`); strings.Contains(out, "not see") {
 		t.Errorf("want no reminder, got: %s", out)
 	}
 	fetch := u.says(0, fmt.Sprintf(fetchEarly, 2, "echo 7 >../late; rc cp ../late $id:out/step"), `final results of j-\d+. Fetch: (.*)`)

@@ -24,6 +24,11 @@ func TestSmallFilesComeBackFromAnOutputVolume(t *testing.T) {
 	id := u.says(0, "rc files last", `List them: rc files (\S+) out`)
 	u.wants("rc files "+id+" --delete; cd src; "+download+"; wc -c <../out/best.pt", "12582912")
 	u.wants(u.says(2, "rc fetch last data/mine.csv", `Copy from it: (.*)`)+"; cat mine.csv; rm mine.csv", "mine")
+	u.wants(u.says(2, "echo own >mine.csv; rc fetch last data/mine.csv", `Copy from it: (.*)`)+"; cat mine.csv copy.*/mine.csv; rm -r mine.csv copy.*", "own\nmine")
+
+	// A job that crashes while it saves a checkpoint does not destroy the local copy.
+	replace := u.says(1, "rm -r .rc/trash; rc run sh -c ': >out/best.pt; exit 1'", `kept your out/best.pt .* differs .*Download: (.*)`)
+	u.wants("wc -c <out/best.pt; "+replace+"; wc -c <out/best.pt; cat .rc/trash/*/out/best.pt | wc -c", "12582912\n0\n12582912")
 
 	// The job ends only after --watch has fetched its log, and rc cp has reached the volume.
 	u.says(0, `id=$(rc run --detach sh -c 'echo one >out/log; until test -e out/a; do sleep .1; done; echo two >>out/log')

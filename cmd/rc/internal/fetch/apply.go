@@ -8,7 +8,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
@@ -106,6 +105,9 @@ func (t *transfer) write(step fetchplan.Step) error {
 	if err := t.verify(step.To, step.Replaces != fetchplan.New); err != nil {
 		return err
 	}
+	if err := t.trashBackup(step, r); err != nil {
+		return err
+	}
 	if err := move(r.at, step.To); err != nil {
 		return err
 	}
@@ -150,28 +152,17 @@ func (t *transfer) verify(name string, expected bool) error {
 // noteWritten adds a file that has just been moved to the ledger and the report.
 func (t *transfer) noteWritten(r *result, replaced fetchplan.Reason) {
 	absolute := t.to.absolute(r.at)
-	last := t.ledger.get(absolute)
-	next := record{Contents: r.contents, Submit: t.to.submit, At: time.Now()}
-	if replaced == fetchplan.Identical {
-		next.Original = true
-		if last.Contents == r.contents {
-			next.Original, next.At = last.Original, last.At
-		}
-	}
 	if replaced == fetchplan.Superseded {
-		r.unseen, _, _ = strings.Cut(last.Submit, ".")
+		r.unseen, _, _ = strings.Cut(t.ledger.get(absolute).Submit, ".")
 		if !t.input.Job.StartedFrom(mirror.Job{ID: r.unseen}, r.Path) {
 			t.report.unseen = append(t.report.unseen, r)
 		}
 	}
-	if info, err := t.to.root.Lstat(r.at); err == nil {
-		next.Stamps = stampsOf(r, info)
+	info, err := t.to.root.Lstat(r.at)
+	if err == nil {
 		t.report.add(r, info)
 	}
-	if r.wasEdited() {
-		next.Contents, next.Stamps = r.original, ""
-	}
-	t.ledger.put(absolute, next)
+	t.ledger.put(absolute, t.recordOf(r, info, replaced == fetchplan.Identical))
 }
 
 // discard moves a file to the trash, or removes a directory if it is empty.

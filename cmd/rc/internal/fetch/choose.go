@@ -15,7 +15,7 @@ import (
 	"rcd/cmd/rc/internal/files"
 )
 
-// This file chooses what to download. It compares only sizes and times, and changes nothing.
+// This file chooses what to download. It reads no contents, and changes nothing.
 
 // result tracks one file, symlink or directory of the job's results through a fetch.
 type result struct {
@@ -29,6 +29,8 @@ type result struct {
 	moved    bool   // this fetch moved it to at
 	earlier  string // a local file that may be an earlier version, or ""
 	unseen   string // the job whose version was replaced but not sent to this job, or ""
+
+	unverified *unverifiedCopy // set if the result is downloaded only for a comparison
 }
 
 // wasEdited reports whether the user changed the result while it was set aside in j-12/. Such a
@@ -50,13 +52,17 @@ func (r *result) planned() fetchplan.Result {
 func (t *transfer) choose() (wanted []*result) {
 	t.report.Postponed, t.report.PostponedBytes = 0, 0
 	for _, r := range t.unchosen {
-		r.state, r.at = fetchplan.Unrequested, t.find(r, r.name)
+		r.state, r.at = fetchplan.Unrequested, t.find(r, r.name, anyCopy)
 	}
 	// With --mirror, postpone downloads folder by folder. Otherwise, all files form one group.
 	groups := map[string][]*result{}
 	for _, r := range t.results {
 		r.state, r.at = t.locate(r)
 		if r.state != fetchplan.Missing {
+			continue
+		}
+		if r.unverified != nil { // probably needs no transfer, so it is never postponed
+			wanted = append(wanted, r)
 			continue
 		}
 		group := ""
@@ -102,15 +108,33 @@ func (t *transfer) postpone(wanted []*result, room int64) []*result {
 	return slices.DeleteFunc(wanted, func(r *result) bool { return r.state == fetchplan.Postponed })
 }
 
-// locate looks for a result that an earlier fetch has downloaded.
+// locate looks for a result that an earlier fetch has downloaded. If it finds only a copy that must
+// be compared first, the result counts as missing, and locate sets r.unverified.
 func (t *transfer) locate(r *result) (state fetchplan.State, at string) {
+	r.unverified = nil
+	state, at = t.locateCopy(r, t.trusts)
+	if state != fetchplan.Missing || r.earlier == "" {
+		return state, at
+	}
+	if state, at := t.locateCopy(r, anyCopy); state != fetchplan.Missing {
+		r.unverified, r.earlier = &unverifiedCopy{state, at}, at
+	}
+	return fetchplan.Missing, ""
+}
+
+// copyFilter reports whether to accept a local file that has a result's size and time.
+type copyFilter func(r *result, local string) bool
+
+func anyCopy(*result, string) bool { return true }
+
+func (t *transfer) locateCopy(r *result, accepts copyFilter) (state fetchplan.State, at string) {
 	if r.Mode.IsDir() {
 		return fetchplan.Staged, ""
 	}
 	if t.fromRecord {
 		return fetchplan.Aside, r.at
 	}
-	at = t.find(r, r.name)
+	at = t.find(r, r.name, accepts)
 	// With --mirror, a copy under an alternative name such as link.j-12 counts as present only for
 	// symlinks and special names, and never with --force.
 	mustBeInPlace := t.mirrors() && (r.planned().IsData() || t.Force)
@@ -118,7 +142,7 @@ func (t *transfer) locate(r *result) (state fetchplan.State, at string) {
 		return fetchplan.Present, at
 	}
 	if t.mirrors() {
-		if at := t.find(r, path.Join(t.id, r.name)); at != "" {
+		if at := t.find(r, path.Join(t.id, r.name), accepts); at != "" {
 			return fetchplan.Aside, at
 		}
 	}
@@ -127,7 +151,7 @@ func (t *transfer) locate(r *result) (state fetchplan.State, at string) {
 
 // find returns the local path that already contains a result, or "". It tries name, and then
 // alternatives such as loss.j-12.png. If it finds a different file there, it sets r.earlier.
-func (t *transfer) find(r *result, name string) string {
+func (t *transfer) find(r *result, name string, accepts copyFilter) string {
 	parent := t.to.findDirectory(path.Dir(name), r.JobID)
 	if parent == "" {
 		return ""
@@ -136,7 +160,7 @@ func (t *transfer) find(r *result, name string) string {
 		local := path.Join(parent, fetchplan.Candidate(path.Base(name), r.JobID, n))
 		// parent contains no symlinks, so os.Lstat is safe. root.Lstat would reopen parent.
 		info, err := os.Lstat(t.to.absolute(local))
-		if err == nil && t.to.holds(local, info, r) {
+		if err == nil && t.to.resembles(local, info, r) && accepts(r, local) {
 			return local
 		}
 		if err == nil && info.Mode().IsRegular() {
@@ -173,9 +197,8 @@ func (d *destination) findDirectory(name, jobID string) string {
 	}
 }
 
-// holds reports whether a local entry is an up-to-date copy of a result. Like rc cp, it compares
-// size and modification time.
-func (d *destination) holds(local string, info fs.FileInfo, r *result) bool {
+// resembles reports whether a local entry has a result's size and modification time, or its target.
+func (d *destination) resembles(local string, info fs.FileInfo, r *result) bool {
 	if r.Target != "" {
 		target, _ := d.root.Readlink(local)
 		return filepath.ToSlash(target) == r.Target
@@ -184,12 +207,5 @@ func (d *destination) holds(local string, info fs.FileInfo, r *result) bool {
 		return false
 	}
 	same := info.ModTime().Sub(r.Modified).Abs() < time.Microsecond && sameUse(info.Mode(), r.Mode)
-	if same && !d.verifies { // skip the ledger, which is slow for a large volume
-		return true
-	}
-	last := d.ledger.get(d.absolute(local))
-	if d.verifies && last.Contents == "" {
-		return false
-	}
-	return same || last.Stamps == stampsOf(r, info)
+	return same || d.ledger.get(d.absolute(local)).Stamps == stampsOf(r, info)
 }

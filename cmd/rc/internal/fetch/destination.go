@@ -25,11 +25,6 @@ type destination struct {
 	sent      func() *resultfs.Results // returns the job's uploaded files, or nil if unavailable
 	ledger    *ledger
 
-	// verifies requires a ledger entry before a local file is recognized as a result. It is set if
-	// results become outputs, which later jobs receive. Otherwise, a job could obtain an ignored
-	// file by guessing its size and modification time.
-	verifies bool
-
 	tree        func() (*worktree.Tree, error) // worktree.List, cached
 	ruleSources func() ([]fs.FileInfo, error)  // Tree.RuleSources, cached
 	isLogin     func(absolute string) bool     // see worktree.LoginMatcher

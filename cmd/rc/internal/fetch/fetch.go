@@ -217,7 +217,7 @@ func (f *Fetcher) cannotWrite(local string, err error) error {
 	case syscall.ENOSPC, syscall.EDQUOT:
 		return fmt.Errorf("cannot write to %q: %w; free some space, or name only the paths that you need", local, ErrFull)
 	case syscall.EROFS, syscall.EACCES:
-		return fmt.Errorf("cannot write to %q: %v; to put the files elsewhere, use rc cp %s:PATH DIR", local, cause, f.id)
+		return fmt.Errorf("cannot write to %q: %v; to put the files elsewhere, use rc cp %s:PATH NEW_DIR", local, cause, f.id)
 	}
 	return err
 }
@@ -386,6 +386,10 @@ func (t *transfer) query(ctx context.Context, q files.Query) (_ *files.List, err
 		return nil, err
 	}
 	t.ended, q.Except = t.members.Array.Ended(), t.complete
+	t.endedMembers = map[string]bool{}
+	for _, m := range t.members.Members {
+		t.endedMembers[m.JobID] = m.FinishedAt != nil
+	}
 	q.Fetched = t.fetchedMembers()
 	return files.OfArray(ctx, t.owner, t.id, q)
 }

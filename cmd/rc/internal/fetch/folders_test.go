@@ -301,6 +301,7 @@ func TestAFileDeletedAfterAnEarlyFetchIsStillAChange(t *testing.T) {
 	p := newMirror(t)
 	r := p.start(1, "out/lock", "1", "out/model", "1")
 	r.fetch(func(t *transfer) { t.ended = false })
+	r.fetch(only("out/model"))
 	changes := map[string]time.Time{"out/model": r.job.SubmittedAt, "out/absent": {}}
 	must(t, mirror.View(p.dir, func(record *mirror.Record) error {
 		record.DropFetched(mirror.JobOf(&r.job), changes)

@@ -22,6 +22,8 @@ type record struct {
 	// Stamps encodes the size, modification time and mode of both the result and its local copy.
 	// The two can differ on file systems such as exFAT.
 	Stamps string `json:"stamps,omitempty"`
+	// Final is set if the job had finished before the download; see transfer.isFinal.
+	Final bool `json:"final,omitempty"`
 	// Original is set if the user's file already had these contents, and the job only touched it.
 	Original bool `json:"original,omitempty"`
 	// Uploaded is set if rc volume add has uploaded the file since the last fetch.

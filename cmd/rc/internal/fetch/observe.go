@@ -30,6 +30,7 @@ func (t *transfer) collect(ctx context.Context) {
 			t.collectLink(r, t.stage.of("", fmt.Sprint("link-", i)))
 		default:
 			t.collectStaged(r, t.stage.of(r.JobID, r.Path))
+			t.confirm(r)
 		}
 	}
 }
@@ -93,6 +94,7 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	}
 	for _, r := range slices.Concat(t.results, t.unchosen) {
 		planned := r.planned()
+		planned.Named = t.fromVolume && t.isNamed(r.name)
 		if r.contents != "" && fetchplan.IsGitignore(r.name) {
 			t.observe(r.name) // first, so that apply notices a later edit
 			planned.SafeIgnore = !t.to.weakensGitignore(r.at, r.name)
@@ -141,6 +143,7 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 		entry, t.observed[name] = t.to.inspect(name)
 	}
 	entry.Login = t.to.isLogin(t.to.absolute(name))
+	entry.Backup = t.fromVolume && entry.Size > smallFile
 	t.input.Sent[name] = false
 	if entry.Contents != "" {
 		last := t.ledger.get(t.to.absolute(name))

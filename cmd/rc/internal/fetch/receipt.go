@@ -59,15 +59,9 @@ func (t *transfer) hasAllListedFiles(fetchErr error) bool {
 
 // filesOfFinishedJobs returns the files and links of the jobs that finished before they were listed.
 func (t *transfer) filesOfFinishedJobs() map[string][]files.File {
-	finished := map[string]bool{}
-	if t.members != nil {
-		for _, m := range t.members.Members {
-			finished[m.JobID] = m.FinishedAt != nil
-		}
-	}
 	byJob := map[string][]files.File{}
 	for _, r := range t.results {
-		if f := r.File; !f.Mode.IsDir() && (t.ended || finished[f.JobID]) {
+		if f := r.File; !f.Mode.IsDir() && t.hasEnded(r) {
 			byJob[f.JobID] = append(byJob[f.JobID], f)
 		}
 	}

@@ -227,6 +227,12 @@ func (t *transfer) addOutputs(record *mirror.Record) {
 			if contents, err := t.to.contentsOf(r.name); err == nil {
 				record.Add(r.name, self, contents)
 			}
+		case r.contents != "" && r.contents != known.Contents: // compared, and the record is outdated
+			record.Add(r.name, self, r.contents)
+		}
+		if output := record.Outputs[r.name]; r.at == r.name && output.By == self && t.isFinal(r) {
+			output.Final = true
+			record.Outputs[r.name] = output
 		}
 	}
 }

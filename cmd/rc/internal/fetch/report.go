@@ -180,7 +180,7 @@ func (r *Report) Notes() (lines []string) {
 		lines = append(lines, r.DeletedNote())
 	}
 	if r.TrashBytes > largeTrash {
-		lines = append(lines, fmt.Sprintf("the trash holds %s of deleted files, which expire after seven days. Empty it now: rm -rf %s",
+		lines = append(lines, fmt.Sprintf("the trash holds %s of files that may exist nowhere else, and expire after seven days. Empty it now: rm -rf %s",
 			human.BytesText(r.TrashBytes), textfmt.ShellWord(r.relative(trashDir))))
 	}
 	if len(r.Displaced) > 0 {
@@ -240,6 +240,9 @@ func (r *Report) include(volume *Report) {
 	}
 	for why, more := range volume.refused {
 		r.refused[why] = refused{more.first, more.count + r.refused[why].count}
+	}
+	if volume.Trash != "" {
+		r.Trash, r.TrashBytes = cmp.Or(r.Trash, moved(volume.Trash)), volume.TrashBytes
 	}
 	r.Bytes += volume.Bytes
 	r.Sent += volume.Sent

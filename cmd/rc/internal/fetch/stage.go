@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"rcd/filecopy"
@@ -138,6 +139,42 @@ func (s *stage) seed(r *result) {
 		_ = filecopy.Seed(dir, name, r.Bytes, earlier)
 		_ = dir.Close()
 	}
+}
+
+// demote turns a result's completed download, if any, into a partial one, which the next download
+// verifies by checksum.
+func (s *stage) demote(r *result) {
+	staged := s.of(r.JobID, r.Path)
+	if _, err := os.Lstat(filepath.Join(s.root.Name(), staged)); err != nil {
+		return
+	}
+	if dir, err := s.root.OpenRoot(path.Dir(staged)); err == nil {
+		if earlier, err := dir.Open(path.Base(staged)); err == nil {
+			_ = filecopy.Seed(dir, path.Base(staged), r.Bytes, earlier) // only saves time
+			_ = earlier.Close()
+		}
+		_ = dir.Close()
+	}
+	_ = s.root.RemoveAll(staged) // if the stage is not writable, the download reports that
+}
+
+// finalList is the file in which an interrupted fetch lists the final versions that it was
+// downloading. Losing the list only slows down the next fetch.
+const finalList = "final"
+
+func (s *stage) saveFinalList(lines []string) {
+	_ = s.writeFile(finalList, []byte(strings.Join(lines, "\n")), 0o600)
+}
+
+// takeFinalList reads and deletes the list, which the next download makes obsolete.
+func (s *stage) takeFinalList() map[string]bool {
+	name, lines := path.Join(s.name, finalList), map[string]bool{}
+	if data, err := s.root.ReadFile(name); err == nil && s.root.Remove(name) == nil {
+		for line := range strings.SplitSeq(string(data), "\n") {
+			lines[line] = true
+		}
+	}
+	return lines
 }
 
 // hasFiles reports whether the stage contains downloaded data from which a later fetch could

@@ -55,6 +55,12 @@ type transfer struct {
 	stage      *stage
 	copy       func(context.Context, []*result) // pull, except in tests
 
+	endedMembers map[string]bool // the array members that finished before they were listed
+
+	// Only for a volume:
+	finishedAt time.Time               // of the job's last rank or member; valid if ended
+	isNamed    func(local string) bool // the user requested this path, or a parent in the volume
+
 	input    fetchplan.Input        // Results starts with t.results, in the same order
 	observed map[string]fs.FileInfo // file info for each entry in input.Local
 
@@ -83,7 +89,6 @@ type transfer struct {
 // bring downloads the missing results and moves them into place. Errors for individual files are
 // recorded in t.failed instead of being returned.
 func (t *transfer) bring(ctx context.Context) (err error) {
-	t.to.verifies = t.mirrors() || (!t.isArray() && mirror.Exists(t.origin.Dir))
 	wanted := t.choose()
 	if len(wanted) > 0 || t.members != nil || t.mirrors() {
 		waited := false
@@ -104,8 +109,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 		}
 	}
 	// Download and hash before locking the mirror record, so that submissions are not blocked.
-	t.copy(ctx, wanted)
-	t.collect(ctx)
+	t.fillStage(ctx, wanted)
 	defer t.count()
 	if t.mirrors() {
 		err := mirror.Update(ctx, t.origin.Dir, t.Note, func(record *mirror.Record) error { return t.deliverMirrored(ctx, record) })
@@ -126,6 +130,30 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 		}
 	}
 	return nil
+}
+
+// fillStage downloads and hashes results. Files that an interrupted fetch has completed are reused
+// unchecked only if they were final versions, because a download skips files by size and time.
+func (t *transfer) fillStage(ctx context.Context, wanted []*result) {
+	if t.stage == nil { // nothing is wanted
+		return
+	}
+	resumable := t.stage.takeFinalList()
+	var final []string
+	for _, r := range wanted {
+		key := fmt.Sprintf("%s %q", t.to.submit, r.name)
+		if !resumable[key] || !t.isFinal(r) {
+			t.stage.demote(r)
+		}
+		if t.isFinal(r) {
+			final = append(final, key)
+		}
+	}
+	t.copy(ctx, wanted)
+	t.collect(ctx)
+	if t.failed != nil || ctx.Err() != nil {
+		t.stage.saveFinalList(final)
+	}
 }
 
 // count adds the numbers of unchanged and missing files to the report.

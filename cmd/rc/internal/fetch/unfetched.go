@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
@@ -16,9 +17,13 @@ import (
 // It changes no local files.
 func UnfetchedText(ctx context.Context, cluster job.Cluster, id, submitter string) string {
 	missing, err := unfetched(ctx, cluster, id, submitter)
+	if err == nil && len(missing) == 0 {
+		return ""
+	}
+	missing = slices.DeleteFunc(missing, func(r *result) bool { return r.unverified != nil })
 	switch {
 	case err == nil && len(missing) == 0:
-		return ""
+		return fmt.Sprintf("%s may have changed files since you fetched them. Fetch: rc fetch %[1]s", id)
 	case err == nil:
 		count := textfmt.Count(len(missing), "unfetched file")
 		return fmt.Sprintf("%s has %s, including %s. Fetch: rc fetch %[1]s", id, count, files.Quoted(missing[0].name))
@@ -47,6 +52,7 @@ func unfetched(ctx context.Context, cluster job.Cluster, id, submitter string) (
 	if root, err := os.OpenRoot(dir); err == nil {
 		defer func() { _ = root.Close() }()
 		t.to = newDestination(ctx, root, f.ledger)
+		t.to.submit = f.submitID()
 		return t.choose(), t.err()
 	}
 	for _, r := range t.results {

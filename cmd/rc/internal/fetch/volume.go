@@ -93,6 +93,7 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 		}
 		_, _, err := client.ResumeCopy(ctx, client.CopyOptions{}, func() (string, filecopy.Result, error) {
 			t := f.newVolumeTransfer(ctx, root, scope, report.Bytes)
+			t.ended, t.finishedAt = ended, lastFinish(ranks)
 			err := t.run(ctx)
 			maps.Copy(found, t.found)
 			report.include(t.report)
@@ -125,6 +126,7 @@ func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope vo
 	}
 	t := &transfer{Fetcher: &plain, fromVolume: true, report: &Report{ID: f.id, here: f.Here}}
 	t.report.Directory = root.Name()
+	t.isNamed = func(local string) bool { return len(scope.namesFor(local)) > 0 }
 	t.to = newDestination(ctx, root, f.ledger, f.mountPoints()...)
 	t.to.submit = f.submitID()
 	t.to.sent = func() *resultfs.Results { return nil }
@@ -173,7 +175,7 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 // update brings the local copy up to date with a listing of the volume.
 func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error {
 	if obstacle := t.obstacle(); obstacle != "" && len(listed) > 0 {
-		text := fmt.Sprintf("output volume %q is not fetched, because your %s is a link or a file; make it a directory. Copy the volume elsewhere: rc cp %s DIR",
+		text := fmt.Sprintf("output volume %q is not fetched, because your %s is a link or a file; make it a directory. Copy the volume elsewhere: rc cp %s NEW_DIR",
 			t.volume.Path, t.report.shown(obstacle), job.CopyArgument(t.job, t.volume.Path))
 		if len(t.volume.named) > 0 {
 			return errors.New(text)
@@ -199,8 +201,8 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		t.stage.close(t.failed != nil || ctx.Err() != nil || name == largeStage)
 	}()
 	clear(t.ledger.known) // another fetch may have held the stage
-	t.copy(ctx, t.choose())
-	t.collect(ctx)
+	t.fillStage(ctx, t.choose())
+	t.dropKnownVersions()
 	defer t.count()
 	if err := cmp.Or(context.Cause(ctx), t.prepareInput(ctx)); err != nil {
 		return err
@@ -225,6 +227,7 @@ func (t *volumeTransfer) obstacle() (found string) {
 func (t *volumeTransfer) selectChanged(listed []files.File) {
 	summary := failure.FetchedVolume{Path: t.volume.Path}
 	needed := map[string]bool{}
+	var kept backups
 	for _, f := range slices.Backward(listed) { // contents before their directory
 		f.JobID = volumeMark
 		r := &result{File: f, name: f.Path}
@@ -232,17 +235,27 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 			t.report.refuse(f, why)
 			continue
 		}
-		named := len(t.volume.namesFor(r.name)) > 0
+		named := t.isNamed(r.name)
 		switch state, _ := t.locate(r); {
 		case f.Mode.IsDir() && !needed[r.name]:
-		case state == fetchplan.Present, !named && t.changedOnlyLocally(r):
+		case state == fetchplan.Present:
 			t.report.Unchanged++
-		case !named && f.Bytes > smallFile:
-			summary.Large++
-			summary.LargeBytes += f.Bytes
+		case !named && f.Bytes > smallFile && r.unverified != nil:
+			t.report.Unchanged++
+			if last := t.ledger.get(t.to.absolute(r.earlier)); t.isFinal(r) && last.Submit == t.to.submit {
+				kept.unverified = append(kept.unverified, r.name)
+			}
+		case t.changedOnlyLocally(r) && !t.mayHaveChangedUnseen(r):
+			t.report.Unchanged++
+		case !named && (f.Bytes > smallFile || t.backupSize(r) > 0):
+			if f.Bytes > smallFile {
+				summary.Large++
+				summary.LargeBytes += f.Bytes
+			}
 			if r.earlier != "" {
 				summary.Outdated = append(summary.Outdated, r.name)
 			}
+			t.noteBackup(&kept, r)
 		default:
 			needed[path.Dir(r.name)] = true
 			t.results = append(t.results, r)
@@ -250,12 +263,12 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 	}
 	slices.Reverse(t.results)
 	slices.Reverse(summary.Outdated)
+	slices.Reverse(kept.outdated)
+	slices.Reverse(kept.shrunk)
+	slices.Reverse(kept.unverified)
 	t.report.Volumes = []failure.FetchedVolume{summary}
-	if n := len(summary.Outdated); n > 0 {
-		first := summary.Outdated[0]
-		t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf("your copy of %s is outdated, because large files stay in the volume. Download: rc fetch %s %s",
-			andMore(t.report.shown(first), n), t.id, t.pathWord(first)))
-	} else if summary.Large > 0 {
+	t.report.volumeNotes = append(t.report.volumeNotes, t.backupNotes(kept)...)
+	if len(summary.Outdated) == 0 && summary.Large > 0 {
 		t.tell("left %s in volume %q; name a file to download it. List: rc files %s %s",
 			textfmt.Count(summary.Large, "large file"), t.volume.Path, t.id, textfmt.ShellWord(t.volume.Path))
 	}
@@ -265,8 +278,32 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 // the volume still contains the version that rc last transferred. Only an explicit rc fetch
 // restores a deleted file.
 func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
+	if t.isNamed(r.name) || r.unverified != nil {
+		return false
+	}
 	edited, automatic := r.earlier != "", t.Limit > 0
 	return (edited || automatic) && t.ledger.get(t.to.absolute(r.name)).isOfVersion(r.Bytes, r.Modified)
+}
+
+// mayHaveChangedUnseen reports whether only a download can confirm changedOnlyLocally for a small
+// file that the user has edited.
+func (t *volumeTransfer) mayHaveChangedUnseen(r *result) bool {
+	editedSmallFile := r.earlier != "" && r.Bytes <= smallFile && t.backupSize(r) == 0
+	return editedSmallFile && !t.trusts(r, r.name)
+}
+
+// dropKnownVersions discards the downloads that have confirmed changedOnlyLocally.
+func (t *volumeTransfer) dropKnownVersions() {
+	t.results = slices.DeleteFunc(t.results, func(r *result) bool {
+		last := t.ledger.get(t.to.absolute(r.name))
+		if r.state != fetchplan.Staged || r.contents != last.Contents || !t.changedOnlyLocally(r) {
+			return false
+		}
+		last.Submit, last.Final = t.to.submit, t.isFinal(r)
+		t.ledger.put(t.to.absolute(r.name), last)
+		t.report.Unchanged++
+		return true
+	})
 }
 
 func (t *volumeTransfer) pullFrom(ctx context.Context, v *files.Volume, wanted []*result) {

@@ -3,16 +3,19 @@ package fetch
 import (
 	"context"
 	"fmt"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/stored"
@@ -48,12 +51,31 @@ func (f *Fetcher) selection() (s selection, err error) {
 		case f.Saved:
 			return s, &failure.Usage{Text: stored.NotSavedText}
 		case v.Mode != model.VolumeOutputs:
-			return s, &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is not an output volume, so rc fetch does not read it. Copy from it: rc cp %s .", v.Path, job.CopyArgument(f.job, name))}
+			return s, &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is not an output volume, so rc fetch does not read it. Copy from it: rc cp %s %s", v.Path, job.CopyArgument(f.job, name), f.copyDestination(name))}
 		default:
 			s.named = append(s.named, name)
 		}
 	}
 	return s, nil
+}
+
+// copyDestination returns a destination at which rc cp would not overwrite anything when it copies
+// name: the user's directory if possible, and otherwise a new one.
+func (f *Fetcher) copyDestination(name string) string {
+	exists := func(name string) bool {
+		_, err := os.Lstat(filepath.Join(f.Here, name))
+		return err == nil
+	}
+	// A pattern can match any name, and rc cp copies the contents of the job's working directory.
+	isPattern, isContents := strings.ContainsAny(name, "*?[{"), files.Covers([]string{name}, path.Clean(f.job.Cwd))
+	if !isPattern && !isContents && !exists(path.Base(name)) {
+		return "."
+	}
+	for n := 1; ; n++ {
+		if dir := fetchplan.Candidate("copy", f.id, n); !exists(dir) {
+			return dir + "/"
+		}
+	}
 }
 
 // volumeAt returns the first name that is inside a volume, along with that volume. The name is ""
@@ -92,6 +114,16 @@ func (f *Fetcher) startedRanks(ctx context.Context) (ranks []wire.Job, ended boo
 		ranks = append(ranks, stored.Ranks(view)...)
 	}
 	return slices.DeleteFunc(ranks, func(rank wire.Job) bool { return !stored.HasRun(&rank) }), ended, nil
+}
+
+// lastFinish returns the latest time at which a rank finished, or the zero time.
+func lastFinish(ranks []wire.Job) (last time.Time) {
+	for _, rank := range ranks {
+		if rank.FinishedAt != nil && rank.FinishedAt.After(last) {
+			last = *rank.FinishedAt
+		}
+	}
+	return last
 }
 
 func (f *Fetcher) memberViews(ctx context.Context) (views []*wire.JobView, ended bool, err error) {

@@ -24,6 +24,11 @@ type outputVolume struct {
 	listed      map[string]files.File
 	texts       map[string]string
 	clock, used int64
+
+	job        *wire.Job // if set, every fetch is from this job
+	running    bool
+	downloaded []string // by the last fetch
+	meanwhile  func()   // if set, runs during the download
 }
 
 func newOutputVolume(t *testing.T) *outputVolume {
@@ -52,12 +57,20 @@ func (v *outputVolume) fetch(named ...string) *Report {
 	must(v.t, err)
 	defer func() { must(v.t, root.Close()) }()
 	v.clock++
-	j := wire.Job{ID: fmt.Sprint("j-", v.clock)}
+	j := wire.Job{ID: fmt.Sprint("j-", v.clock), SubmittedAt: time.Unix(v.clock, 0)}
+	if v.job != nil {
+		j = *v.job
+	}
 	f := &Fetcher{Options: Options{Limit: AutomaticLimit, Here: v.dir}, id: j.ID, job: &j, origin: job.Place{Dir: v.dir, Mirror: true}, ledger: newLedger()}
 	scope := selection{named: named}.scopeOf(model.Volume{Path: "out", Mode: model.VolumeOutputs}, []wire.Job{j})
 	t := f.newVolumeTransfer(v.t.Context(), root, scope, v.used)
+	t.ended, t.finishedAt, v.downloaded = !v.running, time.Unix(v.clock, 0), nil
 	t.copy = func(_ context.Context, wanted []*result) {
+		if v.meanwhile != nil {
+			v.meanwhile()
+		}
 		for _, r := range wanted {
+			v.downloaded = append(v.downloaded, r.name)
 			staged := t.stage.of(r.JobID, r.Path)
 			v.write(staged, v.texts[r.Path])
 			must(v.t, root.Chtimes(staged, time.Time{}, r.Modified))

@@ -48,7 +48,7 @@ func (p *planner) splitsDatabase(r Result, at string) bool {
 	}
 	// If r is a database, the job's journals must replace every local journal at the destination.
 	for _, journal := range p.journalsOf(at) {
-		replacement := Result{Name: r.Name + strings.TrimPrefix(journal, at), Kind: File}
+		replacement := Result{Name: r.Name + strings.TrimPrefix(journal, at), Kind: File, Named: r.Named}
 		if _, replaceable := p.mayOverwrite(replacement, journal); !replaceable || !p.written[replacement.Name] {
 			return true
 		}

@@ -104,6 +104,9 @@ func (p *planner) mayOverwrite(r Result, at string) (Reason, bool) {
 	if local.SuppliesRules {
 		return Protected, false
 	}
+	if local.Backup && !r.Named {
+		return Backup, false
+	}
 	inPlace := at == r.Name
 	if inPlace && local.Secret && r.Kind == Link {
 		return Protected, false // --env-file would follow the link and upload an ignored file's secrets

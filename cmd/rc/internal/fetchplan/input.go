@@ -121,6 +121,8 @@ type Result struct {
 	Contents string // set only if State is Staged or Aside
 	// SafeIgnore is set for a .gitignore that keeps all of the user's ignored files ignored.
 	SafeIgnore bool
+	// Named is set for a volume's file that the user requested by its path or directory.
+	Named bool
 }
 
 // IsData reports whether the result is a regular file other than a .gitignore or a reserved file.
@@ -138,6 +140,7 @@ type Entry struct {
 	Login         bool // rc keeps its configuration or credentials at this path
 	Secret        bool // the name suggests credentials, as .env does
 	SuppliesRules bool // contains upload rules, like the target of a symlinked .rcignore
+	Backup        bool // a large file in a volume's local copy, which only a Named result replaces
 }
 
 // Download is the version of a file that rc last wrote.

@@ -39,6 +39,7 @@ const (
 	Edited        Reason = "edited locally"
 	NotSent       Reason = "the job did not have this version"
 	Protected     Reason = "controls what rc sends"
+	Backup        Reason = "backup of a large file"
 	SplitDatabase Reason = "would mix a database and a journal"
 	NotAnOutput   Reason = "not an untracked output"
 	Unrelated     Reason = "not known to be from a competing run"

@@ -88,6 +88,9 @@ type Output struct {
 	Contents       string // from ContentsOf; "" for a directory
 	Size, Modified int64  // of the local file
 	Code           bool   // a non-ignored user file that the job only edited
+	// Final is set if Contents is the version that By had when it finished. Records written by rc 0.8
+	// lack it.
+	Final bool
 	// Outside is set for a copy that the user made outside the output directories.
 	Outside bool
 	// Heirs lists the jobs that received this version and wrote a newer one that is not in the
@@ -253,13 +256,18 @@ func openLock(dir string) (*os.File, error) {
 		return nil, err
 	}
 	defer func() { _ = root.Close() }()
-	if err := root.MkdirAll(worktree.RecordDir, 0o777); err != nil {
-		return nil, err
-	}
-	if err := create(root, worktree.RecordDir+"/.gitignore", "*\n"); err != nil {
+	if err := MakeRecordDir(root); err != nil {
 		return nil, err
 	}
 	return root.OpenFile(worktree.RecordLock, os.O_RDWR|os.O_CREATE, 0o666)
+}
+
+// MakeRecordDir creates a project's .rc directory, and hides it from git.
+func MakeRecordDir(root *os.Root) error {
+	if err := root.MkdirAll(worktree.RecordDir, 0o777); err != nil {
+		return err
+	}
+	return create(root, worktree.RecordDir+"/.gitignore", "*\n")
 }
 
 // create writes a file unless the path already exists.
@@ -385,6 +393,9 @@ func (r *Record) DropFetched(by Job, changes map[string]time.Time) {
 			return r.lacks(name)
 		}
 		output, known := r.Outputs[name]
+		if output.By == by && !output.Final {
+			return false // a write through a memory map may not have changed the time
+		}
 		return known && output.Modified >= modified.Truncate(time.Microsecond).UnixNano() // Windows drops nanoseconds
 	})
 }

@@ -1,0 +1,85 @@
+package fetch
+
+import (
+	"io/fs"
+	"time"
+
+	"rcd/cmd/rc/internal/fetchplan"
+)
+
+// This file decides when size and modification time prove that a local copy is current. A job can
+// change a file without changing either, for example through a memory map. Any other copy is
+// downloaded again and compared. The download starts from the local copy, so an unchanged large
+// file costs a checksum on both sides, but no transfer.
+
+// clockSkew is how far a host's clock may be behind that of the controllers.
+const clockSkew = time.Minute
+
+// unverifiedCopy is a local file that has a result's size and time, but perhaps not its contents.
+type unverifiedCopy struct {
+	state fetchplan.State // of the result, if the contents match
+	at    string
+}
+
+// hasEnded reports whether the job that wrote a result finished before it was listed.
+func (t *transfer) hasEnded(r *result) bool { return t.ended || t.endedMembers[r.JobID] }
+
+// isFinal reports whether this fetch reads a version of the result that its job can no longer change.
+func (t *transfer) isFinal(r *result) bool {
+	// A lost job may still be running, and its stored results come from rc save.
+	if !t.hasEnded(r) || t.Saved || t.lost {
+		return false
+	}
+	writtenByLaterJob := t.fromVolume && r.Modified.After(t.finishedAt)
+	return !writtenByLaterJob
+}
+
+// trusts reports whether a local file with a result's size and time needs no comparison.
+func (t *transfer) trusts(r *result, local string) bool {
+	if r.Target != "" {
+		return true
+	}
+	last := t.ledger.get(t.to.absolute(local))
+	if t.fromVolume && last.Uploaded.Version == versionOf(r.Bytes, r.Modified) {
+		return true // a job's first write changes the time, even through a memory map
+	}
+	if last.Submit == t.to.submit {
+		// --watch compares in its last round, instead of rereading every checkpoint in each one.
+		willFetchAgain := t.Repeats && !t.hasEnded(r)
+		return last.Final || willFetchAgain
+	}
+	// Otherwise every job would download all files that earlier jobs have left in the volume.
+	predatesJob := r.Modified.Before(t.job.SubmittedAt.Add(-clockSkew))
+	return t.fromVolume && last.Final && predatesJob
+}
+
+// confirm compares a downloaded result with its unverified copy. If they are equal, it discards the
+// download, so that the local file is neither replaced nor reported as fetched.
+func (t *transfer) confirm(r *result) {
+	if r.unverified == nil || r.state != fetchplan.Staged {
+		return
+	}
+	local, info := t.to.inspect(r.unverified.at)
+	if local.Contents != r.contents {
+		return
+	}
+	_ = t.to.root.Remove(r.at) // the stage is deleted later
+	r.state, r.at = r.unverified.state, r.unverified.at
+	t.ledger.put(t.to.absolute(r.at), t.recordOf(r, info, true))
+}
+
+// recordOf returns the ledger record for a result at r.at. info is nil if the file is unreadable.
+// identical means that the path had these contents before the fetch.
+func (t *transfer) recordOf(r *result, info fs.FileInfo, identical bool) record {
+	next := record{Contents: r.contents, Submit: t.to.submit, At: time.Now(), Final: t.isFinal(r), Original: identical}
+	if last := t.ledger.get(t.to.absolute(r.at)); identical && last.Contents == r.contents {
+		next.Original, next.At = last.Original, last.At
+	}
+	if info != nil {
+		next.Stamps = stampsOf(r, info)
+	}
+	if r.wasEdited() {
+		next.Contents, next.Stamps, next.Final = r.original, "", false
+	}
+	return next
+}

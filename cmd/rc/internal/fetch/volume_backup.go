@@ -1,0 +1,103 @@
+package fetch
+
+import (
+	"fmt"
+	"time"
+
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
+)
+
+// A volume keeps no history, so the local copy of a large file is a backup: it may be all that is
+// left of a checkpoint that a later job has damaged. Only a fetch that names a backup replaces it.
+
+// backups lists the backups that a fetch has left unchanged although they may differ from the
+// volume. Paths are relative to the project.
+type backups struct {
+	outdated   []string  // the volume has another large version
+	shrunk     []*result // the volume's version is small, or looks truncated
+	unverified []string  // fetched while the job could still write them
+}
+
+// looksTruncated reports whether a file has lost more of its size than the 1% by which successive
+// checkpoints may vary.
+func looksTruncated(before, after int64) bool { return after < before-before/100 }
+
+// backupSize returns the size of the backup that a download of r would replace, or 0 if there is none.
+func (t *volumeTransfer) backupSize(r *result) int64 {
+	if r.earlier == "" {
+		return 0
+	}
+	info, err := t.to.root.Lstat(r.earlier)
+	transferred := t.ledger.get(t.to.absolute(r.earlier)) != record{}
+	if err != nil || info.Size() <= smallFile || !transferred {
+		return 0
+	}
+	return info.Size()
+}
+
+// noteBackup adds the local copy of a file that is not downloaded, if any, to b.
+func (t *volumeTransfer) noteBackup(b *backups, r *result) {
+	switch {
+	case r.earlier == "":
+	case r.Bytes <= smallFile, looksTruncated(t.backupSize(r), r.Bytes):
+		b.shrunk = append(b.shrunk, r)
+	default:
+		b.outdated = append(b.outdated, r.name)
+	}
+}
+
+// backupNotes returns a line for each kind of difference.
+func (t *volumeTransfer) backupNotes(b backups) (lines []string) {
+	if n := len(b.shrunk); n > 0 {
+		r := b.shrunk[0]
+		line := fmt.Sprintf("kept your %s (%s), which differs from the volume's (%s): either yours is outdated, or that one is damaged",
+			t.report.shown(r.earlier), human.BytesText(t.backupSize(r)), human.BytesText(r.Bytes))
+		if n > 1 {
+			line += fmt.Sprintf(" (likewise %s)", textfmt.Count(n-1, "more file"))
+		}
+		lines = append(lines, fmt.Sprintf("%s; downloading moves yours to the trash. Download: rc fetch %s %s", line, t.id, t.pathWord(r.name)))
+	}
+	if n := len(b.outdated); n > 0 {
+		lines = append(lines, fmt.Sprintf("your copy of %s is outdated, because large files stay in the volume; downloading replaces it. Download: rc fetch %s %s",
+			andMore(t.report.shown(b.outdated[0]), n), t.id, t.pathWord(b.outdated[0])))
+	}
+	if n := len(b.unverified); n > 0 {
+		lines = append(lines, fmt.Sprintf("your copy of %s may be outdated, because you fetched it while %s was running. Replace it if it differs: rc fetch %[2]s %s",
+			andMore(t.report.shown(b.unverified[0]), n), t.id, t.pathWord(b.unverified[0])))
+	}
+	return lines
+}
+
+// trashBackup moves a backup to the trash if a step is about to replace it with a file that is
+// small or looks truncated.
+func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
+	local := t.input.Local[step.To]
+	if !t.fromVolume || local.Size <= smallFile {
+		return nil
+	}
+	staged, err := t.to.root.Lstat(r.at) // the file may have shrunk since it was listed
+	if err != nil {
+		return err
+	}
+	if staged.Size() > smallFile && !looksTruncated(local.Size, staged.Size()) {
+		return nil
+	}
+	if err := makeRealDirectory(t.to.root, worktree.RecordDir, 0o777); err != nil {
+		return err
+	}
+	if err := mirror.MakeRecordDir(t.to.root); err != nil {
+		return err
+	}
+	expireTrash(t.to.root, time.Now())
+	if err := t.moveToBin(&t.report.Trash, trashDir, step.To); err != nil {
+		return err
+	}
+	t.report.TrashBytes = trashSize(t.to.root)
+	t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf("moved your %s to %s for seven days, because the volume's version is smaller",
+		t.report.shown(step.To), t.report.shown(t.report.Trash+"/"+step.To)))
+	return nil
+}

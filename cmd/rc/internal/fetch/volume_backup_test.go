@@ -1,0 +1,113 @@
+package fetch
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"rcd/cmd/rc/internal/files"
+	"rcd/filecopy"
+	"rcd/wire"
+)
+
+var checkpoint = strings.Repeat("w", 12<<20)
+
+func (v *outputVolume) wantNote(r *Report, part string) {
+	v.t.Helper()
+	if notes := r.Notes(); len(notes) != 1 || !strings.Contains(notes[0], part) {
+		v.t.Errorf("got %q, want one note with %q", notes, part)
+	}
+}
+
+func (v *outputVolume) wantText(dir, name, want string) {
+	v.t.Helper()
+	if got := v.read(dir, name); got != want {
+		v.t.Errorf("%s/%s has %d bytes (%.5q), want %d (%.5q)", dir, name, len(got), got, len(want), want)
+	}
+}
+
+func TestOnlyANamedFetchReplacesABackup(t *testing.T) {
+	for name, damaged := range map[string]string{"empty": "", "half written": checkpoint[:11<<20]} {
+		t.Run(name, func(t *testing.T) {
+			v := newOutputVolume(t)
+			v.set(checkpoint, "out/best.pt")
+			v.fetch("out/best.pt")
+			v.set(damaged, "out/best.pt")
+			for range 2 {
+				r := v.fetch()
+				v.wantNote(r, "differs")
+				if len(r.Written) > 0 || !slices.Equal(r.Volumes[0].Outdated, []string{"out/best.pt"}) {
+					t.Errorf("wrote %q and reported %+v, want only an outdated file", r.Written, r.Volumes)
+				}
+			}
+			v.wantText("out", "best.pt", checkpoint)
+
+			r := v.fetch("out/best.pt")
+			v.wantText("out", "best.pt", damaged)
+			v.wantText(r.Trash, "out/best.pt", checkpoint)
+			v.wantNote(r, trashDir)
+		})
+	}
+}
+
+func TestAnUploadedFileIsABackup(t *testing.T) {
+	v := newOutputVolume(t)
+	v.write("out/best.pt", checkpoint)
+	PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), filecopy.VolumeTree{"best.pt": {}})()
+	v.set("", "out/best.pt")
+	v.wantNote(v.fetch(), "differs")
+	v.wantText("out", "best.pt", checkpoint)
+}
+
+func TestABackupThatArrivesDuringAnAutomaticFetchStays(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("", "out/best.pt")
+	v.meanwhile = func() {
+		other := &outputVolume{project: v.project, listed: map[string]files.File{}, texts: map[string]string{}}
+		other.set(checkpoint, "out/best.pt")
+		other.fetch("out/best.pt")
+	}
+	v.wantNote(v.fetch(), "kept your")
+	v.wantText("out", "best.pt", checkpoint)
+}
+
+func TestANewCheckpointReplacesABackupWithoutFillingTheTrash(t *testing.T) {
+	v := newOutputVolume(t)
+	v.write("out/best.pt", "own")
+	for _, text := range []string{checkpoint, checkpoint[100:]} {
+		v.set(text, "out/best.pt")
+		if r := v.fetch("out/best.pt"); r.Trash != "" {
+			t.Errorf("moved a file to %s", r.Trash)
+		}
+		v.wantText("out", "best.volume.pt", text)
+	}
+}
+
+func TestABackupFromARunningJobIsReportedUntilItIsCompared(t *testing.T) {
+	v := newOutputVolume(t)
+	v.job, v.running = &wire.Job{ID: "j-1"}, true
+	v.set(checkpoint, "out/map")
+	v.fetch("out/map")
+	v.texts["out/map"], v.running = "x"+checkpoint[1:], false
+	v.wantNote(v.fetch(), "may be outdated")
+	v.wantText("out", "map", checkpoint)
+	v.fetch("out/map")
+	v.wantText("out", "map", v.texts["out/map"])
+	if notes := v.fetch().Notes(); notes != nil {
+		t.Errorf("got %q after the comparison", notes)
+	}
+}
+
+func TestASuggestedCopyOverwritesNothing(t *testing.T) {
+	f := &Fetcher{Options: Options{Here: t.TempDir()}, id: "j-1", job: &wire.Job{Cwd: "work"}}
+	for _, dir := range []string{"data", "copy.j-1"} {
+		must(t, os.Mkdir(filepath.Join(f.Here, dir), 0o755))
+	}
+	for name, want := range map[string]string{"data/new": ".", "data": "copy.j-1.2/", "data/*": "copy.j-1.2/", "work": "copy.j-1.2/"} {
+		if got := f.copyDestination(name); got != want {
+			t.Errorf("%s is copied to %q, want %q", name, got, want)
+		}
+	}
+}
