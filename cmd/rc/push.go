@@ -49,6 +49,7 @@ func (a *app) reportPush(id string, report *failure.Pushed) {
 		{edits.Changed, "skipped %s that the job has changed: %s. Get the job's version: rc fetch " + id},
 		{edits.Deleted, "skipped %s that the job has deleted: %s. To restore a file, see: rc help push"},
 		{edits.Blocked, "skipped %s blocked by a directory, a symlink or permissions in the job: %s"},
+		{edits.Ignored, "skipped %s that a job generated and git ignores: %s. To overwrite the job's version, see: rc help push"},
 	} {
 		var names []string
 		for _, skipped := range report.Skipped {

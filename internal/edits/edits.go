@@ -45,7 +45,7 @@ type Response struct {
 // Verdict is the agent's decision about a file.
 type Verdict string
 
-// The verdicts. The last three appear in the JSON output of rc push.
+// The verdicts. The last four appear in the JSON output of rc push.
 const (
 	Same         Verdict = "same" // there is no edit to send
 	Wanted       Verdict = "wanted"
@@ -54,6 +54,7 @@ const (
 	Changed      Verdict = "changed" // by the job
 	Deleted      Verdict = "deleted" // by the job
 	Blocked      Verdict = "blocked" // by a directory, a symlink, a volume or permissions
+	Ignored      Verdict = "ignored" // an edited output that git ignores; decided by the client
 )
 
 // Write sends a Request or a Response.

@@ -33,6 +33,8 @@ func TestPushUpdatesRunningJobs(t *testing.T) {
 		u.wants("rc fetch $J; cat lib", "v3\njob")
 		u.says(0, "echo edited >nb; rc push $J", "pushed 1 file .*: nb")
 		u.says(0, "echo saved >nb; rc push $J", "pushed 1 file .*: nb")
+		u.says(0, "echo local >>out/nb; echo code >>nb; rc push $J", "pushed 1 file .*: nb")
+		u.wants("rc exec -n $J -- cat out/nb; rm out/nb; rc fetch $J", "saved")
 		u.says(2, "mkdir -p ../other; cd ../other; rc push $J", "different directory")
 		fetch := u.says(0, "rc exec -n $J -- touch late; rc release $J", `1 unfetched file.*Fetch: (.*)`)
 		u.must(fetch + "; rm late nb out/nb")

@@ -77,7 +77,8 @@ func (p *push) absolute(name string) string {
 	return filepath.Join(p.root.Name(), filepath.FromSlash(name))
 }
 
-// list returns the files that a submission would send, except for unedited outputs that git ignores.
+// list returns the files that a submission would send, except for outputs that git ignores. Even if
+// such a file has changed locally, that is rarely an edit for the job: opening a database is enough.
 func (p *push) list(ctx context.Context) (candidates []edits.File, err error) {
 	var outputs map[string]mirror.Output
 	if p.mirrors() && p.job.Array == "" {
@@ -99,10 +100,15 @@ func (p *push) list(ctx context.Context) (candidates []edits.File, err error) {
 		p.Note(note)
 	}
 	for _, e := range p.tree.Entries {
-		output := outputs[e.Path]
-		sameAsFetched := output.Size == e.Size && output.Modified == e.Modified
-		uneditedOutput := e.Mirrored && (e.Target != "" || sameAsFetched)
-		if e.Mode.IsDir() || uneditedOutput {
+		if e.Mode.IsDir() {
+			continue
+		}
+		if e.Mirrored {
+			output, known := outputs[e.Path]
+			sameAsFetched := output.Size == e.Size && output.Modified == e.Modified
+			if known && e.Target == "" && !sameAsFetched {
+				p.skipped[e.Path] = edits.Ignored
+			}
 			continue
 		}
 		f := edits.File{Path: []byte(e.Path), Modified: e.Modified, Mode: uint32(e.Mode.Perm()), Target: []byte(e.Target)}
@@ -135,7 +141,7 @@ func (p *push) toRank(ctx context.Context, rank *wire.Job, candidates []edits.Fi
 		return nil
 	}
 	if err = conn.Explain(ctx, err); errors.Is(err, filecopy.ErrOldHost) {
-		return fmt.Errorf("rcd on host %s is too old for rc push; upgrade it, or copy a file with: rc cp FILE %s:PATH", stored.Host(rank), rank.ID)
+		return fmt.Errorf("rcd on host %s is too old for rc push; upgrade it, or overwrite a file in the job with: rc cp FILE %s:PATH", stored.Host(rank), rank.ID)
 	}
 	return fmt.Errorf("cannot push to %s: %w", rank.ID, err)
 }
