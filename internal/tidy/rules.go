@@ -20,7 +20,7 @@ var layers = map[string]int{
 	"api/internal/auth": 4, "api/internal/gateway": 4, "api/internal/eventlog": 4, "api/internal/audit": 4, "api/internal/journal": 4, "cmd/rc/internal/term": 4, "cmd/rc/internal/stored": 5, "internal/bundle/resultfs": 4,
 	"agent/facts": 4, "agent/orders": 4, "agent/config": 4, "raftnode": 4, "raftnode/inspect": 4, "client": 4, "controller/copies": 4,
 	"internal/login": 3, "internal/signin": 3, "internal/oldtext": 3, "internal/adminkey": 3, "fsm": 3, "session": 3, "relay": 3, "agent/shim": 3, "agent/script": 3, "agent/gpu": 3, "agent/state": 3, "agent/tunnel": 3, "cmd/rcd/internal/cuda": 3,
-	"cmd/rc/internal/human": 2, "internal/mux": 2, "internal/dial": 2, "internal/yamlconf": 2, "filecopy": 2, "fsm/command": 2, "scheduler": 2, "wire": 2, "agent/record": 2, "agent/probe": 2, "agent/proc": 2, "agent/spool": 2, "agent/devlock": 2, "agent/container": 2, "agent/internal/peruser": 2,
+	"cmd/rc/internal/human": 2, "cmd/rc/internal/volumestate": 2, "internal/mux": 2, "internal/dial": 2, "internal/yamlconf": 2, "filecopy": 2, "fsm/command": 2, "scheduler": 2, "wire": 2, "agent/record": 2, "agent/probe": 2, "agent/proc": 2, "agent/spool": 2, "agent/devlock": 2, "agent/container": 2, "agent/internal/peruser": 2,
 	"api/internal/catalog": 2, "internal/gpumodel": 1,
 	"model": 1, "model/selector": 1, "internal/compress": 1,
 	"internal/ages": 2, "internal/codec": 1, "internal/clock": 1, "internal/durable": 0, "internal/volumedir": 1, "internal/ident": 1, "internal/nearest": 1,

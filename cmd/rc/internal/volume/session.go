@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -32,6 +33,7 @@ type Session struct {
 	Confirm func(action string) error
 
 	hosts []wire.Host
+	store *volumestate.Store // see state
 }
 
 var (

@@ -1,0 +1,55 @@
+package volumestate
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+
+	"rcd/model"
+)
+
+// Copies describes the copies of one volume. A volume is identified by its directory, with {user}
+// expanded, which is the same on all its hosts and never changes.
+type Copies struct {
+	// Hosts have the volume. The list is empty if rc has recorded nothing.
+	Hosts []string `json:"hosts,omitempty"`
+	// Left are the hosts from which the volume was moved.
+	Left []string `json:"left,omitempty"`
+	// Outdated are the hosts whose copy has missed a sync, or has received only part of it.
+	Outdated []string `json:"outdated,omitempty"`
+}
+
+// MoveTo records that the volume, which was on the hosts from, is now only on the hosts to.
+func (c *Copies) MoveTo(from, to []string) {
+	isTarget := func(host string) bool { return slices.Contains(to, host) }
+	left := slices.DeleteFunc(slices.Concat(c.Left, c.Hosts, from), isTarget)
+	c.Left = slices.Compact(slices.Sorted(slices.Values(left)))
+	c.Hosts = slices.Clone(to)
+	c.Outdated = slices.DeleteFunc(c.Outdated, func(host string) bool { return !isTarget(host) })
+}
+
+// Follow returns v at its current location, if v names a host that the volume has left. Such a
+// reference can come from an older job, or from .rc.yaml.
+func (c Copies) Follow(v model.Volume) model.Volume {
+	hasLeft := func(host string) bool { return slices.Contains(c.Left, host) }
+	if len(c.Hosts) > 0 && slices.ContainsFunc(v.Hosts, hasLeft) {
+		v.Hosts = slices.Clone(c.Hosts)
+	}
+	return v
+}
+
+// Copies returns what is recorded about the volume in dir.
+func (s *Store) Copies(dir string) (Copies, error) { return read[Copies](s, copiesName(dir)) }
+
+// UpdateCopies durably changes what is recorded about the volume in dir.
+func (s *Store) UpdateCopies(ctx context.Context, dir string, change func(*Copies)) error {
+	return update(ctx, s, copiesName(dir), change)
+}
+
+func copiesName(dir string) string { return fileName(dir) + ".copies" }
+
+// ManifestFile returns the path for the local copy of a volume's manifest. Its directory exists
+// after the first update.
+func (s *Store) ManifestFile(dir string) string {
+	return filepath.Join(s.dir, fileName(dir)+".manifest")
+}
