@@ -70,7 +70,6 @@ func (o *opened) useProjects() {
 	if level := o.oldLevel(); level >= command.LevelSetup && len(o.old.Projects) != 2 {
 		o.t.Fatalf("the archive of feature level %d has %d projects, want 2", level, len(o.old.Projects))
 	}
-	defer o.makeRemovable()
 	for _, p := range o.old.Projects {
 		o.expectEnd(p.Queued, "succeeded", p.output(p.Builder))
 		o.moveRecords(p.path("."), ".")

@@ -284,6 +284,7 @@ func (o *opened) testAgent() {
 		o.t.Errorf("the file of %s contains %q: %v", jobs.Synced, text, err)
 	}
 	o.useTeams()
+	defer o.makeRemovable()
 	o.useProjects()
 	o.useMirrors()
 	o.useVolumes()
