@@ -31,7 +31,7 @@ func TestVolumeAddContinuesFromUnfetchedResults(t *testing.T) {
 	ann.says(0, "rc run true", "will not see the results of "+outside+", which") // the volume has the others
 	ann.wants("rc run sh -c 'echo out/*; sh step'", "out/at-3 out/best out/notes out/step\n4")
 	ann.wants("cat out/step; rc cp "+second+":out/step -", "1\n3")
-	ann.says(0, "echo 0 >out/step; echo new >out/new; rc volume add out", `(?s)rc cp out/ far:.*warning: jobs will not see.*lacks older results`)
+	ann.says(0, "echo 0 >out/step; echo new >out/new; rc volume add out", `(?s)rc volume sync out.*warning: jobs will not see.*lacks older results`)
 	ann.must(ann.says(125, "rc volume add out --on box --outputs", "Copy it"+addStep))
 	ann.wants("rm -r out; rc run sh -c 'echo $RC_DEVICE; sh step'; cat out/step", "box:gpu0\n5\n5")
 

@@ -241,7 +241,11 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	if result.OutsideLinks > 0 {
 		a.warnOfOutsideLinks(host, result)
 	}
-	a.Note("local edits and deletions no longer affect jobs. To empty the volume: " + a.volumeCommand("clear", a.entry.Path))
+	if a.canSync() {
+		a.Note("jobs now use this copy. To apply later edits and deletions to it: " + a.volumeCommand("sync", a.entry.Path))
+	} else {
+		a.Note("local edits and deletions no longer affect jobs. To empty the volume: " + a.volumeCommand("clear", a.entry.Path))
+	}
 	return nil
 }
 

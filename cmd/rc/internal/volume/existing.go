@@ -10,6 +10,7 @@ import (
 
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
+	"rcd/model"
 )
 
 // rc volume add never writes to an existing volume. This file tells the user what that leaves out.
@@ -71,7 +72,9 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 		j := seed.results[name].job
 		byJob[j] = append(byJob[j], name)
 	}
-	if local := byJob[nil]; len(local) > 0 {
+	if local := byJob[nil]; len(local) > 0 && a.canSync() {
+		a.Warn(fmt.Sprintf("jobs will not see %s, missing or older in the volume, such as %q", textfmt.Count(len(local), "local file"), local[0]))
+	} else if len(local) > 0 {
 		a.Warn(fmt.Sprintf("jobs will not see %s, missing or older in the volume, such as %q. Upload that one: %s", textfmt.Count(len(local), "local file"), local[0],
 			command("cp", a.shown(path.Join(a.entry.Path, local[0])), host+":"+path.Join(a.dir, local[0]))))
 	}
@@ -86,6 +89,9 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 	}
 	return nil
 }
+
+// canSync reports whether rc volume sync accepts the volume.
+func (a *adder) canSync() bool { return a.isManaged() && a.entry.Mode != model.VolumeOutputs }
 
 // suggestOverwrite prints the command that uploads the local directory, if that would change anything.
 func (a *adder) suggestOverwrite(ctx context.Context, seed *seed, there filecopy.VolumeTree, host string) {
@@ -102,6 +108,10 @@ func (a *adder) suggestOverwrite(ctx context.Context, seed *seed, there filecopy
 		if remote.Modified > local.Modified {
 			newer++
 		}
+	}
+	if differs && a.canSync() {
+		a.Note("your local files differ. To update the volume: " + a.volumeCommand("sync", a.entry.Path))
+		return
 	}
 	if differs && !a.canCopyWhole(ctx, seed.local) {
 		a.Note(fmt.Sprintf("your local files differ; copy the ones that you need by name with rc cp, because copying all of %q could upload credentials", seed.local.dir))
