@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
 	"rcd/internal/volumedir"
 	"rcd/model"
@@ -61,6 +62,10 @@ func (s *Session) deleteFiles(ctx context.Context, d deletion) (what string, err
 	if v.Hosts, err = s.deletableHosts(ctx, d, v.Dir); err != nil {
 		return "", err
 	}
+	if err := fetch.KeepLocalCopies(v.Dir, d.below); err != nil {
+		return "", err
+	}
+	defer func() { _ = fetch.KeepLocalCopies(v.Dir, d.below) }() // the first call covers all earlier fetches
 	found := false
 	for _, host := range v.Hosts {
 		err := s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
