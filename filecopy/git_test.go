@@ -144,8 +144,11 @@ func TestAnInterruptedCopyCompletesANewGit(t *testing.T) {
 	for _, to := range []string{t.TempDir(), t.TempDir() + "/new"} {
 		write(t, src+"/repo/.git/index.lock", "", 0o644)
 		here, there := net.Pipe()
-		served := make(chan error, 1)
-		go func() { served <- Serve(t.Context(), &cutting{there, len(large) / 2}) }()
+		served := make(chan struct{})
+		go func() {
+			defer close(served)
+			_ = Serve(t.Context(), &cutting{there, len(large) / 2}) // the cut makes it fail
+		}()
 		_, err := Pull(t.Context(), here, src+"/", to, Options{})
 		<-served
 		if _, statErr := os.Lstat(to + "/repo/.git"); err == nil || statErr == nil {
