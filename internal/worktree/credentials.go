@@ -219,12 +219,8 @@ func (p *places) secrecyOf(full string, isDir bool) secrecy {
 
 // mayBeSecret reports whether a path in the tree is in a credential location. It need not exist.
 func (t *Tree) mayBeSecret(name string) bool {
-	secret := t.places.secrecyOf(t.full(name), false) != ordinary
-	for !secret && name != "." {
-		name = path.Dir(name)
-		secret = t.places.secrecyOf(t.full(name), true) != ordinary
-	}
-	return secret
+	full := t.full(name)
+	return max(t.places.secrecyOf(full, false), t.places.inherited([]string{filepath.Dir(full)})) != ordinary
 }
 
 // lookUp returns the strictest secrecy among the places that match a slash-separated path.

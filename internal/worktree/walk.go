@@ -80,7 +80,7 @@ func walk(ctx context.Context, t *Tree, outputs map[string]bool) error {
 	s, at := w.rootScope()
 	t.prefix = at
 	t.places = w.places
-	s.secrecy = w.places.secrecyOf(t.Dir, true)
+	s.secrecy = w.places.inherited([]string{t.Dir})
 	if s.git != nil {
 		t.Commit = s.git.commit
 	}
