@@ -84,7 +84,7 @@ func (r *receiver) guarded(i int, e *entry, dir *os.Root, name string, there fs.
 		if to, err := dir.Readlink(name); err == nil && to == string(e.Target) {
 			return false
 		}
-	} else if sameSizeAndTime(e, there) && permissions(there)|addedMode == e.Mode {
+	} else if r.looksCurrent(i, e, there) && permissions(there)|addedMode == e.Mode {
 		return false
 	}
 	return r.guard.Protects(Arrival{Name: path.Base(source), Path: source, Size: e.Size, Modified: time.Unix(0, e.Modified), Target: string(e.Target), Unchanged: e.Unchanged})
@@ -98,7 +98,7 @@ func (r *receiver) skipProtected(ctx context.Context, i int, e *entry, dir *os.R
 		r.reportProtected(e)
 		return nil
 	}
-	if e.Size == 0 || sameSizeAndTime(e, there) {
+	if e.Size == 0 || r.looksCurrent(i, e, there) {
 		r.settle(e.Size, 0)
 		return nil
 	}

@@ -348,10 +348,10 @@ func makeLink(dir *os.Root, name string, there fs.FileInfo, to string) error {
 	return dir.Rename(part, name)
 }
 
-// compareFile requests a file if it differs. Like rsync, it compares size and time.
+// compareFile requests a file unless the destination is known to be current.
 func (r *receiver) compareFile(ctx context.Context, i int, e *entry, dir *os.Root, name string, there fs.FileInfo) error {
 	mode := fs.FileMode(e.Mode)
-	if there != nil && sameSizeAndTime(e, there) {
+	if there != nil && r.looksCurrent(i, e, there) {
 		r.settle(e.Size, 0)
 		if there.Mode().Perm() != mode {
 			return r.optional(dir.Chmod(name, mode))
@@ -369,6 +369,20 @@ func (r *receiver) compareFile(ctx context.Context, i int, e *entry, dir *os.Roo
 		}
 	}
 	return r.request(ctx, in, func() error { return r.keep(ctx, in, dir, name, there) })
+}
+
+// looksCurrent reports whether an existing file can be skipped without reading it. Like rsync, it
+// compares size and time. A write through a memory map can change neither, so a download of a single
+// file always compares checksums.
+func (r *receiver) looksCurrent(i int, e *entry, there fs.FileInfo) bool {
+	needsChecksum := i == 0 && !r.onHost && e.Size > 0
+	return !needsChecksum && sameSizeAndTime(e, there)
+}
+
+// isWorthComparing reports whether an existing file may save enough of a transfer to be read.
+func isWorthComparing(e *entry, there fs.FileInfo) bool {
+	mayBeLongPrefix := there.Mode().IsRegular() && there.Size() >= minKept && there.Size() <= e.Size
+	return mayBeLongPrefix || sameSizeAndTime(e, there)
 }
 
 func sameSizeAndTime(e *entry, there fs.FileInfo) bool {
@@ -431,7 +445,7 @@ func (r *receiver) keep(ctx context.Context, in *incoming, dir *os.Root, name st
 			return err
 		}
 		f = in.part.File
-	} else if there != nil && there.Mode().IsRegular() && there.Size() >= minKept && there.Size() <= in.entry.Size {
+	} else if there != nil && isWorthComparing(in.entry, there) {
 		if f, err = dir.Open(name); err != nil {
 			return nil // it is replaced without having been read
 		}
