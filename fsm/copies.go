@@ -67,7 +67,7 @@ func (v *View) checkGuestCopy(row *model.Job, host string) outcome {
 	const closed = "host %s belongs to group %s, which has no guests, "
 	switch of := v.jobs.get(row.Of); {
 	case of == nil:
-		return reject(command.HostOfGroup, closed+"so you can only download the files of your jobs there; use: rc cp JOB:PATH .", host, group)
+		return reject(command.HostOfGroup, closed+"so you can only download the files of your jobs there; use: rc cp --no-clobber JOB:PATH .", host, group)
 	case of.AwaitsFiles() && !of.State.Terminal():
 		return reject(command.HostOfGroup, closed+"so job %s cannot get its files; submit it for another host, after: rc kill %[3]s", host, group, of.ID())
 	case !slices.ContainsFunc(v.DevicesOn(host), confinesCopies):

@@ -16,7 +16,7 @@ func TestTheLastSaveAndTheRestOutliveTheirHost(t *testing.T) {
 	id := c.submit(append(run, "--detach", "--", "sh", "-c",
 		`mkdir out; echo good > out/last; echo kept > rest; trap 'echo torn > out/last; exit 1' TERM; `+bin.RC+` save; sleep 1000 & wait`)...)
 	c.waitStored(false, id)
-	c.says(t, 0, []string{"results of 1 job are only on host far", "'s job j-1", "rc cp j-1:. j-1"}, "drain", "far", "--deadline", "0s")
+	c.says(t, 0, []string{"results of 1 job are only on host far", "'s job j-1", "rc cp --no-clobber j-1:. j-1"}, "drain", "far", "--deadline", "0s")
 	c.copies(t, 0, nil, "out/model=2 out/score=1 scratch=3", "j-1:.")
 	c.says(t, 0, []string{"3 files", "the controllers and host far"}, "files", "j-1")
 

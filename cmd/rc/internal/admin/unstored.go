@@ -86,7 +86,7 @@ func UnstoredLines(host string, list []wire.UnstoredResults, listAll string, ret
 	if slices.ContainsFunc(list, func(u wire.UnstoredResults) bool { return u.Needed }) {
 		lines = append(lines, "jobs can get these files only while the agent of "+host+" runs")
 	}
-	return append(lines, fmt.Sprintf("keep its disk, or let the owners copy them while its agent runs. Copy: rc cp %s:. %[1]s", list[0].JobID))
+	return append(lines, fmt.Sprintf("keep its disk, or let the owners copy them while its agent runs. Copy: rc cp --no-clobber %s:. %[1]s", list[0].JobID))
 }
 
 // HostLeavingWith returns the host that the retirement of a device also removes; "" if there is none, or it is not known.

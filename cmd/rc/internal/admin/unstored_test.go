@@ -14,5 +14,8 @@ func TestACopyIsAdvisedOnlyWhileTheHostStays(t *testing.T) {
 		if !strings.Contains(text, "ann's job j-1") || strings.Contains(text, "rc cp") == retiring {
 			t.Errorf("retiring: %t:\n%s", retiring, text)
 		}
+		if !retiring && !strings.HasSuffix(text, "rc cp --no-clobber j-1:. j-1") {
+			t.Errorf("want a copy that keeps the local files in j-1:\n%s", text)
+		}
 	}
 }
