@@ -1,12 +1,9 @@
 package agent
 
 import (
-	"cmp"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"rcd/agent/config"
@@ -39,7 +36,7 @@ func (a *agent) prepareVolumes(j *job, spec *shim.Spec, as config.Account) error
 	if len(spec.Volumes) == 0 {
 		return nil
 	}
-	spec.Site = shim.Site{Host: a.config.Host, Account: cmp.Or(as.Name, strconv.Itoa(os.Getuid()))}
+	spec.Site = shim.Site{Host: a.config.Host, Account: accountName(as)}
 	spec.Volumes = slices.Clone(spec.Volumes)
 	for i, v := range spec.Volumes {
 		if !v.IsOn(a.config.Host) {

@@ -283,6 +283,10 @@ func (a *agent) ServeStream(ctx context.Context, conn net.Conn) {
 		a.log.Debug("failed to open a byte stream", "err", err)
 		return
 	}
+	if open.Volumes != nil {
+		a.serveVolumes(ctx, conn, *open.Volumes)
+		return
+	}
 	number, ok := model.ParseJobID(open.Job)
 	if !ok {
 		_ = relay.Refuse(conn, wire.StreamError{Code: "bad_request", Message: "the request has no valid job ID; send an ID like j-7"}) // the client may have disconnected

@@ -40,6 +40,10 @@ func (n *node) Attach(ctx context.Context, job *model.Job, offset int64, open wi
 		n.fetchedOrder.Store(open.Fetched)
 		return here, there.Close()
 	}
+	if open.Volumes != nil {
+		go serveVolumes(there, *open.Volumes)
+		return here, nil
+	}
 	if open.Delete != nil {
 		go func() {
 			_ = wire.WriteFrame(there, wire.HostResultsFrame(wire.HostResults{State: wire.DeletionDone, Bytes: 1500}))

@@ -84,6 +84,8 @@ var audited = map[string]string{
 	beginResultsRoute:              "- not in the log",
 	putResultsRoute:                "- not in the log",
 	storeResultsRoute:              "- not in the log",
+	listVolumesRoute:               "- it changes nothing",
+	deleteVolumeRoute:              "- not in the log",
 	fetchedRoute:                   "- not in the log",
 	deleteResultsRoute:             "- it needs feature level 6; see TestADeletionIsAuditedOnceForEachCaller",
 	releaseResultsRoute:            "- it is the report of a host",

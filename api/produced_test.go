@@ -183,6 +183,11 @@ var unseen = map[string]string{
 	"GET /v1/jobs/{id}/fetch 504":                           "see above",
 	"GET /v1/jobs/{id}/fetch 504 outcome_unknown":           "see above",
 
+	listVolumesRoute + " 504":                  "see above",
+	listVolumesRoute + " 504 outcome_unknown":  "see above",
+	deleteVolumeRoute + " 504":                 "see above",
+	deleteVolumeRoute + " 504 outcome_unknown": "see above",
+
 	fetchedRoute + " 504":                 "see above",
 	fetchedRoute + " 504 outcome_unknown": "see above",
 

@@ -61,6 +61,7 @@ func sample(r route) (method, path, body string, headers []string) {
 			"POST /v1/jobs/{id}/change":   `{"submitter":"ann@box","name":"new"}`,
 			"POST /v1/arrays/{id}/change": `{"submitter":"ann@box","name":"new"}`,
 			"POST /v1/devices/{id}/fault": `{"reason":"fan"}`,
+			deleteVolumeRoute:             deletionOf(annsVolume),
 			reportRoute:                   `{"lease":3}`,
 			releaseResultsRoute:           `{"lease":3}`,
 			"PATCH /v1/settings":          `{"aging_ms":1}`,

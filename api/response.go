@@ -269,6 +269,7 @@ var statuses = map[command.Code]int{
 	command.UploadNotWanted: http.StatusConflict,
 	wire.CodeResultsChanged: http.StatusConflict,
 	wire.CodeResultsInUse:   http.StatusConflict,
+	wire.CodeVolumeInUse:    http.StatusConflict,
 	wire.CodeSaveFailed:     http.StatusConflict,
 	command.RestoreRefused:  http.StatusConflict,
 

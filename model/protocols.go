@@ -58,4 +58,6 @@ const (
 	ProtocolMirrorHome = 10
 	// ProtocolVolumes mounts volumes.
 	ProtocolVolumes = 10
+
+	// Protocol 11 (0.9.0) lists and deletes volumes (wire.VolumesProtocol).
 )

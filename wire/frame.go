@@ -88,6 +88,8 @@ const (
 	FrameFetch FrameType = 17
 	// FramePacked is a FrameData whose payload is a Zstandard frame. Only served results use it.
 	FramePacked FrameType = 18
+	// FrameVolumes responds to StreamOpen.Volumes; payload VolumesReply.
+	FrameVolumes FrameType = 19
 )
 
 // Stream is the stream of the process that the data of a frame belongs to.
@@ -129,6 +131,7 @@ var frameRules = [...]frameRule{
 	FrameHostResults: {"host-results", true, []Stream{StreamNone}, false, 1, maxFrameText},
 	FrameFetch:       {"fetch", true, []Stream{StreamNone}, false, 1, maxFrameText},
 	FramePacked:      {"packed", true, []Stream{StreamStdout, StreamStderr}, true, 1, MaxFramePayload},
+	FrameVolumes:     {"volumes", true, []Stream{StreamNone}, false, 1, MaxFramePayload},
 }
 
 // String returns the name of the type, or its number if it is unknown.

@@ -53,6 +53,8 @@ type StreamOpen struct {
 	Delete *DeleteOrder `cbor:"840,keyasint,omitempty"`
 	// Fetched reports downloaded results instead of requesting output. It requires FetchedProtocol.
 	Fetched *FetchedOrder `cbor:"841,keyasint,omitempty"`
+	// Volumes lists or deletes volumes, and needs no Job. It requires VolumesProtocol.
+	Volumes *VolumesOrder `cbor:"842,keyasint,omitempty"`
 }
 
 // GPUUse is the current use of one GPU of a job, as its driver reports it.

@@ -10,7 +10,7 @@ import (
 // A host rejects a StreamOpen with an unknown field, also in a type that other messages share.
 func TestANewFieldOfStreamOpenIsKeptFromOlderHosts(t *testing.T) {
 	for of, known := range map[reflect.Type]int{
-		reflect.TypeFor[StreamOpen]():      17,
+		reflect.TypeFor[StreamOpen]():      18,
 		reflect.TypeFor[FetchedOrder]():    4,
 		reflect.TypeFor[ServedRead]():      7,
 		reflect.TypeFor[model.LayerPart](): 8,

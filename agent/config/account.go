@@ -184,6 +184,26 @@ func loginShell(name string) string {
 	return defaultShell
 }
 
+// LocalAccounts returns the names of the accounts in /etc/passwd, except for system accounts.
+func LocalAccounts() []string {
+	const firstUser = 1000 // the default UID_MIN of useradd
+	return passwdNames(func(uid uint64, _ string) bool { return uid >= firstUser && uid != nobody })
+}
+
+func passwdNames(matches func(uid uint64, comment string) bool) (names []string) {
+	data, _ := os.ReadFile("/etc/passwd") // a host without the file has no local accounts
+	for line := range strings.Lines(string(data)) {
+		fields := strings.Split(line, ":")
+		if len(fields) < 7 {
+			continue
+		}
+		if uid, err := strconv.ParseUint(fields[2], 10, 32); err == nil && matches(uid, fields[4]) {
+			names = append(names, fields[0])
+		}
+	}
+	return names
+}
+
 // HomeDir returns the directory in which jobs start by default: "/" if the user cannot use the home
 // directory.
 func (u Account) HomeDir() string {

@@ -45,6 +45,23 @@ func PerUserAccount(identity string) (Account, error) {
 	return otherAccount(u)
 }
 
+// ExistingPerUserAccount is like PerUserAccount, but returns ErrNoAccount instead of creating one.
+func ExistingPerUserAccount(identity string) (Account, error) {
+	u, err := peruser.Find(identity)
+	if err != nil {
+		return Account{}, err
+	}
+	if u == nil {
+		return Account{}, ErrNoAccount
+	}
+	return otherAccount(u)
+}
+
+// PerUserAccounts returns the names of the accounts that PerUserAccount has created.
+func PerUserAccounts() []string {
+	return passwdNames(func(_ uint64, comment string) bool { return peruser.IsMark(comment) })
+}
+
 // perUserNotices returns why RunAsPerUser does not give each user an account.
 func (c *Config) perUserNotices() []string {
 	if c.RunAs != RunAsPerUser && !slices.ContainsFunc(c.Devices, func(d Device) bool { return d.RunAs == RunAsPerUser }) {

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"rcd/internal/durable"
 )
@@ -59,7 +61,7 @@ func (o Owner) Lookup(dir string) (*Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := os.ReadFile(file)
+	data, err := readRecord(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -71,6 +73,26 @@ func (o Owner) Lookup(dir string) (*Record, error) {
 		return nil, fmt.Errorf("read the volume record %q: %w; delete it, and run rc volume add again", file, err)
 	}
 	return &record, nil
+}
+
+// readRecord reads a limited amount and never waits for a pipe, because the agent also reads records.
+func readRecord(file string) ([]byte, error) {
+	const maxRecord = 4096 // bytes
+	if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
+		return nil, err
+	}
+	f, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	return io.ReadAll(io.LimitReader(f, maxRecord))
+}
+
+// IsChosen reports whether the owner has added s with --dir.
+func (o Owner) IsChosen(s Stored) (bool, error) {
+	record, err := o.Lookup(s.Dir)
+	return record != nil && !record.Created, err
 }
 
 // Save durably stores the owner's record for a volume's Dir, which does not have to exist yet.

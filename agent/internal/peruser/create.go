@@ -42,6 +42,15 @@ func Ensure(identity string) (*user.User, error) {
 	return u, a.ensureHome(u.HomeDir)
 }
 
+// Find is like Ensure, but returns nil instead of creating anything.
+func Find(identity string) (*user.User, error) { return accountOf(identity).find() }
+
+// NameOf returns the name of the account of a model.Job.Identity.
+func NameOf(identity string) string { return accountOf(identity).name }
+
+// IsMark reports whether a comment in /etc/passwd is that of an account that Ensure has created.
+func IsMark(comment string) bool { return strings.HasPrefix(comment, markPrefix) }
+
 // Created reports whether Ensure has created the account with a user ID. The call can hang.
 func Created(uid uint32) bool {
 	if uid < FirstID {

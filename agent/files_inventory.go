@@ -1,0 +1,124 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"rcd/agent/config"
+	"rcd/agent/internal/inventory"
+	"rcd/agent/internal/peruser"
+	"rcd/agent/shim"
+	"rcd/internal/volumedir"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// volumesPerFrame keeps a frame below wire.MaxFramePayload, even if all names have 255 bytes.
+const volumesPerFrame = 64
+
+// serveVolumes lists or deletes volumes. It writes no files, so it works on a full disk.
+func (a *agent) serveVolumes(ctx context.Context, conn net.Conn, order wire.VolumesOrder) {
+	defer func() { _ = conn.Close() }()
+	send := func(reply wire.VolumesReply) error {
+		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
+		return wire.WriteFrame(conn, wire.VolumesFrame(reply))
+	}
+	userDir := ""
+	if !order.AllUsers {
+		userDir = model.Volume{Dir: model.VolumeUser}.ForUser(order.Submitter).Dir
+	}
+	if order.DeleteDir != "" {
+		_ = send(wire.VolumesReply{Deletion: a.deleteVolume(ctx, order, userDir)}) // the reader may be gone
+		return
+	}
+	listing := a.inventory.List(ctx, a.volumeAccounts(order), userDir)
+	for volumes := range slices.Chunk(listing.Volumes, volumesPerFrame) {
+		if send(wire.VolumesReply{Listing: wire.HostVolumes{Volumes: volumes}}) != nil {
+			return
+		}
+	}
+	listing.Volumes = nil
+	_ = send(wire.VolumesReply{Listing: listing}) // the reader may be gone
+}
+
+func (a *agent) deleteVolume(ctx context.Context, order wire.VolumesOrder, userDir string) wire.VolumeDeletion {
+	accounts := a.volumeAccounts(order)
+	at := slices.IndexFunc(accounts, func(account inventory.Account) bool { return account.Name == order.DeleteAccount })
+	s, ok := volumedir.ParseStored(order.DeleteDir)
+	if !ok || at < 0 || (!order.AllUsers && s.UserDir() != userDir) {
+		return wire.VolumeDeletion{State: wire.DeletionFailed, Message: "you have no volumes in that account. See: rc volume list --all"}
+	}
+	deletion := a.inventory.Delete(ctx, accounts[at], s)
+	if deletion.State == wire.DeletionDone {
+		a.log.Info("deleted a volume on request", "account", order.DeleteAccount, "dir", s.Dir, "by", order.Submitter)
+	}
+	return deletion
+}
+
+// volumeAccounts returns the accounts in which the jobs of an order's users run. It creates none.
+func (a *agent) volumeAccounts(order wire.VolumesOrder) (accounts []inventory.Account) {
+	added := map[string]bool{"": true}
+	add := func(name string, find func() (config.Account, error)) {
+		if !added[name] {
+			added[name] = true
+			accounts = append(accounts, inventory.Account{Name: name, Find: func() (*inventory.Home, error) { return homeOf(find()) }})
+		}
+	}
+	for _, runAs := range slices.Sorted(maps.Keys(a.accounts)) {
+		switch as := a.accounts[runAs]; {
+		case as.PerUser && order.AllUsers:
+			for _, name := range config.PerUserAccounts() {
+				add(name, func() (config.Account, error) { return config.SubmitterAccount(name) })
+			}
+		case as.PerUser:
+			add(peruser.NameOf(order.Identity), func() (config.Account, error) { return config.ExistingPerUserAccount(order.Identity) })
+		case runAs == config.RunAsSubmitter:
+			names := []string{order.Account}
+			if order.AllUsers {
+				names = slices.Concat(order.Users, config.LocalAccounts())
+			}
+			for _, name := range names {
+				add(name, func() (config.Account, error) { return config.SubmitterAccount(name) })
+			}
+		default:
+			add(accountName(as), func() (config.Account, error) { return as, nil })
+		}
+	}
+	return accounts
+}
+
+// accountName returns the name of an account, or the agent's user ID if its own account has none.
+func accountName(as config.Account) string { return cmp.Or(as.Name, strconv.Itoa(os.Getuid())) }
+
+func homeOf(as config.Account, err error) (*inventory.Home, error) {
+	if errors.Is(err, config.ErrNoAccount) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return &inventory.Home{Dir: cmp.Or(as.Home, "/"), User: as.User}, nil
+}
+
+func (a *agent) watchVolumes() {
+	a.inventory.Run(func() []inventory.Account { return a.volumeAccounts(wire.VolumesOrder{AllUsers: true}) })
+}
+
+// markVolumesUsed records in the background that a job uses its managed volumes.
+func (a *agent) markVolumesUsed(spec shim.Spec) {
+	home := &inventory.Home{Dir: spec.Home, User: spec.User}
+	account := inventory.Account{Name: spec.Site.Account, Find: func() (*inventory.Home, error) { return home, nil }}
+	for _, v := range spec.Volumes {
+		dir, _ := filepath.Rel(spec.Home, v.Dir) // both are absolute
+		if s, ok := volumedir.ParseStored(dir); ok && s.Kind == volumedir.Live {
+			a.wait.Go(func() { a.inventory.MarkUsed(account, s) })
+		}
+	}
+}

@@ -1,0 +1,273 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/proc"
+	"rcd/internal/room"
+	"rcd/internal/textfmt"
+	"rcd/internal/volumedir"
+	"rcd/wire"
+)
+
+const (
+	// respondWithin limits each request. The leader waits 3 s for the response.
+	respondWithin = 2 * time.Second
+	// sizesWithin is how long a listing waits for new measurements.
+	sizesWithin = 500 * time.Millisecond
+	// watchEvery is how often Run checks for low disk space.
+	watchEvery = time.Minute
+	// maxCalls limits the concurrent listings of one account, and separately its walks.
+	maxCalls = 4
+	// lowShare is the fraction of a disk, one in this many, below which its free space is low.
+	lowShare = 10
+)
+
+// Home is the home directory of an account.
+type Home struct {
+	Dir  string
+	User *proc.User // nil for the agent's own user
+}
+
+// Account is a Unix account in which jobs run.
+type Account struct {
+	Name string
+	// Find returns nil if the host has no such account. It can hang.
+	Find func() (*Home, error)
+}
+
+// Inventory caches the sizes of volumes, and tracks deletions. Its methods can be called
+// concurrently. Its goroutines end with the context, but nothing waits for them, because a file
+// access that hangs cannot be interrupted.
+type Inventory struct {
+	ctx context.Context
+	log *slog.Logger
+	// walk and remove are methods of volumedir.Owner, except in tests.
+	walk   func(volumedir.Owner, context.Context, volumedir.Stored) (volumedir.Size, error)
+	remove func(volumedir.Owner, context.Context, volumedir.Stored) error
+
+	mu       sync.Mutex // guards accounts and the fields of their states
+	accounts map[string]*accountState
+}
+
+type accountState struct {
+	calls, walks chan struct{}           // semaphores
+	sizes        map[string]*measurement // by directory
+	deletions    map[string]*deletion    // by directory
+	// watched is set once the account has had volumes, so that Run checks its disk.
+	watched *Account
+}
+
+// New returns an inventory that works until ctx ends.
+func New(ctx context.Context, log *slog.Logger) *Inventory {
+	return &Inventory{ctx: ctx, log: log, walk: volumedir.Owner.Measure, remove: volumedir.Owner.Remove, accounts: map[string]*accountState{}}
+}
+
+func (inv *Inventory) stateOf(account string) *accountState {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	if inv.accounts[account] == nil {
+		inv.accounts[account] = &accountState{
+			calls: make(chan struct{}, maxCalls), walks: make(chan struct{}, maxCalls),
+			sizes: map[string]*measurement{}, deletions: map[string]*deletion{},
+		}
+	}
+	return inv.accounts[account]
+}
+
+// call runs f with the account's permissions, unless the host has no such account. If ctx ends
+// first, it returns proc.ErrNoResponse and leaves f running.
+func call[T any](ctx context.Context, inv *Inventory, account Account, f func(Home) (T, error)) (none T, _ error) {
+	slots := inv.stateOf(account.Name).calls
+	select {
+	case slots <- struct{}{}:
+	case <-ctx.Done():
+		return none, proc.ErrNoResponse
+	}
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		defer func() { <-slots }()
+		home, err := account.Find()
+		if home != nil {
+			err = home.User.Do(func() (err error) {
+				result, err = f(*home)
+				return err
+			})
+		}
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-ctx.Done():
+		return none, proc.ErrNoResponse
+	}
+}
+
+// listing is the contents of one account.
+type listing struct {
+	home    Home
+	found   []volumedir.Found
+	volumes []wire.StoredVolume // in the order of found, without sizes
+	disks   map[string]wire.VolumeDisk
+	err     error
+}
+
+func (inv *Inventory) list(ctx context.Context, account Account, userDir string) listing {
+	l, err := call(ctx, inv, account, func(home Home) (l listing, err error) {
+		l.home, l.disks = home, map[string]wire.VolumeDisk{}
+		l.found, err = volumedir.Owner{Home: home.Dir}.List(userDir, wire.MaxHostVolumes+1)
+		for _, f := range l.found {
+			v := wire.StoredVolume{
+				Dir: f.Dir, VolumeDir: f.Volume, State: stateWords[f.Kind], Owner: f.User(), Project: f.Project(),
+				Account: account.Name, LastUsedAt: f.Used, Inode: f.Inode,
+			}
+			v.Chosen, _ = ownerOf(home, f.Stored).IsChosen(f.Stored) // Delete reports the error
+			if disk, err := room.Stat(volumedir.Resolve(home.Dir, f.Dir)); err == nil {
+				v.Disk = fmt.Sprintf("%d:%d", unix.Major(disk.Device), unix.Minor(disk.Device))
+				l.disks[v.Disk] = wire.VolumeDisk{ID: v.Disk, Bytes: disk.Size.Bytes, FreeBytes: disk.Free.Bytes, Low: isLow(disk)}
+			}
+			l.volumes = append(l.volumes, v)
+		}
+		return l, err
+	})
+	if l.err = err; len(l.found) > 0 {
+		inv.watch(account)
+	}
+	if err == nil {
+		inv.dropSizes(account.Name, userDir, l.found)
+	}
+	return l
+}
+
+var stateWords = map[volumedir.Kind]string{
+	volumedir.Live: wire.VolumeLive, volumedir.Retired: wire.VolumeRetired,
+	volumedir.Incomplete: wire.VolumeIncomplete, volumedir.Deleting: wire.VolumeDeleting,
+}
+
+func ownerOf(home Home, s volumedir.Stored) volumedir.Owner {
+	return volumedir.Owner{Home: home.Dir, User: s.User()}
+}
+
+func isLow(disk room.Disk) bool {
+	return !disk.Free.Covers(room.Space{Bytes: disk.Size.Bytes / lowShare, Files: disk.Size.Files / lowShare})
+}
+
+// List returns the volumes in rc-volumes/userDir of the accounts, or those of all users if userDir
+// is "". It reads the names afresh. Sizes can be cached or missing.
+func (inv *Inventory) List(ctx context.Context, accounts []Account, userDir string) wire.HostVolumes {
+	ctx, cancel := context.WithTimeout(ctx, respondWithin)
+	defer cancel()
+	listings := make([]listing, len(accounts))
+	var scans sync.WaitGroup
+	for i, account := range accounts {
+		scans.Go(func() {
+			listings[i] = inv.list(ctx, account, userDir)
+			inv.addSizes(ctx, account.Name, listings[i])
+		})
+	}
+	scans.Wait()
+	out, disks := wire.HostVolumes{State: wire.InventoryComplete}, map[string]wire.VolumeDisk{}
+	for i, l := range listings {
+		out.Volumes = append(out.Volumes, l.volumes...)
+		maps.Copy(disks, l.disks)
+		if l.err != nil && out.Message == "" {
+			out.State, out.Message = wire.InventoryPartial, describe(accounts[i], l.err)
+		}
+	}
+	slices.SortStableFunc(out.Volumes, func(a, b wire.StoredVolume) int { return cmp.Compare(a.Dir, b.Dir) })
+	if len(out.Volumes) > wire.MaxHostVolumes {
+		out.Volumes = out.Volumes[:wire.MaxHostVolumes]
+		out.State, out.Message = wire.InventoryPartial, fmt.Sprintf("only the first %d volumes are listed; delete some to see the others", wire.MaxHostVolumes)
+	}
+	for _, id := range slices.Sorted(maps.Keys(disks)) {
+		out.Disks = append(out.Disks, disks[id])
+	}
+	return out
+}
+
+// describe returns an error as valid UTF-8 that fits into a frame.
+func describe(account Account, err error) string {
+	const maxMessage = 2000 // bytes
+	if errors.Is(err, proc.ErrNoResponse) {
+		return fmt.Sprintf("the home directory of account %q does not respond; check its file system, and try again", account.Name)
+	}
+	return textfmt.Marked(err.Error(), maxMessage)
+}
+
+// MarkUsed records that a job uses a volume now. It returns when that is done or takes too long.
+func (inv *Inventory) MarkUsed(account Account, s volumedir.Stored) {
+	ctx, cancel := context.WithTimeout(inv.ctx, respondWithin)
+	defer cancel()
+	_, err := call(ctx, inv, account, func(home Home) (any, error) { return nil, ownerOf(home, s).MarkUsed(s) })
+	if err != nil {
+		inv.log.Debug("failed to record the use of a volume", "dir", s.Dir, "err", err)
+	}
+	inv.watch(account)
+}
+
+func (inv *Inventory) watch(account Account) {
+	state := inv.stateOf(account.Name)
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	state.watched = &account
+}
+
+// Run measures the volumes on disks that are low on space, so that their sizes are known when
+// somebody looks for the cause. It watches the given accounts, and others once they use volumes.
+// It returns when the inventory's context ends.
+func (inv *Inventory) Run(accounts func() []Account) {
+	tick := time.NewTicker(watchEvery)
+	defer tick.Stop()
+	for first := true; ; first = false {
+		select {
+		case <-tick.C:
+		case <-inv.ctx.Done():
+			return
+		}
+		if first { // later, the accounts that have volumes are known
+			inv.measureLowDisks(accounts())
+			continue
+		}
+		inv.measureLowDisks(inv.watchedAccounts())
+	}
+}
+
+func (inv *Inventory) watchedAccounts() (accounts []Account) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	for _, state := range inv.accounts {
+		if state.watched != nil {
+			accounts = append(accounts, *state.watched)
+		}
+	}
+	return accounts
+}
+
+func (inv *Inventory) measureLowDisks(accounts []Account) {
+	ctx, cancel := context.WithTimeout(inv.ctx, watchEvery/2)
+	defer cancel()
+	var scans sync.WaitGroup
+	for _, account := range accounts {
+		scans.Go(func() {
+			l := inv.list(ctx, account, "")
+			for i, v := range l.volumes {
+				if l.disks[v.Disk].Low {
+					inv.measure(account.Name, l.home, l.found[i], lowDiskPause)
+				}
+			}
+		})
+	}
+	scans.Wait()
+}

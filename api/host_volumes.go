@@ -1,0 +1,279 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"rcd/fsm"
+	"rcd/fsm/command"
+	"rcd/internal/volumedir"
+	"rcd/model"
+	"rcd/raftnode"
+	"rcd/wire"
+)
+
+// The cluster has no registry of volumes, so the leader asks the hosts. That needs neither a Raft
+// log entry nor a job, either of which can fail on a full disk.
+
+const (
+	// maxVolumeUsers limits wire.StoredVolume.UsedBy.
+	maxVolumeUsers = 5
+	// maxUserBytes limits wire.VolumesOrder.Users, which must fit into a frame.
+	maxUserBytes = wire.MaxFramePayload / 2
+)
+
+func (s *server) volumeRoutes() []route {
+	return []route{{
+		pattern: "POST /v1/volumes:list", role: model.RoleClient, write: change(s.listVolumes), unlogged: true,
+		summary: "List your volumes on the hosts, or every user's for an administrator. It changes nothing. Unless a host's state is complete, the host may have more volumes.",
+		request: wire.VolumesRequest{}, optional: true, response: wire.VolumeInventory{},
+		codes: []command.Code{wire.CodeNotFound},
+	}, {
+		pattern: "POST /v1/hosts/{id}/volumes/delete", role: model.RoleClient, write: change(s.deleteVolume), unlogged: true,
+		summary: "Permanently delete a volume's directory on a host. Only for its owner and for administrators. The request is idempotent.",
+		request: wire.DeleteVolumeRequest{}, response: wire.VolumeDeletion{},
+		codes: []command.Code{wire.CodeNotFound, wire.CodeVolumeInUse},
+	}}
+}
+
+func (s *server) listVolumes(ctx context.Context, c *call, in wire.VolumesRequest) (any, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	c.index = v.Index()
+	order, err := v.volumesOrder(c.who, in.Submitter, in.AllUsers)
+	if err != nil {
+		return nil, err
+	}
+	agents := v.Agents()
+	if in.Host != "" {
+		if agents = []*model.Agent{v.Agent(in.Host)}; agents[0] == nil {
+			return nil, noSuchVolumeHost(in.Host)
+		}
+	}
+	out, errs := wire.VolumeInventory{Hosts: make([]wire.HostVolumes, len(agents))}, make([]error, len(agents))
+	var requests sync.WaitGroup
+	for i, a := range agents {
+		requests.Go(func() { out.Hosts[i], errs[i] = s.volumesOnHost(ctx, v, c.who, a.Host, order) })
+	}
+	requests.Wait()
+	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
+		return nil, err
+	}
+	references := v.volumeReferences()
+	for i, a := range agents {
+		host := &out.Hosts[i]
+		host.Host, host.Volumes = a.Host, append([]wire.StoredVolume{}, host.Volumes...)
+		for k, volume := range host.Volumes {
+			host.Volumes[k].LastUsedAt = volume.LastUsedAt.UTC()
+			if volume.Size != nil {
+				volume.Size.MeasuredAt = volume.Size.MeasuredAt.UTC()
+			}
+			if stored, ok := volumedir.ParseStored(volume.Dir); ok {
+				host.Volumes[k].UsedBy = references.usersOf(stored, a.Host)
+			}
+		}
+	}
+	return out, nil
+}
+
+// volumesOnHost lists one host. After an error, the result says that the host is unreachable.
+func (s *server) volumesOnHost(ctx context.Context, v *view, who Identity, host string, order wire.VolumesOrder) (wire.HostVolumes, error) {
+	if v.barsClaimedName(who, host) {
+		return wire.HostVolumes{State: wire.InventoryDenied, Message: msgClaimedName}, nil
+	}
+	if hasAgentBelow(v.DevicesOn(host), wire.VolumesProtocol) {
+		return wire.HostVolumes{State: wire.InventoryOldAgent, Message: msgVolumesOldAgent}, nil
+	}
+	reply, err := s.orderVolumes(ctx, v, host, order)
+	if err != nil {
+		return wire.HostVolumes{State: wire.InventoryHostAway, Message: msgVolumesHostAway}, err
+	}
+	return reply.Listing, nil
+}
+
+const (
+	msgClaimedName     = "the host belongs to a group without guests, and your token does not prove your name; use a token of your own. See: rc login --help"
+	msgVolumesOldAgent = "the host's agent is too old to list or delete volumes; upgrade rcd on that host"
+	msgVolumesHostAway = "the host is unreachable; try again when it is back. See: rc hosts"
+)
+
+func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolumeRequest) (any, error) {
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	c.index = v.Index()
+	host := c.target
+	stored, ok := volumedir.ParseStored(in.Dir)
+	if !ok || in.Account == "" {
+		return nil, badRequest("dir must have the form %s/USER/PROJECT/NAME, and account is required; use the values that POST /v1/volumes:list returns", volumedir.Parent)
+	}
+	order, err := v.volumesOrder(c.who, in.Submitter, c.who.Role == model.RoleAdmin)
+	if err != nil {
+		return nil, err
+	}
+	order.DeleteDir, order.DeleteAccount, order.Users = in.Dir, in.Account, []string{in.Account}
+	ownDir := model.Volume{Dir: model.VolumeUser}.ForUser(order.Submitter).Dir
+	users := v.volumeReferences().usersOf(stored, host)
+	switch {
+	case v.Agent(host) == nil:
+		return nil, noSuchVolumeHost(host)
+	case !order.AllUsers && stored.UserDir() != ownDir:
+		return nil, refuse(wire.CodeForbidden, "only its owner or an administrator can delete this volume; to list yours, run: rc volume list --all")
+	case v.barsClaimedName(c.who, host):
+		return nil, refuse(wire.CodeForbidden, msgClaimedName)
+	case len(users) > 0:
+		return nil, refuse(wire.CodeVolumeInUse, "%s", users[0].Advice())
+	case hasAgentBelow(v.DevicesOn(host), wire.VolumesProtocol):
+		return wire.VolumeDeletion{State: wire.DeletionOldAgent, Message: msgVolumesOldAgent}, nil
+	}
+	s.Logger.Info("deleting a volume on request", "host", host, "dir", in.Dir, "by", order.Submitter, "role", c.who.Role)
+	reply, err := s.orderVolumes(ctx, v, host, order)
+	if errors.Is(err, raftnode.ErrNotLeader) {
+		return nil, err
+	} else if err != nil {
+		return wire.VolumeDeletion{State: wire.DeletionHostAway, Message: msgVolumesHostAway}, nil
+	}
+	return reply.Deletion, nil
+}
+
+func noSuchVolumeHost(host string) error {
+	return refuse(wire.CodeNotFound, "the cluster has no host %q. See: rc hosts", oneLine(host, maxShownText))
+}
+
+// barsClaimedName reports whether a caller who can claim any name must be kept off a host. Elsewhere,
+// that caller could also reach the files with a job.
+func (v *view) barsClaimedName(who Identity, host string) bool {
+	group := v.GroupOf(host)
+	return group != nil && group.NoGuests && who.Name == "" && who.Role != model.RoleAdmin
+}
+
+// volumesOrder describes the caller to hosts in the way that the start of a job does.
+func (v *view) volumesOrder(who Identity, claimed string, allUsers bool) (wire.VolumesOrder, error) {
+	order := wire.VolumesOrder{Submitter: submitterOf(who, claimed), Identity: who.Scope, AllUsers: allUsers}
+	switch {
+	case allUsers && who.Role != model.RoleAdmin:
+		return order, refuse(wire.CodeForbidden, "only an administrator can list the volumes of all users; omit all_users")
+	case len(order.Submitter) > model.MaxNameBytes || (order.Submitter == "" && !allUsers):
+		return order, badRequest("your token has no name; set submitter to your name, in at most %d bytes", model.MaxNameBytes)
+	case allUsers:
+		order.Users = v.userNames()
+	case who.Scope == model.UserScope(who.Name) && !v.IsSelfChosen(who.Name):
+		order.Account = who.Name
+	}
+	return order, nil
+}
+
+// userNames returns the users who have a token or have used a device, as far as they fit into an order.
+func (v *view) userNames() []string {
+	known := map[string]bool{}
+	for _, t := range v.Tokens() {
+		if t.Role == model.RoleClient || t.Role == model.RoleAdmin {
+			known[t.Name] = true
+		}
+	}
+	usage, _ := v.Usage(model.UsageByUser, 0, v.NowMS())
+	for _, row := range usage {
+		known[row.Name] = true
+	}
+	names, bytes := slices.Sorted(maps.Keys(known)), 0
+	for i, name := range names {
+		if bytes += len(name) + 2; bytes > maxUserBytes { // CBOR adds a header
+			return names[:i]
+		}
+	}
+	return names
+}
+
+// orderVolumes sends an order to a host, and joins the frames of its response.
+func (s *server) orderVolumes(ctx context.Context, v *view, host string, order wire.VolumesOrder) (wire.VolumesReply, error) {
+	runsAsSubmitter := func(d *model.Device) bool { return d.Account() == model.AccountSubmitter }
+	if !slices.ContainsFunc(v.DevicesOn(host), runsAsSubmitter) {
+		order.Users = nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
+	defer cancel()
+	// Attach needs only the host, and the user whose share of its streams this one counts toward.
+	conn, err := s.backend.Attach(ctx, &model.Job{Host: host, JobSpec: model.JobSpec{Submitter: order.Submitter}}, 0, wire.StreamOpen{Volumes: &order})
+	if err != nil {
+		return wire.VolumesReply{}, err
+	}
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	var volumes []wire.StoredVolume
+	for len(volumes) <= wire.MaxHostVolumes {
+		frame, err := wire.ReadFrame(conn, nil)
+		if err != nil {
+			return wire.VolumesReply{}, err
+		}
+		reply, err := frame.Volumes()
+		volumes = append(volumes, reply.Listing.Volumes...)
+		if err != nil || reply.Listing.State != "" || reply.Deletion.State != "" {
+			reply.Listing.Volumes = volumes
+			return reply, err
+		}
+	}
+	return wire.VolumesReply{}, fmt.Errorf("host %q has sent more than %d volumes", host, wire.MaxHostVolumes)
+}
+
+// volumeReferences lists the services and unfinished jobs that use volumes, by the volume's Dir.
+type volumeReferences map[string][]volumeReference
+
+type volumeReference struct {
+	volume model.Volume
+	user   wire.VolumeUser
+}
+
+// volumeReferences includes stopped services, which can start again.
+func (v *view) volumeReferences() volumeReferences {
+	all, seen := volumeReferences{}, map[wire.VolumeUser]bool{}
+	add := func(user wire.VolumeUser, volumes model.Volumes) {
+		if !seen[user] {
+			seen[user] = true
+			for _, volume := range volumes {
+				all[volume.Dir] = append(all[volume.Dir], volumeReference{volume, user})
+			}
+		}
+	}
+	for _, service := range v.Services() {
+		add(wire.VolumeUser{Service: service.Name}, service.Spec.Volumes)
+	}
+	for at := range v.Unfinished(fsm.UnfinishedFilter{}) {
+		switch j := at.Job; {
+		case len(j.Volumes) == 0:
+		case j.InArray():
+			add(wire.VolumeUser{Job: model.ArrayID(j.Array)}, j.Volumes)
+		default:
+			add(wire.VolumeUser{Job: j.ID()}, j.Volumes)
+		}
+	}
+	return all
+}
+
+// usersOf returns what prevents the deletion of a directory on a host, with services first. A
+// reference to the directory on any host counts, because hosts can share a home directory.
+func (all volumeReferences) usersOf(s volumedir.Stored, host string) (users []wire.VolumeUser) {
+	var jobs []wire.VolumeUser
+	for dir, references := range all {
+		direct, original := volumedir.Overlaps(s.Dir, dir), s.Kind == volumedir.Retired && volumedir.Overlaps(s.Volume, dir)
+		if !direct && !original {
+			continue
+		}
+		for _, r := range references {
+			mayBeMounted := direct || r.volume.IsOn(host) // a running job keeps its mount after a rename
+			if mayBeMounted && r.user.Service != "" {
+				users = append(users, r.user)
+			} else if mayBeMounted && len(jobs) < maxVolumeUsers {
+				jobs = append(jobs, r.user)
+			}
+		}
+	}
+	users = slices.Compact(append(users, jobs...))
+	return users[:min(len(users), maxVolumeUsers)]
+}

@@ -1,0 +1,143 @@
+package api
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/fsm/command"
+	"rcd/internal/volumedir"
+	"rcd/model"
+	"rcd/wire"
+)
+
+const (
+	listVolumesRoute  = "POST /v1/volumes:list"
+	deleteVolumeRoute = "POST /v1/hosts/{id}/volumes/delete"
+	deleteVolumePath  = "/v1/hosts/box/volumes/delete"
+	annsVolume        = "rc-volumes/ann/yolo/out"
+)
+
+func deletionOf(dir string) string {
+	return `{"submitter":"ann","account":"jobs","dir":"` + dir + `"}`
+}
+
+// serveVolumes simulates an agent. Its message repeats the order.
+func serveVolumes(conn net.Conn, order wire.VolumesOrder) {
+	if order.DeleteDir != "" {
+		_ = wire.WriteFrame(conn, wire.VolumesFrame(wire.VolumesReply{Deletion: wire.VolumeDeletion{State: wire.DeletionDone}}))
+		return
+	}
+	at := time.Unix(1e9, 0)
+	volume := wire.StoredVolume{
+		Dir: annsVolume, VolumeDir: annsVolume, State: wire.VolumeLive, Owner: "ann", Project: "yolo", Account: "jobs", LastUsedAt: at,
+		Size: &wire.VolumeSize{Files: 1, Bytes: 2, DiskBytes: 4096, Partial: true, MeasuredAt: at}, Chosen: true, Disk: "8:1", Inode: 7,
+	}
+	for _, listing := range []wire.HostVolumes{
+		{Volumes: []wire.StoredVolume{volume}},
+		{State: wire.InventoryPartial, Message: fmt.Sprint(order), Disks: []wire.VolumeDisk{{ID: "8:1", Bytes: 100, FreeBytes: 1, Low: true}}},
+	} {
+		_ = wire.WriteFrame(conn, wire.VolumesFrame(wire.VolumesReply{Listing: listing})) // the test checks the response
+	}
+}
+
+func withVolumes(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
+	withBundle(t, func(t *testing.T, c *cluster, n *node) {
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelVolumes})
+		c.must(&command.FeatureRaise{Level: command.LevelVolumes})
+		c.protocol = wire.VolumesProtocol
+		c.register()
+		c.token("rc_ann", "ann", model.RoleClient, 0)
+		c.token("rc_bob", "bob", model.RoleClient, 0)
+		f(t, c, n)
+	})
+}
+
+func (n *node) volumes(token, body string) wire.HostVolumes {
+	n.cluster.t.Helper()
+	return fetchAs[wire.VolumeInventory](n, token, "POST", "/v1/volumes:list", body).Hosts[0]
+}
+
+func TestOnlyAdministratorsReachTheVolumesOfOthers(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		wantSame(t, n.volumes("rc_bob", `{"submitter":"ann"}`).Message, fmt.Sprint(wire.VolumesOrder{Submitter: "bob", Identity: "user=bob", Account: "bob"}))
+		if claimed := n.volumes(clientToken, `{"submitter":"ann"}`).Message; strings.Count(claimed, "ann") != 1 {
+			t.Errorf("a claimed name selects an account: %s", claimed)
+		}
+		n.refuses(wire.CodeForbidden, "POST", "/v1/volumes:list", "rc_bob", `{"all_users":true}`)
+		n.refuses(wire.CodeBadRequest, "POST", "/v1/volumes:list", clientToken, "")
+		n.refuses(wire.CodeForbidden, "POST", deleteVolumePath, "rc_bob", deletionOf(annsVolume))
+		for _, dir := range []string{"rc-volumes/ann/yolo", "rc-volumes/ann/../bob", "rc-volumes/ann/yolo/.out.rc", "/home/ann/a/b"} {
+			n.refuses(wire.CodeBadRequest, "POST", deleteVolumePath, "rc_ann", deletionOf(dir))
+		}
+
+		c.must(&command.GroupSet{Name: "vision", SetHosts: true, Hosts: []string{"box"}, SetGuests: true, NoGuests: true})
+		wantSame(t, n.volumes(clientToken, `{"submitter":"ann"}`).State, wire.InventoryDenied)
+		n.refuses(wire.CodeForbidden, "POST", deleteVolumePath, clientToken, deletionOf(annsVolume))
+		wantSame(t, len(n.volumes(adminToken, `{"all_users":true}`).Volumes), 1)
+	})
+}
+
+func TestAHostThatCannotListItsVolumesIsNotEmpty(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		states := func() []string {
+			deletion := fetchAs[wire.VolumeDeletion](n, "rc_ann", "POST", deleteVolumePath, deletionOf(annsVolume))
+			return []string{n.volumes("rc_ann", `{"host":"box"}`).State, deletion.State}
+		}
+		wantSame(t, states(), []string{wire.InventoryPartial, wire.DeletionDone})
+		c.nodes["c1"].detached.Store(true)
+		wantSame(t, states(), []string{wire.InventoryHostAway, wire.DeletionHostAway})
+		c.protocol = wire.VolumesProtocol - 1
+		c.register()
+		wantSame(t, states(), []string{wire.InventoryOldAgent, wire.DeletionOldAgent})
+		n.refuses(wire.CodeNotFound, "POST", "/v1/volumes:list", "rc_ann", `{"host":"far"}`)
+		n.refuses(wire.CodeNotFound, "POST", "/v1/hosts/far/volumes/delete", "rc_ann", deletionOf(annsVolume))
+	})
+}
+
+func TestAVolumeInUseIsNotDeleted(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		job := strings.Replace(submitBundle, "{", `{"volumes":[{"path":"out","hosts":["box"],"dir":"`+annsVolume+`"}],`, 1)
+		inUse := func(want wire.VolumeUser) {
+			t.Helper()
+			wantSame(t, n.volumes("rc_ann", "").Volumes[0].UsedBy[0], want)
+			n.refuses(wire.CodeVolumeInUse, "POST", deleteVolumePath, "rc_ann", deletionOf(annsVolume))
+			n.refuses(wire.CodeVolumeInUse, "POST", deleteVolumePath, adminToken, deletionOf(annsVolume))
+		}
+		n.submit(job) // another user's
+		inUse(wire.VolumeUser{Job: "j-1"})
+		c.runMember(1, "", 0)
+		n.wants(200, "POST", deleteVolumePath, "rc_ann", deletionOf(annsVolume))
+
+		n.wants(200, "PUT", "/v1/services/qwen", clientToken, serviceWith(job))
+		n.wants(200, "POST", "/v1/services/qwen/stop", clientToken, `{"submitter":"ann@box"}`)
+		inUse(wire.VolumeUser{Service: "qwen"})
+	})
+}
+
+func TestWhichReferencesPreventADeletion(t *testing.T) {
+	const retired = "rc-volumes/ann/yolo/.out.retired-20270101T000000Z"
+	for _, c := range []struct {
+		deleted, host, dir string
+		used               bool
+	}{
+		{annsVolume, "far", annsVolume, true}, // the hosts may share a home
+		{annsVolume, "box", annsVolume + "/run7", true},
+		{annsVolume, "box", "/large/ann/yolo/out", true},
+		{annsVolume, "box", "rc-volumes/ann/yolo", true},
+		{annsVolume, "box", "/home/jobs/rc-volumes/ann", true},
+		{annsVolume, "box", annsVolume + "2", false},
+		{annsVolume, "box", "rc-volumes/joann/yolo/out", false},
+		{retired, "box", annsVolume, true},
+		{retired, "far", annsVolume, false},
+		{retired, "far", retired, true},
+	} {
+		stored, _ := volumedir.ParseStored(c.deleted)
+		references := volumeReferences{c.dir: {{model.Volume{Hosts: []string{c.host}, Dir: c.dir}, wire.VolumeUser{Job: "j-1"}}}}
+		if users := references.usersOf(stored, "box"); (len(users) > 0) != c.used {
+			t.Errorf("%+v: got %v", c, users)
+		}
+	}
+}

@@ -1,0 +1,237 @@
+package volumedir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+// This file deletes the files of managed volumes. It never follows a link below Parent, and never
+// enters a mount at or below the PROJECT directory, because either can lead to another volume. It
+// creates no files, so it works on a full disk.
+
+// CheckClear returns the error with which Clear would refuse to begin. It changes nothing.
+func (o Owner) CheckClear(ctx context.Context, s Stored, below string) error {
+	parent, err := o.openDeletable(ctx, s, below)
+	if err == nil {
+		parent.close()
+	}
+	return err
+}
+
+// Clear deletes the clean relative path below in s, or everything in s if below is ".". The error
+// matches fs.ErrNotExist if there is no such path.
+func (o Owner) Clear(ctx context.Context, s Stored, below string) error {
+	parent, err := o.openDeletable(ctx, s, below)
+	if err != nil {
+		return err
+	}
+	defer parent.close()
+	name := path.Base(path.Join(s.Dir, below))
+	if below == "." {
+		return explain(parent.empty(ctx, name))
+	}
+	parent.makeWritable()
+	return explain(parent.remove(ctx, name))
+}
+
+// Remove deletes the directory s, and what rc has recorded about a live volume. If it is
+// interrupted, another call continues. The error matches fs.ErrNotExist if nothing was left.
+func (o Owner) Remove(ctx context.Context, s Stored) error {
+	if s.Kind != Live {
+		return o.removeDir(ctx, s)
+	}
+	restErr := o.removeDir(ctx, s.whileDeleting())
+	noRest := errors.Is(restErr, fs.ErrNotExist) || errors.Is(restErr, unix.ENAMETOOLONG)
+	if restErr != nil && !noRest {
+		return restErr
+	}
+	err := o.removeDir(ctx, s)
+	if errors.Is(err, fs.ErrNotExist) && !noRest {
+		return nil
+	}
+	return err
+}
+
+// whileDeleting returns the directory to which Remove renames a live volume.
+func (s Stored) whileDeleting() Stored {
+	return Stored{Dir: path.Join(path.Dir(s.Dir), "."+path.Base(s.Dir)+deletingSuffix), Kind: Deleting, Volume: s.Volume}
+}
+
+func (o Owner) removeDir(ctx context.Context, s Stored) error {
+	project, err := o.openDeletable(ctx, s, ".")
+	if err != nil {
+		return err
+	}
+	defer project.close()
+	name := path.Base(s.Dir)
+	unlock, err := project.lock(name)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if s.Kind == Live {
+		// After the rename, no job can mount a half-deleted volume. A full disk may refuse it.
+		hidden := path.Base(s.whileDeleting().Dir)
+		if unix.Renameat(project.fd, name, project.fd, hidden) == nil {
+			name = hidden
+		} else if err := project.remove(ctx, name); err != nil {
+			return explain(err)
+		}
+		err = errors.Join(o.forget(s.Dir), project.remove(ctx, path.Base(SideDir(s.Dir))))
+	}
+	if err := cmp.Or(project.remove(ctx, name), err); err != nil {
+		return explain(err)
+	}
+	_ = unix.Unlinkat(project.fd, "../"+s.Project(), unix.AT_REMOVEDIR) // only if it is empty
+	return nil
+}
+
+// openDeletable opens the directory that contains the path below in s. It searches for mounts
+// first, so that a refusal normally leaves all files in place.
+func (o Owner) openDeletable(ctx context.Context, s Stored, below string) (_ dir, err error) {
+	defer func() { err = explain(err) }()
+	project, err := o.openProject(s, dir.enter)
+	if err != nil {
+		return dir{}, err
+	}
+	defer project.close()
+	above, name := path.Split(path.Join(path.Base(s.Dir), below))
+	parent, err := project.descend(path.Clean(above), dir.enter)
+	if err != nil {
+		return dir{}, err
+	}
+	stat, err := parent.lstat(name)
+	if err == nil && below == "." && !isDir(stat) {
+		err = fmt.Errorf("%q %w", path.Join(parent.path, name), errLink)
+	}
+	if err == nil {
+		err = parent.findMount(ctx, name)
+	}
+	if err != nil {
+		parent.close()
+		return dir{}, err
+	}
+	return parent, nil
+}
+
+// explain adds the next step to a refusal.
+func explain(err error) error {
+	switch {
+	case errors.Is(err, errMount):
+		return fmt.Errorf("%w, and rc does not delete files in another mount; unmount it, or clear only the paths next to it", err)
+	case errors.Is(err, errLink):
+		return fmt.Errorf("%w and may lead to another volume, so rc does not delete files through it; use rm in a job or on the host", err)
+	}
+	return err
+}
+
+// findMount returns errMount if name is or contains a mount point. It skips what it cannot read,
+// which remove checks when it gets there.
+func (d dir) findMount(ctx context.Context, name string) error {
+	var stat unix.Statx_t
+	if unix.Statx(d.fd, name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &stat) == nil {
+		if stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 { // also set for a file
+			return fmt.Errorf("%q %w", path.Join(d.path, name), errMount)
+		}
+		if stat.Mode&unix.S_IFMT != unix.S_IFDIR {
+			return nil
+		}
+	}
+	child, err := d.enter(name)
+	if errors.Is(err, errMount) {
+		return err
+	} else if err != nil {
+		return nil
+	}
+	defer child.close()
+	names, _ := child.names()
+	for _, name := range names {
+		if err := cmp.Or(context.Cause(ctx), child.findMount(ctx, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lock excludes the copies that lock a directory while they fill it.
+func (d dir) lock(name string) (unlock func(), _ error) {
+	child, err := d.enter(name)
+	if err != nil {
+		return nil, explain(err)
+	}
+	defer child.close()
+	child.makeWritable()
+	f, err := child.reopen()
+	if err != nil {
+		return nil, err
+	}
+	// Other errors mean that the file system has no locks.
+	if errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
+		_ = f.Close()
+		return nil, errors.New("the volume is still being copied or deleted; stop that command first")
+	}
+	return func() { _ = f.Close() }, nil
+}
+
+// remove deletes a file, link or directory tree, if it exists.
+func (d dir) remove(ctx context.Context, name string) error {
+	err := unix.Unlinkat(d.fd, name, 0)
+	if errors.Is(err, unix.EISDIR) {
+		if err := d.empty(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		err = unix.Unlinkat(d.fd, name, unix.AT_REMOVEDIR)
+	}
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENAMETOOLONG) {
+		return nil
+	}
+	return d.failure("delete", name, err)
+}
+
+// empty deletes as much of a subdirectory's contents as it can, and returns the first error.
+func (d dir) empty(ctx context.Context, name string) error {
+	child, err := d.enter(name)
+	if err != nil {
+		return err
+	}
+	defer child.close()
+	child.makeWritable()
+	names, err := child.names()
+	for _, name := range names {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		err = cmp.Or(err, child.remove(ctx, name))
+	}
+	return err
+}
+
+// makeWritable prepares a read-only directory, which is common in datasets, for deletions. The next
+// access reports any error.
+func (d dir) makeWritable() {
+	var stat unix.Stat_t
+	if unix.Fstat(d.fd, &stat) == nil && stat.Mode&unix.S_IRWXU != unix.S_IRWXU {
+		// fchmod rejects a descriptor with O_PATH.
+		_ = unix.Chmod("/proc/self/fd/"+strconv.Itoa(d.fd), stat.Mode&^unix.S_IFMT|unix.S_IRWXU)
+	}
+}
+
+// forget deletes the owner's record, so that a later directory with the same path does not inherit it.
+func (o Owner) forget(dir string) error {
+	file, err := o.recordFile(dir)
+	if err == nil {
+		err = os.Remove(file)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,171 @@
+package wire
+
+import (
+	"fmt"
+	"time"
+
+	"rcd/internal/codec"
+)
+
+// VolumesProtocol is the first version of the agent protocol that supports StreamOpen.Volumes.
+const VolumesProtocol = 11
+
+// MaxHostVolumes limits HostVolumes.Volumes.
+const MaxHostVolumes = 10_000
+
+// CodeVolumeInUse (409) means that an unfinished job or a service refers to the volume.
+const CodeVolumeInUse = "volume_in_use"
+
+// VolumesRequest requests the volumes that rc has created on the hosts.
+type VolumesRequest struct {
+	// Submitter is the caller's name. Tokens with a name ignore it.
+	Submitter string `json:"submitter,omitempty"`
+	// AllUsers also requests the volumes of other users. It requires the admin role.
+	AllUsers bool `json:"all_users,omitempty"`
+	// Host restricts the request to one host.
+	Host string `json:"host,omitempty"`
+}
+
+// VolumeInventory is the response to a VolumesRequest.
+type VolumeInventory struct {
+	Hosts []HostVolumes `json:"hosts"` // sorted by name
+}
+
+// HostVolumes is what one host reports about its volumes.
+type HostVolumes struct {
+	Host string `json:"host" cbor:"1,keyasint,omitempty"`
+	// State is complete, partial, host_away, old_agent or denied. Unless it is complete, the host may
+	// have more volumes, and Message says why.
+	State   string `json:"state" cbor:"2,keyasint,omitempty"`
+	Message string `json:"message,omitempty" cbor:"3,keyasint,omitempty"`
+	// Volumes are sorted by directory.
+	Volumes []StoredVolume `json:"volumes" cbor:"4,keyasint,omitempty"`
+	// Disks are the file systems that contain Volumes.
+	Disks []VolumeDisk `json:"disks,omitempty" cbor:"5,keyasint,omitempty"`
+}
+
+// The values of HostVolumes.State.
+const (
+	InventoryComplete = "complete"
+	InventoryPartial  = "partial" // a directory is unreadable or hangs, or there are too many volumes
+	InventoryHostAway = "host_away"
+	InventoryOldAgent = "old_agent"
+	InventoryDenied   = "denied" // the host's group admits no guests, and the caller's name is unverified
+)
+
+// StoredVolume is a directory that rc has created for a volume on one host.
+type StoredVolume struct {
+	// Dir is the directory, relative to the account's home: rc-volumes/USER/PROJECT/NAME.
+	Dir string `json:"dir" cbor:"1,keyasint"`
+	// VolumeDir is the directory by which jobs refer to the volume. It equals Dir if State is live.
+	VolumeDir string `json:"volume_dir" cbor:"2,keyasint"`
+	// State is live, retired, incomplete or deleting.
+	State   string `json:"state" cbor:"3,keyasint"`
+	Owner   string `json:"owner" cbor:"4,keyasint"`   // the user's name
+	Project string `json:"project" cbor:"5,keyasint"` // the PROJECT element of Dir
+	Account string `json:"account" cbor:"6,keyasint"` // the Unix account whose home contains Dir
+	// Size is omitted until the host has measured the volume.
+	Size *VolumeSize `json:"size,omitempty" cbor:"7,keyasint,omitempty"`
+	// LastUsedAt is when a job with the volume last started or finished, or a file last changed.
+	LastUsedAt time.Time `json:"last_used_at" cbor:"8,keyasint"`
+	// UsedBy lists some of the unfinished jobs and services that prevent deletion.
+	UsedBy []VolumeUser `json:"used_by,omitempty" cbor:"-"`
+	// Chosen is set if the owner has added the directory with --dir, so rc never deletes it.
+	Chosen bool `json:"chosen,omitempty" cbor:"9,keyasint,omitempty"`
+	// Disk is the ID of an element of HostVolumes.Disks.
+	Disk string `json:"disk,omitempty" cbor:"10,keyasint,omitempty"`
+	// Inode is the same on all hosts that share the directory, for example over NFS.
+	Inode uint64 `json:"inode,string" cbor:"11,keyasint"`
+}
+
+// The values of StoredVolume.State.
+const (
+	VolumeLive       = "live"
+	VolumeRetired    = "retired"    // left behind by rc volume move
+	VolumeIncomplete = "incomplete" // a copy is running or was interrupted
+	VolumeDeleting   = "deleting"   // a deletion is running or was interrupted
+)
+
+// VolumeSize is a measurement of a volume. It excludes other mounts inside the volume.
+type VolumeSize struct {
+	// Files and Bytes total the regular files.
+	Files int64 `json:"files" cbor:"1,keyasint"`
+	Bytes int64 `json:"bytes" cbor:"2,keyasint"`
+	// DiskBytes is the allocated space. Each hard link to a file counts.
+	DiskBytes int64 `json:"disk_bytes" cbor:"3,keyasint"`
+	// Partial is set if some directories were unreadable, so that the totals are lower bounds.
+	Partial    bool      `json:"partial,omitempty" cbor:"4,keyasint,omitempty"`
+	MeasuredAt time.Time `json:"measured_at" cbor:"5,keyasint"`
+}
+
+// VolumeUser is a job, an array or a service that refers to a volume. One field is set.
+type VolumeUser struct {
+	Job     string `json:"job,omitempty"` // the ID of a job or an array
+	Service string `json:"service,omitempty"`
+}
+
+// Advice says that u prevents the deletion of a volume, and what to do.
+func (u VolumeUser) Advice() string {
+	if u.Service != "" {
+		return fmt.Sprintf("service %s refers to this volume; update the service without the volume, or delete it with: rc service rm %[1]s", u.Service)
+	}
+	return fmt.Sprintf("%s uses this volume and has not finished; wait for it, or stop it with: rc kill %[1]s", u.Job)
+}
+
+// VolumeDisk is a file system that contains volumes.
+type VolumeDisk struct {
+	ID        string `json:"id" cbor:"1,keyasint"` // the device number, as MAJOR:MINOR
+	Bytes     int64  `json:"bytes" cbor:"2,keyasint"`
+	FreeBytes int64  `json:"free_bytes" cbor:"3,keyasint"`
+	// Low is set if less than a tenth of the bytes or inodes is free.
+	Low bool `json:"low,omitempty" cbor:"4,keyasint,omitempty"`
+}
+
+// DeleteVolumeRequest requests that a host delete a StoredVolume.
+type DeleteVolumeRequest struct {
+	// Submitter is the caller's name. Tokens with a name ignore it.
+	Submitter string `json:"submitter,omitempty"`
+	// Dir and Account are as in StoredVolume.
+	Dir     string `json:"dir"`
+	Account string `json:"account"`
+}
+
+// VolumeDeletion is the response to a DeleteVolumeRequest.
+type VolumeDeletion struct {
+	// State is deleted, nothing, deleting, failed, host_away or old_agent. After deleting, repeat the
+	// request.
+	State string `json:"state" cbor:"1,keyasint"`
+	// Message explains failed, host_away and old_agent.
+	Message string `json:"message,omitempty" cbor:"2,keyasint,omitempty"`
+}
+
+// VolumesOrder asks a host to list volumes, or to delete one. The leader has authorized it.
+type VolumesOrder struct {
+	// Submitter, Identity and Account describe the caller, as in StartJob.
+	Submitter string `cbor:"1,keyasint,omitempty"`
+	Identity  string `cbor:"2,keyasint,omitempty"`
+	Account   string `cbor:"3,keyasint,omitempty"`
+	// AllUsers extends the order to every user's volumes.
+	AllUsers bool `cbor:"4,keyasint,omitempty"`
+	// Users are the cluster's users, for AllUsers with run_as: submitter. A host cannot enumerate
+	// the accounts of a directory service.
+	Users []string `cbor:"5,keyasint,omitempty"`
+	// DeleteDir, if set, is the directory to delete in the account DeleteAccount.
+	DeleteDir     string `cbor:"6,keyasint,omitempty"`
+	DeleteAccount string `cbor:"7,keyasint,omitempty"`
+}
+
+// VolumesReply is the payload of FrameVolumes. A listing spans several frames: all but the last
+// contain only Listing.Volumes, and the last contains Listing.State.
+type VolumesReply struct {
+	Listing  HostVolumes    `cbor:"1,keyasint"`
+	Deletion VolumeDeletion `cbor:"2,keyasint"`
+}
+
+// VolumesFrame returns a frame of the response to a VolumesOrder.
+func VolumesFrame(reply VolumesReply) Frame {
+	return Frame{Type: FrameVolumes, Payload: codec.MustMarshal(reply)}
+}
+
+// Volumes returns the payload of a FrameVolumes.
+func (f Frame) Volumes() (VolumesReply, error) { return decodePayload[VolumesReply](f, FrameVolumes) }
