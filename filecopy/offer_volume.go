@@ -72,6 +72,14 @@ func (o *Offer) Unread() int { return o.listed.Unread }
 // volume add for the directory.
 func (o *Offer) NotAdded() bool { return o.list[0].Top != nil && o.list[0].Top.NotAdded }
 
+// Inode returns the inode number of the volume's directory on its host, or 0 if it is unknown.
+func (o *Offer) Inode() uint64 {
+	if top := o.list[0].Top; top != nil {
+		return top.Inode
+	}
+	return 0
+}
+
 // IsLocal reports whether the volume and the local directory dir are the same directory. The inode
 // numbers must match, as must either the file system or the modification time. The latter covers
 // network file systems, whose device numbers differ between machines.

@@ -26,7 +26,7 @@ type fetchCmd struct {
 	Paths []string `arg:"" optional:"" name:"path" help:"Download only these files and directories."`
 	Watch bool     `short:"w" help:"Keep downloading changes until the job finishes."`
 	Saved bool     `help:"Download the files stored by the job's last rc save."`
-	Force bool     `help:"Write a --mirror job's results into the project, moving conflicting files to .rc/displaced."`
+	Force bool     `help:"Move conflicting files to .rc/displaced, for a --mirror job or an output volume."`
 	As    string   `placeholder:"NAME" help:"Act as this submitter (overrides RC_SUBMITTER)."`
 	resultFlag
 }
@@ -216,6 +216,13 @@ func (a *app) addFetched(report *fetch.Report) {
 		all.Beside = append(slices.DeleteFunc(earlier.Beside, func(b failure.Beside) bool { return slices.Contains(all.Beside, b) }), all.Beside...)
 	}
 	a.outcome.fetched = &all
+}
+
+// remindOfVolumes says that a new job sees output files whose local copies the user has deleted.
+func (r *runner) remindOfVolumes() {
+	if r.Job != nil {
+		r.app.warnOfFetch(nil, fetch.TakeReminders(r.Job))
+	}
 }
 
 // prepareFetch starts preparing the download while the job runs, so that fetchAtEnd finishes

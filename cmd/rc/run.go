@@ -322,6 +322,7 @@ func (r *runner) run(detach bool, o client.SubmitOptions) error {
 	if err := r.Submit(o); err != nil {
 		return err
 	}
+	r.remindOfVolumes()
 	return r.followJob(detach, o)
 }
 

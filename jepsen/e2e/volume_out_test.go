@@ -15,7 +15,7 @@ func TestSmallFilesComeBackFromAnOutputVolume(t *testing.T) {
 	const train = `sh -c 'sh step; echo more >>out/log; truncate -s +11M out/best.pt; exit $0'`
 	u.says(0, "rc run "+train+" 0", "fetched 3 files")
 	u.says(7, "rc run --no-mirror --sync . --fetch "+train+" 7", "fetched 3 files")
-	u.wants("echo out/* $(cat out/step out/log)", "out/at-1 out/at-2 out/at-3 out/log out/step 3 local more more")
+	u.wants("echo out/* $(cat out/step out/log)", "out/at-1 out/at-3 out/log out/step 3 local more more")
 	u.says(0, "rc fetch", `(?s)current contents.*left 1 large file`)
 	u.says(0, "rc fetch last . -o json", `"volumes":\[{"path":"out","large":1,`)
 	u.says(3, "rc fetch last out/none", "has no files at")
@@ -50,7 +50,7 @@ func TestSmallFilesComeBackFromAnOutputVolume(t *testing.T) {
 	add := u.says(0, "sed -i s/=box:/=far:/ .rc.yaml; rc run sh step", `not added it.* run: (.*)`)
 	u.wants("cat out/step; "+add+" >&2; rc fetch; cat out/step", "3\n4")
 	// The copy on the previous host replaces a newer file only on request.
-	u.says(0, "rc fetch "+id+"; cat out/step", `(?s)has moved.*\n4\n`)
+	u.says(0, "rc fetch "+id+"; cat out/step", `(?s)no longer this project.*\n4\n`)
 	u.wants("rc fetch "+id+" out/step; cat out/step; rc fetch; cat out/step", "3\n4")
 	u.wants(`sed -i s/=far:/=box,far:/ .rc.yaml; rc run --hosts 2 sh -c 'mktemp out/rank.XXXX' >&2; ls out/rank.* | wc -l; cat out/step`, "2\n4")
 	add = u.says(0, "rc cp src/ far:plots; rc run --volume plots=far:plots:outputs true", `not added it.* run: (.*)`)

@@ -63,7 +63,9 @@ func (t *transfer) applySteps(steps []fetchplan.Step) *changedError {
 		case fetchplan.Write, fetchplan.SaveAlongside:
 			err = t.write(step)
 		case fetchplan.Delete:
-			if !t.broken[folder] { // the old checkpoint stays until the new one is complete
+			if t.fromVolume {
+				err = t.discardLeftover(step)
+			} else if !t.broken[folder] { // the old checkpoint stays until the new one is complete
 				err = t.discard(step.Path)
 			}
 		case fetchplan.Displace:
@@ -78,6 +80,10 @@ func (t *transfer) applySteps(steps []fetchplan.Step) *changedError {
 			t.broken[folder] = true
 			err = fmt.Errorf("%s %s: %w", step.Action, files.Quoted(step.Path), err)
 			t.failed = cmp.Or(t.failed, t.cannotWrite(t.to.absolute(step.Path), err))
+		}
+		// In a volume, later steps rely on the path being free.
+		if vacates := step.Action == fetchplan.Delete || step.Action == fetchplan.Displace; err != nil && vacates && t.fromVolume {
+			return &changedError{step.Path}
 		}
 	}
 	return nil
@@ -100,7 +106,7 @@ func (t *transfer) write(step fetchplan.Step) error {
 	}
 	move := t.to.move
 	if step.Replaces == fetchplan.OwnVersion && t.hasOnlyGrown(r, step.To) {
-		move = t.to.extend
+		move, r.appended = t.to.extend, true
 	}
 	if err := t.verify(step.To, step.Replaces != fetchplan.New); err != nil {
 		return err
@@ -188,6 +194,30 @@ func (t *transfer) discard(name string) error {
 	return nil
 }
 
+// discardLeftover is discard for the copy of a volume. It returns a *changedError if the entry stays.
+func (t *transfer) discardLeftover(step fetchplan.Step) error {
+	name := step.Path
+	now, err := t.to.root.Lstat(name)
+	switch {
+	case err != nil: // it is already gone
+	case now.IsDir():
+		if t.to.root.Remove(name) != nil {
+			return &changedError{name}
+		}
+	case !unchanged(t.observed[name], now) || t.to.ignoresOthers(name):
+		return &changedError{name}
+	default:
+		if err := t.moveToBin(&t.report.Trash, trashDir, name); err != nil {
+			return err
+		}
+		if step.Reason == fetchplan.DeletedByJob {
+			t.report.Deleted = append(t.report.Deleted, name)
+		}
+	}
+	t.forget(name)
+	return nil
+}
+
 // displace moves a conflicting local entry to .rc/displaced.
 func (t *transfer) displace(name string) error {
 	if err := t.moveToBin(&t.report.DisplacedTo, displacedDir, name); err != nil {
@@ -198,9 +228,15 @@ func (t *transfer) displace(name string) error {
 	return nil
 }
 
-// forget deletes a removed entry from the mirror record, the plan input and the directory cache.
+// forget deletes a removed entry from the mirror record or the ledger, the plan input and the
+// directory cache.
 func (t *transfer) forget(name string) {
-	delete(t.record.Outputs, name)
+	if t.fromVolume {
+		// Otherwise, the user would seem to have deleted the file, and it would not be restored.
+		t.ledger.put(t.to.absolute(name), record{})
+	} else {
+		delete(t.record.Outputs, name)
+	}
 	delete(t.input.Local, name)
 	delete(t.to.dirs, name)
 }

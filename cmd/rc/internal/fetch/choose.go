@@ -30,6 +30,10 @@ type result struct {
 	earlier  string // a local file that may be an earlier version, or ""
 	unseen   string // the job whose version was replaced but not sent to this job, or ""
 
+	follows  bool   // it is large, and is downloaded only because it may be a log that has grown
+	extends  string // see fetchplan.Result.Extends
+	appended bool   // this fetch appended to the local file
+
 	unverified *unverifiedCopy // set if the result is downloaded only for a comparison
 }
 
@@ -45,7 +49,7 @@ func (r *result) planned() fetchplan.Result {
 	} else if r.Target != "" {
 		kind = fetchplan.Link
 	}
-	return fetchplan.Result{JobID: r.JobID, Name: r.name, Kind: kind, State: r.state, At: r.at, Contents: r.contents}
+	return fetchplan.Result{JobID: r.JobID, Name: r.name, Kind: kind, State: r.state, At: r.at, Contents: r.contents, Extends: r.extends}
 }
 
 // choose sets the state of each result, and returns the files and links to download.
@@ -138,6 +142,9 @@ func (t *transfer) locateCopy(r *result, accepts copyFilter) (state fetchplan.St
 	// With --mirror, a copy under an alternative name such as link.j-12 counts as present only for
 	// symlinks and special names, and never with --force.
 	mustBeInPlace := t.mirrors() && (r.planned().IsData() || t.Force)
+	if t.fromVolume && t.Force {
+		mustBeInPlace = r.Bytes <= smallFile || t.isNamed(r.name)
+	}
 	if at == r.name || (at != "" && !mustBeInPlace) {
 		return fetchplan.Present, at
 	}

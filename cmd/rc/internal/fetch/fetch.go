@@ -18,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/worktree"
@@ -39,7 +40,8 @@ type Options struct {
 	// job's --results paths or, without those, all results.
 	Paths []string
 	Saved bool // fetch the snapshot from the last rc save
-	// Force puts the results of a job with --mirror in place, and moves conflicting files to .rc/displaced.
+	// Force puts the results of a job with --mirror, and the files of output volumes, in place. It
+	// moves conflicting files to .rc/displaced.
 	Force bool
 	// Repeats is set if the caller fetches repeatedly until the job finishes. It suppresses
 	// warnings about queued array members.
@@ -78,6 +80,9 @@ type Fetcher struct {
 	advisor  mirror.Advisor
 	ledger   *ledger
 	complete map[string]bool // array members that were fetched after they finished
+
+	locateVolume  stored.VolumeLocator
+	forcesVolumes bool // Force, which may be cleared for the job's own results
 }
 
 // Run creates a Fetcher, fetches once, and closes it.
@@ -115,6 +120,10 @@ func New(ctx context.Context, cluster job.Cluster, id string, o Options) (f *Fet
 		f.cluster, f.advisor = cluster, cluster.AdvisorFor(ctx, f.job)
 		f.sources = f.sourcesOf(ctx, f.job)
 		f.oldHost = cluster.OldHostText(ctx, f.job)
+		f.locateVolume = cluster.VolumeLocator()
+		if v, found := firstOutputVolume(f.job); found {
+			_, _ = f.locateVolume(ctx, f.job, v) // saves a prepared fetch two requests; Run reports errors
+		}
 	}
 	return f, err
 }

@@ -18,13 +18,22 @@ import (
 
 // This file finds the job and the results for --force.
 
-// checkForce rejects --force where it does not apply.
+// checkForce rejects --force where it does not apply. It clears f.Force if the flag applies only to
+// output volumes.
 func (f *Fetcher) checkForce() error {
-	if len(f.Paths) > 0 || f.Repeats {
-		return &failure.Usage{Text: "--force cannot be combined with paths or --watch; run: rc fetch " + f.id + " --force"}
+	f.forcesVolumes = f.job.Volumes.HasOutputs() && !f.Saved
+	if !f.mirrors() && f.forcesVolumes {
+		f.Force = false
+		f.findOrigin()
 	}
-	if !f.mirrors() {
-		return &failure.Usage{Text: "--force requires a single job that was submitted with --mirror from this machine; omit the flag"}
+	s, err := f.selection()
+	switch {
+	case err != nil:
+		return err
+	case len(s.results) > 0 || f.Repeats:
+		return &failure.Usage{Text: "--force cannot be combined with --watch, or with paths outside output volumes; run: rc fetch " + f.id + " --force"}
+	case !f.mirrors() && !f.forcesVolumes:
+		return &failure.Usage{Text: "--force requires an output volume, or a single job that was submitted with --mirror from this machine; omit the flag"}
 	}
 	return nil
 }

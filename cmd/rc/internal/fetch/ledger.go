@@ -28,6 +28,10 @@ type record struct {
 	Original bool `json:"original,omitempty"`
 	// Uploaded is set if rc volume add has uploaded the file since the last fetch.
 	Uploaded upload `json:"uploaded,omitzero"`
+	// Source is set for a file from an output volume.
+	Source source `json:"source,omitzero"`
+	// Volume is set only under a contentsKey.
+	Volume contents `json:"volume,omitzero"`
 }
 
 // records maps the file names in one directory to their records. Names are quoted because JSON
@@ -93,6 +97,7 @@ func (l *ledger) save() {
 	for dir, added := range l.unsaved {
 		all := l.read(dir)
 		maps.Copy(all, added)
+		maps.DeleteFunc(all, func(_ string, r record) bool { return r == record{} })
 		if l.write(dir, all) {
 			delete(l.unsaved, dir)
 		}

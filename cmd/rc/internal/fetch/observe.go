@@ -73,7 +73,7 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	t.observed = map[string]fs.FileInfo{}
 	t.input = fetchplan.Input{
 		Job: fetchplan.Job{
-			Job: mirror.JobOf(t.job), Sources: t.sources, Mirror: t.mirrors(), Force: t.Force,
+			Job: mirror.JobOf(t.job), Sources: t.sources, Mirror: t.mirrors(), Volume: t.fromVolume, Force: t.Force,
 			Ended: t.ended, Lost: t.lost, ListsAll: t.listsAll, Scope: t.scope,
 			Incomplete: t.incomplete, RankGone: t.rankGone, Interrupted: t.failed != nil || ctx.Err() != nil,
 		},
@@ -150,7 +150,7 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 		// Jobs share a volume, so it may replace a version that was fetched from any earlier job.
 		sameJob := last.Submit == t.to.submit || t.fromVolume
 		t.input.Fetched[name] = fetchplan.Download{Contents: last.Contents, SameJob: sameJob, BeforeSubmit: last.At.Before(t.to.submitted)}
-		if t.Force {
+		if t.Force && !t.fromVolume {
 			t.input.Recipients[name] = t.record.RecipientsOf(name, entry.Contents)
 		}
 		// suppliesRules lists the project and wasSent may query the cluster, so skip them where

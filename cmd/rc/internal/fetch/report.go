@@ -35,7 +35,8 @@ type Report struct {
 	unseen    []*result          // see result.unseen
 	unrelated []string           // outputs of other jobs that --force left among the results
 
-	volumeNotes []string
+	volumeNotes     []string
+	deletedInVolume bool // Deleted includes files of a volume, which any job may have deleted
 }
 
 // refused summarizes the files that were skipped for the same reason; see refusal.
@@ -181,7 +182,7 @@ func (r *Report) Notes() (lines []string) {
 	}
 	if r.TrashBytes > largeTrash {
 		lines = append(lines, fmt.Sprintf("the trash holds %s of files that may exist nowhere else, and expire after seven days. Empty it now: rm -rf %s",
-			human.BytesText(r.TrashBytes), textfmt.ShellWord(r.relative(trashDir))))
+			human.BytesText(r.TrashBytes), textfmt.ShellWord(r.trashPath())))
 	}
 	if len(r.Displaced) > 0 {
 		lines = append(lines, fmt.Sprintf("moved %s to %s, which rc never deletes",
@@ -217,7 +218,19 @@ func (r *Report) Notes() (lines []string) {
 
 // DeletedNote returns the note about Deleted, which must not be empty.
 func (r *Report) DeletedNote() string {
-	return fmt.Sprintf("moved %s to %s (deleted by the job)", andMore(r.shown(r.Deleted[0]), len(r.Deleted)), files.Quoted(r.relative(trashDir)+"/"))
+	why := "deleted by the job"
+	if r.deletedInVolume {
+		why = "deleted on the host"
+	}
+	return fmt.Sprintf("moved %s to %s (%s)", andMore(r.shown(r.Deleted[0]), len(r.Deleted)), files.Quoted(r.trashPath()+"/"), why)
+}
+
+// trashPath returns the trash for display. It is outside r.Directory for the volumes of an array.
+func (r *Report) trashPath() string {
+	if r.Trash == "" {
+		return r.relative(trashDir)
+	}
+	return r.relative(path.Dir(r.Trash))
 }
 
 // include merges a volume's report into r. It converts the paths, because a volume's are relative
@@ -231,6 +244,12 @@ func (r *Report) include(volume *Report) {
 	moved := func(name string) string { return path.Join(filepath.ToSlash(prefix), name) }
 	for _, name := range volume.Written {
 		r.Written = append(r.Written, moved(name))
+	}
+	for _, name := range volume.Deleted {
+		r.Deleted, r.deletedInVolume = append(r.Deleted, moved(name)), true
+	}
+	for _, name := range volume.Displaced {
+		r.Displaced, r.DisplacedTo = append(r.Displaced, moved(name)), moved(volume.DisplacedTo)
 	}
 	for _, b := range volume.Beside {
 		r.Beside = append(r.Beside, failure.Beside{Path: moved(b.Path), As: moved(b.As)})

@@ -60,6 +60,7 @@ type transfer struct {
 	// Only for a volume:
 	finishedAt time.Time               // of the job's last rank or member; valid if ended
 	isNamed    func(local string) bool // the user requested this path, or a parent in the volume
+	sourceOf   func(*result) source    // for a result that has just been delivered
 
 	input    fetchplan.Input        // Results starts with t.results, in the same order
 	observed map[string]fs.FileInfo // file info for each entry in input.Local

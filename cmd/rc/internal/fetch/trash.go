@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/worktree"
 )
 
@@ -48,6 +49,13 @@ func (t *transfer) moveToBin(bin *string, parent, name string) (err error) {
 // newBin creates a bin with a unique name. Only the owner can access the bin, because its files may
 // come from a private directory.
 func newBin(root *os.Root, parent, jobID string) (string, error) {
+	// A project without --mirror may not have the record directory yet.
+	if err := makeRealDirectory(root, worktree.RecordDir, 0o777); err != nil {
+		return "", err
+	}
+	if err := mirror.MakeRecordDir(root); err != nil {
+		return "", err
+	}
 	if err := makeRealDirectory(root, parent, 0o777); err != nil {
 		return "", err
 	}
@@ -65,8 +73,10 @@ func newBin(root *os.Root, parent, jobID string) (string, error) {
 
 // expireTrash deletes the bins that are older than trashRetention. After an error, the next fetch tries again.
 func expireTrash(root *os.Root, now time.Time) {
-	if info, err := root.Lstat(trashDir); err != nil || !info.IsDir() {
-		return // a link could lead to the user's files
+	for _, dir := range []string{worktree.RecordDir, trashDir} {
+		if info, err := root.Lstat(dir); err != nil || !info.IsDir() {
+			return // a link could lead to the user's files
+		}
 	}
 	bins, _ := fs.ReadDir(root.FS(), trashDir)
 	for _, bin := range bins {

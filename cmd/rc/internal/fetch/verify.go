@@ -75,6 +75,9 @@ func (t *transfer) recordOf(r *result, info fs.FileInfo, identical bool) record 
 	if last := t.ledger.get(t.to.absolute(r.at)); identical && last.Contents == r.contents {
 		next.Original, next.At = last.Original, last.At
 	}
+	if t.fromVolume {
+		next.Source = t.sourceOf(r)
+	}
 	if info != nil {
 		next.Stamps = stampsOf(r, info)
 	}

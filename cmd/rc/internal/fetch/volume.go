@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
@@ -24,7 +25,7 @@ import (
 )
 
 // This file updates the local copies of output volumes. Each volume is a separate transfer that
-// follows the rules for --fetch without --mirror. It never touches the project's mirror.Record and
+// decides file by file, like --fetch without --mirror. It never touches the project's mirror.Record and
 // sends no receipt.
 
 const (
@@ -77,24 +78,27 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 	}
 	defer func() { _ = root.Close() }()
 	found := map[string]bool{}
+	var trash, displaced string // all volumes use the same bins
 	for _, v := range f.job.Volumes {
-		scope := s.scopeOf(v, ranks)
-		if len(scope.requests) == 0 {
+		scope, err := s.scopeOf(ctx, v, ranks, f.locateVolume)
+		if failed = cmp.Or(failed, err); err != nil || len(scope.requests) == 0 {
 			continue
 		}
-		// The copy that a move left behind would replace newer local files.
-		if f.cluster.VolumeMoved(f.job, v) {
-			moved := fmt.Sprintf("volume %q has moved since %s was submitted", v.Path, f.id)
+		// Files from a directory that the checkout no longer uses would replace newer local ones.
+		if f.cluster.VolumeMoved(f.job, scope.Volume) {
+			moved := fmt.Sprintf("%s used %s, which is no longer this project's volume %q", f.id, scope.Location(), v.Path)
 			if len(scope.named) == 0 {
-				report.Warnings = append(report.Warnings, moved+", so it is not fetched; fetch a newer job, or name a path to read the old copy")
+				report.Warnings = append(report.Warnings, moved+", so it is not fetched; fetch a newer job, or name a path to read that directory")
 				continue
 			}
-			report.Warnings = append(report.Warnings, moved+", so this fetch reads the old copy; for current files, fetch a newer job")
+			report.Warnings = append(report.Warnings, moved+", so the files may be outdated; for current files, fetch a newer job")
 		}
-		_, _, err := client.ResumeCopy(ctx, client.CopyOptions{}, func() (string, filecopy.Result, error) {
+		_, _, err = client.ResumeCopy(ctx, client.CopyOptions{}, func() (string, filecopy.Result, error) {
 			t := f.newVolumeTransfer(ctx, root, scope, report.Bytes)
 			t.ended, t.finishedAt = ended, lastFinish(ranks)
+			t.report.Trash, t.report.DisplacedTo = trash, displaced
 			err := t.run(ctx)
+			trash, displaced = t.report.Trash, t.report.DisplacedTo
 			maps.Copy(found, t.found)
 			report.include(t.report)
 			return "", filecopy.Result{}, err
@@ -114,13 +118,20 @@ type volumeTransfer struct {
 	*transfer
 	volume volumeScope
 	found  map[string]bool // the entries of selection.named that exist
+
+	listedAt time.Time         // when the listing began, on the local clock
+	inodes   map[string]uint64 // of the volume's directory, by host
+	complete bool              // every requested path was listed on every host
+
+	omitted    []*result // changed files that are not downloaded, because either version is large
+	unverified []string  // large copies that were fetched while the job could still write them
 }
 
 // newVolumeTransfer prepares the transfer of one volume. written is the number of bytes fetched so
 // far, which count against f.Limit.
 func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope volumeScope, written int64) *volumeTransfer {
 	plain := *f
-	plain.origin.Mirror, plain.Force = false, false
+	plain.origin.Mirror, plain.Force = false, f.forcesVolumes
 	if f.Limit > 0 {
 		plain.Limit = max(f.Limit-written, 1) // 0 would be unlimited
 	}
@@ -130,7 +141,9 @@ func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope vo
 	t.to = newDestination(ctx, root, f.ledger, f.mountPoints()...)
 	t.to.submit = f.submitID()
 	t.to.sent = func() *resultfs.Results { return nil }
-	return &volumeTransfer{transfer: t, volume: scope, found: map[string]bool{}}
+	v := &volumeTransfer{transfer: t, volume: scope, found: map[string]bool{}, listedAt: time.Now()}
+	t.sourceOf = v.newSource
+	return v
 }
 
 func (t *volumeTransfer) run(ctx context.Context) error {
@@ -140,6 +153,7 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 	v := files.OpenVolume(ctx, t.owner, t.volume.Volume, t.volume.requests, client.CopyOptions{Submitter: t.Submitter, Options: filecopy.Options{Note: t.note}})
 	defer v.Close()
 	silence.Stop()
+	t.inodes, t.complete = v.Inodes, v.Err == nil && v.Unread == 0 && !v.NotAdded
 	for _, f := range v.Files {
 		for _, name := range t.volume.namesFor(f.Path) {
 			t.found[name] = true
@@ -174,7 +188,10 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 
 // update brings the local copy up to date with a listing of the volume.
 func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error {
-	if obstacle := t.obstacle(); obstacle != "" && len(listed) > 0 {
+	if obstacle := t.obstacle(); obstacle != "" {
+		if len(listed) == 0 {
+			return nil
+		}
 		text := fmt.Sprintf("output volume %q is not fetched, because your %s is a link or a file; make it a directory. Copy the volume elsewhere: rc cp %s NEW_DIR",
 			t.volume.Path, t.report.shown(obstacle), job.CopyArgument(t.job, t.volume.Path))
 		if len(t.volume.named) > 0 {
@@ -184,12 +201,31 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		return nil
 	}
 	clear(t.ledger.known)
+	expireTrash(t.to.root, time.Now())
+	t.noteLocalDeletion()
 	t.selectChanged(listed)
-	if len(t.results) == 0 {
+	leftovers := t.findLeftovers(listed)
+	t.ledger.save() // another fetch must know which files are now backups
+	err := t.deliver(ctx, leftovers.candidates)
+	if err == nil {
+		t.noteKept(leftovers.gone)
+	}
+	t.noteLargeFiles()
+	t.rememberContents(listed)
+	t.ledger.save()
+	if t.report.Trash != "" {
+		t.report.TrashBytes = trashSize(t.to.root)
+	}
+	return err
+}
+
+// deliver downloads t.results, and applies them and the volume's deletions.
+func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Leftover) error {
+	if len(t.results)+len(leftovers) == 0 {
 		return nil
 	}
 	name := volumeMark
-	if slices.ContainsFunc(t.results, func(r *result) bool { return r.Bytes > smallFile }) {
+	if slices.ContainsFunc(t.results, func(r *result) bool { return r.Bytes > smallFile && !r.follows }) {
 		name = largeStage
 	}
 	var err error
@@ -203,11 +239,16 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	clear(t.ledger.known) // another fetch may have held the stage
 	t.fillStage(ctx, t.choose())
 	t.dropKnownVersions()
+	t.dropRewritten()
 	defer t.count()
 	if err := cmp.Or(context.Cause(ctx), t.prepareInput(ctx)); err != nil {
 		return err
 	}
+	if !t.input.Job.Interrupted { // the old files stay until the new ones have arrived
+		t.input.Leftovers = t.recheck(leftovers)
+	}
 	t.apply(t.makePlan())
+	slices.Sort(t.report.Deleted)
 	return t.failed
 }
 
@@ -225,9 +266,10 @@ func (t *volumeTransfer) obstacle() (found string) {
 
 // selectChanged sets the results to the files that need a download, and their directories.
 func (t *volumeTransfer) selectChanged(listed []files.File) {
-	summary := failure.FetchedVolume{Path: t.volume.Path}
-	needed := map[string]bool{}
-	var kept backups
+	needed, databases := map[string]bool{}, map[string]bool{}
+	for _, f := range listed {
+		databases[fetchplan.DatabaseOf(f.Path)] = true
+	}
 	for _, f := range slices.Backward(listed) { // contents before their directory
 		f.JobID = volumeMark
 		r := &result{File: f, name: f.Path}
@@ -236,49 +278,48 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 			continue
 		}
 		named := t.isNamed(r.name)
-		switch state, _ := t.locate(r); {
+		state, at := t.locate(r)
+		t.refreshSource(r, cmp.Or(at, r.earlier))
+		r.follows = state != fetchplan.Present && !named && t.mayBeGrowingLog(r)
+		switch {
 		case f.Mode.IsDir() && !needed[r.name]:
+		case state == fetchplan.Present && t.isPartOfDatabase(r, at, databases):
+			t.results = append(t.results, r) // the planner must know that it is current
 		case state == fetchplan.Present:
 			t.report.Unchanged++
+		case r.follows:
+			needed[path.Dir(r.name)] = true
+			t.results = append(t.results, r)
 		case !named && f.Bytes > smallFile && r.unverified != nil:
 			t.report.Unchanged++
 			if last := t.ledger.get(t.to.absolute(r.earlier)); t.isFinal(r) && last.Submit == t.to.submit {
-				kept.unverified = append(kept.unverified, r.name)
+				t.unverified = append(t.unverified, r.name)
 			}
 		case t.changedOnlyLocally(r) && !t.mayHaveChangedUnseen(r):
 			t.report.Unchanged++
 		case !named && (f.Bytes > smallFile || t.backupSize(r) > 0):
-			if f.Bytes > smallFile {
-				summary.Large++
-				summary.LargeBytes += f.Bytes
-			}
-			if r.earlier != "" {
-				summary.Outdated = append(summary.Outdated, r.name)
-			}
-			t.noteBackup(&kept, r)
+			t.omitted = append(t.omitted, r)
 		default:
 			needed[path.Dir(r.name)] = true
 			t.results = append(t.results, r)
 		}
 	}
 	slices.Reverse(t.results)
-	slices.Reverse(summary.Outdated)
-	slices.Reverse(kept.outdated)
-	slices.Reverse(kept.shrunk)
-	slices.Reverse(kept.unverified)
-	t.report.Volumes = []failure.FetchedVolume{summary}
-	t.report.volumeNotes = append(t.report.volumeNotes, t.backupNotes(kept)...)
-	if len(summary.Outdated) == 0 && summary.Large > 0 {
-		t.tell("left %s in volume %q; name a file to download it. List: rc files %s %s",
-			textfmt.Count(summary.Large, "large file"), t.volume.Path, t.id, textfmt.ShellWord(t.volume.Path))
-	}
+	slices.Reverse(t.unverified)
+}
+
+// isPartOfDatabase reports whether a result, whose local copy is at, is a journal or has one on
+// either side. databases contains the names for which the volume has a journal.
+func (t *volumeTransfer) isPartOfDatabase(r *result, at string, databases map[string]bool) bool {
+	wasFetched := func(journal string) bool { return t.ledger.get(t.to.absolute(journal)).Contents != "" }
+	return databases[r.name] || fetchplan.DatabaseOf(r.name) != "" || slices.ContainsFunc(fetchplan.Journals(at), wasFetched)
 }
 
 // changedOnlyLocally reports whether to skip a file that the user has edited or deleted, because
 // the volume still contains the version that rc last transferred. Only an explicit rc fetch
 // restores a deleted file.
 func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
-	if t.isNamed(r.name) || r.unverified != nil {
+	if t.isNamed(r.name) || r.unverified != nil || t.Force {
 		return false
 	}
 	edited, automatic := r.earlier != "", t.Limit > 0

@@ -2,13 +2,13 @@ package fetch
 
 import (
 	"fmt"
-	"time"
+	"slices"
+	"strings"
 
+	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/textfmt"
-	"rcd/internal/worktree"
 )
 
 // A volume keeps no history, so the local copy of a large file is a backup: it may be all that is
@@ -39,15 +39,60 @@ func (t *volumeTransfer) backupSize(r *result) int64 {
 	return info.Size()
 }
 
-// noteBackup adds the local copy of a file that is not downloaded, if any, to b.
+// noteBackup adds the local copy of a file that is not downloaded to b.
 func (t *volumeTransfer) noteBackup(b *backups, r *result) {
 	switch {
-	case r.earlier == "":
 	case r.Bytes <= smallFile, looksTruncated(t.backupSize(r), r.Bytes):
 		b.shrunk = append(b.shrunk, r)
 	default:
 		b.outdated = append(b.outdated, r.name)
 	}
+}
+
+// noteLargeFiles reports the files that were omitted because of their size.
+func (t *volumeTransfer) noteLargeFiles() {
+	slices.SortFunc(t.omitted, func(a, b *result) int { return strings.Compare(a.name, b.name) })
+	summary, kept := failure.FetchedVolume{Path: t.volume.Path}, backups{unverified: t.unverified}
+	var remote []*result
+	for _, r := range t.omitted {
+		if r.Bytes > smallFile {
+			summary.Large++
+			summary.LargeBytes += r.Bytes
+		}
+		if r.earlier != "" {
+			summary.Outdated = append(summary.Outdated, r.name)
+			t.noteBackup(&kept, r)
+		} else if isNew := t.markMentioned(r); isNew || t.Limit == 0 {
+			remote = append(remote, r)
+		}
+	}
+	t.report.Volumes = []failure.FetchedVolume{summary}
+	t.report.volumeNotes = append(t.report.volumeNotes, t.backupNotes(kept)...)
+	if len(remote) > 0 {
+		t.report.volumeNotes = append(t.report.volumeNotes, t.remoteNote(remote))
+	}
+}
+
+// markMentioned records that the user has been told about this version of a large file. It reports
+// whether that is news. A running job may still be writing the file, so nothing is recorded then.
+func (t *volumeTransfer) markMentioned(r *result) (isNew bool) {
+	key, version := "mentioned "+t.to.absolute(r.name), record{Stamps: versionOf(r.Bytes, r.Modified)}
+	isNew = t.ledger.get(key) != version
+	if isNew && t.ended {
+		t.ledger.put(key, version)
+	}
+	return isNew
+}
+
+// remoteNote returns the line about large files without a local copy. It names the newest one.
+func (t *volumeTransfer) remoteNote(remote []*result) string {
+	newest := slices.MaxFunc(remote, func(a, b *result) int { return a.Modified.Compare(b.Modified) })
+	what := textfmt.Count(len(remote), "large file")
+	if !t.Repeats { // --watch prints each distinct line, and the size keeps changing
+		what += " (" + human.BytesText(sizeOf(remote)) + ")"
+	}
+	return fmt.Sprintf("left %s on %s: %s. Download: rc fetch %s %s",
+		what, newest.Host, andMore(t.report.shown(newest.name), len(remote)), t.id, t.pathWord(newest.name))
 }
 
 // backupNotes returns a line for each kind of difference.
@@ -86,17 +131,9 @@ func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
 	if staged.Size() > smallFile && !looksTruncated(local.Size, staged.Size()) {
 		return nil
 	}
-	if err := makeRealDirectory(t.to.root, worktree.RecordDir, 0o777); err != nil {
-		return err
-	}
-	if err := mirror.MakeRecordDir(t.to.root); err != nil {
-		return err
-	}
-	expireTrash(t.to.root, time.Now())
 	if err := t.moveToBin(&t.report.Trash, trashDir, step.To); err != nil {
 		return err
 	}
-	t.report.TrashBytes = trashSize(t.to.root)
 	t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf("moved your %s to %s for seven days, because the volume's version is smaller",
 		t.report.shown(step.To), t.report.shown(t.report.Trash+"/"+step.To)))
 	return nil

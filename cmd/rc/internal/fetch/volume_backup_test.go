@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/files"
 	"rcd/filecopy"
 	"rcd/wire"
 )
@@ -65,7 +64,7 @@ func TestABackupThatArrivesDuringAnAutomaticFetchStays(t *testing.T) {
 	v := newOutputVolume(t)
 	v.set("", "out/best.pt")
 	v.meanwhile = func() {
-		other := &outputVolume{project: v.project, listed: map[string]files.File{}, texts: map[string]string{}}
+		other := outputVolumeOf(v.project)
 		other.set(checkpoint, "out/best.pt")
 		other.fetch("out/best.pt")
 	}

@@ -149,24 +149,39 @@ type volumeScope struct {
 	model.Volume
 	requests map[string]*files.VolumeRequest // by host
 	named    map[string][]string             // maps local paths to selection.named entries
+	left     []string                        // the hosts from which the volume was moved
 }
 
-func (s selection) scopeOf(v model.Volume, ranks []wire.Job) volumeScope {
+// firstOutputVolume returns an output volume of a job.
+func firstOutputVolume(j *wire.Job) (model.Volume, bool) {
+	at := slices.IndexFunc(j.Volumes, func(v model.Volume) bool { return v.Mode == model.VolumeOutputs })
+	if at < 0 {
+		return model.Volume{}, false
+	}
+	return j.Volumes[at], true
+}
+
+// scopeOf returns the parts of a volume that the ranks have used, at the volume's current location.
+func (s selection) scopeOf(ctx context.Context, v model.Volume, ranks []wire.Job, locate stored.VolumeLocator) (volumeScope, error) {
 	scope := volumeScope{Volume: v, requests: map[string]*files.VolumeRequest{}, named: map[string][]string{}}
 	scanned := files.Covers(s.scanned, v.Path)
 	if v.Mode != model.VolumeOutputs {
-		return scope
+		return scope, nil
 	}
 	if !scanned && !slices.ContainsFunc(s.named, v.Contains) {
-		return scope
+		return scope, nil
 	}
 	for i := range ranks {
 		rank := &ranks[i]
-		host, top := stored.Host(rank), stored.InVolume(rank, v, v.Path)
-		if scope.requests[host] == nil {
-			scope.requests[host] = &files.VolumeRequest{Rank: rank}
+		at, err := locate(ctx, rank, v)
+		if err != nil {
+			return scope, err
 		}
-		request := scope.requests[host]
+		scope.Hosts, scope.left = at.Hosts, at.Left
+		if scope.requests[at.Host] == nil {
+			scope.requests[at.Host] = &files.VolumeRequest{Rank: rank, DeviceID: at.DeviceID}
+		}
+		request, top := scope.requests[at.Host], stored.InVolume(rank, v, v.Path)
 		if scanned {
 			request.Scanned = append(request.Scanned, []byte(top))
 		}
@@ -185,11 +200,16 @@ func (s selection) scopeOf(v model.Volume, ranks []wire.Job) volumeScope {
 				inside = local
 			}
 			request.Named = append(request.Named, []byte(inside))
+			if inside != "." { // a database is incomplete without its journals
+				for _, journal := range fetchplan.Journals(inside) {
+					request.Named = append(request.Named, []byte(journal))
+				}
+			}
 			local := path.Join(v.Path, inside)
 			scope.named[local] = append(scope.named[local], name)
 		}
 	}
-	return scope
+	return scope, nil
 }
 
 // namesFor returns the entries of selection.named that cover a local path.

@@ -3,11 +3,93 @@ package fetch
 import (
 	"fmt"
 	"path"
+	"slices"
+	"strconv"
 	"time"
+
+	"rcd/cmd/rc/internal/fetchplan"
 )
 
 // This file records which volume each local copy came from, because a fetch may move a copy to the
 // trash only if that same volume has lost the file.
+
+// source is the origin of a local copy of a volume's file.
+type source struct {
+	// Dir, Host and Inode identify the volume's directory. Dir is "" if the file was not downloaded.
+	Dir   string `json:"dir,omitempty"`
+	Host  string `json:"host,omitempty"`
+	Inode uint64 `json:"inode,omitempty"`
+	// Name is the quoted project path of the volume's file, if the copy has an alternative name.
+	Name   string    `json:"name,omitempty"`
+	Listed time.Time `json:"listed,omitzero"` // when the download's listing began, on the local clock
+
+	// Named is set if the user has fetched this version or an earlier one by name.
+	Named bool `json:"named,omitempty"`
+	// Reported is set once the user has been told that the volume no longer has the file.
+	Reported bool `json:"reported,omitempty"`
+	// Appended is set if the last update only appended data, and Rewritten if a later version has
+	// turned out not to begin with this one.
+	Appended  bool `json:"appended,omitempty"`
+	Rewritten bool `json:"rewritten,omitempty"`
+}
+
+// newSource returns the source of a result that has just been written to r.at, or compared with it.
+func (t *volumeTransfer) newSource(r *result) source {
+	last := t.ledger.get(t.to.absolute(r.at))
+	s := source{Dir: t.volume.Dir, Host: r.Host, Inode: t.inodes[r.Host], Listed: t.listedAt}
+	if r.at != r.name {
+		s.Name = strconv.Quote(r.name)
+	}
+	replacesFile := !r.moved || t.input.Local[r.at].Kind != fetchplan.Absent
+	s.Named = t.isNamed(r.name) || (replacesFile && last.Source.Named)
+	if s.Appended = r.appended; r.contents == last.Contents {
+		s.Appended = last.Source.Appended
+	}
+	return s
+}
+
+// refreshSource updates the record of the existing local copy of a listed file, if there is one. It
+// runs before the download, so that a file that the user names is protected even if that fails.
+func (t *volumeTransfer) refreshSource(r *result, local string) {
+	if local == "" {
+		return
+	}
+	last := t.ledger.get(t.to.absolute(local))
+	next := last
+	next.Source.Named = last.Source.Named || t.isNamed(r.name)
+	next.Source.Reported = false
+	if last.Source.Dir == t.volume.Dir && slices.Contains(t.volume.left, last.Source.Host) {
+		next.Source.Host, next.Source.Inode = r.Host, t.inodes[r.Host] // the volume may move back
+	}
+	if next != last && last != (record{}) {
+		t.ledger.put(t.to.absolute(local), next)
+	}
+}
+
+// isListedOn reports whether a host's listing shows the directory from which a file was downloaded.
+// The hosts of a volume can have separate copies, and a directory can be replaced by another one.
+func (t *volumeTransfer) isListedOn(host string, s source) bool {
+	if s.Dir != t.volume.Dir {
+		return false
+	}
+	if slices.Contains(t.volume.left, s.Host) {
+		return true
+	}
+	mayBeShared := len(t.volume.Hosts) == 0
+	return t.inodes[host] == s.Inode && (host == s.Host || mayBeShared)
+}
+
+// wasClearedAfter reports whether KeepLocalCopies has covered a path in a volume since a given time.
+func (l *ledger) wasClearedAfter(dir, below string, since time.Time) bool {
+	for ; ; below = path.Dir(below) {
+		if at := l.get(clearedKey(dir, below)).At; !at.IsZero() && !at.Before(since) {
+			return true
+		}
+		if below == "." {
+			return false
+		}
+	}
+}
 
 // clearedKey returns the ledger key for the last time that the user cleared a path in a volume.
 func clearedKey(dir, below string) string { return "cleared " + path.Join(dir, below) }

@@ -2,9 +2,12 @@ package fetch
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +16,7 @@ import (
 
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
 	"rcd/model"
 	"rcd/wire"
@@ -29,6 +33,15 @@ type outputVolume struct {
 	running    bool
 	downloaded []string // by the last fetch
 	meanwhile  func()   // if set, runs during the download
+
+	volume     model.Volume
+	at         stored.VolumeLocation
+	inode      uint64
+	options    Options
+	incomplete bool  // part of the volume cannot be listed
+	failure    error // of the download
+
+	afterListing func() // may be nil
 }
 
 func newOutputVolume(t *testing.T) *outputVolume {
@@ -36,7 +49,35 @@ func newOutputVolume(t *testing.T) *outputVolume {
 	var err error
 	p.dir, err = filepath.EvalSymlinks(p.dir)
 	must(t, err)
-	return &outputVolume{project: p, listed: map[string]files.File{}, texts: map[string]string{}}
+	return outputVolumeOf(p)
+}
+
+func outputVolumeOf(p *project) *outputVolume {
+	return &outputVolume{
+		project: p, listed: map[string]files.File{}, texts: map[string]string{}, inode: 1, options: Options{Limit: AutomaticLimit},
+		volume: model.Volume{Path: "out", Dir: "rc-volumes/ann/yolo/out", Mode: model.VolumeOutputs},
+		at:     stored.VolumeLocation{Host: "box", Hosts: []string{"box"}},
+	}
+}
+
+// list returns what a host would list for a scope.
+func (v *outputVolume) list(scope volumeScope) []files.File {
+	var parts []string
+	for _, part := range slices.Concat(scope.requests[v.at.Host].Named, scope.requests[v.at.Host].Scanned) {
+		parts = append(parts, path.Join("out", string(part)))
+	}
+	all := map[string]files.File{}
+	for name, f := range v.listed {
+		if !files.Covers(parts, name) {
+			continue
+		}
+		f.Host = v.at.Host
+		all[name] = f
+		for dir := path.Dir(name); dir != "out"; dir = path.Dir(dir) {
+			all[dir] = files.File{Path: dir, Mode: fs.ModeDir | 0o755}
+		}
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b files.File) int { return strings.Compare(a.Path, b.Path) })
 }
 
 // set writes files in the volume. The text "large" is listed as a large file.
@@ -61,13 +102,28 @@ func (v *outputVolume) fetch(named ...string) *Report {
 	if v.job != nil {
 		j = *v.job
 	}
-	f := &Fetcher{Options: Options{Limit: AutomaticLimit, Here: v.dir}, id: j.ID, job: &j, origin: job.Place{Dir: v.dir, Mirror: true}, ledger: newLedger()}
-	scope := selection{named: named}.scopeOf(model.Volume{Path: "out", Mode: model.VolumeOutputs}, []wire.Job{j})
+	f := &Fetcher{Options: v.options, id: j.ID, job: &j, origin: job.Place{Dir: v.dir, Mirror: true}, ledger: newLedger()}
+	f.Here, f.forcesVolumes = v.dir, v.options.Force
+	s := selection{named: named}
+	if len(named) == 0 {
+		s.scanned = []string{"."}
+	}
+	locate := func(context.Context, *wire.Job, model.Volume) (stored.VolumeLocation, error) { return v.at, nil }
+	scope, err := s.scopeOf(v.t.Context(), v.volume, []wire.Job{j}, locate)
+	must(v.t, err)
 	t := f.newVolumeTransfer(v.t.Context(), root, scope, v.used)
+	t.inodes, t.complete = map[string]uint64{v.at.Host: v.inode}, !v.incomplete
+	listed := v.list(scope)
+	if v.afterListing != nil {
+		v.afterListing()
+	}
 	t.ended, t.finishedAt, v.downloaded = !v.running, time.Unix(v.clock, 0), nil
 	t.copy = func(_ context.Context, wanted []*result) {
 		if v.meanwhile != nil {
 			v.meanwhile()
+		}
+		if t.failed = v.failure; t.failed != nil {
+			return
 		}
 		for _, r := range wanted {
 			v.downloaded = append(v.downloaded, r.name)
@@ -76,7 +132,9 @@ func (v *outputVolume) fetch(named ...string) *Report {
 			must(v.t, root.Chtimes(staged, time.Time{}, r.Modified))
 		}
 	}
-	must(v.t, t.update(v.t.Context(), slices.Collect(maps.Values(v.listed))))
+	if err := t.update(v.t.Context(), listed); !errors.Is(err, v.failure) {
+		v.t.Fatalf("got the error %v, want %v", err, v.failure)
+	}
 	return t.report
 }
 
@@ -95,7 +153,6 @@ func TestAVolumeReplacesOnlyWhatRcTransferred(t *testing.T) {
 		v.fetch()
 	}
 	v.write("out/fetched", "own")
-	delete(v.listed, "out/uploaded")
 	if r := v.fetch(); len(r.Written) > 0 {
 		t.Errorf("unchanged files were fetched: %q", r.Written)
 	}
@@ -107,7 +164,7 @@ func TestLargeFilesStayInAVolumeUnlessNamed(t *testing.T) {
 	v.set("old", "out/best.pt")
 	v.fetch()
 	v.set("large", "out/best.pt", "out/last.pt")
-	if notes := v.fetch().Notes(); len(notes) != 1 || !strings.HasSuffix(notes[0], "rc fetch j-4 out/best.pt") {
+	if notes := v.fetch().Notes(); len(notes) != 2 || !strings.HasSuffix(notes[0], "rc fetch j-4 out/best.pt") {
 		t.Errorf("got %q, want a command for the outdated file", notes)
 	}
 	v.want("out/best.pt=old")
@@ -151,6 +208,7 @@ func TestADeletedCopyReturnsOnlyIfItChangesOrIsRequested(t *testing.T) {
 	v.fetch()
 	must(t, os.RemoveAll(filepath.Join(v.dir, "out")))
 	v.set("2", "out/changed")
+	v.fetch()
 	v.fetch("out/named")
 	v.want("out/changed=2 out/named=1")
 }

@@ -63,7 +63,7 @@ func PrepareUpload(ctx context.Context, dir string, tree filecopy.VolumeTree) (c
 		l := newLedger()
 		for name, u := range uploads {
 			r := l.get(name)
-			r.Uploaded = u
+			r.Uploaded, r.Source = u, source{Named: r.Source.Named}
 			l.put(name, r)
 		}
 		l.save()

@@ -14,6 +14,14 @@ var (
 	allJournals  = []string{"-wal", "-journal", "-shm"}
 )
 
+// Journals returns the names that a database's journals would have.
+func Journals(database string) (names []string) {
+	for _, suffix := range allJournals {
+		names = append(names, database+suffix)
+	}
+	return names
+}
+
 // DatabaseOf returns the database to which a journal belongs, or "" for other names.
 func DatabaseOf(name string) string {
 	for _, suffix := range allJournals {
@@ -27,7 +35,9 @@ func DatabaseOf(name string) string {
 // journalsOf returns the database's local journals that are not empty.
 func (p *planner) journalsOf(database string) (names []string) {
 	for _, suffix := range dataJournals {
-		if journal := p.local(database + suffix); journal.Kind == File && journal.Size > 0 {
+		journal := p.local(database + suffix)
+		mayBeJournal := p.Job.Volume && journal.Kind == Other // it changed, or could not be deleted
+		if mayBeJournal || (journal.Kind == File && journal.Size > 0) {
 			names = append(names, database+suffix)
 		}
 	}

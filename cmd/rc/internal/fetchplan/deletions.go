@@ -32,7 +32,7 @@ func (in Input) Gone() []string {
 
 // MayRemove reports whether the plan might remove generated files, in which case the caller must
 // set in.Untracked.
-func (in Input) MayRemove() bool { return in.Job.Force || len(in.Gone()) > 0 }
+func (in Input) MayRemove() bool { return !in.Job.Volume && (in.Job.Force || len(in.Gone()) > 0) }
 
 // planDeletions returns a Delete or Skip step for each path in Gone. planFolders later cancels the
 // deletions in diverted folders.

@@ -104,7 +104,7 @@ func (p *planner) mayOverwrite(r Result, at string) (Reason, bool) {
 	if local.SuppliesRules {
 		return Protected, false
 	}
-	if local.Backup && !r.Named {
+	if local.Backup && !r.Named && r.Extends != local.Contents {
 		return Backup, false
 	}
 	inPlace := at == r.Name

@@ -17,6 +17,9 @@ type Input struct {
 	// its contents, and a database must precede its journals.
 	Results []Result
 	Deleted []string
+	// Leftovers is set only for Job.Volume. A directory must follow its contents, and a database must
+	// precede its journals.
+	Leftovers []Leftover
 
 	// Local describes the local files. It can be incomplete: Make returns any paths that it still
 	// needs.
@@ -46,6 +49,7 @@ type Job struct {
 	mirror.Job
 	Sources []string // the job's --from values
 	Mirror  bool
+	Volume  bool // the results are the files of an output volume
 	Force   bool // move conflicting local files aside
 
 	Ended bool
@@ -123,6 +127,8 @@ type Result struct {
 	SafeIgnore bool
 	// Named is set for a volume's file that the user requested by its path or directory.
 	Named bool
+	// Extends is set for a log that has only grown. It is the local file's contents.
+	Extends string
 }
 
 // IsData reports whether the result is a regular file other than a .gitignore or a reserved file.
@@ -140,7 +146,7 @@ type Entry struct {
 	Login         bool // rc keeps its configuration or credentials at this path
 	Secret        bool // the name suggests credentials, as .env does
 	SuppliesRules bool // contains upload rules, like the target of a symlinked .rcignore
-	Backup        bool // a large file in a volume's local copy, which only a Named result replaces
+	Backup        bool // a large file in a volume's local copy, which only a Named result replaces; see also Extends
 }
 
 // Download is the version of a file that rc last wrote.

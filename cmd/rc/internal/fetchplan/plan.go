@@ -106,9 +106,12 @@ func Make(in Input) (plan Plan, unknown []string) {
 			p.placed[r.Name] = r.At
 		}
 	}
-	if in.Job.Mirror {
+	switch {
+	case in.Job.Volume:
+		p.planVolume()
+	case in.Job.Mirror:
 		p.planFolders()
-	} else {
+	default:
 		for i := range in.Results {
 			p.add("", p.planResult(i))
 		}
@@ -127,7 +130,7 @@ type planner struct {
 	written   map[string]bool   // the names of the requested results
 	placed    map[string]string // each result's destination, once decided
 	deleting  map[string]bool   // paths to delete unless their folder is diverted
-	displaced map[string]bool
+	displaced map[string]bool   // paths that earlier steps vacate
 }
 
 func (p *planner) add(folder string, s Step) {

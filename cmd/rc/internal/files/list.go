@@ -45,6 +45,8 @@ type List struct {
 	needsHosts bool          // Query.Deleted
 	job        *wire.Job     // nil for an array
 	volumes    model.Volumes // the job's volumes, or one array member's
+
+	locateVolume stored.VolumeLocator
 	// shared parallels Warnings, but omits job IDs from the text so that identical warnings from
 	// array members can be grouped.
 	shared []sharedWarning
@@ -121,9 +123,10 @@ func CleanPath(typed string) (string, error) {
 	return clean, nil
 }
 
-// Resolver finds a job by its ID.
+// Resolver finds a job by its ID, and its volumes.
 type Resolver interface {
 	ResolveJob(ctx context.Context, id string) (*wire.JobView, error)
+	VolumeLocator() stored.VolumeLocator
 }
 
 // Query selects among the results of a job.
@@ -139,10 +142,13 @@ type Query struct {
 	// AwaitsQueued suppresses the warning about unstarted members until the array has finished.
 	AwaitsQueued bool
 	Deleted      bool // fill List.Deleted, even if that requires contacting the hosts
+	// LocateVolume is required if Path can be in a volume. Of sets it.
+	LocateVolume stored.VolumeLocator
 }
 
 // Of lists the results for a user-supplied job ID or array ID.
 func Of(ctx context.Context, c *client.Client, jobs Resolver, id string, q Query) (*List, error) {
+	q.LocateVolume = jobs.VolumeLocator()
 	if describe.IsArrayID(id) {
 		return OfArray(ctx, c, id, q)
 	}
@@ -189,7 +195,7 @@ func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
-	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job, needsHosts: q.Deleted, volumes: job.Volumes}
+	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job, needsHosts: q.Deleted, volumes: job.Volumes, locateVolume: q.LocateVolume}
 	add := l.addJob
 	_, inVolume := job.Volumes.At(q.Path)
 	switch {

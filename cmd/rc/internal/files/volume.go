@@ -23,7 +23,8 @@ import (
 
 // VolumeRequest selects parts of a volume on one host.
 type VolumeRequest struct {
-	Rank *wire.Job // any job that used the volume there; the copy runs under its account
+	Rank     *wire.Job // any job that used the volume; the copy runs under its account
+	DeviceID string    // see stored.VolumeLocation
 	filecopy.VolumeParts
 }
 
@@ -37,6 +38,8 @@ type Volume struct {
 	NotAdded bool  // see filecopy.Offer.NotAdded
 	Unread   int   // files and directories that could not be listed
 	Err      error // set if a host could not be listed
+	// Inodes has the inode number of the volume's directory on each host that was listed.
+	Inodes map[string]uint64
 
 	open map[string]volumeCopy // by host
 }
@@ -49,12 +52,14 @@ type volumeCopy struct {
 // OpenVolume lists a volume on each host in requests, which is keyed by host name. The caller must
 // close the result.
 func OpenVolume(ctx context.Context, c *client.Client, volume model.Volume, requests map[string]*VolumeRequest, o client.CopyOptions) *Volume {
-	v := &Volume{Volume: volume, open: map[string]volumeCopy{}}
+	v := &Volume{Volume: volume, Inodes: map[string]uint64{}, open: map[string]volumeCopy{}}
 	var all List
 	o.Options.Silence = client.DefaultCopySilence
 	for _, host := range slices.Sorted(maps.Keys(requests)) {
 		request := requests[host]
-		o.JobID = request.Rank.ID
+		if o.JobID, o.DeviceID = request.Rank.ID, request.DeviceID; o.DeviceID != "" {
+			o.JobID = ""
+		}
 		_, _, err := client.ResumeCopy(ctx, o, func() (string, filecopy.Result, error) {
 			return "", filecopy.Result{}, v.connect(ctx, c, host, request.VolumeParts, o)
 		})
@@ -67,6 +72,7 @@ func OpenVolume(ctx context.Context, c *client.Client, volume model.Volume, requ
 		offer := v.open[host].offer
 		v.NotAdded = v.NotAdded || offer.NotAdded()
 		v.Unread += offer.Unread()
+		v.Inodes[host] = offer.Inode()
 		for f := range offer.Files() {
 			if f.Modified.IsZero() {
 				f.Modified = request.Rank.SubmittedAt
@@ -155,7 +161,11 @@ func (l *List) addVolume(ctx context.Context, c *client.Client, view *wire.JobVi
 	inside := stored.InVolume(l.job, volume, l.path)
 	requests := map[string]*VolumeRequest{}
 	for _, rank := range stored.Ranks(view) {
-		requests[stored.Host(&rank)] = &VolumeRequest{&rank, filecopy.VolumeParts{Named: [][]byte{[]byte(inside)}}}
+		at, err := l.locateVolume(ctx, &rank, volume)
+		if err != nil {
+			return err
+		}
+		requests[at.Host] = &VolumeRequest{&rank, at.DeviceID, filecopy.VolumeParts{Named: [][]byte{[]byte(inside)}}}
 	}
 	v := OpenVolume(ctx, c, volume, requests, client.CopyOptions{})
 	defer v.Close()

@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
 )
 
@@ -22,6 +23,7 @@ const largeRelay = 750e6
 func (c Cluster) Relaying(run CopyFunc, to Remote) CopyFunc {
 	var hint sync.Once
 	return func(ctx context.Context, o client.CopyOptions) (_ string, _ filecopy.Result, err error) {
+		to := to
 		o.Relay = func(ctx context.Context, push func(io.ReadWriteCloser) error) error {
 			opened, err := c.Client.OpenCopy(ctx, client.CopyOptions{DeviceID: to.Device, JobID: to.Job, Submitter: o.Submitter, Note: o.Note})
 			if err != nil {
@@ -34,9 +36,10 @@ func (c Cluster) Relaying(run CopyFunc, to Remote) CopyFunc {
 			return nil
 		}
 		if to.Job != "" {
-			if o.To, err = c.destinationInJob(ctx, to.Job, o); err != nil {
+			if to, err = c.destinationInJob(ctx, to.Job, o); err != nil {
 				return "", filecopy.Result{}, err
 			}
+			o.To = to.Path
 		}
 		report := o.Progress
 		o.Progress = func(p filecopy.Progress) {
@@ -51,24 +54,29 @@ func (c Cluster) Relaying(run CopyFunc, to Remote) CopyFunc {
 	}
 }
 
-// destinationInJob checks the destination of a copy to a job, and returns its path on the host.
-func (c Cluster) destinationInJob(ctx context.Context, id string, o client.CopyOptions) (string, error) {
+// destinationInJob checks the destination of a copy to a job, and returns its path on the host. The
+// result names a device instead of the job if the path is in a volume that has moved.
+func (c Cluster) destinationInJob(ctx context.Context, id string, o client.CopyOptions) (Remote, error) {
 	if describe.IsArrayID(id) {
-		return "", &failure.Usage{Text: fmt.Sprintf("files cannot be copied to array %s; name one of its jobs, or submit it with --sync", id), Verb: "cp"}
+		return Remote{}, &failure.Usage{Text: fmt.Sprintf("files cannot be copied to array %s; name one of its jobs, or submit it with --sync", id), Verb: "cp"}
 	}
 	if IsSyncPath(o.To) {
-		return "", &failure.Usage{Text: fmt.Sprintf("%s:%s cannot be changed; for a file with this name, write %[1]s:./%[2]s", id, SyncPath), Verb: "cp"}
+		return Remote{}, &failure.Usage{Text: fmt.Sprintf("%s:%s cannot be changed; for a file with this name, write %[1]s:./%[2]s", id, SyncPath), Verb: "cp"}
 	}
 	job, err := c.Client.Job(ctx, id)
 	if err != nil {
-		return "", err
+		return Remote{}, err
 	}
-	if v, found := job.Volumes.At(projectPath(job, o.To)); found {
-		if err := c.checkVolumeExists(ctx, job, v, o.Submitter); err != nil {
-			return "", err
-		}
-	} else if err := c.checkNoLinkToVolume(ctx, job, o); err != nil {
-		return "", err
+	at := stored.VolumeLocation{Host: stored.Host(job)}
+	if v, found := job.Volumes.At(projectPath(job, o.To)); !found {
+		err = c.checkNoLinkToVolume(ctx, job, o)
+	} else if at, err = c.VolumeLocator()(ctx, job, v); err == nil {
+		err = c.checkVolumeExists(ctx, job, v, at, o.Submitter)
 	}
-	return redirectUpload(job, o)
+	if err != nil {
+		return Remote{}, err
+	}
+	target := copyAt(at, client.CopyOptions{JobID: id})
+	name, err := redirectUpload(job, at.Host, o)
+	return Remote{Job: target.JobID, Device: target.DeviceID, Path: name}, err
 }

@@ -105,13 +105,13 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 }
 
 // redirectUpload returns the destination of a copy to a job. It refuses a copy that would change a
-// read-only volume, or write underneath a mount.
-func redirectUpload(job *wire.Job, o client.CopyOptions) (string, error) {
+// read-only volume, or write underneath a mount. host is where the destination is.
+func redirectUpload(job *wire.Job, host string, o client.CopyOptions) (string, error) {
 	name := projectPath(job, o.To)
 	if v, found := job.Volumes.At(name); found {
 		if v.Mode == model.VolumeReadOnly {
 			return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q is read-only in job %s. Write to its host instead: rc cp %s %s",
-				v.Path, job.ID, sourceWords(o, sourcesOf(o)...), textfmt.ShellWord(stored.Host(job)+":"+redirected(job, o.To)))}
+				v.Path, job.ID, sourceWords(o, sourcesOf(o)...), textfmt.ShellWord(host+":"+redirected(job, o.To)))}
 		}
 		return redirected(job, o.To), nil
 	}
@@ -130,19 +130,19 @@ func redirectUpload(job *wire.Job, o client.CopyOptions) (string, error) {
 	return o.To, nil
 }
 
-// checkVolumeExists returns an error if a volume does not exist on the job's host. Otherwise, the
+// checkVolumeExists returns an error if a volume does not exist on its host. Otherwise, the
 // upload would create the directory, and jobs would treat it as a complete volume.
-func (c Cluster) checkVolumeExists(ctx context.Context, job *wire.Job, v model.Volume, submitter string) error {
-	_, err := c.listOnHost(ctx, job, v.Dir, filecopy.VolumeParts{}, submitter)
+func (c Cluster) checkVolumeExists(ctx context.Context, job *wire.Job, v model.Volume, at stored.VolumeLocation, submitter string) error {
+	_, err := c.listOnHost(ctx, copyAt(at, client.CopyOptions{JobID: job.ID, Submitter: submitter}), v.Dir, filecopy.VolumeParts{})
 	if errors.Is(err, filecopy.ErrNotFound) {
-		return failure.NotFound(fmt.Sprintf("volume %q does not exist on %s; create it with rc volume add first", v.Path, stored.Host(job)))
+		return failure.NotFound(fmt.Sprintf("volume %q does not exist on %s; create it with rc volume add first", v.Path, at.Host))
 	}
 	return err
 }
 
-// listOnHost lists parts of a directory on a job's host, with their parents.
-func (c Cluster) listOnHost(ctx context.Context, job *wire.Job, dir string, parts filecopy.VolumeParts, submitter string) ([]filecopy.OfferedFile, error) {
-	opened, err := c.Client.OpenCopy(ctx, client.CopyOptions{JobID: job.ID, Submitter: submitter})
+// listOnHost lists parts of a directory on the host of a copy, with their parents.
+func (c Cluster) listOnHost(ctx context.Context, o client.CopyOptions, dir string, parts filecopy.VolumeParts) ([]filecopy.OfferedFile, error) {
+	opened, err := c.Client.OpenCopy(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (c Cluster) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o clien
 	name := projectPath(job, o.To)
 	for n := 0; n < maxLinks && name != "." && filepath.IsLocal(name); n++ {
 		// Request a child that cannot exist, to list the path's components without its contents.
-		parents, err := c.listOnHost(ctx, job, job.Directory, filecopy.VolumeParts{Named: [][]byte{[]byte(name + "/\x00")}}, o.Submitter)
+		parents, err := c.listOnHost(ctx, client.CopyOptions{JobID: job.ID, Submitter: o.Submitter}, job.Directory, filecopy.VolumeParts{Named: [][]byte{[]byte(name + "/\x00")}})
 		if errors.Is(err, filecopy.ErrNotFound) {
 			return nil // the copy itself reports this error
 		}

@@ -34,7 +34,7 @@ func TestAnUploadNeverLandsUnderneathAVolume(t *testing.T) {
 		{"src", "tree/out", "..", "rc cp tree/out/ j-3:../out"},
 	} {
 		job.Cwd = c.cwd
-		got, err := redirectUpload(job, client.CopyOptions{Push: true, From: c.from, To: c.to})
+		got, err := redirectUpload(job, "box", client.CopyOptions{Push: true, From: c.from, To: c.to})
 		if err != nil {
 			_, got, _ = strings.Cut(err.Error(), ": ")
 		}

@@ -49,12 +49,15 @@ type fetcher struct {
 	hosts func() ([]wire.Host, error)
 	away  sync.Map // maps an unavailable host's name to its error
 	saved bool     // read the last rc save snapshot instead of the hosts
+
+	locateVolume stored.VolumeLocator
 }
 
 // newFetcher returns a fetcher for a submitter. The caller must close the fetcher's owner client.
 func (c Cluster) newFetcher(ctx context.Context, submitter string) (*fetcher, error) {
 	owner, err := c.Config.NewClient(client.Options{Submitter: submitter})
-	return &fetcher{Cluster: c, owner: owner, hosts: sync.OnceValues(func() ([]wire.Host, error) { return c.Client.Hosts(ctx) })}, err
+	hosts := sync.OnceValues(func() ([]wire.Host, error) { return c.Client.Hosts(ctx) })
+	return &fetcher{Cluster: c, owner: owner, hosts: hosts, locateVolume: c.VolumeLocator()}, err
 }
 
 // fetch downloads from all ranks of a job. fromStored receives notes about omitted volumes, and
@@ -275,6 +278,13 @@ func (f *fetcher) openRank(ctx context.Context, rank *wire.Job, o client.CopyOpt
 // zero means no limit.
 func (f *fetcher) openHost(ctx context.Context, rank *wire.Job, o client.CopyOptions, patience time.Duration) side {
 	host := stored.Host(rank)
+	if v, found := rank.Volumes.At(projectPath(rank, o.From)); found {
+		at, err := f.locateVolume(ctx, rank, v)
+		if err != nil {
+			return side{err: err}
+		}
+		host, o = at.Host, copyAt(at, o)
+	}
 	if err, known := f.away.Load(host); known && patience > 0 {
 		return side{err: err.(error)}
 	}

@@ -33,10 +33,11 @@ func IsSyncPath(path string) bool {
 func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	switch {
 	case o.Push && o.JobID != "":
-		var err error
-		if o.To, err = c.destinationInJob(ctx, o.JobID, o); err != nil {
+		to, err := c.destinationInJob(ctx, o.JobID, o)
+		if err != nil {
 			return "", filecopy.Result{}, err
 		}
+		o.JobID, o.DeviceID, o.To = to.Job, to.Device, to.Path
 		return c.Client.Copy(ctx, o)
 	case o.JobID == "":
 		return c.Client.Copy(ctx, o)

@@ -102,6 +102,9 @@ func (c Cluster) firstWith(ctx context.Context, array string, result wire.ArrayS
 // syncHint returns the hint for a job, or for its array if that is not nil.
 func (c Cluster) syncHint(ctx context.Context, j *wire.Job, array *wire.Array) string {
 	if !FailedWithoutFiles(j) {
+		if hint := c.mountHint(ctx, j, array); hint != "" {
+			return hint
+		}
 		if hint := c.ignoredHint(ctx, j); hint != "" {
 			return hint
 		}

@@ -1,6 +1,7 @@
 package stored
 
 import (
+	"context"
 	"path"
 	"strings"
 
@@ -10,6 +11,20 @@ import (
 
 // NotSavedText refuses --saved for a path in a volume.
 const NotSavedText = "rc save does not cover volumes; omit --saved to read the volume's current contents"
+
+// VolumeLocation is where a copy finds one of a job's volumes now.
+type VolumeLocation struct {
+	Host string
+	// DeviceID is a device of Host if the volume has left the job's host. The copy must then name
+	// that device instead of the job.
+	DeviceID string
+	Hosts    []string // all current hosts, as in model.Volume
+	Left     []string // the hosts from which the volume was moved
+}
+
+// VolumeLocator returns the current location of a volume that a rank has used. It is safe for
+// concurrent use.
+type VolumeLocator func(ctx context.Context, rank *wire.Job, v model.Volume) (VolumeLocation, error)
 
 // InVolume converts a clean path that a job sees in one of its volumes into a path from the
 // volume's top. For an array member, out/best.pt becomes a-12/j-13/best.pt.

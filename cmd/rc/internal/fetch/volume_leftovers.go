@@ -1,0 +1,200 @@
+package fetch
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/files"
+)
+
+// This file finds the local copies of files that a volume no longer has. It reads no contents:
+// package fetchplan decides which of them go to the trash.
+
+// leftovers is the result of a search.
+type leftovers struct {
+	candidates []fetchplan.Leftover // in the order of fetchplan.Input.Leftovers
+	gone       []string             // all transferred files that the volume has lost, including backups
+}
+
+// leftoverSearch walks the parts of the local directory that correspond to a listing.
+type leftoverSearch struct {
+	*volumeTransfer
+	leftovers
+	listed    map[string]fs.FileMode
+	spellings map[string][]string // the listed paths by fetchplan.Spelling; built on demand
+	covered   map[string][]string // the hosts that have listed a path with its contents
+	above     map[string]bool     // the parents of those paths
+}
+
+// findLeftovers compares the local directory with a listing. It finds nothing if the listing is
+// incomplete.
+func (t *volumeTransfer) findLeftovers(listed []files.File) leftovers {
+	if !t.complete {
+		return leftovers{}
+	}
+	s := &leftoverSearch{volumeTransfer: t, listed: map[string]fs.FileMode{}, covered: map[string][]string{}, above: map[string]bool{}}
+	for _, f := range listed {
+		s.listed[f.Path] = f.Mode
+	}
+	for host, request := range t.volume.requests {
+		for _, part := range slices.Concat(request.Scanned, request.Named) {
+			name := path.Join(t.volume.Path, string(part))
+			// Asking for a file that has disappeared must not remove the last copy.
+			if _, exists := s.listed[name]; !exists && name != t.volume.Path && t.volume.named[name] != nil {
+				continue
+			}
+			s.covered[name] = append(s.covered[name], host)
+			for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+				s.above[dir] = true
+			}
+		}
+	}
+	s.walk(t.volume.Path)
+	return s.leftovers
+}
+
+// hostsCovering returns the hosts whose listing would include a path.
+func (s *leftoverSearch) hostsCovering(name string) (hosts []string) {
+	for ; name != "."; name = path.Dir(name) {
+		hosts = append(hosts, s.covered[name]...)
+	}
+	return hosts
+}
+
+// walk searches a real directory, and reports whether it found a large file in a directory that the
+// volume has lost.
+func (s *leftoverSearch) walk(dir string) (hasLarge bool) {
+	isCovered := len(s.hostsCovering(dir)) > 0
+	if !isCovered && !s.above[dir] {
+		return false
+	}
+	isGone := isCovered && dir != s.volume.Path && !s.listed[dir].IsDir()
+	entries, _ := os.ReadDir(s.to.absolute(dir)) // unreadable files stay
+	// A .gitignore can go only after the files that it may ignore.
+	if at := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() == gitignore }); at >= 0 {
+		entries = slices.Concat(entries[:at], entries[at+1:], entries[at:at+1])
+	}
+	before := len(s.candidates)
+	for _, e := range entries {
+		name := path.Join(dir, e.Name())
+		if e.IsDir() {
+			hasLarge = s.walk(name) || hasLarge
+			continue
+		}
+		s.visit(name, e)
+		hasLarge = hasLarge || (isGone && isLarge(e))
+	}
+	switch {
+	case !isGone:
+		return false
+	case hasLarge:
+		// This is probably a checkpoint that the user downloaded, whose weights need the small files.
+		s.candidates = s.candidates[:before]
+	case len(s.candidates) > before:
+		s.candidates = append(s.candidates, fetchplan.Leftover{Path: dir, Gone: true, Entries: len(entries)})
+	}
+	return hasLarge
+}
+
+func isLarge(e fs.DirEntry) bool {
+	info, err := e.Info()
+	return err != nil || info.Size() > smallFile
+}
+
+// visit checks a local file or link.
+func (s *leftoverSearch) visit(local string, e fs.DirEntry) {
+	if s.hasFile(local) {
+		return
+	}
+	last := s.ledger.get(s.to.absolute(local))
+	l := fetchplan.Leftover{Path: local, Source: local}
+	if name, err := strconv.Unquote(last.Source.Name); err == nil {
+		l.Source = name
+	}
+	hosts := s.hostsCovering(l.Source)
+	downloaded := slices.ContainsFunc(hosts, func(host string) bool { return s.isListedOn(host, last.Source) })
+	uploaded := len(hosts) > 0 && last.Uploaded != (upload{})
+	if !downloaded && !uploaded {
+		return
+	}
+	if s.ledger.wasClearedAfter(s.volume.Dir, strings.TrimPrefix(l.Source, s.volume.Path+"/"), last.Source.Listed) {
+		if downloaded { // make that permanent, because the ledger's entries expire separately
+			last.Source = source{Named: last.Source.Named}
+			s.ledger.put(s.to.absolute(local), last)
+		}
+		return
+	}
+	if l.Gone = !s.hasFile(l.Source); l.Gone {
+		if last.At.After(s.listedAt) || s.isOtherSpelling(local) { // a concurrent fetch has a newer listing
+			return
+		}
+		s.gone = append(s.gone, local)
+	}
+	// The planner also rejects backups, but only after it has read them.
+	isBackup := isLarge(e) || (last.Source.Named && fetchplan.DatabaseOf(local) == "")
+	if downloaded && !last.Original && !isBackup {
+		s.candidates = append(s.candidates, l)
+	}
+}
+
+func (s *leftoverSearch) hasFile(name string) bool {
+	mode, found := s.listed[name]
+	return found && !mode.IsDir()
+}
+
+// isOtherSpelling reports whether the local file system equates a file's name with a listed one.
+func (s *leftoverSearch) isOtherSpelling(local string) bool {
+	if s.spellings == nil {
+		s.spellings = map[string][]string{}
+		for name, mode := range s.listed {
+			if spelling := fetchplan.Spelling(name); !mode.IsDir() {
+				s.spellings[spelling] = append(s.spellings[spelling], name)
+			}
+		}
+	}
+	return slices.ContainsFunc(s.spellings[fetchplan.Spelling(local)], func(name string) bool {
+		mine, _ := s.to.root.Lstat(local)
+		other, _ := s.to.root.Lstat(name)
+		return os.SameFile(mine, other)
+	})
+}
+
+// recheck applies what other fetches have recorded since the search, which can be long ago.
+func (t *volumeTransfer) recheck(candidates []fetchplan.Leftover) (valid []fetchplan.Leftover) {
+	clear(t.ledger.known)
+	for _, l := range candidates {
+		last := t.ledger.get(t.to.absolute(l.Path))
+		l.Named = last.Source.Named
+		if isDir := l.Source == ""; isDir || !last.At.After(t.listedAt) {
+			valid = append(valid, l)
+		}
+	}
+	return valid
+}
+
+// noteKept tells the user about the files that the volume has lost, but that stay in the local
+// directory among newer ones. Automatic fetches mention each file once.
+func (t *volumeTransfer) noteKept(gone []string) {
+	var kept []string
+	for _, name := range gone {
+		last := t.ledger.get(t.to.absolute(name))
+		if last == (record{}) || (last.Source.Reported && t.Limit > 0) { // trashed files have no record
+			continue
+		}
+		kept = append(kept, name)
+		if !last.Source.Reported && t.ended {
+			last.Source.Reported = true
+			t.ledger.put(t.to.absolute(name), last)
+		}
+	}
+	if len(kept) > 0 {
+		t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf("kept your %s, which volume %q no longer has; this may be the only copy",
+			andMore(t.report.shown(kept[0]), len(kept)), t.volume.Path))
+	}
+}

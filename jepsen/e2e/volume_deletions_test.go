@@ -1,0 +1,28 @@
+package e2e
+
+import "testing"
+
+func TestTheLocalCopyOfAnOutputVolumeMatchesTheVolume(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "true", "far")
+	c.awaitAccounts("per-user")
+	u := c.inProject("ann")
+	u.must("rc volume add out --on box --outputs; rc volume add data --ro")
+
+	download := u.says(0, `rc run sh -c 'cd out; mkdir ck; echo 7 >ck/tag; touch p1 p2 p3; truncate -s 11M model.pt'`,
+		`left 1 large file \(.*\) on box: out/model.pt. Download: (.*)`)
+	u.must(download + "; rc fetch last out/p3")
+	u.says(0, `rc run sh -c 'rm out/p? out/model.pt; echo job >out/p4'`, `(?s)moved out/p1 and 1 more to .rc/trash/.*kept your out/model.pt and 1 more`)
+	u.wants("echo out/*; cd .rc/trash/*; echo out/*", "out/ck out/model.pt out/p3 out/p4\nout/p1 out/p2")
+	u.says(0, "echo own >out/p4; rc run --no-mirror --sync . --fetch sh -c 'echo new >out/p4'", "kept your out/p4")
+	u.wants("rc fetch last --force; cat out/p4* .rc/displaced/*/out/p4", "new\nown")
+
+	// Each hint prints a command that cures the failure.
+	u.must(u.says(1, "rc run --each c=ck cat out/{c}/tag", `Run again: (.*)`))
+	u.must("rc run --each n=1 touch out/f; rc run --each n=1 true; ls out/a-*/j-*/f out/p4")
+	u.says(1, "rc run touch data/cache", `Make it writable: (rc volume add data --rw)`)
+
+	clearOut := u.says(0, "rm -r out; rc run test -e out/p4", `you deleted the local files in out/, .* had 3 files .*: (.*)`)
+	u.wants("rc run true 2>&1 | grep -c 'you deleted' || true; rc fetch", "0")
+	u.wants(clearOut+" --yes >&2; rc run touch out/p5; cat out/p4 out/p5 out/ck/tag", "new\n7")
+}
