@@ -42,6 +42,8 @@ type Options struct {
 	// Relay, if not nil, makes the destination of a Pull a path on another host. Nothing is stored on this
 	// machine. Guard, NoClobber and ConfineLinks do not apply.
 	Relay Relay
+	// Source, if not nil, makes SeedVolume record a manifest, so that SyncVolume knows the uploaded files.
+	Source *VolumeSource
 	// Silence is the maximum time without progress, or zero for no limit.
 	Silence time.Duration
 	// Progress and Note, if not nil, receive the progress and messages for the user. Calls can be

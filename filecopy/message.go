@@ -12,7 +12,7 @@ import (
 const version = 1
 
 // revision counts the additions to the protocol that the other side may have to know about.
-const revision = 4
+const revision = 5
 
 // kind is the type of a message.
 type kind byte
@@ -126,6 +126,9 @@ type entry struct {
 	HostPath []byte `cbor:"12,keyasint,omitempty"`
 	// Whole, in the first entry, keeps a new directory from appearing if any file is unreadable.
 	Whole bool `cbor:"13,keyasint,omitempty"`
+	// Source, in the first entry, and Changed are for a volume's manifest. See VolumeSource.
+	Source  string `cbor:"30,keyasint,omitempty"`
+	Changed int64  `cbor:"31,keyasint,omitempty"`
 
 	origin *origin // only in the sender
 }
@@ -182,6 +185,8 @@ type done struct {
 	// destination, minus the listed size of all.
 	Absent int   `cbor:"6,keyasint,omitempty"`
 	Growth int64 `cbor:"7,keyasint,omitempty"`
+
+	Plan *SyncPlan `cbor:"30,keyasint,omitempty"` // for volumeSync
 }
 
 // code is the cause of a failure.

@@ -39,6 +39,7 @@ type receiver struct {
 	onHost  bool        // it serves a Push
 	durable bool        // it flushes the files before it reports success
 	volume  *hostVolume // the volume that it seeds, or nil
+	sync    *hostSync   // or nil
 	cache   *cache      // or nil
 	guard   Guard       // or nil
 	note    func(string)
@@ -118,6 +119,9 @@ func (r *receiver) run(ctx context.Context) error {
 	}
 	if err == nil {
 		r.done = done{Path: []byte(r.target.path), Unread: r.unread, Revision: revision, Absent: r.absent, Growth: r.growth}
+		if r.sync != nil {
+			r.done.Plan = &r.sync.plan.SyncPlan
+		}
 		public := r.done // the host must not learn which files of a client exist
 		if r.checkLinks(&r.done); r.onHost {
 			public = r.done
@@ -133,6 +137,9 @@ func (r *receiver) run(ctx context.Context) error {
 	}
 	if r.volume != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
 		err = fmt.Errorf("%w; free disk space on the host and run the command again, or use another disk with --dir", reason(err))
+	}
+	if r.sync != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
+		err = fmt.Errorf("%w; free disk space on the host and run the command again", reason(err))
 	}
 	r.link.close(err)
 	<-received
@@ -219,6 +226,9 @@ func (r *receiver) open(ctx context.Context, first *entry) (err error) {
 	if r.volume != nil {
 		return r.openVolume(ctx, first)
 	}
+	if r.sync != nil {
+		return r.openSync(ctx, first)
+	}
 	name, named := r.name, string(first.Name)
 	switch {
 	case !r.selects:
@@ -249,6 +259,9 @@ func (r *receiver) open(ctx context.Context, first *entry) (err error) {
 func (r *receiver) compareEntry(ctx context.Context, i int, e *entry) error {
 	if err := r.working(ctx); err != nil {
 		return err
+	}
+	if r.sync != nil && r.sync.skips(e) {
+		return nil
 	}
 	skip, err := r.avoidGit(e)
 	if err != nil {
@@ -375,6 +388,9 @@ func (r *receiver) compareFile(ctx context.Context, i int, e *entry, dir *os.Roo
 // compares size and time. A write through a memory map can change neither, so a download of a single
 // file always compares checksums.
 func (r *receiver) looksCurrent(i int, e *entry, there fs.FileInfo) bool {
+	if r.sync != nil { // the plan knows more, and has selected this file
+		return false
+	}
 	needsChecksum := i == 0 && !r.onHost && e.Size > 0
 	return !needsChecksum && sameSizeAndTime(e, there)
 }
@@ -517,6 +533,9 @@ func (r *receiver) settle(size, sent int64) {
 func (r *receiver) finish(ctx context.Context) error {
 	if err := r.awaitFiles(ctx, 0); err != nil {
 		return err
+	}
+	if r.sync != nil {
+		return r.finishSync(ctx)
 	}
 	if r.target.file != "" {
 		return r.flush(ctx)

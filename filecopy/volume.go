@@ -34,10 +34,11 @@ const (
 
 type volumeRequest struct {
 	Action volumeAction `cbor:"1,keyasint"`
-	List   bool         `cbor:"2,keyasint,omitempty"` // volumeInspect sends the entries
-	Chosen bool         `cbor:"3,keyasint,omitempty"` // see AdoptVolume
-	Below  []byte       `cbor:"4,keyasint,omitempty"` // see ClearVolume
-	Count  bool         `cbor:"5,keyasint,omitempty"` // volumeInspect measures the volume
+	List   bool         `cbor:"2,keyasint,omitempty"`  // volumeInspect sends the entries
+	Chosen bool         `cbor:"3,keyasint,omitempty"`  // see AdoptVolume
+	Below  []byte       `cbor:"4,keyasint,omitempty"`  // see ClearVolume
+	Count  bool         `cbor:"5,keyasint,omitempty"`  // volumeInspect measures the volume
+	Sync   *SyncOptions `cbor:"30,keyasint,omitempty"` // for volumeSync
 }
 
 // VolumeStatus describes a volume's directory as the job's account sees it.
@@ -200,6 +201,7 @@ func SeedVolume(ctx context.Context, conn io.ReadWriteCloser, dir, local string,
 		return Result{}, err
 	}
 	defer source.close()
+	o.Source.stamp(source)
 	l := newLink(conn)
 	ctx, stop := l.guard(ctx, o.Silence)
 	ask := request{Version: version, Operation: opVolume, Path: []byte(dir), Volume: &volumeRequest{Action: volumeSeed}}

@@ -36,6 +36,8 @@ func serveVolume(ctx context.Context, l *link, dir string, ask volumeRequest, o 
 	case err != nil:
 	case ask.Action == volumeSeed:
 		return v.seed(ctx, l, o)
+	case ask.Action == volumeSync && ask.Sync != nil:
+		return v.sync(ctx, l, *ask.Sync, o)
 	case ask.Action == volumeInspect:
 		status, err = v.status()
 		if hasFiles := status.Exists || status.Incomplete; hasFiles && !status.Denied && err == nil {

@@ -216,6 +216,9 @@ func (r *receiver) finishVolume(ctx context.Context) error {
 				return err
 			}
 		}
+		if err := r.writeSeedManifest(); err != nil {
+			return err
+		}
 		return r.volume.owner.Save(r.volume.dir, volumedir.Record{Created: true})
 	})
 }

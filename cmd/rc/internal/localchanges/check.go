@@ -1,0 +1,123 @@
+package localchanges
+
+import (
+	"context"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"sync"
+
+	"rcd/internal/manifest"
+	"rcd/internal/worktree"
+)
+
+// Check is a comparison that runs in the background. Its caller can stop waiting for it, even if the
+// file system hangs.
+type Check struct {
+	ended chan struct{}
+
+	mu    sync.Mutex // guards found
+	found Summary
+}
+
+// Summary is the result of a Check.
+type Summary struct {
+	// Files counts the files and symlinks that were added, edited or deleted, and Dirs the directories.
+	Files, Dirs int
+	// Example is a changed file, or else a directory. It is relative, and can be ".".
+	Example string
+	// Incomplete is why there may be further changes, or nil.
+	Incomplete error
+}
+
+// screenBatch is the number of added entries that are checked for credentials together. Each batch
+// runs git, and counts only when it is checked.
+const screenBatch = 20000
+
+// Start compares dir with a manifest, until ctx ends. It closes the manifest. project is the root of
+// the checkout, and source is the manifest.Header.Source of dir.
+func Start(ctx context.Context, m *manifest.Reader, project, dir, source string) *Check {
+	c := &Check{ended: make(chan struct{})}
+	go func() {
+		defer close(c.ended)
+		defer m.Close()
+		var added []worktree.Entry
+		err := compare(ctx, m, dir, source, func(found change) {
+			if !found.added {
+				c.count(found.Entry)
+			} else if added = append(added, found.Entry); len(added) == screenBatch {
+				c.countUploadable(ctx, project, dir, added)
+				added = nil
+			}
+		})
+		c.countUploadable(ctx, project, dir, added)
+		c.fail(err)
+	}()
+	return c
+}
+
+// Wait returns what the check has found when it ends, or when ctx does.
+func (c *Check) Wait(ctx context.Context) Summary {
+	select {
+	case <-c.ended:
+	case <-ctx.Done():
+	}
+	select {
+	case <-c.ended:
+	default:
+		c.fail(context.Cause(ctx))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.found
+}
+
+func (c *Check) fail(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.found.Incomplete == nil {
+		c.found.Incomplete = err
+	}
+}
+
+func (c *Check) count(e worktree.Entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.found.Example == "" || (c.found.Files == 0 && !e.Mode.IsDir()) {
+		c.found.Example = e.Path
+	}
+	if e.Mode.IsDir() {
+		c.found.Dirs++
+	} else {
+		c.found.Files++
+	}
+}
+
+// countUploadable counts added entries, except for credentials.
+func (c *Check) countUploadable(ctx context.Context, project, dir string, added []worktree.Entry) {
+	if len(added) == 0 {
+		return
+	}
+	withParents := map[string]worktree.Entry{}
+	for _, e := range added {
+		withParents[e.Path] = e
+		for parent := path.Dir(e.Path); parent != "." && withParents[parent].Path == ""; parent = path.Dir(parent) {
+			withParents[parent] = worktree.Entry{Path: parent, Mode: fs.ModeDir}
+		}
+	}
+	var entries []worktree.Entry
+	for _, name := range slices.Sorted(maps.Keys(withParents)) {
+		entries = append(entries, withParents[name])
+	}
+	screened, err := worktree.Screen(ctx, project, dir, entries)
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	for _, e := range added {
+		if _, allowed := slices.BinarySearch(screened.Allowed, e.Path); allowed {
+			c.count(e)
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package localchanges
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/internal/manifest"
+	"rcd/internal/worktree"
+)
+
+// change is a difference between a local directory and a manifest.
+type change struct {
+	// Entry is the local entry. If it was deleted, it has only a Path, and fs.ModeDir if that applies.
+	worktree.Entry
+	// added means that the manifest lacks the path. That is also true of credentials, which are never
+	// uploaded.
+	added bool
+}
+
+// compare reports how dir differs from a manifest. source is the manifest.Header.Source of dir. If it
+// returns an error, such as the cause of ctx, there can be further changes.
+func compare(ctx context.Context, r *manifest.Reader, dir, source string, report func(change)) error {
+	if r.Since != 0 {
+		return reportNewer(ctx, dir, r.Since, report)
+	}
+	record, err := r.Next()
+	if err != nil {
+		return err
+	}
+	// skipTo reports the records before a name as deleted. nil stands for the end.
+	skipTo := func(name []byte) (err error) {
+		for err == nil && record != nil && (name == nil || manifest.WalkOrder(record.Name, name) < 0) {
+			deleted := change{Entry: worktree.Entry{Path: string(record.Name)}}
+			if record.Local.Kind == manifest.Dir {
+				deleted.Mode = fs.ModeDir
+			}
+			report(deleted)
+			if record, err = r.Next(); err == nil {
+				err = context.Cause(ctx)
+			}
+		}
+		return err
+	}
+	err = walk(ctx, dir, "", func(e worktree.Entry) (err error) {
+		if err := skipTo([]byte(e.Path)); err != nil {
+			return err
+		}
+		if record == nil || string(record.Name) != e.Path {
+			report(change{Entry: e, added: true})
+			return nil
+		}
+		rewritten := source == r.Source && record.Changed != 0 && record.Changed != e.Changed
+		if rewritten || !record.Local.Equal(versionOf(e)) {
+			report(change{Entry: e})
+		}
+		record, err = r.Next()
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return skipTo(nil)
+}
+
+// reportNewer reports what was modified after a time. A deletion modifies the parent directory.
+func reportNewer(ctx context.Context, dir string, since int64, report func(change)) error {
+	err := walk(ctx, dir, "", func(e worktree.Entry) error {
+		modified := e.Changed
+		if e.Mode.IsDir() {
+			modified = e.Modified
+		}
+		if modified > since {
+			report(change{Entry: e})
+		}
+		return nil
+	})
+	if info, statErr := os.Stat(dir); statErr == nil && info.ModTime().UnixNano() > since {
+		report(change{Entry: worktree.Entry{Path: ".", Mode: fs.ModeDir}})
+	}
+	return err
+}
+
+// ChangeTimes returns manifest.Record.Changed for the files in dir.
+func ChangeTimes(ctx context.Context, dir string) (map[string]int64, error) {
+	times := map[string]int64{}
+	return times, walk(ctx, dir, "", func(e worktree.Entry) error {
+		if e.Mode.IsRegular() {
+			times[e.Path] = e.Changed
+		}
+		return nil
+	})
+}
+
+func versionOf(e worktree.Entry) manifest.Version {
+	switch e.Mode.Type() {
+	case fs.ModeDir:
+		return manifest.Version{Kind: manifest.Dir}
+	case fs.ModeSymlink:
+		return manifest.Version{Kind: manifest.Link, Target: []byte(e.Target)}
+	}
+	return manifest.Version{Kind: manifest.File, Size: e.Size, Modified: e.Modified}
+}
+
+// walk visits the entries that an upload would list in the subdirectory below of top, in the
+// order of a manifest.
+func walk(ctx context.Context, top, below string, visit func(worktree.Entry) error) error {
+	dir, err := os.Open(filepath.Join(top, below))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }() // it was only read
+	names, err := dir.Readdirnames(-1)
+	if err != nil {
+		return err
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		e := worktree.Entry{Path: path.Join(below, name)}
+		isPartialCopy := strings.HasPrefix(name, ".") && strings.HasSuffix(name, ".rc-part")
+		if isPartialCopy || e.Path == worktree.UnfetchedMark {
+			continue
+		}
+		e.Mode, e.Stamp, err = worktree.LstatAt(dir, name)
+		if err == nil && e.Mode.Type() == fs.ModeSymlink {
+			e.Target, err = os.Readlink(filepath.Join(top, e.Path))
+			e.Target = filepath.ToSlash(e.Target)
+		}
+		if errors.Is(err, fs.ErrNotExist) || e.Mode.Type() == fs.ModeIrregular {
+			continue
+		}
+		if err == nil {
+			err = visit(e)
+		}
+		if err == nil && e.Mode.IsDir() {
+			err = walk(ctx, top, e.Path, visit)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

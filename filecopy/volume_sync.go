@@ -1,0 +1,161 @@
+package filecopy
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"rcd/internal/manifest"
+)
+
+// This file implements the client side of rc volume sync. The client sends its file list as for a
+// push. The host compares the list with the volume and its manifest (volume_sync_plan.go), and
+// either reports the plan or carries it out (volume_sync_host.go).
+
+// revisionVolumeSync is the first protocol revision that supports volumeSync.
+const revisionVolumeSync = 5
+
+const volumeSync volumeAction = 10
+
+// VolumeSource is a local directory from which a data volume is filled or updated.
+type VolumeSource struct {
+	// ID distinguishes the directory from those of other checkouts and machines.
+	ID string
+	// Dir is "" if the directory does not exist.
+	Dir  string
+	Tree VolumeTree
+	// Changed has the ctimes of the files, in Unix nanoseconds. It can be incomplete.
+	Changed map[string]int64
+}
+
+// WriteManifest durably stores the client's copy of the manifest.
+func (s *VolumeSource) WriteManifest(file string) error {
+	list, err := seedSource(s.Dir, s.Tree, nil)
+	if err != nil {
+		return err
+	}
+	s.stamp(list)
+	var records []manifest.Record
+	for _, e := range list.list[1:] {
+		records = append(records, recordOf(&e))
+	}
+	return manifest.Write(file, manifest.Header{Source: s.ID}, records)
+}
+
+// stamp adds to a list what the host needs for its manifest. s can be nil.
+func (s *VolumeSource) stamp(list *source) {
+	if s == nil {
+		return
+	}
+	list.list[0].Source = s.ID
+	for i := range list.list {
+		if e := &list.list[i]; e.Type == typeFile {
+			e.Changed = s.Changed[string(e.Path)]
+		}
+	}
+}
+
+// SyncOptions select what SyncVolume may change.
+type SyncOptions struct {
+	// Restore also overwrites files that were changed only on the host.
+	Restore bool `cbor:"1,keyasint,omitempty"`
+	// NoDelete keeps the files that the source lacks.
+	NoDelete bool `cbor:"2,keyasint,omitempty"`
+	// Approved is the result of an earlier call. If it is nil, SyncVolume changes nothing. Otherwise,
+	// it fails before changing anything if it would now have to do more.
+	Approved *SyncPlan `cbor:"3,keyasint,omitempty"`
+}
+
+// SyncFiles counts files and symlinks, and names one of them.
+type SyncFiles struct {
+	Count   int    `cbor:"1,keyasint,omitempty"`
+	Example []byte `cbor:"2,keyasint,omitempty"`
+}
+
+func (f *SyncFiles) add(name string) {
+	if f.Count++; f.Count == 1 {
+		f.Example = []byte(name)
+	}
+}
+
+// SyncPlan describes what a sync changes in one copy of a volume.
+type SyncPlan struct {
+	Added    SyncFiles `cbor:"1,keyasint"`
+	Replaced SyncFiles `cbor:"2,keyasint"`
+	Deleted  SyncFiles `cbor:"3,keyasint"`
+	// Dirs is the number of directories to create or remove.
+	Dirs int `cbor:"4,keyasint,omitempty"`
+	// Bytes is the size of the added and replaced files.
+	Bytes int64 `cbor:"5,keyasint,omitempty"`
+	// Foreign are the replaced and deleted files whose current version rc did not upload.
+	Foreign SyncFiles `cbor:"6,keyasint"`
+	// Kept were changed only on the host, and stay as they are. See SyncOptions.Restore.
+	Kept SyncFiles `cbor:"7,keyasint"`
+	// Spared stay because of SyncOptions.NoDelete.
+	Spared SyncFiles `cbor:"8,keyasint"`
+	// Uploaded is the number of files in the volume that the manifest lists. Renamed is the number of
+	// deleted files that appear to be added under another name.
+	Uploaded int `cbor:"9,keyasint,omitempty"`
+	Renamed  int `cbor:"10,keyasint,omitempty"`
+	// OtherSource means that the sync would undo what was uploaded from another directory.
+	OtherSource bool `cbor:"11,keyasint,omitempty"`
+	// NoManifest means that the host does not know which files were uploaded. All files that the source
+	// lacks are then deleted, and only those that are newer on the host count as Foreign.
+	NoManifest bool `cbor:"12,keyasint,omitempty"`
+	// Interrupted means that an earlier sync has left the copy unusable.
+	Interrupted bool `cbor:"13,keyasint,omitempty"`
+}
+
+// Changes returns the number of files and directories that the sync changes.
+func (p SyncPlan) Changes() int { return p.Added.Count + p.Replaced.Count + p.Deleted.Count + p.Dirs }
+
+// exceeds reports whether the plan is more destructive than an earlier one. The rest of an
+// interrupted plan is not.
+func (p SyncPlan) exceeds(approved SyncPlan) bool {
+	switch {
+	case p.Changes() > 0 && approved.Changes() == 0:
+		return true
+	case p.OtherSource && !approved.OtherSource:
+		return true
+	}
+	return p.Deleted.Count > approved.Deleted.Count || p.Foreign.Count > approved.Foreign.Count
+}
+
+// SyncVolume makes a volume that rc manages (see VolumeStatus.Created) match a source. It keeps the
+// files that jobs have added. It returns the plan, and the number of bytes of file contents that it
+// has sent. After an error, jobs may be unable to use the volume until another call succeeds.
+func SyncVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, from *VolumeSource, how SyncOptions, o Options) (plan SyncPlan, sent int64, _ error) {
+	o.normalize()
+	source, err := seedSource(from.Dir, from.Tree, o.Note)
+	if err != nil {
+		_ = conn.Close()
+		return plan, 0, err
+	}
+	defer source.close()
+	from.stamp(source)
+	l := newLink(conn)
+	ctx, stop := l.guard(ctx, o.Silence)
+	ask := request{Version: version, Operation: opVolume, Path: []byte(dir), Volume: &volumeRequest{Action: volumeSync, Sync: &how}}
+	if err := l.sendValue(kindRequest, ask); err != nil {
+		l.close(nil)
+		return plan, 0, stop(err)
+	}
+	s := &sender{link: l, source: source, report: func(p Progress) {
+		if how.Approved != nil { // unchanged files would make the sync look almost complete
+			p.Total = max(how.Approved.Bytes, p.Sent)
+			p.Done = p.Sent
+			o.Progress(p)
+		}
+	}}
+	err = stop(s.run(ctx))
+	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision < revisionVolumeSync {
+		return plan, 0, ErrOldHost
+	}
+	if err == nil && s.done.Plan == nil {
+		err = errMessage
+	}
+	if err != nil {
+		return plan, s.now.Sent, err
+	}
+	return *s.done.Plan, s.now.Sent, nil
+}

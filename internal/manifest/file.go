@@ -1,0 +1,164 @@
+package manifest
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"rcd/internal/codec"
+	"rcd/internal/durable"
+)
+
+// A manifest file is a sequence of messages: a Header, batches of records in the order of a
+// depth-first walk, and an empty batch. A reader therefore needs little memory, and can stop early.
+
+const (
+	batchRecords = 1024
+	// maxBatch limits a message. It allows for the longest name and link target in every record.
+	maxBatch = batchRecords * 10 << 10
+)
+
+// Kind is the type of a directory entry. The zero value means that there is none.
+type Kind uint8
+
+// The kinds of entries. The values are stored.
+const (
+	File Kind = iota + 1
+	Dir
+	Link
+)
+
+// Version identifies the contents of an entry, without reading a file. A directory has only a Kind.
+type Version struct {
+	Kind     Kind   `cbor:"1,keyasint,omitempty"`
+	Size     int64  `cbor:"2,keyasint,omitempty"`
+	Modified int64  `cbor:"3,keyasint,omitempty"` // in Unix nanoseconds
+	Target   []byte `cbor:"4,keyasint,omitempty"`
+}
+
+// Equal reports whether two versions are identical.
+func (v Version) Equal(other Version) bool {
+	return v.Kind == other.Kind && v.Size == other.Size && v.Modified == other.Modified && bytes.Equal(v.Target, other.Target)
+}
+
+// Record describes one path in a volume.
+type Record struct {
+	Name  []byte  `cbor:"1,keyasint"` // relative, with slashes
+	Local Version `cbor:"2,keyasint"`
+	// Changed is the local file's ctime on Header.Source, or 0 if it is unknown. It reveals edits that
+	// preserve both size and mtime.
+	Changed int64 `cbor:"3,keyasint,omitempty"`
+
+	// The remaining fields are used only on the host.
+
+	// Stored is the version that rc may replace or delete. It is nil if that equals Local, and has no
+	// Kind if rc did not write the file.
+	Stored *Version `cbor:"4,keyasint,omitempty"`
+	// Pending means that a sync has set out to change the path from Stored to Local.
+	Pending bool `cbor:"5,keyasint,omitempty"`
+}
+
+// Header describes a manifest.
+type Header struct {
+	// Source identifies the machine and directory from which the files were last uploaded.
+	Source string `cbor:"1,keyasint,omitempty"`
+	// Current, on the host, has the sources that have synced the volume. A value is false if another
+	// source has changed the volume since.
+	Current map[string]bool `cbor:"2,keyasint,omitempty"`
+	// Since, on the client, is set if the uploaded files are unknown. There are no records then, and
+	// whatever was modified after this time, in Unix nanoseconds, counts as changed.
+	Since int64 `cbor:"3,keyasint,omitempty"`
+}
+
+// Write durably replaces a manifest. It sorts records.
+func Write(file string, h Header, records []Record) error {
+	slices.SortFunc(records, func(a, b Record) int { return WalkOrder(a.Name, b.Name) })
+	return durable.Write(file, 0o600, func(w io.Writer) error {
+		if err := codec.WriteMessage(w, h, maxBatch); err != nil {
+			return err
+		}
+		for batch := range slices.Chunk(records, batchRecords) {
+			if err := codec.WriteMessage(w, batch, maxBatch); err != nil {
+				return err
+			}
+		}
+		return codec.WriteMessage(w, []Record{}, maxBatch)
+	})
+}
+
+// WalkOrder compares paths element by element, so that a directory's contents directly follow it.
+func WalkOrder(a, b []byte) int {
+	for i := range min(len(a), len(b)) {
+		switch {
+		case a[i] == b[i]:
+		case a[i] == '/':
+			return -1
+		case b[i] == '/':
+			return 1
+		default:
+			return int(a[i]) - int(b[i])
+		}
+	}
+	return len(a) - len(b)
+}
+
+// ErrDamaged means that a manifest is truncated or invalid.
+var ErrDamaged = errors.New("the manifest is damaged")
+
+// Reader reads a manifest.
+type Reader struct {
+	Header
+	file  *os.File
+	in    *bufio.Reader
+	batch []Record
+	ended bool
+}
+
+// Open reads the header of a manifest. The error can match fs.ErrNotExist and ErrDamaged.
+func Open(file string) (*Reader, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	r := &Reader{file: f, in: bufio.NewReader(f)}
+	if err := r.read(&r.Header); err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+// Close closes the file.
+func (r *Reader) Close() { _ = r.file.Close() } // it was only read
+
+// Next returns the next record, or nil after the last one. The error matches ErrDamaged.
+func (r *Reader) Next() (*Record, error) {
+	if len(r.batch) == 0 && !r.ended {
+		r.batch = nil // earlier records stay valid
+		if err := r.read(&r.batch); err != nil {
+			return nil, err
+		}
+		r.ended = len(r.batch) == 0
+	}
+	if r.ended {
+		return nil, nil
+	}
+	record := &r.batch[0]
+	r.batch = r.batch[1:]
+	return record, nil
+}
+
+func (r *Reader) read(v any) error {
+	data, err := codec.ReadRaw(r.in, maxBatch)
+	if err == nil {
+		err = codec.UnmarshalKnown(data, v)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %q: %v", ErrDamaged, r.file.Name(), err)
+	}
+	return nil
+}
