@@ -56,6 +56,9 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 			s.moveLimit(order)
 		}
 	}
+	if failed == nil { // a sync can begin during the download
+		failed = s.awaitSyncs(writer, func() {})
+	}
 	mayRun := failed == nil
 	if failed == nil {
 		if job, failed = s.launchJob(writer); failed == nil {

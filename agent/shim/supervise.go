@@ -163,6 +163,9 @@ func (s *supervisor) supervise(started func()) Result {
 		s.order.Spec.Stop.File = ""
 	}
 	defer s.stopFile.close()
+	if failed := s.awaitSyncs(writer, started); failed != nil {
+		return s.endUnstarted(writer, failed)
+	}
 	// The job must inherit the normal score, so the shim's score is lowered after the fork.
 	_ = proc.SetOOMScore(0, 0)
 	start := func() (launched, *Result) { return s.launchJob(writer) }
@@ -175,12 +178,7 @@ func (s *supervisor) supervise(started func()) Result {
 	}
 	job, failed := start()
 	if failed != nil {
-		s.releaseMount()
-		_ = writer.Close()
-		if from := s.order.Spec.OutputStart; uint64(writer.Length()) > from {
-			failed.setOutput(s.dir, from, writer.Length(), writer.Digest())
-		}
-		return *failed
+		return s.endUnstarted(writer, failed)
 	}
 	_ = proc.SetOOMScore(0, oomScore)
 	finishMount := s.watchMount(job.id)
@@ -205,6 +203,16 @@ func (s *supervisor) supervise(started func()) Result {
 	result.setOutput(s.dir, s.order.Spec.OutputStart, writer.Length(), writer.Digest())
 	result.InputRead = s.attached != nil && !s.order.Spec.Keyboard && s.attached.feeder.hasWritten()
 	return result
+}
+
+// endUnstarted completes the result of a job whose program has not run.
+func (s *supervisor) endUnstarted(writer *spool.Writer, failed *Result) Result {
+	s.releaseMount()
+	_ = writer.Close()
+	if from := s.order.Spec.OutputStart; uint64(writer.Length()) > from {
+		failed.setOutput(s.dir, from, writer.Length(), writer.Digest())
+	}
+	return *failed
 }
 
 // announce records that the job runs, and reports it.
