@@ -39,6 +39,7 @@ type outcome struct {
 	copy        *failure.Copied      // of rc cp; nil: nothing was copied
 	copySummary *failure.CopySummary // set with copy
 	pushed      *failure.Pushed      // nil: not rc push
+	synced      []failure.SyncedCopy // of rc volume sync
 	fetched     *failure.Fetched     // nil: nothing was fetched
 
 	mu       sync.Mutex     // guards the fields below, because messages also come from the background
@@ -127,6 +128,7 @@ func (a *app) finish(code int) error {
 	}
 	f.Fetch = o.fetched
 	f.Push = o.pushed
+	f.Synced = o.synced
 	w := a.stdout
 	if o.onStderr || code != failure.ExitOK {
 		w = a.stderr

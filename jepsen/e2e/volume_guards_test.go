@@ -15,7 +15,7 @@ func TestVolumeAddDoesNotUploadCredentials(t *testing.T) {
 	u.says(0, "rc volume add ../.cache/huggingface", `excluded credentials: "token"`)
 
 	// rc cp would upload the token, so rc must not suggest it for the whole directory.
-	again := u.says(0, "touch ../.cache/huggingface/new; rc volume add ../.cache/huggingface", `(?s)(.*could upload credentials.*)`)
+	again := u.says(0, "touch ../.cache/huggingface/new; rc volume add ../.cache/huggingface", `(?s)(.*rc volume sync.*)`)
 	if strings.Contains(again, "huggingface/ ") {
 		t.Errorf("rc suggests copying the whole directory: %s", again)
 	}

@@ -108,6 +108,8 @@ type Result struct {
 	Fetch *Fetched `json:"fetch,omitempty"` // of rc fetch and --fetch
 	Push  *Pushed  `json:"push,omitempty"`  // of rc push
 
+	Synced []SyncedCopy `json:"synced,omitempty"` // of rc volume sync
+
 	Copy *Copied `json:"copy,omitempty"` // of rc cp
 	*CopySummary
 }

@@ -221,8 +221,13 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	if a.entry.Mode == model.VolumeOutputs {
 		recordUpload = fetch.PrepareUpload(ctx, a.local, seed.tree)
 	}
+	source, err := a.seedSource(ctx, seed)
+	if err != nil {
+		return err
+	}
 	var result filecopy.Result
 	err = a.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		o.Source = source
 		result, err = filecopy.SeedVolume(ctx, conn, a.dir, seed.local.dir, seed.tree, o)
 		return err
 	})
@@ -233,6 +238,9 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 		return err
 	}
 	recordUpload()
+	if err := a.recordSynced(ctx, a.dir, host, source); err != nil {
+		return err
+	}
 	if result.Files == 0 {
 		a.Note(fmt.Sprintf("created the volume on %s; it has no files yet", host))
 	} else {

@@ -1,0 +1,214 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/filecopy"
+	"rcd/internal/textfmt"
+	"rcd/internal/volumedir"
+	"rcd/model"
+)
+
+// This file runs rc volume sync. It plans and confirms all volumes before it changes any.
+
+// SyncOptions are the arguments of rc volume sync.
+type SyncOptions struct {
+	Paths                          []string // relative to the current directory
+	Force, NoDelete, IgnoreChanges bool
+}
+
+// syncer syncs one volume.
+type syncer struct {
+	*Session
+	SyncOptions
+	volume located
+	local  *upload
+	source *filecopy.VolumeSource
+	plans  []hostPlan
+	missed []string // the hosts that are unreachable
+}
+
+type hostPlan struct {
+	host string
+	filecopy.SyncPlan
+}
+
+// Sync applies local changes to every copy of the volumes. It returns a summary, and the copies that
+// it has completed, even after an error. Repeating it after an error resumes the upload.
+func (s *Session) Sync(ctx context.Context, o SyncOptions) (summary string, synced []failure.SyncedCopy, _ error) {
+	volumes, err := s.dataVolumes(ctx, o.Paths)
+	if err != nil {
+		return "", nil, err
+	}
+	var names []string
+	for _, v := range volumes {
+		names = append(names, s.shown(v.Path))
+	}
+	if o.IgnoreChanges {
+		return "rc no longer warns about local changes in " + strings.Join(names, ", "), nil, s.ignoreChanges(ctx, volumes)
+	}
+	if err := s.loadHosts(ctx); err != nil {
+		return "", nil, err
+	}
+	var all []*syncer
+	for _, v := range volumes {
+		y := &syncer{Session: s, SyncOptions: o, volume: v}
+		if err := y.plan(ctx); err != nil {
+			return "", nil, err
+		}
+		all = append(all, y)
+	}
+	for _, y := range all {
+		if err := y.confirm(ctx); err != nil {
+			return "", nil, err
+		}
+	}
+	var failed error
+	for _, y := range all {
+		copies, err := y.apply(ctx)
+		synced = append(synced, copies...)
+		failed = s.firstError(ctx, failed, err)
+	}
+	return "up to date: " + strings.Join(names, ", "), synced, failed
+}
+
+// firstError returns the first of two errors, either of which can be nil, and warns of the other.
+func (s *Session) firstError(ctx context.Context, first, second error) error {
+	if first != nil && second != nil && ctx.Err() == nil {
+		s.Warn(failure.Text(second))
+	}
+	return cmp.Or(first, second)
+}
+
+// dataVolumes returns the volumes to sync. It refuses an unsuitable one only if the user has named it.
+func (s *Session) dataVolumes(ctx context.Context, typed []string) (data []located, _ error) {
+	all, err := s.locate(ctx, typed...)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range all {
+		err := s.checkSyncable(v)
+		switch {
+		case err != nil && len(typed) > 0:
+			return nil, err
+		case err != nil, slices.ContainsFunc(data, func(other located) bool { return other.Path == v.Path }):
+		case len(typed) == 0 && !s.hasLocalDir(v.Path):
+			s.Note(fmt.Sprintf("skipped %q, which does not exist on this machine", s.shown(v.Path)))
+		default:
+			data = append(data, v)
+		}
+	}
+	if len(data) == 0 {
+		return nil, failure.NotFound("this checkout has no data volume to sync. See: rc volume list")
+	}
+	return data, nil
+}
+
+func (s *Session) checkSyncable(v located) error {
+	host := "HOST"
+	if len(v.Hosts) > 0 {
+		host = v.Hosts[0]
+	}
+	instead := fmt.Sprintf("copy the files that you need: rc cp FILE %s", textfmt.ShellWord(host+":"+v.Dir+"/"))
+	switch {
+	case v.Mode == model.VolumeOutputs:
+		return refuse("%q is an output volume, so its files only come down from the host; %s", s.shown(v.Path), instead)
+	case !volumedir.IsManaged(v.Dir):
+		return refuse("%q is a directory that rc did not create, so rc does not sync it; %s", s.shown(v.Path), instead)
+	}
+	return nil
+}
+
+// plan lists the local directory, and asks each host what a sync would change.
+func (y *syncer) plan(ctx context.Context) (err error) {
+	v := y.volume
+	if y.local, err = y.listUpload(ctx, v.Path); err != nil {
+		return err
+	}
+	if y.source, err = y.sourceOf(ctx, v.Path, y.local); err != nil {
+		return err
+	}
+	if err := y.confirmUpload(ctx, v.Path, y.local, true); err != nil {
+		return err
+	}
+	var unreachable error
+	for _, host := range y.hostsOf(v.Volume) {
+		plan, _, err := y.syncOn(ctx, host, nil)
+		switch {
+		case errors.Is(err, errUnreachable), errors.Is(err, errUnknownHost):
+			y.missed, unreachable = append(y.missed, host), err
+		case errors.Is(err, filecopy.ErrNotFound):
+			return refuse("volume %q does not exist on %s. Create it: %s", y.shown(v.Path), host, y.volumeCommand("add", v.Path))
+		case err != nil:
+			return err
+		default:
+			y.plans = append(y.plans, hostPlan{host, plan})
+		}
+	}
+	if len(y.plans) == 0 {
+		return cmp.Or(unreachable, refuse("the cluster has no hosts. See: rc hosts"))
+	}
+	return y.checkForce()
+}
+
+// syncOn carries out an approved plan on a host. Without one, it only returns the plan.
+func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.SyncPlan) (plan filecopy.SyncPlan, sent int64, _ error) {
+	how := filecopy.SyncOptions{Restore: y.Force, NoDelete: y.NoDelete, Approved: approved}
+	err := y.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
+		var n int64
+		plan, n, err = filecopy.SyncVolume(ctx, conn, y.volume.Dir, y.source, how, o)
+		sent += n
+		if errors.Is(err, filecopy.ErrOldHost) {
+			return refuse("rcd on this host is too old for rc volume sync; ask an operator to upgrade it, or copy the changed files with rc cp")
+		}
+		return err
+	})
+	return plan, sent, err
+}
+
+// apply syncs all reachable copies. New jobs avoid the others, and those on which it fails.
+func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed error) {
+	v := y.volume
+	store, err := y.state(ctx)
+	if err != nil {
+		return nil, err
+	}
+	outdated := slices.Clone(y.missed)
+	for _, p := range y.plans {
+		if p.Changes() > 0 || p.Interrupted {
+			outdated = append(outdated, p.host)
+		}
+	}
+	err = store.UpdateCopies(ctx, v.Dir, func(c *volumestate.Copies) {
+		c.Outdated = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Outdated, outdated))))
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range y.plans {
+		_, sent, err := y.syncOn(ctx, p.host, &p.SyncPlan)
+		if err == nil {
+			err = y.recordSynced(ctx, v.Dir, p.host, y.source)
+		}
+		if failed = y.firstError(ctx, failed, err); err != nil {
+			continue
+		}
+		synced = append(synced, failure.SyncedCopy{Path: v.Path, Host: p.host, Added: p.Added.Count, Replaced: p.Replaced.Count, Deleted: p.Deleted.Count, SentBytes: sent})
+		if p.Changes() > 0 {
+			y.Note(fmt.Sprintf("synced %q on %s (uploaded %s)", y.shown(v.Path), p.host, textfmt.Size(sent)))
+		}
+	}
+	if len(y.missed) > 0 {
+		failed = y.firstError(ctx, failed, refuse("could not reach %s, so new jobs will not use volume %q there. When it is back: %s",
+			strings.Join(y.missed, " and "), y.shown(v.Path), y.commandWith()))
+	}
+	return synced, failed
+}

@@ -1,0 +1,83 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"rcd/cmd/rc/internal/localchanges"
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/filecopy"
+)
+
+// This file records on this machine what was uploaded, so that a submission can notice later changes.
+
+func (s *Session) hasLocalDir(mountPoint string) bool {
+	_, err := os.Lstat(s.localPath(mountPoint))
+	return err == nil
+}
+
+func (s *Session) sourceID(ctx context.Context, mountPoint string) (string, error) {
+	store, err := s.state(ctx)
+	if err != nil {
+		return "", err
+	}
+	return store.SourceID(ctx, s.localPath(mountPoint))
+}
+
+// sourceOf describes an upload for the manifest. It must be called before any file is sent, so that
+// an edit during the upload counts as a change.
+func (s *Session) sourceOf(ctx context.Context, mountPoint string, u *upload) (source *filecopy.VolumeSource, err error) {
+	source = &filecopy.VolumeSource{Dir: u.dir, Tree: u.files}
+	if source.ID, err = s.sourceID(ctx, mountPoint); err != nil || u.dir == "" {
+		return source, err
+	}
+	source.Changed, err = localchanges.ChangeTimes(ctx, u.dir)
+	return source, err
+}
+
+// seedSource returns the source of a new volume, or nil for an output volume, which has no manifest.
+func (a *adder) seedSource(ctx context.Context, planned *seed) (*filecopy.VolumeSource, error) {
+	if !a.canSync() {
+		return nil, nil
+	}
+	return a.sourceOf(ctx, a.entry.Path, planned.local)
+}
+
+// recordSynced records that the volume in dir matches source on a host. source can be nil.
+func (s *Session) recordSynced(ctx context.Context, dir, host string, source *filecopy.VolumeSource) error {
+	if source == nil {
+		return nil
+	}
+	store, err := s.state(ctx)
+	if err != nil {
+		return err
+	}
+	if err := source.WriteManifest(store.ManifestFile(dir)); err != nil {
+		return fmt.Errorf("record the uploaded files on this machine: %w; fix that, and run rc volume sync", err)
+	}
+	if err := store.SetIgnoresChanges(ctx, dir, source.ID, false); err != nil {
+		return err
+	}
+	return store.UpdateCopies(ctx, dir, func(c *volumestate.Copies) {
+		c.Outdated = slices.DeleteFunc(c.Outdated, func(other string) bool { return other == host })
+	})
+}
+
+func (s *Session) ignoreChanges(ctx context.Context, volumes []located) error {
+	store, err := s.state(ctx)
+	if err != nil {
+		return err
+	}
+	for _, v := range volumes {
+		source, err := s.sourceID(ctx, v.Path)
+		if err != nil {
+			return err
+		}
+		if err := store.SetIgnoresChanges(ctx, v.Dir, source, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/volume"
+	"rcd/filecopy"
+)
+
+type volumeSyncCmd struct {
+	Paths         []string `arg:"" optional:"" name:"path" help:"Volumes to sync. The default is all of this checkout's data volumes."`
+	Force         bool     `xor:"force" help:"Allow deleting most files, and overwriting changes by jobs or other checkouts."`
+	NoDelete      bool     `xor:"delete" help:"Keep the files that are missing locally."`
+	IgnoreChanges bool     `xor:"force,delete" help:"Sync nothing, and stop warning about local changes until the next sync."`
+	Quiet         bool     `short:"q" help:"Hide transfer progress."`
+	volumeFlags
+}
+
+func (v *volumeSyncCmd) Run(a *app) error {
+	if slices.Contains(v.Paths, "") { // probably an unset shell variable
+		return &failure.Usage{Text: "the path is empty"}
+	}
+	show := newMeter(a, v.Quiet || a.outcome != nil)
+	defer show.close()
+	s, err := a.volumeSession(v.volumeFlags)
+	if err != nil {
+		return err
+	}
+	defer s.Cluster.Client.Close()
+	s.Progress = show.update
+	summary, synced, err := s.Sync(a.ctx, volume.SyncOptions{Paths: v.Paths, Force: v.Force, NoDelete: v.NoDelete, IgnoreChanges: v.IgnoreChanges})
+	show.close()
+	if a.outcome != nil {
+		a.outcome.synced = synced
+	}
+	const resume = "To resume, run the same command again"
+	_, begun := errors.AsType[*client.CopyError](err)
+	_, explained := errors.AsType[*filecopy.RemoteError](err)
+	switch {
+	case err == nil:
+		return a.done("%s", summary)
+	case a.interrupted():
+		return a.endInterrupted("interrupted", resume)
+	case begun && !explained:
+		return fmt.Errorf("%w. %s", err, resume)
+	}
+	return err
+}
