@@ -33,7 +33,7 @@ func serveVolumes(conn net.Conn, order wire.VolumesOrder) {
 	at := time.Unix(1e9, 0)
 	volume := wire.StoredVolume{
 		Dir: annsVolume, VolumeDir: annsVolume, State: wire.VolumeLive, Owner: "ann", Project: "yolo", Account: "jobs", LastUsedAt: at,
-		Size: &wire.VolumeSize{Files: 1, Bytes: 2, DiskBytes: 4096, Partial: true, MeasuredAt: at}, Chosen: true, Disk: "8:1", Inode: 7,
+		Size: &wire.VolumeSize{Files: 1, Bytes: 2, DiskBytes: 4096, Partial: true, MeasuredAt: at}, Chosen: true, Disk: "8:1", Inode: "7",
 	}
 	for _, listing := range []wire.HostVolumes{
 		{Volumes: []wire.StoredVolume{volume}},

@@ -74,8 +74,8 @@ type StoredVolume struct {
 	Chosen bool `json:"chosen,omitempty" cbor:"9,keyasint,omitempty"`
 	// Disk is the ID of an element of HostVolumes.Disks.
 	Disk string `json:"disk,omitempty" cbor:"10,keyasint,omitempty"`
-	// Inode is the same on all hosts that share the directory, for example over NFS.
-	Inode uint64 `json:"inode,string" cbor:"11,keyasint"`
+	// Inode is the inode number, which is the same on all hosts that share the directory, as over NFS.
+	Inode string `json:"inode" cbor:"11,keyasint"`
 }
 
 // The values of StoredVolume.State.

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -52,9 +53,10 @@ type Account struct {
 type Inventory struct {
 	ctx context.Context
 	log *slog.Logger
-	// walk and remove are methods of volumedir.Owner, except in tests.
-	walk   func(volumedir.Owner, context.Context, volumedir.Stored) (volumedir.Size, error)
-	remove func(volumedir.Owner, context.Context, volumedir.Stored) error
+	// Tests replace these file accesses.
+	statDisk func(dir string) (room.Disk, error)
+	walk     func(volumedir.Owner, context.Context, volumedir.Stored) (volumedir.Size, error)
+	remove   func(volumedir.Owner, context.Context, volumedir.Stored) error
 
 	mu       sync.Mutex // guards accounts and the fields of their states
 	accounts map[string]*accountState
@@ -70,7 +72,10 @@ type accountState struct {
 
 // New returns an inventory that works until ctx ends.
 func New(ctx context.Context, log *slog.Logger) *Inventory {
-	return &Inventory{ctx: ctx, log: log, walk: volumedir.Owner.Measure, remove: volumedir.Owner.Remove, accounts: map[string]*accountState{}}
+	return &Inventory{
+		ctx: ctx, log: log, accounts: map[string]*accountState{},
+		statDisk: room.Stat, walk: volumedir.Owner.Measure, remove: volumedir.Owner.Remove,
+	}
 }
 
 func (inv *Inventory) stateOf(account string) *accountState {
@@ -131,10 +136,10 @@ func (inv *Inventory) list(ctx context.Context, account Account, userDir string)
 		for _, f := range l.found {
 			v := wire.StoredVolume{
 				Dir: f.Dir, VolumeDir: f.Volume, State: stateWords[f.Kind], Owner: f.User(), Project: f.Project(),
-				Account: account.Name, LastUsedAt: f.Used, Inode: f.Inode,
+				Account: account.Name, LastUsedAt: f.Used, Inode: strconv.FormatUint(f.Inode, 10),
 			}
 			v.Chosen, _ = ownerOf(home, f.Stored).IsChosen(f.Stored) // Delete reports the error
-			if disk, err := room.Stat(volumedir.Resolve(home.Dir, f.Dir)); err == nil {
+			if disk, err := inv.statDisk(volumedir.Resolve(home.Dir, f.Dir)); err == nil {
 				v.Disk = fmt.Sprintf("%d:%d", unix.Major(disk.Device), unix.Minor(disk.Device))
 				l.disks[v.Disk] = wire.VolumeDisk{ID: v.Disk, Bytes: disk.Size.Bytes, FreeBytes: disk.Free.Bytes, Low: isLow(disk)}
 			}

@@ -1,0 +1,157 @@
+package inventory
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"rcd/internal/room"
+	"rcd/internal/volumedir"
+	"rcd/wire"
+)
+
+const out = "rc-volumes/ann/yolo/out"
+
+var storedOut, _ = volumedir.ParseStored(out)
+
+// host is an inventory with one account, which has the volume out.
+type host struct {
+	*Inventory
+	t       *testing.T
+	home    string
+	account Account
+}
+
+func withHost(t *testing.T, f func(t *testing.T, h host)) {
+	synctest.Test(t, func(t *testing.T) {
+		h := host{Inventory: New(t.Context(), slog.New(slog.DiscardHandler)), t: t, home: t.TempDir()}
+		h.account = Account{Name: "jobs", Find: func() (*Home, error) { return &Home{Dir: h.home}, nil }}
+		h.create(out)
+		f(t, h)
+	})
+}
+
+func (h host) create(dir string) {
+	if err := os.MkdirAll(filepath.Join(h.home, dir), 0o755); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h host) listing(more ...Account) wire.HostVolumes {
+	return h.List(h.t.Context(), append(more, h.account), "ann")
+}
+
+// slowWalks makes each walk take a minute, and returns their number.
+func (h host) slowWalks() *atomic.Int64 {
+	var walks atomic.Int64
+	h.walk = func(_ volumedir.Owner, ctx context.Context, _ volumedir.Stored) (volumedir.Size, error) {
+		n := walks.Add(1)
+		select {
+		case <-time.After(time.Minute):
+		case <-ctx.Done():
+		}
+		return volumedir.Size{Files: n}, nil
+	}
+	return &walks
+}
+
+func TestNamesAreFreshWhileSizesAreCached(t *testing.T) {
+	withHost(t, func(t *testing.T, h host) {
+		walks, began := h.slowWalks(), time.Now()
+		for range 2 {
+			if got := h.listing(); got.State != wire.InventoryComplete || got.Volumes[0].Size != nil || time.Since(began) > respondWithin {
+				t.Fatalf("during the first walk: got %+v after %v", got, time.Since(began))
+			}
+		}
+		time.Sleep(2 * time.Minute)
+		if size := h.listing().Volumes[0].Size; size == nil || walks.Load() != 1 {
+			t.Fatalf("got %+v after %d walks, want the result of one", size, walks.Load())
+		}
+		time.Sleep(pauseFactor * time.Minute)
+		if size := h.listing().Volumes[0].Size; size.Files != 1 || walks.Load() != 2 {
+			t.Errorf("got %+v after %d walks, want the old size during a second walk", size, walks.Load())
+		}
+		h.create(out + "2")
+		if got := h.listing(); len(got.Volumes) != 2 {
+			t.Errorf("a new volume is missing: %+v", got)
+		}
+	})
+}
+
+func TestAHangingHomeBlocksNothingElse(t *testing.T) {
+	withHost(t, func(t *testing.T, h host) {
+		var hanging atomic.Int64
+		nfs := Account{Name: "nfs", Find: func() (*Home, error) {
+			hanging.Add(1)
+			<-t.Context().Done()
+			return nil, nil
+		}}
+		for range 3 * maxCalls {
+			began := time.Now()
+			if got := h.listing(nfs); got.State != wire.InventoryPartial || len(got.Volumes) != 1 || time.Since(began) > respondWithin {
+				t.Fatalf("got %+v after %v, want a partial listing with the other account's volume", got, time.Since(began))
+			}
+		}
+		if got := h.Delete(t.Context(), nfs, storedOut); got.State != wire.DeletionFailed || hanging.Load() > maxCalls {
+			t.Errorf("got %+v with %d hanging calls", got, hanging.Load())
+		}
+		if got := h.Delete(t.Context(), h.account, storedOut); got.State != wire.DeletionDone {
+			t.Errorf("in the other account: got %+v", got)
+		}
+	})
+}
+
+func TestLowDiskSpaceTriggersAMeasurement(t *testing.T) {
+	withHost(t, func(t *testing.T, h host) {
+		var free atomic.Int64
+		free.Store(50)
+		h.statDisk = func(string) (room.Disk, error) {
+			return room.Disk{Size: room.Space{Bytes: 100}, Free: room.Space{Bytes: free.Load()}}, nil
+		}
+		walks := h.slowWalks()
+		go h.Run(func() []Account { return []Account{h.account} })
+		time.Sleep(5 * watchEvery)
+		before := walks.Load()
+		free.Store(9)
+		time.Sleep(5 * watchEvery)
+		after := walks.Load()
+		if got := h.listing(); before != 0 || after != 1 || got.Volumes[0].Size == nil || !got.Disks[0].Low {
+			t.Errorf("%d walks with space and %d without, want 0 and 1: %+v", before, after, got)
+		}
+	})
+}
+
+func TestALongDeletionReportsItsFailure(t *testing.T) {
+	withHost(t, func(t *testing.T, h host) {
+		var calls atomic.Int64
+		h.remove = func(volumedir.Owner, context.Context, volumedir.Stored) error {
+			calls.Add(1)
+			time.Sleep(respondWithin + time.Second)
+			return errors.New("read-only file system")
+		}
+		first := h.Delete(t.Context(), h.account, storedOut)
+		time.Sleep(5 * time.Second)
+		second := h.Delete(t.Context(), h.account, storedOut)
+		if first.State != wire.DeletionRunning || second.State != wire.DeletionFailed || calls.Load() != 1 {
+			t.Errorf("got %+v and %+v from %d deletions", first, second, calls.Load())
+		}
+	})
+}
+
+func TestAChosenDirectoryIsNeverDeleted(t *testing.T) {
+	withHost(t, func(t *testing.T, h host) {
+		if err := (volumedir.Owner{Home: h.home, User: "ann"}).Save(out, volumedir.Record{}); err != nil {
+			t.Fatal(err)
+		}
+		deletion := h.Delete(t.Context(), h.account, storedOut)
+		if got := h.listing(); deletion.State != wire.DeletionFailed || len(got.Volumes) != 1 || !got.Volumes[0].Chosen {
+			t.Errorf("got %+v, and then %+v", deletion, got)
+		}
+	})
+}
