@@ -9,7 +9,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strings"
 
 	"rcd/internal/volumedir"
 )
@@ -46,9 +45,11 @@ func serveVolume(ctx context.Context, l *link, dir string, ask volumeRequest, o 
 	case ask.Action == volumeAdopt:
 		err = v.adopt(ask.Chosen)
 	case ask.Action == volumeClear:
-		err = l.whileWorking(ctx, func() error { return v.clear(string(ask.Below)) })
+		err = l.whileWorking(ctx, func() error { return v.clear(ctx, string(ask.Below)) })
+	case ask.Action == volumeCheckClear:
+		err = l.whileWorking(ctx, func() error { return v.checkClear(ctx, string(ask.Below)) })
 	case ask.Action == volumeRemove:
-		err = l.whileWorking(ctx, v.remove)
+		err = l.whileWorking(ctx, func() error { return v.remove(ctx) })
 	default:
 		err = errMessage
 	}
@@ -134,70 +135,60 @@ func (v *hostVolume) adopt(chosen bool) error {
 	return v.owner.Save(v.dir, volumedir.Record{Created: !chosen})
 }
 
-// clear implements ClearVolume. It creates no files, so it works on a full disk.
-func (v *hostVolume) clear(below string) error {
+// deletable returns the directory in which the user may delete below: the volume, or the staging
+// directory of an incomplete one. Package volumedir keeps the deletion from leaving that directory
+// through a symlink or a mount.
+func (v *hostVolume) deletable(below string) (volumedir.Stored, error) {
 	if below != "." && !isLocal(below) {
-		return errMessage
+		return volumedir.Stored{}, errMessage
 	}
 	status, err := v.status()
-	if err != nil {
-		return err
+	stored := volumedir.Stored{Dir: v.dir, Kind: volumedir.Live, Volume: v.dir}
+	switch managed := volumedir.IsManaged(v.dir); {
+	case err != nil:
+	case managed && status.Incomplete && below == ".":
+		stored.Dir, stored.Kind = path.Join(path.Dir(v.dir), filepath.Base(v.stage())), volumedir.Incomplete
+	case !managed || !status.Created:
+		err = fmt.Errorf("rc volume add did not create %q for you, so rc does not delete files in it", v.path)
 	}
-	if status.Incomplete && below == "." {
-		return v.discardStage()
-	}
-	if !status.Created {
-		return fmt.Errorf("rc volume add did not create %q for you, so rc does not delete files in it", v.path)
-	}
-	root, err := os.OpenRoot(v.path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = root.Close() }()
-	if below == "." {
-		return removeContents(root, ".")
-	}
-	// Check each path component, because os.Root follows symlinks that stay inside the volume.
-	reached := "."
-	for element := range strings.SplitSeq(below, "/") {
-		reached = path.Join(reached, element)
-		info, err := root.Lstat(reached)
-		if errors.Is(err, fs.ErrNotExist) {
-			return &userError{fmt.Sprintf("the volume does not contain %q", below), ErrNotFound}
-		}
-		if err != nil {
-			return err
-		}
-		if reached != below && !info.IsDir() {
-			return fmt.Errorf("%q in the volume is a symbolic link or a file; use a path without links", reached)
-		}
-	}
-	return removeTree(root, below)
+	return stored, err
 }
 
-func (v *hostVolume) remove() error {
-	if err := v.clear("."); err != nil {
+// checkClear implements CheckClearVolume. A missing path is no obstacle, because another copy may have it.
+func (v *hostVolume) checkClear(ctx context.Context, below string) error {
+	stored, err := v.deletable(below)
+	if err != nil {
 		return err
 	}
-	if err := os.Remove(v.path); !errors.Is(err, fs.ErrNotExist) { // an incomplete volume has no directory
+	if err := v.owner.CheckClear(ctx, stored, below); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-func (v *hostVolume) discardStage() error {
-	if err := v.owner.CheckManaged(v.dir); err != nil {
-		return err
-	}
-	t, err := v.tryLockStage()
+// clear implements ClearVolume.
+func (v *hostVolume) clear(ctx context.Context, below string) error {
+	stored, err := v.deletable(below)
 	if err != nil {
 		return err
 	}
-	if t == nil {
-		return errors.New("the volume is still being copied; stop that command first")
+	if stored.Kind == volumedir.Incomplete {
+		return v.owner.Remove(ctx, stored)
 	}
-	defer t.close()
-	return removeTree(t.parent, t.stage)
+	err = v.owner.Clear(ctx, stored, below)
+	if errors.Is(err, fs.ErrNotExist) {
+		return &userError{fmt.Sprintf("the volume does not contain %q", below), ErrNotFound}
+	}
+	return err
+}
+
+// remove implements RemoveVolume.
+func (v *hostVolume) remove(ctx context.Context) error {
+	stored, err := v.deletable(".")
+	if err != nil {
+		return err
+	}
+	return v.owner.Remove(ctx, stored)
 }
 
 // removeTree is like RemoveAll, but also removes read-only directories, which are common in

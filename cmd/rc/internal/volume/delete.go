@@ -1,23 +1,20 @@
 package volume
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"slices"
 	"strings"
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
-	"rcd/internal/volumedir"
 	"rcd/model"
 )
 
-// This file deletes files in a volume. No other code in this package does.
+// This file deletes files in a volume, and decides which volumes a project may delete in.
 
 // useRm is the next step after a refused deletion.
 const useRm = "use rm in a job or on the host"
@@ -40,6 +37,9 @@ func (s *Session) deleteFiles(ctx context.Context, d deletion) (what string, err
 	}
 	if v.Hosts, err = s.deletableHosts(ctx, d, v.Dir); err != nil {
 		return "", err
+	}
+	if len(v.Hosts) == 0 {
+		return "", failure.NotFound(fmt.Sprintf("the volume does not exist on %s. Create it: %s", strings.Join(s.hostsOf(d.entry), ", "), s.volumeCommand("add", d.entry.Path)))
 	}
 	users, err := s.jobsUsing(ctx, v)
 	if err != nil {
@@ -101,91 +101,23 @@ func (s *Session) deletableHosts(ctx context.Context, d deletion, dir string) (h
 			return nil, refuse("rc volume add did not create %q on %s for %q in this project, so rc does not delete files in it; clear it in the project that created it, or %s",
 				status.Path, host, s.shown(d.entry.Path), useRm)
 		}
-		if err := s.checkNoLink(ctx, host, dir, status); err != nil {
-			return nil, err
-		}
-		if err := s.checkNoMount(ctx, host, dir, d.below, status); err != nil {
+		if err := s.checkClear(ctx, host, dir, d.below); err != nil {
 			return nil, err
 		}
 		hosts = append(hosts, host)
 	}
-	if len(hosts) == 0 {
-		return nil, failure.NotFound(fmt.Sprintf("the volume does not exist on %s. Create it: %s", strings.Join(s.hostsOf(d.entry), ", "), s.volumeCommand("add", d.entry.Path)))
-	}
 	return hosts, nil
 }
 
-// checkNoLink refuses a managed directory that is a symlink, or lies behind one. Its status is that
-// of the link's target, which can be another project's volume.
-func (s *Session) checkNoLink(ctx context.Context, host, dir string, status filecopy.VolumeStatus) error {
-	if status.Incomplete { // the host checks this before it discards an upload
-		return nil
-	}
-	// Adopting a volume that is already recorded only checks its path.
+// checkClear asks a host whether a symlink or a mount is in the way of a deletion.
+func (s *Session) checkClear(ctx context.Context, host, dir, below string) error {
 	err := s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
-		return filecopy.AdoptVolume(ctx, conn, dir, false, o)
+		return filecopy.CheckClearVolume(ctx, conn, dir, below, o)
 	})
 	if remote, ok := errors.AsType[*filecopy.RemoteError](err); ok {
-		return refuse("%q on %s may lead to another volume, so rc does not delete files in it; %s (the host reports: %s)", status.Path, host, useRm, remote.Text)
+		return refuse("%s: %s", host, remote.Text)
 	}
 	return err
-}
-
-// checkNoMount refuses a deletion that would cross into another mount. It reads the mount table,
-// because a bind mount can have the same device number as the volume.
-func (s *Session) checkNoMount(ctx context.Context, host, dir, below string, status filecopy.VolumeStatus) error {
-	var table bytes.Buffer
-	err := s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
-		table.Reset()
-		return filecopy.PullFile(ctx, conn, "/proc/self/mountinfo", o, func(int64) (io.Writer, error) { return &table, nil })
-	})
-	if err != nil {
-		return fmt.Errorf("cannot check the volume for mounts, so nothing was deleted: %w", err)
-	}
-	target := path.Join(path.Base(dir), below)
-	if status.Incomplete { // only the host knows the name of the staging directory
-		target = "."
-	}
-	point, err := mountInTheWay(table.String(), path.Dir(dir), target)
-	if err != nil {
-		return refuse("cannot check the volume for mounts on %s, because %v; %s", host, err, useRm)
-	}
-	if point != "" {
-		return refuse("%q on %s is a mount point, and rc does not delete files in another mount; unmount it, or clear only the paths next to it", point, host)
-	}
-	return nil
-}
-
-// mountInTheWay searches a table in the format of /proc/self/mountinfo. It returns a mount point on
-// the way from projectDir to the relative path target, or inside target, or "" if there is none.
-//
-// projectDir has the form rc-volumes/USER/PROJECT. Only USER/PROJECT is compared, because the table
-// has resolved paths, and rc-volumes can be a symlink.
-func mountInTheWay(table, projectDir, target string) (string, error) {
-	const pointField = 4
-	const maxTable = 1 << 20 // package filecopy truncates a file in /proc at this size
-	if len(table) >= maxTable || !strings.HasSuffix(table, "\n") {
-		return "", errors.New("its mount table is incomplete")
-	}
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	project := strings.TrimPrefix(projectDir, volumedir.Parent) + "/"
-	deleted := path.Join(project, target) + "/"
-	for line := range strings.Lines(table) {
-		fields := strings.Split(line, " ")
-		if len(fields) <= pointField {
-			return "", errors.New("its mount table has an unknown format")
-		}
-		point := unescape.Replace(fields[pointField])
-		if strings.Contains(point+"/", deleted) {
-			return point, nil
-		}
-		for parent := path.Clean(deleted); strings.HasPrefix(parent+"/", project); parent = path.Dir(parent) {
-			if strings.HasSuffix(point, parent) {
-				return point, nil
-			}
-		}
-	}
-	return "", nil
 }
 
 // jobsUsing returns the user's running and queued jobs that mount a volume, whose Dir is expanded.

@@ -11,38 +11,6 @@ import (
 	"rcd/model"
 )
 
-func TestADeletionNeverCrossesIntoAMount(t *testing.T) {
-	const dir = "rc-volumes/ann/yolo"
-	for _, c := range []struct {
-		point, target string
-		refused       bool
-	}{
-		{"/home/rc-volumes/ann/yolo/out/a/b", "out", true},
-		{"/large/ann/yolo/out/a", "out/a", true},
-		{"/large/ann/yolo/out/a", "out/a/b", true},
-		{`/large/ann/yolo/out/a\040b`, "out/a b/c", true},
-		{"/large/ann/yolo/out", "out/a", true},
-		{"/large/ann/yolo", "out", true},
-		{"/large/ann/yolo/.out.rc-part/a", ".", true},
-		{"/large/ann/yolo/out/a", "out/ab", false},
-		{"/large/ann/yolo/out/ab", "out/a", false},
-		{"/large/ann/yolo/data", "out", false},
-		{"/large/joann/yolo/out", "out", false},
-		{"/large/ann", "out", false},
-		{"/home/rc-volumes", "out", false},
-	} {
-		table := "1 1 8:1 / / rw - ext4 /dev/sda1 rw\n2 1 8:1 /other " + c.point + " rw - ext4 /dev/sda1 rw\n"
-		if point, err := mountInTheWay(table, dir, c.target); err != nil || (point != "") != c.refused {
-			t.Errorf("%+v: got %q, %v", c, point, err)
-		}
-	}
-	for _, table := range []string{"", "1 1 8:1 / / rw", "unknown\n"} {
-		if _, err := mountInTheWay(table, dir, "out"); err == nil {
-			t.Errorf("accepted the table %q", table)
-		}
-	}
-}
-
 func TestAProjectOwnsOnlyTheVolumesThatItCreates(t *testing.T) {
 	base, home := t.TempDir(), t.TempDir()
 	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"} {
