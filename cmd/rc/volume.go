@@ -36,10 +36,20 @@ func (a *app) volumeSession(flags volumeFlags) (*volume.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &volume.Session{Profile: flags.Profile}
-	if s.File, err = project.OpenVolumeFile(here, flags.Profile); err != nil {
+	file, err := project.OpenVolumeFile(here, flags.Profile)
+	if err != nil {
 		return nil, err
 	}
+	s, err := a.volumeSessionWithoutProject(flags)
+	if err == nil {
+		s.File = file
+	}
+	return s, err
+}
+
+// volumeSessionWithoutProject is volumeSession for commands that work in any directory.
+func (a *app) volumeSessionWithoutProject(flags volumeFlags) (*volume.Session, error) {
+	s := &volume.Session{Profile: flags.Profile}
 	c, err := a.clientAs(a.conf.Submitter)
 	if err != nil {
 		return nil, err
@@ -125,9 +135,15 @@ func (v *volumeAddCmd) Run(a *app) error {
 	return err
 }
 
-type volumeListCmd struct{ format }
+type volumeListCmd struct {
+	All bool `help:"List your volumes of all projects on all hosts. Administrators see every user's."`
+	format
+}
 
 func (v *volumeListCmd) Run(a *app) error {
+	if v.All {
+		return v.listAll(a)
+	}
 	s, err := a.volumeSession(volumeFlags{})
 	if err != nil {
 		return err

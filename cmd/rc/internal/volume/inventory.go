@@ -1,0 +1,106 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file lists the volumes that hosts store, whichever project they belong to. It needs no File.
+
+// StoredRow is a volume's directory on a host. Without a StoredVolume, it stands for the volumes
+// that the host could not list.
+type StoredRow struct {
+	Host string `json:"host"`
+	// State is that of the volume, or Unknown.
+	State string `json:"state"`
+	*wire.StoredVolume
+	Message string `json:"message,omitempty"` // the problem and the next step
+}
+
+// Location returns HOST:DIR, as rc volume remove accepts it, or "" for an unknown row.
+func (r StoredRow) Location() string {
+	if r.StoredVolume == nil {
+		return ""
+	}
+	return r.Host + ":" + r.Dir
+}
+
+// ListAll returns the user's volumes on all hosts, or every user's for an administrator.
+func (s *Session) ListAll(ctx context.Context) ([]StoredRow, error) {
+	who, err := s.Cluster.Client.Whoami(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.listStored(ctx, who.Role == model.RoleAdmin.String())
+}
+
+func (s *Session) listStored(ctx context.Context, allUsers bool) (rows []StoredRow, _ error) {
+	inventory, err := s.Cluster.Client.Volumes(ctx, wire.VolumesRequest{Submitter: s.Submitter, AllUsers: allUsers})
+	if err != nil {
+		return nil, err
+	}
+	for _, host := range inventory.Hosts {
+		for _, v := range host.Volumes {
+			rows = append(rows, StoredRow{Host: host.Host, State: v.State, StoredVolume: &v})
+		}
+		if host.State != wire.InventoryComplete {
+			rows = append(rows, StoredRow{Host: host.Host, State: string(Unknown), Message: fmt.Sprintf("cannot list all volumes on %s: %s", host.Host, host.Message)})
+		}
+	}
+	return rows, nil
+}
+
+// StoredListing returns the table of rc volume list --all.
+func StoredListing() table.Listing[StoredRow] {
+	known := func(cell func(*wire.StoredVolume) string) func(StoredRow) string {
+		return func(r StoredRow) string {
+			if r.StoredVolume == nil {
+				return ""
+			}
+			return cell(r.StoredVolume)
+		}
+	}
+	return table.Listing[StoredRow]{Name: StoredRow.Location, Columns: []table.Column[StoredRow]{
+		{Heading: "HOST", Cell: func(r StoredRow) string { return r.Host }},
+		{Heading: "OWNER", Cell: known(func(v *wire.StoredVolume) string { return v.Owner })},
+		{Heading: "ACCOUNT", In: table.WideOnly, Cell: known(func(v *wire.StoredVolume) string { return v.Account })},
+		{Heading: "STATE", Cell: func(r StoredRow) string { return r.State }},
+		{Heading: "FILES", In: table.WideOnly, Cell: known(filesText)},
+		{Heading: "SIZE", Cell: known(sizeText)},
+		{Heading: "LAST USED", Cell: known(lastUseText)},
+		{Heading: "DIRECTORY", Cell: known(func(v *wire.StoredVolume) string { return v.Dir })},
+	}}
+}
+
+func filesText(v *wire.StoredVolume) string {
+	if v.Size == nil {
+		return ""
+	}
+	return strconv.FormatInt(v.Size.Files, 10)
+}
+
+func sizeText(v *wire.StoredVolume) string {
+	switch {
+	case v.Size == nil:
+		return "measuring"
+	case v.Size.Partial:
+		return "at least " + textfmt.Size(v.Size.Bytes)
+	}
+	return textfmt.Size(v.Size.Bytes)
+}
+
+func lastUseText(v *wire.StoredVolume) string {
+	if len(v.UsedBy) > 0 {
+		return "in use by " + cmp.Or(v.UsedBy[0].Job, v.UsedBy[0].Service)
+	}
+	return human.Ago(&v.LastUsedAt, time.Now())
+}

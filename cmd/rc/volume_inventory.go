@@ -1,0 +1,37 @@
+package main
+
+import (
+	"slices"
+
+	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/volume"
+)
+
+// listAll implements rc volume list --all.
+func (v *volumeListCmd) listAll(a *app) error {
+	s, err := a.volumeSessionWithoutProject(volumeFlags{})
+	if err != nil {
+		return err
+	}
+	defer s.Cluster.Client.Close()
+	rows, err := s.ListAll(a.ctx)
+	if err != nil {
+		return err
+	}
+	printed := rows
+	if v.Output == "name" {
+		printed = slices.DeleteFunc(slices.Clone(rows), func(r volume.StoredRow) bool { return r.Location() == "" })
+	}
+	if err := volume.StoredListing().Print(a.stdout, v.Output, printed, nil); err != nil {
+		return err
+	}
+	if len(rows) == 0 && !table.IsData(v.Output) {
+		a.logf("no host has volumes to list. See: rc volume add --help")
+	}
+	for _, row := range rows {
+		if row.Message != "" {
+			a.logf("%s", row.Message)
+		}
+	}
+	return nil
+}
