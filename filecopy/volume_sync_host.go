@@ -147,9 +147,18 @@ func (r *receiver) planSync(ctx context.Context) error {
 		return err
 	}
 	r.sync.plan = p
-	if len(p.send) == 0 {
-		return nil
+	// The files in another mount would look like a job's, and --force is not meant for them.
+	if p.Foreign.Count > 0 || (p.NoManifest && p.Deleted.Count > 0) {
+		if err := r.sync.volume.checkClear(ctx, "."); err != nil {
+			return err
+		}
 	}
+	return r.checkSyncFits()
+}
+
+// checkSyncFits fails if the upload would use the host's reserved disk space.
+func (r *receiver) checkSyncFits() error {
+	p := r.sync.plan
 	need := p.growth + p.overlap
 	for name := range p.send {
 		if p.old.records[name].Pending { // the upload resumes from a partial file
@@ -158,10 +167,10 @@ func (r *receiver) planSync(ctx context.Context) error {
 			}
 		}
 	}
-	if need <= 0 {
+	if len(p.send) == 0 || need <= 0 {
 		return nil
 	}
-	return checkHostReserve(dir, need, int64(max(p.Added.Count-p.Deleted.Count, 0)))
+	return checkHostReserve(r.target.path, need, int64(max(p.Added.Count-p.Deleted.Count, 0)))
 }
 
 // checkReadable fails if an uploaded file is missing from a listing only because its directory is
