@@ -242,7 +242,11 @@ const (
 )
 
 func (s *server) whoami(w http.ResponseWriter, _ *http.Request, who Identity) error {
-	return s.send(w, reply{status: http.StatusOK, body: wire.Whoami{Role: who.Role.String(), Name: who.Name, Job: s.actingFor(who)}})
+	body := wire.Whoami{Role: who.Role.String(), Name: who.Name, Job: s.actingFor(who)}
+	if body.Job == "" && who.Role != model.RoleCaller {
+		body.ClusterID = s.backend.BackupHeader().Cluster
+	}
+	return s.send(w, reply{status: http.StatusOK, body: body})
 }
 
 // show returns the handler of a route that reads the lease table. If the query contains an index, it

@@ -96,7 +96,7 @@ func TestARefreshExtendsTheTokenAndIsNotAudited(t *testing.T) {
 		}
 		n.refusesSignIn(wire.CodeUnauthorized, "2 other", `,"refresh":true,"name":"zoe"`)
 		n.signIn("rc_zoe", "1 zoe", `,"refresh":true`)
-		wantSame(t, fetchAs[wire.Whoami](n, "rc_zoe", "GET", "/v1/whoami", ""), wire.Whoami{Role: "client", Name: "zoe"})
+		wantSame(t, fetchAs[wire.Whoami](n, "rc_zoe", "GET", "/v1/whoami", ""), wire.Whoami{Role: "client", Name: "zoe", ClusterID: "cluster-1"})
 		if changes := n.audits("").Changes; len(changes) != 2 || brief(changes[0]) != "zoe|client||token.sign-in|staff|accepted" {
 			t.Errorf("want the sign-in and the submit: %+v", changes)
 		}

@@ -437,6 +437,9 @@ type Whoami struct {
 	Name string `json:"name,omitempty"` // the submitter of all its jobs; "" if requests name their submitter
 	// Job is, for the token of a job, the job whose rights it has: its own, or the one that it runs inside.
 	Job string `json:"job,omitempty"`
+	// ClusterID stays the same when a backup is restored into new controllers. It is omitted for the
+	// tokens of jobs and service callers, and by older controllers.
+	ClusterID string `json:"cluster_id,omitempty"`
 }
 
 // Ready is the response to GET /readyz of a controller that can serve requests.
