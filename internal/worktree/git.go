@@ -227,9 +227,11 @@ func workTreeOf(dir string) string {
 	return dir
 }
 
-// indexMentions searches the index of the work tree at top for a file's path, ignoring case. It is
-// a fallback for when git cannot run, and can miss paths in a split or version 4 index.
-func indexMentions(top, file string) bool {
+// InRepository reports whether the absolute path dir is in a git work tree.
+func InRepository(dir string) bool { return workTreeOf(dir) != "" }
+
+// privateGitDir returns the git directory that belongs only to the work tree at top.
+func privateGitDir(top string) string {
 	dir := filepath.Join(top, gitDir)
 	if link, err := os.ReadFile(dir); err == nil { // a submodule or a linked work tree
 		dir = strings.TrimSpace(strings.TrimPrefix(string(link), "gitdir:"))
@@ -237,7 +239,13 @@ func indexMentions(top, file string) bool {
 			dir = filepath.Join(top, dir)
 		}
 	}
-	index, _ := os.ReadFile(filepath.Join(dir, "index")) // a new repository has no index
+	return dir
+}
+
+// indexMentions searches the index of the work tree at top for a file's path, ignoring case. It is
+// a fallback for when git cannot run, and can miss paths in a split or version 4 index.
+func indexMentions(top, file string) bool {
+	index, _ := os.ReadFile(filepath.Join(privateGitDir(top), "index")) // a new repository has no index
 	name, err := filepath.Rel(top, file)
 	return err == nil && bytes.Contains(bytes.ToLower(index), bytes.ToLower([]byte(filepath.ToSlash(name)+"\x00")))
 }

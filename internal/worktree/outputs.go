@@ -19,14 +19,18 @@ const (
 	UnfetchedMark = ".rc-unfetched"
 )
 
-// isRecord reports whether a child is --mirror state. RecordDir counts only if it contains the lock
-// file, because another program may use the same directory name.
+// isRecord reports whether a child is rc's own state. RecordDir counts only if it contains the lock
+// file or a checkout's ID, because another program may use the same directory name.
 func (w *walker) isRecord(c *child) bool {
 	if name := path.Base(c.Path); name != RecordDir {
 		return name == UnfetchedMark
 	}
-	_, err := os.Lstat(filepath.Join(filepath.Dir(w.full(c.Path)), RecordLock))
-	return err == nil
+	for _, mark := range []string{RecordLock, CheckoutFile} {
+		if _, err := os.Lstat(filepath.Join(filepath.Dir(w.full(c.Path)), mark)); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // TracksRecord reports whether git tracks RecordFile in dir, or RecordDir as a submodule. It ignores

@@ -38,5 +38,5 @@ func refusal(name string) string {
 // isRecordName reports whether a name inside the project's .rc directory is reserved for rc.
 func isRecordName(name string) bool {
 	name = path.Join(worktree.RecordDir, name)
-	return strings.HasPrefix(name, worktree.RecordFile) || name == trashDir || name == displacedDir
+	return strings.HasPrefix(name, worktree.RecordFile) || name == worktree.CheckoutFile || name == trashDir || name == displacedDir
 }

@@ -1,0 +1,83 @@
+package worktree
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"rcd/internal/durable"
+)
+
+// This file gives a checkout a random ID that git neither commits nor clones. A renamed or copied
+// checkout keeps the ID, and a new clone at the same path gets another one.
+
+const (
+	// CheckoutFile stores the ID of a project outside git. No pattern can include it in an upload.
+	CheckoutFile = RecordDir + "/checkout"
+	// gitCheckoutFile stores the ID in a work tree's private git directory.
+	gitCheckoutFile = "rc-checkout"
+)
+
+// CheckoutID returns the ID of the project in the absolute path dir, or "" if it has none yet.
+func CheckoutID(dir string) (string, error) {
+	// A project keeps the ID that it had before git init.
+	id, err := readCheckoutID(filepath.Join(dir, CheckoutFile))
+	top := workTreeOf(dir)
+	if id != "" || err != nil || top == "" {
+		return id, err
+	}
+	if id, err = readCheckoutID(filepath.Join(privateGitDir(top), gitCheckoutFile)); id == "" {
+		return "", err
+	}
+	project, err := filepath.Rel(top, dir) // a repository can contain several projects
+	return id + "/" + filepath.ToSlash(project), err
+}
+
+func readCheckoutID(file string) (string, error) {
+	if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
+		return "", nil
+	}
+	data, err := os.ReadFile(file)
+	return strings.TrimSpace(string(data)), err
+}
+
+// MarkCheckout is CheckoutID, but first gives the project an ID if it has none. Concurrent calls
+// can choose different IDs, so the caller holds a lock.
+func MarkCheckout(dir string) (string, error) {
+	if id, err := CheckoutID(dir); id != "" || err != nil {
+		return id, err
+	}
+	file, err := prepareCheckoutFile(dir)
+	if err == nil {
+		err = durable.WriteFile(file, []byte(rand.Text()+"\n"), 0o644)
+	}
+	if err != nil {
+		return "", fmt.Errorf("give the checkout an ID: %w", err)
+	}
+	return CheckoutID(dir)
+}
+
+// prepareCheckoutFile returns the file for a project's ID, and creates its directory.
+func prepareCheckoutFile(dir string) (string, error) {
+	if top := workTreeOf(dir); top != "" {
+		return filepath.Join(privateGitDir(top), gitCheckoutFile), nil
+	}
+	records := filepath.Join(dir, RecordDir)
+	if err := os.Mkdir(records, 0o777); err != nil && !errors.Is(err, fs.ErrExist) {
+		return "", err
+	}
+	if info, err := os.Lstat(records); err != nil || !info.IsDir() {
+		return "", fmt.Errorf("%q is a file or a symbolic link; remove it", records)
+	}
+	ignore := filepath.Join(records, ".gitignore")
+	if _, err := os.Lstat(ignore); err != nil {
+		if err := os.WriteFile(ignore, []byte("*\n"), 0o666); err != nil {
+			return "", err
+		}
+	}
+	return filepath.Join(dir, CheckoutFile), nil
+}
