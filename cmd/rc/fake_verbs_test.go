@@ -127,6 +127,9 @@ func (c *controller) fixture(w http.ResponseWriter, r *http.Request) {
 	if c.leaderless && path == "/v1/status" {
 		path += "?leaderless"
 	}
+	if c.upgraded && path == "/v1/members" {
+		path += "?upgraded"
+	}
 	if _, ok := fixtures[path+"?admin"]; ok && c.admin {
 		path += "?admin"
 	}

@@ -34,6 +34,7 @@ var fixtures = map[string]string{
 "reasons":[{"code":"device_busy","message":"box:gpu0 is held by ann@box with job j-41."},{"code":"behind","message":"2 jobs ahead of it could take a device that it could use."}],
 "expected_start":{"earliest":"2026-01-02T03:04:05Z","latest":"2026-01-02T05:04:05Z","note":"Later jobs can make it later."}}`,
 
+	"/v1/members?upgraded": `{"feature_level":8,"generation":1,"members":[]}`,
 	"/v1/members": `{"feature_level":3,"generation":1,"members":[
 {"id":"c1","incarnation":"i1","supports":3,"build":"v1.4.0","since":"2026-01-02T03:04:05Z"},
 {"id":"c2","incarnation":"i2","supports":4,"build":"","since":"2026-01-02T03:04:05Z"}]}`,

@@ -240,7 +240,7 @@ func (v *runCmd) Run(a *app) error {
 	a.fetches, r.Mirror = v.Fetch, v.Mirror
 	r.MirrorHome = v.MirrorHome
 	r.AnyGPU, r.Files, r.CountFlag = v.anyGPU, v.Sync, v.countFlag()
-	r.Volumes = v.volumes
+	r.Volumes, r.VolumeSources = v.volumes, v.sources
 	if v.project != nil {
 		r.Here = v.project.Here
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/term"
 	"rcd/model"
@@ -23,8 +24,9 @@ type projectFlags struct {
 	Without []string `placeholder:"KEY" help:"Ignore these .rc.yaml keys, e.g. image,secret."`
 	volumeFlag
 
-	volumes model.Volumes   // set by useProject
-	project *project.Report // set by useProject; nil if no file applies
+	volumes model.Volumes     // set by useProject
+	sources job.VolumeSources // of volumes
+	project *project.Report   // set by useProject; nil if no file applies
 	// defaultImage: only the defaults of the file can name a program. A bare rc run must not start what a
 	// repository chooses.
 	defaultImage bool
@@ -52,7 +54,7 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 	}
 	ordinaryRun := a.outcome == nil && !v.Explain && v.service == nil
 	a.routine.on = (r.Mirror || r.Interactive) && a.speaksToPerson() && ordinaryRun
-	v.volumes = r.Volumes
+	v.volumes, v.sources = r.Volumes, r.VolumeSources
 	if report == nil {
 		v.Sync, v.Fetch, v.Mirror = r.Sync, r.Fetch, r.Mirror
 		return env, err

@@ -87,10 +87,14 @@ func (a *app) volumeSessionWithoutProject(flags volumeFlags) (*volume.Session, e
 }
 
 type volumeAddCmd struct {
-	Path      string   `arg:"" help:"Project path where jobs see the volume, such as data or out."`
+	Path      *string  `arg:"" optional:"" help:"Project path where jobs see the volume, such as data or out. Default: every volume in .rc.yaml."`
 	On        []string `placeholder:"HOST" help:"Host that stores the volume. Multiple hosts require --ro or --dir."`
 	Dir       string   `placeholder:"DIR" help:"Use this existing directory on the host, and copy nothing."`
+	Attach    string   `placeholder:"HOST:DIR" help:"Share this existing volume of another checkout, and copy nothing."`
+	Shared    bool     `xor:"entry" help:"Write the host and directory into .rc.yaml, so that all of your checkouts use one volume."`
+	Convert   bool     `xor:"entry" help:"Remove the host and directory from .rc.yaml, and keep the volume for this checkout."`
 	Ro        bool     `xor:"mode" help:"Mount the volume read-only."`
+	Rw        bool     `xor:"mode" help:"Mount the volume read-write, without downloading its files. This is the default for a new volume."`
 	Outputs   bool     `xor:"mode" help:"Create an output volume: rc downloads small files after each run, and each array member uses its own subdirectory."`
 	From      string   `placeholder:"JOB" help:"If file versions conflict, fill the volume from this job's results, including files inherited from earlier jobs."`
 	NoResults bool     `help:"Copy only local files into the volume, skipping job results that were not downloaded."`
@@ -98,12 +102,24 @@ type volumeAddCmd struct {
 	volumeFlags
 }
 
-func (v *volumeAddCmd) Run(a *app) error {
+func (v *volumeAddCmd) check(a *app) error {
+	isEmpty := func(flag, value string) bool { return a.given(flag) && value == "" }
 	switch {
-	case v.Path == "", a.given("dir") && v.Dir == "":
+	case v.Path != nil && *v.Path == "", isEmpty("dir", v.Dir), isEmpty("attach", v.Attach):
 		return &failure.Usage{Text: "the path is empty"}
 	case v.From != "" && (v.NoResults || v.Dir != ""):
 		return &failure.Usage{Text: "--from cannot be combined with --no-results or --dir"}
+	case v.Attach != "" && (v.On != nil || v.Dir+v.From != ""):
+		return &failure.Usage{Text: "--attach cannot be combined with --on, --dir or --from"}
+	case v.Path == nil && (v.Dir+v.Attach+v.From != "" || v.Ro || v.Rw || v.Outputs):
+		return &failure.Usage{Text: "--dir, --attach, --from and the modes apply to one volume; name its path"}
+	}
+	return nil
+}
+
+func (v *volumeAddCmd) Run(a *app) error {
+	if err := v.check(a); err != nil {
+		return err
 	}
 	show := newMeter(a, v.Quiet || a.outcome != nil)
 	defer show.close()
@@ -113,13 +129,17 @@ func (v *volumeAddCmd) Run(a *app) error {
 	}
 	defer s.Cluster.Client.Close()
 	s.Progress = show.update
-	o := volume.AddOptions{Path: v.Path, On: v.On, Dir: v.Dir, From: v.From, NoResults: v.NoResults}
+	o := volume.AddOptions{On: v.On, Dir: v.Dir, Attach: v.Attach, Shared: v.Shared, Convert: v.Convert, Writable: v.Rw, From: v.From, NoResults: v.NoResults}
 	if v.Ro {
 		o.Mode = model.VolumeReadOnly
 	} else if v.Outputs {
 		o.Mode = model.VolumeOutputs
 	}
-	summary, err := s.Add(a.ctx, o)
+	add := s.AddAll
+	if v.Path != nil {
+		add, o.Path = s.Add, *v.Path
+	}
+	summary, err := add(a.ctx, o)
 	show.close()
 	const resume = "To resume, run the same command again"
 	_, begun := errors.AsType[*client.CopyError](err)

@@ -95,7 +95,7 @@ func TestVolumeAddAndClearGuardTheUsersFiles(t *testing.T) {
 	u.says(2, "mkdir src; touch src/a; git add src; rc volume add src", "git tracks")
 	u.says(125, "rc volume add data --on box,far", "--ro")
 	u.says(125, "rc volume add x --dir /tmp/private", "run_as: submitter")
-	u.must(u.says(125, "rc volume add public --dir /tmp/public", "To only read it"+addStep) + "; grep public=/tmp/public:ro .rc.yaml")
+	u.must(u.says(125, "rc volume add public --dir /tmp/public --shared", "To only read it"+addStep) + "; grep public=/tmp/public:ro .rc.yaml")
 	u.says(125, "rc volume clear public --yes", "did not create")
 	u.must("mv data ../real; ln -s ../real data; rc volume add data --on box,far --ro; rc volume add data --on far")
 	u.must("cd src; " + u.says(125, "cd src; rc volume add ../new", "For example"+addStep))
@@ -104,8 +104,8 @@ func TestVolumeAddAndClearGuardTheUsersFiles(t *testing.T) {
 	id := u.must("rc run cp data/mine.csv new/; rc run --detach sleep 600")
 	u.says(125, "rc volume clear new --yes", "rc kill "+id)
 	u.says(2, "rc kill "+id+"; rc wait "+id+"; rc volume clear new", "--yes")
-	const addNew = "; rc volume add new --on box"
-	u.says(0, "git worktree add -q ../tree; cd ../tree"+addNew, "already exists")
+	const addNew = "; rc volume add new --on box --shared"
+	u.says(0, "git worktree add -q ../tree; cd ../tree"+addNew, "created the volume")
 	u.says(0, "git clone -q . ../laptop/project; cd ../laptop/project"+addNew, "already exists")
 	u.says(0, "mkdir -p ../other/project; cd ../other/project"+addNew, "created the volume")
 	u.wants("rc run ls new; rc volume clear new --yes >&2; rc run ls new", "mine.csv")
@@ -135,7 +135,7 @@ func TestVolumeAddSurvivesFaultsAndAFullDisk(t *testing.T) {
 	u := c.inProject("ann")
 	u.says(125, "truncate -s 150M out/huge; rc volume add out", "must stay free")
 	u.must("rm out/huge; rc volume add out")
-	parent := c.Agent.Path(c.onHost(c.Agent, "echo /tmp/homes/*/rc-volumes/ann/*"))
+	parent := c.Agent.Path(c.onHost(c.Agent, "echo /tmp/homes/*/rc-volumes/ann")) + "/*"
 	want := bulk(t, u.home+"/data/set", size)
 
 	// during runs a fault in the middle of rc volume add, and returns the command's error.
@@ -151,8 +151,8 @@ func TestVolumeAddSurvivesFaultsAndAFullDisk(t *testing.T) {
 		_ = p.Process.Signal(syscall.SIGCONT)
 		err := <-p.done
 		t.Logf("rc volume add: %v\n%s", err, p.stderr)
-		if _, missing := os.Stat(parent + "/data"); (missing == nil) != (err == nil) {
-			t.Fatalf("the command returned %v, but the volume: %v", err, missing)
+		if found, _ := filepath.Glob(parent + "/data"); (len(found) > 0) != (err == nil) {
+			t.Fatalf("the command returned %v, but the volumes are %q", err, found)
 		}
 		return err
 	}
@@ -186,7 +186,7 @@ func TestVolumeMovesKeepTheNewestCopy(t *testing.T) {
 	c.awaitAccounts("per-user")
 	u := c.inProject("ann")
 	u.says(125, "rc volume add dta --on box --ro", "does not exist")
-	u.says(0, "rc volume add out --on box --outputs", "no files yet")
+	u.says(0, "rc volume add out --on box --outputs --shared", "no files yet")
 	u.must("rc run sh step; rc run chmod 0 out/step")
 	move := u.says(125, "rc volume add out --on far", "Copy it"+addStep)
 	u.says(125, move, "was not created")
@@ -195,8 +195,9 @@ func TestVolumeMovesKeepTheNewestCopy(t *testing.T) {
 	u.wants("rc run sh step", "2")
 	u.says(125, "rc volume add out --on box", "previous copy has newer")
 
-	// Another checkout still lists the old host.
-	u.says(125, "sed -i s/=far:/=box:/ .rc.yaml; rc volume clear out --on far --yes", "has newer")
+	// An entry that still lists the old host follows the move, except on another machine.
+	u.wants("sed -i s/=far:/=box:/ .rc.yaml; rc run cat out/step", "2")
+	u.says(125, "rm ~/.local/state/rc/volumes/*/*.copies; rc volume clear out --on far --yes", "has newer")
 	u.says(0, "rc volume add out --on far", "differs from the previous one")
 	u.must(deleteOld)
 	u.says(3, deleteOld, "has no copy")

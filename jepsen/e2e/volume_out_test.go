@@ -11,7 +11,7 @@ func TestSmallFilesComeBackFromAnOutputVolume(t *testing.T) {
 	c := startPerUser(t, "true", "far")
 	c.awaitAccounts("per-user")
 	u := c.inProject("ann")
-	u.must("rc run -d box:gpu0 sh step; echo local >out/log; rc volume add out --on box --outputs; rc volume add data --ro")
+	u.must("rc run -d box:gpu0 sh step; echo local >out/log; rc volume add out --on box --outputs --shared; rc volume add data --ro --shared")
 	const train = `sh -c 'sh step; echo more >>out/log; truncate -s +11M out/best.pt; exit $0'`
 	u.says(0, "rc run "+train+" 0", "fetched 3 files")
 	u.says(7, "rc run --no-mirror --sync . --fetch "+train+" 7", "fetched 3 files")

@@ -85,7 +85,7 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 			continue
 		}
 		// Files from a directory that the checkout no longer uses would replace newer local ones.
-		if f.cluster.VolumeMoved(f.job, scope.Volume) {
+		if f.cluster.VolumeMoved(ctx, f.job, scope.Volume) {
 			moved := fmt.Sprintf("%s used %s, which is no longer this project's volume %q", f.id, scope.Location(), v.Path)
 			if len(scope.named) == 0 {
 				report.Warnings = append(report.Warnings, moved+", so it is not fetched; fetch a newer job, or name a path to read that directory")

@@ -31,6 +31,8 @@ type origin struct {
 	Mirror bool `json:"mirror,omitempty"`
 	// Volumes were the defaults in .rc.yaml when Sync was sent, whether or not the job used them.
 	Volumes []string `json:"volumes,omitempty"`
+	// Sources are those of the job's declared volumes.
+	Sources VolumeSources `json:"sources,omitempty"`
 }
 
 // Place is where and when a job was submitted. It is the zero value if that was on another machine.
@@ -146,9 +148,11 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	}
 	if r.Files != "" {
 		r.origin.Sync = realPath(r.Files)
-		defaults, _ := r.projectVolumes() // the job may have ignored an invalid file
+		defaults, _, _ := r.projectVolumes() // the job may have ignored an invalid file
 		r.origin.Volumes = volumeTexts(defaults)
 	}
+	r.origin.Sources = maps.Clone(r.VolumeSources)
+	maps.DeleteFunc(r.origin.Sources, func(_ string, from VolumeSource) bool { return !from.Declared })
 	for _, name := range secrets {
 		if path := r.VariableFiles[name]; path != "" {
 			_, exported := os.LookupEnv(name)
@@ -251,5 +255,5 @@ func AddedBySubmission(j *wire.Job, mountPoint string) bool {
 			return false
 		}
 	}
-	return o.Sync != ""
+	return o.Sync != "" && !o.Sources[mountPoint].Declared
 }

@@ -174,6 +174,7 @@ func (r *Tracker) useAnyDevice() {
 // Explain returns the devices that match the selector, and when a job would start.
 func (r *Tracker) Explain(o client.ExplainOptions) (*wire.Explain, error) {
 	o.Submitter, o.After, o.AfterAny = r.Submitter, strings.Join(r.After, ","), strings.Join(r.AfterAny, ",")
+	r.previewVolumes()
 	o.Selector = r.onVolumeHosts(o.Selector)
 	e, err := r.Client.Explain(r.ctx, o)
 	if err == nil && len(e.Matching) == 0 && r.lacksHosts() {

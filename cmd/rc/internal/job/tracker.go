@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -56,7 +57,7 @@ type Cluster struct {
 	// UnknownDirectory means that suggested commands will not run in the directory of this process.
 	UnknownDirectory bool
 	// ProjectVolumes returns the default volumes in .rc.yaml for a synced directory; it may be nil.
-	ProjectVolumes func(conf config.Config, root string) (model.Volumes, error)
+	ProjectVolumes func(conf config.Config, root string) (model.Volumes, VolumeSources, error)
 	// ChangedPaths is files.ChangedPaths; it may be nil.
 	ChangedPaths func(ctx context.Context, c *client.Client, id string) (paths map[string]time.Time, complete bool)
 }
@@ -85,7 +86,8 @@ type Tracker struct {
 	Files           string        // directory of --sync, or ""
 	Mirror          bool          // Files are sent as with --mirror
 	MirrorHome      bool          // applies only with Mirror
-	Volumes         model.Volumes // mounted into Files; Submit expands {user}
+	Volumes         model.Volumes // mounted into Files; Submit locates and expands them
+	VolumeSources   VolumeSources // of Volumes
 	Here            string        // the current directory in Files, if the relative paths of the user begin there; or ""
 	Exec            bool          // the job ends with its client
 	Session         time.Duration // how long the job continues without contact with rc; 0: it does not depend on rc
@@ -115,8 +117,10 @@ type Tracker struct {
 	keepQueued      bool             // see KeepQueued
 	warnedOfCwd     bool
 	warnedOfResults bool
-	again           *Again // see Repeat
-	origin          origin // set by Submit
+	again           *Again             // see Repeat
+	origin          origin             // set by Submit
+	locations       *volumestate.Store // see volumeState
+	located         model.Volumes      // Volumes as they are submitted; set by Submit and Explain
 
 	ctx      context.Context
 	begun    time.Time

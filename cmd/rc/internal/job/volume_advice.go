@@ -40,7 +40,7 @@ func (c Cluster) defaultMountPoints(root string) []string {
 	if c.ProjectVolumes == nil {
 		return nil
 	}
-	all, _ := c.ProjectVolumes(c.Config, root) // rc volume add reports an invalid file
+	all, _, _ := c.ProjectVolumes(c.Config, root) // rc volume add reports an invalid file
 	return MountPoints(all)
 }
 
@@ -50,7 +50,9 @@ func (c Cluster) AdvisorFor(ctx context.Context, j *wire.Job) mirror.Advisor {
 }
 
 func (r *Tracker) advisor(o client.SubmitOptions) mirror.Advisor {
-	o.Volumes = r.Volumes
+	if o.Volumes = r.located; o.Volumes == nil {
+		o.Volumes = r.Volumes
+	}
 	if r.again != nil {
 		o.DeviceID = cmp.Or(r.again.Changes.DeviceID, r.again.job.DeviceID)
 	}

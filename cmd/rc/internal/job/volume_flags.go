@@ -45,6 +45,35 @@ func MountPoint(root, base, name string) string {
 	return model.HostPath(filepath.ToSlash(name))
 }
 
+// LocalPath reverses MountPoint for the base root.
+func LocalPath(root, mountPoint string) string {
+	if !path.IsAbs(mountPoint) {
+		return filepath.Join(root, mountPoint)
+	}
+	home, _ := os.UserHomeDir() // without one, the path is on the project's drive
+	return filepath.FromSlash(driveOf(mountPoint, root, home) + mountPoint)
+}
+
+// driveOf returns the Windows drive that model.HostPath has removed from an absolute mount point:
+// the home's for a path in the home, and otherwise the project's. On other systems, it returns "".
+func driveOf(mountPoint, root, home string) string {
+	owner := root
+	if strings.HasPrefix(strings.ToLower(mountPoint+"/"), strings.ToLower(model.HostPath(home)+"/")) && home != "" {
+		owner = home
+	}
+	return owner[:len(owner)-len(model.HostPath(owner))]
+}
+
+// PortablePath returns a mount point in the user's home with a leading "~", so that it also works on
+// other machines. It returns other mount points unchanged.
+func PortablePath(mountPoint string) string {
+	home, err := os.UserHomeDir()
+	if rest, inHome := strings.CutPrefix(mountPoint, model.HostPath(filepath.Clean(home))+"/"); inHome && err == nil {
+		return "~/" + rest
+	}
+	return mountPoint
+}
+
 // SetVolume returns a copy of all in which entry replaces or removes the volume at its path.
 func SetVolume(all model.Volumes, entry model.Volume) model.Volumes {
 	all = slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool { return v.Path == entry.Path })
@@ -55,8 +84,9 @@ func SetVolume(all model.Volumes, entry model.Volume) model.Volumes {
 }
 
 // ApplyVolumeFlags merges values of --volume into the volumes of the project at root. Their paths
-// are relative to here if that is inside the project, and otherwise to root.
-func ApplyVolumeFlags(all model.Volumes, flags []string, root, here string) (model.Volumes, error) {
+// are relative to here if that is inside the project, and otherwise to root. It deletes the sources of
+// the volumes that the flags replace.
+func ApplyVolumeFlags(all model.Volumes, sources VolumeSources, flags []string, root, here string) (model.Volumes, error) {
 	root, here = realPath(root), realPath(here)
 	if relative, err := filepath.Rel(root, here); err != nil || !filepath.IsLocal(relative) {
 		here = root
@@ -73,6 +103,7 @@ func ApplyVolumeFlags(all model.Volumes, flags []string, root, here string) (mod
 			return nil, &failure.Usage{Text: "there is no volume at " + entry.Path + " to omit; the path is relative to the current directory, and the job has " + volumeList(all)}
 		}
 		all = SetVolume(all, entry)
+		delete(sources, entry.Path)
 	}
 	return all, nil
 }
@@ -89,7 +120,7 @@ func MountPoints(all model.Volumes) (paths []string) {
 
 func volumeTexts(all model.Volumes) (texts []string) {
 	for _, v := range all {
-		texts = append(texts, v.String())
+		texts = append(texts, EntryText(v))
 	}
 	return texts
 }

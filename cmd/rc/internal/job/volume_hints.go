@@ -102,7 +102,7 @@ func pathsIn(j *wire.Job, line string) (names []string) {
 func (c Cluster) writableAdvice(root string, v model.Volume) string {
 	problem := fmt.Sprintf("the job tried to write to volume %q, which is read-only. ", v.Path)
 	if c.ProjectVolumes != nil && root != "" {
-		defaults, _ := c.ProjectVolumes(c.Config, root) // an invalid file only changes the advice
+		defaults, _, _ := c.ProjectVolumes(c.Config, root) // an invalid file only changes the advice
 		if entry, _ := defaults.At(v.Path); entry.Path == v.Path && entry.Mode == model.VolumeReadOnly {
 			return problem + "Make it writable: rc volume add " + c.mountPointWord(root, v) + " --rw"
 		}

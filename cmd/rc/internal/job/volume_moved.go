@@ -1,6 +1,7 @@
 package job
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -8,29 +9,47 @@ import (
 	"rcd/wire"
 )
 
-// VolumeMoved reports whether v, a volume that the job took from the project's defaults, has since
-// moved to another host or directory. It returns false for a job submitted on another machine.
-func (c Cluster) VolumeMoved(j *wire.Job, v model.Volume) bool {
+// VolumeMoved reports whether the project now uses another host or directory for v, a volume that the
+// job took from .rc.yaml, or has no location for it. It returns false for a job submitted on another
+// machine.
+func (c Cluster) VolumeMoved(ctx context.Context, j *wire.Job, v model.Volume) bool {
 	o := originOf(j)
 	if c.ProjectVolumes == nil || o.Sync == "" {
 		return false
 	}
-	current, _ := c.ProjectVolumes(c.Config, o.Sync) // an invalid file shows no move
-	return hasMoved(v, j.Submitter, o.Volumes, current)
+	entries, sources, _ := c.ProjectVolumes(c.Config, o.Sync) // an invalid file shows no move
+	from := o.Sources[v.Path]
+	entry, _ := entries.At(v.Path)
+	switch {
+	case from.Declared:
+		entry = Declare(v)
+	case entry.Path == v.Path && wasDefault(v, j.Submitter, o.Volumes):
+		from = sources[v.Path]
+	default:
+		return false
+	}
+	store, err := c.VolumeState(ctx, j.Submitter)
+	if err != nil {
+		return false // the fetch fails for the same reason
+	}
+	current, _, err := Locate(store, entry, from)
+	return err == nil && !isSameCopy(v, store.Expand(current))
 }
 
-// hasMoved compares a job's volume with the project's defaults at submission and now.
-func hasMoved(v model.Volume, user string, submitted []string, current model.Volumes) bool {
-	samePath := func(entry model.Volume) bool { return entry.Path == v.Path }
-	sameCopy := func(entry model.Volume) bool {
-		sharesHost := len(v.Hosts) == 0 || slices.ContainsFunc(v.Hosts, entry.IsOn)
-		// A repeated array member mounts a subdirectory.
-		inDir := strings.HasPrefix(v.Dir+"/", entry.ForUser(user).Dir+"/")
-		return samePath(entry) && sharesHost && inDir
-	}
-	wasDefault := slices.ContainsFunc(submitted, func(text string) bool {
+// wasDefault reports whether a job's volume is one of the entries that the project's defaults had at
+// its submission.
+func wasDefault(v model.Volume, user string, submitted []string) bool {
+	return slices.ContainsFunc(submitted, func(text string) bool {
 		entry, err := model.ParseVolume(text)
-		return err == nil && sameCopy(entry)
+		entry.Hosts = nil // the volume may have moved before the submission
+		return err == nil && isSameCopy(v, entry.ForUser(user))
 	})
-	return wasDefault && slices.ContainsFunc(current, samePath) && !slices.ContainsFunc(current, sameCopy)
+}
+
+// isSameCopy reports whether a job's volume is at the location of an expanded entry.
+func isSameCopy(v, entry model.Volume) bool {
+	sharesHost := len(v.Hosts) == 0 || slices.ContainsFunc(v.Hosts, entry.IsOn)
+	// A repeated array member mounts a subdirectory.
+	inDir := strings.HasPrefix(v.Dir+"/", entry.Dir+"/")
+	return entry.Path == v.Path && sharesHost && inDir
 }

@@ -1,33 +1,41 @@
 package job
 
 import (
+	"maps"
 	"testing"
 
-	"rcd/model"
+	"rcd/wire"
 )
 
-func TestOnlyARelocatedDefaultVolumeHasMoved(t *testing.T) {
-	parse := func(text string) model.Volume {
-		v, err := model.ParseVolume(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-	const submitted = "out=box:{user}/out"
+func TestOnlyARelocatedVolumeHasMoved(t *testing.T) {
+	const named, declared = "out=box:{user}/out", "out:outputs"
 	for name, c := range map[string]struct {
-		used, current string
-		want          bool
+		used, submitted, current, location string
+		want                               bool
 	}{
-		"unchanged":         {"out=box:ann/out", submitted, false},
-		"another host":      {"out=box:ann/out", "out=far:{user}/out", true},
-		"another directory": {"out=box:ann/out", "out=/nfs/out", true},
-		"array member":      {"out=box:ann/out/a-1/j-2", "out=far:{user}/out", true},
-		"additional host":   {"out=box:ann/out", "out=box,far:{user}/out", false},
-		"removed":           {"out=box:ann/out", "data=far:data", false},
-		"set by a flag":     {"out=box:trial", "out=far:{user}/out", false},
+		"unchanged":           {"out=box:ann/out", named, named, "", false},
+		"another host":        {"out=box:ann/out", named, "out=far:{user}/out", "", true},
+		"another directory":   {"out=box:ann/out", named, "out=/nfs/out", "", true},
+		"array member":        {"out=box:ann/out/a-1/j-2", named, "out=far:{user}/out", "", true},
+		"additional host":     {"out=box:ann/out", named, "out=box,far:{user}/out", "", false},
+		"removed":             {"out=box:ann/out", named, "data=far:data", "", false},
+		"set by a flag":       {"out=box:trial", named, "out=far:{user}/out", "", false},
+		"converted":           {"out=box:ann/out", named, declared, named, false},
+		"declared":            {"out=box:ann/out", declared, declared, named, false},
+		"on another branch":   {"out=box:ann/out", declared, "data:ro", named, false},
+		"forgotten":           {"out=box:ann/out", declared, declared, "", true},
+		"attached to another": {"out=box:ann/out", declared, declared, "out=box:{user}/new", true},
 	} {
-		if got := hasMoved(parse(c.used), "ann", []string{submitted}, model.Volumes{parse(c.current)}); got != c.want {
+		p := newVolumeProject(t)
+		j := &wire.Job{ID: "j-1", Submitter: "ann"}
+		_, sources := p.list(c.submitted)
+		maps.DeleteFunc(sources, func(_ string, from VolumeSource) bool { return !from.Declared })
+		origin{Sync: p.root, Volumes: []string{c.submitted}, Sources: sources}.write(j.ID, j.SubmittedAt)
+		p.entries = []string{c.current}
+		if c.location != "" {
+			p.place(c.location)
+		}
+		if got := p.cluster.VolumeMoved(t.Context(), j, parseEntry(t, c.used)); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

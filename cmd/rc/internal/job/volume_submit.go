@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -56,19 +57,20 @@ func CheckTracked(ctx context.Context, root string, volumes model.Volumes) error
 }
 
 // projectVolumes returns the default volumes of the synced directory.
-func (r *Tracker) projectVolumes() (model.Volumes, error) {
+func (r *Tracker) projectVolumes() (model.Volumes, VolumeSources, error) {
 	if r.ProjectVolumes == nil || r.Files == "" {
-		return nil, nil
+		return nil, nil, nil
 	}
 	return r.ProjectVolumes(r.Config, realPath(r.Files))
 }
 
 // UseProjectVolumes sets Volumes for a command that supports neither --volume nor --mirror.
 func (r *Tracker) UseProjectVolumes() error {
-	all, err := r.projectVolumes()
+	all, sources, err := r.projectVolumes()
+	r.VolumeSources = VolumeSources{}
 	for _, v := range all {
 		if v.InProject() {
-			r.Volumes = append(r.Volumes, v)
+			r.Volumes, r.VolumeSources[v.Path] = append(r.Volumes, v), sources[v.Path]
 		} else {
 			r.emit(Warning{Text: fmt.Sprintf("volume %q is outside the synced directory, so only rc run --mirror mounts it", v.Path)})
 		}
@@ -78,23 +80,34 @@ func (r *Tracker) UseProjectVolumes() error {
 
 // inheritVolumes sets r.Volumes for a rerun, starting from the earlier job's volumes. If the
 // project is uploaded again, only the defaults that have changed since are applied, so that the
-// earlier job's profile and flags remain in effect.
+// earlier job's profile and flags remain in effect. Declared volumes are then those of the checkout
+// that is uploaded.
 func (r *Tracker) inheritVolumes(a *Again, earlier *wire.Job) error {
-	current, err := r.projectVolumes()
+	current, sources, err := r.projectVolumes()
 	if err != nil {
 		return err
 	}
-	a.job, r.Volumes = earlier, earlier.Volumes
+	a.job, r.Volumes, r.VolumeSources = earlier, slices.Clone(earlier.Volumes), VolumeSources{}
+	for i, v := range r.Volumes {
+		from := a.origin.Sources[v.Path]
+		if from.Declared && r.Files != "" {
+			r.Volumes[i] = Declare(v)
+			if toFile, err := filepath.Rel(a.origin.Sync, from.Checkout); err == nil {
+				from.Checkout = filepath.Join(realPath(r.Files), toFile)
+			}
+		}
+		r.VolumeSources[v.Path] = from
+	}
 	for _, v := range current {
-		if !slices.Contains(a.origin.Volumes, v.String()) {
-			r.Volumes = SetVolume(r.Volumes, v)
+		if !slices.Contains(a.origin.Volumes, EntryText(v)) {
+			r.Volumes, r.VolumeSources[v.Path] = SetVolume(r.Volumes, v), sources[v.Path]
 		}
 	}
 	root, here := cmp.Or(r.Files, PlaceOf(earlier).Dir), "."
 	if r.Elsewhere {
 		here = root
 	}
-	if r.Volumes, err = ApplyVolumeFlags(r.Volumes, a.Volumes, root, here); err != nil {
+	if r.Volumes, err = ApplyVolumeFlags(r.Volumes, r.VolumeSources, a.Volumes, root, here); err != nil {
 		return err
 	}
 	r.warnOfNewerVolumes(a)
@@ -114,15 +127,39 @@ func (r *Tracker) warnOfNewerVolumes(a *Again) {
 	if !r.Mirror {
 		flag = "--sync " + pathWord(a.origin.Sync)
 	}
-	current, _ := r.ProjectVolumes(r.Config, a.origin.Sync) // an error only suppresses the warning
+	current, sources, _ := r.ProjectVolumes(r.Config, a.origin.Sync) // an error only suppresses the warning
+	changed := map[string]bool{}
 	for _, v := range current {
-		if !slices.Contains(a.origin.Volumes, v.String()) {
-			r.emit(Warning{Text: fmt.Sprintf("volume %q was added or changed after %s was submitted, and the new job ignores that; to apply it, add %s", v.Path, a.ID, flag)})
+		changed[v.Path] = !slices.Contains(a.origin.Volumes, EntryText(v)) && !r.inherits(v, sources[v.Path])
+	}
+	for _, v := range r.Volumes {
+		if from := a.origin.Sources[v.Path]; from.Declared && !r.inherits(Declare(v), from) {
+			changed[v.Path] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(changed)) {
+		if changed[name] {
+			r.emit(Warning{Text: fmt.Sprintf("volume %q was added or changed after %s was submitted, and the new job ignores that; to apply it, add %s", name, a.ID, flag)})
 		}
 	}
 }
 
-// withVolumes returns o with the expanded volumes. It also checks --results, --from and --resume,
+// inherits reports whether a rerun mounts the directory that an entry stands for now, in its mode.
+func (r *Tracker) inherits(entry model.Volume, from VolumeSource) bool {
+	inherited, found := r.Volumes.At(entry.Path)
+	if !found {
+		return false
+	}
+	store, err := r.volumeState(r.ctx)
+	if err != nil {
+		return false
+	}
+	inherited, _, _ = Locate(store, inherited, VolumeSource{}) // the submission reports errors
+	entry, _, _ = Locate(store, entry, from)
+	return inherited.Mode == entry.Mode && isSameCopy(inherited, store.Expand(entry))
+}
+
+// withVolumes returns o with the located volumes. It also checks --results, --from and --resume,
 // which do not apply to files in volumes.
 func (r *Tracker) withVolumes(o client.SubmitOptions) (client.SubmitOptions, error) {
 	if err := r.checkVolumes(); err != nil {
@@ -131,9 +168,13 @@ func (r *Tracker) withVolumes(o client.SubmitOptions) (client.SubmitOptions, err
 	ctx, cancel := r.queueContext()
 	defer cancel()
 	var err error
-	if o.Volumes, err = r.ExpandVolumes(ctx, r.Submitter, r.Volumes); err != nil {
+	if r.located, err = r.locateVolumes(ctx); err != nil {
 		return o, err
 	}
+	if err := r.checkNamedEntries(ctx); err != nil {
+		return o, err
+	}
+	o.Volumes = r.located
 	if r.again == nil {
 		o.Results = r.resultsOutsideVolumes(o.Results, o.Volumes)
 		return o, r.checkSourceVolumes(o.From, o)
@@ -183,15 +224,33 @@ func (r *Tracker) checkVolumeLevel(o client.SubmitOptions) error {
 	}
 	ctx, cancel := r.queueContext()
 	defer cancel()
-	if cluster, err := r.Client.Members(ctx); err != nil || cluster.FeatureLevel >= command.LevelVolumes {
+	return r.CheckVolumeLevel(ctx)
+}
+
+// CheckVolumeLevel returns an error if the cluster is known not to support volumes.
+func (c Cluster) CheckVolumeLevel(ctx context.Context) error {
+	if cluster, err := c.Client.Members(ctx); err != nil || cluster.FeatureLevel >= command.LevelVolumes {
 		return nil
 	}
 	return rejection(string(command.FeatureRefused), "volumes require "+version.OfLevel(command.LevelVolumes)+", which the cluster has not reached; complete the upgrade of rcd, see: rc version")
 }
 
+// previewVolumes locates the volumes for an explanation, which warns where a submission would fail.
+func (r *Tracker) previewVolumes() {
+	r.located = r.Volumes
+	if len(r.VolumeSources) == 0 {
+		return
+	}
+	if located, err := r.locateVolumes(r.ctx); err != nil {
+		r.emit(Warning{Text: failure.Text(err)})
+	} else {
+		r.located = located
+	}
+}
+
 // onVolumeHosts restricts a selector as the controllers do for a job with Volumes.
 func (r *Tracker) onVolumeHosts(selector string) string {
-	hosts, restricted := r.Volumes.Hosts()
+	hosts, restricted := r.located.Hosts()
 	if !restricted {
 		return selector
 	}

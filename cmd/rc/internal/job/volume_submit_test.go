@@ -38,8 +38,8 @@ func TestAnOlderClusterNeverGetsAJobWithoutItsVolumes(t *testing.T) {
 }
 
 func TestARepeatGetsOnlyTheProjectVolumesThatChanged(t *testing.T) {
-	r := Cluster{ProjectVolumes: func(config.Config, string) (model.Volumes, error) {
-		return model.Volumes{{Path: "omitted", Dir: "/a"}, {Path: "overridden", Dir: "/b"}, {Path: "new", Dir: "/c"}}, nil
+	r := Cluster{ProjectVolumes: func(config.Config, string) (model.Volumes, VolumeSources, error) {
+		return model.Volumes{{Path: "omitted", Dir: "/a"}, {Path: "overridden", Dir: "/b"}, {Path: "new", Dir: "/c"}}, nil, nil
 	}}.Track(t.Context(), "ann")
 	r.Files = t.TempDir()
 	again := &Again{origin: origin{Volumes: []string{"omitted=/a", "overridden=/b"}}}

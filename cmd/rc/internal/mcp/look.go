@@ -275,7 +275,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 		}
 		r := t.cluster(&n).Track(ctx, t.conf.Submitter)
 		r.AnyGPU = place.AnyGPU
-		r.Volumes = p.Volumes
+		r.Volumes, r.VolumeSources = p.Volumes, p.VolumeSources
 		e, err := r.Explain(client.ExplainOptions{
 			Selector: place.Select, Count: place.Count, MaxRuntime: p.MaxRuntime, NoGPU: place.NoGPU, MemoryBytes: p.Memory, CPUs: p.CPUs, Advice: true,
 			Hosts: p.Hosts, Priority: p.Priority, Preemptible: p.Preemptible, NeverPreemptible: p.Keep != 0, MinRuntime: job.MinRuntime(p.env()),

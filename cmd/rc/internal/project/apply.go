@@ -13,6 +13,7 @@ import (
 
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
 	"rcd/internal/jobtoken"
 	"rcd/internal/nearest"
 	"rcd/model"
@@ -34,8 +35,9 @@ type Request struct {
 	Secrets []string
 	// VolumeFlags are the values of --volume. Apply merges them with the file into Volumes, whose
 	// paths are relative to Sync.
-	VolumeFlags []string
-	Volumes     model.Volumes
+	VolumeFlags   []string
+	Volumes       model.Volumes
+	VolumeSources job.VolumeSources
 
 	// In, Device, TTY, Each and NoResults are set if the job has this flag, and Stdin if it reads stdin.
 	In, Device, TTY, Each, NoResults, Stdin bool

@@ -160,8 +160,13 @@ func (f *file) readItem(s *section, key string, item yamlconf.Value, inList bool
 		}
 	}
 	text := strings.TrimFunc(item.Text(), textfile.Blank)
+	isPair := item.IsMapping()
+	if key == keyVolume && isPair {
+		text = volumeText(item)
+		isPair = text == ""
+	}
 	switch {
-	case item.IsMapping():
+	case isPair:
 		return errors.New("found KEY: VALUE, expected only a value; check the indentation")
 	case text == "":
 		return errors.New("found an item that is empty or a list; remove it")

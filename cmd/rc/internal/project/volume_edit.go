@@ -99,8 +99,8 @@ func descend(value yamlconf.Value, keys []string) (line int, _ yamlconf.Value, m
 
 func itemTexts(list yamlconf.Value) (texts []string) {
 	for _, item := range list.Items() {
-		if item.Text() != "" {
-			texts = append(texts, item.Text())
+		if text := volumeText(item); text != "" {
+			texts = append(texts, text)
 		}
 	}
 	return texts
@@ -223,12 +223,20 @@ func (e *textEditor) proposeItem(keyLine int, value yamlconf.Value, item string)
 		e.insertAfter(last.Line(), e.indentOf(last.Line())+"- "+blockScalar(item))
 		e.replaceFrom(last.Line(), "]", ", "+quoted+"]")
 		e.replaceFrom(keyLine, "[", "["+quoted+", ")
-	default:
+	case !value.IsMapping():
 		e.replaceFrom(keyLine, asWritten(value), fmt.Sprintf("[%q, %s]", value.Text(), quoted))
 	}
 }
 
 func (e *textEditor) proposeReplacement(old yamlconf.Value, item string) {
+	if old.IsMapping() {
+		for key, value := range old.Pairs() {
+			for _, colon := range []string{":", ": "} {
+				e.replaceFrom(key.Line(), key.Text()+colon+value.Text(), strconv.Quote(item))
+			}
+		}
+		return
+	}
 	e.replaceFrom(old.Line(), old.Text(), item)
 	e.replaceFrom(old.Line(), asWritten(old), strconv.Quote(item))
 }

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"rcd/cmd/rc/internal/job"
 	"rcd/model"
 )
 
@@ -90,5 +92,36 @@ func TestSettingAVolumeFollowsNoLinkOutOfTheProject(t *testing.T) {
 	}
 	if setVolumeIn(t, dir, "", "out") == nil {
 		t.Error("edited a file outside the project")
+	}
+}
+
+func TestADeclarationCanBeWrittenAndChangedInEveryStyle(t *testing.T) {
+	for _, list := range []string{"[out:outputs]", `["out:outputs"]`, "out:outputs", "\n    - out:outputs", "\n    - out: outputs"} {
+		dir := tree(t, map[string]string{FileName: "defaults:\n  volume: " + list + "\n"})
+		t.Setenv("HOME", filepath.Join(filepath.Dir(resolved(dir)), "home"))
+		entries := func() (texts []string) {
+			f, err := OpenVolumeFile(dir, "")
+			if err != nil {
+				t.Fatalf("%q: %v", list, err)
+			}
+			for _, e := range f.Entries {
+				texts = append(texts, job.EntryText(e.Volume))
+			}
+			return texts
+		}
+		if got := entries(); !slices.Equal(got, []string{"out:outputs"}) {
+			t.Errorf("%q lists %q", list, got)
+		}
+		f, _ := OpenVolumeFile(dir, "")
+		inHome := os.Getenv("HOME") + "/data"
+		for _, v := range []model.Volume{{Path: "out"}, {Path: inHome, Mode: model.VolumeReadOnly}} {
+			if _, err := f.Set(t.Context(), VolumeEntry{Volume: job.Declare(v)}); err != nil {
+				t.Fatalf("%q: %v", list, err)
+			}
+		}
+		t.Setenv("HOME", "/home/bob")
+		if got, want := entries(), []string{"out:rw", "/home/bob/data:ro"}; !slices.Equal(got, want) {
+			t.Errorf("%q became %q, want %q", list, got, want)
+		}
 	}
 }

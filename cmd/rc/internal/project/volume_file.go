@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/clock"
 	"rcd/internal/durable"
 	"rcd/internal/filelock"
@@ -27,6 +28,7 @@ const editPoll = 20 * time.Millisecond
 type VolumeFile struct {
 	// Root is the synced directory and Here the current one. Both are absolute, without symlinks.
 	Root, Here string
+	Checkout   string // the file's directory, in the same form
 	Name       string // of the file, for messages
 	// Syncs and Mirrors report whether the file turns on these options.
 	Syncs, Mirrors bool
@@ -37,6 +39,7 @@ type VolumeFile struct {
 }
 
 // VolumeEntry is a volume in the file. Its path is relative to VolumeFile.Root, and {user} is not expanded.
+// It can be a declaration; see job.IsDeclaration.
 type VolumeEntry struct {
 	model.Volume
 	Profile string // "" for the defaults
@@ -54,7 +57,7 @@ func OpenVolumeFile(here, profile string) (*VolumeFile, error) {
 	if at.path == "" {
 		at.path = filepath.Join(at.rootWithoutFile(), FileName)
 	}
-	v := &VolumeFile{Here: at.start, at: at}
+	v := &VolumeFile{Here: at.start, Checkout: filepath.Dir(at.path), at: at}
 	v.Name, _ = below(at.start, at.path)
 	_, f, err := v.load()
 	if err != nil {
@@ -81,6 +84,12 @@ func OpenVolumeFile(here, profile string) (*VolumeFile, error) {
 		seen[name] = true
 	}
 	return v, nil
+}
+
+// SourceOf identifies an entry, which does not have to be in the file yet.
+func (v *VolumeFile) SourceOf(entry VolumeEntry) job.VolumeSource {
+	slot := volumestate.Slot{Checkout: v.Checkout, Profile: entry.Profile, Path: job.MountPoint(v.Checkout, v.Root, entry.Path)}
+	return job.VolumeSource{Slot: slot, Declared: job.IsDeclaration(entry.Volume)}
 }
 
 // rootWithoutFile returns the nearest directory that was used with --mirror, or else the current one.
@@ -139,16 +148,17 @@ func (v *VolumeFile) edited(entry VolumeEntry) ([]byte, error) {
 	base := v.baseOf(f, entry.Profile)
 	at := slices.IndexFunc(s.volumes, func(item volumeItem) bool { return job.MountPoint(v.Root, base, item.Path) == entry.Path })
 	if at < 0 {
-		entry.Path = job.MountPoint(base, v.Root, entry.Path)
+		entry.Path = job.PortablePath(job.MountPoint(base, v.Root, entry.Path))
 	} else if entry.Path = s.volumes[at].Path; entry.String() == s.volumes[at].String() {
 		return nil, nil
 	}
-	if err := newSection(Defaults).readVolume(entry.String(), 0); err != nil {
+	text := job.EntryText(entry.Volume)
+	if err := newSection(Defaults).readVolume(text, 0); err != nil {
 		return nil, &failure.Usage{Text: fmt.Sprintf("%s cannot store this volume: %v", v.Name, err)}
 	}
-	edited, ok := setVolumeItem(data, f, entry.Profile, at, entry.String())
+	edited, ok := setVolumeItem(data, f, entry.Profile, at, text)
 	if !ok {
-		return nil, fmt.Errorf("cannot edit %s safely; put %q in its volume list, and run the command again", v.Name, entry.String())
+		return nil, fmt.Errorf("cannot edit %s safely; put %q in its volume list, and run the command again", v.Name, text)
 	}
 	return edited, nil
 }
@@ -177,5 +187,16 @@ func (v *VolumeFile) Set(ctx context.Context, entry VolumeEntry) (changed bool, 
 	if err := durable.WriteFile(target, data, mode); err != nil {
 		return false, fmt.Errorf("cannot write %s: %w; correct that, and run the command again", v.Name, err)
 	}
+	v.remember(entry)
 	return true, nil
+}
+
+// remember updates Entries after Set.
+func (v *VolumeFile) remember(entry VolumeEntry) {
+	at := slices.IndexFunc(v.Entries, func(e VolumeEntry) bool { return e.Path == entry.Path && e.Profile == entry.Profile })
+	if at < 0 {
+		v.Entries = slices.Insert(v.Entries, 0, entry)
+	} else {
+		v.Entries[at] = entry
+	}
 }

@@ -4,13 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/yamlconf"
 	"rcd/model"
 )
 
@@ -22,7 +26,7 @@ type volumeItem struct {
 }
 
 func (s *section) readVolume(text string, line int) error {
-	v, err := job.ParseVolumeEntry(text)
+	v, err := parseVolumeItem(text)
 	if err != nil {
 		return err
 	}
@@ -33,21 +37,61 @@ func (s *section) readVolume(text string, line int) error {
 	return checkPath("./" + text)
 }
 
+// volumeText returns the text of an item of the volume key, or "". YAML reads a declaration as a pair
+// if it has a space after the colon, or stands in brackets.
+func volumeText(item yamlconf.Value) string {
+	if !item.IsMapping() {
+		return item.Text()
+	}
+	var pairs []string
+	for key, value := range item.Pairs() {
+		pairs = append(pairs, key.Text()+":"+value.Text())
+	}
+	if len(pairs) != 1 {
+		return ""
+	}
+	if _, declared := job.ParseDeclaration(pairs[0]); !declared {
+		return ""
+	}
+	return pairs[0]
+}
+
+func parseVolumeItem(text string) (model.Volume, error) {
+	if v, declared := job.ParseDeclaration(text); declared {
+		return v, nil
+	}
+	if !strings.Contains(text, "=") {
+		return model.Volume{}, fmt.Errorf("invalid volume %.100q; use PATH:ro, PATH:rw or PATH:outputs, or name a directory with PATH=[HOST,...:]DIR[:ro|:outputs]", text)
+	}
+	return job.ParseVolumeEntry(text)
+}
+
+// sourceOf identifies an item of a profile in the file. The item's path is relative to base.
+func (at *location) sourceOf(profile, base string, item model.Volume) job.VolumeSource {
+	checkout := filepath.Dir(at.path)
+	slot := volumestate.Slot{Checkout: checkout, Profile: profile, Path: job.MountPoint(checkout, base, item.Path)}
+	return job.VolumeSource{Slot: slot, Declared: job.IsDeclaration(item)}
+}
+
 // volumesOfFile merges the sections' volumes by path, for a job that syncs the directory root.
-func (m *merger) volumesOfFile(root string) (all model.Volumes, origins map[string]Origin) {
-	origins = map[string]Origin{}
+func (m *merger) volumesOfFile(root string) (all model.Volumes, sources job.VolumeSources, origins map[string]Origin) {
+	sources, origins = job.VolumeSources{}, map[string]Origin{}
 	for _, s := range slices.Backward(m.sections) {
 		if s.has(keyVolume) && len(s.volumes) == 0 {
 			all = nil
 		}
 		base := resolved(filepath.Join(filepath.Dir(m.path), cmp.Or(s.Sync, m.file.defaults.Sync)))
 		for _, item := range s.volumes {
+			source := m.sourceOf(valueIf(s.source == Profile, m.Profile), base, item.Volume)
 			item.Path = job.MountPoint(cmp.Or(root, base), base, item.Path)
-			all = job.SetVolume(all, item.Volume)
+			all, sources[item.Path] = job.SetVolume(all, item.Volume), source
 			origins[item.String()] = Origin{From: s.source, Line: item.line}
 		}
 	}
-	return all, origins
+	maps.DeleteFunc(sources, func(name string, _ job.VolumeSource) bool {
+		return !slices.ContainsFunc(all, func(v model.Volume) bool { return v.Path == name })
+	})
+	return all, sources, origins
 }
 
 // resolved returns a directory without symlinks, if it exists.
@@ -65,24 +109,25 @@ func (m *merger) mergeVolumes(conf config.Config) (err error) {
 		}
 		root = resolved(root)
 	}
-	all, origins := m.volumesOfFile(root)
+	all, sources, origins := m.volumesOfFile(root)
 	if root == "" || slices.Contains(m.Without, keyVolume) {
 		cause := cmp.Or(valueIf(root == "", "no sync"), m.flag("without"))
 		m.reportVolumes(all, origins, cause)
-		all = nil
+		all, sources = nil, nil
 	} else if m.file == nil && m.Profile != NoProfile && !m.Tool { // --sync names a project elsewhere
-		if all, err = DefaultVolumes(conf, root); err != nil {
+		if all, sources, err = DefaultVolumes(conf, root); err != nil {
 			return err
 		}
 	}
-	if m.Volumes, err = job.ApplyVolumeFlags(all, m.VolumeFlags, root, m.Dir); err != nil {
+	m.VolumeSources = sources
+	if m.Volumes, err = job.ApplyVolumeFlags(all, sources, m.VolumeFlags, root, m.Dir); err != nil {
 		return err
 	}
 	if root == "" && len(m.Volumes) > 0 {
 		return fmt.Errorf("volumes are mounted into a project; add %s", m.flag(keySync))
 	}
 	m.reportVolumes(m.Volumes, origins, "")
-	if err = m.Volumes.Validate(); err != nil && len(all) > 0 {
+	if err = job.ValidateEntries(m.Volumes); err != nil && len(all) > 0 {
 		return fmt.Errorf("%w; to ignore the volumes in %s, use %s %s", err, FileName, m.flag("without"), keyVolume)
 	}
 	return err
@@ -99,13 +144,13 @@ func (m *merger) reportVolumes(all model.Volumes, origins map[string]Origin, lef
 		if leftOut != "" {
 			at = 0
 		}
-		m.report.Options = slices.Insert(m.report.Options, at, Option{Key: keyVolume, Value: v.String(), Origin: origin})
+		m.report.Options = slices.Insert(m.report.Options, at, Option{Key: keyVolume, Value: job.EntryText(v), Origin: origin})
 	}
 }
 
 // DefaultVolumes returns the volumes that the project's defaults give to a job that syncs root,
 // which is absolute and has no symlinks. An invalid file is an error only if it may list volumes.
-func DefaultVolumes(conf config.Config, root string) (model.Volumes, error) {
+func DefaultVolumes(conf config.Config, root string) (model.Volumes, job.VolumeSources, error) {
 	starts := []string{root}
 	here, _ := os.Getwd() // a deleted directory has no file
 	if _, inside := below(root, resolved(here)); inside {
@@ -116,15 +161,15 @@ func DefaultVolumes(conf config.Config, root string) (model.Volumes, error) {
 	for _, dir := range starts {
 		m := &merger{Request: &Request{Dir: dir}}
 		if _, err := m.open(conf); err != nil && m.mayListVolumes() {
-			return nil, &failure.Usage{Text: err.Error()}
+			return nil, nil, &failure.Usage{Text: err.Error()}
 		}
 		if m.file != nil {
 			m.sections = []*section{m.file.defaults}
-			all, _ := m.volumesOfFile(root)
-			return all, nil
+			all, sources, _ := m.volumesOfFile(root)
+			return all, sources, nil
 		}
 	}
-	return nil, nil
+	return nil, nil, nil
 }
 
 func (m *merger) mayListVolumes() bool {

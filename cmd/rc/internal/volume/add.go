@@ -12,8 +12,11 @@ import (
 	"strings"
 	"sync"
 
+	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
@@ -22,33 +25,45 @@ import (
 
 // AddOptions are the arguments of rc volume add.
 type AddOptions struct {
-	Path string // relative to the current directory
-	On   []string
-	Dir  string
-	Mode model.VolumeMode // the zero value keeps the mode of an existing entry
+	Path     string // relative to the current directory
+	On       []string
+	Dir      string
+	Mode     model.VolumeMode // the zero value keeps the mode of an existing entry, unless Writable is set
+	Writable bool
+	// Attach is the location of an existing volume, as HOST:DIR.
+	Attach string
+	// Shared names the location in .rc.yaml. Convert moves it from there to the checkout's state.
+	Shared, Convert bool
 	// From is the job whose results win conflicts. Jobs that it did not continue are ignored.
 	From      string
 	NoResults bool
+
+	all bool // see AddAll
 }
 
 // adder is one run of rc volume add.
 type adder struct {
 	*Session
 	AddOptions
-	entry    project.VolumeEntry
-	listed   *model.Volume // the entry before this command, or nil
-	dir      string        // entry.Dir with {user} expanded
-	local    string        // the absolute local path
-	contents func() (*seed, error)
-	reviewed bool // see reviewUpload
+	entry     project.VolumeEntry // with its location, even if it is declared
+	declared  bool                // the location goes into the checkout's state, not into the file
+	role      volumestate.Role
+	inFile    *model.Volume // the file's entry before this command, or nil
+	listed    *model.Volume // the location before this command, or nil
+	others    model.Volumes // see readOthers
+	dir       string        // entry.Dir with {user} expanded
+	local     string        // the absolute local path
+	contents  func() (*seed, error)
+	reviewed  bool // see reviewUpload
+	mentioned bool // see attachAdvice
 }
 
-// Add creates or adopts a volume, records it in the project's file, and returns a summary.
+// Add creates or adopts a volume, records it, and returns a summary.
 // Repeating it after an error resumes the copy.
 func (s *Session) Add(ctx context.Context, o AddOptions) (string, error) {
 	a := &adder{Session: s, AddOptions: o}
 	a.contents = sync.OnceValues(func() (*seed, error) { return a.planSeed(ctx) })
-	for _, step := range []func(context.Context) error{a.chooseEntry, a.loadHosts, a.chooseHosts} {
+	for _, step := range []func(context.Context) error{a.Cluster.CheckVolumeLevel, a.chooseEntry, a.loadHosts, a.chooseHosts} {
 		if err := step(ctx); err != nil {
 			return "", err
 		}
@@ -60,12 +75,17 @@ func (s *Session) Add(ctx context.Context, o AddOptions) (string, error) {
 	if len(hosts) == 0 {
 		hosts = a.hostsOf(a.entry.Volume)
 	}
+	if isSetUp := a.declared && !a.Convert && a.listed != nil && a.isComplete(); a.all && isSetUp {
+		hosts = nil
+	} else if a.all {
+		a.Note(fmt.Sprintf("setting up %q", a.shown(a.entry.Path)))
+	}
 	for _, host := range hosts {
 		if err := a.addOn(ctx, host); err != nil {
 			return "", err
 		}
 	}
-	changed, err := a.File.Set(ctx, a.entry)
+	changed, err := a.record(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -79,13 +99,22 @@ func (a *adder) commandWith(change func(*AddOptions)) string {
 	o := a.AddOptions
 	change(&o)
 	var flags []string
-	for _, flag := range [][]string{{"--on", strings.Join(o.On, ",")}, {"--dir", o.Dir}, {"--from", o.From}} {
+	if o.Attach != "" {
+		o.Dir = "" // see chooseAttached
+	}
+	for _, flag := range [][]string{{"--on", strings.Join(o.On, ",")}, {"--dir", o.Dir}, {"--attach", o.Attach}, {"--from", o.From}} {
 		if flag[1] != "" {
 			flags = append(flags, flag...)
 		}
 	}
-	if o.Mode != model.VolumeReadWrite {
-		flags = append(flags, "--"+string(o.Mode))
+	if o.Mode != model.VolumeReadWrite || o.Writable {
+		flags = append(flags, "--"+job.ModeName(o.Mode))
+	}
+	if o.Shared {
+		flags = append(flags, "--shared")
+	}
+	if o.Convert {
+		flags = append(flags, "--convert")
 	}
 	if o.NoResults {
 		flags = append(flags, "--no-results")
@@ -113,6 +142,8 @@ func (a *adder) addOn(ctx context.Context, host string) error {
 		return accessError(host, status, "read")
 	case status.Exists:
 		return a.adopt(ctx, host, status)
+	case a.Attach != "":
+		return failure.NotFound(fmt.Sprintf("there is no complete volume at %s:%s. See: rc volume list --all", host, a.dir))
 	case !a.isManaged():
 		return a.missingDirError(host, status)
 	}
@@ -145,6 +176,10 @@ func accessError(host string, status filecopy.VolumeStatus, access string) error
 }
 
 func (a *adder) missingDirError(host string, status filecopy.VolumeStatus) error {
+	if a.Dir == "" && a.declared && !a.Convert {
+		return refuse("%q does not exist on %s, and rc creates only its own directories; create or mount it there. Start a new volume: %s && %s",
+			status.Path, host, a.volumeCommand("remove", a.entry.Path), a.volumeCommand("add", a.entry.Path))
+	}
 	if a.Dir == "" {
 		return refuse("%s lists %q, which does not exist on %s, and rc creates only its own directories; create or mount it there, or remove the entry and run this command again",
 			a.File.Name, status.Path, host)
@@ -163,14 +198,17 @@ func (a *adder) adopt(ctx context.Context, host string, status filecopy.VolumeSt
 	if !status.Writable && a.entry.Mode == model.VolumeReadWrite {
 		return refuse("%v. To only read it: %s", accessError(host, status, "write to"), a.commandWith(func(o *AddOptions) { o.Mode = model.VolumeReadOnly }))
 	}
-	if err := a.checkMove(ctx, host); err != nil {
-		return err
+	if a.Attach == "" { // another volume is not a copy of the previous one
+		if err := a.checkMove(ctx, host); err != nil {
+			return err
+		}
 	}
+	confirmedBefore := a.declared && !a.Convert
 	switch {
 	case status.Added:
-	case a.isManaged() || a.Dir != "":
+	case a.isManaged() || a.Dir != "" || confirmedBefore:
 		err := a.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
-			return filecopy.AdoptVolume(ctx, conn, a.dir, a.Dir != "", o)
+			return filecopy.AdoptVolume(ctx, conn, a.dir, !a.isManaged(), o)
 		})
 		if err != nil {
 			return err
@@ -181,7 +219,7 @@ func (a *adder) adopt(ctx context.Context, host string, status filecopy.VolumeSt
 		a.Note(fmt.Sprintf("%s lists the existing directory %q on %s; nothing was copied", a.File.Name, status.Path, host))
 		return nil
 	}
-	if a.movesOwnVolume(ctx, host) {
+	if !a.declared && a.movesOwnVolume(ctx, host) {
 		a.claim(ctx, a.entry.Volume, host)
 	}
 	a.explainExisting(ctx, host, status)
@@ -210,12 +248,18 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 		return err
 	}
 	if hasSource := seed.local.dir != "" || len(seed.tree) > 0; !hasSource && a.entry.Mode == model.VolumeReadOnly {
-		return refuse("%q does not exist, so the read-only volume would be empty; check the path, put the data there, or name a directory on the host with --dir", a.shown(a.entry.Path))
+		text := fmt.Sprintf("%q does not exist, so the read-only volume would be empty; check the path, put the data there, or name a directory on the host with --dir", a.shown(a.entry.Path))
+		return refuse("%s", job.WithAdvice(text, strings.Join(a.attachAdvice(ctx, host), "   ")))
+	}
+	for _, step := range a.attachAdvice(ctx, host) {
+		a.Note("this checkout gets a new volume, although you have one for the same repository and path. " + step)
 	}
 	if err := a.reviewUpload(ctx, seed.local); err != nil {
 		return err
 	}
-	a.claim(ctx, a.entry.Volume, host)
+	if err := a.reserve(ctx, host); err != nil {
+		return err
+	}
 	a.announce(ctx, seed, host, status)
 	recordUpload := func() {}
 	if a.entry.Mode == model.VolumeOutputs {
@@ -262,7 +306,7 @@ func (a *adder) reviewUpload(ctx context.Context, local *upload) error {
 	if a.reviewed {
 		return nil
 	}
-	if err := a.confirmUpload(ctx, a.entry.Path, local, a.listed != nil); err != nil {
+	if err := a.confirmUpload(ctx, a.entry.Path, local, a.inFile != nil); err != nil {
 		return err
 	}
 	a.reviewed = true
@@ -300,7 +344,7 @@ func (a *adder) checkNoOtherCopy(ctx context.Context, host string) error {
 		case isLeaving && errors.Is(err, errUnknownHost):
 			a.Warn(fmt.Sprintf("%s is not in the cluster, so the new volume lacks any files that were stored there", other))
 		case isLeaving && errors.Is(err, errUnreachable):
-			return refuse("%s may have newer files, but is unreachable; wait for it, or remove the entry from %s to start from your local files", other, a.File.Name)
+			return refuse("%s may have newer files, but is unreachable; wait for it, or start from your local files: %s && %s", other, a.volumeCommand("remove", a.entry.Path), a.commandWith(func(*AddOptions) {}))
 		case err != nil:
 			return err
 		case status.Exists && !a.canReproduce(there):
@@ -339,7 +383,7 @@ func (a *adder) checkResults(seed *seed, host string) error {
 	}
 	first, there := elsewhere[0], ""
 	allThere := !slices.ContainsFunc(sources, func(s source) bool { return s.host != first.host })
-	if shared, restricted := a.otherVolumes().Hosts(); allThere && (!restricted || slices.Contains(shared, first.host)) {
+	if shared, restricted := a.others.Hosts(); allThere && (!restricted || slices.Contains(shared, first.host)) {
 		there = "Create it there: " + a.commandWith(func(o *AddOptions) { o.On = []string{first.host} }) + "   "
 	}
 	return refuse("unfetched results of %s are on %s, not on %s. %sDownload them first: %s   Omit them: %s",
@@ -386,22 +430,14 @@ func (a *adder) suggestLocalDir(ctx context.Context, host string) {
 // explainEntry reports the consequences of the recorded entry.
 func (a *adder) explainEntry(ctx context.Context, changed bool) {
 	if len(a.On) > 0 && len(a.On) < len(a.entry.Hosts) {
-		a.Note(fmt.Sprintf("the volume keeps its other hosts; to remove one, edit %s", a.File.Name))
+		a.Note(fmt.Sprintf("the volume keeps its other hosts; to keep only %s: %s", a.On[0], command("volume", "move", a.On[0], a.shown(a.entry.Path))))
 	}
+	if changed {
+		a.Note("recorded the volume in " + a.File.Name)
+	}
+	a.explainLocation(ctx)
 	if !changed {
 		return
-	}
-	a.Note("recorded the volume in " + a.File.Name)
-	if old := a.listed; old != nil {
-		leftHost := slices.ContainsFunc(old.Hosts, func(host string) bool { return !a.entry.IsOn(host) })
-		if dir, err := a.dirOf(ctx, *old); err == nil && (leftHost || dir != a.dir) {
-			a.Note("any files at the previous location were kept: " + model.Volume{Hosts: old.Hosts, Dir: dir}.Location())
-		}
-		for _, host := range old.Hosts {
-			if a.isManaged() && !a.entry.IsOn(host) {
-				a.Note("to delete the old copy: " + a.volumeCommand("clear", a.entry.Path, "--on", host))
-			}
-		}
 	}
 	switch {
 	case !a.entry.InProject() && !a.File.Mirrors:

@@ -23,15 +23,26 @@ func (s *Session) Clear(ctx context.Context, typed, oldHost string) (string, err
 	if at < 0 {
 		return "", failure.NotFound(fmt.Sprintf("%q is not in a volume of this project. See: rc volume list", typed))
 	}
-	v := s.File.Entries[at].Volume
+	found, err := s.locateEntry(ctx, s.File.Entries[at])
+	if err != nil {
+		return "", err
+	}
+	if !found.isPlaced() {
+		return "", s.notAddedError(ctx, found)
+	}
+	v := found.current()
 	below, err := filepath.Rel(s.localPath(v.Path), s.localPath(name))
 	if err != nil {
 		return "", err
 	}
 	below = filepath.ToSlash(below)
-	usesOldHost := func(e project.VolumeEntry) bool { return e.Dir == v.Dir && e.IsOn(oldHost) }
-	if oldHost != "" && (below != "." || slices.ContainsFunc(s.File.Entries, usesOldHost)) {
-		return "", &failure.Usage{Text: fmt.Sprintf("--on deletes a whole volume from a host that %s no longer lists for it; omit --on to delete current files", s.File.Name)}
+	all, err := s.locate(ctx)
+	if err != nil {
+		return "", err
+	}
+	usesOldHost := func(other located) bool { return other.Dir == found.Dir && other.IsOn(oldHost) }
+	if oldHost != "" && (below != "." || slices.ContainsFunc(all, usesOldHost)) {
+		return "", &failure.Usage{Text: "--on deletes a whole volume from a host that it no longer uses; omit --on to delete current files"}
 	}
 	if err := s.loadHosts(ctx); err != nil {
 		return "", err
@@ -42,11 +53,32 @@ func (s *Session) Clear(ctx context.Context, typed, oldHost string) (string, err
 		}
 		v.Hosts = []string{oldHost}
 	}
+	restore, err := s.confirmSharing(ctx, v)
+	if err != nil {
+		return "", err
+	}
+	defer restore()
 	what, err := s.deleteFiles(ctx, deletion{entry: v, below: below, removeDir: oldHost != ""})
 	if err != nil {
 		return "", err
 	}
 	return "deleted " + what + "; local files were kept", nil
+}
+
+// confirmSharing makes Confirm name the other users of a volume, until restore is called.
+func (s *Session) confirmSharing(ctx context.Context, v model.Volume) (restore func(), _ error) {
+	others, err := s.sharing(ctx, v)
+	confirm := s.Confirm
+	if others != "" {
+		s.Confirm = func(action string) error {
+			if err := confirm(action + ", a volume that this checkout " + others); err != nil {
+				return err
+			}
+			s.Warn("deleting files in a volume that this checkout " + others) // --yes has skipped the question
+			return nil
+		}
+	}
+	return func() { s.Confirm = confirm }, err
 }
 
 // checkOldCopy refuses to delete a copy unless the volume's hosts have a separate, current one.

@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/worktree"
 	"rcd/model"
 )
 
 func TestAProjectOwnsOnlyTheVolumesThatItCreates(t *testing.T) {
 	base, home := t.TempDir(), t.TempDir()
-	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"} {
+	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME", "XDG_STATE_HOME"} {
 		t.Setenv(name, home)
 	}
 	shell := func(script string) {
@@ -24,10 +25,17 @@ func TestAProjectOwnsOnlyTheVolumesThatItCreates(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", script, err, out)
 		}
 	}
-	in := func(dir string) *Session { return &Session{File: &project.VolumeFile{Root: filepath.Join(base, dir)}} }
+	store, err := volumestate.Open("cluster", "ann")
+	if err != nil {
+		t.Fatal(err)
+	}
+	in := func(dir string) *Session {
+		dir = filepath.Join(base, dir)
+		return &Session{File: &project.VolumeFile{Root: dir, Checkout: dir}, store: store}
+	}
 	newEntry := func(dir string) model.Volume {
 		name, identity := worktree.Identity(t.Context(), filepath.Join(base, dir))
-		return model.Volume{Path: "out", Dir: managedDir(name, identity, "out")}
+		return model.Volume{Path: "out", Dir: sharedDir(name, identity, "out")}
 	}
 	check := func(dir string, v model.Volume, host string, want bool) {
 		t.Helper()
@@ -52,7 +60,18 @@ func TestAProjectOwnsOnlyTheVolumesThatItCreates(t *testing.T) {
 	check("dogs", out, "box", false)
 	shell("git clone -q cats birds")
 	check("birds", out, "far", false)
+	shell("cp -r dogs foxes")
+	check("foxes", out, "far", false)
 	shell("mv dogs wolves")
 	check("wolves", out, "far", true)
 	check("other/cats", out, "far", false)
+
+	// A claim follows the volume to its new host.
+	move := func(c *volumestate.Copies) { c.MoveTo([]string{"far"}, []string{"new"}) }
+	if err := store.UpdateCopies(t.Context(), store.Expand(out).Dir, move); err != nil {
+		t.Fatal(err)
+	}
+	check("wolves", out, "new", true)
+	check("wolves", out, "box", false)
+	check("birds", out, "new", false)
 }

@@ -3,41 +3,42 @@ package volume
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path"
-	"regexp"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/volumedir"
 	"rcd/internal/worktree"
 	"rcd/model"
 )
 
-// This file decides on the entry that rc volume add writes to .rc.yaml.
+// This file decides on the mode and location of the volume that rc volume add sets up.
 
 // chooseEntry sets the entry, apart from hosts that the user has not named.
-func (a *adder) chooseEntry(ctx context.Context) (err error) {
-	a.entry = project.VolumeEntry{Profile: a.Profile}
-	a.entry.Path = path.Clean(job.MountPoint(a.File.Root, a.File.Here, a.Path))
-	a.local = a.localPath(a.entry.Path)
-	if at := slices.IndexFunc(a.File.Entries, func(e project.VolumeEntry) bool { return a.localPath(e.Path) == a.local }); at >= 0 {
-		a.listed = &a.File.Entries[at].Volume
-		a.entry = a.File.Entries[at]
-		a.entry.Profile = cmp.Or(a.Profile, a.entry.Profile)
+func (a *adder) chooseEntry(ctx context.Context) error {
+	if _, err := a.state(ctx); err != nil {
+		return err
 	}
-	a.entry.Mode = cmp.Or(a.Mode, a.entry.Mode)
-	if a.Dir != "" {
-		a.entry.Dir = path.Clean(strings.TrimPrefix(a.Dir+"/", "~/"))
-	} else if a.listed == nil {
-		name, identity := worktree.Identity(ctx, a.File.Root)
-		a.entry.Dir = managedDir(name, identity, a.entry.Path)
+	if err := a.readEntry(ctx); err != nil {
+		return err
+	}
+	if a.Mode != model.VolumeReadWrite || a.Writable {
+		a.entry.Mode = a.Mode
+	}
+	if err := a.chooseDir(ctx); err != nil {
+		return err
+	}
+	if a.all && a.listed != nil && a.isComplete() {
+		a.On = nil
 	}
 	if len(a.On) > 0 && !a.namesSomeListedHosts() {
 		a.entry.Hosts = a.On
@@ -45,10 +46,90 @@ func (a *adder) chooseEntry(ctx context.Context) (err error) {
 	if err := a.entry.Validate(); err != nil {
 		return &failure.Usage{Text: err.Error()}
 	}
-	if err := a.checkMountPoint(ctx); err != nil {
+	a.dir, a.role = a.store.Expand(a.entry.Volume).Dir, a.chooseRole(ctx)
+	if err := a.readOthers(ctx); err != nil {
 		return err
 	}
-	a.dir, err = a.dirOf(ctx, a.entry.Volume)
+	return a.checkMountPoint(ctx)
+}
+
+// isComplete reports whether the previous location may hold more than an interrupted upload.
+func (a *adder) isComplete() bool {
+	copies, err := a.store.Copies(a.store.Expand(*a.listed).Dir)
+	return err != nil || !a.declared || !job.IsOwnDir(a.listed.Dir) || len(copies.Hosts) > 0
+}
+
+// readEntry starts from what .rc.yaml and the checkout's state say about the mount point.
+func (a *adder) readEntry(ctx context.Context) error {
+	entry := project.VolumeEntry{Profile: a.Profile, Volume: job.Declare(model.Volume{})}
+	entry.Path = path.Clean(job.MountPoint(a.File.Root, a.File.Here, a.Path))
+	a.local = a.localPath(entry.Path)
+	if drive := filepath.VolumeName(a.Path); drive != "" && !strings.EqualFold(drive, filepath.VolumeName(a.local)) {
+		return refuse("%q is on another drive than the project; link it into the project, and add that path", a.Path)
+	}
+	if at := slices.IndexFunc(a.File.Entries, func(e project.VolumeEntry) bool { return a.localPath(e.Path) == a.local }); at >= 0 {
+		entry = a.File.Entries[at]
+		a.inFile = new(entry.Volume)
+	}
+	// Without an entry, a location can remain from another branch or an interrupted command.
+	v, err := a.locateEntry(ctx, entry)
+	if err != nil {
+		return err
+	}
+	if v.isPlaced() {
+		a.listed = new(v.current())
+	}
+	if v.declared {
+		checkout, err := a.store.Checkout(a.File.Checkout)
+		if err != nil {
+			return err
+		}
+		location, _ := checkout.Location(a.File.SourceOf(entry).Slot)
+		a.role = location.Role
+	}
+	a.entry = project.VolumeEntry{Volume: v.current(), Profile: cmp.Or(a.Profile, entry.Profile)}
+	a.declared = !a.Shared && (v.declared || a.Convert || a.Attach != "")
+	if a.Convert && a.inFile == nil {
+		return failure.NotFound(fmt.Sprintf("%s has no entry for %q to convert. See: rc volume list", a.File.Name, a.Path))
+	}
+	return nil
+}
+
+// chooseDir sets the directory, unless the volume keeps its own.
+func (a *adder) chooseDir(ctx context.Context) error {
+	switch {
+	case a.Attach != "":
+		return a.chooseAttached()
+	case a.Dir != "":
+		a.entry.Dir = path.Clean(strings.TrimPrefix(a.Dir+"/", "~/"))
+	case a.listed != nil:
+	case a.declared:
+		name, identity := worktree.Identity(ctx, a.File.Checkout)
+		a.entry.Dir = newDir(name, identity, a.slot().Path)
+	default:
+		name, identity := worktree.Identity(ctx, a.File.Root)
+		a.entry.Dir = sharedDir(name, identity, a.entry.Path)
+	}
+	return nil
+}
+
+// chooseAttached sets the location from --attach. A directory that rc did not create for this user
+// is treated as if it were given with --dir.
+func (a *adder) chooseAttached() error {
+	v, err := model.ParseVolume("path=" + a.Attach)
+	own := path.Join(volumedir.Parent, model.VolumeUser)
+	if rest, found := strings.CutPrefix(v.Dir, a.store.Expand(model.Volume{Dir: own}).Dir+"/"); found {
+		v.Dir = path.Join(own, rest)
+	}
+	lacksHost := len(v.Hosts) == 0 && !path.IsAbs(v.Dir)
+	if err != nil || lacksHost || v.Mode != model.VolumeReadWrite {
+		return &failure.Usage{Text: fmt.Sprintf("invalid location %q; use HOST:DIR, as rc volume list --all shows it", a.Attach)}
+	}
+	if !job.IsOwnDir(v.Dir) {
+		a.Dir = v.Dir
+	}
+	v, _, err = job.Locate(a.store, v, job.VolumeSource{Declared: true})
+	a.entry.Hosts, a.entry.Dir = v.Hosts, v.Dir
 	return err
 }
 
@@ -59,34 +140,23 @@ func (a *adder) namesSomeListedHosts() bool {
 	return sameVolume && !slices.ContainsFunc(a.On, func(host string) bool { return !a.listed.IsOn(host) })
 }
 
-// managedDir returns the directory for a new volume. The hash keeps unrelated projects with the same
-// name apart, including for a colleague who clones both and runs a job without rc volume add.
-func managedDir(projectName, identity, mountPoint string) string {
-	name := plainName(mountPoint)
-	if name != mountPoint {
-		name += hashSuffix(mountPoint)
-	}
-	return path.Join(volumedir.Parent, model.VolumeUser, plainName(projectName)+hashSuffix(identity), name)
+// sharedDir returns the directory for a new entry that names one, which is the same in every clone.
+// The hash keeps unrelated projects with the same name apart, including for a colleague who clones
+// both and runs a job without rc volume add.
+func sharedDir(projectName, identity, mountPoint string) string {
+	return path.Join(volumedir.Parent, model.VolumeUser, job.DirName(projectName)+job.HashSuffix(identity), job.VolumeName(mountPoint))
 }
 
-// plainName returns a short path element that needs no quoting.
-func plainName(text string) string {
-	const maxBytes = 40
-	name := strings.Trim(regexp.MustCompile(`[^\w.-]+`).ReplaceAllString(text, "-"), ".-")
-	return cmp.Or(name[:min(len(name), maxBytes)], "dir")
+// newDir returns a directory that no other volume has. It begins like sharedDir, so that the volumes
+// of one repository can be recognized by name.
+func newDir(projectName, identity, mountPoint string) string {
+	parent, name := path.Split(sharedDir(projectName, identity, job.PortablePath(mountPoint)))
+	const randomLetters = 6 // 30 bits
+	return path.Join(path.Clean(parent)+"-"+strings.ToLower(rand.Text()[:randomLetters]), name)
 }
 
-func hashSuffix(text string) string {
-	sum := sha256.Sum256([]byte(text))
-	return fmt.Sprintf("-%x", sum[:3])
-}
-
-// isManaged reports whether rc may create the directory, or adopt it without --dir. On a shared
-// account, an entry without {user} could name a colleague's volume.
-func (a *adder) isManaged() bool {
-	isOwn := strings.HasPrefix(a.entry.Dir, path.Join(volumedir.Parent, model.VolumeUser)+"/")
-	return a.Dir == "" && isOwn && volumedir.IsManaged(a.entry.Dir)
-}
+// isManaged reports whether rc may create the directory, or adopt it without --dir.
+func (a *adder) isManaged() bool { return a.Dir == "" && job.IsOwnDir(a.entry.Dir) }
 
 func (a *adder) checkMountPoint(ctx context.Context) error {
 	if isWithin(a.File.Root, a.local) {
@@ -95,7 +165,7 @@ func (a *adder) checkMountPoint(ctx context.Context) error {
 	if info, err := os.Stat(a.local); err == nil && !info.IsDir() {
 		return refuse("%q is not a directory; move it into one, and add that directory", a.Path)
 	}
-	for _, other := range a.otherVolumes() {
+	for _, other := range a.others {
 		if dir := a.localPath(other.Path); isWithin(a.local, dir) || isWithin(dir, a.local) {
 			return refuse("%q overlaps the volume %q; use that volume, or remove it from %s", a.Path, a.shown(other.Path), a.File.Name)
 		}
@@ -108,26 +178,31 @@ func (a *adder) checkMountPoint(ctx context.Context) error {
 	return job.CheckTracked(ctx, a.File.Root, model.Volumes{a.entry.Volume})
 }
 
-// otherVolumes returns the volumes that jobs get together with the new one.
-func (a *adder) otherVolumes() (others model.Volumes) {
+// readOthers locates the volumes that jobs get together with the new one.
+func (a *adder) readOthers(ctx context.Context) error {
 	seen := map[string]bool{a.entry.Path: true}
 	for _, e := range a.File.Entries {
-		if applies := e.Profile == "" || e.Profile == a.entry.Profile; applies && !seen[e.Path] {
-			seen[e.Path] = true
-			others = append(others, e.Volume)
+		if applies := e.Profile == "" || e.Profile == a.entry.Profile; !applies || seen[e.Path] {
+			continue
 		}
+		seen[e.Path] = true
+		v, err := a.locateEntry(ctx, e)
+		if err != nil {
+			return err
+		}
+		a.others = append(a.others, v.Volume)
 	}
-	return others
+	return nil
 }
 
 // chooseHosts completes a new entry if the user has not named its hosts.
 func (a *adder) chooseHosts(ctx context.Context) error {
-	if len(a.On) > 0 || a.listed != nil {
+	if len(a.On) > 0 || a.listed != nil || a.Attach != "" {
 		return nil
 	}
 	all := a.hostsOf(model.Volume{})
 	candidates := all
-	if shared, _ := a.otherVolumes().Hosts(); len(shared) > 0 {
+	if shared, _ := a.others.Hosts(); len(shared) > 0 {
 		candidates = shared
 	}
 	if len(all) > 1 {
@@ -156,7 +231,11 @@ func (a *adder) chooseHosts(ctx context.Context) error {
 		a.entry.Hosts = candidates
 		return nil
 	}
-	return refuse("choose a host for the volume: %s. For example: %s", strings.Join(candidates, ", "), a.commandWith(func(o *AddOptions) { o.On = candidates[:1] }))
+	example := a.commandWith(func(o *AddOptions) { o.On = candidates[:1] })
+	if a.all {
+		example += " && " + a.Cluster.SlotCommand(volumestate.Slot{Checkout: a.File.Checkout, Profile: a.Profile}, "add")
+	}
+	return refuse("choose a host for the volume: %s. For example: %s", strings.Join(candidates, ", "), example)
 }
 
 // hostsWithDir returns the hosts that are known to have the directory of --dir.
@@ -176,13 +255,20 @@ func (a *adder) hostsWithDir(ctx context.Context, hosts []string) []string {
 // checkEntry rejects an entry that no job could use, before anything is copied.
 func (a *adder) checkEntry() error {
 	if a.isManaged() && len(a.entry.Hosts) > 1 && a.entry.Mode != model.VolumeReadOnly {
+		if a.listed != nil && a.listed.Mode == model.VolumeReadOnly {
+			return refuse("writable copies on several hosts would diverge. Keep only one: %s", a.commandWith(func(o *AddOptions) { o.On = a.entry.Hosts[:1] }))
+		}
 		return refuse("writable copies on several hosts would diverge; choose one host with --on, add --ro, or use shared storage with --dir")
 	}
-	if err := append(a.otherVolumes(), a.entry.Volume).Validate(); err != nil {
+	if err := job.ValidateEntries(slices.Concat(a.others, model.Volumes{a.entry.Volume})); err != nil {
 		if a.listed == nil {
 			return refuse("%v", err)
 		}
 		a.Warn("jobs cannot start yet: " + err.Error()) // a project moves one volume at a time
 	}
-	return a.File.Check(a.entry)
+	written := a.entry
+	if a.declared {
+		written.Volume = job.Declare(written.Volume)
+	}
+	return a.File.Check(written)
 }

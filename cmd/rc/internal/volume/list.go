@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
-	"rcd/model"
 )
 
 // parallelScans is a small part of the 32 concurrent copies that a host allows.
@@ -45,27 +45,34 @@ type Row struct {
 	Message string `json:"message,omitempty"` // the problem and the next step
 }
 
-// List returns a row for each volume of the project on each of its hosts.
+// List returns a row for each volume of the project on each of its hosts. A volume for which the
+// checkout has no location gets one row, which is Missing and has no host.
 func (s *Session) List(ctx context.Context) (rows []Row, _ error) {
 	if err := s.loadHosts(ctx); err != nil {
 		return nil, err
 	}
 	for _, entry := range s.File.Entries {
-		dir, err := s.dirOf(ctx, entry.Volume)
+		v, err := s.locateEntry(ctx, entry)
 		if err != nil {
 			return nil, err
 		}
-		mode := string(entry.Mode)
-		if entry.Mode == model.VolumeReadWrite {
-			mode = "rw"
+		row := Row{Path: s.shown(entry.Path), Profile: entry.Profile, Mode: job.ModeName(entry.Mode)}
+		if !v.isPlaced() {
+			row.State, row.Message = Missing, s.notAddedError(ctx, v).Error()
+			rows = append(rows, row)
+			continue
 		}
-		for _, host := range s.hostsOf(entry.Volume) {
-			rows = append(rows, Row{Path: s.shown(entry.Path), Profile: entry.Profile, Mode: mode, Host: host, Dir: dir})
+		for _, host := range s.hostsOf(v.Volume) {
+			row.Host, row.Dir = host, v.Dir
+			rows = append(rows, row)
 		}
 	}
 	var scans errgroup.Group
 	scans.SetLimit(parallelScans)
 	for i := range rows {
+		if rows[i].Host == "" {
+			continue
+		}
 		scans.Go(func() error {
 			rows[i].fill(s.inspect(ctx, rows[i].Host, rows[i].Dir, filecopy.VolumeQuery{Count: true}))
 			return context.Cause(ctx)

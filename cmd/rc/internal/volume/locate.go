@@ -17,8 +17,23 @@ import (
 type located struct {
 	// Volume has its Dir expanded. Its Hosts include those whose copy is outdated.
 	model.Volume
-	entry  project.VolumeEntry // as in .rc.yaml
-	copies volumestate.Copies
+	entry    project.VolumeEntry // as in .rc.yaml, with the checkout's location if it is declared
+	declared bool                // .rc.yaml names no directory
+	copies   volumestate.Copies
+}
+
+// isPlaced reports whether the checkout has a location for the volume.
+func (v located) isPlaced() bool { return !job.IsDeclaration(v.Volume) }
+
+// current returns the volume on its current hosts, but with {user} not expanded.
+func (v located) current() model.Volume {
+	current := v.entry.Volume
+	current.Hosts = v.Hosts
+	return current
+}
+
+func (s *Session) notAddedError(ctx context.Context, v located) error {
+	return s.Cluster.NotAddedError(ctx, s.store, s.File.SourceOf(v.entry).Slot)
 }
 
 // state returns the user's volume state.
@@ -30,15 +45,18 @@ func (s *Session) state(ctx context.Context) (_ *volumestate.Store, err error) {
 }
 
 // locate returns the volumes at the mount points that the user typed. Without any, it returns all
-// volumes of the checkout.
+// volumes for which the checkout has a location.
 func (s *Session) locate(ctx context.Context, typed ...string) (all []located, _ error) {
 	entries := s.File.Entries
 	if len(typed) > 0 {
 		entries = nil
 	}
 	for _, name := range typed {
+		if name == "" { // probably an unset shell variable
+			return nil, &failure.Usage{Text: "the path is empty"}
+		}
 		point := path.Clean(job.MountPoint(s.File.Root, s.File.Here, name))
-		at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return e.Path == point })
+		at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return s.localPath(e.Path) == s.localPath(point) })
 		if at < 0 {
 			return nil, failure.NotFound(fmt.Sprintf("%q is not a volume of this project. See: rc volume list", name))
 		}
@@ -49,23 +67,25 @@ func (s *Session) locate(ctx context.Context, typed ...string) (all []located, _
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, v)
+		if v.isPlaced() {
+			all = append(all, v)
+		} else if len(typed) > 0 {
+			return nil, s.notAddedError(ctx, v)
+		}
 	}
 	return all, nil
 }
 
+// locateEntry also succeeds for a volume without a location; see isPlaced.
 func (s *Session) locateEntry(ctx context.Context, entry project.VolumeEntry) (located, error) {
-	v := located{Volume: entry.Volume, entry: entry}
 	store, err := s.state(ctx)
 	if err != nil {
-		return v, err
+		return located{}, err
 	}
-	if v.Dir, err = s.dirOf(ctx, entry.Volume); err != nil {
-		return v, err
+	from := s.File.SourceOf(entry)
+	current, copies, err := job.Locate(store, entry.Volume, from)
+	if from.Declared {
+		entry.Volume = current
 	}
-	if v.copies, err = store.Copies(v.Dir); err != nil {
-		return v, err
-	}
-	v.Volume = v.copies.Follow(v.Volume)
-	return v, nil
+	return located{Volume: store.Expand(current), entry: entry, declared: from.Declared, copies: copies}, err
 }

@@ -76,7 +76,7 @@ func TestEachProjectAndPathGetsItsOwnManagedDirectory(t *testing.T) {
 	seen := map[string]bool{}
 	for _, identity := range []string{"one", "two"} {
 		for _, name := range []string{"data", "../data", "/data", ".data", "data/raw", "data-raw", "数据", "模型", "../../.ssh", "{user}"} {
-			dir := managedDir("my: project", identity, name)
+			dir := sharedDir("my: project", identity, name)
 			if seen[dir] || !volumedir.IsManaged(dir) || strings.ContainsAny(dir, ": ") {
 				t.Errorf("%q gets the shared or invalid directory %q", name, dir)
 			}

@@ -2,66 +2,119 @@ package volume
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
-	"rcd/internal/durable"
+	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/worktree"
 	"rcd/model"
 )
 
-// This file decides whether a volume belongs to this project. A host only records which user
+// This file decides whether a volume belongs to this checkout. A host only records which user
 // created a directory, and an entry in .rc.yaml can name any of that user's volumes.
 
-// claim records on this machine which project created a volume. It matters when the volume's
-// directory is not named after the project, as in a clone with another name or after a rename.
-type claim struct {
-	Root     string `json:"root"`
-	Identity string `json:"identity"` // see worktree.Identity
+// slotOf returns the slot of a mount point in the defaults.
+func (s *Session) slotOf(v model.Volume) volumestate.Slot {
+	return s.File.SourceOf(project.VolumeEntry{Volume: v}).Slot
 }
 
-// claimFile returns the file for the claim to a volume on a host. Its Dir must not be expanded.
-func claimFile(v model.Volume, host string) (string, error) {
-	cache, err := os.UserCacheDir()
-	key := sha256.Sum256([]byte(v.Path + "\x00" + v.Dir + "\x00" + host))
-	return filepath.Join(cache, "rc", "volumes", fmt.Sprintf("%x.json", key[:16])), err
+// noteEntry records the checkout's role for an entry that names a directory. It ignores errors, so
+// that such entries also work without a writable home: owns then relies on the directory's name.
+func (s *Session) noteEntry(ctx context.Context, v model.Volume, role volumestate.Role) {
+	if store, err := s.state(ctx); err == nil {
+		_ = store.UpdateCheckout(ctx, s.File.Checkout, func(c *volumestate.Checkout) { c.NoteEntry(s.slotOf(v), v, role) })
+	}
 }
 
-// claim records that the project has created a volume on a host.
+// claim records that the checkout has created the directory of an entry on a host.
 func (s *Session) claim(ctx context.Context, v model.Volume, host string) {
-	_, identity := worktree.Identity(ctx, s.File.Root)
-	file, err := claimFile(v, host)
-	if err != nil {
-		return // without a claim, owns relies on the directory's name
-	}
-	data, _ := json.Marshal(claim{Root: s.File.Root, Identity: identity}) // strings always encode
-	if os.MkdirAll(filepath.Dir(file), 0o700) == nil {
-		_ = durable.WriteFile(file, data, 0o600) // likewise
-	}
+	v.Hosts = []string{host}
+	s.noteEntry(ctx, v, volumestate.Created)
 }
 
-// owns reports whether an entry, whose Dir is not expanded, names the directory that rc volume add
-// creates for this project and mount point, or one that the project has created on the host.
+// owns reports whether the checkout may delete files in a volume, whose Dir is not expanded. That
+// requires that the checkout has created or attached it for this mount point, or that it has the
+// directory that rc volume add --shared chooses.
 func (s *Session) owns(ctx context.Context, v model.Volume, host string) bool {
 	name, identity := worktree.Identity(ctx, s.File.Root)
-	beforeFirstCommit := managedDir(filepath.Base(s.File.Root), s.File.Root, v.Path)
-	if v.Dir == managedDir(name, identity, v.Path) || v.Dir == beforeFirstCommit {
+	beforeFirstCommit := sharedDir(filepath.Base(s.File.Root), s.File.Root, v.Path)
+	if v.Dir == sharedDir(name, identity, v.Path) || v.Dir == beforeFirstCommit {
 		return true
 	}
-	file, err := claimFile(v, host)
+	store, err := s.state(ctx)
 	if err != nil {
 		return false
 	}
-	var c claim
-	if data, err := os.ReadFile(file); err != nil || json.Unmarshal(data, &c) != nil {
+	own, err := store.Checkout(s.File.Checkout)
+	if err != nil {
 		return false
 	}
-	_, err = os.Stat(c.Root)
-	moved := errors.Is(err, fs.ErrNotExist) && c.Identity == identity
-	return c.Root == s.File.Root || moved
+	isThis := func(l volumestate.Location) bool {
+		return l.Path == s.slotOf(v).Path && l.Dir == v.Dir && (l.Role == volumestate.Created || l.Role == volumestate.Attached)
+	}
+	if slices.ContainsFunc(own.Locations, isThis) {
+		return true
+	}
+	// Two clones can create the directory of one entry on different hosts, so the host matters,
+	// unless the volume was moved.
+	hosts := []string{host}
+	if copies, err := store.Copies(store.Expand(v).Dir); err == nil && slices.Contains(slices.Concat(copies.Hosts, copies.Left), host) {
+		hosts = append(hosts, copies.Left...)
+	}
+	return slices.ContainsFunc(hosts, func(host string) bool {
+		wasCreated := func(l volumestate.Location) bool { return isThis(l) && slices.Contains(l.Hosts, host) }
+		return slices.ContainsFunc(entriesOf(store, own), wasCreated) || s.hasClaim(volumestate.ReadClaim(v, host), identity)
+	})
+}
+
+// entriesOf returns the entries that a checkout has recorded, also before it was renamed.
+func entriesOf(store *volumestate.Store, own volumestate.Checkout) []volumestate.Location {
+	entries := slices.Clone(own.Entries)
+	for _, other := range store.Checkouts() {
+		if other.ID == own.ID && other.IsGone() {
+			entries = append(entries, other.Entries...)
+		}
+	}
+	return entries
+}
+
+// hasClaim reports whether a claim belongs to this project, which may have been renamed.
+func (s *Session) hasClaim(c volumestate.Claim, identity string) bool {
+	_, err := os.Stat(c.Root)
+	renamed := errors.Is(err, fs.ErrNotExist) && c.Identity == identity
+	return c.Root == s.File.Root || renamed
+}
+
+// sharing describes who else uses a volume, as in "shares with /home/ann/exp". It returns "" if
+// nothing suggests that the volume is shared. v.Dir must not be expanded.
+func (s *Session) sharing(ctx context.Context, v model.Volume) (string, error) {
+	store, err := s.state(ctx)
+	if err != nil {
+		return "", err
+	}
+	var others []string
+	attached := false
+	for _, c := range store.Checkouts() {
+		uses := slices.DeleteFunc(c.Uses(), func(l volumestate.Location) bool { return l.Dir != v.Dir })
+		switch {
+		case len(uses) == 0 || c.IsGone():
+		case c.Dir != s.File.Checkout:
+			others = append(others, c.Dir)
+		default:
+			attached = slices.ContainsFunc(uses, func(l volumestate.Location) bool { return l.Role == volumestate.Attached })
+		}
+	}
+	switch slices.Sort(others); {
+	case len(others) > 0:
+		return fmt.Sprintf("shares with %s", strings.Join(others, " and ")), nil
+	case attached:
+		return "has attached, and may share with a checkout on another machine", nil
+	}
+	return "", nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -65,11 +66,11 @@ func (s *Session) hostsOf(v model.Volume) (names []string) {
 
 // dirOf returns a volume's directory with {user} expanded.
 func (s *Session) dirOf(ctx context.Context, v model.Volume) (string, error) {
-	expanded, err := s.Cluster.ExpandVolumes(ctx, s.Submitter, model.Volumes{v})
+	store, err := s.state(ctx)
 	if err != nil {
 		return "", err
 	}
-	return expanded[0].Dir, nil
+	return store.Expand(v).Dir, nil
 }
 
 // onHost runs an operation of package filecopy on a host. The operation must be safe to repeat.
@@ -113,16 +114,11 @@ func (s *Session) inspect(ctx context.Context, host, dir string, q filecopy.Volu
 }
 
 // localPath returns the absolute path on this machine for a path in the notation of model.Volume.
-func (s *Session) localPath(name string) string {
-	if name = filepath.FromSlash(name); filepath.IsAbs(name) {
-		return name
-	}
-	return filepath.Join(s.File.Root, name)
-}
+func (s *Session) localPath(name string) string { return job.LocalPath(s.File.Root, name) }
 
 // shown returns such a path as the user would type it in the current directory.
 func (s *Session) shown(name string) string {
-	if relative, err := filepath.Rel(s.File.Here, s.localPath(name)); err == nil && !filepath.IsAbs(name) {
+	if relative, err := filepath.Rel(s.File.Here, s.localPath(name)); err == nil && !path.IsAbs(name) {
 		name = filepath.ToSlash(relative)
 	}
 	if strings.HasPrefix(name, "-") {

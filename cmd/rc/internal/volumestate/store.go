@@ -16,21 +16,53 @@ import (
 	"rcd/internal/clock"
 	"rcd/internal/durable"
 	"rcd/internal/filelock"
+	"rcd/model"
 )
 
 // lockPoll is how often an update checks whether another rc has finished its own.
 const lockPoll = 20 * time.Millisecond
 
 // Store is the state of one user in one cluster. Several processes can use it concurrently.
-type Store struct{ dir string }
+type Store struct {
+	dir  string // "" if the user has no home, so that the store is empty and cannot be changed
+	user string
+}
 
-// Open returns the store of a user in a cluster. It creates nothing.
-func Open(clusterID, user string) (*Store, error) {
+// Open returns the store of a user in a cluster, whose key is from ClusterKey. It creates nothing.
+func Open(clusterKey, user string) (*Store, error) {
+	return &Store{dir: inStateDir(fileName(clusterKey, user)), user: user}, nil
+}
+
+// User returns the name of the store's user in the cluster.
+func (s *Store) User() string { return s.user }
+
+// Expand returns v with {user} replaced.
+func (s *Store) Expand(v model.Volume) model.Volume { return v.ForUser(s.user) }
+
+// ClusterKey returns the key that this machine first used for the cluster with a certificate
+// authority. If there is none, or authority is "", it calls ask for the cluster's ID.
+func ClusterKey(authority string, ask func() (string, error)) (string, error) {
+	file := inStateDir(fileName(authority) + ".cluster")
+	if authority == "" || file == "" {
+		return ask()
+	}
+	if key, err := os.ReadFile(file); err == nil && len(key) > 0 {
+		return string(key), nil
+	}
+	key, err := ask()
+	if err == nil && key != "" && os.MkdirAll(filepath.Dir(file), 0o700) == nil {
+		_ = durable.WriteFile(file, []byte(key), 0o600) // otherwise, the next command asks again
+	}
+	return key, err
+}
+
+// inStateDir returns the path for a name in the directory of all stores, or "" if there is none.
+func inStateDir(name string) string {
 	home, err := stateHome()
 	if err != nil {
-		return nil, fmt.Errorf("find the directory for volume locations: %w; set XDG_STATE_HOME", err)
+		return ""
 	}
-	return &Store{dir: filepath.Join(home, "rc", "volumes", fileName(clusterID, user))}, nil
+	return filepath.Join(home, "rc", "volumes", name)
 }
 
 // stateHome avoids the cache directory, which people and cleanup tools delete.
@@ -53,6 +85,9 @@ func fileName(key ...string) string {
 
 // read returns the contents of a JSON file in the store, or the zero value if it does not exist.
 func read[T any](s *Store, name string) (value T, _ error) {
+	if s.dir == "" {
+		return value, nil
+	}
 	file := filepath.Join(s.dir, name)
 	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,6 +104,14 @@ func read[T any](s *Store, name string) (value T, _ error) {
 
 // update durably changes a JSON file in the store, and excludes other updates meanwhile.
 func update[T any](ctx context.Context, s *Store, name string, change func(*T)) error {
+	return s.locked(ctx, func() error { return rewrite(s, name, change) })
+}
+
+// locked calls write while no other process changes the store.
+func (s *Store) locked(ctx context.Context, write func() error) error {
+	if s.dir == "" {
+		return errors.New("cannot store volume locations without a home directory; set XDG_STATE_HOME")
+	}
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return fmt.Errorf("store the volume locations: %w", err)
 	}
@@ -82,6 +125,11 @@ func update[T any](ctx context.Context, s *Store, name string, change func(*T)) 
 			return err
 		}
 	}
+	return write()
+}
+
+// rewrite is update for a caller that holds the lock.
+func rewrite[T any](s *Store, name string, change func(*T)) error {
 	value, err := read[T](s, name)
 	if err != nil {
 		return err

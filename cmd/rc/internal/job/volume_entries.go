@@ -1,0 +1,101 @@
+package job
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/model"
+)
+
+// This file describes the entries of .rc.yaml. An entry either names a directory, as --volume does,
+// or only declares a path and a mode, for which each checkout has its own location.
+
+// declaredDir is the Dir of a declared volume before it is located. It is invalid, so such a volume
+// cannot be submitted by mistake.
+const declaredDir = ":"
+
+// VolumeSource says where a job's volume comes from. The zero value stands for a volume that the job
+// inherits from an earlier one. A volume of --volume has no source, and is taken literally.
+type VolumeSource struct {
+	volumestate.Slot
+	Declared bool `json:"declared,omitempty"`
+}
+
+// VolumeSources maps a job's mount points to their sources.
+type VolumeSources map[string]VolumeSource
+
+// Declare returns the declaration of a volume, without its location.
+func Declare(v model.Volume) model.Volume {
+	v.Hosts, v.Dir = nil, declaredDir
+	return v
+}
+
+// IsDeclaration reports whether v is a declared volume whose location has not been filled in.
+func IsDeclaration(v model.Volume) bool { return v.Dir == declaredDir }
+
+// ModeName returns ro, rw or outputs.
+func ModeName(mode model.VolumeMode) string {
+	if mode == model.VolumeReadWrite {
+		return "rw"
+	}
+	return string(mode)
+}
+
+// ParseDeclaration parses PATH:ro, PATH:rw or PATH:outputs.
+func ParseDeclaration(text string) (_ model.Volume, ok bool) {
+	for _, mode := range []model.VolumeMode{model.VolumeReadOnly, model.VolumeReadWrite, model.VolumeOutputs} {
+		name, found := strings.CutSuffix(text, ":"+ModeName(mode))
+		if found && name != "" && !strings.Contains(name, "=") {
+			return Declare(model.Volume{Path: path.Clean(filepath.ToSlash(name)), Mode: mode}), true
+		}
+	}
+	return model.Volume{}, false
+}
+
+// EntryText returns a volume as .rc.yaml lists it.
+func EntryText(v model.Volume) string {
+	if IsDeclaration(v) {
+		return v.Path + ":" + ModeName(v.Mode)
+	}
+	return v.String()
+}
+
+// ValidateEntries is model.Volumes.Validate for a list that can contain declarations.
+func ValidateEntries(all model.Volumes) error {
+	all = slices.Clone(all)
+	for i, v := range all {
+		if IsDeclaration(v) {
+			all[i].Dir = "anywhere"
+		}
+	}
+	return all.Validate()
+}
+
+// DirName returns a short path element that needs no quoting.
+func DirName(text string) string {
+	const maxBytes = 40
+	name := strings.Trim(regexp.MustCompile(`[^\w.-]+`).ReplaceAllString(text, "-"), ".-")
+	return cmp.Or(name[:min(len(name), maxBytes)], "dir")
+}
+
+// HashSuffix returns the part of a directory's name that stands for a repository or a long path.
+func HashSuffix(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return fmt.Sprintf("-%x", sum[:3])
+}
+
+// VolumeName returns the last element of the directory that rc creates for a mount point.
+func VolumeName(mountPoint string) string {
+	name := DirName(mountPoint)
+	if name != mountPoint {
+		name += HashSuffix(mountPoint)
+	}
+	return name
+}

@@ -1,0 +1,197 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/filecopy"
+	"rcd/internal/volumedir"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file decides which directory on which hosts a job mounts. Every submission goes through it.
+
+// refuseVolume returns the error for a volume that a job must not use yet.
+func refuseVolume(format string, args ...any) error {
+	return &failure.State{Exit: failure.ExitFailed, Code: "volume_refused", Text: fmt.Sprintf(format, args...)}
+}
+
+// IsOwnDir reports whether dir, which is not expanded, has the form of the directories that rc
+// creates for this user. On a shared account, one without {user} could be a colleague's.
+func IsOwnDir(dir string) bool {
+	return strings.HasPrefix(dir, path.Join(volumedir.Parent, model.VolumeUser)+"/") && volumedir.IsManaged(dir)
+}
+
+// Locate returns a volume on its current hosts, including those whose copy is outdated. It does not
+// expand {user}. If the checkout has no location for a declaration, Locate returns it unchanged.
+func Locate(store *volumestate.Store, v model.Volume, from VolumeSource) (model.Volume, volumestate.Copies, error) {
+	if IsDeclaration(v) {
+		checkout, err := store.Checkout(from.Checkout)
+		location, found := checkout.Location(from.Slot)
+		if err != nil || !found {
+			return v, volumestate.Copies{}, err
+		}
+		v = location.Fill(v)
+	}
+	copies, err := store.Copies(store.Expand(v).Dir)
+	if from.Declared && IsOwnDir(v.Dir) && len(copies.Hosts) > 0 { // another checkout may have added a copy
+		v.Hosts = copies.Hosts
+	}
+	return copies.Follow(v), copies, err
+}
+
+// locateVolumes returns the volumes to submit: expanded, and only on hosts with a current copy.
+func (r *Tracker) locateVolumes(ctx context.Context) (model.Volumes, error) {
+	if len(r.VolumeSources) == 0 {
+		return r.ExpandVolumes(ctx, r.Submitter, r.Volumes)
+	}
+	store, err := r.volumeState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all model.Volumes
+	var missing []volumestate.Slot
+	for _, v := range r.Volumes {
+		from, hasSource := r.VolumeSources[v.Path]
+		if hasSource {
+			if v, err = r.locateCurrent(store, v, from); err != nil {
+				return nil, err
+			}
+		}
+		if IsDeclaration(v) {
+			missing = append(missing, from.Slot)
+		}
+		all = append(all, store.Expand(v))
+	}
+	if len(missing) > 0 {
+		return nil, r.NotAddedError(ctx, store, missing...)
+	}
+	if err := all.Validate(); err != nil {
+		return nil, &failure.Usage{Text: err.Error()}
+	}
+	return all, nil
+}
+
+// locateCurrent is Locate without the hosts whose copy is outdated.
+func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from VolumeSource) (model.Volume, error) {
+	v, copies, err := Locate(store, v, from)
+	if err != nil || len(v.Hosts) == 0 {
+		return v, err
+	}
+	if from.Checkout == "" && r.again != nil { // only for the suggested commands
+		from.Slot = volumestate.Slot{Checkout: r.again.origin.Sync, Path: v.Path}
+	}
+	current := slices.DeleteFunc(slices.Clone(v.Hosts), func(host string) bool { return slices.Contains(copies.Outdated, host) })
+	if len(current) == 0 {
+		return v, refuseVolume("the last sync of volume %q did not finish, so jobs would read outdated files. Complete it: %s", v.Path, r.SlotCommand(from.Slot, "sync"))
+	}
+	if from.Declared && IsOwnDir(v.Dir) && len(v.Hosts) > 1 && v.Mode != model.VolumeReadOnly {
+		return v, refuseVolume("volume %q is writable, and its copies on %s would diverge. Keep one: %s",
+			v.Path, strings.Join(v.Hosts, " and "), r.SlotCommand(from.Slot, "add", "--"+ModeName(v.Mode), "--on", current[0]))
+	}
+	v.Hosts = current
+	return v, nil
+}
+
+// checkNamedEntries guards the writable entries that name a directory. Such an entry may come from
+// someone else's commit, and gives the same directory to every checkout.
+func (r *Tracker) checkNamedEntries(ctx context.Context) error {
+	for _, v := range r.Volumes {
+		from := r.VolumeSources[v.Path]
+		if from.Checkout == "" || from.Declared || v.Mode == model.VolumeReadOnly {
+			continue
+		}
+		store, err := r.volumeState(ctx)
+		if err != nil {
+			return err
+		}
+		if err := r.checkNamedEntry(ctx, store, v, from.Slot); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Tracker) checkNamedEntry(ctx context.Context, store *volumestate.Store, v model.Volume, slot volumestate.Slot) error {
+	checkout, err := store.Checkout(slot.Checkout)
+	if err != nil {
+		return err
+	}
+	earlier := slices.DeleteFunc(checkout.Uses(), func(l volumestate.Location) bool { return l.Path != slot.Path || l.Dir != v.Dir })
+	confirmed := slices.ContainsFunc(earlier, func(l volumestate.Location) bool {
+		return l.Role != volumestate.Used && slices.Equal(l.Hosts, v.Hosts)
+	})
+	role := volumestate.Used
+	if v.Mode == model.VolumeOutputs && !IsOwnDir(v.Dir) && !confirmed {
+		if err := r.checkConfirmed(ctx, store, v, slot); err != nil {
+			return err
+		}
+		role = volumestate.Chosen
+	} else if len(earlier) > 0 {
+		return nil
+	}
+	claimed := slices.ContainsFunc(v.Hosts, func(host string) bool { return volumestate.ReadClaim(v, host).Root == realPath(r.Files) })
+	if len(earlier) == 0 && !claimed {
+		r.emit(Warning{Text: fmt.Sprintf(".rc.yaml puts volume %q in %s for every checkout, so their jobs can overwrite each other's files. Keep it for this checkout only: %s",
+			v.Path, store.Expand(v).Location(), r.SlotCommand(slot, "add", "--convert"))})
+	}
+	// Without the record, the next submission only repeats these checks.
+	_ = store.UpdateCheckout(ctx, slot.Checkout, func(c *volumestate.Checkout) { c.NoteEntry(slot, v, role) })
+	return nil
+}
+
+// checkConfirmed returns an error unless a host has recorded that the user added the volume.
+func (r *Tracker) checkConfirmed(ctx context.Context, store *volumestate.Store, entry model.Volume, slot volumestate.Slot) error {
+	v, _, err := Locate(store, entry, VolumeSource{Slot: slot})
+	if err != nil {
+		return err
+	}
+	v = store.Expand(v)
+	hosts, err := r.Client.Hosts(ctx)
+	if err != nil {
+		return err
+	}
+	answered, failed := false, errors.New("none of its hosts is reachable")
+	for _, h := range hosts {
+		if !v.IsOn(h.Name) || len(h.Devices) == 0 || h.State == wire.HostUnreachable {
+			continue
+		}
+		o := client.CopyOptions{DeviceID: h.Devices[0], Submitter: store.User()}
+		var status filecopy.VolumeStatus
+		err := r.onHost(ctx, o, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
+			status, err = filecopy.InspectVolume(ctx, conn, v.Dir, filecopy.VolumeQuery{}, o)
+			return err
+		})
+		if err != nil {
+			failed = err
+		} else if answered = true; status.Added {
+			return nil
+		}
+	}
+	if !answered {
+		return refuseVolume("cannot check whether you have confirmed %s as output volume %q: %s; try again later. See: rc hosts", v.Location(), v.Path, failure.Text(failed))
+	}
+	return refuseVolume(".rc.yaml puts output volume %q in %s, where your jobs could overwrite someone else's files. Use your own volume: %s && %s   If that directory is yours, confirm it: %s",
+		v.Path, v.Location(), r.SlotCommand(slot, "remove"), r.SlotCommand(slot, "add"), r.SlotCommand(slot, "add", "--dir", entry.Dir))
+}
+
+// onHost runs an operation of package filecopy on the host of o.DeviceID.
+func (c Cluster) onHost(ctx context.Context, o client.CopyOptions, operation func(io.ReadWriteCloser, filecopy.Options) error) error {
+	opened, err := c.Client.OpenCopy(ctx, o)
+	if err != nil {
+		return err
+	}
+	if err := operation(opened, filecopy.Options{Silence: client.DefaultCopySilence}); err != nil {
+		return opened.Explain(ctx, err)
+	}
+	return nil
+}

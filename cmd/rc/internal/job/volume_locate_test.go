@@ -1,0 +1,237 @@
+package job
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/pki"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// volumeProject is a checkout of the user ann, with a cluster that only identifies itself.
+type volumeProject struct {
+	t       *testing.T
+	root    string
+	entries []string // of .rc.yaml
+	cluster Cluster
+	// stableID is what /v1/whoami reports, and raftID what /v1/raft/status reports.
+	stableID, raftID string
+	requests         atomic.Int32
+	warnings         []string
+}
+
+func newVolumeProject(t *testing.T, entries ...string) *volumeProject {
+	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "XDG_STATE_HOME"} {
+		t.Setenv(name, t.TempDir())
+	}
+	p := &volumeProject{t: t, root: realPath(t.TempDir()), entries: entries, stableID: "first"}
+	p.cluster.Client = clientOf(t, 0, func(w http.ResponseWriter, r *http.Request) {
+		p.requests.Add(1)
+		w.Header().Set("Content-Type", "application/json")
+		id := map[string]string{"/v1/whoami": p.stableID, "/v1/raft/status": p.raftID}[r.URL.Path]
+		_, _ = fmt.Fprintf(w, `{"name": "ann", "leader": "c1", "cluster_id": %q}`, id)
+	})
+	p.cluster.Events = func(e Event) { p.warnings = append(p.warnings, fmt.Sprint(e)) }
+	p.cluster.ProjectVolumes = func(config.Config, string) (model.Volumes, VolumeSources, error) {
+		all, sources := p.list(p.entries...)
+		return all, sources, nil
+	}
+	return p
+}
+
+func parseEntry(t *testing.T, text string) model.Volume {
+	t.Helper()
+	if v, ok := ParseDeclaration(text); ok {
+		return v
+	}
+	v, err := model.ParseVolume(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v
+}
+
+func (p *volumeProject) list(entries ...string) (all model.Volumes, sources VolumeSources) {
+	sources = VolumeSources{}
+	for _, text := range entries {
+		v := parseEntry(p.t, text)
+		all = append(all, v)
+		sources[v.Path] = VolumeSource{Slot: volumestate.Slot{Checkout: p.root, Path: v.Path}, Declared: IsDeclaration(v)}
+	}
+	return all, sources
+}
+
+func (p *volumeProject) store() *volumestate.Store {
+	store, err := p.cluster.VolumeState(p.t.Context(), "")
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return store
+}
+
+func (p *volumeProject) place(location string) {
+	v := parseEntry(p.t, location)
+	err := p.store().UpdateCheckout(p.t.Context(), p.root, func(c *volumestate.Checkout) {
+		c.Place(volumestate.Slot{Checkout: p.root, Path: v.Path}, v, volumestate.Created)
+	})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func (p *volumeProject) updateCopies(dir string, change func(*volumestate.Copies)) {
+	if err := p.store().UpdateCopies(p.t.Context(), dir, change); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// submits checks the volumes, or the error, of a submission with --volume flags. With an earlier
+// job, it repeats that job.
+func (p *volumeProject) submits(want string, again *Again, flags ...string) {
+	p.t.Helper()
+	r := p.cluster.Track(p.t.Context(), "ann")
+	r.Files, p.warnings = p.root, nil
+	var err error
+	if again != nil {
+		if again.Mirror == nil {
+			r.Files = ""
+		}
+		r.again, err = again, r.inheritVolumes(again, again.job)
+	} else if err = r.UseProjectVolumes(); err == nil {
+		r.Volumes, err = ApplyVolumeFlags(r.Volumes, r.VolumeSources, flags, p.root, p.root)
+	}
+	o, refusal := r.withVolumes(client.SubmitOptions{})
+	got := volumeList(o.Volumes)
+	if err = cmp.Or(err, refusal); err != nil {
+		got = err.Error()
+	}
+	if !strings.Contains(got, want) {
+		p.t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func (p *volumeProject) warned(want string) {
+	p.t.Helper()
+	if got := strings.Join(p.warnings, "\n"); !strings.Contains(got, want) || (got == "") != (want == "") {
+		p.t.Errorf("got the warnings %q, want %q", got, want)
+	}
+}
+
+const (
+	ownDir      = "rc-volumes/{user}/p/data"
+	expandedDir = "rc-volumes/ann/p/data"
+)
+
+func TestADeclaredVolumeNeedsALocationInItsCheckout(t *testing.T) {
+	p := newVolumeProject(t, "data:ro")
+	p.submits(`no volume for "data"`, nil)
+	p.submits("data=/flag", nil, "data=/flag")
+	p.place("data=box:" + ownDir)
+	p.requests.Store(0)
+	p.submits("data=box:"+expandedDir+":ro", nil)
+	if n := p.requests.Load(); n != 1 {
+		t.Errorf("locating took %d requests, want 1", n)
+	}
+	p.stableID = "second"
+	p.submits(`no volume for "data"`, nil)
+
+	// A renamed checkout is offered its own volume.
+	p.stableID = "first"
+	renamed := filepath.Join(realPath(t.TempDir()), "renamed")
+	if err := os.Rename(p.root, renamed); err != nil {
+		t.Fatal(err)
+	}
+	p.root = renamed
+	p.submits("rc volume add data --attach box:"+expandedDir, nil)
+}
+
+func TestJobsUseOnlyCurrentCopies(t *testing.T) {
+	for _, entry := range []string{"data:ro", "data=a,b:" + ownDir + ":ro"} {
+		p := newVolumeProject(t, entry)
+		p.place("data=a,b:" + ownDir)
+		earlier := &Again{job: &wire.Job{Volumes: model.Volumes{parseEntry(t, "data=a,b:"+expandedDir+":ro")}}}
+		for _, step := range []struct {
+			change func(*volumestate.Copies)
+			want   string
+		}{
+			{func(c *volumestate.Copies) { c.Outdated = []string{"a"} }, "data=b:"},
+			{func(c *volumestate.Copies) { c.Outdated = []string{"a", "b"} }, "rc volume sync data"},
+			{func(c *volumestate.Copies) { c.MoveTo([]string{"a", "b"}, []string{"c"}) }, "data=c:"},
+		} {
+			p.updateCopies(expandedDir, step.change)
+			p.submits(step.want, nil)
+			p.submits(step.want, earlier)
+			p.submits("data=a:", nil, "data=a:"+ownDir)
+		}
+	}
+}
+
+func TestAModeFromAnotherBranchCannotMakeCopiesDiverge(t *testing.T) {
+	p := newVolumeProject(t, "data:rw")
+	p.place("data=a,b:" + ownDir)
+	p.submits("rc volume add data --rw --on a", nil)
+}
+
+func TestARepeatUsesTheVolumesOfTheUploadedCheckout(t *testing.T) {
+	p := newVolumeProject(t)
+	p.place("data=box:" + ownDir)
+	_, sources := p.list("data:rw") // as from a profile
+	again := &Again{origin: origin{Sync: p.root, Sources: sources}, job: &wire.Job{Volumes: model.Volumes{parseEntry(t, "data=box:"+expandedDir)}}}
+	p.submits("data=box:"+expandedDir, again)
+	p.warned("")
+	p.place("data=box:/new")
+	p.submits("data=box:"+expandedDir, again)
+	p.warned("added or changed")
+
+	again.Mirror = new(true)
+	p.submits("data=box:/new", again)
+	p.root = realPath(t.TempDir())
+	p.submits(`no volume for "data"`, again)
+}
+
+func TestACheckoutIsWarnedOnceOfASharedWritableEntry(t *testing.T) {
+	p := newVolumeProject(t, "data=box:"+ownDir, "set=/nfs/set:ro")
+	p.submits("data=box:", nil, "data=box:"+ownDir)
+	p.warned("")
+	p.submits("data=box:", nil)
+	p.warned("rc volume add data --convert")
+	p.submits("data=box:", nil)
+	p.warned("")
+}
+
+func TestLocationsSurviveARestoreIntoNewControllers(t *testing.T) {
+	p := newVolumeProject(t, "data:ro")
+	p.place("data=box:" + ownDir)
+	p.raftID = "restored"
+	p.submits("data=box:", nil)
+
+	// An older controller reports only its Raft ID, but the CA is restored too.
+	p = newVolumeProject(t, "data:ro")
+	p.stableID, p.raftID, p.cluster.Config.Pin = "", "first", pki.Pin{1}
+	p.place("data=box:" + ownDir)
+	p.raftID = "restored"
+	p.submits("data=box:", nil)
+	p.stableID, p.cluster.Config.Pin = "first", pki.Pin{2} // an upgrade, and a new CA
+	p.submits("data=box:", nil)
+}
+
+func TestAWindowsMountPointLeadsBackToItsDrive(t *testing.T) {
+	for mountPoint, want := range map[string]string{"/Users/ann/data": "C:", "/users/Ann/data": "C:", "/Users/anna": "D:", "/sets": "D:"} {
+		if got := driveOf(mountPoint, `D:\work\yolo`, `C:\Users\ann`); got != want {
+			t.Errorf("%s is on %q, want %q", mountPoint, got, want)
+		}
+	}
+	if got := driveOf("/home/ann/data", "/home/ann/yolo", "/home/ann"); got != "" {
+		t.Errorf("a Unix path has the drive %q", got)
+	}
+}

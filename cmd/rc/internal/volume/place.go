@@ -1,0 +1,226 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/filecopy"
+	"rcd/internal/worktree"
+	"rcd/model"
+)
+
+// This file records where rc volume add has put a volume: in the checkout's state, or in .rc.yaml.
+
+// AddAll sets up the volumes that a job with the session's profile would use, and returns a summary.
+// o.On applies only to those that do not exist yet.
+func (s *Session) AddAll(ctx context.Context, o AddOptions) (string, error) {
+	var summaries []string
+	selected := s.Profile
+	defer func() { s.Profile = selected }()
+	seen := map[string]bool{}
+	for _, entry := range slices.Clone(s.File.Entries) {
+		if applies := entry.Profile == "" || entry.Profile == selected; !applies || seen[entry.Path] {
+			continue
+		}
+		seen[entry.Path] = true
+		one := o
+		one.Path, one.all, s.Profile = s.shown(entry.Path), true, entry.Profile
+		summary, err := s.Add(ctx, one)
+		if err != nil {
+			return "", err
+		}
+		summaries = append(summaries, summary)
+	}
+	if len(summaries) == 0 {
+		return "", refuse("%s declares no volumes; name a directory, such as: rc volume add data", s.File.Name)
+	}
+	return strings.Join(summaries, "; "), nil
+}
+
+// slot identifies the entry in the checkout's state.
+func (a *adder) slot() volumestate.Slot { return a.File.SourceOf(a.entry).Slot }
+
+// chooseRole decides what the checkout's state will say about the volume.
+func (a *adder) chooseRole(ctx context.Context) volumestate.Role {
+	sameDir := a.listed != nil && a.listed.Dir == a.entry.Dir
+	switch {
+	case sameDir && a.role != "":
+		return a.role
+	case !a.isManaged():
+		return volumestate.Chosen
+	case a.listed == nil && a.Attach == "":
+		return volumestate.Created
+	case sameDir && slices.ContainsFunc(a.listed.Hosts, func(host string) bool { return a.owns(ctx, *a.listed, host) }):
+		return volumestate.Created
+	case a.Attach != "" && a.createdBeforeRename():
+		return volumestate.Created
+	case a.declared || a.Attach != "":
+		return volumestate.Attached
+	}
+	return volumestate.Chosen
+}
+
+// createdBeforeRename reports whether this checkout created the volume under another name.
+func (a *adder) createdBeforeRename() bool {
+	own, err := a.store.Checkout(a.File.Checkout)
+	created := func(l volumestate.Location) bool { return l.Dir == a.entry.Dir && l.Role == volumestate.Created }
+	return err == nil && slices.ContainsFunc(a.store.Checkouts(), func(other volumestate.Checkout) bool {
+		return other.ID == own.ID && other.IsGone() && slices.ContainsFunc(other.Uses(), created)
+	})
+}
+
+// reserve records the volume before its first upload begins, so that a repeated command resumes in
+// the same directory, and rc volume clear can discard the upload.
+func (a *adder) reserve(ctx context.Context, host string) error {
+	if !a.declared {
+		a.claim(ctx, a.entry.Volume, host)
+		return nil
+	}
+	if a.listed != nil {
+		return nil
+	}
+	return a.place(ctx)
+}
+
+func (a *adder) place(ctx context.Context) error {
+	_, repository := worktree.Identity(ctx, a.File.Checkout)
+	return a.store.UpdateCheckout(ctx, a.File.Checkout, func(c *volumestate.Checkout) {
+		c.Repository = repository
+		c.Place(a.slot(), a.entry.Volume, a.role)
+	})
+}
+
+// record stores the volume's location, and reports whether .rc.yaml changed. The file comes last, so
+// that an interrupted conversion leaves a working entry.
+func (a *adder) record(ctx context.Context) (changed bool, _ error) {
+	if err := a.recordHosts(ctx); err != nil {
+		return false, err
+	}
+	written := a.entry
+	if a.declared {
+		written.Volume = job.Declare(written.Volume)
+		if err := a.place(ctx); err != nil {
+			return false, err
+		}
+		return a.File.Set(ctx, written)
+	}
+	if named := a.inFile; named != nil && named.Dir == written.Dir && !a.relocates() {
+		written.Hosts = named.Hosts // a move is personal, so it stays out of the file
+	}
+	a.noteEntry(ctx, written.Volume, a.role)
+	return a.File.Set(ctx, written)
+}
+
+// relocates reports whether the command changes the hosts or the directory of an existing location.
+func (a *adder) relocates() bool {
+	return a.listed != nil && a.listed.Location() != a.entry.Location()
+}
+
+// recordHosts tells this machine's other checkouts and branches about the hosts of a volume.
+func (a *adder) recordHosts(ctx context.Context) error {
+	keepsDir := a.listed != nil && a.listed.Dir == a.entry.Dir
+	switch {
+	case !job.IsOwnDir(a.entry.Dir):
+	case keepsDir && a.relocates() && a.Attach == "":
+		return a.store.UpdateCopies(ctx, a.dir, func(c *volumestate.Copies) { c.MoveTo(a.listed.Hosts, a.entry.Hosts) })
+	case a.declared:
+		return a.store.UpdateCopies(ctx, a.dir, func(c *volumestate.Copies) {
+			c.Hosts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Hosts, a.entry.Hosts))))
+		})
+	}
+	return nil
+}
+
+// attachAdvice returns, once, the commands with which the checkout could use an existing volume in
+// place of a new one. A script that adds volumes in each new clone would otherwise upload its data
+// again without notice.
+func (a *adder) attachAdvice(ctx context.Context, host string) []string {
+	if a.listed != nil || !a.declared || a.mentioned {
+		return nil
+	}
+	a.mentioned = true
+	found := a.Cluster.FindAttachable(ctx, a.store, a.slot())
+	// An older host cannot list its volumes, but the directory for --shared is predictable.
+	name, identity := worktree.Identity(ctx, a.File.Root)
+	shared := a.store.Expand(model.Volume{Hosts: []string{host}, Dir: sharedDir(name, identity, a.entry.Path)})
+	if !slices.ContainsFunc(found, func(other job.Attachable) bool { return other.Dir == shared.Dir }) {
+		if status, _ := a.inspect(ctx, host, shared.Dir, filecopy.VolumeQuery{}); status.Exists {
+			found = append(found, job.Attachable{Volume: shared})
+		}
+	}
+	return a.Cluster.AttachAdvice(a.slot(), found)
+}
+
+// explainLocation reports the consequences of a new location or mode.
+func (a *adder) explainLocation(ctx context.Context) {
+	if old := a.inFile; old != nil && old.Mode != a.entry.Mode {
+		a.Note(fmt.Sprintf("changed the mode from %s to %s; jobs that were already submitted keep the old one", job.ModeName(old.Mode), job.ModeName(a.entry.Mode)))
+	}
+	if a.Convert && a.inFile != nil && !job.IsDeclaration(*a.inFile) {
+		a.Note("the volume now belongs to this checkout. Other checkouts that get this change need rc 0.9 or later, and rc volume add")
+	}
+	if a.declared && a.Dir != "" && a.inFile == nil {
+		a.Note("only this checkout uses that directory. To name it in the file for everyone: " + a.volumeCommand("add", a.entry.Path, "--shared"))
+	}
+	if a.Attach != "" || a.Convert {
+		if others, _ := a.sharing(ctx, a.entry.Volume); others != "" && a.entry.Mode != model.VolumeReadOnly {
+			a.Warn(fmt.Sprintf("%q is a volume that this checkout %s; their jobs can overwrite each other's files", a.shown(a.entry.Path), others))
+		}
+	}
+	if !a.relocates() {
+		return
+	}
+	old := a.store.Expand(*a.listed)
+	left := slices.DeleteFunc(slices.Clone(old.Hosts), a.entry.IsOn)
+	if len(left) > 0 || old.Dir != a.dir {
+		a.Note("any files at the previous location were kept: " + old.Location())
+	}
+	for _, host := range left {
+		if a.isManaged() && old.Dir == a.dir {
+			a.Note("to delete the old copy: " + a.volumeCommand("clear", a.entry.Path, "--on", host))
+		}
+	}
+}
+
+// Forget removes the checkout's location for the volume at a typed mount point, and returns a
+// summary. It deletes no files, now or in a later fetch, and works without the volume's hosts.
+// The volume stays declared in .rc.yaml, where an
+// entry that names a directory becomes a declaration.
+func (s *Session) Forget(ctx context.Context, typed string) (string, error) {
+	found, err := s.locate(ctx, typed)
+	if err != nil {
+		return "", err
+	}
+	v := found[0]
+	slot := s.File.SourceOf(v.entry).Slot
+	if !v.declared {
+		if err := s.Confirm(fmt.Sprintf("remove the location of %q from %s, which affects every checkout once you commit it", s.shown(v.Path), s.File.Name)); err != nil {
+			return "", err
+		}
+	}
+	if err := fetch.KeepLocalCopies(v.Dir, "."); err != nil {
+		return "", err
+	}
+	// A location can remain from a branch that declares the volume.
+	if err := s.store.UpdateCheckout(ctx, slot.Checkout, func(c *volumestate.Checkout) { c.Forget(slot) }); err != nil {
+		return "", err
+	}
+	declaration := v.entry
+	declaration.Volume = job.Declare(declaration.Volume)
+	if _, err := s.File.Set(ctx, declaration); err != nil {
+		return "", err
+	}
+	s.Note(fmt.Sprintf("%s still declares %q, so jobs need a volume there unless you delete that entry. Create a new one: %s   Use this one again: %s",
+		s.File.Name, s.shown(v.Path), s.Cluster.SlotCommand(slot, "add"), s.Cluster.SlotCommand(slot, "add", "--attach", v.Location())))
+	if job.IsOwnDir(v.entry.Dir) {
+		for _, host := range v.Hosts {
+			s.Note(fmt.Sprintf("to delete its files on %s: %s", host, command("volume", "remove", host+":"+v.Dir, "--delete")))
+		}
+	}
+	return fmt.Sprintf("this checkout no longer uses %s; no files were deleted", v.Location()), nil
+}

@@ -1,0 +1,161 @@
+package volumestate
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/internal/worktree"
+	"rcd/model"
+)
+
+const (
+	checkoutSuffix = ".checkout"
+	// abandonedAfter is how long the state of a deleted checkout without locations is kept. Its disk
+	// may only be unmounted.
+	abandonedAfter = 30 * 24 * time.Hour
+)
+
+// Slot identifies an entry of .rc.yaml in one checkout.
+type Slot struct {
+	Checkout string `json:"checkout"`          // the file's directory: absolute, without symlinks
+	Profile  string `json:"profile,omitempty"` // "" for the defaults
+	Path     string `json:"path"`              // the mount point: relative to Checkout, or absolute
+}
+
+// Role is how a checkout came to use a volume.
+type Role string
+
+// The roles of a checkout.
+const (
+	Created  Role = "created"  // rc volume add created the volume for this checkout
+	Attached Role = "attached" // the user has attached a volume that rc created for another checkout
+	Chosen   Role = "chosen"   // the user has named or confirmed the directory
+	Used     Role = "used"     // jobs have used an entry that the checkout did not add
+)
+
+// Location is where a checkout has the volume for one mount point.
+type Location struct {
+	Profile string   `json:"profile,omitempty"`
+	Path    string   `json:"path"`            // as in Slot
+	Hosts   []string `json:"hosts,omitempty"` // when it was recorded; see Copies
+	Dir     string   `json:"dir"`             // {user} is not expanded
+	Role    Role     `json:"role"`
+}
+
+// Fill returns a declared volume with this location.
+func (l Location) Fill(v model.Volume) model.Volume {
+	v.Hosts, v.Dir = l.Hosts, l.Dir
+	return v
+}
+
+// Checkout is what is recorded about one checkout, which is identified by its path and its ID. So
+// neither a copy of it nor a new clone at the same path inherits its volumes.
+type Checkout struct {
+	Dir string `json:"dir"`
+	ID  string `json:"id"` // see worktree.CheckoutID
+	// Repository is the text of worktree.Identity when a location was last recorded.
+	Repository string `json:"repository,omitempty"`
+	// Locations belong to the declared volumes. There is at most one for each slot.
+	Locations []Location `json:"locations,omitempty"`
+	// Entries are the entries with a directory in .rc.yaml that the checkout has added or used.
+	Entries []Location `json:"entries,omitempty"`
+}
+
+func (l Location) isIn(slot Slot) bool { return l.Profile == slot.Profile && l.Path == slot.Path }
+
+// Location returns the location of a declared volume.
+func (c Checkout) Location(slot Slot) (Location, bool) {
+	at := slices.IndexFunc(c.Locations, func(l Location) bool { return l.isIn(slot) })
+	if at < 0 {
+		return Location{}, false
+	}
+	return c.Locations[at], true
+}
+
+// Place sets the location of a declared volume.
+func (c *Checkout) Place(slot Slot, v model.Volume, role Role) {
+	c.Forget(slot)
+	c.Locations = append(c.Locations, Location{Profile: slot.Profile, Path: slot.Path, Hosts: v.Hosts, Dir: v.Dir, Role: role})
+}
+
+// Forget removes the location of a declared volume.
+func (c *Checkout) Forget(slot Slot) {
+	c.Locations = slices.DeleteFunc(c.Locations, func(l Location) bool { return l.isIn(slot) })
+}
+
+// NoteEntry records the checkout's role for an entry that names a directory.
+func (c *Checkout) NoteEntry(slot Slot, v model.Volume, role Role) {
+	same := func(l Location) bool {
+		return l.Path == slot.Path && l.Dir == v.Dir && slices.Equal(l.Hosts, v.Hosts) && l.Role == role
+	}
+	c.Entries = append(slices.DeleteFunc(c.Entries, same), Location{Path: slot.Path, Hosts: v.Hosts, Dir: v.Dir, Role: role})
+}
+
+// Uses returns the checkout's locations and entries.
+func (c Checkout) Uses() []Location { return slices.Concat(c.Locations, c.Entries) }
+
+// IsGone reports whether the checkout has been deleted, renamed or replaced.
+func (c Checkout) IsGone() bool {
+	if _, err := os.Stat(c.Dir); err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	id, err := worktree.CheckoutID(c.Dir)
+	return err == nil && id != c.ID
+}
+
+// Checkout returns what is recorded about the checkout in dir, which is as in Slot.
+func (s *Store) Checkout(dir string) (Checkout, error) {
+	id, err := worktree.CheckoutID(dir)
+	if id == "" || err != nil {
+		return Checkout{Dir: dir}, err
+	}
+	c, err := read[Checkout](s, fileName(dir, id)+checkoutSuffix)
+	c.Dir, c.ID = dir, id
+	return c, err
+}
+
+// UpdateCheckout durably changes what is recorded about the checkout in dir.
+func (s *Store) UpdateCheckout(ctx context.Context, dir string, change func(*Checkout)) error {
+	return s.locked(ctx, func() error {
+		id, err := worktree.MarkCheckout(dir)
+		if err != nil {
+			return err
+		}
+		s.deleteAbandoned()
+		return rewrite(s, fileName(dir, id)+checkoutSuffix, func(c *Checkout) {
+			c.Dir, c.ID = dir, id
+			change(c)
+		})
+	})
+}
+
+// Checkouts returns all recorded checkouts, including those that are gone. It skips unreadable ones.
+func (s *Store) Checkouts() (all []Checkout) {
+	files, _ := os.ReadDir(s.dir) // a store has no directory before its first update
+	for _, f := range files {
+		if !strings.HasSuffix(f.Name(), checkoutSuffix) {
+			continue
+		}
+		if c, err := read[Checkout](s, f.Name()); err == nil {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// deleteAbandoned keeps the store from growing on a machine that makes a new clone for each build.
+func (s *Store) deleteAbandoned() {
+	for _, c := range s.Checkouts() {
+		file := filepath.Join(s.dir, fileName(c.Dir, c.ID)+checkoutSuffix)
+		info, err := os.Stat(file)
+		if err == nil && len(c.Locations) == 0 && time.Since(info.ModTime()) > abandonedAfter && c.IsGone() {
+			_ = os.Remove(file) // the next update tries again
+		}
+	}
+}

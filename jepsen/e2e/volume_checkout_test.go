@@ -1,0 +1,126 @@
+package e2e
+
+import (
+	"path"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// commitAll commits the project's files, including .rc.yaml.
+const commitAll = "git add -A; git -c user.name=ann -c user.email=ann@example.org commit -qm volumes; "
+
+// beside returns the user in another directory next to the current one.
+func (u colleague) beside(dir string) colleague {
+	u.home = path.Join(path.Dir(u.home), dir)
+	return u
+}
+
+func TestAVolumeBelongsToOneCheckout(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "install -d -m 777 /tmp/nfs", "far")
+	c.awaitAccounts("per-user")
+	ann := c.inProject("ann")
+	ann.must("rc volume add data --on box --ro; rc volume add out --outputs; " + commitAll + "rc run sh step")
+	ann.wants("grep -c -e '- data:ro$' -e '- out:outputs$' .rc.yaml; grep -e box -e rc-volumes .rc.yaml || true", "2")
+
+	data := ann.says(0, "rc volume add data", `is at (\S+)`)
+
+	// A worktree shares only what it attaches.
+	ann.must("git worktree add -q ../exp")
+	exp := ann.beside("exp")
+	exp.must(exp.says(125, "rc run sh step", `no volume for "data" and "out".*project: (rc volume add data --attach \S+)`))
+	exp.says(0, exp.says(125, "rc run sh step", `no volume for "out",.*Create a new one`+addStep), `project: rc volume add out --attach`)
+	exp.wants("rc run sh -c 'cat data/mine.csv; sh step'", "mine\n1")
+	ann.wants("rc run sh step", "2")
+	exp.wants("rc again $(cd ../project; rc run --detach true) --sync . -- cat out/step", "1")
+	exp.says(2, "rc volume clear data", "shares with "+ann.home)
+	ann.says(2, "rc volume clear data", "shares with "+exp.home)
+
+	// Neither a copy nor a new clone at the same path inherits a location.
+	ann.says(125, "cp -r . ../copy; cd ../copy; rc run true", "no volume for")
+	dogs := ann.beside("dogs/project")
+	const clone = "rm -rf ../dogs; git clone -q . ../dogs/project; cd ../dogs/project; mkdir data; echo dogs >data/mine.csv; "
+	ann.must(clone + ann.says(125, clone+"rc volume add", "For example"+addStep))
+	dogs.wants("rc run cat data/mine.csv", "dogs")
+	ann.says(1, clone+"rc sbatch --sync . --wrap true", "no volume for")
+	dogs.says(0, "rc volume list", `out +outputs +- +missing`)
+
+	// A renamed project gets its volume back, and does not share it.
+	renamed := ann.beside("renamed")
+	ann.must("git worktree remove --force ../exp; mv ../project ../renamed")
+	for _, name := range []string{"data", "out"} {
+		renamed.must(renamed.says(125, "rc run true", `/project: (rc volume add `+name+` --attach \S+)`))
+	}
+	ann = renamed
+	ann.wants("rc run sh step", "3")
+	ann.says(2, "rc volume clear out", `/out; add --yes`)
+	ann.says(3, "rc volume add out --attach box:rc-volumes/ann/none/out", "no complete volume")
+
+	// Another machine, or one that has lost its state, finds the most recently used volume on the hosts.
+	ann.must("rm -r ~/.local/state")
+	ann.must(ann.says(125, "rc run true", `(rc volume add out --attach \S+)`) + "; rc volume add data --attach " + data)
+	ann.wants("rc run sh step", "4")
+	ann.says(2, "rc volume clear out", "has attached")
+
+	// The mode can change in both directions.
+	ann.says(0, "rc volume add data --rw && rc run touch data/cache", "changed the mode from ro to rw")
+	ann.says(1, "rc volume add data --ro && rc run rm data/cache", "Read-only")
+
+	ann.must("mkdir ~/sets; echo row >~/sets/x; rc volume add ~/sets --ro; grep -F '~/sets:ro' .rc.yaml; rm ~/sets/x")
+	ann.wants("rc run cat ~/sets/x", "row")
+
+	// A committed output directory requires each user's confirmation.
+	first := c.inProject("eve")
+	first.must("rc volume add out --dir /tmp/nfs --outputs --shared; rc run sh step; " + commitAll)
+	bob := c.inProject("bob")
+	bob.must("cp " + first.home + "/.rc.yaml .")
+	confirm := bob.says(125, "rc run sh step", "someone else's files.*confirm it"+addStep)
+	bob.says(125, "rc volume add out --convert", "did not create")
+	bob.says(0, "rc run --volume out=/tmp/nfs:outputs ls out", "(?m)^step$")
+	bob.wants(confirm+" >&2; rm -r ~/.local/state; rc run ls out", "at-1\nstep")
+}
+
+func TestAProjectOfRelease08RunsAndConvertsWithoutCopying(t *testing.T) {
+	withCommits(t, func(t *testing.T, old Binaries) {
+		c := Start(t, old, Options{Controllers: 1, Devices: 1})
+		if !c.Separate() {
+			t.Skip("the host needs its own home: run the tests as root")
+		}
+		u := c.inProject("ann")
+		run := func(script string) string {
+			return strings.NewReplacer("OLD", old.RC, "NEW", bin.RC).Replace(script)
+		}
+		u.must(run("OLD volume add data --ro; OLD volume add out --outputs; OLD run sh step; " + commitAll))
+		inodes := run("NEW run stat -c %i data/mine.csv out")
+		before := u.must(inodes)
+		if out := u.says(0, run("NEW run sh step"), `(?s)(.*\n2\n.*)`); strings.Contains(out, "warning") {
+			t.Errorf("the checkout that added the volume is warned: %s", out)
+		}
+		u.says(0, run("git worktree add -q ../exp; cd ../exp; NEW run true"), "for every checkout.*rc volume add out --convert")
+
+		// The current client also creates and finds a declared volume with the old controller and agent.
+		u.says(0, run("NEW volume add cache"), "created the volume")
+		u.says(2, run("OLD run true"), `invalid volume "cache:rw"`)
+		u.must(run("sed -i /cache:rw/d .rc.yaml; OLD run true"))
+
+		for _, p := range []*Proc{c.Nodes[0].Proc, c.Agent} {
+			p.End(syscall.SIGTERM)
+			p.argv[0] = bin.RCD
+			p.Start(t)
+		}
+		c.Eventually("the upgraded host", func() error {
+			_, err := u.try("rc volume list | grep ready")
+			return err
+		})
+		u.must(run("rm -r data; NEW volume add cache; NEW volume add --convert; ! grep rc-volumes .rc.yaml"))
+		u.wants(inodes, before)
+		u.wants(run("NEW run sh step; cat out/step; NEW volume clear out/at-3 --yes >&2"), "3\n3")
+		u.says(0, run("NEW volume list"), `cache +rw +box +ready`)
+		for _, entry := range []string{"data:ro", "out:outputs"} {
+			u.says(2, run("echo 'defaults: {volume: \""+entry+"\"}' >.rc.yaml; OLD run true"), `invalid volume "`+entry)
+		}
+		// Another branch still has the old entries.
+		u.wants(run("git checkout -q .rc.yaml; OLD run sh step"), "4")
+	}, lastOfLevel8)
+}
