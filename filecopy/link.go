@@ -37,6 +37,7 @@ type RemoteError struct {
 	code     code
 	revision uint
 	deleted  bool
+	movedTo  []string
 }
 
 // Error returns the text of the other side, without control characters.
@@ -205,7 +206,7 @@ func (l *link) receive(note func(string)) (kind, []byte, error) {
 		if err == nil && k == kindFail {
 			var f failure
 			if err = decode(body, &f); err == nil {
-				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code, revision: f.Revision, deleted: f.Deleted}
+				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code, revision: f.Revision, deleted: f.Deleted, movedTo: f.MovedTo}
 			}
 		}
 		switch {
@@ -275,7 +276,7 @@ func (l *link) expect(k kind, v any, note func(string)) error {
 // connection. The connection must deliver what was written before it was closed.
 func (l *link) close(err error) {
 	if err != nil {
-		f := failure{Text: []byte(err.Error()), Revision: revision}
+		f := failure{Text: []byte(err.Error()), Revision: revision, MovedTo: MovedTo(err)}
 		switch {
 		case errors.Is(err, ErrNotFound):
 			f.Code, f.Deleted = codeNotFound, errors.Is(err, ErrDeleted)

@@ -203,6 +203,8 @@ type failure struct {
 	Text     []byte `cbor:"2,keyasint"`
 	Revision uint   `cbor:"3,keyasint,omitempty"`
 	Deleted  bool   `cbor:"4,keyasint,omitempty"` // ErrDeleted
+
+	MovedTo []string `cbor:"40,keyasint,omitempty"` // see movedError
 }
 
 var errMessage = errors.New("invalid message from the other side")

@@ -577,6 +577,9 @@ func (r *receiver) finish(ctx context.Context) error {
 	if err := r.flush(ctx); err != nil {
 		return err
 	}
+	if r.volume != nil && r.volume.staysStaged {
+		return nil
+	}
 	if err := r.target.commit(); err != nil {
 		return err
 	}

@@ -26,18 +26,23 @@ func pullRelayed(ctx context.Context, conn io.ReadWriteCloser, from, to string, 
 		offer.Close()
 		return Result{}, err
 	}
+	offer.list[0].Whole = !offer.list[0].Several // a partial copy of a volume would look complete
+	return relayOffer(ctx, offer, &request{Version: version, Operation: opPush, Path: []byte(filepath.ToSlash(to)), Name: []byte(name)}, o)
+}
+
+// relayOffer sends a request to the destination of Options.Relay, and serves it from offer, which it
+// closes.
+func relayOffer(ctx context.Context, offer *Offer, ask *request, o Options) (Result, error) {
 	o.normalize()
 	m := &merger{offers: []*Offer{offer}, note: o.Note, meter: newRelayMeter(offer.list, o.Progress)}
 	for i, e := range offer.list {
 		m.list = append(m.list, offered{entry: e, index: i})
 	}
-	m.list[0].Whole = !m.list[0].Several // a partial copy of a volume would look complete
 	var finished done
 	var sourceErr error
-	err = o.Relay(ctx, func(destination io.ReadWriteCloser) (err error) {
+	err := o.Relay(ctx, func(destination io.ReadWriteCloser) (err error) {
 		m.link = newLink(destination)
 		_, stop := m.link.guard(ctx, o.Silence)
-		ask := request{Version: version, Operation: opPush, Path: []byte(filepath.ToSlash(to)), Name: []byte(name)}
 		_ = m.link.sendValue(kindRequest, ask) // run reports a broken connection
 		finished, err = m.run()
 		if err != nil && m.culprit != nil {

@@ -38,6 +38,7 @@ type source struct {
 	sync    bool // Options.Sync
 	ignored int  // see Result.Ignored
 	follow  bool // Options.FollowLinks; Sync ignores it
+	exact   bool // devices, pipes and sockets count as unread
 
 	mountPoints []string // Options.MountPoints
 
@@ -248,6 +249,9 @@ func (s *source) walkEntry(o *origin, below string, f fs.DirEntry, working func(
 		return s.walk(o, below, info, working)
 	case fs.ModeSymlink:
 		return s.walkLink(o, below, info, working)
+	}
+	if s.exact {
+		return s.skip(name, errors.New("it is a device, a pipe or a socket"))
 	}
 	s.note(fmt.Sprintf("skipped %s: a device, a pipe or a socket", name))
 	return nil

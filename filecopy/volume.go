@@ -39,6 +39,7 @@ type volumeRequest struct {
 	Below  []byte       `cbor:"4,keyasint,omitempty"`  // see ClearVolume
 	Count  bool         `cbor:"5,keyasint,omitempty"`  // volumeInspect measures the volume
 	Sync   *SyncOptions `cbor:"30,keyasint,omitempty"` // for volumeSync
+	Move   *moveRequest `cbor:"40,keyasint,omitempty"` // for the actions of volume_move.go
 }
 
 // VolumeStatus describes a volume's directory as the job's account sees it.
@@ -64,6 +65,8 @@ type VolumeStatus struct {
 	Inode uint64 `cbor:"13,keyasint,omitempty"`
 	// CannotMount is why jobs on the host cannot mount volumes, or empty if they can.
 	CannotMount string `cbor:"20,keyasint,omitempty"`
+	// Trace is set only by the functions that move volumes.
+	Trace VolumeTrace `cbor:"40,keyasint,omitzero"`
 }
 
 // VolumeEntry is a file, directory or symbolic link of a volume.

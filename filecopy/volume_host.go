@@ -18,6 +18,9 @@ type hostVolume struct {
 	owner volumedir.Owner
 	dir   string // as in model.Volume
 	path  string // absolute
+	// isRelayed means that the files come from another host, which also sends the side files. With
+	// staysStaged, the volume does not appear yet.
+	isRelayed, staysStaged bool
 }
 
 // stage returns the staging directory in which the volume is assembled. rc cp would use the same
@@ -33,12 +36,18 @@ func serveVolume(ctx context.Context, l *link, dir string, ask volumeRequest, o 
 	var status VolumeStatus
 	switch {
 	case err != nil:
+	case ask.Move != nil:
+		return v.serveMove(ctx, l, ask.Action, *ask.Move, o)
 	case ask.Action == volumeSeed:
-		return v.seed(ctx, l, o)
+		if err = checkNotMoved(v.path); err == nil {
+			return v.seed(ctx, l, o)
+		}
 	case ask.Action == volumeSync && ask.Sync != nil:
 		return v.sync(ctx, l, *ask.Sync, o)
 	case ask.Action == volumeInspect:
-		status, err = v.status()
+		if status, err = v.status(); err == nil && !status.Denied {
+			err = checkNotMoved(v.path)
+		}
 		if hasFiles := status.Exists || status.Incomplete; hasFiles && !status.Denied && err == nil {
 			err = v.scan(ctx, l, ask, &status)
 		}

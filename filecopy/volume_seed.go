@@ -216,8 +216,13 @@ func (r *receiver) finishVolume(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := r.writeSeedManifest(); err != nil {
-			return err
+		if r.volume.staysStaged {
+			return nil
+		}
+		if !r.volume.isRelayed {
+			if err := r.writeSeedManifest(); err != nil {
+				return err
+			}
 		}
 		return r.volume.owner.Save(r.volume.dir, volumedir.Record{Created: true})
 	})

@@ -1,6 +1,7 @@
 package filecopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,7 +109,7 @@ func (v *hostVolume) checkSyncable() error {
 	case err != nil:
 		return err
 	case !status.Exists:
-		return &userError{"no such directory: " + v.path, ErrNotFound}
+		return cmp.Or[error](checkNotMoved(v.path), &userError{"no such directory: " + v.path, ErrNotFound})
 	case !status.Created:
 		return fmt.Errorf("rc volume add did not create %q for you, so rc does not sync it; copy files with rc cp", v.path)
 	}

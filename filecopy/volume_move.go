@@ -1,0 +1,184 @@
+package filecopy
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"rcd/internal/volumedir"
+)
+
+// This file implements the client side of moving a volume between hosts. The functions follow the
+// conventions of volume.go, and all of them can be repeated.
+
+// revisionVolumeMoves is the first protocol revision that supports the actions below.
+const revisionVolumeMoves = 5
+
+const (
+	volumeTrace  volumeAction = iota + 20
+	volumeOffer               // proceeds like a pull
+	volumeAccept              // proceeds like a push
+	volumeRetire
+	volumeRedirect
+	volumeRestore
+	volumeAddProbe
+	volumeDropProbe
+)
+
+// VolumePart is one of the directories that belong to a volume on a host.
+type VolumePart uint8
+
+// The parts of a volume.
+const (
+	PartLive    VolumePart = iota // the directory that jobs mount
+	PartRetired                   // the directory that the marker names
+	PartStage                     // the staging directory, which only receives files
+	PartSide                      // rc's own files about the volume, such as its manifest
+)
+
+type moveRequest struct {
+	Part    VolumePart `cbor:"1,keyasint,omitempty"`
+	Probe   string     `cbor:"2,keyasint,omitempty"`
+	To      []string   `cbor:"3,keyasint,omitempty"`
+	Pending bool       `cbor:"4,keyasint,omitempty"`
+	Expect  []string   `cbor:"5,keyasint,omitempty"` // see RedirectVolume
+	Keep    [][]byte   `cbor:"6,keyasint,omitempty"` // the side files that the source has
+}
+
+// VolumeTrace is what a host knows about the moves of a volume.
+type VolumeTrace struct {
+	// MovedTo are the hosts to which the volume has moved. It is empty if the directory exists.
+	MovedTo []string `cbor:"1,keyasint,omitempty"`
+	// Retired is the name of the copy that the move has left next to the directory, or "" if it was
+	// deleted.
+	Retired string `cbor:"2,keyasint,omitempty"`
+	// Pending means that the move was not completed, so the retired copy is still current.
+	Pending bool `cbor:"3,keyasint,omitempty"`
+	// Syncing means that a sync is running or was interrupted, so the copy is not current.
+	Syncing bool `cbor:"4,keyasint,omitempty"`
+	// HasProbe means that the directory contains the probe that TraceVolume asked for.
+	HasProbe bool `cbor:"5,keyasint,omitempty"`
+}
+
+// TraceVolume is like InspectVolume, but also sets VolumeStatus.Trace, and succeeds if the volume has
+// moved. probe can be "".
+func TraceVolume(ctx context.Context, conn io.ReadWriteCloser, dir, probe string, o Options) (VolumeStatus, error) {
+	return askMove(ctx, conn, dir, volumeTrace, moveRequest{Probe: probe}, o)
+}
+
+// AddVolumeProbe creates a hidden, empty file in a managed volume, so that TraceVolume can tell
+// whether another host sees the same directory. probe must be a random word.
+func AddVolumeProbe(ctx context.Context, conn io.ReadWriteCloser, dir, probe string, o Options) error {
+	_, err := askMove(ctx, conn, dir, volumeAddProbe, moveRequest{Probe: probe}, o)
+	return err
+}
+
+// DropVolumeProbe deletes the file of AddVolumeProbe.
+func DropVolumeProbe(ctx context.Context, conn io.ReadWriteCloser, dir, probe string, o Options) error {
+	_, err := askMove(ctx, conn, dir, volumeDropProbe, moveRequest{Probe: probe}, o)
+	return err
+}
+
+// RetireVolume renames a managed volume, and leaves a marker that names its new hosts. pending
+// becomes VolumeTrace.Pending. It fails if the volume has already moved to other hosts.
+func RetireVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, to []string, pending bool, o Options) (VolumeStatus, error) {
+	return askMove(ctx, conn, dir, volumeRetire, moveRequest{To: to, Pending: pending}, o)
+}
+
+// RedirectVolume changes the marker of a retired volume. It fails unless the marker names the hosts
+// expect or to, so that only one of several concurrent moves can finish.
+func RedirectVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, expect, to []string, pending bool, o Options) (VolumeStatus, error) {
+	return askMove(ctx, conn, dir, volumeRedirect, moveRequest{Expect: expect, To: to, Pending: pending}, o)
+}
+
+// RestoreVolume undoes RetireVolume. It fails unless the marker still matches trace. If the retired
+// copy was deleted, it only removes the marker.
+func RestoreVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, trace VolumeTrace, o Options) error {
+	_, err := askMove(ctx, conn, dir, volumeRestore, moveRequest{Expect: trace.MovedTo, Pending: trace.Pending}, o)
+	return err
+}
+
+func askMove(ctx context.Context, conn io.ReadWriteCloser, dir string, action volumeAction, ask moveRequest, o Options) (VolumeStatus, error) {
+	status, err := askVolume(ctx, conn, dir, volumeRequest{Action: action, Move: &ask}, nil, o)
+	return status, explainOldMoveHost(err)
+}
+
+func explainOldMoveHost(err error) error {
+	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision < revisionVolumeMoves {
+		return ErrOldHost
+	}
+	return err
+}
+
+func moveRequestFor(dir string, action volumeAction, ask moveRequest) *request {
+	return &request{Version: version, Operation: opVolume, Path: []byte(dir), Volume: &volumeRequest{Action: action, Move: &ask}}
+}
+
+// ErrInexact means that a volume has files that cannot be copied. A note has named each of them.
+var ErrInexact = errors.New("the volume contains unreadable or special files")
+
+// ListVolumePart lists a part of a volume. If the error is ErrInexact, the tree has all other entries.
+func ListVolumePart(ctx context.Context, conn io.ReadWriteCloser, dir string, part VolumePart, o Options) (VolumeTree, error) {
+	offer, err := requestOffer(ctx, conn, moveRequestFor(dir, volumeOffer, moveRequest{Part: part}), o)
+	if err != nil {
+		return nil, explainOldMoveHost(err)
+	}
+	offer.Finish()
+	tree := make(VolumeTree, len(offer.list))
+	tree.add(offer.list)
+	if offer.Unread() > 0 {
+		return tree, ErrInexact
+	}
+	return tree, nil
+}
+
+// RelayVolume makes the part to of a managed volume on another host, which Options.Relay must reach,
+// an exact and flushed copy of the part from. PartLive is assembled in PartStage, and appears only when
+// it is complete. If the volume exists there, only PartSide can be written, and the error otherwise
+// matches ErrTarget. The error can also be ErrInexact.
+func RelayVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, from, to VolumePart, o Options) (Result, error) {
+	offer, err := requestOffer(ctx, conn, moveRequestFor(dir, volumeOffer, moveRequest{Part: from}), o)
+	if err != nil {
+		return Result{}, explainOldMoveHost(err)
+	}
+	if offer.Unread() > 0 {
+		offer.Finish()
+		return Result{}, ErrInexact
+	}
+	ask := moveRequest{Part: to}
+	if to == PartSide {
+		for _, e := range offer.list[1:] {
+			ask.Keep = append(ask.Keep, e.Path)
+		}
+	}
+	return relayOffer(ctx, offer, moveRequestFor(dir, volumeAccept, ask), o)
+}
+
+// movedError is the reply to a request for a volume that has left the host.
+type movedError struct{ to []string }
+
+// Error is what clients without rc volume move show. They must fail, or they would create the volume
+// again from outdated local files.
+func (e *movedError) Error() string {
+	return "the volume has moved to " + e.to[0] + "; with rc 0.9 or later, update its location by running: rc volume add"
+}
+
+// MovedTo returns the new hosts of a volume if a request has failed because the volume has moved.
+func MovedTo(err error) []string {
+	if remote, ok := errors.AsType[*RemoteError](err); ok {
+		return remote.movedTo
+	}
+	if moved, ok := errors.AsType[*movedError](err); ok {
+		return moved.to
+	}
+	return nil
+}
+
+// checkNotMoved returns a *movedError if the volume at an absolute path has left this host.
+func checkNotMoved(path string) error {
+	marker, err := volumedir.ReadMarker(path)
+	if marker != nil {
+		return &movedError{marker.To}
+	}
+	return err
+}
