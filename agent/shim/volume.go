@@ -97,6 +97,9 @@ func (s *supervisor) explainVolume(writer *spool.Writer, err error) error {
 	}
 	output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
 	_, _ = io.WriteString(output, "rc: "+oneLine(failure.Error())+"\n") // never fails
+	if err := s.order.Spec.movedError(failure); err != nil {
+		return err
+	}
 	return s.order.Spec.volumeAdvice(failure)
 }
 
