@@ -41,6 +41,7 @@ type outcome struct {
 	pushed      *failure.Pushed      // nil: not rc push
 	synced      []failure.SyncedCopy // of rc volume sync
 	fetched     *failure.Fetched     // nil: nothing was fetched
+	moved       []failure.Moved      // of rc volume move
 
 	mu       sync.Mutex     // guards the fields below, because messages also come from the background
 	result   failure.Result // the last message or error
@@ -129,6 +130,7 @@ func (a *app) finish(code int) error {
 	f.Fetch = o.fetched
 	f.Push = o.pushed
 	f.Synced = o.synced
+	f.Moved = o.moved
 	w := a.stdout
 	if o.onStderr || code != failure.ExitOK {
 		w = a.stderr

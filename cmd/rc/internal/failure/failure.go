@@ -109,6 +109,7 @@ type Result struct {
 	Push  *Pushed  `json:"push,omitempty"`  // of rc push
 
 	Synced []SyncedCopy `json:"synced,omitempty"` // of rc volume sync
+	Moved  []Moved      `json:"moved,omitempty"`  // of rc volume move
 
 	Copy *Copied `json:"copy,omitempty"` // of rc cp
 	*CopySummary

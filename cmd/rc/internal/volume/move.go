@@ -2,88 +2,285 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
+	"strings"
 
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
+	"rcd/model"
 )
 
-// This file compares the copies of a volume that moves, so that an outdated one does not win.
+// This file implements rc volume move. Jobs never have two separate writable copies, and the command
+// can be killed at any point, because it proceeds in this order:
+//
+//  1. Copy the volume into the target's staging directory. Jobs can still use the source.
+//  2. Retire the source with a pending marker. From now on, no job can mount the volume.
+//  3. Check again that no job has mounted it meanwhile. Otherwise, restore the source.
+//  4. Copy what has changed, rename the staging directory, and compare both copies.
+//  5. Complete the marker, and record the new location.
+//
+// A repeated command finds the pending marker, and uses the retired copy as its source.
 
-// hostCopy is a volume's directory on one host.
-type hostCopy struct {
-	filecopy.VolumeStatus
-	host string
-	tree filecopy.VolumeTree
+// Move moves the volumes at the typed mount points, or all volumes of the checkout, to a host. It
+// returns their new locations. Repeating it after an error resumes the move.
+func (s *Session) Move(ctx context.Context, to string, typed []string) ([]failure.Moved, error) {
+	if to == "" {
+		return nil, &failure.Usage{Text: "the host is empty"}
+	}
+	volumes, err := s.locate(ctx, typed...)
+	if err != nil {
+		return nil, err
+	}
+	if len(volumes) == 0 {
+		return nil, failure.NotFound("this project has no volumes. See: rc volume add --help")
+	}
+	if err := s.loadHosts(ctx); err != nil {
+		return nil, err
+	}
+	if !slices.Contains(s.hostsOf(model.Volume{}), to) {
+		return nil, failure.NotFound(fmt.Sprintf("host %q %v", to, errUnknownHost))
+	}
+	summary, err := s.mover().move(ctx, volumes, to)
+	if err == nil && len(typed) > 0 {
+		s.warnOfVolumesLeftBehind(ctx, to)
+	}
+	return summary, err
 }
 
-func (s *Session) readCopy(ctx context.Context, host, dir string) (hostCopy, error) {
-	tree := filecopy.VolumeTree{}
-	status, err := s.inspect(ctx, host, dir, filecopy.VolumeQuery{Tree: tree})
-	return hostCopy{status, host, tree}, err
-}
-
-// newest returns the modification time of the newest file.
-func (c hostCopy) newest() (modified int64) {
-	for _, e := range c.tree {
-		if e.IsFile() {
-			modified = max(modified, e.Modified)
+func (m *mover) move(ctx context.Context, volumes []located, to string) (summary []failure.Moved, _ error) {
+	var plans []*movePlan
+	var changed []string
+	for _, v := range volumes {
+		if len(v.Hosts) == 0 {
+			summary = append(summary, failure.Moved{Path: m.shown(v.Path), Dir: v.Dir})
+			continue
+		}
+		if slices.ContainsFunc(plans, func(p *movePlan) bool { return p.Dir == v.Dir }) { // in another profile
+			continue
+		}
+		p, err := m.plan(ctx, v, to)
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, p)
+		if p.changesHosts() {
+			changed = append(changed, m.shown(v.Path))
 		}
 	}
-	return modified
+	if len(changed) > 0 {
+		if err := m.Confirm(fmt.Sprintf("move %s to %s, and retire the copies on other hosts", strings.Join(changed, ", "), to)); err != nil {
+			return nil, err
+		}
+	}
+	// No job can run while a project's volumes are on different hosts, so the slow step comes first.
+	for _, p := range plans {
+		if err := m.prepare(ctx, p); err != nil {
+			return nil, m.explainSuspension(p, err)
+		}
+	}
+	for _, p := range plans {
+		if err := m.switchOver(ctx, p); err != nil {
+			return nil, m.explainSuspension(p, err)
+		}
+		summary = append(summary, failure.Moved{Path: m.shown(p.Path), Host: to, Dir: p.Dir, Sent: p.sent, Retired: p.retired})
+	}
+	return summary, nil
 }
 
-// aheadOf returns a file that is missing or older in other. It returns "" if there is none, or if other
-// was written more recently: jobs delete old checkpoints, so missing files alone prove nothing.
-func (c hostCopy) aheadOf(other hostCopy) string {
-	if names := notIn(other.tree, c.tree); len(names) > 0 && c.newest() >= other.newest() {
-		return names[0]
+// prepare does the work on the target that does not affect jobs.
+func (m *mover) prepare(ctx context.Context, p *movePlan) error {
+	to := p.target.host
+	switch p.arrival {
+	case isAbandoned:
+		return nil
+	case isThere: // its directory is current, even if a sync reached it only through another host
+		return m.markCurrent(ctx, p.Dir, to)
+	case isAdopted:
+		return m.on(ctx, to, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+			return filecopy.AdoptVolume(ctx, conn, p.Dir, p.isChosen, o)
+		})
+	case isRestored:
+		if err := m.restore(ctx, p.Dir, p.target); err != nil {
+			return err
+		}
+		// Hosts that share the target's home now have the volume again, and must not be retired.
+		v := p.located
+		v.Hosts = append([]string{to}, hostNames(slices.Concat(p.current, p.outdated))...)
+		next, err := m.plan(ctx, v, to)
+		if err != nil {
+			return err
+		}
+		next.sites = append(next.sites, only(p.sites, func(s site) bool { return !v.IsOn(s.host) })...)
+		*p = *next
+		return m.prepare(ctx, p)
+	case isReplaced:
+		if p.target = m.retire(ctx, p.Dir, p.target, hostNames(p.current), false); p.target.err != nil {
+			return p.target.err
+		}
 	}
-	return ""
+	if slices.Contains(p.copies.Outdated, to) { // otherwise, a repeated command would distrust the new copy
+		if err := m.record(ctx, p.Dir, []string{to}, hostNames(slices.Concat(p.current, p.outdated))); err != nil {
+			return err
+		}
+	}
+	source := p.current[0]
+	m.Note(fmt.Sprintf("copying %s from %s to %s, through this machine", m.shown(p.Path), source.host, to))
+	result, err := m.relay(ctx, p.Dir, source.host, source.part(), to, filecopy.PartStage)
+	p.sent = result.Sent
+	if err == nil {
+		m.Note(fmt.Sprintf("copied %s (%s; transferred %s)", textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
+	}
+	return err
 }
 
-// checkReplacedBy returns an error unless current is a separate copy that is at least as recent.
-func (c hostCopy) checkReplacedBy(current hostCopy, dir string) error {
-	if c.Exists && c.Inode == current.Inode {
-		return refuse("%s and %s appear to share %q, so it is not an old copy; if their disks are separate, use rm in a job or on the host", c.host, current.host, c.Path)
+// switchOver makes the target's copy the only one that jobs can use.
+func (m *mover) switchOver(ctx context.Context, p *movePlan) error {
+	to := []string{p.target.host}
+	wasLive := hostNames(only(p.current, func(s site) bool { return s.Exists }))
+	if err := m.handOver(ctx, p); err != nil {
+		if isDefinite(err) {
+			m.rollBack(ctx, p, wasLive)
+		}
+		return err
 	}
-	if name := c.aheadOf(current); name != "" {
-		return refuse("the copy on %s has newer or additional files, such as %q; to discard them, use rm in a job or on the host. Copy them: %s",
-			c.host, name, command("cp", c.host+":"+dir+"/", current.host+":"+dir))
+	var old []site
+	for _, s := range slices.Concat(p.outdated, p.current) {
+		retired := m.retire(ctx, p.Dir, s, to, false)
+		if retired.err != nil {
+			return retired.err
+		}
+		old = append(old, retired)
 	}
+	p.current = nil
+	if err := m.record(ctx, p.Dir, p.everywhere().Hosts, to); err != nil {
+		return err
+	}
+	if len(p.shared) > 0 {
+		m.Note(fmt.Sprintf("%s and %s share the directory of %s, so only its location has changed", p.shared[0].host, to[0], m.shown(p.Path)))
+	}
+	m.suggestDeleting(p, old)
 	return nil
 }
 
-// checkMove compares a newly registered location with the one that jobs have used so far.
-func (a *adder) checkMove(ctx context.Context, host string) error {
-	if a.listed == nil {
+// suggestDeleting prints how to delete the copies that this move and earlier ones have retired.
+func (m *mover) suggestDeleting(p *movePlan, retired []site) {
+	for _, s := range slices.Concat(retired, p.sites, []site{p.target}) {
+		if s.Trace.Retired != "" && !s.Trace.Pending && !slices.Contains(p.retired, s.location(p.Dir)) {
+			p.retired = append(p.retired, s.location(p.Dir))
+			m.Note(fmt.Sprintf("%s keeps an old copy of %s, which jobs cannot use. Delete it: %s", s.host, m.shown(p.Path), s.deleteCommand(p.Dir)))
+		}
+	}
+}
+
+// handOver performs steps 2 to 4.
+func (m *mover) handOver(ctx context.Context, p *movePlan) error {
+	if len(p.current) == 0 {
 		return nil
 	}
-	dir, err := a.dirOf(ctx, *a.listed)
-	sameLocation := err == nil && dir == a.dir && a.listed.IsOn(host)
-	if err != nil || sameLocation {
+	to := p.target.host
+	for i, s := range p.current {
+		retired := m.retire(ctx, p.Dir, s, []string{to}, true)
+		if retired.err != nil {
+			return retired.err
+		}
+		p.current[i] = retired
+	}
+	if err := m.checkUnused(ctx, p.everywhere()); err != nil {
 		return err
 	}
-	oldHost := a.hostsOf(*a.listed)[0]
-	old, err := a.readCopy(ctx, oldHost, dir)
-	if err != nil { // a lost host must not prevent the move
-		a.Warn("cannot check whether the previous copy has newer files: " + err.Error())
-		return context.Cause(ctx)
+	var err error
+	switch p.arrival {
+	case isCopied, isReplaced:
+		var result filecopy.Result
+		result, err = m.deliver(ctx, p.Dir, p.current[0], to)
+		p.sent += result.Sent
+	case isAdopted:
+		_, err = m.relay(ctx, p.Dir, p.current[0].host, filecopy.PartSide, to, filecopy.PartSide)
 	}
-	if !old.Added {
-		return nil
-	}
-	next, err := a.readCopy(ctx, host, a.dir)
 	if err != nil {
 		return err
 	}
-	if name := old.aheadOf(next); name != "" {
-		text := fmt.Sprintf("the previous copy has newer or additional files, such as %q. Copy them: %s", name, a.copyCommand(oldHost+":"+dir, host))
-		if a.isManaged() {
-			return refuse("%s && %s   To switch without them, edit %s", text, a.commandWith(func(*AddOptions) {}), a.File.Name)
-		}
-		a.Warn(text)
-	} else if names := append(notIn(next.tree, old.tree), notIn(old.tree, next.tree)...); len(names) > 0 {
-		a.Warn(fmt.Sprintf("the copy on %s differs from the previous one, for example in %q; check that it has the files you want", host, names[0]))
+	arrived := site{host: to, VolumeStatus: filecopy.VolumeStatus{Exists: true}}
+	differs, err := m.compare(ctx, p.Dir, append([]site{arrived}, p.current...), true)
+	if differs != nil {
+		return refuse("the copy on %s differs from the one on %s in %q, so the volume was not moved; check that no program is writing to it, and that both file systems store times and permissions. Start again: %s && %s",
+			to, differs.b.host, differs.name, arrived.deleteCommand(p.Dir), m.moveCommand(to, p.Path))
 	}
-	return nil
+	return err
+}
+
+// isDefinite reports whether a step has certainly ended. After a lost connection, the target may still
+// complete its copy.
+func isDefinite(err error) bool {
+	_, isRefusal := errors.AsType[*failure.State](err)
+	_, isAnswer := errors.AsType[*filecopy.RemoteError](err)
+	return isRefusal || isAnswer
+}
+
+// rollBack restores the copies that this command has retired on the given hosts.
+func (m *mover) rollBack(ctx context.Context, p *movePlan, hosts []string) {
+	for i, s := range p.current {
+		if s.isSuspended() && slices.Contains(hosts, s.host) && m.restore(ctx, p.Dir, s) == nil {
+			p.current[i].Exists, p.current[i].Trace = true, filecopy.VolumeTrace{}
+		}
+	}
+}
+
+// explainSuspension warns if an error leaves the volume unavailable, and returns the error.
+func (m *mover) explainSuspension(p *movePlan, err error) error {
+	if suspended := only(p.current, site.isSuspended); len(suspended) > 0 {
+		m.Warn(fmt.Sprintf("jobs cannot use volume %q until its move is finished or canceled; no files were lost. Finish it: %s   Cancel it: %s",
+			m.shown(p.Path), m.moveCommand(p.target.host, p.Path), m.moveCommand(suspended[0].host, p.Path)))
+	}
+	return err
+}
+
+// retire leaves a marker in place of a copy, or updates the marker of a retired one.
+func (m *mover) retire(ctx context.Context, dir string, s site, to []string, pending bool) site {
+	return m.ask(ctx, s.host, func(conn io.ReadWriteCloser, o filecopy.Options) (filecopy.VolumeStatus, error) {
+		if s.Exists {
+			return filecopy.RetireVolume(ctx, conn, dir, to, pending, o)
+		}
+		return filecopy.RedirectVolume(ctx, conn, dir, s.Trace.MovedTo, to, pending, o)
+	})
+}
+
+func (m *mover) restore(ctx context.Context, dir string, s site) error {
+	return m.on(ctx, s.host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		return filecopy.RestoreVolume(ctx, conn, dir, s.Trace, o)
+	})
+}
+
+// record stores that a volume has left the hosts from, and is now on the hosts to.
+func (m *mover) record(ctx context.Context, dir string, from, to []string) error {
+	store, err := m.state(ctx)
+	if err != nil {
+		return err
+	}
+	return store.UpdateCopies(ctx, dir, func(c *volumestate.Copies) { c.MoveTo(from, to) })
+}
+
+func (m *mover) markCurrent(ctx context.Context, dir, host string) error {
+	store, err := m.state(ctx)
+	if err != nil {
+		return err
+	}
+	return store.UpdateCopies(ctx, dir, func(c *volumestate.Copies) {
+		c.Outdated = slices.DeleteFunc(c.Outdated, func(other string) bool { return other == host })
+	})
+}
+
+// warnOfVolumesLeftBehind warns if no host has all volumes that jobs need.
+func (s *Session) warnOfVolumesLeftBehind(ctx context.Context, to string) {
+	all, _ := s.locate(ctx) // a submission reports the error
+	for _, v := range all {
+		if applies := v.entry.Profile == "" || v.entry.Profile == s.Profile; applies && !v.IsOn(to) {
+			s.Warn(fmt.Sprintf("jobs cannot start until volume %q is on %s too. Move it: %s", s.shown(v.Path), to, s.moveCommand(to, v.Path)))
+		}
+	}
 }

@@ -1,0 +1,280 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"rcd/client"
+	"rcd/filecopy"
+	"rcd/model"
+)
+
+// This file finds, compares and transfers the copies of a volume.
+
+// errCannotMove replaces filecopy.ErrOldHost, because such a host supports other volume commands.
+var errCannotMove = errors.New("rcd is too old to move volumes; ask an operator to upgrade that host")
+
+// hostOperation is an operation of package filecopy.
+type hostOperation = func(io.ReadWriteCloser, filecopy.Options) error
+
+// mover works on the copies of volumes. Tests replace its functions.
+type mover struct {
+	*Session
+	connect func(ctx context.Context, host string, operation hostOperation) error
+	// checkUnused returns an error if a job or service could use the volume on any of its hosts.
+	checkUnused func(ctx context.Context, v model.Volume) error
+}
+
+// mover requires that loadHosts has been called.
+func (s *Session) mover() *mover {
+	mentioned := map[string]bool{}
+	checkUnused := func(ctx context.Context, v model.Volume) error { return s.checkNoUsers(ctx, v, mentioned) }
+	return &mover{Session: s, connect: s.onHost, checkUnused: checkUnused}
+}
+
+func (m *mover) on(ctx context.Context, host string, operation hostOperation) error {
+	return m.connect(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		err := operation(conn, o)
+		if errors.Is(err, filecopy.ErrOldHost) {
+			return errCannotMove
+		}
+		return err
+	})
+}
+
+// site is what one host has of a volume.
+type site struct {
+	filecopy.VolumeStatus
+	host string
+	err  error // if set, the status is unknown
+	// awaited means that only an unfinished move names this host, so no job has been sent there.
+	awaited bool
+}
+
+// isSuspended reports whether a move has retired the copy here, and has not finished.
+func (s site) isSuspended() bool { return s.Trace.Pending && s.Trace.Retired != "" }
+
+func (s site) hasCopy() bool { return s.Exists || s.isSuspended() }
+
+func (s site) hasMarker() bool { return len(s.Trace.MovedTo) > 0 }
+
+// part returns where the files of the copy are.
+func (s site) part() filecopy.VolumePart {
+	if s.Exists {
+		return filecopy.PartLive
+	}
+	return filecopy.PartRetired
+}
+
+// location returns the copy of the volume in dir as an argument for rc volume remove.
+func (s site) location(dir string) string {
+	if !s.Exists {
+		dir = path.Join(path.Dir(dir), s.Trace.Retired)
+	}
+	return s.host + ":" + dir
+}
+
+func (s site) deleteCommand(dir string) string {
+	return command("volume", "remove", s.location(dir), "--delete")
+}
+
+func hostNames(sites []site) (names []string) {
+	for _, s := range sites {
+		names = append(names, s.host)
+	}
+	return names
+}
+
+func only(sites []site, wanted func(site) bool) []site {
+	return slices.DeleteFunc(slices.Clone(sites), func(s site) bool { return !wanted(s) })
+}
+
+// ask runs an operation that returns the status of a volume.
+func (m *mover) ask(ctx context.Context, host string, operation func(io.ReadWriteCloser, filecopy.Options) (filecopy.VolumeStatus, error)) site {
+	s := site{host: host}
+	s.err = m.on(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
+		s.VolumeStatus, err = operation(conn, o)
+		return err
+	})
+	return s
+}
+
+func (m *mover) trace(ctx context.Context, host, dir, probe string) site {
+	s := m.ask(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) (filecopy.VolumeStatus, error) {
+		return filecopy.TraceVolume(ctx, conn, dir, probe, o)
+	})
+	if s.Denied {
+		s.err = accessError(host, s.VolumeStatus, "read")
+	}
+	return s
+}
+
+// survey asks the hosts of a volume, and then the hosts that their markers name.
+func (m *mover) survey(ctx context.Context, v model.Volume) (sites []site) {
+	for _, host := range v.Hosts {
+		sites = append(sites, site{host: host})
+	}
+	for i := 0; i < len(sites); i++ {
+		s := m.trace(ctx, sites[i].host, v.Dir, "")
+		s.awaited = sites[i].awaited
+		sites[i] = s
+		if s.awaited && s.Incomplete { // its marker is from an earlier move
+			continue
+		}
+		for _, next := range s.Trace.MovedTo {
+			if !slices.Contains(hostNames(sites), next) {
+				sites = append(sites, site{host: next, awaited: s.isSuspended()})
+			}
+		}
+	}
+	return sites
+}
+
+// sharing returns those of the sites whose directory is the same as the target's, for example in a
+// home on NFS. Inode numbers cannot prove that, because separate disks can assign the same ones.
+func (m *mover) sharing(ctx context.Context, dir, target string, sites []site) (shared []site, err error) {
+	if len(sites) == 0 {
+		return nil, nil
+	}
+	probe := rand.Text()
+	err = m.on(ctx, target, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		return filecopy.AddVolumeProbe(ctx, conn, dir, probe, o)
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range sites {
+		seen := m.trace(ctx, s.host, dir, probe)
+		if err = cmp.Or(err, seen.err); seen.Trace.HasProbe {
+			shared = append(shared, s)
+		}
+	}
+	return shared, cmp.Or(err, m.on(ctx, target, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		return filecopy.DropVolumeProbe(ctx, conn, dir, probe, o)
+	}))
+}
+
+// list returns the entries of a copy. It omits unreadable ones only if rc does not manage the directory.
+func (m *mover) list(ctx context.Context, dir string, s site, managed bool) (tree filecopy.VolumeTree, err error) {
+	err = m.on(ctx, s.host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		tree, err = filecopy.ListVolumePart(ctx, conn, dir, s.part(), o)
+		if errors.Is(err, filecopy.ErrInexact) && !managed {
+			return nil
+		}
+		return err
+	})
+	return tree, explainInexact(err)
+}
+
+func explainInexact(err error) error {
+	if errors.Is(err, filecopy.ErrInexact) {
+		return refuse("%v; fix or delete them in a job or on the host, and run the command again", err)
+	}
+	return err
+}
+
+// mismatch is a path in which two copies differ.
+type mismatch struct {
+	name string
+	a, b site
+}
+
+// compare returns nil if all copies are identical.
+func (m *mover) compare(ctx context.Context, dir string, copies []site, managed bool) (*mismatch, error) {
+	if len(copies) < 2 {
+		return nil, nil
+	}
+	first, err := m.list(ctx, dir, copies[0], managed)
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range copies[1:] {
+		tree, err := m.list(ctx, dir, other, managed)
+		if err != nil {
+			return nil, err
+		}
+		if name := firstDifference(first, tree); name != "" {
+			return &mismatch{name, copies[0], other}, nil
+		}
+	}
+	return nil, nil
+}
+
+// firstDifference returns a path in which two trees differ, or "". It ignores the modes and times of
+// directories, which differ between separate uploads of the same files.
+func firstDifference(a, b filecopy.VolumeTree) string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	names = slices.DeleteFunc(names, func(name string) bool {
+		x, inA := a[name]
+		y, inB := b[name]
+		return inA && inB && isSameEntry(x, y)
+	})
+	if len(names) == 0 {
+		return ""
+	}
+	return slices.Min(names)
+}
+
+func isSameEntry(a, b filecopy.VolumeEntry) bool {
+	if !a.IsFile() || !b.IsFile() {
+		return sameVersion(a, b)
+	}
+	const second = int64(time.Second)
+	if a.Modified%second == 0 || b.Modified%second == 0 { // Lustre stores only whole seconds
+		a.Modified, b.Modified = a.Modified/second*second, b.Modified/second*second
+	}
+	return a.Mode == b.Mode && sameVersion(a, b)
+}
+
+// relay streams a part of a volume from one host to another, through this machine.
+func (m *mover) relay(ctx context.Context, dir, from string, fromPart filecopy.VolumePart, to string, toPart filecopy.VolumePart) (filecopy.Result, error) {
+	var result filecopy.Result
+	var targetErr error
+	err := m.on(ctx, from, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
+		if toPart == filecopy.PartSide {
+			o.Progress = nil
+		}
+		pushed, restart := false, false
+		o.Relay = func(ctx context.Context, push func(io.ReadWriteCloser) error) error {
+			targetErr = m.on(ctx, to, func(conn io.ReadWriteCloser, _ filecopy.Options) error {
+				if restart = pushed; restart { // the first attempt has used up the source's connection
+					return conn.Close()
+				}
+				pushed = true
+				return push(conn)
+			})
+			return targetErr
+		}
+		result, err = filecopy.RelayVolume(ctx, conn, dir, fromPart, toPart, o)
+		switch {
+		case restart:
+			targetErr = nil
+			return client.ErrInputLost // so that both connections are opened again
+		case targetErr != nil:
+			return nil
+		}
+		return err
+	})
+	return result, explainInexact(cmp.Or(err, targetErr))
+}
+
+// deliver creates the volume on a host as an exact copy of source, together with its side files. It
+// also succeeds if the volume appears there meanwhile, so the caller must compare the two.
+func (m *mover) deliver(ctx context.Context, dir string, source site, to string) (filecopy.Result, error) {
+	if _, err := m.relay(ctx, dir, source.host, filecopy.PartSide, to, filecopy.PartSide); err != nil {
+		return filecopy.Result{}, fmt.Errorf("copy the volume's manifest: %w", err)
+	}
+	result, err := m.relay(ctx, dir, source.host, source.part(), to, filecopy.PartLive)
+	if errors.Is(err, filecopy.ErrTarget) {
+		return result, nil
+	}
+	return result, err
+}

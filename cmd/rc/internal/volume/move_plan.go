@@ -1,0 +1,247 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/internal/volumedir"
+	"rcd/model"
+)
+
+// This file decides what rc volume move must do for one volume. It derives that from the hosts alone,
+// so any machine can continue an interrupted move.
+
+// movePlan is the work for one volume.
+type movePlan struct {
+	located
+	target site
+	sites  []site // all hosts on the volume's path so far
+
+	// current are the identical copies to retire. The first is the source. outdated are retired too, but
+	// never read. Neither contains the target or a host that shares its directory.
+	current, outdated []site
+	shared            []site // these hosts see the target's directory
+
+	arrival  arrival
+	isChosen bool // rc did not create the directory
+
+	sent    int64    // see failure.Moved
+	retired []string // likewise
+}
+
+// arrival is how the target gets the volume.
+type arrival uint8
+
+const (
+	isThere     arrival = iota // it has a current copy
+	isCopied                   // it has no directory
+	isReplaced                 // its copy is outdated, and is retired first
+	isAdopted                  // it has an identical directory, for example from rc cp
+	isRestored                 // its retired copy is used again
+	isAbandoned                // it has the only copy, which the volume left earlier
+)
+
+// changesHosts reports whether the plan copies, retires or revives any files.
+func (p *movePlan) changesHosts() bool {
+	if p.isChosen {
+		return false
+	}
+	return p.arrival != isThere || len(p.current)+len(p.outdated) > 0
+}
+
+// everywhere returns the volume on all hosts that the plan involves.
+func (p *movePlan) everywhere() model.Volume {
+	v := p.Volume
+	v.Hosts = append(hostNames(p.sites), p.target.host)
+	return v
+}
+
+// moveCommand returns the command that moves one volume.
+func (s *Session) moveCommand(host, name string) string {
+	return command("volume", "move", host) + strings.TrimPrefix(s.volumeCommand("move", name), command("volume", "move"))
+}
+
+func (m *mover) plan(ctx context.Context, v located, to string) (*movePlan, error) {
+	p := &movePlan{located: v, sites: m.survey(ctx, v.Volume)}
+	if at := slices.Index(hostNames(p.sites), to); at >= 0 {
+		p.target = p.sites[at]
+	} else {
+		p.target = m.trace(ctx, to, v.Dir, "")
+	}
+	if p.target.err != nil {
+		return nil, p.target.err
+	}
+	if p.target.CannotMount != "" {
+		return nil, refuse("%s cannot mount volumes, because %s; choose another host, or ask an operator to run rcd agent doctor there", to, p.target.CannotMount)
+	}
+	if err := m.checkAnswers(p.sites); err != nil {
+		return nil, err
+	}
+	copies := only(p.sites, site.hasCopy)
+	if len(copies) == 0 {
+		copies = m.search(ctx, v, hostNames(p.sites))
+		p.sites = append(p.sites, copies...)
+		if len(copies) > 0 {
+			m.Warn(fmt.Sprintf("volume %q is not on %s, so rc uses your copy on %s", m.shown(v.Path), strings.Join(v.Hosts, ", "), copies[0].host))
+		}
+	}
+	isChosen := func(s site) bool { return s.Exists && !s.Created }
+	var err error
+	switch {
+	case len(copies) == 0:
+		err = m.planWithoutCopy(p)
+	case !volumedir.IsManaged(v.Dir) || slices.ContainsFunc(copies, isChosen):
+		err = m.planChosen(ctx, p, copies)
+	default:
+		err = m.planManaged(ctx, p, copies)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if followsOnly := len(copies) == 1 && copies[0].host == to && p.arrival == isThere; followsOnly {
+		return p, nil
+	}
+	return p, m.checkUnused(ctx, p.everywhere())
+}
+
+// checkAnswers refuses a move while a host that jobs could still use has not answered.
+func (m *mover) checkAnswers(sites []site) error {
+	for _, s := range sites {
+		switch {
+		case errors.Is(s.err, errUnknownHost):
+			m.Warn(fmt.Sprintf("%s is not in the cluster, so rc cannot check its copy of the volume", s.host))
+		case s.awaited && errors.Is(s.err, errUnreachable):
+			m.Warn(fmt.Sprintf("%s is unreachable, and may keep a copy from the unfinished move. See later: rc volume list --all", s.host))
+		case s.err != nil:
+			return s.err
+		}
+	}
+	return nil
+}
+
+// search returns the user's copies of a managed volume on the hosts that are not in skip. An entry in
+// .rc.yaml names the same hosts for everybody, so a colleague's commit can point away from them.
+func (m *mover) search(ctx context.Context, v located, skip []string) (found []site) {
+	if !volumedir.IsManaged(v.Dir) {
+		return nil
+	}
+	for _, host := range m.hostsOf(model.Volume{}) {
+		if slices.Contains(skip, host) || slices.Contains(v.copies.Left, host) {
+			continue
+		}
+		if s := m.trace(ctx, host, v.Dir, ""); s.hasCopy() {
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// planWithoutCopy handles a volume whose current copy was lost or deleted. Only the target's own old
+// copy can replace it, because the user has named that host.
+func (m *mover) planWithoutCopy(p *movePlan) error {
+	switch {
+	case p.target.Exists:
+		p.arrival = isAbandoned
+	case p.target.Trace.Retired != "":
+		p.arrival = isRestored
+	default:
+		return refuse("volume %q does not exist on %s, so there is nothing to move. Find it: rc volume list --all   Create it: %s",
+			m.shown(p.Path), strings.Join(hostNames(only(p.sites, func(s site) bool { return !s.hasMarker() })), ", "), m.volumeCommand("add", p.Path, "--on", p.target.host))
+	}
+	m.Warn(fmt.Sprintf("the current copy of volume %q is gone. The old one in %s lacks everything that was written after the volume left that host", m.shown(p.Path), p.target.location(p.Dir)))
+	return nil
+}
+
+// planChosen handles a directory that rc did not create. rc neither copies nor retires it, so the
+// target must already have the same files.
+func (m *mover) planChosen(ctx context.Context, p *movePlan, copies []site) error {
+	p.isChosen = true
+	source, to := copies[0], p.target.host
+	if slices.Contains(hostNames(copies), to) && len(copies) == 1 {
+		return nil
+	}
+	if !p.target.Exists {
+		return refuse("rc did not create %q on %s, so it does not copy that directory, and %s does not have it; mount it there, and run the command again. Or copy it yourself: %s && %s",
+			source.Path, source.host, to, command("cp", source.host+":"+p.Dir+"/", to+":"+p.Dir), m.moveCommand(to, p.Path))
+	}
+	if !p.target.Writable && p.Mode != model.VolumeReadOnly {
+		return accessError(to, p.target.VolumeStatus, "write to")
+	}
+	others := only(copies, func(s site) bool { return s.host != to })
+	differs, err := m.compare(ctx, p.Dir, []site{others[0], p.target}, false)
+	if err != nil {
+		return err
+	}
+	if differs != nil {
+		return refuse("%q differs between %s and %s, for example in %q, and rc does not change directories that it did not create; make them identical, and run the command again", p.Dir, differs.a.host, to, differs.name)
+	}
+	if others[0].Inode != p.target.Inode && p.Mode != model.VolumeReadOnly {
+		m.Warn(fmt.Sprintf("rc does not retire %q on %s, because it did not create it, so jobs from other machines can still use that copy", others[0].Path, others[0].host))
+	}
+	if source.Added && !p.target.Added {
+		p.arrival = isAdopted
+	}
+	return nil
+}
+
+func (m *mover) planManaged(ctx context.Context, p *movePlan, copies []site) (err error) {
+	to := p.target.host
+	isListed := slices.Contains(hostNames(copies), to)
+	others := only(copies, func(s site) bool { return s.host != to })
+	if p.target.Exists {
+		if p.shared, err = m.sharing(ctx, p.Dir, to, only(others, func(s site) bool { return s.Exists })); err != nil {
+			return err
+		}
+	}
+	isCurrent := func(s site) bool { return !s.Trace.Syncing && !slices.Contains(p.copies.Outdated, s.host) }
+	if !slices.ContainsFunc(copies, isCurrent) {
+		return refuse("the last sync of volume %q did not finish, so no copy is current. Complete it: %s", m.shown(p.Path), m.volumeCommand("sync", p.Path))
+	}
+	for _, s := range others {
+		switch {
+		case slices.Contains(hostNames(p.shared), s.host):
+		case isCurrent(s):
+			p.current = append(p.current, s)
+		default:
+			p.outdated = append(p.outdated, s)
+		}
+	}
+	isTargetCurrent := (isListed && isCurrent(p.target)) || slices.ContainsFunc(p.shared, isCurrent)
+	switch {
+	case isTargetCurrent && p.target.Exists:
+		p.arrival = isThere
+	case isTargetCurrent:
+		p.arrival = isRestored
+	case !p.target.Exists:
+		p.arrival = isCopied
+	case isListed || len(p.shared) > 0:
+		p.arrival = isReplaced
+	default:
+		p.arrival = isAdopted
+	}
+	identical := slices.Clone(p.current)
+	if p.arrival != isCopied && p.arrival != isReplaced {
+		identical = append(identical, p.target)
+	}
+	differs, err := m.compare(ctx, p.Dir, identical, true)
+	if differs != nil {
+		return m.mismatchError(p, differs)
+	}
+	return err
+}
+
+func (m *mover) mismatchError(p *movePlan, d *mismatch) error {
+	again := m.moveCommand(p.target.host, p.Path)
+	if p.arrival == isAdopted && d.b.host == p.target.host {
+		return refuse("%s already has a directory %q, which differs from the volume, for example in %q. Replace it: %s && %s   Use it instead: %s",
+			d.b.host, p.Dir, d.name, d.b.deleteCommand(p.Dir), again, m.volumeCommand("add", p.Path, "--on", d.b.host))
+	}
+	choices := fmt.Sprintf("Keep the first: %s && %s   Keep the second: %s && %[2]s", d.b.deleteCommand(p.Dir), again, d.a.deleteCommand(p.Dir))
+	if p.Mode == model.VolumeReadOnly && d.a.Exists && d.b.Exists {
+		choices = "Update both: " + m.volumeCommand("sync", p.Path) + "   " + choices
+	}
+	return refuse("the copies in %s and %s differ, for example in %q. %s", d.a.location(p.Dir), d.b.location(p.Dir), d.name, choices)
+}
