@@ -47,6 +47,6 @@ func TestTheAdviceForAWaitingJobMovesItsVolumes(t *testing.T) {
 	if other := c.colleague("bob").must("rc describe " + id + " -o json"); strings.Contains(other, "rc-volumes") {
 		t.Errorf("another user sees the volumes: %s", other)
 	}
-	u.says(0, "set -e; "+u.says(0, "rc describe "+id, `((?:  rc .*\n)+)`), "")
-	u.wants("rc kill "+id+" >&2; rc run sh -c 'cat data/mine.csv >>runs/log'; cat runs/log", "box\nmine")
+	u.says(0, "set -e; "+strings.TrimSpace(u.says(0, "rc describe "+id, `((?:  rc .*\n)+)`))+" --yes", "")
+	u.wants("rc run sh -c 'cat data/mine.csv >>runs/log'; cat runs/log", "box\nmine")
 }

@@ -1,6 +1,7 @@
 package describe
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"path"
@@ -9,6 +10,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/volumedir"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -39,7 +41,7 @@ func idleHostWithoutVolumes(view *wire.JobView) string {
 	return ""
 }
 
-// printVolumeAdvice explains how to copy a queued job's volumes to an idle host. It prints nothing
+// printVolumeAdvice explains how to bring a queued job's volumes to an idle host. It prints nothing
 // for other users, who cannot see the volumes.
 func printVolumeAdvice(w io.Writer, view *wire.JobView) {
 	host := idleHostWithoutVolumes(view)
@@ -48,32 +50,38 @@ func printVolumeAdvice(w io.Writer, view *wire.JobView) {
 		return
 	}
 	_, _ = fmt.Fprintln(w)
-	table.PrintWrapped(w, "", human.Clean("To use "+host+", run these commands in the project's root, then cancel this job and submit it again:"))
-	advice := "The copy overwrites files with the same names on " + human.Clean(host) + ". The data passes through rc, so run large copies on a cluster machine."
-	for _, v := range missing {
-		for _, command := range volumeCopyCommands(v, host) {
-			_, _ = fmt.Fprintln(w, "  "+human.WholeCommand(command))
-		}
+	table.PrintWrapped(w, "", human.Clean("To use "+host+", run these commands in the project's root, then submit the job again:"))
+	for _, command := range volumeCommands(&view.Job, missing, host) {
+		_, _ = fmt.Fprintln(w, "  "+human.WholeCommand(command))
 	}
-	if slices.ContainsFunc(missing, func(v model.Volume) bool { return v.Mode != model.VolumeReadOnly }) {
-		advice += " A writable volume is used on one host at a time, so copy it when no job is writing to it."
+	advice := "The data passes through rc, so run large copies on a cluster machine."
+	if slices.ContainsFunc(missing, func(v model.Volume) bool { return !volumedir.IsManaged(v.Dir) }) {
+		advice += " rc cp overwrites files with the same names on " + human.Clean(host) + "."
 	}
 	table.PrintWrapped(w, "", advice)
 }
 
-// volumeCopyCommands returns the commands that make a volume available on another host. Writable
-// copies would diverge, so only a read-only volume keeps its current hosts.
-func volumeCopyCommands(v model.Volume, host string) [][]string {
-	hosts := host
-	if v.Mode == model.VolumeReadOnly {
-		hosts = strings.Join(v.Hosts, ",") + "," + host
+// volumeCommands returns the commands that make volumes available on another host. Writable copies
+// would diverge, so only a read-only volume keeps its current hosts.
+func volumeCommands(job *wire.Job, volumes model.Volumes, host string) [][]string {
+	commands := [][]string{{"rc", "kill", cmp.Or(job.Array, job.ID)}}
+	var moved []string
+	for _, v := range volumes {
+		if !volumedir.IsManaged(v.Dir) { // rc copies only the directories that it has created
+			commands = append(commands, []string{"rc", "cp", v.Hosts[0] + ":" + v.Dir + "/", host + ":" + v.Dir})
+		}
+		if v.Mode != model.VolumeReadOnly {
+			moved = append(moved, v.Path)
+			continue
+		}
+		add := []string{"rc", "volume", "add", v.Path, "--on", strings.Join(v.Hosts, ",") + "," + host}
+		if !volumedir.IsManaged(v.Dir) {
+			add = append(add, "--dir", v.Dir)
+		}
+		commands = append(commands, append(add, "--ro"))
 	}
-	add := []string{"rc", "volume", "add", v.Path, "--on", hosts}
-	if path.IsAbs(v.Dir) {
-		add = append(add, "--dir", v.Dir)
+	if len(moved) > 0 {
+		commands = append(commands, append([]string{"rc", "volume", "move", host}, moved...))
 	}
-	if v.Mode != model.VolumeReadWrite {
-		add = append(add, "--"+string(v.Mode))
-	}
-	return [][]string{{"rc", "cp", v.Hosts[0] + ":" + v.Dir + "/", host + ":" + v.Dir}, add}
+	return commands
 }
