@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"strconv"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -78,6 +79,11 @@ func (o Owner) removeDir(ctx context.Context, s Stored) error {
 	}
 	defer unlock()
 	if s.Kind == Live {
+		unlockSync, lockErr := project.lockSync(name)
+		if lockErr != nil {
+			return lockErr
+		}
+		defer unlockSync()
 		// After the rename, no job can mount a half-deleted volume. A full disk may refuse it.
 		hidden := path.Base(s.whileDeleting().Dir)
 		if unix.Renameat(project.fd, name, project.fd, hidden) == nil {
@@ -85,6 +91,7 @@ func (o Owner) removeDir(ctx context.Context, s Stored) error {
 		} else if err := project.remove(ctx, name); err != nil {
 			return explain(err)
 		}
+		unlockSync() // NFS cannot delete a directory that contains an open file
 		err = errors.Join(o.forget(s.Dir), project.remove(ctx, path.Base(SideDir(s.Dir))))
 	}
 	if err := cmp.Or(project.remove(ctx, name), err); err != nil {
@@ -173,12 +180,31 @@ func (d dir) lock(name string) (unlock func(), _ error) {
 	if err != nil {
 		return nil, err
 	}
+	return lockFile(f)
+}
+
+// lockSync excludes TryLockSync for the volume with this name. It creates no lock file.
+func (d dir) lockSync(name string) (unlock func(), _ error) {
+	side, err := d.enter(path.Base(SideDir(name)))
+	if err != nil {
+		return func() {}, nil
+	}
+	defer side.close()
+	fd, err := unix.Openat(side.fd, syncLockName, unix.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return func() {}, nil
+	}
+	return lockFile(os.NewFile(uintptr(fd), syncLockName))
+}
+
+// lockFile takes ownership of f.
+func lockFile(f *os.File) (unlock func(), _ error) {
 	// Other errors mean that the file system has no locks.
 	if errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
 		_ = f.Close()
-		return nil, errors.New("the volume is still being copied or deleted; stop that command first")
+		return nil, errors.New("the volume is still being copied, synced or deleted; stop that command first")
 	}
-	return func() { _ = f.Close() }, nil
+	return sync.OnceFunc(func() { _ = f.Close() }), nil
 }
 
 // remove deletes a file, link or directory tree, if it exists.

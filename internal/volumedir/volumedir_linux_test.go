@@ -115,7 +115,11 @@ func TestRemoveDeletesOneDirectoryAndItsRecords(t *testing.T) {
 	if o.has(project+retired) || !o.has(project+"out/link") || !o.has(project+".out.rc/manifest") {
 		t.Fatal("removing a retired copy must leave exactly the live volume")
 	}
-	must(t, o.Remove(t.Context(), stored("out")))
+	syncing, err := TryLockSync(o.at(project + "out"))
+	if err != nil || o.Remove(t.Context(), stored("out")) == nil {
+		t.Fatalf("removed a volume during a sync (%v)", err)
+	}
+	must(t, syncing.Close(), o.Remove(t.Context(), stored("out")))
 	if record, _ := o.Lookup(project + "out"); record != nil || o.has(project) || !o.has("private/key") {
 		t.Errorf("record: %v, project exists: %v, link target exists: %v", record, o.has(project), o.has("private/key"))
 	}
