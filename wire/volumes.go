@@ -59,7 +59,7 @@ type StoredVolume struct {
 	Dir string `json:"dir" cbor:"1,keyasint"`
 	// VolumeDir is the directory by which jobs refer to the volume. It equals Dir if State is live.
 	VolumeDir string `json:"volume_dir" cbor:"2,keyasint"`
-	// State is live, retired, incomplete or deleting.
+	// State is live, moving, retired, incomplete or deleting.
 	State   string `json:"state" cbor:"3,keyasint"`
 	Owner   string `json:"owner" cbor:"4,keyasint"`   // the user's name
 	Project string `json:"project" cbor:"5,keyasint"` // the PROJECT element of Dir
@@ -81,6 +81,7 @@ type StoredVolume struct {
 // The values of StoredVolume.State.
 const (
 	VolumeLive       = "live"
+	VolumeMoving     = "moving"     // the source of an unfinished move, which may be the only complete copy
 	VolumeRetired    = "retired"    // left behind by rc volume move
 	VolumeIncomplete = "incomplete" // a copy is running or was interrupted
 	VolumeDeleting   = "deleting"   // a deletion is running or was interrupted

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"sync"
@@ -135,7 +136,7 @@ func (inv *Inventory) list(ctx context.Context, account Account, userDir string)
 		l.found, err = volumedir.Owner{Home: home.Dir}.List(userDir, wire.MaxHostVolumes+1)
 		for _, f := range l.found {
 			v := wire.StoredVolume{
-				Dir: f.Dir, VolumeDir: f.Volume, State: stateWords[f.Kind], Owner: f.User(), Project: f.Project(),
+				Dir: f.Dir, VolumeDir: f.Volume, State: stateWord(home, f.Stored), Owner: f.User(), Project: f.Project(),
 				Account: account.Name, LastUsedAt: f.Used, Inode: strconv.FormatUint(f.Inode, 10),
 			}
 			v.Chosen, _ = ownerOf(home, f.Stored).IsChosen(f.Stored) // Delete reports the error
@@ -159,6 +160,17 @@ func (inv *Inventory) list(ctx context.Context, account Account, userDir string)
 var stateWords = map[volumedir.Kind]string{
 	volumedir.Live: wire.VolumeLive, volumedir.Retired: wire.VolumeRetired,
 	volumedir.Incomplete: wire.VolumeIncomplete, volumedir.Deleting: wire.VolumeDeleting,
+}
+
+func stateWord(home Home, s volumedir.Stored) string {
+	if s.Kind == volumedir.Retired {
+		// With a damaged marker, nothing shows that the move has finished.
+		marker, err := volumedir.ReadMarker(volumedir.Resolve(home.Dir, s.Volume))
+		if isSource := marker != nil && marker.Pending && marker.Retired == path.Base(s.Dir); isSource || err != nil {
+			return wire.VolumeMoving
+		}
+	}
+	return stateWords[s.Kind]
 }
 
 func ownerOf(home Home, s volumedir.Stored) volumedir.Owner {

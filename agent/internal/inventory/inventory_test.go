@@ -155,3 +155,19 @@ func TestAChosenDirectoryIsNeverDeleted(t *testing.T) {
 		}
 	})
 }
+
+func TestTheSourceOfAnUnfinishedMoveIsNotCalledRetired(t *testing.T) {
+	withHost(t, func(t *testing.T, h host) {
+		live := filepath.Join(h.home, out)
+		retired := volumedir.RetiredPrefix(live) + "20270101T000000Z"
+		if err := os.Rename(live, filepath.Join(filepath.Dir(live), retired)); err != nil {
+			t.Fatal(err)
+		}
+		for pending, want := range map[bool]string{true: wire.VolumeMoving, false: wire.VolumeRetired} {
+			err := volumedir.WriteMarker(live, volumedir.Marker{To: []string{"far"}, Retired: retired, Pending: pending})
+			if got := h.listing().Volumes[0]; err != nil || got.State != want || got.VolumeDir != out {
+				t.Errorf("got %+v, %v; want the state %s", got, err, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,277 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/volumedir"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file deletes whole volumes. The leader and the host repeat its checks, except for the
+// confirmation and the checkout's ownership.
+
+const seeAll = "See: rc volume list --all"
+
+// ParseLocation splits HOST[,HOST...]:DIR. It returns false for a local path.
+func ParseLocation(typed string) (model.Volume, bool) {
+	hosts, dir, found := strings.Cut(typed, ":")
+	if !found || strings.ContainsAny(hosts, `/\`) || filepath.VolumeName(typed) != "" {
+		return model.Volume{}, false
+	}
+	return model.Volume{Hosts: slices.Compact(slices.Sorted(strings.SplitSeq(hosts, ","))), Dir: path.Clean(strings.TrimPrefix(dir, "~/"))}, true
+}
+
+// DeleteLocation deletes a directory that ListAll lists, and returns a summary. account can be ""
+// unless several accounts of a host have the directory. It needs no File.
+func (s *Session) DeleteLocation(ctx context.Context, v model.Volume, account string) (_ string, err error) {
+	if v.Dir, err = s.dirOf(ctx, v); err != nil {
+		return "", err
+	}
+	if _, ok := volumedir.ParseStored(v.Dir); !ok {
+		return "", refuse("rc deletes only the directories that it has created, which have the form %s/USER/PROJECT/NAME; for %q, %s. %s", volumedir.Parent, v.Dir, useRm, seeAll)
+	}
+	if err := s.loadHosts(ctx); err != nil {
+		return "", err
+	}
+	all, err := s.ListAll(ctx)
+	if err != nil {
+		return "", err
+	}
+	var doomed []StoredRow
+	for _, host := range v.Hosts {
+		if !slices.ContainsFunc(s.hosts, func(h wire.Host) bool { return h.Name == host }) {
+			return "", failure.NotFound(fmt.Sprintf("host %q %v", host, errUnknownHost))
+		}
+		rows, err := pick(all, host, account, func(r StoredRow) bool {
+			return r.Dir == v.Dir || (r.State == wire.VolumeDeleting && r.VolumeDir == v.Dir)
+		})
+		if err != nil {
+			return "", err
+		}
+		if len(rows) == 0 {
+			return "", failure.NotFound(fmt.Sprintf("%s has no volume %q that you can delete. %s", host, v.Dir, seeAll))
+		}
+		doomed = append(doomed, rows...)
+	}
+	if err := s.deleteStored(ctx, doomed, all); err != nil {
+		return "", err
+	}
+	return "deleted " + v.Location(), s.dropCopies(ctx, v)
+}
+
+// dropCopies keeps new jobs away from the hosts of v, if the volume has other copies.
+func (s *Session) dropCopies(ctx context.Context, v model.Volume) error {
+	store, err := s.state(ctx)
+	if err != nil {
+		return err
+	}
+	if copies, err := store.Copies(v.Dir); err != nil || !slices.ContainsFunc(copies.Hosts, v.IsOn) {
+		return err
+	}
+	return store.UpdateCopies(ctx, v.Dir, func(c *volumestate.Copies) {
+		if remaining := slices.DeleteFunc(slices.Clone(c.Hosts), v.IsOn); len(remaining) > 0 {
+			c.MoveTo(nil, remaining)
+		}
+	})
+}
+
+// Delete deletes one of the checkout's volumes on all its hosts, and then forgets its location. It
+// returns a summary.
+func (s *Session) Delete(ctx context.Context, typed, account string) (string, error) {
+	found, err := s.locate(ctx, typed)
+	if err != nil {
+		return "", err
+	}
+	v := found[0]
+	forget := "To forget the volume without deleting it: " + s.volumeCommand("remove", v.Path)
+	if !volumedir.IsManaged(v.Dir) {
+		return "", refuse("rc did not create %q, so it does not delete it; %s. %s", v.Dir, useRm, forget)
+	}
+	if err := s.loadHosts(ctx); err != nil {
+		return "", err
+	}
+	all, err := s.listStored(ctx, false)
+	if err != nil {
+		return "", err
+	}
+	var doomed []StoredRow
+	for _, host := range s.hostsOf(v.Volume) {
+		rows, err := pick(all, host, account, func(r StoredRow) bool {
+			return r.VolumeDir == v.Dir && r.State != wire.VolumeRetired
+		})
+		if err != nil {
+			return "", fmt.Errorf("%w. %s", err, forget)
+		}
+		doomed = append(doomed, rows...)
+	}
+	// This also finds what the listing omits, such as a link or another user's directory.
+	hosts, err := s.deletableHosts(ctx, deletion{entry: v.current(), below: "."}, v.Dir)
+	if errors.Is(err, errUnknownHost) {
+		return "", fmt.Errorf("%w. %s", err, forget)
+	} else if err != nil {
+		return "", err
+	}
+	for _, host := range hosts {
+		if !slices.ContainsFunc(doomed, func(r StoredRow) bool { return r.Host == host }) {
+			return "", refuse("%s:%s is not one of your volumes, so rc does not delete it. %s", host, v.Dir, forget)
+		}
+	}
+	summary := "the volume did not exist on " + strings.Join(s.hostsOf(v.Volume), ", ")
+	if len(doomed) > 0 {
+		restore, err := s.confirmSharing(ctx, v.current())
+		if err != nil {
+			return "", err
+		}
+		defer restore()
+		if err := s.deleteStored(ctx, doomed, all); err != nil {
+			return "", err
+		}
+		summary = "deleted " + v.Location()
+	}
+	s.noteOtherCopies(v.Dir, doomed, all)
+	return summary + "; local files were kept", s.forgetDeleted(ctx, v)
+}
+
+// noteOtherCopies lists the copies of a volume that remain after a deletion.
+func (s *Session) noteOtherCopies(dir string, deleted, all []StoredRow) {
+	for _, r := range all {
+		switch {
+		case r.StoredVolume == nil, r.VolumeDir != dir, slices.Contains(deleted, r):
+		case r.State == wire.VolumeRetired:
+			s.Note(fmt.Sprintf("%s still has a retired copy. To delete it: %s", r.Host, command("volume", "remove", r.Location(), "--delete")))
+		default: // another machine may have moved the volume there
+			s.Note(fmt.Sprintf("%s also has a copy, which was not deleted. %s", r.Host, seeAll))
+		}
+	}
+}
+
+// forgetDeleted removes the checkout's location. An entry that names a directory stays in .rc.yaml,
+// because the same entry gives each user another volume.
+func (s *Session) forgetDeleted(ctx context.Context, v located) error {
+	slot := s.File.SourceOf(v.entry).Slot
+	if v.declared {
+		if err := s.store.UpdateCheckout(ctx, slot.Checkout, func(c *volumestate.Checkout) { c.Forget(slot) }); err != nil {
+			return err
+		}
+	}
+	s.Note(fmt.Sprintf("%s still lists %q, so jobs need a volume there unless you delete that entry. Create a new one: %s", s.File.Name, s.shown(v.Path), s.Cluster.SlotCommand(slot, "add")))
+	return nil
+}
+
+// pick returns the matching volumes of one account on a host. It fails if there are none and the
+// host's listing is incomplete.
+func pick(all []StoredRow, host, account string, matches func(StoredRow) bool) (rows []StoredRow, _ error) {
+	var unknown string
+	for _, r := range all {
+		switch {
+		case r.Host != host:
+		case r.StoredVolume == nil:
+			unknown = r.Message
+		case !matches(r), account != "" && r.Account != account:
+		case len(rows) > 0 && rows[0].Account != r.Account:
+			return nil, &failure.Usage{Text: fmt.Sprintf("the accounts %q and %q on %s both have %q; choose one with --account", rows[0].Account, r.Account, host, r.Dir)}
+		default:
+			rows = append(rows, r)
+		}
+	}
+	if len(rows) == 0 && unknown != "" {
+		return nil, refuse("%s", unknown)
+	}
+	return rows, nil
+}
+
+// deleteStored asks for confirmation, and deletes directories. all is the listing that contains them.
+func (s *Session) deleteStored(ctx context.Context, doomed, all []StoredRow) error {
+	var described []string
+	for _, r := range doomed {
+		if r.Chosen {
+			return refuse("%s was added with --dir, so rc does not delete it; %s", r.Location(), useRm)
+		}
+		if len(r.UsedBy) > 0 {
+			return &failure.State{Exit: failure.ExitFailed, Code: wire.CodeVolumeInUse, Text: r.UsedBy[0].Advice()}
+		}
+		described = append(described, s.describeDoomed(r, doomed, all))
+	}
+	if err := s.Confirm("permanently delete " + strings.Join(described, " and ")); err != nil {
+		return err
+	}
+	for _, r := range doomed {
+		if err := s.deleteOnHost(ctx, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// describeDoomed says what deleting r loses.
+func (s *Session) describeDoomed(r StoredRow, doomed, all []StoredRow) string {
+	facts := []string{r.State}
+	if r.Owner != s.Submitter {
+		facts = append(facts, "owned by "+r.Owner)
+	}
+	if r.Size != nil {
+		facts = append(facts, sizeText(r.StoredVolume))
+	}
+	facts = append(facts, "last used "+lastUseText(r.StoredVolume))
+	if s.File == nil && r.State == wire.VolumeLive { // within a project, confirmSharing names the others
+		facts = append(facts, s.checkoutsUsing(r.Dir)...)
+	}
+	hasOtherCopy := false
+	for _, other := range all {
+		switch {
+		case other.StoredVolume == nil, other.VolumeDir != r.VolumeDir, slices.Contains(doomed, other):
+		case other.Dir == r.Dir && other.Inode == r.Inode:
+			facts = append(facts, fmt.Sprintf("probably the same directory as on %s", other.Host))
+		case other.State == wire.VolumeLive:
+			hasOtherCopy = true
+		}
+	}
+	if !hasOtherCopy {
+		facts = append(facts, "no other copy found")
+	}
+	return fmt.Sprintf("%s (%s)", r.Location(), strings.Join(facts, ", "))
+}
+
+// checkoutsUsing describes the checkouts on this machine that use a volume. state must have been called.
+func (s *Session) checkoutsUsing(dir string) (facts []string) {
+	isThis := func(l volumestate.Location) bool { return s.store.Expand(model.Volume{Dir: l.Dir}).Dir == dir }
+	for _, c := range s.store.Checkouts() {
+		if !c.IsGone() && slices.ContainsFunc(c.Uses(), isThis) {
+			facts = append(facts, "used by the checkout "+c.Dir)
+		}
+	}
+	return facts
+}
+
+// deleteOnHost returns when the host has deleted a directory.
+func (s *Session) deleteOnHost(ctx context.Context, r StoredRow) error {
+	if r.State == wire.VolumeLive {
+		if err := fetch.KeepLocalCopies(r.Dir, "."); err != nil {
+			return err
+		}
+		defer func() { _ = fetch.KeepLocalCopies(r.Dir, ".") }() // the first call covers all earlier fetches
+	}
+	for first := true; ; first = false {
+		deletion, err := s.Cluster.Client.DeleteVolume(ctx, r.Host, wire.DeleteVolumeRequest{Submitter: s.Submitter, Dir: r.Dir, Account: r.Account})
+		switch {
+		case err != nil:
+			return err
+		case deletion.State == wire.DeletionDone, deletion.State == wire.DeletionNothing:
+			return nil
+		case deletion.State != wire.DeletionRunning:
+			return refuse("cannot delete %s: %s", r.Location(), deletion.Message)
+		case first: // each request waits on the host, so the loop needs no pause
+			s.Note(fmt.Sprintf("deleting %s; the host continues if you interrupt this command", r.Location()))
+		}
+	}
+}
