@@ -20,9 +20,22 @@ func TestTheLocalCopyOfAnOutputVolumeMatchesTheVolume(t *testing.T) {
 	// Each hint prints a command that cures the failure.
 	u.must(u.says(1, "rc run --each c=ck cat out/{c}/tag", `Run again: (.*)`))
 	u.must("rc run --each n=1 touch out/f; rc run --each n=1 true; ls out/a-*/j-*/f out/p4")
-	u.says(1, "rc run touch data/cache", `Make it writable: (rc volume add data --rw)`)
+	u.must(u.says(1, "rc run touch data/cache", `Make it writable: (.*)`) + "; rc run touch data/cache")
 
 	clearOut := u.says(0, "rm -r out; rc run test -e out/p4", `you deleted the local files in out/, .* had 3 files .*: (.*)`)
 	u.wants("rc run true 2>&1 | grep -c 'you deleted' || true; rc fetch", "0")
 	u.wants(clearOut+" --yes >&2; rc run touch out/p5; cat out/p4 out/p5 out/ck/tag", "new\n7")
+
+	// An older job leads to the volume's new host.
+	old := u.must("id=$(rc run --detach sh -c 'echo box >out/where; touch out/p6'); rc wait $id >&2; rc fetch $id; echo $id")
+	u.must("rc volume move far --yes; rc run --no-mirror --sync . --no-fetch sh -c 'echo far >out/where; rm out/p6'")
+	u.wants("rc fetch "+old+"; cat out/where; test ! -e out/p6", "far")
+	u.wants("rc cp step "+old+":out/sent; rc cp "+old+":out/where "+old+":out/relayed; rc files "+old+" out -o name; rc cp "+old+":out/relayed -",
+		"out/p5\nout/relayed\nout/sent\nout/where\nfar")
+
+	// A forgotten volume is not fetched, and its successor does not trash the files from it.
+	u.says(0, "rc volume remove out; rc fetch "+old, "no longer this project's volume")
+	u.must("mv out kept; rc volume add out --on far; mv kept out; rc run touch out/p7")
+	u.says(0, "rc fetch "+old, "no longer this project's volume")
+	u.wants("cat out/where out/p7; test ! -e out/sent", "far")
 }
