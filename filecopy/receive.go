@@ -135,10 +135,11 @@ func (r *receiver) run(ctx context.Context) error {
 		}
 		r.mu.Unlock()
 	}
-	if r.volume != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
+	if r.volume != nil && !r.volume.isRelayed && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
 		err = fmt.Errorf("%w; free disk space on the host and run the command again, or use another disk with --dir", reason(err))
 	}
-	if r.sync != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
+	isRelayed := r.volume != nil && r.volume.isRelayed
+	if (r.sync != nil || isRelayed) && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
 		err = fmt.Errorf("%w; free disk space on the host and run the command again", reason(err))
 	}
 	r.link.close(err)

@@ -151,6 +151,10 @@ func RelayVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, from,
 			ask.Keep = append(ask.Keep, e.Path)
 		}
 	}
+	relay := o.Relay
+	o.Relay = func(ctx context.Context, push func(io.ReadWriteCloser) error) error {
+		return relay(ctx, func(conn io.ReadWriteCloser) error { return explainOldMoveHost(push(conn)) })
+	}
 	return relayOffer(ctx, offer, moveRequestFor(dir, volumeAccept, ask), o)
 }
 

@@ -96,7 +96,7 @@ func (r *receiver) openVolume(ctx context.Context, first *entry) (err error) {
 			break
 		}
 		if tries == 0 {
-			r.note(fmt.Sprintf("waiting for another copy to this volume; an abandoned rc volume add ends after %v", seedSilence))
+			r.note(fmt.Sprintf("waiting for another copy to this volume; an abandoned one ends after %v", seedSilence))
 		}
 		_ = clock.Sleep(ctx, stagePoll) // working reports the cause
 		if err := r.working(ctx); err != nil {

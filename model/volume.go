@@ -222,7 +222,7 @@ func (all Volumes) Validate() error {
 		if hosts, restricted := all[:i+1].Hosts(); restricted && len(hosts) == 0 {
 			others, _ := all[:i].Hosts()
 			return fmt.Errorf("no host has all the volumes: %q is on %s, but the others are on %s; to put them on one host, run: rc volume move %s",
-				v.Path, strings.Join(v.Hosts, ", "), strings.Join(others, ", "), others[0])
+				v.Path, strings.Join(v.Hosts, ", "), strings.Join(others, ", "), v.Hosts[0])
 		}
 	}
 	return nil

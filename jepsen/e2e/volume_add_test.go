@@ -32,7 +32,7 @@ func TestVolumeAddContinuesFromUnfetchedResults(t *testing.T) {
 	ann.wants("rc run sh -c 'echo out/*; sh step'", "out/at-3 out/best out/notes out/step\n4")
 	ann.wants("cat out/step; rc cp "+second+":out/step -", "1\n3")
 	ann.says(0, "echo 0 >out/step; echo new >out/new; rc volume add out", `(?s)rc volume sync out.*warning: jobs will not see.*lacks older results`)
-	ann.must(ann.says(125, "rc volume add out --on box --outputs", "Copy it"+addStep))
+	ann.must(strings.Replace(ann.says(125, "rc volume add out --on box --outputs", "Move it"+addStep), " &&", " --yes &&", 1))
 	ann.wants("rm -r out; rc run sh -c 'echo $RC_DEVICE; sh step'; cat out/step", "box:gpu0\n5\n5")
 
 	bob := c.inProject("bob")
@@ -186,9 +186,9 @@ func TestVolumeMovesKeepTheNewestCopy(t *testing.T) {
 	c.awaitAccounts("per-user")
 	u := c.inProject("ann")
 	u.says(125, "rc volume add dta --on box --ro", "does not exist")
-	u.says(0, "rc volume add out --on box --outputs --shared", "no files yet")
+	dir := u.says(0, "rc volume add out --on box --outputs --shared", `(?s)no files yet.*is at box:(\S+)`)
 	u.must("rc run sh step; rc run chmod 0 out/step")
-	move := u.says(125, "rc volume add out --on far", "Copy it"+addStep)
+	move := "rc cp box:" + dir + "/ far:" + dir + " && rc volume add out --on far"
 	u.says(125, move, "was not created")
 	u.says(125, "rc volume add out --on far", "already exists on box")
 	deleteOld := u.says(0, "rc run chmod 644 out/step; "+move, `nothing was copied\nrc: recorded(?s:.*)old copy`+addStep) + " --yes"

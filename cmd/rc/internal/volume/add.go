@@ -63,12 +63,15 @@ type adder struct {
 func (s *Session) Add(ctx context.Context, o AddOptions) (string, error) {
 	a := &adder{Session: s, AddOptions: o}
 	a.contents = sync.OnceValues(func() (*seed, error) { return a.planSeed(ctx) })
-	for _, step := range []func(context.Context) error{a.Cluster.CheckVolumeLevel, a.chooseEntry, a.loadHosts, a.chooseHosts} {
+	for _, step := range []func(context.Context) error{a.Cluster.CheckVolumeLevel, a.followMarkers, a.chooseEntry, a.loadHosts, a.chooseHosts} {
 		if err := step(ctx); err != nil {
 			return "", err
 		}
 	}
 	if err := a.checkEntry(); err != nil {
+		return "", err
+	}
+	if err := a.checkLeaving(ctx); err != nil {
 		return "", err
 	}
 	hosts := a.On
@@ -133,6 +136,9 @@ func (a *adder) copyCommand(source, host string) string {
 
 func (a *adder) addOn(ctx context.Context, host string) error {
 	status, err := a.inspect(ctx, host, a.dir, filecopy.VolumeQuery{})
+	if to := filecopy.MovedTo(err); to != nil {
+		status, err = a.statusAfterMove(ctx, host, to)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -237,7 +243,7 @@ func (a *adder) movesOwnVolume(ctx context.Context, to string) bool {
 
 // create seeds the volume on a host that does not have it.
 func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeStatus) error {
-	if err := a.checkNoOtherCopy(ctx, host); err != nil {
+	if copied, err := a.copyExisting(ctx, host); copied || err != nil {
 		return err
 	}
 	seed, err := a.contents()
@@ -325,43 +331,6 @@ func (a *adder) warnOfOutsideLinks(host string, result filecopy.Result) {
 	}
 	a.Warn(fmt.Sprintf("%s. rc cp does not exclude credentials, so check its target. Copy its target instead: %s && %s", text,
 		a.volumeCommand("clear", link, "--yes"), command("cp", "-L", a.shown(link), host+":"+path.Join(a.dir, result.Link))))
-}
-
-// checkNoOtherCopy keeps outdated local files from replacing a volume that exists on another host.
-func (a *adder) checkNoOtherCopy(ctx context.Context, host string) error {
-	others := a.hostsOf(a.entry.Volume)
-	if a.listed != nil {
-		others = slices.Concat(others, a.hostsOf(*a.listed))
-	}
-	for _, other := range slices.Compact(slices.Sorted(slices.Values(others))) {
-		if other == host {
-			continue
-		}
-		there := filecopy.VolumeTree{}
-		status, err := a.inspect(ctx, other, a.dir, filecopy.VolumeQuery{Tree: there})
-		isLeaving := !a.entry.IsOn(other)
-		switch {
-		case isLeaving && errors.Is(err, errUnknownHost):
-			a.Warn(fmt.Sprintf("%s is not in the cluster, so the new volume lacks any files that were stored there", other))
-		case isLeaving && errors.Is(err, errUnreachable):
-			return refuse("%s may have newer files, but is unreachable; wait for it, or start from your local files: %s && %s", other, a.volumeCommand("remove", a.entry.Path), a.commandWith(func(*AddOptions) {}))
-		case err != nil:
-			return err
-		case status.Exists && !a.canReproduce(there):
-			return refuse("the volume already exists on %s, and your local files may be outdated. Copy it: %s && %s",
-				other, a.copyCommand(other+":"+a.dir, host), a.commandWith(func(*AddOptions) {}))
-		}
-	}
-	return nil
-}
-
-// canReproduce reports whether uploading the local files would give an identical read-only copy.
-func (a *adder) canReproduce(existing filecopy.VolumeTree) bool {
-	if a.entry.Mode != model.VolumeReadOnly {
-		return false
-	}
-	seed, err := a.contents()
-	return err == nil && len(seed.results) == 0 && len(notIn(existing, seed.tree)) == 0 && len(notIn(seed.tree, existing)) == 0
 }
 
 // checkResults refuses a seed whose results conflict, or are on another host.

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/filecopy"
 	"rcd/model"
 )
 
@@ -87,6 +88,9 @@ func (s *Session) checkOldCopy(ctx context.Context, v model.Volume, oldHost stri
 		return err
 	}
 	old, err := s.readCopy(ctx, oldHost, v.Dir)
+	if filecopy.MovedTo(err) != nil {
+		return s.explainRetired(ctx, oldHost, v.Dir)
+	}
 	if err != nil {
 		return err
 	}

@@ -6,4 +6,5 @@
 //
 // Start with add.go. results.go finds the unfetched job results, and merge.go chooses between versions.
 // upload.go selects the local files, and delete.go guards every deletion.
+// move.go moves volumes between hosts.
 package volume

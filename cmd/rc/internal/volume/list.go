@@ -90,6 +90,8 @@ func (r *Row) fill(status filecopy.VolumeStatus, err error) {
 	switch {
 	case errors.Is(err, errUnreachable):
 		r.State, r.Message = Unreachable, err.Error()
+	case filecopy.MovedTo(err) != nil:
+		r.State, r.Message = Missing, fmt.Sprintf("%s has moved from %s to %s. Update its location: %s", r.Path, r.Host, filecopy.MovedTo(err)[0], command(add...))
 	case err != nil:
 		r.State, r.Message = Unknown, failure.Text(err)
 	case status.Denied:

@@ -138,9 +138,9 @@ func (m *mover) survey(ctx context.Context, v model.Volume) (sites []site) {
 	return sites
 }
 
-// sharing returns those of the sites whose directory is the same as the target's, for example in a
+// probeShared returns those of the sites whose directory is the same as the target's, for example in a
 // home on NFS. Inode numbers cannot prove that, because separate disks can assign the same ones.
-func (m *mover) sharing(ctx context.Context, dir, target string, sites []site) (shared []site, err error) {
+func (m *mover) probeShared(ctx context.Context, dir, target string, sites []site) (shared []site, err error) {
 	if len(sites) == 0 {
 		return nil, nil
 	}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 
+	"rcd/cmd/rc/internal/failure"
 	"rcd/filecopy"
 )
 
-// This file compares the copies of a volume that moves, so that an outdated one does not win.
+// A user can also move a volume with rc cp, rc volume add --on and rc volume clear --on. That neither
+// copies exactly nor retires anything, so this file keeps an outdated copy from winning.
 
 // hostCopy is a volume's directory on one host.
 type hostCopy struct {
@@ -77,13 +79,33 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 		return err
 	}
 	if name := old.aheadOf(next); name != "" {
-		text := fmt.Sprintf("the previous copy has newer or additional files, such as %q. Copy them: %s", name, a.copyCommand(oldHost+":"+dir, host))
-		if a.isManaged() {
-			return refuse("%s && %s   To switch without them, edit %s", text, a.commandWith(func(*AddOptions) {}), a.File.Name)
+		text := fmt.Sprintf("the previous copy has newer or additional files, such as %q", name)
+		if !a.isManaged() {
+			a.Warn(text + ". Copy them: " + a.copyCommand(oldHost+":"+dir, host))
+			return nil
 		}
-		a.Warn(text)
+		again, replace := a.commandWith(func(*AddOptions) {}), a.moveCommand(host, a.entry.Path)
+		if a.entry.IsOn(oldHost) {
+			replace = again
+		}
+		return refuse("%s. Replace the copy on %s: %s && %s   Discard the previous one: %s && %s", text, host,
+			command("volume", "remove", host+":"+a.dir, "--delete"), replace, command("volume", "remove", oldHost+":"+dir, "--delete"), again)
 	} else if names := append(notIn(next.tree, old.tree), notIn(old.tree, next.tree)...); len(names) > 0 {
 		a.Warn(fmt.Sprintf("the copy on %s differs from the previous one, for example in %q; check that it has the files you want", host, names[0]))
 	}
 	return nil
+}
+
+// explainRetired is the error of rc volume clear --on for a host that rc volume move has left.
+func (s *Session) explainRetired(ctx context.Context, host, dir string) error {
+	old := s.mover().trace(ctx, host, dir, "")
+	switch {
+	case old.err != nil:
+		return old.err
+	case old.isSuspended():
+		return refuse("the move from %s has not finished, so its copy is still needed. Finish it: %s", host, command("volume", "move", old.Trace.MovedTo[0]))
+	case old.Trace.Retired == "":
+		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume. See: rc volume list", host))
+	}
+	return refuse("rc volume move has retired the copy on %s. Delete it: %s", host, old.deleteCommand(dir))
 }

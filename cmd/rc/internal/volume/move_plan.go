@@ -192,7 +192,7 @@ func (m *mover) planManaged(ctx context.Context, p *movePlan, copies []site) (er
 	isListed := slices.Contains(hostNames(copies), to)
 	others := only(copies, func(s site) bool { return s.host != to })
 	if p.target.Exists {
-		if p.shared, err = m.sharing(ctx, p.Dir, to, only(others, func(s site) bool { return s.Exists })); err != nil {
+		if p.shared, err = m.probeShared(ctx, p.Dir, to, only(others, func(s site) bool { return s.Exists })); err != nil {
 			return err
 		}
 	}

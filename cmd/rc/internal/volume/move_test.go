@@ -472,3 +472,14 @@ func TestOnlyOneOfTwoConcurrentMovesFinishes(t *testing.T) {
 		t.Error("a late move has redirected the marker")
 	}
 }
+
+// A host can die between writing or removing a marker and renaming the directory.
+func TestAMarkerHasNoEffectWhileTheDirectoryExists(t *testing.T) {
+	h, l := filledHosts(t)
+	want := h.contents(h.path("box"))
+	h.check(volumedir.WriteMarker(h.path("box"), volumedir.Marker{To: []string{"third"}, Retired: ".out.retired-1", Pending: true}))
+	l.mustMove("far")
+	h.check(volumedir.WriteMarker(h.path("far"), volumedir.Marker{To: []string{"box"}, Retired: ".out.retired-1"}))
+	h.laptop("box").mustMove("far")
+	h.wantOnly("far", want)
+}

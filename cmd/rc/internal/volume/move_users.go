@@ -38,17 +38,24 @@ func refersTo(j *wire.Job, v model.Volume) bool {
 	})
 }
 
-func (s *Session) usersOf(ctx context.Context, v model.Volume) (users volumeUsers, _ error) {
-	services, err := s.Cluster.Client.Services(ctx)
+// jobLister is the part of client.Client that usersOf needs.
+type jobLister interface {
+	Services(context.Context) ([]wire.Service, error)
+	Job(ctx context.Context, id string) (*wire.Job, error)
+	State(context.Context) (*wire.State, error)
+}
+
+func (s *Session) usersOf(ctx context.Context, cluster jobLister, v model.Volume) (users volumeUsers, _ error) {
+	services, err := cluster.Services(ctx)
 	if err != nil {
 		return users, err
 	}
 	for _, service := range services {
-		if service.Owner != s.Submitter {
+		if service.Owner != s.Submitter || service.Job == "" {
 			continue
 		}
-		j, err := s.Cluster.Client.Job(ctx, service.Job)
-		isUnknown := service.Job == "" || errors.Is(err, client.ErrNotFound) // only its job shows its volumes
+		j, err := cluster.Job(ctx, service.Job)
+		isUnknown := errors.Is(err, client.ErrNotFound) // only its job shows its volumes
 		isStopped := service.State == model.ServiceStopped.String() || service.State == model.ServiceFailed.String()
 		switch {
 		case isUnknown && !isStopped:
@@ -64,7 +71,7 @@ func (s *Session) usersOf(ctx context.Context, v model.Volume) (users volumeUser
 			users.services = append(users.services, service.Name)
 		}
 	}
-	state, err := s.Cluster.Client.State(ctx)
+	state, err := cluster.State(ctx)
 	if err != nil {
 		return users, err
 	}
@@ -80,7 +87,7 @@ func (s *Session) usersOf(ctx context.Context, v model.Volume) (users volumeUser
 // checkNoUsers refuses to move a volume, whose Dir is expanded, while a job or service refers to it.
 // It warns of the stopped services that are not in mentioned, and adds them.
 func (s *Session) checkNoUsers(ctx context.Context, v model.Volume, mentioned map[string]bool) error {
-	users, err := s.usersOf(ctx, v)
+	users, err := s.usersOf(ctx, s.Cluster.Client, v)
 	if err != nil {
 		return fmt.Errorf("check whether jobs use the volume: %w", err)
 	}

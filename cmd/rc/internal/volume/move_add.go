@@ -1,0 +1,242 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/filecopy"
+	"rcd/internal/textfmt"
+	"rcd/model"
+)
+
+// This file contains the steps of rc volume add for a volume that is on another host. They keep
+// outdated local files from taking its place.
+
+// followMarkers records the new location of a volume that another machine has moved.
+func (a *adder) followMarkers(ctx context.Context) error {
+	if a.Dir != "" || a.Attach != "" {
+		return nil
+	}
+	found, err := a.locate(ctx, a.Path)
+	if err != nil { // it is a new volume, or chooseEntry reports the error
+		return nil
+	}
+	if err := a.loadHosts(ctx); err != nil {
+		return err
+	}
+	m, v := a.mover(), found[0]
+	sites := m.survey(ctx, v.Volume)
+	if err := a.checkNotSuspended(sites, v.Path); err != nil {
+		return err
+	}
+	left, now := hostNames(only(sites, site.hasMarker)), hostNames(only(sites, func(s site) bool { return !s.hasMarker() }))
+	if len(left) == 0 || len(now) == 0 {
+		return nil
+	}
+	a.Note(fmt.Sprintf("the volume has moved from %s to %s", strings.Join(left, ", "), strings.Join(now, ", ")))
+	return m.record(ctx, v.Dir, left, now)
+}
+
+func (s *Session) checkNotSuspended(sites []site, name string) error {
+	at := slices.IndexFunc(sites, site.isSuspended)
+	if at < 0 {
+		return nil
+	}
+	from := sites[at]
+	return refuse("the move of volume %q from %s has not finished. Finish it: %s   Cancel it: %s",
+		s.shown(name), from.host, s.moveCommand(from.Trace.MovedTo[0], name), s.moveCommand(from.host, name))
+}
+
+// checkLeaving refuses to take a volume away from a host while a job or service refers to it.
+func (a *adder) checkLeaving(ctx context.Context) error {
+	if a.listed == nil || a.store.Expand(*a.listed).Dir != a.dir {
+		return nil
+	}
+	old := model.Volume{Path: a.entry.Path, Dir: a.dir, Hosts: slices.Clone(a.hostsOf(*a.listed))}
+	// A job that was submitted with a writable volume would change only one of its new copies.
+	if splitsWritable := a.isManaged() && a.relocates() && a.listed.Mode != model.VolumeReadOnly; !splitsWritable {
+		old.Hosts = slices.DeleteFunc(old.Hosts, a.entry.IsOn)
+	}
+	if len(old.Hosts) == 0 {
+		return nil
+	}
+	return a.mover().checkUnused(ctx, old)
+}
+
+// statusAfterMove returns the status on a host that the volume has left for the hosts to.
+func (a *adder) statusAfterMove(ctx context.Context, host string, to []string) (filecopy.VolumeStatus, error) {
+	if a.Attach != "" {
+		attach := a.commandWith(func(o *AddOptions) { o.Attach = model.Volume{Hosts: to, Dir: a.dir}.Location() })
+		return filecopy.VolumeStatus{}, refuse("the volume has moved from %s to %s. Attach it there: %s", host, strings.Join(to, ", "), attach)
+	}
+	s := a.look(ctx, host)
+	return s.VolumeStatus, s.err
+}
+
+// look returns what a host has of the volume, even if that host cannot move volumes.
+func (a *adder) look(ctx context.Context, host string) site {
+	s := a.mover().trace(ctx, host, a.dir, "")
+	if errors.Is(s.err, errCannotMove) {
+		s.VolumeStatus, s.err = a.inspect(ctx, host, a.dir, filecopy.VolumeQuery{})
+	}
+	return s
+}
+
+// findElsewhere returns what the other hosts have of the volume.
+func (a *adder) findElsewhere(ctx context.Context, target site) (sites []site, _ error) {
+	expected := slices.Concat(a.hostsOf(a.entry.Volume), target.Trace.MovedTo)
+	if a.listed != nil {
+		expected = append(expected, a.hostsOf(*a.listed)...)
+	}
+	for _, host := range slices.Compact(slices.Sorted(slices.Values(expected))) {
+		if host == target.host {
+			continue
+		}
+		s := a.look(ctx, host)
+		switch isLeaving := !a.entry.IsOn(host); {
+		case isLeaving && errors.Is(s.err, errUnknownHost):
+			a.Warn(fmt.Sprintf("%s is not in the cluster, so the new volume lacks any files that were stored there", host))
+		case isLeaving && errors.Is(s.err, errUnreachable):
+			return nil, refuse("%s may have newer files, but is unreachable; wait for it, or start from your local files: %s && %s",
+				host, a.volumeCommand("remove", a.entry.Path), a.commandWith(func(*AddOptions) {}))
+		case s.err != nil:
+			return nil, s.err
+		}
+		sites = append(sites, s)
+	}
+	isNew := a.listed == nil && !target.hasMarker()
+	if isNew || slices.ContainsFunc(sites, site.hasCopy) {
+		return sites, nil
+	}
+	// The entry can come from a colleague who has moved only their own volume.
+	for _, host := range a.hostsOf(model.Volume{}) {
+		if host == target.host || slices.Contains(expected, host) {
+			continue
+		}
+		s := a.look(ctx, host)
+		if errors.Is(s.err, errUnreachable) {
+			a.Warn(fmt.Sprintf("%s is unreachable, so rc cannot check whether you already have this volume there", host))
+		}
+		sites = append(sites, s)
+	}
+	return sites, context.Cause(ctx)
+}
+
+// copyExisting creates the volume on a host from a copy on another one. It returns false if the
+// caller can upload the local files instead.
+func (a *adder) copyExisting(ctx context.Context, host string) (copied bool, _ error) {
+	target := a.look(ctx, host)
+	if target.err != nil {
+		return false, target.err
+	}
+	sites, err := a.findElsewhere(ctx, target)
+	if err != nil {
+		return false, err
+	}
+	if err := a.checkNotSuspended(append(sites, target), a.entry.Path); err != nil {
+		return false, err
+	}
+	known, err := a.store.Copies(a.dir)
+	if err != nil {
+		return false, err
+	}
+	isAbandoned := func(s site) bool { return slices.Contains(known.Left, s.host) && !a.entry.IsOn(s.host) }
+	copies := only(sites, func(s site) bool { return s.Exists && !isAbandoned(s) })
+	switch {
+	case len(copies) == 0:
+		return false, a.startAgain(ctx, target, sites)
+	case a.entry.Mode != model.VolumeReadOnly:
+		return false, a.existsError(copies[0].host, host)
+	}
+	current := only(copies, func(s site) bool { return !s.Trace.Syncing && !slices.Contains(known.Outdated, s.host) })
+	if len(current) == 0 {
+		return false, refuse("the last sync of the volume did not finish, so no copy is current. Complete it: %s", a.volumeCommand("sync", a.entry.Path))
+	}
+	err = a.copyBetweenHosts(ctx, current, host)
+	if errors.Is(err, errCannotMove) {
+		return false, a.checkReproducible(ctx, current[0].host, host, err)
+	}
+	if err != nil {
+		return false, err
+	}
+	unlisted := hostNames(only(copies, func(s site) bool { return !a.entry.IsOn(s.host) }))
+	return true, a.store.UpdateCopies(ctx, a.dir, func(c *volumestate.Copies) {
+		c.Outdated = slices.DeleteFunc(c.Outdated, func(other string) bool { return other == host })
+		if len(unlisted) > 0 && a.listed != nil && !a.relocates() { // later syncs do not reach them
+			c.MoveTo(unlisted, a.entry.Hosts)
+		}
+	})
+}
+
+func (a *adder) existsError(on, wanted string) error {
+	text := fmt.Sprintf("the volume already exists on %s, and your local files may be outdated", on)
+	move := a.moveCommand(wanted, a.entry.Path)
+	if a.listed != nil && a.listed.Mode != a.entry.Mode {
+		move += " && " + a.commandWith(func(*AddOptions) {})
+	}
+	switch {
+	case a.listed == nil:
+		return refuse("%s. Use it: %s", text, a.commandWith(func(o *AddOptions) { o.On = []string{on} }))
+	case a.listed.IsOn(on):
+		return refuse("%s. Move it: %s", text, move)
+	}
+	return refuse("%s. Keep it there: %s   Move it: %s", text, a.moveCommand(on, a.entry.Path), move)
+}
+
+// startAgain prepares the upload of a volume that has no current copy. A retired one probably has
+// more of its files than the local directory, so the user must choose.
+func (a *adder) startAgain(ctx context.Context, target site, others []site) error {
+	for _, s := range append([]site{target}, others...) {
+		if s.Trace.Retired != "" {
+			return refuse("the current copy of the volume is gone, but %s has an old one. Use the old copy: %s   Start from your local files: %s && %s",
+				s.host, a.moveCommand(s.host, a.entry.Path), s.deleteCommand(a.dir), a.commandWith(func(*AddOptions) {}))
+		}
+	}
+	if !target.hasMarker() {
+		return nil
+	}
+	return a.mover().restore(ctx, a.dir, target)
+}
+
+// copyBetweenHosts adds a copy of a read-only volume.
+func (a *adder) copyBetweenHosts(ctx context.Context, current []site, to string) error {
+	m, source := a.mover(), current[0]
+	differs, err := m.compare(ctx, a.dir, current, true)
+	if differs != nil {
+		return refuse("the copies on %s and %s differ, for example in %q. Update both: %s", differs.a.host, differs.b.host, differs.name, a.volumeCommand("sync", a.entry.Path))
+	}
+	if err != nil {
+		return err
+	}
+	result, err := m.deliver(ctx, a.dir, source, to)
+	if err != nil {
+		return err
+	}
+	arrived := site{host: to, VolumeStatus: filecopy.VolumeStatus{Exists: true}}
+	if differs, err = m.compare(ctx, a.dir, []site{source, arrived}, true); differs != nil {
+		return refuse("%q changed on %s during the copy. Start again: %s && %s", differs.name, source.host, arrived.deleteCommand(a.dir), a.commandWith(func(*AddOptions) {}))
+	}
+	if err == nil {
+		a.Note(fmt.Sprintf("copied the volume from %s to %s with %s (%s; transferred %s)", source.host, to, textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
+	}
+	return err
+}
+
+// checkReproducible serves hosts that are too old to copy a volume. It returns nil if uploading the
+// local files gives an identical copy.
+func (a *adder) checkReproducible(ctx context.Context, from, to string, tooOld error) error {
+	existing, err := a.readCopy(ctx, from, a.dir)
+	if err != nil {
+		return err
+	}
+	seed, err := a.contents()
+	if err == nil && len(seed.results) == 0 && len(notIn(existing.tree, seed.tree))+len(notIn(seed.tree, existing.tree)) == 0 {
+		return nil
+	}
+	return cmp.Or(err, refuse("your local files differ from the volume on %s, and rc cannot copy it to %s: %v", from, to, tooOld))
+}
