@@ -24,6 +24,7 @@ var programs = map[string]program{
 		section: "1", summary: "lease GPUs across hosts and run jobs on them", seeAlso: `\fBrcd\fR(8)`,
 		files: [][2]string{
 			{"~/.config/rc/", "The contexts that rc login stores."},
+			{"~/.local/state/rc/volumes/", "The locations of each checkout's volumes."},
 			{"/usr/share/doc/rc-client/docs/", "The manual. Begin with README.md; reference/ lists the variables and the exit codes."},
 		},
 	},
