@@ -24,6 +24,7 @@ import (
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/help"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
@@ -113,8 +114,9 @@ type app struct {
 	stale          bool             // --stale was given
 	command        []string         // the words behind -- of a command that runs a program
 	fetches        bool             // --fetch: the results of a job are fetched at its end
-	ahead          *fetch.Ahead     // of that fetch; may be nil
-	outcome        *outcome         // for the final object of -o json; may be nil
+	volumeState    job.StateCache
+	ahead          *fetch.Ahead // of that fetch; may be nil
+	outcome        *outcome     // for the final object of -o json; may be nil
 	routine        routineLine
 	interactive    bool // --interactive was requested where it can apply
 	// variableFiles is job.Tracker.VariableFiles.

@@ -465,7 +465,7 @@ type runner struct {
 
 // cluster returns the access to jobs through c, and prints its events.
 func (a *app) cluster(c *client.Client) job.Cluster {
-	return job.Cluster{Client: c, Config: a.conf, Now: a.now, ProjectVolumes: project.DefaultVolumes, ChangedPaths: files.ChangedPaths, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
+	return job.Cluster{Client: c, Config: a.conf, Now: a.now, ProjectVolumes: project.DefaultVolumes, StateCache: &a.volumeState, ChangedPaths: files.ChangedPaths, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
 		if _, assigned := e.(job.Assigned); assigned {
 			if m, copying := a.stderr.(*meter); copying {
 				m.restart() // the wait in the queue is not a part of the copy

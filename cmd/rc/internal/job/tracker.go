@@ -14,7 +14,6 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/mirror"
-	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -58,6 +57,8 @@ type Cluster struct {
 	UnknownDirectory bool
 	// ProjectVolumes returns the default volumes in .rc.yaml for a synced directory; it may be nil.
 	ProjectVolumes func(conf config.Config, root string) (model.Volumes, VolumeSources, error)
+	// StateCache saves requests for commands with volumes; it may be nil.
+	StateCache *StateCache
 	// ChangedPaths is files.ChangedPaths; it may be nil.
 	ChangedPaths func(ctx context.Context, c *client.Client, id string) (paths map[string]time.Time, complete bool)
 }
@@ -117,10 +118,9 @@ type Tracker struct {
 	keepQueued      bool             // see KeepQueued
 	warnedOfCwd     bool
 	warnedOfResults bool
-	again           *Again             // see Repeat
-	origin          origin             // set by Submit
-	locations       *volumestate.Store // see volumeState
-	located         model.Volumes      // Volumes as they are submitted; set by Submit and Explain
+	again           *Again        // see Repeat
+	origin          origin        // set by Submit
+	located         model.Volumes // Volumes as they are submitted; set by Submit and Explain
 
 	ctx      context.Context
 	begun    time.Time

@@ -3,6 +3,7 @@ package job
 import (
 	"cmp"
 	"context"
+	"sync"
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/volumestate"
@@ -10,22 +11,35 @@ import (
 	"rcd/wire"
 )
 
+// StateCache remembers whose volume state to open, so that a command asks the cluster only once. The
+// zero value is ready for concurrent use, with one cluster and token.
+type StateCache struct {
+	mu  sync.Mutex // guards the fields below
+	who *wire.Whoami
+	key string
+}
+
 // VolumeState opens the submitter's volume state for this cluster. That takes one request, except
 // with a controller that does not report the cluster's ID.
 func (c Cluster) VolumeState(ctx context.Context, submitter string) (*volumestate.Store, error) {
-	who, err := c.Client.Whoami(ctx)
-	if err != nil {
-		return nil, err
+	cache := cmp.Or(c.StateCache, &StateCache{})
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if cache.who == nil {
+		who, err := c.Client.Whoami(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if cache.key, err = c.stateKey(ctx, who); err != nil {
+			return nil, err
+		}
+		cache.who = who
 	}
-	name := cmp.Or(who.Name, submitter, c.Config.Submitter)
+	name := cmp.Or(cache.who.Name, submitter, c.Config.Submitter)
 	if name == "" {
 		return nil, &failure.Usage{Text: "cannot find your volumes without your name; set RC_SUBMITTER"}
 	}
-	key, err := c.stateKey(ctx, who)
-	if err != nil {
-		return nil, err
-	}
-	return volumestate.Open(key, name)
+	return volumestate.Open(cache.key, name)
 }
 
 // stateKey returns the name under which this machine stores the cluster's volume state.
@@ -49,10 +63,8 @@ func (c Cluster) stateKey(ctx context.Context, who *wire.Whoami) (string, error)
 	})
 }
 
-// volumeState is VolumeState for the job's submitter. It asks the cluster only once.
-func (r *Tracker) volumeState(ctx context.Context) (_ *volumestate.Store, err error) {
-	if r.locations == nil {
-		r.locations, err = r.VolumeState(ctx, r.Submitter)
-	}
-	return r.locations, err
+// volumeState is VolumeState for the job's submitter.
+func (r *Tracker) volumeState(ctx context.Context) (*volumestate.Store, error) {
+	r.StateCache = cmp.Or(r.StateCache, &StateCache{})
+	return r.VolumeState(ctx, r.Submitter)
 }
