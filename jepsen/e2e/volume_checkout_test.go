@@ -57,11 +57,27 @@ func TestAVolumeBelongsToOneCheckout(t *testing.T) {
 	ann.says(2, "rc volume clear out", `/out; add --yes`)
 	ann.says(3, "rc volume add out --attach box:rc-volumes/ann/none/out", "no complete volume")
 
-	// Another machine, or one that has lost its state, finds the most recently used volume on the hosts.
-	ann.must("rm -r ~/.local/state")
-	ann.must(ann.says(125, "rc run true", `(rc volume add out --attach \S+)`) + "; rc volume add data --attach " + data)
+	// Another machine, or one that has lost its state, finds the volumes on the hosts.
+	out := ann.says(0, "rc volume add out; rm -r ~/.local/state", `is at (\S+)`)
+	ann.must(ann.says(125, "rc run true", " ago: (rc volume add out --attach "+out+")") + "; rc volume add data --attach " + data)
 	ann.wants("rc run sh step", "4")
 	ann.says(2, "rc volume clear out", "has attached")
+
+	// A move on another machine leaves this one's record outdated.
+	ann.must("mkdir -p ~/laptop; XDG_STATE_HOME=~/laptop sh -ec 'rc volume add data --attach " + data + "; rc volume move far data --yes'")
+	ann.says(0, "rc volume add data --attach "+strings.Replace(data, "box:", "far:", 1), "is at far:")
+	ann.says(0, "rc volume add data --attach "+data, "is at far:")
+	ann.must("rc volume move box data --yes")
+
+	// A sync on a branch whose entry omits a copy keeps jobs away from that copy.
+	ann.must(`mkdir set; echo 1 >set/x; rc volume add set --on box --ro --shared; cp .rc.yaml ../older; rc volume add set --on box,far
+		cp .rc.yaml ../newer; cp ../older .rc.yaml; echo 22 >set/x; rc volume sync set --yes; cp ../newer .rc.yaml`)
+	ann.says(0, "rc run --volume data= --volume out= cat set/x", "volumes on box: set")
+
+	// Converting an entry that names another host does not redirect the first checkout.
+	ann.must("rc volume add runs --on box --shared; cp .rc.yaml ../older; rc volume add runs --convert; cp .rc.yaml ../newer")
+	ann.says(125, "sed '/runs=/s/box:/far:/' ../older >.rc.yaml; rc volume add runs --convert", "--attach box:")
+	ann.must("cp ../newer .rc.yaml")
 
 	// The mode can change in both directions.
 	ann.says(0, "rc volume add data --rw && rc run touch data/cache", "changed the mode from ro to rw")

@@ -24,7 +24,7 @@ func TestVolumeAddDoesNotUploadCredentials(t *testing.T) {
 	u.must("ln -s ../.ssh dataset; echo '!work' >.rcignore; git add dataset .rcignore")
 	u.says(2, "rc volume add dataset", `which git tracks, and upload ".*/\.ssh"; add --yes`)
 	u.says(0, "rc volume add dataset --yes", `excluded credentials: "work"`)
-	if got := c.onHost(c.Hosts[0], `find ~rc-ann/rc-volumes -type f -printf '%f\n' | sort | xargs`); got != "mine.csv model" {
+	if got := c.onHost(c.Hosts[0], `find ~rc-ann/rc-volumes -type f ! -path '*/.*.rc/manifest' -printf '%f\n' | sort | xargs`); got != "mine.csv model" {
 		t.Errorf("the volumes contain %q, want only mine.csv and model", got)
 	}
 }

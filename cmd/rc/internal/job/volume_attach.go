@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
@@ -126,6 +127,8 @@ func (c Cluster) AttachAdvice(slot volumestate.Slot, found []Attachable) (steps 
 		label := "Use your existing volume"
 		if a.Checkout != "" && a.Checkout != slot.Checkout {
 			label = "Use the volume of " + a.Checkout
+		} else if !a.lastUsed.IsZero() {
+			label = "Use your volume from " + human.Ago(&a.lastUsed, time.Now())
 		}
 		steps = append(steps, label+": "+c.SlotCommand(slot, "add", "--attach", a.Location()))
 	}

@@ -6,14 +6,17 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/pki"
+	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -234,4 +237,34 @@ func TestAWindowsMountPointLeadsBackToItsDrive(t *testing.T) {
 	if got := driveOf("/home/ann/data", "/home/ann/yolo", "/home/ann"); got != "" {
 		t.Errorf("a Unix path has the drive %q", got)
 	}
+}
+
+func TestOnlyLiveVolumesOfTheSameRepositoryAndPathAreOffered(t *testing.T) {
+	p := newVolumeProject(t)
+	p.place("data=a:" + ownDir) // host a no longer has it
+	_, repository := worktree.Identity(t.Context(), p.root)
+	parent := "rc-volumes/ann/p" + HashSuffix(repository)
+	live := func(dir string, used int64) wire.StoredVolume {
+		return wire.StoredVolume{Dir: dir, State: wire.VolumeLive, LastUsedAt: time.Unix(used, 0)}
+	}
+	stored := []wire.HostVolumes{
+		{Host: "a", State: wire.InventoryComplete, Volumes: []wire.StoredVolume{
+			live(parent+"/data", 1), live(parent+"-newest/data", 2), live(parent+"-newest/metadata", 3), live("rc-volumes/ann/p-000000/data", 3),
+			{Dir: parent + "-partly/data", State: wire.VolumeIncomplete},
+		}},
+		{Host: "b", State: wire.InventoryComplete, Volumes: []wire.StoredVolume{live(parent+"/data", 1)}},
+	}
+	check := func(want ...string) {
+		t.Helper()
+		var got []string
+		for _, a := range findAttachable(t.Context(), p.store(), volumestate.Slot{Checkout: p.root, Path: "data"}, stored) {
+			got = append(got, a.Location())
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	check("a:"+parent+"-newest/data", "a,b:"+parent+"/data")
+	stored = []wire.HostVolumes{{Host: "a", State: wire.InventoryHostAway}}
+	check("a:" + expandedDir)
 }

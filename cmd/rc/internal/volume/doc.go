@@ -1,10 +1,11 @@
 // Package volume implements rc volume add, list and clear.
 //
-// The cluster has no registry of volumes: the project's .rc.yaml lists them, and package filecopy works
-// on their directories as the job's account. Adding a volume never changes its sources, and never
-// writes to a volume that is already complete.
+// The cluster has no registry of volumes: the project's .rc.yaml declares them, package volumestate
+// records their locations, and package filecopy works on their directories as the job's account.
+// Adding a volume never changes its sources, and never writes to a volume that is already complete.
 //
-// Start with add.go. results.go finds the unfetched job results, and merge.go chooses between versions.
+// Start with add.go. locate.go finds a checkout's volumes, and place.go records and forgets them.
+// results.go finds the unfetched job results, and merge.go chooses between versions.
 // upload.go selects the local files, and delete.go guards every deletion.
 // move.go moves volumes between hosts.
 package volume

@@ -89,6 +89,15 @@ func (a *adder) readEntry(ctx context.Context) error {
 	}
 	a.entry = project.VolumeEntry{Volume: v.current(), Profile: cmp.Or(a.Profile, entry.Profile)}
 	a.declared = !a.Shared && (v.declared || a.Convert || a.Attach != "")
+	if a.Convert && job.IsOwnDir(a.entry.Dir) && len(v.copies.Hosts) > 0 {
+		if !slices.ContainsFunc(v.copies.Hosts, v.IsOn) { // converting would redirect the other checkout
+			current := model.Volume{Hosts: v.copies.Hosts, Dir: v.Dir}.Location()
+			return refuse("%s lists %s, but another checkout or branch uses that volume at %s. Use that copy: %s",
+				a.File.Name, v.Location(), current, a.volumeCommand("add", entry.Path, "--attach", current))
+		}
+		a.entry.Hosts = v.copies.Hosts // another branch may list more copies
+		a.listed.Hosts = a.entry.Hosts
+	}
 	if a.Convert && a.inFile == nil {
 		return failure.NotFound(fmt.Sprintf("%s has no entry for %q to convert. See: rc volume list", a.File.Name, a.Path))
 	}
@@ -99,7 +108,7 @@ func (a *adder) readEntry(ctx context.Context) error {
 func (a *adder) chooseDir(ctx context.Context) error {
 	switch {
 	case a.Attach != "":
-		return a.chooseAttached()
+		return a.chooseAttached(ctx)
 	case a.Dir != "":
 		a.entry.Dir = path.Clean(strings.TrimPrefix(a.Dir+"/", "~/"))
 	case a.listed != nil:
@@ -115,7 +124,7 @@ func (a *adder) chooseDir(ctx context.Context) error {
 
 // chooseAttached sets the location from --attach. A directory that rc did not create for this user
 // is treated as if it were given with --dir.
-func (a *adder) chooseAttached() error {
+func (a *adder) chooseAttached(ctx context.Context) error {
 	v, err := model.ParseVolume("path=" + a.Attach)
 	own := path.Join(volumedir.Parent, model.VolumeUser)
 	if rest, found := strings.CutPrefix(v.Dir, a.store.Expand(model.Volume{Dir: own}).Dir+"/"); found {
@@ -125,12 +134,29 @@ func (a *adder) chooseAttached() error {
 	if err != nil || lacksHost || v.Mode != model.VolumeReadWrite {
 		return &failure.Usage{Text: fmt.Sprintf("invalid location %q; use HOST:DIR, as rc volume list --all shows it", a.Attach)}
 	}
+	a.entry.Hosts, a.entry.Dir = v.Hosts, v.Dir
 	if !job.IsOwnDir(v.Dir) {
 		a.Dir = v.Dir
+		return nil
 	}
-	v, _, err = job.Locate(a.store, v, job.VolumeSource{Declared: true})
-	a.entry.Hosts, a.entry.Dir = v.Hosts, v.Dir
-	return err
+	// This machine's record wins while it is true, because the command may be old or name only one
+	// of several copies. Otherwise, the volume has been moved from another machine.
+	dir := a.store.Expand(v).Dir
+	copies, err := a.store.Copies(dir)
+	if err != nil || len(copies.Hosts) == 0 {
+		return err
+	}
+	for _, host := range copies.Hosts {
+		status, err := a.inspect(ctx, host, dir, filecopy.VolumeQuery{})
+		if err != nil && slices.ContainsFunc(copies.Left, v.IsOn) {
+			return refuse("you have moved the volume to %s, so %s may be an old copy, and rc cannot check that: %s", host, a.Attach, failure.Text(err))
+		}
+		if !status.Exists {
+			return nil
+		}
+	}
+	a.entry.Hosts = copies.Hosts
+	return nil
 }
 
 // namesSomeListedHosts reports whether --on only selects among the entry's hosts, as in the command
@@ -254,6 +280,9 @@ func (a *adder) hostsWithDir(ctx context.Context, hosts []string) []string {
 
 // checkEntry rejects an entry that no job could use, before anything is copied.
 func (a *adder) checkEntry() error {
+	if err := a.checkNotLeft(); err != nil {
+		return err
+	}
 	if a.isManaged() && len(a.entry.Hosts) > 1 && a.entry.Mode != model.VolumeReadOnly {
 		if a.listed != nil && a.listed.Mode == model.VolumeReadOnly {
 			return refuse("writable copies on several hosts would diverge. Keep only one: %s", a.commandWith(func(o *AddOptions) { o.On = a.entry.Hosts[:1] }))
@@ -271,4 +300,18 @@ func (a *adder) checkEntry() error {
 		written.Volume = job.Declare(written.Volume)
 	}
 	return a.File.Check(written)
+}
+
+// checkNotLeft refuses a host from which the directory was moved, because jobs would follow the move.
+func (a *adder) checkNotLeft() error {
+	if a.recordsHosts() {
+		return nil
+	}
+	copies, err := a.store.Copies(a.dir)
+	if moved := copies.Follow(a.entry.Volume); !slices.Equal(moved.Hosts, a.entry.Hosts) {
+		there := a.commandWith(func(o *AddOptions) { o.On, o.Attach = moved.Hosts, "" })
+		return refuse("you have moved %q to %s. Use it there: %s   Move it back: %[3]s && %s",
+			a.dir, strings.Join(moved.Hosts, ", "), there, command("volume", "move", a.entry.Hosts[0], a.shown(a.entry.Path)))
+	}
+	return err
 }

@@ -121,19 +121,22 @@ func (a *adder) relocates() bool {
 	return a.listed != nil && a.listed.Location() != a.entry.Location()
 }
 
-// recordHosts tells this machine's other checkouts and branches about the hosts of a volume.
+// recordsHosts reports whether the command determines the hosts that all of this machine's checkouts
+// and branches use for the directory. An unchanged entry that names it does not, because it may be old.
+func (a *adder) recordsHosts() bool {
+	moves := a.relocates() && a.listed.Dir == a.entry.Dir
+	return job.IsOwnDir(a.entry.Dir) && (moves || a.declared || a.Attach != "")
+}
+
 func (a *adder) recordHosts(ctx context.Context) error {
-	keepsDir := a.listed != nil && a.listed.Dir == a.entry.Dir
-	switch {
-	case !job.IsOwnDir(a.entry.Dir):
-	case keepsDir && a.relocates() && a.Attach == "":
-		return a.store.UpdateCopies(ctx, a.dir, func(c *volumestate.Copies) { c.MoveTo(a.listed.Hosts, a.entry.Hosts) })
-	case a.declared:
-		return a.store.UpdateCopies(ctx, a.dir, func(c *volumestate.Copies) {
-			c.Hosts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Hosts, a.entry.Hosts))))
-		})
+	if !a.recordsHosts() {
+		return nil
 	}
-	return nil
+	var before []string
+	if a.listed != nil && a.listed.Dir == a.entry.Dir {
+		before = a.listed.Hosts
+	}
+	return a.store.UpdateCopies(ctx, a.dir, func(c *volumestate.Copies) { c.MoveTo(before, a.entry.Hosts) })
 }
 
 // attachAdvice returns, once, the commands with which the checkout could use an existing volume in
@@ -188,9 +191,8 @@ func (a *adder) explainLocation(ctx context.Context) {
 }
 
 // Forget removes the checkout's location for the volume at a typed mount point, and returns a
-// summary. It deletes no files, now or in a later fetch, and works without the volume's hosts.
-// The volume stays declared in .rc.yaml, where an
-// entry that names a directory becomes a declaration.
+// summary. It deletes no files, now or in a later fetch, and works without the volume's hosts. The
+// volume stays declared in .rc.yaml, where an entry that names a directory becomes a declaration.
 func (s *Session) Forget(ctx context.Context, typed string) (string, error) {
 	found, err := s.locate(ctx, typed)
 	if err != nil {

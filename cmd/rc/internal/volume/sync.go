@@ -187,6 +187,9 @@ func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed
 			outdated = append(outdated, p.host)
 		}
 	}
+	if len(outdated) > len(y.missed) { // an entry on an older branch can omit some copies
+		outdated = append(outdated, slices.DeleteFunc(slices.Clone(v.copies.Hosts), v.IsOn)...)
+	}
 	err = store.UpdateCopies(ctx, v.Dir, func(c *volumestate.Copies) {
 		c.Outdated = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Outdated, outdated))))
 	})
