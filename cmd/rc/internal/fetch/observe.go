@@ -143,7 +143,7 @@ func (t *transfer) observe(name string) fetchplan.Entry {
 		entry, t.observed[name] = t.to.inspect(name)
 	}
 	entry.Login = t.to.isLogin(t.to.absolute(name))
-	entry.Backup = t.fromVolume && entry.Size > smallFile
+	entry.Backup = t.isBackup(name, entry.Size)
 	t.input.Sent[name] = false
 	if entry.Contents != "" {
 		last := t.ledger.get(t.to.absolute(name))

@@ -290,9 +290,9 @@ func (t *volumeTransfer) selectChanged(listed []files.File) {
 		case r.follows:
 			needed[path.Dir(r.name)] = true
 			t.results = append(t.results, r)
-		case !named && f.Bytes > smallFile && r.unverified != nil:
+		case !named && r.unverified != nil && (f.Bytes > smallFile || t.backupSize(r) > 0):
 			t.report.Unchanged++
-			if last := t.ledger.get(t.to.absolute(r.earlier)); t.isFinal(r) && last.Submit == t.to.submit {
+			if last := t.ledger.get(t.to.absolute(r.earlier)); t.isFinal(r) && last.Contents != "" && !last.Final {
 				t.unverified = append(t.unverified, r.name)
 			}
 		case t.changedOnlyLocally(r) && !t.mayHaveChangedUnseen(r):

@@ -14,11 +14,23 @@ import (
 // A volume keeps no history, so the local copy of a large file is a backup: it may be all that is
 // left of a checkpoint that a later job has damaged. Only a fetch that names a backup replaces it.
 
+// smallNamedFile is the size above which a file that the user has fetched by name is a backup too.
+// It admits most plots and metrics, but not the weights of an adapter or a small model.
+const smallNamedFile = 1 << 20
+
+// isBackup reports whether the local copy of a volume's file, at a project path, is a backup.
+func (t *transfer) isBackup(name string, size int64) bool {
+	if !t.fromVolume || size <= smallNamedFile {
+		return false
+	}
+	return size > smallFile || t.ledger.get(t.to.absolute(name)).Source.Named
+}
+
 // backups lists the backups that a fetch has left unchanged although they may differ from the
 // volume. Paths are relative to the project.
 type backups struct {
-	outdated   []string  // the volume has another large version
-	shrunk     []*result // the volume's version is small, or looks truncated
+	outdated   []string  // the volume has another version
+	shrunk     []*result // the volume's version looks truncated
 	unverified []string  // fetched while the job could still write them
 }
 
@@ -33,7 +45,7 @@ func (t *volumeTransfer) backupSize(r *result) int64 {
 	}
 	info, err := t.to.root.Lstat(r.earlier)
 	transferred := t.ledger.get(t.to.absolute(r.earlier)) != record{}
-	if err != nil || info.Size() <= smallFile || !transferred {
+	if err != nil || !transferred || !t.isBackup(r.earlier, info.Size()) {
 		return 0
 	}
 	return info.Size()
@@ -41,10 +53,9 @@ func (t *volumeTransfer) backupSize(r *result) int64 {
 
 // noteBackup adds the local copy of a file that is not downloaded to b.
 func (t *volumeTransfer) noteBackup(b *backups, r *result) {
-	switch {
-	case r.Bytes <= smallFile, looksTruncated(t.backupSize(r), r.Bytes):
+	if looksTruncated(t.backupSize(r), r.Bytes) {
 		b.shrunk = append(b.shrunk, r)
-	default:
+	} else {
 		b.outdated = append(b.outdated, r.name)
 	}
 }
@@ -107,28 +118,31 @@ func (t *volumeTransfer) backupNotes(b backups) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s; downloading moves yours to the trash. Download: rc fetch %s %s", line, t.id, t.pathWord(r.name)))
 	}
 	if n := len(b.outdated); n > 0 {
-		lines = append(lines, fmt.Sprintf("your copy of %s is outdated, because large files stay in the volume; downloading replaces it. Download: rc fetch %s %s",
+		lines = append(lines, fmt.Sprintf("your copy of %s is outdated; rc replaces a large download only when you name it. Download: rc fetch %s %s",
 			andMore(t.report.shown(b.outdated[0]), n), t.id, t.pathWord(b.outdated[0])))
 	}
 	if n := len(b.unverified); n > 0 {
-		lines = append(lines, fmt.Sprintf("your copy of %s may be outdated, because you fetched it while %s was running. Replace it if it differs: rc fetch %[2]s %s",
+		lines = append(lines, fmt.Sprintf("your copy of %s may be outdated, because you fetched it while a job could write to it. Replace it if it differs: rc fetch %s %s",
 			andMore(t.report.shown(b.unverified[0]), n), t.id, t.pathWord(b.unverified[0])))
 	}
 	return lines
 }
 
-// trashBackup moves a backup to the trash if a step is about to replace it with a file that is
-// small or looks truncated.
+// trashBackup moves a backup to the trash if a step is about to replace it with a file that looks
+// truncated. It does the same for any file fetched by name that is about to become empty.
 func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
 	local := t.input.Local[step.To]
-	if !t.fromVolume || local.Size <= smallFile {
+	isBackup := t.isBackup(step.To, local.Size)
+	wasNamed := t.fromVolume && local.Size > 0 && t.ledger.get(t.to.absolute(step.To)).Source.Named
+	if !isBackup && !wasNamed {
 		return nil
 	}
 	staged, err := t.to.root.Lstat(r.at) // the file may have shrunk since it was listed
 	if err != nil {
 		return err
 	}
-	if staged.Size() > smallFile && !looksTruncated(local.Size, staged.Size()) {
+	losesBackup := isBackup && looksTruncated(local.Size, staged.Size())
+	if !losesBackup && staged.Size() > 0 {
 		return nil
 	}
 	if err := t.moveToBin(&t.report.Trash, trashDir, step.To); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"rcd/filecopy"
 	"rcd/wire"
@@ -49,6 +50,38 @@ func TestOnlyANamedFetchReplacesABackup(t *testing.T) {
 			v.wantNote(r, trashDir)
 		})
 	}
+}
+
+func TestASmallCheckpointFetchedByNameIsABackup(t *testing.T) {
+	adapter := checkpoint[:2<<20]
+	for next, note := range map[string]string{"": "differs", "x" + adapter[1:]: "outdated"} {
+		v := newOutputVolume(t)
+		v.set(adapter, "out/named.pt", "out/automatic.pt")
+		v.fetch("out/named.pt")
+		v.fetch()
+		v.set(next, "out/named.pt", "out/automatic.pt")
+		v.wantNote(v.fetch(), note)
+		v.wantText("out", "named.pt", adapter)
+		v.wantText("out", "automatic.pt", next)
+	}
+}
+
+func TestATinyFileFetchedByNameGoesToTheTrashBeforeItIsEmptied(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("weights", "out/tiny.pt")
+	v.fetch("out/tiny.pt")
+	v.set("", "out/tiny.pt")
+	v.wantText(v.fetch().Trash, "out/tiny.pt", "weights")
+}
+
+func TestABackupFetchedThroughAnotherJobIsReportedUntilItIsCompared(t *testing.T) {
+	v := newOutputVolume(t)
+	v.job, v.running = &wire.Job{ID: "j-1"}, true
+	v.set(checkpoint, "out/map")
+	v.fetch("out/map")
+	v.job, v.running = &wire.Job{ID: "j-2", SubmittedAt: time.Unix(1, 0)}, false
+	v.texts["out/map"] = "x" + checkpoint[1:]
+	v.wantNote(v.fetch(), "may be outdated")
 }
 
 func TestAnUploadedFileIsABackup(t *testing.T) {

@@ -16,7 +16,7 @@ const maxLogGrowth = 100 << 20
 
 // mayBeGrowingLog reports whether to download a large file that the user has not named.
 func (t *volumeTransfer) mayBeGrowingLog(r *result) bool {
-	if !t.Repeats || r.Bytes <= smallFile || r.earlier == "" {
+	if !t.Repeats || r.earlier == "" || (r.Bytes <= smallFile && t.backupSize(r) == 0) {
 		return false
 	}
 	last := t.ledger.get(t.to.absolute(r.earlier))

@@ -146,7 +146,7 @@ type Entry struct {
 	Login         bool // rc keeps its configuration or credentials at this path
 	Secret        bool // the name suggests credentials, as .env does
 	SuppliesRules bool // contains upload rules, like the target of a symlinked .rcignore
-	Backup        bool // a large file in a volume's local copy, which only a Named result replaces; see also Extends
+	Backup        bool // a checkpoint in a volume's local copy, which only a Named result replaces; see also Extends
 }
 
 // Download is the version of a file that rc last wrote.
