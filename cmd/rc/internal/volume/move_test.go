@@ -67,6 +67,7 @@ func (h *mockHosts) connect(ctx context.Context, host string, operation hostOper
 		injected = h.fault(h.calls, &here)
 	}
 	err := operation(here, filecopy.Options{})
+	_ = here.Close() // an operation that succeeds unexpectedly can leave it open
 	<-ended
 	if injected != nil {
 		return injected
