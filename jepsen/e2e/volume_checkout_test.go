@@ -108,11 +108,11 @@ func TestAProjectOfRelease08RunsAndConvertsWithoutCopying(t *testing.T) {
 			return strings.NewReplacer("OLD", old.RC, "NEW", bin.RC).Replace(script)
 		}
 		u.must(run("OLD volume add data --ro; OLD volume add out --outputs; OLD run sh step; " + commitAll))
-		inodes := run("NEW run stat -c %i data/mine.csv out")
-		before := u.must(inodes)
 		if out := u.says(0, run("NEW run sh step"), `(?s)(.*\n2\n.*)`); strings.Contains(out, "warning") {
 			t.Errorf("the checkout that added the volume is warned: %s", out)
 		}
+		inodes := run("NEW run stat -c %i data/mine.csv out")
+		before := u.must(inodes)
 		u.says(0, run("git worktree add -q ../exp; cd ../exp; NEW run true"), "for every checkout.*rc volume add out --convert")
 
 		// The current client also creates and finds a declared volume with the old controller and agent.
