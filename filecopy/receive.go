@@ -138,9 +138,11 @@ func (r *receiver) run(ctx context.Context) error {
 	if r.volume != nil && !r.volume.isRelayed && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
 		err = fmt.Errorf("%w; free disk space on the host and run the command again, or use another disk with --dir", reason(err))
 	}
-	isRelayed := r.volume != nil && r.volume.isRelayed
-	if (r.sync != nil || isRelayed) && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
-		err = fmt.Errorf("%w; free disk space on the host and run the command again", reason(err))
+	if isRelayed := r.volume != nil && r.volume.isRelayed; isRelayed && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) {
+		err = needsSpace(reason(err))
+	}
+	if cause := reason(err); r.sync != nil && (cause == syscall.ENOSPC || cause == syscall.EDQUOT) {
+		err = needsSpace(cause)
 	}
 	r.link.close(err)
 	<-received

@@ -171,7 +171,15 @@ func (r *receiver) checkSyncFits() error {
 	if len(p.send) == 0 || need <= 0 {
 		return nil
 	}
-	return checkHostReserve(r.target.path, need, int64(max(p.Added.Count-p.Deleted.Count, 0)))
+	err := checkHostReserve(r.target.path, need, int64(max(p.Added.Count-p.Deleted.Count, 0)))
+	if errors.Is(err, syscall.ENOSPC) {
+		return needsSpace(err)
+	}
+	return err
+}
+
+func needsSpace(err error) error {
+	return fmt.Errorf("%w; free disk space on the host and run the command again", err)
 }
 
 // checkReadable fails if an uploaded file is missing from a listing only because its directory is

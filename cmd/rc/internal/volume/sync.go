@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
@@ -143,7 +144,7 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 	for _, host := range y.hostsOf(v.Volume) {
 		plan, _, err := y.syncOn(ctx, host, nil)
 		switch {
-		case errors.Is(err, errUnreachable), errors.Is(err, errUnknownHost):
+		case isOutOfReach(err) && ctx.Err() == nil:
 			y.missed, unreachable = append(y.missed, host), err
 		case errors.Is(err, filecopy.ErrNotFound):
 			return refuse("volume %q does not exist on %s. Create it: %s", y.shown(v.Path), host, y.volumeCommand("add", v.Path))
@@ -159,18 +160,29 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 	return y.checkForce()
 }
 
+// isOutOfReach reports whether a host has not answered. For some seconds after a host disconnects, the
+// cluster still accepts transfers for it, which then break off.
+func isOutOfReach(err error) bool {
+	_, begun := errors.AsType[*client.CopyError](err)
+	_, answered := errors.AsType[*filecopy.RemoteError](err)
+	return errors.Is(err, errUnreachable) || errors.Is(err, errUnknownHost) || (begun && !answered)
+}
+
 // syncOn carries out an approved plan on a host. Without one, it only returns the plan.
 func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.SyncPlan) (plan filecopy.SyncPlan, sent int64, _ error) {
 	how := filecopy.SyncOptions{Restore: y.Force, NoDelete: y.NoDelete, Approved: approved}
+	tooOld := false
 	err := y.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
 		var n int64
 		plan, n, err = filecopy.SyncVolume(ctx, conn, y.volume.Dir, y.source, how, o)
 		sent += n
-		if errors.Is(err, filecopy.ErrOldHost) {
-			return refuse("rcd on this host is too old for rc volume sync; ask an operator to upgrade it, or copy the changed files with rc cp")
-		}
+		tooOld = errors.Is(err, filecopy.ErrOldHost)
 		return err
 	})
+	if tooOld {
+		return plan, 0, refuse("rcd on %s is too old for rc volume sync; ask an operator to upgrade it. Until then, copy changed files with: rc cp FILE %s",
+			host, textfmt.ShellWord(host+":"+y.volume.Dir+"/"))
+	}
 	return plan, sent, err
 }
 

@@ -43,7 +43,7 @@ func (y *syncer) hazards(p filecopy.SyncPlan) (all []string) {
 		all = append(all, fmt.Sprintf("delete %s, although this volume has no record of which files you uploaded and which jobs wrote", y.describe(p.Deleted)))
 	}
 	if deletesMost(p) {
-		all = append(all, fmt.Sprintf("delete most of the volume, %s of %d", y.describe(p.Deleted), max(p.Uploaded, p.Deleted.Count)))
+		all = append(all, fmt.Sprintf("delete most of the uploaded files, %s", y.describe(p.Deleted)))
 	}
 	if p.Foreign.Count > 0 {
 		all = append(all, fmt.Sprintf("overwrite or delete %s that a job or another command changed there", y.describe(p.Foreign)))
@@ -65,11 +65,11 @@ func (y *syncer) checkForce() error {
 		if p.Kept.Count > 0 {
 			text += fmt.Sprintf("; --force also overwrites %s that only the host changed", y.describe(p.Kept))
 		}
-		text += "; nothing was changed."
+		text += "; nothing was changed. "
 		if p.Deleted.Count > 0 && !y.NoDelete {
-			text += "\n  Upload without deleting: " + y.commandWith("--no-delete")
+			text += "Upload without deleting: " + y.commandWith("--no-delete") + "   "
 		}
-		return refuse("%s\n  Make the volume match your files: %s", text, y.commandWith("--force"))
+		return refuse("%sMake the volume match your files: %s", text, y.commandWith("--force"))
 	}
 	return nil
 }
