@@ -97,6 +97,7 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 		return err
 	}
 	awaitUnfinished := r.findUnfinished(o)
+	finishChangeCheck := r.checkLocalChanges(o.Volumes)
 	if r.Files != "" {
 		err = r.submitWithFiles(o)
 	} else {
@@ -105,6 +106,7 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 	if unfinished := awaitUnfinished(); err == nil {
 		r.reportVolumes(o, unfinished)
 	}
+	finishChangeCheck(err == nil)
 	return err
 }
 

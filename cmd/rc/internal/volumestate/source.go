@@ -3,7 +3,11 @@ package volumestate
 import (
 	"context"
 	"crypto/rand"
+	"os"
 	"path/filepath"
+	"time"
+
+	"rcd/internal/manifest"
 )
 
 // This file describes the local directories from which data volumes are synced.
@@ -43,3 +47,14 @@ func (s *Store) SetIgnoresChanges(ctx context.Context, dir, source string, ignor
 }
 
 func ignoredName(dir, source string) string { return fileName(dir, source) + ".ignored" }
+
+// StartManifest records from when on changes count for a volume whose uploaded files are unknown. It
+// keeps an existing manifest.
+func (s *Store) StartManifest(ctx context.Context, dir string, since time.Time) error {
+	return s.locked(ctx, func() error {
+		if _, err := os.Lstat(s.ManifestFile(dir)); err == nil {
+			return nil
+		}
+		return manifest.Write(s.ManifestFile(dir), manifest.Header{Since: since.UnixNano()}, nil)
+	})
+}

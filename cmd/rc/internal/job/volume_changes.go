@@ -1,0 +1,126 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"rcd/cmd/rc/internal/localchanges"
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/manifest"
+	"rcd/internal/textfmt"
+	"rcd/internal/volumedir"
+	"rcd/model"
+)
+
+// This file warns if a job will not see the local changes in a data volume.
+
+// changesBudget limits how long the check can delay a submission, for all volumes together. It
+// suffices for a few hundred thousand files on a local disk.
+const changesBudget = 900 * time.Millisecond
+
+var errTooManyFiles = errors.New("checking all of it would delay the job")
+
+// checkLocalChanges starts comparing the data volumes with their local directories, so that the scan
+// overlaps the submission. The caller must call finish, which reports the results if the job exists.
+func (r *Tracker) checkLocalChanges(volumes model.Volumes) (finish func(submitted bool)) {
+	ctx, cancel := context.WithCancel(r.ctx)
+	var reports []func(context.Context)
+	for _, v := range volumes {
+		if slot, ok := r.localSlot(v); ok {
+			if report := r.startChangeCheck(ctx, v.Dir, slot); report != nil {
+				reports = append(reports, report)
+			}
+		}
+	}
+	deadline := time.Now().Add(changesBudget)
+	return func(submitted bool) {
+		defer cancel()
+		if !submitted {
+			return
+		}
+		patience, stop := context.WithDeadlineCause(ctx, deadline, errTooManyFiles)
+		defer stop()
+		for _, report := range reports {
+			report(patience)
+		}
+	}
+}
+
+// localSlot returns the entry from which rc volume sync would update a volume.
+func (r *Tracker) localSlot(v model.Volume) (slot volumestate.Slot, ok bool) {
+	from, hasSource := r.VolumeSources[v.Path]
+	if from.Checkout == "" && r.again != nil {
+		from.Slot = volumestate.Slot{Checkout: r.again.origin.Sync, Path: v.Path}
+	}
+	isData := v.Mode != model.VolumeOutputs && volumedir.IsManaged(v.Dir)
+	return from.Slot, hasSource && isData && from.Checkout != ""
+}
+
+// startChangeCheck starts the check of the volume in dir. It returns a function that waits for the
+// result and reports it, or nil if there is nothing to check.
+func (r *Tracker) startChangeCheck(ctx context.Context, dir string, slot volumestate.Slot) func(context.Context) {
+	local := filepath.FromSlash(slot.Path)
+	if !filepath.IsAbs(local) {
+		local = filepath.Join(slot.Checkout, local)
+	}
+	if _, err := os.Stat(local); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	advice := fmt.Sprintf("Update the volume: %s   Stop checking: %s", r.SlotCommand(slot, "sync"), r.SlotCommand(slot, "sync", "--ignore-changes"))
+	warn := func(format string, args ...any) {
+		r.emit(Warning{Text: textfmt.Line(fmt.Sprintf(format, args...) + ". " + advice)})
+	}
+	cannotCheck := func(err error) func(context.Context) {
+		return func(context.Context) { warn("cannot check %q for local changes: %v", slot.Path, err) }
+	}
+	store, err := r.volumeState(ctx)
+	if err != nil {
+		return cannotCheck(err)
+	}
+	source, err := store.SourceID(ctx, local)
+	if err != nil {
+		return cannotCheck(err)
+	}
+	if ignored, _ := store.IgnoresChanges(dir, source); ignored { // after an error, a warning is safer
+		return nil
+	}
+	m, err := manifest.Open(store.ManifestFile(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		since := time.Now()
+		return func(ctx context.Context) {
+			warn("rc cannot tell whether volume %q matches your local files, because it has no record of the upload; until the first sync, it notices only changes from now on", slot.Path)
+			_ = store.StartManifest(ctx, dir, since) // otherwise, the warning is repeated
+		}
+	}
+	if err != nil {
+		return cannotCheck(err)
+	}
+	check := localchanges.Start(ctx, m, slot.Checkout, local, source)
+	return func(ctx context.Context) {
+		found := check.Wait(ctx)
+		if found.Example != "" {
+			warn("the job will not see your local changes to %s", describeChanges(slot.Path, found))
+		} else if found.Incomplete != nil && r.ctx.Err() == nil {
+			warn("checked only part of %q for local changes, and found none: %v", slot.Path, found.Incomplete)
+		}
+	}
+}
+
+func describeChanges(mountPoint string, found localchanges.Summary) string {
+	example := path.Join(mountPoint, found.Example)
+	switch {
+	case found.Files == 0:
+		return fmt.Sprintf("the directory %q", example)
+	case found.Incomplete != nil:
+		return fmt.Sprintf("at least %s, such as %q", textfmt.Count(found.Files, "file"), example)
+	case found.Files == 1:
+		return fmt.Sprintf("%q", example)
+	}
+	return fmt.Sprintf("%s, such as %q", textfmt.Count(found.Files, "file"), example)
+}
