@@ -1,0 +1,222 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// syncDigest prints the names and contents of the files in data.
+const syncDigest = `sh -c 'find data -type f | sort | xargs cksum'`
+
+func (u colleague) wantsSameData(flags string) {
+	u.c.t.Helper()
+	u.wants("rc run "+flags+" "+syncDigest, u.must(syncDigest))
+}
+
+func (u colleague) wantsNoWarning(script string) {
+	u.c.t.Helper()
+	if out := u.says(0, script, `(?s)(.*)`); strings.Contains(out, "warning") {
+		u.c.t.Errorf("%s warns: %s", script, out)
+	}
+}
+
+func TestVolumeSyncAppliesLocalChanges(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2, Slots: 1})
+	if !c.Separate() {
+		t.Skip("the hosts need their own homes: run the tests as root")
+	}
+	far := c.AddHost("far", 4)
+	u := c.inProject("ann")
+	u.must(`mkdir data/train data/val data/.ssh; for f in train/a train/b val/c labels .ssh/id_rsa; do echo cat >data/$f; done
+		rc volume add data --on box; rc volume add out --outputs`)
+	u.wantsNoWarning("rc run true")
+
+	const cure = `warning: [^\n]*"data/labels"[^\n]*?: (rc volume sync data)`
+	u.must("echo dog >data/labels")
+	for _, submit := range []string{"rc again last", "rc sbatch --sync . --wrap true", "rc service set s --sync . --detach -- sleep {port}; rc service rm s"} {
+		u.says(0, submit, cure)
+	}
+	startAgentWith(t, u.env).must("&& rc volume sync data)", "run", `{"command":"true","sync":%q,"max_runtime":"1h"}`, u.home)
+	u.must(u.says(0, "rc run true", cure))
+	u.wantsNoWarning("rc run grep dog data/labels")
+
+	u.must("rc run sh -c 'echo job >data/train/cache'; mv data/train/b data/val")
+	u.says(2, "rc volume sync", `1 to add, 0 to replace, 1 to delete(?s).*add --yes`)
+	var result struct{ Synced []map[string]any }
+	if err := json.Unmarshal([]byte(u.must("rc volume sync --yes -o json")), &result); err != nil ||
+		fmt.Sprint(result.Synced) != "[map[added:1 deleted:1 host:box path:data replaced:0 sent_bytes:4]]" {
+		t.Errorf("got %v and %v", result, err)
+	}
+	u.wants("rc run sh -c 'echo $(find data -type f | sort)'", "data/labels data/mine.csv data/train/a data/train/cache data/val/b data/val/c")
+
+	const force = `(?s).*: (rc volume sync data --force)`
+	u.must("rc run sh -c 'echo job >data/labels'; echo fox >data/labels")
+	overwrite := u.says(125, "rc volume sync --yes", `that a job`+force)
+	u.wants("rc run cat data/labels; "+overwrite+" --yes >&2; rc run cat data/labels", "job\nfox")
+
+	u.must("mv data ../all")
+	u.wantsNoWarning("rc run true")
+	u.says(125, "rc volume sync data --yes", "delete most"+force)
+	u.must("mkdir data; echo sample >data/labels")
+	u.says(125, "rc volume sync --yes", "delete most"+force)
+	u.must(u.says(0, "rc run true", `(rc volume sync data --ignore-changes)`))
+	u.wantsNoWarning("rc run grep fox data/labels")
+	u.must("rm -r data; mv ../all data")
+
+	id := u.must(`id=$(rc run --detach sh -c 'echo started; sleep 600'); until rc logs $id | grep -q started; do sleep 0.1; done; echo $id`)
+	u.says(2, "echo elk >data/labels; rc volume sync", "change the files of "+id)
+	u.must("rc kill " + id + "; rc volume sync --yes")
+	u.says(125, "rc volume sync out", "output volume")
+
+	// A volume of 0.8.0 has neither manifest.
+	c.onHost(c.Agent, "rm -r "+c.Agent.home+"/rc-volumes/*/*/.data.rc")
+	u.must("find $HOME/.local/state/rc -name '*.manifest' -delete")
+	u.says(0, "rc run true", "cannot tell whether")
+	u.wantsNoWarning("rc run true")
+	u.says(0, "echo owl >data/labels; rc run true", cure)
+	mounted := c.onHost(c.Agent, "cd "+c.Agent.home+"/rc-volumes/*/*/data; mkdir disk; mount -t tmpfs none disk; touch disk/theirs; echo $PWD/disk")
+	u.says(125, "rc volume sync --yes --force", "mount")
+	c.onHost(c.Agent, "test -e "+mounted+"/theirs; umount "+mounted)
+	u.must(u.says(125, "rc volume sync --yes", `no record(?s).*: (rc volume sync data --no-delete)`))
+	u.wants("rm data/val/c; rc volume sync --yes >&2; rc run sh -c 'cat data/labels data/train/cache; ls data/val'", "owl\njob\nb")
+
+	two := c.inProject("bob")
+	two.must("rc volume add data --on box,far --ro; echo second >data/mine.csv; rc volume sync")
+	two.wantsSameData("-d far:gpu0")
+	far.End(syscall.SIGTERM)
+	again := two.says(125, "echo third >data/mine.csv; rc volume sync", `could not reach far.*: (rc volume sync data)`)
+	far.Start(t)
+	c.WaitHosts()
+	if out, err := two.try("rc run -d far:gpu0 cat data/mine.csv"); err == nil {
+		t.Errorf("a job read %q from the copy that missed a sync", out)
+	}
+	two.wantsSameData("")
+	two.must(again)
+	two.wantsSameData("-d far:gpu0")
+}
+
+// pausedSync edits the data, and returns an rc volume sync that is stopped halfway.
+func (u colleague) pausedSync(marker string) *exec.Cmd {
+	t := u.c.t
+	t.Helper()
+	isHalfway := func() bool {
+		_, err := os.Stat(marker)
+		return err == nil
+	}
+	for range 5 { // on a busy machine, the sync can finish before this process runs again
+		u.must("head -c 40000000 /dev/urandom >data/large; mv data/moved-* data/moved-$$; date +%N >data/mine.csv")
+		cmd := exec.CommandContext(t.Context(), bin.RC, "volume", "sync", "--yes")
+		cmd.Dir, cmd.Env, cmd.Stderr = u.home, u.env, t.Output()
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		for deadline := time.Now().Add(20 * time.Second); !isHalfway() && time.Now().Before(deadline); {
+			time.Sleep(time.Millisecond)
+		}
+		_ = cmd.Process.Signal(syscall.SIGSTOP) // it may have ended
+		if u.must("rc hosts"); isHalfway() {    // meanwhile, what was under way has arrived
+			return cmd
+		}
+		_ = cmd.Process.Signal(syscall.SIGCONT)
+		_ = cmd.Wait() // the next round reports a lasting error
+	}
+	t.Fatal("no sync stopped halfway")
+	return nil
+}
+
+func TestVolumeSyncSurvivesFaults(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 3, Devices: 2, Disks: map[string]int64{"box": 300}})
+	u := c.inProject("ann")
+	u.must("echo 1 | tee data/moved-0 data/stays; rc volume add data; rc run sh -c 'echo precious >data/.checkpoint'")
+	dir := c.onHost(c.Agent, "ls -d "+c.Agent.home+"/rc-volumes/*/*/data")
+	marker := c.Agent.Path(path.Dir(dir) + "/.data.rc/syncing")
+	recovers := func() {
+		t.Helper()
+		u.must("rc volume sync --yes")
+		u.wants("rc run sh -c 'find data -type f ! -name .checkpoint | sort | xargs cksum; cat data/.checkpoint'", u.must(syncDigest)+"\nprecious")
+	}
+	// --volume bypasses this machine's state, as a queued job or another machine does.
+	literal := "--volume data=box:" + dir[strings.Index(dir, "rc-volumes/"):]
+	waiting := func() string {
+		return u.must("id=$(rc run --detach " + literal + " " + syncDigest + "); until rc logs $id 2>&1 | grep -q 'waiting for the sync'; do sleep 0.1; done; echo $id")
+	}
+	resume := func(sync *exec.Cmd) error {
+		if err := sync.Process.Signal(syscall.SIGCONT); err != nil {
+			t.Fatal(err)
+		}
+		return sync.Wait()
+	}
+
+	sync := u.pausedSync(marker)
+	patient, killed := waiting(), waiting()
+	u.must("rc kill " + killed + "; rc wait " + killed + " || true")
+	if err := resume(sync); err != nil {
+		t.Fatal(err)
+	}
+	u.wants("rc wait "+patient+" >&2; rc logs "+patient+" 2>&1 | grep data/ | grep -v checkpoint", u.must(syncDigest))
+
+	sync = u.pausedSync(marker)
+	if err := sync.Process.Kill(); err != nil || sync.Wait() == nil {
+		t.Fatalf("the client was not killed: %v", err)
+	}
+	u.says(125, "rc run true", "did not finish.*rc volume sync data")
+	u.must("rc kill --mine") // the host would wait 30 s for the client
+	u.fails("rc run "+literal+" true", "run: rc volume sync data")
+	recovers()
+
+	sync = u.pausedSync(marker)
+	leader := c.Leader()
+	leader.End(syscall.SIGKILL)
+	t.Log("without the leader:", resume(sync))
+	leader.Start(t)
+	recovers()
+
+	sync = u.pausedSync(marker)
+	c.Agent.End(syscall.SIGKILL)
+	c.Agent.Start(t)
+	t.Log("without the agent:", resume(sync))
+	c.WaitHosts()
+	recovers()
+
+	sync = u.pausedSync(marker)
+	free := c.Agent.FillDisk(t)
+	if resume(sync) == nil {
+		t.Error("the sync succeeded on a full disk")
+	}
+	free()
+	recovers()
+
+	// A sync that cannot fit leaves the volume usable.
+	u.says(125, "truncate -s 400M data/huge; rc volume sync --yes", "no room")
+	u.wants("rc run cat data/stays", "1")
+}
+
+func TestAVolumeOfRelease08IsSyncedAfterTheUpgrade(t *testing.T) {
+	withCommits(t, func(t *testing.T, old Binaries) {
+		c := Start(t, old, Options{Controllers: 1, Devices: 1})
+		if !c.Separate() {
+			t.Skip("the host needs its own home: run the tests as root")
+		}
+		u := c.inProject("ann")
+		u.must("mkdir data/train data/val; echo b >data/train/b; " + old.RC + " volume add data --ro; mv data/train/b data/val")
+		u.says(0, "rc run true", "cannot tell whether")
+		u.says(125, "rc volume sync", `too old for rc volume sync.*/data/\n`)
+		u.wants("rc run ls data/train", "b")
+
+		c.Agent.End(syscall.SIGTERM)
+		c.Agent.argv[0] = bin.RCD
+		c.Agent.Start(t)
+		c.WaitHosts()
+		u.must(u.says(125, "rc volume sync --yes", `no record.*: (rc volume sync data --force)`) + " --yes")
+		u.wants(old.RC+" run find data -name b", "data/val/b")
+	}, lastOfLevel8)
+}
