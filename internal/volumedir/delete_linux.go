@@ -46,7 +46,7 @@ func (o Owner) Clear(ctx context.Context, s Stored, below string) error {
 // Remove deletes the directory s, and what rc has recorded about a live volume. If it is
 // interrupted, another call continues. The error matches fs.ErrNotExist if nothing was left.
 func (o Owner) Remove(ctx context.Context, s Stored) error {
-	if s.Kind != Live {
+	if !s.isUsable() {
 		return o.removeDir(ctx, s)
 	}
 	restErr := o.removeDir(ctx, s.whileDeleting())
@@ -61,9 +61,12 @@ func (o Owner) Remove(ctx context.Context, s Stored) error {
 	return err
 }
 
-// whileDeleting returns the directory to which Remove renames a live volume.
+// isUsable reports whether a job could mount s, or a move could restore or copy it.
+func (s Stored) isUsable() bool { return s.Kind == Live || s.Kind == Retired }
+
+// whileDeleting returns the directory to which Remove renames a usable one.
 func (s Stored) whileDeleting() Stored {
-	return Stored{Dir: path.Join(path.Dir(s.Dir), "."+path.Base(s.Dir)+deletingSuffix), Kind: Deleting, Volume: s.Volume}
+	return Stored{Dir: path.Join(path.Dir(s.Dir), "."+path.Base(s.Volume)+deletingSuffix), Kind: Deleting, Volume: s.Volume}
 }
 
 func (o Owner) removeDir(ctx context.Context, s Stored) error {
@@ -78,19 +81,23 @@ func (o Owner) removeDir(ctx context.Context, s Stored) error {
 		return err
 	}
 	defer unlock()
+	unlockSync := func() {}
 	if s.Kind == Live {
-		unlockSync, lockErr := project.lockSync(name)
-		if lockErr != nil {
-			return lockErr
+		if unlockSync, err = project.lockSync(name); err != nil {
+			return err
 		}
 		defer unlockSync()
-		// After the rename, no job can mount a half-deleted volume. A full disk may refuse it.
+	}
+	if s.isUsable() {
+		// After the rename, nothing can use a half-deleted volume. A full disk may refuse it.
 		hidden := path.Base(s.whileDeleting().Dir)
 		if unix.Renameat(project.fd, name, project.fd, hidden) == nil {
 			name = hidden
 		} else if err := project.remove(ctx, name); err != nil {
 			return explain(err)
 		}
+	}
+	if s.Kind == Live {
 		unlockSync() // NFS cannot delete a directory that contains an open file
 		err = errors.Join(o.forget(s.Dir), project.remove(ctx, path.Base(SideDir(s.Dir))))
 	}

@@ -5,7 +5,11 @@ package volumedir
 import (
 	"context"
 	"errors"
+	"os"
 )
+
+// readFlags need no precautions, because only Linux hosts have volumes.
+const readFlags = os.O_RDONLY
 
 // CheckClear fails, because only Linux hosts have volumes.
 func (Owner) CheckClear(context.Context, Stored, string) error { return errors.ErrUnsupported }

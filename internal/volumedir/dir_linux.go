@@ -15,6 +15,10 @@ import (
 // agent's descriptors. A path of PATH_MAX bytes cannot be deeper.
 const maxDepth = 2048
 
+// readFlags open a file that a user may have replaced. A pipe must not block the agent, and a link
+// must not lead it to a device, such as a terminal that could then send it signals.
+const readFlags = os.O_RDONLY | unix.O_NONBLOCK | unix.O_NOFOLLOW | unix.O_NOCTTY
+
 var (
 	errLink    = errors.New("is a symbolic link or a file")
 	errMount   = errors.New("is a mount point")

@@ -40,7 +40,10 @@ func ReadMarker(dir string) (*Marker, error) {
 		return nil, nil
 	}
 	file := filepath.Join(SideDir(dir), MarkerName)
-	f, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if side, err := os.Lstat(SideDir(dir)); err == nil && side.Mode()&fs.ModeSymlink != 0 {
+		return nil, fmt.Errorf("%q is a symbolic link; delete it", SideDir(dir))
+	}
+	f, err := os.OpenFile(file, readFlags, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENAMETOOLONG) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
 	}

@@ -1,6 +1,7 @@
 package volumedir
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -125,6 +126,46 @@ func TestRemoveDeletesOneDirectoryAndItsRecords(t *testing.T) {
 	}
 	if err := o.Remove(t.Context(), stored("out")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a repeated removal: got %v, want fs.ErrNotExist", err)
+	}
+}
+
+func TestAHalfDeletedRetiredCopyCannotBeRestored(t *testing.T) {
+	o := homeWith(t, project+retired+"/a", project+retired+"/b")
+	ctx := &endsWhenGone{Context: t.Context(), files: []string{o.at(project + retired + "/a"), o.at(project + retired + "/b")}}
+	if err := o.Remove(ctx, stored(retired)); err == nil || o.has(project+retired) {
+		t.Fatalf("after an interruption: got %v, and the copy still has its name: %v", err, o.has(project+retired))
+	}
+	must(t, o.Remove(t.Context(), stored(retired)))
+	if o.has(project) {
+		t.Error("a repeated removal has left files")
+	}
+}
+
+// endsWhenGone is a context that ends when one of its files disappears.
+type endsWhenGone struct {
+	context.Context
+	files []string
+}
+
+func (c *endsWhenGone) Value(any) any { return nil } // context.Cause would ask the parent
+
+func (c *endsWhenGone) Err() error {
+	for _, name := range c.files {
+		if _, err := os.Lstat(name); err != nil {
+			return context.Canceled
+		}
+	}
+	return nil
+}
+
+func TestAMarkerIsNeverReadThroughALink(t *testing.T) {
+	for link, target := range map[string]string{".out.rc": "private/.out.rc", ".out.rc/moved": "private/.out.rc/moved"} {
+		o := homeWith(t, project+retired+"/a")
+		must(t, WriteMarker(o.at("private/out"), Marker{To: []string{"far"}, Retired: retired}))
+		must(t, os.MkdirAll(filepath.Dir(o.at(project+link)), 0o755), os.Symlink(o.at(target), o.at(project+link)))
+		if marker, err := ReadMarker(o.at(project + "out")); marker != nil || err == nil {
+			t.Errorf("a link at %s: got %+v, %v; want an error", link, marker, err)
+		}
 	}
 }
 
