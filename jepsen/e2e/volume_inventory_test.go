@@ -74,7 +74,21 @@ func TestARetiredCopyIsDeletedWhileJobsUseTheNewOne(t *testing.T) {
 	c := startPerUser(t, "true", "far")
 	c.awaitAccounts("per-user")
 	u := c.inProject("ann")
-	remove := u.says(0, "rc volume add data --on box; rc volume move far --yes", `(rc volume remove box:\S+ --delete)`)
+
+	// The source of an unfinished move is the only copy.
+	const suspend = `cd ~rc-ann/rc-volumes/ann/*/; mv data .data.retired-1
+		echo '{"to": ["far"], "retired": ".data.retired-1", "pending": true}' >.data.rc/moved`
+	const removeListed = "rc volume remove $(rc volume list --all -o name) --delete --yes"
+	u.must("rc volume add data --on box")
+	c.onHost(c.Hosts[0], suspend)
+	u.must(u.says(125, removeListed, `only current copy(?s:.*)(rc volume remove \S+ --delete)`) + " --yes")
+	u.wants("rc volume list --all -o name; rc volume remove data >&2", "")
+	c.onHost(c.Hosts[0], "rm -r ~rc-ann/rc-volumes")
+	u.must("rc volume add data --on box")
+	c.onHost(c.Hosts[0], suspend)
+	u.must(u.says(125, "rc volume remove data --delete --yes", `has not finished.*(rc volume move box data)`) + " --yes")
+
+	remove := u.says(0, "rc volume move far --yes", `(rc volume remove box:\S+ --delete)`)
 	u.must("rc run --detach sleep 600")
 	u.says(0, "rc volume list --all", `box +ann +retired .* ago .*\nfar +ann +live .* in use`)
 	u.says(0, remove+" --yes; rc volume list --all -o name", `^deleted .*\nfar:\S+/data\nexit`)

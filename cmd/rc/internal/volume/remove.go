@@ -18,7 +18,7 @@ import (
 )
 
 // This file deletes whole volumes. The leader and the host repeat its checks, except for the
-// confirmation and the checkout's ownership.
+// confirmation, the checkout's ownership and the search for other copies.
 
 const seeAll = "See: rc volume list --all"
 
@@ -37,7 +37,8 @@ func (s *Session) DeleteLocation(ctx context.Context, v model.Volume, account st
 	if v.Dir, err = s.dirOf(ctx, v); err != nil {
 		return "", err
 	}
-	if _, ok := volumedir.ParseStored(v.Dir); !ok {
+	named, ok := volumedir.ParseStored(v.Dir)
+	if !ok {
 		return "", refuse("rc deletes only the directories that it has created, which have the form %s/USER/PROJECT/NAME; for %q, %s. %s", volumedir.Parent, v.Dir, useRm, seeAll)
 	}
 	if err := s.loadHosts(ctx); err != nil {
@@ -52,9 +53,7 @@ func (s *Session) DeleteLocation(ctx context.Context, v model.Volume, account st
 		if !slices.ContainsFunc(s.hosts, func(h wire.Host) bool { return h.Name == host }) {
 			return "", failure.NotFound(fmt.Sprintf("host %q %v", host, errUnknownHost))
 		}
-		rows, err := pick(all, host, account, func(r StoredRow) bool {
-			return r.Dir == v.Dir || (r.State == wire.VolumeDeleting && r.VolumeDir == v.Dir)
-		})
+		rows, err := pick(all, host, account, func(r StoredRow) bool { return r.isNamedBy(named) })
 		if err != nil {
 			return "", err
 		}
@@ -63,10 +62,58 @@ func (s *Session) DeleteLocation(ctx context.Context, v model.Volume, account st
 		}
 		doomed = append(doomed, rows...)
 	}
+	for _, r := range doomed {
+		if r.State == wire.VolumeMoving && named.Kind == volumedir.Retired {
+			if err := s.checkNotOnlySource(r, doomed, all); err != nil {
+				return "", err
+			}
+		}
+	}
 	if err := s.deleteStored(ctx, doomed, all); err != nil {
 		return "", err
 	}
 	return "deleted " + v.Location(), s.dropCopies(ctx, v)
+}
+
+// isNamedBy reports whether deleting a directory includes r, which a move or an interrupted deletion
+// may have renamed.
+func (r StoredRow) isNamedBy(named volumedir.Stored) bool {
+	switch {
+	case r.Dir == named.Dir:
+		return true
+	case r.State == wire.VolumeDeleting:
+		return r.VolumeDir == named.Volume && named.Kind != volumedir.Incomplete
+	}
+	return r.State == wire.VolumeMoving && r.VolumeDir == named.Dir
+}
+
+// checkNotOnlySource refuses to delete the source of an unfinished move unless another current copy
+// remains, because its name suggests that it is a leftover. state must have been called.
+func (s *Session) checkNotOnlySource(r StoredRow, doomed, all []StoredRow) error {
+	copies, err := s.store.Copies(r.VolumeDir)
+	if err != nil {
+		return err
+	}
+	for _, other := range all {
+		switch {
+		case !other.isCurrent(), other.VolumeDir != r.VolumeDir, slices.Contains(doomed, other):
+		case other.isSameDirectory(r), slices.Contains(copies.Outdated, other.Host):
+		default:
+			return nil
+		}
+	}
+	return refuse("%s may be the only current copy of the volume, because its move has not finished; repeat rc volume move in the volume's checkout. To delete the volume itself: %s",
+		r.Location(), command("volume", "remove", r.Host+":"+r.VolumeDir, "--delete"))
+}
+
+// isCurrent reports whether r is a volume, as opposed to an old or partial copy of one.
+func (r StoredRow) isCurrent() bool {
+	return r.State == wire.VolumeLive || r.State == wire.VolumeMoving
+}
+
+// isSameDirectory reports whether two hosts probably list one directory in a shared home.
+func (r StoredRow) isSameDirectory(other StoredRow) bool {
+	return r.Dir == other.Dir && r.Inode == other.Inode
 }
 
 // dropCopies keeps new jobs away from the hosts of v, if the volume has other copies.
@@ -111,6 +158,9 @@ func (s *Session) Delete(ctx context.Context, typed, account string) (string, er
 		})
 		if err != nil {
 			return "", fmt.Errorf("%w. %s", err, forget)
+		}
+		if slices.ContainsFunc(rows, func(r StoredRow) bool { return r.State == wire.VolumeMoving }) {
+			return "", refuse("a move of volume %q has not finished; wait for that command, or cancel the move with: %s", s.shown(v.Path), s.moveCommand(host, v.Path))
 		}
 		doomed = append(doomed, rows...)
 	}
@@ -223,16 +273,16 @@ func (s *Session) describeDoomed(r StoredRow, doomed, all []StoredRow) string {
 		facts = append(facts, sizeText(r.StoredVolume))
 	}
 	facts = append(facts, "last used "+lastUseText(r.StoredVolume))
-	if s.File == nil && r.State == wire.VolumeLive { // within a project, confirmSharing names the others
-		facts = append(facts, s.checkoutsUsing(r.Dir)...)
+	if s.File == nil && r.isCurrent() { // within a project, confirmSharing names the others
+		facts = append(facts, s.checkoutsUsing(r.VolumeDir)...)
 	}
 	hasOtherCopy := false
 	for _, other := range all {
 		switch {
 		case other.StoredVolume == nil, other.VolumeDir != r.VolumeDir, slices.Contains(doomed, other):
-		case other.Dir == r.Dir && other.Inode == r.Inode:
+		case other.isSameDirectory(r):
 			facts = append(facts, fmt.Sprintf("probably the same directory as on %s", other.Host))
-		case other.State == wire.VolumeLive:
+		case other.isCurrent():
 			hasOtherCopy = true
 		}
 	}
@@ -255,11 +305,11 @@ func (s *Session) checkoutsUsing(dir string) (facts []string) {
 
 // deleteOnHost returns when the host has deleted a directory.
 func (s *Session) deleteOnHost(ctx context.Context, r StoredRow) error {
-	if r.State == wire.VolumeLive {
-		if err := fetch.KeepLocalCopies(r.Dir, "."); err != nil {
+	if r.isCurrent() {
+		if err := fetch.KeepLocalCopies(r.VolumeDir, "."); err != nil {
 			return err
 		}
-		defer func() { _ = fetch.KeepLocalCopies(r.Dir, ".") }() // the first call covers all earlier fetches
+		defer func() { _ = fetch.KeepLocalCopies(r.VolumeDir, ".") }() // the first call covers all earlier fetches
 	}
 	for first := true; ; first = false {
 		deletion, err := s.Cluster.Client.DeleteVolume(ctx, r.Host, wire.DeleteVolumeRequest{Submitter: s.Submitter, Dir: r.Dir, Account: r.Account})
