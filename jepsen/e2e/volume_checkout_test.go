@@ -108,8 +108,9 @@ func TestAProjectOfRelease08RunsAndConvertsWithoutCopying(t *testing.T) {
 			return strings.NewReplacer("OLD", old.RC, "NEW", bin.RC).Replace(script)
 		}
 		u.must(run("OLD volume add data --ro; OLD volume add out --outputs; OLD run sh step; " + commitAll))
+		u.says(0, run("NEW run true"), "for every checkout.*rc volume add out --convert")
 		if out := u.says(0, run("NEW run sh step"), `(?s)(.*\n2\n.*)`); strings.Contains(out, "warning") {
-			t.Errorf("the checkout that added the volume is warned: %s", out)
+			t.Errorf("the checkout is warned twice: %s", out)
 		}
 		inodes := run("NEW run stat -c %i data/mine.csv out")
 		before := u.must(inodes)

@@ -139,8 +139,7 @@ func (r *Tracker) checkNamedEntry(ctx context.Context, store *volumestate.Store,
 	} else if len(earlier) > 0 {
 		return nil
 	}
-	claimed := slices.ContainsFunc(v.Hosts, func(host string) bool { return volumestate.ReadClaim(v, host).Root == realPath(r.Files) })
-	if len(earlier) == 0 && !claimed {
+	if len(earlier) == 0 {
 		r.emit(Warning{Text: fmt.Sprintf(".rc.yaml puts volume %q in %s for every checkout, so their jobs can overwrite each other's files. Keep it for this checkout only: %s",
 			v.Path, store.Expand(v).Location(), r.SlotCommand(slot, "add", "--convert"))})
 	}

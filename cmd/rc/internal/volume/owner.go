@@ -2,10 +2,7 @@ package volume
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -69,7 +66,7 @@ func (s *Session) owns(ctx context.Context, v model.Volume, host string) bool {
 	}
 	return slices.ContainsFunc(hosts, func(host string) bool {
 		wasCreated := func(l volumestate.Location) bool { return isThis(l) && slices.Contains(l.Hosts, host) }
-		return slices.ContainsFunc(entriesOf(store, own), wasCreated) || s.hasClaim(volumestate.ReadClaim(v, host), identity)
+		return slices.ContainsFunc(entriesOf(store, own), wasCreated)
 	})
 }
 
@@ -82,13 +79,6 @@ func entriesOf(store *volumestate.Store, own volumestate.Checkout) []volumestate
 		}
 	}
 	return entries
-}
-
-// hasClaim reports whether a claim belongs to this project, which may have been renamed.
-func (s *Session) hasClaim(c volumestate.Claim, identity string) bool {
-	_, err := os.Stat(c.Root)
-	renamed := errors.Is(err, fs.ErrNotExist) && c.Identity == identity
-	return c.Root == s.File.Root || renamed
 }
 
 // sharing describes who else uses a volume, as in "shares with /home/ann/exp". It returns "" if
