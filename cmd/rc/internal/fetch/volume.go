@@ -85,7 +85,12 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 			continue
 		}
 		// Files from a directory that the checkout no longer uses would replace newer local ones.
-		if f.cluster.VolumeMoved(ctx, f.job, scope.Volume) {
+		hasMoved, err := f.cluster.VolumeMoved(ctx, f.job, scope.Volume)
+		if err != nil {
+			failed = cmp.Or(failed, fmt.Errorf("volume %q is not fetched: %w", v.Path, err))
+			continue
+		}
+		if hasMoved {
 			moved := fmt.Sprintf("%s used %s, which is no longer this project's volume %q", f.id, scope.Location(), v.Path)
 			if len(scope.named) == 0 {
 				report.Warnings = append(report.Warnings, moved+", so it is not fetched; fetch a newer job, or name a path to read that directory")

@@ -11,11 +11,11 @@ import (
 
 // VolumeMoved reports whether the project now uses another host or directory for v, a volume that the
 // job took from .rc.yaml, or has no location for it. It returns false for a job submitted on another
-// machine.
-func (c Cluster) VolumeMoved(ctx context.Context, j *wire.Job, v model.Volume) bool {
+// machine. After an error, the caller must not treat the volume's files as the project's.
+func (c Cluster) VolumeMoved(ctx context.Context, j *wire.Job, v model.Volume) (bool, error) {
 	o := originOf(j)
 	if c.ProjectVolumes == nil || o.Sync == "" {
-		return false
+		return false, nil
 	}
 	entries, sources, _ := c.ProjectVolumes(c.Config, o.Sync) // an invalid file shows no move
 	from := o.Sources[v.Path]
@@ -26,14 +26,17 @@ func (c Cluster) VolumeMoved(ctx context.Context, j *wire.Job, v model.Volume) b
 	case entry.Path == v.Path && wasDefault(v, j.Submitter, o.Volumes):
 		from = sources[v.Path]
 	default:
-		return false
+		return false, nil
 	}
 	store, err := c.VolumeState(ctx, j.Submitter)
 	if err != nil {
-		return false // the fetch fails for the same reason
+		return false, err
 	}
 	current, _, err := Locate(store, entry, from)
-	return err == nil && !isSameCopy(v, store.Expand(current))
+	if err != nil {
+		return false, err
+	}
+	return !isSameCopy(v, store.Expand(current)), nil
 }
 
 // wasDefault reports whether a job's volume is one of the entries that the project's defaults had at

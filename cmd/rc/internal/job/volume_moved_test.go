@@ -2,6 +2,8 @@ package job
 
 import (
 	"maps"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"rcd/wire"
@@ -35,8 +37,26 @@ func TestOnlyARelocatedVolumeHasMoved(t *testing.T) {
 		if c.location != "" {
 			p.place(c.location)
 		}
-		if got := p.cluster.VolumeMoved(t.Context(), j, parseEntry(t, c.used)); got != c.want {
-			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		if got, err := p.cluster.VolumeMoved(t.Context(), j, parseEntry(t, c.used)); got != c.want || err != nil {
+			t.Errorf("%s: got %v and %v, want %v", name, got, err, c.want)
 		}
+	}
+}
+
+func TestDamagedStateDoesNotPassForAnUnchangedLocation(t *testing.T) {
+	p := newVolumeProject(t, "out:outputs")
+	j := &wire.Job{ID: "j-1", Submitter: "ann"}
+	_, sources := p.list(p.entries...)
+	origin{Sync: p.root, Volumes: p.entries, Sources: sources}.write(j.ID, j.SubmittedAt)
+	p.place("out=box:{user}/new")
+	files, err := filepath.Glob(filepath.Join(os.Getenv("XDG_STATE_HOME"), "rc/volumes/*/*.checkout"))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("found %q and %v, want one state file", files, err)
+	}
+	if err := os.Truncate(files[0], 5); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.cluster.VolumeMoved(t.Context(), j, parseEntry(t, "out=box:ann/old")); err == nil {
+		t.Error("got no error")
 	}
 }
