@@ -202,6 +202,27 @@ func TestARepeatUsesTheVolumesOfTheUploadedCheckout(t *testing.T) {
 	p.submits(`no volume for "data"`, again)
 }
 
+func TestARepeatWarnsOfAVolumeThatIsNotThisCheckouts(t *testing.T) {
+	p := newVolumeProject(t, "data:rw")
+	p.place("data=box:" + ownDir)
+	_, sources := p.list(p.entries...)
+	again := &Again{origin: origin{Sync: p.root, Volumes: p.entries, Sources: sources}, job: &wire.Job{Volumes: model.Volumes{parseEntry(t, "data=box:"+expandedDir)}}}
+	original := p.root
+	p.root = realPath(t.TempDir())
+	p.submits("data=box:"+expandedDir, again)
+	p.warned("was submitted from " + original)
+
+	// Only a flag for the same path silences the warning about a replaced volume.
+	p.root = original
+	p.place("data=box:/new")
+	again.Volumes = []string{"cache=/cache"}
+	p.submits("data=box:"+expandedDir, again)
+	p.warned("added or changed")
+	again.Volumes = []string{"data=/flag"}
+	p.submits("data=/flag", again)
+	p.warned("")
+}
+
 func TestACheckoutIsWarnedOnceOfASharedWritableEntry(t *testing.T) {
 	p := newVolumeProject(t, "data=box:"+ownDir, "set=/nfs/set:ro")
 	p.submits("data=box:", nil, "data=box:"+ownDir)

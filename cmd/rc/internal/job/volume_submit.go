@@ -111,6 +111,7 @@ func (r *Tracker) inheritVolumes(a *Again, earlier *wire.Job) error {
 		return err
 	}
 	r.warnOfNewerVolumes(a)
+	r.warnOfOtherCheckout(a)
 	if len(a.Volumes) > 0 && r.Files == "" && root != "" {
 		return CheckTracked(r.ctx, root, r.Volumes)
 	}
@@ -120,7 +121,7 @@ func (r *Tracker) inheritVolumes(a *Again, earlier *wire.Job) error {
 // warnOfNewerVolumes warns if a rerun lacks a volume that was added or moved after the original
 // submission. The project's next job would not see the rerun's checkpoints.
 func (r *Tracker) warnOfNewerVolumes(a *Again) {
-	if r.Files != "" || r.ProjectVolumes == nil || a.origin.Sync == "" || len(a.Volumes) > 0 {
+	if r.Files != "" || r.ProjectVolumes == nil || a.origin.Sync == "" {
 		return
 	}
 	flag := "--mirror"
@@ -138,8 +139,36 @@ func (r *Tracker) warnOfNewerVolumes(a *Again) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
+		// --volume decides about its own paths, and can stand in for a volume that the job lacks.
+		if _, isInherited := r.VolumeSources[name]; len(a.Volumes) > 0 && !isInherited {
+			continue
+		}
 		if changed[name] {
 			r.emit(Warning{Text: fmt.Sprintf("volume %q was added or changed after %s was submitted, and the new job ignores that; to apply it, add %s", name, a.ID, flag)})
+		}
+	}
+}
+
+// warnOfOtherCheckout warns if a rerun writes to another checkout's volume, although the user's
+// directory declares its own.
+func (r *Tracker) warnOfOtherCheckout(a *Again) {
+	if r.Files != "" || r.ProjectVolumes == nil || r.UnknownDirectory {
+		return
+	}
+	_, here, _ := r.ProjectVolumes(r.Config, realPath(".")) // an error only suppresses the warning
+	for _, v := range r.Volumes {
+		from := r.VolumeSources[v.Path]
+		if !from.Declared || v.Mode == model.VolumeReadOnly {
+			continue
+		}
+		for _, own := range here {
+			if !own.Declared || own.Path != from.Path || own.Checkout == from.Checkout {
+				continue
+			}
+			synced, _ := filepath.Rel(from.Checkout, a.origin.Sync) // both are absolute
+			r.emit(Warning{Text: fmt.Sprintf("%s was submitted from %s, so the new job writes to volume %q of that checkout; to use this checkout's files and volumes, add --sync %s",
+				a.ID, from.Checkout, v.Path, pathWord(filepath.Join(own.Checkout, synced)))})
+			return
 		}
 	}
 }
