@@ -52,6 +52,12 @@ func TestNoReferenceReachesTheOldCopyOfAMovedVolume(t *testing.T) {
 	second.wants(where, "far:gpu0\n4")
 	second.says(0, "rc volume move box --yes -o json", `"moved":\[\{"path":"\w+","host":"box"`)
 	u.wants("rc volume add >&2; "+where, "box:gpu0\n5")
+
+	// If the current copy is lost, the fetched files are all that is left of it.
+	u.must("rc run touch out/last; rc fetch; test -e out/last")
+	c.onHost(c.Hosts[0], "rm -r ~rc-ann/rc-volumes/ann/*/out")
+	u.says(0, "rc volume move far --yes", "is gone")
+	u.must("rc run test ! -e out/last; rc fetch; test -e out/last")
 }
 
 func TestAVolumeMovedByHandStaysWithItsUser(t *testing.T) {
@@ -66,7 +72,8 @@ func TestAVolumeMovedByHandStaysWithItsUser(t *testing.T) {
 	ann.must("rc run sh step; rc cp box:" + dir + "/ far:" + dir)
 	id := ann.must("rc run --detach sleep 600")
 	ann.says(125, "rc volume add out --on far", "rc kill "+id)
-	ann.wants("rc kill "+id+" >&2; rc wait "+id+" >&2 || rc volume add out --on far >&2; "+where, "far:gpu0\n2")
+	ann.says(0, "rc kill "+id+"; rc wait "+id+" || rc volume add out --on far", "warning: .*does not retire the copy on box")
+	ann.wants(where, "far:gpu0\n2")
 
 	// A colleague pulls the change. His checkpoint is still on the old host.
 	add := bob.says(126, "cp "+ann.home+"/.rc.yaml .; rc run sh step", `create it with`+addStep)

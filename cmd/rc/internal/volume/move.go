@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -95,6 +96,11 @@ func (m *mover) move(ctx context.Context, volumes []located, to string) (summary
 // prepare does the work on the target that does not affect jobs.
 func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 	to := p.target.host
+	if p.isLost { // the local files may be all that is left of the newer copy
+		if err := fetch.KeepLocalCopies(p.Dir, "."); err != nil {
+			return err
+		}
+	}
 	switch p.arrival {
 	case isAbandoned:
 		return nil

@@ -52,12 +52,19 @@ func (s *Session) checkNotSuspended(sites []site, name string) error {
 		s.shown(name), from.host, s.moveCommand(from.Trace.MovedTo[0], name), s.moveCommand(from.host, name))
 }
 
-// checkLeaving refuses to take a volume away from a host while a job or service refers to it.
+// checkLeaving refuses to take a volume away from a host while a job or service refers to it, or if
+// that would redirect another volume.
 func (a *adder) checkLeaving(ctx context.Context) error {
 	if a.listed == nil || a.store.Expand(*a.listed).Dir != a.dir {
 		return nil
 	}
 	old := model.Volume{Path: a.entry.Path, Dir: a.dir, Hosts: slices.Clone(a.hostsOf(*a.listed))}
+	if a.recordsHosts() && a.relocates() {
+		both := model.Volume{Path: old.Path, Dir: old.Dir, Hosts: slices.Concat(old.Hosts, a.entry.Hosts)}
+		if err := a.mover().checkNoNamesake(ctx, both, strings.Join(a.entry.Hosts, ",")); err != nil {
+			return err
+		}
+	}
 	// A job that was submitted with a writable volume would change only one of its new copies.
 	if splitsWritable := a.isManaged() && a.relocates() && a.listed.Mode != model.VolumeReadOnly; !splitsWritable {
 		old.Hosts = slices.DeleteFunc(old.Hosts, a.entry.IsOn)

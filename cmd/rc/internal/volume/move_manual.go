@@ -1,10 +1,12 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
 )
 
@@ -69,7 +71,7 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 	old, err := a.readCopy(ctx, oldHost, dir)
 	if err != nil { // a lost host must not prevent the move
 		a.Warn("cannot check whether the previous copy has newer files: " + err.Error())
-		return context.Cause(ctx)
+		return cmp.Or(context.Cause(ctx), fetch.KeepLocalCopies(dir, "."))
 	}
 	if !old.Added {
 		return nil

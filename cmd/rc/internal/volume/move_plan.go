@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
+	"rcd/filecopy"
 	"rcd/internal/volumedir"
 	"rcd/model"
 )
@@ -27,6 +29,7 @@ type movePlan struct {
 
 	arrival  arrival
 	isChosen bool // rc did not create the directory
+	isLost   bool // the recorded hosts have no copy, so the plan uses one that may be older
 
 	sent    int64    // see failure.Moved
 	retired []string // likewise
@@ -65,6 +68,10 @@ func (s *Session) moveCommand(host, name string) string {
 }
 
 func (m *mover) plan(ctx context.Context, v located, to string) (*movePlan, error) {
+	// An entry on an older branch can omit some copies, which must be retired too.
+	if volumedir.IsManaged(v.Dir) && slices.ContainsFunc(v.copies.Hosts, v.IsOn) {
+		v.Hosts = slices.Concat(v.Hosts, slices.DeleteFunc(slices.Clone(v.copies.Hosts), v.IsOn))
+	}
 	p := &movePlan{located: v, sites: m.survey(ctx, v.Volume)}
 	if at := slices.Index(hostNames(p.sites), to); at >= 0 {
 		p.target = p.sites[at]
@@ -82,11 +89,15 @@ func (m *mover) plan(ctx context.Context, v located, to string) (*movePlan, erro
 	}
 	copies := only(p.sites, site.hasCopy)
 	if len(copies) == 0 {
+		p.isLost = true
 		copies = m.search(ctx, v, hostNames(p.sites))
 		p.sites = append(p.sites, copies...)
 		if len(copies) > 0 {
 			m.Warn(fmt.Sprintf("volume %q is not on %s, so rc uses your copy on %s", m.shown(v.Path), strings.Join(v.Hosts, ", "), copies[0].host))
 		}
+	}
+	if err := m.checkNoNamesake(ctx, p.everywhere(), to); err != nil {
+		return nil, err
 	}
 	isChosen := func(s site) bool { return s.Exists && !s.Created }
 	var err error
@@ -105,6 +116,36 @@ func (m *mover) plan(ctx context.Context, v located, to string) (*movePlan, erro
 		return p, nil
 	}
 	return p, m.checkUnused(ctx, p.everywhere())
+}
+
+// checkNoNamesake refuses to move a volume if this machine's record for its directory describes a
+// separate volume, whose jobs would follow the move. Two projects can name one directory on different
+// hosts. v has its Dir expanded, and includes the target among its hosts.
+func (m *mover) checkNoNamesake(ctx context.Context, v model.Volume, to string) error {
+	store, err := m.state(ctx)
+	if err != nil {
+		return err
+	}
+	recorded, err := store.Copies(v.Dir)
+	if err != nil || slices.ContainsFunc(recorded.Hosts, v.IsOn) {
+		return err
+	}
+	for _, host := range recorded.Hosts {
+		s := m.ask(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) (filecopy.VolumeStatus, error) {
+			return filecopy.InspectVolume(ctx, conn, v.Dir, filecopy.VolumeQuery{}, o)
+		})
+		isGone := errors.Is(s.err, errUnknownHost) || (s.err == nil && !s.Exists)
+		if isGone {
+			continue
+		}
+		text := fmt.Sprintf("another checkout or branch uses %q on %s as a separate volume, and its jobs would follow this move", v.Dir, host)
+		if !volumedir.IsManaged(v.Dir) {
+			return refuse("%s. Change only this checkout: %s", text, m.volumeCommand("add", v.Path, "--on", to, "--dir", v.Dir))
+		}
+		return refuse("%s; create a new volume, and copy the files that you need into it with rc cp. Create it: %s && %s",
+			text, m.volumeCommand("remove", v.Path), m.volumeCommand("add", v.Path, "--on", to))
+	}
+	return nil
 }
 
 // checkAnswers refuses a move while a host that jobs could still use has not answered.

@@ -484,3 +484,27 @@ func TestAMarkerHasNoEffectWhileTheDirectoryExists(t *testing.T) {
 	h.laptop("box").mustMove("far")
 	h.wantOnly("far", want)
 }
+
+func TestAMoveRetiresCopiesThatAnOlderEntryOmits(t *testing.T) {
+	h := newMockHosts(t)
+	h.fill("box", volumedir.Record{Created: true})
+	h.fill("far", volumedir.Record{Created: true})
+	want := h.contents(h.path("box"))
+	l := h.laptop("box")
+	h.check(l.record(t.Context(), movedDir, nil, []string{"box", "far"}))
+	l.mustMove("third")
+	h.wantOnly("third", want)
+}
+
+func TestAMoveDoesNotRedirectASeparateVolumeWithTheSameDirectory(t *testing.T) {
+	h := newMockHosts(t)
+	h.fill("box", volumedir.Record{Created: true})
+	h.fill("far", volumedir.Record{Created: true})
+	h.write(h.path("far", "cats"), "another clone's")
+	l := h.laptop("box")
+	h.check(l.record(t.Context(), movedDir, nil, []string{"far"}))
+	l.refused("third", "separate volume")
+
+	h.check(os.RemoveAll(h.path("far")))
+	l.mustMove("third")
+}

@@ -185,7 +185,8 @@ func (a *adder) explainLocation(ctx context.Context) {
 	}
 	for _, host := range left {
 		if a.isManaged() && old.Dir == a.dir {
-			a.Note("to delete the old copy: " + a.volumeCommand("clear", a.entry.Path, "--on", host))
+			a.Warn(fmt.Sprintf("unlike rc volume move, this command does not retire the copy on %s, so jobs from your other machines or from rc 0.8 can still use it. Delete the old copy: %s",
+				host, a.volumeCommand("clear", a.entry.Path, "--on", host)))
 		}
 	}
 }
