@@ -52,8 +52,10 @@ func managedRoot(dir string) string {
 }
 
 func syncStateOf(dir string) syncState {
+	// A link must not lead the shim to a device, such as a terminal that could then send it signals.
+	const flags = os.O_RDONLY | unix.O_NONBLOCK | unix.O_NOFOLLOW | unix.O_NOCTTY
 	// The shared lock keeps a sync from beginning between the two checks.
-	if lock, err := os.OpenFile(volumedir.SyncLockFile(dir), os.O_RDONLY|unix.O_NONBLOCK, 0); err == nil {
+	if lock, err := os.OpenFile(volumedir.SyncLockFile(dir), flags, 0); err == nil {
 		defer func() { _ = lock.Close() }()
 		if unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == unix.EWOULDBLOCK {
 			return syncLive

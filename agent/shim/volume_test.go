@@ -1,10 +1,14 @@
 package shim
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"rcd/agent/internal/samepath"
+	"rcd/internal/volumedir"
 	"rcd/model"
 )
 
@@ -20,5 +24,18 @@ func TestVolumeAdviceWorksFromTheSubmittersDirectory(t *testing.T) {
 		if !strings.Contains(got, want) || strings.Contains(got, "/private") {
 			t.Errorf("got %q, want %q and no host directory", got, want)
 		}
+	}
+}
+
+func TestTheSyncLockIsNotOpenedThroughALink(t *testing.T) {
+	syncing, linked := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
+	lock, err := volumedir.TryLockSync(syncing)
+	err = errors.Join(err, os.Mkdir(volumedir.SideDir(linked), 0o755), os.Symlink(volumedir.SyncLockFile(syncing), volumedir.SyncLockFile(linked)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = lock.Close() }()
+	if direct, through := syncStateOf(syncing), syncStateOf(linked); direct != syncLive || through != syncNone {
+		t.Errorf("got %v directly and %v through a link, want %v and %v", direct, through, syncLive, syncNone)
 	}
 }
