@@ -37,7 +37,7 @@ type RemoteError struct {
 	code     code
 	revision uint
 	deleted  bool
-	movedTo  []string
+	movedTo  HostList
 }
 
 // Error returns the text of the other side, without control characters.
@@ -206,7 +206,7 @@ func (l *link) receive(note func(string)) (kind, []byte, error) {
 		if err == nil && k == kindFail {
 			var f failure
 			if err = decode(body, &f); err == nil {
-				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code, revision: f.Revision, deleted: f.Deleted, movedTo: f.MovedTo}
+				err = &RemoteError{Text: printable(string(f.Text[:min(len(f.Text), maxNote)])), code: f.Code, revision: f.Revision, deleted: f.Deleted, movedTo: hostListOf(f.MovedTo)}
 			}
 		}
 		switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 
 	"rcd/internal/volumedir"
 )
@@ -45,10 +46,24 @@ type moveRequest struct {
 	Keep    [][]byte   `cbor:"6,keyasint,omitempty"` // the side files that the source has
 }
 
+// HostList is a comma-separated list of hosts. Unlike a slice, it keeps the released types that
+// contain it comparable.
+type HostList string
+
+func hostListOf(hosts []string) HostList { return HostList(strings.Join(hosts, ",")) }
+
+// Names returns the hosts, or nil if there are none.
+func (l HostList) Names() []string {
+	if l == "" {
+		return nil
+	}
+	return strings.Split(string(l), ",")
+}
+
 // VolumeTrace is what a host knows about the moves of a volume.
 type VolumeTrace struct {
 	// MovedTo are the hosts to which the volume has moved. It is empty if the directory exists.
-	MovedTo []string `cbor:"1,keyasint,omitempty"`
+	MovedTo HostList `cbor:"1,keyasint,omitempty"`
 	// Retired is the name of the copy that the move has left next to the directory, or "" if it was
 	// deleted.
 	Retired string `cbor:"2,keyasint,omitempty"`
@@ -94,7 +109,7 @@ func RedirectVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, ex
 // RestoreVolume undoes RetireVolume. It fails unless the marker still matches trace. If the retired
 // copy was deleted, it only removes the marker.
 func RestoreVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, trace VolumeTrace, o Options) error {
-	_, err := askMove(ctx, conn, dir, volumeRestore, moveRequest{Expect: trace.MovedTo, Pending: trace.Pending}, o)
+	_, err := askMove(ctx, conn, dir, volumeRestore, moveRequest{Expect: trace.MovedTo.Names(), Pending: trace.Pending}, o)
 	return err
 }
 
@@ -170,7 +185,7 @@ func (e *movedError) Error() string {
 // MovedTo returns the new hosts of a volume if a request has failed because the volume has moved.
 func MovedTo(err error) []string {
 	if remote, ok := errors.AsType[*RemoteError](err); ok {
-		return remote.movedTo
+		return remote.movedTo.Names()
 	}
 	if moved, ok := errors.AsType[*movedError](err); ok {
 		return moved.to

@@ -93,7 +93,7 @@ func (v *hostVolume) trace(probe string) (VolumeStatus, error) {
 	if marker == nil {
 		return status, err
 	}
-	status.Trace.MovedTo, status.Trace.Pending = marker.To, marker.Pending
+	status.Trace.MovedTo, status.Trace.Pending = hostListOf(marker.To), marker.Pending
 	if isPresent(v.sibling(marker.Retired)) {
 		status.Trace.Retired = marker.Retired
 	}

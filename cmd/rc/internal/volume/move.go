@@ -252,7 +252,7 @@ func (m *mover) retire(ctx context.Context, dir string, s site, to []string, pen
 		if s.Exists {
 			return filecopy.RetireVolume(ctx, conn, dir, to, pending, o)
 		}
-		return filecopy.RedirectVolume(ctx, conn, dir, s.Trace.MovedTo, to, pending, o)
+		return filecopy.RedirectVolume(ctx, conn, dir, s.Trace.MovedTo.Names(), to, pending, o)
 	})
 }
 

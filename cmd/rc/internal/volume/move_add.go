@@ -49,7 +49,7 @@ func (s *Session) checkNotSuspended(sites []site, name string) error {
 	}
 	from := sites[at]
 	return refuse("the move of volume %q from %s has not finished. Finish it: %s   Cancel it: %s",
-		s.shown(name), from.host, s.moveCommand(from.Trace.MovedTo[0], name), s.moveCommand(from.host, name))
+		s.shown(name), from.host, s.moveCommand(from.Trace.MovedTo.Names()[0], name), s.moveCommand(from.host, name))
 }
 
 // checkLeaving refuses to take a volume away from a host while a job or service refers to it, or if
@@ -96,7 +96,7 @@ func (a *adder) look(ctx context.Context, host string) site {
 
 // findElsewhere returns what the other hosts have of the volume.
 func (a *adder) findElsewhere(ctx context.Context, target site) (sites []site, _ error) {
-	expected := slices.Concat(a.hostsOf(a.entry.Volume), target.Trace.MovedTo)
+	expected := slices.Concat(a.hostsOf(a.entry.Volume), target.Trace.MovedTo.Names())
 	if a.listed != nil {
 		expected = append(expected, a.hostsOf(*a.listed)...)
 	}

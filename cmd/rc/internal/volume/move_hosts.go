@@ -64,7 +64,7 @@ func (s site) isSuspended() bool { return s.Trace.Pending && s.Trace.Retired != 
 
 func (s site) hasCopy() bool { return s.Exists || s.isSuspended() }
 
-func (s site) hasMarker() bool { return len(s.Trace.MovedTo) > 0 }
+func (s site) hasMarker() bool { return s.Trace.MovedTo != "" }
 
 // part returns where the files of the copy are.
 func (s site) part() filecopy.VolumePart {
@@ -129,7 +129,7 @@ func (m *mover) survey(ctx context.Context, v model.Volume) (sites []site) {
 		if s.awaited && s.Incomplete { // its marker is from an earlier move
 			continue
 		}
-		for _, next := range s.Trace.MovedTo {
+		for _, next := range s.Trace.MovedTo.Names() {
 			if !slices.Contains(hostNames(sites), next) {
 				sites = append(sites, site{host: next, awaited: s.isSuspended()})
 			}

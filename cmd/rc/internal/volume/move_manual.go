@@ -105,7 +105,7 @@ func (s *Session) explainRetired(ctx context.Context, host, dir string) error {
 	case old.err != nil:
 		return old.err
 	case old.isSuspended():
-		return refuse("the move from %s has not finished, so its copy is still needed. Finish it: %s", host, command("volume", "move", old.Trace.MovedTo[0]))
+		return refuse("the move from %s has not finished, so its copy is still needed. Finish it: %s", host, command("volume", "move", old.Trace.MovedTo.Names()[0]))
 	case old.Trace.Retired == "":
 		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume. See: rc volume list", host))
 	}
