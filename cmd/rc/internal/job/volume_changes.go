@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"time"
 
 	"rcd/cmd/rc/internal/localchanges"
@@ -65,10 +64,7 @@ func (r *Tracker) localSlot(v model.Volume) (slot volumestate.Slot, ok bool) {
 // startChangeCheck starts the check of the volume in dir. It returns a function that waits for the
 // result and reports it, or nil if there is nothing to check.
 func (r *Tracker) startChangeCheck(ctx context.Context, dir string, slot volumestate.Slot) func(context.Context) {
-	local := filepath.FromSlash(slot.Path)
-	if !filepath.IsAbs(local) {
-		local = filepath.Join(slot.Checkout, local)
-	}
+	local := LocalPath(slot.Checkout, slot.Path)
 	if _, err := os.Stat(local); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

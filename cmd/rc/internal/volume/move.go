@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 
@@ -96,8 +98,8 @@ func (m *mover) move(ctx context.Context, volumes []located, to string) (summary
 // prepare does the work on the target that does not affect jobs.
 func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 	to := p.target.host
-	if p.isLost { // the local files may be all that is left of the newer copy
-		if err := fetch.KeepLocalCopies(p.Dir, "."); err != nil {
+	if p.isLost {
+		if err := m.forgetTransfers(ctx, p.Dir); err != nil {
 			return err
 		}
 	}
@@ -142,6 +144,19 @@ func (m *mover) prepare(ctx context.Context, p *movePlan) error {
 		m.Note(fmt.Sprintf("copied %s (%s; transferred %s)", textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))
 	}
 	return err
+}
+
+// forgetTransfers precedes the return to an older copy, which may lack files that rc has fetched or
+// synced. Fetches then keep the local files, and the next submission suggests a sync.
+func (m *mover) forgetTransfers(ctx context.Context, dir string) error {
+	store, err := m.state(ctx)
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(store.ManifestFile(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return fetch.KeepLocalCopies(dir, ".")
 }
 
 // switchOver makes the target's copy the only one that jobs can use.

@@ -508,3 +508,20 @@ func TestAMoveDoesNotRedirectASeparateVolumeWithTheSameDirectory(t *testing.T) {
 	h.check(os.RemoveAll(h.path("far")))
 	l.mustMove("third")
 }
+
+func TestARevivedCopyDoesNotPassForSynced(t *testing.T) {
+	h := newMockHosts(t)
+	h.fill("box", volumedir.Record{Created: true})
+	l := h.laptop("box")
+	manifest := l.store.ManifestFile(movedDir)
+	h.write(manifest, "synced")
+	l.mustMove("far")
+	if _, err := os.Stat(manifest); err != nil {
+		t.Fatalf("an ordinary move has dropped the local manifest: %v", err)
+	}
+	h.check(os.RemoveAll(h.path("far")))
+	l.mustMove("box")
+	if _, err := os.Stat(manifest); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the local manifest still vouches for the old copy: %v", err)
+	}
+}
