@@ -222,7 +222,7 @@ func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed
 		}
 	}
 	if len(y.missed) > 0 {
-		failed = y.firstError(ctx, failed, refuse("could not reach %s, so new jobs will not use volume %q there. When it is back: %s",
+		failed = y.firstError(ctx, failed, refuse("could not reach %s, so new jobs will not use volume %q there, but jobs that are already queued or come from another machine can read its old copy. When it is back: %s",
 			strings.Join(y.missed, " and "), y.shown(v.Path), y.commandWith()))
 	}
 	return synced, failed
