@@ -1,0 +1,10 @@
+package volumedir
+
+import (
+	"os"
+	"testing"
+
+	"rcd/internal/testing/tiers"
+)
+
+func TestMain(m *testing.M) { os.Exit(tiers.Run(m)) }
