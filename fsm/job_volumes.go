@@ -16,7 +16,7 @@ import (
 func checkVolumeHost(host string, s *model.JobSpec) outcome {
 	for _, v := range s.Volumes {
 		if !v.IsOn(host) {
-			return reject(command.NoMatchingDevice, "volume %q is on %s, not on %s; use a device there, or copy the volume with rc cp and update its hosts",
+			return reject(command.NoMatchingDevice, "volume %q is on %s, not on %s; use a device there, or move the volume with rc volume move",
 				short(v.Path), hostList(v.Hosts), host)
 		}
 	}
@@ -41,7 +41,7 @@ func (t *txn) blameVolumes(s *model.JobSpec, rejection outcome) outcome {
 	case !slices.ContainsFunc(hosts, isRegistered):
 		rejection.Message = fmt.Sprintf("the job's volumes are on %s, but the cluster has no such host; correct the volumes in .rc.yaml or --volume; see: rc devices", hostList(hosts))
 	default:
-		rejection.Message = fmt.Sprintf("the job's volumes restrict it to %s, but its requirements need other hosts; request less, or copy the volumes with rc cp and update their hosts", hostList(hosts))
+		rejection.Message = fmt.Sprintf("the job's volumes restrict it to %s, but its requirements need other hosts; request less, or move the volumes with rc volume move", hostList(hosts))
 	}
 	return rejection
 }
