@@ -114,7 +114,10 @@ func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 		"another host's copy":  {after: func(v *outputVolume) { v.at = stored.VolumeLocation{Host: "far", Hosts: []string{"box", "far"}} }},
 		"a shared file system": {after: func(v *outputVolume) { v.at = stored.VolumeLocation{Host: "far"} }, trashed: true},
 		"moved": {trashed: true, after: func(v *outputVolume) {
-			v.at, v.inode = stored.VolumeLocation{Host: "far", Hosts: []string{"far"}, Left: []string{"box"}}, 2
+			v.at, v.inode = stored.VolumeLocation{Host: "far", Hosts: []string{"far"}, Moves: 1}, 2
+		}},
+		"moved away and back": {trashed: true, after: func(v *outputVolume) {
+			v.at, v.inode = stored.VolumeLocation{Host: "box", Hosts: []string{"box"}, Moves: 2}, 3
 		}},
 	} {
 		t.Run(title, func(t *testing.T) {

@@ -149,7 +149,7 @@ type volumeScope struct {
 	model.Volume
 	requests map[string]*files.VolumeRequest // by host
 	named    map[string][]string             // maps local paths to selection.named entries
-	left     []string                        // the hosts from which the volume was moved
+	moves    int                             // how often the volume has moved
 }
 
 // firstOutputVolume returns an output volume of a job.
@@ -177,7 +177,7 @@ func (s selection) scopeOf(ctx context.Context, v model.Volume, ranks []wire.Job
 		if err != nil {
 			return scope, err
 		}
-		scope.Hosts, scope.left = at.Hosts, at.Left
+		scope.Hosts, scope.moves = at.Hosts, at.Moves
 		if scope.requests[at.Host] == nil {
 			scope.requests[at.Host] = &files.VolumeRequest{Rank: rank, DeviceID: at.DeviceID}
 		}

@@ -3,7 +3,6 @@ package fetch
 import (
 	"fmt"
 	"path"
-	"slices"
 	"strconv"
 	"time"
 
@@ -19,6 +18,8 @@ type source struct {
 	Dir   string `json:"dir,omitempty"`
 	Host  string `json:"host,omitempty"`
 	Inode uint64 `json:"inode,omitempty"`
+	// Moves is how often the volume had moved. Each move gives it a new directory with the same files.
+	Moves int `json:"moves,omitempty"`
 	// Name is the quoted project path of the volume's file, if the copy has an alternative name.
 	Name   string    `json:"name,omitempty"`
 	Listed time.Time `json:"listed,omitzero"` // when the download's listing began, on the local clock
@@ -36,7 +37,7 @@ type source struct {
 // newSource returns the source of a result that has just been written to r.at, or compared with it.
 func (t *volumeTransfer) newSource(r *result) source {
 	last := t.ledger.get(t.to.absolute(r.at))
-	s := source{Dir: t.volume.Dir, Host: r.Host, Inode: t.inodes[r.Host], Listed: t.listedAt}
+	s := source{Dir: t.volume.Dir, Host: r.Host, Inode: t.inodes[r.Host], Moves: t.volume.moves, Listed: t.listedAt}
 	if r.at != r.name {
 		s.Name = strconv.Quote(r.name)
 	}
@@ -58,8 +59,8 @@ func (t *volumeTransfer) refreshSource(r *result, local string) {
 	next := last
 	next.Source.Named = last.Source.Named || t.isNamed(r.name)
 	next.Source.Reported = false
-	if last.Source.Dir == t.volume.Dir && slices.Contains(t.volume.left, last.Source.Host) {
-		next.Source.Host, next.Source.Inode = r.Host, t.inodes[r.Host] // the volume may move back
+	if last.Source.Dir == t.volume.Dir && last.Source.Moves < t.volume.moves {
+		next.Source.Host, next.Source.Inode, next.Source.Moves = r.Host, t.inodes[r.Host], t.volume.moves
 	}
 	if next != last && last != (record{}) {
 		t.ledger.put(t.to.absolute(local), next)
@@ -72,7 +73,7 @@ func (t *volumeTransfer) isListedOn(host string, s source) bool {
 	if s.Dir != t.volume.Dir {
 		return false
 	}
-	if slices.Contains(t.volume.left, s.Host) {
+	if s.Moves < t.volume.moves {
 		return true
 	}
 	mayBeShared := len(t.volume.Hosts) == 0

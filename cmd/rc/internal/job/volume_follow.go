@@ -43,7 +43,7 @@ func (f *volumeFinder) locate(ctx context.Context, rank *wire.Job, v model.Volum
 	if err != nil {
 		return at, err
 	}
-	at = stored.VolumeLocation{Host: stored.Host(rank), Hosts: copies.Follow(v).Hosts, Left: copies.Left}
+	at = stored.VolumeLocation{Host: stored.Host(rank), Hosts: copies.Follow(v).Hosts, Moves: copies.Moves}
 	if slices.Equal(at.Hosts, v.Hosts) || slices.Contains(at.Hosts, at.Host) {
 		return at, nil
 	}

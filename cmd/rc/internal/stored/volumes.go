@@ -19,7 +19,7 @@ type VolumeLocation struct {
 	// that device instead of the job.
 	DeviceID string
 	Hosts    []string // all current hosts, as in model.Volume
-	Left     []string // the hosts from which the volume was moved
+	Moves    int      // see volumestate.Copies
 }
 
 // VolumeLocator returns the current location of a volume that a rank has used. It is safe for

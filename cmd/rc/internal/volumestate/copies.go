@@ -15,6 +15,8 @@ type Copies struct {
 	Hosts []string `json:"hosts,omitempty"`
 	// Left are the hosts from which the volume was moved.
 	Left []string `json:"left,omitempty"`
+	// Moves counts how often the volume has left a host. It may have returned since.
+	Moves int `json:"moves,omitempty"`
 	// Outdated are the hosts whose copy has missed a sync, or has received only part of it.
 	Outdated []string `json:"outdated,omitempty"`
 }
@@ -22,7 +24,11 @@ type Copies struct {
 // MoveTo records that the volume, which was on the hosts from, is now only on the hosts to.
 func (c *Copies) MoveTo(from, to []string) {
 	isTarget := func(host string) bool { return slices.Contains(to, host) }
-	left := slices.DeleteFunc(slices.Concat(c.Left, c.Hosts, from), isTarget)
+	leaving := slices.DeleteFunc(slices.Concat(c.Hosts, from), isTarget)
+	if len(leaving) > 0 {
+		c.Moves++
+	}
+	left := slices.DeleteFunc(slices.Concat(c.Left, leaving), isTarget)
 	c.Left = slices.Compact(slices.Sorted(slices.Values(left)))
 	c.Hosts = slices.Clone(to)
 	c.Outdated = slices.DeleteFunc(c.Outdated, func(host string) bool { return !isTarget(host) })

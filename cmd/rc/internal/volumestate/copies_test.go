@@ -22,6 +22,10 @@ func TestOldReferencesFollowEveryMove(t *testing.T) {
 	c.MoveTo([]string{"a"}, []string{"b"})
 	c.MoveTo([]string{"b"}, []string{"c"})
 	c.MoveTo([]string{"c"}, []string{"a"})
+	c.MoveTo([]string{"a"}, []string{"a"})
+	if c.Moves != 3 {
+		t.Errorf("counted %d moves, want 3", c.Moves)
+	}
 	for named, want := range map[string]string{"a": "a", "b": "a", "c": "a", "unrelated": "unrelated"} {
 		if got := c.Follow(model.Volume{Hosts: []string{named}}).Hosts; !slices.Equal(got, []string{want}) {
 			t.Errorf("a reference to %s leads to %v, want %s", named, got, want)
