@@ -47,6 +47,8 @@ func TestVolumeSyncAppliesLocalChanges(t *testing.T) {
 	startAgentWith(t, u.env).must("&& rc volume sync data)", "run", `{"command":"true","sync":%q,"max_runtime":"1h"}`, u.home)
 	u.must(u.says(0, "rc run true", cure))
 	u.wantsNoWarning("rc run grep dog data/labels")
+	u.must(u.says(0, "rc volume clear data/labels --yes; rc run true", `warning: [^\n]*?: (rc volume sync data)`))
+	u.wantsNoWarning("rc run grep dog data/labels")
 
 	u.must("rc run sh -c 'echo job >data/train/cache'; mv data/train/b data/val")
 	u.says(2, "rc volume sync", `1 to add, 0 to replace, 1 to delete(?s).*add --yes`)

@@ -3,6 +3,7 @@ package volume
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -62,6 +63,15 @@ func (s *Session) Clear(ctx context.Context, typed, oldHost string) (string, err
 	what, err := s.deleteFiles(ctx, deletion{entry: v, below: below, removeDir: oldHost != ""})
 	if err != nil {
 		return "", err
+	}
+	if _, missing := os.Lstat(s.localPath(name)); missing == nil && oldHost == "" {
+		store, err := s.state(ctx)
+		if err == nil {
+			err = store.ForgetManifest(found.Dir)
+		}
+		if err != nil {
+			return "", err
+		}
 	}
 	return "deleted " + what + "; local files were kept", nil
 }

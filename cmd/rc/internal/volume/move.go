@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
@@ -153,7 +151,7 @@ func (m *mover) forgetTransfers(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.Remove(store.ManifestFile(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := store.ForgetManifest(dir); err != nil {
 		return err
 	}
 	return fetch.KeepLocalCopies(dir, ".")

@@ -2,6 +2,9 @@ package volumestate
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -53,6 +56,15 @@ func (s *Store) UpdateCopies(ctx context.Context, dir string, change func(*Copie
 }
 
 func copiesName(dir string) string { return fileName(dir) + ".copies" }
+
+// ForgetManifest deletes the local copy of a volume's manifest, after the volume has lost files that
+// it lists. The next submission then suggests a sync.
+func (s *Store) ForgetManifest(dir string) error {
+	if err := os.Remove(s.ManifestFile(dir)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
 
 // ManifestFile returns the path for the local copy of a volume's manifest. Its directory exists
 // after the first update.
