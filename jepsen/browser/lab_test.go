@@ -226,6 +226,8 @@ func (l *lab) Decisions() *api.Decisions { return &l.decisions }
 func (l *lab) Attached(string) bool      { return true }
 func (l *lab) Copied(*model.Job) int64   { return 0 }
 
+func (l *lab) BackupHeader() fsm.BackupHeader { return fsm.BackupHeader{Cluster: "lab"} }
+
 // Attach responds with the use of the GPUs of a job.
 func (l *lab) Attach(_ context.Context, job *model.Job, _ int64, open wire.StreamOpen) (net.Conn, error) {
 	near, far := net.Pipe()
