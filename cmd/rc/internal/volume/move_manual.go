@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
@@ -51,8 +52,8 @@ func (c hostCopy) checkReplacedBy(current hostCopy, dir string) error {
 		return refuse("%s and %s appear to share %q, so it is not an old copy; if their disks are separate, use rm in a job or on the host", c.host, current.host, c.Path)
 	}
 	if name := c.aheadOf(current); name != "" {
-		return refuse("the copy on %s has newer or additional files, such as %q; to discard them, use rm in a job or on the host. Copy them: %s",
-			c.host, name, command("cp", c.host+":"+dir+"/", current.host+":"+dir))
+		return refuse("the copy on %s has newer or additional files, such as %q; to discard them, use rm in a job or on the host. Copy that one, replacing any version on %s: %s",
+			c.host, name, current.host, command("cp", c.host+":"+path.Join(dir, name), current.host+":"+path.Join(dir, name)))
 	}
 	return nil
 }
@@ -83,7 +84,7 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 	if name := old.aheadOf(next); name != "" {
 		text := fmt.Sprintf("the previous copy has newer or additional files, such as %q", name)
 		if !a.isManaged() {
-			a.Warn(text + ". Copy them: " + a.copyCommand(oldHost+":"+dir, host))
+			a.Warn(text + ". Copy them, overwriting the files with the same names on " + host + ": " + a.copyCommand(oldHost+":"+dir, host))
 			return nil
 		}
 		again, replace := a.commandWith(func(*AddOptions) {}), a.moveCommand(host, a.entry.Path)
