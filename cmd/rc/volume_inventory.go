@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"slices"
 
 	"rcd/cmd/rc/internal/table"
@@ -22,7 +23,9 @@ func (v *volumeListCmd) listAll(a *app) error {
 	if v.Output == "name" {
 		printed = slices.DeleteFunc(slices.Clone(rows), func(r volume.StoredRow) bool { return r.Location() == "" })
 	}
-	if err := volume.StoredListing().Print(a.stdout, v.Output, printed, nil); err != nil {
+	// A table that fits the terminal would shorten the directories, which rc volume remove needs in full.
+	unlimitedWidth := struct{ io.Writer }{a.stdout}
+	if err := volume.StoredListing().Print(unlimitedWidth, v.Output, printed, nil); err != nil {
 		return err
 	}
 	if len(rows) == 0 && !table.IsData(v.Output) {
