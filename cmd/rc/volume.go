@@ -143,12 +143,18 @@ func (v *volumeAddCmd) Run(a *app) error {
 	}
 	summary, err := add(a.ctx, o)
 	show.close()
+	if err != nil {
+		return a.withResumeAdvice(err)
+	}
+	return a.done("%s", summary)
+}
+
+// withResumeAdvice says how to continue a volume transfer that was interrupted or lost its connection.
+func (a *app) withResumeAdvice(err error) error {
 	const resume = "To resume, run the same command again"
 	_, begun := errors.AsType[*client.CopyError](err)
 	_, explained := errors.AsType[*filecopy.RemoteError](err)
 	switch {
-	case err == nil:
-		return a.done("%s", summary)
 	case a.interrupted():
 		return a.endInterrupted("interrupted", resume)
 	case begun && !explained:

@@ -1,13 +1,5 @@
 package main
 
-import (
-	"errors"
-	"fmt"
-
-	"rcd/client"
-	"rcd/filecopy"
-)
-
 type volumeMoveCmd struct {
 	Host  string   `arg:"" help:"Host that will store the volumes."`
 	Paths []string `arg:"" optional:"" name:"path" help:"Volumes to move. By default, all volumes of this checkout are moved."`
@@ -26,16 +18,8 @@ func (v *volumeMoveCmd) Run(a *app) error {
 	s.Progress = show.update
 	moved, err := s.Move(a.ctx, v.Host, v.Paths)
 	show.close()
-	const resume = "To resume, run the same command again"
-	_, begun := errors.AsType[*client.CopyError](err)
-	_, explained := errors.AsType[*filecopy.RemoteError](err)
-	switch {
-	case err != nil && a.interrupted():
-		return a.endInterrupted("interrupted", resume)
-	case begun && !explained:
-		return fmt.Errorf("%w. %s", err, resume)
-	case err != nil:
-		return err
+	if err != nil {
+		return a.withResumeAdvice(err)
 	}
 	if a.outcome != nil {
 		a.outcome.moved = moved

@@ -1,14 +1,10 @@
 package main
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 
-	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/volume"
-	"rcd/filecopy"
 )
 
 type volumeSyncCmd struct {
@@ -37,16 +33,8 @@ func (v *volumeSyncCmd) Run(a *app) error {
 	if a.outcome != nil {
 		a.outcome.synced = synced
 	}
-	const resume = "To resume, run the same command again"
-	_, begun := errors.AsType[*client.CopyError](err)
-	_, explained := errors.AsType[*filecopy.RemoteError](err)
-	switch {
-	case err == nil:
-		return a.done("%s", summary)
-	case a.interrupted():
-		return a.endInterrupted("interrupted", resume)
-	case begun && !explained:
-		return fmt.Errorf("%w. %s", err, resume)
+	if err != nil {
+		return a.withResumeAdvice(err)
 	}
-	return err
+	return a.done("%s", summary)
 }
