@@ -88,8 +88,7 @@ func (d *Dirs) lastTombstone(j Job) (tombstone, bool) {
 // have been created yet, and deletions under another lease table generation are ignored.
 func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
 	dir, generation := d.Path(j), d.Table().Generation
-	if isDir(dir) {
-		o := readOrigin(dir)
+	if o, exists := d.settledOrigin(dir); exists {
 		why := "its disk was nearly full"
 		if o.Serves {
 			why = "each start of a service has its own copy"
@@ -111,8 +110,20 @@ func (d *Dirs) Deleted(j Job, host string, ran bool) (room.Deleted, bool) {
 	return gone, ran || ranInThisGeneration
 }
 
+// settledOrigin returns a directory's origin and whether the directory exists. It waits for a strip
+// or removal that found the directory unused just before the caller's job began. Otherwise, the
+// caller would go on to Create, which replaces a stripped directory although it contains results.
+func (d *Dirs) settledOrigin(dir string) (o origin, exists bool) {
+	d.names.Lock()
+	defer d.names.Unlock()
+	return readOrigin(dir), isDir(dir)
+}
+
 // Stripped reports whether a directory's inputs were deleted, so that no job can start in it.
-func (d *Dirs) Stripped(j Job) bool { return !readOrigin(d.Path(j)).Stripped.IsZero() }
+func (d *Dirs) Stripped(j Job) bool {
+	o, _ := d.settledOrigin(d.Path(j))
+	return !o.Stripped.IsZero()
+}
 
 func dateOf(t time.Time) string { return t.UTC().Format("2006-01-02 at 15:04 UTC") }
 
