@@ -98,6 +98,10 @@ func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from V
 		return v, refuseVolume("volume %q is writable, and its copies on %s would diverge. Keep one: %s",
 			v.Path, strings.Join(v.Hosts, " and "), r.SlotCommand(from.Slot, "add", "--"+ModeName(v.Mode), "--on", current[0]))
 	}
+	if at := slices.IndexFunc(current, copies.WasOverlooked); at >= 0 {
+		r.emit(Warning{Text: fmt.Sprintf("the last sync of volume %q did not include %s, so the job can read outdated files there. Update the volume: %s",
+			v.Path, current[at], r.SlotCommand(from.Slot, "sync"))})
+	}
 	v.Hosts = current
 	return v, nil
 }

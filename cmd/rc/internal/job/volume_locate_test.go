@@ -179,6 +179,18 @@ func TestJobsUseOnlyCurrentCopies(t *testing.T) {
 	}
 }
 
+func TestACopyThatOnlyAnotherBranchListsCausesAWarningAfterASync(t *testing.T) {
+	p := newVolumeProject(t, "data=a,b:"+ownDir+":ro")
+	for _, step := range []struct {
+		synced []string
+		want   string
+	}{{nil, ""}, {[]string{"a"}, "did not include b"}, {[]string{"a", "b"}, ""}} {
+		p.updateCopies(expandedDir, func(c *volumestate.Copies) { c.Synced = step.synced })
+		p.submits("data=a,b:", nil)
+		p.warned(step.want)
+	}
+}
+
 func TestAModeFromAnotherBranchCannotMakeCopiesDiverge(t *testing.T) {
 	p := newVolumeProject(t, "data:rw")
 	p.place("data=a,b:" + ownDir)

@@ -204,6 +204,7 @@ func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed
 	}
 	err = store.UpdateCopies(ctx, v.Dir, func(c *volumestate.Copies) {
 		c.Outdated = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Outdated, outdated))))
+		c.Synced = y.hostsOf(v.Volume)
 	})
 	if err != nil {
 		return nil, err

@@ -22,6 +22,13 @@ type Copies struct {
 	Moves int `json:"moves,omitempty"`
 	// Outdated are the hosts whose copy has missed a sync, or has received only part of it.
 	Outdated []string `json:"outdated,omitempty"`
+	// Synced are the hosts that the last sync knew of. An entry on another branch can list others.
+	Synced []string `json:"synced,omitempty"`
+}
+
+// WasOverlooked reports whether the last sync did not know of a host's copy.
+func (c Copies) WasOverlooked(host string) bool {
+	return len(c.Synced) > 0 && !slices.Contains(c.Synced, host) && !slices.Contains(c.Hosts, host)
 }
 
 // MoveTo records that the volume, which was on the hosts from, is now only on the hosts to.
