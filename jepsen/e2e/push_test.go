@@ -14,11 +14,17 @@ func TestPushUpdatesRunningJobs(t *testing.T) {
 			return err
 		})
 	}
+	// A job's logs can arrive before its host has reported the start, which rc push requires.
+	awaitRunning := func(printID string) {
+		t.Helper()
+		c.waitJob(u.must(printID), "running")
+	}
 	start := func(flags string) string {
 		t.Helper()
 		id := u.must("echo v1 >lib; rc run --detach " + flags + " sh -c 'echo started $(cat lib); exec sleep infinity'")
 		eventually("rc logs " + id + " | grep started")
 		u.env = append(u.env, "J="+id)
+		awaitRunning("echo $J")
 		return id
 	}
 
@@ -43,6 +49,7 @@ func TestPushUpdatesRunningJobs(t *testing.T) {
 
 	u.env = append(u.env, "J="+u.must("echo v1 >lib; rc run --detach -d box:gpu0 sh -c 'echo started; until grep v2 lib; do sleep 0.1; done'"))
 	eventually("rc logs $J | grep started")
+	awaitRunning("echo $J")
 	u.must("echo v2 >lib; touch extra; rc push $J; rc wait $J; echo v1 >lib; rm extra")
 	for _, flags := range []string{"", "--from $J"} {
 		u.wants("rc run -d box:gpu0 "+flags+" sh -c 'test ! -e extra && cat lib'", "v1")
@@ -61,6 +68,7 @@ func TestPushUpdatesRunningJobs(t *testing.T) {
 
 	u.env = append(u.env, "J="+u.must("rc run --detach --hosts 2 sh -c 'echo started; until grep v9 lib; do sleep 0.1; done'"))
 	eventually("rc logs $J | grep -c started | grep 2")
+	awaitRunning("echo $J")
 	u.must("echo v9 >lib; rc push $J; rc wait $J")
 
 	u.env = append(u.env, "J="+u.says(1, "rc run --keep 5m false", `rc ssh (\S+)`))
@@ -78,6 +86,7 @@ func TestPushUpdatesRunningJobs(t *testing.T) {
 	u.must(set)
 	for _, end := range []string{set, "rc service stop lab; rc service start lab --detach", "rc service rm lab"} {
 		eventually("rc logs lab | grep started | grep -vw " + id)
+		awaitRunning(`rc logs lab | sed -n 's/^started //p' | tail -n 1`)
 		u.says(0, "echo more >>lib; rc push lab", "pushed 1 file")
 		id = u.says(0, end, `1 unfetched file.*Fetch: rc fetch (\S+)`)
 		u.must("rc wait " + id + " || true; rc fetch " + id + "; rm " + id + "/" + id + ".txt")
