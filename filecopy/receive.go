@@ -250,6 +250,11 @@ func (r *receiver) open(ctx context.Context, first *entry) (err error) {
 			return err
 		}
 	}
+	if r.onHost {
+		if err := checkOutsideMovedVolumes(filepath.Join(r.to, name)); err != nil {
+			return err
+		}
+	}
 	if r.target, err = openTarget(r.to, name, isDir, chosen); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path/filepath"
 	"strings"
 
 	"rcd/internal/volumedir"
@@ -200,4 +201,22 @@ func checkNotMoved(path string) error {
 		return &movedError{marker.To}
 	}
 	return err
+}
+
+// checkOutsideMovedVolumes refuses a destination at or below a volume that has left this host.
+// Creating that directory would turn off its marker, and jobs with the old location would mount it.
+func checkOutsideMovedVolumes(to string) error {
+	to, err := expandHome(to)
+	if err == nil {
+		to, err = filepath.Abs(to)
+	}
+	if err != nil {
+		return err
+	}
+	for dir := to; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if hosts := MovedTo(checkNotMoved(dir)); hosts != nil { // the copy reports other errors
+			return targetError("the volume in %s has moved to %s; copy to that host instead", dir, hosts[0])
+		}
+	}
+	return nil
 }

@@ -360,6 +360,30 @@ func TestARetiredVolumeIsNeitherUsedNorCreatedAgain(t *testing.T) {
 	}
 }
 
+func TestACopyDoesNotRecreateARetiredVolume(t *testing.T) {
+	source := filepath.Join(t.TempDir(), filepath.Base(movedDir))
+	file := filepath.Join(source, "init.pt")
+	if err := errors.Join(os.Mkdir(source, 0o755), os.WriteFile(file, nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ from, to string }{
+		{source + "/", movedDir},
+		{source, filepath.Dir(movedDir)},
+		{file, movedDir + "/"},
+		{file, movedDir + "/run/new.pt"},
+	} {
+		h, l := filledHosts(t)
+		l.mustMove("far")
+		err := h.connect(t.Context(), "box", func(conn io.ReadWriteCloser, o filecopy.Options) error {
+			_, err := filecopy.Push(t.Context(), conn, c.from, "~/"+c.to, o)
+			return err
+		})
+		if live := h.live(); !errors.Is(err, filecopy.ErrTarget) || !slices.Equal(live, []string{"far"}) {
+			t.Errorf("copy to %s: got %v and a volume on %v, want a refusal", c.to, err, live)
+		}
+	}
+}
+
 func TestAVolumeMovesBackWithoutItsOldFiles(t *testing.T) {
 	h, l := filledHosts(t)
 	l.mustMove("far")
