@@ -1,7 +1,6 @@
 package bundle
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"rcd/internal/codec"
+	"rcd/internal/pathorder"
 )
 
 const (
@@ -152,20 +152,7 @@ type Entry struct {
 
 // ComparePaths defines the order of entries in results: by name, with each directory immediately
 // followed by its contents.
-func ComparePaths(a, b []byte) int {
-	for i := range min(len(a), len(b)) {
-		switch {
-		case a[i] == b[i]:
-		case a[i] == '/':
-			return -1
-		case b[i] == '/':
-			return 1
-		default:
-			return cmp.Compare(a[i], b[i])
-		}
-	}
-	return cmp.Compare(len(a), len(b))
-}
+func ComparePaths(a, b []byte) int { return pathorder.Compare(a, b) }
 
 // Within reports whether path is dir or below it.
 func Within(path, dir string) bool {

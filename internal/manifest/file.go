@@ -11,6 +11,7 @@ import (
 
 	"rcd/internal/codec"
 	"rcd/internal/durable"
+	"rcd/internal/pathorder"
 )
 
 // A manifest file is a sequence of messages: a Header, batches of records in the order of a
@@ -76,7 +77,7 @@ type Header struct {
 
 // Write durably replaces a manifest. It sorts records.
 func Write(file string, h Header, records []Record) error {
-	slices.SortFunc(records, func(a, b Record) int { return WalkOrder(a.Name, b.Name) })
+	slices.SortFunc(records, func(a, b Record) int { return pathorder.Compare(a.Name, b.Name) })
 	return durable.Write(file, 0o600, func(w io.Writer) error {
 		if err := codec.WriteMessage(w, h, maxBatch); err != nil {
 			return err
@@ -88,22 +89,6 @@ func Write(file string, h Header, records []Record) error {
 		}
 		return codec.WriteMessage(w, []Record{}, maxBatch)
 	})
-}
-
-// WalkOrder compares paths element by element, so that a directory's contents directly follow it.
-func WalkOrder(a, b []byte) int {
-	for i := range min(len(a), len(b)) {
-		switch {
-		case a[i] == b[i]:
-		case a[i] == '/':
-			return -1
-		case b[i] == '/':
-			return 1
-		default:
-			return int(a[i]) - int(b[i])
-		}
-	}
-	return len(a) - len(b)
 }
 
 // ErrDamaged means that a manifest is truncated or invalid.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"rcd/internal/manifest"
+	"rcd/internal/pathorder"
 	"rcd/internal/worktree"
 )
 
@@ -35,7 +36,7 @@ func compare(ctx context.Context, r *manifest.Reader, dir, source string, report
 	}
 	// skipTo reports the records before a name as deleted. nil stands for the end.
 	skipTo := func(name []byte) (err error) {
-		for err == nil && record != nil && (name == nil || manifest.WalkOrder(record.Name, name) < 0) {
+		for err == nil && record != nil && (name == nil || pathorder.Compare(record.Name, name) < 0) {
 			deleted := change{Entry: worktree.Entry{Path: string(record.Name)}}
 			if record.Local.Kind == manifest.Dir {
 				deleted.Mode = fs.ModeDir
