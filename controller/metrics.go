@@ -53,6 +53,7 @@ type measurements struct {
 	commit, apply   metrics.Histogram
 	wait            metrics.Histogram
 	ended, returned metrics.Counter
+	requests        *metrics.Requests
 }
 
 // causeRefused is the cause in rc_jobs_returned_total of a job that a host could not start.
@@ -62,7 +63,7 @@ func newMeasurements() *measurements {
 	const ms, day = time.Millisecond, 24 * time.Hour
 	set := metrics.New()
 	return &measurements{
-		set: set,
+		set: set, requests: set.Requests(),
 		commit: set.Histogram("rc_raft_commit_seconds", "Time in which the leader has committed and applied a change.",
 			ms, 2*ms, 5*ms, 10*ms, 20*ms, 50*ms, 100*ms, 200*ms, 500*ms, time.Second, 2*time.Second, 5*time.Second),
 		apply: set.Histogram("rc_raft_apply_seconds", "Time in which a log entry was applied to the lease table.",

@@ -31,7 +31,7 @@ func TestAlertsAndDashboardUseMetricsOfControllers(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		missing, err := monitoring.Missing(scrape+"\nrc_alarms 0\nrc_host_unable 0", "rc_raft", "rc_controller", "rc_devices", "rc_jobs", "rc_queue", "rc_host", "rc_output", "rc_agent_sessions", "rc_alarms", "process_")
+		missing, err := monitoring.Missing(scrape+"\nrc_alarms 0\nrc_host_unable 0", "rc_raft", "rc_controller", "rc_devices", "rc_jobs", "rc_queue", "rc_host", "rc_output", "rc_agent_sessions", "rc_alarms", "rc_http", "process_")
 		if err != nil || len(missing) > 0 {
 			return fmt.Errorf("missing %q, %v", missing, err)
 		}

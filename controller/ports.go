@@ -172,7 +172,7 @@ func (l localListener) Accept() (net.Conn, error) {
 
 // serveClients serves the API and the dashboard on all ports.
 func (c *Controller) serveClients(config api.Config) {
-	handler := c.withDashboard(api.New(config, c.backend()))
+	handler := c.measured(api.New(config, c.backend()))
 	for _, l := range append(c.ports.api(), c.listenForAdmins()) {
 		c.spawn(func() { c.fail(api.Serve(c.life.ctx, l, handler, c.log)) })
 	}
