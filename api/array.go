@@ -25,7 +25,7 @@ func (s *server) arrayRoutes() []route {
 				command.NotFound, command.NotJobOwner, command.NoResults, command.SourceGone, command.LimitExceeded, command.HostOfGroup, command.AboveMax,
 				command.FeatureRefused, wire.CodeBundleMissing, wire.CodeBundleUnsupported, wire.CodeNotReady, wire.CodeDiskFull},
 		}, {
-			pattern: "GET /v1/arrays/{id}", role: model.RoleViewer, show: (*view).showArray, changes: arrayInterest,
+			pattern: "GET /v1/arrays/{id}", role: model.RoleViewer, show: (*view).showArray, changes: arrayInterest, class: quick,
 			summary: "Show how many array members are queued, running and finished.",
 			query:   waitParams, response: wire.Array{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
@@ -268,6 +268,9 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identi
 	if err != nil {
 		return err
 	}
+	if err := takeSlot(r.Context()); err != nil {
+		return err
+	}
 	a, err := v.exactArray(r.PathValue("id"))
 	if err != nil {
 		return err
@@ -295,6 +298,7 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identi
 			return errOverloaded
 		}
 		defer s.readers.Release(who.Scope)
+		releaseSlot(r.Context(), bytes+len(rows)*rowBytes+lastLineReaders*hostRequestBytes)
 		if n := s.addLastLines(r, v, who, rows, out.Members); n < len(rows) {
 			out.Members, out.NextCursor = out.Members[:n], rows[n].ID()
 		}

@@ -38,6 +38,9 @@ func (s *server) backup(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	if err != nil {
 		return err
 	}
+	if err := admit(r.Context(), backupBytes); err != nil {
+		return err
+	}
 	about := v.reply(w, nil)
 	w.Header().Set(wire.HeaderIndex, strconv.FormatUint(about.index, 10))
 	w.Header().Set(wire.HeaderLeader, about.leader)

@@ -138,6 +138,7 @@ func newCluster(t *testing.T, ids ...string) *cluster {
 		config := Config{NodeID: id, Instance: "instance-of-" + id, Access: NewAccess(tokens, c.machine.View, slog.New(slog.DiscardHandler)), Logger: slog.New(slog.DiscardHandler), Streams: new(Streams)}
 		config.OwnMachine = func(a *model.Agent) bool { return a.Host == id }
 		config.Issuers = plainIssuers{}
+		config.Reads = newReads(1)
 		n.config = &config
 		n.journal = n.newJournal()
 		config.Journal = n.journal

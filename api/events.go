@@ -56,6 +56,9 @@ func (s *server) streamEvents(w http.ResponseWriter, r *http.Request, _ Identity
 	if err != nil {
 		return err
 	}
+	if err := admit(r.Context(), 0); err != nil {
+		return err
+	}
 	at := startAt(r, v)
 	at.topics = topics
 	w.Header().Set("Content-Type", "text/event-stream")
@@ -125,7 +128,11 @@ func (s *server) writeEvents(ctx context.Context, out *logWriter, at reader) err
 	defer tick.Stop()
 	alive := true // send the initial position at once
 	for {
+		if takeSlot(ctx) != nil {
+			return nil // ctx has ended, because an admitted request is never rejected
+		}
 		raw, news, err := at.next(s.backend.Events(), alive)
+		releaseSlot(ctx, len(raw))
 		if err != nil {
 			return err
 		}
@@ -134,6 +141,7 @@ func (s *server) writeEvents(ctx context.Context, out *logWriter, at reader) err
 			if _, err := out.Write(raw); err != nil {
 				return nil // the reader reconnects
 			}
+			releaseSlot(ctx, 0)
 			if !pauseFor(ctx, eventsPause, nil) {
 				return nil
 			}

@@ -46,6 +46,7 @@ func (s *server) addLoads(ctx context.Context, v *view, devices []wire.DeviceVie
 	for i := range devices {
 		hosts[i] = devices[i].Device.Host
 	}
+	releaseSlot(ctx, len(devices)*rowBytes) // a follower asks the leader
 	loads := backend.GPULoads(ctx, slices.Compact(hosts))
 	for i := range devices {
 		d := &devices[i]

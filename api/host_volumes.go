@@ -28,7 +28,7 @@ const (
 
 func (s *server) volumeRoutes() []route {
 	return []route{{
-		pattern: "POST /v1/volumes:list", role: model.RoleClient, write: change(s.listVolumes), unlogged: true,
+		pattern: "POST /v1/volumes:list", role: model.RoleClient, write: change(s.listVolumes), unlogged: true, class: bulk,
 		summary: "List your volumes on the hosts, or every user's for an administrator. It changes nothing. Unless a host's state is complete, the host may have more volumes.",
 		request: wire.VolumesRequest{}, optional: true, response: wire.VolumeInventory{},
 		codes: []command.Code{wire.CodeNotFound},
@@ -45,6 +45,9 @@ func (s *server) listVolumes(ctx context.Context, c *call, in wire.VolumesReques
 	if err != nil {
 		return nil, err
 	}
+	if err := takeSlot(ctx); err != nil {
+		return nil, err
+	}
 	c.index = v.Index()
 	order, err := v.volumesOrder(c.who, in.Submitter, in.AllUsers)
 	if err != nil {
@@ -56,6 +59,7 @@ func (s *server) listVolumes(ctx context.Context, c *call, in wire.VolumesReques
 			return nil, noSuchVolumeHost(in.Host)
 		}
 	}
+	releaseSlot(ctx, len(agents)*hostRequestBytes)
 	out, errs := wire.VolumeInventory{Hosts: make([]wire.HostVolumes, len(agents))}, make([]error, len(agents))
 	var requests sync.WaitGroup
 	for i, a := range agents {
@@ -63,6 +67,10 @@ func (s *server) listVolumes(ctx context.Context, c *call, in wire.VolumesReques
 	}
 	requests.Wait()
 	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
+		return nil, err
+	}
+	// The deadline of ctx may have passed while a host did not respond, and the listing is still valid.
+	if err := takeSlot(context.WithoutCancel(ctx)); err != nil {
 		return nil, err
 	}
 	references := v.volumeReferences()

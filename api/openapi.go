@@ -29,6 +29,9 @@ func (r route) allCodes() []command.Code {
 	if r.plain == nil && !r.local {
 		codes = append(codes, wire.CodeBadRequest, wire.CodeNoLeader, wire.CodeNotInCluster, wire.CodeHalted, wire.CodeOverloaded)
 	}
+	if r.readClass() != exempt {
+		codes = append(codes, wire.CodeOverloaded)
+	}
 	if r.write != nil {
 		codes = append(codes, wire.CodeBodyTooLarge, wire.CodeOutcomeUnknown)
 	}

@@ -257,6 +257,9 @@ func (s *server) show(route route) handler {
 		if err != nil {
 			return err
 		}
+		if err := takeSlot(r.Context()); err != nil {
+			return err
+		}
 		body, err := route.show(v, r, who)
 		if err != nil {
 			return err

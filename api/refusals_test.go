@@ -106,6 +106,7 @@ var plights = map[string]plight{
 		full := func() error { return raftnode.ErrOverloaded }
 		n.read.Store(&full)
 		n.propose.Store(hook(slices.Repeat([]error{raftnode.ErrOverloaded}, 100)...))
+		n.occupy(bulk, quick)
 	}, nil},
 	wire.CodeOutcomeUnknown: {504, func(n *node) {
 		lost := func() error { return raftnode.ErrOutcomeUnknown }

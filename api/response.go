@@ -20,6 +20,7 @@ import (
 type trackedWriter struct {
 	http.ResponseWriter
 	started bool
+	limited context.Context // of the request while its handler runs, unless the route is exempt
 }
 
 // WriteHeader writes the header and records that the response has started, unless it only signals progress.
@@ -58,11 +59,20 @@ type reply struct {
 	deadline time.Duration // to write each answerPiece; 0: answerDeadline
 }
 
+// send writes a reply. A limited read encodes the body in a slot, and releases the slot before it
+// writes. After an error, nothing was written.
 func (s *server) send(w http.ResponseWriter, rep reply) error {
+	ctx := limitedContext(w)
+	if rep.body != nil {
+		if err := takeSlot(ctx); err != nil {
+			return err
+		}
+	}
 	parts, contentType, err := rep.encode()
 	if err != nil {
 		return err
 	}
+	rep.body = nil // otherwise a slow reader would keep the body and its view in memory
 	if rep.index > 0 {
 		w.Header().Set(wire.HeaderIndex, strconv.FormatUint(rep.index, 10))
 	}
@@ -83,6 +93,7 @@ func (s *server) send(w http.ResponseWriter, rep reply) error {
 	for _, part := range parts {
 		length += len(part)
 	}
+	releaseSlot(ctx, length)
 	w.Header().Set("Content-Length", strconv.Itoa(length))
 	control := http.NewResponseController(w)
 	out := progress.Writer{W: w, Piece: answerPiece, Renew: func() error {

@@ -20,7 +20,7 @@ func (s *server) resultsRoutes() []route {
 	submitter := parameter{"submitter", "the submitter of the job; without it, only the token is checked", ""}
 	return []route{
 		{
-			pattern: "GET /v1/jobs/{id}/results", role: model.RoleClient, show: (*view).storedResults, edge: true,
+			pattern: "GET /v1/jobs/{id}/results", role: model.RoleClient, show: (*view).storedResults, edge: true, class: quick,
 			summary:  "List the bundles with the stored results of your job, one for each of its hosts.",
 			query:    []parameter{submitter, {"version", "all: include bundles of files outside the result paths; saved: list the bundles from the last rc save instead", ""}},
 			response: model.Layer{}, codes: ownedCodes(),
@@ -29,15 +29,15 @@ func (s *server) resultsRoutes() []route {
 			summary:  "List the jobs with results that only this host has: first the needed ones, then by size.",
 			response: []wire.UnstoredResults{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
-			pattern: "GET /v1/jobs/{id}/results/size", role: model.RoleViewer, write: s.resultsSize, unlogged: true,
+			pattern: "GET /v1/jobs/{id}/results/size", role: model.RoleViewer, write: s.resultsSize, unlogged: true, class: quick,
 			summary:  "Show the size and expiration time of a job's results on its hosts.",
 			response: wire.HostResults{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
-			pattern: "GET /v1/jobs/{id}/layers", role: model.RoleAgent, show: (*view).layers, edge: true,
+			pattern: "GET /v1/jobs/{id}/layers", role: model.RoleAgent, show: (*view).layers, edge: true, class: quick,
 			summary:  "List the earlier results that a job starts with. Restricted to the job's host.",
 			response: wire.Layers{}, codes: ownedCodes(),
 		}, {
-			pattern: "GET /v1/jobs/{id}/results/{bundle}/{sum}", role: model.RoleClient, hosts: true, read: within(s.readers, s.resultsObject), edge: true,
+			pattern: "GET /v1/jobs/{id}/results/{bundle}/{sum}", role: model.RoleClient, hosts: true, read: within(s.readers, s.resultsObject), edge: true, class: exempt,
 			summary: "Read an object of the stored results of a job, or of one of its sources. The manifest is the object with the ID of the " +
 				"bundle. Restricted to the job's owner and, until the job finishes, its host.",
 			query:    []parameter{{"of", "the rank or the source that has stored the bundle; by default the job itself", ""}, submitter},

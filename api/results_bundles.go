@@ -54,7 +54,7 @@ func (s *server) bundleRoutes() []route {
 			summary: "Wait up to a few seconds for a quorum to store a bundle on disk. Repeat it until stored is true.",
 			query:   submitter, response: wire.BundleState{}, codes: codes(wire.CodeBundleMissing),
 		}, {
-			pattern: "GET /v1/jobs/{id}/bundle/{sum}", role: model.RoleClient, hosts: true, read: within(s.readers, s.bundleObject), edge: true,
+			pattern: "GET /v1/jobs/{id}/bundle/{sum}", role: model.RoleClient, hosts: true, read: within(s.readers, s.bundleObject), edge: true, class: exempt,
 			summary: "Read an object from a job's bundle. Requires the full job ID. The manifest is the object with the ID of the bundle. " +
 				"Restricted to the job's owner and, until the job finishes, its host.",
 			query:    []parameter{{"submitter", "the submitter of the job; without it, only the token is checked", ""}},

@@ -22,7 +22,7 @@ import (
 func (s *server) servedRoutes() []route {
 	return []route{
 		{
-			pattern: "GET /v1/jobs/{id}/served", role: model.RoleAgent, read: within(s.readers, s.served),
+			pattern: "GET /v1/jobs/{id}/served", role: model.RoleAgent, read: within(s.readers, s.served), class: exempt,
 			summary: "Stream results that another host serves, in frames. Only for the host of a starting job, and for a part of its layers.",
 			query: []parameter{
 				{"of", "the job of the part", ""},
@@ -36,7 +36,7 @@ func (s *server) servedRoutes() []route {
 			},
 			status: http.StatusSwitchingProtocols, codes: ownedCodes(wire.CodeResultsChanged),
 		}, {
-			pattern: "GET /v1/jobs/{id}/fetch", role: model.RoleViewer, write: s.fetchProgress, unlogged: true,
+			pattern: "GET /v1/jobs/{id}/fetch", role: model.RoleViewer, write: s.fetchProgress, unlogged: true, class: quick,
 			summary:  "Show how much of the results from other hosts a starting job has received.",
 			response: wire.Fetch{}, codes: []command.Code{wire.CodeNotFound},
 		},

@@ -24,6 +24,9 @@ type route struct {
 	contacts bool                                         // for show: with the last contacts of hosts
 	changes  func(*view, *http.Request) (interest, error) // for show: which events may change the response, if it can wait
 
+	// class selects the limit of concurrent reads. By default, a GET route has the strictest.
+	class readClass
+
 	// hosts, for a read: tokens of agents can use it too.
 	hosts bool
 	// callers, for a read: tokens with the role caller can use it too.
@@ -32,8 +35,7 @@ type route struct {
 	anonymous bool
 	// edge: only for clients, never forwarded.
 	edge bool
-	// local: served without the lease table, so also without a leader and after a halt, and never
-	// rejected as overloaded.
+	// local: served without the lease table, so also without a leader and after a halt.
 	local bool
 	// submits, for a write: it adds jobs. The number of concurrent submits is limited.
 	submits bool
@@ -113,7 +115,7 @@ func (s *server) jobRoutes() []route {
 			}, waitParams...),
 			response: wire.JobList{},
 		}, {
-			pattern: "GET /v1/jobs/{id}", role: model.RoleViewer, show: (*view).showJob, changes: jobInterest,
+			pattern: "GET /v1/jobs/{id}", role: model.RoleViewer, show: (*view).showJob, changes: jobInterest, class: quick,
 			summary: "Show one job by its ID. A queued job includes its position and the reasons why it waits.",
 			query:   waitParams, response: wire.JobView{},
 			codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous},
@@ -140,11 +142,11 @@ func (s *server) jobRoutes() []route {
 			summary: "Release the lease of a hold or a job.",
 			request: wire.ReleaseRequest{}, response: wire.Job{}, codes: ownedCodes(command.NotReleasable),
 		}, {
-			pattern: "GET /v1/jobs/{id}/gpus", role: model.RoleViewer, write: s.gpus, unlogged: true,
+			pattern: "GET /v1/jobs/{id}/gpus", role: model.RoleViewer, write: s.gpus, unlogged: true, class: quick,
 			summary:  "Show a running job's current GPU usage, as measured by its host. The list is empty if the host does not respond in time.",
 			response: []wire.GPUUse{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
-			pattern: "GET /v1/jobs/{id}/gpus/history", role: model.RoleViewer, write: s.gpuHistory, unlogged: true,
+			pattern: "GET /v1/jobs/{id}/gpus/history", role: model.RoleViewer, write: s.gpuHistory, unlogged: true, class: quick,
 			summary:  "Show a job's GPU utilization and GPU memory over time, for as long as its host keeps its record.",
 			response: wire.GPUHistory{}, codes: []command.Code{wire.CodeNotFound},
 		}, {
@@ -153,7 +155,7 @@ func (s *server) jobRoutes() []route {
 			request: wire.HeartbeatRequest{}, optional: true, response: wire.HeartbeatAnswer{},
 			codes: ownedCodes(wire.CodeJobEnded),
 		}, {
-			pattern: "GET /v1/jobs/{id}/logs", role: model.RoleViewer, read: within(s.readers, s.logs), edge: true,
+			pattern: "GET /v1/jobs/{id}/logs", role: model.RoleViewer, read: within(s.readers, s.logs), edge: true, class: quick,
 			summary: "Read a job's logs as plain bytes. If the job runs inside a hold or another job, only its owner can read them.",
 			query: append([]parameter{
 				{"timestamps", "prefix each line with a UTC timestamp, such as 2026-03-01 12:00:00.000", false},
@@ -161,12 +163,12 @@ func (s *server) jobRoutes() []route {
 			response: contentType("text/plain; charset=utf-8"),
 			codes:    []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeLogsNotStored, wire.CodeTimesUnknown, command.NotJobOwner},
 		}, {
-			pattern: "GET /v1/jobs/{id}/stream", role: model.RoleViewer, read: within(s.readers, s.stream),
+			pattern: "GET /v1/jobs/{id}/stream", role: model.RoleViewer, read: within(s.readers, s.stream), class: quick,
 			summary: "Read a job's logs in frames, resumable at any offset, over an upgraded connection (Upgrade: " + wire.StreamProtocol + ").",
 			query:   outputParams, status: http.StatusSwitchingProtocols,
 			codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeLogsNotStored, wire.CodeTimesUnknown, command.NotJobOwner},
 		}, {
-			pattern: "GET /v1/jobs/{id}/attach", role: model.RoleViewer, read: within(s.readers, s.attach),
+			pattern: "GET /v1/jobs/{id}/attach", role: model.RoleViewer, read: within(s.readers, s.attach), class: exempt,
 			summary: "Attach to the terminal, pipe or stdin of your job: its output and, for one writer, its input, in frames, resumable at any offset, " +
 				"over an upgraded connection (Upgrade: " + wire.StreamProtocol + ").",
 			query: append([]parameter{
@@ -299,7 +301,7 @@ func (s *server) fleetRoutes() []route {
 			}, staleParams...),
 			response: wire.Timeline{},
 		}, {
-			pattern: "GET /v1/whoami", role: model.RoleViewer, read: s.whoami, local: true, callers: true,
+			pattern: "GET /v1/whoami", role: model.RoleViewer, read: s.whoami, local: true, callers: true, class: exempt,
 			summary: "Show the role of the token.", response: wire.Whoami{},
 		}, {
 			pattern: "POST /v1/join", write: change(s.join),
@@ -317,7 +319,7 @@ func (s *server) fleetRoutes() []route {
 			summary: "Revoke a token or a join code by its ID, or all with a name. Their requests and sessions end within 5 seconds.",
 			codes:   []command.Code{wire.CodeNotFound},
 		}, {
-			pattern: "GET /v1/settings", role: model.RoleViewer, show: (*view).showSettings,
+			pattern: "GET /v1/settings", role: model.RoleViewer, show: (*view).showSettings, class: quick,
 			summary: "Show the replicated settings.", query: staleParams, response: wire.Settings{},
 		}, {
 			pattern: "PATCH /v1/settings", role: model.RoleAdmin, write: change(s.setSettings),
@@ -342,7 +344,7 @@ func (s *server) fleetRoutes() []route {
 			}, staleParams...),
 			response: wire.Usage{},
 		}, {
-			pattern: "GET /v1/members", role: model.RoleViewer, show: (*view).members,
+			pattern: "GET /v1/members", role: model.RoleViewer, show: (*view).members, class: quick,
 			summary: "Show the feature level of the cluster and the version of each controller.",
 			query:   staleParams, response: wire.Members{},
 		}, {
@@ -364,11 +366,11 @@ var ttyCodes = []command.Code{wire.CodeNotFound, wire.CodeAmbiguous, wire.CodeNo
 func (s *server) edgeRoutes() []route {
 	routes := []route{
 		{
-			pattern: "GET /v1/status", role: model.RoleViewer, read: s.status, local: true,
+			pattern: "GET /v1/status", role: model.RoleViewer, read: admitted(peerRequestBytes, s.status), local: true, class: quick,
 			summary:  "Show whether the cluster is healthy, what needs an operator, and whether devices are free. Every controller responds, even without a leader.",
 			response: wire.Status{}, codes: []command.Code{wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
-			pattern: "GET /v1/jobs/{id}/tty/out", role: model.RoleViewer, read: within(s.readers, s.ttyOut),
+			pattern: "GET /v1/jobs/{id}/tty/out", role: model.RoleViewer, read: within(s.readers, s.ttyOut), class: exempt,
 			summary: "Read the stdout of your job with a terminal or a pipe as plain bytes, from the beginning. The attach route includes stderr and can resume.",
 			query:   staleParams, response: contentType("application/octet-stream"), codes: append([]command.Code{command.NotJobOwner}, ttyCodes...),
 		}, {
@@ -377,7 +379,7 @@ func (s *server) edgeRoutes() []route {
 				"and replace the current writer. The attach route can resume.",
 			query: staleParams, response: contentType("application/octet-stream"), codes: append([]command.Code{command.NotJobOwner}, ttyCodes...),
 		}, {
-			pattern: "GET " + pathEvents, role: model.RoleViewer, read: within(s.readers, s.streamEvents),
+			pattern: "GET " + pathEvents, role: model.RoleViewer, read: within(s.readers, s.streamEvents), class: quick,
 			summary: "Follow events as server-sent events whose data is an Event. After a reconnect to any controller, readers continue with the last ID; " +
 				"a message of type reset reports that events are missing.",
 			query: []parameter{
@@ -387,7 +389,7 @@ func (s *server) edgeRoutes() []route {
 			},
 			response: contentType("text/event-stream"),
 		}, {
-			pattern: "GET /v1/leader", role: model.RoleViewer, read: s.leader, local: true,
+			pattern: "GET /v1/leader", role: model.RoleViewer, read: s.leader, local: true, class: exempt,
 			summary: "Show the leader that this controller knows, or wait for a new one. The leader also lists the controllers that do not respond to it.",
 			query: []parameter{
 				{"term", "wait for a leader of a later term, for about 30 s", uint64(0)},
@@ -395,17 +397,17 @@ func (s *server) edgeRoutes() []route {
 			},
 			response: wire.Leader{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeOverloaded},
 		}, {
-			pattern: "GET /v1/raft/status", role: model.RoleViewer, read: s.raftStatus, local: true,
+			pattern: "GET /v1/raft/status", role: model.RoleViewer, read: s.raftStatus, local: true, class: quick,
 			summary: "Show the cluster as this controller sees it, even without a leader.", response: wire.RaftStatus{},
 		}, {
-			pattern: "GET /v1/raft/peers", role: model.RoleViewer, read: s.raftPeers, local: true,
+			pattern: "GET /v1/raft/peers", role: model.RoleViewer, read: admitted(peerRequestBytes, s.raftPeers), local: true, class: quick,
 			summary: "List the controllers and whether this controller can reach them.", response: wire.RaftPeers{}, codes: []command.Code{wire.CodeNotInCluster},
 		}, {
-			pattern: "GET /v1/members/{id}/removal", role: model.RoleAdmin, read: s.previewRemoval, local: true,
+			pattern: "GET /v1/members/{id}/removal", role: model.RoleAdmin, read: admitted(peerRequestBytes, s.previewRemoval), local: true, class: quick,
 			summary:  "Show what the removal of a controller would mean for racks, redundancy and the files of jobs. It changes nothing.",
 			response: wire.RemovalPreview{}, codes: []command.Code{wire.CodeNotFound, wire.CodeQuorumLost, wire.CodeNoLeader, wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
-			pattern: "GET /v1/raft/log", role: model.RoleViewer, read: s.raftLog, local: true,
+			pattern: "GET /v1/raft/log", role: model.RoleViewer, read: inSlot(s.raftLog), local: true,
 			summary: "Show this controller's Raft log entries and what they changed, without secrets. With a filter, each response searches a part of the log. gaps lists the missing entries.",
 			query: []parameter{
 				{"since", "index of the first entry (0: the last entries); or only entries after a time in RFC 3339, or within a duration, such as 2h or 7d", ""},
@@ -427,7 +429,7 @@ func (s *server) edgeRoutes() []route {
 			query:    append([]parameter{{"n", "maximum number of steps, 1 to 100 (default 20): the last ones", 0}}, staleParams...),
 			response: wire.Why{}, codes: []command.Code{wire.CodeNotFound, wire.CodeAmbiguous},
 		}, {
-			pattern: "GET /v1/audit", role: model.RoleAdmin, read: s.audit, local: true,
+			pattern: "GET /v1/audit", role: model.RoleAdmin, read: inSlot(s.audit), local: true,
 			summary: "List the changes that clients requested and the decisions about them, oldest first, from this controller's Raft log.",
 			query: []parameter{
 				{"index", "next_index of the previous page", uint64(0)},
@@ -436,7 +438,7 @@ func (s *server) edgeRoutes() []route {
 			},
 			response: wire.Audit{}, codes: []command.Code{wire.CodeBadRequest, wire.CodeNotInCluster},
 		}, {
-			pattern: "GET /v1/debug/profile", role: model.RoleAdmin, read: s.profile, local: true,
+			pattern: "GET /v1/debug/profile", role: model.RoleAdmin, read: s.profile, local: true, class: exempt,
 			summary: "Show the goroutines of this controller as text, or a profile for go tool pprof. Neither includes memory contents.",
 			query: []parameter{
 				{"kind", "goroutines (the default), heap or cpu", ""},
@@ -456,7 +458,7 @@ func (s *server) edgeRoutes() []route {
 			summary:  "Report whether this controller can serve requests, and if not, why.",
 			response: wire.Ready{}, codes: []command.Code{wire.CodeNotReady, wire.CodeNoLeader, wire.CodeNotInCluster, wire.CodeHalted},
 		}, {
-			pattern: "GET /metrics", role: model.RoleViewer, read: s.metrics, local: true,
+			pattern: "GET /metrics", role: model.RoleViewer, read: admitted(scrapeBytes, s.metrics), local: true, class: quick,
 			summary: "Show the metrics of this controller, for Prometheus.", response: contentType("text/plain; version=0.0.4; charset=utf-8"),
 		}, {
 			pattern: "GET /openapi.json", plain: s.openapi,
@@ -498,15 +500,15 @@ func (s *server) register() {
 		case r.anonymous && !s.internal:
 			h = s.handleAnonymous(s.write(r))
 		case r.write != nil:
-			h = s.handle(r.role, s.write(r))
+			h = s.handle(r.role, s.limitReads(r, s.write(r)))
 		case r.show != nil:
-			h = s.handle(r.role, s.show(r))
+			h = s.handle(r.role, s.limitReads(r, s.show(r)))
 		case r.hosts:
-			h = s.handle(r.role, r.read, model.RoleAgent)
+			h = s.handle(r.role, s.limitReads(r, r.read), model.RoleAgent)
 		case r.callers:
-			h = s.handle(r.role, r.read, model.RoleCaller)
+			h = s.handle(r.role, s.limitReads(r, r.read), model.RoleCaller)
 		case r.read != nil:
-			h = s.handle(r.role, r.read)
+			h = s.handle(r.role, s.limitReads(r, r.read))
 		}
 		s.mux.HandleFunc(r.pattern, h)
 	}

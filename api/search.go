@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rcd/internal/textfmt"
+	"rcd/internal/turns"
 	"rcd/relay"
 	"rcd/wire"
 )
@@ -42,6 +43,8 @@ type search struct {
 	near    int64 // an offset that the output has reached, at most searchStep before its end
 	end     int64 // the output after this offset is ignored
 	silent  bool  // the host did not respond in time
+
+	turn *turns.Request // each part of the output is searched in a slot; nil: without a limit
 }
 
 func (s *server) newSearch(r *http.Request, who Identity, want output) (*search, error) {
@@ -241,6 +244,11 @@ func (t *search) read(from, to int64, visit func(relay.Data) bool) (next int64, 
 		return piped(serve, done), nil
 	}
 	_, _, err = relay.Follow(ctx, dial, from, relay.SinkFunc(func(_ context.Context, record relay.Record) error {
+		idle.Stop() // the wait for a slot is not the host's fault
+		if err := t.turn.Wait(ctx); err != nil {
+			return err
+		}
+		defer t.turn.Release(0)
 		idle.Reset(searchTimeout)
 		switch r := record.(type) {
 		case relay.Gap:

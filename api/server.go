@@ -71,6 +71,8 @@ type Config struct {
 	EventsTokenInURL func() bool
 	// Streams is the same value for New and NewInternal.
 	Streams *Streams
+	// Reads is the same value for New and NewInternal. If it is nil, each handler has its own limits.
+	Reads *Reads
 	// MaxConnections is the connection limit of the listener, 0 without a limit. Long requests use
 	// at most three quarters of it, uploads an eighth, and requests that wait for a new leader a
 	// sixteenth, so that a kill is always possible.
@@ -136,6 +138,9 @@ type server struct {
 }
 
 func newServer(config Config, backend Backend) *server {
+	if config.Reads == nil {
+		config.Reads = NewReads()
+	}
 	slots := func(limit int) *fair.Slots { return fair.NewSlots(limit, config.MaxConnections/4) }
 	s := &server{
 		Config:    config,

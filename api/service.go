@@ -28,7 +28,7 @@ func (s *server) serviceRoutes() []route {
 			summary: "List the services by name.",
 			query:   waitParams, response: wire.ServiceList{},
 		}, {
-			pattern: "GET /v1/services/{id}", role: model.RoleViewer, show: (*view).showService, contacts: true, changes: serviceInterest,
+			pattern: "GET /v1/services/{id}", role: model.RoleViewer, show: (*view).showService, contacts: true, changes: serviceInterest, class: quick,
 			summary: "Show one service by its name. Every controller serves its program at " + wire.ServicePrefix + "NAME/.",
 			query:   waitParams, response: wire.Service{}, codes: []command.Code{wire.CodeNotFound},
 		}, {

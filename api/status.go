@@ -74,6 +74,9 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 		}
 		out.AgeMS = max(v.info.Age.Milliseconds(), 1)
 	}
+	if err := takeSlot(r.Context()); err != nil {
+		return err
+	}
 	out.Leader = s.backend.Leader().ID
 	s.addProblems(ctx, &out, v, peers)
 	if leader := leaderWithoutSelf(peers); out.AgeMS != 0 && leader != "" {

@@ -73,10 +73,14 @@ func (s *server) parseOutput(r *http.Request, who Identity) (output, error) {
 	if q.Has("offset") {
 		return output{}, badRequest("offset cannot be combined with tail or since; use only one of them")
 	}
+	if err := admit(r.Context(), 0); err != nil {
+		return output{}, err
+	}
 	search, err := s.newSearch(r, who, want)
 	if err != nil {
 		return output{}, err
 	}
+	search.turn = turnOf(r.Context())
 	if !since.IsZero() {
 		if want.offset, err = search.since(since.UnixMilli()); err != nil {
 			return output{}, err

@@ -30,6 +30,9 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, who Identity) error
 	if err != nil {
 		return err
 	}
+	if err := takeSlot(r.Context()); err != nil {
+		return err
+	}
 	out := wire.Why{ID: r.PathValue("id"), Node: s.NodeID}
 	if host, _ := model.SplitDeviceID(out.ID); host != "" {
 		device, err := v.device(out.ID)

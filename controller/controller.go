@@ -225,7 +225,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.serve(api.Config{
 		NodeID: config.NodeID, Instance: ident.New(), Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
 		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.node.Addresses,
-		Journal: c.journal, OwnMachine: ownMachine(), Issuers: new(idtoken.Verifier),
+		Journal: c.journal, OwnMachine: ownMachine(), Issuers: new(idtoken.Verifier), Reads: api.NewReads(),
 	})
 	c.spawn(func() {
 		api.RecordTokenUse(c.life.ctx, api.Config{NodeID: config.NodeID, Access: c.access, Logger: log}, c.backend())
