@@ -22,6 +22,7 @@ type instance struct {
 	raft      *raft.Raft
 	transport *transport
 	machine   *machine
+	backlog   *backlog
 	lead      *leadership
 	verifier  *verifier
 	probes    *probes
@@ -52,7 +53,7 @@ func (n *Node) start() error {
 
 	r := &instance{
 		config: n.config, machine: n.machine, probes: n.probes, logger: n.logger, resolve: n.addressOf, closed: make(chan struct{}),
-		isTieBreaker: n.isTieBreaker,
+		backlog: n.backlog, isTieBreaker: n.isTieBreaker,
 	}
 	r.abandon, r.giveUp = context.WithCancel(context.Background())
 	r.ending, r.end = context.WithCancel(context.Background())
@@ -70,7 +71,7 @@ func (n *Node) start() error {
 	}
 	notify := make(chan bool, notifyBacklog)
 	n.machine.raise(true)
-	r.raft, err = newRaft(n.config.raftConfig(notify, n.logger), n.machine, cache, store, n.snaps, r.transport)
+	r.raft, err = newRaft(n.config.raftConfig(notify, n.logger), n.backlog, cache, store, n.snaps, r.transport)
 	store.raft.Store(r.raft)
 	r.transport.raft.Store(r.raft)
 	n.machine.raise(false)
@@ -86,6 +87,7 @@ func (n *Node) start() error {
 		r.end()
 		return errors.Join(fmt.Errorf("start raft on %s: %w", n.config.Dir, err), r.transport.Close())
 	}
+	n.backlog.inherit(n.store, r.counter("last_snapshot_index"))
 	n.identity.follow(func() ([]raft.Server, string) {
 		_, leader := r.raft.LeaderWithID()
 		return r.servers(), string(leader)
@@ -135,6 +137,7 @@ func (r *instance) shutdown() {
 		r.logger.Warn("failed to shut raft down", "err", err)
 	}
 	r.transport.early.writing.Wait()
+	r.backlog.working.Wait()
 	r.giveUp()
 	r.verifier.close()
 }

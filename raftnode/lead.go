@@ -69,7 +69,7 @@ type leadership struct {
 
 // apply implements log.
 func (l *leadership) apply(data []byte) raft.ApplyFuture {
-	return l.raft.Apply(data, enqueueTimeout)
+	return appliedFuture{l.raft.Apply(data, enqueueTimeout)}
 }
 
 // update changes the state under the lock and notifies waiting goroutines.

@@ -46,7 +46,7 @@ type applied struct {
 	err     error // set if the node has halted
 }
 
-// machine implements raft.FSM, and lets callers wait for an index.
+// machine implements raft.FSM behind the backlog, and lets callers wait for an index.
 type machine struct {
 	inner   StateMachine
 	onApply func(index, term uint64, events []command.Event) // can be nil

@@ -57,6 +57,7 @@ type Node struct {
 	store    *logStore
 	snaps    *snapshots
 	machine  *machine
+	backlog  *backlog
 	disk     *disk
 	reports  *reports
 	links    links
@@ -139,6 +140,7 @@ func Open(config Config, deps Deps) (*Node, error) {
 		inner: deps.StateMachine, onApply: deps.OnApply, onHalt: n.halt,
 		logger: logger,
 	}
+	n.backlog = newBacklog(n.machine)
 	n.probes = newProbes(n)
 	if err := n.begin(); err != nil {
 		n.life.cancel()

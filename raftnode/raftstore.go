@@ -25,11 +25,12 @@ type raftStore struct {
 	raft   atomic.Pointer[raft.Raft]
 	failed atomic.Pointer[error]
 	// stored is called with the index of the last entry after each write of entries.
-	stored func(last uint64)
+	stored  func(last uint64)
+	backlog *backlog
 }
 
 func newRaftStore(n *Node, ending context.Context, stored func(last uint64)) *raftStore {
-	s := &raftStore{logStore: n.store, disk: n.disk, ending: ending, stored: stored}
+	s := &raftStore{logStore: n.store, disk: n.disk, ending: ending, stored: stored, backlog: n.backlog}
 	s.early = newEarly(func(logs []*raft.Log) error {
 		return s.finish(writeAccess, func() error { return s.logStore.StoreLogs(logs) })
 	})
@@ -114,7 +115,11 @@ func (s *raftStore) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (s *raftStore) DeleteRange(from, to uint64) error {
-	return s.do(writeAccess, func() error { return s.logStore.DeleteRange(from, to) })
+	err := s.do(writeAccess, func() error { return s.logStore.DeleteRange(from, to) })
+	if s.backlog.replay().Active { // the end of the log may be gone
+		s.backlog.limitInherited(s.lastCommand(0).Index)
+	}
+	return err
 }
 
 // Set implements raft.StableStore.

@@ -1,0 +1,173 @@
+package raftnode
+
+import (
+	"io"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// maxBacklogBytes limits the memory of the committed entries that wait for the state machine. It is
+	// enough for the log between two snapshots. Beyond it, raft has to wait.
+	maxBacklogBytes = 2 * snapshotLogBytes
+	// taskBytes is the approximate memory of such an entry without its data.
+	taskBytes = 512
+)
+
+// backlog implements raft.FSM. It queues raft's calls, and passes them to the state machine in order.
+//
+// Raft's own queue holds only 128 batches, which may be single entries. When that queue is full,
+// raft's main loop blocks. A node that replays its log could then not vote, store entries or transfer
+// leadership.
+type backlog struct {
+	machine *machine
+	working sync.WaitGroup
+
+	mu       sync.Mutex // guards the next fields
+	shrunk   *sync.Cond
+	tasks    []task // the first one is running
+	bytes    int    // of tasks
+	received uint64 // index of the last command that raft has delivered
+	// inherited is the index of the last command that the log had at the start and that no snapshot
+	// covers, or 0. Raft delivers it only after a leader has confirmed that it is committed.
+	inherited uint64
+}
+
+// task is a queued call of the state machine.
+type task struct {
+	run    func()
+	bytes  int
+	queued time.Time
+}
+
+var _ raft.ConfigurationStore = (*backlog)(nil)
+
+func newBacklog(m *machine) *backlog {
+	b := &backlog{machine: m}
+	b.shrunk = sync.NewCond(&b.mu)
+	return b
+}
+
+// add queues a call after waiting for room. It requires b.mu.
+func (b *backlog) add(bytes int, run func()) {
+	for b.bytes >= maxBacklogBytes {
+		b.shrunk.Wait()
+	}
+	t := task{run: run, bytes: bytes + taskBytes, queued: time.Now()}
+	b.tasks = append(b.tasks, t)
+	b.bytes += t.bytes
+	if len(b.tasks) == 1 {
+		b.working.Go(b.work)
+	}
+}
+
+// work runs the tasks until there are none. After a halt or a shutdown, they return immediately.
+func (b *backlog) work() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for len(b.tasks) > 0 {
+		t := b.tasks[0]
+		b.mu.Unlock()
+		t.run()
+		b.mu.Lock()
+		b.tasks[0] = task{}
+		b.tasks = b.tasks[1:]
+		b.bytes -= t.bytes
+		b.shrunk.Signal()
+	}
+}
+
+// queuedEntry is the response of raft's future for an entry.
+type queuedEntry struct {
+	done   chan struct{}
+	result any // of machine.Apply; valid when done is closed
+}
+
+// Apply implements raft.FSM. It returns a *queuedEntry.
+func (b *backlog) Apply(entry *raft.Log) any {
+	b.machine.early.wait(entry.Index) // may end the goroutine, which must be one of raft
+	queued := &queuedEntry{done: make(chan struct{})}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.received = entry.Index
+	b.add(len(entry.Data), func() {
+		queued.result = b.machine.Apply(entry)
+		close(queued.done)
+	})
+	return queued
+}
+
+// appliedFuture completes when the state machine has applied the entry, and not when it is queued.
+type appliedFuture struct{ raft.ApplyFuture }
+
+func (f appliedFuture) Error() error {
+	if err := f.ApplyFuture.Error(); err != nil {
+		return err
+	}
+	if queued, ok := f.ApplyFuture.Response().(*queuedEntry); ok {
+		<-queued.done
+	}
+	return nil
+}
+
+// Response returns the result of machine.Apply, or nil if raft ended before the entry was on the
+// disk. Error must have returned nil.
+func (f appliedFuture) Response() any {
+	if queued, ok := f.ApplyFuture.Response().(*queuedEntry); ok {
+		return queued.result
+	}
+	return nil
+}
+
+// StoreConfiguration implements raft.ConfigurationStore. Without this method, raft would not count
+// a membership change as applied, and would refuse all snapshots until the next command.
+func (b *backlog) StoreConfiguration(uint64, raft.Configuration) {}
+
+// queuedSnapshot is the state after the entries that were queued before it.
+type queuedSnapshot struct {
+	done  chan struct{}
+	state raft.FSMSnapshot // valid when done is closed, as is err
+	err   error
+}
+
+// Snapshot implements raft.FSM. It does not wait for the queued entries; Persist does.
+func (b *backlog) Snapshot() (raft.FSMSnapshot, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.received == 0 && b.machine.current() == 0 { // raft has delivered only configurations
+		return nil, raft.ErrNothingNewToSnapshot
+	}
+	queued := &queuedSnapshot{done: make(chan struct{})}
+	b.add(0, func() {
+		queued.state, queued.err = b.machine.Snapshot()
+		close(queued.done)
+	})
+	return queued, nil
+}
+
+// Persist implements raft.FSMSnapshot. After an error, raft cancels the sink.
+func (s *queuedSnapshot) Persist(sink raft.SnapshotSink) error {
+	<-s.done
+	if s.err != nil {
+		return s.err
+	}
+	return s.state.Persist(sink)
+}
+
+// Release implements raft.FSMSnapshot.
+func (*queuedSnapshot) Release() {}
+
+// Restore implements raft.FSM. It waits for the result, because raft discards its log afterward.
+func (b *backlog) Restore(r io.ReadCloser) error {
+	done := make(chan error, 1)
+	b.mu.Lock()
+	b.add(0, func() { done <- b.machine.Restore(r) })
+	b.mu.Unlock()
+	if err := <-done; err != nil {
+		return err
+	}
+	b.limitInherited(0)
+	return nil
+}

@@ -1,0 +1,90 @@
+package raftnode
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// replayLag is how long a committed entry can wait for the state machine before the node counts as
+// replaying. A follower of a busy cluster is always a few milliseconds behind.
+const replayLag = time.Second
+
+// Replay describes how far the state machine of a node is behind its Raft log.
+type Replay struct {
+	// Active reports whether the node is replaying: it has not yet applied the log that it started
+	// with, or an entry or a snapshot has been pending for more than a second.
+	Active bool
+	// Waiting reports whether an active replay cannot continue until a leader confirms that the
+	// remaining entries are committed. Without a quorum, that does not end.
+	Waiting bool
+	// Applied is the index of the last applied entry.
+	Applied uint64
+	// Target is the index that the node must reach, as far as it knows. It is at least Applied, and
+	// may equal it while the node restores a snapshot.
+	Target uint64
+}
+
+// Replay returns the progress of the state machine. It does not wait for the disk or for raft.
+func (n *Node) Replay() Replay { return n.backlog.replay() }
+
+func (b *backlog) replay() Replay {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	applied, idle := b.machine.current(), len(b.tasks) == 0
+	progress := Replay{Applied: applied, Target: max(applied, b.received, b.inherited)}
+	if b.machine.stopped() != nil {
+		return progress
+	}
+	starting := applied < b.inherited
+	lagging := !idle && time.Since(b.tasks[0].queued) > replayLag
+	progress.Active, progress.Waiting = starting || lagging, starting && idle
+	return progress
+}
+
+// awaitReplay returns when the node is not replaying, or the error of ctx.
+func (b *backlog) awaitReplay(ctx context.Context) error {
+	for progress := b.replay(); progress.Active; progress = b.replay() {
+		// A replay can also end without a new index, for example with a halt.
+		step, cancel := context.WithTimeout(ctx, watchInterval)
+		_ = b.machine.wait(step, max(progress.Target, progress.Applied+1))
+		cancel()
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inherit records the last command of the log with which the node has started.
+func (b *backlog) inherit(log *logStore, snapshotIndex uint64) {
+	b.mu.Lock() // before the search, because raft may already be replacing the end of the log
+	defer b.mu.Unlock()
+	b.inherited = log.lastCommand(snapshotIndex).Index
+}
+
+// limitInherited records that the commands after index will not be replayed, because a leader has
+// replaced them.
+func (b *backlog) limitInherited(index uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.inherited = min(b.inherited, index)
+}
+
+// lastCommand returns the last entry after an index that is for the state machine. It returns the
+// zero value if there is none, or if the log cannot be read.
+func (s *logStore) lastCommand(after uint64) (found raft.Log) {
+	_ = withoutPanic(func() error { // raft's own accesses report a damaged log
+		index, err := s.LastIndex()
+		for ; err == nil && index > after; index-- {
+			var entry raft.Log
+			if err = s.GetLog(index, &entry); err == nil && entry.Type == raft.LogCommand {
+				found = entry
+				break
+			}
+		}
+		return err
+	})
+	return found
+}
