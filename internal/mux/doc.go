@@ -12,8 +12,11 @@
 //
 // An agent that cannot connect to the leader reaches it through a follower (through.go).
 //
-// It must never wait for a slow peer in the accept loop, or let a channel without a reader block
-// another one.
+// Handshakes of agents and clients are paced, because thousands can arrive at once: only a few
+// compute at a time, and the types take turns (pace.go). Those between controllers never wait.
+//
+// It must never wait for a slow peer in the accept loop or while it holds a slot for a handshake, or
+// let a channel without a reader block another one.
 //
 // Start with NewListener and Dialer.Dial, then preface.go.
 package mux

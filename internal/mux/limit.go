@@ -16,9 +16,11 @@ type Limits struct {
 
 // Limiter limits the connections of all listeners that use it. If a limit is reached, a new
 // connection replaces the oldest unauthenticated one of the address with the most of them, or the
-// one that has been idle for the longest time. It is safe for concurrent use.
+// one that has been idle for the longest time. The listeners also share its slots for handshakes. It
+// is safe for concurrent use.
 type Limiter struct {
 	limits Limits
+	pacer  *pacer
 
 	mu        sync.Mutex // guards the next fields and the fields of each connection
 	open      int
@@ -30,7 +32,7 @@ type Limiter struct {
 
 // NewLimiter returns a limiter without connections.
 func NewLimiter(limits Limits) *Limiter {
-	return &Limiter{limits: limits, strangers: map[string]*list.List{}}
+	return &Limiter{limits: limits, pacer: newPacer(), strangers: map[string]*list.List{}}
 }
 
 // Listen returns a listener that limits the connections of inner. Accept returns a *Limited. Close
@@ -52,6 +54,8 @@ type Limited struct {
 	from    *limited
 	address string
 	number  uint64 // in the order of acceptance
+	// gone is closed when this side closes the connection.
+	gone chan struct{}
 
 	authenticated, reserved, closed bool
 	place                           *list.Element // in strangers or idle, nil if in neither
@@ -69,7 +73,7 @@ func (from *limited) Accept() (net.Conn, error) {
 // add limits another connection as if it had been accepted. After an error, it is closed.
 func (from *limited) add(inner net.Conn) (net.Conn, error) {
 	l := from.limiter
-	c := &Limited{Conn: inner, owner: l, from: from, address: source(inner.RemoteAddr())}
+	c := &Limited{Conn: inner, owner: l, from: from, address: source(inner.RemoteAddr()), gone: make(chan struct{})}
 	l.mu.Lock()
 	if from.closed {
 		l.mu.Unlock()
@@ -135,6 +139,7 @@ func (l *Limiter) withdraw(c *Limited) {
 func (l *Limiter) forget(c *Limited) {
 	if !c.closed {
 		c.closed = true
+		close(c.gone)
 		if !c.reserved {
 			l.open--
 		}
@@ -149,12 +154,17 @@ func (from *limited) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	from.closed = true
+	var own []*Limited
 	for _, strangers := range l.strangers {
 		for place := strangers.Front(); place != nil; place = place.Next() {
 			if c := place.Value.(*Limited); c.from == from {
-				c.Conn.Close()
+				own = append(own, c)
 			}
 		}
+	}
+	for _, c := range own {
+		l.forget(c)
+		_ = c.Conn.Close()
 	}
 	return err
 }

@@ -17,7 +17,7 @@ import (
 
 const (
 	// handshakeTimeout limits the handshake. It is enough for four round trips on a slow link, and
-	// limits how long a silent peer occupies a place.
+	// limits how long a silent peer occupies a place. The wait for a slot does not count.
 	handshakeTimeout = 5 * time.Second
 
 	// maxPending is the default limit of handshakes in progress. It is enough if all agents
@@ -97,7 +97,14 @@ func serverConfig(config Config) *tls.Config {
 	}
 	base := clients.Clone()
 	base.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if len(hello.SupportedProtos) == 1 && typeOf(hello.SupportedProtos[0]).Controllers() {
+		kind := API
+		if len(hello.SupportedProtos) == 1 {
+			kind = typeOf(hello.SupportedProtos[0])
+		}
+		if err := awaitSlot(hello, kind); err != nil {
+			return nil, err
+		}
+		if kind.Controllers() {
 			return controllers, nil
 		}
 		return clients, nil
@@ -171,8 +178,9 @@ func (l *Listener) acceptLoop() {
 }
 
 func (l *Listener) serve(raw *Limited) {
-	c := &Conn{Conn: socket.Server(raw, l.tls), raw: raw}
-	room, err := l.shake(c)
+	paced := &pacedConn{Limited: raw}
+	c := &Conn{Conn: socket.Server(paced, l.tls), raw: raw}
+	room, err := l.shake(c, paced)
 	if err != nil {
 		c.Close()
 		l.said.refused(c.RemoteAddr(), err, time.Now())
@@ -182,12 +190,12 @@ func (l *Listener) serve(raw *Limited) {
 }
 
 // shake runs the handshake, sets the peer of c, and returns its channel with a reserved place.
-func (l *Listener) shake(c *Conn) (*channel, error) {
+func (l *Listener) shake(c *Conn, paced *pacedConn) (*channel, error) {
 	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err
 	}
 	conn := c.Conn.(*socket.TLS)
-	if err := conn.Handshake(); err != nil {
+	if err := paced.handshake(conn.Conn); err != nil {
 		return nil, rejectPlain(err)
 	}
 	kind := typeOf(conn.ConnectionState().NegotiatedProtocol)
