@@ -34,6 +34,12 @@ func (a agents) UptimeMS() int64 {
 	return max(view.UptimeMS(), view.EpochUptimeMS()+time.Since(epoch).Milliseconds())
 }
 
+// ReconnectSpread implements session.SpreadBackend.
+func (a agents) ReconnectSpread() time.Duration {
+	view := a.c.machine.View()
+	return session.ReconnectSpread(view.Counts().Agents, view.Settings())
+}
+
 // Controllers implements session.Backend.
 func (a agents) Controllers() []wire.Controller { return a.c.controllers() }
 

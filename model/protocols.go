@@ -59,5 +59,6 @@ const (
 	// ProtocolVolumes mounts volumes.
 	ProtocolVolumes = 10
 
-	// Protocol 11 (0.9.0) lists and deletes volumes (wire.VolumesProtocol).
+	// Protocol 11 (0.9.0) lists and deletes volumes (wire.VolumesProtocol), and spreads
+	// reconnects (wire.Welcome.SpreadMS).
 )

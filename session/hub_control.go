@@ -248,7 +248,7 @@ func (s *controlSession) lead(role Role) error {
 	s.hub.backend.Attached(s.hello.Host)
 	welcome := &wire.Welcome{
 		Leader: s.hub.self, ClusterID: admission.ClusterID, Generation: role.Generation, Term: role.Term,
-		Index: admission.Index, Controllers: s.controllers(), Facts: admission.Facts,
+		Index: admission.Index, Controllers: s.controllers(), Facts: admission.Facts, SpreadMS: s.hub.spreadMS(),
 	}
 	if err := s.out.send(wire.AgentMessage{Welcome: welcome}); err != nil {
 		return err
@@ -345,7 +345,7 @@ func (s *controlSession) handle(msg wire.AgentMessage) error {
 		prove := s.proofDue() // before the index, which the proof will contain
 		return s.out.send(wire.AgentMessage{HeartbeatAck: &wire.HeartbeatAck{
 			Seq: msg.Heartbeat.Seq, Index: s.hub.backend.Index(), Controllers: s.controllers(), Prove: prove, Level: s.hub.featureLevel(),
-			UptimeMS: s.hub.uptimeMS()}})
+			UptimeMS: s.hub.uptimeMS(), SpreadMS: s.hub.spreadMS()}})
 	case msg.Hello != nil:
 		s.proof(*msg.Hello)
 	case msg.OrderAck != nil:

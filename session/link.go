@@ -30,7 +30,8 @@ const (
 	// the duration of an election.
 	pushWait = time.Second
 	// backoffMin and backoffMax limit the pause after a failed attempt. Agents that lost their
-	// leader must not reconnect all at once, but soon enough.
+	// leader must not reconnect all at once, but soon enough. In a large cluster, the spread
+	// replaces backoffMax.
 	backoffMin = 50 * time.Millisecond
 	backoffMax = 500 * time.Millisecond
 	// refusedPause is the pause after a refusal, which needs an operator.
@@ -127,6 +128,7 @@ type Link struct {
 	bulk    *bulkLink
 	watches *watches
 	dials   *dials
+	spread  *spread
 	drains  chan drainCall // for the session
 
 	services serviceLink
@@ -141,12 +143,14 @@ type Link struct {
 func NewLink(config LinkConfig, handler Handler) *Link {
 	dials, book := newDials(), newAddressBook(config.Addresses, config.Controllers)
 	book.fallbacks = config.Fallbacks
+	spread := new(spread)
 	return &Link{
 		config: config, handler: handler, log: config.Logger,
 		book:    book,
 		bulk:    &bulkLink{},
-		watches: &watches{dial: config.Watch, dials: dials, log: config.Logger},
+		watches: &watches{dial: config.Watch, dials: dials, spread: spread, log: config.Logger},
 		dials:   dials,
+		spread:  spread,
 		drains:  make(chan drainCall),
 		seen:    Position{config.Generation, config.Term, config.Index},
 	}
@@ -160,11 +164,20 @@ func (l *Link) Run(ctx context.Context) {
 	defer l.services.shut()
 	defer l.watches.shut()
 	pause := backoffMin
+	var announced wire.Announcement // the last one that the link has followed
+	retrying := false               // the attempt is on the route of a session that has just broken
 	for ctx.Err() == nil {
 		if leader, from, ok := l.watches.take(); ok {
-			l.followAnnouncement(ctx, leader, from)
+			l.log.Info("a new leader was announced", "leader", leader.Leader, "term", leader.Term, "controller", from)
+			l.bulk.drop()
+			repeated := leader == announced // by another controller
+			announced, retrying = leader, false
+			if !repeated && !l.awaitTurn(ctx, leader.Addr) {
+				continue
+			}
+			l.planRoute(ctx, leader, from)
 		}
-		to := l.book.avoidTieBreaker(l.book.next(), l.watches.down)
+		to := l.nextRoute()
 		within, cancel := l.watches.until(ctx, to.Addr)
 		end := l.attempt(within, to)
 		cancel(nil)
@@ -176,11 +189,20 @@ func (l *Link) Run(ctx context.Context) {
 			continue
 		}
 		l.logResult(to, end)
+		if leaderLost := end.deposed || (retrying && !end.welcomed); leaderLost {
+			l.awaitTurn(ctx, "") // all other hosts have lost it too
+		}
+		retrying = false
 		switch {
 		case end.welcomed:
 			pause = backoffMin
 			if end.redirect != (Route{}) {
 				continue
+			}
+			if !end.deposed && l.spread.period() > 0 {
+				// If only this connection has failed, there is no reason to wait for a turn.
+				l.book.lead(to, "")
+				retrying = true
 			}
 		case end.redirect != (Route{}):
 			// Follow redirects at once; only a loop of redirects causes pauses.
@@ -188,14 +210,34 @@ func (l *Link) Run(ctx context.Context) {
 				continue
 			}
 		case errors.Is(end.err, errNoLeader):
-			pause = backoffMin // the session has already waited
+			pause = max(backoffMin, l.spread.period()) // the session has already waited
 		case end.refused != nil:
 			l.sleep(ctx, refusedPause)
 			continue
 		}
 		l.sleep(ctx, pause)
-		pause = min(2*pause, backoffMax)
+		pause = min(2*pause, max(backoffMax, l.spread.period()))
 	}
+}
+
+// nextRoute returns the route of the next attempt. Unless one is planned, it prefers that of a dial
+// that has succeeded late.
+func (l *Link) nextRoute() Route {
+	if kept, ok := l.dials.keptRoute(); ok && l.book.planned == (Route{}) {
+		l.book.lead(kept, "")
+	}
+	return l.book.avoidTieBreaker(l.book.next(), l.watches.down)
+}
+
+// awaitTurn waits for a random part of the spread. It returns false if ctx has ended, or if a leader
+// was announced whose address is not leader.
+func (l *Link) awaitTurn(ctx context.Context, leader string) bool {
+	if l.spread.period() == 0 {
+		return true
+	}
+	ctx, cancel := l.watches.until(ctx, leader)
+	defer cancel(nil)
+	return clock.Sleep(ctx, l.spread.delay()) == nil
 }
 
 // Contact returns the address to which the last session was connected: that of the leader, or of the follower
@@ -214,12 +256,10 @@ func (l *Link) sleep(ctx context.Context, d time.Duration) {
 	_ = clock.Sleep(ctx, jitter(d))
 }
 
-// followAnnouncement ends the bytes session and plans the route to the leader that the controller at
-// from has announced. If there is no direct one, that controller forwards the connection without the
-// usual wait, because it has just had contact with the leader.
-func (l *Link) followAnnouncement(ctx context.Context, leader wire.Announcement, from string) {
-	l.log.Info("a new leader was announced", "leader", leader.Leader, "term", leader.Term, "controller", from)
-	l.bulk.drop()
+// planRoute plans the route to the leader that the controller at from has announced. If there is no
+// direct one, that controller forwards the connection without the usual wait, because it has just had
+// contact with the leader.
+func (l *Link) planRoute(ctx context.Context, leader wire.Announcement, from string) {
 	direct, through := Route{Addr: leader.Addr}, Route{Addr: leader.Addr, Through: from}
 	switch {
 	case leader.Addr == from:
@@ -229,7 +269,7 @@ func (l *Link) followAnnouncement(ctx context.Context, leader wire.Announcement,
 	case l.book.blocked[leader.Addr] != nil:
 		l.book.lead(through, from)
 	default:
-		ctx, cancel := progress.WithTimeout(ctx, directHeadStart)
+		ctx, cancel := progress.WithTimeout(ctx, directHeadStart+l.spread.period())
 		defer cancel()
 		if err := l.tryDirect(ctx, leader.Addr); err != nil {
 			l.book.failed(direct, true, err)
@@ -240,13 +280,10 @@ func (l *Link) followAnnouncement(ctx context.Context, leader wire.Announcement,
 	}
 }
 
-// tryDirect opens and closes a direct connection to a controller.
+// tryDirect opens a direct connection to a controller, which is kept for the next attempt.
 func (l *Link) tryDirect(ctx context.Context, addr string) error {
-	conn, err := l.dial(ctx, Route{Addr: addr})
-	if err != nil {
-		return err
-	}
-	return conn.Close()
+	to := Route{Addr: addr}
+	return l.dials.prepare(ctx, target{Route: to}, l.patience(to), l.dialer(to))
 }
 
 // freeHops is the number of consecutive redirects without a pause.
@@ -255,6 +292,7 @@ const freeHops = 4
 // attemptResult is the result of one attempt.
 type attemptResult struct {
 	welcomed bool
+	deposed  bool          // the leader of the session has reported that it no longer leads
 	redirect Route         // to try next
 	follower string        // that named redirect
 	refused  *wire.Refused // by the controller
@@ -292,7 +330,7 @@ func (l *Link) logResult(to Route, end attemptResult) {
 
 // attempt connects to one controller and returns when the session has ended.
 func (l *Link) attempt(ctx context.Context, to Route) attemptResult {
-	conn, err := l.dial(ctx, to)
+	conn, err := l.dials.open(ctx, target{Route: to}, l.patience(to), l.dialer(to))
 	if err != nil {
 		return attemptResult{err: err, dialFailed: true}
 	}
@@ -337,13 +375,19 @@ func DialWatch(ctx context.Context, d *mux.Dialer, addr string) (net.Conn, error
 	return conn, nil
 }
 
-// dial opens a connection for control.
-func (l *Link) dial(ctx context.Context, to Route) (net.Conn, error) {
+// dialer returns the function that opens a connection for control.
+func (l *Link) dialer(to Route) dialFunc {
+	return func(ctx context.Context) (net.Conn, error) { return l.config.Dial(ctx, to, false) }
+}
+
+// patience returns how long the link waits for a dial without progress. In a large cluster, a slow
+// controller is more likely busy than dead, and each other way to the leader costs more handshakes.
+func (l *Link) patience(to Route) time.Duration {
 	timeout := dialTimeout
 	if to.Through != "" {
 		timeout = throughTimeout
 	}
-	return l.dials.open(ctx, to, timeout, func(ctx context.Context) (net.Conn, error) { return l.config.Dial(ctx, to, false) })
+	return min(timeout+l.spread.period(), lateDialTimeout)
 }
 
 // hello returns the first message of a session.

@@ -2,85 +2,217 @@ package session
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
+	"rcd/internal/clock"
 	"rcd/internal/progress"
 )
 
-// lateDialTimeout limits the silence of a dial for which the link no longer waits. A controller allows
-// no more for a handshake.
-const lateDialTimeout = 5 * time.Second
+const (
+	// lateDialTimeout limits the silence of a dial for which the link no longer waits. A dialer allows
+	// no more for a handshake.
+	lateDialTimeout = 5 * time.Second
+	// keepFor is how long a connection is kept for the link. The controller waits for its hello only
+	// for helloTimeout.
+	keepFor = helloTimeout - 2*time.Second
+)
 
-// dials opens the connections of a Link. Until the first packet returns, a distant controller looks
-// like a dead one, for which the link must not wait. So a dial that times out continues in the
-// background, and if it succeeds, the next dial on that route gets half as much time again as it took.
+// dials opens the control connections and the watches of a Link. A distant or busy controller looks
+// like a dead one at first, for which the link must not wait. So a dial that times out continues in
+// the background, and its connection is kept for the next attempt on that route. The next dial also
+// gets half as much time again as the last one took. All methods may be called concurrently, but
+// only one caller at a time may wait for a target.
 type dials struct {
 	life context.Context
 	end  context.CancelFunc
 	wait sync.WaitGroup
 
-	mu   sync.Mutex
-	took map[Route]time.Duration // guarded by mu; of the last dial, if it has succeeded
+	mu    sync.Mutex              // guards the fields below, and those of each line and each dialing
+	took  map[Route]time.Duration // of the last dial, if it has succeeded
+	lines map[target]*line
 }
+
+// target is what a dial connects to.
+type target struct {
+	Route
+	watch bool // otherwise the connection is for control
+}
+
+// line is the state of the dials to one target.
+type line struct {
+	running []*dialing
+	kept    net.Conn      // open and unused; may be nil
+	ready   chan struct{} // closed while there is a kept connection
+	waiter  context.Context
+}
+
+// dialing is one dial in progress.
+type dialing struct {
+	cancel   context.CancelFunc
+	accepted bool          // the machine of the controller has responded
+	failed   chan struct{} // closed after err was set
+	err      error
+}
+
+type dialFunc func(context.Context) (net.Conn, error)
 
 func newDials() *dials {
 	life, end := context.WithCancel(context.Background())
-	return &dials{life: life, end: end, took: map[Route]time.Duration{}}
+	return &dials{life: life, end: end, took: map[Route]time.Duration{}, lines: map[target]*line{}}
 }
 
-// shut ends all dials and waits for them.
+// shut ends all dials, closes the kept connections, and waits for that.
 func (d *dials) shut() {
 	d.end()
 	d.wait.Wait()
 }
 
-// open returns the result of dial, or an error after idle without progress.
-func (d *dials) open(ctx context.Context, to Route, idle time.Duration, dial func(context.Context) (net.Conn, error)) (net.Conn, error) {
-	d.mu.Lock()
-	idle = max(idle, d.took[to]*3/2)
-	d.mu.Unlock()
-	waiting, stop := progress.WithTimeout(ctx, idle)
-	defer stop()
-	dialing, cancel := progress.WithTimeout(d.life, lateDialTimeout)
-	type result struct {
-		conn net.Conn
-		err  error
+// open returns a connection to a target, or an error after idle without progress.
+func (d *dials) open(ctx context.Context, to target, idle time.Duration, dial dialFunc) (net.Conn, error) {
+	if err := d.prepare(ctx, to, idle, dial); err != nil {
+		return nil, err
 	}
-	done := make(chan result)
-	d.wait.Go(func() {
-		defer cancel()
-		begun := time.Now()
-		conn, err := dial(progress.Observe(dialing, func() { progress.Report(waiting) }))
-		d.record(to, time.Since(begun), err)
-		select {
-		case done <- result{conn, err}:
-		case <-waiting.Done():
-			if err == nil {
-				_ = conn.Close()
-			}
-		}
-	})
-	select {
-	case r := <-done:
-		return r.conn, r.err
-	case <-waiting.Done():
-		if ctx.Err() != nil {
-			cancel()
-			return nil, ctx.Err()
-		}
-		return nil, fmt.Errorf("no response from %s within %v", to, idle.Round(time.Millisecond))
-	}
-}
-
-func (d *dials) record(to Route, took time.Duration, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err != nil {
-		delete(d.took, to)
-		return
+	if conn := d.line(to).take(); conn != nil {
+		return conn, nil
 	}
-	d.took[to] = took
+	return nil, fmt.Errorf("the connection to %s was not used in time", to) // this process was paused
+}
+
+// prepare is open, but it keeps the connection for the next open. If the controller has accepted an
+// earlier dial, prepare waits for that one, because another handshake would only add to its load.
+func (d *dials) prepare(ctx context.Context, to target, idle time.Duration, dial dialFunc) error {
+	d.mu.Lock()
+	l := d.line(to)
+	if l.kept != nil {
+		d.mu.Unlock()
+		return nil
+	}
+	idle = max(idle, d.took[to.Route]*3/2)
+	waiting, stop := progress.WithTimeout(ctx, idle)
+	defer stop()
+	l.waiter = waiting
+	var awaited *dialing
+	if i := slices.IndexFunc(l.running, func(r *dialing) bool { return r.accepted }); i >= 0 {
+		awaited = l.running[i]
+	} else {
+		awaited = d.start(to, dial)
+	}
+	ready := l.ready
+	d.mu.Unlock()
+
+	select {
+	case <-ready:
+		return nil
+	case <-awaited.failed:
+		return awaited.err
+	case <-waiting.Done():
+	}
+	if errors.Is(ctx.Err(), context.Canceled) {
+		awaited.cancel()
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return fmt.Errorf("no response from %s within %v", to, idle.Round(time.Millisecond))
+}
+
+// ready returns a channel that is closed when a connection to a target is kept.
+func (d *dials) ready(to target) <-chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.line(to).ready
+}
+
+// keptRoute returns a route for which a control connection is kept, or false.
+func (d *dials) keptRoute() (Route, bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for to, l := range d.lines {
+		if l.kept != nil && !to.watch {
+			return to.Route, true
+		}
+	}
+	return Route{}, false
+}
+
+// line returns the line of a target. The caller holds mu.
+func (d *dials) line(to target) *line {
+	if d.lines[to] == nil {
+		d.lines[to] = &line{ready: make(chan struct{})}
+	}
+	return d.lines[to]
+}
+
+// take returns the kept connection, or nil. The caller holds dials.mu.
+func (l *line) take() net.Conn {
+	conn := l.kept
+	if conn != nil {
+		l.kept, l.ready = nil, make(chan struct{})
+	}
+	return conn
+}
+
+// start begins a dial in the background. The caller holds mu.
+func (d *dials) start(to target, dial dialFunc) *dialing {
+	ctx, cancel := progress.WithTimeout(d.life, lateDialTimeout)
+	l, r := d.line(to), &dialing{cancel: cancel, failed: make(chan struct{})}
+	l.running = append(l.running, r)
+	d.wait.Go(func() {
+		begun := time.Now()
+		conn, err := dial(progress.Observe(ctx, func() {
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			r.accepted = true
+			progress.Report(l.waiter)
+		}))
+		cancel()
+		if d.finish(to, r, time.Since(begun), conn, err) {
+			_ = clock.Sleep(d.life, keepFor) // the connection is closed in both cases
+			d.discard(l, conn)
+		} else if err == nil {
+			_ = conn.Close()
+		}
+	})
+	return r
+}
+
+// finish records the result of a dial, and reports whether its connection is now kept.
+func (d *dials) finish(to target, r *dialing, took time.Duration, conn net.Conn, err error) (kept bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	l := d.line(to)
+	l.running = slices.DeleteFunc(l.running, func(other *dialing) bool { return other == r })
+	if err != nil {
+		delete(d.took, to.Route)
+		r.err = err
+		close(r.failed)
+		return false
+	}
+	d.took[to.Route] = took
+	for _, other := range l.running {
+		other.cancel()
+	}
+	l.running = nil
+	if l.kept != nil {
+		return false
+	}
+	l.kept = conn
+	close(l.ready)
+	return true
+}
+
+// discard closes conn if it is still kept.
+func (d *dials) discard(l *line, conn net.Conn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if l.kept == conn {
+		_ = l.take().Close()
+	}
 }

@@ -29,10 +29,14 @@ type linkSession struct {
 	leaderWait *time.Timer // runs while the follower has no usable leader
 	other      Route       // to the leader that it names, after another route has just failed
 	direct     *time.Timer // runs while the session is through a follower
-	tasks      chan task
-	facts      FactBook
-	faults     map[model.Fault]faultState
-	drain      *drainCall // pending
+	// directReady is closed when a direct connection to the leader is kept. It is nil unless the session
+	// waits to use other, or is through a follower.
+	directReady <-chan struct{}
+	leader      string // address for directReady
+	tasks       chan task
+	facts       FactBook
+	faults      map[model.Fault]faultState
+	drain       *drainCall // pending
 
 	ready    []model.ServiceReport // in the last heartbeat after the welcome
 	reported []wire.ReportedJob    // in the last heartbeat
@@ -124,12 +128,13 @@ func (s *linkSession) run(ctx context.Context) (end attemptResult) {
 			err = errNoLeader
 		case <-s.direct.C:
 			wait.Go(func() { tried <- s.link.tryDirect(ctx, s.to.Addr) })
-		case problem := <-tried:
-			if problem == nil {
-				s.link.log.Info("the leader accepts direct connections again", "leader", s.to.Addr)
-				return s.redirected(Route{Addr: s.to.Addr})
-			}
+		case <-tried:
 			s.direct.Reset(jitter(directInterval))
+		case <-s.directReady:
+			if s.welcomed {
+				s.link.log.Info("the leader accepts direct connections again", "leader", s.leader)
+			}
+			return s.redirected(Route{Addr: s.leader})
 		case <-late.C:
 			err = errNoWelcome
 		}
@@ -201,7 +206,11 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 	case msg.Welcome != nil:
 		return nil, s.handleWelcome(*msg.Welcome)
 	case msg.Redirect != nil:
-		return s.handleRedirect(*msg.Redirect), nil
+		end := s.handleRedirect(*msg.Redirect)
+		if end != nil {
+			end.deposed = s.welcomed
+		}
+		return end, nil
 	case msg.Refused != nil:
 		return &attemptResult{refused: msg.Refused}, nil
 	case msg.HeartbeatAck != nil:
@@ -216,6 +225,7 @@ func (s *linkSession) handle(msg wire.AgentMessage) (*attemptResult, error) {
 			}
 		}
 		if s.welcomed {
+			s.link.spread.set(msg.HeartbeatAck.SpreadMS)
 			s.reportUptime(msg.HeartbeatAck.UptimeMS)
 			return nil, s.link.observe(s.welcome.Generation, s.welcome.Term, msg.HeartbeatAck.Index)
 		}
@@ -249,14 +259,17 @@ func (s *linkSession) handleWelcome(w wire.Welcome) error {
 		return err
 	}
 	s.welcomed, s.welcome = true, w
+	s.link.spread.set(w.SpreadMS)
 	s.leaderWait.Stop()
+	s.directReady = nil
 	if s.to.Through != "" {
 		s.to.Addr = addressOf(w, s.to.Addr) // the follower connects to the leader that it knows
 		wait := firstDirect
 		if s.link.book.blocked[s.to.Addr] != nil {
 			wait = directInterval
 		}
-		s.direct.Reset(jitter(wait))
+		s.direct.Reset(jitter(wait + s.link.spread.period()))
+		s.preferDirect(s.to.Addr)
 	}
 	why := s.link.book.welcomed(s.to)
 	s.link.watches.welcomed(wire.Announcement{Generation: w.Generation, Term: w.Term, Leader: w.Leader, Addr: addressOf(w, s.to.Addr)})
@@ -276,7 +289,7 @@ func (s *linkSession) handleWelcome(w wire.Welcome) error {
 // has no usable leader.
 func (s *linkSession) handleRedirect(r wire.Redirect) *attemptResult {
 	s.controllers(r.Controllers)
-	s.other = Route{}
+	s.other, s.directReady = Route{}, nil
 	if r.Addr != "" {
 		first, other, failed := s.link.book.toLeader(r.Addr, cmp.Or(s.to.Through, s.to.Addr))
 		if !failed {
@@ -284,6 +297,7 @@ func (s *linkSession) handleRedirect(r wire.Redirect) *attemptResult {
 			return &end
 		}
 		s.other = other
+		s.preferDirect(r.Addr)
 	}
 	if s.welcomed {
 		// The leader has lost leadership. Other controllers know its successor sooner.
@@ -291,6 +305,11 @@ func (s *linkSession) handleRedirect(r wire.Redirect) *attemptResult {
 	}
 	s.leaderWait.Reset(pushWait)
 	return nil
+}
+
+// preferDirect makes the session end as soon as a direct dial to the leader succeeds, however late.
+func (s *linkSession) preferDirect(leader string) {
+	s.leader, s.directReady = leader, s.link.dials.ready(target{Route: Route{Addr: leader}})
 }
 
 // redirected ends the session to continue on a route to the leader.

@@ -16,7 +16,7 @@ import (
 
 const (
 	// watchPauseMax limits the pause between attempts to open a watch. A controller that returns must be
-	// watched before the next leader fails.
+	// watched before the next leader fails. In a large cluster, the spread is the limit.
 	watchPauseMax = 2 * time.Second
 	// watchRejectedPause is the pause after a controller has rejected a watch. It may be of an older
 	// version, which logs each attempt.
@@ -36,10 +36,11 @@ var errNewLeader = errors.New("another controller has announced a new leader")
 // decides which announcements the agent follows. An announcement only selects the next connection:
 // the agent stores no term before a leader has sent it. All methods may be called concurrently.
 type watches struct {
-	dials *dials
-	dial  func(ctx context.Context, addr string) (net.Conn, error) // nil: no watches
-	log   *slog.Logger
-	wait  sync.WaitGroup
+	dials  *dials
+	spread *spread
+	dial   func(ctx context.Context, addr string) (net.Conn, error) // nil: no watches
+	log    *slog.Logger
+	wait   sync.WaitGroup
 
 	mu        sync.Mutex // guards the fields below, and those of each watch
 	all       []*watch
@@ -205,7 +206,7 @@ func (ws *watches) interruptForNews() {
 
 // keep opens the connection of a watch again and again, until ctx ends.
 func (ws *watches) keep(ctx context.Context, w *watch) {
-	for pause := backoffMin; ctx.Err() == nil; pause = min(2*pause, watchPauseMax) {
+	for pause := backoffMin; ctx.Err() == nil; pause = min(2*pause, ws.pauseMax()) {
 		began := time.Now()
 		rejected, err := ws.receive(ctx, w)
 		ws.set(ctx, w, false, wire.Announcement{})
@@ -215,23 +216,28 @@ func (ws *watches) keep(ctx context.Context, w *watch) {
 		case time.Since(began) > announceEvery:
 			pause = backoffMin
 		}
-		if pause != watchPauseMax { // not each attempt during an outage
+		if pause != ws.pauseMax() { // not each attempt during an outage
 			ws.log.Debug("watch ended", "controller", w.addr, "err", err)
 		}
 		timer := time.NewTimer(jitter(pause))
 		select {
 		case <-timer.C:
 		case <-w.retry:
+		case <-ws.dials.ready(w.target()):
 		case <-ctx.Done():
 		}
 		timer.Stop()
 	}
 }
 
+func (ws *watches) pauseMax() time.Duration { return max(watchPauseMax, ws.spread.period()) }
+
+func (w *watch) target() target { return target{Route: Route{Addr: w.addr}, watch: true} }
+
 // receive opens one connection and records its announcements until it ends. rejected means that the
 // controller runs, but does not accept the watch.
 func (ws *watches) receive(ctx context.Context, w *watch) (rejected bool, err error) {
-	conn, err := ws.dials.open(ctx, Route{Addr: w.addr}, dialTimeout, func(ctx context.Context) (net.Conn, error) { return ws.dial(ctx, w.addr) })
+	conn, err := ws.dials.open(ctx, w.target(), dialTimeout, func(ctx context.Context) (net.Conn, error) { return ws.dial(ctx, w.addr) })
 	if err != nil {
 		return errors.Is(err, mux.ErrUnknownType) || errors.Is(err, mux.ErrUnauthorized) || errors.Is(err, mux.ErrIdentityMismatch), err
 	}

@@ -196,7 +196,9 @@ func (l *Liveness) Evidence(now time.Time, view Table, contacts []Contact, term 
 	withheld := view.StillWithheld(term)
 	sweep := &command.Sweep{EpochMS: now.Sub(l.since).Milliseconds()}
 	reported := make(map[uint64]time.Time, len(l.reported))
-	for _, agent := range view.Agents() {
+	agents := view.Agents()
+	expected := l.since.Add(ReconnectSpread(len(agents), settings))
+	for _, agent := range agents {
 		c, leases := byHost[agent.Host], view.LeasesOn(agent.Host)
 		switch {
 		case c != nil && c.Attached && c.Instance == agent.Instance:
@@ -205,8 +207,10 @@ func (l *Liveness) Evidence(now time.Time, view Table, contacts []Contact, term 
 			// Another instance of the agent is attached: its registration decides.
 		case now.Sub(l.admitted[agent.Host]) < admitGrace:
 			// The agent is being admitted, see Admit.
+		case now.Before(expected):
+			// The agent may be waiting for its turn to connect.
 		default:
-			l.addSilent(sweep, now, view, leases, agent, c, settings, term, ordered, withheld)
+			l.addSilent(sweep, now, expected, view, leases, agent, c, settings, term, ordered, withheld)
 		}
 		for _, lease := range leases {
 			if at, known := l.reported[lease.Number]; known {
@@ -315,11 +319,12 @@ func waiting(view Table, lease *model.Lease) bool {
 }
 
 // addSilent adds the silence of an agent without a session if it would change the lease table. An
-// idle log must stay idle, also during a mass silence that waits for an operator.
-func (l *Liveness) addSilent(sweep *command.Sweep, now time.Time, view Table, leases []*model.Lease, agent *model.Agent, c *Contact, settings model.Settings, term uint64, ordered func(job, lease uint64) bool, withheld bool) {
-	detached := l.since
+// idle log must stay idle, also during a mass silence that waits for an operator. No agent counts
+// as detached before expected, the end of the spread.
+func (l *Liveness) addSilent(sweep *command.Sweep, now, expected time.Time, view Table, leases []*model.Lease, agent *model.Agent, c *Contact, settings model.Settings, term uint64, ordered func(job, lease uint64) bool, withheld bool) {
+	detached := expected
 	if c != nil {
-		detached = later(l.since, c.DetachedSince)
+		detached = later(expected, c.DetachedSince)
 	}
 	silence := command.AgentSilence{
 		Host: agent.Host, Instance: agent.Instance,

@@ -62,7 +62,8 @@ func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // node is one controller: a hub with its own lease table.
 type node struct {
-	onAttach  func() // set before an agent connects
+	onAttach  func()        // set before an agent connects
+	spread    time.Duration // likewise
 	id        string
 	w         *world
 	hub       *Hub
@@ -238,6 +239,8 @@ func compareText(a, b string) int {
 	}
 	return 0
 }
+
+func (n *node) ReconnectSpread() time.Duration { return n.spread }
 
 func (n *node) Index() uint64 { n.mu.Lock(); defer n.mu.Unlock(); return n.index }
 

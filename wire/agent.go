@@ -149,6 +149,9 @@ type Welcome struct {
 	// Facts is the Digest of the stored facts of the host, so that unchanged facts are not sent
 	// again after a failover. If it is empty, the agent sends all facts.
 	Facts []byte `cbor:"7,keyasint,omitempty"`
+	// SpreadMS is the period over which hosts spread their connections to the next leader. It is 0 in a
+	// small cluster, and from a build that does not report it.
+	SpreadMS int64 `cbor:"1040,keyasint,omitempty"`
 }
 
 // Redirect contains the leader. Leader is empty without a leader.
@@ -211,6 +214,8 @@ type HeartbeatAck struct {
 	// UptimeMS is the uptime of the cluster, by which the directories of jobs expire; 0 from a build that does not
 	// report it.
 	UptimeMS int64 `cbor:"894,keyasint,omitempty"`
+	// SpreadMS replaces Welcome.SpreadMS, which changes with the number of hosts.
+	SpreadMS int64 `cbor:"1041,keyasint,omitempty"`
 }
 
 // OrderKind is the kind of an order to an agent.

@@ -1,0 +1,50 @@
+package session
+
+import (
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"rcd/model"
+)
+
+const (
+	// hostsAtOnce is how many hosts a new leader admits without a spread. They need less CPU time than
+	// the interval of Raft's heartbeats.
+	hostsAtOnce = 32
+	// spreadPerHost is the time for each further host. A handshake and an admission take about 1 ms of
+	// CPU time, so reconnects use a fifth of a core.
+	spreadPerHost = 5 * time.Millisecond
+	// maxSpread limits the spread whatever the holdoff is.
+	maxSpread = time.Minute
+)
+
+// ReconnectSpread returns the period over which the hosts of a cluster spread their connections to a
+// new leader. It is 0 for a small cluster, and at most half of the holdoff.
+func ReconnectSpread(hosts int, settings model.Settings) time.Duration {
+	holdoff := time.Duration(settings.HoldoffMS) * time.Millisecond
+	return min(time.Duration(max(hosts-hostsAtOnce, 0))*spreadPerHost, holdoff/2, maxSpread)
+}
+
+// SpreadBackend is a Backend that tells its agents the ReconnectSpread of the cluster. It must not block.
+type SpreadBackend interface {
+	ReconnectSpread() time.Duration
+}
+
+func (h *Hub) spreadMS() int64 {
+	if backend, ok := h.backend.(SpreadBackend); ok {
+		return backend.ReconnectSpread().Milliseconds()
+	}
+	return 0
+}
+
+// spread is the ReconnectSpread that an agent has last received from a leader. It is safe for
+// concurrent use.
+type spread struct{ ms atomic.Int64 }
+
+func (s *spread) set(ms int64) { s.ms.Store(min(max(ms, 0), maxSpread.Milliseconds())) }
+
+func (s *spread) period() time.Duration { return time.Duration(s.ms.Load()) * time.Millisecond }
+
+// delay returns a random time within the period.
+func (s *spread) delay() time.Duration { return rand.N(s.period() + 1) }
