@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"rcd/agent/spool"
+	"rcd/bench/internal/fleet"
 	"rcd/bench/internal/report"
 	"rcd/bench/internal/system"
 	"rcd/internal/clock"
@@ -76,7 +78,7 @@ func measureCopies(ctx context.Context, programs string, printing int, log func(
 	if err := c.fill(ctx, RunningJobs, RunningJobs); err != nil {
 		return r, err
 	}
-	jobs := spread(c.fleet.jobs(), printing)
+	jobs := spread(c.fleet.Jobs(), printing)
 	stop := printLines(ctx, jobs)
 	defer stop()
 	log("measuring")
@@ -134,7 +136,7 @@ type outputCopy struct {
 type outputCopies []*outputCopy
 
 // copiesOf returns the copies of jobs on all controllers, without the lines that they have now.
-func (c *cluster) copiesOf(ctx context.Context, jobs []runningJob) (all outputCopies, err error) {
+func (c *cluster) copiesOf(ctx context.Context, jobs []fleet.Job) (all outputCopies, err error) {
 	peers, err := c.Client.RaftPeers(ctx, "")
 	if err != nil {
 		return nil, err
@@ -144,7 +146,7 @@ func (c *cluster) copiesOf(ctx context.Context, jobs []runningJob) (all outputCo
 	}
 	for _, p := range peers {
 		for _, job := range jobs {
-			dir := filepath.Join(c.Site().Path("data"), p.ID, "output", strconv.FormatUint(job.number, 10))
+			dir := filepath.Join(c.Site().Path("data"), p.ID, "output", strconv.FormatUint(job.Number, 10))
 			all = append(all, &outputCopy{dir: dir, onLeader: p.Leader})
 		}
 	}
@@ -222,5 +224,24 @@ func (all outputCopies) close() {
 		if c.reader != nil {
 			_ = c.reader.Close() // only read
 		}
+	}
+}
+
+// printLines lets each job print a line in each printEvery, at even intervals, until stop is called.
+func printLines(ctx context.Context, jobs []fleet.Job) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var printer sync.WaitGroup
+	printer.Go(func() {
+		due := time.Now()
+		for i := 0; ctx.Err() == nil; i++ {
+			job := jobs[i%len(jobs)]
+			job.Host.Print(job.Number, "step 1200 loss 0.2513 lr 0.0003 tokens/s 41250\n")
+			due = due.Add(printEvery / time.Duration(len(jobs)))
+			_ = clock.Sleep(ctx, time.Until(due)) // the loop checks ctx
+		}
+	})
+	return func() {
+		cancel()
+		printer.Wait()
 	}
 }

@@ -6,17 +6,15 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
+	"rcd/bench/internal/fleet"
 	"rcd/bench/internal/report"
 	"rcd/bench/internal/system"
 	"rcd/client"
 	"rcd/internal/clock"
 	"rcd/internal/testing/sandbox"
-	"rcd/model"
-	"rcd/wire"
 )
 
 const (
@@ -91,7 +89,7 @@ func runSizes(ctx context.Context, o Options, job time.Duration, out, progress i
 		return err
 	}
 	_, printErr := fmt.Fprintf(out, "\n%s\nHosts have %d devices. A job runs for %v and prints one line. CPU and jobs are counted for %v.\n",
-		table(results, job), devicesOfHost, job, o.Window)
+		table(results, job), fleet.DevicesOfHost, job, o.Window)
 	return errors.Join(err, printErr)
 }
 
@@ -124,7 +122,7 @@ func table(results []result, job time.Duration) string {
 // cluster is a cluster under load.
 type cluster struct {
 	*system.RC
-	fleet  *fleet
+	fleet  *fleet.Fleet
 	leader int
 	arrays []string // IDs
 }
@@ -135,7 +133,7 @@ func startCluster(ctx context.Context, programs string, devices int) (_ *cluster
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{RC: rc, fleet: new(fleet)}
+	c := &cluster{RC: rc, fleet: new(fleet.Fleet)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.close())
@@ -144,7 +142,7 @@ func startCluster(ctx context.Context, programs string, devices int) (_ *cluster
 	if err := c.queueOwnJobs(ctx); err != nil {
 		return nil, err
 	}
-	if err := c.fleet.connect(ctx, rc, devices); err != nil {
+	if err := c.fleet.Connect(ctx, rc.Access(), devices); err != nil {
 		return nil, err
 	}
 	c.leader, err = rc.Leader(ctx)
@@ -152,7 +150,7 @@ func startCluster(ctx context.Context, programs string, devices int) (_ *cluster
 }
 
 func (c *cluster) close() error {
-	c.fleet.disconnect()
+	c.fleet.Disconnect()
 	return c.Close()
 }
 
@@ -169,13 +167,13 @@ func measure(ctx context.Context, o Options, job time.Duration, devices int, log
 		return r, err
 	}
 	log("measuring")
-	stop := c.fleet.finishJobs(ctx, job)
+	stop := c.fleet.FinishJobs(ctx, job)
 	r, err = c.observe(ctx, o.Window, devices)
 	ended := stop()
 	if err != nil {
 		return r, err
 	}
-	r.reconnects = c.fleet.reconnects()
+	r.reconnects = c.fleet.Reconnects()
 	log(fmt.Sprintf("checking the results of %s jobs", report.Count(ended)))
 	return r, c.verify(ctx, ended)
 }
@@ -197,39 +195,16 @@ func (c *cluster) queueOwnJobs(ctx context.Context) error {
 
 // fill submits jobs, and waits until each device runs one.
 func (c *cluster) fill(ctx context.Context, devices, jobs int) error {
-	seeds := wire.Axis{Name: "seed"}
-	for i := range min((jobs+users-1)/users, model.MaxMembers) {
-		seeds.Values = append(seeds.Values, strconv.Itoa(i))
-	}
-	for i := 0; i*len(seeds.Values) < jobs; i++ {
-		job := client.SubmitOptions{Submitter: fmt.Sprint("user", i%users), Selector: system.Selector, Command: []string{"train", "{seed}"}}
-		array, err := c.Client.SubmitArray(ctx, job, client.ArrayOptions{Each: []wire.Axis{seeds}})
-		if err != nil {
-			return err
-		}
-		c.arrays = append(c.arrays, array.ID)
+	var err error
+	if c.arrays, err = c.SubmitSweeps(ctx, users, jobs); err != nil {
+		return err
 	}
 	return sandbox.Until(ctx, "a job on each device", func(ctx context.Context) error {
-		if running := c.fleet.running(); running != devices {
+		if running := c.fleet.Running(); running != devices {
 			return fmt.Errorf("%d run", running)
 		}
 		return nil
 	})
-}
-
-// succeeded counts the members of the arrays that have succeeded according to the controllers.
-func (c *cluster) succeeded(ctx context.Context) (n int, err error) {
-	for _, id := range c.arrays {
-		array, err := c.Client.Array(ctx, id)
-		if err != nil {
-			return 0, err
-		}
-		if array.Failed+array.Cancelled > 0 {
-			return 0, fmt.Errorf("%d jobs of %s have failed, and %d were cancelled", array.Failed, id, array.Cancelled)
-		}
-		n += array.Succeeded
-	}
-	return n, nil
 }
 
 // counters are totals at one time.
@@ -252,7 +227,7 @@ func (c *cluster) readAfter(ctx context.Context, wait time.Duration) (now counte
 		}
 		now.cpu = append(now.cpu, used)
 	}
-	now.succeeded, err = c.succeeded(ctx)
+	now.succeeded, err = c.SucceededIn(ctx, c.arrays)
 	return now, err
 }
 
@@ -267,7 +242,7 @@ func (c *cluster) observe(ctx context.Context, window time.Duration, devices int
 		return r, err
 	}
 	r = rates(first, last, c.leader)
-	r.devices, r.busy = devices, 100*float64(c.fleet.running())/float64(devices)
+	r.devices, r.busy = devices, 100*float64(c.fleet.Running())/float64(devices)
 	if r.memory, _, err = system.Memory(c.PID(c.leader)); err != nil {
 		return r, err
 	}

@@ -3,9 +3,7 @@ package peers
 import (
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,14 +13,8 @@ import (
 	"rcd/internal/clock"
 )
 
-const (
-	// attemptInterval is the time between two writes after a fault. They overlap, because etcd keeps a write for
-	// seconds that it has forwarded to a dead leader.
-	attemptInterval = 5 * time.Millisecond
-	failoverLimit   = 30 * time.Second
-	// deferredWork is how long a member still works after a write: rc writes its journal every 250 ms.
-	deferredWork = 300 * time.Millisecond
-)
+// deferredWork is how long a member still works after a write: rc writes its journal every 250 ms.
+const deferredWork = 300 * time.Millisecond
 
 // clientCounts are the numbers of concurrent clients for which rates are measured.
 var clientCounts = []int{1, 64}
@@ -152,7 +144,10 @@ func (c *comparison) failover(ctx context.Context) error {
 		if err != nil {
 			return 0, err
 		}
-		took, err := killAndWrite(ctx, s, leader)
+		if err := system.ConnectToFollowers(ctx, s, leader); err != nil {
+			return 0, err
+		}
+		took, err := system.KillAndWrite(ctx, s, leader)
 		if err != nil {
 			return 0, err
 		}
@@ -162,37 +157,4 @@ func (c *comparison) failover(ctx context.Context) error {
 		_, err = s.Leader(ctx) // the member catches up before the turn of the other system
 		return report.MS(took), err
 	})
-}
-
-func killAndWrite(ctx context.Context, s system.Store, leader int) (time.Duration, error) {
-	followers := []int{(leader + 1) % system.Members, (leader + 2) % system.Members}
-	for _, member := range followers { // opens the connections
-		if err := s.Write(ctx, member); err != nil {
-			return 0, err
-		}
-	}
-	var attempts sync.WaitGroup
-	ctx, cancel := context.WithTimeout(ctx, failoverLimit)
-	defer cancel()
-	killed := time.Now()
-	if err := syscall.Kill(s.PID(leader), syscall.SIGKILL); err != nil {
-		return 0, fmt.Errorf("kill the leader: %w", err)
-	}
-	var first sync.Once
-	var took time.Duration
-	ticks := time.Tick(attemptInterval) // the signal takes effect before the first tick
-	for i := 0; ctx.Err() == nil; i++ {
-		<-ticks
-		attempts.Go(func() {
-			if s.Write(ctx, followers[i%len(followers)]) == nil {
-				first.Do(func() { took = time.Since(killed) })
-				cancel()
-			}
-		})
-	}
-	attempts.Wait()
-	if took == 0 {
-		return 0, fmt.Errorf("no write was accepted: %w", ctx.Err())
-	}
-	return took, nil
 }

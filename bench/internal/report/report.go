@@ -58,3 +58,9 @@ func Markdown(rows [][]string) string {
 	}
 	return b.String()
 }
+
+// Percentile returns the smallest of at least one value that this percentage of them does not exceed.
+func Percentile(values []float64, percent int) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return sorted[max((len(sorted)*percent+99)/100-1, 0)]
+}

@@ -27,3 +27,12 @@ func TestAGoalIsMissedOnlyAboveItsLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestAPercentileIsOneOfTheValues(t *testing.T) {
+	values := []float64{20, 19, 18, 17, 16, 15, 14, 13, 12, 11, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1}
+	for percent, want := range map[int]float64{0: 1, 50: 10, 95: 19, 96: 20, 100: 20} {
+		if got := Percentile(values, percent); got != want {
+			t.Errorf("percentile %d is %v, want %v", percent, got, want)
+		}
+	}
+}

@@ -1,12 +1,14 @@
 package system
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os/exec"
@@ -32,6 +34,7 @@ type Etcd struct {
 	clients, peers []string // URLs
 	pids           [Members]int
 	rest, grpc     *http.Client
+	readers        *http.Client // has its own connection, so that writes do not queue behind large responses
 }
 
 // StartEtcd starts a cluster, and waits for its leader.
@@ -47,7 +50,7 @@ func StartEtcd(ctx context.Context) (*Etcd, error) {
 	var http2 http.Protocols
 	http2.SetUnencryptedHTTP2(true)
 	e := &Etcd{site: site, clients: urls[:Members], peers: urls[Members:],
-		rest: newHTTP(&http.Transport{}), grpc: newHTTP(&http.Transport{Protocols: &http2})}
+		rest: newHTTP(&http.Transport{}), grpc: newHTTP(&http.Transport{Protocols: &http2}), readers: newHTTP(&http.Transport{Protocols: &http2})}
 	for member := range Members {
 		err = errors.Join(err, e.Restart(member))
 	}
@@ -93,6 +96,7 @@ func (e *Etcd) Version(ctx context.Context) (string, error) {
 func (e *Etcd) Close() error {
 	e.rest.CloseIdleConnections()
 	e.grpc.CloseIdleConnections()
+	e.readers.CloseIdleConnections()
 	return e.site.Close()
 }
 
@@ -162,6 +166,38 @@ func (e *Etcd) Write(ctx context.Context, member int) error {
 		err = fmt.Errorf("etcd rejected a write: %v", trailer)
 	}
 	return err
+}
+
+// ReadAll reads all keys and values from a member with gRPC, and discards them.
+func (e *Etcd) ReadAll(ctx context.Context, member int) error {
+	// The key and the end of a range have the field numbers of a put's key and value. Zero bytes select all keys.
+	body := bytes.NewReader(putRequest("\x00", "\x00"))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, e.clients[member]+"/etcdserverpb.KV/Range", body)
+	if err != nil {
+		return err
+	}
+	request.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}}
+	response, err := e.readers.Do(request)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = response.Body.Close() }()
+	if _, err = io.Copy(io.Discard, response.Body); err == nil && response.Trailer.Get("Grpc-Status") != "0" {
+		err = fmt.Errorf("etcd rejected a read: %v", response.Trailer)
+	}
+	return err
+}
+
+// Term returns the Raft term of a member.
+func (e *Etcd) Term(ctx context.Context, member int) (uint64, error) {
+	var status struct {
+		RaftTerm uint64 `json:",string"`
+	}
+	text, _, err := post(ctx, e.rest, e.clients[member]+"/v3/maintenance/status", http.Header{}, []byte("{}"))
+	if err == nil {
+		err = json.Unmarshal(text, &status)
+	}
+	return status.RaftTerm, err
 }
 
 // putRequest returns a gRPC message: a flag for compression, the length, and the protocol buffer.

@@ -1,20 +1,24 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
+	"rcd/bench/internal/fleet"
 	"rcd/client"
 	"rcd/internal/pki"
 	"rcd/internal/testing/sandbox"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -101,6 +105,11 @@ func environ(variables map[string]string) (env []string) {
 	return env
 }
 
+// Access returns what simulated hosts need to join.
+func (r *RC) Access() fleet.Cluster {
+	return fleet.Cluster{Addresses: r.Addresses, Pin: r.Pin, Token: r.WorkerToken}
+}
+
 // Name implements System.
 func (r *RC) Name() Name { return NameRC }
 
@@ -145,6 +154,39 @@ func (r *RC) SubmitArray(ctx context.Context, n int) error {
 	return err
 }
 
+// SubmitSweeps queues at least this many jobs in arrays of equal size, which belong to several users.
+// It returns the IDs of the arrays.
+func (r *RC) SubmitSweeps(ctx context.Context, users, jobs int) (arrays []string, err error) {
+	seeds := wire.Axis{Name: "seed"}
+	for i := range min((jobs+users-1)/users, model.MaxMembers) {
+		seeds.Values = append(seeds.Values, strconv.Itoa(i))
+	}
+	for i := 0; i*len(seeds.Values) < jobs; i++ {
+		job := client.SubmitOptions{Submitter: fmt.Sprint("user", i%users), Selector: Selector, Command: []string{"train", "{seed}"}}
+		array, err := r.Client.SubmitArray(ctx, job, client.ArrayOptions{Each: []wire.Axis{seeds}})
+		if err != nil {
+			return nil, err
+		}
+		arrays = append(arrays, array.ID)
+	}
+	return arrays, nil
+}
+
+// SucceededIn counts the members of arrays that have succeeded. It fails if one has ended otherwise.
+func (r *RC) SucceededIn(ctx context.Context, arrays []string) (n int, err error) {
+	for _, id := range arrays {
+		array, err := r.Client.Array(ctx, id)
+		if err != nil {
+			return 0, err
+		}
+		if array.Failed+array.Cancelled > 0 {
+			return 0, fmt.Errorf("%d jobs of %s have failed, and %d were cancelled", array.Failed, id, array.Cancelled)
+		}
+		n += array.Succeeded
+	}
+	return n, nil
+}
+
 // Busy implements Scheduler. It checks the states in the order in which a job passes them, so it misses none.
 func (r *RC) Busy(ctx context.Context) (bool, error) {
 	for _, state := range []string{"queued", "assigned", "running"} {
@@ -187,6 +229,39 @@ func (r *RC) Leader(ctx context.Context) (leader int, err error) {
 
 // PID implements Store.
 func (r *RC) PID(member int) int { return r.controllers[member].PID }
+
+// ID returns the node ID of a controller.
+func (r *RC) ID(member int) string { return r.controllers[member].ID }
+
+// Setenv sets an environment variable of all controllers, from their next restart on.
+func (r *RC) Setenv(name, value string) {
+	for _, c := range r.controllers {
+		c.Env[name] = value
+	}
+}
+
+// Command returns an rc command line.
+func (r *RC) Command(args ...string) []string { return append([]string{r.rc}, args...) }
+
+// Get reads a route of one controller with a token, without retries. "" is the admin token.
+func (r *RC) Get(ctx context.Context, member int, token, path string, body io.Writer) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+r.Addresses[member]+path, nil)
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Authorization", "Bearer "+cmp.Or(token, r.token))
+	response, err := r.http.Do(request)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = response.Body.Close() }()
+	if response.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(response.Body) // the status is the error in any case
+		return fmt.Errorf("%s: %s: %s", path, response.Status, text)
+	}
+	_, err = io.Copy(body, response.Body)
+	return err
+}
 
 // Restart implements Store.
 func (r *RC) Restart(member int) error {
