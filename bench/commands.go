@@ -17,6 +17,7 @@ import (
 
 	"rcd/bench/internal/growth"
 	"rcd/bench/internal/links"
+	"rcd/bench/internal/overload"
 	"rcd/bench/internal/peers"
 	"rcd/internal/testing/sandbox"
 )
@@ -24,7 +25,9 @@ import (
 const programsHelp = "directory with the programs rc and rcd to measure, instead of building them"
 
 // commands are the measurements that print a Markdown table. Each returns the exit code.
-var commands = map[string]func(args []string) int{"peers": peersCommand, "growth": growthCommand, "links": linksCommand, "mirror": mirrorCommand}
+var commands = map[string]func(args []string) int{
+	"peers": peersCommand, "growth": growthCommand, "overload": overloadCommand, "links": linksCommand, "mirror": mirrorCommand,
+}
 
 // newFlags returns the flags of a command, with -programs.
 func newFlags(name, usage string, programs *string) *flag.FlagSet {
@@ -86,6 +89,23 @@ func growthCommand(args []string) int {
 	flags.Func("printing", "`numbers` of printing jobs among 1000 running ones, separated by commas; empty: none (default 20,1000)",
 		counts(&o.Printing, growth.RunningJobs))
 	return execute(flags, args, &o.Programs, func(ctx context.Context) error { return growth.Run(ctx, o, os.Stdout, os.Stderr) })
+}
+
+func overloadCommand(args []string) int {
+	var o overload.Options
+	flags := newFlags("overload", "Measure availability under floods, replays and reconnects. scripts/build-bench writes the directories.", &o.Programs)
+	flags.Func("against", "also measure the programs in this `directory`", func(dir string) (err error) {
+		o.Against, err = filepath.Abs(dir)
+		return err
+	})
+	flags.BoolVar(&o.Small, "small", false, "use small sizes, only to see that the rows work")
+	flags.Float64Var(&o.Multiplier, "multiplier", 1, "--raft-multiplier of the controllers in the rows starved, large and saturated")
+	flags.StringVar(&o.Logs, "logs", "", "`directory` in which to keep the logs of the controllers")
+	flags.Func("only", "measure only these `rows`, separated by commas: "+strings.Join(overload.Rows(), ", "), func(text string) error {
+		o.Rows = strings.Split(text, ",")
+		return overload.CheckRows(o.Rows)
+	})
+	return execute(flags, args, &o.Programs, func(ctx context.Context) error { return overload.Run(ctx, o, os.Stdout, os.Stderr) })
 }
 
 func linksCommand(args []string) int {
@@ -183,18 +203,18 @@ func inSandbox(ctx context.Context, args []string, programs *string, measure fun
 	return code, err
 }
 
-// build writes the programs to dir with scripts/build, so that they are those that users get.
+// build writes the programs to dir. rc and rcd are those that users get from scripts/build.
 func build(ctx context.Context, dir string) error {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "rcd").Output()
 	if err != nil {
 		return fmt.Errorf("find the repository: %w; run the command in a clone, or use -programs", err)
 	}
-	script := exec.CommandContext(ctx, filepath.Join(strings.TrimSpace(string(root)), "scripts", "build"))
-	script.Env = append(os.Environ(), "RC_BUILD_DIR="+dir, "GOTMPDIR="+filepath.Dir(dir))
+	script := exec.CommandContext(ctx, filepath.Join(strings.TrimSpace(string(root)), "scripts", "build-bench"), dir)
+	script.Env = append(os.Environ(), "GOTMPDIR="+filepath.Dir(dir))
 	script.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	script.Cancel = func() error { return syscall.Kill(-script.Process.Pid, syscall.SIGKILL) } // with its compilers
 	if text, err := script.CombinedOutput(); err != nil {
-		return fmt.Errorf("scripts/build: %w\n%s", err, text)
+		return fmt.Errorf("scripts/build-bench: %w\n%s", err, text)
 	}
 	return nil
 }
