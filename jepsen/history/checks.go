@@ -368,7 +368,7 @@ func checkHoldoff(h *History) (found []Violation) {
 			continue
 		}
 		well := map[string]bool{}
-		for _, r := range h.within(f.Start, f.Start+h.Holdoff) {
+		for _, r := range h.within(f.Start+f.Prepared, f.Start+f.Prepared+h.Holdoff) {
 			for _, d := range r.Devices {
 				silence := d.Quarantine == "worker_lost" || d.Quarantine == "lease_expired"
 				if silence && well[d.ID] {

@@ -9,6 +9,7 @@ import (
 // History contains the observations of one run. All times are since its start.
 type History struct {
 	Seed    uint64        `json:"seed"`
+	Began   time.Time     `json:"began,omitzero"` // to find a time in the daemons' logs
 	Length  time.Duration `json:"length"`
 	Holdoff time.Duration `json:"holdoff"` // setting of the cluster
 	Rate    float64       `json:"rate"`    // operations per second before the first fault
@@ -86,6 +87,11 @@ type Fault struct {
 	// DiskFull: the disk of the host was full. Drain: the host was drained.
 	DiskFull bool `json:"disk_full,omitempty"`
 	Drain    bool `json:"drain,omitempty"`
+	// Prepared is how long after Start the leader was killed.
+	Prepared time.Duration `json:"prepared,omitempty"`
+	// Evidence describes what an overload did. Missed: it did not take effect.
+	Evidence string `json:"evidence,omitempty"`
+	Missed   bool   `json:"missed,omitempty"`
 }
 
 // Affects reports whether a controller or a device host is the target of a fault, or in its rack.

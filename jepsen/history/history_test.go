@@ -116,6 +116,11 @@ func TestEachBrokenLawIsFound(t *testing.T) {
 		"free device and queued job":    {6, "j-2 waited", 1, func(h *History) { h.Reads[4].Waiting = []Waiting{{Job: "j-2"}} }},
 		"rank without devices":          {6, "1 of 2 hosts", 0, func(h *History) { h.Jobs[3].Devices = nil }},
 		"device of a silent host ready": {7, "became ready", 3, func(h *History) { h.Reads[7].Call, h.Reads[7].Return = 35*time.Second, 36*time.Second }},
+		"verdict within the holdoff of a prepared failover": {4, "worker_lost", 2, func(h *History) {
+			h.Faults[0].Prepared, h.Faults[0].End = 9*time.Second, 11*time.Second
+			h.Reads[5].Call, h.Reads[5].Return = 14*time.Second, 14*time.Second
+			h.Reads[6].Call, h.Reads[6].Return = 15*time.Second, 15*time.Second
+		}},
 		"verdict within the holdoff": {4, "worker_lost", 2, func(h *History) {
 			h.Reads[5].Call, h.Reads[5].Return = 4*time.Second, 4*time.Second
 			h.Reads[6].Call, h.Reads[6].Return = 5*time.Second, 5*time.Second

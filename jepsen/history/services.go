@@ -33,8 +33,14 @@ func (c Call) excusedBy(f Fault) bool {
 	return f.Start <= c.Return && (c.Call <= f.End+aftermath || notReady)
 }
 
+// overloaded reports whether a controller rejected the request as overloaded. Clients then send it again.
+func (c Call) overloaded() bool {
+	return c.Status == http.StatusServiceUnavailable && strings.Contains(c.Response, `"overloaded"`)
+}
+
 // checkCalls checks that no request to a service was repeated (law 3), that a job of its last specification
-// has responded (law 2), and that requests fail only with a fault.
+// has responded (law 2), that an overloaded controller did not deliver it (law 10), and that requests fail
+// only with a fault.
 func checkCalls(h *History) (found []Violation) {
 	marks := map[string]string{}
 	for _, j := range h.Jobs {
@@ -48,6 +54,8 @@ func checkCalls(h *History) (found []Violation) {
 		switch {
 		case c.Arrivals > 1 || (ok && c.Arrivals == 0):
 			add(3, " has arrived %d times", c.Arrivals)
+		case c.overloaded() && c.Arrivals > 0:
+			add(10, " has arrived, although it was rejected as overloaded")
 		case ok && h.Jobs != nil && marks[c.Response] != c.Mark:
 			add(2, " was served by %s, which is not a job of %s", c.Response, c.Mark)
 		case !ok && !slices.ContainsFunc(h.Faults, c.excusedBy):

@@ -72,6 +72,18 @@ func TestARequestReachesTheNewestJobOfAServiceOnce(t *testing.T) {
 	}
 }
 
+func TestAnOverloadedRequestNeedsAFaultAndMustNotArrive(t *testing.T) {
+	const overloaded = `{"error":"overloaded"}`
+	flood := []Fault{{End: time.Second, Ready: time.Minute}}
+	for call, want := range map[Call]string{
+		{Status: 503, Response: overloaded}:                         "",
+		{Status: 503, Response: overloaded, Arrivals: 1}:            "rejected as overloaded",
+		{Status: 503, Response: overloaded, Call: 50 * time.Second}: "without a fault",
+	} {
+		wantViolation(t, checkCalls(&History{Calls: []Call{call}, Faults: flood}), want)
+	}
+}
+
 func TestAControllerMayRefuseARequestUntilItIsReady(t *testing.T) {
 	const noLeader = `{"error":"no_leader"}`
 	restart := []Fault{{End: time.Second, Ready: time.Minute}}
