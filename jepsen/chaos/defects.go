@@ -122,7 +122,7 @@ func (l *load) until(done func() bool) {
 func (l *load) begin(t *faults.Target, fault faults.Fault) (end func()) {
 	f := history.Fault{Name: fault.Name, Start: l.now()}
 	effect := fault.Begin(t)
-	f.DiskFull, f.Drain = effect.DiskFull, effect.Drain
+	f.DiskFull, f.Drain, f.Prepared = effect.DiskFull, effect.Drain, effect.Prepared
 	f.Target, f.Silent, f.Leader, f.Ends, f.PowerOff = effect.On, effect.Silent, effect.Leader, effect.Ends, effect.PowerOff
 	l.log("%6.1f s  %s %s", f.Start.Seconds(), f.Name, f.Target)
 	var i int // the history needs the fault also if the run fails before its end
@@ -130,6 +130,11 @@ func (l *load) begin(t *faults.Target, fault faults.Fault) (end func()) {
 	return func() {
 		l.record(func(h *history.History) { h.Faults[i].End = l.now() })
 		effect.Heal()
+		if effect.Evidence != nil {
+			text, ok := effect.Evidence()
+			l.log("%6.1f s  end of %s: %s", l.now().Seconds(), f.Name, text)
+			l.record(func(h *history.History) { h.Faults[i].Evidence, h.Faults[i].Missed = text, !ok })
+		}
 	}
 }
 

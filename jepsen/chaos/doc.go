@@ -4,6 +4,7 @@
 //	go run ./jepsen/chaos --time 5m --seed 7 --nemesis kill-leader,cut-link
 //
 // Before the random faults, it kills, freezes and cuts off a leader. It reports how long clients waited each time.
+// After them, it floods a leader, starves one of CPU time and kills one during a replay, unless it has already.
 //
 // With --keep, it keeps the history, which --check can check again after a change of the checkers.
 //

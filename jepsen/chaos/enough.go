@@ -64,7 +64,7 @@ func (o options) lacks(h *history.History) (texts []string) {
 	for _, n := range o.needs(h.ExercisedByKind()) {
 		texts = append(texts, n.String())
 	}
-	return texts
+	return append(texts, o.missedOverloads(h)...)
 }
 
 // continues reports whether another fault follows, when faults have been injected for elapsed. Only

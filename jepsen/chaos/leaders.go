@@ -27,10 +27,15 @@ const (
 
 // leaderFaults returns the faults with which a run begins.
 func (o options) leaderFaults() []faults.Fault {
+	return o.chosen(faults.KillLeader, faults.StopLeader, faults.CutLeader)
+}
+
+// chosen returns those of some faults of the leader that the run includes.
+func (o options) chosen(kinds ...faults.Fault) []faults.Fault {
 	if o.Controllers < 3 {
 		return nil // the others are no majority
 	}
-	return slices.DeleteFunc([]faults.Fault{faults.KillLeader, faults.StopLeader, faults.CutLeader}, func(f faults.Fault) bool {
+	return slices.DeleteFunc(kinds, func(f faults.Fault) bool {
 		return !slices.ContainsFunc(o.Faults, func(chosen faults.Fault) bool { return chosen.Name == f.Name })
 	})
 }
@@ -109,12 +114,7 @@ type waitRow struct{ At, Fault, Write, Read string }
 func waitRows(h *history.History) (rows []waitRow) {
 	for _, f := range h.Faults {
 		if f.Leader {
-			rows = append(rows, waitRow{
-				At:    fmt.Sprintf("%.1f s", f.Start.Seconds()),
-				Fault: f.Name,
-				Write: describeWait(h.WriteProbes.Slowest(f)),
-				Read:  describeWait(h.ReadProbes.Slowest(f)),
-			})
+			rows = append(rows, waitsDuring(h, f))
 		}
 	}
 	if len(rows) == 0 || len(h.WriteProbes) == 0 {
@@ -125,6 +125,16 @@ func waitRows(h *history.History) (rows []waitRow) {
 		Write: describeWait(h.WriteProbes.MedianBefore(h.Faults[0].Start)),
 		Read:  describeWait(h.ReadProbes.MedianBefore(h.Faults[0].Start)),
 	})
+}
+
+func waitsDuring(h *history.History, f history.Fault) waitRow {
+	f.Start += f.Prepared
+	return waitRow{
+		At:    fmt.Sprintf("%.1f s", f.Start.Seconds()),
+		Fault: f.Name,
+		Write: describeWait(h.WriteProbes.Slowest(f)),
+		Read:  describeWait(h.ReadProbes.Slowest(f)),
+	}
 }
 
 func describeWait(p history.Probe, measured bool) string {

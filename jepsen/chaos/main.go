@@ -172,6 +172,7 @@ func summary(h *history.History, found []history.Violation, log func(string, ...
 		log("%8d faults %q", kinds[name], name)
 	}
 	printWaits(h, log)
+	printOverloads(h, log)
 	for _, v := range found {
 		law := fmt.Sprintf("law %d is broken", v.Law)
 		if v.Law == 0 {

@@ -41,7 +41,7 @@ func writeReport(path string, h *history.History, found []history.Violation) err
 	return reportTemplate.Execute(file, map[string]any{
 		"Style": template.CSS(web.Stylesheet()), "History": h, "Violations": violations, "Faults": faultsByKind(h),
 		"Lanes": drawRun(h), "Outages": describeOutages(h), "Length": h.Length.Round(time.Second),
-		"Operations": len(h.Submits) + len(h.Reads) + len(h.Outputs), "Waits": waitRows(h),
+		"Operations": len(h.Submits) + len(h.Reads) + len(h.Outputs), "Waits": waitRows(h), "Overloads": overloadRows(h),
 	})
 }
 

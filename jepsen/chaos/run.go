@@ -174,6 +174,7 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	}
 	l.loseLeaders(target, o.leaderFaults())
 	l.injectFaults(target, o)
+	l.overload(target, o.overloads())
 	if ctx.Err() != nil {
 		return nil, errors.New("interrupted")
 	}
@@ -247,9 +248,7 @@ func (l *load) injectFaults(t *faults.Target, o options) {
 			if o.long() {
 				l.loseHost(t)
 			}
-			for _, i := range t.Rand.Perm(len(o.Faults)) {
-				next = append(next, o.Faults[i])
-			}
+			next = o.round(t.Rand)
 		}
 		fault := next[0]
 		if next = next[1:]; !fault.Possible(t) {

@@ -19,7 +19,7 @@ const statusLimit = 2 * time.Minute
 // leave nothing broken, or only make the cluster slow.
 var namedAs = map[string][]string{
 	wire.ProblemUnreachable: {"kill-leader", "kill-follower", "stop-leader", "stop-follower", "cut-leader", "cut-follower", "isolate-follower",
-		"cut-from-leader", "cut-to-leader"},
+		"cut-from-leader", "cut-to-leader", "kill-in-replay"},
 	wire.ProblemLink:       {"cut-link"},
 	wire.ProblemHostSilent: {"kill-agent", "stop-agent", "cut-host"},
 	wire.ProblemRackSilent: {"kill-rack", "cut-rack"},

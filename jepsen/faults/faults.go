@@ -19,7 +19,6 @@ import (
 	"rcd/internal/mux"
 	"rcd/jepsen/e2e"
 	"rcd/jepsen/loopfs"
-	"rcd/wire"
 )
 
 // Target is the cluster that the faults affect. It must be proxied for those of the network.
@@ -48,6 +47,11 @@ type Effect struct {
 	DiskFull bool   // the disk of the host is full
 	Drain    bool   // the host is drained
 	Heal     func() // ends the fault; the cluster may need time to recover
+	// Prepared is how long the fault prepared before it killed the leader.
+	Prepared time.Duration
+	// Evidence, unless nil, describes what the fault did, and reports whether it took effect. Call
+	// it after Heal.
+	Evidence func() (text string, ok bool)
 }
 
 // Fault is a kind of fault.
@@ -105,6 +109,9 @@ var All = []Fault{
 		return Effect{On: hostName(t.SmallHost.ID), DiskFull: true, Heal: t.SmallHost.FillDisk(t.T)}
 	}},
 	{"two", two},
+	FloodLeader,
+	StarveLeader,
+	KillInReplay,
 }
 
 const fullHost = "disk-full-host"
@@ -379,9 +386,8 @@ func wipeFollower(t *Target) Effect {
 // hasCopies reports whether a controller has copied all output, except for that of the last jobs.
 func (t *Target) hasCopies(n *e2e.Node) bool {
 	const recent = 100 // hosts keep 1,000 jobs
-	var s wire.RaftStatus
-	_, text, err := t.Get(n, "/v1/raft/status")
-	return err == nil && json.Unmarshal(text, &s) == nil && s.OutputCopies != nil && s.OutputCopies.Waiting <= recent
+	s, err := t.tryRaftStatus(n)
+	return err == nil && s.OutputCopies != nil && s.OutputCopies.Waiting <= recent
 }
 
 // restoreBackup saves a backup, and restores it at the end. That begins a new generation, and must not
@@ -404,6 +410,9 @@ func (f Fault) Possible(t *Target) bool {
 	if strings.HasSuffix(f.Name, "-rack") {
 		// A rack must not contain a majority, as it does with one controller.
 		return t.Nodes[0].Rack != "" && len(t.Nodes) >= 3
+	}
+	if f.Name == KillInReplay.Name {
+		return len(t.Nodes) >= 3 // it writes while a follower is down
 	}
 	if f.Name == fullHost {
 		return t.SmallHost != nil
