@@ -34,7 +34,7 @@ func build(t *testing.T, flags ...string) e2e.Binaries {
 	return bin
 }
 
-// runIn runs a cluster until the test ends.
+// runIn runs a cluster until the test ends. If the test fails, the logs are kept.
 func runIn(t *testing.T, bin e2e.Binaries, o options) (h *history.History) {
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
@@ -42,7 +42,16 @@ func runIn(t *testing.T, bin e2e.Binaries, o options) (h *history.History) {
 	}
 	defer log.Close()
 	p := newProgram(log)
-	p.run(func() { h, err = run(p, bin, o) })
+	o.Evidence = keepIfFailed(t, &h)
+	p.run(func() {
+		p.Cleanup(func() { // runs last, because stopping the cluster can fail, too
+			if h != nil && p.Failed() && len(h.Check()) == 0 {
+				h.Other = append(h.Other, history.Violation{Text: p.reason})
+			}
+			p.keepLogs(o.Evidence, h)
+		})
+		h, err = run(p, bin, o)
+	})
 	if err != nil || h == nil {
 		text, _ := os.ReadFile(log.Name())
 		t.Fatalf("the run failed: %v, %s", err, text[:min(len(text), 20_000)])

@@ -108,6 +108,7 @@ func (u *user) mark() string { return fmt.Sprintf("m-%d-%d", u.number, u.round) 
 
 func newLoad(ctx context.Context, bin e2e.Binaries, c *e2e.Cluster, o options) (*load, error) {
 	l := &load{c: c, nodes: slices.Clone(c.Nodes), rc: bin.RC, env: append(c.Env(e2e.AdminToken), secretName+"="+secret), locks: c.SharedDir(), start: time.Now(), ctx: ctx, stop: make(chan struct{}), done: make([]atomic.Int64, len(tasks)), name: map[string]string{}}
+	l.h.Began = l.start
 	l.h.Seed, l.h.Quotas, l.log = o.Seed, map[string]int{limited: 1}, o.Log
 	if err := cmp.Or(os.WriteFile(filepath.Join(l.locks, "job.sh"), []byte(batchScript), 0o644), l.linkTools()); err != nil {
 		return nil, err

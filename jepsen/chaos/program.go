@@ -78,11 +78,28 @@ func (p *program) run(do func()) {
 // part runs do with its own cleanups, as a subtest does. If it fails, the program ends.
 func (p *program) part(do func(*program)) {
 	part := &program{ctx: p.ctx, log: p.log}
-	if part.run(func() { do(part) }); part.Failed() {
+	part.run(func() {
+		part.Cleanup(func() { p.adoptLogs(part) })
+		do(part)
+	})
+	if part.Failed() {
 		p.mu.Lock()
 		p.failed, p.reason = true, part.reason
 		p.mu.Unlock()
 		p.FailNow()
+	}
+}
+
+// adoptLogs moves the logs of a part to where keepLogs finds them. A later check of the history may need them.
+func (p *program) adoptLogs(part *program) {
+	dir := p.TempDir()
+	logs, err := filepath.Glob(filepath.Join(part.dir, "*", "*.log"))
+	for _, path := range logs {
+		name := fmt.Sprintf("part%s-%s", filepath.Base(dir), filepath.Base(path))
+		err = errors.Join(err, os.Rename(path, filepath.Join(dir, name)))
+	}
+	if err != nil {
+		p.Logf("cannot keep all logs: %v", err)
 	}
 }
 
