@@ -17,6 +17,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/textfmt"
+	"rcd/internal/turns"
 	"rcd/model"
 )
 
@@ -70,10 +71,14 @@ func (v *visit) sendDownload(w http.ResponseWriter, s *resultSource, name string
 
 // sendPicture sends a file if its first bytes are those of a picture.
 func (v *visit) sendPicture(w http.ResponseWriter, s *resultSource, name string) error {
+	if err := v.admit(partBytes); err != nil {
+		return err
+	}
 	data, err := s.read(v.ctx, name, v.wantsStored(), maxPicture)
 	if err != nil {
 		return err
 	}
+	v.turn.Release(int64(len(data)))
 	kind := http.DetectContentType(data)
 	if !slices.Contains(pictureTypes, kind) {
 		return refusal(http.StatusUnsupportedMediaType, "%.100q is not a PNG, JPEG, GIF or WebP image. Download it instead.", name)
@@ -116,8 +121,8 @@ func (p patientWriter) Write(data []byte) (int, error) {
 func (s *resultSource) explain(err error, name string, isStored bool) error {
 	_, isRefusal := errors.AsType[*client.APIError](err)
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, errors.Is(err, turns.ErrBusy):
+		return err
 	case errors.Is(err, errTooLarge), errors.Is(err, resultfs.ErrLongList):
 		return refusal(http.StatusRequestEntityTooLarge, "%.100q is too large for the dashboard. Copy it with: %s", name, s.copyCommand(name))
 	case errors.Is(err, filecopy.ErrNotFile):

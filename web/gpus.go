@@ -156,6 +156,10 @@ func (d *dashboard) gpus(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer v.Close()
+	if err := v.admit(partBytes); err != nil {
+		d.fail(w, r, err)
+		return
+	}
 	view, err := v.JobView(ctx, r.PathValue("id"))
 	if err != nil {
 		d.fail(w, r, err)
@@ -167,7 +171,11 @@ func (d *dashboard) gpus(w http.ResponseWriter, r *http.Request) {
 		d.fail(w, r, client.ErrUnreachable)
 		return
 	}
-	if err := d.templates()["job.html"].ExecuteTemplate(&out, "gpu-use", p); err != nil {
+	w, err = v.renderInSlot(w)
+	if err == nil {
+		err = d.templates()["job.html"].ExecuteTemplate(&out, "gpu-use", p)
+	}
+	if err != nil {
 		d.fail(w, r, err)
 		return
 	}

@@ -222,8 +222,11 @@ func (s *screen) html() template.HTML {
 }
 
 // options returns how to read the output of a job into the screen, from the last lines on.
-func (s *screen) options(lines int) client.StreamOptions {
-	stdout, stderr := textfmt.SeparateStreams(s, s)
+func (s *screen) options(lines int) client.StreamOptions { return optionsFor(s, lines) }
+
+// optionsFor is screen.options for a writer that passes the output on to a screen.
+func optionsFor(screen io.Writer, lines int) client.StreamOptions {
+	stdout, stderr := textfmt.SeparateStreams(screen, screen)
 	return client.StreamOptions{Stdout: stdout, Stderr: stderr, Tail: &lines, Gap: func(g client.Gap) error {
 		_, err := stdout.Write([]byte(g.Line()))
 		return err
@@ -272,6 +275,9 @@ func (v *visit) liveOutput(out socket) {
 	id := v.r.PathValue("id")
 	ctx, cancel := context.WithCancel(v.ctx)
 	defer cancel()
+	if v.admit(0) != nil {
+		return // the browser reconnects
+	}
 	s := newScreen()
 	type result struct {
 		end client.StreamEnd
@@ -279,7 +285,7 @@ func (v *visit) liveOutput(out socket) {
 	}
 	ended := make(chan result, 1)
 	go func() {
-		_, end, err := v.Stream(ctx, id, s.options(liveLines))
+		_, end, err := v.Stream(ctx, id, optionsFor(inSlots{ctx, v.turn, s}, liveLines))
 		ended <- result{end, err}
 	}()
 	if err := out.send(message{Event: "begin"}); err != nil {

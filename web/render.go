@@ -8,8 +8,10 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"rcd/internal/textfmt"
@@ -101,20 +103,39 @@ func (d *dashboard) render(w http.ResponseWriter, r *http.Request, status int, n
 	compressed(w, r, status, out.Bytes())
 }
 
+// compressors contains *gzip.Writer. A new one allocates about 1 MB, even for an error page.
+var compressors = sync.Pool{New: func() any {
+	z, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	return z
+}}
+
+// bodyPiece is how many bytes of a body a browser must accept within writeTimeout.
+const bodyPiece = 256 << 10
+
 // compressed sends a complete body, compressed if the browser accepts that.
 func compressed(w http.ResponseWriter, r *http.Request, status int, data []byte) {
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		var small bytes.Buffer
-		z, _ := gzip.NewWriterLevel(&small, gzip.BestSpeed) // the level is valid
-		_, _ = z.Write(data)                                // a buffer does not fail
+		z := compressors.Get().(*gzip.Writer)
+		z.Reset(&small)
+		_, _ = z.Write(data) // a buffer does not fail
 		_ = z.Close()
+		compressors.Put(z)
 		data = small.Bytes()
 		w.Header().Set("Content-Encoding", "gzip")
 	}
 	w.Header().Set("Vary", "Accept-Encoding")
 	w.Header().Set("Content-Length", strconv.Itoa(len(data)))
+	if slot, ok := w.(slotWriter); ok {
+		slot.turn.Release(int64(len(data)))
+	}
 	w.WriteHeader(status)
-	_, _ = w.Write(data) // the browser is gone if this fails
+	for piece := range slices.Chunk(data, bodyPiece) {
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)) // not supported by recorders in tests
+		if _, err := w.Write(piece); err != nil {
+			return // the browser is gone
+		}
+	}
 }
 
 // section returns the entry of the navigation for a path.

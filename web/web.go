@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/internal/turns"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -57,6 +58,7 @@ type Config struct {
 // New returns the handler of the dashboard. It serves the paths for which IsAPI returns false.
 func New(config Config) http.Handler {
 	d := &dashboard{Config: config, mux: http.NewServeMux(), protection: http.NewCrossOriginProtection()}
+	d.limiter = turns.New(turns.Slots(), pageQueueWait, nil)
 	d.templates = sync.OnceValue(d.parseTemplates) // at the first request, because rc ui may serve only the API
 	for at, p := range map[string]page{
 		"/{$}":           {"overview.html", (*visit).overview},
@@ -119,6 +121,7 @@ type dashboard struct {
 	Config
 	mux        *http.ServeMux
 	protection *http.CrossOriginProtection // from requests of other sites
+	limiter    *turns.Limiter
 	clock      client.Clock
 	templates  func() map[string]*template.Template
 }
@@ -148,6 +151,7 @@ type visit struct {
 	now   func() time.Time // of the cluster
 	stale bool             // the page shows the last known state
 	title string
+	turn  *turns.Request
 
 	serviceURL func(*wire.Service) string // see Config
 }
@@ -168,7 +172,7 @@ type redirect string
 
 func (r redirect) Error() string { return "redirect to " + string(r) }
 
-// visitOf returns the visit of a request. The caller closes its client.
+// visitOf returns the visit of a request. The caller closes it.
 func (d *dashboard) visitOf(ctx context.Context, r *http.Request, stale bool) (*visit, error) {
 	o := client.Options{Token: tokenOf(r), Stale: stale, Clock: &d.clock}
 	if d.SignIn && o.Token == "" {
@@ -188,6 +192,7 @@ func (d *dashboard) visitOf(ctx context.Context, r *http.Request, stale bool) (*
 		return nil, err
 	}
 	v.me, v.name = *who, cmp.Or(who.Name, d.Submitter)
+	v.turn = d.limiter.Request(userOf(who), r.Pattern, "")
 	return v, nil
 }
 
@@ -232,7 +237,12 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 				f.Stale = "The controllers have no leader. This page shows the state from " + duration(age) + " ago. Running jobs are not affected."
 			}
 		}
-		d.render(w, r, http.StatusOK, p.template, f)
+		out, err := v.renderInSlot(w)
+		if err != nil {
+			d.fail(w, r, err)
+			return
+		}
+		d.render(out, r, http.StatusOK, p.template, f)
 	}
 }
 
@@ -242,7 +252,10 @@ func (d *dashboard) load(ctx context.Context, r *http.Request, p page, stale boo
 	if err != nil {
 		return nil, nil, err
 	}
-	data, err := p.data(v)
+	var data any
+	if err = v.admit(pageBytes); err == nil {
+		data, err = p.data(v)
+	}
 	if err != nil {
 		v.Close()
 		return nil, nil, err
@@ -277,7 +290,7 @@ func (d *dashboard) download(w http.ResponseWriter, r *http.Request) {
 		id := r.PathValue("id")
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", id+".log"))
-		err = v.Logs(v.ctx, id, w, false)
+		err = v.Logs(v.ctx, id, patientWriter{w}, false)
 	}
 	// If output is missing, the file contains a line for each part.
 	if err != nil && !errors.Is(err, client.ErrOutputMissing) && r.Context().Err() == nil {
@@ -320,6 +333,15 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 	case isOutage && outage.Code() == wire.CodeNoLeader:
 		status, f.Title = http.StatusServiceUnavailable, "The cluster has no leader"
 		f.Data = problem{Text: "A majority of the controllers must be running and connected. Run rc status to see which are missing.", Back: backOf(r)}
+	case errors.Is(err, turns.ErrBusy), isOutage && outage.Code() == wire.CodeOverloaded:
+		status, f.Title = http.StatusServiceUnavailable, "The controller is busy"
+		f.Data = problem{f.Title, "It is receiving more requests than it can serve. Try again in a few seconds. Running jobs are not affected.", backOf(r)}
+		w.Header().Set("Retry-After", retrySeconds)
+		if r.Method == http.MethodGet {
+			w.Header().Set("Refresh", retrySeconds)
+		}
+	case errors.Is(err, context.Canceled) && r.Context().Err() != nil:
+		status = http.StatusServiceUnavailable // the browser is gone, or the controller is stopping
 	case errors.Is(err, client.ErrUnreachable), errors.Is(err, context.DeadlineExceeded):
 		status, f.Title = http.StatusServiceUnavailable, "No controller is responding"
 	default:
