@@ -46,6 +46,9 @@ func observed(t *testing.T, h http.Handler) http.Handler {
 		if r.Pattern == "" {
 			return // no route
 		}
+		if o.cut && w.Header().Get("Content-Type") == "application/json" {
+			return // the body is incomplete
+		}
 		o.keep(r.Pattern)
 		for _, wrong := range o.judge(r.Pattern) {
 			t.Errorf("%s %s: this response is not in the OpenAPI document: %s", r.Method, r.URL.Path, wrong)
@@ -58,6 +61,7 @@ type observer struct {
 	http.ResponseWriter
 	status int
 	body   bytes.Buffer
+	cut    bool // a write has failed
 }
 
 func (o *observer) WriteHeader(status int) {
@@ -67,7 +71,9 @@ func (o *observer) WriteHeader(status int) {
 
 func (o *observer) Write(p []byte) (int, error) {
 	o.body.Write(p)
-	return o.ResponseWriter.Write(p)
+	n, err := o.ResponseWriter.Write(p)
+	o.cut = o.cut || err != nil
+	return n, err
 }
 
 // Hijack ends the check, because frames follow.

@@ -36,7 +36,7 @@ func (s *server) uploadRoutes() []route {
 			summary:  "Ask a running job's host to store the job's results. Requires that job's token.",
 			response: wire.Save{}, codes: []command.Code{command.NoResults, command.FeatureRefused},
 		}, {
-			pattern: "GET /v1/jobs/{id}/save", role: model.RoleClient, read: within(s.waiters, s.awaitSave), edge: true, class: quick,
+			pattern: "GET /v1/jobs/{id}/save", role: model.RoleClient, read: within(s.waiters, s.awaitSave), edge: true, class: exempt,
 			summary: "Wait up to a few seconds for a quorum to store the saved results. Repeat it until stored is set.",
 			query:   []parameter{{"request", "the number in the response to the POST", uint64(0)}}, response: wire.Save{},
 			codes: []command.Code{wire.CodeSaveFailed},

@@ -2,10 +2,23 @@ package api
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"rcd/internal/turns"
+	"rcd/wire"
 )
 
 // occupy takes the only slot of some classes for another user, until the returned function is called.
 func (n *node) occupy(classes ...readClass) (release func()) {
+	n.cluster.t.Helper()
 	var releases []func(int64)
 	for _, class := range classes {
 		turn := n.config.Reads.limiters[class].Request("occupant", "", "")
@@ -19,4 +32,209 @@ func (n *node) occupy(classes ...readClass) (release func()) {
 			release(0)
 		}
 	}
+}
+
+// unlimitedReads are the GET routes that never wait for a slot. Add a route only if it takes constant
+// time or has another limit.
+var unlimitedReads = []string{
+	"/healthz", "/readyz", "/openapi.json", "/v1/ca", "/v1/leader", "/v1/whoami", "/v1/sign-in/{id}", "/v1/debug/profile",
+	"/v1/jobs/{id}/attach", "/v1/jobs/{id}/tty/out", "/v1/jobs/{id}/save",
+	"/v1/jobs/{id}/served", "/v1/jobs/{id}/bundle/{sum}", "/v1/jobs/{id}/results/{bundle}/{sum}",
+}
+
+func TestEveryReadWaitsForASlotAndIsThenRejected(t *testing.T) {
+	for _, r := range newServer(Config{Logger: slog.New(slog.DiscardHandler)}, nil).routes() {
+		pattern, isGet := strings.CutPrefix(r.pattern, "GET ")
+		isRead := isGet || r.pattern == listVolumesRoute
+		if !isRead || slices.Contains(unlimitedReads, pattern) {
+			if r.readClass() != exempt {
+				t.Errorf("%s is limited", r.pattern)
+			}
+			continue
+		}
+		t.Run(r.pattern, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, c *cluster) {
+				n := c.nodes["c1"]
+				n.submit(submitTrue)
+				token := c.credential(r)
+				method, path, body, headers := sample(r)
+				if strings.HasSuffix(path, "/logs") || strings.HasSuffix(path, "/stream") {
+					path += "?tail=1"
+				}
+				n.occupy(bulk, quick)
+				begun := time.Now()
+				resp, raw := n.do(method, path, token, body, headers...)
+				wantError(t, resp, raw, http.StatusServiceUnavailable, wire.CodeOverloaded)
+				if took := time.Since(begun); took >= time.Second {
+					t.Errorf("rejected after %v, when clients have repeated the read", took)
+				}
+				if resp.Header.Get("Retry-After") == "" {
+					t.Error("no Retry-After")
+				}
+			})
+		})
+	}
+}
+
+// wantAtOnce sends a request that must succeed without a wait.
+func (n *node) wantAtOnce(method, path, token, body string) {
+	n.cluster.t.Helper()
+	begun := time.Now()
+	if resp, raw := n.do(method, path, token, body); resp.StatusCode >= 300 || time.Since(begun) > 0 {
+		n.cluster.t.Errorf("%s %s: %d %s after %v, want success without a wait", method, path, resp.StatusCode, raw, time.Since(begun))
+	}
+}
+
+func TestJobsCanBeControlledWhileReadsAreRejected(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c1"]
+		n.submit(submitTrue)
+		n.occupy(bulk)
+		for _, path := range []string{"/v1/jobs/j-1", "/v1/status", "/v1/raft/status", "/v1/raft/peers", "/metrics"} {
+			n.wantAtOnce("GET", path, clientToken, "")
+		}
+		n.occupy(quick)
+		for _, path := range []string{"/v1/leader", "/v1/whoami", "/healthz", "/readyz"} {
+			n.wantAtOnce("GET", path, clientToken, "")
+		}
+		n.wantAtOnce("POST", "/v1/jobs", clientToken, submitTrue)
+		n.wantAtOnce("POST", "/v1/jobs/j-1/kill", clientToken, `{"submitter":"ann@box"}`)
+		c.nodes["c2"].wantAtOnce("POST", "/v1/jobs/j-2/kill", adminToken, `{}`)
+	})
+}
+
+func TestAForwardedReadWaitsForASlotOfTheLeader(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.nodes["c1"].occupy(bulk)
+		resp, raw := c.nodes["c2"].do("POST", "/v1/volumes:list", adminToken, `{"all_users":true}`)
+		wantError(t, resp, raw, http.StatusServiceUnavailable, wire.CodeOverloaded)
+	})
+}
+
+// stall sends a read whose body nobody receives.
+func (n *node) stall(path, token string) *http.Response {
+	n.cluster.t.Helper()
+	resp, err := n.try(context.Background(), "GET", path, token, "")
+	if err != nil {
+		n.cluster.t.Fatal(err)
+	}
+	n.cluster.t.Cleanup(func() { _ = resp.Body.Close() })
+	return resp
+}
+
+func TestAWaitingReadHasNoSlot(t *testing.T) {
+	for name, wait := range map[string]func(c *cluster, n *node){
+		"for a change": func(c *cluster, n *node) {
+			n.waits("/v1/state?index=" + c.at())
+			n.waits("/v1/jobs/j-1?index=" + c.at())
+		},
+		"for a leader": func(c *cluster, n *node) {
+			c.lead("")
+			for _, path := range []string{"/v1/state", "/v1/jobs/j-1", "/v1/status", "/v1/why/j-1"} {
+				n.waits(path)
+			}
+		},
+		"for events":    func(_ *cluster, n *node) { n.waits(pathEvents) },
+		"for more logs": func(c *cluster, n *node) { c.spool(1).print("line\n"); n.waits("/v1/jobs/j-1/logs?tail=1") },
+		"for a host":    func(c *cluster, n *node) { c.spool(1).goAway(); n.waits("/v1/jobs/j-1/logs?tail=1") },
+		"for its client": func(c *cluster, n *node) {
+			n.submit(submitLarge)
+			for _, path := range []string{"/v1/state", "/v1/jobs/j-2", "/v1/backup", pathEvents + "?last_event_id=1"} {
+				n.stall(path, adminToken)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, c *cluster) {
+				n := c.nodes["c1"]
+				n.submit(submitTrue)
+				c.start(1)
+				wait(c, n)
+				synctest.Wait()
+				n.occupy(bulk, quick)()
+			})
+		})
+	}
+}
+
+func TestALongPollNeedsASlotWhenItWakesUp(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c1"]
+		response := n.waits("/v1/state?index=" + c.at())
+		synctest.Wait()
+		n.occupy(bulk)
+		n.submit(submitTrue)
+		if got := <-response; got.status != http.StatusServiceUnavailable {
+			t.Errorf("%+v, want a rejection", got)
+		}
+	})
+}
+
+func TestAStreamWaitsForASlotWithoutLosingEvents(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c1"]
+		resp := n.stall(pathEvents, clientToken)
+		part := make([]byte, 64<<10)
+		if _, err := resp.Body.Read(part); err != nil { // the initial position
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		begun := time.Now()
+		time.AfterFunc(4*readQueueWait, n.occupy(quick))
+		n.submit(submitTrue)
+		length, err := resp.Body.Read(part)
+		if err != nil || !strings.Contains(string(part[:length]), "j-1") || time.Since(begun) != 4*readQueueWait {
+			t.Errorf("%q, %v after %v; want the event when the slot is free", part[:length], err, time.Since(begun))
+		}
+	})
+}
+
+// submitLarge is a job that adds 100 KB to responses.
+var submitLarge = fmt.Sprintf(`{"selector":"rack=r3","command":["echo",%q],"submitter":"ann@box"}`, strings.Repeat("x", 100_000))
+
+func TestStalledReadersHaveLimitedMemoryAndAreCutOff(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c1"]
+		for range 20 {
+			n.submit(submitLarge)
+		}
+		var buffered int64
+		first := n.stall("/v1/jobs", clientToken)
+		for resp := first; resp.StatusCode == http.StatusOK; resp = n.stall("/v1/jobs", clientToken) {
+			if buffered += resp.ContentLength; buffered > turns.MaxUserBytes+first.ContentLength {
+				t.Fatalf("the controller buffers %d bytes for one user", buffered)
+			}
+		}
+		if buffered < turns.MaxUserBytes {
+			t.Errorf("rejected with only %d bytes", buffered)
+		}
+		n.wantAtOnce("GET", "/v1/jobs", otherToken, "")
+		n.wantAtOnce("GET", "/v1/ps", clientToken, "")
+
+		time.Sleep(answerDeadline)
+		n.wantAtOnce("GET", "/v1/jobs", clientToken, "")
+		if _, err := io.ReadAll(first.Body); err == nil {
+			t.Error("the stalled reader was not cut off")
+		}
+	})
+}
+
+func TestTheOverloadReportNamesTheUserOfTheTokens(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c1"]
+		for _, secret := range []string{"rc_laptop", "rc_desktop"} {
+			n.wantAtOnce("POST", "/v1/tokens", adminToken, `{"hash":"`+hashOf(secret)+`","name":"ann","role":"client"}`)
+		}
+		for _, name := range []string{"bob", "eve", "joe"} {
+			n.wantAtOnce("GET", "/v1/explain?selector=rack&submitter="+name, clientToken, "")
+		}
+		n.occupy(bulk)
+		n.do("GET", "/v1/state", "rc_laptop", "")
+		n.do("GET", "/v1/ps", "rc_desktop", "")
+		shared, _ := n.config.Access.Identify(clientToken)
+		want := []UserReads{{"ann", 2, 2}, {shared.Scope, 3, 0}, {"occupant", 1, 0}}
+		if rejected, users := n.config.Reads.Overload(); rejected != 2 || !slices.Equal(users, want) {
+			t.Errorf("%d rejected, %+v; want 2, %+v", rejected, users, want)
+		}
+	})
 }
