@@ -74,14 +74,14 @@ const arrayPace = 100 * time.Millisecond
 // WaitArray waits until all members of an array have ended, and returns it; check its State. It calls
 // onProgress, if not nil, at the start, after changes, every few seconds and at the end.
 //
-// It retries during outages up to LongRetryTimeout. An error does not mean that the array has failed. See
-// WatchQueued for the end of the context.
+// It retries during outages up to LongRetryTimeout, and outlasts any overload. An error does not mean that
+// the array has failed. See WatchQueued for the end of the context.
 func (c *Client) WaitArray(ctx context.Context, id string, onProgress func(*wire.Array)) (*wire.Array, error) {
 	defer c.monitor.use()() // also between the requests, so that its connections stay open
 	since := Since{Wait: lookWait}
 	for {
 		begun := time.Now()
-		array, index, err := fetch[wire.Array](ctx, c, since.read(arrayPath(id, ""), url.Values{}, c.followTimeout()))
+		array, index, err := fetch[wire.Array](ctx, c, c.follow(since, arrayPath(id, "")))
 		if err == nil {
 			if onProgress != nil {
 				onProgress(array)

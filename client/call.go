@@ -17,6 +17,7 @@ import (
 
 	"rcd/internal/bundle"
 	"rcd/internal/compress"
+	"rcd/internal/overload"
 	"rcd/internal/progress"
 	"rcd/wire"
 )
@@ -40,6 +41,8 @@ type call struct {
 	headers      func(http.Header) // adds headers to each attempt; may be nil
 	retryTimeout time.Duration
 	only         *node // if not nil, no other node is tried
+	// follows: the request is part of a wait, which overload never ends.
+	follows bool
 	// waits is how long the request asks the node to wait for a change. It is added to all
 	// timeouts.
 	waits time.Duration
@@ -143,9 +146,8 @@ func (c *Client) search(ctx context.Context, r *call) (answer, error) {
 	if r.diagnostic {
 		waitAfter = max(waitAfter, electionWait+readHedge) // its diagnosis is due first
 	}
-	defer monitor.use()()
 	a, by, failures, err := (&search[answer]{
-		nodes: nodes, monitor: monitor, hedge: hedge + r.waits, retryTimeout: retryTimeout,
+		nodes: nodes, monitor: monitor, hedge: hedge + r.waits, retryTimeout: retryTimeout, backoff: c.backoffOf(ctx, r),
 		try: func(ctx context.Context, n *node, connected func()) (answer, error) {
 			return c.exchange(ctx, n, r, connected)
 		},
@@ -325,6 +327,9 @@ func (c *Client) request(ctx context.Context, n *node, r *call) (*http.Request, 
 	}
 	if r.requestID != "" {
 		req.Header.Set(wire.HeaderRequestID, r.requestID)
+	}
+	if overload.IsUrgent(ctx) {
+		req.Header.Set(overload.Header, overload.HeaderUrgent)
 	}
 	if r.headers != nil {
 		r.headers(req.Header)

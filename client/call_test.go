@@ -221,7 +221,7 @@ func TestOverloadedIsNotRetriedAtOnceOnOtherNodes(t *testing.T) {
 		if _, err := c.Whoami(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(begun); took < 3*overloadedPause*3/4 {
+		if took := time.Since(begun); took < 3*overloadPauseMin {
 			t.Fatalf("three tries at an overloaded leader within %v", took)
 		}
 	})

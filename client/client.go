@@ -35,6 +35,10 @@ const (
 	// after 8 s, so that an outage of 40 s caused failures of jobs that were still running.
 	DefaultLongRetryTimeout = 5 * time.Minute
 
+	// DefaultOverloadTimeout limits the retries of a call while controllers respond that they are
+	// overloaded. It lets a burst of thousands of commands take turns.
+	DefaultOverloadTimeout = 5 * time.Minute
+
 	// maxControllers limits the list of addresses. Five controllers with two addresses each need
 	// ten.
 	maxControllers = 32
@@ -99,6 +103,10 @@ type Options struct {
 	LongRetryTimeout time.Duration
 	// WaitForNetwork removes LongRetryTimeout for streams and for the waits for a job or an array.
 	WaitForNetwork bool
+	// OverloadTimeout replaces a shorter retry timeout while controllers respond that they are
+	// overloaded. Zero means RetryTimeout if that is set, else DefaultOverloadTimeout. A negative value
+	// means no limit. Streams and the waits for a job or an array never have one.
+	OverloadTimeout time.Duration
 
 	// Patience and LongPatience apply if RetryTimeout and LongRetryTimeout are zero.
 	//
@@ -125,6 +133,7 @@ type Client struct {
 	dialController   func(ctx context.Context, address string) (net.Conn, error) // may be nil
 	retryTimeout     time.Duration
 	longRetryTimeout time.Duration
+	overloadTimeout  time.Duration
 	waitForNetwork   bool
 	objectPace       pace
 	stale            *staleReads // nil without Options.Stale
@@ -147,6 +156,7 @@ type Client struct {
 	leader  string // its ID in the last response that had one
 
 	lastResortUntil time.Time // see lastResortFor
+	overloadNoticed time.Time // of the last NoticeOverloaded
 }
 
 // New returns a client without connecting. Call Close to close idle connections.
@@ -174,6 +184,9 @@ func New(o Options) (*Client, error) {
 	}
 	if c.dial == nil {
 		c.dial = (&dial.Dialer{Timeout: connectTimeout, File: o.AddressFile}).DialContext
+	}
+	if c.overloadTimeout = cmp.Or(o.OverloadTimeout, max(c.retryTimeout, 0), DefaultOverloadTimeout); c.overloadTimeout < 0 {
+		c.overloadTimeout = noLimit
 	}
 	if c.retryTimeout <= 0 {
 		c.retryTimeout = DefaultRetryTimeout

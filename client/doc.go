@@ -6,8 +6,11 @@
 // another request ID, never print, and never end the output of a job before its end or a reported
 // gap. Options.RetryTimeout limits the retries, and the caller's context ends a call at once.
 //
+// An overloaded controller is not an outage. The client retries on the same connection with
+// exponential backoff, for up to Options.OverloadTimeout. Streams and waits retry without a limit.
+//
 // Programs start with Connect, or with New if they have their own configuration. To read the code,
-// start with call.go (requests), search.go (retries),
+// start with call.go (requests), search.go (retries), overload.go (backoff),
 // reconnect.go (connections that resume) and stream.go
 // (output).
 package client

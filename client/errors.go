@@ -38,8 +38,8 @@ var (
 	// another submitter, or a group or a hard limit forbids it.
 	ErrForbidden = errors.New("not allowed")
 
-	// ErrUnreachable: no controller responded. OutageError.Unknown reports whether a change may
-	// have taken effect.
+	// ErrUnreachable: no controller served the request. OutageError.Code tells why, for example
+	// overloaded, and OutageError.Unknown whether a change may have taken effect.
 	ErrUnreachable = errors.New("no controller responds")
 
 	// ErrOutputMissing: Logs has copied the output that exists, but part of it is missing.
@@ -155,10 +155,13 @@ type OutageError struct {
 const codeUnreachable = "unreachable"
 
 // Code returns outcome_unknown if the change may have taken effect, else the code from a node that
-// responded (halted only if all others failed), else "unreachable".
+// responded (overloaded before others, halted only if all others failed), else "unreachable".
 func (e *OutageError) Code() string {
 	if e.Unknown {
 		return wire.CodeOutcomeUnknown
+	}
+	if slices.ContainsFunc(e.Failures, func(f Failure) bool { return classify(f.Err) == overloaded }) {
+		return wire.CodeOverloaded
 	}
 	code := codeUnreachable
 	for _, f := range e.Failures {
@@ -209,6 +212,8 @@ func (e *OutageError) what() string {
 		return "all responding controllers have halted"
 	case wire.CodeNoLeader:
 		return "the cluster has no leader; retried for " + short(e.Waited)
+	case wire.CodeOverloaded:
+		return "the cluster is overloaded; retried for " + short(e.Waited)
 	}
 	return "no controller responded within " + short(e.Waited)
 }
@@ -228,7 +233,7 @@ func (e *OutageError) Hint() string {
 		}
 		return e.unreachableHint()
 	case wire.CodeOverloaded:
-		return "The cluster is overloaded. Try again later."
+		return "Try again later. Show the cause: rc status"
 	case wire.CodeNotInCluster:
 		return "If the cluster has other controllers, add them to RC_CONTROLLER. Show why this one has not joined: rc raft status --node ID"
 	case wire.CodeHalted:

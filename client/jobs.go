@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"rcd/internal/overload"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -280,11 +281,11 @@ func (c *Client) JobView(ctx context.Context, id string) (*wire.JobView, error) 
 // JobViewSince is JobView that waits, as DevicesSince does. For a queued job, a change of the queue
 // also ends the wait.
 func (c *Client) JobViewSince(ctx context.Context, id string, s Since) (*wire.JobView, uint64, error) {
-	return c.readJob(ctx, id, s, c.retryTimeout)
+	return c.readJob(ctx, id, s.read(jobPath(id, ""), url.Values{}, c.retryTimeout))
 }
 
-func (c *Client) readJob(ctx context.Context, id string, s Since, retryTimeout time.Duration) (*wire.JobView, uint64, error) {
-	view, index, err := fetch[wire.JobView](ctx, c, s.read(jobPath(id, ""), url.Values{}, retryTimeout))
+func (c *Client) readJob(ctx context.Context, id string, r *call) (*wire.JobView, uint64, error) {
+	view, index, err := fetch[wire.JobView](ctx, c, r)
 	view, err = aboutJob(id, view, err, func() string { return view.Job.ID })
 	if err != nil {
 		return nil, 0, err
@@ -393,6 +394,7 @@ func (c *Client) GPUs(ctx context.Context, id string) ([]wire.GPUUse, error) {
 // the job. Send one after each third of SessionSeconds. A heartbeat needs no entry in the Raft log.
 // ErrJobEnded means that the job has ended.
 func (c *Client) Heartbeat(ctx context.Context, id, submitter string) (*wire.HeartbeatAnswer, error) {
+	ctx = overload.Urgent(ctx) // a long pause would end the session
 	answer, _, err := fetch[wire.HeartbeatAnswer](ctx, c, &call{
 		method: http.MethodPost, path: jobPath(id, "/heartbeat"), in: wire.HeartbeatRequest{Submitter: cmp.Or(submitter, c.submitter)}, retryTimeout: c.retryTimeout,
 	})

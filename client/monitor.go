@@ -20,8 +20,9 @@ import (
 const (
 	pathLeader = "/v1/leader"
 
-	// monitorAfter is how long a call lasts before it uses the monitor, so that short ones cause no
-	// further requests. An election begins after 400 ms at the earliest.
+	// monitorAfter is how long a stream lasts, or a request shows no progress, before it uses the monitor.
+	// So short calls cause no further requests, and neither do calls that a busy controller has queued,
+	// because it reports progress. An election begins after 400 ms at the earliest.
 	monitorAfter = 350 * time.Millisecond
 
 	// confirmWithin is how much later than the first node another one may report a new term. A new leader
@@ -93,6 +94,15 @@ func (m *monitor) use() (release func()) {
 			m.leave()
 		}
 	}
+}
+
+// useNow is use without the delay.
+func (m *monitor) useNow() (release func()) {
+	if m == nil {
+		return func() {}
+	}
+	m.join()
+	return m.leave
 }
 
 func (m *monitor) join() {
@@ -246,6 +256,16 @@ func (m *monitor) onSilent(n *node, f func(why error)) (stop func() bool) {
 		m.alerts[n] = a
 	}
 	return context.AfterFunc(a.ctx, func() { f(context.Cause(a.ctx)) })
+}
+
+// isSilent reports whether a node counts as silent now.
+func (m *monitor) isSilent(n *node) bool {
+	if m == nil {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.round != nil && m.round.silent[n]
 }
 
 // silentLast moves the silent nodes to the end of a list.

@@ -24,6 +24,9 @@ const (
 	// NoticeNoLeader: the log was read from the controller From, which has no leader and may lack recent
 	// changes. One per outage.
 	NoticeNoLeader
+	// NoticeOverloaded: controllers have responded for some time that they are overloaded, and the client
+	// continues to retry. At most one per minute.
+	NoticeOverloaded
 )
 
 // Notice informs the user about the connection to the cluster. It can be ignored.
@@ -56,6 +59,10 @@ func (n Notice) String() string {
 		return fmt.Sprintf("no controller responds (%s); retrying for up to %s", listed(n.Failures), short(n.RetryTimeout))
 	}
 	switch {
+	case n.Kind == NoticeOverloaded && n.RetryTimeout >= noLimit:
+		return "the cluster is overloaded; retrying until it recovers. Show the cause: rc status"
+	case n.Kind == NoticeOverloaded:
+		return fmt.Sprintf("the cluster is overloaded; retrying for up to %s. Show the cause: rc status", short(n.RetryTimeout))
 	case n.Kind == NoticeNoLeader:
 		return fmt.Sprintf("warning: controller %s has no leader, so recent changes may be missing; check rc status", n.From)
 	case n.Moved:

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,7 +25,8 @@ const watchEvery = 5 * time.Second
 
 // Proxy returns a handler that forwards all requests to the controllers, with the token of the
 // client instead of that of the request. It tries the next controller if one fails, under one
-// request ID. A response that has started ends when its controller no longer responds.
+// request ID. A response that has started ends when its controller no longer responds. The response
+// of an overloaded controller is passed on, so that its receiver backs off.
 //
 // It checks no credentials. The caller must do that.
 func (c *Client) Proxy() http.Handler {
@@ -89,7 +91,8 @@ func (f *forwarding) RoundTrip(r *http.Request) (*http.Response, error) {
 		if err != nil || resp.StatusCode != http.StatusServiceUnavailable {
 			f.call.maybe.Store(true)
 		}
-		if !repeatable || attempt > len(f.client.nodes) || r.Context().Err() != nil {
+		backOff := err == nil && isOverloaded(resp)
+		if !repeatable || backOff || attempt > len(f.client.nodes) || r.Context().Err() != nil {
 			if err == nil && f.changes && f.call.maybe.Load() && resp.StatusCode == http.StatusServiceUnavailable { // it would mean that nothing was changed
 				resp.Body.Close()
 				err = errors.New("an earlier attempt may have taken effect")
@@ -104,6 +107,21 @@ func (f *forwarding) RoundTrip(r *http.Request) (*http.Response, error) {
 			f.client.bypass(r.Context(), n)
 		}
 	}
+}
+
+// isOverloaded reports whether a response has the code overloaded. Its body can still be read.
+func isOverloaded(resp *http.Response) bool {
+	if resp.StatusCode != http.StatusServiceUnavailable {
+		return false
+	}
+	body := bufio.NewReaderSize(resp.Body, refusalBody)
+	resp.Body = struct {
+		io.Reader
+		io.Closer
+	}{body, resp.Body}
+	start, _ := body.Peek(refusalBody) // the body is shorter
+	var e wire.Error
+	return json.Unmarshal(start, &e) == nil && e.Code == wire.CodeOverloaded
 }
 
 // pathHealth is the route that only reports that a controller runs.

@@ -32,26 +32,34 @@ type reconnector struct {
 	at       *node     // node of the current or last connection, or nil
 	linkedAt time.Time // start of the current or last connection
 	lostAt   time.Time // since when there is no established connection; zero if there is one
+	busyAt   time.Time // when a node has last responded that it is overloaded
 	lostErr  error     // why the last connection was lost; nil while it exists
 	moved    bool      // the connection ended because the leader changed
 	declined []*node   // tie-breakers whose first connection was closed, to try the others
 }
 
 // connect opens a connection with try. The retry timeout counts from the last established
-// connection, so that it also ends if nodes accept connections and close them again.
+// connection, so that it also ends if nodes accept connections and close them again. It starts again
+// whenever a node responds that it is overloaded.
 func connect[T io.Closer](ctx context.Context, r *reconnector, try func(ctx context.Context, n *node, connected func()) (T, error)) (T, error) {
 	c := r.client
 	waiting := c.waitingNotice(r.lostAt, c.followTimeout(), true)
 	if r.silent {
 		waiting = nil
 	}
-	retryTimeout := c.followTimeout() - time.Since(r.lostAt)
-	if retryTimeout <= 0 {
+	pace := newBackoff(noLimit, func(waited time.Duration) {
+		r.busyAt = time.Now()
+		if !r.silent {
+			c.noticeOverload(waited, noLimit)
+		}
+	})
+	spent := min(time.Since(r.lostAt), time.Since(r.busyAt))
+	if spent >= c.followTimeout() {
 		var none T
 		return none, c.outage(ctx, r.lostAt, []Failure{{r.at.base, r.lostErr}}, &call{})
 	}
 	conn, by, failures, err := (&search[T]{
-		nodes: c.inOrder(), monitor: c.monitor, hedge: readHedge, retryTimeout: retryTimeout,
+		nodes: c.inOrder(), monitor: c.monitor, hedge: readHedge, retryTimeout: c.followTimeout(), spent: spent, backoff: pace,
 		try: try, discard: func(conn T) { conn.Close() },
 		waiting: waiting, waitAfter: c.waitAfter(), awaitRestore: c.awaitsRestore(), discover: c.discoverLeader,
 	}).run(ctx)

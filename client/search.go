@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rcd/internal/overload"
 	"rcd/internal/progress"
 )
 
@@ -39,8 +40,6 @@ const (
 const (
 	backoffMin = 50 * time.Millisecond
 	backoffMax = time.Second
-	// overloadedPause applies to all nodes, because they all depend on the leader.
-	overloadedPause = 500 * time.Millisecond
 )
 
 // class is how to continue after a failed attempt.
@@ -58,6 +57,9 @@ type search[T any] struct {
 	monitor      *monitor      // if it finds a node silent, the next attempt begins at once; may be nil
 	hedge        time.Duration // delay between the connection, or the last progress, and the next attempt
 	retryTimeout time.Duration
+	spent        time.Duration // the part of retryTimeout that has passed before the search
+	// backoff paces the retries after responses of the class overloaded. Each restarts retryTimeout.
+	backoff backoff
 	// object: the progress of other objects at the same node counts too. On a slow link, one of several
 	// connections can pause for seconds.
 	object bool
@@ -150,6 +152,9 @@ func (c *search[T]) untilIdle(state []nodeState, fresh, idle time.Duration) (lef
 	return left
 }
 
+// awaitsResponse reports whether a request was sent to the node, and has not ended.
+func (s nodeState) awaitsResponse() bool { return s.inFlight && s.connected && !s.held }
+
 // available reports whether an attempt can begin.
 func (s nodeState) available(now time.Time) bool { return !s.inFlight && !now.Before(s.retryAt) }
 
@@ -179,19 +184,25 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			}
 		}
 	}()
-	giveUp := time.NewTimer(c.retryTimeout)
+	giveUp := time.NewTimer(c.retryTimeout - c.spent)
 	defer giveUp.Stop()
 	notice := time.NewTimer(c.waitAfter)
 	defer notice.Stop()
 	next := time.NewTimer(0) // when to try another node
 	defer next.Stop()
+	// The monitor needs a connection to each node, so only a request without a sign of life starts it.
+	stalled := time.NewTimer(noLimit)
+	defer stalled.Stop()
+	leaveMonitor := func() {}
+	defer func() { leaveMonitor() }()
 
 	state := make([]nodeState, len(c.nodes))
 	for i, n := range c.nodes {
 		state[i].fallback = n.fallback
 	}
-	newest, ending := -1, false
-	favoured := -1 // the node for the next attempt, if it is available
+	newest, ending, monitored, noticed := -1, false, false, false
+	var pausedUntil time.Time // after overloaded, no node receives a request before it
+	favoured := -1            // the node for the next attempt, if it is available
 	send := func(at int) {
 		newest, state[at].held = at, false
 		state[at].attempt.sent.Touch()
@@ -200,6 +211,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 		case <-ctx.Done():
 		}
 		next.Reset(c.hedge)
+		stalled.Reset(monitorAfter)
 	}
 	for {
 		if ending && !anyInFlight(state) {
@@ -226,11 +238,18 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			} else if discovering > 0 && !noticeDelayed { // the leader may be about to respond
 				noticeDelayed = true
 				notice.Reset(c.hedge)
-			} else if c.waiting != nil {
+			} else if c.waiting != nil && !noticed {
+				noticed = true
 				c.waiting(c.failures(state))
 			}
+		case <-stalled.C:
+			if left := c.untilIdle(state, monitorAfter, monitorAfter); left > 0 {
+				stalled.Reset(left)
+			} else if !monitored && slices.ContainsFunc(state, nodeState.awaitsResponse) {
+				monitored, leaveMonitor = true, c.monitor.useNow()
+			}
 		case <-next.C:
-			if left := c.untilIdle(state, c.hedge, c.hedge); left > 0 {
+			if left := max(c.untilIdle(state, c.hedge, c.hedge), time.Until(pausedUntil)); left > 0 {
 				next.Reset(left)
 				continue
 			}
@@ -243,7 +262,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			}
 			now := time.Now()
 			at := pick(state, now)
-			if favoured >= 0 && state[favoured].available(now) {
+			if favoured >= 0 && state[favoured].available(now) && !c.monitor.isSilent(c.nodes[favoured]) {
 				at = favoured
 			}
 			favoured = -1
@@ -290,7 +309,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 		case at := <-connected:
 			// On a distant link, several nodes connect. Only one gets the request.
 			state[at].held, state[at].connected = true, true
-			if left := c.untilIdle(state, c.hedge, c.hedge); left > 0 {
+			if left := max(c.untilIdle(state, c.hedge, c.hedge), time.Until(pausedUntil)); left > 0 {
 				next.Reset(left)
 			} else {
 				send(at)
@@ -319,11 +338,20 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			case final:
 				return answer, c.nodes[r.at], c.failures(state), r.err
 			case overloaded:
-				pause := time.Now().Add(jitter(overloadedPause))
-				for i := range state {
-					state[i].retryAt = pause
+				pause, left := c.backoff.next(r.err)
+				if pause >= left { // the other attempts may still succeed
+					ending = true
+					next.Reset(0)
+					continue
 				}
-				next.Reset(time.Until(pause))
+				pausedUntil, s.retryAt = time.Now().Add(pause), time.Time{}
+				if c.backoff.staysAtNode() {
+					favoured = r.at
+				}
+				next.Reset(pause)
+				overload.Extend(ctx, pause)
+				giveUp.Reset(min(pause+c.retryTimeout, left))
+				notice.Reset(pause + c.waitAfter)
 			default:
 				if len(c.nodes) == 1 && errors.Is(r.err, errors.ErrUnsupported) { // see Options.DialController
 					return answer, c.nodes[0], c.failures(state), fmt.Errorf("cannot use the controller at %s", listed(c.failures(state)))

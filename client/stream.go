@@ -70,7 +70,7 @@ type StreamEnd struct {
 
 // Stream copies the output of a job until the job has ended and all existing output was received;
 // gaps are reported. If the connection is lost, it continues at the next byte on any node, and
-// sends one notice. It fails after LongRetryTimeout without a controller.
+// sends one notice. It fails after LongRetryTimeout without a controller, but outlasts any overload.
 //
 // It returns the offset at which to continue, and the end of the stream or an error: an *APIError,
 // an *OutageError, an *OutputError or the error of the context. An error does not mean that the job
@@ -226,7 +226,7 @@ func (s *stream) follow(ctx context.Context, from int64) (next int64, end Stream
 	s.lostAt = time.Now()
 	options := relay.FollowOptions{
 		Notice:      s.noticed,
-		DialTimeout: s.client.followTimeout() + answerTimeout, // dial has its own limit
+		DialTimeout: noLimit, // dial has its own limit
 	}
 	if s.input != nil {
 		options.Input = s.input.HandleFrame

@@ -73,14 +73,15 @@ func (c *Client) WaitTerminal(ctx context.Context, id string, maxWait time.Durat
 // Watch calls update with a job at the start, after each change and every few seconds, until update
 // returns true. It returns the last state.
 //
-// It retries during outages up to LongRetryTimeout. An error contains the last known state of the
-// job, and does not mean that the job has failed. See WatchQueued for the end of the context.
+// It retries during outages up to LongRetryTimeout, and outlasts any overload. An error contains the last
+// known state of the job, and does not mean that the job has failed. See WatchQueued for the end of
+// the context.
 func (c *Client) Watch(ctx context.Context, id string, update func(*wire.JobView) bool) (*wire.JobView, error) {
 	defer c.monitor.use()() // also between the requests, so that its connections stay open
 	state := "unknown"
 	since := Since{Wait: lookWait}
 	for {
-		view, index, err := c.readJob(ctx, id, since, c.followTimeout())
+		view, index, err := c.readJob(ctx, id, c.follow(since, jobPath(id, "")))
 		if err == nil {
 			// A prefix that matches one job now can match two later.
 			id, state = view.Job.ID, view.Job.State
@@ -137,6 +138,13 @@ func (s Since) read(path string, q url.Values, retryTimeout time.Duration) *call
 		path += "?" + q.Encode()
 	}
 	return &call{method: http.MethodGet, path: path, retryTimeout: retryTimeout, waits: s.longest()}
+}
+
+// follow returns the next request of a wait for the job or array at path.
+func (c *Client) follow(s Since, path string) *call {
+	r := s.read(path, url.Values{}, c.followTimeout())
+	r.follows = true
+	return r
 }
 
 // DevicesSince is Devices that waits. It also returns the index for the next call, or 0 if the
