@@ -193,6 +193,9 @@ func HasCode(err error, codes ...string) bool {
 	return ok && slices.Contains(codes, refusal.Code)
 }
 
+// IsOverload reports whether a call has given up because the cluster is overloaded.
+func IsOverload(err error) bool { return err != nil && Of(err).Code == wire.CodeOverloaded }
+
 // CodeOf returns the exit code of an error.
 func CodeOf(err error) int {
 	var (

@@ -20,6 +20,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/pack"
+	"rcd/internal/overload"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -162,11 +163,13 @@ func (r *Tracker) checkPlace(o client.SubmitOptions) error {
 	if o.DeviceID != "" {
 		check = r.checkDevices
 	}
-	switch err := check(ctx, o); {
+	switch err := check(overload.Optional(ctx), o); {
 	case errors.Is(err, client.ErrUnreachable) && ctx.Err() != nil && !r.interrupted():
 		return r.abort(failure.ExitDeadline, "no controller accepted the job within "+model.FormatDuration(r.Timeout)+"; nothing was submitted")
 	case errors.Is(err, client.ErrNotFound):
 		return nil // the controller is too old for this check
+	case failure.IsOverload(err):
+		return nil
 	default:
 		return r.explainRejection(o, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
+	"rcd/internal/overload"
 	"rcd/wire"
 )
 
@@ -86,7 +87,7 @@ func (c Cluster) liveHold(ctx context.Context, id string) *wire.Job {
 	if id == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	hold, err := c.Client.Job(ctx, id)
 	if err != nil || client.Terminal(hold) {

@@ -112,21 +112,24 @@ func StopOrder(rows []wire.JobRow, names []string) [][]string {
 // it sends no further requests, because a queued job may be left that would get the device of a running one.
 func (c Cluster) KillAll(ctx context.Context, rows []wire.JobRow, ids []string, o client.KillOptions) map[string]error {
 	var mu sync.Mutex // guards results and outage
-	results, outage := map[string]error{}, false
+	var outage error
+	results := map[string]error{}
 	kill := func(id string) {
 		mu.Lock()
-		skip := outage
+		earlier := outage
 		mu.Unlock()
 		var err error
-		if skip {
-			err = &failure.State{Exit: failure.ExitUnreachable, Code: "unreachable",
-				Text: fmt.Sprintf("job %s was not stopped, because no controller responded; repeat the command", id)}
+		if earlier != nil {
+			err = notStopped(id, earlier)
 		} else {
 			err = c.Kill(ctx, id, o)
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		results[id], outage = err, outage || errors.Is(err, client.ErrUnreachable)
+		results[id] = err
+		if errors.Is(err, client.ErrUnreachable) {
+			outage = err
+		}
 	}
 	slots := make(chan struct{}, parallelKills)
 	for _, step := range StopOrder(rows, ids) {
@@ -141,4 +144,13 @@ func (c Cluster) KillAll(ctx context.Context, rows []wire.JobRow, ids []string, 
 		requests.Wait()
 	}
 	return results
+}
+
+// notStopped returns the error for a job that KillAll has skipped after an outage.
+func notStopped(id string, outage error) error {
+	code, why := "unreachable", "no controller responded"
+	if failure.IsOverload(outage) {
+		code, why = wire.CodeOverloaded, "the cluster is overloaded"
+	}
+	return &failure.State{Exit: failure.ExitUnreachable, Code: code, Text: fmt.Sprintf("job %s was not stopped, because %s; repeat the command", id, why)}
 }

@@ -10,6 +10,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/overload"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -32,7 +33,9 @@ func openJobs(record *mirror.Record) (open []openJob) {
 // nameUnfetched warns about finished jobs whose results have not been fetched, and which the new
 // job will therefore not see. open lists the jobs to check.
 func (r *Tracker) nameUnfetched(open []openJob) {
-	ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
+	ctx, stop := r.queueContext()
+	defer stop()
+	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	missed := make([]bool, len(open))
 	var requests sync.WaitGroup

@@ -7,6 +7,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/overload"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -154,7 +155,7 @@ func (c Cluster) WatchAttempts(ctx context.Context, job *wire.Job) (stop func())
 			return
 		}
 		// The output of a short attempt can end before the watch has seen its note.
-		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+		ctx, cancel := overload.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		if last, err := c.Client.Job(ctx, job.ID); err == nil {
 			attempts.notes.update(c.emit, last)

@@ -17,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/stored"
+	"rcd/internal/overload"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -218,7 +219,7 @@ func (c Cluster) warnOfPaths(ctx context.Context, job *wire.Job) {
 	if s := job.Work.Stored; s == nil || !s.Complete || s.Files > maxChecked || slices.Contains(job.Results, ".") {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	owner, err := c.Config.NewClient(client.Options{Submitter: c.Config.Submitter})
 	if err != nil {
@@ -297,7 +298,7 @@ func (c Cluster) ReportMembers(ctx context.Context, list *wire.ArrayMembers) {
 // firstMember returns one member of an array, or nil after an error or a short timeout. The lookup
 // is best effort, so the exit code must not depend on it.
 func (c Cluster) firstMember(ctx context.Context, a *wire.Array) *wire.Job {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	members, err := c.Client.Jobs(ctx, client.JobsOptions{Array: a.ID, Limit: 1})
 	if err != nil || len(members) == 0 {

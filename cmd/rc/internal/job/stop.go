@@ -9,6 +9,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/overload"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -72,6 +73,7 @@ const maxInsideHold = 64
 // can be true together with an error: the request was accepted, but the state
 // could not be read.
 func (r *Tracker) StopJob(ctx context.Context) (asked bool, err error) {
+	ctx = overload.Urgent(ctx)
 	if r.Job.Kind == describe.KindHold && r.Job.State != model.JobQueued.String() {
 		_, err = r.Client.Release(ctx, r.Job.ID, r.Submitter, false) // it is shown as released, not as killed
 	} else {
@@ -157,7 +159,7 @@ func (r *Tracker) timedOut() error {
 // cancelIfQueued stops the job if it is still queued, and returns the results of
 // stopJob. If the job has started in the meantime, its host stops it.
 func (r *Tracker) cancelIfQueued(ctx context.Context) (asked bool, err error) {
-	job, err := r.Client.Job(ctx, r.Job.ID)
+	job, err := r.Client.Job(overload.Urgent(ctx), r.Job.ID)
 	if err != nil {
 		return false, err
 	}

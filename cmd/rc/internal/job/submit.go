@@ -103,8 +103,11 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 	} else {
 		err = r.submitWithFallback(o)
 	}
-	if unfinished := awaitUnfinished(); err == nil {
+	if unfinished, listErr := awaitUnfinished(); err == nil {
 		r.reportVolumes(o, unfinished)
+		if failure.IsOverload(listErr) {
+			r.emit(Warning{Text: "the cluster is overloaded, so rc could not check whether another of your jobs writes to the same volumes. Check: rc ps --mine"})
+		}
 	}
 	finishChangeCheck(err == nil)
 	return err

@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/overload"
 	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
 	"rcd/internal/worktree"
@@ -44,7 +45,7 @@ func (c Cluster) FindAttachable(ctx context.Context, store *volumestate.Store, s
 // storedVolumes lists the user's volumes on the hosts. It returns nil after an error, such as from an
 // older controller.
 func (c Cluster) storedVolumes(ctx context.Context, store *volumestate.Store) []wire.HostVolumes {
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	inventory, err := c.Client.Volumes(ctx, wire.VolumesRequest{Submitter: store.User()})
 	if err != nil {

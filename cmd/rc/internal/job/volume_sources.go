@@ -1,7 +1,6 @@
 package job
 
 import (
-	"context"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/bundle"
+	"rcd/internal/overload"
 	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
 	"rcd/model"
@@ -117,7 +117,9 @@ func (r *Tracker) sourceJob(id string) *wire.Job {
 	if r.again != nil && r.again.job.ID == id {
 		return r.again.job
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
+	ctx, stop := r.queueContext()
+	defer stop()
+	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	j, _ := r.Track(ctx, r.Submitter).earlier(id)
 	return j

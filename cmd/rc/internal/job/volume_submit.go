@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/fsm/command"
 	"rcd/internal/bundle"
+	"rcd/internal/overload"
 	"rcd/internal/textfmt"
 	"rcd/internal/version"
 	"rcd/internal/volumedir"
@@ -287,30 +288,31 @@ func (r *Tracker) onVolumeHosts(selector string) string {
 }
 
 // findUnfinished starts listing the submitter's unfinished jobs in the background, if the new job
-// could share an output volume with them. The returned function waits for the list.
-func (r *Tracker) findUnfinished(o client.SubmitOptions) (await func() []wire.Job) {
+// could share an output volume with them. The returned function waits for the list, which is
+// incomplete after an error. It does not wait out an overload, because the job's heartbeats begin later.
+func (r *Tracker) findUnfinished(o client.SubmitOptions) (await func() ([]wire.Job, error)) {
 	if !o.Volumes.HasOutputs() || r.Members != nil || r.Service != nil {
-		return func() []wire.Job { return nil }
+		return func() ([]wire.Job, error) { return nil, nil }
 	}
-	await = sync.OnceValue(func() (jobs []wire.Job) {
+	await = sync.OnceValues(func() ([]wire.Job, error) {
 		ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
 		defer cancel()
 		owner, err := r.Config.Owner(ctx, r.Client, o.Submitter)
 		if err != nil {
-			return nil
+			return nil, err
 		}
 		states := []model.JobState{model.JobRunning, model.JobAssigned, model.JobQueued}
-		pages := make([][]wire.Job, len(states))
+		pages, errs := make([][]wire.Job, len(states)), make([]error, len(states))
 		var requests sync.WaitGroup
 		for i, state := range states {
-			requests.Go(func() { // an error only suppresses the warning
-				pages[i], _ = r.Client.Jobs(ctx, client.JobsOptions{Submitter: owner, State: state.String(), Limit: pageSize, ByArray: true})
+			requests.Go(func() {
+				pages[i], errs[i] = r.Client.Jobs(ctx, client.JobsOptions{Submitter: owner, State: state.String(), Limit: pageSize, ByArray: true})
 			})
 		}
 		requests.Wait()
-		return slices.Concat(pages...)
+		return slices.Concat(pages...), cmp.Or(errs...)
 	})
-	go await()
+	go func() { _, _ = await() }() // the caller receives the same result
 	return await
 }
 
@@ -398,7 +400,7 @@ func writesTo(j *wire.Job, v model.Volume) bool {
 
 // warnOfUnsavedVolumes tells the caller of rc save which directories were not stored.
 func (c Cluster) warnOfUnsavedVolumes(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	j, err := c.Client.Job(ctx, id)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/overload"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -53,11 +54,13 @@ func (r *Tracker) AwaitEnd() error {
 	if client.Terminal(r.Job) && len(client.Ranks(r.Job)) == 1 {
 		return nil
 	}
-	within := EndWait
-	if r.lost || r.WaitForNetwork {
-		within = 0 // the job may run for days
+	ctx := r.ctx
+	if !r.lost && !r.WaitForNetwork { // otherwise the job may run for days
+		var cancel context.CancelFunc
+		ctx, cancel = overload.WithTimeout(ctx, EndWait)
+		defer cancel()
 	}
-	job, err := r.Client.WaitTerminal(r.ctx, r.Job.ID, within)
+	job, err := r.Client.WaitTerminal(ctx, r.Job.ID, 0)
 	switch {
 	case err != nil && r.interrupted():
 		return r.Interrupt()
