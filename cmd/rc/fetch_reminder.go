@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/fetch"
+	"rcd/internal/overload"
 	"rcd/wire"
 )
 
@@ -25,7 +25,7 @@ func (a *app) remindToFetch(c *client.Client, id, submitter string) {
 	if id == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(a.ctx, reminderWait)
+	ctx, cancel := overload.WithTimeout(a.ctx, reminderWait)
 	defer cancel()
 	stopped, err := c.Job(ctx, id)
 	if err != nil {

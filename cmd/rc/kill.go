@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/overload"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -31,6 +32,7 @@ func (v *killCmd) options(by string) client.KillOptions {
 }
 
 func (v *killCmd) Run(a *app, c *client.Client) error {
+	a.ctx = overload.Urgent(a.ctx)
 	by, all := human.FirstOf(v.As, a.conf.Submitter), v.Mine || v.User != "" || v.Name != ""
 	if err := model.CheckKillReason(v.options(by).Reason); err != nil {
 		return &failure.Usage{Text: err.Error()}
@@ -158,6 +160,7 @@ type releaseCmd struct {
 }
 
 func (v *releaseCmd) Run(a *app, c *client.Client) error {
+	a.ctx = overload.Urgent(a.ctx)
 	if len(v.Jobs) == 1 {
 		return v.release(a, c, v.Jobs[0])
 	}

@@ -185,6 +185,8 @@ func run() int {
 	}
 	a.conf = config.Load(c.ContextName, a.env, a.stderr)
 	a.conf.Clock = clusterTime
+	a.conf.Follows = a.follows()
+	a.conf.Overloaded = func(n client.Notice) { a.logf("%s", n) }
 	ctx, stop := a.interruptible(context.Background())
 	defer stop()
 	a.ctx = ctx
@@ -299,6 +301,17 @@ func newParser(c *cli, word string, stdout, stderr io.Writer) (*kong.Kong, error
 		}
 	}
 	return kong.New(c, options...)
+}
+
+// follows reports whether the command lasts as long as a job, a hold or a watch.
+func (a *app) follows() bool {
+	switch a.verb {
+	case "run", "again", "hold", "exec":
+		return !a.given("detach") && !a.given("explain")
+	case "attach", "wait", "ssh", "forward":
+		return true
+	}
+	return a.given("follow") || a.given("watch")
 }
 
 // client returns a client that prints its notices. The Run methods of commands

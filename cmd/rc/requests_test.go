@@ -6,7 +6,10 @@ import (
 	"net/http/httptest"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+
+	"rcd/internal/overload"
 )
 
 // Each further connection costs a TLS handshake, and each request a round trip.
@@ -45,5 +48,24 @@ func TestRunNeedsOneConnectionAndNoExtraRequests(t *testing.T) {
 				t.Errorf("the controller received %q, want %q", got, tc.want)
 			}
 		})
+	}
+}
+
+// A user whose script floods the controllers must still be able to stop jobs.
+func TestEveryRequestOfKillIsUrgent(t *testing.T) {
+	for _, args := range [][]string{{"kill", "j-1"}, {"kill", "j-1", "j-2"}, {"kill", "--mine"}, {"release", "j-1", "j-2"}} {
+		p := startable(t, args...)
+		var requests atomic.Int32
+		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if requests.Add(1); r.Header.Get(overload.Header) != overload.HeaderUrgent {
+				t.Errorf("rc %s: %s %s is not urgent", args, r.Method, r.URL)
+			}
+			p.controller.Config.Handler.ServeHTTP(w, r)
+		}))
+		p.Env = append(p.Env, "RC_CONTROLLER="+front.URL)
+		_ = p.Run() // the jobs do not exist
+		if front.Close(); requests.Load() == 0 {
+			t.Errorf("rc %s has sent no request; stderr: %s", args, &p.stderr)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/human"
+	"rcd/internal/overload"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -91,7 +92,7 @@ func UnstoredLines(host string, list []wire.UnstoredResults, listAll string, ret
 
 // HostLeavingWith returns the host that the retirement of a device also removes; "" if there is none, or it is not known.
 func HostLeavingWith(ctx context.Context, c *client.Client, device string) string {
-	ctx, cancel := context.WithTimeout(ctx, unstoredTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, unstoredTimeout)
 	defer cancel()
 	hosts, _ := c.Hosts(ctx) // the retirement reports the same error
 	for _, h := range hosts {

@@ -26,6 +26,12 @@ type Config struct {
 	login.Config
 	Env   func(string) string // locates the stored logins
 	Clock *client.Clock       // shared by all clients; may be nil
+
+	// Follows means that the command follows a job, so none of its clients may give up because the cluster is
+	// overloaded. Otherwise it could exit without the job's results.
+	Follows bool
+	// Overloaded, if not nil, receives client.NoticeOverloaded from the clients that have no Notify.
+	Overloaded func(client.Notice)
 }
 
 // Load reads flag, environment and file. A missing file counts as empty, and
@@ -81,6 +87,16 @@ func (conf Config) NewClient(o client.Options) (*client.Client, error) {
 	}
 	if o.Clock == nil {
 		o.Clock = conf.Clock
+	}
+	if conf.Follows {
+		o.OverloadTimeout = -1
+	}
+	if o.Notify == nil && conf.Overloaded != nil {
+		o.Notify = func(n client.Notice) {
+			if n.Kind == client.NoticeOverloaded {
+				conf.Overloaded(n)
+			}
+		}
 	}
 	// Without a pin, the token could reach a machine that has since got such an address.
 	if cache, err := os.UserCacheDir(); err == nil && conf.Context != "" && conf.Pin != (pki.Pin{}) {

@@ -185,6 +185,7 @@ func (r *Tracker) FollowCommand() string {
 // other requests cannot delay it, and reports no notices.
 func (c Cluster) inBackground(ctx context.Context, delay time.Duration, f func(context.Context, *client.Client)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
+	c.Config.Overloaded = nil
 	var work sync.WaitGroup
 	work.Go(func() {
 		select {

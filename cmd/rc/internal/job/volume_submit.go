@@ -294,7 +294,7 @@ func (r *Tracker) findUnfinished(o client.SubmitOptions) (await func() ([]wire.J
 	if !o.Volumes.HasOutputs() || r.Members != nil || r.Service != nil {
 		return func() ([]wire.Job, error) { return nil, nil }
 	}
-	await = sync.OnceValues(func() ([]wire.Job, error) {
+	list := func() ([]wire.Job, error) {
 		ctx, cancel := context.WithTimeout(r.ctx, adviceTimeout)
 		defer cancel()
 		owner, err := r.Config.Owner(ctx, r.Client, o.Submitter)
@@ -311,9 +311,17 @@ func (r *Tracker) findUnfinished(o client.SubmitOptions) (await func() ([]wire.J
 		}
 		requests.Wait()
 		return slices.Concat(pages...), cmp.Or(errs...)
-	})
-	go func() { _, _ = await() }() // the caller receives the same result
-	return await
+	}
+	var (
+		listing sync.WaitGroup
+		jobs    []wire.Job
+		err     error
+	)
+	listing.Go(func() { jobs, err = list() })
+	return func() ([]wire.Job, error) {
+		listing.Wait()
+		return jobs, err
+	}
 }
 
 // VolumeNote names the volumes of a submitted job.

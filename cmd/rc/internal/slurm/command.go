@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/slurm/runner"
+	"rcd/internal/overload"
 )
 
 // Names are the commands of Slurm that rc supports.
@@ -101,7 +102,7 @@ func (c *Call) run(ctx context.Context, follow Follower) error {
 	case "sacct":
 		return c.sacct(ctx)
 	case "scancel":
-		return c.scancel(ctx)
+		return c.scancel(overload.Urgent(ctx))
 	case "scontrol":
 		return c.scontrol(ctx)
 	case "batch":
@@ -120,8 +121,12 @@ func errAbsent(name string) error {
 }
 
 // connect returns the cluster as rc finds it: with the login of the user, else with the token of the job.
-func (c *Call) connect() (job.Cluster, error) {
+func (c *Call) connect() (job.Cluster, error) { return c.connectFor(false) }
+
+// connectFor is connect with config.Config.Follows.
+func (c *Call) connectFor(follows bool) (job.Cluster, error) {
 	conf := config.Load(c.Context, c.getenv, c.Stderr)
+	conf.Follows = follows
 	conf.Clock = &client.Clock{Local: time.Now}
 	api, err := conf.NewClient(client.Options{Notify: func(n client.Notice) { c.logf("%s", n) }})
 	return job.Cluster{Client: api, Config: conf, Now: conf.Clock.Now, Events: func(e job.Event) { c.logf("%s", e) }}, err

@@ -33,7 +33,7 @@ func (c *Call) sbatch(ctx context.Context) error {
 		return err
 	}
 	// Only labels and dependencies need a cluster for the translation, so --test-only also works without a login.
-	connect := sync.OnceValues(c.connectToSubmit)
+	connect := sync.OnceValues(func() (job.Cluster, error) { return c.connectToSubmit(s.has("wait")) })
 	if len(s.problems) == 0 {
 		if err := r.resolve(ctx, s, connect); err != nil {
 			return err
@@ -83,9 +83,9 @@ func (c *Call) reportProblems(problems []error) error {
 	return failure.Exit(exitError)
 }
 
-// connectToSubmit is connect, but refuses the token of a job.
-func (c *Call) connectToSubmit() (job.Cluster, error) {
-	cluster, err := c.connect()
+// connectToSubmit is connectFor, but refuses the token of a job.
+func (c *Call) connectToSubmit(follows bool) (job.Cluster, error) {
+	cluster, err := c.connectFor(follows)
 	if _, inJob := jobtoken.Parse(cluster.Config.Token); inJob {
 		err = errors.New("a job cannot submit jobs unless its submitter is logged in; " + login.Advice(c.getenv) + ", " +
 			"submit the next job in advance with --dependency, or requeue this job with scontrol requeue $SLURM_JOB_ID")

@@ -129,7 +129,7 @@ func (c *Call) srunOutside(ctx context.Context, options []given, command []strin
 		return err
 	}
 	r, err := q.submission(c, command)
-	connect := sync.OnceValues(c.connectToSubmit)
+	connect := sync.OnceValues(func() (job.Cluster, error) { return c.connectToSubmit(true) })
 	if err == nil && len(s.problems) == 0 {
 		err = r.resolve(ctx, s, connect)
 	}

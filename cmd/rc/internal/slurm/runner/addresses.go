@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rcd/client"
+	"rcd/internal/overload"
 	"rcd/wire"
 )
 
@@ -123,7 +124,7 @@ func (c *Process) hostAddresses(ctx context.Context, ranks []int) ([]string, err
 		return addresses, cmp.Or(err, client.ErrNotInJob)
 	}
 	defer api.Close()
-	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, addressTimeout)
 	defer cancel()
 	view, err := OwnJobView(ctx, api)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/clock"
+	"rcd/internal/overload"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -49,7 +50,7 @@ func timeLimit(ctx context.Context, id string) (limit time.Duration, known bool)
 		return 0, false
 	}
 	defer api.Close()
-	ctx, cancel := context.WithTimeout(ctx, limitTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, limitTimeout)
 	defer cancel()
 	view, err := api.JobView(ctx, id)
 	if err != nil {

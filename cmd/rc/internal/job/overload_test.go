@@ -1,0 +1,129 @@
+package job
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// oneConnection is a listener that accepts a connection once.
+type oneConnection struct{ conn net.Conn }
+
+func (l *oneConnection) Accept() (conn net.Conn, err error) {
+	if conn, l.conn = l.conn, nil; conn == nil {
+		return nil, net.ErrClosed
+	}
+	return conn, nil
+}
+
+func (*oneConnection) Close() error   { return nil }
+func (*oneConnection) Addr() net.Addr { return &net.TCPAddr{} }
+
+// overloadedFor returns a tracker in virtual time. Its controller rejects all
+// requests for some time, and then responds with job.
+func overloadedFor(t *testing.T, lasts time.Duration, follows bool, job wire.Job) *Tracker {
+	t.Helper()
+	recovers := time.Now().Add(lasts)
+	serve := func(w http.ResponseWriter, r *http.Request) {
+		var body any = struct {
+			wire.JobView
+			wire.JobList
+		}{wire.JobView{Job: job}, wire.JobList{Jobs: []wire.Job{job}}}
+		switch {
+		case r.Method == http.MethodPost && r.URL.Path == "/v1/jobs":
+			body = job
+		case r.URL.Path == "/v1/whoami":
+			body = wire.Whoami{Name: "ann"}
+		case time.Now().Before(recovers):
+			w.WriteHeader(http.StatusServiceUnavailable)
+			body = wire.Error{Code: wire.CodeOverloaded}
+		}
+		_ = json.NewEncoder(w).Encode(body)
+	}
+	conf := config.Config{Follows: follows, Env: func(string) string { return "" }}
+	conf.Controllers = []string{"http://controller:1"}
+	c, err := conf.NewClient(client.Options{Dial: func(context.Context, string, string) (net.Conn, error) {
+		here, there := net.Pipe()
+		_ = http.Serve(&oneConnection{there}, http.HandlerFunc(serve)) // it returns after the one connection is accepted
+		return here, nil
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	cluster := Cluster{Client: c, Config: conf, Now: time.Now}
+	return cluster.Track(t.Context(), "ann")
+}
+
+func TestAFollowedJobOutlastsAnOverloadAtItsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := overloadedFor(t, 10*EndWait, false, wire.Job{ID: "j-1", State: "succeeded"})
+		r.Job = &wire.Job{ID: "j-1", State: "running"}
+		if err := r.AwaitEnd(); err != nil || r.Job.State != "succeeded" {
+			t.Errorf("state %s, error %v", r.Job.State, err)
+		}
+	})
+}
+
+func TestOnlyCommandsThatFollowAJobRetryWithoutALimit(t *testing.T) {
+	for follows, exit := range map[bool]int{true: failure.ExitOK, false: failure.ExitUnreachable} {
+		synctest.Test(t, func(t *testing.T) {
+			r := overloadedFor(t, time.Hour, follows, wire.Job{ID: "j-1"})
+			if _, err := r.ResolveJob(t.Context(), "j-1"); failure.CodeOf(err) != exit || failure.IsOverload(err) == follows {
+				t.Errorf("follows %t: error %v, want exit code %d", follows, err, exit)
+			}
+		})
+	}
+}
+
+func TestLookupsBehindWarningsOutlastAnOverload(t *testing.T) {
+	for name, lookup := range map[string]func(*Tracker) *wire.Job{
+		"source of --from": func(r *Tracker) *wire.Job { return r.sourceJob("j-1") },
+		"array member":     func(r *Tracker) *wire.Job { return r.firstMember(r.ctx, &wire.Array{ID: "a-1"}) },
+		"hold of --keep":   func(r *Tracker) *wire.Job { return r.liveHold(r.ctx, "j-1") },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if r := overloadedFor(t, time.Minute, false, wire.Job{ID: "j-1", State: "running"}); lookup(r) == nil {
+				t.Errorf("%s: taken for absent", name)
+			}
+		})
+	}
+}
+
+func TestRejectedListsDoNotHoldUpASubmission(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := overloadedFor(t, time.Hour, true, wire.Job{ID: "j-1"})
+		begun := time.Now()
+		if err := r.checkPlace(client.SubmitOptions{Selector: "vram"}); err != nil {
+			t.Errorf("the check of the selector: %v", err)
+		}
+		await := r.findUnfinished(client.SubmitOptions{Volumes: model.Volumes{{Path: "out", Dir: "/out", Mode: model.VolumeOutputs}}})
+		if _, err := await(); !failure.IsOverload(err) {
+			t.Errorf("the list of unfinished jobs: error %v, want overloaded for a warning", err)
+		}
+		if took := time.Since(begun); took > adviceTimeout {
+			t.Errorf("took %v, want at most %v", took, adviceTimeout)
+		}
+	})
+}
+
+func TestKillAllNamesAnOverload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := overloadedFor(t, time.Hour, false, wire.Job{})
+		for id, err := range r.KillAll(t.Context(), []wire.JobRow{{ID: "j-2"}}, []string{"j-1", "j-2"}, client.KillOptions{Submitter: "ann"}) {
+			if !failure.IsOverload(err) {
+				t.Errorf("%s: error %v, want overloaded", id, err)
+			}
+		}
+	})
+}
