@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"rcd/internal/overload"
+	"rcd/internal/progress"
 	"rcd/internal/turns"
 	"rcd/model"
 	"rcd/wire"
@@ -100,6 +102,10 @@ var errTooManyReads = refuse(wire.CodeOverloaded,
 // turnKey is the context key of a request's *turns.Request.
 type turnKey struct{}
 
+// waitingKey is the context key of a function that tells the client that its request waits for a slot.
+// Otherwise the client would suspect a failure, and connect to all controllers.
+type waitingKey struct{}
+
 // turnOf returns the turn of a request. It is nil, which has no limit, for an exempt route.
 func turnOf(ctx context.Context) *turns.Request {
 	turn, _ := ctx.Value(turnKey{}).(*turns.Request)
@@ -117,10 +123,20 @@ func (s *server) limitReads(route route, h handler) handler {
 		return h
 	}
 	return func(w http.ResponseWriter, r *http.Request, who Identity) error {
-		turn := limiter.Request(who.Scope, route.pattern, who.Address)
+		source := who.Address
+		if r.Header.Get(overload.Header) == overload.HeaderUrgent {
+			source += " urgent" // a separate queue within the user's share
+		}
+		turn := limiter.Request(who.Scope, route.pattern, source)
 		defer turn.Release(0)
 		ctx := context.WithValue(r.Context(), turnKey{}, turn)
 		if tracked, ok := w.(*trackedWriter); ok {
+			ctx = context.WithValue(ctx, waitingKey{}, func() (stop func()) {
+				if tracked.started {
+					return func() {}
+				}
+				return progress.Waiting(w, r)
+			})
 			tracked.limited = ctx
 			defer func() { tracked.limited = nil }()
 		}
@@ -131,6 +147,9 @@ func (s *server) limitReads(route route, h handler) handler {
 // takeSlot waits until a request may compute its response, or returns a refusal. Until send or
 // releaseSlot, the request must not wait for anything, because other users wait for it.
 func takeSlot(ctx context.Context) error {
+	if signal, ok := ctx.Value(waitingKey{}).(func() (stop func())); ok {
+		defer signal()()
+	}
 	err := turnOf(ctx).Wait(ctx)
 	if err == nil {
 		return nil

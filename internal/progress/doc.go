@@ -6,7 +6,8 @@
 // Signal).
 //
 // Never report an event that also occurs in a failed attempt, such as a rejection, or a retry loop
-// would never time out.
+// would never time out. Waiting is the exception, because the client limits its retries after the
+// rejection that ends such a wait.
 //
 // Start with Report.
 package progress

@@ -16,6 +16,8 @@ const (
 	option = "Rc-Progress"
 	// signalEvery is a quarter of the shortest time after which a client begins a second attempt.
 	signalEvery = 250 * time.Millisecond
+	// waitingEvery is well below the 350 ms after which a client asks other controllers about a silent one.
+	waitingEvery = 100 * time.Millisecond
 	// signalTimeout limits the write of a signal to a client that does not read.
 	signalTimeout = 10 * time.Second
 )
@@ -68,11 +70,41 @@ func (b body) Close() error {
 // has called stop, the handler must not use the header of w or write to it. A signal clears the write
 // deadline.
 func Signal(w http.ResponseWriter, r *http.Request) (ctx context.Context, stop func()) {
-	if !r.ProtoAtLeast(1, 1) || !strings.EqualFold(r.Header.Get("Connection"), option) {
+	if !wantsSignals(r) {
 		return r.Context(), func() {}
 	}
 	s := &signaller{busy: make(chan struct{}, 1), w: w, last: time.Now()}
 	return Observe(r.Context(), s.send), s.stop
+}
+
+// Waiting sends signals to a client that uses Ask, while its request waits for its turn. So the client
+// can tell a busy server from a stopped one. The wait must have a limit of its own. For stop, see Signal.
+func Waiting(w http.ResponseWriter, r *http.Request) (stop func()) {
+	if !wantsSignals(r) {
+		return func() {}
+	}
+	ended, idle := make(chan struct{}), make(chan struct{})
+	timer := time.AfterFunc(waitingEvery, func() {
+		defer close(idle)
+		for {
+			writeSignal(w)
+			select {
+			case <-time.After(waitingEvery):
+			case <-ended:
+				return
+			}
+		}
+	})
+	return func() {
+		if !timer.Stop() {
+			close(ended)
+			<-idle
+		}
+	}
+}
+
+func wantsSignals(r *http.Request) bool {
+	return r.ProtoAtLeast(1, 1) && strings.EqualFold(r.Header.Get("Connection"), option)
 }
 
 type signaller struct {
@@ -92,9 +124,13 @@ func (s *signaller) send() {
 		return
 	}
 	s.last = time.Now()
-	control := http.NewResponseController(s.w)
-	_ = control.SetWriteDeadline(s.last.Add(signalTimeout)) // an error repeats in the response
-	s.w.WriteHeader(http.StatusProcessing)
+	writeSignal(s.w)
+}
+
+func writeSignal(w http.ResponseWriter) {
+	control := http.NewResponseController(w)
+	_ = control.SetWriteDeadline(time.Now().Add(signalTimeout)) // an error repeats in the response
+	w.WriteHeader(http.StatusProcessing)
 	_ = control.SetWriteDeadline(time.Time{})
 }
 
