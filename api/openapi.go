@@ -283,6 +283,8 @@ func (s *schemas) ofType(t reflect.Type) object {
 		return object{"type": "integer"}
 	case reflect.Uint8, reflect.Uint32, reflect.Uint64:
 		return object{"type": "integer", "minimum": 0}
+	case reflect.Float64:
+		return object{"type": "number"}
 	case reflect.Slice:
 		return object{"type": "array", "items": s.ofType(t.Elem())}
 	case reflect.Map:

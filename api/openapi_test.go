@@ -193,6 +193,10 @@ func misfits(where string, schema object, value any) []string {
 			out = append(out, misfits(fmt.Sprintf("%s[%d]", where, i), schema["items"].(object), one)...)
 		}
 		return out
+	case "number":
+		if _, ok := value.(float64); !ok {
+			return wrong
+		}
 	case "integer":
 		if n, ok := value.(float64); !ok || n != float64(int64(n)) || schema["minimum"] != nil && n < 0 {
 			return wrong

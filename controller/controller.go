@@ -29,6 +29,7 @@ import (
 	"rcd/internal/pki"
 	"rcd/raftnode"
 	"rcd/session"
+	"rcd/wire"
 )
 
 // Controller is one controller of a cluster. Except for Run and Close, its exported methods
@@ -67,6 +68,12 @@ type Controller struct {
 	bundles   *bundling.Keeper
 	metrics   *measurements
 	opened    chan struct{} // closed when node is set
+
+	reads      *api.Reads
+	starvation starvation
+	elections  elections
+	// replayingLeader is the last report of a leader that is replaying its log, or nil.
+	replayingLeader atomic.Pointer[wire.RaftPeer]
 
 	contacts hostContacts
 	refused  refusedHosts
@@ -153,6 +160,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		clock: deps.Clock, metrics: newMeasurements(), clocks: &clocks{self: config.NodeID, peers: map[string]clockReport{}},
 		notify: &notifier{jobs: map[uint64]map[chan struct{}]*output{}}, events: api.NewEventLog(), removing: semaphore.NewWeighted(1),
 	}
+	c.reads = api.NewReads()
 	c.term.Store(newTerm(time.Now()))
 	c.nonVoters.Store(&map[string]string{})
 	c.copier = copying.New(parts{c}, copying.Config{
@@ -162,7 +170,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 		NodeID: config.NodeID, DataDir: config.DataDir, Limit: config.bundleSpace(), Disk: deps.Disk, Logger: log,
 	})
 	c.journal = c.newJournal(deps.Disk)
-	c.machine.OnDecode(c.journal.Decoded)
+	c.machine.OnDecode(c.decoded)
 	c.webhooks = webhook.New(log, deps.WebhookPause)
 	c.webhooks.Configure(config.webhookReceiver())
 	c.tokenInURL.Store(config.EventsTokenInURL)
@@ -225,7 +233,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	c.serve(api.Config{
 		NodeID: config.NodeID, Instance: ident.New(), Access: c.access, Logger: log, EventsTokenInURL: c.tokenInURL.Load,
 		Streams: new(api.Streams), MaxConnections: limits.Open, TieBreaker: c.node.TieBreaker, Addresses: c.node.Addresses,
-		Journal: c.journal, OwnMachine: ownMachine(), Issuers: new(idtoken.Verifier), Reads: api.NewReads(),
+		Journal: c.journal, OwnMachine: ownMachine(), Issuers: new(idtoken.Verifier), Reads: c.reads,
 	})
 	c.spawn(func() {
 		api.RecordTokenUse(c.life.ctx, api.Config{NodeID: config.NodeID, Access: c.access, Logger: log}, c.backend())
@@ -264,6 +272,7 @@ func (c *Controller) serve(config api.Config) {
 	c.serveForwarded()
 	c.serveWatches(config.MaxConnections)
 	c.spawn(func() { c.reportContacts(c.life.ctx) })
+	c.spawn(func() { c.starvation.watch(c.life.ctx) })
 	c.spawn(func() { c.announce(c.life.ctx) })
 	c.spawn(func() { c.logHalt(c.life.ctx) })
 	c.spawn(func() { c.copier.Run(c.life.ctx) })

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"rcd/internal/clock"
 	"rcd/internal/mux"
+	"rcd/raftnode"
 	"rcd/wire"
 )
 
@@ -17,6 +19,8 @@ const (
 	peersWithin = 2 * time.Second
 	// linkWithin limits the check of a link, so that its result arrives within peersWithin.
 	linkWithin = 1300 * time.Millisecond
+	// connectAfter is how long a request for the state of a member takes before its port is checked too.
+	connectAfter = 200 * time.Millisecond
 )
 
 // RaftPeers implements api.Backend. Each member checks its links for this call, so the result is never old, and an
@@ -49,6 +53,10 @@ func addView(peers []wire.RaftPeer, from *wire.RaftPeer, view []wire.RaftPeer) {
 		case at < 0 || !peers[at].Voter:
 		case !seen.Reachable:
 			from.Unreachable = append(from.Unreachable, seen.ID)
+			if seen.Slow {
+				from.SlowPeers = append(from.SlowPeers, seen.ID)
+				peers[at].Slow = !peers[at].Reachable
+			}
 		case !peers[at].Reachable && !peers[at].OtherCluster:
 			seen.Through, seen.Voter = from.ID, true
 			peers[at] = seen
@@ -85,8 +93,8 @@ func (c *Controller) directPeers(ctx context.Context, beside func(ctx context.Co
 			}
 			if m.ID == c.config.NodeID {
 				peer = c.Peer()
-			} else if err := c.node.Reach(ctx, m.ID, request); err != nil {
-				peer = wire.RaftPeer{Rack: m.Rack, TieBreaker: m.TieBreaker, OtherCluster: errors.Is(err, mux.ErrOtherCluster)}
+			} else if slow, err := c.reach(ctx, m, request); err != nil {
+				peer = wire.RaftPeer{Rack: m.Rack, TieBreaker: m.TieBreaker, OtherCluster: errors.Is(err, mux.ErrOtherCluster), Slow: slow}
 			}
 			peer.ID, peer.Voter, peer.Address, peer.Build = m.ID, m.Voter, m.Addr, cmp.Or(peer.Build, m.Build)
 			peer.Self = m.ID == c.config.NodeID
@@ -98,6 +106,29 @@ func (c *Controller) directPeers(ctx context.Context, beside func(ctx context.Co
 	}
 	wait.Wait()
 	return peers
+}
+
+// reach runs a request to a member. If that fails, slow reports whether a lack of CPU time is the likely
+// cause. The kernel accepts connections even for a process that does not run, so a port that accepts them
+// rules out a firewall, a machine without power and a process that has ended.
+func (c *Controller) reach(ctx context.Context, m raftnode.Member, request func(context.Context) error) (slow bool, err error) {
+	checking, cancel := context.WithCancel(ctx)
+	var check sync.WaitGroup
+	check.Go(func() {
+		if clock.Sleep(checking, connectAfter) != nil {
+			return
+		}
+		conn, err := c.forwarding.dialer.Connect(checking, m.Addr)
+		if err == nil {
+			_ = conn.Close() // nothing was sent
+		}
+		// A starved controller may also miss its own connection.
+		slow = err == nil || (checking.Err() != nil && c.starvation.isRecent())
+	})
+	err = c.node.Reach(ctx, m.ID, request)
+	cancel()
+	check.Wait()
+	return slow && err != nil && !errors.Is(err, mux.ErrOtherCluster), err
 }
 
 // unresponsive returns the members for which a request would probably wait in vain.

@@ -26,6 +26,8 @@ var (
 	metricCommitted = metrics.Gauge("rc_raft_commit_index", "Index of the last committed entry that this controller knows.")
 	metricApplied   = metrics.Gauge("rc_raft_applied_index", "Index of the last entry in the lease table.")
 	metricSnapshot  = metrics.Gauge("rc_raft_snapshot_index", "Index of the last snapshot.")
+	metricReplay    = metrics.Gauge("rc_raft_replay_remaining_entries", "Log entries that a replaying controller has yet to apply; 0 unless it is replaying.")
+	metricStarved   = metrics.Gauge("rc_controller_cpu_starved", "1 if the controller was short of CPU time in the last minute.")
 	metricCopied    = metrics.Total("rc_output_copied_bytes_total", "Job output that this controller has copied.")
 	metricCopies    = metrics.Gauge("rc_output_copies_bytes", "Size of the copies of job output.")
 	metricCopyLimit = metrics.Gauge("rc_output_copies_limit_bytes", "Maximum size of the copies of job output.")
@@ -53,6 +55,7 @@ type measurements struct {
 	commit, apply   metrics.Histogram
 	wait            metrics.Histogram
 	ended, returned metrics.Counter
+	leaderChanges   metrics.Counter
 	requests        *metrics.Requests
 }
 
@@ -74,6 +77,8 @@ func newMeasurements() *measurements {
 			model.JobSucceeded.String(), model.JobFailed.String(), model.JobKilled.String(), model.JobLost.String()),
 		returned: set.Counter("rc_jobs_returned_total", "Runs of jobs that were stopped or refused, and have returned to the queue.", "cause",
 			model.EndPreempted.String(), model.EndRequeued.String(), causeRefused),
+		leaderChanges: set.Counter("rc_raft_leader_changes_total", "Leader changes that this controller has witnessed. The causes silence and stepdown are timeouts.", "cause",
+			string(command.ObservedTransfer), string(command.ObservedRefused), string(command.ObservedSilence), string(command.ObservedStepDown), string(command.ObservedStart)),
 	}
 }
 
@@ -132,6 +137,12 @@ func (c *Controller) ownMetrics(ctx context.Context, emit metrics.Emit) {
 	emit(metricCommitted, float64(s.Commit))
 	emit(metricApplied, float64(s.FSMIndex))
 	emit(metricSnapshot, float64(s.LastSnapshot))
+	remaining := uint64(0)
+	if r := c.replay(); r != nil {
+		remaining = max(r.Target-r.Applied, 1) // a snapshot counts as one
+	}
+	emit(metricReplay, float64(remaining))
+	emit(metricStarved, metrics.Bool(c.starvation.isRecent()))
 	if store := c.copier.Store(); store != nil && s.OutputCopies != nil {
 		emit(metricCopied, float64(store.Copied()))
 		emit(metricCopies, float64(s.OutputCopies.Bytes))

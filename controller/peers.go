@@ -68,9 +68,11 @@ func (c *Controller) reportContacts(ctx context.Context) {
 		if leader.ID == "" || leader.ID == c.config.NodeID {
 			continue
 		}
-		if err := c.reportTo(ctx, leader.ID, c.hub.Contacts(), c.contacts.stale(time.Now())); err != nil {
+		err := c.reportTo(ctx, leader.ID, c.hub.Contacts(), c.contacts.stale(time.Now()))
+		if err != nil {
 			c.log.Debug("contact report failed", "leader", leader.ID, "err", err)
 		}
+		c.checkLeaderReplay(ctx, leader.ID, err)
 	}
 }
 
@@ -151,6 +153,7 @@ func (c *Controller) Peer() wire.RaftPeer {
 		Halted: c.Halted(), ID: c.config.NodeID, Leader: c.Leader().Self, HTTP: cmp.Or(c.config.HTTP, c.config.PlainHTTP, c.config.Listen),
 		Build: c.config.Version, Reachable: true, LastLog: stats.LastIndex, Applied: c.machine.Index(), Term: stats.Term,
 		Rack: c.node.Rack(), TieBreaker: c.node.TieBreaker(), HeldLevel: c.heldLevel(), Alarms: c.allAlarms(),
+		Replay: c.replay(), Overload: c.overload(), Elections: c.elections.recentTimeouts(), RaftMultiplier: cmp.Or(c.config.RaftMultiplier, 1),
 	}
 }
 

@@ -25,6 +25,9 @@ func (c *Controller) leaderChanged(l raftnode.Leader) {
 	c.leading.mu.Lock()
 	defer c.leading.mu.Unlock()
 	c.leading.last = l
+	if l.ID != "" {
+		c.elections.begin(l.Term)
+	}
 	c.publishRole()
 }
 

@@ -453,6 +453,8 @@ type Ready struct {
 type Error struct {
 	Code    string `json:"error"`
 	Message string `json:"message"`
+	// Replaying, with no_leader or not_ready: the cause is a controller that is replaying its Raft log.
+	Replaying bool `json:"replaying,omitempty"`
 }
 
 // Headers of a submit that concern the client and not the job. They may differ between retries with

@@ -112,6 +112,17 @@ type RaftPeer struct {
 	HeldLevel uint32 `json:"held_feature_level,omitempty"`
 	// Alarms are the conditions that this member reports.
 	Alarms []Alarm `json:"alarms,omitempty"`
+	// Slow: it is not reachable, but probably only because it or the controller that responds is too slow.
+	Slow bool `json:"slow,omitempty"`
+	// SlowPeers are those of Unreachable that are Slow as this member sees them.
+	SlowPeers []string `json:"slow_peers,omitempty"`
+	// Replay and Overload are omitted unless it is replaying its log, or overloaded.
+	Replay   *Replay   `json:"replay,omitempty"`
+	Overload *Overload `json:"overload,omitempty"`
+	// Elections is how many elections after a timeout it has witnessed in the last 10 minutes.
+	Elections int `json:"recent_elections,omitempty"`
+	// RaftMultiplier is its --raft-multiplier. Versions up to 0.8.0 report none.
+	RaftMultiplier float64 `json:"raft_multiplier,omitempty"`
 }
 
 // DiskFailed reports whether the member cannot use its disk.

@@ -66,6 +66,10 @@ type Problem struct {
 	// PartOf is the name of a silent rack whose problem includes this one. It is listed for programs that
 	// look for its code; show only that of the rack to people.
 	PartOf string `json:"part_of,omitempty"`
+	// Replay is the progress of a Controller that is replaying its log.
+	Replay *Replay `json:"replay,omitempty"`
+	// User has sent the most reads that an overloaded Controller has rejected. Only administrators receive it.
+	User string `json:"user,omitempty"`
 }
 
 // OwnProblems returns the problems that are not part of another one.
@@ -79,6 +83,14 @@ const (
 	ProblemHostSilent  = "host_silent"
 	ProblemRackSilent  = "rack_silent"
 	ProblemLink        = "controller_link_failed" // between two controllers that work
+)
+
+// The codes of problems with the load of the controllers.
+const (
+	ProblemOverloaded = "controller_overloaded" // it rejects reads, or is short of CPU time
+	ProblemReplaying  = "controller_replaying"  // it has not applied its Raft log yet
+	ProblemSlow       = "controller_slow"       // two controllers do not respond to each other in time
+	ProblemElections  = "repeated_elections"    // leaders keep timing out
 )
 
 // ProblemQuarantined is the code of the problem that devices are out of service.

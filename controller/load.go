@@ -1,0 +1,74 @@
+package controller
+
+import (
+	"context"
+	"errors"
+
+	"rcd/api"
+	"rcd/raftnode"
+	"rcd/wire"
+)
+
+const (
+	// overloadRejections is the number of rejected reads from which a controller reports an overload.
+	// Clients retry, so a few in a minute affect nobody.
+	overloadRejections = 10
+	// overloadUsers is how many users an overload names. It omits those with less than 1/overloadShare of
+	// the first user's rejections, because they are its victims.
+	overloadUsers = 3
+	overloadShare = 10
+)
+
+// overload returns nil unless this controller was recently overloaded.
+func (c *Controller) overload() *wire.Overload {
+	rejected, users := c.reads.Overload()
+	return overloadOf(c.starvation.isRecent(), rejected, users)
+}
+
+func overloadOf(starved bool, rejected int, users []api.UserReads) *wire.Overload {
+	out := &wire.Overload{Starved: starved}
+	if rejected >= overloadRejections {
+		out.Rejected = rejected
+		for _, u := range users[:min(len(users), overloadUsers)] {
+			if u.Rejected*overloadShare >= users[0].Rejected {
+				out.Users = append(out.Users, wire.RejectedUser{Name: u.User, Rejected: u.Rejected})
+			}
+		}
+	}
+	if !out.Starved && out.Rejected == 0 {
+		return nil
+	}
+	return out
+}
+
+// replay returns nil unless this controller is replaying its log. A replay that waits for an election is
+// not reported, because the cause is then the missing leader.
+func (c *Controller) replay() *wire.Replay {
+	r := c.node.Replay()
+	if !r.Active || (r.Waiting && c.node.Leader().ID == "") {
+		return nil
+	}
+	return &wire.Replay{Applied: r.Applied, Target: r.Target}
+}
+
+// Replaying implements api.ReplayBackend.
+func (c *Controller) Replaying() (id string, progress *wire.Replay) {
+	if l := c.replayingLeader.Load(); l != nil && l.ID == c.node.Leader().ID {
+		return l.ID, l.Replay
+	}
+	return c.config.NodeID, c.replay()
+}
+
+// checkLeaderReplay records whether a replay is why the leader has refused a report, so that requests
+// can name that cause without asking the leader.
+func (c *Controller) checkLeaderReplay(ctx context.Context, leader string, reportErr error) {
+	var replaying *wire.RaftPeer
+	if errors.Is(reportErr, raftnode.ErrNotLeader) {
+		ctx, cancel := context.WithTimeout(ctx, contactEvery)
+		defer cancel()
+		if p, err := c.peerClient.Peer(ctx, leader); err == nil && p.Replay != nil {
+			replaying = &p
+		}
+	}
+	c.replayingLeader.Store(replaying)
+}

@@ -1,0 +1,54 @@
+package controller
+
+import (
+	"context"
+	"math/bits"
+	"sync/atomic"
+	"time"
+
+	"rcd/internal/clock"
+	"rcd/wire"
+)
+
+const (
+	// wakeEvery is the interval of Raft's watchdog, so the check causes no further wake-ups.
+	wakeEvery = 250 * time.Millisecond
+	// lateWake is a quarter of the default Raft timeout. A busy process with enough CPU is not that late.
+	lateWake = 100 * time.Millisecond
+	// A controller is starved if lateWakes of its last 32 wake-ups were late. One long pause counts only once.
+	lateWakes = 8
+)
+
+// starvation detects that this process waits for CPU time, whether the cause is its own work, other
+// processes, a CPU limit or swapping.
+type starvation struct {
+	recent uint32                    // one bit for each wake-up, set if it was late; only for record
+	last   atomic.Pointer[time.Time] // when the process was last starved
+}
+
+// watch measures how late timers are, until ctx ends.
+func (s *starvation) watch(ctx context.Context) {
+	for {
+		began, pause := time.Now(), clock.UntilTick(wakeEvery)
+		if clock.Sleep(ctx, pause) != nil {
+			return
+		}
+		s.record(time.Since(began) - pause)
+	}
+}
+
+func (s *starvation) record(delay time.Duration) {
+	s.recent <<= 1
+	if delay < lateWake {
+		return
+	}
+	if s.recent |= 1; bits.OnesCount32(s.recent) >= lateWakes {
+		s.last.Store(new(time.Now()))
+	}
+}
+
+// isRecent reports whether the process was starved within wire.OverloadWindow.
+func (s *starvation) isRecent() bool {
+	last := s.last.Load()
+	return last != nil && time.Since(*last) < wire.OverloadWindow
+}

@@ -1,0 +1,57 @@
+package wire
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	// ElectionWindow is the period of RaftPeer.Elections.
+	ElectionWindow = 10 * time.Minute
+	// OverloadWindow is about how long a controller reports an Overload after it has ended.
+	OverloadWindow = time.Minute
+)
+
+// Replay is the progress of a controller that is replaying its Raft log.
+type Replay struct {
+	Applied uint64 `json:"applied_index"`
+	// Target is the index that the controller must reach. It may equal Applied while a snapshot is loaded.
+	Target uint64 `json:"target_index"`
+}
+
+// String returns the progress for messages, such as "entry 5 of 20".
+func (r Replay) String() string {
+	if r.Applied >= r.Target {
+		return "loading a snapshot"
+	}
+	return fmt.Sprintf("entry %d of %d", r.Applied, r.Target)
+}
+
+// Overload describes how a controller was overloaded in the last minute.
+type Overload struct {
+	// Starved: its process repeatedly had to wait for CPU time.
+	Starved  bool `json:"cpu_starved,omitempty"`
+	Rejected int  `json:"rejected_reads,omitempty"`
+	// Users sent most of the rejected reads, the user with the most first. Only administrators receive them.
+	Users []RejectedUser `json:"users,omitempty"`
+}
+
+// RejectedUser is a user whose reads a controller has rejected.
+type RejectedUser struct {
+	// Name is a person's name, or ROLE=NAME for another token. For a token from RC_TOKENS, it is the role, a
+	// colon and the first 12 hexadecimal digits of the token's SHA-256.
+	Name     string `json:"name"`
+	Rejected int    `json:"rejected_reads"`
+}
+
+// IsStarved reports whether the member has recently been short of CPU time.
+func (p RaftPeer) IsStarved() bool { return p.Overload != nil && p.Overload.Starved }
+
+// IsSlowLink reports whether a slow controller, rather than the network, explains one of FailedLinks.
+func IsSlowLink(a, b RaftPeer) bool {
+	isCut := func(from, to RaftPeer) bool {
+		return slices.Contains(from.Unreachable, to.ID) && !slices.Contains(from.SlowPeers, to.ID)
+	}
+	return a.IsStarved() || b.IsStarved() || (!isCut(a, b) && !isCut(b, a))
+}
