@@ -43,10 +43,13 @@ func (s *server) raftStatus(w http.ResponseWriter, r *http.Request, _ Identity) 
 	return s.send(w, reply{status: http.StatusOK, body: status, index: status.FSMIndex, leader: status.Leader})
 }
 
-func (s *server) raftPeers(w http.ResponseWriter, r *http.Request, _ Identity) error {
+func (s *server) raftPeers(w http.ResponseWriter, r *http.Request, who Identity) error {
 	peers, err := s.peersOfMember(r.Context(), "no members to list")
 	if err != nil {
 		return err
+	}
+	if !seesUsers(who) {
+		hideUsers(peers)
 	}
 	return s.send(w, reply{status: http.StatusOK, body: wire.RaftPeers{Peers: peers}, leader: s.backend.Leader().ID})
 }

@@ -52,6 +52,9 @@ func (s *server) ready(ctx context.Context) (wire.Ready, error) {
 	}
 	leader := s.backend.Leader().ID
 	if leader == "" {
+		if replaying := s.ifReplaying(wire.CodeNotReady); replaying != nil {
+			return wire.Ready{}, replaying
+		}
 		return wire.Ready{}, s.noLeader(ctx)
 	}
 	last := &s.readiness
@@ -75,6 +78,9 @@ func (s *server) check(ctx context.Context) error {
 	}
 	if halted := s.ifHalted(); halted != nil {
 		return halted
+	}
+	if replaying := s.ifReplaying(wire.CodeNotReady); replaying != nil {
+		return replaying
 	}
 	leader, status := s.backend.Leader().ID, s.backend.RaftStatus(ctx)
 	switch {

@@ -140,11 +140,18 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 		refused = refuse(wire.CodeStoreError,
 			"controller %s failed to process the request (%v); retry on another controller", s.NodeID, err)
 	}
+	if refused == errNoLeader {
+		err = cmp.Or(s.ifReplaying(wire.CodeNoLeader), err)
+	}
+	replay, replaying := errors.AsType[replayError](err)
+	if replaying {
+		refused = replay.refusal
+	}
 	if refused.status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		w.Header().Set("Connection", "close") // so that each guess costs a connection
 	}
-	body := wire.Error{Code: refused.code, Message: refused.message}
+	body := wire.Error{Code: refused.code, Message: refused.message, Replaying: replaying}
 	if s.isCall(r) {
 		_ = s.sendCallError(w, r, refused.status, body)
 		return

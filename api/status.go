@@ -27,6 +27,9 @@ const (
 	// election. After that, the status uses the state of this controller.
 	statusWithin = 3 * time.Second
 
+	// replayWithin replaces statusWithin during a replay, which takes longer than an election.
+	replayWithin = time.Second
+
 	// recentHistory is how far back a status reports changes.
 	recentHistory = time.Hour
 
@@ -63,7 +66,11 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 		}
 	}
 
-	v, err := s.viewWithin(ctx, statusWithin, ReadOptions{Contacts: true})
+	within := statusWithin
+	if waitsForReplay(peers) {
+		within = replayWithin
+	}
+	v, err := s.viewWithin(ctx, within, ReadOptions{Contacts: true})
 	if err != nil {
 		v, err = s.viewOnce(r.Context(), ReadOptions{Contacts: true, Stale: true})
 		if errors.Is(err, raftnode.ErrNotReady) {
@@ -83,7 +90,10 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 		out.Leader = leader
 	} else if out.AgeMS != 0 {
 		out.Health = wire.Unavailable
-		out.Problems = append([]wire.Problem{s.noDecisions(&out)}, out.Problems...)
+		out.Problems = append([]wire.Problem{s.noDecisions(out.Controllers, peers)}, out.Problems...)
+	}
+	if seesUsers(who) {
+		nameUsers(out.Problems, peers)
 	}
 	v.countDevices(&out, who)
 	out.Services = v.countServices()
@@ -100,11 +110,15 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 
 // addProblems sets the problems of a status that has its quorum, and its verdict about racks.
 func (s *server) addProblems(ctx context.Context, out *wire.Status, v *view, peers []wire.RaftPeer) {
+	out.Problems = append(out.Problems, loadProblems(peers)...)
 	out.Problems = append(out.Problems, controllerProblems(peers, out.Controllers)...)
 	out.Problems = append(out.Problems, linkProblems(peers)...)
 	out.Problems = append(out.Problems, s.followerProblems(ctx, peers)...)
+	if v.stale && slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Self && p.Replay != nil }) {
+		return // the problems in a partly replayed lease table may have ended long ago
+	}
 	out.Problems = v.groupByRack(append(out.Problems, v.withAbsentHosts(v.hostProblems(s.isOwnMachine, peers), s.isOwnMachine)...), peers)
-	out.Problems = append(out.Problems, v.detourProblems()...)
+	out.Problems = append(out.Problems, v.detourProblems(peers)...)
 	out.Problems = append(out.Problems, v.unableProblems()...)
 	out.Problems = append(out.Problems, v.deviceProblems()...)
 	out.Problems = append(out.Problems, v.outsideProblems()...)
@@ -152,7 +166,11 @@ func (v *view) waitingFor(host string) string {
 
 // detourProblems lists the hosts that reach the leader only through another controller, one problem for
 // each of these.
-func (v *view) detourProblems() (out []wire.Problem) {
+func (v *view) detourProblems(peers []wire.RaftPeer) (out []wire.Problem) {
+	next := "check the network and firewalls between them and the leader"
+	if slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.ID == v.info.Leader && (p.Slow || p.Overload != nil) }) {
+		next = "the leader is overloaded, so direct connections may have timed out"
+	}
 	hosts := map[string][]string{}
 	for host, through := range v.info.Through {
 		if a := v.Agent(host); a != nil && !a.Silent {
@@ -164,8 +182,7 @@ func (v *view) detourProblems() (out []wire.Problem) {
 		slices.Sort(names)
 		out = append(out, wire.Problem{
 			Code: "host_forwarded", Command: "rc hosts",
-			Message: fmt.Sprintf("%s connected to the leader %s only through controller %s; check the network and firewalls between them and the leader",
-				areNamed(names), v.info.Leader, through),
+			Message: fmt.Sprintf("%s connected to the leader %s only through controller %s; %s", areNamed(names), v.info.Leader, through, next),
 		})
 	}
 	return out

@@ -9,10 +9,13 @@ import (
 )
 
 // leaderWithoutSelf returns the leader of a majority that works on while this controller cannot use its
-// disk or its link to that leader, or "".
+// disk or its link to that leader, or is too far behind it, or "".
 func leaderWithoutSelf(peers []wire.RaftPeer) string {
-	at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Leader && p.Working() })
-	failed := func(p wire.RaftPeer) bool { return p.Self && (p.DiskFailed() || !p.LinkedWith(peers[at])) }
+	at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Leader && p.Working() && p.Replay == nil })
+	failed := func(p wire.RaftPeer) bool {
+		behind := !p.Leader && (p.Replay != nil || p.IsStarved())
+		return p.Self && (p.DiskFailed() || behind || !p.LinkedWith(peers[at]))
+	}
 	if at < 0 || !slices.ContainsFunc(peers, failed) || !wire.QuorumOf(peers, "").Kept() {
 		return ""
 	}
@@ -20,8 +23,7 @@ func leaderWithoutSelf(peers []wire.RaftPeer) string {
 }
 
 // noDecisions describes why the cluster accepts no changes.
-func (s *server) noDecisions(out *wire.Status) wire.Problem {
-	q := out.Controllers
+func (s *server) noDecisions(q wire.Quorum, peers []wire.RaftPeer) wire.Problem {
 	p := wire.Problem{Code: "no_leader", Command: "rc raft peers", Message: "the controllers have no leader, so no job can start and no request is accepted; running jobs continue"}
 	if q.Reachable < q.Needed {
 		p.Message = fmt.Sprintf("from %s, only %d of %d controllers are reachable and %d are needed. If %[1]s is cut off, the others may be working, so run rc status on their machines first. "+
@@ -30,6 +32,20 @@ func (s *server) noDecisions(out *wire.Status) wire.Problem {
 	}
 	if q.Voters == 1 {
 		p.Message = "the only controller is not working, so no job can start and no request is accepted; running jobs continue"
+	}
+	running := q.Reachable
+	for _, peer := range peers {
+		if peer.Voter && peer.Slow {
+			running++
+		}
+	}
+	leader, replays := findPeer(peers, func(p wire.RaftPeer) bool { return p.Leader && p.Replay != nil })
+	switch {
+	case running < q.Needed:
+	case replays:
+		p.Message, p.Command = fmt.Sprintf("no job can start until the leader %s has replayed its log; running jobs continue", leader.ID), ""
+	case slices.ContainsFunc(peers, isSlow):
+		p.Message = "the controllers respond too slowly to confirm a leader, so requests can time out and new jobs wait; running jobs continue"
 	}
 	return p
 }
@@ -49,6 +65,9 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 			out = append(out, wire.Problem{Code: "controller_in_other_cluster", Controller: p.ID, Command: remove, Message: fmt.Sprintf(
 				"another cluster responds at %s, the address of controller %s, which has probably lost its data directory; "+
 					"stop it so that no user reaches it, remove it, empty that directory, and join it again with a new code", p.Address, p.ID)})
+		case p.Slow:
+			out = append(out, wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID, Message: fmt.Sprintf(
+				"controller %s does not respond in time, probably because it is overloaded or suspended; check the CPU load and memory of its machine (see %s)", p.ID, overloadGuide)})
 		case !p.Reachable:
 			out = append(out, wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID, Message: fmt.Sprintf("controller %s is unreachable; %s", p.ID, next), Command: remove})
 		}
@@ -70,6 +89,11 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 func linkProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	for _, pair := range wire.FailedLinks(peers) {
 		a, b := pair[0], pair[1]
+		if wire.IsSlowLink(a, b) {
+			out = append(out, wire.Problem{Code: wire.ProblemSlow, Controller: a.ID, Peer: b.ID, Message: fmt.Sprintf(
+				"requests between controllers %s and %s time out, probably because one of them is overloaded; check the CPU load of both machines", a.ID, b.ID)})
+			continue
+		}
 		out = append(out, wire.Problem{Code: wire.ProblemLink, Controller: a.ID, Peer: b.ID, Command: "rc raft peers", Message: fmt.Sprintf(
 			"the link between controllers %s and %s has failed; check the network and firewalls between %s and %s, in both directions, before you stop a controller",
 			a.ID, b.ID, a.Address, b.Address)})

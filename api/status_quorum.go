@@ -35,7 +35,7 @@ func (s *server) cannotVerify(r *http.Request) error {
 func (s *server) missingQuorum(peers []wire.RaftPeer, action string) error {
 	var missing []string
 	for _, p := range peers {
-		if p.Voter && !p.Reachable {
+		if p.Voter && !p.Reachable && !p.Slow {
 			missing = append(missing, p.ID)
 		}
 	}

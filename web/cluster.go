@@ -102,7 +102,7 @@ func (p *clusterPage) addMembers(peers []wire.RaftPeer, builds map[string]string
 			m.Lag = last - peer.Applied
 		}
 		for _, pair := range wire.FailedLinks(peers) {
-			if at := slices.IndexFunc(pair[:], func(end wire.RaftPeer) bool { return end.ID == peer.ID }); at >= 0 {
+			if at := slices.IndexFunc(pair[:], func(end wire.RaftPeer) bool { return end.ID == peer.ID }); at >= 0 && !wire.IsSlowLink(pair[0], pair[1]) {
 				m.NoLink = append(m.NoLink, pair[1-at].ID)
 			}
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,10 +57,8 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 		}
 	}
 	topic("cluster", describe.ClusterLine(s))
-	if s.AgeMS > 0 && s.Health != wire.Unavailable {
-		topic("", fmt.Sprintf("%s leads, but %s cannot follow it; the devices and jobs below are as %[2]s last saw them %s ago", s.Leader, s.Node, human.Age(s.AgeMS/1000)))
-	} else if s.AgeMS > 0 {
-		topic("", fmt.Sprintf("%s has no leader; the devices and jobs below are as it last saw them %s ago", s.Node, human.Age(s.AgeMS/1000)))
+	if s.AgeMS > 0 {
+		topic("", staleLine(s))
 	}
 	for _, id := range s.TieBreakers {
 		if id == s.Leader {
@@ -98,6 +97,24 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 	}
 	_, err := io.WriteString(w, text.String())
 	return err
+}
+
+// staleLine returns why no leader has confirmed a status, and how old it is.
+func staleLine(s *wire.Status) string {
+	age := human.Age(s.AgeMS / 1000)
+	replays := func(id string) bool {
+		return slices.ContainsFunc(s.Problems, func(p wire.Problem) bool { return p.Code == wire.ProblemReplaying && p.Controller == id })
+	}
+	overloaded := slices.ContainsFunc(s.Problems, func(p wire.Problem) bool { return p.Code == wire.ProblemOverloaded })
+	switch {
+	case replays(s.Node):
+		return fmt.Sprintf("%s is replaying its log, so the devices and jobs below are out of date", s.Node)
+	case s.Health != wire.Unavailable:
+		return fmt.Sprintf("%s leads, but %s cannot follow it; the devices and jobs below are as %[2]s last saw them %s ago", s.Leader, s.Node, age)
+	case replays(s.Leader), overloaded:
+		return fmt.Sprintf("the devices and jobs below are as %s last saw them, and may be out of date", s.Node)
+	}
+	return fmt.Sprintf("%s has no leader; the devices and jobs below are as it last saw them %s ago", s.Node, age)
 }
 
 // statusIndent is the width of the names in a status.

@@ -69,6 +69,9 @@ func Collect(ctx context.Context, o Options) *Report {
 	var ids []string
 	for i, p := range peers {
 		ids, peers[i].Alarms = append(ids, p.ID), redactAlarms(p.Alarms)
+		if p.Overload != nil {
+			p.Overload.Users = nil
+		}
 	}
 	if err != nil { // a controller outside a cluster still reports why
 		if status, err := o.Client.RaftStatus(ctx, ""); err == nil {

@@ -21,6 +21,7 @@ var plainCodes = []string{
 	wire.AlarmWriteOffWithheld, wire.AlarmNoMajority, wire.AlarmMemberBehind, wire.AlarmClocks, wire.AlarmHostClocks,
 	wire.AlarmDuplicateHost, wire.AlarmHostRefused, wire.AlarmOutputCopies, wire.AlarmDisk, wire.AlarmGaveUp,
 	wire.AlarmSnapshot, wire.AlarmBackup, wire.AlarmDiskFull, wire.AlarmHostDisk, wire.AlarmDiskSlow, wire.ProblemLink,
+	wire.ProblemReplaying, wire.ProblemSlow, wire.ProblemElections,
 }
 
 func redactMessage(code, message string) string {
@@ -40,7 +41,7 @@ func redactAlarms(alarms []wire.Alarm) (out []wire.Alarm) {
 func redactStatus(s *wire.Status) {
 	for i, p := range s.Problems {
 		s.Problems[i].Message = redactMessage(p.Code, p.Message)
-		s.Problems[i].Cause = ""
+		s.Problems[i].Cause, s.Problems[i].User = "", ""
 	}
 	for i, c := range s.Changes {
 		s.Changes[i] = wire.StatusChange{At: c.At, Message: oldtext.Headline(c.Headline, c.Message)}

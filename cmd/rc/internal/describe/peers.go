@@ -38,10 +38,19 @@ func Peers(racks bool) table.Listing[wire.RaftPeer] {
 	return table.Listing[wire.RaftPeer]{Name: id, Columns: columns, Short: shortPeer}
 }
 
-// PeerNotes returns what the table of Peers cannot show: failed links, and that it is the view of a minority.
+// PeerNotes returns what the table of Peers cannot show: failed links, replays, and that it is the view of a minority.
 func PeerNotes(peers []wire.RaftPeer) (notes []string) {
 	for _, pair := range wire.FailedLinks(peers) {
-		notes = append(notes, "the link between "+pair[0].ID+" and "+pair[1].ID+" has failed; see: rc status")
+		state := "has failed"
+		if wire.IsSlowLink(pair[0], pair[1]) {
+			state = "is too slow"
+		}
+		notes = append(notes, "the link between "+pair[0].ID+" and "+pair[1].ID+" "+state+"; see: rc status")
+	}
+	for _, p := range peers {
+		if p.Replay != nil {
+			notes = append(notes, p.ID+" is replaying its log ("+p.Replay.String()+")")
+		}
 	}
 	self := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Self })
 	if self >= 0 && len(peers) > 1 && !wire.QuorumOf(peers, "").Kept() {

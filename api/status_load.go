@@ -1,0 +1,158 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+const (
+	// repeatedElections is the number of elections in wire.ElectionWindow that is a problem. A machine that
+	// fails and returns can cause two.
+	repeatedElections = 3
+
+	// overloadGuide is the page of the manual about the problems in this file.
+	overloadGuide = "docs/operate/overload.md"
+)
+
+// advisedMultipliers are the values of --raft-multiplier that a status suggests, in this order. With more
+// than the last, a failover would take longer than requestDeadline.
+var advisedMultipliers = []float64{5, 10}
+
+// ReplayBackend is a Backend that knows whether a replay of the Raft log keeps it from serving requests.
+type ReplayBackend interface {
+	// Replaying returns the ID and the progress of the leader if it is replaying its log, and otherwise
+	// those of this controller. progress is nil if neither is replaying. It never blocks.
+	Replaying() (id string, progress *wire.Replay)
+}
+
+// replayError is a refusal whose cause is a replay; see wire.Error.
+type replayError struct{ *refusal }
+
+func (e replayError) Unwrap() error { return e.refusal }
+
+// ifReplaying returns a replayError with a code if this controller or the leader is replaying its log, or nil.
+func (s *server) ifReplaying(code string) error {
+	backend, ok := s.backend.(ReplayBackend)
+	if !ok {
+		return nil
+	}
+	id, progress := backend.Replaying()
+	if progress == nil {
+		return nil
+	}
+	next := "try again when it has finished"
+	if leader := s.backend.Leader().ID; leader != "" && leader != id {
+		next = "use another controller until it has finished"
+	}
+	return replayError{refuse(code, "controller %s is replaying its log (%s); %s", id, progress, next)}
+}
+
+// loadProblems lists the overloaded and the replaying controllers, and repeated elections. The messages
+// name no users, because webhooks and the Raft log receive them.
+func loadProblems(peers []wire.RaftPeer) (out []wire.Problem) {
+	for _, p := range peers {
+		if p.Overload != nil {
+			out = append(out, wire.Problem{Code: wire.ProblemOverloaded, Controller: p.ID, Message: overloadText(p, nil)})
+		}
+	}
+	for _, p := range peers {
+		if p.Replay != nil {
+			out = append(out, wire.Problem{
+				Code: wire.ProblemReplaying, Controller: p.ID, Replay: p.Replay,
+				Message: fmt.Sprintf("controller %s is replaying its log (%s); wait until it has finished before you restart any controller", p.ID, p.Replay),
+			})
+		}
+	}
+	return append(out, electionProblem(peers)...)
+}
+
+// overloadText describes the overload of a controller, with the users who cause it if there are any.
+func overloadText(p wire.RaftPeer, users []wire.RejectedUser) string {
+	var symptoms []string
+	next := "give it more CPU cores, or reduce the load on its machine"
+	if p.Overload.Starved {
+		symptoms = append(symptoms, "was short of CPU time")
+	}
+	if p.Overload.Rejected > 0 {
+		symptoms = append(symptoms, "rejected "+textfmt.Count(p.Overload.Rejected, "read"))
+		next = "an administrator can run rc status to see who sent them"
+	}
+	if len(users) > 0 {
+		var senders []string
+		for _, u := range users {
+			senders = append(senders, fmt.Sprintf("%d from %s", u.Rejected, u.Name))
+		}
+		next = "these include " + series(senders, "and") + ", so look for a script that polls in a loop"
+	}
+	return fmt.Sprintf("controller %s is overloaded: it %s in the last minute; %s (see %s)", p.ID, strings.Join(symptoms, " and "), next, overloadGuide)
+}
+
+// seesUsers reports whether a caller may learn who overloads a controller.
+func seesUsers(who Identity) bool { return who.Role == model.RoleAdmin }
+
+// nameUsers adds the responsible users to the problems about overloaded controllers.
+func nameUsers(problems []wire.Problem, peers []wire.RaftPeer) {
+	for i := range problems {
+		problem := &problems[i]
+		p, _ := findPeer(peers, func(p wire.RaftPeer) bool { return p.ID == problem.Controller })
+		if problem.Code == wire.ProblemOverloaded && len(p.Overload.Users) > 0 {
+			problem.Message, problem.User = overloadText(p, p.Overload.Users), p.Overload.Users[0].Name
+		}
+	}
+}
+
+// hideUsers removes the users who overload the peers.
+func hideUsers(peers []wire.RaftPeer) {
+	for i, p := range peers {
+		if p.Overload != nil {
+			peers[i].Overload = &wire.Overload{Starved: p.Overload.Starved, Rejected: p.Overload.Rejected}
+		}
+	}
+}
+
+// electionProblem reports repeated elections. It counts those that every responding voter has witnessed.
+// So a restart begins a new count, whether it is part of an upgrade or applies the advice.
+func electionProblem(peers []wire.RaftPeer) []wire.Problem {
+	var counts []int
+	var multipliers []float64
+	for _, p := range peers {
+		reports := p.RaftMultiplier > 0 // older versions and unreachable controllers do not
+		if p.Voter && reports && p.Halted == "" {
+			counts, multipliers = append(counts, p.Elections), append(multipliers, p.RaftMultiplier)
+		}
+	}
+	// The only voter elects itself again for other reasons than timeouts.
+	if counts == nil || slices.Min(counts) < repeatedElections || wire.QuorumOf(peers, "").Voters == 1 {
+		return nil
+	}
+	current := slices.Min(multipliers)
+	next := fmt.Sprintf("--raft-multiplier is already %g, so check the CPU load, disks and network of the controllers", current)
+	if at := slices.IndexFunc(advisedMultipliers, func(m float64) bool { return m > current }); at >= 0 {
+		next = fmt.Sprintf("if the controllers are busy or their network is slow, raise --raft-multiplier from %g to %g: "+
+			`set "raft_multiplier: %[2]g" in each controller.yaml, and restart the controllers one at a time, the leader last`, current, advisedMultipliers[at])
+	}
+	return []wire.Problem{{
+		Code: wire.ProblemElections, Command: "rc raft log --kind epoch",
+		Message: fmt.Sprintf("%d elections in the last %g minutes were caused by timeouts; %s", slices.Min(counts), wire.ElectionWindow.Minutes(), next),
+	}}
+}
+
+// waitsForReplay reports whether a replay may keep this controller from confirming its state.
+func waitsForReplay(peers []wire.RaftPeer) bool {
+	return slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Replay != nil && (p.Self || p.Leader) })
+}
+
+// isSlow reports whether a controller is short of CPU time, or accepts connections without responding in time.
+func isSlow(p wire.RaftPeer) bool { return p.Slow || p.IsStarved() }
+
+func findPeer(peers []wire.RaftPeer, matches func(wire.RaftPeer) bool) (wire.RaftPeer, bool) {
+	if at := slices.IndexFunc(peers, matches); at >= 0 {
+		return peers[at], true
+	}
+	return wire.RaftPeer{}, false
+}
