@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The controllers have no leader, so no job can start. Running jobs continue.
-          description: Run `rc status`, and start the controllers that are unreachable.
+          description: Run `rc status`. Start the controllers that are unreachable, or wait for those that are replaying their log.
       - alert: RcControllerDown
         expr: up{job="rc"} == 0 unless on (instance) (last_over_time(rc_controller_info[1d]) and on (node) rc_rack_silent_controller)
         for: 2m
@@ -48,7 +48,8 @@ groups:
         # Every problem that makes rc status fail, except those that the other rules cover.
         expr: >-
           max by (code, subject) (rc_problems{impact="major", part_of="",
-          code!~"no_leader|rack_silent|rack_decisive|host_silent|host_unable|device_quarantined"})
+          code!~"no_leader|rack_silent|rack_decisive|host_silent|host_unable|device_quarantined",
+          code!~"controller_overloaded|controller_replaying|repeated_elections"})
           unless on (code) rc_alarms
           unless on (code) (rc_problems{code="controller_unreachable"} and on () up{job="rc"} == 0)
         for: 5m
@@ -78,6 +79,44 @@ groups:
         annotations:
           summary: Changes take more than a second on the leader {{ $labels.instance }}.
           description: Run `rc raft peers`, and check the disks of the controllers and the network between them.
+      - alert: RcRequestsRejected
+        expr: sum by (instance) (increase(rc_http_rejections_total{reason="overloaded"}[2m])) >= 20
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Controller {{ $labels.instance }} is overloaded and rejects requests.
+          description: Run `rc status` as an administrator to see which user sends them.
+      - alert: RcSlowRequests
+        # The excluded routes wait for the other controllers, so they are slow while one is down.
+        expr: >-
+          histogram_quantile(0.95, sum by (instance, le) (rate(rc_http_request_seconds_bucket{route=~"[A-Z]+ /v1/.*",
+          route!~"GET /v1/(status|raft/peers)"}[5m]))) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: One in twenty requests to controller {{ $labels.instance }} takes more than a second.
+          description: Run `rc status`, and check the controller's CPU load and disk.
+      - alert: RcControllerStarved
+        expr: rc_controller_cpu_starved == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Controller {{ $labels.instance }} is short of CPU time.
+          description: Run `rc status`. Give the controller more cores, or reduce the load on its machine.
+      - alert: RcRepeatedElections
+        # The window bridges the scrapes that find no leader.
+        expr: max(max_over_time(rc_problems{code="repeated_elections"}[2m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Timeouts have caused at least three elections in 10 minutes.
+          description: Run `rc status`, which shows overloaded controllers and suggests a value for --raft-multiplier.
+      - alert: RcLongReplay
+        expr: rc_raft_replay_remaining_entries > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Controller {{ $labels.instance }} is still replaying its log, with {{ $value }} entries to go.
+          description: Run `rc status` for the progress, and check the controller's CPU load. A restart would repeat the work.
 
   - name: rc devices
     rules:
