@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -146,26 +147,29 @@ const promoteChecks = 5
 // promotions is what a leader knows about the non-voters. After a change of leadership, the next
 // leader starts again.
 type promotions struct {
-	goal   uint64         // last index of the leader at the previous check
-	steady map[string]int // number of consecutive passed checks by controller
+	goal    uint64         // last index of the leader at the previous check
+	applied uint64         // its applied index at that time
+	steady  map[string]int // number of consecutive passed checks by controller
 }
 
-// promote gives a vote to a non-voter that has had the complete log for some seconds. All voters
-// must have it too: otherwise a voter would not know the new one, and reject it as a leader.
+// promote gives a vote to a non-voter that has stored and applied the complete log for some seconds.
+// All voters must have stored it too: otherwise a voter would not know the new one, and reject it
+// as a leader. The goal is that of the previous check, so that a busy cluster can reach it.
 func (c *Controller) promote(ctx context.Context, p *promotions) {
-	goal, waiting := p.goal, map[string]string{}
+	goal, applied, waiting := p.goal, p.applied, map[string]string{}
 	defer func() { c.nonVoters.Store(&waiting) }()
 	if len(c.voters()) == len(c.node.Members()) {
 		clear(p.steady)
 		return
 	}
-	p.goal = c.node.Stats().LastIndex
+	stats := c.node.Stats()
+	p.goal, p.applied = stats.LastIndex, stats.AppliedIndex
 	query, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	peers := c.directPeers(query, func(context.Context, string) {})
 	missing := slices.IndexFunc(peers, func(peer wire.RaftPeer) bool { return peer.Voter && behind(peer, goal) != "" })
 	for _, peer := range peers {
-		why := behind(peer, goal)
+		why := cmp.Or(behind(peer, goal), unapplied(peer, applied))
 		if peer.Voter {
 			continue
 		}
@@ -202,6 +206,15 @@ func behind(p wire.RaftPeer, goal uint64) string {
 		return fmt.Sprintf("catching up, entry %d of %d", p.LastLog, goal)
 	}
 	return ""
+}
+
+// unapplied returns how far a controller has replayed the log, or "" if it has reached goal. The goal
+// must be an applied index, because membership changes advance only the last index.
+func unapplied(p wire.RaftPeer, goal uint64) string {
+	if p.Applied >= goal {
+		return ""
+	}
+	return fmt.Sprintf("replaying the log, entry %d of %d", p.Applied, goal)
 }
 
 // clocks contains the clock offsets of the other controllers, so that a new leader knows a median
