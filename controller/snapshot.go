@@ -13,6 +13,10 @@ var _ api.SnapshotBackend = (*Controller)(nil)
 // Snapshot implements api.SnapshotBackend.
 func (c *Controller) Snapshot(ctx context.Context) (wire.Snapshot, error) {
 	if err := c.node.Snapshot(ctx); err != nil {
+		if replay := c.node.Replay(); replay.Active && ctx.Err() != nil {
+			return wire.Snapshot{}, fmt.Errorf("controller %s has written no snapshot yet, because it is replaying its log (entry %d of %d); try again later",
+				c.config.NodeID, replay.Applied, replay.Target)
+		}
 		return wire.Snapshot{}, fmt.Errorf("controller %s has written no snapshot: %w; check its disk and its log", c.config.NodeID, err)
 	}
 	stats := c.node.Stats()

@@ -30,8 +30,8 @@ type backlog struct {
 	tasks    []task // the first one is running
 	bytes    int    // of tasks
 	received uint64 // index of the last command that raft has delivered
-	// inherited is the index of the last command that the log had at the start and that no snapshot
-	// covers, or 0. Raft delivers it only after a leader has confirmed that it is committed.
+	// inherited is the index of the last command that the log had when the node started or won an
+	// election, or 0 if a snapshot covers it. Raft delivers it only once it is known to be committed.
 	inherited uint64
 }
 

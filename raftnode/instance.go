@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -94,7 +93,7 @@ func (n *Node) start() error {
 	})
 	r.lead = &leadership{
 		raft: r.raft, notify: notify, deps: &n.deps, resign: r.resign, abandon: r.abandon, self: n.config.NodeID, last: &r.transport.last,
-		logger: n.logger, duties: n.life.duties, changed: make(chan struct{}), signalled: r.signalled,
+		logger: n.logger, duties: n.life.duties, changed: make(chan struct{}), signalled: r.signalled, finishReplay: n.finishReplay,
 	}
 	r.verifier = &verifier{instance: r}
 	n.instance.Store(r)
@@ -220,39 +219,4 @@ func (r *instance) resign(ctx context.Context, why error) {
 func (r *instance) counter(name string) uint64 {
 	v, _ := strconv.ParseUint(r.raft.Stats()[name], 10, 64)
 	return v
-}
-
-const (
-	// snapshotCheckInterval is the interval at which the size and the age of the log are checked.
-	snapshotCheckInterval = 5 * time.Second
-	// snapshotLogBytes is the size of new log entries after which a snapshot is taken.
-	snapshotLogBytes = 32 << 20
-	// snapshotAge is the time after which a snapshot is taken if there are new entries. A node that
-	// starts without a leader has only the state of its last snapshot.
-	snapshotAge = time.Hour
-)
-
-// keepSnapshots takes a snapshot when the log since the last one exceeds snapshotLogBytes or
-// snapshotAge. Raft itself checks the number of entries, but only minutes after the start. A node that restarts more
-// often would replay more each time, so that its first snapshot is taken here.
-func (n *Node) keepSnapshots(ctx context.Context) {
-	r := n.running()
-	last, written := time.Now(), n.store.written.Load()
-	first := r.counter("last_snapshot_index") + snapshotThreshold
-	for clock.Sleep(ctx, snapshotCheckInterval) == nil {
-		long := n.machine.current() > first
-		if !long && n.store.written.Load()-written < snapshotLogBytes && time.Since(last) < snapshotAge {
-			continue
-		}
-		if long {
-			first = math.MaxUint64
-		}
-		last, written = time.Now(), n.store.written.Load()
-		if n.machine.current() <= r.counter("last_snapshot_index") {
-			continue
-		}
-		if err := await(ctx, r.raft.Snapshot()); err != nil && ctx.Err() == nil {
-			n.logger.Warn("snapshot failed", "err", err)
-		}
-	}
 }

@@ -55,6 +55,8 @@ type leadership struct {
 	abandon   context.Context
 	logger    *slog.Logger
 	signalled func(leads bool) // called when raft has gained or lost leadership
+	// finishReplay returns when the node has applied its log, or when ctx ends.
+	finishReplay func(ctx context.Context)
 
 	mu       sync.Mutex // guards the next fields
 	duties   func(context.Context, Epoch) error
@@ -129,6 +131,7 @@ func (l *leadership) run(stop context.Context) {
 // lead leads for one term, from epoch.begin until leadership is lost. The duties run once in an epoch:
 // they would not know which orders were sent before, and a job could run twice.
 func (l *leadership) lead(t *term) {
+	l.finishReplay(t.ctx)
 	if epoch, ok := l.begin(t); ok {
 		l.logger.Info("leading", "term", epoch.Term, "index", epoch.BeginIndex)
 		l.last.recordContact(l.self, epoch.Term)

@@ -55,6 +55,7 @@ type machine struct {
 	early   *early // set before raft starts
 	// closed is set before raft shuts down. From then on, raft drops entries at random and still delivers later ones.
 	closed atomic.Bool
+	costs  snapshotCosts
 
 	mu      sync.Mutex // guards the next fields
 	index   uint64
@@ -85,6 +86,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 	if m.onApply != nil {
 		m.onApply(entry.Index, entry.Term, events)
 	}
+	m.costs.addApply(time.Since(start))
 	m.advance(entry.Index)
 	return applied{term: entry.Term, results: results}
 }
@@ -99,7 +101,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, fmt.Errorf("snapshot the state: %w", err)
 	}
-	return persistent{s}, nil
+	return persistent{inner: s, costs: &m.costs, covers: m.costs.applyTime()}, nil
 }
 
 // Restore implements raft.FSM.
@@ -115,6 +117,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 		}
 		return err
 	}
+	m.costs.recordRestored()
 	m.advance(m.inner.Index())
 	return nil
 }
@@ -193,14 +196,24 @@ func (m *machine) wait(ctx context.Context, index uint64) error {
 }
 
 // persistent implements raft.FSMSnapshot.
-type persistent struct{ inner Snapshot }
+type persistent struct {
+	inner  Snapshot
+	costs  *snapshotCosts
+	covers time.Duration // see snapshotCosts.recordWritten
+}
 
 func (p persistent) Persist(sink raft.SnapshotSink) error {
-	if _, err := p.inner.WriteTo(sink); err != nil {
+	start := time.Now()
+	bytes, err := p.inner.WriteTo(sink)
+	if err != nil {
 		sink.Cancel()
 		return fmt.Errorf("write snapshot %s: %w", sink.ID(), err)
 	}
-	return sink.Close()
+	if err := sink.Close(); err != nil {
+		return err
+	}
+	p.costs.recordWritten(p.covers, time.Since(start), bytes)
+	return nil
 }
 
 func (persistent) Release() {}

@@ -90,7 +90,7 @@ func TestLeadershipDoesNotMoveToANodeThatHasJustReturned(t *testing.T) {
 			time.Sleep(15 * time.Second)
 			r.start(others[away])
 			time.Sleep(time.Second)
-			if id := first.node.running().findSuccessors(t.Context(), successorTimeout).ready; id == "" || r.hosts[id].state.count("missed") == 0 {
+			if id := first.node.running().findSuccessors(t.Context(), successorTimeout, first.node.running().successorProbe()).ready; id == "" || r.hosts[id].state.count("missed") == 0 {
 				t.Errorf("the successor %q lacks an entry", id)
 			}
 		})

@@ -2,7 +2,6 @@ package raftnode
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -144,7 +143,8 @@ func (n *Node) Campaign(ctx context.Context) error {
 	return r.transport.timeoutNow(ctx)
 }
 
-// Snapshot writes a snapshot and compacts the log. It returns nil if there is nothing new to write.
+// Snapshot writes a snapshot and compacts the log, after the end of any replay. It returns nil if
+// there is nothing new to write.
 func (n *Node) Snapshot(ctx context.Context) error {
 	if err := n.serving(); err != nil {
 		return err
@@ -153,12 +153,9 @@ func (n *Node) Snapshot(ctx context.Context) error {
 	if r == nil {
 		return ErrNotReady
 	}
-	err := await(ctx, r.raft.Snapshot())
-	switch {
-	case err == nil, errors.Is(err, raft.ErrNothingNewToSnapshot):
-		return nil
-	case errors.Is(err, errAbandoned):
-		return ctx.Err()
+	err := n.takeSnapshot(ctx, r)
+	if err == nil || ctx.Err() != nil {
+		return err
 	}
 	return fmt.Errorf("snapshot: %w", err)
 }

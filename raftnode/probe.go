@@ -2,7 +2,6 @@ package raftnode
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -48,6 +47,8 @@ type probeRequest struct {
 	Term       uint64            `json:"term,omitempty"`
 	Address    string            `json:"address,omitempty"` // opJoin: of the sender
 	Index      uint64            `json:"index,omitempty"`   // opDisk: wait until it is applied
+	// Replayed is the applied index of a leader that is replaying its log up to Index. See awaitCaughtUp.
+	Replayed *uint64 `json:"replayed,omitempty"`
 }
 
 type probeResponse struct {
@@ -180,10 +181,10 @@ func (n *Node) answer(ctx context.Context, peer mux.Identity, q probeRequest) pr
 		}
 		return probeResponse{Index: reading.Index}
 	case opDisk:
-		if n.machine.current()+replayBacklog < q.Index {
-			return probeResponse{Refusal: n.config.NodeID + " is replaying its log"}
+		if err := n.awaitCaughtUp(ctx, q); err != nil {
+			return probeResponse{Refusal: err.Error()}
 		}
-		if err := cmp.Or(n.machine.wait(ctx, q.Index), n.canSupport(ctx, r)); err != nil {
+		if err := n.canSupport(ctx, r); err != nil {
 			return probeResponse{Refusal: err.Error()}
 		}
 		return probeResponse{}

@@ -13,8 +13,8 @@ const replayLag = time.Second
 
 // Replay describes how far the state machine of a node is behind its Raft log.
 type Replay struct {
-	// Active reports whether the node is replaying: it has not yet applied the log that it started
-	// with, or an entry or a snapshot has been pending for more than a second.
+	// Active reports whether the node is replaying: it has not yet applied the log with which it
+	// started or won an election, or an entry or snapshot has been pending for over a second.
 	Active bool
 	// Waiting reports whether an active replay cannot continue until a leader confirms that the
 	// remaining entries are committed. Without a quorum, that does not end.
@@ -57,7 +57,7 @@ func (b *backlog) awaitReplay(ctx context.Context) error {
 	return nil
 }
 
-// inherit records the last command of the log with which the node has started.
+// inherit records the last command of the log with which the node has started or won an election.
 func (b *backlog) inherit(log *logStore, snapshotIndex uint64) {
 	b.mu.Lock() // before the search, because raft may already be replacing the end of the log
 	defer b.mu.Unlock()

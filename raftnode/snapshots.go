@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +18,8 @@ import (
 )
 
 const (
+	// snapshotCheckInterval is the interval at which a leader checks whether it can read its snapshots.
+	snapshotCheckInterval = 5 * time.Second
 	// unreadableAfter is how long a leader can fail to read the snapshot that a follower needs. It is enough to
 	// write another one.
 	unreadableAfter = 30 * time.Second
@@ -31,12 +34,19 @@ const (
 // only logs that.
 type snapshots struct {
 	raft.SnapshotStore
-	log *logStore
+	log     *logStore
+	created atomic.Uint64 // number of calls of Create
 
 	mu    sync.Mutex // guards the next fields
 	since time.Time  // begin of the failures
 	last  time.Time
 	err   error // of the last one; nil: the last snapshot could be read
+}
+
+// Create implements raft.SnapshotStore.
+func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+	s.created.Add(1)
+	return s.SnapshotStore.Create(version, index, term, members, membersIndex, t)
 }
 
 // List implements raft.SnapshotStore. If the snapshots are deleted, raft does not get as far as Open.
@@ -121,7 +131,7 @@ func (n *Node) repairSnapshots(ctx context.Context) {
 		case err == nil || r.raft.State() != raft.Leader:
 		case time.Since(since) < unreadableAfter:
 			n.logger.Warn("a follower needs a snapshot that cannot be read; writing a new one", "err", err)
-			if err := await(ctx, r.raft.Snapshot()); err != nil && ctx.Err() == nil {
+			if err := n.takeSnapshot(ctx, r); err != nil && ctx.Err() == nil {
 				n.logger.Warn("snapshot failed", "err", err)
 			}
 		case gaveUp.IsZero() || time.Since(gaveUp) >= giveUpPause:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -19,8 +20,11 @@ const (
 	// for a busy disk, or for opening a connection to a distant site.
 	slowSuccessorTimeout = time.Second
 	// replayBacklog is the number of unapplied entries above which a voter declines to become the
-	// leader. It could serve no request until it had applied them.
+	// leader without trying to apply them in time. Fewer entries do not make a voter ready.
 	replayBacklog = 256
+	// replayGrace is how long a new leader replays its log before it looks for a successor, and the
+	// pause between two searches. A shorter replay is not worth another election.
+	replayGrace = 200 * time.Millisecond
 
 	// handOverCheck is the interval at which a tie-breaker that leads looks for a successor. It also leads for at
 	// least this time, so that the requests that have waited for a leader complete.
@@ -83,7 +87,7 @@ func (n *Node) compareVoters(a, b string) int {
 // voter that has not confirmed its readiness may be replaying its log, so it is chosen only if no
 // voter has confirmed.
 func (r *instance) transfer(ctx context.Context) error {
-	found := r.findSuccessors(ctx, r.config.scaled(slowSuccessorTimeout))
+	found := r.findSuccessors(ctx, r.config.scaled(slowSuccessorTimeout), r.successorProbe())
 	if found.ready != "" {
 		return r.transferTo(ctx, found.ready)
 	}
@@ -110,6 +114,64 @@ func (r *instance) transfer(ctx context.Context) error {
 	return r.awaitTransfer(ctx, r.raft.LeadershipTransfer)
 }
 
+// finishReplay returns when this new leader has applied its whole log, or when ctx ends with its
+// term. Meanwhile it makes at most one attempt to transfer leadership, and only to a ready voter.
+func (n *Node) finishReplay(ctx context.Context) {
+	r := n.running()
+	r.backlog.inherit(n.store, r.counter("last_snapshot_index"))
+	if !r.backlog.replay().Active {
+		return
+	}
+	replaying, finished := context.WithCancel(ctx)
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	waiting.Go(func() {
+		defer finished()
+		_ = r.backlog.awaitReplay(ctx) // fails only if ctx ends
+	})
+	if r.transport.last.transferredTo(r.raft.CurrentTerm()) {
+		return // the previous leader has chosen this node, and might get back what it must give up
+	}
+	for clock.Sleep(replaying, replayGrace) == nil {
+		progress := r.backlog.replay()
+		request := probeRequest{Op: opDisk, Index: progress.Target, Replayed: &progress.Applied}
+		found := r.findSuccessors(replaying, r.config.scaled(slowSuccessorTimeout), request)
+		to := cmp.Or(found.ready, found.readyTieBreaker)
+		if to == "" || replaying.Err() != nil {
+			continue
+		}
+		r.logger.Info("this controller is replaying its log, transferring leadership", "to", to, "index", progress.Applied, "target", progress.Target)
+		if err := r.transferTo(ctx, to); err != nil && ctx.Err() == nil {
+			r.logger.Warn("failed to transfer leadership", "to", to, "err", err)
+		}
+		return
+	}
+}
+
+// successorProbe returns the request with which a leader in its epoch looks for a ready voter.
+func (r *instance) successorProbe() probeRequest {
+	return probeRequest{Op: opDisk, Index: r.machine.current()}
+}
+
+// awaitCaughtUp returns nil when this node has applied enough to succeed the sender of opDisk.
+//
+// A replaying leader cannot demand the end of its log, because followers learn of commits only as
+// it applies them. It is enough that this node has finished its own replay and is ahead of that
+// leader. Builds that ignore Replayed do wait for Index, which is stricter.
+func (n *Node) awaitCaughtUp(ctx context.Context, q probeRequest) error {
+	errReplaying := fmt.Errorf("%s is replaying its log", n.config.NodeID)
+	progress := n.Replay()
+	switch {
+	case progress.Applied+replayBacklog < q.Index:
+		return errReplaying
+	case q.Replayed == nil:
+		return n.machine.wait(ctx, q.Index)
+	case progress.Active, progress.Target <= *q.Replayed:
+		return errReplaying
+	}
+	return n.machine.wait(ctx, progress.Target)
+}
+
 // successors contains a voter of each kind, or "".
 type successors struct {
 	// ready has a working disk and has applied as much as this node. So it receives new entries, and does not
@@ -125,9 +187,8 @@ type successors struct {
 
 // findSuccessors probes the other voters, and returns as soon as one that is not a tie-breaker is
 // ready.
-func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration) (found successors) {
+func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration, request probeRequest) (found successors) {
 	others, _ := r.otherVoters()
-	request := probeRequest{Op: opDisk, Index: r.machine.current()}
 	var asking sync.WaitGroup
 	var mu sync.Mutex // guards found
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -191,7 +252,7 @@ func (n *Node) handOver(ctx context.Context) {
 		if time.Now().Before(notBefore) || n.deps.Clock.Now().Sub(epoch.Started) < handOverCheck {
 			continue
 		}
-		to := r.findSuccessors(ctx, probeTimeout).ready
+		to := r.findSuccessors(ctx, probeTimeout, r.successorProbe()).ready
 		if to == "" {
 			continue
 		}

@@ -69,7 +69,7 @@ func newTransport(self string, joinedAt uint64, s *streams, timeout, election ti
 		NetworkTransport: inner, self: raft.ServerID(self), joinedAt: joinedAt, streams: s,
 		rpcs: make(chan raft.RPC), done: make(chan struct{}), acks: map[string]ack{}, appended: newAppended(),
 		rivals: rivals{window: election, ballots: map[string]*ballot{}, order: order},
-		last:   lastLeader{timeout: election, contact: time.Now()},
+		last:   lastLeader{timeout: election, observedLeader: observedLeader{contact: time.Now()}},
 	}
 	t.wait.Go(t.forward)
 	return t
