@@ -85,9 +85,9 @@ func overloadText(p wire.RaftPeer, users []wire.RejectedUser) string {
 	if len(users) > 0 {
 		var senders []string
 		for _, u := range users {
-			senders = append(senders, fmt.Sprintf("%d from %s", u.Rejected, u.Name))
+			senders = append(senders, fmt.Sprintf("%s sent %d", u.Name, u.Rejected))
 		}
-		next = "these include " + series(senders, "and") + ", so look for a script that polls in a loop"
+		next = series(senders, "and") + " of them, so look for a script that polls in a loop"
 	}
 	return fmt.Sprintf("controller %s is overloaded: it %s in the last minute; %s (see %s)", p.ID, strings.Join(symptoms, " and "), next, overloadGuide)
 }

@@ -61,6 +61,8 @@ type APIError struct {
 	RetryAfter time.Duration
 	// RequestID is the ID of the rejected request, "" for reads.
 	RequestID string
+	// Replaying is true if the cause is a controller that is replaying its Raft log.
+	Replaying bool
 }
 
 // Error returns "code: message".
@@ -205,6 +207,9 @@ func (e *OutageError) what() string {
 	if e.remedy() != "" {
 		return "no controller can be used"
 	}
+	if e.Replaying() {
+		return "a controller is still replaying its log; retried for " + short(e.Waited)
+	}
 	switch e.Code() {
 	case wire.CodeNotInCluster:
 		return "no responding controller belongs to a cluster"
@@ -220,6 +225,9 @@ func (e *OutageError) what() string {
 
 // Hint returns what to do next, in one line.
 func (e *OutageError) Hint() string {
+	if e.Replaying() {
+		return "Running jobs continue. Try again later. Show the progress: rc status"
+	}
 	switch e.Code() {
 	case wire.CodeOutcomeUnknown:
 		again := ""
@@ -278,6 +286,15 @@ func remedyFor(err error) string {
 		return "Only root and the user of the controller can use its socket. Use sudo, or run rc login with a join code."
 	}
 	return ""
+}
+
+// Replaying reports whether Code is no_leader because a controller is replaying its Raft log. That ends
+// without an operator.
+func (e *OutageError) Replaying() bool {
+	return e.Code() == wire.CodeNoLeader && slices.ContainsFunc(e.Failures, func(f Failure) bool {
+		refusal, ok := errors.AsType[*APIError](f.Err)
+		return ok && refusal.Replaying
+	})
 }
 
 // StaleHelps reports whether the call was a read that could succeed with Options.Stale.

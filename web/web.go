@@ -223,7 +223,8 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 		defer cancel()
 		v, data, err := d.load(ctx, r, p, false)
-		if outage, ok := errors.AsType[*client.OutageError](err); ok && outage.StaleHelps() {
+		outage, isOutage := errors.AsType[*client.OutageError](err)
+		if isOutage && outage.StaleHelps() {
 			v, data, err = d.load(ctx, r, p, true)
 		}
 		if err != nil {
@@ -232,7 +233,9 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 		}
 		defer v.Close()
 		f := frame{Title: v.title, Person: v.name, Role: v.me.Role, SignOut: d.SignIn, Section: section(r.URL.Path), Query: r.URL.Query().Get("q"), Data: data}
-		if v.stale {
+		if v.stale && outage.Replaying() {
+			f.Stale = "A controller is replaying its log, so this page may be out of date. Running jobs are not affected."
+		} else if v.stale {
 			if _, age, ok := v.StaleRead(); ok {
 				f.Stale = "The controllers have no leader. This page shows the state from " + duration(age) + " ago. Running jobs are not affected."
 			}
@@ -330,6 +333,9 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 			f.Title = "Not found"
 		}
 		f.Data = problem{Text: refused.Message, Back: backOf(r)}
+	case isOutage && outage.Replaying():
+		status, f.Title = http.StatusServiceUnavailable, "A controller is replaying its log"
+		f.Data = problem{Text: "Running jobs continue. Try again later, or run rc status to see the progress.", Back: backOf(r)}
 	case isOutage && outage.Code() == wire.CodeNoLeader:
 		status, f.Title = http.StatusServiceUnavailable, "The cluster has no leader"
 		f.Data = problem{Text: "A majority of the controllers must be running and connected. Run rc status to see which are missing.", Back: backOf(r)}

@@ -2,6 +2,7 @@ package bubble
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/client"
 	ctl "rcd/controller"
 	"rcd/fsm/command"
 	"rcd/jepsen/rig"
@@ -115,6 +117,17 @@ func TestStatusShowsTheReplayAfterARestartOfAllControllers(t *testing.T) {
 		}
 		finish()
 		f.awaitHealth()
+	})
+}
+
+func TestCommandsNameAReplayInsteadOfAMissingLeader(t *testing.T) {
+	inFleetWithLog(t, func(t *testing.T, f *fleet, replay func(...*rig.Node), _ func()) {
+		replay(f.nodes...)
+		_, err := f.rc.Devices(t.Context())
+		outage, ok := errors.AsType[*client.OutageError](err)
+		if !ok || !outage.Replaying() || strings.Contains(err.Error(), "no leader") || strings.Contains(err.Error(), "majority") {
+			t.Errorf("got %v, want a replay", err)
+		}
 	})
 }
 

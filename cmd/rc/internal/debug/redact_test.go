@@ -22,7 +22,7 @@ func TestOnlyHeadlinesRemainWhateverTheWording(t *testing.T) {
 		"ann drained host box: something private":         "", // of version 0.6.0
 	} {
 		s := wire.Status{
-			Problems: []wire.Problem{{Code: wire.ProblemQuarantined, Message: sentence, Cause: "private"}},
+			Problems: []wire.Problem{{Code: wire.ProblemQuarantined, Message: sentence, Cause: "private", User: "private"}},
 			Changes:  []wire.StatusChange{{Message: sentence, Headline: headline, Cause: "private"}},
 		}
 		entry := wire.RaftEntry{Summary: "private", Text: sentence, Headline: headline, Effects: []string{sentence}}
