@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -159,7 +160,7 @@ func starveLeader(t *Target) Effect {
 func killInReplay(t *Target) Effect {
 	began := time.Now()
 	array := t.holdArray()
-	follower := t.Follower()
+	follower := t.successor()
 	follower.End(syscall.SIGKILL)
 	changes := array.changePriority(replayWork)
 	leader := t.Leader()
@@ -188,6 +189,16 @@ func killInReplay(t *Target) Effect {
 	}
 }
 
+// successor returns a random follower that may become the leader, which a tie-breaker does not.
+func (t *Target) successor() *e2e.Node {
+	var list wire.RaftPeers
+	t.Eventually("the peers of the leader", func() error { return t.read(t.Leader(), "/v1/raft/peers", &list) })
+	eligible := slices.DeleteFunc(slices.Clone(t.Nodes), func(n *e2e.Node) bool {
+		return slices.ContainsFunc(list.Peers, func(p wire.RaftPeer) bool { return p.ID == n.ID && (p.Leader || p.TieBreaker) })
+	})
+	return eligible[t.Rand.IntN(len(eligible))]
+}
+
 // raftStatus waits for the status of a running controller.
 func (t *Target) raftStatus(n *e2e.Node) (s wire.RaftStatus) {
 	t.Eventually("the status of "+n.ID, func() (err error) {
@@ -198,15 +209,20 @@ func (t *Target) raftStatus(n *e2e.Node) (s wire.RaftStatus) {
 }
 
 func (t *Target) tryRaftStatus(n *e2e.Node) (s wire.RaftStatus, err error) {
-	status, text, err := t.Get(n, "/v1/raft/status")
+	err = t.read(n, "/v1/raft/status", &s)
+	return s, err
+}
+
+// read decodes the response to one request into v.
+func (t *Target) read(n *e2e.Node, path string, v any) error {
+	status, text, err := t.Get(n, path)
 	if err != nil {
-		return s, err
+		return err
 	}
 	if status != http.StatusOK {
-		return s, fmt.Errorf("status %d: %s", status, text)
+		return fmt.Errorf("status %d: %s", status, text)
 	}
-	err = json.Unmarshal(text, &s)
-	return s, err
+	return json.Unmarshal(text, v)
 }
 
 // electionsSince describes how many terms have begun after one.
