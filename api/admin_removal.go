@@ -27,7 +27,11 @@ func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPe
 	}
 	ctx, cancel := context.WithTimeout(ctx, peersWithin)
 	defer cancel()
-	peers := s.backend.RaftPeers(ctx)
+	query := s.backend.RaftPeers
+	if turnOf(ctx) != nil { // a client's read; the controller's own checks must end with their contexts
+		query = s.sharedPeers
+	}
+	peers := query(ctx)
 	if len(peers) == 0 {
 		return nil, s.notInCluster(ctx, lacks)
 	}

@@ -134,7 +134,7 @@ type server struct {
 	readiness readiness
 	downloads compress.Link // of objects, by all clients
 
-	peerProbes singleflight.Group // see cannotVerify
+	peerProbes singleflight.Group // see cannotVerify and sharedPeers
 }
 
 func newServer(config Config, backend Backend) *server {

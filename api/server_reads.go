@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -135,7 +136,7 @@ func (s *server) limitReads(route route, h handler) handler {
 				if tracked.started {
 					return func() {}
 				}
-				return progress.Waiting(w, r)
+				return progress.Waiting(w, r, turn.Pause)
 			})
 			tracked.limited = ctx
 			defer func() { tracked.limited = nil }()
@@ -147,10 +148,15 @@ func (s *server) limitReads(route route, h handler) handler {
 // takeSlot waits until a request may compute its response, or returns a refusal. Until send or
 // releaseSlot, the request must not wait for anything, because other users wait for it.
 func takeSlot(ctx context.Context) error {
+	stop := func() {}
 	if signal, ok := ctx.Value(waitingKey{}).(func() (stop func())); ok {
-		defer signal()()
+		stop = signal()
 	}
 	err := turnOf(ctx).Wait(ctx)
+	stop()
+	if err == nil {
+		err = turnOf(ctx).Wait(ctx) // stop has released the slot if it had to wait for the client
+	}
 	if err == nil {
 		return nil
 	}
@@ -199,4 +205,16 @@ func limitedContext(w http.ResponseWriter) context.Context {
 		return tracked.limited
 	}
 	return context.Background()
+}
+
+// sharedPeers is Backend.RaftPeers for concurrent requests, which share one query. Otherwise a flood of
+// status requests would also flood the other controllers. The caller may change the slice, but not
+// what its elements refer to.
+func (s *server) sharedPeers(ctx context.Context) []wire.RaftPeer {
+	peers, _, _ := s.peerProbes.Do("peers", func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), peersWithin)
+		defer cancel()
+		return s.backend.RaftPeers(ctx), nil
+	})
+	return slices.Clone(peers.([]wire.RaftPeer))
 }

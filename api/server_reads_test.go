@@ -6,8 +6,11 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -235,6 +238,59 @@ func TestTheOverloadReportNamesTheUserOfTheTokens(t *testing.T) {
 		want := []UserReads{{"ann", 2, 2}, {shared.Scope, 3, 0}, {"occupant", 1, 0}}
 		if rejected, users := n.config.Reads.Overload(); rejected != 2 || !slices.Equal(users, want) {
 			t.Errorf("%d rejected, %+v; want 2, %+v", rejected, users, want)
+		}
+	})
+}
+
+func TestAClientThatAcceptsNoProgressSignalKeepsNoSlot(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c1"]
+		release := n.occupy(bulk)
+		conn, err := n.api.dial(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := "GET /v1/state HTTP/1.1\r\nHost: c1\r\nConnection: Rc-Progress\r\nAuthorization: Bearer " + clientToken + "\r\n\r\n"
+		if _, err := io.WriteString(conn, request); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(readQueueWait / 2)
+		release()
+		if resp, raw := n.do("GET", "/v1/state", otherToken, ""); resp.StatusCode != http.StatusOK {
+			t.Errorf("another user: %d %s", resp.StatusCode, raw)
+		}
+	})
+}
+
+// slowPeers is a backend whose queries of the other controllers take a second.
+type slowPeers struct {
+	*node
+	queries atomic.Int64
+}
+
+func (s *slowPeers) RaftPeers(ctx context.Context) []wire.RaftPeer {
+	s.queries.Add(1)
+	time.Sleep(time.Second)
+	return s.node.RaftPeers(ctx)
+}
+
+func TestConcurrentStatusRequestsShareOneQueryOfTheControllers(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		backend := &slowPeers{node: c.nodes["c1"]}
+		handler := New(*backend.config, backend)
+		var requests sync.WaitGroup
+		for range 50 {
+			requests.Go(func() {
+				r, w := httptest.NewRequest("GET", "/v1/status", nil), httptest.NewRecorder()
+				r.Header.Set("Authorization", "Bearer "+clientToken)
+				if handler.ServeHTTP(w, r); w.Code != http.StatusOK {
+					t.Errorf("%d %s", w.Code, w.Body)
+				}
+			})
+		}
+		requests.Wait()
+		if n := backend.queries.Load(); n != 1 {
+			t.Errorf("%d queries, want 1", n)
 		}
 	})
 }

@@ -18,6 +18,8 @@ const (
 	signalEvery = 250 * time.Millisecond
 	// waitingEvery is well below the 350 ms after which a client asks other controllers about a silent one.
 	waitingEvery = 100 * time.Millisecond
+	// blockedAfter is far longer than a write to a socket whose buffer has space.
+	blockedAfter = 10 * time.Millisecond
 	// signalTimeout limits the write of a signal to a client that does not read.
 	signalTimeout = 10 * time.Second
 )
@@ -79,7 +81,8 @@ func Signal(w http.ResponseWriter, r *http.Request) (ctx context.Context, stop f
 
 // Waiting sends signals to a client that uses Ask, while its request waits for its turn. So the client
 // can tell a busy server from a stopped one. The wait must have a limit of its own. For stop, see Signal.
-func Waiting(w http.ResponseWriter, r *http.Request) (stop func()) {
+// If the client does not accept a signal, stop calls blocked before it waits for that write.
+func Waiting(w http.ResponseWriter, r *http.Request, blocked func()) (stop func()) {
 	if !wantsSignals(r) {
 		return func() {}
 	}
@@ -96,8 +99,14 @@ func Waiting(w http.ResponseWriter, r *http.Request) (stop func()) {
 		}
 	})
 	return func() {
-		if !timer.Stop() {
-			close(ended)
+		if timer.Stop() {
+			return
+		}
+		close(ended)
+		select {
+		case <-idle:
+		case <-time.After(blockedAfter):
+			blocked()
 			<-idle
 		}
 	}

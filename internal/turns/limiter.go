@@ -174,6 +174,13 @@ func (r *Request) Release(kept int64) {
 	l.assign(now)
 }
 
+// Pause returns the slot of the request, if it has one. The request keeps the same memory as before.
+func (r *Request) Pause() {
+	if r != nil {
+		r.Release(r.kept)
+	}
+}
+
 // queueOf returns the user and the queue of a request, and creates them if necessary.
 func (l *Limiter) queueOf(r *Request, now time.Time) (*user, *queue) {
 	u := l.users[r.user]
