@@ -152,6 +152,8 @@ func (c *Controller) RaftStatus(context.Context) wire.RaftStatus {
 	case raftnode.Halted:
 		s.State, s.Halted = string(status.State), c.Halted()
 	}
+	_, replay := c.Replaying()
+	s.Replaying = replay != nil
 	waiting := *c.nonVoters.Load()
 	for _, m := range c.node.Members() {
 		if m.Voter {

@@ -223,8 +223,7 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 		ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 		defer cancel()
 		v, data, err := d.load(ctx, r, p, false)
-		outage, isOutage := errors.AsType[*client.OutageError](err)
-		if isOutage && outage.StaleHelps() {
+		if outage, ok := errors.AsType[*client.OutageError](err); ok && outage.StaleHelps() {
 			v, data, err = d.load(ctx, r, p, true)
 		}
 		if err != nil {
@@ -233,12 +232,8 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 		}
 		defer v.Close()
 		f := frame{Title: v.title, Person: v.name, Role: v.me.Role, SignOut: d.SignIn, Section: section(r.URL.Path), Query: r.URL.Query().Get("q"), Data: data}
-		if v.stale && outage.Replaying() {
-			f.Stale = "A controller is replaying its log, so this page may be out of date. Running jobs are not affected."
-		} else if v.stale {
-			if _, age, ok := v.StaleRead(); ok {
-				f.Stale = "The controllers have no leader. This page shows the state from " + duration(age) + " ago. Running jobs are not affected."
-			}
+		if v.stale {
+			f.Stale = v.staleNotice()
 		}
 		out, err := v.renderInSlot(w)
 		if err != nil {
@@ -247,6 +242,18 @@ func (d *dashboard) show(p page) http.HandlerFunc {
 		}
 		d.render(out, r, http.StatusOK, p.template, f)
 	}
+}
+
+// staleNotice returns why a page shows the last known state, or "" if it shows no state.
+func (v *visit) staleNotice() string {
+	_, age, ok := v.StaleRead()
+	if !ok {
+		return ""
+	}
+	if s, err := v.RaftStatus(v.ctx, ""); err == nil && s.Replaying {
+		return "A controller is replaying its log, so this page may be out of date. Running jobs are not affected."
+	}
+	return "The controllers have no leader. This page shows the state from " + duration(age) + " ago. Running jobs are not affected."
 }
 
 // load returns the data of a page, and the visit unless there is an error.

@@ -37,6 +37,8 @@ type RaftStatus struct {
 	// OutputCopies is the state of the local output copies; omitted if they are disabled.
 	OutputCopies *OutputCopies `json:"output_copies,omitempty"`
 	PlainHTTP    string        `json:"plain_http,omitempty"` // the address of --plain-http
+	// Replaying: this controller or the leader is replaying its log. RaftPeer has the progress.
+	Replaying bool `json:"replaying,omitempty"`
 }
 
 // NonVoter is a controller that has joined the cluster and has no vote yet.

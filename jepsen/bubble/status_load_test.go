@@ -3,6 +3,7 @@ package bubble
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,7 +13,6 @@ import (
 
 	"rcd/client"
 	ctl "rcd/controller"
-	"rcd/fsm/command"
 	"rcd/jepsen/rig"
 	"rcd/raftnode"
 	"rcd/wire"
@@ -28,23 +28,10 @@ func (f *fleet) awaitHealth() {
 	polling.True(f.t, "health", func() bool { time.Sleep(time.Second); return f.statusFrom(f.rc).Health == wire.Healthy })
 }
 
-// delayedTable is a lease table that needs 10 s for each entry while slow is set.
-type delayedTable struct {
-	raftnode.StateMachine
-	slow *atomic.Bool
-}
-
-func (d delayedTable) Apply(index, term uint64, data []byte) ([]command.Result, []command.Event, error) {
-	if d.slow.Load() {
-		time.Sleep(10 * time.Second)
-	}
-	return d.StateMachine.Apply(index, term, data)
-}
-
 // inFleetWithLog runs a scenario in a fleet with some entries. replay restarts controllers, which then
 // apply their logs slowly until finish is called.
 func inFleetWithLog(t *testing.T, scenario func(t *testing.T, f *fleet, replay func(...*rig.Node), finish func())) {
-	slow := map[string]*atomic.Bool{"c1": {}, "c2": {}, "c3": {}}
+	slow := map[string]*atomic.Int64{"c1": {}, "c2": {}, "c3": {}}
 	inFleetFrom(t, 3, func(id string, _ *ctl.Config, deps *ctl.Deps) {
 		deps.Replica = func(table raftnode.StateMachine) raftnode.StateMachine { return delayedTable{table, slow[id]} }
 	}, func(t *testing.T, f *fleet) {
@@ -52,8 +39,8 @@ func inFleetWithLog(t *testing.T, scenario func(t *testing.T, f *fleet, replay f
 			f.submit()
 		}
 		finish := func() {
-			for _, flag := range slow {
-				flag.Store(false)
+			for _, delay := range slow {
+				delay.Store(0)
 			}
 		}
 		defer finish()
@@ -62,7 +49,7 @@ func inFleetWithLog(t *testing.T, scenario func(t *testing.T, f *fleet, replay f
 				f.stop(n)
 			}
 			for _, n := range nodes {
-				slow[n.ID].Store(true)
+				slow[n.ID].Store(int64(10 * time.Second))
 				f.restart(n)
 			}
 			time.Sleep(25 * time.Second)
@@ -120,13 +107,26 @@ func TestStatusShowsTheReplayAfterARestartOfAllControllers(t *testing.T) {
 	})
 }
 
-func TestCommandsNameAReplayInsteadOfAMissingLeader(t *testing.T) {
+func TestCommandsAndPagesNameAReplayInsteadOfAMissingLeader(t *testing.T) {
 	inFleetWithLog(t, func(t *testing.T, f *fleet, replay func(...*rig.Node), _ func()) {
 		replay(f.nodes...)
 		_, err := f.rc.Devices(t.Context())
 		outage, ok := errors.AsType[*client.OutageError](err)
 		if !ok || !outage.Replaying() || strings.Contains(err.Error(), "no leader") || strings.Contains(err.Error(), "majority") {
 			t.Errorf("got %v, want a replay", err)
+		}
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://c1:8080/jobs", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.AddCookie(&http.Cookie{Name: "rc_token", Value: rig.AdminToken})
+		response, err := (&http.Transport{DialContext: f.net.Dialer("desk"), DisableKeepAlives: true}).RoundTrip(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page, err := io.ReadAll(response.Body)
+		if err = errors.Join(err, response.Body.Close()); err != nil || !strings.Contains(string(page), "replaying") {
+			t.Errorf("the dashboard does not name the replay: %v\n%s", err, page)
 		}
 	})
 }
