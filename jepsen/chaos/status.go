@@ -23,6 +23,7 @@ var namedAs = map[string][]string{
 	wire.ProblemLink:       {"cut-link"},
 	wire.ProblemHostSilent: {"kill-agent", "stop-agent", "cut-host"},
 	wire.ProblemRackSilent: {"kill-rack", "cut-rack"},
+	wire.ProblemOverloaded: {"flood-leader"},
 	wire.AlarmClocks:       {"clock"},
 	wire.AlarmDisk:         {"disk-frozen", "disk-read-only", "disk-full"},
 	wire.AlarmDiskFull:     {"disk-full"},
@@ -47,12 +48,16 @@ func (l *load) awaitNamed() {
 	}
 }
 
-// awaitHealthy waits until the status has no problem but a service in the queue, which the load causes.
+// outlastRepair has the problems that remain in a repaired cluster. The clients can keep a service
+// queued, and overload a controller of a small machine. Elections are reported for ten minutes.
+var outlastRepair = []string{wire.ProblemServiceWaits, wire.ProblemOverloaded, wire.ProblemElections}
+
+// awaitHealthy waits until the status has no problems but those of outlastRepair.
 func (l *load) awaitHealthy() {
 	l.awaitStatus("is healthy after the repair of "+l.lastFault().Name, func(s *wire.Status) bool {
 		l.clearSuspects()
 		return !slices.ContainsFunc(s.Problems, func(p wire.Problem) bool {
-			return !p.Minor() && p.Code != wire.ProblemServiceWaits
+			return !p.Minor() && !slices.Contains(outlastRepair, p.Code)
 		})
 	})
 }
