@@ -212,9 +212,9 @@ func (k *Copier) Run(ctx context.Context) {
 			retried = time.Now()
 			k.Restored()
 		}
-		k.resume(store)
+		returned := k.resume(store)
 		k.startBacklog()
-		k.planTurns(store)
+		k.planTurns(store, returned)
 		k.pending.Store(k.countPending())
 	}
 }
@@ -315,14 +315,14 @@ func (k *Copier) cleanUp(store *copies.Store) {
 
 // resume checks the jobs on hosts that have returned, or all jobs. It starts the copies of running
 // jobs, and adds ended jobs to the backlog. It begins with the newest, because they have priority for
-// space.
-func (k *Copier) resume(store *copies.Store) {
+// space. It returns the hosts that have returned.
+func (k *Copier) resume(store *copies.Store) (returned map[string]bool) {
 	k.mu.Lock()
 	hosts, below := k.hosts, k.below
 	k.hosts, k.below = map[string]bool{}, 0
 	k.mu.Unlock()
 	if len(hosts) == 0 && below == 0 {
-		return
+		return hosts
 	}
 	view := k.c.View()
 	for before := uint64(0); ; {
@@ -333,11 +333,11 @@ func (k *Copier) resume(store *copies.Store) {
 			case row.State.Terminal():
 				k.backlog, k.inBacklog[row.Number] = append(k.backlog, row.Number), true
 			case !k.start(row.Number):
-				return
+				return hosts
 			}
 		}
 		if len(rows) < fsm.MaxListed {
-			return
+			return hosts
 		}
 		before = rows[len(rows)-1].Number
 	}

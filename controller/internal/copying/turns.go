@@ -65,15 +65,17 @@ func (k *Copier) takesTurns(row *model.Job) bool {
 	return row.State == model.JobRunning && k.inTurns.Load() != nil
 }
 
-// planTurns decides whether running jobs take turns, and grants those of one copyTick.
-func (k *Copier) planTurns(store *copies.Store) {
+// planTurns decides whether running jobs take turns, and grants those of one copyTick. returned are the
+// hosts that have a new session.
+func (k *Copier) planTurns(store *copies.Store, returned map[string]bool) {
 	jobs, leads, ofLeader := k.runningJobs(), k.c.Leader().Self, k.leaderLengths.Load()
 	switch {
 	case store.Stopped() != "": // followers of a leader without space read from the hosts, so they need no lengths
 		k.setInTurns(nil)
 	case leads && len(jobs) > maxFollowed:
 		k.setInTurns(&jobs)
-		grantTurns(k.dueOnLeader(store, jobs), maxTurns)
+		k.leaderLengths.Store(&map[uint64]int64{}) // as a follower, take turns even before the next leader reports
+		grantTurns(k.dueOnLeader(store, jobs, returned), maxTurns)
 	case !leads && ofLeader != nil:
 		k.setInTurns(&jobs)
 		grantTurns(dueOnFollower(store, jobs, *ofLeader), 2*maxTurns) // to catch up with the leader
@@ -119,9 +121,12 @@ func (k *Copier) runningJobs() []runningJob {
 
 // dueOnLeader returns the jobs whose hosts may have more than the copies. An older agent reports no lengths, so
 // its jobs are always due.
-func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob) (due []runningJob) {
+func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned map[string]bool) (due []runningJob) {
 	now := time.Now()
 	for _, j := range jobs {
+		if returned[j.row.Host] { // wait for its lengths, or each host would open a bytes session after a failover
+			j.lastTurn, j.hadTurn = now, false
+		}
 		length, reported := k.c.OutputLength(j.row)
 		first := reported && !j.hadTurn // without a length, the first heartbeat may still bring one
 		if !first && now.Sub(j.lastTurn) < copyTurn {
