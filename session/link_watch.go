@@ -16,7 +16,7 @@ import (
 
 const (
 	// watchPauseMax limits the pause between attempts to open a watch. A controller that returns must be
-	// watched before the next leader fails. In a large cluster, the spread is the limit.
+	// watched before the next leader fails.
 	watchPauseMax = 2 * time.Second
 	// watchRejectedPause is the pause after a controller has rejected a watch. It may be of an older
 	// version, which logs each attempt.
@@ -206,7 +206,7 @@ func (ws *watches) interruptForNews() {
 
 // keep opens the connection of a watch again and again, until ctx ends.
 func (ws *watches) keep(ctx context.Context, w *watch) {
-	for pause := backoffMin; ctx.Err() == nil; pause = min(2*pause, ws.pauseMax()) {
+	for pause := backoffMin; ctx.Err() == nil; pause = min(2*pause, watchPauseMax) {
 		began := time.Now()
 		rejected, err := ws.receive(ctx, w)
 		ws.set(ctx, w, false, wire.Announcement{})
@@ -216,10 +216,10 @@ func (ws *watches) keep(ctx context.Context, w *watch) {
 		case time.Since(began) > announceEvery:
 			pause = backoffMin
 		}
-		if pause != ws.pauseMax() { // not each attempt during an outage
+		if pause != watchPauseMax { // not each attempt during an outage
 			ws.log.Debug("watch ended", "controller", w.addr, "err", err)
 		}
-		timer := time.NewTimer(jitter(pause))
+		timer := time.NewTimer(jitter(pause) + ws.spread.delay()) // all hosts lose a controller at once
 		select {
 		case <-timer.C:
 		case <-w.retry:
@@ -229,8 +229,6 @@ func (ws *watches) keep(ctx context.Context, w *watch) {
 		timer.Stop()
 	}
 }
-
-func (ws *watches) pauseMax() time.Duration { return max(watchPauseMax, ws.spread.period()) }
 
 func (w *watch) target() target { return target{Route: Route{Addr: w.addr}, watch: true} }
 

@@ -13,8 +13,8 @@ const (
 	// the interval of Raft's heartbeats.
 	hostsAtOnce = 32
 	// spreadPerHost is the time for each further host. A handshake and an admission take about 1 ms of
-	// CPU time, so reconnects use a fifth of a core.
-	spreadPerHost = 5 * time.Millisecond
+	// CPU time, so reconnects use a tenth of a core.
+	spreadPerHost = 10 * time.Millisecond
 	// maxSpread limits the spread whatever the holdoff is.
 	maxSpread = time.Minute
 )

@@ -170,6 +170,19 @@ func TestHostsOfALargeClusterLeaveAnElectionAlone(t *testing.T) {
 	})
 }
 
+func TestHostsOfALargeClusterWatchARestartedFollowerEvenly(t *testing.T) {
+	const hosts, spread = 40, 10 * time.Second
+	bubble(t, func(t *testing.T, w *world) {
+		follower := newFleet(t, w, hosts, spread, true).nodes[2]
+		follower.cut()
+		time.Sleep(spread / 10)
+		if n := follower.watched(); n > hosts/2 {
+			t.Errorf("%d of %d watches are back after a tenth of the spread", n, hosts)
+		}
+		within(t, spread, "all watches", func() bool { return follower.watched() == hosts })
+	})
+}
+
 func TestABrokenConnectionInALargeClusterIsReopenedAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		f := newFleet(t, w, 3, time.Minute, true)
