@@ -195,16 +195,22 @@ func TestAHostUsesTheConnectionThatABusyLeaderAcceptsLate(t *testing.T) {
 	for _, tc := range []struct {
 		name         string
 		spread, busy time.Duration
-		handshakes   int // with the leader, and with the follower to which the host returns
+		watches      bool
+		handshakes   int // with the leader, and with the followers to which the host turns
 	}{
-		{"small cluster", 0, 1500 * time.Millisecond, 2},
-		{"large cluster", 5 * time.Second, 4 * time.Second, 1},
+		{"announced", 0, 1500 * time.Millisecond, true, 2},
+		{"named by a follower", 0, 1500 * time.Millisecond, false, 2},
+		{"large cluster", 5 * time.Second, 4 * time.Second, true, 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {
-				f := newFleet(t, w, 1, tc.spread, true)
+				f := newFleet(t, w, 1, tc.spread, tc.watches)
 				f.setBusy(map[string]time.Duration{"c2": tc.busy})
-				f.nodes[0].freeze()
+				if tc.watches {
+					f.nodes[0].freeze()
+				} else { // the former leader names its successor
+					f.nodes[0].roles.Set(Role{Term: 6, Leader: "c2", Addr: "c2"})
+				}
 				w.lead(f.nodes[1], 6)
 				f.awaitAll(t, f.nodes[1], tc.spread+tc.busy+soon)
 				time.Sleep(time.Minute)
