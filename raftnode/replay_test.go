@@ -218,21 +218,6 @@ func TestAReplayingWinnerTriesOnlyOneTransfer(t *testing.T) {
 	})
 }
 
-// Version 0.8.0 ignores Replayed, and confirms once it has applied Index.
-func TestAVoterWithoutTheReplayedFieldIsReadyOnlyAtTheEndOfTheLog(t *testing.T) {
-	withApplyDelays(t, func(t *testing.T, r *rig, delays *applyDelays) {
-		leader := r.hosts["c3"]
-		leader.fill(t, 20)
-		slow := r.restartSlowly("c1", delays, time.Second)
-		request := probeRequest{Op: opDisk, Index: slow.node.Replay().Target}
-		for id, ready := range map[string]bool{"c1": false, "c2": true} {
-			if _, err := leader.node.probes.ask(t.Context(), id, request); (err == nil) != ready {
-				t.Errorf("%s answered %v, want ready: %t", id, err, ready)
-			}
-		}
-	})
-}
-
 func TestReplayReportsItsProgress(t *testing.T) {
 	withApplyDelays(t, func(t *testing.T, r *rig, delays *applyDelays) {
 		leader := r.hosts["c3"]

@@ -23,8 +23,12 @@ const (
 	// would need that time again. Neither the number nor the size of the entries predicts it.
 	snapshotApplyTime = time.Second
 	// snapshotPauseFactor delays such a snapshot by this multiple of the previous one's duration, so
-	// that snapshots use at most 5% of a core and of the disk's time.
+	// that snapshots take 5% of the time.
 	snapshotPauseFactor = 19
+	// snapshotReplayFactor ends that pause once the entries have taken this multiple of the same
+	// duration. Restoring a snapshot takes about three times as long as writing it, so a restart
+	// then takes less than three times as long as the restore alone.
+	snapshotReplayFactor = 5
 	// snapshotFailurePause delays such a snapshot after a failed one.
 	snapshotFailurePause = time.Minute
 	// snapshotRefusedPause is the pause after raft has refused to start a snapshot.
@@ -33,11 +37,13 @@ const (
 
 // snapshotCosts compares the cost of a replay with that of a snapshot.
 type snapshotCosts struct {
-	mu        sync.Mutex    // guards the next fields
-	applying  time.Duration // time spent applying entries since the start
-	covered   time.Duration // the part of applying that the newest snapshot contains
-	notBefore time.Time     // end of the pause after the last snapshot
-	bytes     int64         // size of the last snapshot; 0 if this process has written none
+	mu       sync.Mutex    // guards the next fields
+	applying time.Duration // time spent applying entries since the start
+	covered  time.Duration // the part of applying that the newest snapshot contains
+	// The rest describes the last snapshot, and is zero if this process has written none.
+	written time.Time
+	took    time.Duration
+	bytes   int64
 }
 
 // addApply records the time that an entry has taken.
@@ -65,15 +71,17 @@ func (c *snapshotCosts) recordRestored() {
 func (c *snapshotCosts) recordWritten(covers, took time.Duration, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.covered, c.bytes = max(c.covered, covers), bytes
-	c.notBefore = time.Now().Add(snapshotPauseFactor * took)
+	c.covered = max(c.covered, covers)
+	c.written, c.took, c.bytes = time.Now(), took, bytes
 }
 
 // due reports whether a snapshot would save enough replay time, and estimates its size.
 func (c *snapshotCosts) due() (due bool, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.applying-c.covered >= snapshotApplyTime && !time.Now().Before(c.notBefore), c.bytes
+	replay := c.applying - c.covered
+	affordable := time.Since(c.written) >= snapshotPauseFactor*c.took || replay >= snapshotReplayFactor*c.took
+	return replay >= snapshotApplyTime && affordable, c.bytes
 }
 
 // replayIsCostly reports whether to take a snapshot only to shorten the next replay. That is not

@@ -80,20 +80,30 @@ func TestSnapshotByTimeSpentApplying(t *testing.T) {
 }
 
 func TestSlowSnapshotsUseABoundedShareOfTheTime(t *testing.T) {
-	withSlowState(t, func(t *testing.T, r *rig, costs *stateCosts) {
-		const perSnapshot, busy = time.Second, 100 * time.Second
-		h := r.leader()
-		costs.perEntry.Store(int64(time.Second))
-		costs.perSnapshot.Store(int64(perSnapshot))
-		var last uint64
-		for began := time.Now(); time.Since(began) < busy; {
-			last = h.propose(t, "x")
-		}
-		if spent := time.Duration(costs.snapshots.Load()) * perSnapshot; spent < busy*4/100 || spent > busy*5/100 {
-			t.Errorf("snapshots took %v of %v, want 4 to 5%%", spent, busy)
-		}
-		poll.True(t, "a snapshot of the rest", func() bool { return h.node.Stats().SnapshotIndex == last })
-	})
+	const perSnapshot, busy = time.Second, 200 * time.Second
+	for name, tt := range map[string]struct {
+		idle        time.Duration // after each entry, which takes a second
+		least, most time.Duration // in percent
+	}{
+		"light load": {9 * time.Second, 4, 5},
+		"saturated":  {0, 16, 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSlowState(t, func(t *testing.T, r *rig, costs *stateCosts) {
+				h := r.leader()
+				costs.perEntry.Store(int64(time.Second))
+				costs.perSnapshot.Store(int64(perSnapshot))
+				var last uint64
+				for began := time.Now(); time.Since(began) < busy; time.Sleep(tt.idle) {
+					last = h.propose(t, "x")
+				}
+				if share := 100 * time.Duration(costs.snapshots.Load()) * perSnapshot / busy; share < tt.least || share > tt.most {
+					t.Errorf("snapshots took %d%% of the time, want %d to %d%%", share, tt.least, tt.most)
+				}
+				poll.True(t, "a snapshot of the rest", func() bool { return h.node.Stats().SnapshotIndex == last })
+			})
+		})
+	}
 }
 
 func TestALongLogIsReplayedOnlyOnce(t *testing.T) {
