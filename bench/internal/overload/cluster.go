@@ -50,6 +50,7 @@ func (t *trial) withCluster(ctx context.Context, s shape, measure func(*cluster)
 	if err != nil {
 		return err
 	}
+	rc.WriteDevice = heldDevice // only the arrays may run on the simulated hosts, because verify counts them
 	c := &cluster{RC: rc}
 	defer func() { err = errors.Join(err, t.keepLogs(c), c.close()) }()
 	if _, err := c.Client.Hold(ctx, client.HoldOptions{DeviceID: heldDevice, Reason: "bench", TTL: time.Hour}); err != nil {

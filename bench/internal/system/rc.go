@@ -33,6 +33,8 @@ type RC struct {
 	Addresses   []string
 	Pin         pki.Pin
 	WorkerToken string
+	// WriteDevice is the device that the jobs of Write need; "" is any GPU.
+	WriteDevice string
 
 	site        *sandbox.Site
 	rc, rcd     string
@@ -275,7 +277,11 @@ func (r *RC) Restart(member int) error {
 
 // Write implements Store. It submits a job that runs true.
 func (r *RC) Write(ctx context.Context, member int) error {
-	body := fmt.Appendf(nil, `{"submitter":"bench","selector":%q,"command":["true"],"idempotency_key":%q}`, Selector, rand.Text())
+	field, value := "selector", Selector
+	if r.WriteDevice != "" {
+		field, value = "device_id", r.WriteDevice
+	}
+	body := fmt.Appendf(nil, `{"submitter":"bench",%q:%q,"command":["true"],"idempotency_key":%q}`, field, value, rand.Text())
 	header := http.Header{"Authorization": {"Bearer " + r.token}, "Content-Type": {"application/json"}}
 	_, _, err := post(ctx, r.http, "https://"+r.Addresses[member]+"/v1/jobs", header, body)
 	return err
