@@ -56,16 +56,16 @@ func TestTheAdvisedMultiplierIsAboveTheLowestInUse(t *testing.T) {
 	}
 }
 
-func TestOnlyALinkThatRejectsConnectionsIsBlamedOnTheNetwork(t *testing.T) {
+func TestAFailedLinkIsBlamedOnTheNetworkUnlessAControllerIsStarved(t *testing.T) {
 	starved := &wire.Overload{Starved: true}
 	for _, c := range []struct {
 		a, b wire.RaftPeer
 		want string
 	}{
 		{wire.RaftPeer{}, wire.RaftPeer{}, wire.ProblemLink},
-		{wire.RaftPeer{SlowPeers: []string{"b"}}, wire.RaftPeer{}, wire.ProblemSlow},
+		{wire.RaftPeer{Overload: starved}, wire.RaftPeer{}, wire.ProblemSlow},
 		{wire.RaftPeer{}, wire.RaftPeer{Overload: starved}, wire.ProblemSlow},
-		{wire.RaftPeer{SlowPeers: []string{"b"}}, wire.RaftPeer{Unreachable: []string{"a"}}, wire.ProblemLink},
+		{wire.RaftPeer{Overload: &wire.Overload{Rejected: 50}}, wire.RaftPeer{Unreachable: []string{"a"}}, wire.ProblemLink},
 	} {
 		c.a.ID, c.a.Voter, c.a.Reachable, c.a.Unreachable = "a", true, true, []string{"b"}
 		c.b.ID, c.b.Voter, c.b.Reachable = "b", true, true

@@ -54,7 +54,6 @@ func addView(peers []wire.RaftPeer, from *wire.RaftPeer, view []wire.RaftPeer) {
 		case !seen.Reachable:
 			from.Unreachable = append(from.Unreachable, seen.ID)
 			if seen.Slow {
-				from.SlowPeers = append(from.SlowPeers, seen.ID)
 				peers[at].Slow = !peers[at].Reachable
 			}
 		case !peers[at].Reachable && !peers[at].OtherCluster:

@@ -116,8 +116,6 @@ type RaftPeer struct {
 	Alarms []Alarm `json:"alarms,omitempty"`
 	// Slow: it is not reachable, but probably only because it or the controller that responds is too slow.
 	Slow bool `json:"slow,omitempty"`
-	// SlowPeers are those of Unreachable that are Slow as this member sees them.
-	SlowPeers []string `json:"slow_peers,omitempty"`
 	// Replay and Overload are omitted unless it is replaying its log, or overloaded.
 	Replay   *Replay   `json:"replay,omitempty"`
 	Overload *Overload `json:"overload,omitempty"`

@@ -2,7 +2,6 @@ package wire
 
 import (
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -49,9 +48,5 @@ type RejectedUser struct {
 func (p RaftPeer) IsStarved() bool { return p.Overload != nil && p.Overload.Starved }
 
 // IsSlowLink reports whether a slow controller, rather than the network, explains one of FailedLinks.
-func IsSlowLink(a, b RaftPeer) bool {
-	isCut := func(from, to RaftPeer) bool {
-		return slices.Contains(from.Unreachable, to.ID) && !slices.Contains(from.SlowPeers, to.ID)
-	}
-	return a.IsStarved() || b.IsStarved() || (!isCut(a, b) && !isCut(b, a))
-}
+// An accepted connection proves nothing, because a tunnel or a wrong MTU can also drop the data after it.
+func IsSlowLink(a, b RaftPeer) bool { return a.IsStarved() || b.IsStarved() }
