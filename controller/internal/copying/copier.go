@@ -131,6 +131,7 @@ type task struct {
 	job      uint64
 	lastTurn time.Time     // or when the task began; owned by Run
 	hadTurn  bool          // owned by Run
+	returned time.Time     // of its host; zero after a reported length or a turn; owned by Run
 	turn     chan struct{} // receives when the job has a turn
 	changed  chan struct{} // receives when the job has changed
 	done     chan struct{} // closed when the task is removed

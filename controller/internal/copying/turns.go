@@ -88,7 +88,7 @@ func (k *Copier) planTurns(store *copies.Store, returned map[string]bool) {
 func grantTurns(due []runningJob, n int) {
 	slices.SortFunc(due, func(a, b runningJob) int { return a.lastTurn.Compare(b.lastTurn) })
 	for _, j := range due[:min(len(due), n)] {
-		j.lastTurn, j.hadTurn = time.Now(), true
+		j.lastTurn, j.hadTurn, j.returned = time.Now(), true, time.Time{}
 		signal(j.turn)
 	}
 }
@@ -124,10 +124,10 @@ func (k *Copier) runningJobs() []runningJob {
 func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned map[string]bool) (due []runningJob) {
 	now := time.Now()
 	for _, j := range jobs {
-		if returned[j.row.Host] { // wait for its lengths, or each host would open a bytes session after a failover
-			j.lastTurn, j.hadTurn = now, false
-		}
 		length, reported := k.c.OutputLength(j.row)
+		if j.awaitsLength(now, returned[j.row.Host], reported) {
+			continue
+		}
 		first := reported && !j.hadTurn // without a length, the first heartbeat may still bring one
 		if !first && now.Sub(j.lastTurn) < copyTurn {
 			continue
@@ -140,6 +140,19 @@ func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned ma
 		}
 	}
 	return due
+}
+
+// awaitsLength reports whether a job gets no turn yet, because its host has returned and may still report a length.
+// Otherwise each host would open a bytes session after a failover. Further sessions do not prolong the wait, and the
+// job keeps its place, because a host with an unstable connection needs its copies most.
+func (t *task) awaitsLength(now time.Time, returned, reported bool) bool {
+	switch {
+	case reported:
+		t.returned = time.Time{}
+	case returned && t.returned.IsZero():
+		t.returned = now
+	}
+	return now.Sub(t.returned) < copyTurn
 }
 
 // dueOnFollower returns the jobs of which the leader has more.

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"rcd/model"
 )
 
 func TestAThousandPrintingJobsEachGetATurnIn10Seconds(t *testing.T) {
@@ -40,4 +42,45 @@ func TestASnapshotWakesTheJobsThatWaitForATurn(t *testing.T) {
 			t.Error("a snapshot must not count as a turn")
 		}
 	})
+}
+
+// unreportedLengths is a Controller whose hosts are attached, but report no lengths.
+type unreportedLengths struct{ Controller }
+
+func (unreportedLengths) Attached(string) bool                  { return true }
+func (unreportedLengths) OutputLength(*model.Job) (int64, bool) { return 0, false }
+
+func TestAHostThatKeepsReconnectingStillGetsItsTurns(t *testing.T) {
+	for _, tc := range []struct {
+		name  string
+		jobs  int
+		every int // ticks between two sessions
+	}{
+		{"faster than a turn", 1, 3},
+		{"faster than a round of all jobs", 30 * maxTurns, 20},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				k, jobs := &Copier{c: unreportedLengths{}}, make([]runningJob, tc.jobs)
+				for i := range jobs {
+					jobs[i] = runningJob{&task{turn: make(chan struct{}, 1)}, &model.Job{Host: "steady"}}
+				}
+				flapping, turns := jobs[0], 0
+				flapping.row.Host = "flapping"
+				for tick := range 120 {
+					grantTurns(k.dueOnLeader(nil, jobs, map[string]bool{"flapping": tick%tc.every == 0}), maxTurns)
+					if len(flapping.turn) > 0 && flapping.awaitTurn(t.Context()) {
+						turns++
+					}
+					if tick == 0 && turns > 0 {
+						t.Error("a turn began before the host could report its lengths")
+					}
+					time.Sleep(copyTick) // virtual time
+				}
+				if turns < 3 {
+					t.Errorf("%d turns in two minutes, want at least 3", turns)
+				}
+			})
+		})
+	}
 }
