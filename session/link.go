@@ -167,12 +167,12 @@ func (l *Link) Run(ctx context.Context) {
 	var announced wire.Announcement // the last one that the link has followed
 	retrying := false               // the attempt is on the route of a session that has just broken
 	for ctx.Err() == nil {
-		if leader, from, ok := l.watches.take(); ok {
+		if leader, from, since, ok := l.watches.take(); ok {
 			l.log.Info("a new leader was announced", "leader", leader.Leader, "term", leader.Term, "controller", from)
 			l.bulk.drop()
 			repeated := leader == announced // by another controller
 			announced, retrying = leader, false
-			if !repeated && !l.awaitTurn(ctx, leader.Addr) {
+			if !repeated && !l.awaitTurn(ctx, leader.Addr, since) {
 				continue
 			}
 			l.planRoute(ctx, leader, from)
@@ -190,7 +190,7 @@ func (l *Link) Run(ctx context.Context) {
 		}
 		l.logResult(to, end)
 		if leaderLost := end.deposed || (retrying && !end.welcomed); leaderLost {
-			l.awaitTurn(ctx, "") // all other hosts have lost it too
+			l.awaitTurn(ctx, "", time.Now()) // all other hosts have lost it too
 		}
 		retrying = false
 		switch {
@@ -229,15 +229,15 @@ func (l *Link) nextRoute() Route {
 	return l.book.avoidTieBreaker(l.book.next(), l.watches.down)
 }
 
-// awaitTurn waits for a random part of the spread. It returns false if ctx has ended, or if a leader
-// was announced whose address is not leader.
-func (l *Link) awaitTurn(ctx context.Context, leader string) bool {
+// awaitTurn waits for a random part of a spread that began at since. It returns false if ctx has ended,
+// or if a leader was announced whose address is not leader.
+func (l *Link) awaitTurn(ctx context.Context, leader string, since time.Time) bool {
 	if l.spread.period() == 0 {
 		return true
 	}
 	ctx, cancel := l.watches.until(ctx, leader)
 	defer cancel(nil)
-	return clock.Sleep(ctx, l.spread.delay()) == nil
+	return clock.Sleep(ctx, l.spread.delay(since)) == nil
 }
 
 // Contact returns the address to which the last session was connected: that of the leader, or of the follower

@@ -115,12 +115,25 @@ func (d *dials) prepare(ctx context.Context, to target, idle time.Duration, dial
 	case <-waiting.Done():
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
-		awaited.cancel()
+		d.abandon(l, awaited)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	return fmt.Errorf("no response from %s within %v", to, idle.Round(time.Millisecond))
+}
+
+// abandon ends a dial, and removes it at once so that the next attempt does not wait for it.
+func (d *dials) abandon(l *line, r *dialing) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r.cancel()
+	l.remove(r)
+}
+
+// remove removes a dial from those in progress. The caller holds dials.mu.
+func (l *line) remove(r *dialing) {
+	l.running = slices.DeleteFunc(l.running, func(other *dialing) bool { return other == r })
 }
 
 // ready returns a channel that is closed when a connection to a target is kept.
@@ -188,7 +201,7 @@ func (d *dials) finish(to target, r *dialing, took time.Duration, conn net.Conn,
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	l := d.line(to)
-	l.running = slices.DeleteFunc(l.running, func(other *dialing) bool { return other == r })
+	l.remove(r)
 	if err != nil {
 		delete(d.took, to.Route)
 		r.err = err

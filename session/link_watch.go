@@ -57,6 +57,7 @@ type watch struct {
 	connected bool
 
 	latest      wire.Announcement
+	since       time.Time         // when latest arrived or, if the watch has just opened, when it last failed
 	followed    wire.Announcement // the last one; none is followed twice
 	unconfirmed int               // announcements followed since the last welcome
 	ignoreUntil time.Time
@@ -170,17 +171,17 @@ func (ws *watches) until(ctx context.Context, target string) (context.Context, c
 	return ctx, cancel
 }
 
-// take returns the announcement to follow and the address of its controller, or false.
-func (ws *watches) take() (leader wire.Announcement, from string, ok bool) {
+// take returns the announcement to follow, the address of its controller and the start of its spread, or false.
+func (ws *watches) take() (leader wire.Announcement, from string, since time.Time, ok bool) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.news()
 	if w == nil {
-		return wire.Announcement{}, "", false
+		return wire.Announcement{}, "", time.Time{}, false
 	}
 	w.followed = w.latest
 	w.unconfirmed++
-	return w.latest, w.addr, true
+	return w.latest, w.addr, w.since, true
 }
 
 // news returns the watch with the newest announcement that the agent may follow, or nil. The caller
@@ -219,7 +220,7 @@ func (ws *watches) keep(ctx context.Context, w *watch) {
 		if pause != watchPauseMax { // not each attempt during an outage
 			ws.log.Debug("watch ended", "controller", w.addr, "err", err)
 		}
-		timer := time.NewTimer(jitter(pause) + ws.spread.delay()) // all hosts lose a controller at once
+		timer := time.NewTimer(jitter(pause) + ws.spread.delay(time.Now())) // all hosts lose a controller at once
 		select {
 		case <-timer.C:
 		case <-w.retry:
@@ -259,6 +260,9 @@ func (ws *watches) set(ctx context.Context, w *watch, connected bool, latest wir
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ctx.Err() == nil {
+		if opened := connected && !w.connected; !opened { // its pause has already used a part of the spread
+			w.since = time.Now()
+		}
 		w.connected, w.latest = connected, latest
 		ws.interruptForNews()
 	}

@@ -46,5 +46,7 @@ func (s *spread) set(ms int64) { s.ms.Store(min(max(ms, 0), maxSpread.Millisecon
 
 func (s *spread) period() time.Duration { return time.Duration(s.ms.Load()) * time.Millisecond }
 
-// delay returns a random time within the period.
-func (s *spread) delay() time.Duration { return rand.N(s.period() + 1) }
+// delay returns a random part of what is left of a period that began at since.
+func (s *spread) delay(since time.Time) time.Duration {
+	return rand.N(max(s.period()-time.Since(since), 0) + 1)
+}

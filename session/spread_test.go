@@ -272,3 +272,48 @@ func TestAHostIsNotReportedWhileItMayWaitForItsTurn(t *testing.T) {
 		t.Error("a host was reported as silent during the spread")
 	}
 }
+
+func TestHostsReturnWithinTheSpreadAfterAllControllersWereDown(t *testing.T) {
+	const hosts, spread = 100, 15 * time.Second
+	for _, outage := range []time.Duration{time.Second, time.Minute} {
+		t.Run(outage.String(), func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world) {
+				f := newFleet(t, w, hosts, spread, true)
+				for _, n := range f.nodes {
+					n.refusing(true)
+					n.cut()
+				}
+				time.Sleep(outage)
+				w.lead(f.nodes[1], 6)
+				f.nodes[1].refusing(false)
+				f.nodes[2].refusing(false)
+				f.awaitAll(t, f.nodes[1], spread+watchPauseMax+soon)
+				if times := f.take(); busiest(times, spread/20) > len(times)/3 {
+					t.Errorf("%d of %d handshakes in a twentieth of the spread", busiest(times, spread/20), len(times))
+				}
+			})
+		})
+	}
+}
+
+func TestAnAttemptDoesNotWaitForACanceledDial(t *testing.T) {
+	bubble(t, func(t *testing.T, _ *world) {
+		d, to := newDials(), target{Route: Route{Addr: "c1"}}
+		defer d.shut()
+		interrupted, cancel := context.WithCancel(t.Context())
+		_, err := d.open(interrupted, to, dialTimeout, func(ctx context.Context) (net.Conn, error) {
+			progress.Report(ctx)
+			cancel()
+			<-ctx.Done()
+			time.Sleep(time.Millisecond) // until this goroutine runs again
+			return nil, ctx.Err()
+		})
+		if err == nil {
+			t.Fatal("the interrupted attempt has succeeded")
+		}
+		near, _ := net.Pipe()
+		if _, err := d.open(t.Context(), to, dialTimeout, func(context.Context) (net.Conn, error) { return near, nil }); err != nil {
+			t.Errorf("the next attempt has failed: %v", err)
+		}
+	})
+}
