@@ -69,7 +69,6 @@ var _ raft.FSM = (*machine)(nil)
 // Apply implements raft.FSM. After a halt or a shutdown it does nothing, because the state would differ
 // from that of the other nodes.
 func (m *machine) Apply(entry *raft.Log) any {
-	m.early.wait(entry.Index)
 	if err := m.stopped(); err != nil {
 		return applied{term: entry.Term, err: err}
 	}
