@@ -86,7 +86,13 @@ func (w *logWalk) earliest(index uint64) uint64 {
 func (w *logWalk) entries(ctx context.Context, q journal.Query, recent spanSource) iter.Seq[*journal.Entry] {
 	return func(yield func(*journal.Entry) bool) {
 		w.rest = q
-		pass := func(span journal.Span) bool { return w.pass(span, yield) }
+		pass := func(span journal.Span) bool {
+			if err := turnOf(ctx).Yield(ctx, logWalkBytes); err != nil { // a search can take seconds
+				w.err = err
+				return false
+			}
+			return w.pass(span, yield)
+		}
 		fill := func(part journal.Query) bool {
 			if part.First > part.Last {
 				return true
@@ -104,6 +110,7 @@ func (w *logWalk) entries(ctx context.Context, q journal.Query, recent spanSourc
 			return
 		}
 		if w.s.Journal != nil && old.First <= old.Last {
+			releaseSlot(ctx, logWalkBytes) // Read waits for other searches, and they wait for slots
 			for span := range w.s.Journal.reader.Read(ctx, old) {
 				if before, _ := w.rest.Split(span.First, span.Last); !fill(before) || !pass(span) {
 					return

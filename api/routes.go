@@ -499,6 +499,8 @@ func (s *server) register() {
 		switch {
 		case r.anonymous && !s.internal:
 			h = s.handleAnonymous(s.write(r))
+		case r.write != nil && r.class == quick: // a read for which the leader asks a host
+			h = s.handle(r.role, s.limitReads(r, admitted(hostRequestBytes, s.write(r))))
 		case r.write != nil:
 			h = s.handle(r.role, s.limitReads(r, s.write(r)))
 		case r.show != nil:

@@ -30,6 +30,8 @@ const (
 	peerRequestBytes = turns.MaxUserBytes / 64
 	// scrapeBytes is for the metrics, which are collected outside a slot: 4 for each user.
 	scrapeBytes = turns.MaxUserBytes / 4
+	// logWalkBytes is for a search of the Raft log and the journal: 4 for each user.
+	logWalkBytes = turns.MaxUserBytes / 4
 	// backupBytes is for a backup, which keeps a whole view: one for each user.
 	backupBytes = turns.MaxUserBytes
 )

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -15,7 +16,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"rcd/api/internal/journal"
 	"rcd/internal/turns"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -291,6 +294,86 @@ func TestConcurrentStatusRequestsShareOneQueryOfTheControllers(t *testing.T) {
 		requests.Wait()
 		if n := backend.queries.Load(); n != 1 {
 			t.Errorf("%d queries, want 1", n)
+		}
+	})
+}
+
+func TestAHostIsNotAskedForARejectedRead(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		backend := &countedAttach{node: c.nodes["c1"]}
+		backend.submit(submitTrue)
+		c.start(1)
+		backend.occupy(quick)
+		r, w := httptest.NewRequest("GET", "/v1/jobs/j-1/gpus", nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+clientToken)
+		New(*backend.config, backend).ServeHTTP(w, r)
+		if asked := backend.streams.Load(); w.Code != http.StatusServiceUnavailable || asked != 0 {
+			t.Errorf("status %d after %d requests to the host, want 503 after none", w.Code, asked)
+		}
+	})
+}
+
+// countedAttach is a backend that counts its streams to hosts.
+type countedAttach struct {
+	*node
+	streams atomic.Int64
+}
+
+func (c *countedAttach) Attach(ctx context.Context, job *model.Job, offset int64, open wire.StreamOpen) (net.Conn, error) {
+	c.streams.Add(1)
+	return c.node.Attach(ctx, job, offset, open)
+}
+
+// slowLog is a backend that takes 10 ms to read one entry of its Raft log.
+type slowLog struct{ *node }
+
+func (s slowLog) RaftLog(since uint64, _ int) (LogPage, error) {
+	time.Sleep(10 * time.Millisecond)
+	return s.node.RaftLog(since, 1)
+}
+
+func TestALongSearchOfTheLogSharesItsSlot(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c1"]
+		for range 100 {
+			n.submit(submitTrue)
+		}
+		r, w := httptest.NewRequest("GET", "/v1/raft/log?job=j-100", nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+clientToken)
+		var search sync.WaitGroup
+		search.Go(func() { New(*n.config, slowLog{n}).ServeHTTP(w, r) })
+		synctest.Wait()
+		if resp, raw := n.do("GET", "/v1/ps", otherToken, ""); resp.StatusCode != http.StatusOK {
+			t.Errorf("another user: %d %s", resp.StatusCode, raw)
+		}
+		if search.Wait(); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "j-100") {
+			t.Errorf("the search: %d %s", w.Code, w.Body)
+		}
+	})
+}
+
+func TestASearchThatWaitsForTheJournalHasNoSlot(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c1"]
+		n.runJournal(emptyDisk)
+		n.submit(submitTrue)
+		n.submit(submitTrue)
+		n.restartWith(1)
+		ctx, finish := context.WithCancel(t.Context())
+		defer finish()
+		for range 16 { // more than the journal serves at once
+			go n.journal.reader.Read(ctx, journal.Query{First: 1, Last: c.index})(func(journal.Span) bool {
+				<-ctx.Done()
+				return false
+			})
+		}
+		synctest.Wait()
+		response := n.waits("/v1/why/j-1")
+		synctest.Wait()
+		n.wantAtOnce("GET", "/v1/ps", otherToken, "")
+		finish()
+		if got := <-response; got.status != http.StatusOK {
+			t.Errorf("the search: %+v", got)
 		}
 	})
 }

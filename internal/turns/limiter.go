@@ -24,6 +24,9 @@ const (
 	// equally again after a few seconds.
 	halfLife = 2 * time.Second
 
+	// timeSlice is how long a request that calls Yield keeps its slot: about the time for a long list.
+	timeSlice = 20 * time.Millisecond
+
 	// forgetAfter is how long the use of an idle user is remembered. By then it is negligible.
 	forgetAfter = 10 * halfLife
 )
@@ -179,6 +182,15 @@ func (r *Request) Pause() {
 	if r != nil {
 		r.Release(r.kept)
 	}
+}
+
+// Yield is Wait for a long computation, which calls it between its steps. After a time slice, the
+// request gives up its slot and waits for its next turn. Meanwhile, it keeps some bytes of memory.
+func (r *Request) Yield(ctx context.Context, kept int64) error {
+	if r != nil && r.running && time.Since(r.since) >= timeSlice {
+		r.Release(kept)
+	}
+	return r.Wait(ctx)
 }
 
 // queueOf returns the user and the queue of a request, and creates them if necessary.
