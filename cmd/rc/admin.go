@@ -238,7 +238,10 @@ func (v *retireCmd) Run(a *app, c *client.Client) error {
 	}
 	host := v.Host
 	if host == "" {
-		host = admin.HostLeavingWith(a.ctx, c, v.Device)
+		var err error
+		if host, err = admin.HostLeavingWith(a.ctx, c, v.Device); failure.IsOverload(err) { // the retirement reports other errors
+			return err
+		}
 	}
 	if host != "" {
 		a.warnOfUnstored(c, host, "", v.Yes)

@@ -90,15 +90,15 @@ func UnstoredLines(host string, list []wire.UnstoredResults, listAll string, ret
 	return append(lines, fmt.Sprintf("keep its disk, or let the owners copy them while its agent runs. Copy: rc cp --no-clobber %s:. %[1]s", list[0].JobID))
 }
 
-// HostLeavingWith returns the host that the retirement of a device also removes; "" if there is none, or it is not known.
-func HostLeavingWith(ctx context.Context, c *client.Client, device string) string {
+// HostLeavingWith returns the host that the retirement of a device also removes; "" if there is none.
+func HostLeavingWith(ctx context.Context, c *client.Client, device string) (string, error) {
 	ctx, cancel := overload.WithTimeout(ctx, unstoredTimeout)
 	defer cancel()
-	hosts, _ := c.Hosts(ctx) // the retirement reports the same error
+	hosts, err := c.Hosts(ctx)
 	for _, h := range hosts {
 		if h.State == wire.HostUnreachable && slices.Equal(h.Devices, []string{device}) {
-			return h.Name
+			return h.Name, nil
 		}
 	}
-	return ""
+	return "", err
 }

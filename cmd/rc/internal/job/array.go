@@ -88,7 +88,10 @@ func cancelLast(ctx context.Context, c *client.Client, id, submitter string) (le
 // checkRepeatedArray is checkRepeated for an array.
 func (r *Tracker) checkRepeatedArray() {
 	first, _ := model.ParseArrayID(r.Array.ID)
-	if job, err := r.Client.Job(r.ctx, model.JobID(first)); err == nil && job.Bundle != nil && job.Bundle.ID != r.bundle.ID {
+	switch job, err := r.Client.Job(r.ctx, model.JobID(first)); {
+	case failure.IsOverload(err):
+		r.warnOfSkippedCheck("array "+r.Array.ID+" was submitted earlier with this request ID and other files", "rc describe "+r.Array.ID)
+	case err == nil && job.Bundle != nil && job.Bundle.ID != r.bundle.ID:
 		r.emit(Warning{Text: fmt.Sprintf("array %s was submitted earlier with this request ID, and uses the files uploaded then", r.Array.ID)})
 	}
 }

@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -60,8 +61,8 @@ func (c Cluster) submittedAs(ctx context.Context, id string) (*wire.Job, error) 
 	case err != nil:
 		return nil, err
 	case view.Job.HeldAfter != "":
-		if failed, err := c.Client.Job(ctx, view.Job.HeldAfter); err == nil { // it may have left the history
-			return failed, nil
+		if failed, err := c.Client.Job(ctx, view.Job.HeldAfter); !errors.Is(err, client.ErrNotFound) { // it may have left the history
+			return failed, err
 		}
 	case len(view.Ranks) > 0:
 		return &view.Ranks[0], nil

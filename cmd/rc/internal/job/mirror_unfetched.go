@@ -9,6 +9,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/overload"
 	"rcd/model"
@@ -37,7 +38,7 @@ func (r *Tracker) nameUnfetched(open []openJob) {
 	defer stop()
 	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
-	missed := make([]bool, len(open))
+	missed, errs := make([]bool, len(open)), make([]error, len(open))
 	var requests sync.WaitGroup
 	for i, each := range open {
 		if r.outgoing.Array || slices.Contains(model.SourceIDs(r.outgoing.Sources), each.ID) {
@@ -45,14 +46,18 @@ func (r *Tracker) nameUnfetched(open []openJob) {
 		}
 		requests.Go(func() {
 			j, err := r.Client.Job(ctx, each.ID)
+			errs[i] = err
 			finished := err == nil && mirror.JobOf(j) == each.Job && client.Terminal(j)
 			missed[i] = finished && r.mayHaveResults(ctx, j) && r.missesChanges(ctx, j, each.fetchedBefore)
 		})
 	}
 	requests.Wait()
-	var ids []string
+	var ids, unchecked []string
 	format := "this job will not see the results of %s, which you have not fetched. Fetch: rc fetch %s"
 	for i, each := range open {
+		if failure.IsOverload(errs[i]) {
+			unchecked = append(unchecked, each.ID)
+		}
 		if !missed[i] {
 			continue
 		}
@@ -63,6 +68,9 @@ func (r *Tracker) nameUnfetched(open []openJob) {
 	}
 	if len(ids) > 0 {
 		r.note(fmt.Sprintf(format, strings.Join(ids, ", "), strings.Join(ids, " && rc fetch ")))
+	}
+	if len(unchecked) > 0 {
+		r.warnOfSkippedCheck("this job misses unfetched results of "+strings.Join(unchecked, ", "), "rc fetch "+strings.Join(unchecked, " && rc fetch "))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/mirror"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -30,7 +32,7 @@ func (*oneConnection) Close() error   { return nil }
 func (*oneConnection) Addr() net.Addr { return &net.TCPAddr{} }
 
 // overloadedFor returns a tracker in virtual time. Its controller rejects all
-// requests for some time, and then responds with job.
+// requests for some time, and then responds with job. It never rejects the read of a hold with HeldAfter.
 func overloadedFor(t *testing.T, lasts time.Duration, follows bool, job wire.Job) *Tracker {
 	t.Helper()
 	recovers := time.Now().Add(lasts)
@@ -44,6 +46,7 @@ func overloadedFor(t *testing.T, lasts time.Duration, follows bool, job wire.Job
 			body = job
 		case r.URL.Path == "/v1/whoami":
 			body = wire.Whoami{Name: "ann"}
+		case job.HeldAfter != "" && r.URL.Path == "/v1/jobs/"+job.ID:
 		case time.Now().Before(recovers):
 			w.WriteHeader(http.StatusServiceUnavailable)
 			body = wire.Error{Code: wire.CodeOverloaded}
@@ -88,7 +91,7 @@ func TestOnlyCommandsThatFollowAJobRetryWithoutALimit(t *testing.T) {
 
 func TestLookupsBehindWarningsOutlastAnOverload(t *testing.T) {
 	for name, lookup := range map[string]func(*Tracker) *wire.Job{
-		"source of --from": func(r *Tracker) *wire.Job { return r.sourceJob("j-1") },
+		"source of --from": func(r *Tracker) *wire.Job { j, _ := r.sourceJob("j-1"); return j },
 		"array member":     func(r *Tracker) *wire.Job { return r.firstMember(r.ctx, &wire.Array{ID: "a-1"}) },
 		"hold of --keep":   func(r *Tracker) *wire.Job { return r.liveHold(r.ctx, "j-1") },
 	} {
@@ -124,6 +127,51 @@ func TestKillAllNamesAnOverload(t *testing.T) {
 			if !failure.IsOverload(err) {
 				t.Errorf("%s: error %v, want overloaded", id, err)
 			}
+		}
+	})
+}
+
+func TestChecksOfFilesFailAfterALongOverload(t *testing.T) {
+	for name, check := range map[string]func(*Tracker) error{
+		"--from":       func(r *Tracker) error { return r.checkSourceVolumes([]string{"j-1"}, client.SubmitOptions{}) },
+		"--resume":     func(r *Tracker) error { return r.checkSourceVolumes(nil, client.SubmitOptions{Resume: "j-1"}) },
+		"edited files": func(r *Tracker) error { _, err := r.submittedAs(r.ctx, "j-2"); return err },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				if err := check(overloadedFor(t, time.Hour, false, wire.Job{ID: "j-2", HeldAfter: "j-1"})); !failure.IsOverload(err) {
+					t.Errorf("error %v, want overloaded", err)
+				}
+			})
+		})
+	}
+}
+
+func TestSkippedChecksOfFilesAreReported(t *testing.T) {
+	for id, check := range map[string]func(*Tracker){
+		"j-1": func(r *Tracker) { r.nameUnfetched([]openJob{{Job: mirror.Job{ID: "j-1"}}}) },
+		"a-1": (*Tracker).checkRepeatedArray,
+		"j-2": func(r *Tracker) { r.warnOfUnsavedVolumes(r.ctx, "j-2") },
+	} {
+		t.Run(id, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := overloadedFor(t, time.Hour, false, wire.Job{})
+				r.outgoing, r.Array = &mirror.Outgoing{}, &wire.Array{ID: "a-1"}
+				var got string
+				r.Events = func(e Event) { got += e.(Warning).Text }
+				if check(r); !strings.Contains(got, "overloaded") || !strings.Contains(got, id) {
+					t.Errorf("warning %q, want one about the overload and %s", got, id)
+				}
+			})
+		})
+	}
+}
+
+func TestAnOverloadDoesNotDropResumeFromAdvice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failed := wire.Job{ID: "j-1", State: "failed", Work: &wire.Work{}}
+		if r := overloadedFor(t, time.Minute, false, failed); r.ResumeFlag(r.ctx, "j-1") == "" {
+			t.Error("the suggested command would not resume from the checkpoint")
 		}
 	})
 }

@@ -106,7 +106,7 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 	if unfinished, listErr := awaitUnfinished(); err == nil {
 		r.reportVolumes(o, unfinished)
 		if failure.IsOverload(listErr) {
-			r.emit(Warning{Text: "the cluster is overloaded, so rc could not check whether another of your jobs writes to the same volumes. Check: rc ps --mine"})
+			r.warnOfSkippedCheck("another of your jobs writes to the same volumes", "rc ps --mine")
 		}
 	}
 	finishChangeCheck(err == nil)

@@ -69,6 +69,11 @@ func (c Cluster) emit(e Event) {
 	}
 }
 
+// warnOfSkippedCheck reports a question that an overload has left open, and the command that answers it.
+func (c Cluster) warnOfSkippedCheck(whether, command string) {
+	c.emit(Warning{Text: "the cluster is overloaded, so rc could not check whether " + whether + ". Check: " + command})
+}
+
 // Tracker submits one job or hold and follows it. It is not safe for concurrent use.
 type Tracker struct {
 	Cluster

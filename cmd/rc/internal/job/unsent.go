@@ -11,6 +11,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/internal/overload"
 	"rcd/internal/script"
 	"rcd/model"
 	"rcd/wire"
@@ -69,7 +70,7 @@ func (c Cluster) ArraySyncHint(ctx context.Context, a *wire.Array) string {
 // ResumeFlag returns " --resume" if an unsuccessful job or array member may have results to resume
 // from, and "" otherwise. Callers append it to a suggested rerun command.
 func (c Cluster) ResumeFlag(ctx context.Context, id string) string {
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	var jobs []*wire.Job
 	if describe.IsArrayID(id) {

@@ -26,7 +26,10 @@ func (r *Tracker) checkSourceVolumes(sources []string, o client.SubmitOptions) e
 		if id == "" {
 			continue
 		}
-		writer := r.sourceJob(id)
+		writer, err := r.sourceJob(id)
+		if err != nil {
+			return err
+		}
 		if writer == nil {
 			continue
 		}
@@ -111,16 +114,19 @@ func (r *Tracker) omitFlag(v model.Volume) string {
 	return "--volume " + textfmt.ShellWord(filepath.ToSlash(name)+"=")
 }
 
-// sourceJob looks up a job, or one member of an array. It returns nil on an error, which the
-// submission will report.
-func (r *Tracker) sourceJob(id string) *wire.Job {
+// sourceJob looks up a job, or one member of an array. It returns nil instead of an error that the
+// submission will also report. An overload is returned, because it does not stop a submission.
+func (r *Tracker) sourceJob(id string) (*wire.Job, error) {
 	if r.again != nil && r.again.job.ID == id {
-		return r.again.job
+		return r.again.job, nil
 	}
-	ctx, stop := r.queueContext()
+	queueing, stop := r.queueContext()
 	defer stop()
-	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
+	ctx, cancel := overload.WithTimeout(queueing, adviceTimeout)
 	defer cancel()
-	j, _ := r.Track(ctx, r.Submitter).earlier(id)
-	return j
+	j, err := r.Track(ctx, r.Submitter).earlier(id)
+	if failure.IsOverload(err) && queueing.Err() == nil {
+		return nil, err
+	}
+	return j, nil
 }

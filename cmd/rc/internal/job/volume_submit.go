@@ -411,6 +411,9 @@ func (c Cluster) warnOfUnsavedVolumes(ctx context.Context, id string) {
 	ctx, cancel := overload.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	j, err := c.Client.Job(ctx, id)
+	if failure.IsOverload(err) {
+		c.warnOfSkippedCheck("the job has volumes, which rc save does not cover", "rc describe "+id)
+	}
 	if err != nil {
 		return
 	}
