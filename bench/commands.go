@@ -92,7 +92,7 @@ func growthCommand(args []string) int {
 }
 
 func overloadCommand(args []string) int {
-	var o overload.Options
+	o := overload.Options{Job: 30 * time.Second}
 	flags := newFlags("overload", "Measure availability under floods, replays and reconnects. scripts/build-bench writes the directories.", &o.Programs)
 	flags.Func("against", "also measure the programs in this `directory`", func(dir string) (err error) {
 		o.Against, err = filepath.Abs(dir)
@@ -100,6 +100,7 @@ func overloadCommand(args []string) int {
 	})
 	flags.BoolVar(&o.Small, "small", false, "use small sizes, only to see that the rows work")
 	flags.Float64Var(&o.Multiplier, "multiplier", 1, "--raft-multiplier of the controllers in the rows starved, large and saturated")
+	flags.Func("job", fmt.Sprintf("`duration` of a job in the row saturated (default %v)", o.Job), atLeastASecond(&o.Job))
 	flags.StringVar(&o.Logs, "logs", "", "`directory` in which to keep the logs of the controllers")
 	flags.Func("only", "measure only these `rows`, separated by commas: "+strings.Join(overload.Rows(), ", "), func(text string) error {
 		o.Rows = strings.Split(text, ",")

@@ -14,12 +14,13 @@ import (
 
 // Options configure Run.
 type Options struct {
-	Programs   string   // directory of rc, rcd and simhosts
-	Against    string   // that of another build; may be ""
-	Rows       []string // none: all
-	Small      bool     // only try the rows
-	Multiplier float64  // --raft-multiplier in the rows with many hosts
-	Logs       string   // directory for the logs of the controllers; may be ""
+	Programs   string        // directory of rc, rcd and simhosts
+	Against    string        // that of another build; may be ""
+	Rows       []string      // none: all
+	Small      bool          // only try the rows
+	Multiplier float64       // --raft-multiplier in the rows with many hosts
+	Job        time.Duration // how long a job runs in the row saturated
+	Logs       string        // directory for the logs of the controllers; may be ""
 }
 
 // sizes are the amounts of work.
@@ -39,7 +40,7 @@ var (
 		load: time.Minute, watch: 40 * time.Second,
 	}
 	smallSizes = sizes{
-		loops: 20, queued: 500, history: 2000, changes: 20, starvedHosts: 10, devices: 160, failovers: 1,
+		loops: 20, queued: 500, history: 600, changes: 20, starvedHosts: 10, devices: 160, failovers: 1,
 		load: 2 * time.Second, watch: 3 * time.Second,
 	}
 )
@@ -59,7 +60,7 @@ var rows = []row{
 	{"replay", "The leader is killed while a follower replays", (*trial).failoverDuringReplay, (*trial).failoverOfEtcd},
 	{"starved", "Leadership is transferred between controllers with a seventh of a core", (*trial).starvedTransfer, nil},
 	{"large", "The leader of a large cluster with 10-minute jobs is killed", (*trial).largeFailover, nil},
-	{"saturated", "A large cluster runs 30-second jobs", (*trial).saturate, nil},
+	{"saturated", "A large cluster runs short jobs", (*trial).saturate, nil},
 	{"failover", "The leader of ten hosts is killed", (*trial).smallFailover, nil},
 }
 

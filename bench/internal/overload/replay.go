@@ -19,8 +19,11 @@ import (
 )
 
 const (
-	// historyArray is the number of jobs that one Raft entry submits or cancels.
-	historyArray = 1000
+	// historyParts is the number of submissions of a history, which would not fit in the queue at once.
+	historyParts = 3
+	// historyJob is so short that the controllers limit the rate of jobs.
+	historyJob   = 500 * time.Millisecond
+	historyLimit = 15 * time.Minute
 	// readyLimit ends the wait for a restarted controller.
 	readyLimit = 5 * time.Minute
 	readyPoll  = 50 * time.Millisecond
@@ -30,16 +33,13 @@ const (
 
 // restart compares a start just after many jobs with a start from a fresh snapshot.
 func (t *trial) restart(ctx context.Context) error {
-	return t.withCluster(ctx, shape{devices: floodDevices}, func(c *cluster) error {
-		for range t.sizes.history / historyArray {
-			arrays, err := c.SubmitSweeps(ctx, 1, historyArray)
-			if err != nil {
-				return err
-			}
-			if _, err := c.Client.KillArray(ctx, arrays[0], "user0"); err != nil {
-				return err
-			}
+	return t.withCluster(ctx, shape{devices: t.sizes.devices / 5}, func(c *cluster) error {
+		begun := time.Now()
+		if err := c.runJobs(ctx, t.sizes.history); err != nil {
+			return err
 		}
+		t.record("jobs finished before the restart", float64(c.ended), "")
+		t.record("their rate", float64(c.ended)/time.Since(begun).Seconds(), "/s")
 		afterJobs, err := t.timeRestart(ctx, c, "just after the jobs")
 		if err != nil {
 			return err
@@ -56,6 +56,33 @@ func (t *trial) restart(ctx context.Context) error {
 		t.goal("CPU time over that of a start from a fresh snapshot", afterJobs.Seconds()/fromSnapshot.Seconds(), 3)
 		return nil
 	})
+}
+
+// runJobs finishes jobs as fast as the controllers allow, until this many more have started.
+func (c *cluster) runJobs(ctx context.Context, jobs int) error {
+	totals, err := c.hosts.Totals(ctx)
+	if err := errors.Join(err, c.hosts.FinishJobs(ctx, historyJob)); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyLimit)
+	defer cancel()
+	for range historyParts {
+		arrays, err := c.SubmitSweeps(ctx, users, jobs/historyParts)
+		if err != nil {
+			return err
+		}
+		c.arrays = append(c.arrays, arrays...)
+		for goal := totals.Starts + jobs/historyParts; totals.Starts < goal; {
+			if err := clock.Sleep(ctx, historyJob); err != nil {
+				return fmt.Errorf("%d jobs have started: %w", totals.Starts, err)
+			}
+			if totals, err = c.hosts.Totals(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	c.ended, err = c.hosts.StopFinishing(ctx)
+	return err
 }
 
 // timeRestart kills and starts all controllers. It returns the most CPU time that one has used when it is ready.

@@ -15,22 +15,19 @@ import (
 	"rcd/internal/testing/sandbox"
 )
 
-const (
-	shortJob = 30 * time.Second
-	// periods is the number of parts of an overload in which finished jobs are counted.
-	periods = 6
-)
+// periods is the number of parts of an overload in which finished jobs are counted.
+const periods = 6
 
 // saturate finishes more jobs than the controllers can handle, and then lets them recover.
 func (t *trial) saturate(ctx context.Context) error {
-	turns := int(t.sizes.load/shortJob) + 1
+	turns := int(t.sizes.load/t.options.Job) + 1
 	s := shape{devices: t.sizes.devices, queued: t.sizes.devices * turns, multiplier: t.options.Multiplier}
 	return t.withCluster(ctx, s, func(c *cluster) error {
 		if err := clock.Sleep(ctx, min(settle, t.sizes.watch)); err != nil {
 			return err
 		}
 		firstTerm, err := c.term(ctx, 0)
-		if err := errors.Join(err, c.separateCores(), c.hosts.FinishJobs(ctx, shortJob)); err != nil {
+		if err := errors.Join(err, c.separateCores(), c.hosts.FinishJobs(ctx, t.options.Job)); err != nil {
 			return err
 		}
 		hostsCPU := meterCPU(c.hostsPID)
@@ -54,7 +51,7 @@ func (t *trial) saturate(ctx context.Context) error {
 		if err := errors.Join(err, cpuErr, stopErr); err != nil {
 			return err
 		}
-		t.record("jobs that could finish", float64(t.sizes.devices)/shortJob.Seconds(), "/s")
+		t.record("jobs that could finish", float64(t.sizes.devices)/t.options.Job.Seconds(), "/s")
 		t.record("jobs finished and replaced, median period", report.Median(rates), "/s")
 		t.record("jobs finished and replaced, slowest period", slices.Min(rates), "/s")
 		t.record("CPU of the simulated hosts", cpu, "%")
