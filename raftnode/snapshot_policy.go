@@ -26,9 +26,9 @@ const (
 	// that snapshots take 5% of the time.
 	snapshotPauseFactor = 19
 	// snapshotReplayFactor ends that pause once the entries have taken this multiple of the same
-	// duration. Restoring a snapshot takes about three times as long as writing it, so a restart
-	// then takes less than three times as long as the restore alone.
-	snapshotReplayFactor = 5
+	// duration. Restoring a snapshot takes two to three times as long as writing it, so a restart
+	// then takes at most about three times as long as the restore alone.
+	snapshotReplayFactor = 4
 	// snapshotFailurePause delays such a snapshot after a failed one.
 	snapshotFailurePause = time.Minute
 	// snapshotRefusedPause is the pause after raft has refused to start a snapshot.

@@ -86,7 +86,7 @@ func TestSlowSnapshotsUseABoundedShareOfTheTime(t *testing.T) {
 		least, most time.Duration // in percent
 	}{
 		"light load": {9 * time.Second, 4, 5},
-		"saturated":  {0, 16, 20},
+		"saturated":  {0, 20, 25},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSlowState(t, func(t *testing.T, r *rig, costs *stateCosts) {
