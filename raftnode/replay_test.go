@@ -95,6 +95,8 @@ func (r *rig) restartSlowly(id string, delays *applyDelays, perEntry time.Durati
 
 func TestAReadyNodeLeadsIfTheLeaderDiesDuringAReplay(t *testing.T) {
 	const raftQueue = 128 // batches of up to maxAppendEntries
+	// With snapshotThreshold entries, a snapshot could replace the replay.
+	const longLog = (raftQueue*maxAppendEntries + snapshotThreshold) / 2
 	for name, tt := range map[string]struct {
 		entries  int
 		perEntry time.Duration
@@ -104,7 +106,7 @@ func TestAReadyNodeLeadsIfTheLeaderDiesDuringAReplay(t *testing.T) {
 		silent   bool
 	}{
 		"few slow entries":          {entries: 20, perEntry: 2 * time.Second},
-		"more than raft queues":     {entries: 2 * raftQueue * maxAppendEntries, perEntry: 5 * time.Millisecond},
+		"more than raft queues":     {entries: longLog, perEntry: 5 * time.Millisecond},
 		"busy cluster":              {entries: 20, perEntry: 2 * time.Second, writes: 2 * raftQueue},
 		"commit index is not known": {entries: 20, perEntry: 2 * time.Second, early: true},
 		"entries have just arrived": {entries: 20, perEntry: 2 * time.Second, missed: true},

@@ -190,6 +190,8 @@ func TestASnapshotWaitsForATransferOfLeadership(t *testing.T) {
 		if err := leader.node.Snapshot(t.Context()); err != nil || leader.node.Stats().SnapshotIndex != last {
 			t.Errorf("got %v and a snapshot at %d, want one at %d", err, leader.node.Stats().SnapshotIndex, last)
 		}
-		<-transferred
+		if err := <-transferred; err == nil {
+			t.Errorf("the transfer to %s succeeded, although it is down", down)
+		}
 	})
 }
