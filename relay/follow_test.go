@@ -104,8 +104,10 @@ func TestFollowReportsEachFailureAndResumptionOnce(t *testing.T) {
 			return s.dial(ctx, offset)
 		}
 		var notices []Notice
+		var times []time.Time
+		record := func(n Notice) { notices, times = append(notices, n), append(times, time.Now()) }
 		sink := &deck{}
-		if _, _, err := Follow(t.Context(), dial, 0, sink, FollowOptions{Notice: func(n Notice) { notices = append(notices, n) }}); err != nil {
+		if _, _, err := Follow(t.Context(), dial, 0, sink, FollowOptions{Notice: record}); err != nil {
 			t.Fatal(err)
 		}
 		s.wait()
@@ -114,8 +116,11 @@ func TestFollowReportsEachFailureAndResumptionOnce(t *testing.T) {
 			t.Fatalf("notices: %+v", notices)
 		}
 		// Follow reconnects at least once a second.
-		if d := notices[1].After; d < 20*time.Second || d > 21*time.Second {
-			t.Errorf("resumed after %v of a 20 s outage", d)
+		if late := times[1].Sub(away); late < 0 || late > time.Second {
+			t.Errorf("resumed %v after the end of the outage", late)
+		}
+		if got, want := notices[1].After, times[1].Sub(times[0]); got != want {
+			t.Errorf("the notice reports an outage of %v, want %v", got, want)
 		}
 	})
 }
