@@ -57,6 +57,8 @@ type volumeTrial struct {
 	t    *testing.T
 	rand *rand.Rand
 	step int
+
+	transcript strings.Builder
 }
 
 func TestVolumesBehaveLikeLocalDirectories(t *testing.T) {
@@ -64,6 +66,8 @@ func TestVolumesBehaveLikeLocalDirectories(t *testing.T) {
 	c := startPerUser(t, "true", "far")
 	c.awaitAccounts("per-user")
 	r := &volumeTrial{t: t, rand: seed.Rand(t, 0)}
+	// The transcript follows the failure, which would be lost if a long report is truncated.
+	defer func() { t.Log("\n" + r.transcript.String()) }()
 	checkouts := r.createCheckouts(c)
 
 	actions := []func(*checkout){
@@ -132,13 +136,13 @@ func (r *volumeTrial) run(k *checkout, script string) (stdout, stderr string, ok
 	if readErr != nil {
 		r.t.Fatal(readErr)
 	}
-	r.t.Logf("%d %s$ %s\n%s%v", r.step, k.name, script, text, err)
+	fmt.Fprintf(&r.transcript, "%d %s$ %s\n%s%v\n", r.step, k.name, script, text, err)
 	return stdout, string(text), err == nil
 }
 
 func (r *volumeTrial) must(k *checkout, script string) {
-	if _, _, ok := r.run(k, script); !ok {
-		r.t.Fatalf("step %d failed", r.step)
+	if _, stderr, ok := r.run(k, script); !ok {
+		r.t.Fatalf("step %d failed: %s$ %s\n%s", r.step, k.name, script, stderr)
 	}
 }
 
