@@ -56,6 +56,11 @@ type adder struct {
 	contents  func() (*seed, error)
 	reviewed  bool // see reviewUpload
 	mentioned bool // see attachAdvice
+
+	// Only for a directory that rc does not manage:
+	survey          dirSurvey // empty unless chooseHosts has asked the hosts
+	first           hostCopy  // see warnOfSeparateDirs
+	warnedOfAccount bool
 }
 
 // Add creates or adopts a volume, records it, and returns a summary.
@@ -139,9 +144,12 @@ func (a *adder) addOn(ctx context.Context, host string) error {
 	if to := filecopy.MovedTo(err); to != nil {
 		status, err = a.statusAfterMove(ctx, host, to)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	a.warnOfJobAccount(host, status)
+	a.warnOfSeparateDirs(host, status)
+	switch {
 	case status.CannotMount != "":
 		return a.cannotMountError(ctx, host, status)
 	case status.Denied:
@@ -405,6 +413,7 @@ func (a *adder) explainEntry(ctx context.Context, changed bool) {
 		a.Note("recorded the volume in " + a.File.Name)
 	}
 	a.explainLocation(ctx)
+	a.explainOmittedHosts()
 	if !changed {
 		return
 	}

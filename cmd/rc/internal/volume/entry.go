@@ -232,9 +232,14 @@ func (a *adder) chooseHosts(ctx context.Context) error {
 		candidates = shared
 	}
 	if len(all) > 1 {
-		having := a.hostsWithDir(ctx, all)
+		a.survey = a.surveyDir(ctx, all)
+		having := slices.Clone(a.survey.having)
 		if path.IsAbs(a.dir) && len(having) == len(all) {
 			a.Note(fmt.Sprintf("every host has %s, so jobs can run on any; if it is not shared storage, choose a host with --on", a.dir))
+			return nil
+		}
+		if path.IsAbs(a.dir) && len(having) > 0 && len(a.survey.lacking) == 0 && len(having) <= model.MaxVolumeHosts {
+			a.entry.Hosts = having // explainOmittedHosts reports the others
 			return nil
 		}
 		if having = slices.DeleteFunc(having, func(host string) bool { return !slices.Contains(candidates, host) }); len(having) > 0 {
@@ -258,24 +263,13 @@ func (a *adder) chooseHosts(ctx context.Context) error {
 		return nil
 	}
 	example := a.commandWith(func(o *AddOptions) { o.On = candidates[:1] })
+	if having := a.survey.having; len(having) > 1 {
+		example += "   If the directory is shared storage, use all hosts that are known to have it: " + a.commandOn(having)
+	}
 	if a.all {
 		example += " && " + a.Cluster.SlotCommand(volumestate.Slot{Checkout: a.File.Checkout, Profile: a.Profile}, "add")
 	}
 	return refuse("choose a host for the volume: %s. For example: %s", strings.Join(candidates, ", "), example)
-}
-
-// hostsWithDir returns the hosts that are known to have the directory of --dir.
-func (a *adder) hostsWithDir(ctx context.Context, hosts []string) []string {
-	if a.Dir == "" {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
-		status, err := a.inspect(ctx, host, a.dir, filecopy.VolumeQuery{})
-		if err != nil {
-			return true
-		}
-		return !status.Exists && !status.Denied
-	})
 }
 
 // checkEntry rejects an entry that no job could use, before anything is copied.
