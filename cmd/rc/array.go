@@ -246,7 +246,7 @@ func (a *app) reportArray(of *wire.Array, code, format string, args ...any) {
 // reportEnd reports the result of an array that has ended.
 func (a *app) reportEnd(c *client.Client, list *wire.ArrayMembers) {
 	of, next := &list.Array, ""
-	hint := a.cluster(c).ArrayFailureHint(a.ctx, of)
+	hint := a.hints(c).ArrayFailureHint(a.ctx, of)
 	if of.Failed > 0 && hint == "" {
 		next = ". Run the failed jobs again: rc again --failed " + of.ID + a.cluster(c).ResumeFlag(a.ctx, of.ID)
 	} else if of.Cancelled == of.Size && of.Message == "" && len(list.Members) > 0 {
@@ -294,7 +294,7 @@ func (v *waitCmd) waitForArrays(ctx context.Context, a *app, c *client.Client, a
 		}
 		a.logf("%s", describe.ArrayText(now))
 		arrived(a.cluster(c).ReportArray(a.ctx, now))
-		a.hint(a.cluster(c).ArrayFailureHint(a.ctx, now))
+		a.hint(a.hints(c).ArrayFailureHint(a.ctx, now))
 		of, err := f.ExitCode(a.ctx, now)
 		if err != nil {
 			return 0, nil, err

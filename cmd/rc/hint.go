@@ -9,6 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/diagnosis"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
@@ -29,15 +30,28 @@ func (a *app) hint(text string) {
 	}
 }
 
+func (a *app) hints(c *client.Client) diagnosis.Finder {
+	return diagnosis.Finder{Cluster: a.cluster(c)}
+}
+
+// hint prints what to do after the job has ended.
+func (r *runner) hint() {
+	text := diagnosis.Finder{Cluster: r.Cluster}.FailureHint(r.app.ctx, r.Job)
+	if text == "" && !r.WarnedOfDriver() {
+		text = diagnosis.UnusedGPUHint(r.Job)
+	}
+	r.app.hint(text)
+}
+
 // maxCardHints limits the failed jobs of one wait whose output is searched for an error of their card.
 const maxCardHints = 5
 
 // hintAfterWait prints the advice for the first of the jobs that has failed because of its card, or else
-// job.Cluster.SyncHint for the first that has failed without files or with a setup, or else job.UnusedGPUHint.
+// job.Cluster.SyncHint for the first that has failed without files or with a setup, or else diagnosis.UnusedGPUHint.
 func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 	failed := slices.DeleteFunc(slices.Clone(views), func(v *wire.JobView) bool { return v == nil || v.Job.State != model.JobFailed.String() })
 	for _, view := range failed[:min(len(failed), maxCardHints)] {
-		if advice := a.cluster(c).AdviseCard(a.ctx, &view.Job); advice != nil {
+		if advice := a.hints(c).AdviseCard(a.ctx, &view.Job); advice != nil {
 			a.hint(advice.String())
 			return
 		}
@@ -48,22 +62,22 @@ func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
 		}
 		failedWithSetup := view.Job.Setup != "" && slices.Contains(failed, view)
 		if job.FailedWithoutFiles(&view.Job) || failedWithSetup {
-			a.hint(a.cluster(c).SyncHint(a.ctx, &view.Job))
+			a.hint(a.hints(c).SyncHint(a.ctx, &view.Job))
 			return
 		}
 	}
-	if at := slices.IndexFunc(views, func(v *wire.JobView) bool { return v != nil && job.UnusedGPUHint(&v.Job) != "" }); at >= 0 {
-		a.hint(job.UnusedGPUHint(&views[at].Job))
+	if at := slices.IndexFunc(views, func(v *wire.JobView) bool { return v != nil && diagnosis.UnusedGPUHint(&v.Job) != "" }); at >= 0 {
+		a.hint(diagnosis.UnusedGPUHint(&views[at].Job))
 	}
 }
 
-// hintForService prints job.Cluster.FailureHint for the last job of a service that has not started.
+// hintForService prints diagnosis.Finder.FailureHint for the last job of a service that has not started.
 func (a *app) hintForService(c *client.Client, s *wire.Service) {
 	if s.Job == "" {
 		return
 	}
 	if last, err := c.Job(a.ctx, s.Job); err == nil {
-		a.hint(a.cluster(c).FailureHint(a.ctx, last))
+		a.hint(a.hints(c).FailureHint(a.ctx, last))
 	}
 }
 

@@ -421,7 +421,7 @@ func (r *runner) exit() error {
 		r.app.logf("job %s succeeded, but may not have received all of stdin: %s", job.ID, failure.Text(r.stdinLost))
 		code = failure.CodeOf(r.stdinLost)
 	}
-	r.app.hint(cmp.Or(r.FailureHint(r.app.ctx, job), r.UnusedGPUHint(job)))
+	r.hint()
 	if r.app.stopped.Load() {
 		code = failure.ExitInterrupted
 	}

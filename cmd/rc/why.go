@@ -42,7 +42,7 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 	}
 	hint := ""
 	if mayHaveFailed := last.LastLine != "" || describe.IsArrayID(why.ID); mayHaveFailed && !a.stale && v.Node == "" && v.Output != table.FormatName {
-		hint = human.Clean(a.withScope(a.cluster(c).AdviseCardByID(a.ctx, why.ID).String()))
+		hint = human.Clean(a.withScope(a.hints(c).AdviseCardByID(a.ctx, why.ID).String()))
 	}
 	return v.show(a.stdout, describe.AdvisedWhy{Hint: hint, Why: why, LastOutput: last, Notes: notes, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
 		if err := describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide); err != nil {

@@ -10,7 +10,7 @@ const maxLines = 800
 var layers = map[string]int{
 	"cmd/rcd": 10, "cmd/rc": 10, "agent/internal/rcd-shim": 10,
 	"cmd/rc/internal/mcp": 9, "cmd/rc/internal/volume": 9, "cmd/rc/internal/slurm": 9, "cmd/rcd/internal/setup": 9,
-	"controller": 8, "cmd/rc/internal/project": 8, "cmd/rc/internal/fetch": 8, "cmd/rc/internal/diff": 8, "cmd/rcd/internal/firstformat": 8,
+	"controller": 8, "cmd/rc/internal/project": 8, "cmd/rc/internal/fetch": 8, "cmd/rc/internal/diff": 8, "cmd/rc/internal/diagnosis": 8, "cmd/rcd/internal/firstformat": 8,
 	"controller/internal/webhook": 7, "controller/internal/idtoken": 7, "controller/internal/copying": 7, "controller/offline": 7, "cmd/rcd/internal/dev": 7, "cmd/rcd/internal/doctor": 7,
 	"cmd/rc/internal/mirror": 4, "cmd/rc/internal/fetchplan": 5, "cmd/rc/internal/job": 7, "cmd/rc/internal/forward": 7, "cmd/rc/internal/files": 7, "cmd/rc/internal/array": 7,
 	"cmd/rc/internal/slurm/runner": 6, "cmd/rc/internal/admin": 6, "cmd/rc/internal/debug": 6, "cmd/rc/internal/ui": 6,

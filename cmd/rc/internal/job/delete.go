@@ -48,7 +48,7 @@ func (e ResultsProtected) String() string {
 // reportProtected emits one ResultsProtected event for the unsuccessful jobs in jobs, if their
 // results are large enough. It skips hosts that do not respond in time.
 func (c Cluster) reportProtected(ctx context.Context, jobs []wire.Job) {
-	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !client.Terminal(&job) || job.State == "succeeded" || !hasRun(job) })
+	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !client.Terminal(&job) || job.State == "succeeded" || !HasRun(job) })
 	jobs = jobs[:min(len(jobs), maxCounted)]
 	c.addSizes(ctx, jobs, protectedWait)
 	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return job.Work.OnHosts == nil || job.Work.OnHosts.Protected == nil })

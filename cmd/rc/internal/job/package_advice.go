@@ -35,7 +35,7 @@ func (c Cluster) packageHint(ctx context.Context, j *wire.Job) string {
 	if j.Setup == "" && (j.Mirror == nil || j.Hold != "") {
 		return ""
 	}
-	var end outputEnd
+	var end OutputEnd
 	switch j.State {
 	case model.JobSucceeded.String():
 		if installedBy(j.Command) == "" || j.Setup == "" {

@@ -34,7 +34,7 @@ func (c Cluster) WroteText(ctx context.Context, job *wire.Job) string {
 // ArrayWroteText is WroteText for an array.
 func (c Cluster) ArrayWroteText(ctx context.Context, list *wire.ArrayMembers) string {
 	ran := jobsOf(list)
-	if !list.Array.Ended() || !slices.ContainsFunc(ran, hasRun) {
+	if !list.Array.Ended() || !slices.ContainsFunc(ran, HasRun) {
 		return ""
 	}
 	member := c.firstMember(ctx, &list.Array)
@@ -68,10 +68,11 @@ func (c Cluster) addSizes(ctx context.Context, jobs []wire.Job, wait time.Durati
 	work.Wait()
 }
 
-func hasRun(job wire.Job) bool { return len(describe.LastHosts(&job)) > 0 && !job.Work.Gone() }
+// HasRun reports whether a job has started and its files still exist.
+func HasRun(job wire.Job) bool { return len(describe.LastHosts(&job)) > 0 && !job.Work.Gone() }
 
 func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.Job) string {
-	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !hasRun(job) })
+	jobs = slices.DeleteFunc(jobs, func(job wire.Job) bool { return !HasRun(job) })
 	counted := jobs[:min(len(jobs), maxCounted)]
 	c.addSizes(ctx, counted, countWait)
 	var files, bytes int64

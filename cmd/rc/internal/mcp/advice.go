@@ -7,6 +7,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/diagnosis"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
@@ -44,8 +45,10 @@ func adviceLines(e *wire.Explain) (text string) {
 	return text
 }
 
+func (t *Tools) hints() diagnosis.Finder { return diagnosis.Finder{Cluster: t.cluster(nil)} }
+
 // cardText returns a line with the call that repeats a job on another card, or "" without advice.
-func cardText(a *job.CardAdvice) string {
+func cardText(a *diagnosis.CardAdvice) string {
 	if a == nil {
 		return ""
 	}
@@ -66,7 +69,7 @@ func cardText(a *job.CardAdvice) string {
 }
 
 func unusedGPUText(j *wire.Job) string {
-	if hint := job.UnusedGPUHint(j); hint != "" {
+	if hint := diagnosis.UnusedGPUHint(j); hint != "" {
 		return "\nWarning: " + hint
 	}
 	return ""

@@ -142,7 +142,7 @@ func (t *Tools) reportArray(ctx, limited context.Context, in OutputArgs, progres
 		a.Message += "\n" + textfmt.Line(line)
 	}
 	if in.Offset == 0 {
-		a.Message += cardText(t.cluster(nil).AdviseArrayCard(ctx, &list.Array))
+		a.Message += cardText(t.hints().AdviseArrayCard(ctx, &list.Array))
 	}
 	if !a.Ended {
 		a.Message += t.whyArrayWaits(ctx, &list.Array) + fmt.Sprintf("\nNot finished yet. Wait: %s   Stop: %s",

@@ -96,7 +96,7 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	} else if a.Ended && job.Kind != describe.KindHold && (job.Files || job.Bundle != nil) && job.StartedAt != nil && !in.fetches {
 		a.Message += ". Download its results: " + next("fetch", `"job":%q`, job.ID)
 	}
-	a.Message += warningsOf(job, t.Now()) + resultsText(job, in.fetches) + cardText(t.cluster(nil).AdviseCard(ctx, job)) + unusedGPUText(job)
+	a.Message += warningsOf(job, t.Now()) + resultsText(job, in.fetches) + cardText(t.hints().AdviseCard(ctx, job)) + unusedGPUText(job)
 	if job.Kind == describe.KindHold || job.StartedAt == nil {
 		a.Message += t.adviceFor(ctx, job)
 		if !a.Ended && job.State != "running" {

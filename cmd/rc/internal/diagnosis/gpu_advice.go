@@ -1,4 +1,4 @@
-package job
+package diagnosis
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/model/selector"
@@ -17,6 +18,8 @@ import (
 )
 
 const (
+	// timeout limits the requests for one hint.
+	timeout = 3 * time.Second
 	// cardErrorLines is the number of last lines that are searched. Each rank of torchrun prints a traceback
 	// after the first error.
 	cardErrorLines = 500
@@ -75,8 +78,11 @@ func (a *CardAdvice) Repeatable() bool {
 	return a.job.Service == "" && a.job.Stdio == "" && !a.job.Files
 }
 
+// Finder finds the hints for the jobs of a cluster.
+type Finder struct{ job.Cluster }
+
 // FailureHint returns a line with the next step after a job has failed, or "".
-func (c Cluster) FailureHint(ctx context.Context, j *wire.Job) string {
+func (c Finder) FailureHint(ctx context.Context, j *wire.Job) string {
 	if advice := c.AdviseCard(ctx, j); advice != nil {
 		return advice.String()
 	}
@@ -84,7 +90,7 @@ func (c Cluster) FailureHint(ctx context.Context, j *wire.Job) string {
 }
 
 // ArrayFailureHint is FailureHint for an array.
-func (c Cluster) ArrayFailureHint(ctx context.Context, a *wire.Array) string {
+func (c Finder) ArrayFailureHint(ctx context.Context, a *wire.Array) string {
 	if advice := c.AdviseArrayCard(ctx, a); advice != nil {
 		return advice.String()
 	}
@@ -93,11 +99,11 @@ func (c Cluster) ArrayFailureHint(ctx context.Context, a *wire.Array) string {
 
 // AdviseCard returns advice for a job that has failed with a cardError. It returns
 // nil for other jobs, if the caller cannot get a card that would help, and after any error.
-func (c Cluster) AdviseCard(ctx context.Context, j *wire.Job) *CardAdvice {
+func (c Finder) AdviseCard(ctx context.Context, j *wire.Job) *CardAdvice {
 	if j.State != model.JobFailed.String() || j.StartedAt == nil || len(j.Cards) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	id := client.Ranks(j)[0]
 	failed := j
@@ -114,8 +120,8 @@ func (c Cluster) AdviseCard(ctx context.Context, j *wire.Job) *CardAdvice {
 }
 
 // AdviseCardByID is AdviseCard for the complete ID of a job or an array.
-func (c Cluster) AdviseCardByID(ctx context.Context, id string) *CardAdvice {
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+func (c Finder) AdviseCardByID(ctx context.Context, id string) *CardAdvice {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if describe.IsArrayID(id) {
 		if a, err := c.Client.Array(ctx, id); err == nil {
@@ -129,11 +135,11 @@ func (c Cluster) AdviseCardByID(ctx context.Context, id string) *CardAdvice {
 
 // AdviseArrayCard is AdviseCard for an array that has ended. Of its first failed jobs, it follows the one that
 // has failed on the largest card.
-func (c Cluster) AdviseArrayCard(ctx context.Context, a *wire.Array) *CardAdvice {
+func (c Finder) AdviseArrayCard(ctx context.Context, a *wire.Array) *CardAdvice {
 	if a.Failed == 0 || !a.Ended() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	list, err := c.Client.ArrayMembers(ctx, a.ID, client.MembersOptions{Result: wire.ArrayFailed, Limit: searchedMembers})
 	if err != nil {
@@ -164,7 +170,7 @@ func (c Cluster) AdviseArrayCard(ctx context.Context, a *wire.Array) *CardAdvice
 }
 
 // firstFailedRank returns the rank whose failure has ended a job on several hosts, or nil.
-func (c Cluster) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
+func (c Finder) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
 	view, err := c.Client.JobView(ctx, j.ID)
 	if err != nil {
 		return nil
@@ -181,15 +187,15 @@ func (c Cluster) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
 }
 
 // hasWork reports whether a job can be resumed, unless it is known to have no files of its own.
-func (c Cluster) hasWork(ctx context.Context, j *wire.Job) bool {
-	if !describe.CanResume(j) || !hasRun(*j) {
+func (c Finder) hasWork(ctx context.Context, j *wire.Job) bool {
+	if !describe.CanResume(j) || !job.HasRun(*j) {
 		return false
 	}
 	return j.Resume != "" || describe.StoresAtEnd(j) || c.WroteText(ctx, j) != ""
 }
 
-func (c Cluster) cardErrorOf(ctx context.Context, j *wire.Job) cardError {
-	var end outputEnd
+func (c Finder) cardErrorOf(ctx context.Context, j *wire.Job) cardError {
+	var end job.OutputEnd
 	if err := c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(cardErrorLines), SeparateStreams: true}); err != nil {
 		return cardError{}
 	}
@@ -197,7 +203,7 @@ func (c Cluster) cardErrorOf(ctx context.Context, j *wire.Job) cardError {
 }
 
 // adviseCard returns the advice for an error of a job, without ID and Resume, or nil.
-func (c Cluster) adviseCard(ctx context.Context, j *wire.Job, problem cardError) *CardAdvice {
+func (c Finder) adviseCard(ctx context.Context, j *wire.Job, problem cardError) *CardAdvice {
 	want, ok := problem.cure(j.Cards)
 	if !ok {
 		return nil
@@ -273,13 +279,10 @@ func (e cardError) largerCard(card wire.Card) cure {
 	return out
 }
 
-// newerDriver selects the next major version of CUDA, because a driver runs all programs of its own.
 func newerDriver(card wire.Card) cure {
-	text, _, _ := strings.Cut(card.CUDA, ".")
-	major, _ := strconv.Atoi(text)
 	return cure{
 		problem: "needs a newer driver than its host's, which supports CUDA " + card.CUDA, better: "a newer driver",
-		terms: []string{fmt.Sprintf("cuda>=%d", major+1)}, replaces: []string{"cuda", "driver"},
+		terms: []string{job.NewerDriverTerm(card)}, replaces: []string{"cuda", "driver"},
 	}
 }
 
@@ -347,7 +350,7 @@ var comesFree = []wire.Availability{wire.DeviceFree, wire.DeviceBusy, wire.Devic
 
 // usableDevices returns how many devices a job could get with other terms, now or after other jobs. It returns 0
 // if they are too few for it, and after an error.
-func (c Cluster) usableDevices(ctx context.Context, j *wire.Job, terms []string) (usable int) {
+func (c Finder) usableDevices(ctx context.Context, j *wire.Job, terms []string) (usable int) {
 	if j.Image != "" {
 		terms = append(slices.Clone(terms), model.ContainerLabel)
 	}

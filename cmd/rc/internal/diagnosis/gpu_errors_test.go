@@ -1,4 +1,4 @@
-package job
+package diagnosis
 
 import (
 	"slices"
@@ -10,12 +10,13 @@ import (
 
 func TestErrorsOfACardNameTheCardsThatHelp(t *testing.T) {
 	const (
-		torch    = "torch.OutOfMemoryError: CUDA out of memory. Tried to allocate 2.90 GiB. GPU 0 has a total capacity of 23.55 GiB\n"
-		noKernel = "RuntimeError: CUDA error: no kernel image is available for execution on the device\n"
-		oldWheel = "The current PyTorch install supports CUDA capabilities sm_50 sm_60 sm_70 sm_75 sm_80 sm_86 sm_90.\n"
-		newWheel = "- 7.5 which supports hardware CC >=7.5,<8.0\n- 12.0 which supports hardware CC >=12.0,<13.0\n"
-		tensor   = "OOM when allocating tensor with shape[32,64] and type float on /job:localhost/replica:0/task:0/device:"
-		larger   = "vram>24G compute_cap>=7.5"
+		torch         = "torch.OutOfMemoryError: CUDA out of memory. Tried to allocate 2.90 GiB. GPU 0 has a total capacity of 23.55 GiB\n"
+		noKernel      = "RuntimeError: CUDA error: no kernel image is available for execution on the device\n"
+		oldWheel      = "The current PyTorch install supports CUDA capabilities sm_50 sm_60 sm_70 sm_75 sm_80 sm_86 sm_90.\n"
+		newWheel      = "- 7.5 which supports hardware CC >=7.5,<8.0\n- 12.0 which supports hardware CC >=12.0,<13.0\n"
+		tensor        = "OOM when allocating tensor with shape[32,64] and type float on /job:localhost/replica:0/task:0/device:"
+		oldDriverText = "The NVIDIA driver on your system is too old"
+		larger        = "vram>24G compute_cap>=7.5"
 	)
 	for _, c := range []struct{ name, capability, output, want string }{
 		{"PyTorch", "8.9", torch, larger},

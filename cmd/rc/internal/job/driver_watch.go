@@ -5,45 +5,30 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
+	"strconv"
+	"strings"
 
-	"rcd/model"
 	"rcd/wire"
 )
 
 // A program whose PyTorch is too new for the driver often continues on the CPU, and succeeds.
 
-const (
-	// unusedAfter is longer than programs need to import their framework.
-	unusedAfter = 30 * time.Second
-	// oldDriverText is in PyTorch's warning.
-	oldDriverText = "The NVIDIA driver on your system is too old"
-)
+// oldDriverText is in PyTorch's warning.
+const oldDriverText = "The NVIDIA driver on your system is too old"
 
-// UnusedGPUHint returns a line for a job that has ended without ever having memory on its NVIDIA GPU, or "".
-func UnusedGPUHint(j *wire.Job) string {
-	if j.Kind != model.KindJob.String() || j.StartedAt == nil || j.FinishedAt == nil || j.SetupFailed {
-		return ""
-	}
-	if j.Setup != "" && j.State != model.JobSucceeded.String() {
-		return "" // its time may be that of the build
-	}
-	idle := j.Used != nil && j.Used.MeanGPUPercent != nil && *j.Used.MeanGPUPercent == 0
-	if !idle || j.Used.PeakGPUBytes > 0 || cudaOf(j) == "" || j.FinishedAt.Sub(*j.StartedAt) < unusedAfter {
-		return ""
-	}
-	return fmt.Sprintf("job %s did not use its GPU, whose driver supports CUDA %s; check that your framework is built for that, or use --gpus 0", j.ID, cudaOf(j))
+// WarnedOfDriver reports whether the tracker has told the user that the job cannot use its GPU.
+func (r *Tracker) WarnedOfDriver() bool { return r.oldDriver.Load() }
+
+// NewerDriverTerm returns the selector term for the major CUDA version after that of a GPU, because a
+// driver runs all programs of its own major version.
+func NewerDriverTerm(card wire.Card) string {
+	text, _, _ := strings.Cut(card.CUDA, ".")
+	major, _ := strconv.Atoi(text)
+	return fmt.Sprintf("cuda>=%d", major+1)
 }
 
-// UnusedGPUHint is that function, unless the tracker has already named the cause.
-func (r *Tracker) UnusedGPUHint(j *wire.Job) string {
-	if r.oldDriver.Load() {
-		return ""
-	}
-	return UnusedGPUHint(j)
-}
-
-func cudaOf(j *wire.Job) string {
+// CUDAOf returns the CUDA version that the driver of a job's GPU supports, or "".
+func CUDAOf(j *wire.Job) string {
 	if len(j.Cards) == 0 {
 		return ""
 	}
@@ -59,9 +44,9 @@ func (r *Tracker) watchDriver(w io.Writer, emit func(Event)) io.Writer {
 		}
 		if j, err := r.Client.Job(r.ctx, id); err != nil {
 			r.oldDriver.Store(false)
-		} else if cudaOf(j) != "" {
+		} else if CUDAOf(j) != "" {
 			emit(Warning{Text: fmt.Sprintf("job %s cannot use its GPU, whose driver supports only CUDA %s; install a matching PyTorch build, or use --select '%s'",
-				id, cudaOf(j), newerDriver(j.Cards[0]).terms[0])})
+				id, CUDAOf(j), NewerDriverTerm(j.Cards[0]))})
 		}
 	}}
 }

@@ -1,7 +1,6 @@
-package job
+package diagnosis
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,21 +24,6 @@ func TestOnlyALongJobWithoutGPUMemoryGetsTheHint(t *testing.T) {
 		hint := UnusedGPUHint(&wire.Job{Kind: "job", StartedAt: &start, FinishedAt: new(start.Add(c.ran)), Used: c.used, Cards: []wire.Card{{CUDA: "12.8"}}})
 		if strings.Contains(hint, "CUDA 12.8") != c.want {
 			t.Errorf("%+v: got %q", c, hint)
-		}
-	}
-}
-
-func TestTheWarningOfTorchIsFoundInPiecesOfAnySize(t *testing.T) {
-	const text = "UserWarning: " + oldDriverText + " (found version 12080).\nepoch 1\n"
-	for size := 1; size <= len(text); size++ {
-		var out strings.Builder
-		found := 0
-		w := driverWatch{Writer: &out, found: func() { found++ }}
-		for piece := range slices.Chunk([]byte(text), size) {
-			_, _ = w.Write(piece)
-		}
-		if found != 1 || out.String() != text {
-			t.Errorf("pieces of %d: found %d times in %q", size, found, &out)
 		}
 	}
 }

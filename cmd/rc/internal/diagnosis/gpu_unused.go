@@ -1,0 +1,30 @@
+package diagnosis
+
+import (
+	"fmt"
+	"time"
+
+	"rcd/cmd/rc/internal/job"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// A program whose PyTorch is too new for the driver often continues on the CPU, and succeeds.
+
+// unusedAfter is longer than programs need to import their framework.
+const unusedAfter = 30 * time.Second
+
+// UnusedGPUHint returns a line for a job that has ended without ever having memory on its NVIDIA GPU, or "".
+func UnusedGPUHint(j *wire.Job) string {
+	if j.Kind != model.KindJob.String() || j.StartedAt == nil || j.FinishedAt == nil || j.SetupFailed {
+		return ""
+	}
+	if j.Setup != "" && j.State != model.JobSucceeded.String() {
+		return "" // its time may be that of the build
+	}
+	idle := j.Used != nil && j.Used.MeanGPUPercent != nil && *j.Used.MeanGPUPercent == 0
+	if !idle || j.Used.PeakGPUBytes > 0 || job.CUDAOf(j) == "" || j.FinishedAt.Sub(*j.StartedAt) < unusedAfter {
+		return ""
+	}
+	return fmt.Sprintf("job %s did not use its GPU, whose driver supports CUDA %s; check that your framework is built for that, or use --gpus 0", j.ID, job.CUDAOf(j))
+}
