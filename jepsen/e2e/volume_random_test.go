@@ -282,10 +282,19 @@ func (r *volumeTrial) interruptMove(k *checkout) {
 	k.unfinished = []string{command}
 }
 
-// finishCommands repeats the interrupted commands, which must then succeed.
+// finishCommands repeats the interrupted commands, which must then succeed. A move must wait for a
+// sync that was interrupted after it, if that sync had begun to change the volume.
 func (r *volumeTrial) finishCommands(k *checkout) {
 	for _, command := range k.unfinished {
-		r.must(k, command)
+		_, stderr, ok := r.run(k, command)
+		switch {
+		case ok:
+		case slices.Contains(k.unfinished, syncCommand) && strings.Contains(stderr, "no copy is current. Complete it: rc volume sync data"):
+			r.must(k, syncCommand)
+			r.must(k, command)
+		default:
+			r.t.Fatalf("step %d failed: %s$ %s\n%s", r.step, k.name, command, stderr)
+		}
 		if command == syncCommand {
 			k.synced = []string{r.localData(k)}
 		}
