@@ -65,6 +65,12 @@ func (a *agent) unprivilegedAccount(device string) config.Account {
 	return config.Account{Name: "nobody", Shell: "/bin/sh", User: &proc.User{UID: nobody, GID: nobody, Groups: groups}}
 }
 
+// LocalHomes is the directory to suggest for the home directories of run_as: per-user if /home is shared.
+const LocalHomes = peruser.LocalHomes
+
+// HomeBase returns the directory in which new accounts of run_as: per-user have their home directories.
+func HomeBase(ctx context.Context) string { return peruser.HomeBase(ctx) }
+
 // TryHome creates and removes a home directory like those of run_as: per-user, and returns the directory
 // that has them, also with an error. It needs root, and can hang with a file server.
 func TryHome(ctx context.Context) (base string, err error) {

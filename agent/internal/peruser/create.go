@@ -39,7 +39,40 @@ func Ensure(identity string) (*user.User, error) {
 	if err != nil {
 		return nil, err
 	}
-	return u, a.ensureHome(u.HomeDir)
+	err = a.ensureHome(u.HomeDir)
+	if err != nil && isAbsent(u.HomeDir) {
+		return a.moveToHomeBase(u, err)
+	}
+	return u, err
+}
+
+// isAbsent reports whether a home directory is known not to exist. If its parent is missing too, the file server
+// may only be down.
+func isAbsent(home string) bool {
+	_, err := os.Lstat(home)
+	_, errParent := os.Stat(filepath.Dir(home) + "/.") // the dot triggers an automounter
+	return errors.Is(err, fs.ErrNotExist) && errParent == nil
+}
+
+// moveToHomeBase completes an account whose home directory could not be created, if the administrator has since
+// chosen another directory for new accounts. Otherwise it returns the failure.
+func (a account) moveToHomeBase(u *user.User, failure error) (*user.User, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
+	defer cancel()
+	moved := *u
+	moved.HomeDir = filepath.Join(HomeBase(ctx), a.name)
+	if moved.HomeDir == filepath.Clean(u.HomeDir) {
+		return nil, failure
+	}
+	if err := a.ensureHome(moved.HomeDir); err != nil {
+		return nil, err
+	}
+	creating.Lock()
+	defer creating.Unlock()
+	if now, err := a.find(); err != nil || (now != nil && now.HomeDir != u.HomeDir) { // another job was faster
+		return now, err
+	}
+	return &moved, a.run("usermod", "--home", moved.HomeDir, a.name)
 }
 
 // Find is like Ensure, but returns nil instead of creating anything.
@@ -193,7 +226,8 @@ func (a account) ensureHome(home string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("create the home directory of the account %q: %w; ask the administrator of the host to repair that", a.name, err)
+		return fmt.Errorf("create the home directory of the account %q: %w; ask the administrator of the host to repair that, or to choose a local one: useradd -D -b %s && usermod --home %[3]s/%[1]s %[1]s",
+			a.name, err, LocalHomes)
 	}
 	if !info.IsDir() || info.Sys().(*syscall.Stat_t).Uid != a.id {
 		return fmt.Errorf("%s is not a directory of the account %q; ask the administrator of the host to move it away", home, a.name)

@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// LocalHomes is the directory that messages suggest instead of a shared /home.
+const LocalHomes = "/var/home"
+
 // HomeBase returns the directory in which new accounts have their home directories.
 func HomeBase(ctx context.Context) string {
 	var defaults []byte

@@ -32,7 +32,7 @@ func (h *host) homes(ctx context.Context) Line {
 	if err != nil {
 		return Line{
 			Status: Error, Text: fmt.Sprintf("the host refuses the jobs of new users, because it cannot create a home directory in %s: %v", base, err),
-			Fix: "let root write there, change run_as, or choose a local directory for all new accounts: useradd -D -b /var/home",
+			Fix: "let root write there, set run_as: submitter to use people's own accounts, or choose a local directory for all new accounts: useradd -D -b " + agent.LocalHomes,
 		}
 	}
 	if errors.Is(as.Access(unix.X_OK, base), fs.ErrPermission) {
