@@ -29,10 +29,13 @@ Without a join code, creates a cluster and logs in the user who ran sudo. With a
 code, adds this machine as a GPU host or controller. A controller with GPUs also runs
 an agent. Controllers write daily backups to /var/backups/rc.
 
+If jobs could not run in the default accounts, as with NFS home directories, the command
+changes nothing and prints your choices.
+
 The last step tests CUDA on each free GPU. If the test fails, the exit code is 1.
 
 You can safely rerun the command after a failure. It skips completed steps and never
-overwrites configuration or data.
+overwrites data or a working configuration.
 
 Examples:
   sudo rcd init
@@ -41,7 +44,7 @@ Examples:
 }
 
 func (c *initCmd) Run(s *session) error {
-	self, err := os.Executable()
+	self, err := setup.OwnPath(os.Args[0])
 	if err != nil {
 		return err
 	}
@@ -50,6 +53,7 @@ func (c *initCmd) Run(s *session) error {
 		Root: "/", UID: os.Geteuid(), SudoUser: os.Getenv("SUDO_USER"),
 		Self: self, Version: build(), NVIDIA: setup.SupportsNVIDIA, GPUs: probe.All(),
 		Exec: setup.Exec, LookupUser: user.Lookup, Controller: controllerOfUnit,
+		TryAccounts: setup.TryAccounts, Sharing: setup.Sharing,
 		Stdout: s.stdout, Stderr: s.stderr,
 	})
 }

@@ -26,8 +26,12 @@ func (s *setup) configureController(ctx context.Context) error {
 	return s.configure(ctx, controllerUnit, controllerFile, 0o640, setting{key: "advertise", typed: s.Advertise}, setting{key: "rack", typed: s.Rack})
 }
 
-func (s *setup) configureAgent(ctx context.Context) error {
+func (s *setup) findDevices(ctx context.Context) error {
 	s.hasDevices = !isBlank(s.path(agentFile)) || s.scanGPUs(ctx)
+	return nil
+}
+
+func (s *setup) configureAgent(ctx context.Context) error {
 	if !s.hasDevices {
 		return nil
 	}
@@ -93,6 +97,9 @@ func (s *setup) warnOfUnusedFlags(unit, name string, settings []setting) error {
 		return err
 	}
 	for _, set := range settings {
+		if set.key == "run_as" && s.replacesRunAs { // a dry run has not written it
+			continue
+		}
 		if set.typed != "" && set.typed != fmt.Sprint(values[set.key]) {
 			s.warnf("%s exists, so flags do not change it; write %q there, and run: sudo systemctl restart %s", name, set.key+": "+set.typed, unit)
 		}

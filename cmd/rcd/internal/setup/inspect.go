@@ -139,6 +139,7 @@ func (s *setup) readController() error {
 func (s *setup) readAgent() (listsControllers bool, err error) {
 	var file struct {
 		Host        string `yaml:"host"`
+		RunAs       string `yaml:"run_as"`
 		Token       string `yaml:"token"`
 		CAPin       string `yaml:"ca_pin"`
 		Controllers any    `yaml:"controllers"`
@@ -153,6 +154,7 @@ func (s *setup) readAgent() (listsControllers bool, err error) {
 		return false, err
 	}
 	env := s.environment(agentEnv)
+	s.runAs = file.RunAs
 	s.host = cmp.Or(file.Host, state.HostName(s.agentDir))
 	s.isHost = cmp.Or(file.Token, env["RC_TOKEN"], stored.Token) != ""
 	if s.isHost {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -33,11 +35,39 @@ func (s *setup) isPackaged() bool {
 	return exists(s.path("/usr/bin/rcd")) && exists(s.path("/usr/lib/systemd/system", controllerUnit+".service"))
 }
 
-func (s *setup) installPrograms(ctx context.Context) error {
-	own, err := os.ReadFile(s.Self)
+// OwnPath returns a path of this program, which was started as typed. The path is relative if root can reach the
+// program only from the working directory, as below a private home directory on NFS with root squash.
+func OwnPath(typed string) (string, error) {
+	path, err := os.Executable()
 	if err != nil {
+		return "", err
+	}
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	relative, err := filepath.EvalSymlinks(typed)
+	if err != nil || filepath.IsAbs(relative) {
+		return path, nil
+	}
+	found, errFound := os.Stat(relative)
+	running, errRunning := os.Stat("/proc/self/exe")
+	if errFound != nil || errRunning != nil || !os.SameFile(found, running) {
+		return path, nil
+	}
+	return "./" + relative, nil
+}
+
+func (s *setup) readProgram(context.Context) (err error) {
+	s.program, err = os.ReadFile(s.Self)
+	if !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
+	return fmt.Errorf("root cannot read %s, as on NFS with root squash, so nothing was changed; install from a local copy:\n"+
+		`  d=$(mktemp -d) && cp %s "$d/rcd" && cp %s "$d" && sudo "$d/rcd"%s`,
+		s.Self, textfmt.ShellWord(s.Self), textfmt.ShellWord(filepath.Join(filepath.Dir(s.Self), "rc")), s.arguments(s.RunAs))
+}
+
+func (s *setup) installPrograms(ctx context.Context) error {
 	rcd := binDir + "/rcd"
 	if s.isPackaged() && !exists(s.path(unitDir, controllerUnit+".service")) {
 		rcd = "/usr/bin/rcd"
@@ -47,13 +77,16 @@ func (s *setup) installPrograms(ctx context.Context) error {
 		s.warnf("this rcd was built without support for NVIDIA GPUs; to use them, install gcc and run ./scripts/build, or unpack a release; "+
 			"then run there: sudo install bin/rcd %s && sudo systemctl try-restart %s && sudo ./bin/rcd init", rcd, agentUnit)
 	}
-	if installed, err := os.ReadFile(s.path(rcd)); err == nil && !bytes.Equal(installed, own) {
+	if installed, err := os.ReadFile(s.path(rcd)); err == nil && !bytes.Equal(installed, s.program) {
 		version, _ := s.Exec(ctx, nil, s.path(rcd), "version")
 		s.warnf("%s is a different version or build (%s) than this one (%s), and stays in use; %s",
 			rcd, cmp.Or(strings.TrimPrefix(version, "rcd "), "unknown"), s.Version, s.replacement(rcd, version))
 		s.rcd = s.Self
+		if !filepath.IsAbs(s.Self) { // Exec changes the directory
+			s.rcd = fmt.Sprintf("/proc/%d/exe", os.Getpid())
+		}
 	}
-	if err := s.install(rcd, own, 0o755); err != nil {
+	if err := s.install(rcd, s.program, 0o755); err != nil {
 		return err
 	}
 	return s.installClient()

@@ -23,13 +23,15 @@ type Machine struct {
 	Root     string // of the file system
 	UID      int    // of this process
 	SudoUser string // may be ""
-	Self     string // path of this program
+	Self     string // path of this program; see OwnPath
 	Version  string
 	NVIDIA   bool // see SupportsNVIDIA
 	GPUs     probe.Library
 
-	Exec       func(ctx context.Context, as *user.User, command ...string) (string, error) // see Exec
-	LookupUser func(name string) (*user.User, error)
+	Exec        func(ctx context.Context, as *user.User, command ...string) (string, error) // see Exec
+	LookupUser  func(name string) (*user.User, error)
+	TryAccounts func(context.Context) (base string, err error) // see TryAccounts
+	Sharing     func(ctx context.Context, dir string) string   // see Sharing
 	// Controller returns the configuration of a controller with these variables. If it would not start,
 	// there is an error, and DataDir is set only if the settings could be read.
 	Controller func(env map[string]string) (controller.Config, error)

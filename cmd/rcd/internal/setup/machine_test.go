@@ -51,7 +51,9 @@ func newBox(t *testing.T, name string) *box {
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
 	b := &box{t: t, active: map[string]bool{}, cuda: `{"check": "CUDA", "status": "ok", "verdict": "passed", "text": "gpu0: allocated"}`}
 	b.Machine = Machine{Root: root, SudoUser: "ann", Version: "2.0", NVIDIA: true, GPUs: gpus(1), Exec: b.exec,
-		Controller: func(map[string]string) (controller.Config, error) { return b.configured(), nil },
+		Controller:  func(map[string]string) (controller.Config, error) { return b.configured(), nil },
+		TryAccounts: func(context.Context) (string, error) { return "/home", nil },
+		Sharing:     func(context.Context, string) string { return "" },
 		LookupUser: func(name string) (*user.User, error) {
 			if name == controllerUser && !b.account {
 				return nil, user.UnknownUserError(name)
@@ -92,6 +94,8 @@ func (b *box) exec(_ context.Context, as *user.User, command ...string) (string,
 		return "gpu0 A100", nil
 	case has("agent doctor"):
 		return `[{"check": "fabric", "status": "ok"}, ` + b.cuda + `, {"check": "disk", "status": "error", "text": "full", "fix": "delete"}]`, errors.New("exit status 1")
+	case command[0] == "getent":
+		return "", nil
 	case command[0] == "cat":
 		return b.read(last), nil
 	case command[1] == "login":
@@ -100,6 +104,8 @@ func (b *box) exec(_ context.Context, as *user.User, command ...string) (string,
 		b.write(as.HomeDir+"/.config/rc/logins.yaml", "ca_pin: "+code.Pin.String())
 	case command[0] == "useradd":
 		b.account = true
+	case has("systemctl stop"):
+		b.active[last] = false
 	case has("systemctl start"):
 		if last == controllerUnit {
 			b.runController()

@@ -43,15 +43,18 @@ type setup struct {
 	serve      controller.Config
 	agentDir   string
 	host       string    // name for a new agent, if the machine has one already
+	runAs      string    // in the existing configuration of the agent
+	program    []byte    // the contents of Self
 	pins       []pki.Pin // of the cluster that the machine is in
 	joining    joining   // zero if there is no code to use
 	invitation pki.Invitation
 
-	isController bool // or will be
-	isFirst      bool // its controller has not joined with a code
-	isHost       bool // it has the credentials of an agent
-	hasDevices   bool
-	loggedIn     bool
+	isController  bool // or will be
+	isFirst       bool // its controller has not joined with a code
+	isHost        bool // it has the credentials of an agent
+	hasDevices    bool
+	loggedIn      bool
+	replacesRunAs bool // see replaceRunAs
 
 	rcd      string         // path of this build; if possible the installed one, which each user can run
 	rc       string         // path of the installed client, or ""
@@ -95,9 +98,10 @@ func Run(ctx context.Context, o Options, m Machine) error {
 
 func (s *setup) runSteps(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
-		s.inspect, s.recordJoin,
+		s.inspect, s.readProgram, s.findDevices, s.chooseAccounts, // these change nothing
+		s.recordJoin,
 		s.installPrograms, s.installUnits, s.createAccount,
-		s.join, s.configureController, s.scheduleBackups, s.configureAgent,
+		s.join, s.configureController, s.scheduleBackups, s.replaceRunAs, s.configureAgent,
 		s.startController,
 		s.startAgent, // one with credentials must also start while the other controllers are stopped
 		s.awaitController, s.addAgent, s.logIn, s.awaitAgent, s.printDevices, s.writeBackup,
