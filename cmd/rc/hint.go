@@ -11,7 +11,6 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/diagnosis"
 	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -43,28 +42,17 @@ func (r *runner) hint() {
 	r.app.hint(text)
 }
 
-// maxCardHints limits the failed jobs of one wait whose output is searched for an error of their card.
-const maxCardHints = 5
-
-// hintAfterWait prints the advice for the first of the jobs that has failed because of its card, or else
-// job.Cluster.SyncHint for the first that has failed without files or with a setup, or else diagnosis.UnusedGPUHint.
+// hintAfterWait prints the hint for the jobs that have failed, or else diagnosis.UnusedGPUHint.
 func (a *app) hintAfterWait(c *client.Client, views []*wire.JobView) {
-	failed := slices.DeleteFunc(slices.Clone(views), func(v *wire.JobView) bool { return v == nil || v.Job.State != model.JobFailed.String() })
-	for _, view := range failed[:min(len(failed), maxCardHints)] {
-		if advice := a.hints(c).AdviseCard(a.ctx, &view.Job); advice != nil {
-			a.hint(advice.String())
-			return
+	var failed []*wire.Job
+	for _, view := range views {
+		if view != nil && view.Job.State == model.JobFailed.String() {
+			failed = append(failed, &view.Job)
 		}
 	}
-	for _, view := range views {
-		if view == nil {
-			continue
-		}
-		failedWithSetup := view.Job.Setup != "" && slices.Contains(failed, view)
-		if job.FailedWithoutFiles(&view.Job) || failedWithSetup {
-			a.hint(a.hints(c).SyncHint(a.ctx, &view.Job))
-			return
-		}
+	if text := a.hints(c).FailureHint(a.ctx, failed...); text != "" {
+		a.hint(text)
+		return
 	}
 	if at := slices.IndexFunc(views, func(v *wire.JobView) bool { return v != nil && diagnosis.UnusedGPUHint(&v.Job) != "" }); at >= 0 {
 		a.hint(diagnosis.UnusedGPUHint(&views[at].Job))

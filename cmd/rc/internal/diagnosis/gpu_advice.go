@@ -18,14 +18,6 @@ import (
 )
 
 const (
-	// timeout limits the requests for one hint.
-	timeout = 3 * time.Second
-	// cardErrorLines is the number of last lines that are searched. Each rank of torchrun prints a traceback
-	// after the first error.
-	cardErrorLines = 500
-	// searchedMembers limits the failed jobs of an array whose output is searched.
-	searchedMembers = 5
-
 	capabilityLabel = "compute_cap"
 	// oldestCapability is the lowest for which current wheels of PyTorch have kernels, as in sm_75.
 	oldestCapability = 75
@@ -78,43 +70,27 @@ func (a *CardAdvice) Repeatable() bool {
 	return a.job.Service == "" && a.job.Stdio == "" && !a.job.Files
 }
 
-// Finder finds the hints for the jobs of a cluster.
-type Finder struct{ job.Cluster }
-
-// FailureHint returns a line with the next step after a job has failed, or "".
-func (c Finder) FailureHint(ctx context.Context, j *wire.Job) string {
-	if advice := c.AdviseCard(ctx, j); advice != nil {
-		return advice.String()
-	}
-	return c.SyncHint(ctx, j)
-}
-
-// ArrayFailureHint is FailureHint for an array.
-func (c Finder) ArrayFailureHint(ctx context.Context, a *wire.Array) string {
-	if advice := c.AdviseArrayCard(ctx, a); advice != nil {
-		return advice.String()
-	}
-	return c.ArraySyncHint(ctx, a)
-}
-
 // AdviseCard returns advice for a job that has failed with a cardError. It returns
 // nil for other jobs, if the caller cannot get a card that would help, and after any error.
 func (c Finder) AdviseCard(ctx context.Context, j *wire.Job) *CardAdvice {
-	if j.State != model.JobFailed.String() || j.StartedAt == nil || len(j.Cards) == 0 {
+	if j.StartedAt == nil || len(j.Cards) == 0 {
 		return nil
 	}
+	return c.cardAdvice(ctx, c.read(ctx, j))
+}
+
+// cardError returns the GPU error that caused the failure, which depends on no local facts.
+func (r *report) cardError() cardError {
+	d, _ := Diagnose(r.facts)
+	return d.gpu
+}
+
+func (c Finder) cardAdvice(ctx context.Context, r *report) *CardAdvice {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	id := client.Ranks(j)[0]
-	failed := j
-	if j.Hosts > 1 {
-		if failed = c.firstFailedRank(ctx, j); failed == nil {
-			return nil
-		}
-	}
-	advice := c.adviseCard(ctx, failed, c.cardErrorOf(ctx, failed))
+	advice := c.adviseCard(ctx, r.facts.Job, r.cardError())
 	if advice != nil {
-		advice.ID, advice.Resume = id, c.hasWork(ctx, j)
+		advice.ID, advice.Resume = client.Ranks(r.job)[0], c.hasWork(ctx, r.job)
 	}
 	return advice
 }
@@ -136,30 +112,24 @@ func (c Finder) AdviseCardByID(ctx context.Context, id string) *CardAdvice {
 // AdviseArrayCard is AdviseCard for an array that has ended. Of its first failed jobs, it follows the one that
 // has failed on the largest card.
 func (c Finder) AdviseArrayCard(ctx context.Context, a *wire.Array) *CardAdvice {
-	if a.Failed == 0 || !a.Ended() {
+	if !a.Ended() {
 		return nil
 	}
+	return c.arrayCardAdvice(ctx, a, c.readMembers(ctx, a))
+}
+
+func (c Finder) arrayCardAdvice(ctx context.Context, a *wire.Array, members []*report) *CardAdvice {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	list, err := c.Client.ArrayMembers(ctx, a.ID, client.MembersOptions{Result: wire.ArrayFailed, Limit: searchedMembers})
-	if err != nil {
-		return nil
-	}
 	var chosen *wire.Job
 	var problem cardError
-	for _, m := range list.Members {
-		j, err := c.Client.Job(ctx, m.JobID)
-		if err != nil || len(j.Cards) == 0 {
-			break
-		}
-		if chosen != nil && j.Cards[0].MemoryGiB <= chosen.Cards[0].MemoryGiB {
-			continue
-		}
-		if found := c.cardErrorOf(ctx, j); found.exists() {
+	for _, r := range members {
+		j, found := r.facts.Job, r.cardError()
+		if found.exists() && (chosen == nil || j.Cards[0].MemoryGiB > chosen.Cards[0].MemoryGiB) {
 			chosen, problem = j, found
 		}
 	}
-	if chosen == nil {
+	if chosen == nil || !a.Ended() {
 		return nil
 	}
 	advice := c.adviseCard(ctx, chosen, problem)
@@ -169,37 +139,12 @@ func (c Finder) AdviseArrayCard(ctx context.Context, a *wire.Array) *CardAdvice 
 	return advice
 }
 
-// firstFailedRank returns the rank whose failure has ended a job on several hosts, or nil.
-func (c Finder) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
-	view, err := c.Client.JobView(ctx, j.ID)
-	if err != nil {
-		return nil
-	}
-	at := slices.IndexFunc(view.Ranks, func(r wire.Job) bool { return r.State == model.JobFailed.String() && !r.AfterOtherRank })
-	if at < 0 {
-		return nil
-	}
-	rank, err := c.Client.Job(ctx, view.Ranks[at].ID) // the list has no cards
-	if err != nil {
-		return nil
-	}
-	return rank
-}
-
 // hasWork reports whether a job can be resumed, unless it is known to have no files of its own.
 func (c Finder) hasWork(ctx context.Context, j *wire.Job) bool {
 	if !describe.CanResume(j) || !job.HasRun(*j) {
 		return false
 	}
 	return j.Resume != "" || describe.StoresAtEnd(j) || c.WroteText(ctx, j) != ""
-}
-
-func (c Finder) cardErrorOf(ctx context.Context, j *wire.Job) cardError {
-	var end job.OutputEnd
-	if err := c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(cardErrorLines), SeparateStreams: true}); err != nil {
-		return cardError{}
-	}
-	return findCardError(string(end))
 }
 
 // adviseCard returns the advice for an error of a job, without ID and Resume, or nil.

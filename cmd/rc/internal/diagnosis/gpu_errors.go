@@ -29,6 +29,14 @@ type cardError struct {
 
 func (e cardError) exists() bool { return e.outOfMemory || e.noKernel || e.needsAmpere || e.oldDriver }
 
+// unsuitableGPU finds an error that another GPU may cure.
+func (q *inquiry) unsuitableGPU() Diagnosis {
+	if found := findCardError(q.Log); found.exists() && len(q.Job.Cards) > 0 {
+		return Diagnosis{Cause: UnsuitableGPU, gpu: found}
+	}
+	return Diagnosis{}
+}
+
 // cardPatterns match lines in lower case.
 type cardPatterns struct {
 	outOfMemory, hostMemory, needed, noKernel, ampere, oldDriver, unrelated, builds, capability *regexp.Regexp

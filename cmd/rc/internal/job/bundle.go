@@ -50,7 +50,7 @@ func WithSync(o client.SubmitOptions, dir string) client.SubmitOptions {
 		o.Bundle = &wire.Bundle{ID: bundle.Sum{}.String()}
 	}
 	o.ClientCwd = ""
-	if !outsideFiles(o.Cwd) {
+	if !OutsideFiles(o.Cwd) {
 		if o.Cwd = path.Clean(filepath.ToSlash(o.Cwd)); o.Cwd == "." {
 			o.Cwd = ""
 		}
@@ -58,9 +58,9 @@ func WithSync(o client.SubmitOptions, dir string) client.SubmitOptions {
 	return o
 }
 
-// outsideFiles reports whether a working directory refers to the host or the container image,
+// OutsideFiles reports whether a working directory refers to the host or the container image,
 // rather than to the job's uploaded files.
-func outsideFiles(cwd string) bool { return path.IsAbs(cwd) || model.InImage(cwd) }
+func OutsideFiles(cwd string) bool { return path.IsAbs(cwd) || model.InImage(cwd) }
 
 // submitWithFiles uploads the project, unless RunInside already has, and submits the job. It
 // uploads again if the cluster has evicted the bundle.
@@ -348,7 +348,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		needs = "on several hosts"
 	case r.hold != "":
 		needs = "inside a hold or a job"
-	case o.Cwd != "" && !outsideFiles(o.Cwd):
+	case o.Cwd != "" && !OutsideFiles(o.Cwd):
 		needs = "with a relative working directory"
 	}
 	if needs != "" {
@@ -377,7 +377,7 @@ const maxLinks = 40
 
 // checkCwd returns an error if the job could not start in cwd, a directory of the tree.
 func (r *Tracker) checkCwd(tree *pack.Snapshot, cwd string) error {
-	if cwd == "" || outsideFiles(cwd) || tree.Listed().InVolume(cwd) {
+	if cwd == "" || OutsideFiles(cwd) || tree.Listed().InVolume(cwd) {
 		return nil
 	}
 	manifest, err := bundle.DecodeManifest(tree.Manifest)

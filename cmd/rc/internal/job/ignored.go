@@ -62,7 +62,7 @@ func (r *Tracker) willMiss(tree *worktree.Tree, name string, o client.SubmitOpti
 
 // mentionedPaths returns the existing paths in a job's command and environment, relative to dir.
 func (r *Tracker) mentionedPaths(dir string, o client.SubmitOptions) (names []string) {
-	if outsideFiles(o.Cwd) {
+	if OutsideFiles(o.Cwd) {
 		return nil
 	}
 	add := func(cd, word string) {

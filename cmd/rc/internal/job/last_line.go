@@ -14,10 +14,10 @@ import (
 // searchedBytes is how much of the end of an output is kept for its last line.
 const searchedBytes = 64 << 10
 
-// OutputEnd keeps the last searchedBytes that were written.
-type OutputEnd []byte
+// outputEnd keeps the last searchedBytes that were written.
+type outputEnd []byte
 
-func (e *OutputEnd) Write(data []byte) (int, error) {
+func (e *outputEnd) Write(data []byte) (int, error) {
 	*e = append(*e, data...)
 	*e = (*e)[max(len(*e)-searchedBytes, 0):]
 	return len(data), nil
@@ -39,7 +39,7 @@ func (c Cluster) LastOutput(ctx context.Context, view *wire.JobView) describe.La
 	}
 	ctx, cancel := context.WithTimeout(ctx, outputWait)
 	defer cancel()
-	var end OutputEnd
+	var end outputEnd
 	if err := c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(lastLines), SeparateStreams: true}); err != nil {
 		return describe.LastOutput{} // what has arrived may not be the end
 	}

@@ -144,15 +144,15 @@ func (r *Tracker) submitMirrored(o client.SubmitOptions) error {
 	if r.outgoing != nil && !r.Copies {
 		o.Mirror = &r.outgoing.Mirror
 		if r.MirrorHome {
-			o.Mirror.Home = homeFor(o.Mirror.Path)
+			o.Mirror.Home = HomeFor(o.Mirror.Path)
 		}
 	}
 	return r.submitWithFallback(o)
 }
 
-// homeFor returns the user's home directory, or "". If the project is inside it, symbolic links are
+// HomeFor returns the user's home directory, or "". If the project is inside it, symbolic links are
 // resolved, as in the project's path.
-func homeFor(project string) string {
+func HomeFor(project string) string {
 	home, err := os.UserHomeDir()
 	if err != nil || !filepath.IsAbs(home) {
 		return ""
@@ -221,64 +221,4 @@ func projectOf(j *wire.Job) (found string) {
 		}
 	}
 	return found
-}
-
-// ignoredHint returns advice if a failed job's logs mention a file that was not uploaded because it
-// is ignored or outside the project. Otherwise, it returns "".
-func (c Cluster) ignoredHint(ctx context.Context, j *wire.Job) string {
-	place := PlaceOf(j)
-	if j.State != model.JobFailed.String() || j.Bundle == nil || place.Dir == "" {
-		return ""
-	}
-	advisor := c.AdvisorFor(ctx, j)
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
-	defer cancel()
-	var missing []string
-	outside := ""
-	for _, line := range c.linesWith(ctx, j, append([]string{readOnlyError, "permission denied"}, missingWords...)) {
-		quoted := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(`'"‘’`, r) })
-		for _, word := range append(quoted, strings.Fields(strings.ReplaceAll(line, ": ", " "))...) {
-			if name := inProject(word, j, place.Dir); name != "" && (strings.ContainsAny(word, "./") || slices.Contains(quoted, word)) {
-				if mentions(line, missingWords...) {
-					missing = append(missing, name)
-				}
-			} else if outside == "" && strings.Contains(word, "/") {
-				outside = c.outsideHint(ctx, j, place.Dir, word)
-				if outside == "" && mentions(line, readOnlyError) {
-					outside = c.readOnlyHint(ctx, j, place.Dir, word)
-				}
-			}
-		}
-	}
-	if missing == nil {
-		return outside
-	}
-	var tree *worktree.Tree
-	err := mirror.View(place.Dir, func(record *mirror.Record) (err error) {
-		if !place.Mirror || j.Array != "" {
-			clear(record.Outputs)
-		}
-		record.MountPoints = MountPoints(j.Volumes)
-		tree, err = record.List(ctx)
-		return err
-	})
-	for _, name := range missing {
-		if err == nil && mirror.IsLeft(tree, name) {
-			return fmt.Sprintf("%q is ignored, so the job did not get it. %s", name, advisor.ForIgnored(tree, name, "Send it"))
-		}
-	}
-	return outside
-}
-
-// inProject interprets a word from a job's logs as a path. It returns the path relative to dir if
-// it exists there, or "".
-func inProject(word string, j *wire.Job, dir string) string {
-	name := filepath.Join(j.Cwd, word)
-	if strings.HasPrefix(word, "/") {
-		name = filepath.Clean(strings.TrimPrefix(strings.TrimPrefix(word, j.Directory+"/"), model.HostPath(dir)+"/"))
-	}
-	if !filepath.IsLocal(name) || !exists(filepath.Join(dir, name)) {
-		return ""
-	}
-	return filepath.ToSlash(name)
 }

@@ -89,7 +89,7 @@ func (r *Tracker) checkResultsCwd(o client.SubmitOptions) error {
 		return nil
 	}
 	r.warnedOfResults = true
-	if outsideFiles(o.Cwd) {
+	if OutsideFiles(o.Cwd) {
 		r.warnedOfCwd = true
 		r.emit(Warning{Text: fmt.Sprintf("the job starts in %s, but results must be in the job's own directory; to start there, remove the working directory or give a relative one", o.Cwd)})
 		return nil

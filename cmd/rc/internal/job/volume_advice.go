@@ -3,10 +3,8 @@ package job
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -165,75 +163,4 @@ func (c Cluster) adviseOnUnsaved(ctx context.Context, j *wire.Job) {
 	if advice := c.ResultsAdvice(ctx, j, names); advice != "" {
 		c.emit(Noted{JobID: j.ID, Text: WithAdvice("volumes have no size limit", advice)})
 	}
-}
-
-// systemDirs are the top-level directories whose contents belong to a machine, not to a project.
-var systemDirs = strings.Fields("bin dev etc lib lib64 opt proc run sbin sys usr var Applications Library System")
-
-// outsideHint advises on a path that a job with --mirror could not find, if it exists on this
-// machine outside the project in root. Otherwise it returns "".
-func (c Cluster) outsideHint(ctx context.Context, j *wire.Job, root, word string) string {
-	name := MountPoint(root, filepath.Join(root, j.Cwd), path.Clean(word))
-	if _, mounted := j.Volumes.At(name); mounted || j.Mirror == nil || filepath.IsLocal(name) {
-		return ""
-	}
-	// Programs often report ../datasets by its absolute path.
-	if sibling, found := strings.CutPrefix(name, filepath.Dir(root)+"/"); found {
-		name = "../" + sibling
-		if _, mounted := j.Volumes.At(name); mounted {
-			return ""
-		}
-	}
-	source := name
-	if !path.IsAbs(name) {
-		source = filepath.Join(root, name)
-	}
-	info, err := os.Stat(source)
-	if err != nil || strings.Contains(source, "/bin/") {
-		return ""
-	}
-	if !info.IsDir() {
-		name, source = path.Dir(name), filepath.Dir(source)
-	}
-	// Suggest all of ../datasets, or the next job would fail on another subdirectory.
-	for !path.IsAbs(name) && path.Base(name) != ".." && path.Base(path.Dir(name)) != ".." {
-		name, source = path.Dir(name), filepath.Dir(source)
-	}
-	top, _, _ := strings.Cut(strings.TrimPrefix(source, "/"), "/")
-	toProject, _ := filepath.Rel(source, root)
-	home, _ := os.UserHomeDir()
-	// The path comes from the job's logs, so never suggest uploading the home directory or a hidden
-	// one.
-	private := source == home || strings.Contains(filepath.ToSlash(source), "/.")
-	systemPath := path.IsAbs(name) && slices.Contains(systemDirs, top)
-	if private || filepath.IsLocal(toProject) || systemPath {
-		return ""
-	}
-	return fmt.Sprintf("%q is outside the project, so the job did not get it. %s", word, c.AdvisorFor(ctx, j).ForOutside(root, name, source))
-}
-
-const readOnlyError = "read-only file system"
-
-// readOnlyHint advises on a path beside the project in root that a job with --mirror could not create.
-// For other paths, it returns "".
-func (c Cluster) readOnlyHint(ctx context.Context, j *wire.Job, root, word string) string {
-	name := MountPoint(root, filepath.Join(root, j.Cwd), path.Clean(word))
-	if _, mounted := j.Volumes.At(name); mounted || j.Mirror == nil || filepath.IsLocal(name) {
-		return ""
-	}
-	source := name
-	if !path.IsAbs(name) {
-		source = filepath.Join(root, name)
-	}
-	problem := fmt.Sprintf("the job cannot create %q outside the project. ", word)
-	isBeside := isBelow(root, filepath.Dir(source)) && !isBelow(root, source)
-	switch {
-	case !isBeside:
-		return ""
-	case j.Mirror.Home == "" && isBelow(source, homeFor(root)):
-		return problem + "To allow that, use --mirror-home, or add mirror-home: true to .rc.yaml"
-	case path.Ext(name) == "": // probably a directory, and not a hidden one
-		return problem + c.AdvisorFor(ctx, j).ForNew(root, name)
-	}
-	return ""
 }

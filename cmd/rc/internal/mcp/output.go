@@ -12,6 +12,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/diagnosis"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
@@ -137,7 +138,7 @@ func warningsOf(j *wire.Job, now time.Time) (text string) {
 		text += ". Warning: " + textfmt.Line(disturbance)
 	}
 	// This server does not know the directory of its client. Python and shells exit with 2 or 127 without their script.
-	if job.FailedWithoutFiles(j) && j.ExitCode != nil && (*j.ExitCode == 2 || *j.ExitCode == 127) {
+	if diagnosis.FailedWithoutFiles(j) && j.ExitCode != nil && (*j.ExitCode == 2 || *j.ExitCode == 127) {
 		text += ". Warning: no local files were sent; if the command needs them, set sync to their directory"
 	}
 	if j.Idle != nil {

@@ -1,8 +1,7 @@
-package job
+package diagnosis
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -10,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/client"
+	"rcd/cmd/rc/internal/job"
 	"rcd/internal/script"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -19,36 +18,20 @@ import (
 
 // This file tells users where to declare the Python packages that their jobs lack.
 
-// distributions maps common modules to their packages, where the names differ.
-var distributions = map[string]string{
-	"cv2": "opencv-python-headless", "PIL": "pillow", "sklearn": "scikit-learn", "skimage": "scikit-image", "yaml": "pyyaml",
-	"bs4": "beautifulsoup4", "dotenv": "python-dotenv", "dateutil": "python-dateutil", "git": "gitpython", "absl": "absl-py",
-	"hydra": "hydra-core", "attr": "attrs", "google.protobuf": "protobuf", "pkg_resources": "setuptools<81", "faiss": "faiss-cpu",
-	"orbax.export": "orbax-export", "orbax.checkpoint": "orbax-checkpoint", "orbax": "orbax-checkpoint", "pynvml": "nvidia-ml-py",
-}
-
-// DistributionOf returns the requirement for a common module whose package has another name, or "".
-func DistributionOf(module string) string { return distributions[module] }
-
-// packageHint returns advice after a missing module, a failed setup, or an installation that does not last, or "".
-func (c Cluster) packageHint(ctx context.Context, j *wire.Job) string {
+// packages finds a missing module, a failed setup, or an installation that does not last.
+func (q *inquiry) packages() Diagnosis {
+	j := q.Job
 	if j.Setup == "" && (j.Mirror == nil || j.Hold != "") {
-		return ""
+		return Diagnosis{}
 	}
-	var end OutputEnd
-	switch j.State {
-	case model.JobSucceeded.String():
-		if installedBy(j.Command) == "" || j.Setup == "" {
-			return ""
-		}
-	case model.JobFailed.String():
-		ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
-		defer cancel()
-		_ = c.Client.LogsWith(ctx, j.ID, &end, client.LogsOptions{Tail: new(errorLines)}) // some advice needs no output
-	default:
-		return ""
+	installed := j.State == model.JobSucceeded.String() && j.Setup != "" && installedBy(j.Command) != ""
+	if !installed && j.State != model.JobFailed.String() {
+		return Diagnosis{}
 	}
-	return newPackageAdvisor(j, PlaceOf(j).Dir).advise(string(end))
+	if advice := q.newPackageAdvisor().advise(strings.Join(q.errors, "")); advice != "" {
+		return Diagnosis{Cause: Packages, Advice: advice}
+	}
+	return Diagnosis{}
 }
 
 // installedBy returns the arguments of pip install if the command ends with that step, or "".
@@ -71,13 +54,15 @@ func installedBy(command []string) string {
 
 // packageAdvisor compares the setup of a job with its local project.
 type packageAdvisor struct {
+	local    *inquiry
 	job      *wire.Job
 	commands string // the setup without comment lines
 	top, dir string // the synced directory, and the one in which the setup runs; "" if unknown
 }
 
-func newPackageAdvisor(j *wire.Job, top string) packageAdvisor {
-	a := packageAdvisor{job: j, top: top, dir: top}
+func (q *inquiry) newPackageAdvisor() packageAdvisor {
+	j, top := q.Job, q.Root
+	a := packageAdvisor{local: q, job: j, top: top, dir: top}
 	a.commands = strings.TrimSpace(regexp.MustCompile(`(?m)^\s*#.*`).ReplaceAllString(j.Setup, ""))
 	if m := regexp.MustCompile(`^cd '?([^'\n;&]*[^'\s;&])`).FindStringSubmatch(a.commands); m != nil && top != "" {
 		a.dir = filepath.Join(top, m[1])
@@ -86,12 +71,12 @@ func newPackageAdvisor(j *wire.Job, top string) packageAdvisor {
 }
 
 func (a packageAdvisor) has(name string) bool {
-	return a.dir != "" && exists(filepath.Join(a.dir, name))
+	return a.dir != "" && a.local.file(filepath.Join(a.dir, name)).Exists
 }
 
 // setupName returns where the user edits the setup.
 func (a packageAdvisor) setupName() string {
-	if a.dir != "" && !a.has(".rc.yaml") && !exists(filepath.Join(a.top, ".rc.yaml")) {
+	if a.dir != "" && !a.has(".rc.yaml") && !a.local.file(filepath.Join(a.top, ".rc.yaml")).Exists {
 		return "--setup"
 	}
 	return "setup in .rc.yaml"
@@ -195,8 +180,7 @@ func (a packageAdvisor) forModule(module string) string {
 	problem := fmt.Sprintf("the job's environment has no module %q; ", module)
 	parent, _, isSubmodule := strings.Cut(module, ".")
 	for _, source := range []string{".", "src"} {
-		code, _ := filepath.Glob(filepath.Join(a.dir, source, parent, "*.py")) // a bad pattern matches nothing
-		isLocalPackage := a.dir != "" && code != nil
+		isLocalPackage := a.dir != "" && a.local.hasPython(filepath.Join(a.dir, source, parent))
 		isLocal := isLocalPackage || a.has(path.Join(source, parent+".py"))
 		if isLocal { // a published package with this name would be someone else's code
 			return problem + "it is part of your project, so check that git does not ignore it, and add --env PYTHONPATH=" + a.pathTo(source)
@@ -212,10 +196,10 @@ func (a packageAdvisor) forModule(module string) string {
 	if list := a.unusedList(); list != "" {
 		return problem + "the setup does not install " + list + ", so " + a.addToSetup("-r "+list)
 	}
-	if isSubmodule && distributions[module] == "" {
+	if isSubmodule && job.DistributionOf(module) == "" {
 		return problem + "check the version and extras of " + parent + " that " + a.setupName() + " installs"
 	}
-	if name := distributions[module]; name != "" {
+	if name := job.DistributionOf(module); name != "" {
 		return problem + a.declare(textfmt.ShellWord(name))
 	}
 	return problem + "if its package has the same name, " + a.declare(module)
@@ -235,7 +219,7 @@ func (a packageAdvisor) afterFailedSetup(output, module string) string {
 	case module != "" && says(`(?i)failed to build|to build wheel|egg_info`):
 		name, _, _ := strings.Cut(module, ".")
 		return fmt.Sprintf("a package needs %q to build; edit %s: add --no-build-isolation to the failed command, and run this before it: %s setuptools wheel %s",
-			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(distributions[name], name)))
+			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(job.DistributionOf(name), name)))
 	// After its last retry, pip reports an unreachable index as a package without versions.
 	case says(`(?s)Retry\(total=0,.*from versions: none`), says(`error sending request for url.*\s*(.*(?i:cause|─▶|hint|help).*\s*)*(rc: .*\s*)*$`):
 		return "the host could not connect to a package server; check the index URL, or ask an administrator about the host's network, proxy and certificates"

@@ -1,23 +1,14 @@
-package job
+package diagnosis
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"rcd/model"
-	"rcd/wire"
 )
 
 func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
-	dir := t.TempDir()
-	for _, name := range []string{".rc.yaml", "requirements.txt", "own.py"} {
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	m := machine{files: []string{".rc.yaml", "requirements.txt", "own.py"}}
 	const list, missing = "uv pip install -r requirements.txt", "ModuleNotFoundError: No module named "
 	for _, c := range []struct {
 		setup, command, output, want string
@@ -42,22 +33,19 @@ func TestPackageAdviceSaysWhatToAddAndWhere(t *testing.T) {
 		{setup: list, inSetup: true, output: "  cause: error sending request for url (x)\r\n  cause: dns error\r\n", want: "could not connect"},
 		{setup: list, inSetup: true, output: "error sending request for url (x)\nrc: using the host's Python\nNo solution found", want: "in requirements.txt"},
 	} {
-		j := &wire.Job{Setup: c.setup, Command: strings.Fields(c.command), State: model.JobFailed.String(), SetupFailed: c.inSetup}
+		f := failed("", c.output)
+		f.Job.Setup, f.Job.Command, f.Job.SetupFailed = c.setup, strings.Fields(c.command), c.inSetup
 		if c.output == "" {
-			j.State = model.JobSucceeded.String()
+			f.Job.State = model.JobSucceeded.String()
 		}
-		if got := newPackageAdvisor(j, dir).advise(c.output); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
+		if got := m.diagnose(f).Advice; !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }
 
 func TestPackageAdviceFindsANestedProject(t *testing.T) {
-	dir := t.TempDir()
-	files := fstest.MapFS{"vae/requirements.txt": {}, "gan/pyproject.toml": {}, "gan/.rc.yaml": {}}
-	if err := os.CopyFS(dir, files); err != nil {
-		t.Fatal(err)
-	}
+	m := machine{files: []string{"vae/requirements.txt", "gan/pyproject.toml", "gan/.rc.yaml"}}
 	for _, c := range []struct{ setup, cwd, script, want string }{
 		{"# none", "vae", "main.py", "run rc init"},
 		{"uv sync", "", "vae/tools/main.py", `"vae" declares`},
@@ -66,8 +54,9 @@ func TestPackageAdviceFindsANestedProject(t *testing.T) {
 		{"cd gan\nuv sync", "gan", "main.py", "uv add six"},
 		{"pip install -r vae/requirements.txt", "vae", "main.py", "add six to vae/requirements.txt"},
 	} {
-		j := &wire.Job{Setup: c.setup, Cwd: c.cwd, Command: []string{"python", c.script}}
-		if got := newPackageAdvisor(j, dir).forModule("six"); !strings.Contains(got, c.want) {
+		f := failed("python "+c.script, "ModuleNotFoundError: No module named 'six'")
+		f.Job.Setup, f.Job.Cwd = c.setup, c.cwd
+		if got := m.diagnose(f).Advice; !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

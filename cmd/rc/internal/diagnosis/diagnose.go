@@ -1,0 +1,111 @@
+package diagnosis
+
+import (
+	"rcd/model"
+	"rcd/wire"
+)
+
+// Facts is everything that a diagnosis depends on. Its paths are absolute and local.
+type Facts struct {
+	Job   *wire.Job
+	Array *wire.Array // set if the hint is for the job's whole array
+	Log   string      // the end of the job's logs
+
+	Root string // the project that the job was submitted from; "" if unknown
+	Here string // the user's working directory
+	Home string // the user's home directory
+	// AsSubmitter means that the host runs jobs under the submitter's account, or may do so.
+	AsSubmitter bool
+
+	Files     map[string]File
+	Ignored   map[string]bool // whether the project's ignore rules exclude a path
+	HasPython map[string]bool // whether a directory contains a .py file
+}
+
+// File describes a local path.
+type File struct {
+	Exists bool
+	IsDir  bool
+}
+
+// Unknown lists the keys that a diagnosis did not find in the maps of Facts.
+type Unknown struct{ Files, Ignored, HasPython []string }
+
+func (u Unknown) isEmpty() bool { return len(u.Files)+len(u.Ignored)+len(u.HasPython) == 0 }
+
+// Cause is a reason for a failure that rc has advice for.
+type Cause string
+
+// The causes. Each comment names the fields of Diagnosis that go with the cause.
+const (
+	NoCause        Cause = ""
+	UnsuitableGPU  Cause = "unsuitable GPU"
+	NotSynced      Cause = "not synced"       // Advice
+	Packages       Cause = "packages"         // Advice
+	ReadOnlyVolume Cause = "read-only volume" // Volume
+	EmptyOutputs   Cause = "empty outputs"    // Volume
+	IgnoredPath    Cause = "ignored path"     // Path
+	OutsidePath    Cause = "outside path"     // Path, MountPoint and Source
+	ReadOnlyHome   Cause = "read-only home"   // Path
+	ReadOnlyParent Cause = "read-only parent" // Path and MountPoint
+)
+
+// Diagnosis is the cause of a failure, with the details that its hint needs.
+type Diagnosis struct {
+	Cause      Cause
+	Advice     string // the complete hint
+	Path       string // as the user knows it
+	Volume     model.Volume
+	MountPoint string // for a new volume, in the notation of model.Volume.Path
+	Source     string // the local directory for that volume
+
+	gpu cardError
+}
+
+// Diagnose returns the cause of a job's failure. It performs no I/O and does not change f.
+//
+// Which local paths matter depends on the logs, so Diagnose also returns the paths that f does not
+// describe. The diagnosis is final only if there are none. Otherwise, add them and call it again.
+func Diagnose(f Facts) (Diagnosis, Unknown) {
+	q := &inquiry{Facts: f}
+	d := q.diagnose()
+	return d, q.unknown
+}
+
+// inquiry is the state of one call of Diagnose.
+type inquiry struct {
+	Facts
+	errors  []string // the lines that may explain the failure
+	unknown Unknown
+}
+
+func (q *inquiry) diagnose() Diagnosis {
+	if q.Job.State != model.JobFailed.String() {
+		return q.packages()
+	}
+	q.errors = errorLines(q.Job, q.Log)
+	rules := []func() Diagnosis{q.unsuitableGPU, q.readOnlyVolume, q.emptyOutputs, q.ignoredPath, q.reportedOutside, q.packages}
+	if FailedWithoutFiles(q.Job) {
+		rules = []func() Diagnosis{q.unsuitableGPU, q.notSynced}
+	}
+	for _, rule := range rules {
+		if d := rule(); d.Cause != NoCause {
+			return d
+		}
+	}
+	return Diagnosis{}
+}
+
+func (q *inquiry) file(name string) File { return lookUp(q.Files, name, &q.unknown.Files) }
+
+func (q *inquiry) isIgnored(name string) bool { return lookUp(q.Ignored, name, &q.unknown.Ignored) }
+
+func (q *inquiry) hasPython(dir string) bool { return lookUp(q.HasPython, dir, &q.unknown.HasPython) }
+
+func lookUp[T any](known map[string]T, name string, unknown *[]string) T {
+	value, found := known[name]
+	if !found {
+		*unknown = append(*unknown, name)
+	}
+	return value
+}

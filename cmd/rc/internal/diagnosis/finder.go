@@ -1,0 +1,217 @@
+package diagnosis
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/worktree"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file collects the facts for Diagnose.
+
+const (
+	// timeout limits the requests for the facts about a job, and those for its hint.
+	timeout = 3 * time.Second
+	// tailLines is how many trailing log lines are read. Each rank of torchrun prints a traceback
+	// after the first error.
+	tailLines = 500
+	// tailBytes limits how much of them is kept, because a progress bar line can grow to gigabytes.
+	tailBytes = 1 << 20
+	// searchedJobs limits the failed jobs of an array or a wait whose logs are read.
+	searchedJobs = 5
+)
+
+// Finder finds the hints for the jobs of a cluster.
+type Finder struct{ job.Cluster }
+
+// FailureHint returns a line with the next step after jobs have ended, or "". It describes the first
+// job that needs another GPU, or else the first that has a hint.
+func (c Finder) FailureHint(ctx context.Context, jobs ...*wire.Job) string {
+	var all []*report
+	for _, j := range jobs[:min(len(jobs), searchedJobs)] {
+		r := c.read(ctx, j)
+		if advice := c.cardAdvice(ctx, r); advice != nil {
+			return advice.String()
+		}
+		all = append(all, r)
+	}
+	for _, r := range all {
+		if hint := c.hint(ctx, r); hint != "" {
+			return hint
+		}
+	}
+	return ""
+}
+
+// ArrayFailureHint is FailureHint for an array.
+func (c Finder) ArrayFailureHint(ctx context.Context, a *wire.Array) string {
+	members := c.readMembers(ctx, a)
+	if len(members) == 0 {
+		return ""
+	}
+	if advice := c.arrayCardAdvice(ctx, a, members); advice != nil {
+		return advice.String()
+	}
+	return c.hint(ctx, members[0])
+}
+
+// report contains what the cluster knows about a job's failure.
+type report struct {
+	job   *wire.Job // the job that the hint refers to
+	facts Facts     // for a multi-node job, those of the rank that failed first
+}
+
+// read fetches the end of a job's logs, if it has failed.
+func (c Finder) read(ctx context.Context, j *wire.Job) *report {
+	r := &report{job: j, facts: Facts{Job: j}}
+	if j.State != model.JobFailed.String() {
+		return r
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if j.Hosts > 1 {
+		if rank := c.firstFailedRank(ctx, j); rank != nil {
+			r.facts.Job = rank
+		}
+	}
+	var end tail
+	// After an error, what has arrived may not be the end. A job with a terminal has no stored logs.
+	if err := c.Client.LogsWith(ctx, r.facts.Job.ID, &end, client.LogsOptions{Tail: new(tailLines), SeparateStreams: true}); err == nil {
+		r.facts.Log = string(end)
+	}
+	return r
+}
+
+// tail keeps the last tailBytes that were written.
+type tail []byte
+
+func (t *tail) Write(data []byte) (int, error) {
+	*t = append(*t, data...)
+	*t = (*t)[max(len(*t)-tailBytes, 0):]
+	return len(data), nil
+}
+
+// readMembers is read for the first failed members of an array.
+func (c Finder) readMembers(ctx context.Context, a *wire.Array) (members []*report) {
+	if a.Failed == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	list, err := c.Client.ArrayMembers(ctx, a.ID, client.MembersOptions{Result: wire.ArrayFailed, Limit: searchedJobs})
+	if err != nil {
+		return nil
+	}
+	for _, m := range list.Members {
+		j, err := c.Client.Job(ctx, m.JobID)
+		if err != nil {
+			break
+		}
+		r := c.read(ctx, j)
+		r.facts.Array = a
+		members = append(members, r)
+		if len(j.Cards) == 0 { // only GPU advice compares members
+			break
+		}
+	}
+	return members
+}
+
+// firstFailedRank returns the rank whose failure has ended a job on several hosts, or nil.
+func (c Finder) firstFailedRank(ctx context.Context, j *wire.Job) *wire.Job {
+	view, err := c.Client.JobView(ctx, j.ID)
+	if err != nil {
+		return nil
+	}
+	at := slices.IndexFunc(view.Ranks, func(r wire.Job) bool { return r.State == model.JobFailed.String() && !r.AfterOtherRank })
+	if at < 0 {
+		return nil
+	}
+	rank, err := c.Client.Job(ctx, view.Ranks[at].ID) // the list has no cards
+	if err != nil {
+		return nil
+	}
+	return rank
+}
+
+// hint adds the local facts to a report, and returns the hint for any cause but the GPU.
+func (c Finder) hint(ctx context.Context, r *report) string {
+	f := r.facts
+	failed := f.Job.State == model.JobFailed.String()
+	if !failed && installedBy(f.Job.Command) == "" {
+		return ""
+	}
+	place := job.PlaceOf(r.job)
+	f.Root, f.Home = place.Dir, job.HomeFor(place.Dir)
+	f.Here, _ = os.Getwd() // on error, no path is below it
+	f.AsSubmitter = FailedWithoutFiles(f.Job) && c.runsAsSubmitter(ctx, f.Job)
+	tree := sync.OnceValue(func() *worktree.Tree { return listProject(ctx, r.job, place) })
+	d := diagnoseLocally(f, func(name string) bool {
+		relative, err := filepath.Rel(f.Root, name)
+		return err == nil && tree() != nil && mirror.IsLeft(tree(), filepath.ToSlash(relative))
+	})
+	return c.format(ctx, r, f.Root, d, tree)
+}
+
+// diagnoseLocally calls Diagnose, and looks up the paths that it asks for on this machine.
+func diagnoseLocally(f Facts, isIgnored func(name string) bool) Diagnosis {
+	f.Files, f.Ignored, f.HasPython = map[string]File{}, map[string]bool{}, map[string]bool{}
+	for {
+		d, unknown := Diagnose(f)
+		if unknown.isEmpty() {
+			return d
+		}
+		for _, name := range unknown.Files {
+			f.Files[name] = describeFile(name)
+		}
+		for _, name := range unknown.Ignored {
+			f.Ignored[name] = isIgnored(name)
+		}
+		for _, dir := range unknown.HasPython {
+			entries, _ := os.ReadDir(dir) // it may not exist
+			f.HasPython[dir] = slices.ContainsFunc(entries, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) == ".py" })
+		}
+	}
+}
+
+func describeFile(name string) File {
+	info, err := os.Stat(name)
+	if err != nil {
+		return File{}
+	}
+	return File{Exists: true, IsDir: info.IsDir()}
+}
+
+func (c Finder) runsAsSubmitter(ctx context.Context, j *wire.Job) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	device, err := c.Client.Describe(ctx, j.DeviceID)
+	return err != nil || device.Account == string(model.AccountSubmitter)
+}
+
+// listProject returns the files that a job like j would receive now, or nil after an error.
+func listProject(ctx context.Context, j *wire.Job, place job.Place) (tree *worktree.Tree) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := mirror.View(place.Dir, func(record *mirror.Record) (err error) {
+		if !place.Mirror || j.Array != "" {
+			clear(record.Outputs)
+		}
+		record.MountPoints = job.MountPoints(j.Volumes)
+		tree, err = record.List(ctx)
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+	return tree
+}

@@ -1,0 +1,36 @@
+package job
+
+import (
+	"path/filepath"
+	"strings"
+
+	"rcd/internal/textfmt"
+	"rcd/model"
+)
+
+// This file formats volumes as arguments of suggested commands.
+
+// MountPointWord returns a mount point as an argument of rc volume.
+func (c Cluster) MountPointWord(root string, v model.Volume) string {
+	if !v.InProject() && !strings.HasPrefix(v.Path, "../") {
+		return textfmt.ShellWord(v.Path)
+	}
+	local := filepath.Join(root, v.Path)
+	if c.UnknownDirectory {
+		return textfmt.ShellWord(filepath.ToSlash(local))
+	}
+	return pathWord(local)
+}
+
+// VolumeFlag returns the flag that mounts v, with the path in the form that ApplyVolumeFlags expects.
+func (c Cluster) VolumeFlag(root string, v model.Volume) string {
+	if here, err := filepath.Rel(root, realPath(".")); err == nil && filepath.IsLocal(here) && !c.UnknownDirectory {
+		if name, err := filepath.Rel(here, v.Path); err == nil {
+			v.Path = filepath.ToSlash(name)
+		}
+	}
+	if strings.HasPrefix(v.Path, "-") {
+		v.Path = "./" + v.Path
+	}
+	return "--volume " + textfmt.ShellWord(v.String())
+}
