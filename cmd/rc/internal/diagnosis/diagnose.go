@@ -75,7 +75,7 @@ func Diagnose(f Facts) (Diagnosis, Unknown) {
 // inquiry is the state of one call of Diagnose.
 type inquiry struct {
 	Facts
-	errors  []string // the lines that may explain the failure
+	errors  []string // the job's status message, and the error with which it ended
 	unknown Unknown
 }
 
@@ -83,7 +83,7 @@ func (q *inquiry) diagnose() Diagnosis {
 	if q.Job.State != model.JobFailed.String() {
 		return q.packages()
 	}
-	q.errors = errorLines(q.Job, q.Log)
+	q.errors = append([]string{q.Job.Message}, fatalErrors(q.Job, q.Log)...)
 	rules := []func() Diagnosis{q.unsuitableGPU, q.readOnlyVolume, q.emptyOutputs, q.ignoredPath, q.reportedOutside, q.packages}
 	if FailedWithoutFiles(q.Job) {
 		rules = []func() Diagnosis{q.unsuitableGPU, q.notSynced}

@@ -7,5 +7,5 @@
 // It must never print, or change a job or the project. A hint is optional, so a failed request
 // results in fewer facts instead of an error.
 //
-// Start with diagnose.go and finder.go.
+// Start with diagnose.go and finder.go. errors.go decides which error in the logs ended the job.
 package diagnosis

@@ -31,15 +31,24 @@ func (e cardError) exists() bool { return e.outOfMemory || e.noKernel || e.needs
 
 // unsuitableGPU finds an error that another GPU may cure.
 func (q *inquiry) unsuitableGPU() Diagnosis {
-	if found := findCardError(q.Log); found.exists() && len(q.Job.Cards) > 0 {
-		return Diagnosis{Cause: UnsuitableGPU, gpu: found}
+	found, texts := findCardError(q.errors), cardTexts()
+	// PyTorch only warns about an old driver. The program fails later, when it requires a GPU.
+	lacksGPU := found.needsAmpere || slices.ContainsFunc(q.errors, func(line string) bool { return texts.noGPU.MatchString(strings.ToLower(line)) })
+	if lacksGPU && texts.oldDriver.MatchString(strings.ToLower(q.Log)) {
+		found.oldDriver = true
 	}
-	return Diagnosis{}
+	if found.noKernel {
+		found.builtFor = supportedCapabilities(q.Log)
+	}
+	if !found.exists() || len(q.Job.Cards) == 0 {
+		return Diagnosis{}
+	}
+	return Diagnosis{Cause: UnsuitableGPU, gpu: found}
 }
 
 // cardPatterns match lines in lower case.
 type cardPatterns struct {
-	outOfMemory, hostMemory, needed, noKernel, ampere, oldDriver, unrelated, builds, capability *regexp.Regexp
+	outOfMemory, hostMemory, needed, noKernel, ampere, oldDriver, noGPU, builds, capability *regexp.Regexp
 }
 
 var cardTexts = sync.OnceValue(func() cardPatterns {
@@ -58,31 +67,22 @@ var cardTexts = sync.OnceValue(func() cardPatterns {
 		noKernel:   regexp.MustCompile(`no kernel image is available|cuda_error_no_binary_for_gpu|cudaerrornokernelimagefordevice`),
 		ampere:     regexp.MustCompile(`only supports ampere|bfloat16 is only supported on gpus|device does not support bfloat16|setup doesn't support bf16|requires \.target sm_80`),
 		oldDriver:  regexp.MustCompile(`driver on your system is too old|cuda driver version is insufficient|cuda_?error_?insufficient_?driver`),
-		// Launchers and other ranks follow an error with RuntimeError or classes of their own, but not with these.
-		unrelated:  regexp.MustCompile(`^(\[rank\d+\]: )?(assertion|attribute|filenotfound|import|index|key|modulenotfound|name|permission|type|value|zerodivision)error\b`),
+		noGPU:      regexp.MustCompile(`\b(cuda|gpus?)\b.*\b(available|found|required|is_available)\b|\b(no|requires?|needs?)\b.*\b(cuda|gpus?)\b`),
 		builds:     regexp.MustCompile(`install supports cuda capabilities(.*)|^- ([0-9.]+) which supports hardware cc|capability supported by this version of pytorch is(.*)|^\s*(\([0-9.]+\) - \([0-9.]+\))\s*$`),
 		capability: regexp.MustCompile(`sm_(\d+)|(\d+)\.(\d)`),
 	}
 })
 
-// findCardError returns the error with which an output ends. One that the program has survived, as in a search
-// for the largest batch size, does not count if an unrelated exception follows.
-func findCardError(output string) (found cardError) {
+// findCardError returns the GPU error in the lines of a fatal error.
+func findCardError(lines []string) (found cardError) {
 	texts := cardTexts()
-	var builtFor []int
-	for line := range strings.Lines(strings.ToLower(output)) {
-		if builds := texts.builds.FindStringSubmatch(line); builds != nil {
-			for _, digits := range texts.capability.FindAllStringSubmatch(strings.Join(builds[1:], ""), -1) {
-				if number, err := strconv.Atoi(strings.Join(digits[1:], "")); err == nil {
-					builtFor = append(builtFor, number)
-				}
-			}
-		}
+	for _, line := range lines {
+		line = strings.ToLower(line)
 		switch {
 		case texts.oldDriver.MatchString(line):
 			found = cardError{oldDriver: true}
 		case texts.ampere.MatchString(line):
-			found = cardError{needsAmpere: true, oldDriver: found.oldDriver} // Trainer reports that without a GPU, too
+			found = cardError{needsAmpere: true}
 		case texts.noKernel.MatchString(line):
 			found = cardError{noKernel: true}
 		case texts.outOfMemory.MatchString(line) && !texts.hostMemory.MatchString(line):
@@ -91,13 +91,26 @@ func findCardError(output string) (found cardError) {
 				gib, _ := strconv.ParseFloat(size[1], 64) // 0 if it is no number
 				found.neededGiB = int64(min(gib, math.MaxInt32))
 			}
-		case texts.unrelated.MatchString(line):
-			found = cardError{}
 		}
 	}
-	if found.noKernel {
-		slices.Sort(builtFor)
-		found.builtFor = builtFor
-	}
 	return found
+}
+
+// supportedCapabilities returns the compute capabilities that PyTorch lists in a warning at startup,
+// in ascending order.
+func supportedCapabilities(log string) (all []int) {
+	texts := cardTexts()
+	for _, line := range plainLines(strings.ToLower(log)) {
+		builds := texts.builds.FindStringSubmatch(line)
+		if builds == nil {
+			continue
+		}
+		for _, digits := range texts.capability.FindAllStringSubmatch(strings.Join(builds[1:], ""), -1) {
+			if number, err := strconv.Atoi(strings.Join(digits[1:], "")); err == nil {
+				all = append(all, number)
+			}
+		}
+	}
+	slices.Sort(all)
+	return all
 }

@@ -48,9 +48,15 @@ func TestErrorsOfACardNameTheCardsThatHelp(t *testing.T) {
 		{"bfloat16 on a card that has it", "8.9", "ValueError: Your setup doesn't support bf16/gpu.\n", ""},
 		{"an old driver", "8.9", "RuntimeError: " + oldDriverText + " (found version 12080).\n", "cuda>=13"},
 		{"an old driver behind Trainer", "8.9", oldDriverText + "\nValueError: Your setup doesn't support bf16/gpu.\n", "cuda>=13"},
+		{"an old driver that hides the GPU", "8.9", "UserWarning: " + oldDriverText + "\nRuntimeError: No CUDA GPUs are available\n", "cuda>=13"},
+		{"an old driver that it has survived", "8.9", "UserWarning: " + oldDriverText + "\nRuntimeError: shapes differ\n", ""},
+		{"TensorFlow's long message", "8.9", "ResourceExhaustedError: Graph execution error:\n\nDetected at node conv\n" + tensor + "GPU:0 by allocator GPU_0_bfc\n\t [[{{node conv}}]]\nHint: If you want to see a list\n [Op:train]\n", larger},
+		{"llama.cpp", "8.9", "cudaMalloc failed: out of memory\nalloc: failed to allocate CUDA0 buffer\nmain: error: unable to load model\n", larger},
 		{"an unknown capability", "", noKernel, ""},
 	} {
-		found, _ := findCardError(c.output).cure([]wire.Card{{Count: 1, MemoryGiB: 24, ComputeCap: c.capability, CUDA: "12.8"}})
+		f := failed("train", c.output)
+		f.Job.Cards = []wire.Card{{Count: 1, MemoryGiB: 24, ComputeCap: c.capability, CUDA: "12.8"}}
+		found, _ := machine{}.diagnose(f).gpu.cure(f.Job.Cards)
 		if got := strings.Join(slices.Concat(found.terms, found.guards), " "); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}

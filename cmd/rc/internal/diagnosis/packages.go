@@ -28,7 +28,7 @@ func (q *inquiry) packages() Diagnosis {
 	if !installed && j.State != model.JobFailed.String() {
 		return Diagnosis{}
 	}
-	if advice := q.newPackageAdvisor().advise(strings.Join(q.errors, "")); advice != "" {
+	if advice := q.newPackageAdvisor().advise(strings.Join(q.errors, "\n")); advice != "" {
 		return Diagnosis{Cause: Packages, Advice: advice}
 	}
 	return Diagnosis{}
@@ -161,7 +161,7 @@ func (a packageAdvisor) subproject() string {
 // advise returns the advice for the end of the job's output, or "".
 func (a packageAdvisor) advise(output string) string {
 	module := ""
-	if all := regexp.MustCompile(`(?m)(?:Error|python[\d.]*)\S*: \S*No module named '?(\w[\w.]*)`).FindAllStringSubmatch(output, -1); all != nil {
+	if all := regexp.MustCompile(`(?m)(?:Error|python[\d.]*)\S*: .*?No module named '?(\w[\w.]*)`).FindAllStringSubmatch(output, -1); all != nil {
 		module = all[len(all)-1][1]
 	}
 	if a.job.SetupFailed {
