@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/diagnosis"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -20,6 +22,9 @@ import (
 func (a *app) hint(text string) {
 	switch {
 	case text == "":
+	case a.outcome == nil && hasAlternatives(text) && !term.OnTerminal(a.stderr): // logf does this on a terminal
+		a.endRoutine()
+		_, _ = fmt.Fprintf(a.stderr, "rc: %s\n", stepsBelow(human.Clean(a.withScope(text))))
 	case a.outcome == nil:
 		a.logf("%s", text)
 	default:
@@ -28,6 +33,9 @@ func (a *app) hint(text string) {
 		a.outcome.result.Hint = human.Clean(a.withScope(text))
 	}
 }
+
+// hasAlternatives reports whether a hint offers several commands. Each needs its own line to be pasted.
+func hasAlternatives(text string) bool { return len(nextStep().FindAllString(text, 2)) > 1 }
 
 func (a *app) hints(c *client.Client) diagnosis.Finder {
 	return diagnosis.Finder{Cluster: a.cluster(c)}

@@ -357,7 +357,7 @@ func (a *app) logAhead(format string, args ...any) {
 
 // nextStep is the start of a next step at the end of a message, such as "Stop: rc kill j-1".
 var nextStep = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(?:\. |   )([A-Z][a-z0-9 -]*(?: of \S+)?: (?:\w+=\$\()?(?:rc|echo|printf|rm|--from) )`)
+	return regexp.MustCompile(`(?:\. |   )([A-Z][a-z0-9 -]*(?: of \S+)?: (?:\w+=\$\()?(?:rc|\(cd|echo|printf|rm|--from) )`)
 })
 
 // stepsBelow puts each next step on a line of its own, so that a terminal does not break the command.

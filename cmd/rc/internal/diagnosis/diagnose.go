@@ -16,6 +16,8 @@ type Facts struct {
 	Home string // the user's home directory
 	// AsSubmitter means that the host runs jobs under the submitter's account, or may do so.
 	AsSubmitter bool
+	// OnThisMachine means that the job ran on the user's own machine.
+	OnThisMachine bool
 
 	Files     map[string]File
 	Ignored   map[string]bool // whether the project's ignore rules exclude a path
@@ -24,8 +26,10 @@ type Facts struct {
 
 // File describes a local path.
 type File struct {
-	Exists bool
-	IsDir  bool
+	Exists     bool
+	IsDir      bool
+	Target     string // the path without symlinks; "" if that is the path itself
+	Credential bool   // the path leads to a place where programs store credentials
 }
 
 // Unknown lists the keys that a diagnosis did not find in the maps of Facts.
@@ -38,16 +42,17 @@ type Cause string
 
 // The causes. Each comment names the fields of Diagnosis that go with the cause.
 const (
-	NoCause        Cause = ""
-	UnsuitableGPU  Cause = "unsuitable GPU"
-	NotSynced      Cause = "not synced"       // Advice
-	Packages       Cause = "packages"         // Advice
-	ReadOnlyVolume Cause = "read-only volume" // Volume
-	EmptyOutputs   Cause = "empty outputs"    // Volume
-	IgnoredPath    Cause = "ignored path"     // Path
-	OutsidePath    Cause = "outside path"     // Path, MountPoint and Source
-	ReadOnlyHome   Cause = "read-only home"   // Path
-	ReadOnlyParent Cause = "read-only parent" // Path and MountPoint
+	NoCause         Cause = ""
+	UnsuitableGPU   Cause = "unsuitable GPU"
+	NotSynced       Cause = "not synced"       // Advice
+	Packages        Cause = "packages"         // Advice
+	ReadOnlyVolume  Cause = "read-only volume" // Volume
+	EmptyOutputs    Cause = "empty outputs"    // Volume
+	IgnoredPath     Cause = "ignored path"     // Path
+	OutsidePath     Cause = "outside path"     // Path, MountPoint and Source
+	OutsideArgument Cause = "outside argument" // the same, and NeedsFlag
+	ReadOnlyHome    Cause = "read-only home"   // Path
+	ReadOnlyParent  Cause = "read-only parent" // Path and MountPoint
 )
 
 // Diagnosis is the cause of a failure, with the details that its hint needs.
@@ -58,6 +63,7 @@ type Diagnosis struct {
 	Volume     model.Volume
 	MountPoint string // for a new volume, in the notation of model.Volume.Path
 	Source     string // the local directory for that volume
+	NeedsFlag  string // a flag of rc run without which jobs do not find that volume, or ""
 
 	gpu cardError
 }
@@ -84,7 +90,7 @@ func (q *inquiry) diagnose() Diagnosis {
 		return q.packages()
 	}
 	q.errors = append([]string{q.Job.Message}, fatalErrors(q.Job, q.Log)...)
-	rules := []func() Diagnosis{q.unsuitableGPU, q.readOnlyVolume, q.emptyOutputs, q.ignoredPath, q.reportedOutside, q.packages}
+	rules := []func() Diagnosis{q.unsuitableGPU, q.readOnlyVolume, q.emptyOutputs, q.ignoredPath, q.reportedOutside, q.packages, q.outsideArgument}
 	if FailedWithoutFiles(q.Job) {
 		rules = []func() Diagnosis{q.unsuitableGPU, q.notSynced}
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -153,7 +154,13 @@ func (c Finder) hint(ctx context.Context, r *report) string {
 	place := job.PlaceOf(r.job)
 	f.Root, f.Home = place.Dir, job.HomeFor(place.Dir)
 	f.Here, _ = os.Getwd() // on error, no path is below it
-	f.AsSubmitter = FailedWithoutFiles(f.Job) && c.runsAsSubmitter(ctx, f.Job)
+	f.OnThisMachine = job.IsThisMachine(wire.Host{Name: f.Job.Host()})
+	if FailedWithoutFiles(f.Job) || f.OnThisMachine { // saves a request if no rule depends on it
+		f.AsSubmitter = c.runsAsSubmitter(ctx, f.Job)
+	}
+	if !FailedWithoutFiles(f.Job) && ranInDevCluster(f.Job) {
+		f.OnThisMachine, f.AsSubmitter = true, true
+	}
 	tree := sync.OnceValue(func() *worktree.Tree { return listProject(ctx, r.job, place) })
 	d := diagnoseLocally(f, func(name string) bool {
 		relative, err := filepath.Rel(f.Root, name)
@@ -188,7 +195,17 @@ func describeFile(name string) File {
 	if err != nil {
 		return File{}
 	}
-	return File{Exists: true, IsDir: info.IsDir()}
+	file := File{Exists: true, IsDir: info.IsDir(), Credential: worktree.LeadsToCredentials(name)}
+	if target, err := filepath.EvalSymlinks(name); err == nil && target != name {
+		file.Target = target
+	}
+	return file
+}
+
+// ranInDevCluster reports whether a job with files ran under rcd dev on this machine. Its hosts are
+// named dev, dev2 and so on, and run jobs under the user's own account.
+func ranInDevCluster(j *wire.Job) bool {
+	return strings.TrimRight(j.Host(), "0123456789") == "dev" && describeFile(filepath.Dir(j.Directory)).Exists && j.Directory != ""
 }
 
 func (c Finder) runsAsSubmitter(ctx context.Context, j *wire.Job) bool {

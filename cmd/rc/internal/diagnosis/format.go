@@ -21,6 +21,12 @@ func (c Finder) format(ctx context.Context, r *report, root string, d Diagnosis,
 		return fmt.Sprintf("%q is ignored, so the job did not get it. %s", d.Path, advisor.ForIgnored(tree(), d.Path, "Send it"))
 	case OutsidePath:
 		return fmt.Sprintf("%q is outside the project, so the job did not get it. %s", d.Path, advisor.ForOutside(root, d.MountPoint, d.Source))
+	case OutsideArgument:
+		problem := fmt.Sprintf("%q is outside the project, so rc did not upload it, and the host may not have it", d.Path)
+		if d.NeedsFlag != "" {
+			problem += "; add a volume, then run with " + d.NeedsFlag
+		}
+		return problem + ". " + advisor.ForOutside(root, d.MountPoint, d.Source)
 	case ReadOnlyHome:
 		return fmt.Sprintf("the job cannot create %q outside the project. To allow that, use --mirror-home, or add mirror-home: true to .rc.yaml", d.Path)
 	case ReadOnlyParent:

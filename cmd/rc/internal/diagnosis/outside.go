@@ -1,18 +1,31 @@
 package diagnosis
 
 import (
+	"cmp"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"rcd/model"
 )
 
 // This file explains the failures that come from paths outside the project.
 
-// systemDirs are the top-level directories whose contents belong to a machine, not to a project.
-var systemDirs = strings.Fields("bin dev etc lib lib64 opt proc run sbin sys usr var Applications Library System")
+var (
+	// systemDirs are the top-level directories whose contents belong to a machine, not to a project.
+	systemDirs = strings.Fields("bin boot dev etc lib lib64 nix opt private proc run sbin snap sys usr var Applications Library System Windows")
+	// collections contain the files of many users or disks.
+	collections = strings.Fields("/ /home /media /mnt /root /tmp /Users /Volumes")
+	// personalDirs are the directories of a home that contain all sorts of private files.
+	personalDirs = strings.Fields("Desktop Documents Downloads Dropbox Library OneDrive Pictures")
+
+	secretName = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`(?i)(^|[/_.-])(secrets?|credentials?|creds|keys|passwords?|certs?|token|service.account)($|[/_.-])|\.(pem|key|p12|env)$`)
+	})
+)
 
 // outsidePath is a path of a job that is neither in its project nor in one of its volumes.
 type outsidePath struct {
@@ -88,22 +101,71 @@ func (q *inquiry) reportedOutside() Diagnosis {
 // volumeFor returns the local directory that should become a volume so that jobs find p.
 func (q *inquiry) volumeFor(p outsidePath) (dir outsidePath, found bool) {
 	file := q.file(p.local)
-	if !file.Exists || strings.Contains(p.local, "/bin/") {
+	if !file.Exists || q.isPrivate(p.local) || strings.Contains(filepath.ToSlash(p.local), "/bin/") {
 		return p, false
 	}
 	if !file.IsDir {
 		p = p.parent()
 	}
+	if !q.canBeVolume(p) {
+		return p, false
+	}
 	// Suggest all of ../datasets, or the next job would fail on another subdirectory.
-	for !path.IsAbs(p.mountPoint) && path.Base(p.mountPoint) != ".." && path.Base(path.Dir(p.mountPoint)) != ".." {
+	for !path.IsAbs(p.mountPoint) && q.canBeVolume(p.parent()) {
 		p = p.parent()
 	}
-	top, _, _ := strings.Cut(strings.TrimPrefix(p.local, "/"), "/")
-	// The path comes from the job's logs, so never suggest uploading the home directory or a hidden
-	// one.
-	private := p.local == q.Home || strings.Contains(filepath.ToSlash(p.local), "/.")
-	systemPath := path.IsAbs(p.mountPoint) && slices.Contains(systemDirs, top)
-	return p, !private && !systemPath && !isBelow(q.Root, p.local)
+	return p, true
+}
+
+// canBeVolume reports whether rc may suggest uploading a directory. Its path can come from the job's
+// logs, so a job must not be able to make rc suggest a home directory or credentials.
+func (q *inquiry) canBeVolume(p outsidePath) bool {
+	containsVolume := slices.ContainsFunc(q.Job.Volumes, func(v model.Volume) bool { return isBelow(q.localPath(q.Root, v.Path), p.local) })
+	if containsVolume || q.isPrivate(p.local) {
+		return false
+	}
+	target := cmp.Or(q.file(p.local).Target, p.local)
+	return !q.isTooBroad(p.local) && !q.isTooBroad(target) && !isBelow(target, q.Root) && !q.isSystem(p.local) && !q.isSystem(target)
+}
+
+// isTooBroad reports whether a directory contains much more than the data of a project.
+func (q *inquiry) isTooBroad(dir string) bool {
+	if isBelow(q.Root, dir) || slices.Contains(collections, model.HostPath(dir)) {
+		return true
+	}
+	parent := filepath.Dir(dir)
+	for _, home := range []string{q.Home, q.file(q.Home).Target} {
+		if isBelow(home, dir) {
+			return true
+		}
+		if parent == home {
+			return slices.Contains(personalDirs, filepath.Base(dir))
+		}
+	}
+	return slices.Contains([]string{"home", "homes", "users"}, strings.ToLower(filepath.Base(parent)))
+}
+
+// isSystem reports whether a path belongs to the operating system. A project in /opt or /var can
+// have its data beside it.
+func (q *inquiry) isSystem(name string) bool {
+	top, _, _ := strings.Cut(strings.TrimPrefix(model.HostPath(name), "/"), "/")
+	parent := filepath.Dir(q.Root)
+	isBeside := isBelow(name, parent) && parent != filepath.Dir(parent)
+	return slices.Contains(systemDirs, top) && !isBeside && !isBelow(name, q.Home)
+}
+
+// isPrivate reports whether a path or its target is hidden or may contain credentials. The
+// directories that it shares with the project do not count.
+func (q *inquiry) isPrivate(name string) bool {
+	file := q.file(name)
+	return file.Credential || slices.ContainsFunc([]string{name, cmp.Or(file.Target, name)}, func(name string) bool {
+		if relative, err := filepath.Rel(q.Root, name); err == nil {
+			name = relative
+		}
+		name = filepath.ToSlash(name)
+		isHidden := slices.ContainsFunc(strings.Split(name, "/"), func(part string) bool { return part != ".." && strings.HasPrefix(part, ".") })
+		return isHidden || secretName().MatchString(name)
+	})
 }
 
 // notCreated explains why the job could not create a path beside the project.

@@ -73,7 +73,7 @@ func (c Cluster) volumeHost(ctx context.Context, o client.SubmitOptions, writer 
 		return mirror.VolumeHost{}
 	}
 	if len(hosts) == 1 {
-		return mirror.VolumeHost{Local: isThisMachine(hosts[0])}
+		return mirror.VolumeHost{Local: IsThisMachine(hosts[0])}
 	}
 	prefer := func(suits func(wire.Host) bool) {
 		if slices.ContainsFunc(hosts, suits) {
@@ -99,12 +99,13 @@ func (c Cluster) volumeHost(ctx context.Context, o client.SubmitOptions, writer 
 	}
 	prefer(func(h wire.Host) bool { return len(h.Devices) >= o.Count })
 	prefer(func(h wire.Host) bool { return h.State == wire.HostReady })
-	prefer(isThisMachine)
+	prefer(IsThisMachine)
 	prefer(func(h wire.Host) bool { return h.Group == "" })
-	return mirror.VolumeHost{Name: hosts[0].Name, Local: isThisMachine(hosts[0])}
+	return mirror.VolumeHost{Name: hosts[0].Name, Local: IsThisMachine(hosts[0])}
 }
 
-func isThisMachine(h wire.Host) bool {
+// IsThisMachine reports whether a host has the name of this machine.
+func IsThisMachine(h wire.Host) bool {
 	name, _ := os.Hostname() // on error, "" matches no host
 	short, _, _ := strings.Cut(name, ".")
 	return strings.EqualFold(h.Name, name) || strings.EqualFold(h.Name, short)

@@ -339,7 +339,20 @@ func (a Advisor) ForOutside(root, mountPoint, source string) string {
 		label, owner = "Read it in place on this host: ", host
 	}
 	mount := a.command(root, names, owner, func(string) string { return readOnlyDir(source) })
-	return label + mount + wayGap + "Keep data on the host: " + a.command(root, names, host, noFlags)
+	ways := []string{label + mount, "Keep data on the host: " + a.command(root, names, host, noFlags)}
+	if !host.Local && isPersonal(root, source) { // other machines are unlikely to have it
+		slices.Reverse(ways)
+	}
+	return strings.Join(ways, wayGap)
+}
+
+// isPersonal reports whether a local directory is in the user's home or beside the project at root.
+func isPersonal(root, dir string) bool {
+	home, _ := os.UserHomeDir() // "" contains no absolute path
+	return slices.ContainsFunc([]string{home, filepath.Dir(root)}, func(top string) bool {
+		relative, err := filepath.Rel(top, dir)
+		return err == nil && filepath.IsLocal(relative)
+	})
 }
 
 // ForNew suggests a volume for a directory that jobs need to create outside the project at root.
