@@ -12,6 +12,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/diagnosis"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -38,12 +39,12 @@ func (a *app) hint(text string) {
 func hasAlternatives(text string) bool { return len(nextStep().FindAllString(text, 2)) > 1 }
 
 func (a *app) hints(c *client.Client) diagnosis.Finder {
-	return diagnosis.Finder{Cluster: a.cluster(c)}
+	return diagnosis.Finder{Cluster: a.cluster(c), HasDefaults: project.HasDefaults}
 }
 
 // hint prints what to do after the job has ended.
 func (r *runner) hint() {
-	text := diagnosis.Finder{Cluster: r.Cluster}.FailureHint(r.app.ctx, r.Job)
+	text := r.app.hints(r.Client).FailureHint(r.app.ctx, r.Job)
 	if text == "" && !r.WarnedOfDriver() {
 		text = diagnosis.UnusedGPUHint(r.Job)
 	}

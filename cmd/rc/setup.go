@@ -23,7 +23,7 @@ func (v *runCmd) checkSetup() error {
 	case v.Setup == "" && v.Rebuild:
 		return &failure.Usage{Text: "--rebuild requires a setup command; add --setup, or remove --rebuild"}
 	case v.Setup != "" && v.Sync == "":
-		return &failure.Usage{Text: "--setup runs in a copy of your files, and the job has none; run rc init, or add --sync ."}
+		return &failure.Usage{Text: "--setup runs in a copy of your files, and the job has none; run rc init, or add --sync DIR"}
 	case v.each == nil:
 		return nil
 	}

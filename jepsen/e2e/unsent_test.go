@@ -10,7 +10,7 @@ import (
 
 func TestTheAdviceAfterAJobWithoutItsLocalFileWorksWhenPasted(t *testing.T) {
 	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
-	dir := filesIn(t, t.TempDir(), map[string]string{"train.sh": "#!/bin/sh\necho trained\n"})
+	dir := filesIn(t, t.TempDir(), map[string]string{"train.sh": "#!/bin/sh\necho trained\n", ".rc.yaml": "defaults:\n  max-runtime: 1h\n"})
 	if err := os.Chmod(filepath.Join(dir, "train.sh"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -45,5 +45,17 @@ func TestTheAdviceAfterAJobWithoutItsLocalFileWorksWhenPasted(t *testing.T) {
 				t.Errorf("%s: got %v, want the output of the script in\n%s%s", pasted, err, stdout, stderr)
 			}
 		}
+	}
+}
+
+func TestAJobWithoutItsLocalFileTeachesInit(t *testing.T) {
+	t.Parallel()
+	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).colleague("ann")
+	for name, prepare := range map[string]string{"plain": "true", "volumes": "mkdir data; rc volume add data"} {
+		u.must("mkdir " + name + "; cd " + name + "; echo 'echo trained' >t.sh; " + prepare)
+		run := "cd " + name + "; rc run sh t.sh"
+		command := u.says(1, run+" || exit 1", `was not sent to the host; [^\n]*run (rc init), then rerun your command\n`)
+		u.must("cd " + name + "; " + command)
+		u.wants(run, "trained")
 	}
 }

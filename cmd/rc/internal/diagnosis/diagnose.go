@@ -14,6 +14,8 @@ type Facts struct {
 	Root string // the project that the job was submitted from; "" if unknown
 	Here string // the user's working directory
 	Home string // the user's home directory
+	// HasDefaults means that rc init would refuse to run in Here, because there is a .rc.yaml.
+	HasDefaults bool
 	// AsSubmitter means that the host runs jobs under the submitter's account, or may do so.
 	AsSubmitter bool
 	// OnThisMachine means that the job ran on the user's own machine.

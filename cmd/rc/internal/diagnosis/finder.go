@@ -32,7 +32,11 @@ const (
 )
 
 // Finder finds the hints for the jobs of a cluster.
-type Finder struct{ job.Cluster }
+type Finder struct {
+	job.Cluster
+	// HasDefaults is project.HasDefaults; it may be nil.
+	HasDefaults func(dir string) bool
+}
 
 // FailureHint returns a line with the next step after jobs have ended, or "". It describes the first
 // job that needs another GPU, or else the first that has a hint.
@@ -154,6 +158,7 @@ func (c Finder) hint(ctx context.Context, r *report) string {
 	place := job.PlaceOf(r.job)
 	f.Root, f.Home = place.Dir, job.HomeFor(place.Dir)
 	f.Here, _ = os.Getwd() // on error, no path is below it
+	f.HasDefaults = c.HasDefaults != nil && c.HasDefaults(f.Here)
 	f.OnThisMachine = job.IsThisMachine(wire.Host{Name: f.Job.Host()})
 	if FailedWithoutFiles(f.Job) || f.OnThisMachine { // saves a request if no rule depends on it
 		f.AsSubmitter = c.runsAsSubmitter(ctx, f.Job)

@@ -13,8 +13,8 @@ import (
 	"rcd/wire"
 )
 
-// This file suggests --sync when a job fails and its command refers to a local file that was not
-// uploaded.
+// This file suggests rc init or --sync when a job fails and its command refers to a local file that
+// was not uploaded.
 
 // localFile is a file below the current directory that a command names.
 type localFile struct {
@@ -46,31 +46,41 @@ func (q *inquiry) notSynced() Diagnosis {
 		// host, and directories, which a word such as "train" can match by chance.
 		at = slices.IndexFunc(files, func(f localFile) bool { return !f.isDir && !f.absolute })
 	}
-	lacksProjectFile := at >= 0 && !files[at].absolute
-	if (lacksProjectFile || j.ProgramMissing) && q.needsInit() {
-		return Diagnosis{Cause: NotSynced, Advice: "this project's files and packages are not on the host; run rc init, then rerun your command"}
+	switch {
+	case at >= 0:
+		return Diagnosis{Cause: NotSynced, Advice: q.syncAdvice(files[at])}
+	case j.ProgramMissing && q.needsInit() && q.declaresPackages():
+		return Diagnosis{Cause: NotSynced, Advice: "this project's files and packages are not on the host; " + initStep}
 	}
-	if at < 0 {
-		return Diagnosis{}
-	}
-	return Diagnosis{Cause: NotSynced, Advice: syncAdvice(j, array, files[at])}
+	return Diagnosis{}
 }
 
-// needsInit reports whether --sync alone would not be enough, because the current directory
-// declares dependencies but has no .rc.yaml.
+const initStep = "run rc init, then rerun your command"
+
+// needsInit reports whether rc init is the way to send the project. It would also install the
+// project's packages, which a job's image already has.
 func (q *inquiry) needsInit() bool {
-	exists := func(name string) bool { return q.file(filepath.Join(q.Here, name)).Exists }
-	lists := []string{"requirements.txt", "pyproject.toml", "environment.yml", "pixi.toml"}
-	return q.Job.Image == "" && q.Job.Hold == "" && !exists(".rc.yaml") && slices.ContainsFunc(lists, exists)
+	hasOwnPackages := q.Job.Image != "" && q.declaresPackages()
+	return !q.HasDefaults && !hasOwnPackages
 }
 
-func syncAdvice(j *wire.Job, array *wire.Array, file localFile) string {
+func (q *inquiry) declaresPackages() bool {
+	lists := []string{"requirements.txt", "pyproject.toml", "environment.yml", "pixi.toml"}
+	return slices.ContainsFunc(lists, func(name string) bool { return q.file(filepath.Join(q.Here, name)).Exists })
+}
+
+func (q *inquiry) syncAdvice(file localFile) string {
+	j, array := q.Job, q.Array
 	text := fmt.Sprintf("%q is on this machine, and was not sent to the host", file.relative)
-	flags := "--sync ."
+	flags, without := "--sync .", ""
 	if job.OutsideFiles(j.Cwd) {
-		flags += " --cwd ."
+		flags, without = flags+" --cwd .", " without --cwd"
 	}
 	switch {
+	case isBelow(q.Home, q.Here): // never suggest uploading the whole home
+		return text + "; change to a project directory that contains it, " + initStep + without
+	case q.needsInit():
+		return text + "; to send this project with every job, " + initStep + without
 	case file.absolute:
 		return text + "; use " + flags + " and a relative path"
 	case j.Service != "":

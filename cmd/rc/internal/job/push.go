@@ -91,7 +91,7 @@ func ProjectAdvice(j *wire.Job) string {
 	if j.Kind == model.KindHold.String() && !client.Terminal(j) {
 		return fmt.Sprintf("hold %s does not contain your project. For a shell that does, run locally: rc run --in %[1]s --mirror --tty", j.ID)
 	}
-	return j.ID + " was submitted without a project; submit a job with --sync or --mirror, or run rc init first"
+	return j.ID + " was submitted without a project; run rc init and submit another job, or use --sync or --mirror"
 }
 
 // pushSource returns the directory to push. It refuses to mix two projects or checkouts.

@@ -50,6 +50,16 @@ func find(dir string) (*location, error) {
 	}
 }
 
+// HasDefaults reports whether a file applies to dir that rc init would not extend.
+func HasDefaults(dir string) bool {
+	at, err := find(dir)
+	if err != nil || at.path == "" {
+		return false
+	}
+	volumes, _ := (&Place{dir: filepath.Dir(at.path)}).addedVolumes()
+	return volumes == ""
+}
+
 // repositoryOf returns the root of the innermost repository around start, or else start. In a worktree and
 // in a submodule, .git is a file.
 func repositoryOf(start string) string {
