@@ -8,10 +8,9 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
+	"rcd/internal/filename"
 )
 
 // names detects file names that the destination rejects or treats as duplicates. The rules depend
@@ -52,7 +51,7 @@ func (n *names) admit(entry string) (problem string) {
 	if !possible(entry) {
 		return unsupportedName
 	}
-	key, doubtful := foldedName{dir, fold(name)}, doubtfulCharacters(name)
+	key, doubtful := foldedName{dir, filename.Fold(name)}, doubtfulCharacters(name)
 	others := n.accepted[key]
 	if slices.Contains(others, name) { // two sources contain the same path
 		return ""
@@ -70,14 +69,6 @@ func (n *names) admit(entry string) (problem string) {
 	}
 	n.accepted[key] = append(others, name)
 	return ""
-}
-
-// fold removes the differences that some file systems ignore: case, Unicode normalization (macOS),
-// and trailing dots and spaces (Windows).
-func fold(name string) string {
-	name = norm.NFD.String(strings.TrimRight(name, ". "))
-	name = strings.Map(func(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }, name)
-	return strings.ReplaceAll(name, "ß", "ss")
 }
 
 // doubtfulCharacters returns the characters in name that some file systems reject.

@@ -2,37 +2,14 @@ package filecopy
 
 import (
 	"os"
-	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
+
+	"rcd/internal/testing/exfat"
 )
 
-// onExFAT runs the test again in namespaces of its own, and returns "". There, it returns a directory
-// on exFAT, which has the rules of Windows for names.
-func onExFAT(t *testing.T) string {
-	const variable = "RC_TEST_EXFAT"
-	if dir := os.Getenv(variable); dir != "" {
-		return dir
-	}
-	if _, err := exec.LookPath("mount.exfat-fuse"); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root, exfat-fuse and exfatprogs")
-	}
-	const script = `d=$` + variable + `
-		truncate -s 8M "$d.img"; mkfs.exfat "$d.img"; mkdir "$d"
-		mount -o loop -t exfat-fuse "$d.img" "$d"; trap 'umount "$d"' EXIT
-		"$@"`
-	cmd := exec.Command("sh", "-ec", script, "sh", os.Args[0], "-test.run=^"+t.Name()+"$")
-	cmd.Env = append(os.Environ(), variable+"="+t.TempDir()+"/disk")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID, Unshareflags: syscall.CLONE_NEWNS}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return ""
-}
-
 func TestNoFileGetsTheContentsOfAnotherOnADiskThatIgnoresCase(t *testing.T) {
-	disk := onExFAT(t)
+	disk := exfat.Disk(t)
 	if disk == "" {
 		return
 	}

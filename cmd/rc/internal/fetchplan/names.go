@@ -7,18 +7,19 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"rcd/internal/filename"
 )
 
 // Spelling normalizes a file name so that variants that a file system may treat as identical
-// compare equal. It ignores case, invisible characters (macOS), and trailing dots and spaces
-// (Windows).
+// compare equal. It ignores invisible characters (macOS), and whatever filename.Fold does.
 func Spelling(name string) string {
-	return strings.TrimRight(strings.Map(func(r rune) rune {
+	return filename.Fold(strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Cf, r) {
 			return -1
 		}
-		return unicode.ToLower(r)
-	}, name), ". ")
+		return r
+	}, name))
 }
 
 // IsReserved reports whether a file controls what later jobs upload and run. A fetch never creates
