@@ -8,6 +8,8 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+
+	"rcd/internal/filename"
 )
 
 // These files store a project's --mirror state. No pattern can include them in an upload.
@@ -71,14 +73,19 @@ func (w *walker) mirrors(c *child) bool {
 	return isTopLevelDir && isEmpty(w.full(c.Path))
 }
 
+// isEmpty disregards files such as .DS_Store.
 func isEmpty(name string) bool {
 	dir, err := openDir(name)
 	if err != nil {
 		return false
 	}
 	defer func() { _ = dir.Close() }() // read-only, so no data can be lost
-	_, err = dir.Readdirnames(1)
-	return errors.Is(err, io.EOF)
+	for {
+		next, err := dir.Readdirnames(1)
+		if err != nil || !filename.IsDesktopMetadata(next[0]) {
+			return errors.Is(err, io.EOF)
+		}
+	}
 }
 
 // Excludes reports whether a path is excluded by .rcignore or lies in a volume. It need not exist.

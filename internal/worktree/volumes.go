@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"rcd/internal/filename"
 )
 
 // InVolume reports whether a path is at or below one of the tree's mount points.
@@ -28,10 +30,11 @@ func (t *Tree) volumeExcludes(dir string) (args []string) {
 	return args
 }
 
-// IsPlaceholder reports whether a file usually exists only to keep or describe its directory.
+// IsPlaceholder reports whether a file usually exists only to keep or describe its directory, or
+// was committed by accident, like .DS_Store.
 func IsPlaceholder(name string) bool {
 	placeholders := []string{".gitkeep", ".keep", ".gitignore", ".placeholder", ".empty", "readme", "readme.md", "readme.txt", "readme.rst"}
-	return slices.Contains(placeholders, strings.ToLower(path.Base(name)))
+	return slices.Contains(placeholders, strings.ToLower(path.Base(name))) || filename.IsDesktopMetadata(name)
 }
 
 // HiddenBy returns the tracked files in dir that volumes at mountPoints would hide, apart from

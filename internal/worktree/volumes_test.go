@@ -32,3 +32,14 @@ func TestVolumesAreNeitherListedNorAllowedToHideTrackedFiles(t *testing.T) {
 		t.Errorf("hidden: %s, want only data2/a.yaml", got)
 	}
 }
+
+func TestCommittedDesktopMetadataIsAPlaceholder(t *testing.T) {
+	for name, want := range map[string]bool{
+		"data/.DS_Store": true, "data/a/Thumbs.db": true, "data/Desktop.ini": true, "data/._labels.csv": true,
+		"data/labels.db": false, "data/_x": false, "data/._x/labels.csv": false,
+	} {
+		if IsPlaceholder(name) != want {
+			t.Errorf("%s: want %v", name, want)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"rcd/internal/filename"
 	"rcd/internal/manifest"
 	"rcd/internal/worktree"
 )
@@ -44,6 +45,9 @@ func Start(ctx context.Context, m *manifest.Reader, project, dir, source string)
 		defer m.Close()
 		var added []worktree.Entry
 		err := compare(ctx, m, dir, source, func(found change) {
+			if filename.IsDesktopMetadata(found.Path) { // browsing a dataset does not change it
+				return
+			}
 			if !found.added {
 				c.count(found.Entry)
 			} else if added = append(added, found.Entry); len(added) == screenBatch {

@@ -66,6 +66,7 @@ func TestEveryKindOfLocalChangeIsNoticed(t *testing.T) {
 		{"mkdir a/empty", "here", "0 1 a/empty"},
 		{"ln -sf a-b link", "here", "1 0 link"},
 		{"rm labels; mkdir labels", "here", "0 1 labels"},
+		{"touch .DS_Store a/._x z/Thumbs.db", "here", "0 0 "},
 		{"mkdir a/.ssh; touch a/.ssh/id_rsa .x.rc-part .rc-unfetched; mkfifo pipe", "here", "0 0 "},
 	} {
 		dir, file := uploaded(t)

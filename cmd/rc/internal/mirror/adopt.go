@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"rcd/internal/filename"
 	"rcd/internal/worktree"
 )
 
@@ -24,7 +25,7 @@ const (
 )
 
 // unsearched lists names that the search skips. They are neither outputs nor the user's files.
-var unsearched = []string{".git", worktree.RecordDir, "__pycache__", ".DS_Store"}
+var unsearched = []string{".git", worktree.RecordDir, "__pycache__"}
 
 // version identifies the state of a file without reading it. A rename preserves it.
 type version struct{ Size, Modified int64 }
@@ -181,7 +182,8 @@ func (s *search) searchIgnored() (found []candidate) {
 // visit searches a file or directory without following symlinks. Unreadable entries are never
 // adopted.
 func (s *search) visit(name string, f *findings) {
-	if s.ctx.Err() != nil || slices.Contains(unsearched, path.Base(name)) || strings.HasSuffix(name, ".rc-part") {
+	skipped := slices.Contains(unsearched, path.Base(name)) || filename.IsDesktopMetadata(name)
+	if s.ctx.Err() != nil || skipped || strings.HasSuffix(name, ".rc-part") {
 		return
 	}
 	info, err := s.root.Lstat(name)

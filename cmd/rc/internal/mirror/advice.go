@@ -96,7 +96,7 @@ func containsCode(tree *worktree.Tree, dir string) bool {
 			return false
 		}
 		base := path.Base(e.Path)
-		placeholder := strings.HasPrefix(base, ".") || strings.HasPrefix(base, "README")
+		placeholder := strings.HasPrefix(base, ".") || strings.HasPrefix(base, "README") || worktree.IsPlaceholder(base)
 		trackedSource := e.Tracked && !placeholder
 		return trackedSource || path.Ext(base) == ".py"
 	})
