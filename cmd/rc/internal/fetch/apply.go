@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/filename"
 )
 
 // This file applies a plan. It is the only code that replaces or removes the user's files, and it only
@@ -31,6 +32,9 @@ func (t *transfer) apply(plan fetchplan.Plan) fetchplan.Plan {
 	clear(t.to.dirs) // the cache predates the download and may be stale
 	t.broken, t.vacated = map[string]bool{}, map[string]bool{}
 	for {
+		if !t.fromVolume { // findLeftovers has the whole listing, and does the same
+			t.keepRenamed(plan.Steps)
+		}
 		changed := t.applySteps(plan.Steps)
 		if changed == nil {
 			break
@@ -178,7 +182,7 @@ func (t *transfer) discard(name string) error {
 		return nil // it is already gone
 	}
 	if now.IsDir() {
-		if t.to.root.Remove(name) == nil {
+		if t.removeDirectory(name) == nil {
 			t.forget(name)
 		}
 		return nil
@@ -201,7 +205,7 @@ func (t *transfer) discardLeftover(step fetchplan.Step) error {
 	switch {
 	case err != nil: // it is already gone
 	case now.IsDir():
-		if t.to.root.Remove(name) != nil {
+		if t.removeDirectory(name) != nil {
 			return &changedError{name}
 		}
 	case !unchanged(t.observed[name], now) || t.to.ignoresOthers(name):
@@ -216,6 +220,32 @@ func (t *transfer) discardLeftover(step fetchplan.Step) error {
 	}
 	t.forget(name)
 	return nil
+}
+
+// removeDirectory removes a directory that is empty apart from files such as .DS_Store, which go to
+// the trash. Otherwise, a program could try to resume from the remains of a checkpoint.
+func (t *transfer) removeDirectory(dir string) error {
+	entries, err := fs.ReadDir(t.to.root.FS(), dir)
+	if err != nil {
+		return err
+	}
+	mustStay := func(e fs.DirEntry) bool {
+		untracked, listed := t.input.Untracked[path.Join(dir, e.Name())]
+		return !isDesktopMetadata(e) || (listed && !untracked)
+	}
+	if slices.ContainsFunc(entries, mustStay) {
+		return fs.ErrExist
+	}
+	for _, e := range entries {
+		if err := t.moveToBin(&t.report.Trash, trashDir, path.Join(dir, e.Name())); err != nil {
+			return err
+		}
+	}
+	return t.to.root.Remove(dir)
+}
+
+func isDesktopMetadata(e fs.DirEntry) bool {
+	return e.Type().IsRegular() && filename.IsDesktopMetadata(e.Name()) && !isLarge(e)
 }
 
 // displace moves a conflicting local entry to .rc/displaced.

@@ -1,8 +1,11 @@
 package fetch
 
 import (
+	"os"
 	"os/exec"
 	"testing"
+
+	"rcd/cmd/rc/internal/mirror"
 )
 
 // shell runs a script in the project, without the user's git settings.
@@ -49,4 +52,49 @@ func TestAJobDeletesNeitherCodeNorTrackedOutputs(t *testing.T) {
 	r.deleted = []string{"train.py", "plot", "log"}
 	r.fetch()
 	p.has("kept:1 plot:1 train.py:formatted")
+}
+
+func TestDesktopMetadataDoesNotKeepADeletedDirectory(t *testing.T) {
+	for _, c := range []struct {
+		script  string
+		removed bool
+	}{
+		{"echo .DS_Store >.gitignore; touch ckpt/.DS_Store", true},
+		{"touch ckpt/._weights ckpt/Thumbs.db ckpt/desktop.ini", true},
+		{"touch ckpt/.DS_Store ckpt/notes", false},
+		{"mkdir ckpt/._mine", false},
+		{"touch ckpt/.DS_Store; git init -q --template=; git add -f ckpt/.DS_Store", false},
+	} {
+		p := newMirror(t)
+		p.start(1, "ckpt/weights", "1", "ckpt/.gitignore", "*").fetch()
+		p.shell(c.script)
+		r := p.start(2)
+		r.deleted = []string{"ckpt", "ckpt/weights", "ckpt/.gitignore"}
+		trash := r.fetch().Trash
+		if _, err := p.openRoot().Lstat("ckpt"); (err != nil) != c.removed {
+			t.Errorf("%s: got %v, want removed = %v", c.script, err, c.removed)
+		}
+		if c.removed {
+			p.shell("ls -A " + trash + "/ckpt | grep -e .DS_Store -e Thumbs.db")
+		}
+	}
+}
+
+func TestAnIgnoredDirectoryWithOnlyDesktopMetadataIsSentEmpty(t *testing.T) {
+	p := newMirror(t)
+	p.shell("echo /out >.gitignore; mkdir out; touch out/.DS_Store")
+	must(t, mirror.View(p.dir, func(record *mirror.Record) error {
+		tree, err := record.List(t.Context())
+		if err == nil && tree.Entries[len(tree.Entries)-1].Path != "out" {
+			t.Errorf("got %v, want out last", tree.Entries)
+		}
+		return err
+	}))
+}
+
+func (p *project) openRoot() *os.Root {
+	root, err := os.OpenRoot(p.dir)
+	must(p.t, err)
+	p.t.Cleanup(func() { must(p.t, root.Close()) })
+	return root
 }

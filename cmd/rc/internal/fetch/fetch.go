@@ -213,6 +213,7 @@ func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 		t.recordMembers()
 	}
 	t.sendReceipts(ctx, err)
+	t.report.Warnings = append(t.report.Warnings, t.spellingWarnings()...) // last, because they lose no result
 	return t.report, t.suggestVolumes(ctx, err)
 }
 

@@ -84,5 +84,5 @@ func (d *destination) ignoresOthers(name string) bool {
 		return false
 	}
 	entries, err := os.ReadDir(d.absolute(path.Dir(name)))
-	return err != nil || len(entries) > 1
+	return err != nil || len(slices.DeleteFunc(entries, isDesktopMetadata)) > 1
 }

@@ -28,6 +28,7 @@ type leftoverSearch struct {
 	leftovers
 	listed    map[string]fs.FileMode
 	spellings map[string][]string // the listed paths by fetchplan.Spelling; built on demand
+	local     *spellings          // set together with spellings
 	covered   map[string][]string // the hosts that have listed a path with its contents
 	above     map[string]bool     // the parents of those paths
 }
@@ -76,6 +77,9 @@ func (s *leftoverSearch) walk(dir string) (hasLarge bool) {
 	}
 	isGone := isCovered && dir != s.volume.Path && !s.listed[dir].IsDir()
 	entries, _ := os.ReadDir(s.to.absolute(dir)) // unreadable files stay
+	if isGone {                                  // removeDirectory takes care of these
+		entries = slices.DeleteFunc(entries, isDesktopMetadata)
+	}
 	// A .gitignore can go only after the files that it may ignore.
 	if at := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() == gitignore }); at >= 0 {
 		entries = slices.Concat(entries[:at], entries[at+1:], entries[at:at+1])
@@ -151,18 +155,14 @@ func (s *leftoverSearch) hasFile(name string) bool {
 // isOtherSpelling reports whether the local file system equates a file's name with a listed one.
 func (s *leftoverSearch) isOtherSpelling(local string) bool {
 	if s.spellings == nil {
-		s.spellings = map[string][]string{}
+		s.spellings, s.local = map[string][]string{}, newSpellings(s.to)
 		for name, mode := range s.listed {
 			if spelling := fetchplan.Spelling(name); !mode.IsDir() {
 				s.spellings[spelling] = append(s.spellings[spelling], name)
 			}
 		}
 	}
-	return slices.ContainsFunc(s.spellings[fetchplan.Spelling(local)], func(name string) bool {
-		mine, _ := s.to.root.Lstat(local)
-		other, _ := s.to.root.Lstat(name)
-		return os.SameFile(mine, other)
-	})
+	return slices.ContainsFunc(s.spellings[fetchplan.Spelling(local)], func(name string) bool { return s.local.areSame(local, name) })
 }
 
 // recheck applies what other fetches have recorded since the search, which can be long ago.

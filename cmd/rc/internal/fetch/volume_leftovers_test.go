@@ -62,6 +62,19 @@ func TestFilesThatAVolumeHasLostGoToTheTrash(t *testing.T) {
 	v.wantText("out", "a", "1")
 }
 
+func TestDesktopMetadataDoesNotKeepADirectoryThatAVolumeHasLost(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("1", "out/a/deep/f", "out/b/f", "out/stays")
+	v.fetch()
+	for _, name := range []string{"out/a/.DS_Store", "out/a/deep/._f", "out/b/.DS_Store", "out/b/notes"} {
+		v.write(name, "x")
+	}
+	v.remove("out/a/deep/f", "out/b/f")
+	r := v.fetch()
+	v.wantIn("out", "b/.DS_Store=x b/notes=x stays=1")
+	v.wantIn(path.Join(r.Trash, "out"), "a/.DS_Store=x a/deep/._f=x a/deep/f=1 b/f=1")
+}
+
 func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 	const name = "out/run/f"
 	keep := func(below string) func(*outputVolume) {

@@ -32,7 +32,7 @@ func contentsKey(local string) string { return "contents " + local }
 
 // isEmptied reports whether a local directory is missing, or has only placeholders.
 func isEmptied(local string) bool {
-	const enough = 20 // more entries than there are names for placeholders
+	const enough = 20 // more placeholders than an emptied directory has
 	dir, err := os.Open(local)
 	if err != nil {
 		return os.IsNotExist(err)
@@ -40,7 +40,7 @@ func isEmptied(local string) bool {
 	defer func() { _ = dir.Close() }()
 	names, err := dir.Readdirnames(enough)
 	isContent := func(name string) bool { return !worktree.IsPlaceholder(name) }
-	return (err == nil || err == io.EOF) && !slices.ContainsFunc(names, isContent)
+	return (err == nil || err == io.EOF) && len(names) < enough && !slices.ContainsFunc(names, isContent)
 }
 
 // rememberContents records the size of the volume, if all of it was listed.

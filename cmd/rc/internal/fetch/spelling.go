@@ -1,0 +1,122 @@
+package fetch
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/internal/textfmt"
+)
+
+// This file handles local file systems that ignore case or Unicode normalization. There, a job's
+// results/ and the user's Results/ are one directory, although they are two on the host.
+
+// spellings finds the names under which the local file system stores paths. It caches directory
+// listings, so it must not be used again after the fetch has created files.
+type spellings struct {
+	to       *destination
+	listings map[string][]string            // the sorted names in each directory
+	folded   map[string]map[string][]string // the same by fetchplan.Spelling; built on demand
+}
+
+func newSpellings(to *destination) *spellings {
+	return &spellings{to: to, listings: map[string][]string{}, folded: map[string]map[string][]string{}}
+}
+
+// storedBase returns the last element of a path as its directory lists it. For a path that does not
+// exist, it returns that element unchanged.
+func (s *spellings) storedBase(name string) string {
+	dir, base := path.Dir(name), path.Base(name)
+	names, known := s.listings[dir]
+	if !known {
+		entries, _ := fs.ReadDir(s.to.root.FS(), dir) // an unreadable directory has no other spellings
+		for _, e := range entries {
+			names = append(names, e.Name())
+		}
+		s.listings[dir] = names
+	}
+	if _, listed := slices.BinarySearch(names, base); listed || !s.to.exists(name) {
+		return base
+	}
+	if s.folded[dir] == nil {
+		s.folded[dir] = map[string][]string{}
+		for _, other := range names {
+			spelling := fetchplan.Spelling(other)
+			s.folded[dir][spelling] = append(s.folded[dir][spelling], other)
+		}
+	}
+	if others := s.folded[dir][fetchplan.Spelling(base)]; len(others) > 0 {
+		return others[0]
+	}
+	return base
+}
+
+// stored returns a path as its directories list it.
+func (s *spellings) stored(name string) string {
+	if name == "." {
+		return name
+	}
+	return path.Join(s.stored(path.Dir(name)), s.storedBase(name))
+}
+
+// areSame reports whether two paths lead to one entry. Inode numbers alone cannot tell, because a
+// FUSE file system can report a different one for each spelling.
+func (s *spellings) areSame(a, b string) bool {
+	infoA, _ := s.to.root.Lstat(a) // os.SameFile is false for nil
+	infoB, _ := s.to.root.Lstat(b)
+	return os.SameFile(infoA, infoB) || s.stored(a) == s.stored(b)
+}
+
+// keepRenamed cancels the deletions of entries that are also results under another spelling, as after
+// a job has renamed Model.pt to model.pt.
+func (t *transfer) keepRenamed(steps []fetchplan.Step) {
+	var written map[string][]string
+	local := newSpellings(t.to)
+	for i, step := range steps {
+		if step.Action != fetchplan.Delete {
+			continue
+		}
+		if written == nil {
+			written = map[string][]string{}
+			for _, r := range t.results {
+				spelling := fetchplan.Spelling(r.name)
+				written[spelling] = append(written[spelling], r.name)
+			}
+		}
+		isSame := func(name string) bool { return name != step.Path && local.areSame(name, step.Path) }
+		if slices.ContainsFunc(written[fetchplan.Spelling(step.Path)], isSame) {
+			steps[i].Action = fetchplan.Skip
+		}
+	}
+}
+
+// spellingWarnings returns a warning for each of the first few result paths that the local file
+// system stores under another name. Later jobs receive that name, and so miss the result.
+func (t *transfer) spellingWarnings() (warnings []string) {
+	local, seen, count := newSpellings(t.to), map[string]bool{".": true}, 0
+	for _, r := range t.results {
+		for name := r.name; !seen[name]; name = path.Dir(name) {
+			seen[name] = true
+			base := local.storedBase(name)
+			if base == path.Base(name) {
+				continue
+			}
+			if count++; count <= maxNamed {
+				warnings = append(warnings, spellingWarning(t.report.relative(name), t.report.relative(path.Join(path.Dir(name), base))))
+			}
+		}
+	}
+	if count > maxNamed {
+		warnings = append(warnings, "the local spelling also differs for "+textfmt.Count(count-maxNamed, "more path"))
+	}
+	return warnings
+}
+
+// spellingWarning escapes all but ASCII, because two forms of an accented letter look identical.
+func spellingWarning(written, stored string) string {
+	return fmt.Sprintf("the job wrote %+q, which this disk treats as your %+q. The host distinguishes the two, so later jobs will not find %+[1]q; rename yours (with git mv if git tracks it), or use %+[2]q in your program",
+		written, stored)
+}
