@@ -37,7 +37,7 @@ type Place struct {
 }
 
 // topFiles are the names that mark the top of a project, also inside a larger repository.
-var topFiles = slices.Concat([]string{FileName, pyprojectFile, setupFile, requirementsFile, pixiFile}, misnamed, condaFiles)
+var topFiles = slices.Concat([]string{FileName, pyprojectFile, setupFile, requirementsFile, pylockFile, pixiFile}, misnamed, condaFiles)
 
 // FindPlace returns the nearest top of a project from dir up to the root of its repository, or else that root.
 func FindPlace(dir string) (*Place, error) {

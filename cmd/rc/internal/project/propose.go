@@ -121,17 +121,22 @@ type pyproject struct {
 		Dependencies []string            `toml:"dependencies"`
 		Extras       map[string][]string `toml:"optional-dependencies"`
 	} `toml:"project"`
-	Tool struct {
+	Groups map[string]any `toml:"dependency-groups"`
+	Tool   struct {
 		Setuptools *struct{} `toml:"setuptools"`
 		Flit       *struct{} `toml:"flit"`
 		Pixi       *struct{} `toml:"pixi"`
 		UV         struct {
-			Package   *bool      `toml:"package"`
-			Workspace *workspace `toml:"workspace"`
+			Package       *bool      `toml:"package"`
+			Workspace     *workspace `toml:"workspace"`
+			DefaultGroups any        `toml:"default-groups"` // a list, or "all"
 		} `toml:"uv"`
 		Poetry *struct {
 			Package *bool               `toml:"package-mode"`
 			Extras  map[string][]string `toml:"extras"`
+			Groups  map[string]struct {
+				Optional bool `toml:"optional"`
+			} `toml:"group"`
 		} `toml:"poetry"`
 	} `toml:"tool"`
 }
@@ -157,6 +162,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 		return nil, err
 	}
 	lists := f.requirementLists()
+	locks := chooseLists(f.pylocks())
 	conda := slices.IndexFunc(condaFiles, f.has)
 	declares := py.Project != nil && len(py.Project.Dependencies) > 0
 	switch {
@@ -167,7 +173,12 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 		py.sync(p)
 		py.pretendVersion(p, text, ".")
 	case py.needsPoetry():
-		p.commands = []string{"uvx poetry install" + eachAfter(" --extras ", py.chooseExtras(p))}
+		p.commands = []string{"uvx poetry install" + eachAfter(" --extras ", py.chooseExtras(p)) + eachAfter(" --with ", py.poetryGroups(p))}
+	case locks != nil:
+		p.noteOthers("Lists", filesOf(slices.Concat(f.pylocks(), lists)), locks)
+		if err := py.installLocks(p, locks, text); err != nil {
+			return nil, err
+		}
 	case conda >= 0 && len(lists) == 0 && !declares:
 		p.notes = append(p.notes, "Requires micromamba or conda in PATH on the host or in the image.")
 		p.commands = []string{`rm -r "$RC_ENV"`, `$(command -v micromamba || echo conda) env create -y -p "$RC_ENV" -f ` + condaFiles[conda]}
@@ -192,7 +203,8 @@ func (py *pythonProject) sync(p *proposal) {
 	if !py.has(uvLock) && exists(filepath.Join(py.dir, uvLock)) {
 		p.notes = append(p.notes, "uv.lock is ignored. To use it, add the line !/uv.lock to .rcignore.")
 	}
-	p.commands = []string{"uv sync" + valueIf(py.Project == nil, " --all-packages") + eachAfter(" --extra ", py.chooseExtras(p))}
+	p.commands = []string{"uv sync" + valueIf(py.Project == nil, " --all-packages") +
+		eachAfter(" --extra ", py.chooseExtras(p)) + eachAfter(" --group ", py.chooseGroups(p, py.uvDefaultGroups()))}
 }
 
 // installWithoutLock adds the commands for lists and for the project itself. declared is the text of pyproject.toml.
@@ -210,6 +222,7 @@ func (py *pythonProject) installWithoutLock(p *proposal, lists []requirementList
 		p.notes = append(p.notes, "This project is not a package, so uv installs only its dependencies.")
 		p.commands = []string{"uv pip install -r " + pyprojectFile + eachAfter(" --extra ", py.chooseExtras(p))}
 	}
+	p.installGroups(py.chooseGroups(p, nil))
 }
 
 func eachAfter(flag string, values []string) string {
@@ -233,9 +246,16 @@ func (f sentFiles) requirementLists() (lists []requirementList) {
 	return lists
 }
 
-// installLists adds the command for the basic list and the wanted ones, or for the only one that a job can need.
-func (p *proposal) installLists(lists []requirementList) {
-	var all, chosen, forJobs []string
+func filesOf(lists []requirementList) (files []string) {
+	for _, l := range lists {
+		files = append(files, l.file)
+	}
+	return files
+}
+
+// chooseLists returns the basic list and the wanted ones, or the only one that a job can need.
+func chooseLists(lists []requirementList) []string {
+	var chosen, forJobs []string
 	for _, group := range slices.Concat([][]string{mainParts}, wantedParts) {
 		for _, part := range group {
 			if i := slices.IndexFunc(lists, func(l requirementList) bool { return l.part == part }); i >= 0 {
@@ -245,18 +265,23 @@ func (p *proposal) installLists(lists []requirementList) {
 		}
 	}
 	for _, l := range lists {
-		all = append(all, l.file)
 		if !slices.Contains(developerParts, l.part) {
 			forJobs = append(forJobs, l.file)
 		}
 	}
 	if chosen == nil && len(forJobs) == 1 {
-		chosen = forJobs
+		return forJobs
 	}
+	return chosen
+}
+
+// installLists adds the command for the lists that a job needs.
+func (p *proposal) installLists(lists []requirementList) {
+	chosen := chooseLists(lists)
 	if chosen != nil {
 		p.commands = append(p.commands, p.install+eachAfter(" -r ", chosen))
 	}
-	p.noteOthers("Lists", all, chosen)
+	p.noteOthers("Lists", filesOf(lists), chosen)
 }
 
 // needsPoetry reports whether pip would ignore the lock file of Poetry, or could not install the project.

@@ -94,7 +94,7 @@ func (f sentFiles) declaredPaths() []string {
 	for _, name := range condaFiles {
 		pending = append(pending, filepath.Join(f.dir, name))
 	}
-	for _, l := range f.requirementLists() {
+	for _, l := range slices.Concat(f.requirementLists(), f.pylocks()) {
 		if !slices.Contains(developerParts, l.part) && !strings.Contains(l.file, "/") {
 			pending = append(pending, filepath.Join(f.dir, l.file))
 		}
@@ -230,6 +230,7 @@ func (py *pythonProject) installLibrary(p *proposal) {
 				p.notes = append(p.notes, "The code also imports packages missing from the requirements: "+strings.Join(missing, ", "))
 				p.commands[i] += eachAfter(" ", missing)
 			}
+		case strings.HasPrefix(lists, "pylock."): // uv accepts no override for a lock file
 		case pin != nil && strings.HasPrefix(command, "uv pip install "):
 			// The library may not exist in the index. An override that never applies drops the requirement.
 			p.commands[i] = `echo "` + name + `; os_name == 'skip'" | ` + command + " --override -"

@@ -114,6 +114,9 @@ func localVersions(dir string) []localVersion {
 
 // supportsVersion reports whether the nearest requires-python allows some release of a minor version.
 func supportsVersion(dir, version string) bool {
+	if !allowsMinor(localPylock(dir).Python, version) {
+		return false
+	}
 	for _, parent := range upToRepository(dir) {
 		if declared := localPyproject(parent).Project; declared != nil && declared.Python != "" {
 			return allowsMinor(declared.Python, version)
