@@ -229,11 +229,7 @@ func (t *transfer) removeDirectory(dir string) error {
 	if err != nil {
 		return err
 	}
-	mustStay := func(e fs.DirEntry) bool {
-		untracked, listed := t.input.Untracked[path.Join(dir, e.Name())]
-		return !isDesktopMetadata(e) || (listed && !untracked)
-	}
-	if slices.ContainsFunc(entries, mustStay) {
+	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !isDesktopMetadata(e) }) {
 		return fs.ErrExist
 	}
 	for _, e := range entries {
