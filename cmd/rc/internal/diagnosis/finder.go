@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -89,8 +90,8 @@ func (c Finder) read(ctx context.Context, j *wire.Job) *report {
 		}
 	}
 	var end tail
-	// After an error, what has arrived may not be the end. A job with a terminal has no stored logs.
-	if err := c.Client.LogsWith(ctx, r.facts.Job.ID, &end, client.LogsOptions{Tail: new(tailLines), SeparateStreams: true}); err == nil {
+	err := c.Client.LogsWith(ctx, r.facts.Job.ID, &end, client.LogsOptions{Tail: new(tailLines), SeparateStreams: true})
+	if err == nil || errors.Is(err, client.ErrOutputMissing) { // after other errors, what has arrived may not be the end
 		r.facts.Log = string(end)
 	}
 	return r
