@@ -95,7 +95,7 @@ func (r *Tracker) checkResultsCwd(o client.SubmitOptions) error {
 		return nil
 	}
 	if r.Files == "" && r.again == nil && !hasSources(o) {
-		return &failure.Usage{Text: fmt.Sprintf("the job starts in an empty directory, which has no %q; run rc init to send your project, or remove --cwd", o.Cwd)}
+		return &failure.Usage{Text: fmt.Sprintf("the job starts in an empty directory, which has no %q; send your project with rc init or --sync, or remove --cwd", o.Cwd)}
 	}
 	overlaps := func(p string) bool { return within(p, o.Cwd) || within(o.Cwd, p) }
 	if len(o.Results) == 0 || o.Cwd == r.Here || slices.ContainsFunc(o.Results, overlaps) {
