@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/agent/internal/mounttable"
 	"rcd/model"
 )
 
@@ -58,6 +59,8 @@ type Program struct {
 	RC string
 	// Setup is the same for SetupPath.
 	Setup string
+	// AsUser calls a function with the file permissions of User; nil: those of this process suffice.
+	AsUser func(func() error) error
 }
 
 // SetupPath is where a container has Program.Setup.
@@ -135,6 +138,9 @@ func (c Container) createArgs(p Program, envFile string, sources []string) []str
 		mount := []string{"type=bind", "source=" + sources[i], "target=" + m.Target}
 		if m.ReadOnly {
 			mount = append(mount, "readonly")
+		}
+		if m.follows {
+			mount = append(mount, "bind-propagation=rslave")
 		}
 		args = append(args, "--mount", fields(mount...))
 	}
@@ -229,9 +235,11 @@ func (c Container) Create(ctx context.Context, p Program, dir string) error {
 		return err
 	}
 	var sources []string
-	if p.Mounts, sources, err = c.stage(p.Mounts); err != nil {
+	if p.Mounts, sources, err = c.stage(p.Mounts, p.AsUser); err != nil {
 		return err
 	}
+	table, _ := mounttable.Read() // or else the container sees only what is mounted now
+	p.Mounts = withAutomounts(table, p.Mounts, sources)
 	_, err = c.Engine.output(ctx, c.createArgs(p, file.Name(), sources)...)
 	return err
 }

@@ -173,7 +173,7 @@ func TestAMountIsTheDirectoryThatWasOpened(t *testing.T) {
 	}
 	c := Container{Name: "test-" + filepath.Base(root) + "-" + filepath.Base(filepath.Dir(root))}
 	defer c.Unstage()
-	_, sources, err := c.stage([]Mount{{Dir: dir, Target: own}})
+	_, sources, err := c.stage([]Mount{{Dir: dir, Target: own}}, nil)
 	if errors.Is(err, unix.EPERM) {
 		t.Skipf("cannot mount: %v", err)
 	}
@@ -225,7 +225,7 @@ func TestTheEndOfAMountKeepsTheFileSystemsOfTheHost(t *testing.T) {
 	defer dir.Close()
 	c := Container{Name: "test-" + filepath.Base(root) + "-" + filepath.Base(filepath.Dir(root))}
 	defer c.Unstage()
-	_, sources, err := c.stage([]Mount{{Dir: dir, Target: root, ReadOnly: true}})
+	_, sources, err := c.stage([]Mount{{Dir: dir, Target: root, ReadOnly: true}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -313,7 +313,7 @@ func TestTheEngineCreatesNoMountPointInADirectoryOfTheHost(t *testing.T) {
 		}
 		c := Container{Name: "test-" + filepath.Base(root) + "-" + filepath.Base(filepath.Dir(root))}
 		defer c.Unstage()
-		staged, sources, err := c.stage(mounts)
+		staged, sources, err := c.stage(mounts, nil)
 		if errors.Is(err, unix.EPERM) {
 			t.Skipf("cannot mount: %v", err)
 		}

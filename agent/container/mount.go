@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"rcd/agent/internal/mounttable"
 )
 
 // Mount is a directory of the host that the container has at the path Target.
@@ -20,6 +22,8 @@ type Mount struct {
 	ReadOnly bool
 	// Moved: Target is not a path of Dir on the host. It is mounted after the others, in the given order.
 	Moved bool
+	// follows: file systems that the host mounts below Dir later also appear in the container.
+	follows bool
 }
 
 // Path returns the path of the directory without links.
@@ -44,7 +48,7 @@ func (c Container) staging() string { return filepath.Join(stagingRoot, c.Name) 
 //
 // A directory below another one is mounted into that one. Otherwise the engine would create its mount point, and with
 // a link in its path, this could be anywhere on the host.
-func (c Container) stage(mounts []Mount) (staged []Mount, sources []string, err error) {
+func (c Container) stage(mounts []Mount, asUser func(func() error) error) (staged []Mount, sources []string, err error) {
 	if os.Getuid() != 0 {
 		for _, m := range mounts {
 			sources = append(sources, m.Path())
@@ -62,7 +66,10 @@ func (c Container) stage(mounts []Mount) (staged []Mount, sources []string, err 
 	if err != nil {
 		return nil, nil, fmt.Errorf("mount the directories of a container: %w; the agent needs CAP_SYS_ADMIN", err)
 	}
-	s := stage{dir: dir, docker: !c.Engine.Podman, resolved: map[string]string{}}
+	if asUser == nil {
+		asUser = func(f func() error) error { return f() }
+	}
+	s := stage{dir: dir, asUser: asUser, docker: !c.Engine.Podman, resolved: map[string]string{}}
 	var moved []placed
 	for _, m := range mounts {
 		if m.Moved {
@@ -89,6 +96,7 @@ func (c Container) stage(mounts []Mount) (staged []Mount, sources []string, err 
 type stage struct {
 	dir     string
 	docker  bool
+	asUser  func(func() error) error // see Program.AsUser
 	all     []placed
 	tops    []placed // those that are not mounted into others
 	staged  []Mount  // tops for the engine
@@ -117,7 +125,7 @@ func (s *stage) add(m placed) error {
 	for i, top := range s.tops {
 		if below(m.Target, top.Target) && below(m.path, top.path) {
 			s.resolved[requested] = filepath.Join(top.Target, strings.TrimPrefix(m.path, top.path))
-			return m.mountInto(s.sources[i], filepath.Join(".", strings.TrimPrefix(m.path, top.path)))
+			return s.mountInto(m, s.sources[i], filepath.Join(".", strings.TrimPrefix(m.path, top.path)))
 		}
 	}
 	if slices.ContainsFunc(s.tops, func(top placed) bool { return below(m.Target, top.Target) }) {
@@ -142,7 +150,7 @@ func (s *stage) addMoved(m placed) error {
 		if err := unix.Mount("", s.sources[i], "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 			return err
 		}
-		return m.mountInto(s.sources[i], filepath.Join(".", strings.TrimPrefix(m.Target, top.Target)))
+		return s.mountInto(m, s.sources[i], filepath.Join(".", strings.TrimPrefix(m.Target, top.Target)))
 	}
 	return s.addTop(m)
 }
@@ -152,7 +160,7 @@ func (s *stage) addTop(m placed) error {
 	if err := os.Mkdir(source, 0o700); err != nil {
 		return err
 	}
-	if err := m.mountInto(source, "."); err != nil {
+	if err := s.mountInto(m, source, "."); err != nil {
 		return err
 	}
 	if s.docker {
@@ -163,8 +171,8 @@ func (s *stage) addTop(m placed) error {
 }
 
 // mountInto mounts the directory at a path inside another one, without following links.
-func (m placed) mountInto(dir, inside string) error {
-	at, err := openInside(dir, inside)
+func (s *stage) mountInto(m placed, dir, inside string) error {
+	at, err := s.openInside(dir, inside)
 	if err != nil {
 		return err
 	}
@@ -173,7 +181,7 @@ func (m placed) mountInto(dir, inside string) error {
 	if err != nil || !m.ReadOnly {
 		return err
 	}
-	mounted, err := openInside(dir, inside)
+	mounted, err := s.openInside(dir, inside)
 	if err != nil {
 		return err
 	}
@@ -185,19 +193,40 @@ func (m placed) mountInto(dir, inside string) error {
 	return err
 }
 
-// openInside opens a directory inside another one, without following links.
-func openInside(dir, inside string) (fd int, err error) {
+// openInside opens a directory inside another one, without following links. Only root can reach
+// dir, and only the user may be able to search it: a file server can treat root as a guest.
+func (s *stage) openInside(dir, inside string) (fd int, err error) {
 	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
 	fd, err = unix.Open(dir, flags, 0)
-	for name := range strings.SplitSeq(inside, "/") {
-		if err != nil {
-			return 0, err
-		}
-		outer := fd
-		fd, err = unix.Openat(outer, name, flags, 0)
-		unix.Close(outer)
+	if err != nil || inside == "." {
+		return fd, err
 	}
+	top := fd
+	defer func() { _ = unix.Close(top) }()
+	err = s.asUser(func() (err error) {
+		for name := range strings.SplitSeq(inside, "/") {
+			outer := fd
+			fd, err = unix.Openat(outer, name, flags, 0)
+			if outer != top {
+				_ = unix.Close(outer)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 	return fd, err
+}
+
+// withAutomounts returns the mounts, and marks those whose sources contain an automounter. An engine
+// rejects that mark for a source that receives no mounts itself.
+func withAutomounts(table mounttable.Table, mounts []Mount, sources []string) []Mount {
+	mounts = slices.Clone(mounts)
+	for i, source := range sources {
+		mounts[i].follows = table.AutomountsIn(source) && table.Containing(source).Receives
+	}
+	return mounts
 }
 
 // Unstage removes what Create has mounted for the engine, which a running container does not need. It

@@ -16,7 +16,7 @@ var layers = map[string]int{
 	"cmd/rc/internal/slurm/runner": 6, "cmd/rc/internal/admin": 6, "cmd/rc/internal/debug": 6, "cmd/rc/internal/ui": 6,
 	"api": 6, "agent": 6, "web": 6, "cmd/rc/internal/ssh": 7, "cmd/rc/internal/describe": 6, "cmd/rc/internal/config": 6,
 	"api/internal/peer": 5, "cmd/rc/internal/failure": 5, "cmd/rc/internal/table": 5, "cmd/rc/internal/help": 5,
-	"agent/internal/enginehealth": 5, "agent/internal/inventory": 5, "agent/internal/retention": 5, "agent/internal/streams": 5, "agent/internal/transfer": 5,
+	"agent/internal/enginehealth": 5, "agent/internal/fileserver": 5, "agent/internal/inventory": 5, "agent/internal/retention": 5, "agent/internal/streams": 5, "agent/internal/transfer": 5,
 	"api/internal/auth": 4, "api/internal/gateway": 4, "api/internal/eventlog": 4, "api/internal/audit": 4, "api/internal/journal": 4, "cmd/rc/internal/term": 4, "cmd/rc/internal/stored": 5, "internal/bundle/resultfs": 4,
 	"agent/facts": 4, "agent/orders": 4, "agent/config": 4, "raftnode": 4, "raftnode/inspect": 4, "client": 4, "controller/copies": 4,
 	"internal/login": 3, "internal/signin": 3, "internal/oldtext": 3, "internal/adminkey": 3, "fsm": 3, "session": 3, "relay": 3, "agent/shim": 3, "agent/script": 3, "agent/gpu": 3, "agent/state": 3, "agent/tunnel": 3, "cmd/rcd/internal/cuda": 3,
@@ -26,7 +26,7 @@ var layers = map[string]int{
 	"model": 1, "model/selector": 1, "internal/compress": 1,
 	"internal/ages": 2, "internal/codec": 0, "internal/clock": 1, "internal/durable": 0, "internal/volumedir": 1, "internal/ident": 1, "internal/nearest": 1,
 	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1, "internal/typedflag": 1, "cmd/rc/internal/foreign": 1, "cmd/rc/internal/envfile": 1, "internal/filelock": 0,
-	"internal/worktree": 1, "internal/room": 1, "internal/edits": 2, "agent/internal/workdir": 4, "agent/internal/serving": 4, "internal/bundle": 2, "internal/setupenv": 2, "agent/internal/samepath": 2, "internal/bundle/pack": 3, "internal/bundle/resultlist": 3, "internal/bundle/store": 3, "internal/bundle/unpack": 3, "controller/internal/bundling": 7,
+	"internal/worktree": 1, "internal/room": 1, "internal/edits": 2, "agent/internal/workdir": 4, "agent/internal/serving": 4, "internal/bundle": 2, "internal/setupenv": 2, "agent/internal/samepath": 2, "agent/internal/mounttable": 1, "internal/bundle/pack": 3, "internal/bundle/resultlist": 3, "internal/bundle/store": 3, "internal/bundle/unpack": 3, "controller/internal/bundling": 7,
 	"cmd/rc/internal/slurm/layout": 0, "internal/rankcopy": 0, "internal/pathorder": 0, "internal/gitdir": 0, "internal/filename": 0, "internal/textfmt": 0, "internal/typed": 0, "internal/textfile": 0, "internal/script": 0, "internal/fair": 0, "internal/turns": 0, "internal/sorted": 0, "internal/hostenv": 0, "internal/jobtoken": 0, "internal/mask": 0, "internal/progress": 0, "internal/overload": 0, "internal/lastline": 0, "internal/version": 0, "deploy/systemd": 0,
 }
 

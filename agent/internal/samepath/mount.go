@@ -137,8 +137,14 @@ func attach(from, point string, flags uintptr) error {
 	return os.NewSyscallError("mount", unix.Mount(from, fdPath(dir), "", flags, ""))
 }
 
+// bind does not trigger an automounter at from, whose server may be down although the job needs nothing there.
 func bind(from, to string) error {
-	return os.NewSyscallError("mount", unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, ""))
+	tree, err := unix.OpenTree(unix.AT_FDCWD, from, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE|unix.AT_NO_AUTOMOUNT)
+	if err != nil { // as before Linux 5.2
+		return os.NewSyscallError("mount", unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, ""))
+	}
+	defer func() { _ = unix.Close(tree) }()
+	return os.NewSyscallError("mount", unix.MoveMount(tree, "", unix.AT_FDCWD, to, unix.MOVE_MOUNT_F_EMPTY_PATH))
 }
 
 func isCover(dir string) bool {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/agent/internal/mounttable"
 	"rcd/model"
 )
 
@@ -155,17 +156,12 @@ func HasRecursiveReadOnly() bool {
 // CheckSingleMount returns an error if a file system is mounted below an open directory. It is for
 // read-only volumes where only the top mount can be made read-only.
 func CheckSingleMount(dir *os.File) error {
-	table, err := os.ReadFile("/proc/thread-self/mountinfo")
+	table, err := mounttable.Read()
 	if err != nil {
 		return err
 	}
-	const pointField = 4
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	for line := range strings.Lines(string(table)) {
-		point := unescape.Replace(strings.Split(line, " ")[pointField])
-		if point != dir.Name() && Within(point, dir.Name()) {
-			return fmt.Errorf("the file system at %s would stay writable on this host, so it needs a separate volume", point)
-		}
+	if below := table.Below(dir.Name()); len(below) > 0 {
+		return fmt.Errorf("the file system at %s would stay writable on this host, so it needs a separate volume", below[0].Point)
 	}
 	return nil
 }

@@ -150,11 +150,9 @@ func (t tree) attach(point *os.File) error {
 	return nil
 }
 
+// makeReadOnly cannot protect file systems that the host mounts later. They must appear nevertheless,
+// or an automounted dataset would be available only if somebody had used it recently.
 func makeReadOnly(mount *os.File) error {
-	// Otherwise file systems that the host mounts later would arrive writable.
-	if err := unix.Mount("", fdPath(mount), "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		return err
-	}
 	err := unix.MountSetattr(int(mount.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
 	if !errors.Is(err, unix.ENOSYS) {
 		return err

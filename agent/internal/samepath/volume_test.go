@@ -50,9 +50,9 @@ func TestAReadOnlyVolumeIncludesTheMountsBelowIt(t *testing.T) {
 		h.want(`mount --make-rshared /; disk() { mount -t tmpfs -o nosuid,nodev,noexec,mode=777 disk $1; }
 			disk ann/set; mkdir ann/set/sub ann/set/later; disk ann/set/sub; touch ann/set/sub/x; mkfifo -m 666 mounted
 			`+accountEnv+`=4711 `+volumesEnv+`='`+h.volumes+`' `+agent+` agent $PWD/ann/p 'ls data/sub; read x <$T/mounted
-				for d in data data/sub data/later $T/job/data/sub; do touch $d/new 2>&- || echo refused; done' |
-			{ read first; echo $first; [ "$first" = x ]; disk ann/set/later; echo >mounted; cat; }; touch ann/set/new`,
-			"x refused refused refused refused")
+				for d in data data/sub $T/job/data/sub; do touch $d/new 2>&- || echo refused; done; ls data/later' |
+			{ read first; echo $first; [ "$first" = x ]; disk ann/set/later; touch ann/set/later/appeared; echo >mounted; cat; }; touch ann/set/new`,
+			"x refused refused refused appeared")
 	})
 }
 

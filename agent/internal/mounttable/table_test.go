@@ -1,0 +1,46 @@
+package mounttable
+
+import (
+	"maps"
+	"testing"
+)
+
+const lab = `1 1 8:1 / / rw shared:1 - ext4 /dev/sda1 rw
+3 2 0:41 / /my\040data rw master:3 - nfs4 files:/data rw
+2 1 0:40 / /my\040data rw shared:2 - autofs systemd-1 rw
+4 1 0:42 / /srv/sets rw - autofs auto.sets rw
+5 4 0:43 / /srv/sets/coco rw - nfs files:/coco rw
+damaged
+`
+
+func TestAPathIsInTheTopmostMountAboveIt(t *testing.T) {
+	for path, want := range map[string]Mount{
+		"/my data/x":      {ID: "3", Parent: "2", Device: "0:41", Point: "/my data", Type: "nfs4", Receives: true},
+		"/srv/sets/coco2": {ID: "4", Parent: "1", Device: "0:42", Point: "/srv/sets", Type: "autofs"},
+		"/srv":            {ID: "1", Parent: "1", Device: "8:1", Point: "/", Type: "ext4", Receives: true},
+	} {
+		if got := Parse(lab).Containing(path); got != want {
+			t.Errorf("%s is in %+v, want %+v", path, got, want)
+		}
+	}
+}
+
+func TestAnAutomounterCountsOnlyWhereItCanStillMount(t *testing.T) {
+	for dir, want := range map[string]bool{"/srv": true, "/srv/sets": true, "/srv/sets/coco": false, "/my data": false, "/sr": false} {
+		if got := Parse(lab).AutomountsIn(dir); got != want {
+			t.Errorf("%s: got %v, want %v", dir, got, want)
+		}
+	}
+}
+
+func TestFstabListsMountPoints(t *testing.T) {
+	got := ParseFstab(`#files:/old /old nfs defaults
+/swapfile none swap sw 0 0
+files:/a	/my\040data/	nfs
+files:/b /manual nfs ro,noauto 0 0
+files:/c /lazy nfs noauto,x-systemd.automount
+`)
+	if want := map[string]bool{"/my data": true, "/manual": false, "/lazy": true}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
