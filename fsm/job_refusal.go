@@ -14,7 +14,7 @@ import (
 // A host refuses a job when a local problem prevents the start. The job returns to its queue
 // position, and the scheduler avoids the hosts in RefusedBy. The job fails as soon as no eligible
 // host remains (see job_refusal_hosts.go). A job that is pinned to the host, or is waiting for disk
-// space, instead tries the same host again after a delay.
+// space or a file server, instead tries the same host again after a delay.
 
 // levelRefusals is the feature level from which hosts can refuse jobs and report missing abilities,
 // and retries prefer a different host.
@@ -60,7 +60,10 @@ func (t *txn) refusalIn(b *command.JobFinish, j *model.Job) *refusal {
 		Host: j.Host, Cause: b.Refusal, Reason: textfmt.Ellipsis(strings.TrimPrefix(b.Reason, "start: "), maxRefusalReason), UptimeMS: t.UptimeMS(),
 	})
 	r := &refusal{by: row.RefusedBy}
-	if t.needOf(j, &needCache{}).host == "" && !t.outlastsRefusals(&row) && !t.hasLastResort(&row) {
+	switch pinned := t.needOf(j, &needCache{}).host != ""; {
+	case pinned && t.mayHaveMistypedVolume(j, b.Refusal):
+		r.noHost = listCauses("the host with its files cannot start it", []hostCause{{j.Host, row.RefusalOf(j.Host).Text()}})
+	case !pinned && !t.outlastsRefusals(&row) && !t.hasLastResort(&row):
 		r.noHost = t.whyNoHost(&row, (*model.Device).InPool, hostCache{})
 	}
 	return r
@@ -164,10 +167,11 @@ func (t *txn) shareRestriction(j *model.Job) {
 
 // deferredRefusals is what settleRefused must examine.
 type deferredRefusals struct {
-	jobs      []uint64
-	fewer     bool     // some jobs have fewer hosts than before
-	recovered []string // hosts that have regained an ability
-	impaired  []string // hosts that have lost one
+	jobs       []uint64
+	fewer      bool     // some jobs have fewer hosts than before
+	recovered  []string // hosts that have regained an ability
+	impaired   []string // hosts that have lost one
+	responding []string // hosts on which a file system responds again
 }
 
 // refusedKey returns the key of a job in View.refused, or the zero key.
@@ -192,6 +196,7 @@ func (t *txn) noteAbilities(old, now *model.Device) {
 	if old == nil || t.refused.len()+t.bound.len() == 0 {
 		return
 	}
+	t.noteFileServers(old, now)
 	was, is := old.Lacks(), now.Lacks()
 	if is&^was != 0 || (mayReturn(old) && !mayReturn(now)) {
 		t.refusals.fewer = true
@@ -213,7 +218,7 @@ func mayReturn(d *model.Device) bool {
 // settleRefused fails queued, refused jobs that have no eligible host left. It returns false if
 // there was nothing to do.
 func (t *txn) settleRefused() bool {
-	if len(t.refusals.jobs)+len(t.refusals.recovered) == 0 && !t.refusals.fewer {
+	if len(t.refusals.jobs)+len(t.refusals.recovered)+len(t.refusals.responding) == 0 && !t.refusals.fewer {
 		return false
 	}
 	todo := t.refusals
@@ -227,6 +232,9 @@ func (t *txn) settleRefused() bool {
 			}
 		}
 		t.forgetRefusals(t.awaitingRoomOn(host))
+	}
+	for _, host := range slices.Compact(todo.responding) {
+		t.forgetRefusals(t.awaitingFileServerOn(host))
 	}
 	for _, host := range slices.Compact(todo.impaired) {
 		for _, j := range t.jobsNamed(&t.bound, host) {
@@ -257,9 +265,10 @@ func (t *txn) settleRefused() bool {
 }
 
 // outlastsRefusals reports whether a job stays queued even if every host has refused it. That
-// applies if the job is waiting for disk space, or has written files that exist only on hosts.
+// applies if the job is waiting for disk space or a file server, or has written files that exist
+// only on hosts.
 func (v *View) outlastsRefusals(j *model.Job) bool {
-	return v.awaitsRoom(j) || slices.ContainsFunc(ownInputs(v.Ranks(j)), func(in input) bool {
+	return v.awaitsRoom(j) || v.awaitsFileServer(j) || slices.ContainsFunc(ownInputs(v.Ranks(j)), func(in input) bool {
 		return in.of.Work != nil && v.locateInput(in, in.of.Work).run != nil
 	})
 }
@@ -364,15 +373,18 @@ func (t *txn) setBarred(j *model.Job, atMS int64) {
 }
 
 // refusalPauses yields the refused jobs that will try the same hosts again, each with the uptime of
-// that try. These jobs are pinned to a host, wait for disk space, or fetch files from another host.
+// that try. These jobs are pinned to a host, wait for disk space or a file server, or fetch files
+// from another host.
 func (v *View) refusalPauses(yield func(*model.Job, int64) bool) {
-	full := map[string]bool{} // never iterated
+	full, reporting := map[string]bool{}, map[string]bool{} // never iterated
 	for key := range v.refused.tree.Scan {
 		j := v.jobs.get(key.Number)
 		var pauseMS int64
 		switch {
 		case v.awaitsRoom(j) && v.mayHaveRoom(j, full):
 			pauseMS = growingPauseMS(j)
+		case v.awaitsFileServer(j):
+			pauseMS = v.fileServerPauseMS(j, reporting)
 		case j.FetchFrom() != "" && j.BoundTo() == "":
 			pauseMS = maxRefusalPauseMS
 		default:

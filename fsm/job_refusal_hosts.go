@@ -193,6 +193,7 @@ type barredHosts struct {
 	refused, unable, shunned, foreign []hostCause
 	lent                              bool // a host in foreign accepts guest jobs
 	awaitsRoom                        bool // the job will try the hosts in refused again
+	awaitsFileServer                  bool // the same
 }
 
 // bar reports whether a group, refusal or missing ability excludes the surveyed job from a device,
@@ -209,7 +210,11 @@ func (v *View) bar(s *survey, d *model.Device) bool {
 	}
 	if r := j.RefusalOf(d.Host); r != nil {
 		s.barred.refused = appendHost(s.barred.refused, d.Host, r.Text())
-		s.barred.awaitsRoom = v.awaitsRoom(j)
+		s.barred.awaitsRoom, s.barred.awaitsFileServer = v.awaitsRoom(j), v.awaitsFileServer(j)
+		return true
+	}
+	if v.awaitsFileServer(j) && j.PausedForFileServer() {
+		s.barred.awaitsFileServer = true
 		return true
 	}
 	if v.meta.Feature < levelRefusals || d.Lacks()&j.Needs() == 0 {
@@ -229,7 +234,14 @@ func appendHost(list []hostCause, host, cause string) []hostCause {
 
 // reasons returns one WaitReason for each nonempty category of hosts.
 func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
-	if len(b.refused) > 0 {
+	if b.awaitsFileServer {
+		const summary = "it waits for a file server, and will try again automatically"
+		var causes []hostCause
+		for _, r := range j.RefusedBy {
+			causes = append(causes, hostCause{r.Host, r.Text()})
+		}
+		reasons = append(reasons, WaitReason{Code: WaitRefused, Message: showCauses(summary, causes)})
+	} else if len(b.refused) > 0 {
 		summary := "it avoids " + hostsThat(b.refused, "has", "have") + " refused it"
 		if b.awaitsRoom {
 			summary += ", until there is room"

@@ -81,6 +81,7 @@ func newFleet(v *View) *scheduler.Scheduler {
 	s.Nominal = v.meta.Feature >= levelNominal
 	s.LargeJobs = v.meta.Feature >= levelTurns
 	s.Abilities = v.meta.Feature >= levelRefusals
+	s.FileServers = v.meta.Feature >= levelFileServers
 	s.Promises = v.meta.Feature >= levelQueue
 	s.Invisible = v.meta.Feature >= levelQueue
 	s.TakeIdle = v.meta.Feature >= levelTakeIdle

@@ -15,9 +15,15 @@ const (
 	RefusalNoRoom  Refusal = 1 // a disk has no room for the job's files, image or records
 	RefusalAccount Refusal = 2 // the host has no account for the submitter
 	RefusalEngine  Refusal = 3 // the container engine is missing or cannot start containers
+	// RefusalDirectory means that the host cannot provide a volume, or has not mounted a file system
+	// that the job needs.
+	RefusalDirectory Refusal = 4
+	// RefusalNoResponse means that a file system that the job needs does not respond.
+	RefusalNoResponse Refusal = 5
 )
 
-// String returns the code in the API: no_room, no_account, engine or other; "" for RefusalNone.
+// String returns the code in the API: no_room, no_account, engine, no_directory, no_response or other;
+// "" for RefusalNone.
 func (r Refusal) String() string {
 	switch r {
 	case RefusalNone:
@@ -28,11 +34,16 @@ func (r Refusal) String() string {
 		return "no_account"
 	case RefusalEngine:
 		return "engine"
+	case RefusalDirectory:
+		return "no_directory"
+	case RefusalNoResponse:
+		return "no_response"
 	}
 	return "other"
 }
 
-// MaxRefusals is the length of Job.RefusedBy at which a job fails, unless it is bound to a host.
+// MaxRefusals is the length of Job.RefusedBy at which a job fails, unless it is bound to a host or
+// waits for a file server.
 const MaxRefusals = 10
 
 // HostRefusal is the refusal of a job by one host.
@@ -159,6 +170,17 @@ func (a *Array) AvoidedHosts() (hosts []string) {
 		}
 	}
 	return hosts
+}
+
+// AwaitsFileServer reports whether a host in RefusedBy has a file system that does not respond.
+func (j *Job) AwaitsFileServer() bool {
+	return slices.ContainsFunc(j.RefusedBy, func(r HostRefusal) bool { return r.Cause == RefusalNoResponse })
+}
+
+// PausedForFileServer reports whether so many hosts have refused a job that it tries no others until
+// the file server may be back.
+func (j *Job) PausedForFileServer() bool {
+	return len(j.RefusedBy) >= MaxRefusals && j.AwaitsFileServer()
 }
 
 // RefusalOf returns the element of RefusedBy for a host, or nil.

@@ -24,6 +24,7 @@ import (
 type restriction struct {
 	abilities model.Ability
 	refused   string // hosts that refused the job, each enclosed in separators
+	paused    bool   // model.Job.PausedForFileServer
 	array     uint64 // a key of Scheduler.shunned, or 0
 	failed    string // model.Job.FailedHost
 	source    string // model.Job.FetchFrom; see fetch.go
@@ -39,7 +40,8 @@ func (a restriction) compare(b restriction) int {
 		return 0
 	}
 	return cmp.Or(cmp.Compare(a.abilities, b.abilities), cmp.Compare(a.refused, b.refused), cmp.Compare(a.array, b.array),
-		cmp.Compare(a.failed, b.failed), cmp.Compare(a.source, b.source), cmp.Compare(a.groups, b.groups), compareBools(a.borrows, b.borrows))
+		cmp.Compare(a.failed, b.failed), cmp.Compare(a.source, b.source), cmp.Compare(a.groups, b.groups), compareBools(a.borrows, b.borrows),
+		compareBools(a.paused, b.paused))
 }
 
 // classNeeds returns the needs that determine j's class. It extends needsOf with the fields that
@@ -63,6 +65,7 @@ func (s *Scheduler) classNeeds(j *model.Job) needs {
 		return n
 	}
 	n.only.abilities, n.only.failed = j.Needs(), j.FailedHost
+	n.only.paused = s.FileServers && j.PausedForFileServer()
 	for _, r := range j.RefusedBy {
 		n.only.refused += separator + r.Host + separator
 	}
@@ -86,7 +89,7 @@ func (f *fleet) bars(only *restriction, slot int) bool {
 	if f.groups.access(only, d.host) == model.AccessNone {
 		return true
 	}
-	if only.abilities&d.lacks != 0 {
+	if only.paused || only.abilities&d.lacks != 0 {
 		return true
 	}
 	return only.refused != "" && strings.Contains(only.refused, separator+d.device.Host+separator)

@@ -82,6 +82,8 @@ type Scheduler struct {
 	LargeJobs bool
 	// Abilities: the rules of restrict.go apply. Set it before the first job.
 	Abilities bool
+	// FileServers: a job that is paused for a file server uses no host. Set it before the first job.
+	FileServers bool
 	// Promises: the rules of promise.go apply. Set it before the first job.
 	Promises bool
 	// Invisible: the rules of invisible.go apply. Set it before the first job.

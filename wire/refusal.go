@@ -3,7 +3,7 @@ package wire
 // Refusal is why a host could not start a job.
 type Refusal struct {
 	Host    string `json:"host"`
-	Cause   string `json:"cause"` // no_room, no_account, engine or other
+	Cause   string `json:"cause"` // no_room, no_account, engine, no_directory, no_response or other
 	Message string `json:"message"`
 }
 
@@ -32,6 +32,13 @@ func (n Inability) Text() string {
 
 // ProblemHostUnable is the code of the problem that a host has an Inability.
 const ProblemHostUnable = "host_unable"
+
+// The codes of the problems that keep only the jobs that need a certain directory from a host.
+const (
+	ProblemMountUnresponsive = "mount_unresponsive" // a file system hangs or fails
+	ProblemMountMissing      = "mount_missing"      // a file system is not mounted
+	ProblemVolumeUnusable    = "volume_unusable"    // the host cannot use a volume that another host can
+)
 
 // The codes of the reasons for which a job waits although a matching host is in the pool.
 const (

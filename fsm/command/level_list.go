@@ -65,4 +65,6 @@ const (
 	LevelClientSecret = 8
 	// LevelSignOut adds TokenRevoke.SignOut.
 	LevelSignOut = 8
+
+	// Level 9 makes a job wait for a file server that does not respond.
 )

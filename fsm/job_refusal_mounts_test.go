@@ -1,0 +1,117 @@
+package fsm
+
+import (
+	"fmt"
+	"testing"
+
+	"rcd/fsm/command"
+	"rcd/model"
+)
+
+func (l *log) hangs(j *model.Job) {
+	l.tb.Helper()
+	l.ok(notStarted(l.wantJob(j.Number, model.JobAssigned),
+		model.Outcome{Origin: model.OriginHost, Refusal: model.RefusalNoResponse, Reason: "start: the volume does not respond"}))
+}
+
+func (l *log) lacksVolume(j *model.Job) {
+	l.tb.Helper()
+	l.ok(notStarted(l.wantJob(j.Number, model.JobAssigned),
+		model.Outcome{Origin: model.OriginJob, Refusal: model.RefusalDirectory, CwdMissing: true, Reason: "start: no volume"}))
+}
+
+// reportUnresponsive reports all mount points of a host that do not respond.
+func (l *log) reportUnresponsive(host string, points ...string) {
+	l.tb.Helper()
+	b := &command.LabelsReplace{Host: host, Instance: "i1", Source: model.Detected}
+	for _, d := range l.m.View().DevicesOn(host) {
+		set := model.DeviceLabels{Name: d.Name}
+		for _, label := range d.Detected {
+			if label.Key != "rcd_mounts_unresponsive" {
+				set.Labels = append(set.Labels, model.KV{Key: label.Key, Value: label.Value})
+			}
+		}
+		for key, value := range (model.MountFaults{Unresponsive: points}).Labels() {
+			set.Labels = append(set.Labels, model.KV{Key: key, Value: value})
+		}
+		b.Sets = append(b.Sets, set)
+	}
+	l.ok(b)
+}
+
+func (l *log) sweepAfter(ms int64) {
+	l.tb.Helper()
+	l.advanceMS(ms)
+	l.ok(&command.Sweep{})
+}
+
+func TestAJobWaitsForAFileServerWithoutADevice(t *testing.T) {
+	l := workHosts(t, "a", "b")
+	l.reportUnresponsive("a", "/nfs", "/old")
+	l.reportUnresponsive("b", "/nfs")
+	j := l.queued(synced())
+	l.hangs(j)
+	l.hangs(j)
+	l.wantWaitReason(j, WaitRefused, "file server")
+	other := l.wantJob(l.queued(synced()).Number, model.JobAssigned)
+	l.ok(exited(other, "i1", 0))
+	l.sweepAfter(maxRefusalPauseMS)
+	l.wantJob(j.Number, model.JobQueued)
+
+	l.sweepAfter(reportedPauseMS)
+	l.hangs(j)
+	l.hangs(j)
+	l.reportUnresponsive("a", "/old")
+	if j = l.wantJob(j.Number, model.JobAssigned); j.RetriesUsed() != 0 || j.Phase().RanBefore {
+		t.Errorf("the job has used an attempt: %+v", j)
+	}
+}
+
+func TestAJobTriesAgainSoonIfNoHostWatchesItsFileServer(t *testing.T) {
+	l := workHosts(t, "a")
+	j := l.queued(synced())
+	l.hangs(j)
+	l.sweepAfter(refusalPauseMS / 2)
+	l.wantJob(j.Number, model.JobQueued)
+	l.sweepAfter(refusalPauseMS)
+	l.wantJob(j.Number, model.JobAssigned)
+}
+
+func TestAJobDoesNotTryAWholeFleetWhileItsFileServerIsDown(t *testing.T) {
+	var hosts []string
+	for i := range model.MaxRefusals + 2 {
+		hosts = append(hosts, fmt.Sprintf("host%02d", i))
+	}
+	l := workHosts(t, hosts...)
+	j := l.queued(synced())
+	for range model.MaxRefusals {
+		l.hangs(j)
+	}
+	l.wantWaitReason(j, WaitRefused, "file server")
+	l.sweepAfter(maxRefusalPauseMS)
+	l.wantJob(j.Number, model.JobAssigned)
+}
+
+func TestNoJobWaitsForAFileServerBelowItsLevel(t *testing.T) {
+	l := began(t)
+	l.ok(&command.MemberPut{ID: "c1", Incarnation: "x", Supports: featureLevel})
+	l.ok(&command.FeatureRaise{Level: levelFileServers - 1})
+	l.bundleHost("a", model.ProtocolResults)
+	j := l.queued(synced())
+	l.hangs(j)
+	l.wantNoHost(j, "does not respond")
+}
+
+func TestMissingVolumesMakeNoDeviceSuspect(t *testing.T) {
+	l := workHosts(t, "a")
+	for i := range 2 * suspectAfter {
+		s := synced()
+		s.Submitter, s.Retries = fmt.Sprint("user", i), 2
+		j := l.queued(s)
+		l.lacksVolume(j)
+		l.wantJob(j.Number, model.JobFailed)
+	}
+	if d := l.m.View().DevicesOn("a")[0]; !d.Free() || d.Suspect != "" {
+		t.Errorf("the device is %+v", d)
+	}
+}

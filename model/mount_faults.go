@@ -1,0 +1,88 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// The detected labels with which a host reports MountFaults.
+const (
+	unresponsiveLabel = "rcd_mounts_unresponsive"
+	unmountedLabel    = "rcd_mounts_missing"
+	volumesLabel      = "rcd_volumes_unusable"
+)
+
+const (
+	faultSeparator = ", "
+	maxFaultsLabel = 1024 // bytes
+)
+
+// JobVolume identifies a volume without revealing its directory, which is private.
+type JobVolume struct {
+	Job   uint64
+	Index int // in JobSpec.Volumes
+}
+
+// MountFaults are the file systems and volumes that jobs have needed on a host, and that are still
+// unavailable there. Unlike an Inability, they exclude no other jobs from the host.
+type MountFaults struct {
+	Unresponsive []string // mount points
+	Unmounted    []string // mount points
+	// Volumes have directories that are missing or inaccessible. Their jobs may have mistyped them.
+	Volumes []JobVolume
+}
+
+// Labels returns the detected labels that report the faults. Each is sorted, and omits what does not fit.
+func (f MountFaults) Labels() map[string]string {
+	var volumes []string
+	for _, v := range slices.SortedFunc(slices.Values(f.Volumes), func(a, b JobVolume) int {
+		return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.Index, b.Index))
+	}) {
+		volumes = append(volumes, fmt.Sprintf("%s:%d", JobID(v.Job), v.Index))
+	}
+	labels := map[string]string{}
+	add := func(key string, values []string) {
+		for _, value := range slices.Compact(values) {
+			if labels[key] != "" {
+				value = labels[key] + faultSeparator + value
+			}
+			if value = strings.Map(printable, value); len(value) <= maxFaultsLabel {
+				labels[key] = value
+			}
+		}
+	}
+	add(unresponsiveLabel, slices.Sorted(slices.Values(f.Unresponsive)))
+	add(unmountedLabel, slices.Sorted(slices.Values(f.Unmounted)))
+	add(volumesLabel, volumes)
+	return labels
+}
+
+func printable(r rune) rune {
+	if unicode.IsControl(r) {
+		return '?'
+	}
+	return r
+}
+
+// MountFaults returns what the host of the device reports.
+func (d *Device) MountFaults() (f MountFaults) {
+	list := func(key string) []string {
+		if value, _ := find(d.Detected, key); value != "" {
+			return strings.Split(value, faultSeparator)
+		}
+		return nil
+	}
+	f.Unresponsive, f.Unmounted = list(unresponsiveLabel), list(unmountedLabel)
+	for _, text := range list(volumesLabel) {
+		id, position, _ := strings.Cut(text, ":")
+		job, isJob := ParseJobID(id)
+		if index, err := strconv.Atoi(position); isJob && err == nil && index >= 0 {
+			f.Volumes = append(f.Volumes, JobVolume{job, index})
+		}
+	}
+	return f
+}
