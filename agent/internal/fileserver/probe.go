@@ -1,0 +1,285 @@
+package fileserver
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"rcd/agent/internal/mounttable"
+)
+
+const (
+	// maxLinks is the kernel's limit for the symbolic links in a path.
+	maxLinks = 40
+	// automountMemory is how long an automount that has timed out counts as a share. The automounter
+	// then reports a missing directory for a minute, before it tries again.
+	automountMemory = 5 * time.Minute
+)
+
+// serverErrors are what soft mounts and FUSE return instead of hanging.
+var serverErrors = []error{unix.EIO, unix.ESTALE, unix.ETIMEDOUT, unix.EHOSTDOWN, unix.EHOSTUNREACH, unix.ENOTCONN, unix.ECONNABORTED}
+
+var errUnresponsive = errors.New("the file system does not respond")
+
+// access is a system call in progress.
+type access struct {
+	deadline time.Time
+	done     chan struct{}
+}
+
+// probe follows a path one element at a time, so that it knows which share each system call uses.
+type probe struct {
+	*Monitor
+	Request
+	ctx    context.Context
+	result chan Finding // the first one counts
+	table  mounttable.Table
+	fstab  map[string]bool
+	mount  mounttable.Mount // of the element that is being examined
+	// unmounted is the last mount point on the path that lacks its file system.
+	unmounted string
+}
+
+func (m *Monitor) probe(ctx context.Context, r Request) (Finding, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	p := &probe{Monitor: m, Request: r, ctx: ctx, result: make(chan Finding, 1)}
+	go func() {
+		p.table, _ = m.readTable() // without it, each path counts as a share of its own
+		p.fstab = m.readFstab()
+		found := Finding{State: Unusable}
+		_ = r.User.Do(func() error { // the start of the job reports an unusable account
+			found = p.examine()
+			return nil
+		})
+		p.finish(found)
+	}()
+	select {
+	case found := <-p.result:
+		if ctx.Err() == nil {
+			return found, nil
+		}
+	case <-ctx.Done():
+	}
+	return Finding{}, ctx.Err()
+}
+
+func (p *probe) finish(found Finding) {
+	select {
+	case p.result <- found:
+	default:
+	}
+}
+
+func (p *probe) examine() Finding {
+	path, err := p.resolve()
+	found := Finding{Exists: err == nil}
+	if err == nil && p.Access != 0 {
+		found.Automounts = p.table.AutomountsIn(path)
+		err = p.call(path, func() error { return unix.Faccessat(unix.AT_FDCWD, path+"/", p.Access, unix.AT_EACCESS) })
+	}
+	if found.Exists && p.Shared && p.mount.IsLocal() && p.mount.Point != path {
+		found.Bare = isEmpty(path)
+	}
+	switch {
+	case errors.Is(err, errUnresponsive):
+		return p.unresponsive()
+	case p.unmounted != "":
+		found.State, found.Point = Unmounted, p.unmounted
+	case err != nil, found.Bare && isReservedForRoot(path):
+		found.State = Unusable
+	}
+	return found
+}
+
+func (p *probe) unresponsive() Finding {
+	return Finding{State: Unresponsive, Point: filepath.Join("/", p.mount.Point)}
+}
+
+// resolve returns the path without symbolic links.
+func (p *probe) resolve() (string, error) {
+	dir, names, links := "/", strings.Split(p.Path, "/"), 0
+	for len(names) > 0 {
+		entry := filepath.Join(dir, names[0])
+		if names = names[1:]; entry == dir {
+			continue
+		}
+		target, err := p.enter(entry)
+		switch {
+		case err != nil:
+			return "", err
+		case target == "":
+			dir = entry
+			continue
+		case links == maxLinks:
+			return "", unix.ELOOP
+		case filepath.IsAbs(target):
+			dir = "/"
+		}
+		links++
+		names = append(strings.Split(target, "/"), names...)
+	}
+	p.mount = p.table.Containing(dir)
+	return dir, nil
+}
+
+// enter examines one element of the path, and returns its target if it is a symbolic link.
+func (p *probe) enter(entry string) (target string, err error) {
+	if p.mount = p.table.Containing(entry); p.mount.IsAutomounter() {
+		if err := p.automount(entry); err != nil {
+			return "", err
+		}
+	}
+	isMountPoint := p.mount.Point == entry
+	err = p.call(entry, func() error {
+		if isMountPoint && !p.mount.IsLocal() {
+			// Unlike the attributes of a file, this is never answered from a cache.
+			if err := p.statfs(entry); isServerError(err) {
+				return err
+			}
+		}
+		info, err := os.Lstat(entry)
+		if err == nil && info.Mode()&fs.ModeSymlink != 0 {
+			target, err = os.Readlink(entry)
+		}
+		return err
+	})
+	switch {
+	case isMountPoint:
+		p.unmounted = ""
+		p.expect(entry, forgetAfter)
+	case target != "":
+	case p.mount.IsLocal() && p.lacksMount(entry):
+		p.unmounted = entry
+	}
+	return target, err
+}
+
+// automount triggers the automounter, which can report a dead server as a missing directory.
+func (p *probe) automount(entry string) error {
+	began, isListed := time.Now(), false
+	err := p.call(entry, func() error {
+		err := p.statfs(entry)
+		if err != nil {
+			_, errListed := os.Lstat(entry) // does not mount an entry that the automounter lists
+			isListed = errListed == nil
+		}
+		if time.Since(began) >= Timeout { // here, because the next probe must already know it
+			p.expect(entry, automountMemory)
+		}
+		return err
+	})
+	switch {
+	case err == nil:
+		p.table, _ = p.readTable() // see Monitor.probe
+		p.mount = p.table.Containing(entry)
+	case errors.Is(err, fs.ErrPermission):
+	case isListed, p.isExpected(entry):
+		return errUnresponsive
+	}
+	return err
+}
+
+// lacksMount reports whether a file system belongs at an entry of a local disk. Files in a directory
+// that was only mounted at times show that it is now used without the mount.
+func (p *probe) lacksMount(entry string) bool {
+	automatic, isListed := p.fstab[entry]
+	if automatic {
+		return true
+	}
+	return (isListed || p.isExpected(entry)) && isEmpty(entry)
+}
+
+func (m *Monitor) expect(point string, duration time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if until := time.Now().Add(duration); until.After(m.expected[point]) {
+		m.expected[point] = until
+	}
+}
+
+func (m *Monitor) isExpected(point string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Now().Before(m.expected[point])
+}
+
+// call runs f, which accesses a path in p.mount, as the only access to that share. If f hangs, the
+// probe has its result after the timeout, and later calls for the share fail until f returns.
+func (p *probe) call(path string, f func() error) error {
+	share := p.mount.Device
+	if share == "" || p.mount.IsLocal() || p.mount.IsAutomounter() {
+		share = path // one path that hangs must not block the others
+	}
+	release, err := p.acquire(share)
+	if err != nil {
+		return err
+	}
+	defer release()
+	hung := p.unresponsive()
+	defer time.AfterFunc(Timeout, func() { p.finish(hung) }).Stop()
+	if err = f(); isServerError(err) && !p.mount.IsLocal() {
+		return errUnresponsive
+	}
+	return err
+}
+
+// acquire waits until no other access to a share is in progress.
+func (p *probe) acquire(share string) (release func(), err error) {
+	for p.ctx.Err() == nil {
+		p.mu.Lock()
+		other := p.accesses[share]
+		if other == nil {
+			own := &access{deadline: time.Now().Add(Timeout), done: make(chan struct{})}
+			p.accesses[share] = own
+			p.mu.Unlock()
+			return func() {
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				delete(p.accesses, share)
+				close(own.done)
+			}, nil
+		}
+		p.mu.Unlock()
+		select {
+		case <-other.done:
+		case <-p.ctx.Done():
+		case <-time.After(time.Until(other.deadline)):
+			return nil, errUnresponsive
+		}
+	}
+	return nil, p.ctx.Err()
+}
+
+func isServerError(err error) bool {
+	return slices.ContainsFunc(serverErrors, func(known error) bool { return errors.Is(err, known) })
+}
+
+// isEmpty reports whether a path on a local disk is an empty directory.
+func isEmpty(path string) bool {
+	dir, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = dir.Close() }()
+	_, err = dir.Readdirnames(1)
+	return errors.Is(err, io.EOF)
+}
+
+// isReservedForRoot reports whether root owns a local directory in which the caller cannot write.
+func isReservedForRoot(path string) bool {
+	info, err := os.Lstat(path)
+	if err != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {
+		return false
+	}
+	return unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS) != nil
+}
