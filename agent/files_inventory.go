@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"os"
@@ -13,8 +14,10 @@ import (
 	"time"
 
 	"rcd/agent/config"
+	"rcd/agent/internal/fileserver"
 	"rcd/agent/internal/inventory"
 	"rcd/agent/internal/peruser"
+	"rcd/agent/proc"
 	"rcd/agent/shim"
 	"rcd/internal/volumedir"
 	"rcd/model"
@@ -69,7 +72,7 @@ func (a *agent) volumeAccounts(order wire.VolumesOrder) (accounts []inventory.Ac
 	add := func(name string, find func() (config.Account, error)) {
 		if !added[name] {
 			added[name] = true
-			accounts = append(accounts, inventory.Account{Name: name, Find: func() (*inventory.Home, error) { return homeOf(find()) }})
+			accounts = append(accounts, inventory.Account{Name: name, Find: func() (*inventory.Home, error) { return a.responsiveHome(find()) }})
 		}
 	}
 	for _, runAs := range slices.Sorted(maps.Keys(a.accounts)) {
@@ -98,13 +101,25 @@ func (a *agent) volumeAccounts(order wire.VolumesOrder) (accounts []inventory.Ac
 // accountName returns the name of an account, or the agent's user ID if its own account has none.
 func accountName(as config.Account) string { return cmp.Or(as.Name, strconv.Itoa(os.Getuid())) }
 
-func homeOf(as config.Account, err error) (*inventory.Home, error) {
+// responsiveHome implements inventory.Account.Find. Many accounts can have their homes on one share,
+// and only one access to it may hang.
+func (a *agent) responsiveHome(as config.Account, err error) (*inventory.Home, error) {
 	if errors.Is(err, config.ErrNoAccount) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	return &inventory.Home{Dir: cmp.Or(as.Home, "/"), User: as.User}, nil
+	home := &inventory.Home{Dir: cmp.Or(as.Home, "/"), User: as.User}
+	found, err := a.mounts.Check(a.ctx, fileserver.Request{User: home.User, Path: home.Dir})
+	switch {
+	case err != nil:
+		return nil, err
+	case found.State == fileserver.Unresponsive:
+		return nil, proc.ErrNoResponse
+	case found.State == fileserver.Unmounted: // its volumes are unknown, not absent
+		return nil, fmt.Errorf("%s is not mounted; ask an operator to mount it, and try again", found.Point)
+	}
+	return home, nil
 }
 
 func (a *agent) watchVolumes() {
@@ -113,8 +128,8 @@ func (a *agent) watchVolumes() {
 
 // markVolumesUsed records in the background that a job uses its managed volumes.
 func (a *agent) markVolumesUsed(spec shim.Spec) {
-	home := &inventory.Home{Dir: spec.Home, User: spec.User}
-	account := inventory.Account{Name: spec.Site.Account, Find: func() (*inventory.Home, error) { return home, nil }}
+	as := config.Account{Home: spec.Home, User: spec.User}
+	account := inventory.Account{Name: spec.Site.Account, Find: func() (*inventory.Home, error) { return a.responsiveHome(as, nil) }}
 	for _, v := range spec.Volumes {
 		dir, _ := filepath.Rel(spec.Home, v.Dir) // both are absolute
 		if s, ok := volumedir.ParseStored(dir); ok && s.Kind == volumedir.Live {

@@ -10,6 +10,7 @@ import (
 	"rcd/agent/config"
 	"rcd/agent/proc"
 	"rcd/internal/await"
+	"rcd/internal/exe"
 	"rcd/jepsen/hangfs"
 	"rcd/model"
 	"rcd/wire"
@@ -97,9 +98,8 @@ func TestAHomeDirectoryThatHangsFailsTheJob(t *testing.T) {
 		t.Errorf("outcome %+v", o)
 	}
 	a.Order(t.Context(), order(wire.OrderStart, 2, 2, "touch", ran))
-	a.Order(t.Context(), order(wire.OrderKill, 2, 2))
-	if o := a.awaitOutcome(t, key{2, 2}); o.End != model.EndKilled {
-		t.Errorf("outcome of a killed job: %+v", o)
+	if o := a.awaitOutcome(t, key{2, 2}); o.Refusal != model.RefusalNoResponse || exists(a.dirOf(key{2, 2}), "process.cbor") {
+		t.Errorf("outcome of the next job: %+v; want a refusal without a shim", o)
 	}
 	release()
 	a.Order(t.Context(), order(wire.OrderStart, 3, 3, "true"))
@@ -113,9 +113,11 @@ func TestAKillCountsWhileTheWorkingDirectoryHangs(t *testing.T) {
 	c, share := newControl(t), t.TempDir()
 	a := newTestAgent(t, testConfig(dataDir(t), c))
 	hangfs.Mount(t, share)
-	start := order(wire.OrderStart, 1, 1, "true")
-	start.Start.Cwd = share
-	a.Order(t.Context(), start)
+	script := filepath.Join(t.TempDir(), "script") // the agent does not check interpreters
+	if err := exe.Write(script, "#!"+share+"/sh\n"); err != nil {
+		t.Fatal(err)
+	}
+	a.Order(t.Context(), order(wire.OrderStart, 1, 1, script))
 	await.True(t, "the shim", func() bool {
 		_, err := os.Stat(filepath.Join(a.dirOf(key{1, 1}), "process.cbor"))
 		return err == nil
@@ -123,6 +125,19 @@ func TestAKillCountsWhileTheWorkingDirectoryHangs(t *testing.T) {
 	a.Order(t.Context(), order(wire.OrderKill, 1, 1))
 	if o := a.awaitOutcome(t, key{1, 1}); o.End != model.EndKilled || len(o.Faults) > 0 {
 		t.Errorf("outcome %+v", o)
+	}
+
+	start := order(wire.OrderStart, 2, 2, "true")
+	start.Start.Cwd = share
+	a.Order(t.Context(), start)
+	await.True(t, "the preparation", func() bool {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return a.jobs[key{2, 2}].state == jobPreparing
+	})
+	a.Order(t.Context(), order(wire.OrderKill, 2, 2))
+	if o := a.awaitOutcome(t, key{2, 2}); o.End != model.EndKilled || len(o.Faults) > 0 {
+		t.Errorf("outcome without a shim: %+v", o)
 	}
 }
 

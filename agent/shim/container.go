@@ -146,23 +146,22 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	}
 	p := s.program()
 	p.Image, p.Dir, p.Mounts, p.Env, p.Resources = image.ID, in.dir, mounts, f.Env, s.placeContainer(ctx, c)
-	roots := []string{f.Directory}
-	if f.Project != nil {
-		home, refusal := s.order.Spec.addHome(&p, in)
-		_, _ = io.WriteString(output, f.homeNotice(refusal))
-		s.recordNeighbors(home)
-		point, refusal := f.addProject(&p, in)
-		s.mount.Store(point)
-		mounts = p.Mounts
-		if refusal == nil {
-			roots = append(roots, f.Project.Path)
-		} else if err := f.requirePath(refusal); err != nil {
+	p.AsUser = f.User.Do
+	var opened []container.Mount
+	err = proc.Respond("the project's path", launchTimeout, ctx.Done(), func() (err error) {
+		var roots []string
+		roots, notice, err = s.addMirror(&p, in)
+		if opened = p.Mounts; err != nil {
 			return err
-		} else {
-			_, _ = io.WriteString(output, f.pathNotice(refusal))
 		}
+		return s.addVolumes(&p, in, volumes, roots)
+	})
+	if errors.Is(err, proc.ErrNoResponse) {
+		return err
 	}
-	if err := s.addVolumes(&p, in, volumes, roots); err != nil {
+	mounts = opened
+	_, _ = io.WriteString(output, notice)
+	if err != nil {
 		return err
 	}
 	f.mountRC(&p, image)
@@ -186,6 +185,28 @@ func (s *supervisor) createContainer(ctx context.Context, c container.Container,
 	return err
 }
 
+// addMirror gives a container its project and home, if the job mirrors them. It returns the paths at
+// which the container has the job's directory, and lines for the job's output.
+func (s *supervisor) addMirror(p *container.Program, in *setting) (roots []string, notice string, err error) {
+	spec := s.order.Spec
+	roots = []string{spec.Directory}
+	if spec.Project == nil {
+		return roots, "", nil
+	}
+	home, refusal := spec.addHome(p, in)
+	notice = spec.homeNotice(refusal)
+	s.recordNeighbors(home)
+	point, refusal := spec.addProject(p, in)
+	s.mount.Store(point)
+	if refusal == nil {
+		return append(roots, spec.Project.Path), notice, nil
+	}
+	if err := spec.requirePath(refusal); err != nil {
+		return nil, notice, err
+	}
+	return roots, notice + spec.pathNotice(refusal), nil
+}
+
 // avoidNUMACalls makes NCCL share memory through /dev/shm, unless the job or its image chooses otherwise. Its
 // default from 2.24 on needs system calls that containers lack, and it notices that only from 2.26.5 on.
 func avoidNUMACalls(env map[string]string, image container.Image) {
@@ -199,6 +220,9 @@ func avoidNUMACalls(env map[string]string, image container.Image) {
 // containerFailed returns the result of a job whose container could not start. The host may still be able
 // to run other jobs.
 func (s *supervisor) containerFailed(err error) *Result {
+	if errors.Is(err, proc.ErrNoResponse) {
+		return new(s.unresponsive(err))
+	}
 	result := startFailed(s.dir, s.order.Spec.OutputStart, err)
 	result.OnlyThisJob = true
 	return &result

@@ -2,6 +2,7 @@ package shim
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"rcd/internal/exe"
@@ -41,6 +42,9 @@ func TestAJobThatNeedsAShareThatHangsFailsAndLeavesNothing(t *testing.T) {
 			r := await(t, start(t, cfg))
 			if r.End != model.EndStartFailed || r.Origin != model.OriginHost || !r.OnlyThisJob || len(r.Faults) > 0 || r.Reason != "start: "+what+" does not respond" {
 				t.Errorf("%+v; want %s to be named", r, what)
+			}
+			if forked := strings.HasPrefix(what, "interpreter"); !forked && r.Refusal != model.RefusalNoResponse {
+				t.Errorf("the refusal is %q, want the job to wait for the file server", r.Refusal)
 			}
 		})
 	}

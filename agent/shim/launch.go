@@ -89,8 +89,7 @@ func (s *supervisor) launchJob(writer *spool.Writer) (launched, *Result) {
 		result = startFailed(s.dir, s.order.Spec.OutputStart, s.explainVolume(writer, err))
 		return launched{}, &result
 	case <-timeout.C:
-		result = startFailed(s.dir, s.order.Spec.OutputStart, fmt.Errorf("%s %w", waitsFor.Load(), proc.ErrNoResponse))
-		result.Origin, result.OnlyThisJob = model.OriginHost, true
+		result = s.unresponsive(fmt.Errorf("%s %w", waitsFor.Load(), proc.ErrNoResponse))
 	case kill := <-s.kills:
 		if forking.TryLock() {
 			forking.Unlock()
@@ -119,6 +118,9 @@ func (s *supervisor) launchJob(writer *spool.Writer) (launched, *Result) {
 		sw := killTree(context.Background(), proc.Target{Above: s.self, Marks: s.order.marks(), Cgroup: s.process.Cgroup}, grace)
 		select {
 		case <-started:
+			if err == nil { // the program may have run for a moment, so it must not start again
+				result.Refusal = model.RefusalNone
+			}
 			// The process may have started others after the sweep.
 			r := newReaper()
 			go r.run(0)
@@ -129,6 +131,9 @@ func (s *supervisor) launchJob(writer *spool.Writer) (launched, *Result) {
 			}
 		}
 		result.Faults = sw.without(s.order.Spec.Masked()).faults()
+		if len(result.Faults) > 0 {
+			result.Refusal = model.RefusalNone // the process may still run the program
+		}
 		return launched{}, &result
 	}
 }

@@ -24,6 +24,9 @@ type cwdMissing struct{ error }
 
 func (e cwdMissing) Unwrap() error { return e.error }
 
+// volumeRefused marks the error of a volume that another host may be able to provide.
+type volumeRefused struct{ error }
+
 // markMissing returns the error of a directory, as a cwdMissing if the directory does not exist.
 func markMissing(err error) error {
 	if errors.Is(err, unix.ENOENT) {
@@ -49,6 +52,18 @@ func (r *Result) setCause(err error) {
 	if r.Refusal = RefusalOf(err); r.Refusal != model.RefusalNone {
 		r.Origin = model.OriginHost
 	}
+	if errors.As(err, new(volumeRefused)) {
+		// The origin stays, because the job may have mistyped the directory. CwdMissing makes the
+		// rest of an array avoid the host.
+		r.Refusal, r.CwdMissing = model.RefusalDirectory, true
+	}
+}
+
+// unresponsive returns the result of a job whose program has not run, because a file system hangs.
+func (s *supervisor) unresponsive(err error) Result {
+	result := startFailed(s.dir, s.order.Spec.OutputStart, err)
+	result.Origin, result.Refusal, result.OnlyThisJob = model.OriginHost, model.RefusalNoResponse, true
+	return result
 }
 
 // engineFailure is the record of a container that the engine has not created or started.

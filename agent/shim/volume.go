@@ -96,11 +96,18 @@ func (s *supervisor) explainVolume(writer *spool.Writer, err error) error {
 		return err
 	}
 	output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
-	_, _ = io.WriteString(output, "rc: "+oneLine(failure.Error())+"\n") // never fails
+	_, _ = io.WriteString(output, "rc: "+oneLine(failure.Error())+" (on "+s.order.Spec.Site.Host+")\n") // never fails
 	if err := s.order.Spec.movedError(failure); err != nil {
 		return err
 	}
-	return s.order.Spec.volumeAdvice(failure)
+	spec := s.order.Spec
+	if v, _ := spec.Volumes.At(failure.Volume.Path); len(v.Hosts) == 1 || failure.Problem == samepath.BadMountPoint {
+		return spec.volumeAdvice(failure)
+	}
+	if failure.Problem != samepath.CannotMount { // its advice has a command for this host
+		spec.Site.Host = "the host" // the controller names it, and merges equal reasons of several hosts
+	}
+	return volumeRefused{spec.volumeAdvice(failure)}
 }
 
 func (s Spec) volumeAdvice(failure *samepath.VolumeError) error {

@@ -110,9 +110,7 @@ func (s *supervisor) awaitSyncs(writer *spool.Writer, started func()) *Result {
 		case <-pause:
 			probed, hung = probeSyncs(spec.User, managed), time.After(launchTimeout)
 		case <-hung:
-			result := startFailed(s.dir, spec.OutputStart, fmt.Errorf("the directory of volume %q %w", managed[0].Path, proc.ErrNoResponse))
-			result.Origin, result.OnlyThisJob = model.OriginHost, true
-			return &result
+			return new(s.unresponsive(fmt.Errorf("the directory of volume %q %w", managed[0].Path, proc.ErrNoResponse)))
 		case found := <-probed:
 			switch {
 			case found.state == syncNone:
