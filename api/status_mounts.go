@@ -1,0 +1,58 @@
+package api
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"rcd/model"
+	"rcd/wire"
+)
+
+// mountProblems lists the hosts in contact that lack a file system or a volume that jobs have needed.
+func (v *view) mountProblems() (out []wire.Problem) {
+	for _, a := range v.Agents() {
+		if a.Silent {
+			continue
+		}
+		add := func(code, command, text string) {
+			out = append(out, wire.Problem{Code: code, Host: a.Host, Message: text, Command: command, ReturnsByItself: true})
+		}
+		faults := v.MountFaults(a.Host)
+		if points := strings.Join(faults.Unresponsive, ", "); points != "" {
+			add(wire.ProblemMountUnresponsive, "rc ps", fmt.Sprintf(
+				"host %s gets no response from %s, so jobs that need it cannot start there; check the file server and the network", a.Host, points))
+		}
+		if points := strings.Join(faults.Unmounted, ", "); points != "" {
+			add(wire.ProblemMountMissing, "", fmt.Sprintf(
+				"host %s has not mounted %s, so jobs that need it cannot start there; mount it, or remove it from /etc/fstab and restart the agent", a.Host, points))
+		}
+		if text, job := v.unusableVolumes(a.Host, faults.Volumes); text != "" {
+			add(wire.ProblemVolumeUnusable, "rc describe "+model.JobID(job), text)
+		}
+	}
+	return out
+}
+
+// unusableVolumes describes the volumes that a host lacks although their jobs have started on other
+// hosts, and returns one of those jobs. Any other volume may just be mistyped.
+func (v *view) unusableVolumes(host string, reported []model.JobVolume) (text string, job uint64) {
+	paths := map[string]bool{}
+	var example *model.Job
+	for _, volume := range reported {
+		j := v.Job(volume.Job)
+		if j == nil || volume.Index >= len(j.Volumes) || j.Host == host || j.Host == "" {
+			continue
+		}
+		exited := j.End == model.EndExited
+		if j.StartUptimeMS != 0 || exited {
+			paths[fmt.Sprintf("%q", j.Volumes[volume.Index].Path)], example = true, j
+		}
+	}
+	if example == nil {
+		return "", 0
+	}
+	return fmt.Sprintf("host %s cannot use the directory of volume %s, so %s ran on %s instead; mount or create the directory on %[1]s, or list only the hosts that have it",
+		host, firstNamed(slices.Sorted(maps.Keys(paths))), model.JobID(example.Number), example.Host), example.Number
+}
