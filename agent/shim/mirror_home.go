@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -104,6 +105,7 @@ func (s Spec) homeNotice(why error) string {
 	if why == nil || s.Project.Inherited {
 		return ""
 	}
-	notice := fmt.Sprintf("cannot mirror your home directory at %s, because %v; use volumes for paths outside the project, and --no-mirror-home to hide this warning", s.Project.Home, why)
+	cause, _, _ := strings.Cut(why.Error(), "; ") // its advice is for the project
+	notice := fmt.Sprintf("cannot mirror your home directory at %s, because %v; use volumes for paths outside the project, and --no-mirror-home to hide this warning", s.Project.Home, cause)
 	return "rc: " + oneLine(notice) + "\n"
 }

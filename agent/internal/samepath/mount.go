@@ -222,7 +222,7 @@ func leadsOn(entry, rest string) bool {
 func siblings(dir string) ([]fs.DirEntry, error) {
 	var disk unix.Statfs_t
 	if unix.Statfs(dir, &disk) == nil && disk.Type == unix.AUTOFS_SUPER_MAGIC {
-		return nil, fmt.Errorf("that would hide the automounter of %s", dir)
+		return nil, automounterError(dir)
 	}
 	switch entries, err := os.ReadDir(dir); {
 	case unix.Access(dir, unix.X_OK) != nil, errors.Is(err, fs.ErrNotExist):

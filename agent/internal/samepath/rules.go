@@ -1,6 +1,7 @@
 package samepath
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -85,12 +86,19 @@ func (p Plan) existing() Plan {
 	return p
 }
 
-// Notice returns the line for a job that runs in its own directory, because of an error.
+// automounterError is for a path that needs a new entry in an automounted directory.
+func automounterError(dir string) error {
+	return fmt.Errorf("that would hide the automounter of %s; on your machine, move the project out of %[1]s or into a directory that the host has there, "+
+		"or ask the host's administrator to add yours to the automounter", dir)
+}
+
+// Notice returns the line for a job that runs in its own directory, because of an error. It ends with the
+// error's advice, which follows a semicolon as in all messages.
 func (p Plan) Notice(why error) string {
-	notice := fmt.Sprintf("the job cannot run at %s, because %v; it runs at %s, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not be fetched",
-		p.Path, why, p.Directory)
+	cause, advice, _ := strings.Cut(why.Error(), "; ")
 	if errors.Is(why, errNoRight) {
-		notice += "; for the fix, run on the host: rcd agent doctor"
+		advice = "for the fix, run on the host: rcd agent doctor"
 	}
-	return notice
+	return fmt.Sprintf("the job cannot run at %s, because %s; it runs at %s, so files written to absolute paths that an earlier job recorded, such as MLflow artifacts, will not be fetched; %s",
+		p.Path, cause, p.Directory, cmp.Or(advice, "try the project in another directory on your machine"))
 }
