@@ -132,6 +132,7 @@ const (
 	RefusedProtocol = "protocol_mismatch"
 	RefusedHost     = "host_mismatch"
 	RefusedBusy     = "overloaded"
+	refusedHello    = "invalid_hello"
 )
 
 // RefusedInUse is the code for an agent whose host name another machine may still use.

@@ -93,7 +93,10 @@ func (h *Hub) ServeControl(ctx context.Context, conn net.Conn, peerHost string) 
 	}
 	defer t.close()
 	out, hello, err := readHello(ctx, t)
-	if err != nil {
+	undecodable := errors.Is(err, errUndecodable)
+	if undecodable {
+		hello.Host = peerHost
+	} else if err != nil {
 		return fmt.Errorf("control session of %q: %w", peerHost, err)
 	}
 	s := &controlSession{
@@ -116,6 +119,8 @@ func (h *Hub) ServeControl(ctx context.Context, conn net.Conn, peerHost string) 
 	s.wait.Add(1)
 	go s.read()
 	switch {
+	case undecodable:
+		return s.refuse(&Refusal{refusedHello, fmt.Sprintf("the registration of the agent at %q is invalid (%v); upgrade rcd on the host, and check the output of rcd agent devices there", s.remote, err)})
 	case !hostAllowed(peerHost, hello.Host):
 		return s.refuse(&Refusal{RefusedHost, fmt.Sprintf("the connection was authenticated for host %q, but the agent reports host %q; configure the same host name for both", peerHost, hello.Host)})
 	case hello.Protocol < wire.MinAgentProtocol:
@@ -157,7 +162,7 @@ func readHello(ctx context.Context, t *transport) (*messages, wire.Hello, error)
 	out := &messages{conn: conn}
 	msg, err := out.receive(helloTimeout)
 	if err != nil {
-		return nil, wire.Hello{}, fmt.Errorf("read hello: %w", err)
+		return out, wire.Hello{}, fmt.Errorf("read hello: %w", err) // out can still carry a refusal
 	}
 	if msg.Hello == nil {
 		return nil, wire.Hello{}, fmt.Errorf("read hello: got %s", describe(msg))
@@ -236,6 +241,9 @@ func (s *controlSession) lead(role Role) error {
 	case errors.As(err, &refusal):
 		return s.refuse(refusal)
 	case err != nil:
+		if s.ctx.Err() == nil {
+			s.log.Warn("agent not registered; it tries again", "err", err)
+		}
 		return fmt.Errorf("admit: %w", err)
 	}
 	s.mu.Lock()

@@ -124,6 +124,7 @@ type Link struct {
 	config  LinkConfig
 	handler Handler
 	log     *slog.Logger
+	drops   int // see warnAfterDrops; used only by Run
 	book    *addressBook
 	bulk    *bulkLink
 	watches *watches
@@ -301,7 +302,19 @@ type attemptResult struct {
 	dialFailed bool
 }
 
+// warnAfterDrops is the number of connections in a row that end without a response before the link warns. A
+// restart of a controller causes one or two.
+const warnAfterDrops = 5
+
 func (l *Link) logResult(to Route, end attemptResult) {
+	responded := end.welcomed || end.refused != nil || errors.Is(end.err, errNoLeader)
+	if responded {
+		l.drops = 0
+	} else if !end.dialFailed && end.redirect == (Route{}) {
+		if l.drops++; l.drops == warnAfterDrops {
+			l.log.Warn("the controller accepts connections, but does not register this agent; see the controller's log", "controller", to, "err", end.err)
+		}
+	}
 	switch {
 	case end.refused != nil:
 		l.book.failed(to, false, end.err)

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -38,9 +39,18 @@ func (m *messages) receive(limit time.Duration) (wire.AgentMessage, error) {
 		return msg, err
 	}
 	in := progress.Reader(m.conn, func(int) { _ = m.conn.SetReadDeadline(time.Now().Add(limit)) }) // an error repeats in the read
-	err := codec.ReadMessage(in, &msg, wire.MaxAgentMessage)
-	return msg, err
+	data, err := codec.ReadRaw(in, wire.MaxAgentMessage)
+	if err != nil {
+		return msg, err
+	}
+	if err := codec.UnmarshalKnown(data, &msg); err != nil {
+		return wire.AgentMessage{}, fmt.Errorf("%w: %w", errUndecodable, err)
+	}
+	return msg, nil
 }
+
+// errUndecodable means that a message has arrived in full, so the peer is the cause, not the network.
+var errUndecodable = errors.New("the message cannot be decoded")
 
 // send returns when the message was written. After an error, the stream is unusable.
 func (m *messages) send(msg wire.AgentMessage) error {
