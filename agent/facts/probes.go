@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"rcd/agent/probe"
 	"rcd/agent/record"
 	"rcd/agent/script"
 	"rcd/internal/textfile"
@@ -168,7 +169,7 @@ func (p *Probes) notice(name, dir, text string) {
 }
 
 // maxLabel limits the key and the value of a label in bytes, like the lease table.
-const maxLabel = 1024
+const maxLabel = probe.MaxText
 
 // parse reads the output of a probe: one flat JSON object, with KEY for every device of the host
 // and DEVICE.KEY for one. Strings, numbers and booleans are stored as text, numbers without

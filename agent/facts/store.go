@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/agent/probe"
 	"rcd/internal/clock"
 	"rcd/model"
 	"rcd/wire"
@@ -192,7 +193,7 @@ func (s *Store) merged() map[string]map[string]string {
 			}
 		}
 		for key, value := range set {
-			set[key] = rounded(key, value, s.labels[device][key])
+			set[key] = rounded(key, probe.Text(value), s.labels[device][key])
 		}
 		all[device] = set
 	}

@@ -48,3 +48,11 @@ func TestSheetsAndProbesCanHaveAnyEncoding(t *testing.T) {
 		}
 	}
 }
+
+func TestEachLabelIsOneShortLineOfUTF8(t *testing.T) {
+	s := New([]string{"gpu0"}, []Source{{Name: "any"}}, nil, slog.New(slog.DiscardHandler), func() {})
+	s.update(s.sources[0], Labels{"": {"kernel": "6.\xff\xfe1", "zone": "é\x1b[2J\n", "long": "a" + strings.Repeat("é", 600)}}, nil)
+	if got := s.labels["gpu0"]; got["kernel"] != "6.?1" || got["zone"] != "é?[2J?" || got["long"] != "a"+strings.Repeat("é", 511) {
+		t.Errorf("got %q", got)
+	}
+}

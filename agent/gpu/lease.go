@@ -220,14 +220,19 @@ func unowned(use probe.Use) uint64 {
 // also keeps its page cache (NVIDIA, "Understanding Memory Management on Hardware-Coherent Platforms").
 var coherent = regexp.MustCompile(`(?i)\b(GH200|GB200|GB300)\b`)
 
-// SetModels takes the labels of GPUs by device, as Devices.Look returns them. On a coherent model, memory
-// without a process is that of the kernel, and is ignored.
+// holdsPageCache reports whether the used memory of a model can include that of the host's kernel.
+func holdsPageCache(model string) bool {
+	return coherent.MatchString(model) || probe.IsIntegrated(model)
+}
+
+// SetModels takes the labels of GPUs by device, as Devices.Look returns them. If the model holds the page cache,
+// memory without a process is that of the kernel, and is ignored.
 func (h *Health) SetModels(labels map[string]map[string]string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for device, facts := range labels {
 		if name := facts["model"]; name != "" {
-			h.of(device).coherent = coherent.MatchString(name)
+			h.of(device).coherent = holdsPageCache(name)
 		}
 		if facts["vram"] != "" {
 			h.of(device).unified = facts["unified_memory"] == "true"

@@ -230,6 +230,10 @@ func TestMemoryCountsAgainstTheStateJustBeforeTheJob(t *testing.T) {
 		{name: "a browser of unknown size", before: 1, after: 600, change: func(b *bench) { b.use.Processes = []probe.Process{{PID: os.Getpid()}} }},
 		{name: "WSL2", before: 1, after: 20000, change: wsl},
 		{name: "GH200", before: 1, after: 20000, change: func(b *bench) { b.SetModels(gh200) }},
+		{name: "GB10", before: 1, after: 20000, change: named("NVIDIA GB10")},
+		{name: "Jetson Orin", before: 1, after: 20000, change: named("Orin (nvgpu)")},
+		{name: "Jetson Thor", before: 1, after: 20000, change: named("NVIDIA Thor")},
+		{name: "a card with a similar name", before: 1, after: 20000, change: named("NVIDIA GB100"), left: true},
 	} {
 		onBench(t, c.name, func(t *testing.T, b *bench) {
 			b.start(firstJob)
@@ -562,4 +566,8 @@ func TestAFailedWaitForEventsDoesNotBlameAGPUThatResponds(t *testing.T) {
 			t.Errorf("faults %q", b.faults)
 		}
 	})
+}
+
+func named(model string) func(*bench) {
+	return func(b *bench) { b.SetModels(map[string]map[string]string{"gpu0": {"model": model}}) }
 }

@@ -56,7 +56,7 @@ func Previews(ctx context.Context, c Config, uuids bool) ([]Preview, error) {
 // UsedBy describes the program for which an agent would report the GPU as used outside rc, or returns "".
 func (p Preview) UsedBy(use probe.Use, state probe.State) string {
 	hidden := unowned(use)
-	if coherent.MatchString(p.Model) {
+	if holdsPageCache(p.Model) {
 		hidden = 0
 	}
 	others := slices.DeleteFunc(slices.Clone(use.Processes), func(p probe.Process) bool { return system[p.Command] })

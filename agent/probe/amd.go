@@ -36,7 +36,7 @@ func (a *amdLibrary) gpus(otherCard bool) []GPU {
 			facts = maps.Clone(facts)
 			facts["uuid"] = n.UUID
 			if mode := sysText(n.pciDir, "current_compute_partition"); mode != "" {
-				facts["profile"] = strings.ToLower(mode)
+				facts["profile"] = Text(strings.ToLower(mode))
 			}
 			g.Instances = append(g.Instances, Instance{UUID: n.UUID, Facts: facts})
 		}
@@ -54,9 +54,9 @@ func (a *amdLibrary) gpus(otherCard bool) []GPU {
 // facts returns the labels that a GPU shares with its partitions.
 func (a *amdLibrary) facts(n AMDNode) Facts {
 	facts := Facts{
-		"vendor": "amd", "model": a.model(n), "uuid": n.gpuUUID, "pci": n.pci, "gfx": n.target,
+		"vendor": "amd", "model": Text(a.model(n)), "uuid": n.gpuUUID, "pci": n.pci, "gfx": n.target,
 		// The driver has a version of its own only if it is installed apart from the kernel.
-		"driver": cmp.Or(sysText(a.root, "sys/module/amdgpu/version"), sysText(a.root, "proc/sys/kernel/osrelease")),
+		"driver": Text(cmp.Or(sysText(a.root, "sys/module/amdgpu/version"), sysText(a.root, "proc/sys/kernel/osrelease"))),
 	}
 	if node, ok := numaNode(filepath.Join(a.root, "sys"), n.pci); ok {
 		facts["numa"] = node

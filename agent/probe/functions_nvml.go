@@ -63,7 +63,7 @@ func (f *functions) dlopen() error {
 	library := dl.New(libraryName, dl.RTLD_LAZY|dl.RTLD_GLOBAL)
 	if err := library.Open(); err != nil {
 		// The text of dlerror tells a missing file from one that cannot be loaded.
-		return fmt.Errorf("%w (%s)", errNoLibrary, strings.TrimPrefix(err.Error(), libraryName+": "))
+		return fmt.Errorf("%w (%s)", errNoLibrary, Text(strings.TrimPrefix(err.Error(), libraryName+": ")))
 	}
 	f.library, f.found = library, map[string]bool{}
 	return nil

@@ -173,7 +173,7 @@ func commandOf(pid int) string {
 	if err != nil {
 		return ""
 	}
-	return strings.ToValidUTF8(strings.TrimSpace(string(name)), "?")
+	return Text(strings.TrimSpace(string(name)))
 }
 
 // CanonicalPCI returns a PCI address in the format of the kernel, such as 0000:3b:00.0, or false if
@@ -211,6 +211,6 @@ func mebibytes(n uint64) string { return fmt.Sprintf("%dM", n>>20) }
 // numaNode returns the NUMA node of a PCI device, or false if the kernel has none.
 func numaNode(sys, pci string) (string, bool) {
 	text, err := os.ReadFile(filepath.Join(sys, "bus/pci/devices", pci, "numa_node"))
-	node := strings.TrimSpace(string(text))
+	node := Text(strings.TrimSpace(string(text)))
 	return node, err == nil && !strings.HasPrefix(node, "-")
 }

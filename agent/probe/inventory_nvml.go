@@ -103,7 +103,7 @@ func (n *NVML) driver() (driverFacts, error) {
 	}
 	d.count = count
 	if version, ret := query(n, "nvmlSystemGetDriverVersion", n.api.SystemGetDriverVersion); ret == nvml.SUCCESS {
-		d.facts["driver"] = version
+		d.facts["driver"] = Text(version)
 	}
 	if version, ret := query(n, "nvmlSystemGetCudaDriverVersion", n.api.SystemGetCudaDriverVersion); ret == nvml.SUCCESS {
 		d.facts["cuda"] = fmt.Sprintf("%d.%d", version/1000, version%1000/10)
@@ -149,7 +149,7 @@ func (n *NVML) read(index int, driver driverFacts) (board, error) {
 	if ret != nvml.SUCCESS {
 		return board{}, n.failed(fmt.Sprintf("find GPU %d", index), ret)
 	}
-	uuid, ret := d.GetUUID()
+	uuid, ret := uuidOf(d)
 	if ret != nvml.SUCCESS {
 		return board{}, n.failed(fmt.Sprintf("read the UUID of GPU %d", index), ret)
 	}
@@ -167,7 +167,7 @@ func (n *NVML) read(index int, driver driverFacts) (board, error) {
 		}
 	}
 	name, ret := query(n, "nvmlDeviceGetName", d.GetName)
-	read.set(b.Facts, "model", name, ret)
+	read.set(b.Facts, "model", Text(name), ret)
 	major, minor, ret := query2(n, "nvmlDeviceGetCudaComputeCapability", d.GetCudaComputeCapability)
 	read.set(b.Facts, "compute_cap", fmt.Sprintf("%d.%d", major, minor), ret)
 	beforeHopper := ret == nvml.SUCCESS && major < 9
@@ -176,6 +176,9 @@ func (n *NVML) read(index int, driver driverFacts) (board, error) {
 		if memory.Total, memory.Free = HostMemory(); memory.Total != 0 {
 			b.Facts["unified_memory"], ret = "true", nvml.SUCCESS
 		}
+	} else if ret == nvml.SUCCESS && IsIntegrated(name) { // the driver counts the page cache as used
+		_, available := HostMemory()
+		b.Facts["unified_memory"], memory.Free = "true", max(memory.Free, min(available, memory.Total))
 	}
 	read.set(b.Facts, "vram", mebibytes(memory.Total), ret)
 	read.set(b.Facts, "vram_free", mebibytes(memory.Free), ret)
@@ -197,6 +200,11 @@ func (n *NVML) read(index int, driver driverFacts) (board, error) {
 		}
 	}
 	return b, nil
+}
+
+func uuidOf(d nvml.Device) (string, nvml.Return) {
+	uuid, ret := d.GetUUID()
+	return Text(uuid), ret
 }
 
 func pciAddress(info nvml.PciInfo) string {
@@ -266,7 +274,7 @@ func (n *NVML) parts(d nvml.Device) (parts []part, failure nvml.Return) {
 	}
 	for i := range most {
 		if handle, ret := d.GetMigDeviceHandleByIndex(i); succeeded(ret) {
-			if uuid, ret := handle.GetUUID(); succeeded(ret) {
+			if uuid, ret := uuidOf(handle); succeeded(ret) {
 				parts = append(parts, part{handle, uuid})
 			}
 		}
@@ -282,7 +290,7 @@ func (n *NVML) instance(p part, whole Facts, read *reading) Instance {
 	delete(facts, "vram")
 	delete(facts, "vram_free")
 	if name, ret := query(n, "nvmlDeviceGetName", p.GetName); ret == nvml.SUCCESS && profileOf(name) != "" {
-		facts[model.ProfileLabel] = profileOf(name)
+		facts[model.ProfileLabel] = Text(profileOf(name))
 	}
 	memory, ret := n.size(p.Device)
 	read.set(facts, "vram", mebibytes(memory.Total), ret)

@@ -2,9 +2,16 @@ package probe
 
 import (
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 )
+
+var integrated = regexp.MustCompile(`(?i)\b(GB10|Jetson|Tegra|Xavier|Orin|Thor|nvgpu)\b`)
+
+// IsIntegrated reports whether a model of NVIDIA has only the memory of its host. Depending on the driver, NVML
+// reports no memory for it, or that of the host.
+func IsIntegrated(model string) bool { return integrated.MatchString(model) }
 
 // HostMemory returns the memory of the host in bytes, and how much of it new processes can use. Values
 // that cannot be read are 0.

@@ -121,7 +121,7 @@ func (n *NVML) findAt(index int, uuid string) (nvml.Device, nvml.Return) {
 	if ret != nvml.SUCCESS {
 		return nil, ret
 	}
-	if own, ret := d.GetUUID(); ret != nvml.SUCCESS || own == uuid {
+	if own, ret := uuidOf(d); ret != nvml.SUCCESS || own == uuid {
 		return d, ret
 	}
 	if !isInstance(uuid) {

@@ -1,6 +1,7 @@
 package gpus
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -81,6 +82,30 @@ func TestGPUsThatShareTheMemoryOfTheHostRunJobs(t *testing.T) {
 			wantQuietLog(t, h)
 		})
 	}
+}
+
+func TestThePageCacheOfAGB10IsNoLeftover(t *testing.T) {
+	t.Parallel()
+	d := NewDriver(t)
+	d.SetModel("NVIDIA GB10", 122880)
+	h := Start(t, d, Options{})
+	h.WaitState("ready", "gpu0")
+	used := filepath.Join(d.Dir, of(0, "used"))
+	h.MustRC("run", "-d", "box:gpu0", "--", "sh", "-c", "echo 90000 >"+used+".new; mv "+used+".new "+used)
+	h.WaitState("ready", "gpu0")
+	must(t, errors.Join(wantLabels(h, "unified_memory", "true"), wantLabels(h, "used_outside", "")))
+	wantQuietLog(t, h)
+}
+
+func TestAHostJoinsWhateverTextItsDriverReturns(t *testing.T) {
+	t.Parallel()
+	d := NewDriver(t)
+	d.SetModel("\xf8\x95\xa0RTX\x1b", 24576)
+	h := Start(t, d, Options{})
+	h.WaitState("ready", "gpu0")
+	h.Eventually("the label model", func() error { return wantLabels(h, "model", "?RTX?") })
+	h.MustRC("run", "-d", "box:gpu0", "--", "true")
+	wantQuietLog(t, h)
 }
 
 // wantLabels compares a label of gpu0, gpu1 and so on.
