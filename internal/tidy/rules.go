@@ -59,7 +59,7 @@ var owners = map[string][]string{
 	"golang.org/x/sync":                        {"api", "api/internal/gateway", "cmd/rc/internal/fetch", "cmd/rc/internal/volume", "cmd/rc/internal/slurm/runner", "controller", "controller/internal/bundling", "internal/bundle/unpack", "agent/internal/workdir", "raftnode"},
 	"github.com/google/uuid":                   {"internal/ident"},
 	"github.com/git-pkgs/gitignore":            {"internal/worktree"},
-	"github.com/pelletier/go-toml/v2":          {"cmd/rc/internal/project"},
+	"github.com/pelletier/go-toml/v2":          {"cmd/rc/internal/project", "cmd/rc/internal/diagnosis"},
 	"github.com/goccy/go-yaml":                 {"internal/yamlconf"},
 	"golang.org/x/sys":                         {anyone},
 	"golang.org/x/term":                        {"cmd/rc/internal/term"},

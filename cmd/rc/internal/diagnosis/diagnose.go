@@ -22,8 +22,9 @@ type Facts struct {
 	OnThisMachine bool
 
 	Files     map[string]File
-	Ignored   map[string]bool // whether the project's ignore rules exclude a path
-	HasPython map[string]bool // whether a directory contains a .py file
+	Ignored   map[string]bool   // whether the project's ignore rules exclude a path
+	HasPython map[string]bool   // whether a directory contains a .py file
+	Texts     map[string]string // the contents of a dependency file; "" if it cannot be read
 }
 
 // File describes a local path.
@@ -35,9 +36,11 @@ type File struct {
 }
 
 // Unknown lists the keys that a diagnosis did not find in the maps of Facts.
-type Unknown struct{ Files, Ignored, HasPython []string }
+type Unknown struct{ Files, Ignored, HasPython, Texts []string }
 
-func (u Unknown) isEmpty() bool { return len(u.Files)+len(u.Ignored)+len(u.HasPython) == 0 }
+func (u Unknown) isEmpty() bool {
+	return len(u.Files)+len(u.Ignored)+len(u.HasPython)+len(u.Texts) == 0
+}
 
 // Cause is a reason for a failure that rc has advice for.
 type Cause string
@@ -109,6 +112,8 @@ func (q *inquiry) file(name string) File { return lookUp(q.Files, name, &q.unkno
 func (q *inquiry) isIgnored(name string) bool { return lookUp(q.Ignored, name, &q.unknown.Ignored) }
 
 func (q *inquiry) hasPython(dir string) bool { return lookUp(q.HasPython, dir, &q.unknown.HasPython) }
+
+func (q *inquiry) text(name string) string { return lookUp(q.Texts, name, &q.unknown.Texts) }
 
 func lookUp[T any](known map[string]T, name string, unknown *[]string) T {
 	value, found := known[name]

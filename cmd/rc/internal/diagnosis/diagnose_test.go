@@ -19,7 +19,10 @@ const (
 
 // machine describes the local files of a test. Paths are absolute, or relative to root. Directories
 // end with a slash, or are implied by their contents.
-type machine struct{ files, ignored []string }
+type machine struct {
+	files, ignored []string
+	texts          map[string]string // more files, with their contents
+}
 
 func absolute(name string) string {
 	if filepath.IsAbs(name) {
@@ -31,7 +34,7 @@ func absolute(name string) string {
 // diagnose calls Diagnose until it has asked for all the paths that it needs.
 func (m machine) diagnose(f Facts) Diagnosis {
 	files, hasPython := map[string]File{}, map[string]bool{}
-	for _, name := range slices.Concat(m.files, m.ignored) {
+	for _, name := range slices.Concat(m.files, m.ignored, slices.Collect(maps.Keys(m.texts))) {
 		full := absolute(name)
 		files[full] = File{Exists: true, IsDir: strings.HasSuffix(name, "/")}
 		if filepath.Ext(name) == ".py" {
@@ -44,6 +47,7 @@ func (m machine) diagnose(f Facts) Diagnosis {
 	}
 	maps.Copy(files, f.Files)
 	f.Files, f.Ignored, f.HasPython = map[string]File{}, map[string]bool{}, map[string]bool{}
+	f.Texts = map[string]string{}
 	for {
 		d, unknown := Diagnose(f)
 		if unknown.isEmpty() {
@@ -54,6 +58,9 @@ func (m machine) diagnose(f Facts) Diagnosis {
 		}
 		for _, name := range unknown.Ignored {
 			f.Ignored[name] = slices.ContainsFunc(m.ignored, func(ignored string) bool { return isBelow(name, absolute(ignored)) })
+		}
+		for _, name := range unknown.Texts {
+			f.Texts[name] = m.texts[strings.TrimPrefix(name, root+"/")]
 		}
 		for _, dir := range unknown.HasPython {
 			f.HasPython[dir] = hasPython[dir]

@@ -13,6 +13,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/textfile"
 	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
@@ -178,6 +179,7 @@ func (c Finder) hint(ctx context.Context, r *report) string {
 // diagnoseLocally calls Diagnose, and looks up the paths that it asks for on this machine.
 func diagnoseLocally(f Facts, isIgnored func(name string) bool) Diagnosis {
 	f.Files, f.Ignored, f.HasPython = map[string]File{}, map[string]bool{}, map[string]bool{}
+	f.Texts = map[string]string{}
 	for {
 		d, unknown := Diagnose(f)
 		if unknown.isEmpty() {
@@ -189,11 +191,23 @@ func diagnoseLocally(f Facts, isIgnored func(name string) bool) Diagnosis {
 		for _, name := range unknown.Ignored {
 			f.Ignored[name] = isIgnored(name)
 		}
+		for _, name := range unknown.Texts {
+			f.Texts[name] = readText(name)
+		}
 		for _, dir := range unknown.HasPython {
 			entries, _ := os.ReadDir(dir) // it may not exist
 			f.HasPython[dir] = slices.ContainsFunc(entries, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) == ".py" })
 		}
 	}
+}
+
+// readText returns the text of a regular file, or "". Reading a pipe could block.
+func readText(name string) string {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	text, _ := textfile.Read(name) // the hint is less specific without it
+	return string(text)
 }
 
 func describeFile(name string) File {

@@ -109,6 +109,8 @@ func (a packageAdvisor) declare(args string) string {
 		return "run this locally: poetry add " + args
 	case strings.Contains(a.commands, "pixi "):
 		return "run this locally: pixi add " + args
+	case pylockName.MatchString(a.commands):
+		return "add " + strings.ReplaceAll(args, "'", "") + " to your dependencies, and regenerate " + pylockName.FindString(a.commands)
 	case list != "":
 		return "add " + strings.ReplaceAll(args, "'", "") + " to " + list
 	}
@@ -117,8 +119,10 @@ func (a packageAdvisor) declare(args string) string {
 
 // unusedList returns a local file of dependencies if the setup installs from no file, or "".
 func (a packageAdvisor) unusedList() string {
-	readsList := regexp.MustCompile(`requirements|sync|poetry|pixi|env create`).MatchString(a.commands)
+	readsList := regexp.MustCompile(`requirements|pylock|sync|poetry|pixi|env create`).MatchString(a.commands)
 	switch {
+	case !readsList && a.has("pylock.toml") && strings.HasPrefix(a.installer(), "uv "): // few hosts have a pip that reads it
+		return "pylock.toml"
 	case !readsList && a.has("requirements.txt"):
 		return "requirements.txt"
 	case a.commands == "" && a.has("uv.lock"):
@@ -193,6 +197,9 @@ func (a packageAdvisor) forModule(module string) string {
 		}
 		return problem + fmt.Sprintf("%q declares its own dependencies, so %s", dir, step)
 	}
+	if advice := a.optionalAdvice(module); advice != "" {
+		return problem + advice
+	}
 	if list := a.unusedList(); list != "" {
 		return problem + "the setup does not install " + list + ", so " + a.addToSetup("-r "+list)
 	}
@@ -212,8 +219,14 @@ func (a packageAdvisor) pathTo(name string) string {
 }
 
 func (a packageAdvisor) afterFailedSetup(output, module string) string {
+	if advice := a.localPathAdvice(output); advice != "" {
+		return advice
+	}
 	says := func(pattern string) bool { return regexp.MustCompile(pattern).MatchString(output) }
+	lock := pylockName.FindString(a.commands)
 	switch {
+	case lock != "" && says(`wheel for the current platform|incompatible with the .pylock`):
+		return lock + " does not cover this host's platform or Python version; regenerate it for all platforms with uv pip compile --universal, or write its Python version to .python-version"
 	case module == "distutils", says(`(?i)requires a different python|current Python version|Python\s+(ABI|version|implementation)\s+tag|ImpImporter`):
 		return "a package does not support this Python version; change the package's version, or write a Python version that it supports to .python-version"
 	case module != "" && says(`(?i)failed to build|to build wheel|egg_info`):
