@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -11,14 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/internal/mounttable"
-	"rcd/agent/proc"
 )
 
 func TestAProjectIsMountedInAHomeThatRootCannotSearch(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("only root mounts the directories: run the tests as root")
 	}
-	home, files, ann := t.TempDir(), t.TempDir(), &proc.User{UID: 4711, GID: 4711}
+	home, files := t.TempDir(), t.TempDir()
 	point := filepath.Join(home, "work", "project")
 	homeDir, errHome := os.Open(home)
 	filesDir, errFiles := os.Open(files)
@@ -29,16 +29,21 @@ func TestAProjectIsMountedInAHomeThatRootCannotSearch(t *testing.T) {
 	defer func() { _ = errors.Join(homeDir.Close(), filesDir.Close()) }()
 	c := Container{Name: "test-" + filepath.Base(filepath.Dir(home))}
 	defer c.Unstage()
-	var sources []string
-	var err error
-	proc.OnOwnThread(func() { // without these capabilities, root has the access that root squash leaves it
-		header, sets := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
-		err = unix.Capget(&header, &sets[0])
-		sets[0].Effective &^= 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_DAC_READ_SEARCH
-		if err = errors.Join(err, unix.Capset(&header, &sets[0])); err == nil {
-			_, sources, err = c.stage([]Mount{{Dir: homeDir, Target: home, ReadOnly: true}, {Dir: filesDir, Target: point, Moved: true}}, ann.Do)
-		}
-	})
+	// Without these capabilities, root has the access that root squash leaves it. Only ann has more.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	header, all := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
+	errGet := unix.Capget(&header, &all[0])
+	squashed := all
+	squashed[0].Effective &^= 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_DAC_READ_SEARCH
+	if err := errors.Join(errGet, unix.Capset(&header, &squashed[0])); err != nil {
+		t.Fatal(err)
+	}
+	asAnn := func(f func() error) error {
+		return errors.Join(unix.Capset(&header, &all[0]), f(), unix.Capset(&header, &squashed[0]))
+	}
+	_, sources, err := c.stage([]Mount{{Dir: homeDir, Target: home, ReadOnly: true}, {Dir: filesDir, Target: point, Moved: true}}, asAnn)
+	err = errors.Join(err, unix.Capset(&header, &all[0]))
 	if errors.Is(err, unix.EPERM) {
 		t.Skipf("cannot mount: %v", err)
 	}
