@@ -22,7 +22,13 @@ var desktopFiles = []string{".ds_store", ".localized", "icon\r", "thumbs.db", "e
 
 // IsDesktopMetadata reports whether a slash-separated path names a file that a file manager creates
 // without being asked. That includes the ._NAME files in which macOS stores extended attributes.
+// Programs can use such names too, so a file that rc has transferred must count as data, unless it
+// IsFinderSettings.
 func IsDesktopMetadata(name string) bool {
 	name = path.Base(name)
 	return strings.HasPrefix(name, "._") || slices.Contains(desktopFiles, strings.ToLower(name))
 }
+
+// IsFinderSettings reports whether a slash-separated path names a .DS_Store, which Finder rewrites
+// whenever it shows the directory.
+func IsFinderSettings(name string) bool { return path.Base(name) == ".DS_Store" }

@@ -45,7 +45,9 @@ func Start(ctx context.Context, m *manifest.Reader, project, dir, source string)
 		defer m.Close()
 		var added []worktree.Entry
 		err := compare(ctx, m, dir, source, func(found change) {
-			if filename.IsDesktopMetadata(found.Path) { // browsing a dataset does not change it
+			// Browsing a dataset does not change it. An uploaded file counts, because jobs can read it.
+			isNewFile := found.added && found.Mode.IsRegular()
+			if filename.IsFinderSettings(found.Path) || (isNewFile && filename.IsDesktopMetadata(found.Path)) {
 				return
 			}
 			if !found.added {

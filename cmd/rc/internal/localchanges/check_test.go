@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,9 +35,9 @@ func script(t *testing.T, dir, commands string) {
 }
 
 // uploaded returns a directory and its manifest. "a-b" sorts before "a/x", but is walked after it.
-func uploaded(t *testing.T) (dir, file string) {
+func uploaded(t *testing.T, more ...string) (dir, file string) {
 	dir, file = t.TempDir(), filepath.Join(t.TempDir(), "manifest")
-	script(t, dir, "mkdir a z; printf cat | tee a/x a-b labels z/y; ln -s labels link")
+	script(t, dir, "mkdir a z; printf cat | tee a/x a-b labels z/y "+strings.Join(more, " ")+"; ln -s labels link")
 	source := &filecopy.VolumeSource{ID: "here", Dir: dir}
 	var err error
 	source.Tree, err = filecopy.ReadVolumeTree(t.Context(), dir, filecopy.Options{})
@@ -74,6 +75,23 @@ func TestEveryKindOfLocalChangeIsNoticed(t *testing.T) {
 		found := check(t.Context(), t, dir, file, c.source)
 		if got := fmt.Sprint(found.Files, found.Dirs, " ", found.Example); got != c.want || found.Incomplete != nil {
 			t.Errorf("%s: got %q and %v, want %q", c.edit, got, found.Incomplete, c.want)
+		}
+	}
+}
+
+func TestUploadedFilesCountEvenIfTheyLookLikeDesktopMetadata(t *testing.T) {
+	for edit, want := range map[string]string{
+		"printf dog >thumbs.db": "thumbs.db",
+		"rm a/._x":              "a/._x",
+		"mkdir ._new":           "._new",
+		"ln -s labels ._new":    "._new",
+		"printf dog >.DS_Store": "",
+		"rm .DS_Store":          "",
+	} {
+		dir, file := uploaded(t, "thumbs.db", "a/._x", ".DS_Store")
+		script(t, dir, edit)
+		if found := check(t.Context(), t, dir, file, "here"); found.Example != want {
+			t.Errorf("%s: got %+v, want %q", edit, found, want)
 		}
 	}
 }
