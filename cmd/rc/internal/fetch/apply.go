@@ -187,7 +187,7 @@ func (t *transfer) discard(name string) error {
 		}
 		return nil
 	}
-	if !unchanged(t.observed[name], now) || t.to.ignoresOthers(name) {
+	if !unchanged(t.observed[name], now) || t.ignoresOthers(name) {
 		return nil
 	}
 	if err := t.moveToBin(&t.report.Trash, trashDir, name); err != nil {
@@ -208,7 +208,7 @@ func (t *transfer) discardLeftover(step fetchplan.Step) error {
 		if t.removeDirectory(name) != nil {
 			return &changedError{name}
 		}
-	case !unchanged(t.observed[name], now) || t.to.ignoresOthers(name):
+	case !unchanged(t.observed[name], now) || t.ignoresOthers(name):
 		return &changedError{name}
 	default:
 		if err := t.moveToBin(&t.report.Trash, trashDir, name); err != nil {
@@ -229,7 +229,7 @@ func (t *transfer) removeDirectory(dir string) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !isDesktopMetadata(e) }) {
+	if len(t.withoutMetadata(dir, entries)) > 0 {
 		return fs.ErrExist
 	}
 	for _, e := range entries {
@@ -240,8 +240,20 @@ func (t *transfer) removeDirectory(dir string) error {
 	return t.to.root.Remove(dir)
 }
 
-func isDesktopMetadata(e fs.DirEntry) bool {
-	return e.Type().IsRegular() && filename.IsDesktopMetadata(e.Name()) && !isLarge(e)
+// withoutMetadata returns the entries of dir that no file manager has created. A result that only has
+// such a name, like a program's thumbs.db, is left to the planner.
+func (t *transfer) withoutMetadata(dir string, entries []fs.DirEntry) []fs.DirEntry {
+	return slices.DeleteFunc(slices.Clone(entries), func(e fs.DirEntry) bool {
+		name := path.Join(dir, e.Name())
+		if !e.Type().IsRegular() || !filename.IsDesktopMetadata(name) || isLarge(e) {
+			return false
+		}
+		_, transferred := t.input.Outputs[name]
+		if t.fromVolume {
+			transferred = t.ledger.get(t.to.absolute(name)) != record{}
+		}
+		return !transferred || filename.IsFinderSettings(name)
+	})
 }
 
 // displace moves a conflicting local entry to .rc/displaced.

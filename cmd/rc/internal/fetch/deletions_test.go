@@ -80,6 +80,27 @@ func TestDesktopMetadataDoesNotKeepADeletedDirectory(t *testing.T) {
 	}
 }
 
+func TestAResultThatLooksLikeDesktopMetadataIsNotDeletedWithItsDirectory(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "ckpt/weights", "1").fetch()
+	deleter := p.start(2)
+	p.start(3, "ckpt/thumbs.db", "3").fetch()
+	deleter.deleted = []string{"ckpt", "ckpt/weights"}
+	deleter.fetch()
+	if _, err := p.openRoot().Lstat("ckpt/thumbs.db"); err != nil {
+		t.Errorf("another job's result is gone: %v", err)
+	}
+
+	p.start(4, "plots/._index", "4").fetch()
+	deleter = p.start(5)
+	p.write("plots/._index", "edited")
+	deleter.deleted = []string{"plots", "plots/._index"}
+	deleter.fetch()
+	if _, err := p.openRoot().Lstat("plots/._index"); err != nil {
+		t.Errorf("an edited result is gone: %v", err)
+	}
+}
+
 func TestAnIgnoredDirectoryWithOnlyDesktopMetadataIsSentEmpty(t *testing.T) {
 	p := newMirror(t)
 	p.shell("echo /out >.gitignore; mkdir out; touch out/.DS_Store")

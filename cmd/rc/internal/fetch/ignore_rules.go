@@ -79,10 +79,10 @@ func (d *destination) suppliesRules(local string) bool {
 
 // ignoresOthers reports whether a file is a .gitignore whose directory has other entries, which its
 // deletion could expose.
-func (d *destination) ignoresOthers(name string) bool {
+func (t *transfer) ignoresOthers(name string) bool {
 	if !fetchplan.IsGitignore(name) {
 		return false
 	}
-	entries, err := os.ReadDir(d.absolute(path.Dir(name)))
-	return err != nil || len(slices.DeleteFunc(entries, isDesktopMetadata)) > 1
+	entries, err := os.ReadDir(t.to.absolute(path.Dir(name)))
+	return err != nil || len(t.withoutMetadata(path.Dir(name), entries)) > 1
 }

@@ -78,7 +78,7 @@ func (s *leftoverSearch) walk(dir string) (hasLarge bool) {
 	isGone := isCovered && dir != s.volume.Path && !s.listed[dir].IsDir()
 	entries, _ := os.ReadDir(s.to.absolute(dir)) // unreadable files stay
 	if isGone {                                  // removeDirectory takes care of these
-		entries = slices.DeleteFunc(entries, isDesktopMetadata)
+		entries = s.withoutMetadata(dir, entries)
 	}
 	// A .gitignore can go only after the files that it may ignore.
 	if at := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() == gitignore }); at >= 0 {

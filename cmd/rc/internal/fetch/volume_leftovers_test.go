@@ -75,6 +75,17 @@ func TestDesktopMetadataDoesNotKeepADirectoryThatAVolumeHasLost(t *testing.T) {
 	v.wantIn(path.Join(r.Trash, "out"), "a/.DS_Store=x a/deep/._f=x a/deep/f=1 b/f=1")
 }
 
+func TestAVolumesFileThatLooksLikeDesktopMetadataIsAnOrdinaryCopy(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("1", "out/edited/f", "out/edited/thumbs.db", "out/named/f", "out/named/._x", "out/alone/._x", "out/stays")
+	v.fetch("out/named/._x")
+	v.fetch()
+	v.write("out/edited/thumbs.db", "mine")
+	v.remove("out/edited/f", "out/edited/thumbs.db", "out/named/f", "out/named/._x", "out/alone/._x")
+	v.fetch()
+	v.wantIn("out", "edited/thumbs.db=mine named/._x=1 stays=1")
+}
+
 func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 	const name = "out/run/f"
 	keep := func(below string) func(*outputVolume) {
