@@ -25,7 +25,7 @@ const (
 )
 
 // unsearched lists names that the search skips. They are neither outputs nor the user's files.
-var unsearched = []string{".git", worktree.RecordDir, "__pycache__"}
+var unsearched = []string{".git", worktree.RecordDir, "__pycache__", ".DS_Store"}
 
 // version identifies the state of a file without reading it. A rename preserves it.
 type version struct{ Size, Modified int64 }
@@ -182,8 +182,7 @@ func (s *search) searchIgnored() (found []candidate) {
 // visit searches a file or directory without following symlinks. Unreadable entries are never
 // adopted.
 func (s *search) visit(name string, f *findings) {
-	skipped := slices.Contains(unsearched, path.Base(name)) || filename.IsDesktopMetadata(name)
-	if s.ctx.Err() != nil || skipped || strings.HasSuffix(name, ".rc-part") {
+	if s.ctx.Err() != nil || slices.Contains(unsearched, path.Base(name)) || strings.HasSuffix(name, ".rc-part") {
 		return
 	}
 	info, err := s.root.Lstat(name)
@@ -196,6 +195,7 @@ func (s *search) visit(name string, f *findings) {
 		return
 	}
 	switch c, fromJob := s.examine(name, info); {
+	case !fromJob && filename.IsDesktopMetadata(name): // not the user's file either
 	case !fromJob:
 		f.misses++
 		f.mixed[path.Dir(name)] = true

@@ -113,6 +113,14 @@ func TestRenamedAndCopiedOutputsAreStillOutputs(t *testing.T) {
 	}
 }
 
+func TestARenamedDirectoryKeepsOutputsThatLookLikeDesktopMetadata(t *testing.T) {
+	p := newSandbox(t)
+	p.sh("put out/w one; put out/thumbs.db two")
+	p.fetched("out/w", "out/thumbs.db")
+	p.sh("mv out out2; put out2/desktop.ini explorer")
+	p.sends("out2/thumbs.db out2/w")
+}
+
 func TestACopyIsRecognizedAfterTheOriginalWasReplaced(t *testing.T) {
 	p := newSandbox(t)
 	p.sh("put out/w one")
