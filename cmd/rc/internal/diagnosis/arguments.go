@@ -32,7 +32,7 @@ var argumentTexts = sync.OnceValue(func() argumentPatterns {
 	return argumentPatterns{
 		output: anyOf(`(^|[-_.+])(o|out(put)?|save|log(ging|s)?|cache|te?mp|results?|dest|work|export)(dir|path|file)?($|[-_.])`,
 			`>$|^hydra\.|^(home|pwd|path|virtual_env|ld_library_path)$`),
-		secret: regexp.MustCompile(`credential|secret|passw|token($|[^i])|(api|ssh|private|tls|ssl).?key|key.?file|cert|identity`),
+		secret: regexp.MustCompile(`credential|secret|passw|token($|[^i])|(api|ssh|private|tls|ssl).?key|key.?file|cert|identity|auth($|[^o])|env.?file|service.?account`),
 		otherCause: anyOf(
 			`\b(ModuleNotFound|Import|Syntax|Indentation|Tab|Name|Memory|NotImplemented|Connection\w*|Timeout|HTTP|URL|SSL)Error\b`,
 			`AttributeError: (module|type object)|TypeError: .*\b(keyword|positional) argument|No module named`,

@@ -47,6 +47,10 @@ func TestALocalPathInTheArgumentsGetsAVolume(t *testing.T) {
 		"train ~/.ssh/id_rsa ../.cache/huggingface":       "",
 		"train ../secrets/gcp.json ../cloud/server.pem":   "",
 		"train --credentials ../cloud/account.json":       "",
+		"train --auth ../cloud/account.json":              "",
+		"train --env-file ../cloud/account.json":          "",
+		"train --service_account ../cloud/account.json":   "",
+		"train --authors ../datasets/pets":                "../datasets",
 		"train ../venv/bin/activate":                      "",
 		"train ../to-home ../to-keys ../to-project":       "",
 	} {
