@@ -50,7 +50,8 @@ type Request struct {
 // Finding describes a path.
 type Finding struct {
 	State State
-	// Point is the mount point of an Unmounted or Unresponsive file system.
+	// Point is the mount point of an Unmounted or Unresponsive file system. It is empty for a user's own
+	// mount, whose path is private, and whose failure is no fault of the host.
 	Point string
 	// Exists reports whether the path was found, possibly beneath an Unmounted mount point.
 	Exists bool

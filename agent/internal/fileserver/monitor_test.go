@@ -46,7 +46,7 @@ func newHost(t *testing.T, dirs ...string) *host {
 		table := mounttable.Table{{ID: "/", Device: "/", Point: "/", Type: "ext4"}}
 		for dir, kind := range h.mounts {
 			if kind != "" {
-				table = append(table, mounttable.Mount{ID: dir, Device: dir, Point: h.path(dir), Type: kind})
+				table = append(table, mounttable.Mount{ID: dir, Device: dir, Point: h.path(dir), Type: kind, Personal: kind == "fuse.sshfs"})
 			}
 		}
 		return table, nil
@@ -144,6 +144,17 @@ func TestASoftMountThatFailsIsUnresponsive(t *testing.T) {
 	h.mount("nfs", "nfs")
 	h.statfs = func(string) error { return unix.EIO }
 	h.want("nfs/set", Unresponsive)
+}
+
+func TestAUsersOwnMountIsNoFaultOfTheHost(t *testing.T) {
+	h := newHost(t, "secret")
+	h.mount("secret", "fuse.sshfs")
+	h.statfs = func(string) error { return unix.ENOTCONN }
+	h.want("secret", Unresponsive)
+	h.wantReport("")
+	h.mount("secret", "")
+	h.want("secret", Usable)
+	h.wantReport("")
 }
 
 func TestTheDiskBeneathAnUnmountedShareIsNotUsed(t *testing.T) {

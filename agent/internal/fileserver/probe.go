@@ -102,6 +102,9 @@ func (p *probe) examine() Finding {
 }
 
 func (p *probe) unresponsive() Finding {
+	if p.mount.Personal {
+		return Finding{State: Unresponsive}
+	}
 	return Finding{State: Unresponsive, Point: filepath.Join("/", p.mount.Point)}
 }
 
@@ -156,7 +159,9 @@ func (p *probe) enter(entry string) (target string, err error) {
 	switch {
 	case isMountPoint:
 		p.unmounted = ""
-		p.expect(entry, forgetAfter)
+		if !p.mount.Personal {
+			p.expect(entry, forgetAfter)
+		}
 	case target != "":
 	case p.mount.IsLocal() && p.lacksMount(entry):
 		p.unmounted = entry

@@ -15,6 +15,8 @@ type Mount struct {
 	Type       string
 	// Receives reports whether mounts below the same directory elsewhere also appear in this mount.
 	Receives bool
+	// Personal reports whether a user other than root has mounted it through FUSE, as with sshfs.
+	Personal bool
 }
 
 // localTypes depend on no server and no daemon.
@@ -53,9 +55,16 @@ func Parse(text string) (t Table) {
 		m.Receives = slices.ContainsFunc(fields[fixedFields:], func(tag string) bool {
 			return strings.HasPrefix(tag, "shared:") || strings.HasPrefix(tag, "master:")
 		})
+		m.Personal = strings.HasPrefix(m.Type, "fuse") && hasUserOwner(after[strings.LastIndexByte(after, ' ')+1:])
 		t = append(t, m)
 	}
 	return t
+}
+
+func hasUserOwner(options string) bool {
+	return slices.ContainsFunc(strings.Split(strings.TrimSpace(options), ","), func(option string) bool {
+		return strings.HasPrefix(option, "user_id=") && option != "user_id=0"
+	})
 }
 
 // At returns the topmost mount at a mount point.

@@ -33,6 +33,19 @@ func TestAnAutomounterCountsOnlyWhereItCanStillMount(t *testing.T) {
 	}
 }
 
+func TestOnlyAUsersFUSEMountIsPersonal(t *testing.T) {
+	for kind, want := range map[string]bool{
+		"fuse.sshfs ann@far: rw,user_id=1000,group_id=1000": true,
+		"fuse.glusterfs files:/a rw,user_id=0,group_id=0":   false,
+		"fuse x,user_id=1,y rw,group_id=0,user_id=0":        false,
+		"nfs files:/a rw": false,
+	} {
+		if got := Parse("2 1 0:40 / /mnt rw - " + kind + "\n")[0].Personal; got != want {
+			t.Errorf("%s: got %v, want %v", kind, got, want)
+		}
+	}
+}
+
 func TestFstabListsMountPoints(t *testing.T) {
 	got := ParseFstab(`#files:/old /old nfs defaults
 /swapfile none swap sw 0 0
