@@ -23,6 +23,7 @@ import (
 func (a *agent) prepareVolumes(j *job, spec *shim.Spec, as config.Account) error {
 	if spec.Kind == model.KindCopy {
 		a.reportMountRefusal(spec.Env)
+		spec.Env[volumedir.UnmountedEnv] = a.mounts.Unmounted().String()
 	}
 	if j.hold != 0 && j.directory != "" && spec.Kind == model.KindJob {
 		outer, err := shim.Load(a.dirOf(key{j.hold, j.lease}))

@@ -264,6 +264,9 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 	confined, isConfined := files.(*confinedFiles)
 	var r request
 	err := l.expect(kindRequest, &r, o.Note)
+	if err == nil && !isConfined {
+		err = checkMounted(&r)
+	}
 	switch {
 	case err != nil:
 	case r.Version != version:

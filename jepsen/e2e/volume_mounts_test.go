@@ -45,6 +45,7 @@ func TestASweepAvoidsTheHostThatLacksItsVolume(t *testing.T) {
 	c.onHost(far, "umount /mnt/nfs; chmod 777 /mnt/nfs")
 	u.says(126, "rc run -d far:gpu0 --volume out=/mnt/nfs touch out/checkpoint", "is not mounted")
 	c.awaitProblem(status, "host far has not mounted /mnt/nfs")
+	u.says(0, "echo row >row; ! rc cp row far:/mnt/nfs/checkpoint", "/mnt/nfs is not mounted")
 	c.onHost(far, "test ! -e /mnt/nfs/checkpoint; mkdir -m 777 /mnt/new")
 	u.says(0, "rc run -d far:gpu0 --volume out=/mnt/new true", "empty directory on the local disk of far")
 }

@@ -12,6 +12,7 @@ import (
 
 	"rcd/agent/internal/mounttable"
 	"rcd/agent/proc"
+	"rcd/internal/volumedir"
 	"rcd/model"
 )
 
@@ -119,6 +120,23 @@ func (m *Monitor) Check(ctx context.Context, r Request) (Finding, error) {
 		m.report(m.faults())
 	}
 	return found, err
+}
+
+// Unmounted returns the points on local disks at which a file system may be missing. It accesses none of them.
+func (m *Monitor) Unmounted() volumedir.Unmounted {
+	points := volumedir.Unmounted{}
+	m.mu.Lock()
+	for point := range m.expected {
+		points[point] = false
+	}
+	m.mu.Unlock()
+	maps.Copy(points, m.readFstab())
+	table, _ := m.readTable() // without it, no disk counts as local
+	maps.DeleteFunc(points, func(point string, _ bool) bool {
+		mount := table.Containing(point)
+		return mount.Point == point || !mount.IsLocal()
+	})
+	return points
 }
 
 // Suspect notes a volume of a job that the host has refused. If the next check confirms that its

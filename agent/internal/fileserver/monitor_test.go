@@ -3,6 +3,7 @@ package fileserver
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,7 @@ import (
 
 	"rcd/agent/internal/mounttable"
 	"rcd/agent/proc"
+	"rcd/internal/volumedir"
 	"rcd/model"
 )
 
@@ -171,6 +173,12 @@ func TestTheDiskBeneathAnUnmountedShareIsNotUsed(t *testing.T) {
 	h.mount("listed", "nfs")
 	h.mount("seen", "nfs")
 	h.wantReport("rcd_mounts_missing=/manual")
+	h.mount("seen", "")
+	h.fstab[h.path("listed/inner")], h.fstab[h.path("other")] = true, true
+	want := volumedir.Unmounted{h.path("other"): true, h.path("manual"): false, h.path("reused"): false, h.path("seen"): false}
+	if got := h.Unmounted(); !maps.Equal(got, want) {
+		t.Errorf("got the mount points %v, want %v", got, want)
+	}
 }
 
 func TestAnEmptyLocalDirectoryIsBare(t *testing.T) {
