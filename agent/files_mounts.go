@@ -70,7 +70,7 @@ func volumeRequest(v model.Volume, user *proc.User, home string) fileserver.Requ
 
 // checkVolumes leaves a missing or inaccessible directory to the shim, which can name it in the job's log.
 func (a *agent) checkVolumes(ctx context.Context, j *job, start *wire.StartJob, as config.Account) error {
-	for i, v := range start.Volumes {
+	for _, v := range start.Volumes {
 		request := volumeRequest(v, as.User, cmp.Or(as.Home, "/"))
 		found, err := a.mounts.Check(ctx, request)
 		name := fmt.Sprintf("the directory of volume %q", v.Path)
@@ -82,9 +82,6 @@ func (a *agent) checkVolumes(ctx context.Context, j *job, start *wire.StartJob, 
 			return noResponse(name)
 		case found.State == fileserver.Unmounted:
 			return notMounted(name)
-		case found.Bare && found.State == fileserver.Unusable:
-			a.mounts.Suspect(request, model.JobVolume{Job: j.job, Index: i})
-			return refusedError{fmt.Errorf("%s is empty and not writable; if it is a mount point, ask an operator to mount its file system", name), model.RefusalDirectory}
 		case found.Bare:
 			j.mountWarnings = append(j.mountWarnings, fmt.Sprintf(
 				"volume %q is an empty directory on the local disk of %s; if %s should be a share, stop the job and ask an operator to mount it", v.Path, a.config.Host, v.Dir))

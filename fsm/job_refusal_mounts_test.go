@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"rcd/fsm/command"
@@ -113,5 +114,16 @@ func TestMissingVolumesMakeNoDeviceSuspect(t *testing.T) {
 	}
 	if d := l.m.View().DevicesOn("a")[0]; !d.Free() || d.Suspect != "" {
 		t.Errorf("the device is %+v", d)
+	}
+}
+
+func TestAJobWithAMistypedVolumeDoesNotWaitForTheHostOfItsSource(t *testing.T) {
+	l := workHosts(t, "a", "b")
+	source := l.finished("a", 0)
+	j := l.queued(reading(source))
+	l.ok(unsaved(source, model.UnsavedTooLarge))
+	l.lacksVolume(l.wantHost(j, "a"))
+	if reason := l.wantJob(j.Number, model.JobFailed).EndReason; !strings.Contains(reason, "a: no volume") {
+		t.Errorf("the reason is %q", reason)
 	}
 }

@@ -37,7 +37,7 @@ func TestASweepAvoidsTheHostThatLacksItsVolume(t *testing.T) {
 	if out := status(); strings.Contains(out, "host box") {
 		t.Errorf("a mistyped directory is a problem: %s", out)
 	}
-	u.says(126, "rc run -d far:gpu0 --volume data=/mnt/nfs:ro true", "is empty and not writable")
+	u.says(0, "rc run -d far:gpu0 --volume data=/mnt/nfs:ro true", "empty directory on the local disk of far")
 
 	c.onHost(far, mount)
 	c.awaitProblem(status, "")
@@ -46,8 +46,7 @@ func TestASweepAvoidsTheHostThatLacksItsVolume(t *testing.T) {
 	u.says(126, "rc run -d far:gpu0 --volume out=/mnt/nfs touch out/checkpoint", "is not mounted")
 	c.awaitProblem(status, "host far has not mounted /mnt/nfs")
 	u.says(0, "echo row >row; ! rc cp row far:/mnt/nfs/checkpoint", "/mnt/nfs is not mounted")
-	c.onHost(far, "test ! -e /mnt/nfs/checkpoint; mkdir -m 777 /mnt/new")
-	u.says(0, "rc run -d far:gpu0 --volume out=/mnt/new true", "empty directory on the local disk of far")
+	c.onHost(far, "test ! -e /mnt/nfs/checkpoint")
 }
 
 func TestOnlyTheJobsThatNeedADeadFileServerWait(t *testing.T) {

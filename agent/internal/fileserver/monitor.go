@@ -56,8 +56,7 @@ type Finding struct {
 	Point string
 	// Exists reports whether the path was found, possibly beneath an Unmounted mount point.
 	Exists bool
-	// Bare means that the path is an empty directory on a local disk, as an unused mount point is. If
-	// root owns it and the user cannot write there, it is also Unusable.
+	// Bare means that the path is an empty directory on a local disk, as an unused mount point is.
 	Bare bool
 	// Automounts means that an automounter can mount file systems inside the directory.
 	Automounts bool

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/internal/mounttable"
-	"rcd/agent/proc"
 	"rcd/internal/volumedir"
 	"rcd/model"
 )
@@ -189,15 +188,6 @@ func TestAnEmptyLocalDirectoryIsBare(t *testing.T) {
 		if got := h.want(name, Usable).Bare; got != want {
 			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
-	}
-	if os.Getuid() != 0 {
-		return
-	}
-	h.must(os.Chmod(filepath.Dir(h.root), 0o755))
-	h.must(os.Chmod(h.root, 0o755))
-	found, err := h.Check(t.Context(), Request{User: &proc.User{UID: 4711, GID: 4711}, Path: h.path("empty"), Shared: true})
-	if err != nil || !found.Bare || found.State != Unusable {
-		t.Errorf("an empty directory of root is %+v for a user, with error %v", found, err)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -95,7 +94,7 @@ func (p *probe) examine() Finding {
 		return p.unresponsive()
 	case p.unmounted != "":
 		found.State, found.Point = Unmounted, p.unmounted
-	case err != nil, found.Bare && isReservedForRoot(path):
+	case err != nil:
 		found.State = Unusable
 	}
 	return found
@@ -278,13 +277,4 @@ func isEmpty(path string) bool {
 	defer func() { _ = dir.Close() }()
 	_, err = dir.Readdirnames(1)
 	return errors.Is(err, io.EOF)
-}
-
-// isReservedForRoot reports whether root owns a local directory in which the caller cannot write.
-func isReservedForRoot(path string) bool {
-	info, err := os.Lstat(path)
-	if err != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {
-		return false
-	}
-	return unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS) != nil
 }
