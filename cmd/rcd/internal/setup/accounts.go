@@ -77,6 +77,8 @@ func (s *setup) chooseAccounts(ctx context.Context) error {
 		case err == nil && isNew && s.RunAs == "":
 			s.mentionOwnAccounts(ctx)
 		case err == nil:
+		case !isNew && s.mayHaveJobHomes(ctx, base):
+			s.warnf("the host cannot create accounts for new users: %v; for a fix, run: sudo rcd agent doctor", err)
 		case cmp.Or(s.RunAs, runAs) == runAs:
 			return s.accountChoices(ctx, base, err)
 		default:
@@ -88,6 +90,17 @@ func (s *setup) chooseAccounts(ctx context.Context) error {
 		return fmt.Errorf("jobs could not run as their submitter, so nothing was changed: %s", s.directoryAdvice())
 	}
 	return nil
+}
+
+// mayHaveJobHomes reports whether base may contain home directories of per-user accounts. With another
+// run_as, their users would lose access to their volumes.
+func (s *setup) mayHaveJobHomes(ctx context.Context, base string) bool {
+	var homes []string
+	err := proc.Respond(base, script.FileTimeout, ctx.Done(), func() (err error) {
+		homes, err = filepath.Glob(s.path(cmp.Or(base, "/home"), "rc-*"))
+		return err
+	})
+	return err != nil || len(homes) > 0
 }
 
 // accountChoices explains an error of TryAccounts. Each command is on its own line, for pasting.

@@ -88,6 +88,17 @@ func TestTheChoiceAppliesToAHostOnWhichNoJobCouldRun(t *testing.T) {
 	}
 }
 
+func TestAHostWhoseAccountsHaveHomesKeepsThem(t *testing.T) {
+	t.Parallel()
+	b := firstMachine(t)
+	must(t, os.MkdirAll(b.path("/home/rc-ann/rc-volumes"), 0o700))
+	b.TryAccounts = func(context.Context) (string, error) { return "/home", syscall.ENOSPC }
+	b.unchanged(func() {
+		b.succeeds(Options{}, "cannot create accounts for new users")
+		b.succeeds(Options{RunAs: "submitter"}, "flags do not change it")
+	})
+}
+
 func TestOnlyChoicesThatWorkAreOffered(t *testing.T) {
 	t.Parallel()
 	b := newBox(t, "box")
