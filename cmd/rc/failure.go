@@ -78,11 +78,11 @@ func (a *app) report(f failure.Result, lines ...string) {
 		}
 		a.logf("%s", lines[0])
 		for _, line := range lines[1:] {
-			fmt.Fprintln(a.stderr, human.Clean(line))
+			fmt.Fprintln(a.stderr, layOut(a.stderr, line))
 		}
 		return
 	}
-	line, err := json.Marshal(f)
+	line, err := json.Marshal(f.Inline())
 	if err != nil {
 		panic(err) // f contains only strings and a number
 	}

@@ -28,6 +28,7 @@ import (
 	"rcd/cmd/rc/internal/slurm"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
+	"rcd/internal/textfmt"
 )
 
 // cli is the command line.
@@ -341,11 +342,13 @@ func (a *app) logf(format string, args ...any) {
 
 // logAhead is logf for a message that can precede those of logRoutine.
 func (a *app) logAhead(format string, args ...any) {
-	text := human.Clean(a.withScope(fmt.Sprintf(format, args...)))
+	message := a.withScope(fmt.Sprintf(format, args...))
+	text := human.Clean(message)
 	if a.outcome != nil {
 		a.outcome.set(failure.Result{Message: text})
 		return
 	}
+	text = layOut(a.stderr, message)
 	if term.OnTerminal(a.stderr) {
 		term.EndRow(a.stderr)
 		if text = stepsBelow(text); a.routine.on && strings.HasPrefix(text, "warning: ") && !strings.Contains(text, "\n") {
@@ -353,6 +356,15 @@ func (a *app) logAhead(format string, args ...any) {
 		}
 	}
 	fmt.Fprintf(a.stderr, "rc: %s\n", text)
+}
+
+// layOut returns a message as it is printed to w. Alternative steps always have their own lines. A
+// single step has one only on a terminal, whose edge would otherwise break the command.
+func layOut(w io.Writer, message string) string {
+	if textfmt.HasAlternatives(message) || term.OnTerminal(w) {
+		return textfmt.StepsBelow(message)
+	}
+	return textfmt.Line(message)
 }
 
 // nextStep is the start of a next step at the end of a message, such as "Stop: rc kill j-1".

@@ -102,7 +102,7 @@ func (a *app) done(format string, args ...any) error {
 		a.logf(format, args...)
 		return nil
 	}
-	_, err := fmt.Fprintln(a.stdout, human.Clean(fmt.Sprintf(format, args...)))
+	_, err := fmt.Fprintln(a.stdout, layOut(a.stdout, fmt.Sprintf(format, args...)))
 	return err
 }
 
@@ -135,7 +135,7 @@ func (a *app) finish(code int) error {
 	if o.onStderr || code != failure.ExitOK {
 		w = a.stderr
 	}
-	return table.PrintJSON(w, f, false)
+	return table.PrintJSON(w, f.Inline(), false)
 }
 
 // exitNames are the codes of the final object for the exit codes of rc, if neither an error nor the job

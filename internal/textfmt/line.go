@@ -14,7 +14,8 @@ func Hidden(r rune) bool {
 }
 
 // Line returns the text of a user as one line for a person or an agent to read. Hidden characters are
-// escaped, such as \x1b or \u202e, and line breaks and tabs become spaces. A second call changes nothing.
+// escaped, such as \x1b or \u202e, and line breaks and tabs become spaces. Steps stay on the line.
+// A second call changes nothing.
 //
 // Use it where a text is shown, never where it is stored: JSON keeps the exact value, and the result
 // depends on the version of Unicode.
@@ -29,7 +30,7 @@ func visible(text, keep string) string {
 		return text
 	}
 	var b strings.Builder
-	for _, r := range text { // a byte that is not UTF-8 becomes U+FFFD
+	for _, r := range StepsInline(text) { // a byte that is not UTF-8 becomes U+FFFD
 		switch {
 		case Hidden(r):
 			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"rcd/client"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -113,6 +114,16 @@ type Result struct {
 
 	Copy *Copied `json:"copy,omitempty"` // of rc cp
 	*CopySummary
+}
+
+// Inline returns r as it is encoded, with the steps of each message on the message's line.
+func (r Result) Inline() Result {
+	r.Message, r.Hint = textfmt.StepsInline(r.Message), textfmt.StepsInline(r.Hint)
+	r.Warnings = slices.Clone(r.Warnings)
+	for i, warning := range r.Warnings {
+		r.Warnings[i] = textfmt.StepsInline(warning)
+	}
+	return r
 }
 
 // Codes that several commands use.

@@ -1,0 +1,49 @@
+package textfmt
+
+import "strings"
+
+// Step precedes each next step at the end of a message. A step is a label and a command. Put the
+// recommended step first and a destructive one last:
+//
+//	"job j-1 continues. " + Step + "Follow: rc logs -f j-1" + Step + "Stop: rc kill j-1"
+//
+// Print such a message with StepsBelow, or with Line where it must be one line, as in JSON. Step
+// is only for use within a process: never store it or send it.
+//
+// Text from elsewhere cannot forge a step. File names and arguments have no NUL, decoded JSON is
+// valid UTF-8, and Line and %q remove Step from anything else, such as a job's log.
+const Step = "\xff\x00\xff"
+
+// Steps joins steps, each preceded by Step. It skips empty ones, and accepts its own results.
+func Steps(steps ...string) string {
+	var b strings.Builder
+	for _, step := range steps {
+		if step != "" {
+			b.WriteString(Step + strings.TrimPrefix(step, Step))
+		}
+	}
+	return b.String()
+}
+
+// HasAlternatives reports whether a message has more than one step.
+func HasAlternatives(message string) bool { return strings.Count(message, Step) > 1 }
+
+// StepsBelow is like Line, but puts each step on an indented line of its own, so that its command
+// can be pasted. A message that consists only of steps begins with the first one.
+func StepsBelow(message string) string {
+	parts := strings.Split(strings.TrimPrefix(message, Step), Step)
+	for i, part := range parts {
+		if i < len(parts)-1 {
+			part = strings.TrimSuffix(part, ". ")
+		}
+		parts[i] = Line(part)
+	}
+	return strings.Join(parts, "\n    ")
+}
+
+// StepsInline puts the steps of a message on its line, three spaces apart. Unlike Line, it leaves
+// all other text as it is.
+func StepsInline(message string) string {
+	message = strings.ReplaceAll(strings.TrimPrefix(message, Step), ". "+Step, ". ")
+	return strings.ReplaceAll(message, Step, "   ")
+}
