@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"syscall"
 	"time"
@@ -64,8 +65,18 @@ func Boot(dir string, image Image) (*Machine, error) {
 	return m, nil
 }
 
+// accelerators returns those that QEMU tries, in order. Some virtual machines offer /dev/kvm without
+// hardware support. QEMU accepts that, and then pauses forever early in the guest's boot.
+func accelerators() string {
+	cpus, _ := os.ReadFile("/proc/cpuinfo")
+	if regexp.MustCompile(`\b(vmx|svm)\b`).Match(cpus) {
+		return "kvm:tcg"
+	}
+	return "tcg"
+}
+
 func (m *Machine) start(kernel, disk string) error {
-	m.qemu = exec.Command(qemu, "-machine", "accel=kvm:tcg", "-cpu", "max", "-smp", "2", "-m", "1024",
+	m.qemu = exec.Command(qemu, "-machine", "accel="+accelerators(), "-cpu", "max", "-smp", "2", "-m", "1024",
 		"-nodefaults", "-display", "none", "-nic", "none",
 		"-serial", "file:"+filepath.Join(m.dir, "console"), "-chardev", "stdio,id=port,signal=off", "-serial", "chardev:port",
 		"-drive", "if=none,id=disk,format=raw,cache=unsafe,file="+disk, "-device", "nvme,drive=disk,serial=disk",
