@@ -6,4 +6,5 @@
 //
 // Start with Boot and Machine.Run. The tests in host_test.go share one guest. Each rcd init test in
 // fresh_test.go boots its own guest, and runs additional machines as containers inside it.
+// The tests in lab_test.go add LDAP, NFS and autofs to such a guest, and follow docs/operate/lab.md.
 package vm

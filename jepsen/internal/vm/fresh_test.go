@@ -88,8 +88,14 @@ func addDriver(image Image, dir string) error {
 // with four GPUs and the address 10.0.0.1. See testdata/person.sh.
 func bootFresh(t *testing.T) *host {
 	t.Helper()
+	return bootPrepared(t, freshImage, "/root/person.sh").as("ann")
+}
+
+// bootPrepared boots a guest for one test, runs one of its scripts, and returns the shell of root.
+func bootPrepared(t *testing.T, build func() (Image, error), script string) *host {
+	t.Helper()
 	needGuest(t)
-	image, err := freshImage()
+	image, err := build()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,8 +105,8 @@ func bootFresh(t *testing.T) *host {
 	}
 	t.Cleanup(m.Close)
 	root := &host{t: t, machine: m}
-	root.run("bash /root/person.sh")
-	return root.as("ann")
+	root.run("bash " + script)
+	return root
 }
 
 // as returns a login shell of an account on the same machine.
