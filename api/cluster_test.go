@@ -70,6 +70,7 @@ type node struct {
 	propose     atomic.Pointer[func(context.Context) (err error, handled bool)]
 	after       atomic.Pointer[func() error] // called after the command was applied
 	read        atomic.Pointer[func() error]
+	storage     atomic.Pointer[map[string]*wire.StorageReport]
 	detached    atomic.Bool
 	tieBreaker  atomic.Bool
 	panics      atomic.Bool             // on every call

@@ -43,6 +43,7 @@ func (c *Controller) Contacts(_ context.Context, report api.ContactReport) (api.
 		response.Copies = c.copier.Lengths()
 	}
 	response.Loads = c.hub.GPULoads(report.LoadsOf)
+	response.Storage = c.hub.Storage(report.StorageOf)
 	for node, r := range c.clocks.known() {
 		response.Clocks = append(response.Clocks, api.PeerClock{
 			Node: node, OffsetMS: r.offset.Milliseconds(), AgoMS: time.Since(r.at).Milliseconds(),
@@ -102,6 +103,24 @@ func (c *Controller) GPULoads(ctx context.Context, hosts []string) map[string]ma
 		return nil
 	}
 	return response.Loads
+}
+
+// Storage implements api.StorageBackend. Like GPULoads, a follower requests the reports from the leader.
+func (c *Controller) Storage(ctx context.Context, hosts []string) map[string]*wire.StorageReport {
+	leader := c.Leader().ID
+	if leader == "" || leader == c.config.NodeID {
+		return c.hub.Storage(hosts)
+	}
+	ctx, cancel := context.WithTimeout(ctx, contactEvery)
+	defer cancel()
+	report := c.emptyReport()
+	report.StorageOf = hosts
+	response, err := c.peerClient.Contacts(ctx, leader, report)
+	if err != nil {
+		c.log.Debug("request for the disks of hosts failed", "leader", leader, "err", err)
+		return nil
+	}
+	return response.Storage
 }
 
 // reportTo reports contacts to the leader. With want, it receives those that the leader knows.

@@ -69,6 +69,7 @@ type hostEntry struct {
 	services      []model.ServiceReport
 	unready       []wire.UnreadyJob
 	lowDisk       *wire.LowDisk
+	storage       *wire.StorageReport
 	clock         [3]time.Duration // see Contact.Clock: as measured by the last heartbeats, newest last
 }
 
@@ -87,6 +88,7 @@ type Contact struct {
 	Services      []model.ServiceReport // as in the last heartbeat of the session
 	Unready       []wire.UnreadyJob     // as in the last heartbeat of the session
 	LowDisk       *wire.LowDisk         // as in the last heartbeat
+	Storage       *wire.StorageReport   // the last report of this agent process, or nil
 	// Clock is the clock of the host minus that of this machine, or 0 if it is not known yet. The time that a
 	// heartbeat needs makes it smaller, so it is the highest of three.
 	Clock time.Duration
@@ -116,7 +118,7 @@ func (h *Hub) Contacts() []Contact {
 	defer h.mu.Unlock()
 	contacts := make([]Contact, 0, len(h.hosts))
 	for _, e := range h.hosts {
-		c := Contact{Host: e.host, Instance: e.instance, Reported: e.reported, Idle: e.idle, Services: e.services, Unready: e.unready, LowDisk: e.lowDisk, Clock: slices.Max(e.clock[:]), LastContact: e.lastContact}
+		c := Contact{Host: e.host, Instance: e.instance, Reported: e.reported, Idle: e.idle, Services: e.services, Unready: e.unready, LowDisk: e.lowDisk, Storage: e.storage, Clock: slices.Max(e.clock[:]), LastContact: e.lastContact}
 		if e.control != nil {
 			c.Attached, c.AttachedSince, c.Through = true, e.attachedSince, e.control.through
 		} else {
@@ -140,6 +142,20 @@ func (h *Hub) GPULoads(hosts []string) map[string]map[string]wire.GPULoad {
 	for _, host := range hosts {
 		if e := h.hosts[host]; e != nil && len(e.loads) > 0 && time.Since(e.loadsAt) < loadsValidFor {
 			all[host] = e.loads
+		}
+	}
+	return all
+}
+
+// Storage returns the last wire.Heartbeat.Storage of those of the hosts that are attached, by host. The caller
+// must not change the reports.
+func (h *Hub) Storage(hosts []string) map[string]*wire.StorageReport {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := map[string]*wire.StorageReport{}
+	for _, host := range hosts {
+		if e := h.hosts[host]; e != nil && e.control != nil && e.storage != nil {
+			all[host] = e.storage
 		}
 	}
 	return all
@@ -242,9 +258,13 @@ func (h *Hub) recordContact(s *controlSession, hb *wire.Heartbeat) {
 	if e.control != nil && e.control != s && e.instance != s.hello.Instance {
 		return
 	}
+	if e.instance != s.hello.Instance {
+		e.storage = nil
+	}
 	e.instance = s.hello.Instance
 	e.lastContact = time.Now()
 	if hb != nil {
+		e.storage = cmp.Or(hb.Storage, e.storage)
 		e.reported, e.idle, e.lowDisk = hb.Jobs, hb.Idle, hb.LowDisk
 		e.services, e.unready = hb.Services, hb.Unready
 		e.loads, e.loadsAt = hb.Loads, e.lastContact

@@ -40,6 +40,8 @@ type linkSession struct {
 
 	ready    []model.ServiceReport // in the last heartbeat after the welcome
 	reported []wire.ReportedJob    // in the last heartbeat
+
+	storage *wire.StorageReport // the last one sent
 }
 
 func newLinkSession(l *Link, to Route, t *transport, out *messages) *linkSession {
@@ -372,6 +374,12 @@ type DiskHandler interface {
 	LowDisk() *wire.LowDisk
 }
 
+// StorageHandler is a Handler that reports wire.Heartbeat.Storage. It must not block. It returns the same
+// pointer until the report changes, and nil before the first.
+type StorageHandler interface {
+	Storage() *wire.StorageReport
+}
+
 // LoadHandler is a Handler that reports wire.Heartbeat.Loads. It must not block.
 type LoadHandler interface {
 	GPULoads() map[string]wire.GPULoad
@@ -387,6 +395,11 @@ func (s *linkSession) heartbeat() error {
 	beat := wire.Heartbeat{Seq: s.beat, Jobs: s.link.handler.Jobs(), WallMS: clock.Real().Now().UnixMilli(), Idle: s.link.handler.Idle()}
 	if handler, ok := s.link.handler.(DiskHandler); ok {
 		beat.LowDisk = handler.LowDisk()
+	}
+	if handler, ok := s.link.handler.(StorageHandler); ok && s.welcomed {
+		if report := handler.Storage(); report != s.storage {
+			beat.Storage, s.storage = report, report
+		}
 	}
 	if handler, ok := s.link.handler.(LoadHandler); ok {
 		beat.Loads = handler.GPULoads()

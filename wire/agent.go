@@ -185,6 +185,8 @@ type Heartbeat struct {
 	Loads map[string]GPULoad `cbor:"856,keyasint,omitempty"`
 	// Outputs contains the running jobs whose length of output the host knows. Older agents send none.
 	Outputs []OutputLength `cbor:"874,keyasint,omitempty"`
+	// Storage is nil if the report has not changed since the last heartbeat that had one.
+	Storage *StorageReport `cbor:"1100,keyasint,omitempty"`
 }
 
 // OutputLength is the length of the output of a running job so far, in bytes.

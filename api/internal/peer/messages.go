@@ -66,6 +66,8 @@ type ContactReport struct {
 	WantContacts bool `json:"ask_heard,omitempty"`
 	// LoadsOf requests ContactAnswer.Loads for these hosts.
 	LoadsOf []string `json:"loads_of,omitempty"`
+	// StorageOf requests ContactAnswer.Storage for these hosts.
+	StorageOf []string `json:"storage_of,omitempty"`
 	// WantCopies requests ContactAnswer.Copies.
 	WantCopies bool `json:"want_copies,omitempty"`
 }
@@ -94,6 +96,8 @@ type ContactAnswer struct {
 	Refusals map[string]HostRefusal `json:"refusals,omitempty"`
 	// Loads is the result of api.LoadBackend on the leader, if it is requested.
 	Loads map[string]map[string]wire.GPULoad `json:"loads,omitempty"`
+	// Storage is the result of api.StorageBackend on the leader, if it is requested.
+	Storage map[string]*wire.StorageReport `json:"storage,omitempty"`
 	// NonVoters contains what each controller without a vote waits for.
 	NonVoters map[string]string `json:"non_voters,omitempty"`
 	// Copies contains the leader's copies of the output of running jobs, except empty ones, if they are requested.

@@ -1,0 +1,81 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"rcd/fsm/command"
+	"rcd/internal/diskuse"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// StorageBackend is a Backend that knows the disks of hosts.
+type StorageBackend interface {
+	// Storage returns what some hosts have last reported to the leader, by host. It omits hosts without a
+	// session, and what it cannot get within a moment. The caller must not change the reports.
+	Storage(ctx context.Context, hosts []string) map[string]*wire.StorageReport
+}
+
+func (s *server) storageRoutes() []route {
+	return []route{{
+		// Viewers see each user's totals, as they see device time. A report contains no user's paths.
+		pattern: "GET /v1/storage", role: model.RoleViewer, show: s.listStorage, contacts: true,
+		summary: "List the disks that jobs write to, with their free space and the usage by user. Unless a host's state is reported, its disks are unknown.",
+		query:   []parameter{{"host", "list only this host", ""}}, response: wire.Storage{},
+		codes: []command.Code{wire.CodeNotFound},
+	}}
+}
+
+func (s *server) listStorage(v *view, r *http.Request, _ Identity) (any, error) {
+	agents := v.Agents()
+	if host := r.URL.Query().Get("host"); host != "" {
+		if agents = []*model.Agent{v.Agent(host)}; agents[0] == nil {
+			return nil, noSuchVolumeHost(host)
+		}
+	}
+	var reports map[string]*wire.StorageReport
+	if backend, knows := s.backend.(StorageBackend); knows && len(agents) > 0 {
+		hosts := make([]string, len(agents))
+		for i, a := range agents {
+			hosts[i] = a.Host
+		}
+		releaseSlot(r.Context(), len(hosts)*hostRequestBytes) // a follower asks the leader
+		reports = backend.Storage(r.Context(), hosts)
+		if err := takeSlot(r.Context()); err != nil {
+			return nil, err
+		}
+	}
+	out := wire.Storage{Hosts: make([]wire.HostStorage, len(agents))}
+	var totals diskuse.Totals
+	for i, a := range agents {
+		out.Hosts[i] = v.hostStorage(a, reports[a.Host])
+		out.Partial = out.Partial || out.Hosts[i].State != wire.StorageReported
+		for _, d := range out.Hosts[i].Disks {
+			totals.Add(d)
+		}
+	}
+	out.Users, out.Partial = totals.Users(), out.Partial || totals.Partial
+	return out, nil
+}
+
+// hostStorage describes the disks of a host. report is nil if the host has sent none.
+func (v *view) hostStorage(a *model.Agent, report *wire.StorageReport) wire.HostStorage {
+	switch {
+	case a.Silent:
+		return wire.HostStorage{Host: a.Host, State: wire.StorageUnreachable}
+	case report == nil && hasAgentBelow(v.DevicesOn(a.Host), wire.StorageProtocol):
+		return wire.HostStorage{Host: a.Host, State: wire.StorageOldAgent}
+	case report == nil:
+		return wire.HostStorage{Host: a.Host, State: wire.StoragePending}
+	}
+	disks := slices.Clone(report.Disks)
+	for i := range disks {
+		disks[i].Usage = slices.Clone(disks[i].Usage)
+		for k, u := range disks[i].Usage {
+			disks[i].Usage[k].MeasuredAt = u.MeasuredAt.UTC()
+		}
+	}
+	return wire.HostStorage{Host: a.Host, State: wire.StorageReported, Disks: disks}
+}

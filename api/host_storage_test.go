@@ -1,0 +1,39 @@
+package api
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"rcd/wire"
+)
+
+// Storage implements StorageBackend.
+func (n *node) Storage(context.Context, []string) map[string]*wire.StorageReport {
+	if reports := n.storage.Load(); reports != nil {
+		return *reports
+	}
+	return nil
+}
+
+func TestStorageIsUnknownUntilAHostReportsIt(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		get := func() wire.Storage { return fetchAs[wire.Storage](n, viewerToken, "GET", "/v1/storage?host=box", "") }
+		unknown := func(state string) wire.Storage {
+			return wire.Storage{Hosts: []wire.HostStorage{{Host: "box", State: state}}, Users: []wire.StorageUse{}, Partial: true}
+		}
+		wantSame(t, get(), unknown(wire.StoragePending))
+		c.protocol = wire.StorageProtocol - 1
+		c.register()
+		wantSame(t, get(), unknown(wire.StorageOldAgent))
+
+		usage := []wire.StorageUse{{User: "ann", VolumeBytes: 90, ResultBytes: 2, EnvironmentBytes: 1, MeasuredAt: time.Unix(1e9, 0).UTC()}}
+		disks := []wire.Disk{{
+			Mount: "/home", Share: "nas:/home", Holds: []string{wire.HoldsVolumes}, Usage: usage, Partial: true,
+			Space: &wire.DiskSpace{Bytes: 100, FreeBytes: 1, Low: true, LowInodes: true},
+		}}
+		n.storage.Store(&map[string]*wire.StorageReport{"box": {Disks: disks}})
+		wantSame(t, get(), wire.Storage{Hosts: []wire.HostStorage{{Host: "box", State: wire.StorageReported, Disks: disks}}, Users: usage, Partial: true})
+		n.refuses(wire.CodeNotFound, "GET", "/v1/storage?host=far", viewerToken, "")
+	})
+}

@@ -1,0 +1,54 @@
+package diskuse
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"rcd/wire"
+)
+
+// Totals adds up the usage of disks by user. The zero value is empty.
+type Totals struct {
+	users map[string]wire.StorageUse
+	// shared contains the newest measurement of each user's volumes on each file server.
+	shared map[sharedVolumes]wire.StorageUse
+	// Partial is set once a disk with unmeasured data has been added.
+	Partial bool
+}
+
+// sharedVolumes names a server and not a share, because hosts can mount different directories of one
+// export, as an automounter does. A user's volumes are all in one home directory.
+type sharedVolumes struct{ server, user string }
+
+// Add adds one host's report of a disk.
+func (t *Totals) Add(d wire.Disk) {
+	if t.users == nil {
+		t.users, t.shared = map[string]wire.StorageUse{}, map[sharedVolumes]wire.StorageUse{}
+	}
+	t.Partial = t.Partial || d.Partial
+	server, _, _ := strings.Cut(d.Share, ":/")
+	for _, u := range d.Usage {
+		if d.Share != "" && u.VolumeBytes > 0 { // job directories belong to one host, even on a share
+			key := sharedVolumes{server, u.User}
+			if last, known := t.shared[key]; !known || u.MeasuredAt.After(last.MeasuredAt) {
+				t.shared[key] = wire.StorageUse{User: u.User, VolumeBytes: u.VolumeBytes, MeasuredAt: u.MeasuredAt}
+			}
+			u.VolumeBytes = 0
+		}
+		if u.Bytes() > 0 {
+			t.users[u.User] = t.users[u.User].Plus(u)
+		}
+	}
+}
+
+// Users returns the totals in the order of wire.CompareStorageUse. The result is never nil.
+func (t *Totals) Users() []wire.StorageUse {
+	users := maps.Clone(t.users)
+	for key, u := range t.shared {
+		users[key.user] = users[key.user].Plus(u)
+	}
+	all := slices.AppendSeq([]wire.StorageUse{}, maps.Values(users))
+	slices.SortFunc(all, wire.CompareStorageUse)
+	return all
+}
