@@ -138,8 +138,8 @@ func (t *txn) dispatch(c command.Command) outcome {
 		return t.tokenRevoke(b)
 	case *command.ResultsDelete:
 		return t.resultsDelete(b)
-	case *command.CARotate:
-		return outcome{} // only audits need it
+	case *command.CARotate, *command.LeaderTransfer, *command.VolumeDelete:
+		return outcome{} // only audits need them
 	case *command.BackupPart:
 		return t.backupPart(b)
 	case *command.BackupRestore:

@@ -4,18 +4,20 @@ import (
 	"iter"
 
 	"rcd/fsm/command"
+	"rcd/model"
 )
 
 // The Raft log is compacted after a few thousand entries, so it cannot serve as an audit trail.
 // From levelAudit, the lease table records changes to tokens, settings, quotas, groups and
-// controllers.
+// controllers, and the volumes that administrators delete.
 const (
 	levelAudit      = 4
 	auditDays       = 90
 	maxAuditRecords = 10_000
 )
 
-// AuditRecord is an accepted change of tokens, settings, quotas, groups or controllers.
+// AuditRecord is an accepted change of tokens, settings, quotas, groups or controllers, or an
+// administrator's deletion of a volume.
 type AuditRecord struct {
 	Number uint64 `cbor:"375,keyasint"` // increases with each record
 	// Index is the entry's Raft index, or 0 if the record was restored from a lost cluster.
@@ -81,7 +83,12 @@ func (v *View) auditedBody(c command.Command) any {
 			return nil // repeated sign-ins could also displace all records
 		}
 		return &command.SignIn{Name: b.Name, Issuer: b.Issuer}
-	case *command.IssuerSet, *command.IssuerRemove, *command.PersonSet:
+	case *command.VolumeDelete:
+		if c.Caller.Role != model.RoleAdmin {
+			return nil // any user could displace all records by deleting their own volumes
+		}
+		return b
+	case *command.IssuerSet, *command.IssuerRemove, *command.PersonSet, *command.LeaderTransfer:
 		return b
 	case *command.TokenRevoke, *command.ConfigSet, *command.QuotaSet, *command.GroupSet, *command.GroupRemove, *command.CARotate, *command.BackupRestore:
 		return b

@@ -389,6 +389,20 @@ type CARotate struct {
 	Pin string `cbor:"1,keyasint"` // of the new authority
 }
 
+// LeaderTransfer records that an administrator has made a controller the leader. It exists only
+// for the audit log.
+type LeaderTransfer struct {
+	ID string `cbor:"1,keyasint"` // of the new leader
+}
+
+// VolumeDelete records that a host is asked to delete a volume. It exists only for the audit log.
+type VolumeDelete struct {
+	Host    string `cbor:"1,keyasint"`
+	Dir     string `cbor:"2,keyasint"` // relative to the home of Account
+	Account string `cbor:"3,keyasint"`
+	By      string `cbor:"4,keyasint"` // for display
+}
+
 // BackupPart stores a part of a backup that is to be restored. Number 0 deletes the parts of earlier
 // uploads.
 type BackupPart struct {

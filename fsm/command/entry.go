@@ -70,7 +70,7 @@ type Request struct {
 const MaxRequestID = 256
 
 // Caller is who caused a command. It is stored for audits only and never affects the result. The
-// zero value means that a controller or an agent caused it.
+// zero value means that a controller caused it, or that it is an agent's report.
 type Caller struct {
 	Name    string     `cbor:"1,keyasint"` // of the token, or "" for a token from RC_TOKENS
 	Role    model.Role `cbor:"2,keyasint"`

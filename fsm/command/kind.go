@@ -70,6 +70,9 @@ const (
 	KindSignIn       Kind = 63
 	KindPersonSet    Kind = 64
 	KindTokenUse     Kind = 65
+
+	KindLeaderTransfer Kind = 66
+	KindVolumeDelete   Kind = 67
 )
 
 // String returns the kind's name, such as "job.enqueue".
@@ -183,6 +186,10 @@ func (k Kind) String() string {
 		return "person.set"
 	case KindTokenUse:
 		return "token.use"
+	case KindLeaderTransfer:
+		return "leader.transfer"
+	case KindVolumeDelete:
+		return "volume.delete"
 	}
 	return "kind-" + strconv.Itoa(int(k))
 }
@@ -295,6 +302,10 @@ func newBody(k Kind) any {
 		return new(PersonSet)
 	case KindTokenUse:
 		return new(TokenUse)
+	case KindLeaderTransfer:
+		return new(LeaderTransfer)
+	case KindVolumeDelete:
+		return new(VolumeDelete)
 	}
 	return nil
 }
@@ -407,6 +418,10 @@ func kindOf(body any) (Kind, bool) {
 		return KindPersonSet, true
 	case *TokenUse:
 		return KindTokenUse, true
+	case *LeaderTransfer:
+		return KindLeaderTransfer, true
+	case *VolumeDelete:
+		return KindVolumeDelete, true
 	}
 	return 0, false
 }

@@ -113,6 +113,8 @@ var additions = levelTable{
 	kindAt[SignIn](LevelSignIn),
 	kindAt[PersonSet](LevelSignIn),
 	kindAt[TokenUse](LevelSignIn),
+	kindAt[LeaderTransfer](LevelAuditedActions),
+	kindAt[VolumeDelete](LevelAuditedActions),
 
 	fieldAt(LevelMirrorHome, func(b *ServiceSet) bool { return usesMirrorHome(&b.Spec) }),
 	fieldAt(LevelVolumes, func(b *ServiceSet) bool { return usesVolumes(&b.Spec) }),

@@ -67,4 +67,7 @@ const (
 	LevelSignOut = 8
 
 	// Level 9 makes a job wait for a file server that does not respond.
+
+	// LevelAuditedActions records leadership transfers and volume deletions in the Raft log.
+	LevelAuditedActions = 9
 )
