@@ -24,6 +24,7 @@ type DrainOptions struct {
 	Off        bool   // cancel the drain
 	Kill       bool   // kill the jobs instead of waiting for them
 	Reason     string // for rc devices
+	By         string // login name of the person who asks, for rc audit
 	LeaderWait time.Duration
 	Logger     *slog.Logger
 	Progress   func(line string) // for display
@@ -35,7 +36,7 @@ type DrainOptions struct {
 // jobs if o.Kill is set; the host is not drained.
 func DrainHost(ctx context.Context, config config.Config, o DrainOptions) (Status, error) {
 	reported, last := "", offlineStatus(config)
-	request := controlRequest{Do: doDrain, Off: o.Off, Kill: o.Kill, Reason: o.Reason, WaitMS: o.LeaderWait.Milliseconds()}
+	request := controlRequest{Do: doDrain, Off: o.Off, Kill: o.Kill, Reason: o.Reason, By: o.By, WaitMS: o.LeaderWait.Milliseconds()}
 	for {
 		answer, err := ask(ctx, config.DataDir, request)
 		left := strings.Join(answer.Jobs, ", ")
@@ -102,7 +103,7 @@ func (a *agent) drain(r controlRequest) (left []string, err error) {
 	wait := time.Duration(r.WaitMS) * time.Millisecond
 	ctx, cancel := context.WithTimeout(a.ctx, wait)
 	defer cancel()
-	ack, err := a.leader.Drain(ctx, wire.HostDrain{Off: r.Off, Kill: r.Kill, Reason: r.Reason, Watch: r.Watch})
+	ack, err := a.leader.Drain(ctx, wire.HostDrain{Off: r.Off, Kill: r.Kill, Reason: r.Reason, By: r.By, Watch: r.Watch})
 	if err != nil {
 		return nil, fmt.Errorf("no leader responded within %s, so the request may be carried out later; check the controllers with rc raft status, then try again", model.FormatDuration(wait))
 	}

@@ -83,11 +83,15 @@ func (a agents) Drain(ctx context.Context, host string, d wire.HostDrain) (jobs 
 		return nil, &session.Refusal{Code: "not_drained", Message: fmt.Sprintf("host %s is no longer drained: the drain was ended meanwhile", host)}
 	}
 	body := &command.HostDrain{Host: host, Off: d.Off, Reason: d.Reason, Shutdown: d.Shutdown}
+	if by := d.By + "@" + host; d.By != "" && model.CheckSubmitter(by) == nil { // a bad name must not prevent a drain
+		body.By = by
+	}
 	if d.Kill {
 		body.DeadlineMS = new(int64)
 	}
 	if !d.Watch && a.c.machine.View().DrainChanges(body) {
-		if _, err := a.record(ctx, body); err != nil {
+		// The caller makes the command appear in the audit log.
+		if _, err := a.recordFor(ctx, command.Caller{Role: model.RoleAgent}, body); err != nil {
 			return nil, fmt.Errorf("drain of %s: %w", host, err)
 		}
 	}
@@ -104,7 +108,12 @@ func (a agents) Drain(ctx context.Context, host string, d wire.HostDrain) (jobs 
 
 // record proposes a command and converts a rejection to a *session.Refusal.
 func (a agents) record(ctx context.Context, body any) (uint64, error) {
-	result, index, err := a.c.propose(ctx, body)
+	return a.recordFor(ctx, command.Caller{}, body)
+}
+
+// recordFor is record for a command that a caller has requested.
+func (a agents) recordFor(ctx context.Context, caller command.Caller, body any) (uint64, error) {
+	result, index, err := a.c.proposeFor(ctx, caller, body)
 	if err == nil && result.Code != command.OK {
 		err = &session.Refusal{Code: string(result.Code), Message: result.Message}
 	}

@@ -71,8 +71,13 @@ func (c *Controller) controllers() []wire.Controller {
 // propose encodes and proposes a command of this controller. It converts the result stale_epoch to
 // ErrNotLeader, because nothing was changed and a newer epoch has begun.
 func (c *Controller) propose(ctx context.Context, body any) (command.Result, uint64, error) {
+	return c.proposeFor(ctx, command.Caller{}, body)
+}
+
+// proposeFor is propose for a command that a caller has requested.
+func (c *Controller) proposeFor(ctx context.Context, caller command.Caller, body any) (command.Result, uint64, error) {
 	command.Lower(body, c.machine.View().FeatureLevel())
-	encoded, err := command.Encode(command.Request{}, body)
+	encoded, err := command.Command{Caller: caller, Body: body}.Encode()
 	if err != nil {
 		return command.Result{}, 0, err
 	}

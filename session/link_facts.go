@@ -257,8 +257,14 @@ func (s *linkSession) sendDrain() error {
 }
 
 func (s *linkSession) drainAcked(ack wire.HostDrainAck) {
-	if s.drain != nil && s.drain.request == ack.HostDrain { // otherwise the response is for an earlier call
+	if s.drain != nil && isResponseTo(ack, s.drain.request) { // otherwise the response is for an earlier call
 		s.drain.ack <- ack
 		s.drain = nil
 	}
+}
+
+// isResponseTo reports whether ack repeats a request. It ignores By, which older controllers drop.
+func isResponseTo(ack wire.HostDrainAck, request wire.HostDrain) bool {
+	request.By = ack.By
+	return request == ack.HostDrain
 }

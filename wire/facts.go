@@ -46,6 +46,9 @@ type HostDrain struct {
 	// Shutdown: the host is going down, and the drain ends with its next agent. It overrides Watch, which
 	// keeps earlier controllers from starting a drain that would stay.
 	Shutdown bool `cbor:"8,keyasint,omitempty"`
+	// By is the login name of the person who ran rcd agent drain, for the audit log. It is "" if
+	// unknown. Older controllers omit it from their HostDrainAck.
+	By string `cbor:"9,keyasint,omitempty"`
 }
 
 // HostDrainAck reports that the request was stored or, with a Code, why not.

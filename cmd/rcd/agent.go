@@ -7,6 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/user"
+	"strconv"
 	"sync"
 	"text/tabwriter"
 	"time"
@@ -200,9 +203,11 @@ type agentDrainCmd struct {
 func (agentDrainCmd) Help() string {
 	return `Prevents new jobs from starting on this host and waits for running jobs to finish.
 Unlike rc drain, this command needs no admin token, because the agent sends the
-request. The host remains drained after Ctrl-C.
+request. rc audit lists the request under USER@HOST. The host remains drained
+after Ctrl-C.
 
---kill stops the remaining jobs even if no agent is running.
+--kill stops the remaining jobs even if no agent is running. In that case, the
+controllers receive no request, so rc audit cannot list it.
 
 Examples:
   rcd agent drain --reason 'swap the power supply'
@@ -222,7 +227,7 @@ func (c *agentDrainCmd) Run(s *session) error {
 		defer cancel()
 	}
 	status, err := agent.DrainHost(ctx, config, agent.DrainOptions{
-		Off: c.Cancel, Kill: c.Kill, Reason: c.Reason, LeaderWait: c.LeaderWait, Logger: s.logger,
+		Off: c.Cancel, Kill: c.Kill, Reason: c.Reason, By: loginName(), LeaderWait: c.LeaderWait, Logger: s.logger,
 		Progress: func(line string) { fmt.Fprintln(s.stderr, line) },
 	})
 	switch {
@@ -239,6 +244,17 @@ func (c *agentDrainCmd) Run(s *session) error {
 		fmt.Fprintf(s.stdout, "host %s is drained\n", config.Host)
 	}
 	return err
+}
+
+// loginName returns the user who ran this command, looking through sudo.
+func loginName() string {
+	if name := os.Getenv("SUDO_USER"); name != "" && os.Geteuid() == 0 {
+		return name
+	}
+	if current, err := user.Current(); err == nil {
+		return current.Username
+	}
+	return strconv.Itoa(os.Geteuid())
 }
 
 type agentStatusCmd struct {
