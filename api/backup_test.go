@@ -60,7 +60,7 @@ func TestABackupIsDownloadedAndRestored(t *testing.T) {
 		if last := changes[len(changes)-1]; len(changes) != 1 || last.Action != "backup.restore" || last.Decision != "accepted" {
 			t.Errorf("%+v", changes)
 		}
-		if _, log := n.do("GET", "/v1/raft/log?kind=backup.restore", adminToken, ""); !strings.Contains(log, "a new generation of the lease table began: a backup was restored") {
+		if _, log := n.do("GET", "/v1/raft/log?kind=backup.restore", adminToken, ""); !strings.Contains(log, "the cluster state was replaced: a backup was restored") {
 			t.Errorf("the log is %s", log)
 		}
 

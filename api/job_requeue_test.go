@@ -41,7 +41,7 @@ func TestARequeuedJobKeepsItsIDAndShowsItsAttempts(t *testing.T) {
 			t.Errorf("%+v", j)
 		}
 		want := []string{
-			"ann@box requested to requeue j-1",
+			"ann@box asked to requeue j-1",
 			"ann@box's job j-1 ended: requeued by ann@box; ann@box's job j-1 returned to the queue; ann@box's job j-1 was assigned to box:gpu1",
 		}
 		if got, _ := n.newestTexts("routine=false&n=2"); !slices.Equal(got, want) {

@@ -55,7 +55,7 @@ func (line logLine) inWords(records []*eventlog.Record) (text eventlog.Text, rou
 	switch line.Decision {
 	case "", wire.DecisionAccepted:
 	case wire.DecisionRepeated:
-		text.Details += " (repeated, without an effect)"
+		text.Details += " (repeat of an earlier request; nothing changed)"
 		return text, true
 	default:
 		text.Details += " (refused: " + strings.ReplaceAll(line.Decision, "_", " ") + ")"
@@ -144,7 +144,11 @@ func commandWords(cmd command.Command, records []*eventlog.Record) (text eventlo
 	text.Details = commandDetails(cmd.Body)
 	request, claimed := requestedBy(cmd.Body, records)
 	if request != "" {
-		text.Headline = cmp.Or(claimed, cmd.Caller.Name, "an administrator") + " " + request
+		unnamed := "an administrator"
+		if cmd.Caller.Role == model.RoleAgent {
+			unnamed = "the host's agent"
+		}
+		text.Headline = cmp.Or(claimed, cmd.Caller.Name, unnamed) + " " + request
 	} else {
 		text.Headline = cmp.Or(reportWords(cmd.Body), "a command of the kind "+cmd.Kind.String())
 	}
@@ -188,7 +192,7 @@ func commandDetails(body any) (details string) {
 			details = eventlog.WithReason(details, spec.Note)
 		}
 	case *command.HostDrain:
-		if !b.Off {
+		if !b.Off && !b.Shutdown {
 			details = eventlog.WithReason("", b.Reason)
 		}
 	case *command.EpochBegin:
@@ -211,57 +215,52 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		}
 	case *command.JobKill:
 		if b.Array {
-			return "requested to stop " + model.ArrayID(b.Job), b.By
+			return "asked to stop " + model.ArrayID(b.Job), b.By
 		}
-		return "requested to stop " + model.JobID(b.Job), b.By
+		return "asked to stop " + model.JobID(b.Job), b.By
 	case *command.JobRequeue:
-		return "requested to requeue " + model.JobID(b.Job), b.By
+		return "asked to requeue " + model.JobID(b.Job), b.By
 	case *command.ResultsSave:
-		return "requested to save the results of " + model.JobID(b.Job), ""
+		return "asked to save the results of " + model.JobID(b.Job), ""
 	case *command.ServiceSet:
 		if b.Spec.Serves != nil {
 			return "set service " + b.Spec.Serves.Service, b.Spec.Submitter
 		}
 	case *command.ServiceStart:
-		return "requested to start service " + b.Name, b.By
+		return "asked to start service " + b.Name, b.By
 	case *command.ServiceStop:
-		return "requested to stop service " + b.Name, b.By
+		return "asked to stop service " + b.Name, b.By
 	case *command.ServiceChange:
 		return "changed service " + b.Name, b.By
 	case *command.ServiceRemove:
 		return "removed service " + b.Name, b.By
 	case *command.ServiceWake:
-		return "requested to wake service " + b.Name, ""
+		return "asked to wake service " + b.Name, ""
 	case *command.LeaseRelease:
-		return "requested to release " + model.JobID(b.Job), b.By
+		return "asked to release " + model.JobID(b.Job), b.By
 	case *command.LeaseExtend:
-		return "requested to extend " + model.JobID(b.Job), b.By
+		return "asked to extend " + model.JobID(b.Job), b.By
 	case *command.JobChange:
 		if b.Array {
-			return "requested to change " + model.ArrayID(b.Job), b.By
+			return "asked to change " + model.ArrayID(b.Job), b.By
 		}
-		return "requested to change " + model.JobID(b.Job), b.By
+		return "asked to change " + model.JobID(b.Job), b.By
 	case *command.DeviceClear:
 		return "cleared " + b.Device, ""
 	case *command.DeviceRetire:
 		return "retired " + cmp.Or(b.Device, "host "+b.Host), ""
 	case *command.HostDrain:
-		target := "host " + b.Host
-		if b.Rack != "" {
-			target = "rack " + b.Rack
+		switch {
+		case b.Shutdown:
+			return "announced that it is shutting down", "host " + b.Host
+		case b.Off:
+			return "undrained " + drainTarget(b), b.By
 		}
-		if b.Off {
-			return "ended the drain of " + target, b.By
-		}
-		return "drained " + target, b.By
+		return "drained " + drainTarget(b), b.By
 	case *command.ConfigSet:
-		var settings []string
-		for _, s := range b.Settings {
-			settings = append(settings, fmt.Sprintf("%s to %d", s.Name, s.Value))
-		}
-		return "set " + strings.Join(settings, ", "), ""
+		return settingsText(b), ""
 	case *command.QuotaSet:
-		return quotaText(b), ""
+		return quotaText(b, "removed"), ""
 	case *command.GroupSet:
 		names := *b
 		names.SetClaim = false // free text
@@ -279,14 +278,21 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		if b.Join {
 			what = "join code"
 		}
-		return fmt.Sprintf("created a %s for %s with the role %s", what, cmp.Or(b.Name, "a client"), b.Role), b.By
+		return fmt.Sprintf("created a %s for %s with the %s role", what, cmp.Or(b.Name, "a client"), b.Role), b.By
 	case *command.TokenRevoke:
-		return "revoked the token " + b.Target, ""
+		if b.SignOut {
+			return "signed out", ""
+		}
+		return "revoked token " + b.Target, ""
 	case *command.ResultsDelete:
 		if b.Purge {
-			return "requested to delete the files of " + model.JobID(b.Job) + " everywhere", b.By
+			return "asked to delete the files of " + model.JobID(b.Job) + " from its hosts and the controllers", b.By
 		}
-		return "requested to delete the files of " + model.JobID(b.Job) + " on its hosts", b.By
+		return "asked to delete the files of " + model.JobID(b.Job) + " from its hosts", b.By
+	case *command.VolumeDelete:
+		return "asked to delete a volume on " + b.Host, b.By
+	case *command.LeaderTransfer:
+		return "transferred leadership to controller " + b.ID, ""
 	case *command.CARotate:
 		return "replaced the certificate authority", ""
 	case *command.BackupRestore:
@@ -304,10 +310,14 @@ func submitWords(b *command.JobEnqueue, records []*eventlog.Record) string {
 		}
 	}
 	spec := &b.Jobs[0]
-	what := "a " + spec.Kind.String()
+	noun := spec.Kind.String()
+	if spec.Kind == model.KindCopy {
+		noun = "file transfer"
+	}
+	what := "a " + noun
 	switch {
 	case len(jobs) == 1:
-		what = spec.Kind.String() + " " + model.JobID(jobs[0])
+		what = noun + " " + model.JobID(jobs[0])
 	case len(jobs) > 1:
 		what = fmt.Sprintf("%d jobs, %s to %s", len(jobs), model.JobID(jobs[0]), model.JobID(jobs[len(jobs)-1]))
 	case b.HasTemplate():
@@ -333,33 +343,33 @@ func reportWords(body any) string {
 		}
 		return "the leader set the time to " + wireTime(b.WallMS).Format(time.RFC3339)
 	case *command.AgentRegister:
-		return "the agent of " + b.Host + " registered"
+		return "the agent on " + b.Host + " registered"
 	case *command.JobStart:
-		return model.JobID(b.Job) + " was started on " + b.Host
+		return b.Host + " reported that " + model.JobID(b.Job) + " is running"
 	case *command.JobFinish:
-		text := b.Host + " reported the end of " + model.JobID(b.Job)
+		text := b.Host + " reported that " + model.JobID(b.Job) + " ended"
 		if b.End == model.EndExited && b.ExitCode != nil {
 			text += fmt.Sprintf(" with exit code %d", *b.ExitCode)
 		}
 		return text
 	case *command.FilesReady:
-		return "the files of " + model.JobID(b.Job) + " are complete"
+		return "the files for " + model.JobID(b.Job) + " were uploaded"
 	case *command.ResultsReport:
 		return b.Host + " reported the upload of the results of " + model.JobID(b.Job)
 	case *command.ResultsRelease:
 		return b.Host + " left the last copy of the results of " + model.JobID(b.Job) + " to the controllers"
 	case *command.ResultsEvict:
-		return "the leader evicted last copies of results to make room for an unfinished job"
+		return "the leader deleted the last copies of some results to free disk space for an unfinished job"
 	case *command.DeviceFault:
-		return "a fault of " + b.Device + " was reported"
+		return "a fault was reported on " + b.Device
 	case *command.Recover:
-		return b.Host + " reported the checks of its devices"
+		return b.Host + " reported its device checks"
 	case *command.LabelsReplace:
 		return b.Host + " reported the labels of " + textfmt.Count(len(b.Sets), "device")
 	case *command.SheetPut:
-		return b.Host + " reported its usage sheets"
+		return b.Host + " reported its notes for users"
 	case *command.Sweep:
-		return "the leader checked the contact with hosts and clients, and the time limits"
+		return "the leader checked for unreachable hosts, disconnected clients and expired time limits"
 	case *command.JobPrune:
 		return "the leader deleted old jobs from the history"
 	case *command.Checkpoint:
@@ -367,21 +377,21 @@ func reportWords(body any) string {
 	case *command.WebhooksSent:
 		return "the leader delivered notifications"
 	case *command.ProblemSet:
-		return "the leader updated a problem for the chat"
+		return "the leader updated a status problem for the chat webhook"
 	case *command.FeatureRaise:
 		return fmt.Sprintf("the leader raised the feature level to %d", b.Level)
 	case *command.MemberPut:
-		return "controller " + b.ID + " reported its version " + b.Build
+		return "controller " + b.ID + " reported version " + b.Build
 	case *command.MemberRemove:
 		return "controller " + b.ID + " was removed"
 	case *command.SignIn:
-		return "issuer " + b.Issuer + " confirmed " + b.Name
+		return b.Name + " signed in through issuer " + b.Issuer
 	case *command.TokenUse:
-		return "the leader recorded the use of tokens"
+		return "the leader recorded which tokens were used"
 	case *command.TokenExchange:
 		return "a join code was exchanged for a token"
 	case *command.BackupPart:
-		return "a part of a backup was uploaded"
+		return "part of a backup was uploaded"
 	}
 	return ""
 }
@@ -399,7 +409,7 @@ func entryWords(entry inspect.Entry) (text eventlog.Text, routine bool) {
 			*part += m.ID
 			if !m.Voter {
 				part = &text.Details
-				*part += " (without a vote)"
+				*part += " (non-voter)"
 			}
 		}
 		return textInOneLine(text), false
@@ -411,8 +421,8 @@ func entryWords(entry inspect.Entry) (text eventlog.Text, routine bool) {
 	return eventlog.Text{Headline: "an entry without readable commands"}, false
 }
 
-// quotaText describes a command in words.
-func quotaText(b *command.QuotaSet) string {
+// quotaText describes a command in words. remove is that verb in the tense of the sentence.
+func quotaText(b *command.QuotaSet, remove string) string {
 	whose := b.User + "'s"
 	if b.User == model.EveryUser {
 		whose = "the default"
@@ -421,13 +431,13 @@ func quotaText(b *command.QuotaSet) string {
 	switch {
 	case b.KeepDevices:
 	case b.Off:
-		parts = append(parts, "removed "+whose+" quota")
+		parts = append(parts, remove+" "+whose+" quota")
 	default:
 		parts = append(parts, "set "+whose+" quota to "+textfmt.Count(int(b.Devices), "device"))
 	}
 	switch {
 	case b.MaxOff:
-		parts = append(parts, "removed "+whose+" hard limit")
+		parts = append(parts, remove+" "+whose+" hard limit")
 	case b.SetMax:
 		parts = append(parts, "set "+whose+" hard limit to "+textfmt.Count(int(b.Max), "device"))
 	}

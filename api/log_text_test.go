@@ -41,7 +41,7 @@ func TestTheNewestEntriesOfTheLogAreSentencesWithoutRoutine(t *testing.T) {
 		want := []string{
 			"ann requested hold j-1: profiling; ann's hold j-1 was assigned to box:gpu0-1",
 			"ann's hold j-1 started on box",
-			"eve requested to stop j-1 (refused: not job owner)",
+			"eve asked to stop j-1 (refused: not job owner)",
 			"ann's hold j-1 ended: failed with exit code 3",
 			"root drained host box: new fans",
 		}
@@ -88,6 +88,7 @@ func everyCommand() []any {
 		&command.ServiceSet{Spec: model.JobSpec{Serves: &model.Serves{}}}, &command.ServiceStart{}, &command.ServiceStop{}, &command.ServiceRemove{}, &command.ServiceWake{},
 		&command.ResultsRelease{}, &command.ResultsEvict{}, &command.ServiceChange{}, &command.GroupSet{}, &command.GroupRemove{}, &command.ResultsDelete{},
 		&command.ClockSet{}, &command.ProblemSet{}, &command.IssuerSet{}, &command.IssuerRemove{}, &command.SignIn{}, &command.PersonSet{}, &command.TokenUse{},
+		&command.LeaderTransfer{}, &command.VolumeDelete{},
 	}
 }
 
@@ -97,6 +98,9 @@ func TestEveryKindOfCommandHasWords(t *testing.T) {
 		raw, err := command.Encode(command.Request{}, body)
 		if text, _ := requestedBy(body, nil); err != nil || text+reportWords(body) == "" {
 			t.Errorf("%T has no words: %v", body, err)
+		}
+		if text, _ := requestedBy(body, nil); text != "" && changeText(body, "") == "" {
+			t.Errorf("%T has no words in the audit log", body)
 		}
 		kinds = append(kinds, command.KindOf(raw))
 	}

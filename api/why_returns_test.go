@@ -28,7 +28,7 @@ func TestWhyAndTheLogShowEachReturnOfADevice(t *testing.T) {
 		"with its job after a short silence": {func(c *cluster) {
 			silence(c, time.Minute)
 			c.must(contact)
-		}, "box:gpu0", "the host of box:gpu0 reports it again"},
+		}, "box:gpu0", "box:gpu0 is reported by its host again"},
 		"cleared on a drained host": {func(c *cluster) {
 			c.must(&command.HostDrain{Host: "box"})
 			c.must(&command.DeviceFault{Device: "box:gpu1", Detail: "fan stopped"})
@@ -37,7 +37,7 @@ func TestWhyAndTheLogShowEachReturnOfADevice(t *testing.T) {
 		"cleared on a silent host": {func(c *cluster) {
 			silence(c, 6*time.Minute)
 			c.must(&command.DeviceClear{Device: "box:gpu1"})
-		}, "box:gpu1", "box:gpu1 is no longer out of service; no contact with the host of box:gpu1"},
+		}, "box:gpu1", "box:gpu1 is no longer out of service; the host of box:gpu1 is unreachable"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {

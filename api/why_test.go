@@ -90,7 +90,7 @@ func TestWhyADeviceHasItsState(t *testing.T) {
 		c.request("f2", "root", &command.DeviceClear{Device: "box:gpu1"}) // rejected
 		c.request("f3", "root", &command.DeviceClear{Device: "box:gpu0"}) // the job starts in the same entry
 		why, text := n.reasons("box:gpu0")
-		want := "the agent of box registered; box:gpu0 is free\n" +
+		want := "the agent on box registered; box:gpu0 is free\n" +
 			"ann@box's job j-1 was assigned to box:gpu0\n" +
 			"ann@box's job j-1 ended: succeeded; box:gpu0 is free\n" +
 			"box:gpu0 was taken out of service: fan stopped (reported by box)\n" +

@@ -132,6 +132,13 @@ func Latest(l *Log) Batch {
 	return l.latest
 }
 
+// LastApplied returns the index of the last entry whose events were added.
+func LastApplied(l *Log) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.last
+}
+
 // Restored resets the log to a state that was restored from a snapshot.
 func (l *Log) Restored(table *fsm.View) {
 	l.table.Store(table)

@@ -60,26 +60,26 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	case command.EventFilesReady:
 		return plain(r.Host + " has all the files for " + job)
 	case command.EventResults:
-		return because(job, cmp.Or(r.Reason, r.Words, r.Host+" will store its results"))
+		return because(job, cmp.Or(inGlossaryTerms(r.Reason), r.Words, r.Host+" will store its results"))
 	case command.EventHoldSilent:
-		return plain("no contact with the client of " + job)
+		return plain("the client of " + job + " is unreachable")
 	case command.EventHoldContact:
-		return plain("the client of " + job + " is back in contact")
+		return plain("the client of " + job + " is reachable again")
 	case command.EventJobIdle:
-		return because(job+" is idle", r.Reason)
+		return because(job+" is idle", inGlossaryTerms(r.Reason))
 	case command.EventJobInUse:
 		return plain(job + " is in use again")
 	case command.EventHoldEnding:
 		return plain(job + " will soon reach its time limit")
 	case command.EventJobAdopted:
-		return plain(r.Host + " reported that it runs " + job + " on " + list(r.Devices()) + ", which a lost lease table had placed there")
+		return plain(r.Host + " reported that it is running " + job + " on " + list(r.Devices()) + ", where it was placed before the cluster state was lost")
 	case command.EventService:
 		if r.Parts.Headline == model.ServiceFailed.String() {
 			return Text{"service " + r.Service + " has failed", r.Parts.Details}
 		}
 		return Text{"service " + r.Service + " is " + r.Parts.Headline, r.Parts.Details}
 	case command.EventGeneration:
-		return because("a new generation of the lease table began", r.Reason)
+		return because("the cluster state was replaced", inGlossaryTerms(r.Reason))
 	case command.EventDeviceState:
 		return r.deviceText()
 	case command.EventLabels:
@@ -89,21 +89,21 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	case command.EventHostDrained:
 		return because(r.change().Headline, r.Reason)
 	case command.EventAgentRegistered:
-		return plain("the agent of " + r.Host + " registered")
+		return plain("the agent on " + r.Host + " registered")
 	case command.EventSheets:
-		return plain("the usage sheets of " + r.Host + " changed")
+		return plain("the notes for users on " + r.Host + " changed")
 	case command.EventSettings:
-		return plain(cmp.Or(r.Reason, "the settings changed"))
+		return plain(cmp.Or(inGlossaryTerms(r.Reason), "the settings changed"))
 	case command.EventFeature:
 		return plain("the feature level is now " + r.Reason)
 	case command.EventMembers:
-		return plain("the record of controller " + r.Reason + " changed")
+		return plain("the membership record for controller " + r.Reason + " changed")
 	case command.EventWriteOffWithheld:
-		return because("no host was marked as lost, because too many are silent", r.Reason)
+		return because("no host was marked as lost, because too many are unreachable", r.Reason)
 	case command.EventDiverged:
-		return plain("the lease table of controller " + r.Reason + " differs from the majority")
+		return plain("the lease table of controller " + r.Reason + " differs from the quorum's")
 	case command.EventNoMajority:
-		return because("the lease tables of the controllers differ", r.Reason)
+		return because("the controllers' lease tables differ", r.Reason)
 	case command.EventInvariant:
 		return because("nothing was changed, because of an internal error", r.Reason)
 	}
@@ -120,7 +120,7 @@ func (r *Record) deviceText() Text {
 	case r.cleared() && r.Shown.Device.State != model.DeviceReady.String():
 		return Text{r.change().Headline, "; " + text.String()}
 	case r.Shown != nil && r.before == model.DeviceUnknown && text == Text{}:
-		return plain("the host of " + r.Device + " reports it again")
+		return plain(r.Device + " is reported by its host again")
 	}
 	return text
 }
@@ -140,9 +140,9 @@ func (r *Record) stateText() Text {
 	case d.QuarantineReason != "":
 		return r.change()
 	case d.NotDeclared:
-		return plain(r.Host + " no longer declares " + r.Device)
+		return plain(r.Device + " is no longer configured or detected on its host")
 	case d.Device.State == model.DeviceUnknown.String():
-		return plain("no contact with the host of " + r.Device)
+		return plain("the host of " + r.Device + " is unreachable")
 	case d.Suspect != "":
 		return because(r.Device+" may be faulty", d.Suspect)
 	case d.Device.State == model.DeviceReady.String() && d.Drain == nil:
@@ -200,18 +200,31 @@ func (r *Record) change() Text {
 	case command.EventEpoch:
 		return Text{"controller " + r.Reason + " became leader" + r.Parts.Headline, r.Parts.Details}
 	case command.EventGeneration:
-		return plain(r.Reason)
+		return plain(inGlossaryTerms(r.Reason))
 	case command.EventHostDrained:
 		return plain("host " + r.Host + " is being drained")
 	case command.EventHostUndrained:
-		return plain("the drain of host " + r.Host + " ended")
+		return plain("host " + r.Host + " is no longer drained")
 	case command.EventRackSilent:
-		return plain("rack " + r.Reason + " was reported as silent")
+		return plain("rack " + r.Reason + " became unreachable")
 	case command.EventRackContact:
-		return plain("rack " + r.Reason + " is in contact again")
+		return plain("rack " + r.Reason + " is reachable again")
 	}
 	return Text{}
 }
+
+// glossaryTerms rewords phrases in the reasons of events. Package fsm cannot change them: it also
+// stores some of them, and its events are frozen for each release.
+var glossaryTerms = strings.NewReplacer(
+	"was recovered without a majority", "was recovered without a quorum",
+	"has followed its claim", "was updated from its sign-in claim",
+	"to make room", "to free disk space",
+	"files outside of --results", "files outside the --results paths",
+	"no GPU use for", "no GPU utilization for",
+)
+
+// inGlossaryTerms is only for reasons that contain no text from users.
+func inGlossaryTerms(reason string) string { return glossaryTerms.Replace(reason) }
 
 // WithReason returns text, followed by the reason if there is one.
 func WithReason(text, reason string) string {

@@ -59,6 +59,7 @@ type Change struct {
 	Action    string `json:"-"`
 	Target    string `json:"target,omitempty"`
 	Decision  string `json:"decision,omitempty"`
+	Text      string `json:"text,omitempty"`
 	JobKind   string `json:"job_kind,omitempty"`
 	ByJob     string `json:"by_job,omitempty"`
 	Transfer  bool   `json:"-"`
