@@ -190,6 +190,9 @@ func (s *server) lead(ctx context.Context, c *call) (any, error) {
 			return nil, err
 		}
 	}
+	// Only the new leader knows that the transfer has succeeded. A failure is not returned, because
+	// the retry would move the leadership again.
+	_ = s.recordAction(ctx, c, c.key+" "+c.target, &command.LeaderTransfer{ID: c.target})
 	return wire.Leadership{Leader: s.NodeID, TieBreaker: s.isTieBreaker()}, nil
 }
 

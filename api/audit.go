@@ -86,6 +86,8 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	}
 	if ago, err := typed.DurationNotTime(text); err == nil && ago >= 0 {
 		return now.Add(-ago), nil
+	} else if _, isClock := typed.Clock(text, now); isClock {
+		return time.Time{}, badRequest("since is %q, which is ambiguous without a date and time zone; use a time such as 2026-03-01T12:00:00Z, or a duration such as 2h", text)
 	} else if errors.Is(err, typed.ErrAmbiguous) {
 		return time.Time{}, badRequest("since: %v", err)
 	}
@@ -105,6 +107,7 @@ func (line logLine) change(table *fsm.View, records []*eventlog.Record) *journal
 	if job := line.submittedJob(records); job != 0 { // saves the search in a large table
 		change := changeOf(line.cmd, line.Index, line.Position, time.Time{}, decision)
 		change.Target = model.JobID(job)
+		change.Text = changeText(line.cmd.Body, change.Target)
 		return (*journal.Change)(&change)
 	}
 	request := table.RequestFor(line.cmd.Request.Scope, line.cmd.Request.ID)
@@ -117,6 +120,7 @@ func (line logLine) change(table *fsm.View, records []*eventlog.Record) *journal
 	change := changeOf(line.cmd, line.Index, line.Position, time.Time{}, decision)
 	if line.cmd.Kind == command.KindJobEnqueue && request != nil && created[decision] {
 		change.Target = jobNames(request)
+		change.Text = changeText(line.cmd.Body, change.Target)
 	}
 	return (*journal.Change)(&change)
 }
@@ -142,9 +146,13 @@ func changeOf(cmd command.Command, index uint64, position int, at time.Time, dec
 		Index: index, Position: position, Time: logTime(at),
 		Who: cmd.Caller.Name, Role: cmd.Caller.Role.String(), Address: cmd.Caller.Address,
 		RequestID: id, Action: cmd.Kind.String(), Target: target, Decision: decision, ByJob: auth.JobInScope(cmd.Request.Scope),
+		Text: changeText(cmd.Body, ""),
 	}
 	if b, ok := cmd.Body.(*command.JobEnqueue); ok && len(b.Jobs) > 0 {
 		change.JobKind = b.Jobs[0].Kind.String()
+	}
+	if b, ok := cmd.Body.(*command.HostDrain); ok && cmd.Caller == (command.Caller{Role: model.RoleAgent}) && claimed == "" {
+		change.Who = b.Host // a shutdown, or an agent that does not name the user
 	}
 	if change.Who == "" {
 		change.Who, change.Claimed = claimed, claimed != ""
@@ -194,6 +202,9 @@ func targetOf(cmd command.Command) (target, claimed string) {
 	if b, ok := cmd.Body.(*command.IssuerSet); ok {
 		i := b.Issuer
 		return oneLine(fmt.Sprintf("%s %s require=%s fixed_names=%t", i.Name, i.URL, strings.Join(i.Require, ","), i.FixedNames), maxSummary), ""
+	}
+	if b, ok := cmd.Body.(*command.VolumeDelete); ok { // only administrators read the audit log
+		return oneLine(b.Host+" dir="+b.Dir+" account="+b.Account, maxSummary), oneLine(b.By, maxShownText)
 	}
 	if b, ok := cmd.Body.(*command.GroupSet); ok {
 		return groupTarget(b), ""

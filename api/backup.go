@@ -33,7 +33,7 @@ func (s *server) backupRoutes() []route {
 }
 
 // backup responds with a backup.
-func (s *server) backup(w http.ResponseWriter, r *http.Request, _ Identity) error {
+func (s *server) backup(w http.ResponseWriter, r *http.Request, who Identity) error {
 	v, err := s.viewFor(r, false)
 	if err != nil {
 		return err
@@ -46,6 +46,7 @@ func (s *server) backup(w http.ResponseWriter, r *http.Request, _ Identity) erro
 	w.Header().Set(wire.HeaderLeader, about.leader)
 	w.Header().Set("Content-Type", "application/octet-stream")
 	unbuffered(w)
+	s.Logger.Info("sending a backup on request", "by", who.Name, "address", who.Address)
 	err = v.WriteBackup(newLogWriter(w), s.backend.BackupHeader())
 	if backend, ok := s.backend.(SnapshotBackend); ok && err == nil && r.Method == http.MethodGet {
 		backend.RecordBackup()

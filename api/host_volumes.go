@@ -2,11 +2,13 @@ package api
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"rcd/fsm"
 	"rcd/fsm/command"
@@ -16,8 +18,8 @@ import (
 	"rcd/wire"
 )
 
-// The cluster has no registry of volumes, so the leader asks the hosts. That needs neither a Raft
-// log entry nor a job, either of which can fail on a full disk.
+// The cluster has no registry of volumes, so the leader asks the hosts. That depends on neither a
+// Raft log entry nor a job, either of which can fail on a full disk.
 
 const (
 	// maxVolumeUsers limits wire.StoredVolume.UsedBy.
@@ -142,6 +144,12 @@ func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolume
 		return wire.VolumeDeletion{State: wire.DeletionOldAgent, Message: msgVolumesOldAgent}, nil
 	}
 	s.Logger.Info("deleting a volume on request", "host", host, "dir", in.Dir, "by", order.Submitter, "role", c.who.Role)
+	// A client repeats its request while the host deletes, so each minute has at most one record.
+	id := fmt.Sprint(host, " ", in.Account, " ", in.Dir, " ", v.UptimeMS()/time.Minute.Milliseconds())
+	record := &command.VolumeDelete{Host: host, Dir: in.Dir, Account: in.Account, By: order.Submitter}
+	if err := s.recordAction(ctx, c, fmt.Sprintf("%.8x", sha256.Sum256([]byte(id))), record); errors.Is(err, raftnode.ErrNotLeader) {
+		return nil, err
+	}
 	reply, err := s.orderVolumes(ctx, v, host, order)
 	if errors.Is(err, raftnode.ErrNotLeader) {
 		return nil, err

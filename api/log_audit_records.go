@@ -2,14 +2,40 @@ package api
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"rcd/api/internal/auth"
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/model"
 	"rcd/wire"
 )
+
+// recordAction adds an action that takes effect outside the lease table to the audit log, once for
+// each caller and id. The action must not depend on it: a full disk can delay the entry, and older
+// controllers cannot decode it. A missing record is therefore reported in this controller's log.
+func (s *server) recordAction(ctx context.Context, c *call, id string, body any) error {
+	table := auth.Table(s.Access)
+	request := command.Request{Scope: c.request().Scope, ID: storedRequestID("a:", id)}
+	if table.RequestFor(request.Scope, request.ID) != nil {
+		return nil
+	}
+	err := errOldControllers
+	if table.FeatureLevel() >= command.Level(body) {
+		ctx, cancel := context.WithTimeout(ctx, recordWithin)
+		defer cancel()
+		_, err = s.proposeBoth(ctx, c, request, command.Request{}, body)
+	}
+	if err != nil {
+		s.Logger.Warn("an action is missing from the audit log", "action", changeText(body, ""), "by", c.who.Name, "role", c.who.Role, "err", err)
+	}
+	return err
+}
+
+var errOldControllers = errors.New("the cluster's feature level is too low; upgrade all controllers")
 
 // recordFilter selects the audit records of one page.
 type recordFilter struct {

@@ -89,10 +89,16 @@ func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
 
 // printRecent is printEntry with the events and decisions that are still in memory.
 func printRecent(entry inspect.Entry, events *EventLog, decisions *Decisions, table *fsm.View) *journal.Entry {
-	if entry.Uncommitted || entry.Kind != inspect.Command || entry.Index > audit.LastApplied(decisions) {
+	if entry.Uncommitted || entry.Kind != inspect.Command || entry.Index > lastApplied(events, decisions) {
 		return printEntry(entry, nil, nil, table)
 	}
 	return printEntry(entry, eventlog.OfEntry(eventlog.All(events), entry.Index), decisions, table)
+}
+
+// lastApplied returns the last index whose decisions and events are both known. They are recorded one
+// after the other, and in between a job's start would look like a repeat without effects.
+func lastApplied(events *EventLog, decisions *Decisions) uint64 {
+	return min(audit.LastApplied(decisions), eventlog.LastApplied(events))
 }
 
 // unixMS returns 0 for the zero time.

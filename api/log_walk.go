@@ -67,7 +67,7 @@ type logWalk struct {
 type spanSource func(journal.Query) iter.Seq[journal.Span]
 
 func (s *server) newLogWalk() (*logWalk, error) {
-	applied := audit.LastApplied(s.backend.Decisions())
+	applied := lastApplied(s.backend.Events(), s.backend.Decisions())
 	page, err := s.backend.RaftLog(0, 1)
 	return &logWalk{s: s, raft: page, applied: applied}, err
 }

@@ -104,13 +104,17 @@ func LogLines(entry inspect.Entry, events *EventLog, decisions *Decisions, f Log
 // lines returns the selected commands of an entry with their effects, and the number that only NoTransfers or NoLabels omits.
 func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, hidden int) {
 	for i, printed := range entry.Lines {
+		repeat := isRepeat(entry, i)
+		if repeat && printed.Decision != wire.DecisionRepeated && !hasEffects(entry, i) {
+			printed.Text, printed.Routine = printed.Text+" (repeat of an earlier report; nothing changed)", true
+		}
 		if printed.Routine && f.NoRoutine {
 			continue
 		}
 		line := wire.RaftEntry{
 			Index: entry.Index, Term: entry.Term, Time: entry.Time, Position: i, Committed: !entry.Uncommitted,
 			Kind: printed.Kind, Summary: publicSummary(printed.Summary), Decision: printed.Decision, Text: printed.Text, Routine: printed.Routine,
-			Headline: printed.Headline.Of(printed.Text),
+			Headline: printed.Headline.Of(printed.Text), Repeat: repeat,
 		}
 		wanted := !f.about() || f.names(printed)
 		ofKind, omitted := f.selectsCommand(line), 0
@@ -153,6 +157,26 @@ func (f LogFilter) lines(entry *journal.Entry) (selected []wire.RaftEntry, hidde
 		}
 	}
 	return selected, hidden
+}
+
+// isRepeat returns wire.RaftEntry.Repeat for the command at a position. It needs only what the journal
+// of every version contains.
+func isRepeat(entry *journal.Entry, position int) bool {
+	line := entry.Lines[position]
+	if line.Decision == wire.DecisionRepeated {
+		return true
+	}
+	started := line.Kind == command.KindJobStart.String() && line.Decision == wire.DecisionAccepted
+	ended := line.Kind == command.KindJobFinish.String() && line.Decision == string(command.AlreadyEnded)
+	if entry.EffectsUnknown || (!started && !ended) {
+		return false
+	}
+	return !slices.ContainsFunc(entry.Events, func(e journal.Event) bool { return e.Command == position && slices.Contains(line.Jobs, e.Job) })
+}
+
+// hasEffects reports whether any effect is listed under the command at a position.
+func hasEffects(entry *journal.Entry, position int) bool {
+	return slices.ContainsFunc(entry.Events, func(e journal.Event) bool { return min(e.Command, len(entry.Lines)-1) == position && e.Text != "" })
 }
 
 // parseLogFilter reads the filter of a request, and the index at which the list starts.

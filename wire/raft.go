@@ -223,6 +223,9 @@ type RaftEntry struct {
 	// Routine: hosts or controllers send such commands all the time, and this one has changed no job, device or host.
 	// The steps of a copy of files or of a connection are routine too, except for a failure.
 	Routine bool `json:"routine,omitempty"`
+	// Repeat: the cluster already had this request or report, so the job did not start or finish
+	// again. Agents repeat their reports after they reconnect.
+	Repeat bool `json:"repeat,omitempty"`
 }
 
 // LoggedEnd is how a job has ended, or an attempt after which it returned to the queue. It has no free text.
@@ -292,7 +295,7 @@ type Change struct {
 	Position int    `json:"position"` // of the command in its entry, from 0
 	Time     string `json:"time"`     // RFC 3339 with milliseconds, UTC
 	// Who is the name of the token. If Claimed is true, it is only the submitter that the request
-	// named with a token from RC_TOKENS.
+	// named with a token from RC_TOKENS, or the USER@HOST who ran rcd agent drain.
 	Who       string `json:"who"`
 	Claimed   bool   `json:"claimed"`
 	Role      string `json:"role"`
@@ -301,6 +304,9 @@ type Change struct {
 	Action    string `json:"action"`   // "job.kill", …
 	Target    string `json:"target"`   // "j-7", …
 	Decision  string `json:"decision"` // one of the following, or the code of a rejection
+	// Text describes the request for people, as in "drain host box: new fans". It is omitted for
+	// requests that version 0.8.0 or earlier has recorded.
+	Text string `json:"text,omitempty"`
 	// JobKind is what a job.enqueue has requested: job, hold or copy.
 	JobKind string `json:"job_kind,omitempty"`
 	// ByJob is the job that has sent the request with its token. Who is then its owner, and Role is job.

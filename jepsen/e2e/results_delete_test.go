@@ -29,7 +29,7 @@ func TestADeletionReachesEveryJobOfAnArrayAndEveryRank(t *testing.T) {
 	c.waitFiles(far, "j-*/model", 1)
 	c.wantResult(other+":model", "weights\n", "--as", "bob")
 	c.wantRefusal("an administrator ran rc files --delete", "cp", strings.Replace(array, "a-", "j-", 1)+":model", t.TempDir(), "--as", "bob")
-	if audit := c.MustRC("audit", "--who", "root"); strings.Count(audit, "delete files of j-") != 3 {
+	if audit := c.MustRC("audit", "--who", "root"); strings.Count(audit, "delete the files of j-") != 3 {
 		t.Errorf("want a line for each job of the array:\n%s", audit)
 	}
 
