@@ -125,6 +125,9 @@ type LogsOptions struct {
 	// RFC 3339. With Tail, the later of the two places counts. If an older agent has stored the output
 	// without times, the error has the code times_unknown.
 	Since string
+	// Until, if not zero, ends the output before the first line that was begun at or after this time,
+	// by the host's clock. If the output has no times, the error has the code times_unknown.
+	Until time.Time
 	// Zone, if not nil, puts the time at which it was written in front of each line, in this time zone.
 	Zone *time.Location
 	// SeparateStreams begins a new line where the output changes between stdout and stderr inside a line.
@@ -158,14 +161,25 @@ func (c *Client) LogsWith(ctx context.Context, id string, out io.Writer, o LogsO
 		}
 		return text.Take(ctx, record)
 	}
+	if !o.Until.IsZero() {
+		write = writeUntil(o.Until, write)
+	}
 	s := &stream{reconnector: reconnector{client: c}, id: id, stored: !o.Follow || o.Compact, begin: partOf(o.Tail, o.Since), write: write}
 	next, end, err := s.follow(ctx, 0)
+	if errors.Is(err, errUntilReached) {
+		end, err = StreamEnd{Complete: true}, nil
+	}
 	if failed := compactor.Finish(); failed != nil && err == nil {
 		err = &OutputError{Err: failed}
 	}
 	if err == nil && o.Follow && o.Compact && !end.Complete {
 		s = &stream{reconnector: reconnector{client: c}, id: id, write: write}
-		_, end, err = s.follow(ctx, next)
+		if _, end, err = s.follow(ctx, next); errors.Is(err, errUntilReached) {
+			end, err = StreamEnd{Complete: true}, nil
+		}
+	}
+	if errors.Is(err, errTimesUnknown) {
+		return errTimesUnknown // not an error of the writer
 	}
 	if err != nil {
 		return err

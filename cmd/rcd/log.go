@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"rcd/api"
 	"rcd/controller/offline"
 	"rcd/fsm/command"
+	"rcd/internal/typed"
 	"rcd/raftnode/inspect"
 	"rcd/wire"
 )
@@ -37,7 +39,8 @@ type logFilter struct {
 	Device string `placeholder:"ID" help:"List only Raft commands about this device."`
 	Host   string `placeholder:"HOST" help:"List only Raft commands about this host, its devices and their jobs."`
 	Kind   string `placeholder:"KIND" help:"Filter by command kind, such as job.kill or job, or by operation: enqueue, schedule, allocate, sweep, auto-recover."`
-	Since  string `placeholder:"INDEX|TIME" help:"Start at this log index, time or duration ago, e.g. 2h."`
+	Since  string `placeholder:"INDEX|TIME" help:"Start at this log index, time or duration ago, e.g. 03:00 or 2h."`
+	Until  string `placeholder:"INDEX|TIME" help:"Stop before this log index, time or duration ago."`
 }
 
 type logDumpCmd struct {
@@ -97,7 +100,10 @@ func (c *logReplayCmd) Run(s *session) error {
 // list prints the selected entries that read passes to its callback.
 func (c *logDir) list(s *session, flags logFilter, read func(*inspect.Directory, func(inspect.Entry, *api.EventLog, *api.Decisions) error) error) error {
 	filter := api.LogFilter{Device: flags.Device, Host: flags.Host}
-	since, err := filter.ParseSince(flags.Since, time.Now())
+	sinceIndex, sinceText := indexOrTime(flags.Since, 0)
+	untilIndex, untilText := indexOrTime(flags.Until, math.MaxUint64)
+	since, until, err := typed.Period(sinceText, untilText, time.Now())
+	filter.After = since
 	if err = errors.Join(err, filter.ParseJob(flags.Job), filter.ParseKind(flags.Kind)); err != nil {
 		return err
 	}
@@ -108,7 +114,8 @@ func (c *logDir) list(s *session, flags logFilter, read func(*inspect.Directory,
 	defer d.Close()
 	cols := columns(s.stdout)
 	return read(d, func(entry inspect.Entry, events *api.EventLog, decisions *api.Decisions) error {
-		if entry.Index < since {
+		late := !until.IsZero() && !entry.Appended.Before(until)
+		if entry.Index < sinceIndex || entry.Index >= untilIndex || late {
 			return s.ctx.Err()
 		}
 		for _, line := range api.LogLines(entry, events, decisions, filter) {
@@ -118,6 +125,14 @@ func (c *logDir) list(s *session, flags logFilter, read func(*inspect.Directory,
 		}
 		return s.ctx.Err()
 	})
+}
+
+// indexOrTime splits the value of --since or --until. If it is no log index, the index is none.
+func indexOrTime(value string, none uint64) (index uint64, timeText string) {
+	if index, err := strconv.ParseUint(value, 10, 64); err == nil {
+		return index, ""
+	}
+	return none, value
 }
 
 // explain adds the next step to an error of inspect.Open.
@@ -137,6 +152,9 @@ func (c *logDir) print(w io.Writer, line wire.RaftEntry, cols int) error {
 		return json.NewEncoder(w).Encode(line)
 	}
 	at, _, _ := strings.Cut(line.Time, ".")
+	if line.Repeat {
+		line.Summary = "repeat " + line.Summary
+	}
 	rows := [][2]string{{line.Kind, line.Summary}}
 	if line.Decision != "" && line.Decision != wire.DecisionAccepted {
 		rows = append(rows, [2]string{"decision", line.Decision})
