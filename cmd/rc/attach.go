@@ -235,17 +235,26 @@ type logsCmd struct {
 	Job    string `arg:"" help:"Job ID, array ID, service name, or 'last' for your most recent job or array."`
 	Follow bool   `short:"f" help:"Stream the logs until the job finishes."`
 	Tail   *int   `placeholder:"N" help:"Start with the last N lines, without downloading earlier logs."`
-	Since  string `placeholder:"TIME" help:"Show logs written since this time or duration ago, e.g. 10m."`
+	Since  string `placeholder:"TIME" help:"Show logs written since this time or duration ago, e.g. 03:00 or 10m."`
+	Until  string `placeholder:"TIME" help:"Show logs written before this time or duration ago."`
 	Rank   *int   `placeholder:"N" help:"Show logs from only this rank of a multi-node job, counting from 0."`
 
 	Timestamps bool `help:"Prefix each line with the time it was written."`
 	Compact    bool `help:"Collapse progress bars and other redrawn lines to their final state (the default with --tail on a terminal)."`
 	staleFlag
+
+	period period
 }
 
-func (v *logsCmd) Run(a *app, c *client.Client) error {
+func (v *logsCmd) Run(a *app, c *client.Client) (err error) {
 	if v.Follow && v.Stale {
 		return errStaleFollow("-f")
+	}
+	if v.Tail != nil && v.Until != "" {
+		return &failure.Usage{Text: "--tail and --until cannot be used together; use --since instead of --tail"}
+	}
+	if v.period, err = parsePeriod(v.Since, v.Until, v.Follow); err != nil {
+		return err
 	}
 	if describe.IsArrayID(v.Job) {
 		return v.ofArray(a, c)
@@ -299,7 +308,7 @@ func (v *logsCmd) ofJob(a *app, c *client.Client, view *wire.JobView) (err error
 
 // options returns which output the flags select.
 func (v *logsCmd) options(a *app) client.LogsOptions {
-	o := client.LogsOptions{Follow: v.Follow, Tail: v.Tail, Since: localSince(v.Since)}
+	o := client.LogsOptions{Follow: v.Follow, Tail: v.Tail, Since: v.period.since, Until: v.period.until}
 	onTerminal := term.OnTerminal(a.stdout)
 	o.Compact = v.Compact || onTerminal && v.Tail != nil && !a.given("compact")
 	o.SeparateStreams = onTerminal || o.Compact // else the next state of a bar would replace a line of stdout
@@ -307,15 +316,4 @@ func (v *logsCmd) options(a *app) client.LogsOptions {
 		o.Zone = time.Local
 	}
 	return o
-}
-
-// localSince converts a local time, with or without seconds, or a date to RFC 3339. Other text is for
-// the controllers and does not change.
-func localSince(text string) string {
-	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", time.DateOnly} {
-		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			return at.Format(time.RFC3339Nano)
-		}
-	}
-	return text
 }

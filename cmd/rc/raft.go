@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
@@ -90,7 +91,8 @@ type raftLogCmd struct {
 	Device string `placeholder:"ID" help:"List only Raft commands about this device."`
 	Host   string `placeholder:"HOST" help:"List only Raft commands about this host, its devices and their jobs."`
 	Kind   string `placeholder:"KIND" help:"Filter by command kind, such as job.kill or job, or by operation: enqueue, schedule, allocate, sweep, auto-recover."`
-	Since  string `placeholder:"INDEX|TIME" help:"Start at this log index, time or duration ago, e.g. 2h. Default: show the newest entries."`
+	Since  string `placeholder:"INDEX|TIME" help:"Start at this log index, time or duration ago, e.g. 03:00 or 2h. Default: show the newest entries."`
+	Until  string `placeholder:"INDEX|TIME" help:"Stop before this log index, time or duration ago."`
 	N      int    `name:"limit" short:"n" default:"50" help:"Maximum number of entries. Ignored if you give a filter or a start time."`
 	All    bool   `help:"List all entries, from the start of the log or from --since."`
 	Follow bool   `short:"f" help:"Print new entries until Ctrl-C."`
@@ -105,15 +107,26 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 	if v.N < 1 {
 		return &failure.Usage{Text: "-n must be at least 1"}
 	}
-	o := client.LogOptions{Since: localSince(v.Since), N: v.N, Job: v.Job, Device: v.Device, Host: v.Host, Kind: v.Kind}
+	p, err := v.period()
+	if err != nil {
+		return err
+	}
+	o := client.LogOptions{Since: p.since, N: v.N, Job: v.Job, Device: v.Device, Host: v.Host, Kind: v.Kind}
+	v.All = v.All || (v.Since != "" && v.Until != "") // -n does not shorten a period
 	if v.All {
 		o.Since, o.N = cmp.Or(o.Since, "1"), followN
 	}
 	o.NoTransfers = omitsTransfers(v.Output) && v.Job == "" && v.Kind == ""
 	o.NoLabels = o.NoTransfers
 	note := sync.OnceFunc(func() {
-		a.logf("label updates, uptime records, copies, connections and job.prune are not listed; use -o wide")
+		a.logf("label updates, uptime records, file transfers, connections and job.prune are not listed; use -o wide")
 	})
+	if v.Until != "" && o.Since+v.Job+v.Device+v.Host+v.Kind == "" {
+		if o.Index, err = p.endIndex(a, c, v.Node); err != nil {
+			return err
+		}
+		o.Newest = true
+	}
 	var gaps gapNotes
 	defer gaps.flush(a)
 	return printPages(a, admin.EntryListing, v.Output, v.Follow, func() ([]wire.RaftEntry, bool, error) {
@@ -121,7 +134,10 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 		if err != nil {
 			return nil, false, err
 		}
-		if o.Index == 0 {
+		if o.Newest && page.More && len(page.Entries) > 0 {
+			a.logf("entries before %d are not listed; use --since, or -n for more", page.Entries[0].Index)
+		}
+		if o.Index == 0 && !o.Newest {
 			v.noteMissing(a, page)
 		}
 		if page.Omitted > 0 {
@@ -129,11 +145,11 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 		}
 		behind := (v.Follow || v.All) && page.Next > o.Index && len(page.Entries) >= o.N
 		o.Index = page.Next
-		gaps.add(page.Node, page.Gaps)
+		gaps.add(page.Node, p.gapsIn(page.Gaps))
 		if v.Follow && !page.More && !behind {
 			gaps.flush(a)
 		}
-		entries := page.Entries
+		entries, passed := cutPage(page.Entries, p.endsBefore)
 		if v.Follow || behind { // the next page repeats those that are not applied yet
 			entries = slices.DeleteFunc(entries, func(e wire.RaftEntry) bool { return e.Index >= page.Next })
 		}
@@ -143,8 +159,52 @@ func (v *raftLogCmd) Run(a *app, c *client.Client) error {
 		if v.Follow {
 			o.N = followN
 		}
-		return entries, page.More || behind, nil
+		return entries, (page.More || behind) && !passed && !o.Newest, nil
 	})
+}
+
+// logPeriod is a period whose bounds can also be log indexes.
+type logPeriod struct {
+	period
+	untilIndex uint64 // exclusive; 0: none
+}
+
+func (v *raftLogCmd) period() (p logPeriod, err error) {
+	since, until := v.Since, v.Until
+	if isIndex(since) {
+		since = ""
+	}
+	if isIndex(until) && !v.Follow { // parsePeriod refuses -f
+		index, _ := strconv.ParseUint(until, 10, 64)
+		p.untilIndex, until = max(index, 1), ""
+	}
+	p.period, err = parsePeriod(since, until, v.Follow)
+	p.since = cmp.Or(p.since, v.Since)
+	return p, err
+}
+
+// endsBefore reports whether an entry is after the period.
+func (p logPeriod) endsBefore(e wire.RaftEntry) bool {
+	return p.isAfter(e.Time) || (p.untilIndex != 0 && e.Index >= p.untilIndex)
+}
+
+// endIndex returns the index of the first entry after the period, or 0 if there is none yet.
+func (p logPeriod) endIndex(a *app, c *client.Client, node string) (uint64, error) {
+	if p.untilIndex != 0 {
+		return p.untilIndex, nil
+	}
+	for o := (client.LogOptions{Since: p.until.Format(time.RFC3339Nano)}); ; {
+		page, err := c.RaftLog(a.ctx, node, o)
+		switch {
+		case err != nil:
+			return 0, err
+		case len(page.Entries) > 0:
+			return page.Entries[0].Index, nil
+		case !page.More:
+			return 0, nil
+		}
+		o.Index = page.Next
+	}
 }
 
 // noteMissing reports the entries that the list lacks, given its first page.

@@ -223,7 +223,7 @@ func (v *serviceRmCmd) Run(a *app, c *client.Client) error {
 func (v *logsCmd) ofService(a *app, c *client.Client, s *wire.Service) error {
 	err := a.cluster(c).EachJobOf(a.ctx, s, v.Follow, func(view *wire.JobView) error {
 		if view.Job.ID != s.Job { // a later job is shown from its start
-			v.Tail, v.Since = nil, ""
+			v.Tail, v.period.since = nil, ""
 		}
 		return v.ofJob(a, c, view)
 	})

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"strings"
 	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/admin"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/typed"
 )
 
 const formatCSV = "csv"
@@ -22,7 +24,7 @@ func (v *usageCmd) Run(a *app, c *client.Client) error {
 	if v.Until != "" && !a.given("since") {
 		v.Since = "" // the controller counts back from the end
 	}
-	report, err := c.UsageBetween(a.ctx, v.By, v.Since, v.Until, false)
+	report, err := c.UsageBetween(a.ctx, v.By, withDate(v.Since), withDate(v.Until), false)
 	if err != nil {
 		return err
 	}
@@ -49,4 +51,13 @@ func (v *usageCmd) Run(a *app, c *client.Client) error {
 		return admin.PrintBackground(a.stdout, v.By, items, v.Output == table.FormatWide)
 	}
 	return admin.UsageListing(v.By).Print(a.stdout, v.Output, items, report)
+}
+
+// withDate converts a local time to RFC 3339. A date alone does not change, because the days of a
+// report are in UTC.
+func withDate(text string) string {
+	if at, ok := typed.Time(text, time.Now()); ok && strings.Contains(text, ":") {
+		return at.Format(time.RFC3339)
+	}
+	return text
 }

@@ -14,24 +14,50 @@ import (
 	"rcd/wire"
 )
 
-// changeWords describes the actions of wire.Change. Others are shown as they are.
+// changeWords describes the actions of a wire.Change without a Text. Others are shown as they are.
 var changeWords = map[string]string{
 	"job.enqueue": "submit", "job.kill": "kill", "job.requeue": "requeue", "job.change": "change", "lease.extend": "extend", "lease.release": "release",
-	"device.clear": "clear", "device.fault": "report fault", "device.retire": "retire", "host.drain": "drain",
+	"device.clear": "clear", "device.fault": "report a fault on", "device.retire": "retire", "host.drain": "drain",
 	"token.create": "create token", "token.exchange": "use join code", "token.revoke": "revoke token",
 	"config.set": "set", "member.put": "add controller", "member.remove": "remove controller", "ca.rotate": "replace CA",
 	"quota.set": "set quota", "group.set": "set group", "group.remove": "remove group",
-	"backup.restore": "restore backup", "files.ready": "finish files of", "results.save": "save results of",
-	"results.delete": "delete files of",
-	"issuer.set":     "set issuer", "issuer.remove": "remove issuer", "person.set": "set person", "token.sign-in": "sign in at",
+	"backup.restore": "restore backup", "files.ready": "finish uploading the files for", "results.save": "save the results of",
+	"results.delete": "delete the files of",
+	"issuer.set":     "set issuer", "issuer.remove": "remove issuer", "person.set": "change the sign-in of", "token.sign-in": "sign in through issuer",
 }
 
 // submitWords describes the submits that users do not know as such, by the kind of their job.
-var submitWords = map[string]string{"hold": "hold", "copy": "copy files"}
+var submitWords = map[string]string{"hold": "request hold", "copy": "request file transfer"}
+
+// changeText describes a request. Older versions recorded no text, only the action and its target.
+func changeText(e wire.Change) string {
+	if e.Text != "" {
+		return e.Text
+	}
+	if undrained := undrainTarget().FindStringSubmatch(e.Target); e.Action == "host.drain" && undrained != nil {
+		if host := undrained[1]; host != "" {
+			return "undrain host " + host
+		}
+		return "undrain rack " + undrained[2]
+	}
+	if e.Action == "job.enqueue" && !createdJobs().MatchString(e.Target) {
+		what := cmp.Or(map[string]string{"hold": "request a hold", "copy": "request a file transfer"}[e.JobKind], "submit a job")
+		if e.Target == "" {
+			return what
+		}
+		return fmt.Sprintf("%s for %q", what, e.Target) // a selector or devices
+	}
+	return strings.TrimSpace(cmp.Or(submitWords[e.JobKind], changeWords[e.Action], e.Action) + " " + e.Target)
+}
+
+var (
+	undrainTarget = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(?:(\S+) off|off rack=(.+))$`) })
+	createdJobs   = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[ja]-\d+( to j-\d+)?$`) })
+)
 
 // AuditReach returns the messages that explain how far back the first page of rc audit is complete.
 func AuditReach(page *wire.Audit) []string {
-	const recorded = "only changes to tokens, settings, quotas, groups and controllers are listed"
+	const recorded = "only changes to tokens, settings, quotas, groups and controllers, and volumes deleted by administrators, are listed"
 	if page.From == "" { // the controller has received a snapshot, and no entry since
 		return []string{fmt.Sprintf("the log of %s is empty, so %s", page.Node, recorded)}
 	}
@@ -91,9 +117,7 @@ var ChangeListing = table.Listing[wire.Change]{
 		{Heading: "ROLE", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Role }},
 		{Heading: "ADDRESS", In: table.WideOnly, Cell: func(e wire.Change) string { return e.Address }},
 		{Heading: "REQUEST", In: table.WideOnly, Cell: func(e wire.Change) string { return e.RequestID }},
-		{Heading: "CHANGE", In: table.AllTables, Cell: func(e wire.Change) string {
-			return strings.TrimSpace(cmp.Or(submitWords[e.JobKind], changeWords[e.Action], e.Action) + " " + e.Target)
-		}},
+		{Heading: "CHANGE", In: table.AllTables, Cell: changeText},
 		{Heading: "DECISION", In: table.AllTables, Cell: func(e wire.Change) string { return e.Decision }},
 	},
 }

@@ -69,3 +69,27 @@ func TestASeriesOfTransfersHasOneLine(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestChangesThatOlderVersionsRecordedAreReadable(t *testing.T) {
+	for want, c := range map[string]wire.Change{
+		"undrain host box":           {Action: "host.drain", Target: "box off"},
+		"undrain rack r3":            {Action: "host.drain", Target: "off rack=r3"},
+		"drain box reason=off":       {Action: "host.drain", Target: "box reason=off"},
+		`submit a job for "vram"`:    {Action: "job.enqueue", Target: "vram"},
+		"submit j-1 to j-3":          {Action: "job.enqueue", Target: "j-1 to j-3"},
+		"request hold j-1":           {Action: "job.enqueue", Target: "j-1", JobKind: "hold"},
+		"what the controller worded": {Action: "host.drain", Target: "box off", Text: "what the controller worded"},
+	} {
+		if got := changeText(c); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
+func TestARepeatIsMarkedInTheRaftLog(t *testing.T) {
+	var out strings.Builder
+	entries := []wire.RaftEntry{{Kind: "job.start", Summary: "job=j-1", Committed: true, Repeat: true}}
+	if err := EntryListing.Print(&out, table.FormatTable, entries, nil); err != nil || !strings.Contains(out.String(), "repeat job=j-1") {
+		t.Errorf("%s, %v", &out, err)
+	}
+}

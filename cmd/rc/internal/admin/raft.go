@@ -111,8 +111,11 @@ var EntryListing = table.Listing[wire.RaftEntry]{
 		{Heading: "TIME", In: table.NarrowOnly, Cell: func(e wire.RaftEntry) string { return subsecond().ReplaceAllString(e.Time, "Z") }},
 		{Heading: "KIND", In: table.AllTables, Cell: func(e wire.RaftEntry) string { return e.Kind }},
 		{Heading: "SUMMARY", In: table.AllTables, Cell: func(e wire.RaftEntry) string {
-			if !e.Committed {
+			switch {
+			case !e.Committed:
 				return strings.TrimSpace("uncommitted " + e.Summary)
+			case e.Repeat:
+				return "repeat " + e.Summary
 			}
 			return e.Summary
 		}},

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/typed"
+	"rcd/wire"
+)
+
+// period is the value of --since and --until. Controllers apply since, and rc itself applies until,
+// so that it works with controllers of every version.
+type period struct {
+	since string    // for the controllers
+	until time.Time // exclusive; zero: no end
+}
+
+// parsePeriod resolves local times. follow is the value of -f.
+func parsePeriod(since, until string, follow bool) (period, error) {
+	if follow && until != "" {
+		return period{}, &failure.Usage{Text: "-f and --until cannot be used together; omit one of them"}
+	}
+	now := time.Now()
+	from, to, err := typed.Period(since, until, now)
+	if err != nil {
+		return period{}, &failure.Usage{Text: err.Error()}
+	}
+	// A duration is left to the controllers, because this machine's clock may be wrong.
+	if _, isTime := typed.Time(since, now); isTime {
+		since = from.Format(time.RFC3339Nano)
+	}
+	return period{since, to}, nil
+}
+
+// isIndex reports whether the value of a flag is a Raft log index.
+func isIndex(text string) bool {
+	_, err := strconv.ParseUint(text, 10, 63)
+	return err == nil
+}
+
+// isAfter reports whether the period has ended by a time in RFC 3339. An unknown time is not after it.
+func (p period) isAfter(text string) bool {
+	at, err := time.Parse(time.RFC3339, text)
+	return err == nil && !p.until.IsZero() && !at.Before(p.until)
+}
+
+// gapsIn removes the gaps that begin after the period.
+func (p period) gapsIn(gaps []wire.LogGap) []wire.LogGap {
+	return slices.DeleteFunc(gaps, func(g wire.LogGap) bool { return g.From != nil && !p.until.IsZero() && !g.From.Before(p.until) })
+}
+
+// cutPage removes the items for which isAfter is true. passed reports that later pages need not be
+// read. One late item does not show that, because a clock correction can turn the times back.
+func cutPage[T any](page []T, isAfter func(T) bool) (kept []T, passed bool) {
+	kept = slices.DeleteFunc(page, isAfter)
+	return kept, len(page) > 0 && len(kept) == 0
+}
