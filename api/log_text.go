@@ -336,7 +336,7 @@ func reportWords(body any) string {
 	switch b := body.(type) {
 	case *command.EpochBegin:
 		cause, _ := b.Failover.ClauseParts("", 0)
-		return "controller " + b.Node + " became leader" + cause
+		return "controller " + b.Node + " became leader" + eventlog.InGlossaryTerms(cause)
 	case *command.ClockSet:
 		if b.WallMS == 0 {
 			return "the leader recorded its uptime"

@@ -48,6 +48,11 @@ func TestLogCommandsReadAStoppedController(t *testing.T) {
 			t.Errorf("%T: %v, output\n%s", c.command, err, text)
 		}
 	}
+	for filter, listed := range map[logFilter]bool{{Since: "1h", Until: "0s"}: true, {Until: "1h"}: false, {Until: "2"}: false} {
+		if text, err := list(&logDumpCmd{logDir: dir, logFilter: filter}); err != nil || strings.Contains(text, "quota.set") != listed {
+			t.Errorf("%+v: %v, output\n%s", filter, err, text)
+		}
+	}
 	if _, err := list(&logVerifyCmd{logDir{Dir: t.TempDir()}}); err == nil || !strings.Contains(err.Error(), "rcd serve --data") {
 		t.Errorf("an empty directory: %v", err)
 	}

@@ -38,7 +38,7 @@ func TestADistantTieBreakerHandsOverAndTheLogExplainsEachLeader(t *testing.T) {
 	epochs := []string{"raft", "log", "--kind", "epoch"}
 	old := c.Leader()
 	old.End(syscall.SIGKILL) // its proxy still accepts connections
-	shows(`after `+old.ID+` went silent\n.*no leader for about \d`, epochs...)
+	shows(`after `+old.ID+` became unreachable\n.*no leader for about \d`, epochs...)
 	for _, n := range c.Nodes {
 		n.End(syscall.SIGKILL)
 	}

@@ -60,13 +60,13 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	case command.EventFilesReady:
 		return plain(r.Host + " has all the files for " + job)
 	case command.EventResults:
-		return because(job, cmp.Or(inGlossaryTerms(r.Reason), r.Words, r.Host+" will store its results"))
+		return because(job, cmp.Or(InGlossaryTerms(r.Reason), r.Words, r.Host+" will store its results"))
 	case command.EventHoldSilent:
 		return plain("the client of " + job + " is unreachable")
 	case command.EventHoldContact:
 		return plain("the client of " + job + " is reachable again")
 	case command.EventJobIdle:
-		return because(job+" is idle", inGlossaryTerms(r.Reason))
+		return because(job+" is idle", InGlossaryTerms(r.Reason))
 	case command.EventJobInUse:
 		return plain(job + " is in use again")
 	case command.EventHoldEnding:
@@ -79,7 +79,7 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 		}
 		return Text{"service " + r.Service + " is " + r.Parts.Headline, r.Parts.Details}
 	case command.EventGeneration:
-		return because("the cluster state was replaced", inGlossaryTerms(r.Reason))
+		return because("the cluster state was replaced", InGlossaryTerms(r.Reason))
 	case command.EventDeviceState:
 		return r.deviceText()
 	case command.EventLabels:
@@ -93,7 +93,7 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	case command.EventSheets:
 		return plain("the notes for users on " + r.Host + " changed")
 	case command.EventSettings:
-		return plain(cmp.Or(inGlossaryTerms(r.Reason), "the settings changed"))
+		return plain(cmp.Or(InGlossaryTerms(r.Reason), "a setting or quota changed"))
 	case command.EventFeature:
 		return plain("the feature level is now " + r.Reason)
 	case command.EventMembers:
@@ -198,9 +198,9 @@ func (r *Record) change() Text {
 	}
 	switch r.Kind {
 	case command.EventEpoch:
-		return Text{"controller " + r.Reason + " became leader" + r.Parts.Headline, r.Parts.Details}
+		return Text{"controller " + r.Reason + " became leader" + InGlossaryTerms(r.Parts.Headline), r.Parts.Details}
 	case command.EventGeneration:
-		return plain(inGlossaryTerms(r.Reason))
+		return plain(InGlossaryTerms(r.Reason))
 	case command.EventHostDrained:
 		return plain("host " + r.Host + " is being drained")
 	case command.EventHostUndrained:
@@ -217,14 +217,15 @@ func (r *Record) change() Text {
 // stores some of them, and its events are frozen for each release.
 var glossaryTerms = strings.NewReplacer(
 	"was recovered without a majority", "was recovered without a quorum",
+	" went silent", " became unreachable",
 	"has followed its claim", "was updated from its sign-in claim",
 	"to make room", "to free disk space",
 	"files outside of --results", "files outside the --results paths",
 	"no GPU use for", "no GPU utilization for",
 )
 
-// inGlossaryTerms is only for reasons that contain no text from users.
-func inGlossaryTerms(reason string) string { return glossaryTerms.Replace(reason) }
+// InGlossaryTerms rewords a reason from package fsm. It is not for text that users have written.
+func InGlossaryTerms(reason string) string { return glossaryTerms.Replace(reason) }
 
 // WithReason returns text, followed by the reason if there is one.
 func WithReason(text, reason string) string {

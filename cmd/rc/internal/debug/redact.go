@@ -53,7 +53,7 @@ func redactLog(log *wire.RaftLog) {
 	for i, e := range log.Entries {
 		redacted := wire.RaftEntry{
 			Index: e.Index, Term: e.Term, Time: e.Time, Kind: e.Kind, Position: e.Position, Committed: e.Committed,
-			Decision: e.Decision, Routine: e.Routine, Summary: omitted, Text: oldtext.Headline(e.Headline, e.Text),
+			Decision: e.Decision, Routine: e.Routine, Repeat: e.Repeat, Summary: omitted, Text: oldtext.Headline(e.Headline, e.Text),
 		}
 		headlines := make([]string, len(e.Effects)) // older controllers send none
 		copy(headlines, e.EffectHeadlines)
