@@ -76,9 +76,14 @@ func (s *server) listVolumes(ctx context.Context, c *call, in wire.VolumesReques
 		return nil, err
 	}
 	references := v.volumeReferences()
+	var recorded map[string][]wire.RecordedVolume
+	if in.AllUsers {
+		recorded = v.recordedVolumes()
+	}
 	for i, a := range agents {
 		host := &out.Hosts[i]
 		host.Host, host.Volumes = a.Host, append([]wire.StoredVolume{}, host.Volumes...)
+		host.Recorded = unlisted(recorded[a.Host], host)
 		for k, volume := range host.Volumes {
 			host.Volumes[k].LastUsedAt = volume.LastUsedAt.UTC()
 			if volume.Size != nil {

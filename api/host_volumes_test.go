@@ -141,3 +141,27 @@ func TestWhichReferencesPreventADeletion(t *testing.T) {
 		}
 	}
 }
+
+func TestJobsRevealTheVolumesThatAHostCannotList(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		const deleted = "rc-volumes/ann/yolo/old"
+		n.submit(strings.Replace(submitBundle, "{", `{"volumes":[{"path":"out","hosts":["box"],"dir":"`+annsVolume+`"},
+			{"path":"old","hosts":["box"],"dir":"`+deleted+`"},{"path":"runs","dir":"/scratch/runs"},{"path":"data","dir":"/nfs/data","mode":"ro"}],`, 1))
+		c.runMember(1, "", 0)
+		n.wants(200, "PUT", "/v1/services/qwen", clientToken, serviceWith(strings.Replace(submitBundle, "{", `{"volumes":[{"path":"m","hosts":["box"],"dir":"/models"}],`, 1)))
+		recorded := func() (all []string) {
+			for _, r := range n.volumes(adminToken, `{"all_users":true}`).Recorded {
+				all = append(all, fmt.Sprintf("%s %s%s %t", r.Dir, r.UsedBy.Job, r.UsedBy.Service, r.AnyHost))
+			}
+			return all
+		}
+		outside := []string{"/models qwen false", "/scratch/runs j-1 true"}
+		wantSame(t, recorded(), append(outside, deleted+" j-1 false"))
+		c.nodes["c1"].detached.Store(true)
+		wantSame(t, recorded(), append(outside, deleted+" j-1 false", annsVolume+" j-1 false"))
+		wantSame(t, len(n.volumes("rc_bob", "").Recorded), 0)
+
+		complete := &wire.HostVolumes{State: wire.InventoryComplete}
+		wantSame(t, unlisted([]wire.RecordedVolume{{Dir: deleted}, {Dir: "/models"}}, complete), []wire.RecordedVolume{{Dir: "/models"}})
+	})
+}

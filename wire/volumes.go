@@ -42,6 +42,21 @@ type HostVolumes struct {
 	Volumes []StoredVolume `json:"volumes" cbor:"4,keyasint,omitempty"`
 	// Disks are the file systems that contain Volumes.
 	Disks []VolumeDisk `json:"disks,omitempty" cbor:"5,keyasint,omitempty"`
+	// Recorded are further volumes that the host may have, sorted by directory: those outside
+	// rc-volumes and, unless State is complete, those that it could not list. Only a request for all
+	// users returns them.
+	Recorded []RecordedVolume `json:"recorded,omitempty" cbor:"-"`
+}
+
+// RecordedVolume is a volume that a service or the job history refers to. It may have been moved or
+// deleted since.
+type RecordedVolume struct {
+	Dir   string `json:"dir"`   // absolute, or relative to the home of the job's account
+	Owner string `json:"owner"` // the submitter of the job or service
+	// AnyHost is set if the job could run on any host, so that Dir is probably on shared storage.
+	AnyHost bool `json:"any_host,omitempty"`
+	// UsedBy is one service or job that refers to the volume. The job may have finished.
+	UsedBy VolumeUser `json:"used_by"`
 }
 
 // The values of HostVolumes.State.
