@@ -28,7 +28,7 @@ func TestTheWaitOfARetryIsShownAndCanBeEnded(t *testing.T) {
 		until, advice := job.RetryAt.Format(time.RFC3339), "rc change j-1 --stop-waiting"
 		n.shows("/v1/why/j-1", until, advice)
 		n.shows("/v1/ps", `"no_contact":true`)
-		n.shows("/v1/status", wire.ProblemRetryWaits, until, advice, "Retiring it gives up the files", `"rc why j-1"`)
+		n.shows("/v1/status", wire.ProblemRetryWaits, until, advice, "Retiring the host abandons those files and its volumes", `"rc why j-1"`)
 
 		n.wants(200, "POST", "/v1/jobs/j-1/change", clientToken, ofAnn(`"stop_waiting":true`))
 		c.must(sweep)

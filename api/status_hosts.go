@@ -22,19 +22,20 @@ const RefusedToken = "invalid_token"
 
 func (s *server) isOwnMachine(a *model.Agent) bool { return s.OwnMachine != nil && s.OwnMachine(a) }
 
-// hostProblems lists the hosts without contact. own reports whether a host is the machine of this controller.
+// hostProblems lists the unreachable hosts. own reports whether a host is the machine of this controller.
 func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) (out []wire.Problem) {
 	for _, a := range v.Agents() {
 		if !a.Silent {
 			continue
 		}
 		since := v.lastContactOf(a.Host).UTC().Truncate(time.Second)
-		text := fmt.Sprintf("no contact with host %s", a.Host)
+		text := "host " + a.Host
 		if rack := v.RackOf(a.Host); rack != "" {
 			text += " in rack " + rack
 		}
+		text += " is unreachable"
 		if n := len(v.LiveJobsOn(a.Host)); n > 0 {
-			text += fmt.Sprintf("; %s may still run there", textfmt.Count(n, "job"))
+			text += fmt.Sprintf("; %s may still be running there", textfmt.Count(n, "job"))
 		}
 		var next, command string
 		if r, refused := v.info.Refusals[a.Host]; refused {
@@ -49,18 +50,18 @@ func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) 
 
 // refusalAdvice returns the cause and the next step for a host whose agent is refused, and a command or "".
 func (v *view) refusalAdvice(host string, r HostRefusal, own bool) (string, string) {
-	const refused = "its agent is refused: "
+	const refused = "the controllers reject its agent: "
 	switch r.Code {
 	case RefusedToken:
-		return refused + r.Message + ". Create a code, run sudo rcd join CODE on the host, and then sudo systemctl restart rcd-agent",
+		return refused + r.Message + ". Create a join code, then run sudo rcd join CODE and sudo systemctl restart rcd-agent on the host",
 			"rc token create --role agent --name " + host
 	case session.RefusedInUse:
 		wait := time.Duration(max(v.Settings().UnknownSilenceMS, v.Settings().HoldoffMS)) * time.Millisecond
-		return "it has rebooted, and returns by itself within about " + model.FormatDuration(wait), ""
+		return "it has rebooted, and will reconnect automatically within about " + model.FormatDuration(wait), ""
 	case string(command.WrongMachine):
-		text := refused + "it runs on another machine than before, or the system was installed again. Give the new machine another host name"
+		text := refused + "a different machine now uses this host name, or the operating system was reinstalled. Give the new machine its own host name"
 		if !own {
-			text += ", or, if it replaces the old one for good, run rc retire --host " + host
+			text += ". If it replaces the old machine permanently, " + retireAdvice(host)
 		}
 		return text, "rc hosts"
 	}
@@ -73,18 +74,23 @@ func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) (s
 		return eventlog.WithReason("it is drained", a.Drain.Reason), "rc hosts"
 	}
 	if own {
-		return "it is the machine of this controller, so check its agent there", "systemctl status rcd-agent"
+		return "it also runs this controller, so check its agent", "systemctl status rcd-agent"
 	}
-	text := "check the host and its network"
+	text := "check its power, network and agent"
 	if a.Drain != nil {
-		text = "it was shut down; start it, and check its network"
+		text = "it was shut down, so start it and check its network"
 	}
 	// With several controllers, an agent learns a new address from the others. A host name does not change.
 	if at, err := netip.ParseAddrPort(peers[0].Address); len(peers) == 1 && err == nil && !at.Addr().IsLoopback() {
-		text += fmt.Sprintf(`. If the controller's address has changed, write "controllers: [%s]" in the host's agent.yaml, and restart its agent`, at)
+		text += fmt.Sprintf(`. If the controller's address has changed, set "controllers: [%s]" in the host's agent.yaml and restart its agent`, at)
 	}
 	if id := v.waitingFor(a.Host); id != "" {
-		return text + ". Retiring it gives up the files that only it has, for which " + id + " waits", "rc why " + id
+		return text + ". " + id + " is waiting for files that only this host has. Retiring the host abandons those files and its volumes", "rc why " + id
 	}
-	return text + ". Only if it will not return, run rc retire --host " + a.Host, "rc hosts"
+	return text + ". If it will never return, " + retireAdvice(a.Host), "rc hosts"
+}
+
+// retireAdvice omits --yes, so that the command only lists what the cluster would lose.
+func retireAdvice(host string) string {
+	return "review the volumes and results that would be lost: rc retire --host " + host
 }

@@ -21,11 +21,12 @@ func TestStatusNamesTheCauseOfAnAbsentHostAndRetiresLast(t *testing.T) {
 			text    string
 			retires bool
 		}{
+			{HostRefusal{}, "is unreachable; ", true},
 			{HostRefusal{}, "check", true},
 			{HostRefusal{Code: RefusedToken, Message: "its token is revoked"}, "its token is revoked", false},
-			{HostRefusal{Code: session.RefusedInUse}, "returns by itself within about 30s", false},
+			{HostRefusal{Code: session.RefusedInUse}, "reconnect automatically within about 30s", false},
 			{HostRefusal{Code: session.RefusedProtocol, Message: "upgrade rcd"}, "upgrade rcd", false},
-			{HostRefusal{Code: string(command.WrongMachine)}, "another machine", true},
+			{HostRefusal{Code: string(command.WrongMachine)}, "a different machine", true},
 		} {
 			if want.refusal.Code != "" {
 				n.refusals = map[string]HostRefusal{"a": want.refusal, n.id: want.refusal}
@@ -33,7 +34,7 @@ func TestStatusNamesTheCauseOfAnAbsentHostAndRetiresLast(t *testing.T) {
 			for _, p := range wantStatus(t, n, wire.Degraded, wire.ProblemHostSilent, wire.ProblemHostSilent).Problems {
 				retires := want.retires && p.Host != n.id
 				if !strings.Contains(p.Message, want.text) || strings.Contains(p.Message+p.Command, "retire") != retires ||
-					(retires && !strings.HasSuffix(p.Message, "rc retire --host a")) {
+					(retires && !strings.HasSuffix(p.Message, "volumes and results that would be lost: rc retire --host a")) {
 					t.Errorf("%+v: %+v", want, p)
 				}
 			}

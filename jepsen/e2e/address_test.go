@@ -161,7 +161,7 @@ func TestOneControllerOutlastsTheAddressOfItsMachine(t *testing.T) {
 	farAgent.End(syscall.SIGTERM)
 	far.must("echo far-2 >~/machine-id")
 	farAgent.Start(t)
-	box.shows("$RC status", "it runs on another machine than before")
+	box.shows("$RC status", "a different machine now uses this host name")
 	farAgent.End(syscall.SIGTERM)
 
 	t.Log("another address while all processes run")
@@ -174,7 +174,7 @@ func TestOneControllerOutlastsTheAddressOfItsMachine(t *testing.T) {
 
 	t.Log("the agent beside the controller is stopped, and then its token is revoked")
 	agent.End(syscall.SIGTERM)
-	if out := box.shows("$RC status", "it is the machine of this controller"); strings.Contains(strings.Join(strings.Fields(out), " "), "--host box") {
+	if out := box.shows("$RC status", "it also runs this controller"); strings.Contains(strings.Join(strings.Fields(out), " "), "--host box") {
 		t.Errorf("the status advises to retire the controller's machine:\n%s", out)
 	}
 	box.must("$ADMIN token revoke box")
