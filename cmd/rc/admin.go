@@ -132,13 +132,7 @@ func (a *app) warnOfUnstored(c *client.Client, host, listAll string, retiring bo
 	default:
 		lines = []string{fmt.Sprintf("warning: cannot list the results that only host %s has: %s", host, failure.Text(err))}
 	}
-	for _, line := range lines {
-		if a.outcome != nil {
-			a.outcome.warn(human.Clean(strings.TrimSpace(strings.TrimPrefix(line, "warning:"))))
-		} else {
-			a.logf("%s", line)
-		}
-	}
+	a.warnLines(lines)
 	return err == nil
 }
 
@@ -168,6 +162,7 @@ func (v *drainCmd) wait(a *app, c *client.Client) ([]wire.DeviceView, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.warnLines(admin.DrainedVolumeLines(a.volumesOn(c, hosts, inventoryTimeout))) // the wait can take days
 	var since client.Since
 	printed := ""
 	for {
@@ -236,14 +231,17 @@ func (v *retireCmd) Run(a *app, c *client.Client) error {
 	if (v.Device == "") == (v.Host == "") {
 		return refuse("give either a device or --host HOST")
 	}
-	host := v.Host
+	host, leaves := v.Host, true
 	if host == "" {
 		var err error
-		if host, err = admin.HostLeavingWith(a.ctx, c, v.Device); failure.IsOverload(err) { // the retirement reports other errors
+		if host, leaves, err = admin.HostOfLastDevice(a.ctx, c, v.Device); failure.IsOverload(err) { // the retirement reports other errors
 			return err
 		}
 	}
 	if host != "" {
+		a.warnOfHostVolumes(c, host, inventoryTimeout)
+	}
+	if leaves {
 		a.warnOfUnstored(c, host, "", v.Yes)
 	}
 	if !v.Yes {

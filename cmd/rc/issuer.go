@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -96,7 +97,28 @@ func (v *issuerRmCmd) Run(a *app, c *client.Client) error {
 	if err := c.RemoveIssuer(a.ctx, v.Issuer); err != nil {
 		return err
 	}
-	return a.done("removed issuer %s; its users' jobs keep running, see: rc issuer people --lapsed", v.Issuer)
+	err := a.done("removed issuer %s; its users' jobs keep running, see: rc issuer people --lapsed", v.Issuer)
+	v.warnOfVolumes(a, c)
+	return err
+}
+
+// warnOfVolumes lists the volumes of the users who signed in with the removed issuer.
+func (v *issuerRmCmd) warnOfVolumes(a *app, c *client.Client) {
+	ctx, cancel := context.WithTimeout(a.ctx, revokedInventoryTimeout)
+	defer cancel()
+	people, err := c.People(ctx)
+	if err != nil { // the caller may have signed in with that issuer
+		a.warn("the volumes of its users are unknown. Before you delete any Unix account, run: rc volume list --all")
+	}
+	var users []string
+	for _, p := range people {
+		if p.Issuer == v.Issuer {
+			users = append(users, p.Name)
+		}
+	}
+	if len(users) > 0 {
+		a.warnOfUserVolumes(c, users...)
+	}
 }
 
 type issuerPeopleCmd struct {

@@ -120,7 +120,24 @@ func (v *tokenRevokeCmd) Run(a *app, c *client.Client) error {
 	if name := admin.NameWithoutTokens(tokens, v.Token); name != "" {
 		a.warnOfMemberships(c, name)
 	}
-	return a.done("revoked %s", v.Token)
+	err = a.done("revoked %s", v.Token)
+	v.warnOfVolumes(a, c, tokens) // last, because it waits for the hosts
+	return err
+}
+
+// warnOfVolumes lists the volumes of a user or a host that has lost its access. tokens are those from
+// before the revocation.
+func (v *tokenRevokeCmd) warnOfVolumes(a *app, c *client.Client, tokens []wire.Token) {
+	user := admin.BlockedBy(tokens, v.Token)
+	if user == "" && slices.ContainsFunc(tokens, v.revokesOwner) {
+		user = admin.NameWithoutTokens(tokens, v.Token)
+	}
+	if user != "" {
+		a.warnOfUserVolumes(c, user)
+	}
+	if host := admin.HostWithoutTokens(tokens, v.Token); host != "" {
+		a.warnOfHostVolumes(c, host, revokedInventoryTimeout)
+	}
 }
 
 // warnOfMemberships names the groups of a person who has no token any more.
@@ -157,21 +174,12 @@ func (a *app) warnOfRemainingWork(cluster job.Cluster, user string) {
 	}
 	var work []string
 	if len(jobs) > 0 {
-		work = append(work, "running or queued jobs ("+firstNames(jobs)+")")
+		work = append(work, "running or queued jobs ("+admin.FirstNames(jobs)+")")
 	}
 	if len(services) > 0 {
-		work = append(work, "services ("+firstNames(services)+")")
+		work = append(work, "services ("+admin.FirstNames(services)+")")
 	}
 	if len(work) > 0 {
 		a.logf("warning: %s still has %s, which continue. Their job tokens stay valid until you run: %s", user, strings.Join(work, " and "), kill)
 	}
-}
-
-// firstNames returns the first names, and how many more there are.
-func firstNames(names []string) string {
-	const shown = 5
-	if len(names) <= shown {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 }

@@ -29,6 +29,25 @@ func NameWithoutTokens(tokens []wire.Token, target string) string {
 	return name
 }
 
+// HostWithoutTokens returns the host whose last token goes if target, an ID or a name, is revoked. It
+// returns "" if there is none. A join code does not count, because no agent is connected with it.
+func HostWithoutTokens(tokens []wire.Token, target string) string {
+	host, remaining := "", map[string]bool{}
+	for _, t := range tokens {
+		switch {
+		case t.Role != model.RoleAgent.String(), t.Uses > 0:
+		case t.ID == target, t.Name == target:
+			host = t.Name
+		default:
+			remaining[t.Name] = true
+		}
+	}
+	if remaining[host] {
+		return ""
+	}
+	return host
+}
+
 // MembershipWarnings returns one line for each group of a person, with the command that removes the name.
 func MembershipWarnings(name string, groups []wire.Group) (warnings []string) {
 	for _, g := range groups {

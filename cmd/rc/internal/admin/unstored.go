@@ -90,15 +90,16 @@ func UnstoredLines(host string, list []wire.UnstoredResults, listAll string, ret
 	return append(lines, fmt.Sprintf("keep its disk, or let the owners copy them while its agent runs. Copy: rc cp --no-clobber %s:. %[1]s", list[0].JobID))
 }
 
-// HostLeavingWith returns the host that the retirement of a device also removes; "" if there is none.
-func HostLeavingWith(ctx context.Context, c *client.Client, device string) (string, error) {
+// HostOfLastDevice returns the host whose only device this is, or "". leaves reports whether retiring
+// the device also removes that host.
+func HostOfLastDevice(ctx context.Context, c *client.Client, device string) (host string, leaves bool, _ error) {
 	ctx, cancel := overload.WithTimeout(ctx, unstoredTimeout)
 	defer cancel()
 	hosts, err := c.Hosts(ctx)
 	for _, h := range hosts {
-		if h.State == wire.HostUnreachable && slices.Equal(h.Devices, []string{device}) {
-			return h.Name, nil
+		if slices.Equal(h.Devices, []string{device}) {
+			return h.Name, h.State == wire.HostUnreachable, nil
 		}
 	}
-	return "", err
+	return "", false, err
 }

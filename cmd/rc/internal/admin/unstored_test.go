@@ -38,7 +38,7 @@ func TestAnOverloadDoesNotHideTheHostOfARetiredDevice(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if host, err := HostLeavingWith(t.Context(), c, "box:gpu0"); !failure.IsOverload(err) {
+	if host, _, err := HostOfLastDevice(t.Context(), c, "box:gpu0"); !failure.IsOverload(err) {
 		t.Errorf("host %q, error %v; want overloaded", host, err)
 	}
 }

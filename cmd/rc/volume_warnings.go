@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/client"
+	"rcd/cmd/rc/internal/admin"
+	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/human"
+	"rcd/wire"
+)
+
+// Commands that take a host or a user away list the affected volumes. A list that is unavailable
+// becomes a warning, and never fails the command.
+
+const (
+	// inventoryTimeout exceeds the 3 s that the leader waits for a host.
+	inventoryTimeout = 5 * time.Second
+	// revokedInventoryTimeout is shorter, because rc kill usually follows an urgent revocation. A host
+	// needs up to 0.5 s to measure its volumes.
+	revokedInventoryTimeout = 1500 * time.Millisecond
+)
+
+// errNoInventory replaces the "not found" of a controller that lacks the route.
+var errNoInventory = errors.New("the controllers are too old to list volumes")
+
+// inventory lists every user's volumes on a host, or on all hosts if host is "". A host that the
+// cluster does not have is omitted.
+func (a *app) inventory(c *client.Client, host string, timeout time.Duration) ([]wire.HostVolumes, error) {
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
+	defer cancel()
+	inventory, err := c.Volumes(ctx, wire.VolumesRequest{AllUsers: true, Host: host})
+	switch {
+	case err == nil:
+		return inventory.Hosts, nil
+	case ctx.Err() != nil:
+		return nil, errors.New("the cluster did not list them in time")
+	case errors.Is(err, client.ErrNotFound), failure.HasCode(err, "http_404"), failure.HasCode(err, "http_405"):
+		// The cluster lacks either the host or the route.
+	default:
+		return nil, err
+	}
+	hosts, err := c.Hosts(ctx)
+	exists := slices.ContainsFunc(hosts, func(h wire.Host) bool { return host == "" || h.Name == host })
+	if err == nil && !exists {
+		return nil, nil
+	}
+	return nil, errNoInventory
+}
+
+// volumesOn returns an entry for each of the hosts that exists, even if the request fails.
+func (a *app) volumesOn(c *client.Client, hosts []string, timeout time.Duration) []wire.HostVolumes {
+	only := ""
+	if len(hosts) == 1 {
+		only = hosts[0]
+	}
+	listed, err := a.inventory(c, only, timeout)
+	if err != nil {
+		for _, host := range hosts {
+			listed = append(listed, wire.HostVolumes{Host: host, Message: failure.Text(err)})
+		}
+	}
+	return slices.DeleteFunc(listed, func(h wire.HostVolumes) bool { return !slices.Contains(hosts, h.Host) })
+}
+
+// warnOfHostVolumes lists the volumes of a host that jobs are about to lose.
+func (a *app) warnOfHostVolumes(c *client.Client, host string, timeout time.Duration) {
+	for _, h := range a.volumesOn(c, []string{host}, timeout) {
+		a.warnLines(admin.LeavingVolumeLines(h))
+	}
+}
+
+// warnOfUserVolumes lists the volumes of users whose tokens were just revoked.
+func (a *app) warnOfUserVolumes(c *client.Client, users ...string) {
+	hosts, err := a.inventory(c, "", revokedInventoryTimeout)
+	if err != nil { // the caller may have revoked its own token
+		cause, _, _ := strings.Cut(failure.Text(err), "; ")
+		a.warn("the volumes of " + admin.FirstNames(users) + " are unknown: " + cause + ". Before you delete any Unix account, run: rc volume list --all")
+		return
+	}
+	a.warnLines(admin.UserVolumeLines(users, hosts))
+}
+
+// warnLines prints a warning of several lines, or adds the lines to the final object.
+func (a *app) warnLines(lines []string) {
+	for _, line := range lines {
+		if a.outcome != nil {
+			a.outcome.warn(human.Clean(strings.TrimSpace(strings.TrimPrefix(line, "warning:"))))
+		} else {
+			a.logf("%s", line)
+		}
+	}
+}
