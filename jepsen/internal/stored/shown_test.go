@@ -133,18 +133,56 @@ func differences(old, current any, path string, changed []string) (found []strin
 			found = append(found, differences(old[i], list[i], fmt.Sprintf("%s[%d]", path, i), changed)...)
 		}
 	default:
-		if text, ok := current.(string); old != current && (!ok || old != inOldWords(text)) {
+		if text, ok := current.(string); old != current && (!ok || !isRewording(text, old)) {
 			return []string{fmt.Sprintf("%s is %v, was %v", path, current, old)}
 		}
 	}
 	return found
 }
 
-// rewordings are the phrases that are not stored and that the old programs worded differently.
-var rewordings = []struct {
+// rewording is a phrase that is not stored and that old programs worded differently.
+type rewording struct {
 	current *regexp.Regexp
 	old     string
-}{
+}
+
+// recentRewordings restore the words of version 0.8.0.
+var recentRewordings = []rewording{
+	{regexp.MustCompile(`the agent on (\S+) registered`), "the agent of $1 registered"},
+	{regexp.MustCompile(`asked to (stop|requeue|save|start|wake|release|extend|change|delete) `), "requested to $1 "},
+	{regexp.MustCompile(`host (\S+) is no longer drained`), "the drain of host $1 ended"},
+	{regexp.MustCompile(`with the (\w+) role`), "with the role $1"},
+	{regexp.MustCompile(`\(non-voter\)`), "(without a vote)"},
+	{regexp.MustCompile(`membership record for controller`), "record of controller"},
+	{regexp.MustCompile(`(controller \S+) reported version`), "$1 reported its version"},
+	{regexp.MustCompile(`a setting or quota changed`), "the settings changed"},
+	{regexp.MustCompile(`(\S+) reported that (j-\d+) is running`), "$2 was started on $1"},
+	{regexp.MustCompile(`reported that (j-\d+) ended`), "reported the end of $1"},
+	{regexp.MustCompile(` \(repeat of an earlier report; nothing changed\)`), ""},
+	{regexp.MustCompile(`\(repeat of an earlier request; nothing changed\)`), "(repeated, without an effect)"},
+	{regexp.MustCompile(`the files for (j-\d+) were uploaded`), "the files of $1 are complete"},
+	{regexp.MustCompile(`a fault was reported on (\S+?)(: |$)`), "a fault of $1 was reported$2"},
+	{regexp.MustCompile(`reported its device checks`), "reported the checks of its devices"},
+	{regexp.MustCompile(`reported its notes for users`), "reported its usage sheets"},
+	{regexp.MustCompile(`the notes for users on`), "the usage sheets of"},
+	{regexp.MustCompile(`checked for unreachable hosts, disconnected clients and expired time limits`), "checked the contact with hosts and clients, and the time limits"},
+	{regexp.MustCompile(`a status problem for the chat webhook`), "a problem for the chat"},
+	{regexp.MustCompile(`(\S+) signed in through issuer (\S+)`), "issuer $2 confirmed $1"},
+	{regexp.MustCompile(`recorded which tokens were used`), "recorded the use of tokens"},
+	{regexp.MustCompile(`revoked token`), "revoked the token"},
+	{regexp.MustCompile(` undrained `), " ended the drain of "},
+	{regexp.MustCompile(`(j-\d+) from its hosts and the controllers`), "$1 everywhere"},
+	{regexp.MustCompile(`(j-\d+) from its hosts`), "$1 on its hosts"},
+	{regexp.MustCompile(`requested (a )?file transfer`), "requested ${1}copy"},
+	{regexp.MustCompile(`the host of (\S+) is unreachable`), "no contact with the host of $1"},
+	{regexp.MustCompile(`(\S+) is reported by its host again`), "the host of $1 reports it again"},
+	{regexp.MustCompile(`(after \S+) became unreachable`), "$1 went silent"},
+	{regexp.MustCompile(`was updated from its sign-in claim`), "has followed its claim"},
+	{regexp.MustCompile(`files outside the --results paths`), "files outside of --results"},
+}
+
+// rewordings restore the words of earlier versions from those of 0.8.0.
+var rewordings = []rewording{
 	{regexp.MustCompile(`in use by (\S+)'s (?:job|hold) `), "held by $1 with job "},
 	{regexp.MustCompile(`^(\S+)'s (job|hold) (j-\d+) on `), "$2 $3 of $1 on "}, // in a webhook
 	{regexp.MustCompile(`(\S+)'s hold (j-\d+) keeps`), "hold $2 of $1 keeps"},
@@ -154,9 +192,6 @@ var rewordings = []struct {
 	{regexp.MustCompile(`(j-\d+) is being stopped`), "$1 is to end"},
 	{regexp.MustCompile(`(\S+) has all the files for (\S+ \w+ j-\d+)`), "the files of $2 are complete on $1"},
 	{regexp.MustCompile(`(\S+)'s (?:job|hold) (j-\d+)`), "$2 of $1"},
-	{regexp.MustCompile(`the agent on (\S+) registered`), "the agent of $1 registered"},
-	{regexp.MustCompile(`asked to (stop|requeue|save|start|wake|release|extend|change|delete) `), "requested to $1 "},
-	{regexp.MustCompile(`host (\S+) is no longer drained`), "the drain of host $1 ended"},
 	{regexp.MustCompile(`on one host, but none is free`), "on one host, and none is free"},
 	{regexp.MustCompile(`(gpu[-\d]+) is free`), "$1 is ready"},
 	{regexp.MustCompile(`set (\S+)'s (quota|hard limit) to`), "set the $2 of $1 to"},
@@ -164,9 +199,14 @@ var rewordings = []struct {
 	{regexp.MustCompile(`the devices it needs are unavailable, or in use by`), "devices that it needs are out of the pool, or used by"},
 }
 
-// inOldWords returns a message as the old programs worded it.
-func inOldWords(text string) string {
-	for _, r := range rewordings {
+// isRewording reports whether old programs worded a message as old.
+func isRewording(text string, old any) bool {
+	recent := reword(text, recentRewordings)
+	return old == recent || old == reword(recent, rewordings)
+}
+
+func reword(text string, phrases []rewording) string {
+	for _, r := range phrases {
 		text = r.current.ReplaceAllString(text, r.old)
 	}
 	return text
