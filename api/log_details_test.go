@@ -63,7 +63,7 @@ func checkDetails(t *testing.T, text eventlog.Text, names ...string) {
 
 func TestTheSentenceOfACommandHasFreeTextOnlyInItsDetails(t *testing.T) {
 	names := strings.Fields(`ServiceRef.Name ServiceWake.Name Setting.Name GroupSet.Name GroupRemove.Name TokenCreate.Name
-		TokenRevoke.Target MemberPut.ID MemberPut.Build MemberRemove.ID Failover.Previous
+		TokenRevoke.Target MemberPut.ID MemberPut.Build MemberRemove.ID LeaderTransfer.ID Failover.Previous
 		GroupSet.Add GroupSet.Remove Issuer.Name IssuerRemove.Name PersonSet.Name SignIn.Name SignIn.Issuer`)
 	for _, on := range []bool{false, true} {
 		for _, body := range everyCommand() {
