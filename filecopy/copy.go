@@ -44,6 +44,9 @@ type Options struct {
 	Relay Relay
 	// Source, if not nil, makes SeedVolume record a manifest, so that SyncVolume knows the uploaded files.
 	Source *VolumeSource
+	// MaxOffer, if not zero, makes Request and RequestVolume fail with ErrLongOffer if the file list
+	// has more bytes.
+	MaxOffer int
 	// Silence is the maximum time without progress, or zero for no limit.
 	Silence time.Duration
 	// Progress and Note, if not nil, receive the progress and messages for the user. Calls can be

@@ -18,6 +18,9 @@ import (
 // the caller can replace a sender that fails. Then PullOffers presents the merged list to an
 // ordinary Pull, and routes each file request to the right sender.
 
+// ErrLongOffer means that a file list exceeds Options.MaxOffer.
+var ErrLongOffer = errors.New("the file list is too long")
+
 // Offer is a sender's file list, with the open connection for downloading those files. The caller
 // must pass it to PullOffers or close it.
 type Offer struct {
@@ -47,7 +50,7 @@ func requestOffer(ctx context.Context, conn io.ReadWriteCloser, ask *request, o 
 	offer.link.acceptPacked()
 	err := offer.link.sendValue(kindRequest, ask)
 	if err == nil {
-		err = offer.receiveList()
+		err = offer.receiveList(o.MaxOffer)
 	}
 	if err = stop(err); err != nil {
 		offer.link.close(err)
@@ -56,7 +59,8 @@ func requestOffer(ctx context.Context, conn io.ReadWriteCloser, ask *request, o 
 	return offer, nil
 }
 
-func (o *Offer) receiveList() error {
+func (o *Offer) receiveList(limit int) error {
+	size := 0
 	r := &receiver{} // used only to validate and collect the entries
 	r.changed.L = &r.mu
 	for {
@@ -65,6 +69,10 @@ func (o *Offer) receiveList() error {
 		case err != nil:
 			return err
 		case k == kindEntries:
+			size += len(body)
+			if limit > 0 && size > limit {
+				return ErrLongOffer
+			}
 			if err := r.takeEntries(body); err != nil {
 				return err
 			}

@@ -4,6 +4,7 @@ package filecopy
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -44,4 +45,16 @@ func TestAVolumeIsScannedOnlyForItsUserAndNeverThroughALink(t *testing.T) {
 		}
 		offer.Finish()
 	}
+}
+
+func TestAVolumeListCanBeLimited(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.WriteFile(dir+"/"+strings.Repeat("n", 200), nil, 0o600))
+	all := VolumeParts{Named: [][]byte{[]byte(".")}}
+	if _, err := RequestVolume(t.Context(), volumeHost(t), dir, all, Options{MaxOffer: 200}); !errors.Is(err, ErrLongOffer) {
+		t.Errorf("got %v, want ErrLongOffer", err)
+	}
+	offer, err := RequestVolume(t.Context(), volumeHost(t), dir, all, Options{MaxOffer: 2000})
+	must(t, err)
+	offer.Finish()
 }
