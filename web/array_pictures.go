@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 
 	"rcd/client"
@@ -75,11 +76,12 @@ func (v *visit) pictureOf(member wire.ArrayMember, name string) memberPicture {
 		m.Missing = messageOf(err)
 		return m
 	}
-	files, warning, err := s.list(v.ctx, ".")
+	files, warnings, err := s.list(v.ctx, ".")
 	if err != nil {
 		m.Missing = messageOf(err)
 		return m
 	}
+	warning := strings.Join(warnings, " ")
 	files = slices.DeleteFunc(files, func(f resultFile) bool { return !f.isPicture() })
 	for _, f := range chooseForPreview(files, ".") {
 		m.names = append(m.names, string(f.Path))

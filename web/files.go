@@ -15,6 +15,7 @@ import (
 	"rcd/client"
 	"rcd/internal/bundle"
 	"rcd/internal/textfmt"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -48,7 +49,8 @@ type filesPage struct {
 	Trail    []fileRow // from the top to the path
 	Files    int
 	Bytes    int64
-	Warning  string
+	Warnings []string
+	Volumes  model.Volumes // the output volumes that the list includes
 	Rows     []fileRow
 	MoreRows int
 	Previews []preview
@@ -85,13 +87,13 @@ func (v *visit) files() (any, error) {
 		return nil, err
 	}
 	v.title = "Results of " + s.job.ID
-	files, warning, err := s.list(v.ctx, name)
+	files, warnings, err := s.list(v.ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	p := filesPage{
 		Job: s.job, Ranks: s.ranks, Active: !client.Terminal(s.job), At: v.now(), Here: s.address("", name, false),
-		Files: len(files), Warning: warning,
+		Files: len(files), Warnings: warnings, Volumes: s.volumesAt(name),
 	}
 	for at := name; at != "."; at = path.Dir(at) {
 		p.Trail = slices.Insert(p.Trail, 0, fileRow{Name: path.Base(at), Page: s.address("", at, false)})

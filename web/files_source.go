@@ -104,13 +104,18 @@ func (v *visit) sourceOf(id string) (*resultSource, error) {
 	switch {
 	case !v.owns(j):
 		return nil, refusal(http.StatusForbidden, "Job %s belongs to %s, and only its owner can read its results.", j.ID, j.Submitter)
-	case !hasResults(j):
-		return nil, refusal(http.StatusNotFound, "%s has no results. Results are available once a job has started with --sync or --results.", j.ID)
+	case !hasResults(j) && !hasOutputVolume(j):
+		return nil, refusal(http.StatusNotFound, "%s has no results. Results are available once a job has started with --sync, --results or an output volume.", j.ID)
 	}
 	return &resultSource{v.Client, j, view.Ranks}, nil
 }
 
-func (s *resultSource) host() string { return strings.Join(s.job.Work.Hosts, ", ") }
+func (s *resultSource) host() string {
+	if !hasResults(s.job) {
+		return s.job.Host()
+	}
+	return strings.Join(s.job.Work.Hosts, ", ")
+}
 
 // resultFile is a file or a link.
 type resultFile struct {
@@ -118,8 +123,8 @@ type resultFile struct {
 	stored bool // on the controllers; otherwise on the host
 }
 
-// list returns the files at or below a path in their order, and why some may be missing or old.
-func (s *resultSource) list(ctx context.Context, name string) (files []resultFile, warning string, err error) {
+// listResults returns the results at or below a path in their order, and why some may be missing or old.
+func (s *resultSource) listResults(ctx context.Context, name string) (files []resultFile, warning string, err error) {
 	add := func(e bundle.Entry, isStored bool) {
 		if e.Type != bundle.Dir && (name == "." || bundle.Within(string(e.Path), name)) {
 			files = append(files, resultFile{e, isStored})
@@ -265,6 +270,9 @@ func (s *resultSource) send(ctx context.Context, name string, isStored bool, lim
 			return filecopy.PullFile(ctx, conn, s.pathOnHost(name), filecopy.Options{Silence: writeTimeout}, checked)
 		})
 	}
+	if !hasResults(s.job) {
+		return fs.ErrNotExist
+	}
 	results, err := s.openStored(ctx)
 	if err != nil {
 		return err
@@ -307,6 +315,9 @@ func (s *resultSource) head(ctx context.Context, name string, isStored bool, lim
 
 // pathOnHost returns the path of a result for a copy, which starts in the --cwd of the job.
 func (s *resultSource) pathOnHost(name string) string {
+	if v, found := s.outputVolumeOf(name); found {
+		return s.volumePathOnHost(v, name)
+	}
 	if s.job.Cwd != "" {
 		return s.job.Directory + "/" + name
 	}

@@ -113,7 +113,7 @@ func (v *visit) job() (any, error) {
 		p.Left, p.Done = &end, percent(int64(v.now().Sub(*j.StartedAt)/time.Second), j.MaxRuntimeSeconds)
 	}
 	p.Outputs, p.MoreOutputs = outputPanels(view)
-	p.Owner, p.HasResults = v.owns(j), hasResults(j)
+	p.Owner, p.HasResults = v.owns(j), hasResults(j) || hasOutputVolume(j)
 	_ = inParallel( // the page is useful without them
 		func() error {
 			p.Advice, p.ResumesFailed = v.advice(j), v.resumesFailed(j)
