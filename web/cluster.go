@@ -21,6 +21,7 @@ const (
 // clusterPage shows the members of the cluster, its problems and its log.
 type clusterPage struct {
 	Status    *wire.Status
+	Alerts    []alert
 	Raft      *wire.RaftStatus
 	Members   []member
 	Racks     bool        // a controller has a rack; Members is grouped by them
@@ -81,6 +82,7 @@ func (v *visit) cluster() (any, error) {
 		into(v, &p.Hosts, v.Hosts),
 		into(v, &p.Groups, v.Groups),
 	)
+	p.Alerts = v.alerts(p.Status)
 	p.addMembers(peers, builds)
 	p.addLog(log, before, q)
 	return p, nil

@@ -50,11 +50,12 @@ var laneSizes = []struct {
 // drawing draws a timeline: a lane for each device, grouped by rack and host.
 type drawing struct {
 	strings.Builder
-	t      *wire.Timeline
-	me     string
-	dense  bool
-	narrow float64 // see narrowBar
-	ticks  []time.Time
+	t       *wire.Timeline
+	me      string
+	alerted []string
+	dense   bool
+	narrow  float64 // see narrowBar
+	ticks   []time.Time
 }
 
 // hostLanes are the lanes of one host.
@@ -82,12 +83,12 @@ func markUsedOutside(t *wire.Timeline, ids ...string) {
 }
 
 // lanes returns the timeline as HTML with one SVG for each host. The colours are in the stylesheet. me is
-// the person who looks at it.
-func lanes(t *wire.Timeline, me string) template.HTML {
+// the person who looks at it. The outages of alerted devices and hosts get no caption.
+func lanes(t *wire.Timeline, me string, alerted ...string) template.HTML {
 	if len(t.Devices) == 0 {
 		return `<p class="muted">There are no devices to show.</p>`
 	}
-	d := &drawing{t: t, me: me, narrow: narrowBar, ticks: ticksOf(t)}
+	d := &drawing{t: t, me: me, alerted: alerted, narrow: narrowBar, ticks: ticksOf(t)}
 	hosts := d.hosts()
 	d.dense = len(hosts) > 1 && len(t.Devices) > denseAbove
 	var widths []float64
@@ -171,7 +172,7 @@ func (d *drawing) at(t time.Time) float64 {
 // ticksOf returns about eight times at round minutes, hours or days.
 func ticksOf(t *wire.Timeline) (ticks []time.Time) {
 	step := 24 * time.Hour
-	for _, minutes := range []time.Duration{10, 60, 2 * 60, 3 * 60, 4 * 60, 6 * 60, 12 * 60} {
+	for _, minutes := range []time.Duration{1, 2, 5, 10, 30, 60, 2 * 60, 3 * 60, 4 * 60, 6 * 60, 12 * 60} {
 		if t.To.Sub(t.From)/(minutes*time.Minute) <= 9 {
 			step = minutes * time.Minute
 			break
@@ -248,6 +249,9 @@ func (d *drawing) outages(h *hostLanes) {
 	const mostReasons = 3
 	names := map[string][]string{}
 	for _, lane := range h.devices {
+		if slices.Contains(d.alerted, lane.DeviceID) || slices.Contains(d.alerted, h.name) {
+			continue
+		}
 		for _, p := range lane.Periods {
 			if p.Kind == wire.PeriodOut && p.End == nil {
 				_, name := model.SplitDeviceID(lane.DeviceID)

@@ -47,7 +47,7 @@ func TestALaneThatIsNotFreeIsFilledAfterNow(t *testing.T) {
 	bodies := lab(1, 1, 1)
 	bodies["/v1/timeline"] = timelineOf(nil, "box:gpu0", "box:gpu1")
 	bodies["/v1/status"] = wire.Status{Problems: []wire.Problem{{Code: wire.ProblemUsedOutside, Devices: []string{"box:gpu1"}}}}
-	if _, page := open(t, &fakeAPI{bodies: bodies}, false).get("/"); !strings.Contains(page, `"bar outside" x="60.00%" y="16" width="40.00%"`) {
+	if _, page := open(t, &fakeAPI{bodies: bodies}, false).get("/"); !strings.Contains(page, `"bar outside" x="75.00%" y="16" width="25.00%"`) {
 		t.Errorf("a device that is used outside rc looks free:\n%s", page)
 	}
 }
@@ -73,14 +73,14 @@ func TestTheOverviewNamesCausesAndResults(t *testing.T) {
 		{Kind: wire.PeriodHold, JobID: "j-4", Submitter: "bob", Start: *at(-time.Hour), Reason: "profiling", IdleSince: at(-time.Hour)},
 	}, "box:gpu0", "box:gpu1")
 	_, page := open(t, &fakeAPI{bodies: bodies}, false).get("/")
-	for id, want := range map[string]string{"summary": "out of service: XID 79", "needs": "(profiling) is idle on box:gpu0-1", "recent": "failed with exit code 3"} {
+	for id, want := range map[string]string{"summary": "Needs attention", "needs": "no GPU activity on box:gpu0-1 (profiling)", "recent": "failed with exit code 3"} {
 		_, part, _ := strings.Cut(page, `id="`+id+`"`)
 		if part, _, _ = strings.Cut(part, "</section>"); !strings.Contains(part, want) {
 			t.Errorf("no %q in %s", want, part)
 		}
 	}
 	bodies["/v1/status"] = wire.Status{Health: wire.Healthy, Controllers: wire.Quorum{Voters: 3, Reachable: 3, Needed: 2}}
-	if _, page := open(t, &fakeAPI{bodies: bodies}, false).get("/"); !strings.Contains(page, "3 of 3 controllers; can lose 1") {
+	if _, page := open(t, &fakeAPI{bodies: bodies}, false).get("/"); !strings.Contains(page, "3 of 3 controllers reachable; can lose 1") {
 		t.Errorf("a healthy cluster does not show its controllers:\n%s", page)
 	}
 }

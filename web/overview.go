@@ -5,7 +5,6 @@ import (
 	"context"
 	"html/template"
 	"slices"
-	"strings"
 	"time"
 
 	"rcd/client"
@@ -16,30 +15,28 @@ import (
 const (
 	queueOnOverview = 12
 	eventsShown     = 12
-	maxNeed         = 300 // characters; its link leads to the rest
-	needsShown      = 8
+	alertsShown     = 8
 	mineShown       = 5 // in each state
 	// soon covers the time that a preempted job has to exit, by default.
 	soon = time.Minute
 )
 
-// overviewPage answers, in this order: is the cluster healthy, can I have a device, what needs a person, who
-// uses what, and why does my job wait.
+// overviewPage answers, in this order: is the cluster healthy, can I have a device, what needs a person, why
+// does my job wait, and who uses what.
 type overviewPage struct {
-	Status    *wire.Status
-	Tolerated int // controllers that may fail
-	Today     wire.UsageRow
-	Needs     []need // the first ones, serious before minor
-	MoreNeeds int
-	Cause     string // why the cluster is not healthy, or ""
-	Lanes     template.HTML
-	Back      string
-	Choices   []string
-	Queue     *wire.Queue
-	Events    []happening
-	Longest   *time.Time // when the ordinary job that waits longest was queued
-	MayHold   bool
-	Free      int // devices
+	Status     *wire.Status
+	Tolerated  int // controllers that may fail
+	Today      wire.UsageRow
+	Alerts     []alert // the first ones, serious before minor
+	MoreAlerts int
+	Lanes      template.HTML // "" if no device was used
+	Back       string        // "" fits the timeline to the activity
+	Choices    []string
+	Queue      *wire.Queue
+	Events     []happening
+	Longest    *time.Time // when the ordinary job that waits longest was queued
+	MayHold    bool
+	Free       int // devices
 	// Start is when a job of this person for one GPU would start, if none is free; nil: not known.
 	Start     *time.Time
 	StartsNow bool
@@ -49,15 +46,8 @@ type overviewPage struct {
 	MoreServices int
 }
 
-// need is a condition that needs a person, with the action that resolves it.
-type need struct {
-	Text    string
-	Since   *time.Time
-	Serious bool
-	Clear   string // ID of the device that the person can return to service, or ""
-	Link    string // a page that shows more
-	Command string
-}
+// AllAlerts returns the number of alerts, including those that the page omits.
+func (p overviewPage) AllAlerts() int { return len(p.Alerts) + p.MoreAlerts }
 
 // happening is a line in the list of recent events.
 type happening struct {
@@ -75,12 +65,12 @@ type happening struct {
 
 func (v *visit) overview() (any, error) {
 	v.title = "Overview"
-	p := overviewPage{Choices: []string{"1h", "6h", "12h", "24h"}, Back: cmp.Or(v.r.URL.Query().Get("back"), "12h")}
+	p := overviewPage{Choices: []string{"1h", "6h", "12h", "24h"}, Back: v.r.URL.Query().Get("back")}
 	var timeline *wire.Timeline
 	var today *wire.Usage
 	err := inParallel(
 		into(v, &p.Status, func(ctx context.Context) (*wire.Status, error) { return v.Status(ctx, "") }),
-		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, p.Back, "") }),
+		into(v, &timeline, func(ctx context.Context) (*wire.Timeline, error) { return v.Timeline(ctx, cmp.Or(p.Back, "12h"), "") }),
 		into(v, &p.Queue, func(ctx context.Context) (*wire.Queue, error) { return v.QueueByArray(ctx, queueOnOverview) }),
 		into(v, &today, func(ctx context.Context) (*wire.Usage, error) { return v.Usage(ctx, "user", "1d", false) }),
 		into(v, &p.Mine, v.myJobs),
@@ -110,17 +100,22 @@ func (v *visit) overview() (any, error) {
 		}
 	}
 	p.MayHold = v.me.Role != "viewer" && !v.stale
-	needs := v.needs(p.Status, timeline)
-	p.Needs, p.MoreNeeds = needs[:min(len(needs), needsShown)], max(len(needs)-needsShown, 0)
-	p.Cause = causeOf(p.Status)
+	alerts := append(v.alerts(p.Status), idleAlerts(timeline)...)
+	p.Alerts, p.MoreAlerts = alerts[:min(len(alerts), alertsShown)], max(len(alerts)-alertsShown, 0)
 	for _, problem := range p.Status.Problems {
 		if problem.Code == wire.ProblemUsedOutside {
 			markUsedOutside(timeline, problem.Devices...)
 		}
 	}
-	p.Events = recent(p.Status, timeline)
+	var alerted []string
+	if p.MoreAlerts == 0 { // otherwise, the alert may not be on this page
+		alerted = alertedOutages(p.Status)
+	}
+	p.Events = recent(p.Status, timeline, alerted...)
 	limitFuture(timeline)
-	p.Lanes = lanes(timeline, v.name)
+	if p.Back != "" || fitToActivity(timeline) {
+		p.Lanes = lanes(timeline, v.name, alerted...)
+	}
 	return p, nil
 }
 
@@ -156,19 +151,6 @@ func (v *visit) expectStart(p *overviewPage) {
 	}
 }
 
-// limitFuture ends a timeline of up to an hour after a third of that time, so that the past has most of the width.
-func limitFuture(t *wire.Timeline) {
-	past := t.Now.Sub(t.From)
-	if past <= 0 || past > time.Hour {
-		return
-	}
-	t.To = t.Now.Add(past / 3)
-	for i := range t.Devices {
-		d := &t.Devices[i]
-		d.Periods = slices.DeleteFunc(d.Periods, func(p wire.Period) bool { return !p.Start.Before(t.To) })
-	}
-}
-
 // countReserved counts the reserved devices, which older controllers count only as free.
 func (v *visit) countReserved(p *overviewPage) error {
 	counts := &p.Status.Devices
@@ -184,80 +166,9 @@ func (v *visit) countReserved(p *overviewPage) error {
 	return err
 }
 
-// causeOf returns the first problem that is not minor, and how many follow.
-func causeOf(s *wire.Status) string {
-	serious := slices.DeleteFunc(s.OwnProblems(), wire.Problem.Minor)
-	if len(serious) == 0 {
-		return ""
-	}
-	cause := textfmt.Chars(serious[0].Message, maxReason)
-	if len(serious) > 1 {
-		cause += ", and " + textfmt.Count(len(serious)-1, "other problem")
-	}
-	return cause
-}
-
-// needs lists what needs a person: the problems of the cluster, and devices that are held but idle.
-func (v *visit) needs(s *wire.Status, t *wire.Timeline) (all []need) {
-	for _, p := range s.OwnProblems() {
-		n := need{Text: textfmt.Chars(p.Message, maxNeed), Since: p.Since, Serious: !p.Minor(), Command: p.Command}
-		switch {
-		case len(p.Devices) == 1 && (p.ReturnsByItself || p.Code == wire.ProblemUsedOutside):
-			n.Link = pathOf("devices", p.Devices[0])
-		case len(p.Devices) == 1 && v.admin() && !v.stale:
-			n.Clear, n.Command = p.Devices[0], ""
-			n.Link = pathOf("devices", p.Devices[0])
-		case len(p.Devices) > 0:
-			host, _, _ := strings.Cut(p.Devices[0], ":")
-			n.Link = pathOf("hosts", host)
-		case p.Code == wire.ProblemRackSilent:
-			n.Link = rackLink(p.Rack)
-		case p.Host != "":
-			n.Link = pathOf("hosts", p.Host)
-		default:
-			n.Link = "/cluster"
-		}
-		all = append(all, n)
-	}
-	slices.SortStableFunc(all, func(a, b need) int {
-		if a.Serious == b.Serious {
-			return 0
-		} else if a.Serious {
-			return -1
-		}
-		return 1
-	})
-	return append(all, idleJobs(t)...)
-}
-
-// idleJobs lists the jobs and holds that do not use their GPUs.
-func idleJobs(t *wire.Timeline) (all []need) {
-	var idle []wire.Period
-	devices := map[string][]string{}
-	for _, d := range t.Devices {
-		for _, p := range d.Periods {
-			if p.IdleSince == nil || p.State != "" {
-				continue
-			}
-			if devices[p.JobID] == nil {
-				idle = append(idle, p)
-			}
-			devices[p.JobID] = append(devices[p.JobID], d.DeviceID)
-		}
-	}
-	for _, p := range idle {
-		text := ownersJob(&p)
-		if what := purposeOf(&p); what != "" {
-			text += " (" + what + ")"
-		}
-		text += " is idle on " + textfmt.DeviceRanges(devices[p.JobID])
-		all = append(all, need{Text: text, Since: p.IdleSince, Link: pathOf("jobs", p.JobID)})
-	}
-	return all
-}
-
-// recent lists the latest changes of the cluster and of jobs, newest first.
-func recent(s *wire.Status, t *wire.Timeline) (last []happening) {
+// recent lists the latest changes of the cluster and of jobs, newest first. It omits the causes
+// of alerted outages.
+func recent(s *wire.Status, t *wire.Timeline, alerted ...string) (last []happening) {
 	add := func(h happening) {
 		if len(last) == eventsShown && !h.At.After(last[eventsShown-1].At) {
 			return // there can be thousands
@@ -273,7 +184,11 @@ func recent(s *wire.Status, t *wire.Timeline) (last []happening) {
 		last = last[:min(len(last), eventsShown)]
 	}
 	for _, c := range s.Changes {
-		add(happening{At: c.At, Text: c.Message})
+		text := c.Message
+		if c.Code == wire.ChangeQuarantined && slices.Contains(alerted, c.Device) {
+			text = cmp.Or(c.Headline, text)
+		}
+		add(happening{At: c.At, Text: text})
 	}
 	type run struct {
 		job     string

@@ -14,9 +14,9 @@ func TestPagesGroupHostsByRack(t *testing.T) {
 	bodies["/v1/status"] = wire.Status{Problems: []wire.Problem{{Code: wire.ProblemRackSilent, Message: "silent", Rack: "r2"}, {Message: "a part", PartOf: "r2"}}}
 	b := open(t, &fakeAPI{bodies: bodies}, false)
 	for path, want := range map[string]string{
-		"/":        `href="/devices#rack-r2">silent.*>rack r1<.*/hosts/c.*>rack r2<.*/hosts/b.*>no rack<.*/hosts/a`,
-		"/devices": `id="rack-r1".*/hosts/c.*id="rack-r2".*2 hosts.*1 unreachable.*/hosts/b.*/hosts/d.*No rack.*/hosts/a`,
-		"/hosts/b": `<dt>Rack</dt>.*>r2<`,
+		"/?back=12h": `href="/devices#rack-r2">Rack r2 is unreachable<.*silent.*>rack r1<.*/hosts/c.*>rack r2<.*/hosts/b.*>no rack<.*/hosts/a`,
+		"/devices":   `id="rack-r1".*/hosts/c.*id="rack-r2".*2 hosts.*1 unreachable.*/hosts/b.*/hosts/d.*No rack.*/hosts/a`,
+		"/hosts/b":   `<dt>Rack</dt>.*>r2<`,
 	} {
 		if _, page := b.get(path); !regexp.MustCompile("(?s)" + want).MatchString(page) {
 			t.Errorf("%s does not match %s:\n%s", path, want, page)

@@ -1,0 +1,55 @@
+package web
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/wire"
+)
+
+func TestAnAlertHasATitleThatItsDetailDoesNotRepeat(t *testing.T) {
+	for _, c := range []struct {
+		problem wire.Problem
+		title   string
+		detail  []alertLine
+	}{
+		{wire.Problem{Code: wire.ProblemQuarantined, Devices: []string{"box:gpu0"}, Message: "box:gpu0 is out of service: XID 79"},
+			"box:gpu0 is out of service", []alertLine{{Text: "XID 79"}}},
+		{wire.Problem{Code: wire.ProblemQuarantined, Devices: []string{"a:gpu0", "b:gpu0"}, Message: "a:gpu0 and b:gpu0 are out of service: XID 79"},
+			"2 devices are out of service", []alertLine{{Text: "a:gpu0 and b:gpu0 are out of service: XID 79"}}},
+		{wire.Problem{Code: wire.ProblemUnreachable, Controller: "c2", Message: "controller c2 is unreachable; check it:\n  one\n  two"},
+			"Controller c2 is unreachable", []alertLine{{Text: "check it:"}, {"one", true}, {"two", true}}},
+		{wire.Problem{Code: wire.ProblemLink, Controller: "c1", Peer: "c3"}, "Controllers c1 and c3 cannot reach each other", nil},
+		{wire.Problem{Code: wire.AlarmHostDisk}, "Low disk space on one or more hosts", nil},
+		{wire.Problem{Code: "fan_stopped", Message: "since noon"}, "Fan stopped", []alertLine{{Text: "since noon"}}},
+	} {
+		title := titleOf(c.problem)
+		if detail := detailOf(title, c.problem.Message); title != c.title || !slices.Equal(detail, c.detail) {
+			t.Errorf("%+v has the title %q and the detail %v, want %q and %v", c.problem, title, detail, c.title, c.detail)
+		}
+	}
+}
+
+func TestAPageShowsEachAlertOnce(t *testing.T) {
+	bodies := lab(1, 1, 1)
+	status := bodies["/v1/status"].(wire.Status)
+	clocks := wire.Problem{Code: wire.AlarmClocks, Message: "c2 is 9 s ahead", Command: "first command\nsecond command"}
+	status.Problems = append(status.Problems, clocks, clocks)
+	status.Changes = []wire.StatusChange{{At: now, Code: wire.ChangeQuarantined, Device: "box0:gpu0", Headline: "box0:gpu0 failed", Message: "box0:gpu0 failed: XID 79"}}
+	bodies["/v1/status"] = status
+	bodies["/v1/timeline"] = timelineOf([]wire.Period{{Kind: wire.PeriodOut, Start: *at(-time.Hour), Reason: "XID 79"}}, "box0:gpu0")
+	b := open(t, &fakeAPI{bodies: bodies}, false)
+	for _, path := range []string{"/", "/cluster"} {
+		_, page := b.get(path)
+		for _, text := range []string{">box0:gpu0 is out of service<", "c2 is 9 s ahead", "first command\nsecond command"} {
+			if n := strings.Count(page, text); n != 1 {
+				t.Errorf("%s has %q %d times, want once", path, text, n)
+			}
+		}
+		if n := strings.Count(page, "XID 79") - strings.Count(page, "XID 79</title>"); n != 1 {
+			t.Errorf("%s shows the cause %d times outside tooltips, want once", path, n)
+		}
+	}
+}
