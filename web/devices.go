@@ -177,15 +177,17 @@ func (v *visit) device() (any, error) {
 	if p.UsedOutside != "" {
 		markUsedOutside(timeline, id)
 	}
+	fitToActivity(timeline)
 	p.Lanes = lanes(timeline, v.name)
 	return p, nil
 }
 
 type hostPage struct {
 	hostGroup
-	Jobs  []wire.Job
-	Lanes template.HTML
-	Admin bool
+	Storage hostDisks
+	Jobs    []wire.Job
+	Lanes   template.HTML
+	Admin   bool
 }
 
 func (v *visit) host() (any, error) {
@@ -199,7 +201,7 @@ func (v *visit) host() (any, error) {
 	if at < 0 {
 		return nil, &client.APIError{Status: 404, Code: wire.CodeNotFound, Message: fmt.Sprintf("There is no host %q.", name)}
 	}
-	p := hostPage{hostGroup: groups[at], Admin: v.admin() && !v.stale}
+	p := hostPage{hostGroup: groups[at], Storage: v.hostDisks(name), Admin: v.admin() && !v.stale}
 	timeline, err := v.Timeline(v.ctx, "24h", name)
 	if err != nil {
 		return nil, err
@@ -210,6 +212,7 @@ func (v *visit) host() (any, error) {
 			markUsedOutside(timeline, d.Device.ID)
 		}
 	}
+	fitToActivity(timeline)
 	p.Lanes = lanes(timeline, v.name)
 	for _, id := range p.Host.Jobs {
 		if j, err := v.Job(v.ctx, id); err == nil { // it may have been deleted since

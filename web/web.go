@@ -70,6 +70,7 @@ func New(config Config) http.Handler {
 		"/hosts/{name}":  {"host.html", (*visit).host},
 		"/users/{name}":  {"user.html", (*visit).user},
 		"/usage":         {"usage.html", (*visit).usage},
+		"/storage":       {"storage.html", (*visit).storage},
 		"/cluster":       {"cluster.html", (*visit).cluster},
 		"/holds/new":     {"hold.html", (*visit).newHold},
 		"/{anything...}": {"", func(*visit) (any, error) { return nil, errNoPage }},

@@ -175,6 +175,7 @@ func (l *lab) dayPaths(t testing.TB) map[string]string {
 	} {
 		pages[name] = "/jobs/" + l.find(t, fmt.Sprintf("the job of the page %q", name), has).ID()
 	}
+	pages["storage"], pages["host-disks"] = "/storage", "/hosts/"+dayHosts[0].name
 	pages["hour"] = "/?back=1h"
 	pages["sweep"] = "/arrays/" + model.ArrayID(l.find(t, "the array", (*model.Job).InArray).Array)
 	pages["device"], pages["host"], pages["error"] = "/devices/"+faultyDevice, "/hosts/"+drainedHost, missing

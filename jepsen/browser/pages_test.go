@@ -42,6 +42,8 @@ func TestEveryPageIsReadable(t *testing.T) {
 	b.readsAll("", l.dayPaths(t))
 	if *screenshots != "" && chosen("dashboard") {
 		b.do(colours("light"), chromedp.Navigate(b.origin+"/"), chromedp.WaitVisible("main"))
+		// The picture omits two lists, so that the timeline fits into it.
+		b.do(chromedp.Evaluate[chromedp.Void](`for (const id of ["mine", "arrays"]) document.getElementById(id).hidden = true`))
 		height := evaluate[int64](b, `Math.ceil(document.getElementById("timeline").getBoundingClientRect().bottom) + 16`)
 		b.do(chromedp.EmulateViewport(1280, height))
 		b.picture("dashboard", chromedp.CaptureScreenshot(), smaller)

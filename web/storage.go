@@ -1,0 +1,91 @@
+package web
+
+import (
+	"slices"
+
+	"rcd/wire"
+)
+
+// usersPerDisk is how many of a disk's users the storage page lists. The host's page lists all.
+const usersPerDisk = 3
+
+// storagePage shows the disks that jobs write to, and who uses them.
+type storagePage struct {
+	Hosts []hostDisks // first those with a low disk, then those whose disks are unknown
+	Users storageUsers
+}
+
+// hostDisks contains the disks of a host, or why they are unknown.
+type hostDisks struct {
+	Host    string
+	Unknown string
+	Disks   []disk
+}
+
+// disk adds what pages show to a disk.
+type disk struct{ wire.Disk }
+
+// storageUsers is a table of usage by user and kind.
+type storageUsers struct {
+	Rows    []wire.StorageUse
+	Partial bool // the sizes are lower bounds
+}
+
+func (v *visit) storage() (any, error) {
+	v.title = "Storage"
+	s, err := v.Storage(v.ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	p := storagePage{Users: storageUsers{s.Users, s.Partial}}
+	for _, h := range s.Hosts {
+		p.Hosts = append(p.Hosts, disksOf(h))
+	}
+	slices.SortStableFunc(p.Hosts, func(a, b hostDisks) int { return b.urgency() - a.urgency() })
+	return p, nil
+}
+
+// hostDisks returns the disks for the page of a host, which is also useful without them.
+func (v *visit) hostDisks(host string) hostDisks {
+	s, err := v.Storage(v.ctx, host)
+	if err != nil || len(s.Hosts) != 1 {
+		return hostDisks{Host: host, Unknown: "the controller did not report it"}
+	}
+	return disksOf(s.Hosts[0])
+}
+
+func disksOf(h wire.HostStorage) hostDisks {
+	shown := hostDisks{Host: h.Host}
+	switch {
+	case h.State == wire.StorageUnreachable:
+		shown.Unknown = "the host is unreachable"
+	case h.State == wire.StorageOldAgent:
+		shown.Unknown = "rcd on the host is too old to report its disks"
+	case h.State != wire.StorageReported, len(h.Disks) == 0:
+		shown.Unknown = "the host has not reported its disks yet"
+	default:
+		for _, d := range h.Disks {
+			shown.Disks = append(shown.Disks, disk{d})
+		}
+	}
+	return shown
+}
+
+func (h hostDisks) urgency() int {
+	switch {
+	case slices.ContainsFunc(h.Disks, disk.IsLow):
+		return 2
+	case h.Unknown != "", slices.ContainsFunc(h.Disks, func(d disk) bool { return d.Space == nil }):
+		return 1
+	}
+	return 0
+}
+
+// UsedPercent returns how full a disk is. Its space must be known.
+func (d disk) UsedPercent() int64 { return percent(d.Space.Bytes-d.Space.FreeBytes, d.Space.Bytes) }
+
+// Largest returns the users who store the most on a disk.
+func (d disk) Largest() []wire.StorageUse { return d.Usage[:min(len(d.Usage), usersPerDisk)] }
+
+// Users returns all the usage of a disk.
+func (d disk) Users() storageUsers { return storageUsers{d.Usage, d.Partial} }

@@ -1,0 +1,51 @@
+package web
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	"rcd/wire"
+)
+
+func labWithStorage() map[string]any {
+	ann := wire.StorageUse{User: "<i>ann", VolumeBytes: 345e6, ResultBytes: 8e6, EnvironmentBytes: 2e6, MeasuredAt: now}
+	hosts := []wire.HostStorage{
+		{Host: "box0", State: wire.StorageReported, Disks: []wire.Disk{{Mount: "/", Space: &wire.DiskSpace{Bytes: 2e12, FreeBytes: 1e12}}}},
+		{Host: "box1", State: wire.StorageUnreachable},
+		{Host: "box2", State: wire.StorageOldAgent},
+		{Host: "box3", State: wire.StorageReported, Disks: []wire.Disk{{Mount: "/nfs", Share: "nas:/home", Partial: true}}},
+		{Host: "box4", State: wire.StorageReported, Disks: []wire.Disk{{Mount: "/data", Space: &wire.DiskSpace{Bytes: 400e6, FreeBytes: 40e6, Low: true}, Usage: []wire.StorageUse{ann}}}},
+	}
+	bodies := lab(len(hosts), 1, 1)
+	bodies["/v1/storage"] = func(q url.Values) any {
+		other := func(h wire.HostStorage) bool { return q.Has("host") && h.Host != q.Get("host") }
+		return wire.Storage{Hosts: slices.DeleteFunc(slices.Clone(hosts), other), Users: []wire.StorageUse{ann}, Partial: true}
+	}
+	return bodies
+}
+
+func TestStorageShowsLowDisksFirstAndUsageByKind(t *testing.T) {
+	b := open(t, &fakeAPI{bodies: labWithStorage()}, false)
+	for _, path := range []string{"/storage", "/hosts/box4"} {
+		b.shows(path, 200, "40.0 MB</b> free of 400.0 MB", `value="90"`, ">low<", "355.0 MB", `"volumes">345.0 MB`, `"results">8.0 MB`, `"environments">2.0 MB`, "!<i>ann")
+	}
+	_, page := b.get("/storage")
+	low, unknown, fine := strings.Index(page, ">box4<"), strings.Index(page, ">box1<"), strings.Index(page, ">box0<")
+	if low > unknown || unknown > fine {
+		t.Errorf("want the low host first, and then the unknown ones:\n%s", page)
+	}
+}
+
+func TestUnknownStorageIsNotShownAsEmpty(t *testing.T) {
+	bodies := labWithStorage()
+	b := open(t, &fakeAPI{bodies: bodies}, false)
+	b.shows("/storage", 200, "unknown, because the host is unreachable", "too old", "free space unknown", "usage unknown", "may be larger")
+	b.shows("/hosts/box0", 200, "No volumes, results")
+	for host, why := range map[string]string{"box1": "the host is unreachable", "box2": "too old", "box3": "Usage is unknown"} {
+		b.shows("/hosts/"+host, 200, why, "!free of", "!No volumes, results")
+	}
+	delete(bodies, "/v1/storage") // an older controller
+	b.shows("/hosts/box0", 200, "Disk space is unknown", "!No volumes, results")
+}
