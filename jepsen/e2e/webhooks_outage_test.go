@@ -86,7 +86,7 @@ func TestTeamsReceivesOneMessagePerOutageAndPerHost(t *testing.T) {
 	time.Sleep(alertDelay) // an idle period must not count as an outage
 	outage(c.Nodes, 0)
 	c.Agent.Start(t)
-	receives("gpu3) are in service again", 1)
+	receives("gpu3) returned to service", 1)
 	receives("no quorum", 0)
 	outage(c.Nodes, alertDelay)
 	receives("no quorum", 1)

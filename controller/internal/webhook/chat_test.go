@@ -46,7 +46,7 @@ func TestASilentRackIsOneMessageInAChatAndProgramsKeepTheirEvents(t *testing.T) 
 		sweep.Silent = append(sweep.Silent, command.AgentSilence{Host: host, Instance: "i", SilenceMS: 400_000})
 	}
 	table.apply(400*time.Second, sweep)
-	rack := "rack_silent r1: rack r1 is silent: no contact with 2 of its 2 hosts (a, b)"
+	rack := "rack_silent r1: rack r1 is unreachable: no contact with 2 of its 2 hosts (a, b)"
 	for path, want := range map[string][]string{
 		mattermost: {rack},
 		"/program": {rack, "worker_lost r1: a:gpu0 is out of service: no contact with its host", "worker_lost r1: b:gpu0 is out of service: no contact with its host"},

@@ -48,7 +48,7 @@ func hostSentence(w *model.Webhook, host string, names []string) string {
 	case w.Kind == model.WebhookWorkerLost:
 		return fmt.Sprintf("host %s is unreachable: %s are out of service", host, devices)
 	case w.Kind == model.WebhookDeviceRecovered:
-		return fmt.Sprintf("host %s: %s are in service again after %s", host, devices, w.Reason)
+		return fmt.Sprintf("host %s: %s returned to service after %s", host, devices, w.Reason)
 	case w.Job != 0:
 		return fmt.Sprintf("host %s: %s are out of service: %s (job %s)", host, devices, w.Reason, model.JobID(w.Job))
 	}

@@ -65,7 +65,7 @@ func TestChatsReceiveOneMessagePerHostAndProgramsEveryEvent(t *testing.T) {
 	for name, to := range map[string]Receiver{"Mattermost": {URL: mattermost}, "text": {TextOnly: true}, "Teams": {Teams: true}} {
 		table.want(name, delivered(t, table, to),
 			"host box is unreachable: 2 devices (gpu0, gpu1) are out of service. Details: rc status",
-			"host box: 2 devices (gpu0, gpu1) are in service again after worker_lost. Details: rc status",
+			"host box: 2 devices (gpu0, gpu1) returned to service after worker_lost. Details: rc status",
 			"host box: 2 devices (gpu0, gpu1) are out of service: driver. Details: rc status",
 			"box:gpu0 is out of service: ECC. Details: rc describe box:gpu0")
 	}

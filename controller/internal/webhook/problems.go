@@ -93,7 +93,7 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 // machinesOf returns words among which are the controllers and hosts of a problem.
 func machinesOf(p *model.Problem) []string {
 	if p.Subject == "" && strings.HasPrefix(p.Code, "host_") { // an alarm has its hosts only in the message
-		return strings.FieldsFunc(p.Message, func(r rune) bool { return strings.ContainsRune(" ,;:", r) })
+		return strings.FieldsFunc(p.Message, func(r rune) bool { return strings.ContainsRune(" ,;:()", r) })
 	}
 	return strings.Fields(p.Subject)
 }
@@ -114,11 +114,12 @@ func problemSentence(w *model.Webhook) string {
 	if w.Kind == model.WebhookProblemEnded {
 		condition, _, _ := strings.Cut(p.Message, "; ") // without the advice
 		condition, _, _ = strings.Cut(condition, ". ")
+		condition, _, _ = strings.Cut(condition, ", so ") // and without the impact
 		return "resolved: " + condition
 	}
 	text := strings.TrimSuffix(p.Message, ".")
 	if p.Command == "" {
 		return text + ". Details: rc status"
 	}
-	return text + ": " + p.Command
+	return text + ". Next step: " + p.Command
 }

@@ -25,7 +25,7 @@ func TestALastingProblemAndItsEndArePostedOnce(t *testing.T) {
 			want      []string
 		}{
 			{true, backup, 4, nil}, {false, api.Findings{}, 1, nil}, // too short
-			{false, backup, 3, nil}, {true, backup, 3, []string{"c2 has no backup; check it: rc raft status"}},
+			{false, backup, 3, nil}, {true, backup, 3, []string{"c2 has no backup; check it. Next step: rc raft status"}},
 			{true, backup, 10, nil},
 			{true, api.Findings{Silent: map[string]bool{"c2": true}}, 10, nil},
 			{true, api.Findings{}, 1, []string{"resolved: c2 has no backup"}},
@@ -55,4 +55,21 @@ func TestALastingProblemAndItsEndArePostedOnce(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAnAlarmIsNotResolvedWhileItsHostIsUnreachable(t *testing.T) {
+	stored := []*model.Problem{{Code: "host_clocks_differ", Message: "host clocks differ (box +3.0 s), so times are wrong", Posted: true}}
+	for host, wantChanges := range map[string]int{"box": 0, "other": 1} {
+		watch := problemWatch{began: time.Now().Add(-rediscovery), seen: map[string]time.Time{}}
+		if got := watch.changes(stored, api.Findings{Silent: map[string]bool{host: true}}, 0, 0); len(got) != wantChanges {
+			t.Errorf("while %s is unreachable: got %+v, want %d changes", host, got, wantChanges)
+		}
+	}
+}
+
+func TestAResolvedProblemOmitsItsImpactAndAdvice(t *testing.T) {
+	p := &model.Problem{Message: "/mnt/nfs is not mounted on host box, so jobs cannot start there. Mount it", Command: "rc ps"}
+	if got, want := problemSentence(&model.Webhook{Kind: model.WebhookProblemEnded, Problem: p}), "resolved: /mnt/nfs is not mounted on host box"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/fsm"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -138,8 +139,8 @@ func (d *droppedWebhooks) add(row *model.Webhook, why error) {
 		about = model.JobID(row.Job)
 	}
 	d.leader.RaiseAlarm(wire.AlarmWebhookDropped, time.UnixMilli(d.leader.View().NowMS()), fmt.Sprintf(
-		"The webhook receiver has rejected %d webhooks for good, and they were dropped. The last one was %s about %s (%v). The log of this controller lists all of them.",
-		d.count, row.Kind, about, why))
+		"rc dropped %s that the receiver kept rejecting. The last one was %s about %s (%v). Check the leader's log, which lists all of them",
+		textfmt.Count(d.count, "webhook"), row.Kind, about, why))
 	d.quiet = time.AfterFunc(droppedAlarm, func() { d.leader.ClearAlarm(wire.AlarmWebhookDropped) })
 }
 

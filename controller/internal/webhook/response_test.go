@@ -88,7 +88,7 @@ func TestNothingIsSentDuringThePauseThatAReceiverRequests(t *testing.T) {
 func TestTheAlarmHasTheReasonOfTheReceiver(t *testing.T) {
 	c := &chat{refusals: 100, status: http.StatusGone, reason: "channel_is_archived\n"}
 	c.receive(t)
-	if len(c.alarms) == 0 || !strings.Contains(c.alarms[0], "Gone: channel_is_archived)") {
+	if len(c.alarms) == 0 || !strings.Contains(c.alarms[0], "Gone: channel_is_archived. ") {
 		t.Errorf("alarms %q", c.alarms)
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/clock"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -243,8 +244,9 @@ func raiseWebhookAlarm(c Leader, why error) {
 		return
 	}
 	c.RaiseAlarm(wire.AlarmWebhooks, time.UnixMilli(oldest.AtMS), fmt.Sprintf(
-		"%d webhooks are waiting because the receiver does not accept them (%v). Check the receiver or change --webhook-url; for a chat that refuses unknown fields, set --webhook-format text, or teams for Microsoft Teams. Up to %d webhooks are kept; after that, the oldest are dropped.",
-		view.WebhookCount(), why, fsm.MaxWebhooks))
+		"webhooks are not being delivered: %v. rc has queued %s, and drops the oldest beyond %d. Check the receiver and --webhook-url. "+
+			"If a chat service rejects unknown fields, set --webhook-format text, or teams for Microsoft Teams",
+		why, textfmt.Count(view.WebhookCount(), "webhook"), fsm.MaxWebhooks))
 }
 
 // webhookID returns the ID of a webhook, which is the same for all attempts. It is not that of the event,

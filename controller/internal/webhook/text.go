@@ -59,15 +59,15 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 	}
 	switch w.Kind {
 	case model.WebhookGap:
-		return body.Reason + ": rc status"
+		return body.Reason + ". Details: rc status"
 	case model.WebhookProblem, model.WebhookProblemEnded:
 		return problemSentence(w)
 	case model.WebhookRackSilent:
-		return "rack " + w.Rack + " is silent: " + w.Reason + ". Check its power and network. Details: rc status"
+		return "rack " + w.Rack + " is unreachable: " + w.Reason + ". Check its power and network. Details: rc status"
 	case model.WebhookRackContact:
-		return "rack " + w.Rack + " is in contact again: " + w.Reason + ". See whether all are back: rc status"
+		return "rack " + w.Rack + " is reachable again: " + w.Reason + ". Check that all of them are back: rc status"
 	case model.WebhookDeviceRecovered:
-		return w.Device + " is in service again after " + w.Reason + details
+		return w.Device + " returned to service after " + w.Reason + details
 	case model.WebhookVerifyFailed, model.WebhookDeviceUnhealthy, model.WebhookWorkerLost:
 		text := w.Device + " is out of service: " + w.Reason
 		if w.Job != 0 {
@@ -89,7 +89,7 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 	case w.Kind == model.WebhookJobStarted && job != nil && job.Kind == model.KindHold:
 		return subject + " is ready: " + w.Reason + ". Use it: rc exec --tty " + body.Job
 	case w.Kind == model.WebhookJobStarted:
-		return subject + " has started: " + w.Reason + ". Output: rc logs -f " + body.Job
+		return subject + " has started: " + w.Reason + ". Logs: rc logs -f " + body.Job
 	case w.Kind == model.WebhookHoldEnding:
 		return subject + " ends" + when(body.At, job) + ": " + w.Reason + ". Keep it: rc extend " + body.Job + " 1h"
 	case w.Kind == model.WebhookJobKept && job != nil:
@@ -97,7 +97,7 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 		if job.ShouldResume() {
 			again += " --resume"
 		}
-		return subject + ": " + job.EndText() + "; " + w.Reason + ". Look: rc ssh " + body.Job + ". Repeat without queueing: " + again
+		return subject + ": " + job.EndText() + "; " + w.Reason + ". Inspect it: rc ssh " + body.Job + ". Rerun it without queueing: " + again
 	case job == nil || !job.State.Terminal(), w.Kind == model.WebhookResultsEvicted:
 		return subject + ": " + w.Reason + details
 	}
@@ -109,7 +109,7 @@ func sentence(w *model.Webhook, body *wire.Webhook, job *model.Job) string {
 		ran := time.Duration(job.FinishedAtMS-job.StartedAtMS) * time.Millisecond
 		how += " (ran for " + model.FormatDuration(ran.Round(time.Second)) + ")"
 		if job.Kind == model.KindJob && !job.Stdio.Attached() {
-			details = ". Output: rc logs " + body.Job
+			details = ". Logs: rc logs " + body.Job
 		}
 	}
 	return subject + ": " + how + details

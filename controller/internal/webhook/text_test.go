@@ -50,8 +50,8 @@ func TestTheTextOfAWebhookNamesTheNextStep(t *testing.T) {
 	w.wantText(w.next(12*time.Minute, end(first, 0)))
 	ref := model.JobRef{Job: 2, Lease: w.machine.View().Job(2).Lease}
 	who := "@ann <@U024BE7LH> job j-2 (sh -c a &amp;&amp; b &lt;x &gt;@\u200bchannel " + strings.Repeat("y", maxCommand-27) + "…) on box:gpu0"
-	w.wantText(w.next(0, &command.JobStart{JobRef: ref, Host: "box", Instance: "i1"}), who+" has started: waited 12m in the queue. Output: rc logs -f j-2")
-	w.wantText(w.next(72*time.Minute, end(ref, 3)), who+": failed with exit code 3 (ran for 1h12m). Output: rc logs j-2")
+	w.wantText(w.next(0, &command.JobStart{JobRef: ref, Host: "box", Instance: "i1"}), who+" has started: waited 12m in the queue. Logs: rc logs -f j-2")
+	w.wantText(w.next(72*time.Minute, end(ref, 3)), who+": failed with exit code 3 (ran for 1h12m). Logs: rc logs j-2")
 
 	hold := model.JobSpec{Kind: model.KindHold, Pinned: "box:gpu1", Submitter: "ann", Note: "profiling", MaxRuntimeS: 7200, Notify: []string{"channel", "bob"}}
 	w.apply(0, &command.JobEnqueue{Jobs: []model.JobSpec{hold}})
@@ -66,7 +66,7 @@ func TestTheTextOfAWebhookNamesTheNextStep(t *testing.T) {
 	job := w.run(model.KindJob, "gpu1")
 	w.wantText(w.next(0, fault("gpu1", "XID 48")), "box:gpu1 is out of service: XID 48 (ann's job j-4). Details: rc describe box:gpu1")
 	w.wantText(w.next(time.Hour, &command.JobFinish{Host: "box", Instance: "i1", Outcome: model.Outcome{JobRef: job, End: model.EndTimedOut}}),
-		"ann's job j-4 on box:gpu1: ended at its time limit of 1h (ran for 1h). Output: rc logs j-4")
+		"ann's job j-4 on box:gpu1: ended at its time limit of 1h (ran for 1h). Logs: rc logs j-4")
 }
 
 func TestAMessageMentionsOnlyPeople(t *testing.T) {
