@@ -2,6 +2,7 @@ package wire
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -40,11 +41,12 @@ const (
 	Unavailable Health = "unavailable" // it accepts no changes
 )
 
-// Problem is a condition that needs an operator.
+// Problem is a condition that needs an operator. Its Message begins with a short statement of what is
+// wrong (see Title), followed by the impact and the next step.
 type Problem struct {
 	Code    string     `json:"code"`
 	Message string     `json:"message"`
-	Command string     `json:"command,omitempty"` // a command that shows more or resolves it
+	Command string     `json:"command,omitempty"` // the recommended next step, which never destroys anything
 	Since   *time.Time `json:"since,omitempty"`
 	Host    string     `json:"host,omitempty"`    // the host that causes it
 	Devices []string   `json:"devices,omitempty"` // IDs of the devices that cause it
@@ -70,6 +72,32 @@ type Problem struct {
 	Replay *Replay `json:"replay,omitempty"`
 	// User has sent the most reads that an overloaded Controller has rejected. Only administrators receive it.
 	User string `json:"user,omitempty"`
+	// Alternatives are steps for when Command does not help. They can be destructive.
+	Alternatives []Alternative `json:"alternatives,omitempty"`
+}
+
+// Alternative is a command that resolves a problem, but is only appropriate under a condition.
+type Alternative struct {
+	When    string `json:"when"` // such as "Only if c3 is permanently lost"
+	Command string `json:"command"`
+}
+
+// Title returns the first clause of the message without remarks in parentheses, such as "controller
+// c3 is unreachable". It is for display only.
+func (p Problem) Title() string {
+	title := p.Message
+	for {
+		before, rest, _ := strings.Cut(title, " (")
+		_, after, closed := strings.Cut(rest, ")")
+		if !closed {
+			break
+		}
+		title = before + after
+	}
+	for _, end := range []string{": ", "; ", ". ", ", so ", ", probably "} {
+		title, _, _ = strings.Cut(title, end)
+	}
+	return title
 }
 
 // OwnProblems returns the problems that are not part of another one.

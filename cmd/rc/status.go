@@ -47,19 +47,20 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 		problems, changes = describe.Causes(s), describe.Changes(s)
 	}
 	cols := term.TextWidth(w)
+	width := max(cols-statusIndent, statusIndent)
 	var text strings.Builder
-	topic := func(name string, lines ...string) {
+	unwrapped := func(name string, lines []string) {
 		for _, line := range lines {
-			for _, part := range human.Wrap(human.Clean(line), max(cols-statusIndent, statusIndent)) {
-				fmt.Fprintf(&text, "%-*s%s\n", statusIndent, name, part)
-				name = ""
-			}
+			fmt.Fprintf(&text, "%-*s%s\n", statusIndent, name, line)
+			name = ""
 		}
 	}
+	topic := func(name, line string) { unwrapped(name, human.Wrap(human.Clean(line), width)) }
 	topic("cluster", describe.ClusterLine(s))
 	if s.AgeMS > 0 {
 		topic("", staleLine(s))
 	}
+	topic("quorum", describe.QuorumLine(s.Controllers))
 	for _, id := range s.TieBreakers {
 		if id == s.Leader {
 			topic("", id+" is a tie-breaker, and leads until it can transfer leadership")
@@ -73,20 +74,11 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 	if s.Racks != nil {
 		topic("racks", s.Racks.Message)
 	}
-	for i, p := range problems {
-		name := ""
-		if i == 0 {
-			name = "to check"
-		}
-		line := "- " + p.Message
-		if p.Since != nil {
-			line += " (for " + human.Age(int64(now.Sub(*p.Since)/time.Second)) + ")"
-		}
-		topic(name, line)
-		if p.Command != "" {
-			topic("", "  "+p.Command)
-		}
+	var list []string
+	for _, p := range problems {
+		list = append(list, problemLines(p, now, width)...)
 	}
+	unwrapped("to check", list)
 	topic("devices", describe.DeviceLine(s, now))
 	if line := describe.ServicesLine(s.Services); line != "" {
 		topic("services", line)
@@ -97,6 +89,25 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 	}
 	_, err := io.WriteString(w, text.String())
 	return err
+}
+
+// problemLines returns a problem as a list item, followed by its commands with the recommended one
+// first. A command is never wrapped, so that it can be pasted.
+func problemLines(p wire.Problem, now time.Time, width int) []string {
+	message := p.Message
+	if p.Since != nil {
+		message += " (began " + human.Age(int64(now.Sub(*p.Since)/time.Second)) + " ago)"
+	}
+	lines := human.Wrap("  "+human.Clean(strings.TrimSpace(message)), width)
+	lines[0] = "-" + lines[0][1:]
+	if p.Command != "" {
+		lines = append(lines, "    "+human.Clean(p.Command))
+	}
+	for _, a := range p.Alternatives {
+		lines = append(lines, human.Wrap("  "+human.Clean(a.When)+":", width)...)
+		lines = append(lines, "    "+human.Clean(a.Command))
+	}
+	return lines
 }
 
 // staleLine returns why no leader has confirmed a status, and how old it is.
@@ -110,7 +121,7 @@ func staleLine(s *wire.Status) string {
 	case replays(s.Node):
 		return fmt.Sprintf("%s is replaying its log, so the devices and jobs below are out of date", s.Node)
 	case s.Health != wire.Unavailable:
-		return fmt.Sprintf("%s leads, but %s cannot follow it; the devices and jobs below are as %[2]s last saw them %s ago", s.Leader, s.Node, age)
+		return fmt.Sprintf("%s is the leader, but %s cannot follow it; the devices and jobs below are as %[2]s last saw them %s ago", s.Leader, s.Node, age)
 	case replays(s.Leader), overloaded:
 		return fmt.Sprintf("the devices and jobs below are as %s last saw them, and may be out of date", s.Node)
 	}

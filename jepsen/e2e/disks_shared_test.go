@@ -87,7 +87,7 @@ func TestAJobThatKeepsTheDiskOfTheControllerFullCanBeStopped(t *testing.T) {
 			c.state(bystander, "killed")
 			c.Eventually("the disk and the job in rc status", func() error {
 				out, _, _ := c.exitOf("", "status")
-				if !strings.Contains(oneLine(out), named) || !strings.Contains(out, "its only controller is reachable") {
+				if !strings.Contains(oneLine(out), named) || !strings.Contains(out, "the only controller is reachable") {
 					return errors.New(out)
 				}
 				t.Log(out)

@@ -83,12 +83,12 @@ func Causes(s *wire.Status) (causes []wire.Problem) {
 		all := &causes[places[k]]
 		all.Devices = append(all.Devices, p.Devices...)
 		all.Message = words.of(all.Devices) + p.Cause
-		who := "it"
+		returns := "it returns"
 		if len(all.Devices) > 1 {
-			who = "each"
+			returns = "they return"
 		}
 		if k.returns {
-			all.Message += "; " + who + " returns by itself when the cause is gone"
+			all.Message += "; " + returns + " to service automatically once this is fixed"
 		}
 	}
 	return causes

@@ -39,7 +39,7 @@ func TestAStatusOfAnOlderControllerHasEachCauseOnce(t *testing.T) {
 	want := []string{
 		"controller c3 is unreachable",
 		"a:gpu0-2 are out of service: XID 79 (GPU has fallen off the bus)",
-		"b0:gpu0, b1:gpu1, b2:gpu2 are out of service: missing card: the GPU is gone: the driver does not list it; each returns by itself when the cause is gone",
+		"b0:gpu0, b1:gpu1, b2:gpu2 are out of service: missing card: the GPU is gone: the driver does not list it; they return to service automatically once this is fixed",
 		"a:gpu7 is out of service: fan stopped; call bob",
 		"a:gpu0-2,gpu7, b0:gpu0, b1:gpu1, b2:gpu2 were taken out of service",
 	}

@@ -2,6 +2,7 @@ package describe
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,22 +11,39 @@ import (
 	"rcd/wire"
 )
 
-// ClusterLine returns the condition of the cluster in one sentence.
+// ClusterLine returns the health of the cluster and, unless it is healthy, what is wrong.
 func ClusterLine(s *wire.Status) string {
-	q := s.Controllers
-	if q.Voters == 1 && q.Reachable == 1 {
-		return fmt.Sprintf("%s: its only controller is reachable", s.Health)
+	serious := slices.DeleteFunc(Causes(s), wire.Problem.Minor)
+	if len(serious) == 0 {
+		return string(s.Health)
 	}
-	text := fmt.Sprintf("%s: %d of %d controllers are reachable", s.Health, q.Reachable, q.Voters)
-	switch tolerated := q.Spare(); {
-	case tolerated > 0:
-		text += fmt.Sprintf("; can lose %d", tolerated)
-	case tolerated == 0 && q.LostToLinks > 0:
-		text += "; one failure can stop it"
-	case tolerated == 0:
-		text += "; cannot lose another"
+	text := fmt.Sprintf("%s: %s", s.Health, serious[0].Title())
+	if others := len(serious) - 1; others > 0 {
+		text += " (and " + textfmt.Count(others, "other problem") + ")"
 	}
 	return text
+}
+
+// QuorumLine returns how many controllers are reachable, and how many more may fail.
+func QuorumLine(q wire.Quorum) string {
+	if q.Voters == 1 && q.Reachable == 1 {
+		return "the only controller is reachable"
+	}
+	if q.Voters == 1 {
+		return "the only controller is not working"
+	}
+	text := fmt.Sprintf("%d of %d controllers are reachable", q.Reachable, q.Voters)
+	switch spare := q.Spare(); {
+	case spare > 0:
+		return text + "; rc tolerates " + textfmt.Count(spare, "failure")
+	case spare == 0 && q.LostToLinks > 0:
+		return text + "; one failure can stop the cluster"
+	case spare == 0:
+		return text + "; one more failure stops the cluster"
+	case q.Reachable < q.Needed:
+		return text + fmt.Sprintf("; a quorum needs %d", q.Needed)
+	}
+	return text + ", but cannot reach each other"
 }
 
 // DeviceLine returns whether a device is free, and when the next one is.
