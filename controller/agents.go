@@ -95,8 +95,8 @@ func (c *Controller) reportDuplicates(now time.Time) {
 		c.alarms.clear(wire.AlarmDuplicateHost)
 		return
 	}
-	c.alarms.raise(wire.AlarmDuplicateHost, c.now(view), "two running agents use the same host name, and one is refused ("+firstFew(names)+
-		"). One machine is probably a clone of the other. Stop the agent on the clone, empty its data directory, and join it under a new name.")
+	c.alarms.raise(wire.AlarmDuplicateHost, c.now(view), "two running agents use the same host name, so one is refused ("+firstFew(names)+
+		"). One machine is probably a clone of the other. Stop the agent on the clone, empty its data directory, and join it under a new name")
 }
 
 // Attached implements session.Backend. Readers of the jobs on the host may wait for it.

@@ -99,11 +99,11 @@ func massSilenceAlarm(view *fsm.View) (wire.Alarm, bool) {
 			names = append(names, a.Host)
 		}
 	}
-	message := fmt.Sprintf("%d of %d hosts are unreachable at once (%s). None is marked as lost, and their jobs and leases are kept. "+
-		"Check the network between hosts and controllers. If the hosts are really lost, set mass_permit to 1 to mark them as lost once.",
+	message := fmt.Sprintf("%d of %d hosts are unreachable (%s), so rc suspects a network failure and does not end or retry their jobs. "+
+		"Check the network between the hosts and the controllers before you set mass_permit",
 		len(silent), len(agents), firstFew(names))
 	if view.Settings().MassPermit {
-		message = fmt.Sprintf("%d of %d hosts are unreachable (%s). They are marked as lost once the usual timeout has passed, because mass_permit is set.",
+		message = fmt.Sprintf("%d of %d hosts are unreachable (%s). Because mass_permit is set, rc treats them as failed after the usual timeout",
 			len(silent), len(agents), firstFew(names))
 	}
 	since := time.UnixMilli(view.NowMS() - (view.UptimeMS() - w.SinceMS)).UTC()

@@ -126,11 +126,12 @@ func (c *Controller) runBackups(ctx context.Context) {
 		default:
 			pause = backupRetry
 			c.log.Warn("backup failed", "err", err)
-			newest := "there is none yet"
+			newest := "There is no backup yet"
 			if !last.IsZero() {
-				newest = "the last one is from " + last.Format(time.RFC3339)
+				newest = "The last backup is from " + last.Format(time.RFC3339)
 			}
-			c.alarms.raise(wire.AlarmBackup, c.now(c.machine.View()), fmt.Sprintf("%s has no new backup in %s (%s): %v. Check that directory and its disk.", c.config.NodeID, b.Dir, newest, err))
+			c.alarms.raise(wire.AlarmBackup, c.now(c.machine.View()), fmt.Sprintf(
+				"controller %s cannot write backups to %s: %v. %s. Check that directory and its disk", c.config.NodeID, b.Dir, err, newest))
 		}
 		select {
 		case <-time.After(max(pause, time.Second)):

@@ -107,7 +107,7 @@ func (c *Controller) checkAgreement() {
 	_, agreed := c.machine.View().Checkpoint()
 	<-c.opened // entries are applied before raftnode.Open returns
 	c.node.Halt(fmt.Sprintf("the lease table of this controller is damaged: at index %d it has digest %s, but the majority has %s. "+
-		"Save a copy of %s for a bug report, then delete its content, remove %s from the cluster and add it again as a new controller",
+		"Stop the controller and save a copy of %s for a bug report. Then empty that directory, remove %s from the cluster and add it again as a new controller",
 		index, own, agreed, c.config.DataDir, c.config.NodeID))
 }
 
@@ -115,6 +115,6 @@ func (c *Controller) checkAgreement() {
 // controller halts, because it is unknown which are correct.
 func (c *Controller) reportNoMajority(index uint64) {
 	c.alarms.raise(wire.AlarmNoMajority, time.UnixMilli(c.machine.View().NowMS()), fmt.Sprintf(
-		"the lease tables of the controllers differ and no majority agrees (entry %d, see rc raft log --since %d). At least one is damaged, but it is unknown which. "+
-			"All controllers continue. Compare rc raft status of all controllers at the same index, save copies of the data directories, and report a bug.", index, index))
+		"the controllers' copies of the cluster state differ at Raft log entry %d, so at least one is damaged. No majority agrees, so rc cannot tell which, and all controllers keep running. "+
+			"Save a copy of each data directory, and report a bug with the output of rc debug and rc raft log --since %[1]d", index))
 }

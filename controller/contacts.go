@@ -218,7 +218,7 @@ func (c *Controller) compareHostClocks(previous map[string]bool) map[string]bool
 		c.alarms.clear(wire.AlarmHostClocks)
 		return wrong
 	}
-	c.alarms.raise(wire.AlarmHostClocks, c.now(c.machine.View()), "the clocks of hosts differ from those of the controllers ("+firstFew(names)+
-		"), so the times of job output are wrong. Synchronize the clocks, for example with chrony. Jobs and leases are not affected.")
+	c.alarms.raise(wire.AlarmHostClocks, c.now(c.machine.View()), "host clocks differ from the controllers' clocks ("+firstFew(names)+
+		"), so the timestamps in job logs are wrong. Running jobs are not affected. Synchronize the clocks, for example with chrony")
 	return wrong
 }

@@ -104,7 +104,7 @@ func (c *Controller) updateBehindAlarm(rejected rejectedMembers, members []comma
 		return
 	}
 	slices.Sort(behind)
-	c.alarms.raise(wire.AlarmMemberBehind, c.now(c.machine.View()), strings.Join(behind, " "))
+	c.alarms.raise(wire.AlarmMemberBehind, c.now(c.machine.View()), "a controller's version is too old: "+strings.Join(behind, "; "))
 }
 
 // noteLevel stores the feature level in the data directory, so that a build that does not support
@@ -174,14 +174,14 @@ func (c *Controller) promote(ctx context.Context, p *promotions) {
 			continue
 		}
 		if why == "" && missing >= 0 {
-			why = fmt.Sprintf("waits for voter %s (%s); if that does not return, run: rc raft remove %[1]s", peers[missing].ID, behind(peers[missing], goal))
+			why = fmt.Sprintf("waiting for voter %s (%s); bring %[1]s back, or only if it is permanently lost, run: rc raft remove %[1]s", peers[missing].ID, behind(peers[missing], goal))
 		}
 		if why != "" {
 			waiting[peer.ID] = why
 			delete(p.steady, peer.ID)
 			continue
 		}
-		waiting[peer.ID] = "up to date, gets a vote in a few seconds"
+		waiting[peer.ID] = "up to date, becomes a voter in a few seconds"
 		if p.steady[peer.ID]++; p.steady[peer.ID] < promoteChecks {
 			continue
 		}
@@ -199,7 +199,7 @@ func (c *Controller) promote(ctx context.Context, p *promotions) {
 func behind(p wire.RaftPeer, goal uint64) string {
 	switch {
 	case !p.Reachable:
-		return "not reachable"
+		return "unreachable"
 	case p.Halted != "":
 		return "halted"
 	case p.LastLog < goal:
@@ -286,8 +286,8 @@ func (c *Controller) compareClocks() {
 	if time.Since(c.clocks.wrongSince) < clocksWrongFor {
 		return
 	}
-	c.alarms.raise(wire.AlarmClocks, c.now(c.machine.View()), "the clocks of the controllers differ ("+list+
-		"), so displayed times may be wrong. Synchronize the clocks, for example with chrony. Jobs and leases are not affected.")
+	c.alarms.raise(wire.AlarmClocks, c.now(c.machine.View()), "the controllers' clocks differ ("+list+
+		"), so displayed times may be wrong. Running jobs are not affected. Synchronize the clocks, for example with chrony")
 }
 
 // differences lists the controllers with the offsets of their clocks from the median, or returns ""

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,7 +32,7 @@ func TestTheAlarmOfAnOutdatedControllerEnds(t *testing.T) {
 			c := &Controller{machine: fsm.New(fsm.Options{})}
 			rejected := rejectedMembers{old: {Code: command.FeatureRefused, Message: message}, nameless: {Code: command.BadRequest, Message: "build name too long"}}
 			c.updateBehindAlarm(rejected, []command.MemberPut{nameless, old})
-			if list := c.allAlarms(); len(list) != 1 || list[0].Code != wire.AlarmMemberBehind || list[0].Message != message {
+			if list := c.allAlarms(); len(list) != 1 || list[0].Code != wire.AlarmMemberBehind || !strings.HasSuffix(list[0].Message, message) {
 				t.Fatalf("alarms %+v", list)
 			}
 			c.updateBehindAlarm(rejected, step.members)

@@ -66,7 +66,7 @@ func (r *refusedHosts) alarm(restored time.Time) (wire.Alarm, bool) {
 		return wire.Alarm{}, false
 	}
 	return wire.Alarm{Code: wire.AlarmHostRefused, Since: restored.UTC(), Message: fmt.Sprintf(
-		"the restored cluster has no token for %s (%s), probably because the backup is older; jobs may still run there. "+
-			"For each host that is yours, create a code (rc token create --role agent --name %s), run sudo rcd join CODE on the host, and restart its agent",
+		"the restored cluster has no token for %s (%s), probably because the backup predates the token. Jobs may still be running there. "+
+			"For each host that you recognize, create a join code (rc token create --role agent --name %s), run sudo rcd join CODE on the host, and restart its agent",
 		textfmt.Count(len(hosts), "host"), firstFew(hosts), hosts[0])}, true
 }

@@ -25,7 +25,7 @@ func (c *Controller) reportHealth(h raftnode.Health, now time.Time) {
 	if h.Disk == nil || onReserve {
 		c.alarms.clear(wire.AlarmDisk)
 	} else {
-		effect := "It still takes part in the cluster."
+		effect := "It is still participating in the cluster."
 		if h.Paused {
 			effect = "The other controllers continue without it."
 		}
@@ -35,14 +35,14 @@ func (c *Controller) reportHealth(h raftnode.Health, now time.Time) {
 	if h.SlowWrite == 0 || h.Disk != nil {
 		c.alarms.clear(wire.AlarmDiskSlow)
 	} else {
-		c.alarms.raise(wire.AlarmDiskSlow, shown, fmt.Sprintf("the disk of controller %s needs %.1f s or more for each write, which can delay every job. Check the disk of %s, and what else uses it.",
+		c.alarms.raise(wire.AlarmDiskSlow, shown, fmt.Sprintf("controller %s has a slow disk: each write takes %.1f s or more, which can delay every job. Check the disk that contains %s, and look for other programs that use it",
 			c.config.NodeID, h.SlowWrite.Seconds(), c.config.DataDir))
 	}
 	if h.Snapshot == nil {
 		c.alarms.clear(wire.AlarmSnapshot)
 	} else {
 		c.alarms.raise(wire.AlarmSnapshot, shown.Add(h.SnapshotSince.Sub(now)), fmt.Sprintf(
-			"the leader %s cannot read the snapshot that another controller needs to catch up: %v. It writes a new one, or else transfers leadership. Check the disk of %[1]s.",
+			"the leader %s cannot read its Raft snapshot, so another controller cannot catch up: %v. It will write a new snapshot, or transfer leadership if that fails. Check the disk of %[1]s",
 			c.config.NodeID, h.Snapshot))
 	}
 	if h.Disk != nil || h.GivenUp.At.IsZero() || now.Sub(h.GivenUp.At) >= gaveUpShown {
@@ -50,16 +50,16 @@ func (c *Controller) reportHealth(h raftnode.Health, now time.Time) {
 		return
 	}
 	c.alarms.raise(wire.AlarmGaveUp, shown.Add(h.GivenUp.At.Sub(now)), fmt.Sprintf(
-		"controller %s gave up leadership: %s. Check its disk, its network and its log if this happens again.", c.config.NodeID, h.GivenUp.Reason))
+		"controller %s gave up leadership: %s. If this happens again, check its disk, network and logs", c.config.NodeID, h.GivenUp.Reason))
 }
 
 // diskRemedy returns what an operator does about an error of the disk.
 func diskRemedy(err error) string {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return "Free some space; the controller then continues by itself."
+		return "Free some disk space, and the controller will resume automatically"
 	case errors.Is(err, syscall.EROFS):
-		return "Stop the controller, check the file system with fsck, mount it again, and start the controller."
+		return "Stop the controller, check the file system with fsck, mount it again, and start the controller"
 	}
-	return "Check the disk and its connection; when it works again, the controller continues by itself."
+	return "Check the disk and its connection. The controller will resume automatically once the disk works"
 }

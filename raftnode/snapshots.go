@@ -136,7 +136,7 @@ func (n *Node) repairSnapshots(ctx context.Context) {
 			}
 		case gaveUp.IsZero() || time.Since(gaveUp) >= giveUpPause:
 			gaveUp = time.Now()
-			reason := fmt.Sprintf("as leader it cannot bring a controller up to date: %v", err)
+			reason := fmt.Sprintf("it could not bring another controller up to date: %v", err)
 			n.logger.Error("transferring leadership", "reason", reason)
 			r.gaveUp.Store(&GivenUp{At: gaveUp, Reason: reason})
 			if err := r.transfer(ctx); err != nil {

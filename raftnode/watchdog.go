@@ -133,7 +133,7 @@ func (w *watchdog) check(ctx context.Context, now time.Time) {
 		return
 	}
 	if stuck && (w.gaveUp.IsZero() || now.Sub(w.gaveUp) >= giveUpPause) {
-		if w.pause(ctx, now, fmt.Sprintf("as leader it has committed nothing for %v although changes were waiting", stuckAfter)) {
+		if w.pause(ctx, now, fmt.Sprintf("it could not commit pending changes for %v", stuckAfter)) {
 			w.gaveUp = now
 		}
 		return

@@ -327,7 +327,7 @@ func TestALeaderWhoseEntriesDoNotArriveIsReplaced(t *testing.T) {
 		if err := <-answer; !errors.Is(err, ErrOutcomeUnknown) {
 			t.Errorf("the proposal: %v", err)
 		}
-		if h := old.node.Health(); !strings.Contains(h.GivenUp.Reason, "committed nothing") {
+		if h := old.node.Health(); !strings.Contains(h.GivenUp.Reason, "could not commit") {
 			t.Errorf("health %+v", h)
 		}
 		r.agree()

@@ -53,7 +53,7 @@ func (s *Store) checkDisk() {
 	}
 	s.limit = s.options.Limit.of(size)
 	if least := watermark(size); free < least {
-		s.low = fmt.Sprintf("only %d MB are free on the disk of %s, and output copies need at least %d MB of free space; free some space, or reduce --output-copies", free>>20, s.options.Dir, least>>20)
+		s.low = fmt.Sprintf("only %d MB are free on the disk of %s, and log copies need at least %d MB. Free some disk space, or reduce --output-copies", free>>20, s.options.Dir, least>>20)
 		return
 	}
 	s.low = ""
@@ -170,7 +170,7 @@ func (s *Store) reserve(h *held, n int64) error {
 	if s.evict(h); s.bytes > s.limit {
 		h.bytes -= n
 		s.bytes -= n
-		s.failed = fmt.Sprintf("the output of running jobs uses all of the %d MB of --output-copies", s.limit>>20)
+		s.failed = fmt.Sprintf("the logs of running jobs use all %d MB of --output-copies. Raise that limit", s.limit>>20)
 		return fmt.Errorf("%w: %s", ErrNoSpace, s.failed)
 	}
 	return nil

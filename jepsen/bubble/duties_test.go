@@ -249,7 +249,7 @@ func (f *fleet) wantRefusedUntilWiped(bad *rig.Node) {
 	if err := bad.Stop(); err != nil {
 		f.t.Fatal(err)
 	}
-	if err := bad.Start(); !errors.Is(err, raftnode.ErrHalted) || !strings.Contains(err.Error(), "then delete its content") {
+	if err := bad.Start(); !errors.Is(err, raftnode.ErrHalted) || !strings.Contains(err.Error(), "Then empty that directory") {
 		f.t.Fatalf("restarted with its old data: %v", err)
 	}
 	if err := os.RemoveAll(bad.Dir()); err != nil {

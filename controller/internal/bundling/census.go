@@ -168,16 +168,16 @@ func (w *watcher) step(ctx context.Context) {
 		k.c.ClearAlarm(wire.AlarmBundlesAtRisk)
 		return
 	}
-	message := filesOf(few) + " are on fewer than a majority of the controllers"
+	message := filesOf(few) + " are on too few controllers"
 	if len(none) > 0 {
-		message += ", and no reachable controller has " + filesOf(none) + "; start the missing controllers, or kill these jobs and submit them again"
+		message += ": no reachable controller has " + filesOf(none) + ". Start the missing controllers. Only if they are permanently lost, kill these jobs and submit them again"
 		if slices.ContainsFunc(none, func(n need) bool { return n.serves != nil }) {
-			message += "; set a service again, or remove it"
+			message += ", and set each affected service again"
 		}
 	} else if len(w.retained.none) > 0 {
-		message += ", and no reachable controller has " + filesOf(w.retained.none) + "; start the missing controllers"
+		message += ": no reachable controller has " + filesOf(w.retained.none) + ". Start the missing controllers"
 	} else {
-		message += ", so one more failure can lose them; the others fetch them if they run and have room"
+		message += ", so one more failure could lose them. Check that all controllers are running and have free disk space; they then copy the files automatically"
 	}
 	k.c.RaiseAlarm(wire.AlarmBundlesAtRisk, k.c.Now(), message)
 }

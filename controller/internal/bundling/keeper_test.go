@@ -336,7 +336,7 @@ func TestTheLeaderReportsNeededBundlesWithoutAMajority(t *testing.T) {
 		c.set("c3", condition{down: true})
 		want(1, "the files of j-2 are")
 		c.wipe("c1", condition{})
-		want(1, "no reachable controller has the files of j-2;")
+		want(1, "no reachable controller has the files of j-2. Start")
 		c.end(job)
 		want(0)
 	})
@@ -357,7 +357,7 @@ func TestTheAlarmNamesAServiceWhoseFilesAreLost(t *testing.T) {
 			c.start(id, t.TempDir(), condition{})
 		}
 		time.Sleep(time.Minute)
-		if alarm := c.alarm("c1", wire.AlarmBundlesAtRisk); !strings.Contains(alarm, "has the files of service llm") || !strings.Contains(alarm, "set a service") {
+		if alarm := c.alarm("c1", wire.AlarmBundlesAtRisk); !strings.Contains(alarm, "has the files of service llm") || !strings.Contains(alarm, "set each affected service") {
 			t.Errorf("the alarm is %q", alarm)
 		}
 	})

@@ -243,5 +243,5 @@ func (r *repairer) report(ctx context.Context, err error) {
 		return
 	}
 	k.c.RaiseAlarm(wire.AlarmBundlesNotStored, k.c.Now(), fmt.Sprintf(
-		"controller %s cannot store the files of some jobs: %s; free some space, or raise bundle_space", k.config.NodeID, detail(err, store.ErrNoRoom)))
+		"controller %s cannot store the files of some jobs: %s. Free some disk space, or raise bundle_space", k.config.NodeID, detail(err, store.ErrNoRoom)))
 }

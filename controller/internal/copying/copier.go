@@ -251,7 +251,7 @@ func (k *Copier) openStore(ctx context.Context) *copies.Store {
 		},
 	})
 	if err != nil && ctx.Err() == nil {
-		k.report("cannot read the directory for output copies: " + err.Error())
+		k.report("cannot read the directory for log copies: " + err.Error())
 	}
 	if err != nil {
 		return nil
@@ -292,7 +292,7 @@ func (k *Copier) report(why string) {
 	}
 	k.log.Warn("copying of output stopped", "reason", why)
 	k.c.RaiseAlarm(wire.AlarmOutputCopies, k.c.Now(),
-		"controller "+k.node+" does not copy job output, so output may be lost with its host: "+why)
+		"controller "+k.node+" has stopped copying job logs, so a host failure could lose them: "+why)
 }
 
 // cleanUp deletes the copies of pruned jobs and fetches damaged copies again. After a start without
