@@ -146,7 +146,7 @@ func TestADeviceShowsWhetherItReturnsByItself(t *testing.T) {
 					t.Errorf("%+v", listed)
 				}
 				p := problemWith(decode[wire.Status](t, n.ask("GET", "/v1/status", "", 200)), "device_quarantined")
-				if d.QuarantineCategory != "fault" || d.ReturnsByItself != want.returns || p.ReturnsByItself != want.returns || strings.Contains(p.Message, "by itself") != want.returns {
+				if d.QuarantineCategory != "fault" || d.ReturnsByItself != want.returns || p.ReturnsByItself != want.returns || strings.Contains(p.Message, "automatically") != want.returns {
 					t.Errorf("%+v\n%+v", d, p)
 				}
 			})

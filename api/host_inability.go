@@ -29,11 +29,11 @@ func (v *view) unableProblems() (out []wire.Problem) {
 	for _, n := range causes {
 		names := hosts[n]
 		p := wire.Problem{Code: wire.ProblemHostUnable, Command: "rc hosts", ReturnsByItself: true}
-		subject := "hosts " + firstNamed(names) + " get"
+		subject := "hosts " + firstNamed(names)
 		if len(names) == 1 {
-			subject, p.Host = "host "+names[0]+" gets", names[0]
+			subject, p.Host = "host "+names[0], names[0]
 		}
-		p.Message = fmt.Sprintf("%s no %s: %s%s", subject, n.Jobs(), n.Text(), returnNote(len(names)))
+		p.Message = fmt.Sprintf("%s cannot run %s: %s. rc notices automatically when this is fixed", subject, n.Jobs(), n.Text())
 		out = append(out, p)
 	}
 	return out

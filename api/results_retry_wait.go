@@ -41,7 +41,7 @@ func (v *view) describeRetryWait(w fsm.RetryWait) (text, command string) {
 		until += " (" + model.FormatDuration(left) + " from now)"
 	}
 	atRisk := model.FormatDuration(max(time.Duration(w.AtRiskMS)*time.Millisecond, time.Second).Round(time.Second))
-	text = fmt.Sprintf("waits until %s for host %s, which is not in contact and has the only copy of %s of its work", until, w.Job.Host, atRisk)
+	text = fmt.Sprintf("waits until %s for host %s, which is unreachable and has the only copy of %s of its work", until, w.Job.Host, atRisk)
 	if w.EndUptimeMS <= v.Agent(w.Job.Host).ContactUptimeMS+v.Settings().WriteOffAfterMS {
 		return text + "; it then starts again without that work", ""
 	}
@@ -83,14 +83,15 @@ func (v *view) retryWaitProblems() (out []wire.Problem) {
 				continue
 			}
 			text, command := v.describeRetryWait(w)
+			p := wire.Problem{Code: wire.ProblemRetryWaits, Message: id + " " + text + ". Bring the host back if you can", Command: "rc why " + id, Host: w.Job.Host}
 			if command != "" {
-				text += "; end the wait to start it again without that work"
+				p.Alternatives = []wire.Alternative{{When: "To restart the job now and lose that work", Command: command}}
 			}
-			out = append(out, wire.Problem{Code: wire.ProblemRetryWaits, Message: id + " " + text, Command: command, Host: w.Job.Host})
+			out = append(out, p)
 		}
 	}
 	if len(others) > 0 {
-		out = append(out, wire.Problem{Code: wire.ProblemRetryWaits, Message: areNamed(others) + " also waiting for a host that is not in contact", Command: "rc why " + others[0]})
+		out = append(out, wire.Problem{Code: wire.ProblemRetryWaits, Message: areNamed(others) + " also waiting for an unreachable host", Command: "rc why " + others[0]})
 	}
 	return out
 }

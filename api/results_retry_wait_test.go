@@ -29,6 +29,11 @@ func TestTheWaitOfARetryIsShownAndCanBeEnded(t *testing.T) {
 		n.shows("/v1/why/j-1", until, advice)
 		n.shows("/v1/ps", `"no_contact":true`)
 		n.shows("/v1/status", wire.ProblemRetryWaits, until, advice, "Retiring the host abandons those files and its volumes", `"rc why j-1"`)
+		for _, p := range fetchAs[wire.Status](n, clientToken, "GET", "/v1/status", "").Problems {
+			if p.Command == advice {
+				t.Errorf("the recommended command of %s discards the job's work", p.Code)
+			}
+		}
 
 		n.wants(200, "POST", "/v1/jobs/j-1/change", clientToken, ofAnn(`"stop_waiting":true`))
 		c.must(sweep)

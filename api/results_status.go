@@ -50,7 +50,7 @@ func (v *view) boundProblems() (out []wire.Problem) {
 		}
 		out = append(out, wire.Problem{
 			Code: wire.ProblemBound, Since: optionalTime(oldest.Work.BoundAtMS), Command: "rc why " + oldest.ID(),
-			Message: fmt.Sprintf("%s bound to host %s by results that are only there", areNamed(ids), host),
+			Message: fmt.Sprintf("%s pinned to host %s, which has the only copy of the required results", areNamed(ids), host),
 		})
 	}
 	return out
@@ -74,7 +74,7 @@ func (v *view) awayProblems() []wire.Problem {
 	}
 	return []wire.Problem{{
 		Code: wire.ProblemResultsAway, Since: optionalTime(oldest.Work.AwaySinceMS), Command: "rc why " + oldest.ID(),
-		Message: areNamed(ids) + " waiting for results whose host is not in contact",
+		Message: areNamed(ids) + " waiting for results that are stored on an unreachable host",
 	}}
 }
 
@@ -164,7 +164,7 @@ func (v *view) evictionProblems() (out []wire.Problem) {
 		}
 		out = append(out, wire.Problem{
 			Code: wire.ProblemEvicted, Since: optionalTime(byUser[user][0].Work.EvictedAtMS), Command: "rc describe " + ids[0],
-			Message: fmt.Sprintf("the controllers have deleted %s's results that no host has, to make room for unfinished jobs: %s affected", user, areNamed(ids)),
+			Message: fmt.Sprintf("the controllers deleted the last copy of some of %s's results to free disk space for unfinished jobs: %s affected", user, areNamed(ids)),
 		})
 	}
 	return out

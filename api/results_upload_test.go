@@ -235,7 +235,7 @@ func TestADrainWaitsForUploadsAndTheStatusNamesBoundJobs(t *testing.T) {
 		wantHost(wire.HostDrained, nil, []string{"j-1"})
 		since := optionalTime(c.job(1).Work.BoundAtMS)
 		wantSame(t, n.work("j-1"), wire.Work{Hosts: []string{"box"}, Unsaved: "share_used", UnsavedText: model.UnsavedShareUsed.Text(), BoundTo: "box", BoundSince: since})
-		if p := bound(); len(p) != 1 || !strings.Contains(p[0].Message, "j-1 is bound to host box") || p[0].Command != "rc why j-1" || !p[0].Minor() {
+		if p := bound(); len(p) != 1 || !strings.Contains(p[0].Message, "j-1 is pinned to host box") || p[0].Command != "rc why j-1" || !p[0].Minor() {
 			t.Errorf("%+v", p)
 		}
 		if rows := n.ask("GET", "/v1/ps", "", 200); !strings.Contains(rows, `"bound_to":"box"`) {

@@ -112,6 +112,7 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, who Identity) er
 func (s *server) addProblems(ctx context.Context, out *wire.Status, v *view, peers []wire.RaftPeer) {
 	out.Problems = append(out.Problems, loadProblems(peers)...)
 	out.Problems = append(out.Problems, controllerProblems(peers, out.Controllers)...)
+	v.offerMassPermit(out.Problems)
 	out.Problems = append(out.Problems, linkProblems(peers)...)
 	out.Problems = append(out.Problems, s.followerProblems(ctx, peers)...)
 	if v.stale && slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Self && p.Replay != nil }) {
@@ -168,9 +169,9 @@ func (v *view) waitingFor(host string) string {
 // detourProblems lists the hosts that reach the leader only through another controller, one problem for
 // each of these.
 func (v *view) detourProblems(peers []wire.RaftPeer) (out []wire.Problem) {
-	next := "check the network and firewalls between them and the leader"
+	next := "Check the network and firewalls between the hosts and the leader"
 	if slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.ID == v.info.Leader && (p.Slow || p.Overload != nil) }) {
-		next = "the leader is overloaded, so direct connections may have timed out"
+		next = "The leader is overloaded, so direct connections may have timed out"
 	}
 	hosts := map[string][]string{}
 	for host, through := range v.info.Through {
@@ -183,11 +184,14 @@ func (v *view) detourProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 		slices.Sort(names)
 		out = append(out, wire.Problem{
 			Code: "host_forwarded", Command: "rc hosts",
-			Message: fmt.Sprintf("%s connected to the leader %s only through controller %s; %s", areNamed(names), v.info.Leader, through, next),
+			Message: fmt.Sprintf("%s can reach the leader %s only through controller %s. %s", firstNamed(names), v.info.Leader, through, next),
 		})
 	}
 	return out
 }
+
+// hostIsBack follows the reason for a quarantine that began while the host was unreachable.
+const hostIsBack = " (the host has since reconnected)"
 
 // deviceProblems lists the devices that are in quarantine or suspect, one problem for all devices of a
 // host with the same reason.
@@ -208,7 +212,7 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 		if d.State == model.DeviceUnhealthy {
 			g.reason, g.returns = cmp.Or(d.Detail, d.Reason.String()), v.returnsByItself(d)
 			if d.Reason == model.ReasonWorkerLost {
-				g.reason = "earlier, " + g.reason + "; the host is back"
+				g.reason += hostIsBack
 			}
 		}
 		if g.reason == "" || d.State != model.DeviceUnhealthy && d.SuspectWithoutAlarm() {
@@ -227,6 +231,9 @@ func (v *view) deviceProblems() (out []wire.Problem) {
 			p.Cause = d.Suspect
 		} else {
 			p.Cause = quarantineCause(d)
+			if d.Reason == model.ReasonWorkerLost {
+				p.Cause += hostIsBack
+			}
 		}
 		if p.ReturnsByItself = g.returns; g.returns {
 			p.Message += returnNote(len(ids))
@@ -249,9 +256,9 @@ func quarantineCause(d *model.Device) string {
 // returnNote follows the reason why some devices are in a quarantine that ends without an operator.
 func returnNote(devices int) string {
 	if devices > 1 {
-		return "; each returns by itself when the cause is gone"
+		return "; they return to service automatically once this is fixed"
 	}
-	return "; it returns by itself when the cause is gone"
+	return "; it returns to service automatically once this is fixed"
 }
 
 // outsideProblems lists the devices without a job that processes outside rc use, for each host the full ones
@@ -301,9 +308,9 @@ func (v *view) slotsProblem() []wire.Problem {
 			unlimited++
 		}
 	}
-	text := fmt.Sprintf("the slots for %s without a GPU are full: %s in use", textfmt.Count(len(waiting), "queued job"), areNamed(ids))
+	text := fmt.Sprintf("no CPU slot is free for %s: %s in use", textfmt.Count(len(waiting), "queued job"), areNamed(ids))
 	if unlimited > 0 {
-		text += fmt.Sprintf(", %d without a time limit; to limit new jobs, set cpu_slot_max_runtime in agent.yaml", unlimited)
+		text += fmt.Sprintf(", %d without a time limit. To give new CPU jobs a time limit, set cpu_slot_max_runtime in agent.yaml", unlimited)
 	}
 	return []wire.Problem{{Code: wire.ProblemSlotsFull, Message: text, Command: "rc devices --slots"}}
 }
@@ -323,7 +330,7 @@ func (v *view) versionProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 		}
 		out = append(out, wire.Problem{
 			Code: wire.ProblemVersions, Command: "rc version",
-			Message: fmt.Sprintf("the controllers have different versions (%s); complete the upgrade", strings.Join(parts, "; ")),
+			Message: fmt.Sprintf("the controllers run different versions (%s). Complete the upgrade", strings.Join(parts, "; ")),
 		})
 	}
 	var hosts []string
@@ -339,7 +346,7 @@ func (v *view) versionProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	if len(hosts) > 0 {
 		out = append(out, wire.Problem{
 			Code: wire.ProblemVersions, Command: "rc hosts",
-			Message: areNamed(hosts) + " not of the same version as the controllers; complete the upgrade",
+			Message: areNamed(hosts) + " running a different version than the controllers. Complete the upgrade",
 		})
 	}
 	return out
@@ -364,7 +371,8 @@ func (v *view) restoreProblem() []wire.Problem {
 	at = at.UTC()
 	return []wire.Problem{{
 		Code: wire.ProblemRestored, Since: &at, Command: "rc token list",
-		Message: "the lease table was restored from a backup or after the loss of a majority; revoke the tokens that must not be valid, and check the jobs of the user unknown",
+		Message: "the cluster state was restored from a backup or recovered after quorum loss, so recent changes may be missing. " +
+			`Check for revoked tokens that are valid again, and for jobs whose user is "unknown"`,
 	}}
 }
 

@@ -8,6 +8,9 @@ import (
 	"rcd/wire"
 )
 
+// repairGuide is the page of the manual about controllers that have failed.
+const repairGuide = "docs/operate/repair-controller.md"
+
 // leaderWithoutSelf returns the leader of a majority that works on while this controller cannot use its
 // disk or its link to that leader, or is too far behind it, or "".
 func leaderWithoutSelf(peers []wire.RaftPeer) string {
@@ -24,14 +27,15 @@ func leaderWithoutSelf(peers []wire.RaftPeer) string {
 
 // noDecisions describes why the cluster accepts no changes.
 func (s *server) noDecisions(q wire.Quorum, peers []wire.RaftPeer) wire.Problem {
-	p := wire.Problem{Code: "no_leader", Command: "rc raft peers", Message: "the controllers have no leader, so no job can start and no request is accepted; running jobs continue"}
+	p := wire.Problem{Code: "no_leader", Command: "rc raft peers", Message: "the controllers have no leader, so no jobs can start and no requests are accepted. Running jobs continue"}
 	if q.Reachable < q.Needed {
-		p.Message = fmt.Sprintf("from %s, only %d of %d controllers are reachable and %d are needed. If %[1]s is cut off, the others may be working, so run rc status on their machines first. "+
-			`Otherwise no job can start, but running jobs continue. Start the others; if they are permanently lost, follow docs/operate/repair-controller.md`,
-			s.NodeID, q.Reachable, q.Voters, q.Needed)
+		p.Message = fmt.Sprintf("controller %s has no quorum: it reaches only %d of %d controllers, including itself, and needs %d. No jobs can start, but running jobs continue. "+
+			"First run rc status on the other controllers' machines, because they may still be working if only %[1]s is cut off. "+
+			"Start any that have stopped. If they are permanently lost, follow %[5]s",
+			s.NodeID, q.Reachable, q.Voters, q.Needed, repairGuide)
 	}
 	if q.Voters == 1 {
-		p.Message = "the only controller is not working, so no job can start and no request is accepted; running jobs continue"
+		p.Message = "the only controller is not working, so no jobs can start and no requests are accepted. Running jobs continue"
 	}
 	running := q.Reachable
 	for _, peer := range peers {
@@ -43,33 +47,49 @@ func (s *server) noDecisions(q wire.Quorum, peers []wire.RaftPeer) wire.Problem 
 	switch {
 	case running < q.Needed:
 	case replays:
-		p.Message, p.Command = fmt.Sprintf("no job can start until the leader %s has replayed its log; running jobs continue", leader.ID), ""
+		p.Message, p.Command = fmt.Sprintf("the leader %s is not ready yet, so no jobs can start until it has replayed its log. Running jobs continue", leader.ID), ""
 	case slices.ContainsFunc(peers, isSlow):
-		p.Message = "the controllers respond too slowly to confirm a leader, so requests can time out and new jobs wait; running jobs continue"
+		p.Message = "the controllers are responding too slowly to confirm a leader, so requests may time out and new jobs must wait. Running jobs continue"
 	}
 	return p
+}
+
+// failedController returns the problem of a controller that has halted or does not respond. A
+// controller may return, so its removal is only ever an alternative.
+func failedController(p wire.RaftPeer, q wire.Quorum) wire.Problem {
+	problem := wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID}
+	removeWhen := "Only if " + p.ID + " is permanently lost"
+	switch {
+	case p.Halted != "":
+		problem.Code, problem.Command = "controller_halted", "rc raft status --node "+p.ID
+		problem.Message = fmt.Sprintf("controller %s has halted: %s (see %s)", p.ID, p.Halted, repairGuide)
+		removeWhen = "To replace " + p.ID + ", after you have stopped it"
+	case p.OtherCluster:
+		problem.Code, problem.Command = "controller_in_other_cluster", "rc raft peers"
+		problem.Message = fmt.Sprintf("controller %s has probably lost its data directory: another cluster responds at its address, %s. "+
+			"Stop %[1]s so that users cannot submit jobs to the wrong cluster, and check whether its data disk is mounted. "+
+			`If the data is gone, follow "Rejoin after data loss" in %[3]s`, p.ID, p.Address, repairGuide)
+		removeWhen = "Only if the data is gone, after you have stopped " + p.ID
+	case p.Slow:
+		problem.Message = fmt.Sprintf("controller %s does not respond in time, probably because it is overloaded or suspended. "+
+			"Check the CPU load and memory of its machine (see %s)", p.ID, overloadGuide)
+		return problem
+	default:
+		problem.Command = "systemctl status rcd-serve"
+		problem.Message = fmt.Sprintf("controller %s is unreachable. Check its machine and network, and restart the service there if it has stopped", p.ID)
+	}
+	if q.Kept() { // otherwise no controller can be removed
+		problem.Alternatives = []wire.Alternative{{When: removeWhen, Command: "rc raft remove " + p.ID}}
+	}
+	return problem
 }
 
 // controllerProblems lists what is wrong with controllers.
 func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Problem) {
 	alarms := map[string]bool{}
 	for _, p := range peers {
-		next, remove := "start it again", ""
-		if q.Kept() { // otherwise no controller can be removed
-			next, remove = next+", or remove it if it will not return", "rc raft remove "+p.ID
-		}
-		switch {
-		case p.Halted != "":
-			out = append(out, wire.Problem{Code: "controller_halted", Controller: p.ID, Message: fmt.Sprintf("controller %s has stopped permanently: %s", p.ID, p.Halted), Command: remove})
-		case p.OtherCluster:
-			out = append(out, wire.Problem{Code: "controller_in_other_cluster", Controller: p.ID, Command: remove, Message: fmt.Sprintf(
-				"another cluster responds at %s, the address of controller %s, which has probably lost its data directory; "+
-					"stop it so that no user reaches it, remove it, empty that directory, and join it again with a new code", p.Address, p.ID)})
-		case p.Slow:
-			out = append(out, wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID, Message: fmt.Sprintf(
-				"controller %s does not respond in time, probably because it is overloaded or suspended; check the CPU load and memory of its machine (see %s)", p.ID, overloadGuide)})
-		case !p.Reachable:
-			out = append(out, wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID, Message: fmt.Sprintf("controller %s is unreachable; %s", p.ID, next), Command: remove})
+		if p.Halted != "" || !p.Reachable {
+			out = append(out, failedController(p, q))
 		}
 		for _, a := range p.Alarms {
 			key := a.Message
@@ -91,11 +111,11 @@ func linkProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 		a, b := pair[0], pair[1]
 		if wire.IsSlowLink(a, b) {
 			out = append(out, wire.Problem{Code: wire.ProblemSlow, Controller: a.ID, Peer: b.ID, Message: fmt.Sprintf(
-				"requests between controllers %s and %s time out, probably because one of them is overloaded; check the CPU load of both machines", a.ID, b.ID)})
+				"requests between controllers %s and %s are timing out, probably because one of them is overloaded. Check the CPU load of both machines", a.ID, b.ID)})
 			continue
 		}
 		out = append(out, wire.Problem{Code: wire.ProblemLink, Controller: a.ID, Peer: b.ID, Command: "rc raft peers", Message: fmt.Sprintf(
-			"the link between controllers %s and %s has failed; check the network and firewalls between %s and %s, in both directions, before you stop a controller",
+			"the link between controllers %s and %s has failed, so stopping a controller may cost the cluster its quorum. Check the network and firewalls between %s and %s, in both directions",
 			a.ID, b.ID, a.Address, b.Address)})
 	}
 	return out
@@ -156,11 +176,11 @@ func (s *server) followerProblems(ctx context.Context, peers []wire.RaftPeer) (o
 			if i := slices.IndexFunc(waiting, func(n wire.NonVoter) bool { return n.ID == p.ID }); i >= 0 && waiting[i].Waiting != "" {
 				text = ": " + waiting[i].Waiting
 			}
-			out = append(out, wire.Problem{Code: "controller_without_vote", Controller: p.ID, Message: fmt.Sprintf("controller %s has no vote yet%s", p.ID, text), Command: "rc raft status"})
+			out = append(out, wire.Problem{Code: "controller_without_vote", Controller: p.ID, Message: fmt.Sprintf("controller %s is not a voter yet%s", p.ID, text), Command: "rc raft status"})
 		case p.LastLog+lagEntries < last:
 			out = append(out, wire.Problem{
 				Code: "controller_behind", Controller: p.ID, Command: "rc raft peers",
-				Message: fmt.Sprintf("controller %s lacks %d entries of the log; it catches up by itself, unless its disk or its network is too slow", p.ID, last-p.LastLog),
+				Message: fmt.Sprintf("controller %s is %d log entries behind the leader. If it does not catch up, check its disk and network", p.ID, last-p.LastLog),
 			})
 		}
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strings"
 	"testing"
 
 	"rcd/wire"
@@ -19,6 +20,31 @@ func TestAFailedLinkAndASlowLeaderAreProblemsWithANextStep(t *testing.T) {
 		wantSame(t, []string{s.Problems[0].Command, s.Problems[1].Controller, s.Problems[1].Peer}, []string{"rc raft transfer", "c2", "c3"})
 		wantSame(t, len(wire.FailedLinks(decode[wire.RaftPeers](t, n.ask("GET", "/v1/raft/peers", "", 200)).Peers)), 1)
 	})
+}
+
+// A controller that has just crashed looks like one that is lost forever.
+func TestRemovingAControllerIsOnlyAnAlternative(t *testing.T) {
+	for want, failed := range map[string]wire.RaftPeer{
+		"systemctl status rcd-serve": {},
+		"rc raft status --node c3":   {Reachable: true, Halted: "this build is too old"},
+		"rc raft peers":              {OtherCluster: true},
+	} {
+		failed.ID, failed.Voter = "c3", true
+		peers := []wire.RaftPeer{{ID: "c1", Voter: true, Reachable: true}, {ID: "c2", Voter: true, Reachable: true}, failed}
+		p := controllerProblems(peers, wire.QuorumOf(peers, ""))[0]
+		if p.Command != want || strings.Contains(p.Message, "remove") {
+			t.Errorf("got %+v, want the command %q and no advice to remove the controller", p, want)
+		}
+		if len(p.Alternatives) != 1 || p.Alternatives[0].Command != "rc raft remove c3" || p.Alternatives[0].When == "" {
+			t.Errorf("got the alternatives %+v, want the removal with its condition", p.Alternatives)
+		}
+		peers[1].Reachable = false
+		for _, p := range controllerProblems(peers, wire.QuorumOf(peers, "")) {
+			if p.Alternatives != nil {
+				t.Errorf("a removal cannot succeed without a quorum, but got %+v", p)
+			}
+		}
+	}
 }
 
 func TestASlowDiskSuggestsATransferOnlyIfThatHelps(t *testing.T) {

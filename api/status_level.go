@@ -27,6 +27,6 @@ func (v *view) heldLevelProblem(peers []wire.RaftPeer) []wire.Problem {
 	}
 	return []wire.Problem{{
 		Code: wire.ProblemLevelHeld, Command: "rc version",
-		Message: fmt.Sprintf("the cluster has feature level %d, so newer features are refused: %s", v.FeatureLevel(), held),
+		Message: fmt.Sprintf("the cluster is held at feature level %d, so newer features are unavailable: %s", v.FeatureLevel(), held),
 	}}
 }

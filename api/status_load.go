@@ -64,7 +64,7 @@ func loadProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 		if p.Replay != nil {
 			out = append(out, wire.Problem{
 				Code: wire.ProblemReplaying, Controller: p.ID, Replay: p.Replay,
-				Message: fmt.Sprintf("controller %s is replaying its log (%s); wait until it has finished before you restart any controller", p.ID, p.Replay),
+				Message: fmt.Sprintf("controller %s is replaying its log (%s). Wait for the replay to finish, and do not restart any controller until then", p.ID, p.Replay),
 			})
 		}
 	}
@@ -74,22 +74,22 @@ func loadProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 // overloadText describes the overload of a controller, with the users who cause it if there are any.
 func overloadText(p wire.RaftPeer, users []wire.RejectedUser) string {
 	var symptoms []string
-	next := "give it more CPU cores, or reduce the load on its machine"
+	next := "Give it more CPU cores, or reduce the load on its machine"
 	if p.Overload.Starved {
 		symptoms = append(symptoms, "was short of CPU time")
 	}
 	if p.Overload.Rejected > 0 {
 		symptoms = append(symptoms, "rejected "+textfmt.Count(p.Overload.Rejected, "read"))
-		next = "an administrator can run rc status to see who sent them"
+		next = "An administrator can run rc status to see who sent them"
 	}
 	if len(users) > 0 {
 		var senders []string
 		for _, u := range users {
 			senders = append(senders, fmt.Sprintf("%s sent %d", u.Name, u.Rejected))
 		}
-		next = series(senders, "and") + " of them, so look for a script that polls in a loop"
+		next = "Of those reads, " + series(senders, "and") + ". Look for a script that polls in a loop"
 	}
-	return fmt.Sprintf("controller %s is overloaded: it %s in the last minute; %s (see %s)", p.ID, strings.Join(symptoms, " and "), next, overloadGuide)
+	return fmt.Sprintf("controller %s is overloaded: it %s in the last minute, so commands may be slow. %s (see %s)", p.ID, strings.Join(symptoms, " and "), next, overloadGuide)
 }
 
 // seesUsers reports whether a caller may learn who overloads a controller.
@@ -131,14 +131,14 @@ func electionProblem(peers []wire.RaftPeer) []wire.Problem {
 		return nil
 	}
 	current := slices.Min(multipliers)
-	next := fmt.Sprintf("--raft-multiplier is already %g, so check the CPU load, disks and network of the controllers", current)
+	next := fmt.Sprintf("Since --raft-multiplier is already %g, check the CPU load, disks and network of the controllers", current)
 	if at := slices.IndexFunc(advisedMultipliers, func(m float64) bool { return m > current }); at >= 0 {
-		next = fmt.Sprintf("if the controllers are busy or their network is slow, raise --raft-multiplier from %g to %g: "+
+		next = fmt.Sprintf("If the controllers are busy or their network is slow, raise --raft-multiplier from %g to %g: "+
 			`set "raft_multiplier: %[2]g" in each controller.yaml, and restart the controllers one at a time, the leader last`, current, advisedMultipliers[at])
 	}
 	return []wire.Problem{{
 		Code: wire.ProblemElections, Command: "rc raft log --kind epoch",
-		Message: fmt.Sprintf("%d elections in the last %g minutes were caused by timeouts; %s", slices.Min(counts), wire.ElectionWindow.Minutes(), next),
+		Message: fmt.Sprintf("the leader keeps changing: %d elections in the last %g minutes were caused by timeouts. %s", slices.Min(counts), wire.ElectionWindow.Minutes(), next),
 	}}
 }
 

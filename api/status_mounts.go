@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"rcd/model"
 	"rcd/wire"
@@ -20,13 +19,13 @@ func (v *view) mountProblems() (out []wire.Problem) {
 			out = append(out, wire.Problem{Code: code, Host: a.Host, Message: text, Command: command, ReturnsByItself: true})
 		}
 		faults := v.MountFaults(a.Host)
-		if points := strings.Join(faults.Unresponsive, ", "); points != "" {
+		if points := faults.Unresponsive; len(points) > 0 {
 			add(wire.ProblemMountUnresponsive, "rc ps", fmt.Sprintf(
-				"host %s gets no response from %s, so jobs that need it cannot start there; check the file server and the network", a.Host, points))
+				"%s not responding on host %s, so jobs that need it cannot start there. Check the file server and the network", areNamed(points), a.Host))
 		}
-		if points := strings.Join(faults.Unmounted, ", "); points != "" {
+		if points := faults.Unmounted; len(points) > 0 {
 			add(wire.ProblemMountMissing, "", fmt.Sprintf(
-				"host %s has not mounted %s, so jobs that need it cannot start there; mount it, or remove it from /etc/fstab and restart the agent", a.Host, points))
+				"%s not mounted on host %s, so jobs that need it cannot start there. Mount it, or if it is no longer used, remove it from /etc/fstab and restart the agent", areNamed(points), a.Host))
 		}
 		if text, job := v.unusableVolumes(a.Host, faults.Volumes); text != "" {
 			add(wire.ProblemVolumeUnusable, "rc describe "+model.JobID(job), text)
@@ -53,6 +52,6 @@ func (v *view) unusableVolumes(host string, reported []model.JobVolume) (text st
 	if example == nil {
 		return "", 0
 	}
-	return fmt.Sprintf("host %s cannot use the directory of volume %s, so %s ran on %s instead; mount or create the directory on %[1]s, or list only the hosts that have it",
+	return fmt.Sprintf("host %s cannot use the directory of volume %s, so %s ran on %s instead. Mount or create the directory on %[1]s, or list only the hosts that have it",
 		host, firstNamed(slices.Sorted(maps.Keys(paths))), model.JobID(example.Number), example.Host), example.Number
 }

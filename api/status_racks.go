@@ -69,7 +69,7 @@ func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire
 	}
 	since = since.UTC().Truncate(time.Second)
 
-	text := fmt.Sprintf("rack %s is silent: no contact with ", r.Name)
+	text := fmt.Sprintf("rack %s is unreachable: rc has lost contact with ", r.Name)
 	if len(controllers) > 0 {
 		text += "controller " + strings.Join(controllers, ", controller ") + " and "
 	}
@@ -82,16 +82,32 @@ func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire
 		text += fmt.Sprintf("%d of %d hosts (%s)", len(hosts), len(r.Hosts), firstNamed(hosts))
 	}
 	if jobs > 0 {
-		text += fmt.Sprintf("; %s may still run there", textfmt.Count(jobs, "job"))
+		text += fmt.Sprintf(". %s may still be running there", textfmt.Count(jobs, "job"))
 	}
 	if drained {
-		text += "; it is drained"
+		text += ". Its hosts are drained"
 	}
-	text += "; check the power and the network of the rack"
+	p := wire.Problem{Code: wire.ProblemRackSilent, Command: "rc hosts", Since: &since, Rack: r.Name}
 	if withheld && !v.Settings().MassPermit {
-		text += ". Its jobs are not retried elsewhere, because so many hosts are silent; if it stays down, run rc settings mass_permit 1"
+		text += ". So many hosts are unreachable that rc does not retry their jobs elsewhere until you set mass_permit"
+		p.Alternatives = permitMassLoss()
 	}
-	return wire.Problem{Code: wire.ProblemRackSilent, Message: text, Command: "rc hosts", Since: &since, Rack: r.Name}
+	p.Message = text + ". Check the rack's power and network"
+	return p
+}
+
+// permitMassLoss returns the step that lets rc give up the jobs of many unreachable hosts.
+func permitMassLoss() []wire.Alternative {
+	return []wire.Alternative{{When: "Only if the hosts are really down, to treat them as failed", Command: "rc settings mass_permit 1"}}
+}
+
+// offerMassPermit adds that step to the alarm about many unreachable hosts, unless it has been taken.
+func (v *view) offerMassPermit(problems []wire.Problem) {
+	for i, p := range problems {
+		if p.Code == wire.AlarmWriteOffWithheld && !v.Settings().MassPermit {
+			problems[i].Alternatives = permitMassLoss()
+		}
+	}
 }
 
 // repeatsRack reports whether an event is the start or the end of a quarantine that the events of a silent
@@ -126,12 +142,12 @@ func (v *view) rackNameProblems(peers []wire.RaftPeer) (problems []wire.Problem)
 		for _, name := range names {
 			parts = append(parts, fmt.Sprintf("%.64q (%s)", name, firstNamed(users[name])))
 		}
-		effect := "count as one rack; write them alike, or rename one if they are different racks"
+		effect := "count as one rack. Use one spelling, or rename one if they are different racks"
 		if v.FeatureLevel() < command.LevelResults || slices.ContainsFunc(names, func(name string) bool { return !model.SameRack(name, names[0]) }) {
-			effect = "are nearly equal, but do not all count as one rack; if they are one rack, write them alike"
+			effect = "are similar, but do not all count as one rack. If they are the same rack, use one spelling"
 		}
 		problems = append(problems, wire.Problem{
-			Code: wire.ProblemRackNames, Message: "the names " + series(parts, "and") + " " + effect, Command: "rc hosts",
+			Code: wire.ProblemRackNames, Message: "the rack names " + series(parts, "and") + " " + effect, Command: "rc hosts",
 		})
 	}
 	return problems

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -44,7 +45,7 @@ func TestASilentRackIsOneProblem(t *testing.T) {
 		silence(c, 6*time.Minute, "a", "b", "c")
 		c.nodes["c1"].peer.Alarms = []wire.Alarm{{Code: wire.AlarmWriteOffWithheld, Message: "many"}}
 		s := wantStatus(t, n, wire.Degraded, wire.ProblemRackSilent)
-		if p := s.Problems[0]; p.Rack != "r1" || len(s.Problems) != 5 || !strings.Contains(p.Message, "mass_permit") || strings.Contains(p.Message+p.Command, "retire") {
+		if p := s.Problems[0]; p.Rack != "r1" || len(s.Problems) != 5 || !reflect.DeepEqual(p.Alternatives, permitMassLoss()) || strings.Contains(p.Message+p.Command, "retire") {
 			t.Errorf("%+v", p)
 		}
 		if p := s.Problems[2]; p.Code != wire.ProblemHostSilent || p.Host != "a" || p.PartOf != "r1" {

@@ -14,7 +14,7 @@ func (v *view) withAbsentHosts(problems []wire.Problem, own func(*model.Agent) b
 		return problems
 	}
 	var hosts []string
-	last := ", and use rc retire only for a host that is gone"
+	last := ". Use rc retire only for a host that is permanently lost"
 	for _, a := range v.Agents() {
 		if a.Silent && a.Instance == "" { // a restore removes the instances
 			hosts = append(hosts, a.Host)
@@ -29,8 +29,8 @@ func (v *view) withAbsentHosts(problems []wire.Problem, own func(*model.Agent) b
 	problems = slices.DeleteFunc(problems, func(p wire.Problem) bool { return p.Code == wire.ProblemHostSilent && slices.Contains(hosts, p.Host) })
 	return append(problems, wire.Problem{
 		Code: "hosts_absent_after_restore", Command: "rc ca --pin",
-		Message: areNamed(hosts) + " not connected since the restore of a backup; jobs may still run there. If rc ca rotate ran after that backup, " +
-			"agents reject this cluster: set ca_pin in their agent.yaml to the pin below, and restart them. " +
-			"Otherwise check that they have the address of a controller" + last,
+		Message: areNamed(hosts) + " still disconnected after the backup was restored. Jobs may still be running there. " +
+			"If rc ca rotate ran after that backup was taken, the agents reject this cluster: set ca_pin in their agent.yaml to the output of rc ca --pin, and restart them. " +
+			"Otherwise, check the controller addresses in agent.yaml" + last,
 	})
 }

@@ -126,7 +126,7 @@ func (l layout) sentence(s *wire.RackSurvival) string {
 	case s.Verdict == wire.SurvivalUnknown:
 		return "it is not known whether the cluster survives the loss of a rack"
 	case !l.quorum.Kept():
-		return "the cluster has already lost its majority"
+		return "the cluster has already lost its quorum"
 	}
 	lost := "rack " + series(s.Decisive, "or")
 	if l.quorum.Reachable == l.quorum.Needed && slices.ContainsFunc(l.unplaced, wire.RaftPeer.Working) {
@@ -186,13 +186,13 @@ func (l layout) advice(moves []wire.RackMove) string {
 	if toNew != nil {
 		steps = append(steps, series(toNew, "and")+" to "+textfmt.Count((len(toNew)+limit-1)/limit, "new rack"))
 	}
-	text := fmt.Sprintf("%s of the %d controllers, but no rack should have more than %d; move %s",
+	text := fmt.Sprintf("one rack failure can stop the cluster: %s of the %d controllers, but no rack should have more than %d. Move %s",
 		series(crowded, "and"), voters, limit, series(steps, "and"))
 	if limit == 1 && voters > minRedundant { // four voters need four racks
 		text += ", or run 3 or 5 controllers, for which 3 racks are enough"
 	}
 	if l.unplaced != nil {
-		text += "; first " + l.nameRacks()
+		text += ". Before that, " + l.nameRacks()
 	}
 	return text
 }
@@ -209,7 +209,7 @@ func redundancyProblem(peers []wire.RaftPeer) []wire.Problem {
 	}
 	return []wire.Problem{{
 		Code: wire.ProblemNoRedundancy, Command: "rc token create --role controller --name NAME",
-		Message: "there are only 2 controllers with a vote, so the cluster stops if either fails; add a third one",
+		Message: "the cluster has only 2 voting controllers, so it loses its quorum if either fails. Add a third controller",
 	}}
 }
 

@@ -59,7 +59,7 @@ func TestStatusNamesWhatNeedsAnOperator(t *testing.T) {
 		}
 		status(wire.Healthy, wire.ProblemSuspect)
 		n.through = map[string]string{"box": "c3"}
-		if s = status(wire.Degraded, "host_forwarded", wire.ProblemSuspect); !strings.HasPrefix(s.Problems[0].Message, "box is connected to the leader c1 only through controller c3") {
+		if s = status(wire.Degraded, "host_forwarded", wire.ProblemSuspect); !strings.HasPrefix(s.Problems[0].Message, "box can reach the leader c1 only through controller c3") {
 			t.Errorf("%+v", s.Problems[0])
 		}
 		n.through = nil
@@ -91,7 +91,7 @@ func TestStatusSaysThatTheHostOfAWrittenOffDeviceIsBack(t *testing.T) {
 		c.advance(10 * time.Minute)
 		c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Silent: []command.AgentSilence{{Host: "box", Instance: "agent-1", SilenceMS: 400_000, DetachedMS: 400_000}}})
 		c.must(&command.Recover{Host: "box", Instance: "agent-1", Proof: model.Proof{SurvivorsChecked: true, SurvivorsFound: true}})
-		if _, body := c.nodes["c1"].do("GET", "/v1/status", adminToken, ""); !strings.Contains(body, "earlier, no contact with its host; the host is back") {
+		if _, body := c.nodes["c1"].do("GET", "/v1/status", adminToken, ""); !strings.Contains(body, "cause\":\"no contact with its host (the host has since reconnected)") {
 			t.Errorf("%s", body)
 		}
 	})
@@ -107,12 +107,12 @@ func TestStatusNamesControllersThatCouldNotReplaceTheLeader(t *testing.T) {
 		behind.LastLog, behind.Applied = 5000-lagEntries, 10
 		wantStatus(t, c.nodes["c1"], wire.Healthy)
 		behind.LastLog = 1000
-		if p := wantStatus(t, c.nodes["c1"], wire.Degraded, "controller_behind").Problems[0]; p.Command != "rc raft peers" || !strings.Contains(p.Message, "c2 lacks 4000 entries") {
+		if p := wantStatus(t, c.nodes["c1"], wire.Degraded, "controller_behind").Problems[0]; p.Command != "rc raft peers" || !strings.Contains(p.Message, "c2 is 4000 log entries behind") {
 			t.Errorf("%+v", p)
 		}
 		joins.Voter, joins.LastLog = false, 0
 		c.nodes["c1"].status = &wire.RaftStatus{NonVoters: []wire.NonVoter{{ID: "c3", Waiting: "catching up, entry 0 of 5000"}}}
-		if p := wantStatus(t, c.nodes["c1"], wire.Degraded, "controller_behind", "controller_without_vote").Problems[1]; p.Command != "rc raft status" || !strings.Contains(p.Message, "c3 has no vote yet: catching up") {
+		if p := wantStatus(t, c.nodes["c1"], wire.Degraded, "controller_behind", "controller_without_vote").Problems[1]; p.Command != "rc raft status" || !strings.Contains(p.Message, "c3 is not a voter yet: catching up") {
 			t.Errorf("%+v", p)
 		}
 	})
@@ -132,7 +132,7 @@ func TestUpgradesAndRestoresAreMinorProblems(t *testing.T) {
 		host("new", "v2")
 		wantStatus(t, c.nodes["c1"], wire.Healthy)
 		host("old", "v1")
-		if p := wantStatus(t, c.nodes["c1"], wire.Healthy, wire.ProblemVersions).Problems[0]; p.Command != "rc hosts" || !strings.HasPrefix(p.Message, "old is not of the same version") {
+		if p := wantStatus(t, c.nodes["c1"], wire.Healthy, wire.ProblemVersions).Problems[0]; p.Command != "rc hosts" || !strings.HasPrefix(p.Message, "old is running a different version") {
 			t.Errorf("%+v", p)
 		}
 		c.nodes["c3"].peer.Build = "v1"

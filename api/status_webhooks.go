@@ -95,10 +95,10 @@ func (v *view) unableFindings() (out []model.Problem) {
 	for _, h := range v.UnableHosts() {
 		var causes []string
 		for _, n := range wireInabilities(h.Inabilities) {
-			causes = append(causes, fmt.Sprintf("no %s: %s", n.Jobs(), n.Text()))
+			causes = append(causes, fmt.Sprintf("%s: %s", n.Jobs(), n.Text()))
 		}
 		out = append(out, model.Problem{
-			Code: wire.ProblemHostUnable, Subject: h.Host, Message: "host " + h.Host + " gets " + strings.Join(causes, ", and "), Command: "rc hosts",
+			Code: wire.ProblemHostUnable, Subject: h.Host, Message: "host " + h.Host + " cannot run " + strings.Join(causes, ". It also cannot run "), Command: "rc hosts",
 		})
 	}
 	return out

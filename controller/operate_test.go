@@ -97,7 +97,7 @@ func TestStatusReportsAnotherClusterAtTheAddressOfAController(t *testing.T) {
 		succeed(t, os.RemoveAll(lost.Dir()))
 		alone = true
 		succeed(t, lost.Start())
-		if _, p := c.problem("controller_in_other_cluster"); !strings.Contains(p.Message, lost.Addr) || p.Command != "rc raft remove c3" {
+		if _, p := c.problem("controller_in_other_cluster"); !strings.Contains(p.Message, lost.Addr) || len(p.Alternatives) != 1 || p.Alternatives[0].Command != "rc raft remove c3" {
 			t.Errorf("%+v", p)
 		}
 	}

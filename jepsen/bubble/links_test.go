@@ -128,7 +128,7 @@ func TestAControllerThatIsCutOffDoesNotSpeakForTheCluster(t *testing.T) {
 			t.Errorf("with all addresses: %+v", s)
 		}
 		p := f.statusFrom(f.clientOf(alone)).Problems[0]
-		if !strings.Contains(p.Message, "from "+alone.ID) || !strings.Contains(p.Message, "may be working") || strings.Contains(p.Message+p.Command, "recover") {
+		if !strings.Contains(p.Message, alone.ID+" has no quorum") || !strings.Contains(p.Message, "may still be working") || strings.Contains(p.Message+p.Command, "recover") {
 			t.Errorf("with only its address: %+v", p)
 		}
 	})

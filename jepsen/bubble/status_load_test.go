@@ -202,7 +202,7 @@ func TestStatusDoesNotBlameTheNetworkForASlowController(t *testing.T) {
 			}
 		}
 		f.net.Isolate(nodes[2].ID)
-		if p := problemsWith(f.statusFrom(f.clientOf(nodes[0])), wire.ProblemUnreachable); len(p) != 1 || p[0].Command != "rc raft remove "+nodes[2].ID {
+		if p := problemsWith(f.statusFrom(f.clientOf(nodes[0])), wire.ProblemUnreachable); len(p) != 1 || len(p[0].Alternatives) != 1 || p[0].Alternatives[0].Command != "rc raft remove "+nodes[2].ID {
 			t.Errorf("a controller without power: %+v", p)
 		}
 	})

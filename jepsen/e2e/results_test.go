@@ -98,7 +98,7 @@ func TestAJobWithTooLargeResultsIsBoundUntilItsOwnerReleasesIt(t *testing.T) {
 	c.AddHost("far", 1)
 	c.waitPrinted("bound to host box, which cannot store its results, because they are larger than max_bundle_bytes; "+
 		"the host tries again every 10 minutes; to start elsewhere without them: rc change "+id+" --no-results", "why", id)
-	c.statusHas(id+" is bound to host box", true)
+	c.statusHas(id+" is pinned to host box", true)
 	if all := c.MustRC("why", id) + c.MustRC("status"); strings.Contains(strings.ReplaceAll(all, "> secret-name", ""), "secret-name") {
 		t.Errorf("all users can see the name of a result:\n%s", all)
 	}
@@ -106,7 +106,7 @@ func TestAJobWithTooLargeResultsIsBoundUntilItsOwnerReleasesIt(t *testing.T) {
 	c.MustRC("change", id, "--no-results")
 	c.says(t, 0, []string{"attempt 2 started without the files that it wrote on host box", "larger than max_bundle_bytes"}, "wait", id)
 	c.waitPrinted("far:gpu0 has input written", "logs", id)
-	c.statusHas("bound", false)
+	c.statusHas("pinned", false)
 
 	// A failed upload changes no exit code, and binds the jobs that need the results.
 	c.MustRC("kill", other)

@@ -82,7 +82,7 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.upgradeAgent(bin, far)
 		u.wantRefusals()
 		u.wantAccount("rc-token_")
-		u.waitPrinted("spare is not of the same version", "status")
+		u.waitPrinted("spare is running a different version", "status")
 
 		// The way back, with the jobs that the new agents have started.
 		for _, host := range []string{"box", "far"} {

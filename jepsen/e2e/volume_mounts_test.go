@@ -44,7 +44,7 @@ func TestASweepAvoidsTheHostThatLacksItsVolume(t *testing.T) {
 	u.must("rc run -d far:gpu0 --volume data=/mnt/nfs/private:ro cat data/x")
 	c.onHost(far, "umount /mnt/nfs; chmod 777 /mnt/nfs")
 	u.says(126, "rc run -d far:gpu0 --volume out=/mnt/nfs touch out/checkpoint", "is not mounted")
-	c.awaitProblem(status, "host far has not mounted /mnt/nfs")
+	c.awaitProblem(status, "/mnt/nfs is not mounted on host far")
 	u.says(0, "echo row >row; ! rc cp row far:/mnt/nfs/checkpoint", "/mnt/nfs is not mounted")
 	c.onHost(far, "test ! -e /mnt/nfs/checkpoint")
 }
@@ -73,7 +73,7 @@ func TestOnlyTheJobsThatNeedADeadFileServerWait(t *testing.T) {
 	const run = "rc run --detach --volume data=/mnt/nfs/set "
 	killed, sweep := u.must(run+"true"), u.must(run+"--each n=1-5 cat data/x")
 	u.wants("rc run echo other", "other")
-	c.awaitProblem(status, "host box gets no response from /mnt/nfs")
+	c.awaitProblem(status, "/mnt/nfs is not responding on host box")
 	u.says(0, "rc why "+killed, `(?s)waits for a file server.*does not respond`)
 	u.says(0, "rc kill "+killed+"; rc describe "+killed, "killed|cancel")
 	repair()

@@ -215,7 +215,7 @@ func TestTheChatHearsOfADeadControllerAndOfItsReturn(t *testing.T) {
 		})
 	}
 	dead.End(syscall.SIGKILL)
-	hears("rc raft remove " + dead.ID)
+	hears("systemctl status rcd-serve")
 	c.UntilRC("raft", "transfer")
 	dead.Start(t)
 	hears("unreachable", "resolved")
