@@ -30,6 +30,7 @@ type picturesPage struct {
 // memberPicture is a member with its picture, or with why that is missing or may be old.
 type memberPicture struct {
 	wire.ArrayMember
+	inVolume bool
 	preview
 	names []string // of its first pictures
 }
@@ -63,6 +64,11 @@ func (v *visit) pictures() (any, error) {
 	return p, nil
 }
 
+// ShowsVolume reports whether a picture comes from an output volume.
+func (p *picturesPage) ShowsVolume() bool {
+	return slices.ContainsFunc(p.Pictures, func(m memberPicture) bool { return m.inVolume })
+}
+
 // pictureOf finds the picture with a name among the results of a member. For "", it is the one
 // that the page of the job shows first.
 func (v *visit) pictureOf(member wire.ArrayMember, name string) memberPicture {
@@ -94,6 +100,7 @@ func (v *visit) pictureOf(member wire.ArrayMember, name string) memberPicture {
 		m.Missing = cmp.Or(warning, "This job has no "+cmp.Or(name, "picture")+" to show.")
 		return m
 	}
+	_, m.inVolume = s.outputVolumeOf(name)
 	m.preview = preview{Name: name, Picture: s.pictureAddress(files[at]), Missing: warning}
 	return m
 }

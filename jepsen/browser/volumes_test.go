@@ -59,6 +59,7 @@ func TestAJobsPageShowsItsOutputVolume(t *testing.T) {
 	sweep := run("--each", "seed=1-2", "--", "sh", "-c", `cp plot out/loss.png; echo seed {seed} > out/seed.txt`)
 	b.do(chromedp.Navigate(b.origin + "/arrays/" + sweep + "/pictures"))
 	b.waitsFor("the pictures of the members", `[...document.images].filter((img) => img.naturalWidth === 480).length === 2`)
+	b.waits("the note on the pictures", "#files", "other jobs may have changed")
 	b.click("#files figcaption a")
 	b.waits("the text of a member", "#files pre", "seed 1")
 	b.waits("only the files of the member", "#files h2", "2 files")
