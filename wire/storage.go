@@ -51,7 +51,7 @@ type Disk struct {
 	Mount string `json:"mount" cbor:"1,keyasint"`
 	// Share is the source of a network file system, such as nas:/home. It is omitted for a local disk.
 	Share string `json:"share,omitempty" cbor:"2,keyasint,omitempty"`
-	// Holds lists what jobs store on the disk: results, environments, volumes or containers.
+	// Holds lists what jobs store on the disk: results, environments, logs, volumes or containers.
 	Holds []string `json:"holds" cbor:"3,keyasint"`
 	// Space is omitted if the file system does not respond, or reports no size.
 	Space *DiskSpace `json:"space,omitempty" cbor:"4,keyasint,omitempty"`
@@ -66,10 +66,11 @@ type Disk struct {
 // IsLow reports whether the disk is known to be nearly full.
 func (d Disk) IsLow() bool { return d.Space != nil && d.Space.Low }
 
-// The values of Disk.Holds. Containers belong to no user, so StorageUse omits them.
+// The values of Disk.Holds. StorageUse omits logs and containers.
 const (
 	HoldsResults      = "results"
 	HoldsEnvironments = "environments"
+	HoldsLogs         = "logs" // the agent's data directory, which also has the cache of uploaded files
 	HoldsVolumes      = "volumes"
 	HoldsContainers   = "containers"
 )

@@ -133,7 +133,7 @@ type VolumeDisk struct {
 	ID        string `json:"id" cbor:"1,keyasint"` // the device number, as MAJOR:MINOR
 	Bytes     int64  `json:"bytes" cbor:"2,keyasint"`
 	FreeBytes int64  `json:"free_bytes" cbor:"3,keyasint"`
-	// Low is set if less than a tenth of the bytes or inodes is free.
+	// Low is set if less than a tenth of the bytes or inodes is free, or up to a fifth of a small disk.
 	Low bool `json:"low,omitempty" cbor:"4,keyasint,omitempty"`
 }
 

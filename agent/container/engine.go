@@ -107,6 +107,19 @@ func (e Engine) Name() string {
 	return "docker"
 }
 
+// StorageDir returns the directory in which the engine stores images and containers, or "" if it does not say.
+func (e Engine) StorageDir(ctx context.Context) string {
+	format := "{{.DockerRootDir}}"
+	if e.Podman {
+		format = "{{.Store.GraphRoot}}"
+	}
+	out, _ := e.output(ctx, "info", "--format", format) // see output
+	if dir := strings.TrimSpace(out); strings.HasPrefix(dir, "/") {
+		return dir
+	}
+	return ""
+}
+
 // rootless reports whether the engine has only the rights of the user of this process, and maps its
 // user IDs.
 func (e Engine) rootless() bool { return e.Podman && os.Getuid() != 0 }

@@ -5,24 +5,30 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/probe"
+	"rcd/internal/room"
 	"rcd/model"
 )
 
 // Host returns the source of the labels that every device of the host has. host is its name, and version
-// that of the agent, or "".
-func Host(host, version string) Source {
+// that of the agent, or "". The label disk_free_bytes describes the root file system.
+func Host(host, version string) Source { return HostWithDirs(host, version, []string{"/"}) }
+
+// HostWithDirs is Host, with the least free space of the disks that contain dirs, or will contain them, as
+// disk_free_bytes.
+func HostWithDirs(host, version string, dirs []string) Source {
 	return Source{Name: "host", Every: 10 * time.Second, Timeout: 5 * time.Second,
-		Detect: func(context.Context) (Labels, error) { return Labels{"": hostLabels(host, version)}, nil }}
+		Detect: func(context.Context) (Labels, error) { return Labels{"": hostLabels(host, version, dirs)}, nil }}
 }
 
 // hostLabels returns the labels of the host, without those that cannot be read.
-func hostLabels(host, version string) map[string]string {
+func hostLabels(host, version string, dirs []string) map[string]string {
 	out := map[string]string{model.HostLabel: host, "cpus": strconv.Itoa(runtime.NumCPU()), "arch": runtime.GOARCH, "os": runtime.GOOS}
 	if version != "" {
 		out[model.VersionLabel] = version
@@ -35,9 +41,14 @@ func hostLabels(host, version string) map[string]string {
 	if available != 0 {
 		out["mem_free"] = mib(available)
 	}
-	var fs unix.Statfs_t
-	if unix.Statfs("/", &fs) == nil {
-		out["disk_free_bytes"] = strconv.FormatUint(fs.Bavail*uint64(fs.Bsize), 10)
+	var free []int64
+	for _, dir := range dirs {
+		if disk, err := room.Stat(dir); err == nil && disk.HasSize() {
+			free = append(free, disk.Free.Bytes)
+		}
+	}
+	if len(free) > 0 {
+		out["disk_free_bytes"] = strconv.FormatInt(slices.Min(free), 10)
 	}
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {

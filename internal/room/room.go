@@ -22,6 +22,8 @@ const (
 	share        = 10
 	// maxReserve limits the reserve of a host. A controller on the same disk stores nothing below it.
 	maxReserve = 2 << 30
+	// unlimited stands for the size or the inodes of a file system that does not report them.
+	unlimited = math.MaxInt64 / 4
 )
 
 // Block is the usual unit in which file systems allocate space, in bytes.
@@ -66,8 +68,6 @@ func Stat(dir string) (Disk, error) {
 	if err != nil {
 		return Disk{}, fmt.Errorf("get free space of %q: %w", dir, err)
 	}
-	// Some file systems report no size or no inodes.
-	const unlimited = math.MaxInt64 / 4
 	d := Disk{Dir: dir, Device: uint64(file.Dev), Size: Space{unlimited, unlimited}, Free: Space{unlimited, unlimited}}
 	if block := int64(s.Bsize); s.Blocks > 0 {
 		d.Size.Bytes, d.Free.Bytes = int64(s.Blocks)*block, int64(s.Bavail)*block
@@ -87,6 +87,15 @@ func (d Disk) Reserve() Space {
 func (d Disk) HostReserve() Space {
 	return Space{min(maxReserve, d.Size.Bytes/share), min(reserveFiles, d.Size.Files/share)}
 }
+
+// Comfortable returns the free space below which a host warns. It is at least twice HostReserve, so that
+// even a small disk warns before results are evicted.
+func (d Disk) Comfortable() Space {
+	return Space{max(d.Size.Bytes/share, 2*d.HostReserve().Bytes), 2 * d.HostReserve().Files}
+}
+
+// HasSize reports whether the file system reports its size in bytes.
+func (d Disk) HasSize() bool { return d.Size.Bytes != unlimited }
 
 // Keeping returns the disk with a Reserve of at least that much.
 func (d Disk) Keeping(reserve Space) Disk {

@@ -87,12 +87,14 @@ type Monitor struct {
 
 	trying sync.Mutex // held during a trial; locked before mu
 
-	mu       sync.Mutex   // guards the fields below
-	name     string       // of the last engine that has responded; "": the host has none
-	searched time.Time    // the last search
-	down     *engineFault // it does not respond
-	broken   *engineFault // it starts no trial container
-	proven   bool         // it has started a trial container
+	mu       sync.Mutex       // guards the fields below
+	name     string           // of the last engine that has responded; "": the host has none
+	searched time.Time        // the last search
+	down     *engineFault     // it does not respond
+	broken   *engineFault     // it starts no trial container
+	proven   bool             // it has started a trial container
+	engine   container.Engine // the one that name describes
+	storage  string           // see StorageDir
 }
 
 // New returns a Monitor that keeps its files in dataDir. After ctx has ended, it reports nothing.
@@ -135,6 +137,7 @@ func (m *Monitor) Find(ctx context.Context) (container.Engine, error) {
 			m.down = m.down.afterCheck(&engineFault{Detail: container.Summary(err), Remedy: downRemedy(err)}, now)
 		case m.down == nil || now.After(m.down.due): // the searches of several jobs at once are one check
 			m.name, m.down = engine.Name(), m.down.afterCheck(nil, now)
+			m.engine = engine
 		}
 	})
 	return engine, err
@@ -273,4 +276,22 @@ func (m *Monitor) Examine(image string, devices []string) (imageIsCause bool) {
 		return false // the cause was temporary, or another host may have the driver or the device file that the job needs
 	}
 	return m.checkEngine(engine, devices) == nil
+}
+
+// StorageDir returns the directory in which the engine stores images and containers, or "" if that is not
+// known. Until an engine has told it, each call asks again and can take as long as a search.
+func (m *Monitor) StorageDir(ctx context.Context) string {
+	m.mu.Lock()
+	engine, dir, responds := m.engine, m.storage, m.name != "" && m.down == nil
+	m.mu.Unlock()
+	if dir != "" || !responds || engine.Program == "" {
+		return dir
+	}
+	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
+	defer cancel()
+	dir = engine.StorageDir(ctx)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.storage = dir
+	return dir
 }

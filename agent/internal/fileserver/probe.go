@@ -1,6 +1,7 @@
 package fileserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -46,17 +48,23 @@ type probe struct {
 	mount  mounttable.Mount // of the element that is being examined
 	// unmounted is the last mount point on the path that lacks its file system.
 	unmounted string
+	// disk, if set, receives the disk of the path; see Monitor.Measure.
+	disk *atomic.Pointer[Disk]
 }
 
 func (m *Monitor) probe(ctx context.Context, r Request) (Finding, error) {
+	return m.run(ctx, &probe{Request: r})
+}
+
+func (m *Monitor) run(ctx context.Context, p *probe) (Finding, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	p := &probe{Monitor: m, Request: r, ctx: ctx, result: make(chan Finding, 1)}
+	p.Monitor, p.ctx, p.result = m, ctx, make(chan Finding, 1)
 	go func() {
 		p.table, _ = m.readTable() // without it, each path counts as a share of its own
 		p.fstab = m.readFstab()
 		found := Finding{State: Unusable}
-		_ = r.User.Do(func() error { // the start of the job reports an unusable account
+		_ = p.User.Do(func() error { // the start of the job reports an unusable account
 			found = p.examine()
 			return nil
 		})
@@ -88,6 +96,9 @@ func (p *probe) examine() Finding {
 	}
 	if found.Exists && p.Shared && p.mount.IsLocal() && p.mount.Point != path {
 		found.Bare = isEmpty(path)
+	}
+	if p.disk != nil && (found.Exists || errors.Is(err, fs.ErrNotExist)) {
+		err = cmp.Or(p.measure(), err)
 	}
 	switch {
 	case errors.Is(err, errUnresponsive):

@@ -13,6 +13,8 @@ type Mount struct {
 	Device     string // equal for all mounts of one file system
 	Point      string
 	Type       string
+	// Share is the source of a file system that is not local, such as nas:/home.
+	Share string
 	// Receives reports whether mounts below the same directory elsewhere also appear in this mount.
 	Receives bool
 	// Personal reports whether a user other than root has mounted it through FUSE, as with sshfs.
@@ -51,7 +53,10 @@ func Parse(text string) (t Table) {
 			continue
 		}
 		m := Mount{ID: fields[0], Parent: fields[1], Device: fields[2], Point: unescaper.Replace(fields[4])}
-		m.Type, _, _ = strings.Cut(after, " ")
+		m.Type, after, _ = strings.Cut(after, " ")
+		if source, _, _ := strings.Cut(after, " "); !m.IsLocal() && !m.IsAutomounter() {
+			m.Share = unescaper.Replace(source)
+		}
 		m.Receives = slices.ContainsFunc(fields[fixedFields:], func(tag string) bool {
 			return strings.HasPrefix(tag, "shared:") || strings.HasPrefix(tag, "master:")
 		})

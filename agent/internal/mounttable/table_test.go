@@ -15,7 +15,7 @@ damaged
 
 func TestAPathIsInTheTopmostMountAboveIt(t *testing.T) {
 	for path, want := range map[string]Mount{
-		"/my data/x":      {ID: "3", Parent: "2", Device: "0:41", Point: "/my data", Type: "nfs4", Receives: true},
+		"/my data/x":      {ID: "3", Parent: "2", Device: "0:41", Point: "/my data", Type: "nfs4", Share: "files:/data", Receives: true},
 		"/srv/sets/coco2": {ID: "4", Parent: "1", Device: "0:42", Point: "/srv/sets", Type: "autofs"},
 		"/srv":            {ID: "1", Parent: "1", Device: "8:1", Point: "/", Type: "ext4", Receives: true},
 	} {

@@ -88,6 +88,8 @@ type Dirs struct {
 	watches  map[uint64]watch // by device; accessed only by Relieve
 	released atomic.Int64     // when a directory may last have become evictable, in Unix nanoseconds
 	low      atomic.Pointer[wire.LowDisk]
+	short    atomic.Pointer[map[uint64]bool] // watch.short by device
+	sizes    map[string]cachedSize           // by directory; accessed only by Usage
 
 	names sync.Mutex // held while a directory or its origin is checked and then changed
 
@@ -154,19 +156,23 @@ func (d *Dirs) cacheDir() string { return filepath.Join(d.DataDir, "cache") }
 
 // Roots returns the two parents of job directories. The first is for jobs that run as the agent's
 // user, and the second for all other jobs.
-func (d *Dirs) Roots() [2]string {
-	return [2]string{filepath.Join(d.DataDir, "files"), d.DataDir + "-files"}
+func (d *Dirs) Roots() [2]string { return RootsOf(d.DataDir) }
+
+// RootsOf is Dirs.Roots for a data directory.
+func RootsOf(dataDir string) [2]string {
+	return [2]string{filepath.Join(dataDir, "files"), dataDir + "-files"}
 }
 
 // Job identifies the directory of a job.
 type Job struct {
-	Cluster string
-	Number  uint64
-	User    *unpack.Owner // nil means the agent's user
-	Groups  []uint32      // the supplementary groups of User
-	Serves  bool          // the job belongs to a service; used only by Describe
-	Mirror  *model.Mirror // nil without --mirror
-	Claim   Claim
+	Cluster   string
+	Number    uint64
+	User      *unpack.Owner // nil means the agent's user
+	Groups    []uint32      // the supplementary groups of User
+	Serves    bool          // the job belongs to a service; used only by Describe
+	Submitter string        // used only by Describe
+	Mirror    *model.Mirror // nil without --mirror
+	Claim     Claim
 	// MountPoints are the paths in the directory at which the job sees volumes.
 	MountPoints []string
 	// Seeded lists the MountPoints under which earlier results are skipped, because the volume
@@ -235,6 +241,8 @@ type origin struct {
 	Fetched string `json:"fetched,omitempty"`
 	// Store names the directory that holds the job's --setup environment, if any.
 	Store string `json:"store,omitempty"`
+	// Submitter is the name of the user whom Usage charges for the directory.
+	Submitter string `json:"submitter,omitempty"`
 
 	// These fields describe a directory that Prepare built.
 	Generation uint64 `json:"generation,omitempty"`

@@ -96,7 +96,7 @@ func (d *Dirs) PrepareDraft(ctx context.Context, b Bundle) {
 		return
 	}
 	budget := room.Space{Bytes: min(size, maxDraftBytes), Files: min(files, maxDraftFiles)}
-	if disk, err := d.disk(key.root); err != nil || !disk.Free.Covers(budget.Plus(comfortable(disk))) {
+	if disk, err := d.disk(key.root); err != nil || !disk.Free.Covers(budget.Plus(disk.Comfortable())) {
 		return
 	}
 	s := &draft{key: key, created: time.Now(), done: make(chan struct{})}

@@ -35,12 +35,6 @@ func wanted(disk room.Disk) room.Space {
 	return room.Space{Bytes: disk.Size.Bytes / wantedShare, Files: disk.Size.Files / wantedShare}
 }
 
-// comfortable returns the free space below which a host warns. It is at least twice the reserve, so
-// that even a small disk warns before results are evicted.
-func comfortable(disk room.Disk) room.Space {
-	return room.Space{Bytes: max(wanted(disk).Bytes, 2*disk.HostReserve().Bytes), Files: 2 * disk.HostReserve().Files}
-}
-
 // relief is one eviction pass over one disk. The caller holds Dirs.removing while using it.
 type relief struct {
 	*Dirs
@@ -226,7 +220,7 @@ func (d *Dirs) freeOnce(ctx context.Context, root string, need room.Space, c Cla
 	// Evict replaceable data first. Job directories are touched only if the new files can then fit.
 	goal := need.Plus(keep)
 	if r.helps(ctx, c, nil, r.lack(goal).Minus(r.cacheSize())) {
-		r.freeFetched(ctx, need.Plus(comfortable(disk)))
+		r.freeFetched(ctx, need.Plus(disk.Comfortable()))
 		r.freeAnyFetched(ctx, goal) // an optional cache upload must not cost anyone an environment
 	}
 	r.freeCache(ctx, goal, 0)
@@ -251,6 +245,8 @@ type watch struct {
 	checked time.Time
 	free    room.Space
 	low     *wire.LowDisk
+	// short means that evicting replaceable data cannot make the free space comfortable.
+	short   bool
 	largest largest
 }
 
@@ -261,6 +257,7 @@ func (d *Dirs) Relieve(ctx context.Context) {
 	d.endStalls()
 	var worst *wire.LowDisk
 	var seen []uint64
+	short := map[uint64]bool{}
 	for _, dir := range []string{d.Roots()[0], d.Roots()[1], d.cacheDir()} {
 		disk, err := d.disk(dir)
 		if err != nil || slices.Contains(seen, disk.Device) {
@@ -269,17 +266,18 @@ func (d *Dirs) Relieve(ctx context.Context) {
 		seen = append(seen, disk.Device)
 		w := d.watches[disk.Device]
 		switch {
-		case disk.Free.Covers(comfortable(disk)):
-			w.checked, w.low = time.Time{}, nil
+		case disk.Free.Covers(disk.Comfortable()):
+			w.checked, w.low, w.short = time.Time{}, nil, false
 		case d.released.Load() > w.checked.UnixNano(), time.Since(w.checked) > recheckAfter, !disk.Free.Covers(w.free):
 			d.relieve(ctx, disk, &w)
 		}
-		d.watches[disk.Device] = w
+		d.watches[disk.Device], short[disk.Device] = w, w.short
 		if w.low != nil && (worst == nil || w.low.Stalled || w.low.AtRisk > worst.AtRisk) {
 			worst = w.low
 		}
 	}
 	d.low.Store(worst)
+	d.short.Store(&short)
 }
 
 func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
@@ -290,7 +288,7 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	defer unlock()
 	w.checked = time.Now()
 	r := d.newRelief(ctx, disk)
-	r.freeFetched(ctx, comfortable(disk)) // early, because running jobs need space for their output
+	r.freeFetched(ctx, disk.Comfortable()) // early, because running jobs need space for their output
 	r.freeAnyFetched(ctx, disk.HostReserve())
 	r.freeCache(ctx, wanted(disk), cacheGrace)
 	r.freeCache(ctx, disk.HostReserve(), 0)
@@ -302,20 +300,21 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 	if !r.mustWait(ctx, disk.HostReserve(), claimAll) {
 		r.freeLastCopies(ctx, disk.HostReserve(), claimAll)
 	}
-	w.low, w.free = r.warning(ctx), r.disk.Free
+	w.low, w.short = r.warning(ctx)
+	w.free = r.disk.Free
 	r.nameLargest(ctx, w)
 }
 
 // warning returns a low-disk warning if space is short and results are at risk or protected,
 // eviction has stalled, or the disk is below its reserve while job files exist. Otherwise it
-// returns nil.
-func (r *relief) warning(ctx context.Context) *wire.LowDisk {
-	lack := r.lack(comfortable(r.disk)).Minus(r.cacheSize())
+// returns nil. short is as in watch.
+func (r *relief) warning(ctx context.Context) (_ *wire.LowDisk, short bool) {
+	lack := r.lack(r.disk.Comfortable()).Minus(r.cacheSize())
 	low := &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Reserve: r.disk.HostReserve().Bytes, Stalled: r.isStalled()}
 	protected := map[uint64]int64{}
 	for i, e := range slices.Concat(r.finished, r.settling) {
 		if (room.Space{}).Covers(lack) {
-			return nil
+			return nil, false
 		}
 		reclaimable := r.reclaimable(ctx, e)
 		lack = lack.Minus(reclaimable)
@@ -331,10 +330,22 @@ func (r *relief) warning(ctx context.Context) *wire.LowDisk {
 	low.Inodes, low.Protected = lack.Bytes <= 0, protectedJobs(protected)
 	full := !r.disk.Free.Covers(r.disk.HostReserve()) && len(r.list(r.Roots()[0]))+len(r.list(r.Roots()[1])) > 0
 	nothingToReport := low.Jobs+len(protected) == 0 && !full && !low.Stalled
-	if (room.Space{}).Covers(lack) || nothingToReport {
-		return nil
+	short = !(room.Space{}).Covers(lack)
+	if !short || nothingToReport {
+		return nil, short
 	}
-	return low
+	return low, true
+}
+
+// Copes reports whether Relieve watches the disk with a device number, and can still keep enough of it free
+// by evicting replaceable data. It does no disk I/O.
+func (d *Dirs) Copes(device uint64) bool {
+	all := d.short.Load()
+	if all == nil {
+		return true // the first pass has not finished
+	}
+	short, watched := (*all)[device]
+	return watched && !short
 }
 
 // LowDisk returns the latest warning from Relieve, or nil. It does no disk I/O.

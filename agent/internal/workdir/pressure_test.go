@@ -111,13 +111,26 @@ func TestALargeDiskKeepsResultsDownToTheReserve(t *testing.T) {
 	h.want("")
 }
 
+func (h *host) copes() bool {
+	disk, err := h.stat(h.DataDir)
+	h.must(err)
+	return h.Copes(disk.Device)
+}
+
+func TestADiskThatOtherFilesFillIsShortAlthoughNoResultIsAtRisk(t *testing.T) {
+	h := newHost(t, 100)
+	if h.squeeze(15); h.LowDisk() != nil || h.copes() {
+		t.Errorf("copes: %v, with the warning %+v", h.copes(), h.LowDisk())
+	}
+}
+
 func TestASmallDiskWarnsBeforeItsReserveUnlessInputsCanGo(t *testing.T) {
 	h := newHost(t, 100)
 	h.finish(1, "ann", 12, 1)
-	if h.squeeze(15); h.LowDisk() != nil {
+	if h.squeeze(15); h.LowDisk() != nil || !h.copes() {
 		t.Errorf("with inputs that make room: %+v", h.LowDisk())
 	}
-	if h.squeeze(3); h.LowDisk() == nil {
+	if h.squeeze(3); h.LowDisk() == nil || h.copes() {
 		t.Error("no warning")
 	}
 	h.wantFiles("j-1/result")

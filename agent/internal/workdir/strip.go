@@ -36,6 +36,7 @@ func (d *Dirs) Describe(j Job, owner string, results []string, cwd string) {
 			o.Groups, o.Serves = strings.Trim(fmt.Sprint(j.Groups), "[]"), j.Serves
 			o.KeepsAll, o.Succeeded = j.KeepsAll, false
 			o.Fetched = ""
+			o.Submitter = cmp.Or(o.Submitter, j.Submitter)
 			o.MountPoints = strings.Join(j.MountPoints, "\x00")
 			if j.Mirror != nil {
 				o.Mirror, o.Outputs = model.HostPath(j.Mirror.Path), j.Mirror.Outputs

@@ -1,0 +1,73 @@
+package workdir
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"rcd/wire"
+)
+
+// Usage walks a directory that can change only after usagePause times as long as its last walk took, or
+// largestPause times on a disk that is low on space.
+const usagePause = 200
+
+// cachedSize is the result of a walk.
+type cachedSize struct {
+	bytes int64
+	at    time.Time
+	took  time.Duration
+	// final means that the directory changes only together with these times.
+	final              bool
+	modified, stripped time.Time
+}
+
+// Usage returns the space that each job directory and each environment store takes, by root. The user is
+// empty if the directory does not record one. urgent shortens the time for which sizes are cached. It can
+// take minutes; call it from one goroutine.
+func (d *Dirs) Usage(ctx context.Context, urgent bool) map[string][]wire.StorageUse {
+	pause := time.Duration(usagePause)
+	if urgent {
+		pause = largestPause
+	}
+	all, sizes := map[string][]wire.StorageUse{}, map[string]cachedSize{}
+	measure := func(path string, now cachedSize) cachedSize {
+		last, known := d.sizes[path]
+		sameState := known && last.final == now.final && last.stripped.Equal(now.stripped)
+		switch began := time.Now(); {
+		case sameState && now.final && last.modified.Equal(now.modified):
+			now.bytes, now.at = last.bytes, began
+		case sameState && !now.final && began.Sub(last.at) < pause*last.took:
+			now = last
+		default:
+			now.bytes = sizeBelow(ctx, path).Bytes
+			now.at, now.took = time.Now(), time.Since(began)
+		}
+		sizes[path] = now
+		return now
+	}
+	for _, root := range d.Roots() {
+		users := map[string]string{} // by the name of an environment store
+		for _, e := range d.list(root) {
+			o := readOrigin(e.path)
+			size := measure(e.path, cachedSize{final: !d.InUse(e.job), modified: e.modified, stripped: o.Stripped})
+			all[root] = append(all[root], wire.StorageUse{User: o.Submitter, ResultBytes: size.bytes, MeasuredAt: size.at})
+			if o.Submitter != "" {
+				users[o.Store] = o.Submitter
+			}
+		}
+		files, _ := os.ReadDir(root) // the root may not exist yet
+		for _, file := range files {
+			if strings.HasPrefix(file.Name(), storePrefix) {
+				size := measure(filepath.Join(root, file.Name()), cachedSize{})
+				all[root] = append(all[root], wire.StorageUse{User: users[file.Name()], EnvironmentBytes: size.bytes, MeasuredAt: size.at})
+			}
+		}
+	}
+	if ctx.Err() == nil { // otherwise the walks were cut short
+		d.sizes = sizes
+	}
+	return all
+}
