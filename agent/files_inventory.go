@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"rcd/agent/config"
+	"rcd/agent/internal/disks"
 	"rcd/agent/internal/fileserver"
 	"rcd/agent/internal/inventory"
 	"rcd/agent/internal/peruser"
@@ -122,18 +123,23 @@ func (a *agent) responsiveHome(as config.Account, err error) (*inventory.Home, e
 	return home, nil
 }
 
-func (a *agent) watchVolumes() {
-	a.inventory.Run(func() []inventory.Account { return a.volumeAccounts(wire.VolumesOrder{AllUsers: true}) })
+func (a *agent) inventoryAccount(name string, as config.Account) inventory.Account {
+	return inventory.Account{Name: name, Find: func() (*inventory.Home, error) { return a.responsiveHome(as, nil) }}
 }
 
-// markVolumesUsed records in the background that a job uses its managed volumes.
+// markVolumesUsed records in the background that a job uses its managed volumes, and watches the
+// disks of the other volumes that it can write to.
 func (a *agent) markVolumesUsed(spec shim.Spec) {
-	as := config.Account{Home: spec.Home, User: spec.User}
-	account := inventory.Account{Name: spec.Site.Account, Find: func() (*inventory.Home, error) { return a.responsiveHome(as, nil) }}
+	account := a.inventoryAccount(spec.Site.Account, config.Account{Home: spec.Home, User: spec.User})
 	for _, v := range spec.Volumes {
 		dir, _ := filepath.Rel(spec.Home, v.Dir) // both are absolute
 		if s, ok := volumedir.ParseStored(dir); ok && s.Kind == volumedir.Live {
-			a.wait.Go(func() { a.inventory.MarkUsed(account, s) })
+			a.wait.Go(func() {
+				a.inventory.MarkUsed(account, s)
+				a.disks.Refresh()
+			})
+		} else if v.Mode != model.VolumeReadOnly {
+			a.disks.Watch(disks.Place{User: spec.User, Dir: v.Dir, Holds: []string{wire.HoldsVolumes}})
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 func (a *agent) prepareVolumes(j *job, spec *shim.Spec, as config.Account) error {
 	if spec.Kind == model.KindCopy {
 		a.reportMountRefusal(spec.Env)
+		a.inventory.Watch(a.inventoryAccount(accountName(as), as)) // rc volume add creates volumes with a copy
 		spec.Env[volumedir.UnmountedEnv] = a.mounts.Unmounted().String()
 	}
 	if j.hold != 0 && j.directory != "" && spec.Kind == model.KindJob {

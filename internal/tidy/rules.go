@@ -16,7 +16,7 @@ var layers = map[string]int{
 	"cmd/rc/internal/slurm/runner": 6, "cmd/rc/internal/admin": 6, "cmd/rc/internal/debug": 6, "cmd/rc/internal/ui": 6,
 	"api": 6, "agent": 6, "web": 6, "cmd/rc/internal/ssh": 7, "cmd/rc/internal/describe": 6, "cmd/rc/internal/config": 6,
 	"api/internal/peer": 5, "cmd/rc/internal/failure": 5, "cmd/rc/internal/table": 5, "cmd/rc/internal/help": 5,
-	"agent/internal/enginehealth": 5, "agent/internal/fileserver": 5, "agent/internal/inventory": 5, "agent/internal/retention": 5, "agent/internal/streams": 5, "agent/internal/transfer": 5,
+	"agent/internal/disks": 5, "agent/internal/enginehealth": 5, "agent/internal/fileserver": 4, "agent/internal/inventory": 4, "agent/internal/retention": 5, "agent/internal/streams": 5, "agent/internal/transfer": 5,
 	"api/internal/auth": 4, "api/internal/gateway": 4, "api/internal/eventlog": 4, "api/internal/audit": 4, "api/internal/journal": 4, "cmd/rc/internal/term": 4, "cmd/rc/internal/stored": 5, "internal/bundle/resultfs": 4,
 	"agent/facts": 4, "agent/orders": 4, "agent/config": 4, "raftnode": 4, "raftnode/inspect": 4, "client": 4, "controller/copies": 4,
 	"internal/login": 3, "internal/signin": 3, "internal/oldtext": 3, "internal/adminkey": 3, "fsm": 3, "session": 3, "relay": 3, "agent/shim": 3, "agent/script": 3, "agent/gpu": 3, "agent/state": 3, "agent/tunnel": 3, "cmd/rcd/internal/cuda": 3,

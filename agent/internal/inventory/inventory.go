@@ -27,11 +27,9 @@ const (
 	respondWithin = 2 * time.Second
 	// sizesWithin is how long a listing waits for new measurements.
 	sizesWithin = 500 * time.Millisecond
-	// watchEvery is how often Run checks for low disk space.
-	watchEvery = time.Minute
 	// maxCalls limits the concurrent listings of one account, and separately its walks.
 	maxCalls = 4
-	// lowShare is the fraction of a disk, one in this many, below which its free space is low.
+	// lowShare is the fraction of a disk's inodes, one in this many, below which a listing calls it low.
 	lowShare = 10
 )
 
@@ -67,8 +65,10 @@ type accountState struct {
 	calls, walks chan struct{}           // semaphores
 	sizes        map[string]*measurement // by directory
 	deletions    map[string]*deletion    // by directory
-	// watched is set once the account has had volumes, so that Run checks its disk.
+	// watched is set once the account may have volumes, so that Usage lists it.
 	watched *Account
+	// used is when a job on this host last used a volume, by volumedir.Stored.UserDir.
+	used map[string]time.Time
 }
 
 // New returns an inventory that works until ctx ends.
@@ -85,7 +85,7 @@ func (inv *Inventory) stateOf(account string) *accountState {
 	if inv.accounts[account] == nil {
 		inv.accounts[account] = &accountState{
 			calls: make(chan struct{}, maxCalls), walks: make(chan struct{}, maxCalls),
-			sizes: map[string]*measurement{}, deletions: map[string]*deletion{},
+			sizes: map[string]*measurement{}, deletions: map[string]*deletion{}, used: map[string]time.Time{},
 		}
 	}
 	return inv.accounts[account]
@@ -127,12 +127,13 @@ type listing struct {
 	found   []volumedir.Found
 	volumes []wire.StoredVolume // in the order of found, without sizes
 	disks   map[string]wire.VolumeDisk
+	devices map[string]uint64 // by the keys of disks
 	err     error
 }
 
 func (inv *Inventory) list(ctx context.Context, account Account, userDir string) listing {
 	l, err := call(ctx, inv, account, func(home Home) (l listing, err error) {
-		l.home, l.disks = home, map[string]wire.VolumeDisk{}
+		l.home, l.disks, l.devices = home, map[string]wire.VolumeDisk{}, map[string]uint64{}
 		l.found, err = volumedir.Owner{Home: home.Dir}.List(userDir, wire.MaxHostVolumes+1)
 		for _, f := range l.found {
 			v := wire.StoredVolume{
@@ -143,13 +144,14 @@ func (inv *Inventory) list(ctx context.Context, account Account, userDir string)
 			if disk, err := inv.statDisk(volumedir.Resolve(home.Dir, f.Dir)); err == nil {
 				v.Disk = fmt.Sprintf("%d:%d", unix.Major(disk.Device), unix.Minor(disk.Device))
 				l.disks[v.Disk] = wire.VolumeDisk{ID: v.Disk, Bytes: disk.Size.Bytes, FreeBytes: disk.Free.Bytes, Low: isLow(disk)}
+				l.devices[v.Disk] = disk.Device
 			}
 			l.volumes = append(l.volumes, v)
 		}
 		return l, err
 	})
 	if l.err = err; len(l.found) > 0 {
-		inv.watch(account)
+		inv.Watch(account)
 	}
 	if err == nil {
 		inv.dropSizes(account.Name, userDir, l.found)
@@ -178,7 +180,7 @@ func ownerOf(home Home, s volumedir.Stored) volumedir.Owner {
 }
 
 func isLow(disk room.Disk) bool {
-	return !disk.Free.Covers(room.Space{Bytes: disk.Size.Bytes / lowShare, Files: disk.Size.Files / lowShare})
+	return !disk.Free.Covers(disk.Comfortable()) || disk.Free.Files < disk.Size.Files/lowShare
 }
 
 // List returns the volumes in rc-volumes/userDir of the accounts, or those of all users if userDir
@@ -231,60 +233,17 @@ func (inv *Inventory) MarkUsed(account Account, s volumedir.Stored) {
 	if err != nil {
 		inv.log.Debug("failed to record the use of a volume", "dir", s.Dir, "err", err)
 	}
-	inv.watch(account)
+	inv.Watch(account)
+	state := inv.stateOf(account.Name)
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	state.used[s.UserDir()] = time.Now()
 }
 
-func (inv *Inventory) watch(account Account) {
+// Watch makes Usage include an account, in which a job may create volumes.
+func (inv *Inventory) Watch(account Account) {
 	state := inv.stateOf(account.Name)
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
 	state.watched = &account
-}
-
-// Run measures the volumes on disks that are low on space, so that their sizes are known when
-// somebody looks for the cause. It watches the given accounts, and others once they use volumes.
-// It returns when the inventory's context ends.
-func (inv *Inventory) Run(accounts func() []Account) {
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
-	for first := true; ; first = false {
-		select {
-		case <-tick.C:
-		case <-inv.ctx.Done():
-			return
-		}
-		if first { // later, the accounts that have volumes are known
-			inv.measureLowDisks(accounts())
-			continue
-		}
-		inv.measureLowDisks(inv.watchedAccounts())
-	}
-}
-
-func (inv *Inventory) watchedAccounts() (accounts []Account) {
-	inv.mu.Lock()
-	defer inv.mu.Unlock()
-	for _, state := range inv.accounts {
-		if state.watched != nil {
-			accounts = append(accounts, *state.watched)
-		}
-	}
-	return accounts
-}
-
-func (inv *Inventory) measureLowDisks(accounts []Account) {
-	ctx, cancel := context.WithTimeout(inv.ctx, watchEvery/2)
-	defer cancel()
-	var scans sync.WaitGroup
-	for _, account := range accounts {
-		scans.Go(func() {
-			l := inv.list(ctx, account, "")
-			for i, v := range l.volumes {
-				if l.disks[v.Disk].Low {
-					inv.measure(account.Name, l.home, l.found[i], lowDiskPause)
-				}
-			}
-		})
-	}
-	scans.Wait()
 }

@@ -107,24 +107,43 @@ func TestAHangingHomeBlocksNothingElse(t *testing.T) {
 	})
 }
 
-func TestLowDiskSpaceTriggersAMeasurement(t *testing.T) {
-	withHost(t, func(t *testing.T, h host) {
-		var free atomic.Int64
-		free.Store(50)
-		h.statDisk = func(string) (room.Disk, error) {
-			return room.Disk{Size: room.Space{Bytes: 100}, Free: room.Space{Bytes: free.Load()}}, nil
-		}
-		walks := h.slowWalks()
-		go h.Run(func() []Account { return []Account{h.account} })
-		time.Sleep(5 * watchEvery)
-		before := walks.Load()
-		free.Store(9)
-		time.Sleep(5 * watchEvery)
-		after := walks.Load()
-		if got := h.listing(); before != 0 || after != 1 || got.Volumes[0].Size == nil || !got.Disks[0].Low {
-			t.Errorf("%d walks with space and %d without, want 0 and 1: %+v", before, after, got)
-		}
-	})
+func TestUsageWalksAShareOnlyIfItIsLowOrThisHostHasUsedIt(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		local, used bool
+		free        int64
+		walks       int64 // in half an hour; a walk of a minute stays valid for 20
+	}{
+		{"a share", false, false, 50, 0}, {"a share that a job has used", false, true, 50, 1}, {"a low share", false, false, 9, 2},
+		{"a local disk", true, false, 50, 1}, {"a low local disk", true, false, 9, 2},
+	} {
+		withHost(t, func(t *testing.T, h host) {
+			h.statDisk = func(string) (room.Disk, error) {
+				return room.Disk{Size: room.Space{Bytes: 100}, Free: room.Space{Bytes: c.free}}, nil
+			}
+			walks := h.slowWalks()
+			if c.used {
+				h.MarkUsed(h.account, storedOut)
+			}
+			usage := func() Use {
+				uses, _ := h.Usage(t.Context(), []Account{h.account}, func(uint64) bool { return c.local })
+				return uses[0]
+			}
+			if first := usage(); !first.Partial || !first.MeasuredAt.IsZero() || first.User != "ann" {
+				t.Errorf("%s: before a walk has ended, got %+v", c.name, first)
+			}
+			for range 30 {
+				time.Sleep(time.Minute)
+				usage()
+			}
+			if last := usage(); walks.Load() != c.walks || last.Partial != (c.walks == 0) {
+				t.Errorf("%s: %d walks, want %d: %+v", c.name, walks.Load(), c.walks, last)
+			}
+			if got := h.listing(); got.Disks[0].Low != (c.free < 10) {
+				t.Errorf("%s: got %+v", c.name, got)
+			}
+		})
+	}
 }
 
 func TestALongDeletionReportsItsFailure(t *testing.T) {

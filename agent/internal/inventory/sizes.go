@@ -13,8 +13,6 @@ const (
 	// pauseFactor is how many times longer than its walk a measurement stays valid. Small volumes
 	// are thus measured for each listing, and walks of a large one take at most 5% of the time.
 	pauseFactor = 20
-	// lowDiskPause is the minimum time between the walks of a volume that nobody has requested.
-	lowDiskPause = 10 * time.Minute
 )
 
 // measurement is the cached size of one directory. Inventory.mu guards its fields.
@@ -26,9 +24,9 @@ type measurement struct {
 	done chan struct{} // not nil while a walk is running or waiting for its turn
 }
 
-// measure starts a walk, unless one is running or the last is still valid or younger than minPause.
+// measure starts a walk, unless one is running or the last is still valid.
 // It returns the cache entry and, while a walk is running, a channel that is closed when it ends.
-func (inv *Inventory) measure(account string, home Home, f volumedir.Found, minPause time.Duration) (*measurement, <-chan struct{}) {
+func (inv *Inventory) measure(account string, home Home, f volumedir.Found) (*measurement, <-chan struct{}) {
 	state := inv.stateOf(account)
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
@@ -37,7 +35,7 @@ func (inv *Inventory) measure(account string, home Home, f volumedir.Found, minP
 		m = &measurement{of: f}
 		state.sizes[f.Dir] = m
 	}
-	if m.done != nil || time.Since(m.at) < max(minPause, pauseFactor*m.took) {
+	if m.done != nil || time.Since(m.at) < pauseFactor*m.took {
 		return m, m.done
 	}
 	m.done = make(chan struct{})
@@ -63,20 +61,11 @@ func (inv *Inventory) measure(account string, home Home, f volumedir.Found, minP
 
 // addSizes completes the volumes of a listing with the sizes that are known after a short wait.
 func (inv *Inventory) addSizes(ctx context.Context, account string, l listing) {
-	ctx, cancel := context.WithTimeout(ctx, sizesWithin)
-	defer cancel()
 	entries, walks := make([]*measurement, len(l.found)), make([]<-chan struct{}, len(l.found))
 	for i, f := range l.found {
-		entries[i], walks[i] = inv.measure(account, l.home, f, 0)
+		entries[i], walks[i] = inv.measure(account, l.home, f)
 	}
-	for _, done := range walks {
-		if done != nil {
-			select {
-			case <-done:
-			case <-ctx.Done():
-			}
-		}
-	}
+	awaitWalks(ctx, walks)
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
 	for i, m := range entries {
@@ -88,6 +77,20 @@ func (inv *Inventory) addSizes(ctx context.Context, account string, l listing) {
 			v.LastUsedAt = m.size.Modified
 		}
 		v.LastUsedAt = inSeconds(v.LastUsedAt)
+	}
+}
+
+// awaitWalks waits briefly for the results of Inventory.measure.
+func awaitWalks(ctx context.Context, walks []<-chan struct{}) {
+	ctx, cancel := context.WithTimeout(ctx, sizesWithin)
+	defer cancel()
+	for _, done := range walks {
+		if done != nil {
+			select {
+			case <-done:
+			case <-ctx.Done():
+			}
+		}
 	}
 }
 
