@@ -93,6 +93,8 @@ type Controller struct {
 	access              *api.Access
 	life                lifetime
 	leading             leading
+
+	diskWarnings atomic.Pointer[map[string]string] // by user; see reportLowDisks
 }
 
 // leading is the epoch of this controller, or nil if it is not the leader.

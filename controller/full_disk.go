@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"rcd/fsm/command"
-	"rcd/internal/bundle/store"
 	"rcd/internal/localsock"
 	"rcd/model"
 	"rcd/wire"
@@ -32,7 +32,7 @@ func (c *Controller) refuseOnFullDisk(cmd []byte) command.Result {
 			return command.Result{}
 		}
 	}
-	return command.Result{Code: wire.CodeDiskFull, Message: c.fullDiskText()}
+	return command.Result{Code: wire.CodeDiskFull, Message: c.fullDiskTextFor(submitterOf(decoded.Body))}
 }
 
 // addsWork reports whether a command queues a job. A copy does not count: it can save results before their deletion.
@@ -46,35 +46,48 @@ func addsWork(body any) bool {
 	return false
 }
 
-// fullDiskText names the full disk, and the job that uses the most of it if a host shares it.
-func (c *Controller) fullDiskText() string {
-	text := fmt.Sprintf("controller %s accepts no new jobs, because the disk of %s is full; ", c.config.NodeID, c.config.DataDir)
-	id := c.node.DiskID()
-	for _, h := range c.hub.Contacts() {
-		low := h.LowDisk
-		sameDisk := low != nil && id != "" && low.ID == id
-		if h.Attached && sameDisk && low.Largest != nil {
-			return text + largestText(*low, c.machine.View().Job)
-		}
+// submitterOf returns the user who submits the jobs of a command, or "".
+func submitterOf(body any) string {
+	if b, ok := body.(*command.JobEnqueue); ok && len(b.Jobs) > 0 {
+		return b.Jobs[0].Submitter
 	}
-	return text + "rc kill and rc files --delete still work; free some space on that disk"
+	return ""
 }
 
-// largestText names the job that uses the most of a disk, and ends with the commands that free its room.
-func largestText(low wire.LowDisk, jobs func(uint64) *model.Job) string {
-	largest := low.Largest
-	id, size, j := model.JobID(largest.Job), store.Size(largest.Bytes), jobs(largest.Job)
-	switch {
-	case j == nil:
-		return fmt.Sprintf("the directory %s of a past job uses the most, %s; delete it on the host", id, size)
-	case low.Outside:
-		return fmt.Sprintf("%s's job %s uses the most, %s in files that it writes outside of rc's directories; stop it with rc kill %[2]s, then delete them", j.Submitter, id, size)
-	case j.State.Terminal():
-		return fmt.Sprintf("%s's job %s uses the most, %s; to delete its files: rc files %[2]s --delete", j.Submitter, id, size)
-	case j.Kind != model.KindJob || !j.HasDirectory():
-		return fmt.Sprintf("%s's %s %s uses the most, %s; to stop it: rc kill %[3]s", j.Submitter, j.Kind, id, size)
+// fullDiskText is the message of the alarm.
+func (c *Controller) fullDiskText() string { return c.fullDiskTextFor("") }
+
+// fullDiskTextFor tells a user which disk is full, and what uses the most space if a host shares the disk.
+func (c *Controller) fullDiskTextFor(reader string) string {
+	text := fmt.Sprintf("controller %s accepts no new jobs, because the disk of %s is full; ", c.config.NodeID, c.config.DataDir)
+	id := c.node.DiskID()
+	for _, d := range lowDisks(c.hub.Contacts()) {
+		if cause := d.cause(c.machine.View().Job); id != "" && d.disk.ID == id && cause.use.User != "" {
+			if cause.use.User == reader && cause.job == nil {
+				return text + cause.largestText() + "; " + cause.ownerAdvice(d.hosts[0])
+			}
+			return text + cause.remedyFor(reader)
+		}
 	}
-	return fmt.Sprintf("%s's job %s uses the most, %s; to stop it and delete its files: rc kill %[2]s; rc wait %[2]s; rc files %[2]s --delete", j.Submitter, id, size)
+	return text + "free space on that disk. Users can still stop jobs and delete their own results and volumes"
+}
+
+// remedyFor names the largest user. Only the owner of a job is given the commands that delete its files.
+func (c diskCause) remedyFor(reader string) string {
+	j, text := c.job, c.largestText()
+	switch {
+	case j == nil, reader != j.Submitter && j.State.Terminal():
+		return strings.Join(c.sentences(), ". ")
+	case reader != j.Submitter:
+		return strings.Join(c.sentences(), ". ") + ". An administrator can also stop it: rc kill " + j.ID()
+	case c.outside:
+		return fmt.Sprintf("%s. Stop it with rc kill %s, then delete those files", text, j.ID())
+	case j.State.Terminal():
+		return fmt.Sprintf("%s. If you no longer need its files, delete them: rc files %s --delete", text, j.ID())
+	case j.Kind != model.KindJob || !j.HasDirectory():
+		return fmt.Sprintf("%s. To stop it, run: rc kill %s", text, j.ID())
+	}
+	return fmt.Sprintf("%s. To stop it and delete its files, run: rc kill %s; rc wait %[2]s; rc files %[2]s --delete", text, j.ID())
 }
 
 // socketRetry is the pause between two attempts to create the socket on a full disk.

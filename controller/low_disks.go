@@ -1,67 +1,200 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"rcd/fsm"
-	"rcd/internal/bundle/store"
+	"rcd/internal/diskuse"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/session"
 	"rcd/wire"
 )
 
-// reportLowDisks raises an alarm while a host in contact warns that its disk is nearly full.
+const (
+	// maxDescribedDisks limits the disks that the alarm describes in full.
+	maxDescribedDisks = 2
+	// rc's data is not the cause of a full disk if it is less than 1/causeShare of the used space.
+	causeShare = 10
+)
+
+// lowDisk is a disk that is nearly full, according to the hosts that mount it.
+type lowDisk struct {
+	hosts []string  // more than one for a share
+	disk  wire.Disk // without Space if the host's agent is too old to report it
+	// eviction is the host's warning about the job directories on the disk, or nil.
+	eviction *wire.LowDisk
+}
+
+// reportLowDisks raises an alarm while a host in contact has a disk that is nearly full, and updates the
+// warnings for the largest users.
 func (c *Controller) reportLowDisks(view *fsm.View, contacts []session.Contact) {
-	var hosts []string
-	for _, h := range contacts {
-		if h.Attached && h.LowDisk != nil {
-			hosts = append(hosts, lowDiskText(h.Host, *h.LowDisk, view.Job))
-		}
-	}
-	if len(hosts) == 0 {
+	disks := lowDisks(contacts)
+	warnings := userWarnings(disks, view.Job)
+	c.diskWarnings.Store(&warnings)
+	if len(disks) == 0 {
 		c.alarms.clear(wire.AlarmHostDisk)
 		return
 	}
-	c.alarms.raise(wire.AlarmHostDisk, c.now(view), "the disk is nearly full on "+firstFew(hosts)+". Free some space there, or let the owners fetch their results with rc cp.")
+	c.alarms.raise(wire.AlarmHostDisk, c.now(view), lowDisksText(disks, view.Job))
 }
 
-func lowDiskText(host string, low wire.LowDisk, jobs func(uint64) *model.Job) string {
-	free, when := store.Size(low.Free)+" free", "below "+store.Size(low.Reserve)
-	if low.Inodes {
-		free, when = "few inodes free", "when they run out"
+// DiskWarning implements api.DiskWarningBackend.
+func (c *Controller) DiskWarning(user string) string {
+	if warnings := c.diskWarnings.Load(); warnings != nil {
+		return (*warnings)[user]
 	}
-	var states []string
-	switch {
-	case low.Stalled:
-		states = append(states, "it has stopped deleting results, because that freed no space: check for snapshots of its file system")
-	case low.Jobs > 0:
-		states = append(states, fmt.Sprintf("%s, it deletes results that only it has: %s of %s", when, store.Size(low.AtRisk), textfmt.Count(low.Jobs, "finished job")))
-	}
-	if p := low.Protected; p != nil && len(p.Largest) > 0 {
-		states = append(states, protectedText(p, jobs))
-	}
-	if low.Dir != "" {
-		free += " for " + low.Dir
-	}
-	if low.Largest != nil && !isNamed(low.Protected, low.Largest.Job) {
-		states = append(states, largestText(low, jobs))
-	}
-	if len(states) == 0 {
-		return fmt.Sprintf("%s (%s, and nothing left to delete)", host, free)
-	}
-	return fmt.Sprintf("%s (%s; %s)", host, free, strings.Join(states, "; "))
+	return ""
 }
 
-func isNamed(p *wire.ProtectedJobs, job uint64) bool {
-	return p != nil && len(p.Largest) > 0 && p.Largest[0].Job == job
+// lowDisks returns each low disk once, starting with those on which results are at risk.
+func lowDisks(contacts []session.Contact) (all []*lowDisk) {
+	shares, totals := map[string]*lowDisk{}, map[string]*diskuse.Totals{}
+	for _, h := range contacts {
+		if !h.Attached {
+			continue
+		}
+		eviction := h.LowDisk
+		for _, d := range disksOf(h) {
+			low := &lowDisk{hosts: []string{h.Host}, disk: d}
+			switch {
+			case eviction != nil && eviction.ID == d.ID:
+				low.setEviction(eviction)
+				eviction = nil
+				all = append(all, low)
+			case !d.IsLow():
+			case d.Share == "":
+				all = append(all, low)
+			case shares[d.Share] == nil:
+				shares[d.Share], totals[d.Share] = low, &diskuse.Totals{}
+				totals[d.Share].Add(d)
+				all = append(all, low)
+			default:
+				shares[d.Share].hosts = append(shares[d.Share].hosts, h.Host)
+				totals[d.Share].Add(d)
+			}
+		}
+		if eviction != nil {
+			all = append(all, &lowDisk{hosts: []string{h.Host}, disk: wire.Disk{Mount: eviction.Dir, ID: eviction.ID}, eviction: eviction})
+		}
+	}
+	for share, low := range shares {
+		low.disk.Usage, low.disk.Partial = totals[share].Users(), totals[share].Partial
+	}
+	slices.SortStableFunc(all, func(a, b *lowDisk) int { return cmp.Compare(b.atRisk(), a.atRisk()) })
+	return all
+}
+
+// setEviction adds the host's warning. That can arrive before the host has measured the disk again, and the
+// old usage must not put the blame on a small user.
+func (d *lowDisk) setEviction(e *wire.LowDisk) {
+	d.eviction = e
+	if old := d.disk.Space; old != nil && !old.Low {
+		d.disk.Space = &wire.DiskSpace{Bytes: old.Bytes, FreeBytes: e.Free, Low: true, LowInodes: e.Inodes}
+		d.disk.Partial = true
+	}
+}
+
+func disksOf(h session.Contact) []wire.Disk {
+	if h.Storage == nil {
+		return nil
+	}
+	return h.Storage.Disks
+}
+
+func (d *lowDisk) atRisk() int64 {
+	if d.eviction == nil {
+		return 0
+	}
+	return d.eviction.AtRisk
+}
+
+// lowDisksText returns the message of the alarm. Operators read it, so it suggests no deletion. Its first
+// sentence is the condition, which the webhook repeats when the alarm ends.
+func lowDisksText(disks []*lowDisk, jobs func(uint64) *model.Job) string {
+	var sentences, hosts []string
+	for i, d := range disks {
+		hosts = append(hosts, d.hosts[0])
+		if i < maxDescribedDisks {
+			sentences = append(sentences, d.conditionText())
+			sentences = append(sentences, d.cause(jobs).sentences()...)
+			sentences = append(sentences, d.riskSentences(jobs)...)
+		}
+	}
+	if len(disks) > 1 {
+		summary := fmt.Sprintf("%d disks are nearly full, on %s", len(disks), firstFew(slices.Compact(hosts)))
+		sentences = slices.Insert(sentences, 0, summary)
+	}
+	for i, sentence := range sentences[1:] {
+		if rest, found := strings.CutPrefix(sentence, "the "); found { // other sentences can begin with a user's name
+			sentences[i+1] = "The " + rest
+		}
+	}
+	return strings.Join(sentences, ". ") + ". To see the usage by user, run: rc describe " + disks[0].hosts[0]
+}
+
+// conditionText names the disk and its free space.
+func (d *lowDisk) conditionText() string {
+	name := "the disk"
+	switch space := d.disk.Space; {
+	case d.disk.Share != "":
+		name = "the share " + d.disk.Share + " at " + d.disk.Mount
+	case space != nil:
+		name += " " + d.disk.Mount
+	case d.disk.Mount != "":
+		name += " of " + d.disk.Mount
+	}
+	return fmt.Sprintf("%s on %s is nearly full (%s)", name, firstFew(d.hosts), d.freeText())
+}
+
+func (d *lowDisk) freeText() string {
+	switch space := d.disk.Space; {
+	case d.lacksInodes():
+		return "few inodes are free, so look for directories with many files"
+	case space != nil:
+		return fmt.Sprintf("%s of %s free", textfmt.Size(space.FreeBytes), textfmt.Size(space.Bytes))
+	}
+	return textfmt.Size(d.eviction.Free) + " free"
+}
+
+func (d *lowDisk) lacksInodes() bool {
+	if d.disk.Space != nil {
+		return d.disk.Space.LowInodes
+	}
+	return d.eviction.Inodes
+}
+
+// riskSentences says what happens if nobody frees space.
+func (d *lowDisk) riskSentences(jobs func(uint64) *model.Job) (sentences []string) {
+	if e := d.eviction; e != nil {
+		when := "If free space falls below " + textfmt.Size(e.Reserve)
+		if d.lacksInodes() {
+			when = "If the inodes run out"
+		}
+		switch {
+		case e.Stalled:
+			sentences = append(sentences, "The host has stopped deleting results because that freed no space, so check the file system for snapshots")
+		case e.Jobs > 0:
+			sentences = append(sentences, fmt.Sprintf("%s, the host will delete results that are stored nowhere else: %s of %s, which the owners can still download with rc fetch or rc cp",
+				when, textfmt.Size(e.AtRisk), textfmt.Count(e.Jobs, "finished job")))
+		}
+		if p := e.Protected; p != nil && len(p.Largest) > 0 {
+			sentences = append(sentences, protectedText(p, jobs))
+		}
+	}
+	if len(sentences) == 0 {
+		return []string{"Jobs that write to it can fail"}
+	}
+	return sentences
 }
 
 func protectedText(p *wire.ProtectedJobs, jobs func(uint64) *model.Job) string {
 	var names []string
 	for _, each := range p.Largest {
-		name := fmt.Sprintf("%s (%s)", model.JobID(each.Job), store.Size(each.Bytes))
+		name := fmt.Sprintf("%s (%s)", model.JobID(each.Job), textfmt.Size(each.Bytes))
 		if j := jobs(each.Job); j != nil {
 			name = j.Submitter + "'s " + name
 		}
@@ -69,8 +202,143 @@ func protectedText(p *wire.ProtectedJobs, jobs func(uint64) *model.Job) string {
 	}
 	list := strings.Join(names, ", ")
 	if more := p.Jobs - len(names); more > 0 {
-		list += fmt.Sprintf(" and %d more, %s in all", more, store.Size(p.Bytes))
+		list += fmt.Sprintf(" and %d more, %s in total", more, textfmt.Size(p.Bytes))
 	}
-	return fmt.Sprintf("it keeps the results of jobs that have not succeeded for a day: %s; the owner or an administrator frees their room with rc files %s --delete",
-		list, model.JobID(p.Largest[0].Job))
+	return "The host keeps the results of unsuccessful jobs for a day, unless their owners delete them: " + list
+}
+
+// diskCause is what takes the space on a disk.
+type diskCause struct {
+	// use is the data of the largest user. It has no User if that is unknown, or too small to matter.
+	use wire.StorageUse
+	// job, if set, accounts for most of that data. outside is as in wire.LowDisk.
+	job      *model.Job
+	jobBytes int64
+	outside  bool
+	// other is the used space that is not known to be rc's data, if it exceeds that data.
+	other   int64
+	partial bool
+	// jobsOnly means that the host measures only job directories, so that something else may be larger.
+	jobsOnly bool
+}
+
+func (d *lowDisk) cause(jobs func(uint64) *model.Job) diskCause {
+	c := diskCause{partial: d.disk.Partial, jobsOnly: d.disk.Space == nil}
+	var known int64
+	for _, u := range d.disk.Usage {
+		known += u.Bytes()
+	}
+	if len(d.disk.Usage) > 0 && d.disk.Usage[0].User != "" {
+		c.use = d.disk.Usage[0]
+	}
+	if e := d.eviction; e != nil && e.Largest != nil {
+		j, bytes := jobs(e.Largest.Job), e.Largest.Bytes
+		isMostOfUse := j != nil && j.Submitter == c.use.User && 2*bytes >= c.use.Bytes()
+		if isMostOfUse || (j != nil && bytes > c.use.Bytes()) {
+			c.use, c.job, c.jobBytes, c.outside = wire.StorageUse{User: j.Submitter, ResultBytes: bytes}, j, bytes, e.Outside
+		}
+		if e.Outside {
+			known += bytes
+		}
+		known = max(known, bytes) // the job was measured at another time
+	}
+	if space := d.disk.Space; space != nil {
+		used := space.Bytes - space.FreeBytes
+		if used-known > known {
+			c.other = used - known
+		}
+		if known < used/causeShare {
+			c.use, c.job = wire.StorageUse{}, nil
+		}
+		if space.LowInodes { // sizes do not show who has the most files
+			return diskCause{}
+		}
+	}
+	return c
+}
+
+// largestText names the largest user and kind of data, or is "".
+func (c diskCause) largestText() string {
+	most := "the most space"
+	switch {
+	case c.jobsOnly:
+		most += " of all jobs"
+	case c.other > 0:
+		most += " of rc's users"
+	}
+	switch {
+	case c.use.User == "":
+		return ""
+	case c.job == nil:
+		return fmt.Sprintf("%s uses %s: %s", c.use.User, most, kindsText(c.use))
+	case c.outside:
+		return fmt.Sprintf("%s's job %s uses %s: %s of files outside its job directory", c.use.User, c.job.ID(), most, textfmt.Size(c.jobBytes))
+	}
+	return fmt.Sprintf("%s's %s %s uses %s: %s", c.use.User, c.job.Kind, c.job.ID(), most, kindsText(c.use))
+}
+
+// sentences describes the cause for somebody who does not own the data.
+func (c diskCause) sentences() (sentences []string) {
+	if text := c.largestText(); text != "" {
+		sentences = append(sentences, text)
+	}
+	switch {
+	case c.other > 0 && c.partial:
+		sentences = append(sentences, "Files that rc has not measured take "+textfmt.Size(c.other))
+	case c.other > 0:
+		sentences = append(sentences, "Files that rc does not manage take "+textfmt.Size(c.other))
+	}
+	switch {
+	case c.use.User == "":
+	case c.job != nil && !c.job.State.Terminal():
+		sentences = append(sentences, fmt.Sprintf("Ask %s to stop %s and free space", c.use.User, c.job.ID()))
+	default:
+		sentences = append(sentences, "Ask "+c.use.User+" to free space")
+	}
+	return sentences
+}
+
+// kindsText lists a user's data, largest kind first, such as "345 MB of volumes, 8 MB of results".
+func kindsText(u wire.StorageUse) string {
+	type kind struct {
+		name  string
+		bytes int64
+	}
+	kinds := []kind{{wire.HoldsVolumes, u.VolumeBytes}, {wire.HoldsResults, u.ResultBytes}, {wire.HoldsEnvironments, u.EnvironmentBytes}}
+	slices.SortStableFunc(kinds, func(a, b kind) int { return cmp.Compare(b.bytes, a.bytes) })
+	const negligible = 100 // a kind with less than this fraction of the total is omitted
+	var parts []string
+	for _, k := range kinds {
+		if k.bytes > u.Bytes()/negligible {
+			parts = append(parts, textfmt.Size(k.bytes)+" of "+k.name)
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// userWarnings returns a warning for the largest user of each disk, by user. Of several disks, the first counts.
+func userWarnings(disks []*lowDisk, jobs func(uint64) *model.Job) map[string]string {
+	warnings := map[string]string{}
+	for _, d := range disks {
+		c := d.cause(jobs)
+		if user := c.use.User; user != "" && warnings[user] == "" {
+			warnings[user] = fmt.Sprintf("%s, and you are its largest user, with %s; %s", d.conditionText(), kindsText(c.use), c.ownerAdvice(d.hosts[0]))
+		}
+	}
+	return warnings
+}
+
+// ownerAdvice tells the largest user how to list their data.
+func (c diskCause) ownerAdvice(host string) string {
+	switch u := c.use; {
+	case c.job != nil && c.outside:
+		return fmt.Sprintf("%s writes these files outside its job directory. See: rc describe %[1]s", c.job.ID())
+	case c.job != nil:
+		return "delete what you no longer need. List the files: rc files " + c.job.ID()
+	case u.VolumeBytes >= max(u.ResultBytes, u.EnvironmentBytes):
+		return "delete or move what you no longer need. List your volumes: rc volume list --all"
+	case u.ResultBytes >= u.EnvironmentBytes:
+		return "delete the results that you no longer need with rc files JOB --delete. List your jobs: rc jobs --mine"
+	}
+	return "the host deletes an environment once no job uses it. See the usage: rc describe " + host
 }

@@ -180,6 +180,7 @@ func (c *Controller) clusterMetrics(emit metrics.Emit) {
 	emit(metricFirstWait, max(wait, 0).Seconds())
 	c.silentRackMetrics(view, emit)
 	c.serviceMetrics(view, emit)
+	storageMetrics(c.hub.Contacts(), emit)
 	ages, _ := c.contactAges(view)
 	for host, age := range ages {
 		emit(metricContact, age.Seconds(), host)

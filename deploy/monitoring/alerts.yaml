@@ -134,6 +134,13 @@ groups:
         annotations:
           summary: There was no contact with host {{ $labels.host }} for five minutes.
           description: Run `rc status`. Check the host and its network, or remove it with `rc retire` if it will not return.
+      - alert: RcHostDiskLow
+        expr: rc_disk_low == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Disk {{ $labels.disk }}{{ with $labels.host }} on {{ . }}{{ end }} is nearly full.
+          description: Run `rc status`, which names the largest user and any results at risk. Ask that user to free space.
       - alert: RcHostUnable
         expr: rc_host_unable == 1
         for: 5m

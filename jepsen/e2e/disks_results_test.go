@@ -203,7 +203,8 @@ func TestATrainingThatDiesOfAFullDiskKeepsItsCheckpointsUntilTheyAreDeleted(t *t
 	job := c.submit(p.onSmall("gpu0", "mkdir out; echo loss > out/log; echo 60 > step; cat /dev/zero > ckpt", "--results", "out")...)
 	advice := "rc files " + job + " --delete"
 	c.says(t, 1, []string{"3 files", advice}, "wait", job)
-	c.statusHas(advice, true)
+	c.statusHas(job+" uses the most", true)
+	c.statusHas("--delete", false)
 	c.wantResult(job+":step", "60\n")
 
 	c.says(t, 2, []string{"whole directory"}, "files", job, "ckpt", "--delete")

@@ -42,10 +42,10 @@ func withoutSocket(t *testing.T, dir string) fs.FS {
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // refusedSubmit waits until a submit is refused with a text, and returns the error.
-func (c *Cluster) refusedSubmit(want string) (message string) {
+func (c *Cluster) refusedSubmit(want string, flags ...string) (message string) {
 	c.t.Helper()
 	c.Eventually("a refused submit", func() error {
-		_, stderr, code := c.exitOf("", "run", "--detach", "-d", "box:gpu0", "--", "true")
+		_, stderr, code := c.exitOf("", slices.Concat([]string{"run", "--detach", "-d", "box:gpu0"}, flags, []string{"--", "true"})...)
 		if message = oneLine(stderr); code != 125 || !strings.Contains(message, want) {
 			return fmt.Errorf("exit code %d: %s", code, message)
 		}
@@ -94,7 +94,10 @@ func TestAJobThatKeepsTheDiskOfTheControllerFullCanBeStopped(t *testing.T) {
 				return nil
 			})
 
-			cure := regexp.MustCompile(`rc kill .* --delete`).FindString(c.refusedSubmit(named))
+			if message := c.refusedSubmit(named); strings.Contains(message, "--delete") {
+				t.Errorf("another user is told to delete ann's files: %s", message)
+			}
+			cure := regexp.MustCompile(`rc kill .* --delete`).FindString(c.refusedSubmit(named, "--as", "ann"))
 			(&paster{t: t, c: c, dir: t.TempDir()}).types(0, cure)
 			c.waitFiles(c.Agent, "j-*/big", 0)
 			if out := c.UntilRC("run", "-d", "box:gpu1", "--", "echo", "works"); out != "works\n" {
@@ -117,7 +120,7 @@ func TestAJobThatFillsTheDiskOutsideOfItsDirectoryIsNamed(t *testing.T) {
 	c, _ := startOnOneDisk(t)
 	job := c.submit("run", "--detach", "--as", "ann", "-d", "box:gpu0", "--", "sh", "-c",
 		`exec 3> /tmp/big; while :; do cat /dev/zero >&3; printf x >&3; sleep 0.01; done 2> /dev/null`)
-	if message := c.refusedSubmit("ann's job " + job + " uses the most"); strings.Contains(message, "--delete") {
+	if message := c.refusedSubmit("ann's job "+job+" uses the most", "--as", "ann"); strings.Contains(message, "--delete") {
 		t.Errorf("the deletion of its results would not help: %s", message)
 	}
 	c.MustRC("kill", job)

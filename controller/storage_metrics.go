@@ -1,0 +1,45 @@
+package controller
+
+import (
+	"rcd/internal/diskuse"
+	"rcd/internal/metrics"
+	"rcd/session"
+	"rcd/wire"
+)
+
+// The metrics of the hosts' disks. Only the leader has them, and a value that is unknown has no series.
+var (
+	metricDiskSize = metrics.Gauge("rc_disk_size_bytes", "Size of a disk that jobs write to. A network share has one series, without a host.", "host", "disk")
+	metricDiskFree = metrics.Gauge("rc_disk_free_bytes", "Free space on a disk that jobs write to.", "host", "disk")
+	metricDiskLow  = metrics.Gauge("rc_disk_low", "1 if a disk that jobs write to is nearly full.", "host", "disk")
+	metricUserData = metrics.Gauge("rc_storage_used_bytes", "Measured space that a user's volumes, results or environments take on all hosts.", "user", "kind")
+)
+
+func storageMetrics(contacts []session.Contact, emit metrics.Emit) {
+	var totals diskuse.Totals
+	emitted := map[[2]string]bool{}
+	for _, h := range contacts {
+		if !h.Attached {
+			continue
+		}
+		for _, d := range disksOf(h) {
+			totals.Add(d)
+			labels := [2]string{h.Host, d.Mount}
+			if d.Share != "" {
+				labels = [2]string{"", d.Share}
+			}
+			if d.Space == nil || emitted[labels] {
+				continue
+			}
+			emitted[labels] = true
+			emit(metricDiskSize, float64(d.Space.Bytes), labels[:]...)
+			emit(metricDiskFree, float64(d.Space.FreeBytes), labels[:]...)
+			emit(metricDiskLow, metrics.Bool(d.Space.Low), labels[:]...)
+		}
+	}
+	for _, u := range totals.Users() {
+		emit(metricUserData, float64(u.VolumeBytes), u.User, wire.HoldsVolumes)
+		emit(metricUserData, float64(u.ResultBytes), u.User, wire.HoldsResults)
+		emit(metricUserData, float64(u.EnvironmentBytes), u.User, wire.HoldsEnvironments)
+	}
+}
