@@ -85,6 +85,7 @@ func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayR
 	answer, err := s.arrayAnswer(ctx, c, result)
 	if array, ok := answer.(wire.Array); ok {
 		array.SharedHosts = s.sharedHosts(ctx, result.Array.First)
+		array.DiskWarning = s.diskWarning(result.Array.First)
 		return array, nil
 	}
 	return nil, err

@@ -79,3 +79,19 @@ func (v *view) hostStorage(a *model.Agent, report *wire.StorageReport) wire.Host
 	}
 	return wire.HostStorage{Host: a.Host, State: wire.StorageReported, Disks: disks}
 }
+
+// DiskWarningBackend is a Backend that knows who fills the disks of hosts.
+type DiskWarningBackend interface {
+	// DiskWarning returns wire.Job.DiskWarning for a user. Only on the leader. It never blocks.
+	DiskWarning(user string) string
+}
+
+// diskWarning returns wire.Job.DiskWarning for a job that this controller has just submitted. Copies
+// have none, because they are how users save and move their data.
+func (s *server) diskWarning(j *model.Job) string {
+	backend, knows := s.backend.(DiskWarningBackend)
+	if !knows || j.Kind == model.KindCopy {
+		return ""
+	}
+	return backend.DiskWarning(j.Submitter)
+}

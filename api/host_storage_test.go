@@ -37,3 +37,19 @@ func TestStorageIsUnknownUntilAHostReportsIt(t *testing.T) {
 		n.refuses(wire.CodeNotFound, "GET", "/v1/storage?host=far", viewerToken, "")
 	})
 }
+
+// DiskWarning implements DiskWarningBackend.
+func (n *node) DiskWarning(user string) string {
+	return map[string]string{"hoarder": "the disk is nearly full"}[user]
+}
+
+func TestOnlyTheLargestUserIsWarnedAtSubmission(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		for _, user := range []string{"hoarder", "bob"} {
+			body := `{"submitter":"` + user + `","device_id":"box:gpu1","command":["true"]}`
+			wantSame(t, fetchAs[wire.Job](n, clientToken, "POST", "/v1/jobs", body).DiskWarning, n.DiskWarning(user))
+			body = `{"job":` + body + `,"each":[{"name":"seed","values":["1","2"]}]}`
+			wantSame(t, fetchAs[wire.Array](n, clientToken, "POST", "/v1/arrays", body).DiskWarning, n.DiskWarning(user))
+		}
+	})
+}

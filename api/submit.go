@@ -81,6 +81,7 @@ func (s *server) submit(ctx context.Context, c *call, in wire.SubmitRequest) (an
 	out := wireJob(c.who, result.Jobs[0])
 	out.Cards = s.cardsAfterSubmit(ctx, result.Jobs[0])
 	out.SharedHosts = s.sharedHosts(ctx, result.Jobs[0])
+	out.DiskWarning = s.diskWarning(result.Jobs[0])
 	return out, nil
 }
 
@@ -254,6 +255,9 @@ func (s *server) submitBatch(ctx context.Context, c *call, in wire.BatchRequest)
 	out := wire.Batch{Jobs: wireJobs(c.who, result.Jobs), Repeat: result.Repeat}
 	for i, j := range result.Jobs {
 		out.Jobs[i].SharedHosts = s.sharedHosts(ctx, j)
+		if i == 0 {
+			out.Jobs[i].DiskWarning = s.diskWarning(j)
+		}
 	}
 	return out, err
 }

@@ -155,6 +155,9 @@ type Job struct {
 	// SharedHosts is only in the response to a submit with secrets. The job can run on these hosts in an account that
 	// jobs of other users have, too, and these can read its variables.
 	SharedHosts []string `json:"shared_hosts,omitempty"`
+	// DiskWarning is only in the response to a submit. It tells the largest user of a nearly full disk how
+	// to list their data.
+	DiskWarning string `json:"disk_warning,omitempty"`
 
 	// Used is what an ended job has used; omitted if nothing was measured. GET /v1/jobs/{id}/gpus has it for
 	// a running job.

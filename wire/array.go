@@ -74,6 +74,8 @@ type Array struct {
 	AvoidedHosts []string `json:"avoided_hosts,omitempty"`
 	// SharedHosts is as in Job.
 	SharedHosts []string `json:"shared_hosts,omitempty"`
+	// DiskWarning is as in Job.
+	DiskWarning string `json:"disk_warning,omitempty"`
 	// Repeats and RepeatedBy are as in Job. RepeatedBy includes the jobs that repeat one member, and is omitted in
 	// the queue and in the response to a change.
 	Repeats    string   `json:"repeats,omitempty"`

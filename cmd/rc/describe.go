@@ -47,19 +47,22 @@ func (v *describeCmd) hostOr(a *app, c *client.Client, notFound error) error {
 	if err != nil || at < 0 {
 		return notFound
 	}
-	return format{v.Output}.show(a.stdout, hosts[at], v.Device, func() error {
+	host := describe.WithStorage(hosts[at:at+1], a.storage(c, v.Device))
+	return format{v.Output}.show(a.stdout, host[0], v.Device, func() error {
 		devices, _, err := c.SelectDevices(a.ctx, wire.DeviceQuery{Prefix: v.Device + ":"}, client.Since{})
 		if err != nil {
 			return err
 		}
-		host := hosts[at : at+1]
-		if err := describe.HostListing(a.now(), host).Print(a.stdout, v.Output, host, nil); err != nil {
+		if err := describe.PrintHosts(a.stdout, v.Output, a.now(), host); err != nil {
 			return err
 		}
 		if _, err := fmt.Fprintln(a.stdout); err != nil {
 			return err
 		}
-		return describe.ListingOfDevices(devices).Print(a.stdout, v.Output, devices, nil)
+		if err := describe.ListingOfDevices(devices).Print(a.stdout, v.Output, devices, nil); err != nil {
+			return err
+		}
+		return describe.PrintDisks(a.stdout, host[0].Storage, a.now(), v.Output == table.FormatWide)
 	})
 }
 

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
 	"io"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/wire"
 )
 
 type hostsCmd struct {
@@ -19,6 +22,22 @@ func (v *hostsCmd) Run(a *app, c *client.Client) error {
 		if err != nil {
 			return nil, 0, err
 		}
-		return func(w io.Writer) error { return describe.HostListing(a.now(), hosts).Print(w, v.Output, hosts, nil) }, index, nil
+		all := describe.WithStorage(hosts, a.storage(c, ""))
+		return func(w io.Writer) error { return describe.PrintHosts(w, v.Output, a.now(), all) }, index, nil
 	})
+}
+
+// storageTimeout limits how long a list of hosts waits for their disks.
+const storageTimeout = 3 * time.Second
+
+// storage returns the disks of a host, or of all hosts for "". It returns nil after an error, as from an older
+// controller, because the hosts are worth showing without their disks.
+func (a *app) storage(c *client.Client, host string) *wire.Storage {
+	ctx, cancel := context.WithTimeout(a.ctx, storageTimeout)
+	defer cancel()
+	storage, err := c.Storage(ctx, host)
+	if err != nil {
+		return nil
+	}
+	return storage
 }

@@ -19,12 +19,18 @@ const clockShown = time.Second
 
 // HostListing defines the columns of a list of hosts; now is the current time.
 func HostListing(now time.Time, hosts []wire.Host) table.Listing[wire.Host] {
+	return hostListing(now, hosts, nil)
+}
+
+// hostListing is HostListing with the disks of the hosts, by name.
+func hostListing(now time.Time, hosts []wire.Host, storage map[string]*wire.HostStorage) table.Listing[wire.Host] {
 	notes := func(h wire.Host, show func(string) string) string {
 		var notes []string
 		if h.Drain != nil && h.Drain.Reason != "" {
 			notes = append(notes, show(h.Drain.Reason))
 		}
 		notes = append(notes, inabilityNotes(h, show)...)
+		notes = append(notes, lowDiskNotes(storage[h.Name])...)
 		if h.Through != "" {
 			notes = append(notes, "through "+h.Through)
 		}
@@ -69,6 +75,9 @@ func HostListing(now time.Time, hosts []wire.Host) table.Listing[wire.Host] {
 	}
 	if slices.ContainsFunc(hosts, func(h wire.Host) bool { return len(h.Accounts) > 0 }) {
 		l.Columns = append(l.Columns, table.Column[wire.Host]{Heading: "ACCOUNT", In: table.AllTables, Cell: func(h wire.Host) string { return strings.Join(h.Accounts, ",") }})
+	}
+	if len(storage) > 0 {
+		l.Columns = append(l.Columns, diskColumns(storage)...)
 	}
 	if slices.ContainsFunc(hosts, func(h wire.Host) bool { return h.Rack != "" }) {
 		l.Columns = slices.Insert(l.Columns, 1, table.Column[wire.Host]{Heading: "RACK", In: table.AllTables, Cell: func(h wire.Host) string { return h.Rack }})

@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -141,7 +142,21 @@ func (r *Tracker) submit(o client.SubmitOptions) error {
 	r.recordOrigin(o)
 	r.recordMirror()
 	r.warnOfSharedAccount(job)
+	r.warnOfLowDisk(job)
 	return nil
+}
+
+// warnOfLowDisk tells the user if their data fills a disk.
+func (r *Tracker) warnOfLowDisk(job *wire.Job) {
+	var text string
+	if job != nil {
+		text = job.DiskWarning
+	} else if r.Array != nil {
+		text = r.Array.DiskWarning
+	}
+	if text != "" {
+		r.emit(Warning{Text: textfmt.Line(text)})
+	}
 }
 
 // hasRequirements reports whether a job asks for a slot, for memory or for CPUs.

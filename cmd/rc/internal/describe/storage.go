@@ -1,0 +1,171 @@
+package describe
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+// unknownSize is shown for a size that has not been measured.
+const unknownSize = "unknown"
+
+// Host is a host with its disks, as JSON and YAML show it.
+type Host struct {
+	wire.Host
+	// Storage is omitted if the controller does not report disks.
+	Storage *wire.HostStorage `json:"storage,omitempty"`
+}
+
+// WithStorage adds the disks to hosts. storage may be nil.
+func WithStorage(hosts []wire.Host, storage *wire.Storage) []Host {
+	byName := map[string]*wire.HostStorage{}
+	if storage != nil {
+		for i, s := range storage.Hosts {
+			byName[s.Host] = &storage.Hosts[i]
+		}
+	}
+	all := make([]Host, len(hosts))
+	for i, h := range hosts {
+		all[i] = Host{h, byName[h.Name]}
+	}
+	return all
+}
+
+// PrintHosts lists hosts in an output format.
+func PrintHosts(w io.Writer, output string, now time.Time, all []Host) error {
+	if table.IsData(output) {
+		return table.Listing[Host]{Name: func(h Host) string { return h.Name }}.Print(w, output, all, nil)
+	}
+	hosts, storage := make([]wire.Host, len(all)), map[string]*wire.HostStorage{}
+	for i, h := range all {
+		if hosts[i] = h.Host; h.Storage != nil {
+			storage[h.Name] = h.Storage
+		}
+	}
+	return hostListing(now, hosts, storage).Print(w, output, hosts, nil)
+}
+
+// lowDiskNotes returns a note for each disk that is nearly full. s may be nil.
+func lowDiskNotes(s *wire.HostStorage) (notes []string) {
+	if s == nil {
+		return nil
+	}
+	for _, d := range s.Disks {
+		if d.IsLow() {
+			notes = append(notes, "disk "+d.Mount+" nearly full")
+		}
+	}
+	return notes
+}
+
+// diskColumns returns the columns with the free space: for job directories, and in a wide table for each disk.
+func diskColumns(storage map[string]*wire.HostStorage) []table.Column[wire.Host] {
+	cell := func(text func([]wire.Disk) string) func(wire.Host) string {
+		return func(h wire.Host) string {
+			if s := storage[h.Name]; s != nil && len(s.Disks) > 0 {
+				return text(s.Disks)
+			}
+			return unknownSize
+		}
+	}
+	return []table.Column[wire.Host]{
+		{Heading: "DISK FREE", In: table.NarrowOnly, Droppable: true, Cell: cell(func(disks []wire.Disk) string { return freeText(disks[0]) })},
+		{Heading: "DISK FREE", In: table.WideOnly, Cell: cell(func(disks []wire.Disk) string {
+			var parts []string
+			for _, d := range disks {
+				parts = append(parts, d.Mount+" "+freeText(d))
+			}
+			return strings.Join(parts, ", ")
+		})},
+	}
+}
+
+func freeText(d wire.Disk) string {
+	if d.Space == nil {
+		return unknownSize
+	}
+	return textfmt.Size(d.Space.FreeBytes)
+}
+
+// unknownDisks explains the states of a wire.HostStorage without disks.
+var unknownDisks = map[string]string{
+	wire.StorageUnreachable: "the host is unreachable",
+	wire.StorageOldAgent:    "the host's agent is too old to report them",
+}
+
+// PrintDisks prints each disk of a host with its usage by user, each after an empty line. s may be nil.
+func PrintDisks(w io.Writer, s *wire.HostStorage, now time.Time, wide bool) error {
+	if s == nil {
+		return nil
+	}
+	if len(s.Disks) == 0 {
+		_, err := fmt.Fprintf(w, "\nDisks: unknown, because %s\n", cmp.Or(unknownDisks[s.State], "the host has not reported them yet"))
+		return err
+	}
+	size := func(bytes func(wire.StorageUse) int64) func(wire.StorageUse) string {
+		return func(u wire.StorageUse) string {
+			if bytes(u) == 0 {
+				return ""
+			}
+			return textfmt.Size(bytes(u))
+		}
+	}
+	usage := table.Listing[wire.StorageUse]{Columns: []table.Column[wire.StorageUse]{
+		{Heading: "USER", In: table.AllTables, Cell: func(u wire.StorageUse) string { return cmp.Or(u.User, "(others)") }},
+		{Heading: "VOLUMES", In: table.AllTables, Cell: size(func(u wire.StorageUse) int64 { return u.VolumeBytes })},
+		{Heading: "RESULTS", In: table.AllTables, Cell: size(func(u wire.StorageUse) int64 { return u.ResultBytes })},
+		{Heading: "ENVIRONMENTS", In: table.AllTables, Cell: size(func(u wire.StorageUse) int64 { return u.EnvironmentBytes })},
+		{Heading: "MEASURED", In: table.AllTables, Cell: func(u wire.StorageUse) string { return human.Ago(&u.MeasuredAt, now) }},
+	}}
+	for _, d := range s.Disks {
+		if _, err := fmt.Fprintln(w); err != nil {
+			return err
+		}
+		if err := table.PrintDetails(w, diskDetails(d)); err != nil {
+			return err
+		}
+		if len(d.Usage) == 0 {
+			continue
+		}
+		if err := usage.Table(w, d.Usage, wide); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func diskDetails(d wire.Disk) [][2]string {
+	name, free := d.Mount, unknownSize+", because the file system does not respond or reports no size"
+	if d.Share != "" {
+		name += " (share " + d.Share + ")"
+	}
+	used := unknownSize
+	if s := d.Space; s != nil {
+		free = textfmt.Size(s.FreeBytes) + " of " + textfmt.Size(s.Bytes)
+		if s.LowInodes {
+			free += ", but nearly out of inodes"
+		} else if s.Low {
+			free += ", nearly full"
+		}
+		var known int64
+		for _, u := range d.Usage {
+			known += u.Bytes()
+		}
+		others := " by other files"
+		if d.Partial {
+			others = " by other files and data that has not been measured"
+		}
+		used = textfmt.Size(max(s.Bytes-s.FreeBytes-known, 0)) + others
+		if known > 0 {
+			used = textfmt.Size(known) + " by the users below, " + used
+		}
+	}
+	return [][2]string{{"Disk", name}, {"Holds", strings.Join(d.Holds, ", ")}, {"Free", free}, {"Used", used}}
+}
