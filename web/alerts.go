@@ -14,13 +14,14 @@ const maxAlertLine = 1000
 
 // alert is a condition that needs a person, with the action that resolves it.
 type alert struct {
-	Title   string
-	Detail  []alertLine
-	Command string // one alternative on each line
-	Since   *time.Time
-	Serious bool
-	Clear   string // ID of the device that the person can return to service, or ""
-	Link    string // a page that shows more
+	Title        string
+	Detail       []alertLine
+	Command      string // the recommended step
+	Alternatives []wire.Alternative
+	Since        *time.Time
+	Serious      bool
+	Clear        string // ID of the device that the person can return to service, or ""
+	Link         string // a page that shows more
 }
 
 // alertLine is a line of a message.
@@ -135,7 +136,7 @@ func (v *visit) alerts(s *wire.Status) []alert {
 	var serious, minor []alert
 	seen := map[[2]string]bool{}
 	for _, p := range s.OwnProblems() {
-		a := alert{Title: titleOf(p), Command: p.Command, Since: p.Since, Serious: !p.Minor(), Link: linkOf(p)}
+		a := alert{Title: titleOf(p), Command: p.Command, Alternatives: p.Alternatives, Since: p.Since, Serious: !p.Minor(), Link: linkOf(p)}
 		key := [2]string{a.Title, p.Message}
 		if seen[key] {
 			continue

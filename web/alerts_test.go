@@ -36,6 +36,7 @@ func TestAPageShowsEachAlertOnce(t *testing.T) {
 	bodies := lab(1, 1, 1)
 	status := bodies["/v1/status"].(wire.Status)
 	clocks := wire.Problem{Code: wire.AlarmClocks, Message: "c2 is 9 s ahead", Command: "first command\nsecond command"}
+	clocks.Alternatives = []wire.Alternative{{When: "Only if c2 is lost", Command: "last resort"}}
 	status.Problems = append(status.Problems, clocks, clocks)
 	status.Changes = []wire.StatusChange{{At: now, Code: wire.ChangeQuarantined, Device: "box0:gpu0", Headline: "box0:gpu0 failed", Message: "box0:gpu0 failed: XID 79"}}
 	bodies["/v1/status"] = status
@@ -43,7 +44,7 @@ func TestAPageShowsEachAlertOnce(t *testing.T) {
 	b := open(t, &fakeAPI{bodies: bodies}, false)
 	for _, path := range []string{"/", "/cluster"} {
 		_, page := b.get(path)
-		for _, text := range []string{">box0:gpu0 is out of service<", "c2 is 9 s ahead", "first command\nsecond command"} {
+		for _, text := range []string{">box0:gpu0 is out of service<", "c2 is 9 s ahead", "first command\nsecond command", "Only if c2 is lost:</p><code>last resort<"} {
 			if n := strings.Count(page, text); n != 1 {
 				t.Errorf("%s has %q %d times, want once", path, text, n)
 			}

@@ -50,6 +50,23 @@ func TestEveryPageIsReadable(t *testing.T) {
 	}
 }
 
+func TestAlertsAreReadable(t *testing.T) {
+	findBrowser(t)
+	t.Parallel()
+	l := smallLab(t)
+	l.down = "c3"
+	for _, device := range []string{"nova:gpu2", "nova:gpu3"} {
+		l.must(t, &command.DeviceFault{Device: device, Detail: "XID 48: double-bit ECC error"})
+	}
+	l.must(t, &command.DeviceFault{Device: "vega:gpu0", Detail: "XID 79: the GPU has fallen off the bus"})
+	b := open(t, l.serve(t))
+	b.readsAll("alerts-", map[string]string{"overview": "/", "cluster": "/cluster"})
+	b.do(chromedp.Navigate(b.origin + "/"))
+	for _, text := range []string{"Controller c3 is unreachable", "rc raft remove c3", "2 devices are out of service"} {
+		b.waits("an alert", "#needs", text)
+	}
+}
+
 // picture writes a picture to the folder for screenshots.
 func (b *tab) picture(name string, take chromedp.Action[[]byte], change func(raw []byte) ([]byte, error)) {
 	b.Helper()
