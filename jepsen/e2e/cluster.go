@@ -85,6 +85,9 @@ type Options struct {
 	// OneFileSystem lets the hosts use the file systems of the test, as they do without root. Jobs in
 	// containers need it, because the engine must see what the agent mounts.
 	OneFileSystem bool
+	// MachineIDs gives each host its own machine ID, so that no controller takes it for its own machine.
+	// It needs Cluster.Separate.
+	MachineIDs bool
 }
 
 // Cluster is a set of real processes.
@@ -152,6 +155,7 @@ func Start(t testing.TB, bin Binaries, o Options) *Cluster {
 	c := &Cluster{t: t, bin: bin, Dir: t.TempDir(), Key: newKey(), procs: new(procs), racks: o.Racks, first: cmp.Or(o.Host, "box"), labels: o.Labels, disks: o.Disks}
 	if !o.OneFileSystem && canSeparate() {
 		c.layout = newLayout(t)
+		c.layout.machineIDs = o.MachineIDs
 		bin = Binaries{RC: absolute(t, bin.RC), RCD: absolute(t, bin.RCD)} // hosts and the client have other working directories
 		c.bin = bin
 	} else if len(o.Disks) > 0 {

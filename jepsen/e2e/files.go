@@ -26,6 +26,8 @@ type layout struct {
 	dir string
 	// work is the working directory of the client.
 	work string
+	// machineIDs is Options.MachineIDs.
+	machineIDs bool
 
 	mu     sync.Mutex // guards the next fields
 	hosts  []*namespace
@@ -174,7 +176,24 @@ func (c *Cluster) newHost(id, name string) *Proc {
 	if err := errors.Join(mounts.bind(config, p.config, false), install(mounts, programs...), c.layout.add(mounts)); err != nil {
 		c.t.Fatal(err)
 	}
+	if c.layout.machineIDs {
+		if err := replaceMachineID(mounts, disk+".machine-id"); err != nil {
+			c.t.Fatal(err)
+		}
+	}
 	return p
+}
+
+// replaceMachineID writes a random ID to a file of the test, and mounts it as the machine ID of a host.
+func replaceMachineID(host *namespace, file string) error {
+	const path = "/etc/machine-id"
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		return nil // each agent makes up its own
+	}
+	if err := os.WriteFile(file, fmt.Appendf(nil, "%x\n", rand.Text()[:16]), 0o644); err != nil {
+		return err
+	}
+	return host.bind(file, path, true)
 }
 
 // add gives a new host the shared directories.

@@ -43,8 +43,10 @@ func library(without []string) (string, error) {
 	return compile.(func() (string, error))()
 }
 
-// programs returns the directory of rc and of an rcd with cgo.
-var programs = sync.OnceValues(func() (string, error) {
+var programs = sync.OnceValues(func() (string, error) { return Programs(builds) })
+
+// Programs returns the directory of rc and of an rcd with cgo. It may build or unpack them in builds.
+func Programs(builds string) (string, error) {
 	if dir := os.Getenv("RC_TEST_GPU_BIN"); dir != "" {
 		return filepath.Abs(dir)
 	}
@@ -56,7 +58,7 @@ var programs = sync.OnceValues(func() (string, error) {
 	rcd := exec.Command("go", "build", "-ldflags=-extldflags=-Wl,-z,lazy", "-o", filepath.Join(builds, "rcd"), "rcd/cmd/rcd")
 	rcd.Env = append(os.Environ(), "CGO_ENABLED=1")
 	return builds, errors.Join(run(rcd), testbuild.Program(filepath.Join(builds, "rc"), "rcd/cmd/rc"))
-})
+}
 
 func run(cmd *exec.Cmd) error {
 	if text, err := cmd.CombinedOutput(); err != nil {
