@@ -10,7 +10,7 @@ import (
 )
 
 // maxAlertLine limits a line of an alert in characters, because it can quote a user.
-const maxAlertLine = 1000
+const maxAlertLine = 2000
 
 // alert is a condition that needs a person, with the action that resolves it.
 type alert struct {
@@ -166,6 +166,8 @@ func linkOf(p wire.Problem) string {
 		return pathOf("hosts", host)
 	case p.Code == wire.ProblemRackSilent:
 		return rackLink(p.Rack)
+	case p.Code == wire.AlarmHostDisk:
+		return "/storage"
 	case p.Service != "":
 		return pathOf("services", p.Service)
 	case p.Host != "":

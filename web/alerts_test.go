@@ -42,6 +42,7 @@ func TestAPageShowsEachAlertOnce(t *testing.T) {
 	bodies["/v1/status"] = status
 	bodies["/v1/timeline"] = timelineOf([]wire.Period{{Kind: wire.PeriodOut, Start: *at(-time.Hour), Reason: "XID 79"}}, "box0:gpu0")
 	b := open(t, &fakeAPI{bodies: bodies}, false)
+	b.shows("/", 200, "no new jobs on gpu0") // a running job can hide the outage in its lane
 	for _, path := range []string{"/", "/cluster"} {
 		_, page := b.get(path)
 		for _, text := range []string{">box0:gpu0 is out of service<", "c2 is 9 s ahead", "first command\nsecond command", "Only if c2 is lost:</p><code>last resort<"} {

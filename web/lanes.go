@@ -83,7 +83,7 @@ func markUsedOutside(t *wire.Timeline, ids ...string) {
 }
 
 // lanes returns the timeline as HTML with one SVG for each host. The colours are in the stylesheet. me is
-// the person who looks at it. The outages of alerted devices and hosts get no caption.
+// the person who looks at it. The captions of alerted devices and hosts omit the cause.
 func lanes(t *wire.Timeline, me string, alerted ...string) template.HTML {
 	if len(t.Devices) == 0 {
 		return `<p class="muted">There are no devices to show.</p>`
@@ -249,13 +249,15 @@ func (d *drawing) outages(h *hostLanes) {
 	const mostReasons = 3
 	names := map[string][]string{}
 	for _, lane := range h.devices {
-		if slices.Contains(d.alerted, lane.DeviceID) || slices.Contains(d.alerted, h.name) {
-			continue
-		}
+		hasAlert := slices.Contains(d.alerted, lane.DeviceID) || slices.Contains(d.alerted, h.name)
 		for _, p := range lane.Periods {
 			if p.Kind == wire.PeriodOut && p.End == nil {
 				_, name := model.SplitDeviceID(lane.DeviceID)
-				names[p.Reason] = append(names[p.Reason], name)
+				reason := p.Reason
+				if hasAlert {
+					reason = "see the alerts"
+				}
+				names[reason] = append(names[reason], name)
 			}
 		}
 	}
