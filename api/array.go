@@ -319,7 +319,7 @@ func (v *view) queueByArray(who Identity, limit int) wire.Queue {
 	}
 	position := 0
 	show := func(j *model.Job) wire.JobView {
-		one := wire.JobView{Job: wireJob(who, j), Waiting: v.waiting(j)}
+		one := wire.JobView{Job: wireJob(who, j), Waiting: v.waitingSeenBy(who, j)}
 		if j.InQueue() {
 			one.QueuePosition = position
 		}

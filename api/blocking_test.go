@@ -153,6 +153,9 @@ func TestAJobShowsTheLastContactWithItsHost(t *testing.T) {
 		if got.Job.State != "running" || !got.Job.NoContact || got.NoContactSince == nil || c.machine.View().NowMS()-got.NoContactSince.UnixMilli() < 399_000 {
 			t.Errorf("silent: %+v since %v", got.Job, got.NoContactSince)
 		}
+		if why, _ := c.nodes["c2"].reasons("j-1"); !strings.Contains(why.State, "host box has been unreachable for 6m") {
+			t.Errorf("silent: rc why says %q", why.State)
+		}
 		_, raw := c.nodes["c2"].do("GET", "/v1/jobs", clientToken, "")
 		if list := decode[wire.JobList](t, raw); !list.Jobs[0].NoContact {
 			t.Errorf("silent: the list has %+v", list.Jobs)
@@ -160,6 +163,9 @@ func TestAJobShowsTheLastContactWithItsHost(t *testing.T) {
 		got = next(&command.Sweep{EpochMS: 3_600_000, Contacts: []command.AgentContact{{Host: "box", Instance: "agent-1"}}})
 		if got.Job.State != "running" || got.Job.NoContact || got.NoContactSince != nil {
 			t.Errorf("in contact: %+v since %v", got.Job, got.NoContactSince)
+		}
+		if why, _ := c.nodes["c2"].reasons("j-1"); strings.Contains(why.State, "unreachable") {
+			t.Errorf("in contact: rc why says %q", why.State)
 		}
 	})
 }

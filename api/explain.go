@@ -30,6 +30,25 @@ func (v *view) waiting(job *model.Job) *wire.Waiting {
 	return out
 }
 
+// waitingSeenBy is like waiting, but names the job's volumes if who may see their paths.
+func (v *view) waitingSeenBy(who Identity, job *model.Job) *wire.Waiting {
+	out := v.waiting(job)
+	if out == nil || !job.OwnedBy(who.Scope, "") {
+		return out
+	}
+	for i, r := range out.Reasons {
+		if r.Code != wire.WaitVolume {
+			continue
+		}
+		var idle []string
+		for _, d := range r.Devices {
+			idle = append(idle, d.DeviceID)
+		}
+		out.Reasons[i].Message = fsm.VolumeWaitMessage(job.Volumes, idle, true)
+	}
+	return out
+}
+
 // setSince sets wire.WaitReason.Since if no registered device can run a queued job.
 func (v *view) setSince(reasons []wire.WaitReason, job *model.Job) {
 	i := slices.IndexFunc(reasons, excludesAll)

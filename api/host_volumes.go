@@ -113,7 +113,7 @@ func (s *server) volumesOnHost(ctx context.Context, v *view, who Identity, host 
 }
 
 const (
-	msgClaimedName     = "the host belongs to a group without guests, and your token does not prove your name; use a token of your own. See: rc login --help"
+	msgClaimedName     = "the host belongs to a group that does not allow guests, and this token does not prove who you are; log in with your own token. See: rc login --help"
 	msgVolumesOldAgent = "the host's agent is too old to list or delete volumes; upgrade rcd on that host"
 	msgVolumesHostAway = "the host is unreachable; try again when it is back. See: rc hosts"
 )

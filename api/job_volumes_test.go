@@ -29,3 +29,28 @@ func TestOnlyTheOwnerSeesVolumesAndTheHomePath(t *testing.T) {
 		}
 	})
 }
+
+func TestAWaitReasonNamesTheVolumeOnlyToItsOwner(t *testing.T) {
+	withBundle(t, func(t *testing.T, c *cluster, n *node) {
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelVolumes})
+		c.must(&command.FeatureRaise{Level: command.LevelVolumes})
+		c.protocol = model.ProtocolVolumes
+		c.register()
+		c.must(&command.AgentRegister{
+			Host: "other", MachineID: "machine-2", BootID: "boot", Instance: "agent-2", Protocol: c.protocol,
+			Devices: []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "rack", Value: "r3"}}}}, Proof: model.Proof{SurvivorsChecked: true},
+		})
+		n.submit(submitTrue)
+		n.submit(strings.Replace(submitTrue, "box:gpu0", "other:gpu0", 1))
+		job := n.submit(strings.Replace(submitBundle, `"device_id":"box:gpu0"`, `"selector":"rack=r3","volumes":[{"path":"out","hosts":["box"],"dir":"/data/out"}]`, 1))
+		for token, want := range map[string]string{clientToken: `its volume "out" restricts it to box`, adminToken: "its volume restricts it to box"} {
+			reasons := fetchAs[wire.JobView](n, token, "GET", "/v1/jobs/"+job.ID, "").Waiting.Reasons
+			if got := reasons[len(reasons)-1]; got.Code != wire.WaitVolume || got.Message != want || got.Devices != nil {
+				t.Errorf("got the reasons %+v, want %q last", reasons, want)
+			}
+			if state := fetchAs[wire.Why](n, token, "GET", "/v1/why/"+job.ID, "").State; !strings.Contains(state, want) {
+				t.Errorf("rc why says %q, want %q in it", state, want)
+			}
+		}
+	})
+}

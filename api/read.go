@@ -290,7 +290,7 @@ func (v *view) showJob(r *http.Request, who Identity) (any, error) {
 		return nil, err
 	}
 	out := wire.JobView{
-		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waiting(job), NoContactSince: v.noContactSince(job),
+		Job: v.shownJob(who, job), QueuePosition: v.QueuePosition(job.Number), Waiting: v.waitingSeenBy(who, job), NoContactSince: v.noContactSince(job),
 		SharedAccount: v.sharesAccount(job), RetryAt: v.retryAt(job),
 	}
 	out.Job.Cards = v.cardsOf(job)

@@ -135,7 +135,7 @@ func (v *view) queue(r *http.Request, who Identity) (any, error) {
 		if len(out.Jobs) == int(limit) {
 			break
 		}
-		one := wire.JobView{Job: wireJob(who, j), Waiting: v.waiting(j)}
+		one := wire.JobView{Job: wireJob(who, j), Waiting: v.waitingSeenBy(who, j)}
 		if j.InQueue() {
 			position++
 			one.QueuePosition = position

@@ -62,7 +62,7 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, who Identity) error
 	if err != nil {
 		return err
 	}
-	out.ID, out.State = job.ID(), v.jobSentence(job)+v.retryWaitText(job)
+	out.ID, out.State = job.ID(), v.jobSentence(job, who)+v.retryWaitText(job)+v.unreachableText(job)
 	if err := s.addSteps(r.Context(), v, &out, LogFilter{Job: job.Number}, n); err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func rowSteps(job *model.Job, later []wire.WhyStep) (steps []wire.WhyStep) {
 }
 
 // jobSentence describes the present state of a job.
-func (v *view) jobSentence(job *model.Job) string {
+func (v *view) jobSentence(job *model.Job, who Identity) string {
 	text := textfmt.Owned(job.Submitter, job.Kind.String(), job.ID())
 	phase := job.Phase()
 	switch {
@@ -105,7 +105,7 @@ func (v *view) jobSentence(job *model.Job) string {
 	case phase.Queued():
 		var reasons []string
 		start := v.claimText(job)
-		if waiting := v.waiting(job); waiting != nil {
+		if waiting := v.waitingSeenBy(who, job); waiting != nil {
 			start = cmp.Or(start, v.startText(waiting.ExpectedStart))
 			for _, r := range waiting.Reasons {
 				reasons = append(reasons, r.Message)
@@ -121,6 +121,16 @@ func (v *view) jobSentence(job *model.Job) string {
 		return text + "; it is being stopped"
 	}
 	return text + v.preemptionText(job)
+}
+
+// unreachableText returns the end of the sentence of an active job with an unreachable host, or "".
+func (v *view) unreachableText(job *model.Job) string {
+	for _, rank := range append([]*model.Job{job}, v.Ranks(job)...) {
+		if since := v.noContactSince(rank); since != nil && job.State.Active() {
+			return fmt.Sprintf("; warning: host %s has been unreachable for %s, so this state may be outdated", rank.Host, model.Seconds(max(v.seconds(*since), 1)))
+		}
+	}
+	return ""
 }
 
 // startText returns the end of the sentence of a queued job whose start is known, or "".

@@ -79,7 +79,7 @@ func TestOthersRunOnlyPreemptibleJobsOnTheHostsOfAGroup(t *testing.T) {
 			t.Errorf("%+v: %q", s, r.Code)
 		}
 	}
-	wantWords(t, l.refused(command.HostOfGroup, submit(gpus(1, 0, 0))).Message, "claimed")
+	wantWords(t, l.refused(command.HostOfGroup, submit(gpus(1, 0, 0))).Message, "does not prove", "your own token")
 	service := llm(inBackground(gpus(1, 0, 0)))
 	service.Identity = model.UserScope("bob")
 	l.refused(command.HostOfGroup, service)

@@ -64,12 +64,12 @@ func (v *View) checkGuestCopy(row *model.Job, host string) outcome {
 	if group == "" {
 		return outcome{}
 	}
-	const closed = "host %s belongs to group %s, which has no guests, "
+	const closed = "host %s belongs to group %s, which does not allow guests, "
 	switch of := v.jobs.get(row.Of); {
 	case of == nil:
 		return reject(command.HostOfGroup, closed+"so you can only download the files of your jobs there; use: rc cp --no-clobber JOB:PATH .", host, group)
 	case of.AwaitsFiles() && !of.State.Terminal():
-		return reject(command.HostOfGroup, closed+"so job %s cannot get its files; submit it for another host, after: rc kill %[3]s", host, group, of.ID())
+		return reject(command.HostOfGroup, closed+"so job %s cannot receive its files; cancel it, then resubmit it to another host: rc kill %[3]s", host, group, of.ID())
 	case !slices.ContainsFunc(v.DevicesOn(host), confinesCopies):
 		return reject(command.HostOfGroup, closed+"and its rcd is too old to limit a copy to the files of job %s; ask its operator to upgrade it", host, group, of.ID())
 	}

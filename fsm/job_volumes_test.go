@@ -34,20 +34,31 @@ func TestAJobRunsOnlyOnHostsWithAllItsVolumes(t *testing.T) {
 	}
 	waiting := l.wantJob(l.queued(s).Number, model.JobQueued)
 	for _, want := range [][]string{{"a:gpu0", "c:gpu0"}, {"c:gpu0"}, nil} {
+		reason := l.waiting(waiting.Number).reason(t, WaitVolume)
+		wantWords(t, reason.Message, "its volumes restrict it to b")
+		if strings.Contains(reason.Message, "idle") != (want != nil) || strings.Contains(reason.Message, "data") {
+			t.Errorf("%q must mention idle devices only if there are any, and no path", reason.Message)
+		}
 		var idle []string
-		for _, reason := range l.m.View().WaitingAt(waiting.Number, 0) {
-			if reason.Code != WaitVolume {
-				continue
-			}
-			for _, d := range reason.Devices {
-				idle = append(idle, d.Device)
-			}
+		for _, d := range reason.Devices {
+			idle = append(idle, d.Device)
 		}
 		if !slices.Equal(idle, want) {
 			t.Fatalf("the reasons list the idle devices %v; want %v", idle, want)
 		}
 		if want != nil {
 			l.queued(pinned(want[0]))
+		}
+	}
+}
+
+func TestAVolumeOnEverySuitableHostIsNoReasonToWait(t *testing.T) {
+	l := volumeLog(t)
+	s := withVolume(selecting("host=b"), "out", "b")
+	l.queued(s)
+	for _, reason := range l.m.View().WaitingAt(l.wantJob(l.queued(s).Number, model.JobQueued).Number, 0) {
+		if reason.Code == WaitVolume {
+			t.Errorf("got the reason %q", reason.Message)
 		}
 	}
 }

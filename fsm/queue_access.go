@@ -47,12 +47,12 @@ func (t *txn) checkAccess(s *model.JobSpec, identity string) outcome {
 	case r.usable < hosts && r.foreign != "":
 		return reject(command.HostOfGroup, "%s", t.foreignMessage(j, r))
 	case r.own < own:
-		next := "request fewer, or ask an administrator"
+		next := "request fewer, or ask an administrator to raise the limit"
 		if couldBePreemptible(s) {
-			next = "request fewer, or add --preemptible, which is exempt"
+			next = "request fewer, or add --preemptible, because preemptible jobs do not count toward the limit"
 		}
-		return reject(command.AboveMax, "the %s needs %s, and %s's hard limit is %d; %s; see: rc quota",
-			s.Kind, textfmt.Count((hosts-r.own)*perHost, "common device"), short(s.Submitter), most, next)
+		return reject(command.AboveMax, "the %s needs %s on common hosts, but %s's hard limit is %d; %s; see: rc quota",
+			s.Kind, textfmt.Count((hosts-r.own)*perHost, "device"), short(s.Submitter), most, next)
 	}
 	return outcome{}
 }
@@ -98,20 +98,20 @@ func (v *View) foreignMessage(j *model.Job, r reach) string {
 	switch {
 	case j.Pinned != "":
 	case r.usable > 0:
-		text = fmt.Sprintf("the %s needs %d hosts and can use %d; %s", j.Kind, j.Hosts, r.usable, text)
+		text = fmt.Sprintf("the %s needs %d hosts but can use only %d; %s", j.Kind, j.Hosts, r.usable, text)
 	default:
-		text = "only hosts of other groups match; " + text
+		text = "all matching hosts belong to other groups; " + text
 	}
-	const join = "ask an administrator to add you; see: rc group"
+	const join = "ask an administrator to add you to the group; see: rc group"
 	switch {
 	case g.Has(j.Submitter):
-		return text + ", and with this token the name " + j.Submitter + " is only claimed; log in with a token of your own"
+		return text + "; " + j.Submitter + " is a member, but this token does not prove that you are " + j.Submitter + "; log in with your own token; see: rc login --help"
 	case g.NoGuests:
-		return text + ", which has no guests, not even with --preemptible; " + join
+		return text + ", which does not allow guests, even with --preemptible; " + join
 	case r.usable+r.lent < int(j.Hosts):
-		return text + ", and too few hosts admit guests with --preemptible; " + join
+		return text + ", and too few hosts allow guests, even with --preemptible; " + join
 	case j.Kind == model.KindHold || j.Serves != nil || j.KeepS != 0:
-		return text + ", whose guests can run jobs with --preemptible, but get no hold, service or --keep; " + join
+		return text + ", whose guests can run jobs with --preemptible but cannot use holds, services or --keep; " + join
 	}
 	return text + "; add --preemptible to run there as a guest, or " + join
 }
@@ -151,7 +151,7 @@ func (t *txn) checkForeignExtension(j *model.Job) outcome {
 	}
 	for _, each := range t.Ranks(j) {
 		if each.State.Active() && t.accessOf(each, each.Host) == model.AccessNone {
-			return reject(command.NotExtendable, "%s, so %s %s cannot be extended; let it end, or ask an administrator to add its owner; see: rc group",
+			return reject(command.NotExtendable, "%s, so %s %s cannot be extended; let it finish, or ask an administrator to add its owner to the group; see: rc group",
 				t.ownedText(each.Host), j.Kind, j.ID())
 		}
 	}

@@ -412,7 +412,7 @@ func (v *View) resultsReason(j *model.Job) WaitReason {
 	if first := v.jobs.get(j.FirstRank()); first != nil {
 		switch n := v.needOf(first, &needCache{}); {
 		case n.away != nil:
-			r.Message = fmt.Sprintf("waiting up to a day for host %s, which is not in contact and has the only copy of files of %s; to start without them: rc change %s --stop-waiting",
+			r.Message = fmt.Sprintf("waiting up to a day for host %s, which is unreachable and has the only copy of files from %s; to start without them: rc change %s --stop-waiting",
 				n.awayHost, n.away.ID(), first.ID())
 		case n.upload != nil:
 			r.Message = fmt.Sprintf("waiting for host %s to store the results of %s", n.upload.Work.Run.Host, n.upload.ID())

@@ -67,7 +67,7 @@ const (
 	WaitClaimed WaitCode = "claimed"
 	// WaitPreemptible: the job is preemptible, so it starts only on devices that no ordinary job can use.
 	WaitPreemptible WaitCode = "preemptible"
-	// WaitVolume means that suitable devices are idle on hosts without the job's volumes.
+	// WaitVolume means that other suitable hosts lack the job's volumes. Devices are idle there.
 	WaitVolume WaitCode = "volume"
 )
 
@@ -159,7 +159,7 @@ func (v *View) reasons(s *survey, nowMS int64) []WaitReason {
 	}
 	if host := s.job.BoundTo(); host != "" && v.accessOf(s.job, host) == model.AccessNone {
 		bound := v.boundReason(s.job)
-		bound.Message = v.ownedText(host) + ", which does not admit this job, but " + bound.Message
+		bound.Message = v.ownedText(host) + ", which does not allow this job, but " + bound.Message
 		return []WaitReason{bound}
 	}
 	if s.job.BoundTo() != "" {
@@ -376,7 +376,7 @@ func unusable(s *survey) WaitReason {
 	}
 	return WaitReason{
 		Code: WaitNoneMatchesNow, Keys: s.unmet,
-		Message: "no device matches at the moment, because of the changing labels " + strings.Join(s.unmet, ", "),
+		Message: "no device currently matches, because of the present values of the labels " + strings.Join(s.unmet, ", "),
 	}
 }
 
@@ -388,7 +388,7 @@ func tooLongMessage(s *survey) string {
 	}
 	next := "request less"
 	if s.job.Number != forecastJob {
-		next = "kill the job and submit it again with less"
+		next = "kill the job and resubmit it with a shorter time limit"
 	}
 	return fmt.Sprintf("%s is more than %s (%s); %s", model.Seconds(scheduler.Runtime(s.job)), allowed, model.Seconds(s.largestS), next)
 }
@@ -498,7 +498,7 @@ func outMessage(d *WaitDevice) string {
 	case d.Absent:
 		return d.Device + " is no longer declared by its host"
 	}
-	return "no contact with the host of " + d.Device
+	return "the host of " + d.Device + " is unreachable"
 }
 
 // manualReason returns why only an administrator can return a device from quarantine, or "".

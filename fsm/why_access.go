@@ -32,7 +32,7 @@ func (v *View) fullReason(full []candidate, nowMS int64) WaitReason {
 // groupReason explains that matching hosts belong to other groups. lent says whether to consider
 // suggesting --preemptible to run there as a guest.
 func groupReason(j *model.Job, foreign []hostCause, lent bool) WaitReason {
-	text := showCauses("it cannot use "+textfmt.Count(len(foreign), "host")+" of other groups", foreign)
+	text := showCauses("it cannot use "+textfmt.Count(len(foreign), "host")+" owned by other groups", foreign)
 	if lent && j.Serves == nil && couldBePreemptible(&j.JobSpec) {
 		text += "; a job with --preemptible can run there as a guest"
 	}
@@ -101,30 +101,30 @@ func (v *View) applyLimit(s *survey) {
 	if own == 0 {
 		return
 	}
-	text := fmt.Sprintf("%s holds %s and the hard limit is %d", shown(j.Submitter), textfmt.Count(int(held.Devices()+promised), "common device"), most)
+	text := fmt.Sprintf("%s is using %s on common hosts, and the hard limit is %d", shown(j.Submitter), textfmt.Count(int(held.Devices()+promised), "device"), most)
 	if size > 1 {
 		text = fmt.Sprintf("it needs %d devices, %s", size, text)
 	}
 	switch services := held.InServices() - held.OfService(service); {
 	case size > most:
-		text = fmt.Sprintf("it needs %s, which is more than %s's hard limit (%d); request fewer, or ask an administrator",
+		text = fmt.Sprintf("it needs %s, which is more than %s's hard limit (%d); request fewer, or ask an administrator to raise the limit",
 			textfmt.Count(int(size), "device"), shown(j.Submitter), most)
 	case size <= room:
 		text += fmt.Sprintf("; %s from the same user is already waiting for the remaining allowance", model.JobID(inLine.Job))
 	case promised > 0:
 		text += fmt.Sprintf("; that includes %d that are reserved for %s", promised, model.JobID(v.reservation.Job))
 	case size > most-services:
-		text += fmt.Sprintf("; services have %d of them, and do not yield to this job", services)
+		text += fmt.Sprintf("; services use %d of them, and do not yield to this job", services)
 	}
 	if own == hosts {
 		s.free, s.busy, s.out = slices.DeleteFunc(s.free, isCommon), slices.DeleteFunc(s.busy, isCommon), slices.DeleteFunc(s.out, isCommon)
 		s.full = slices.DeleteFunc(s.full, isCommon)
 		if len(s.usable()) > 0 {
-			text += "; it can still use the hosts of its owner's groups"
+			text += "; it can still use hosts that belong to its owner's groups"
 		}
 	}
 	if couldBePreemptible(&j.JobSpec) {
-		text += "; jobs with --preemptible are exempt"
+		text += "; jobs with --preemptible do not count toward the limit"
 	}
 	s.limit = []WaitReason{{Code: WaitLimit, Message: text}}
 }

@@ -61,7 +61,7 @@ func (v *View) inUse(s *survey, nowMS int64) (reasons []WaitReason) {
 		}
 	}
 	if len(waiting) > 0 {
-		r := WaitReason{Code: WaitClaimed, Message: waiting[0].device.ID + " becomes free within seconds, when its last job has ended on its other hosts"}
+		r := WaitReason{Code: WaitClaimed, Message: waiting[0].device.ID + " will be free within seconds, once its previous job has stopped on its other hosts"}
 		r.Devices, r.More = v.waitDevices(waiting, nowMS)
 		reasons = append(reasons, r)
 	}

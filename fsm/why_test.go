@@ -200,7 +200,7 @@ func TestADeviceOutOfThePoolSaysWhy(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	far := l.waiting(l.queued(pinned("far:gpu0")).Number).reason(t, WaitDeviceOut)
-	if far.Devices[0].State != model.DeviceUnknown || !strings.Contains(far.Message, "no contact") {
+	if far.Devices[0].State != model.DeviceUnknown || !strings.Contains(far.Message, "is unreachable") {
 		t.Errorf("%+v", far)
 	}
 }
@@ -264,7 +264,7 @@ func TestNothingThatCouldServeSaysSo(t *testing.T) {
 	l.ok(again)
 	w = l.waiting(low.Number)
 	wantCodes(t, w.reasons, WaitNoneTolerates)
-	if r := w.reasons[0]; r.RuntimeS != 3000 || r.LargestS != 1800 || !strings.Contains(r.Message, "; kill the job and submit it again with less") {
+	if r := w.reasons[0]; r.RuntimeS != 3000 || r.LargestS != 1800 || !strings.Contains(r.Message, "; kill the job and resubmit it with a shorter time limit") {
 		t.Errorf("%+v", r)
 	}
 	l.ok(&command.DeviceFault{Device: "box:gpu0", Detail: "x"})
@@ -379,7 +379,7 @@ func TestQueueDepthReadsLabelsOnceForAllOfTheQueue(t *testing.T) {
 
 func TestTheRuntimeLimitOfAPinnedJobNamesItsDevice(t *testing.T) {
 	j := model.Job{JobSpec: forS(pinned("box:gpu0"), 7200), RuntimeRequested: true}
-	if text := tooLongMessage(&survey{job: &j, largestS: 3600}); text != "2h is more than box:gpu0 allows (1h); kill the job and submit it again with less" {
+	if text := tooLongMessage(&survey{job: &j, largestS: 3600}); text != "2h is more than box:gpu0 allows (1h); kill the job and resubmit it with a shorter time limit" {
 		t.Error(text)
 	}
 }

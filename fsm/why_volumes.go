@@ -3,11 +3,14 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strings"
+
+	"rcd/model"
 )
 
-// volumeReasons explains that only its volumes keep a job off idle devices. The reason lists one
-// idle device on each host to which the volumes could be copied. It omits the volumes' paths,
-// because other users can read it.
+// volumeReasons explains that its volumes keep a job off other suitable hosts. If the job could
+// start there now, the reason lists one idle device on each of those hosts. It omits the volumes'
+// paths, because other users can read it.
 func (v *View) volumeReasons(s *survey, nowMS int64) []WaitReason {
 	volumeHosts, restricted := s.job.Volumes.Hosts()
 	if !restricted || len(s.limit) > 0 {
@@ -19,26 +22,66 @@ func (v *View) volumeReasons(s *survey, nowMS int64) []WaitReason {
 	if err != nil {
 		return nil // the selector was checked at submission
 	}
-	idle, _ := v.withoutReserved(anywhere.free, &unrestricted)
+	if len(devicesElsewhere(s.job, anywhere.usable(), volumeHosts)) == 0 {
+		return nil
+	}
+	free, _ := v.withoutReserved(anywhere.free, &unrestricted)
 	reason := WaitReason{Code: WaitVolume}
-	idleOn := map[string]int{} // never iterated
+	var idle []string
+	for _, d := range devicesElsewhere(s.job, free, volumeHosts) {
+		idle = append(idle, d.ID)
+		reason.Devices = append(reason.Devices, WaitDevice{Device: d.ID, State: d.State})
+	}
+	reason.Message = VolumeWaitMessage(s.job.Volumes, idle, false)
+	return []WaitReason{reason}
+}
+
+// devicesElsewhere returns one device of each host, other than volumeHosts, that has enough
+// candidates for j. It returns nil if all the candidates together span too few hosts.
+func devicesElsewhere(j *model.Job, candidates []candidate, volumeHosts []string) (devices []*model.Device) {
+	countOn := map[string]int{} // never iterated
 	usableHosts := 0
-	var others []string
-	for _, c := range idle {
+	for _, c := range candidates {
 		host := c.device.Host
-		idleOn[host]++
-		if idleOn[host] != s.job.PerHost() {
+		countOn[host]++
+		if countOn[host] != j.PerHost() {
 			continue
 		}
 		usableHosts++
-		if !slices.Contains(volumeHosts, host) && len(others) < maxWaitDevices {
-			others = append(others, host)
-			reason.Devices = append(reason.Devices, WaitDevice{Device: c.device.ID, State: c.device.State})
+		if !slices.Contains(volumeHosts, host) && len(devices) < maxWaitDevices {
+			devices = append(devices, c.device)
 		}
 	}
-	if len(others) == 0 || usableHosts < int(s.job.Hosts) {
+	if usableHosts < int(j.Hosts) {
 		return nil
 	}
-	reason.Message = fmt.Sprintf("its volumes restrict it to %s, while devices on %s are idle", hostList(volumeHosts), hostList(others))
-	return []WaitReason{reason}
+	return devices
+}
+
+// VolumeWaitMessage returns the message of a WaitVolume reason whose devices have the IDs in idle.
+// withPaths names the volumes, which only the job's owner may see.
+func VolumeWaitMessage(volumes model.Volumes, idle []string, withPaths bool) string {
+	var paths []string
+	for _, volume := range volumes {
+		if len(volume.Hosts) > 0 {
+			paths = append(paths, fmt.Sprintf("%q", short(volume.Path)))
+		}
+	}
+	names := ""
+	if withPaths {
+		names = " " + strings.Join(paths, ", ")
+	}
+	hosts, _ := volumes.Hosts()
+	text := fmt.Sprintf("its volumes%s restrict it to %s", names, hostList(hosts))
+	if len(paths) == 1 {
+		text = fmt.Sprintf("its volume%s restricts it to %s", names, hostList(hosts))
+	}
+	if len(idle) == 0 {
+		return text
+	}
+	idleHosts := make([]string, len(idle))
+	for i, id := range idle {
+		idleHosts[i], _ = model.SplitDeviceID(id)
+	}
+	return fmt.Sprintf("%s, while devices on %s are idle", text, hostList(idleHosts))
 }

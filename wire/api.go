@@ -725,7 +725,7 @@ const (
 	WaitGroup          = "host_of_group"
 	WaitDeviceFull     = "device_full"
 	WaitDisplay        = "display_card"
-	WaitVolume         = "volume" // Devices are idle, but their hosts lack the job's volumes
+	WaitVolume         = "volume" // other hosts lack the job's volumes; Devices, if any, are idle there
 	WaitHostOutdated   = "host_outdated"
 	WaitRetrying       = "retrying"
 	WaitAfter          = "after"
