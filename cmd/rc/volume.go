@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/term"
 	"rcd/cmd/rc/internal/volume"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
@@ -185,9 +186,9 @@ func (v *volumeListCmd) Run(a *app) error {
 		return err
 	}
 	if len(rows) == 0 {
-		a.logf("this project has no volumes. See: rc volume add --help")
+		a.logf("this project has no volumes. " + textfmt.Step + "See: rc volume add --help")
 	}
-	said := map[string]bool{"": true}
+	said := map[textfmt.Message]bool{"": true}
 	for _, row := range rows {
 		if !said[row.Message] {
 			said[row.Message] = true

@@ -6,6 +6,7 @@ import (
 
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/volume"
+	"rcd/internal/textfmt"
 )
 
 // listAll implements rc volume list --all.
@@ -29,7 +30,7 @@ func (v *volumeListCmd) listAll(a *app) error {
 		return err
 	}
 	if len(rows) == 0 && !table.IsData(v.Output) {
-		a.logf("no host has volumes to list. See: rc volume add --help")
+		a.logf("no host has volumes to list. " + textfmt.Step + "See: rc volume add --help")
 	}
 	for _, row := range rows {
 		if row.Message != "" {

@@ -14,6 +14,12 @@ import "strings"
 // valid UTF-8, and Line and %q remove Step from anything else, such as a job's log.
 const Step = "\xff\x00\xff"
 
+// Message is the type of a field that can contain steps and is also encoded, as in JSON.
+type Message string
+
+// MarshalText returns the message with its steps inline.
+func (m Message) MarshalText() ([]byte, error) { return []byte(StepsInline(string(m))), nil }
+
 // Steps joins steps, each preceded by Step. It skips empty ones, and accepts its own results.
 func Steps(steps ...string) string {
 	var b strings.Builder
@@ -28,15 +34,21 @@ func Steps(steps ...string) string {
 // HasAlternatives reports whether a message has more than one step.
 func HasAlternatives(message string) bool { return strings.Count(message, Step) > 1 }
 
+// CleanSteps is like Line, but keeps the steps, for a message that becomes part of a longer one.
+func CleanSteps(message string) string {
+	parts := strings.Split(message, Step)
+	for i, part := range parts {
+		parts[i] = Line(part)
+	}
+	return strings.Join(parts, Step)
+}
+
 // StepsBelow is like Line, but puts each step on an indented line of its own, so that its command
 // can be pasted. A message that consists only of steps begins with the first one.
 func StepsBelow(message string) string {
-	parts := strings.Split(strings.TrimPrefix(message, Step), Step)
-	for i, part := range parts {
-		if i < len(parts)-1 {
-			part = strings.TrimSuffix(part, ". ")
-		}
-		parts[i] = Line(part)
+	parts := strings.Split(strings.TrimPrefix(CleanSteps(message), Step), Step)
+	for i := range len(parts) - 1 {
+		parts[i] = strings.TrimSuffix(parts[i], ". ")
 	}
 	return strings.Join(parts, "\n    ")
 }

@@ -40,7 +40,12 @@ type Usage struct {
 	Verb string // command whose help the message names; "": the one that runs
 }
 
-func (e *Usage) Error() string { return e.Text + "; " + e.hint() }
+func (e *Usage) Error() string {
+	if strings.Contains(e.Text, textfmt.Step) { // the hint would become part of the last command
+		return e.Text
+	}
+	return e.Text + "; " + e.hint()
+}
 
 func (e *Usage) hint() string {
 	return "see: " + strings.TrimSpace("rc "+e.Verb) + " --help"

@@ -1,5 +1,7 @@
 package failure
 
+import "rcd/internal/textfmt"
+
 // Fetched is the part of the final object about a fetch of results. Its paths begin in Directory,
 // and have slashes.
 type Fetched struct {
@@ -39,9 +41,9 @@ type FetchedVolume struct {
 
 // Diverted is a folder of the results that is not in its place.
 type Diverted struct {
-	Folder string `json:"folder"` // "." for the files at the top
-	As     string `json:"as"`
-	Why    string `json:"why"`
+	Folder string          `json:"folder"` // "." for the files at the top
+	As     string          `json:"as"`
+	Why    textfmt.Message `json:"why"`
 }
 
 // Beside is a file or a directory of the results that was written under another name.

@@ -157,7 +157,7 @@ func (a *adder) addOn(ctx context.Context, host string) error {
 	case status.Exists:
 		return a.adopt(ctx, host, status)
 	case a.Attach != "":
-		return failure.NotFound(fmt.Sprintf("there is no complete volume at %s:%s. See: rc volume list --all", host, a.dir))
+		return failure.NotFound(fmt.Sprintf("there is no complete volume at %s:%s. "+textfmt.Step+"See: rc volume list --all", host, a.dir))
 	case !a.isManaged():
 		return a.missingDirError(host, status)
 	}
@@ -191,7 +191,7 @@ func accessError(host string, status filecopy.VolumeStatus, access string) error
 
 func (a *adder) missingDirError(host string, status filecopy.VolumeStatus) error {
 	if a.Dir == "" && a.declared && !a.Convert {
-		return refuse("%q does not exist on %s, and rc creates only its own directories; create or mount it there. Start a new volume: %s && %s",
+		return refuse("%q does not exist on %s, and rc creates only its own directories; create or mount it there. "+textfmt.Step+"Start a new volume: %s && %s",
 			status.Path, host, a.volumeCommand("remove", a.entry.Path), a.volumeCommand("add", a.entry.Path))
 	}
 	if a.Dir == "" {
@@ -210,7 +210,7 @@ func (a *adder) adopt(ctx context.Context, host string, status filecopy.VolumeSt
 		return accessError(host, status, "write to")
 	}
 	if !status.Writable && a.entry.Mode == model.VolumeReadWrite {
-		return refuse("%v. To only read it: %s", accessError(host, status, "write to"), a.commandWith(func(o *AddOptions) { o.Mode = model.VolumeReadOnly }))
+		return refuse("%v. "+textfmt.Step+"To only read it: %s", accessError(host, status, "write to"), a.commandWith(func(o *AddOptions) { o.Mode = model.VolumeReadOnly }))
 	}
 	if a.Attach == "" { // another volume is not a copy of the previous one
 		if err := a.checkMove(ctx, host); err != nil {
@@ -263,7 +263,7 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	}
 	if hasSource := seed.local.dir != "" || len(seed.tree) > 0; !hasSource && a.entry.Mode == model.VolumeReadOnly {
 		text := fmt.Sprintf("%q does not exist, so the read-only volume would be empty; check the path, put the data there, or name a directory on the host with --dir", a.shown(a.entry.Path))
-		return refuse("%s", job.WithAdvice(text, strings.Join(a.attachAdvice(ctx, host), "   ")))
+		return refuse("%s", job.WithAdvice(text, textfmt.Steps(a.attachAdvice(ctx, host)...)))
 	}
 	for _, step := range a.attachAdvice(ctx, host) {
 		a.Note("this checkout gets a new volume, although you have one for the same repository and path. " + step)
@@ -290,7 +290,7 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 		return err
 	})
 	if errors.Is(err, filecopy.ErrNotFound) && len(seed.results) > 0 {
-		return refuse("%v. Download the results first: %s   Omit them: %s", err, a.fetchCommand(seed.sources()), a.commandWithoutResults())
+		return refuse("%v. "+textfmt.Step+"Download the results first: %s"+textfmt.Step+"Omit them: %s", err, a.fetchCommand(seed.sources()), a.commandWithoutResults())
 	}
 	if err != nil {
 		return err
@@ -308,9 +308,9 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 		a.warnOfOutsideLinks(host, result)
 	}
 	if a.canSync() {
-		a.Note("jobs now use this copy. To apply later edits and deletions to it: " + a.volumeCommand("sync", a.entry.Path))
+		a.Note("jobs now use this copy. " + textfmt.Step + "To apply later edits and deletions to it: " + a.volumeCommand("sync", a.entry.Path))
 	} else {
-		a.Note("local edits and deletions no longer affect jobs. To empty the volume: " + a.volumeCommand("clear", a.entry.Path))
+		a.Note("local edits and deletions no longer affect jobs. " + textfmt.Step + "To empty the volume: " + a.volumeCommand("clear", a.entry.Path))
 	}
 	return nil
 }
@@ -337,7 +337,7 @@ func (a *adder) warnOfOutsideLinks(host string, result filecopy.Result) {
 		a.Warn(text + "; that link leads to credentials, which were not uploaded")
 		return
 	}
-	a.Warn(fmt.Sprintf("%s. rc cp does not exclude credentials, so check its target. Copy its target instead: %s && %s", text,
+	a.Warn(fmt.Sprintf("%s. rc cp does not exclude credentials, so check its target. "+textfmt.Step+"Copy its target instead: %s && %s", text,
 		a.volumeCommand("clear", link, "--yes"), command("cp", "-L", a.shown(link), host+":"+path.Join(a.dir, result.Link))))
 }
 
@@ -345,13 +345,13 @@ func (a *adder) warnOfOutsideLinks(host string, result filecopy.Result) {
 func (a *adder) checkResults(seed *seed, host string) error {
 	if c := seed.conflict; c != nil {
 		choice := func(id string) string {
-			return fmt.Sprintf("Use %s: %s   ", id, a.commandWith(func(o *AddOptions) { o.From = id }))
+			return fmt.Sprintf(textfmt.Step+"Use %s: %s", id, a.commandWith(func(o *AddOptions) { o.From = id }))
 		}
 		other, choices := "your local copy", choice(c.job)
 		if c.otherJob != "" {
 			other, choices = c.otherJob, choices+choice(c.otherJob)
 		}
-		return refuse("%s and %s have conflicting versions of %q. %sUse only local files: %s", c.job, other, a.shown(path.Join(a.entry.Path, c.name)), choices, a.commandWithoutResults())
+		return refuse("%s and %s have conflicting versions of %q. %s"+textfmt.Step+"Use only local files: %s", c.job, other, a.shown(path.Join(a.entry.Path, c.name)), choices, a.commandWithoutResults())
 	}
 	sources := seed.sources()
 	elsewhere := slices.DeleteFunc(slices.Clone(sources), func(s source) bool { return s.host == host })
@@ -361,9 +361,9 @@ func (a *adder) checkResults(seed *seed, host string) error {
 	first, there := elsewhere[0], ""
 	allThere := !slices.ContainsFunc(sources, func(s source) bool { return s.host != first.host })
 	if shared, restricted := a.others.Hosts(); allThere && (!restricted || slices.Contains(shared, first.host)) {
-		there = "Create it there: " + a.commandWith(func(o *AddOptions) { o.On = []string{first.host} }) + "   "
+		there = textfmt.Step + "Create it there: " + a.commandWith(func(o *AddOptions) { o.On = []string{first.host} })
 	}
-	return refuse("unfetched results of %s are on %s, not on %s. %sDownload them first: %s   Omit them: %s",
+	return refuse("unfetched results of %s are on %s, not on %s. %s"+textfmt.Step+"Download them first: %s"+textfmt.Step+"Omit them: %s",
 		first.job.id, first.host, host, there, a.fetchCommand(elsewhere), a.commandWithoutResults())
 }
 
@@ -401,7 +401,7 @@ func (a *adder) suggestLocalDir(ctx context.Context, host string) {
 		a.Note(fmt.Sprintf("%s is this machine, so --dir could avoid a second copy, but that requires access for the account %s, or run_as: submitter", host, status.Account))
 		return
 	}
-	a.Note(fmt.Sprintf("%s is this machine. To avoid a second copy: %s", host, a.commandWith(func(o *AddOptions) { o.Dir = dir })))
+	a.Note(fmt.Sprintf("%s is this machine. "+textfmt.Step+"To avoid a second copy: %s", host, a.commandWith(func(o *AddOptions) { o.Dir = dir })))
 }
 
 // explainEntry reports the consequences of the recorded entry.

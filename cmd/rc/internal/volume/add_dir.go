@@ -59,7 +59,7 @@ func (a *adder) explainOmittedHosts() {
 			strings.Join(off, ", "), a.dir, a.commandOn(a.entry.Hosts, off)))
 	}
 	if lacking := a.survey.lacking; len(lacking) > 0 && path.IsAbs(a.dir) {
-		a.Note(fmt.Sprintf("left out %s, where %q does not exist. If you mount it there, run: %s", strings.Join(lacking, ", "), a.dir, a.commandOn(a.entry.Hosts, lacking)))
+		a.Note(fmt.Sprintf("left out %s, where %q does not exist. "+textfmt.Step+"If you mount it there, run: %s", strings.Join(lacking, ", "), a.dir, a.commandOn(a.entry.Hosts, lacking)))
 	}
 	if others := slices.DeleteFunc(a.hostsOf(model.Volume{}), a.entry.IsOn); len(others) > 0 && a.listed != nil {
 		a.Note(fmt.Sprintf("the volume keeps its hosts, so jobs will not run on %s. If %q is shared storage, use every host: %s",
@@ -77,7 +77,7 @@ func (a *adder) warnOfSeparateDirs(host string, status filecopy.VolumeStatus) {
 	}
 	// Some FUSE file systems number their inodes separately on each host, so this is no error.
 	if status.Inode != a.first.Inode {
-		a.Warn(fmt.Sprintf("%s and %s appear to have separate directories named %q, so a job's files depend on its host. Use only one: %s",
+		a.Warn(fmt.Sprintf("%s and %s appear to have separate directories named %q, so a job's files depend on its host. "+textfmt.Step+"Use only one: %s",
 			a.first.host, host, a.dir, a.commandOn([]string{a.first.host})))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
@@ -23,7 +24,7 @@ func (s *Session) Clear(ctx context.Context, typed, oldHost string) (string, err
 	name := job.MountPoint(s.File.Root, s.File.Here, typed)
 	at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return isWithin(s.localPath(name), s.localPath(e.Path)) })
 	if at < 0 {
-		return "", failure.NotFound(fmt.Sprintf("%q is not in a volume of this project. See: rc volume list", typed))
+		return "", failure.NotFound(fmt.Sprintf("%q is not in a volume of this project. "+textfmt.Step+"See: rc volume list", typed))
 	}
 	found, err := s.locateEntry(ctx, s.File.Entries[at])
 	if err != nil {
@@ -105,7 +106,7 @@ func (s *Session) checkOldCopy(ctx context.Context, v model.Volume, oldHost stri
 		return err
 	}
 	if !old.Exists && !old.Incomplete {
-		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume. See: rc volume list", oldHost))
+		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume. "+textfmt.Step+"See: rc volume list", oldHost))
 	}
 	for _, host := range v.Hosts {
 		current, err := s.readCopy(ctx, host, v.Dir)

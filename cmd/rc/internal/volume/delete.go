@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
@@ -39,7 +40,7 @@ func (s *Session) deleteFiles(ctx context.Context, d deletion) (what string, err
 		return "", err
 	}
 	if len(v.Hosts) == 0 {
-		return "", failure.NotFound(fmt.Sprintf("the volume does not exist on %s. Create it: %s", strings.Join(s.hostsOf(d.entry), ", "), s.volumeCommand("add", d.entry.Path)))
+		return "", failure.NotFound(fmt.Sprintf("the volume does not exist on %s. "+textfmt.Step+"Create it: %s", strings.Join(s.hostsOf(d.entry), ", "), s.volumeCommand("add", d.entry.Path)))
 	}
 	users, err := s.jobsUsing(ctx, v)
 	if err != nil {
@@ -50,7 +51,7 @@ func (s *Session) deleteFiles(ctx context.Context, d deletion) (what string, err
 		what = "everything in " + v.Location()
 	}
 	if len(users) > 0 && d.below == "." {
-		return "", refuse("%s uses this volume and has not finished. Wait: rc wait %[1]s   Stop it: rc kill %[1]s", users[0])
+		return "", refuse("%s uses this volume and has not finished. "+textfmt.Step+"Wait: rc wait %[1]s"+textfmt.Step+"Stop it: rc kill %[1]s", users[0])
 	} else if len(users) > 0 {
 		s.Warn(fmt.Sprintf("%s uses this volume and has not finished; it may still need %q", users[0], d.below))
 	}

@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -92,14 +93,14 @@ func (a *adder) readEntry(ctx context.Context) error {
 	if a.Convert && job.IsOwnDir(a.entry.Dir) && len(v.copies.Hosts) > 0 {
 		if !slices.ContainsFunc(v.copies.Hosts, v.IsOn) { // converting would redirect the other checkout
 			current := model.Volume{Hosts: v.copies.Hosts, Dir: v.Dir}.Location()
-			return refuse("%s lists %s, but another checkout or branch uses that volume at %s. Use that copy: %s",
+			return refuse("%s lists %s, but another checkout or branch uses that volume at %s. "+textfmt.Step+"Use that copy: %s",
 				a.File.Name, v.Location(), current, a.volumeCommand("add", entry.Path, "--attach", current))
 		}
 		a.entry.Hosts = v.copies.Hosts // another branch may list more copies
 		a.listed.Hosts = a.entry.Hosts
 	}
 	if a.Convert && a.inFile == nil {
-		return failure.NotFound(fmt.Sprintf("%s has no entry for %q to convert. See: rc volume list", a.File.Name, a.Path))
+		return failure.NotFound(fmt.Sprintf("%s has no entry for %q to convert. "+textfmt.Step+"See: rc volume list", a.File.Name, a.Path))
 	}
 	return nil
 }
@@ -257,19 +258,20 @@ func (a *adder) chooseHosts(ctx context.Context) error {
 	}
 	switch len(candidates) {
 	case 0:
-		return refuse("the cluster has no hosts. See: rc hosts")
+		return refuse("the cluster has no hosts. " + textfmt.Step + "See: rc hosts")
 	case 1:
 		a.entry.Hosts = candidates
 		return nil
 	}
-	example := a.commandWith(func(o *AddOptions) { o.On = candidates[:1] })
-	if having := a.survey.having; len(having) > 1 {
-		example += "   If the directory is shared storage, use all hosts that are known to have it: " + a.commandOn(having)
-	}
+	rest := ""
 	if a.all {
-		example += " && " + a.Cluster.SlotCommand(volumestate.Slot{Checkout: a.File.Checkout, Profile: a.Profile}, "add")
+		rest = " && " + a.Cluster.SlotCommand(volumestate.Slot{Checkout: a.File.Checkout, Profile: a.Profile}, "add")
 	}
-	return refuse("choose a host for the volume: %s. For example: %s", strings.Join(candidates, ", "), example)
+	example := a.commandWith(func(o *AddOptions) { o.On = candidates[:1] }) + rest
+	if having := a.survey.having; len(having) > 1 {
+		example += textfmt.Step + "If the directory is shared storage, use all hosts that are known to have it: " + a.commandOn(having) + rest
+	}
+	return refuse("choose a host for the volume: %s. "+textfmt.Step+"For example: %s", strings.Join(candidates, ", "), example)
 }
 
 // checkEntry rejects an entry that no job could use, before anything is copied.
@@ -279,7 +281,7 @@ func (a *adder) checkEntry() error {
 	}
 	if a.isManaged() && len(a.entry.Hosts) > 1 && a.entry.Mode != model.VolumeReadOnly {
 		if a.listed != nil && a.listed.Mode == model.VolumeReadOnly {
-			return refuse("writable copies on several hosts would diverge. Keep only one: %s", a.commandWith(func(o *AddOptions) { o.On = a.entry.Hosts[:1] }))
+			return refuse("writable copies on several hosts would diverge. "+textfmt.Step+"Keep only one: %s", a.commandWith(func(o *AddOptions) { o.On = a.entry.Hosts[:1] }))
 		}
 		return refuse("writable copies on several hosts would diverge; choose one host with --on, add --ro, or use shared storage with --dir")
 	}
@@ -304,7 +306,7 @@ func (a *adder) checkNotLeft() error {
 	copies, err := a.store.Copies(a.dir)
 	if moved := copies.Follow(a.entry.Volume); !slices.Equal(moved.Hosts, a.entry.Hosts) {
 		there := a.commandWith(func(o *AddOptions) { o.On, o.Attach = moved.Hosts, "" })
-		return refuse("you have moved %q to %s. Use it there: %s   Move it back: %[3]s && %s",
+		return refuse("you have moved %q to %s. "+textfmt.Step+"Use it there: %s"+textfmt.Step+"Move it back: %[3]s && %s",
 			a.dir, strings.Join(moved.Hosts, ", "), there, command("volume", "move", a.entry.Hosts[0], a.shown(a.entry.Path)))
 	}
 	return err

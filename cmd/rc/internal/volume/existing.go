@@ -75,16 +75,16 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 	if local := byJob[nil]; len(local) > 0 && a.canSync() {
 		a.Warn(fmt.Sprintf("jobs will not see %s, missing or older in the volume, such as %q", textfmt.Count(len(local), "local file"), local[0]))
 	} else if len(local) > 0 {
-		a.Warn(fmt.Sprintf("jobs will not see %s, missing or older in the volume, such as %q. Upload that one: %s", textfmt.Count(len(local), "local file"), local[0],
+		a.Warn(fmt.Sprintf("jobs will not see %s, missing or older in the volume, such as %q. "+textfmt.Step+"Upload that one: %s", textfmt.Count(len(local), "local file"), local[0],
 			command("cp", a.shown(path.Join(a.entry.Path, local[0])), host+":"+path.Join(a.dir, local[0]))))
 	}
 	for _, s := range slices.Backward(seed.sources()) {
 		names := byJob[s.job]
 		isAhead := slices.ContainsFunc(names, func(name string) bool { return seed.tree[name].Modified >= newest })
 		if !isAhead && len(names) > 0 { // copying them all could replace a later checkpoint
-			a.Warn(fmt.Sprintf("the volume lacks older results of %s, such as %q. List them: rc files %[1]s", s.job.id, names[0]))
+			a.Warn(fmt.Sprintf("the volume lacks older results of %s, such as %q. "+textfmt.Step+"List them: rc files %[1]s", s.job.id, names[0]))
 		} else if isAhead {
-			a.Warn(fmt.Sprintf("the volume lacks results of %s, such as %q. To overwrite its files with them: %s", s.job.id, names[0], a.copyCommand(s.job.copySource, host)))
+			a.Warn(fmt.Sprintf("the volume lacks results of %s, such as %q. "+textfmt.Step+"To overwrite its files with them: %s", s.job.id, names[0], a.copyCommand(s.job.copySource, host)))
 		}
 	}
 	return nil
@@ -110,7 +110,7 @@ func (a *adder) suggestOverwrite(ctx context.Context, seed *seed, there filecopy
 		}
 	}
 	if differs && a.canSync() {
-		a.Note("your local files differ. To update the volume: " + a.volumeCommand("sync", a.entry.Path))
+		a.Note("your local files differ. " + textfmt.Step + "To update the volume: " + a.volumeCommand("sync", a.entry.Path))
 		return
 	}
 	if differs && !a.canCopyWhole(ctx, seed.local) {
@@ -119,7 +119,7 @@ func (a *adder) suggestOverwrite(ctx context.Context, seed *seed, there filecopy
 	}
 	upload := a.copyCommand(a.shown(a.entry.Path), host)
 	if newer > 0 {
-		a.Note(fmt.Sprintf("the volume has %s. To discard that work and use your older files: %s", textfmt.Count(newer, "newer file"), upload))
+		a.Note(fmt.Sprintf("the volume has %s. "+textfmt.Step+"To discard that work and use your older files: %s", textfmt.Count(newer, "newer file"), upload))
 	} else if differs {
 		a.Note("your local files differ. To overwrite the volume's files with them: " + upload)
 	}

@@ -34,15 +34,15 @@ const (
 
 // Row describes a volume on one host.
 type Row struct {
-	Path    string `json:"path"` // relative to the current directory, or absolute
-	Profile string `json:"profile,omitempty"`
-	Mode    string `json:"mode"` // rw, ro or outputs
-	Host    string `json:"host"`
-	Dir     string `json:"dir"`
-	State   State  `json:"state"`
-	Files   int    `json:"files"`
-	Bytes   int64  `json:"bytes"`
-	Message string `json:"message,omitempty"` // the problem and the next step
+	Path    string          `json:"path"` // relative to the current directory, or absolute
+	Profile string          `json:"profile,omitempty"`
+	Mode    string          `json:"mode"` // rw, ro or outputs
+	Host    string          `json:"host"`
+	Dir     string          `json:"dir"`
+	State   State           `json:"state"`
+	Files   int             `json:"files"`
+	Bytes   int64           `json:"bytes"`
+	Message textfmt.Message `json:"message,omitempty"` // the problem and the next step
 }
 
 // List returns a row for each volume of the project on each of its hosts. A volume for which the
@@ -58,7 +58,7 @@ func (s *Session) List(ctx context.Context) (rows []Row, _ error) {
 		}
 		row := Row{Path: s.shown(entry.Path), Profile: entry.Profile, Mode: job.ModeName(entry.Mode)}
 		if !v.isPlaced() {
-			row.State, row.Message = Missing, s.notAddedError(ctx, v).Error()
+			row.State, row.Message = Missing, textfmt.Message(s.notAddedError(ctx, v).Error())
 			rows = append(rows, row)
 			continue
 		}
@@ -89,21 +89,21 @@ func (r *Row) fill(status filecopy.VolumeStatus, err error) {
 	}
 	switch {
 	case errors.Is(err, errUnreachable):
-		r.State, r.Message = Unreachable, err.Error()
+		r.State, r.Message = Unreachable, textfmt.Message(err.Error())
 	case filecopy.MovedTo(err) != nil:
-		r.State, r.Message = Missing, fmt.Sprintf("%s has moved from %s to %s. Update its location: %s", r.Path, r.Host, filecopy.MovedTo(err)[0], command(add...))
+		r.State, r.Message = Missing, textfmt.Message(fmt.Sprintf("%s has moved from %s to %s. "+textfmt.Step+"Update its location: %s", r.Path, r.Host, filecopy.MovedTo(err)[0], command(add...)))
 	case err != nil:
-		r.State, r.Message = Unknown, failure.Text(err)
+		r.State, r.Message = Unknown, textfmt.Message(failure.Text(err))
 	case status.Denied:
-		r.State, r.Message = Denied, accessError(r.Host, status, "read").Error()
+		r.State, r.Message = Denied, textfmt.Message(accessError(r.Host, status, "read").Error())
 	case status.Exists:
 		r.State = Ready
 	case status.Incomplete:
-		r.State, r.Message = Incomplete, fmt.Sprintf("%s is incomplete on %s. Resume: %s", r.Path, r.Host, command(add...))
+		r.State, r.Message = Incomplete, textfmt.Message(fmt.Sprintf("%s is incomplete on %s. "+textfmt.Step+"Resume: %s", r.Path, r.Host, command(add...)))
 	case volumedir.IsManaged(r.Dir):
-		r.State, r.Message = Missing, fmt.Sprintf("%s is missing on %s. Create it: %s", r.Path, r.Host, command(add...))
+		r.State, r.Message = Missing, textfmt.Message(fmt.Sprintf("%s is missing on %s. "+textfmt.Step+"Create it: %s", r.Path, r.Host, command(add...)))
 	default:
-		r.State, r.Message = Missing, fmt.Sprintf("%q does not exist on %s; create or mount it there", status.Path, r.Host)
+		r.State, r.Message = Missing, textfmt.Message(fmt.Sprintf("%q does not exist on %s; create or mount it there", status.Path, r.Host))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
@@ -58,7 +59,7 @@ func (s *Session) locate(ctx context.Context, typed ...string) (all []located, _
 		point := path.Clean(job.MountPoint(s.File.Root, s.File.Here, name))
 		at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return s.localPath(e.Path) == s.localPath(point) })
 		if at < 0 {
-			return nil, failure.NotFound(fmt.Sprintf("%q is not a volume of this project. See: rc volume list", name))
+			return nil, failure.NotFound(fmt.Sprintf("%q is not a volume of this project. "+textfmt.Step+"See: rc volume list", name))
 		}
 		entries = append(entries, s.File.Entries[at])
 	}

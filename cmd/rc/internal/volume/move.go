@@ -38,7 +38,7 @@ func (s *Session) Move(ctx context.Context, to string, typed []string) ([]failur
 		return nil, err
 	}
 	if len(volumes) == 0 {
-		return nil, failure.NotFound("this project has no volumes. See: rc volume add --help")
+		return nil, failure.NotFound("this project has no volumes. " + textfmt.Step + "See: rc volume add --help")
 	}
 	if err := s.loadHosts(ctx); err != nil {
 		return nil, err
@@ -191,7 +191,7 @@ func (m *mover) suggestDeleting(p *movePlan, retired []site) {
 	for _, s := range slices.Concat(retired, p.sites, []site{p.target}) {
 		if s.Trace.Retired != "" && !s.Trace.Pending && !slices.Contains(p.retired, s.location(p.Dir)) {
 			p.retired = append(p.retired, s.location(p.Dir))
-			m.Note(fmt.Sprintf("%s keeps an old copy of %s, which jobs cannot use. Delete it: %s", s.host, m.shown(p.Path), s.deleteCommand(p.Dir)))
+			m.Note(fmt.Sprintf("%s keeps an old copy of %s, which jobs cannot use. "+textfmt.Step+"Delete it: %s", s.host, m.shown(p.Path), s.deleteCommand(p.Dir)))
 		}
 	}
 }
@@ -227,7 +227,7 @@ func (m *mover) handOver(ctx context.Context, p *movePlan) error {
 	arrived := site{host: to, VolumeStatus: filecopy.VolumeStatus{Exists: true}}
 	differs, err := m.compare(ctx, p.Dir, append([]site{arrived}, p.current...), true)
 	if differs != nil {
-		return refuse("the copy on %s differs from the one on %s in %q, so the volume was not moved; check that no program is writing to it, and that both file systems store times and permissions. Start again: %s && %s",
+		return refuse("the copy on %s differs from the one on %s in %q, so the volume was not moved; check that no program is writing to it, and that both file systems store times and permissions. "+textfmt.Step+"Start again: %s && %s",
 			to, differs.b.host, differs.name, arrived.deleteCommand(p.Dir), m.moveCommand(to, p.Path))
 	}
 	return err
@@ -253,7 +253,7 @@ func (m *mover) rollBack(ctx context.Context, p *movePlan, hosts []string) {
 // explainSuspension warns if an error leaves the volume unavailable, and returns the error.
 func (m *mover) explainSuspension(p *movePlan, err error) error {
 	if suspended := only(p.current, site.isSuspended); len(suspended) > 0 {
-		m.Warn(fmt.Sprintf("jobs cannot use volume %q until its move is finished or canceled; no files were lost. Finish it: %s   Cancel it: %s",
+		m.Warn(fmt.Sprintf("jobs cannot use volume %q until its move is finished or canceled; no files were lost. "+textfmt.Step+"Finish it: %s"+textfmt.Step+"Cancel it: %s",
 			m.shown(p.Path), m.moveCommand(p.target.host, p.Path), m.moveCommand(suspended[0].host, p.Path)))
 	}
 	return err
@@ -299,7 +299,7 @@ func (s *Session) warnOfVolumesLeftBehind(ctx context.Context, to string) {
 	all, _ := s.locate(ctx) // a submission reports the error
 	for _, v := range all {
 		if applies := v.entry.Profile == "" || v.entry.Profile == s.Profile; applies && !v.IsOn(to) {
-			s.Warn(fmt.Sprintf("jobs cannot start until volume %q is on %s too. Move it: %s", s.shown(v.Path), to, s.moveCommand(to, v.Path)))
+			s.Warn(fmt.Sprintf("jobs cannot start until volume %q is on %s too. "+textfmt.Step+"Move it: %s", s.shown(v.Path), to, s.moveCommand(to, v.Path)))
 		}
 	}
 }

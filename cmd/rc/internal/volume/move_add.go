@@ -48,7 +48,7 @@ func (s *Session) checkNotSuspended(sites []site, name string) error {
 		return nil
 	}
 	from := sites[at]
-	return refuse("the move of volume %q from %s has not finished. Finish it: %s   Cancel it: %s",
+	return refuse("the move of volume %q from %s has not finished. "+textfmt.Step+"Finish it: %s"+textfmt.Step+"Cancel it: %s",
 		s.shown(name), from.host, s.moveCommand(from.Trace.MovedTo.Names()[0], name), s.moveCommand(from.host, name))
 }
 
@@ -79,7 +79,7 @@ func (a *adder) checkLeaving(ctx context.Context) error {
 func (a *adder) statusAfterMove(ctx context.Context, host string, to []string) (filecopy.VolumeStatus, error) {
 	if a.Attach != "" {
 		attach := a.commandWith(func(o *AddOptions) { o.Attach = model.Volume{Hosts: to, Dir: a.dir}.Location() })
-		return filecopy.VolumeStatus{}, refuse("the volume has moved from %s to %s. Attach it there: %s", host, strings.Join(to, ", "), attach)
+		return filecopy.VolumeStatus{}, refuse("the volume has moved from %s to %s. "+textfmt.Step+"Attach it there: %s", host, strings.Join(to, ", "), attach)
 	}
 	s := a.look(ctx, host)
 	return s.VolumeStatus, s.err
@@ -162,7 +162,7 @@ func (a *adder) copyExisting(ctx context.Context, host string) (copied bool, _ e
 	}
 	current := only(copies, func(s site) bool { return !s.Trace.Syncing && !slices.Contains(known.Outdated, s.host) })
 	if len(current) == 0 {
-		return false, refuse("the last sync of the volume did not finish, so no copy is current. Complete it: %s", a.volumeCommand("sync", a.entry.Path))
+		return false, refuse("the last sync of the volume did not finish, so no copy is current. "+textfmt.Step+"Complete it: %s", a.volumeCommand("sync", a.entry.Path))
 	}
 	err = a.copyBetweenHosts(ctx, current, host)
 	if errors.Is(err, errCannotMove) {
@@ -188,11 +188,11 @@ func (a *adder) existsError(on, wanted string) error {
 	}
 	switch {
 	case a.listed == nil:
-		return refuse("%s. Use it: %s", text, a.commandWith(func(o *AddOptions) { o.On = []string{on} }))
+		return refuse("%s. "+textfmt.Step+"Use it: %s", text, a.commandWith(func(o *AddOptions) { o.On = []string{on} }))
 	case a.listed.IsOn(on):
-		return refuse("%s. Move it: %s", text, move)
+		return refuse("%s. "+textfmt.Step+"Move it: %s", text, move)
 	}
-	return refuse("%s. Keep it there: %s   Move it: %s", text, a.moveCommand(on, a.entry.Path), move)
+	return refuse("%s. "+textfmt.Step+"Keep it there: %s"+textfmt.Step+"Move it: %s", text, a.moveCommand(on, a.entry.Path), move)
 }
 
 // startAgain prepares the upload of a volume that has no current copy. A retired one probably has
@@ -200,7 +200,7 @@ func (a *adder) existsError(on, wanted string) error {
 func (a *adder) startAgain(ctx context.Context, target site, others []site) error {
 	for _, s := range append([]site{target}, others...) {
 		if s.Trace.Retired != "" {
-			return refuse("the current copy of the volume is gone, but %s has an old one. Use the old copy: %s   Start from your local files: %s && %s",
+			return refuse("the current copy of the volume is gone, but %s has an old one. "+textfmt.Step+"Use the old copy: %s"+textfmt.Step+"Start from your local files: %s && %s",
 				s.host, a.moveCommand(s.host, a.entry.Path), s.deleteCommand(a.dir), a.commandWith(func(*AddOptions) {}))
 		}
 	}
@@ -215,7 +215,7 @@ func (a *adder) copyBetweenHosts(ctx context.Context, current []site, to string)
 	m, source := a.mover(), current[0]
 	differs, err := m.compare(ctx, a.dir, current, true)
 	if differs != nil {
-		return refuse("the copies on %s and %s differ, for example in %q. Update both: %s", differs.a.host, differs.b.host, differs.name, a.volumeCommand("sync", a.entry.Path))
+		return refuse("the copies on %s and %s differ, for example in %q. "+textfmt.Step+"Update both: %s", differs.a.host, differs.b.host, differs.name, a.volumeCommand("sync", a.entry.Path))
 	}
 	if err != nil {
 		return err
@@ -226,7 +226,7 @@ func (a *adder) copyBetweenHosts(ctx context.Context, current []site, to string)
 	}
 	arrived := site{host: to, VolumeStatus: filecopy.VolumeStatus{Exists: true}}
 	if differs, err = m.compare(ctx, a.dir, []site{source, arrived}, true); differs != nil {
-		return refuse("%q changed on %s during the copy. Start again: %s && %s", differs.name, source.host, arrived.deleteCommand(a.dir), a.commandWith(func(*AddOptions) {}))
+		return refuse("%q changed on %s during the copy. "+textfmt.Step+"Start again: %s && %s", differs.name, source.host, arrived.deleteCommand(a.dir), a.commandWith(func(*AddOptions) {}))
 	}
 	if err == nil {
 		a.Note(fmt.Sprintf("copied the volume from %s to %s with %s (%s; transferred %s)", source.host, to, textfmt.Count(result.Files, "file"), textfmt.Size(result.Bytes), textfmt.Size(result.Sent)))

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 )
 
 // A user can also move a volume with rc cp, rc volume add --on and rc volume clear --on. That neither
@@ -52,7 +53,7 @@ func (c hostCopy) checkReplacedBy(current hostCopy, dir string) error {
 		return refuse("%s and %s appear to share %q, so it is not an old copy; if their disks are separate, use rm in a job or on the host", c.host, current.host, c.Path)
 	}
 	if name := c.aheadOf(current); name != "" {
-		return refuse("the copy on %s has newer or additional files, such as %q; to discard them, use rm in a job or on the host. Copy that one, replacing any version on %s: %s",
+		return refuse("the copy on %s has newer or additional files, such as %q; to discard them, use rm in a job or on the host. "+textfmt.Step+"Copy that one, replacing any version on %s: %s",
 			c.host, name, current.host, command("cp", c.host+":"+path.Join(dir, name), current.host+":"+path.Join(dir, name)))
 	}
 	return nil
@@ -84,14 +85,14 @@ func (a *adder) checkMove(ctx context.Context, host string) error {
 	if name := old.aheadOf(next); name != "" {
 		text := fmt.Sprintf("the previous copy has newer or additional files, such as %q", name)
 		if !a.isManaged() {
-			a.Warn(text + ". Copy them, overwriting the files with the same names on " + host + ": " + a.copyCommand(oldHost+":"+dir, host))
+			a.Warn(text + ". " + textfmt.Step + "Copy them, overwriting the files with the same names on " + host + ": " + a.copyCommand(oldHost+":"+dir, host))
 			return nil
 		}
 		again, replace := a.commandWith(func(*AddOptions) {}), a.moveCommand(host, a.entry.Path)
 		if a.entry.IsOn(oldHost) {
 			replace = again
 		}
-		return refuse("%s. Replace the copy on %s: %s && %s   Discard the previous one: %s && %s", text, host,
+		return refuse("%s. "+textfmt.Step+"Replace the copy on %s: %s && %s"+textfmt.Step+"Discard the previous one: %s && %s", text, host,
 			command("volume", "remove", host+":"+a.dir, "--delete"), replace, command("volume", "remove", oldHost+":"+dir, "--delete"), again)
 	} else if names := append(notIn(next.tree, old.tree), notIn(old.tree, next.tree)...); len(names) > 0 {
 		a.Warn(fmt.Sprintf("the copy on %s differs from the previous one, for example in %q; check that it has the files you want", host, names[0]))
@@ -106,9 +107,9 @@ func (s *Session) explainRetired(ctx context.Context, host, dir string) error {
 	case old.err != nil:
 		return old.err
 	case old.isSuspended():
-		return refuse("the move from %s has not finished, so its copy is still needed. Finish it: %s", host, command("volume", "move", old.Trace.MovedTo.Names()[0]))
+		return refuse("the move from %s has not finished, so its copy is still needed. "+textfmt.Step+"Finish it: %s", host, command("volume", "move", old.Trace.MovedTo.Names()[0]))
 	case old.Trace.Retired == "":
-		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume. See: rc volume list", host))
+		return failure.NotFound(fmt.Sprintf("%s has no copy of the volume. "+textfmt.Step+"See: rc volume list", host))
 	}
-	return refuse("rc volume move has retired the copy on %s. Delete it: %s", host, old.deleteCommand(dir))
+	return refuse("rc volume move has retired the copy on %s. "+textfmt.Step+"Delete it: %s", host, old.deleteCommand(dir))
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
 	"rcd/model"
 )
@@ -140,9 +141,9 @@ func (m *mover) checkNoNamesake(ctx context.Context, v model.Volume, to string) 
 		}
 		text := fmt.Sprintf("another checkout or branch uses %q on %s as a separate volume, and its jobs would follow this move", v.Dir, host)
 		if !volumedir.IsManaged(v.Dir) {
-			return refuse("%s. Change only this checkout: %s", text, m.volumeCommand("add", v.Path, "--on", to, "--dir", v.Dir))
+			return refuse("%s. "+textfmt.Step+"Change only this checkout: %s", text, m.volumeCommand("add", v.Path, "--on", to, "--dir", v.Dir))
 		}
-		return refuse("%s; create a new volume, and copy the files that you need into it with rc cp. Create it: %s && %s",
+		return refuse("%s; create a new volume, and copy the files that you need into it with rc cp. "+textfmt.Step+"Create it: %s && %s",
 			text, m.volumeCommand("remove", v.Path), m.volumeCommand("add", v.Path, "--on", to))
 	}
 	return nil
@@ -155,7 +156,7 @@ func (m *mover) checkAnswers(sites []site) error {
 		case errors.Is(s.err, errUnknownHost):
 			m.Warn(fmt.Sprintf("%s is not in the cluster, so rc cannot check its copy of the volume", s.host))
 		case s.awaited && errors.Is(s.err, errUnreachable):
-			m.Warn(fmt.Sprintf("%s is unreachable, and may keep a copy from the unfinished move. See later: rc volume list --all", s.host))
+			m.Warn(fmt.Sprintf("%s is unreachable, and may keep a copy from the unfinished move. "+textfmt.Step+"See later: rc volume list --all", s.host))
 		case s.err != nil:
 			return s.err
 		}
@@ -189,7 +190,7 @@ func (m *mover) planWithoutCopy(p *movePlan) error {
 	case p.target.Trace.Retired != "":
 		p.arrival = isRestored
 	default:
-		return refuse("volume %q does not exist on %s, so there is nothing to move. Find it: rc volume list --all   Create it: %s",
+		return refuse("volume %q does not exist on %s, so there is nothing to move. "+textfmt.Step+"Find it: rc volume list --all"+textfmt.Step+"Create it: %s",
 			m.shown(p.Path), strings.Join(hostNames(only(p.sites, func(s site) bool { return !s.hasMarker() })), ", "), m.volumeCommand("add", p.Path, "--on", p.target.host))
 	}
 	m.Warn(fmt.Sprintf("the current copy of volume %q is gone. The old one in %s lacks everything that was written after the volume left that host", m.shown(p.Path), p.target.location(p.Dir)))
@@ -205,7 +206,7 @@ func (m *mover) planChosen(ctx context.Context, p *movePlan, copies []site) erro
 		return nil
 	}
 	if !p.target.Exists {
-		return refuse("rc did not create %q on %s, so it does not copy that directory, and %s does not have it; mount it there, and run the command again. Or copy it yourself: %s && %s",
+		return refuse("rc did not create %q on %s, so it does not copy that directory, and %s does not have it; mount it there, and run the command again. "+textfmt.Step+"Or copy it yourself: %s && %s",
 			source.Path, source.host, to, command("cp", source.host+":"+p.Dir+"/", to+":"+p.Dir), m.moveCommand(to, p.Path))
 	}
 	if !p.target.Writable && p.Mode != model.VolumeReadOnly {
@@ -239,7 +240,7 @@ func (m *mover) planManaged(ctx context.Context, p *movePlan, copies []site) (er
 	}
 	isCurrent := func(s site) bool { return !s.Trace.Syncing && !slices.Contains(p.copies.Outdated, s.host) }
 	if !slices.ContainsFunc(copies, isCurrent) {
-		return refuse("the last sync of volume %q did not finish, so no copy is current. Complete it: %s", m.shown(p.Path), m.volumeCommand("sync", p.Path))
+		return refuse("the last sync of volume %q did not finish, so no copy is current. "+textfmt.Step+"Complete it: %s", m.shown(p.Path), m.volumeCommand("sync", p.Path))
 	}
 	for _, s := range others {
 		switch {
@@ -277,12 +278,12 @@ func (m *mover) planManaged(ctx context.Context, p *movePlan, copies []site) (er
 func (m *mover) mismatchError(p *movePlan, d *mismatch) error {
 	again := m.moveCommand(p.target.host, p.Path)
 	if p.arrival == isAdopted && d.b.host == p.target.host {
-		return refuse("%s already has a directory %q, which differs from the volume, for example in %q. Replace it: %s && %s   Use it instead: %s",
-			d.b.host, p.Dir, d.name, d.b.deleteCommand(p.Dir), again, m.volumeCommand("add", p.Path, "--on", d.b.host))
+		return refuse("%s already has a directory %q, which differs from the volume, for example in %q. "+textfmt.Step+"Use it instead: %s"+textfmt.Step+"Replace it: %s && %s",
+			d.b.host, p.Dir, d.name, m.volumeCommand("add", p.Path, "--on", d.b.host), d.b.deleteCommand(p.Dir), again)
 	}
-	choices := fmt.Sprintf("Keep the first: %s && %s   Keep the second: %s && %[2]s", d.b.deleteCommand(p.Dir), again, d.a.deleteCommand(p.Dir))
+	choices := fmt.Sprintf(textfmt.Step+"Keep the first: %s && %s"+textfmt.Step+"Keep the second: %s && %[2]s", d.b.deleteCommand(p.Dir), again, d.a.deleteCommand(p.Dir))
 	if p.Mode == model.VolumeReadOnly && d.a.Exists && d.b.Exists {
-		choices = "Update both: " + m.volumeCommand("sync", p.Path) + "   " + choices
+		choices = textfmt.Step + "Update both: " + m.volumeCommand("sync", p.Path) + choices
 	}
 	return refuse("the copies in %s and %s differ, for example in %q. %s", d.a.location(p.Dir), d.b.location(p.Dir), d.name, choices)
 }

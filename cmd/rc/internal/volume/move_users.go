@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"rcd/client"
+	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
 	"rcd/model"
 	"rcd/wire"
@@ -118,9 +119,9 @@ func (u volumeUsers) advice() string {
 	if len(u.services) > 0 {
 		restart = append(restart, "start services with rc service set")
 	}
-	steps := "Stop: " + strings.Join(stop, " && ")
+	steps := textfmt.Step + "Stop: " + strings.Join(stop, " && ")
 	if len(u.services) == 0 {
-		steps = "Wait: " + command(append([]string{"wait"}, u.jobs...)...) + "   " + steps
+		steps = textfmt.Step + "Wait: " + command(append([]string{"wait"}, u.jobs...)...) + steps
 	}
 	return fmt.Sprintf("it is in use by %s; after the move, you can %s. %s", strings.Join(names, ", "), strings.Join(restart, ", and "), steps)
 }

@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
 )
@@ -168,7 +169,7 @@ func (a *adder) explainLocation(ctx context.Context) {
 		a.Note("the volume now belongs to this checkout. Other checkouts that get this change need rc 0.9 or later, and rc volume add")
 	}
 	if a.declared && a.Dir != "" && a.inFile == nil {
-		a.Note("only this checkout uses that directory. To name it in the file for everyone: " + a.volumeCommand("add", a.entry.Path, "--shared"))
+		a.Note("only this checkout uses that directory. " + textfmt.Step + "To name it in the file for everyone: " + a.volumeCommand("add", a.entry.Path, "--shared"))
 	}
 	if a.Attach != "" || a.Convert {
 		if others, _ := a.sharing(ctx, a.entry.Volume); others != "" && a.entry.Mode != model.VolumeReadOnly {
@@ -185,7 +186,7 @@ func (a *adder) explainLocation(ctx context.Context) {
 	}
 	for _, host := range left {
 		if a.isManaged() && old.Dir == a.dir {
-			a.Warn(fmt.Sprintf("unlike rc volume move, this command does not retire the copy on %s, so jobs from your other machines or from rc 0.8 can still use it. Delete the old copy: %s",
+			a.Warn(fmt.Sprintf("unlike rc volume move, this command does not retire the copy on %s, so jobs from your other machines or from rc 0.8 can still use it. "+textfmt.Step+"Delete the old copy: %s",
 				host, a.volumeCommand("clear", a.entry.Path, "--on", host)))
 		}
 	}
@@ -218,7 +219,7 @@ func (s *Session) Forget(ctx context.Context, typed string) (string, error) {
 	if _, err := s.File.Set(ctx, declaration); err != nil {
 		return "", err
 	}
-	s.Note(fmt.Sprintf("%s still declares %q, so jobs need a volume there unless you delete that entry. Create a new one: %s   Use this one again: %s",
+	s.Note(fmt.Sprintf("%s still declares %q, so jobs need a volume there unless you delete that entry. "+textfmt.Step+"Create a new one: %s"+textfmt.Step+"Use this one again: %s",
 		s.File.Name, s.shown(v.Path), s.Cluster.SlotCommand(slot, "add"), s.Cluster.SlotCommand(slot, "add", "--attach", v.Location())))
 	if job.IsOwnDir(v.entry.Dir) {
 		for _, host := range v.Hosts {

@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
 	"rcd/model"
 	"rcd/wire"
@@ -20,7 +21,7 @@ import (
 // This file deletes whole volumes. The leader and the host repeat its checks, except for the
 // confirmation, the checkout's ownership and the search for other copies.
 
-const seeAll = "See: rc volume list --all"
+const seeAll = textfmt.Step + "See: rc volume list --all"
 
 // ParseLocation splits HOST[,HOST...]:DIR. It returns false for a local path.
 func ParseLocation(typed string) (model.Volume, bool) {
@@ -102,7 +103,7 @@ func (s *Session) checkNotOnlySource(r StoredRow, doomed, all []StoredRow) error
 			return nil
 		}
 	}
-	return refuse("%s may be the only current copy of the volume, because its move has not finished; repeat rc volume move in the volume's checkout. To delete the volume itself: %s",
+	return refuse("%s may be the only current copy of the volume, because its move has not finished; repeat rc volume move in the volume's checkout. "+textfmt.Step+"To delete the volume itself: %s",
 		r.Location(), command("volume", "remove", r.Host+":"+r.VolumeDir, "--delete"))
 }
 
@@ -140,7 +141,7 @@ func (s *Session) Delete(ctx context.Context, typed, account string) (string, er
 		return "", err
 	}
 	v := found[0]
-	forget := "To forget the volume without deleting it: " + s.volumeCommand("remove", v.Path)
+	forget := textfmt.Step + "To forget the volume without deleting it: " + s.volumeCommand("remove", v.Path)
 	if !volumedir.IsManaged(v.Dir) {
 		return "", refuse("rc did not create %q, so it does not delete it; %s. %s", v.Dir, useRm, forget)
 	}
@@ -198,7 +199,7 @@ func (s *Session) noteOtherCopies(dir string, deleted, all []StoredRow) {
 		switch {
 		case r.StoredVolume == nil, r.VolumeDir != dir, slices.Contains(deleted, r):
 		case r.State == wire.VolumeRetired:
-			s.Note(fmt.Sprintf("%s still has a retired copy. To delete it: %s", r.Host, command("volume", "remove", r.Location(), "--delete")))
+			s.Note(fmt.Sprintf("%s still has a retired copy. "+textfmt.Step+"To delete it: %s", r.Host, command("volume", "remove", r.Location(), "--delete")))
 		default: // another machine may have moved the volume there
 			s.Note(fmt.Sprintf("%s also has a copy, which was not deleted. %s", r.Host, seeAll))
 		}
@@ -214,7 +215,7 @@ func (s *Session) forgetDeleted(ctx context.Context, v located) error {
 			return err
 		}
 	}
-	s.Note(fmt.Sprintf("%s still lists %q, so jobs need a volume there unless you delete that entry. Create a new one: %s", s.File.Name, s.shown(v.Path), s.Cluster.SlotCommand(slot, "add")))
+	s.Note(fmt.Sprintf("%s still lists %q, so jobs need a volume there unless you delete that entry. "+textfmt.Step+"Create a new one: %s", s.File.Name, s.shown(v.Path), s.Cluster.SlotCommand(slot, "add")))
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -109,9 +110,9 @@ func (f *finder) find(ctx context.Context) (found []*jobResults, err error) {
 			}
 			continue
 		case err != nil:
-			return nil, refuse("%s. Use only local files: %s", failure.Text(err), f.commandWithoutResults())
+			return nil, refuse("%s. "+textfmt.Step+"Use only local files: %s", failure.Text(err), f.commandWithoutResults())
 		case len(results.files)+len(results.deleted) == 0 && id == f.From && len(results.ancestors) == 0:
-			return nil, failure.NotFound(fmt.Sprintf("%s has no results in %q. See: rc files %[1]s", id, f.entry.Path))
+			return nil, failure.NotFound(fmt.Sprintf("%s has no results in %q. "+textfmt.Step+"See: rc files %[1]s", id, f.entry.Path))
 		}
 		found = append(found, results)
 		for ancestor := range results.ancestors {
@@ -176,7 +177,7 @@ func (f *finder) candidates(ctx context.Context) (ids []string, _ error) {
 			return nil, err
 		}
 		if view != nil && mirror.JobOf(&view.Job) != awaited {
-			return nil, refuse("the newest files are results of %s in another cluster; fetch them from there. Use only local files: %s", id, f.commandWithoutResults())
+			return nil, refuse("the newest files are results of %s in another cluster; fetch them from there. "+textfmt.Step+"Use only local files: %s", id, f.commandWithoutResults())
 		}
 		ids = append(ids, id)
 	}
@@ -211,7 +212,7 @@ func (f *finder) resultsOf(ctx context.Context, id string) (*jobResults, error) 
 		}
 	}
 	if len(r.files) > 0 && !client.Terminal(j) {
-		return nil, fmt.Errorf("%s is still writing to %q. Wait for it: rc wait %[1]s && %[3]s", id, f.entry.Path, f.commandWith(func(*AddOptions) {}))
+		return nil, fmt.Errorf("%s is still writing to %q. "+textfmt.Step+"Wait for it: rc wait %[1]s && %[3]s", id, f.entry.Path, f.commandWith(func(*AddOptions) {}))
 	}
 	if len(r.files) > 0 {
 		for _, warning := range list.Warnings {

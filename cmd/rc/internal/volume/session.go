@@ -38,8 +38,8 @@ type Session struct {
 }
 
 var (
-	errUnreachable = errors.New("is unreachable; try again when it is back. See: rc hosts")
-	errUnknownHost = errors.New("is not in the cluster. See: rc hosts")
+	errUnreachable = errors.New("is unreachable; try again when it is back. " + textfmt.Step + "See: rc hosts")
+	errUnknownHost = errors.New("is not in the cluster. " + textfmt.Step + "See: rc hosts")
 )
 
 func refuse(format string, args ...any) error {

@@ -108,7 +108,7 @@ func (s *Session) dataVolumes(ctx context.Context, typed []string) (data []locat
 		}
 	}
 	if len(data) == 0 {
-		return nil, failure.NotFound("this checkout has no data volume to sync. See: rc volume list")
+		return nil, failure.NotFound("this checkout has no data volume to sync. " + textfmt.Step + "See: rc volume list")
 	}
 	return data, nil
 }
@@ -147,7 +147,7 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 		case isOutOfReach(err) && ctx.Err() == nil:
 			y.missed, unreachable = append(y.missed, host), err
 		case errors.Is(err, filecopy.ErrNotFound):
-			return refuse("volume %q does not exist on %s. Create it: %s", y.shown(v.Path), host, y.volumeCommand("add", v.Path))
+			return refuse("volume %q does not exist on %s. "+textfmt.Step+"Create it: %s", y.shown(v.Path), host, y.volumeCommand("add", v.Path))
 		case err != nil:
 			return err
 		default:
@@ -155,7 +155,7 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 		}
 	}
 	if len(y.plans) == 0 {
-		return cmp.Or(unreachable, refuse("the cluster has no hosts. See: rc hosts"))
+		return cmp.Or(unreachable, refuse("the cluster has no hosts. "+textfmt.Step+"See: rc hosts"))
 	}
 	return y.checkForce()
 }
@@ -180,7 +180,7 @@ func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.Syn
 		return err
 	})
 	if tooOld {
-		return plan, 0, refuse("rcd on %s is too old for rc volume sync; ask an operator to upgrade it. Until then, copy changed files with: rc cp FILE %s",
+		return plan, 0, refuse("rcd on %s is too old for rc volume sync; ask an operator to upgrade it. "+textfmt.Step+"Until then, copy changed files with: rc cp FILE %s",
 			host, textfmt.ShellWord(host+":"+y.volume.Dir+"/"))
 	}
 	return plan, sent, err
@@ -223,7 +223,7 @@ func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed
 		}
 	}
 	if len(y.missed) > 0 {
-		failed = y.firstError(ctx, failed, refuse("could not reach %s, so new jobs will not use volume %q there, but jobs that are already queued or come from another machine can read its old copy. When it is back: %s",
+		failed = y.firstError(ctx, failed, refuse("could not reach %s, so new jobs will not use volume %q there, but jobs that are already queued or come from another machine can read its old copy. "+textfmt.Step+"When it is back: %s",
 			strings.Join(y.missed, " and "), y.shown(v.Path), y.commandWith()))
 	}
 	return synced, failed

@@ -67,9 +67,9 @@ func (y *syncer) checkForce() error {
 		}
 		text += "; nothing was changed. "
 		if p.Deleted.Count > 0 && !y.NoDelete {
-			text += "Upload without deleting: " + y.commandWith("--no-delete") + "   "
+			text += textfmt.Step + "Upload without deleting: " + y.commandWith("--no-delete")
 		}
-		return refuse("%sMake the volume match your files: %s", text, y.commandWith("--force"))
+		return refuse("%s"+textfmt.Step+"Make the volume match your files: %s", text, y.commandWith("--force"))
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func (y *syncer) show(p hostPlan) {
 		y.Note(fmt.Sprintf("%q on %s: %d to add, %d to replace, %d to delete (%s to upload)", name, p.host, p.Added.Count, p.Replaced.Count, p.Deleted.Count, textfmt.Size(p.Bytes)))
 	}
 	if p.Kept.Count > 0 {
-		y.Warn(fmt.Sprintf("keeping %s that changed on %s but not locally. To overwrite such files: %s", y.describe(p.Kept), p.host, y.commandWith("--force")))
+		y.Warn(fmt.Sprintf("keeping %s that changed on %s but not locally. "+textfmt.Step+"To overwrite such files: %s", y.describe(p.Kept), p.host, y.commandWith("--force")))
 	}
 	if p.Spared.Count > 0 {
 		y.Note(fmt.Sprintf("keeping %s on %s that you do not have locally", y.describe(p.Spared), p.host))
