@@ -124,7 +124,7 @@ func (v *runCmd) runArray(r *runner, o client.SubmitOptions) error {
 // prints its table in a format of runFormat, and returns the exit code.
 func (r *runner) followArray(submitted *wire.Array, detach bool, output string) error {
 	a, id := r.app, submitted.ID
-	next := fmt.Sprintf("Wait: rc wait %s   Results: rc describe %[1]s   Stop: rc kill %[1]s", id)
+	next := fmt.Sprintf(textfmt.Step+"Wait: rc wait %s"+textfmt.Step+"Results: rc describe %[1]s"+textfmt.Step+"Stop: rc kill %[1]s", id)
 	started := fmt.Sprintf("array %s has %s, for %s each", id, textfmt.Count(submitted.Size, "job"), r.Target)
 	if r.Target == "" {
 		started = fmt.Sprintf("array %s has %s", id, textfmt.Count(submitted.Size, "job"))
@@ -150,7 +150,7 @@ func (r *runner) followArray(submitted *wire.Array, detach bool, output string) 
 		a.reportEnd(r.Client, list)
 		return failure.Exit(failure.ExitNoCode)
 	}
-	a.logf("%s. Logs: rc logs -f %s", started, id)
+	a.logf("%s. "+textfmt.Step+"Logs: rc logs -f %s", started, id)
 	f, closeBar := a.follower(r.Client)
 	var latest atomic.Pointer[wire.Array]
 	latest.Store(submitted)
@@ -248,7 +248,7 @@ func (a *app) reportEnd(c *client.Client, list *wire.ArrayMembers) {
 	of, next := &list.Array, ""
 	hint := a.hints(c).ArrayFailureHint(a.ctx, of)
 	if of.Failed > 0 && hint == "" {
-		next = ". Run the failed jobs again: rc again --failed " + of.ID + a.cluster(c).ResumeFlag(a.ctx, of.ID)
+		next = ". " + textfmt.Step + "Run the failed jobs again: rc again --failed " + of.ID + a.cluster(c).ResumeFlag(a.ctx, of.ID)
 	} else if of.Cancelled == of.Size && of.Message == "" && len(list.Members) > 0 {
 		next = fmt.Sprintf("; job %s: %s", list.Members[0].JobID, list.Members[0].Message)
 	}
@@ -264,7 +264,7 @@ func (a *app) reportArrayKill(c *client.Client, id string, err error, withOthers
 	now, readErr := c.Array(a.ctx, id)
 	switch {
 	case readErr != nil:
-		a.logf("stopping array %s, but could not read its state: %s. Wait for it: rc wait %[1]s", id, failure.Text(readErr))
+		a.logf("stopping array %s, but could not read its state: %s. "+textfmt.Step+"Wait for it: rc wait %[1]s", id, failure.Text(readErr))
 	case err != nil:
 		a.reportArray(now, "", "array %s had already ended: %s", id, describe.ArrayCounts(now))
 	default:

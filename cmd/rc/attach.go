@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/term"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -118,11 +119,11 @@ func (v *attachCmd) join(r *runner) error {
 	}
 	end, err := r.terminal(control)
 	if refusal, ok := errors.AsType[*client.APIError](err); ok && control == controlIfFree && refusal.Code == wire.CodeInputInUse {
-		a.logf("another client controls the terminal; this one is read-only. Take over: rc attach --take-over %s", job.ID)
+		a.logf("another client controls the terminal; this one is read-only. "+textfmt.Step+"Take over: rc attach --take-over %s", job.ID)
 		end, err = r.terminal(controlNone)
 	}
 	if errors.Is(err, term.ErrDetached) {
-		a.logf("detached from job %s; it continues. Reattach: rc attach %s   Stop: rc kill %s", job.ID, job.ID, job.ID)
+		a.logf("detached from job %s; it continues. "+textfmt.Step+"Reattach: rc attach %s"+textfmt.Step+"Stop: rc kill %s", job.ID, job.ID, job.ID)
 		return failure.Exit(failure.ExitInterrupted)
 	}
 	if err := r.OutputEnded(end, err); err != nil {
@@ -222,7 +223,7 @@ const detachTimeout = "10m"
 func (r *runner) attach() error {
 	end, err := r.terminal(controlAlways)
 	if errors.Is(err, term.ErrDetached) {
-		r.app.logf("detached from job %s; it continues on %s. Reattach: rc attach %s   Stop: rc kill %s", r.Job.ID, describe.ShortDevices(r.Job), r.Job.ID, r.Job.ID)
+		r.app.logf("detached from job %s; it continues on %s. "+textfmt.Step+"Reattach: rc attach %s"+textfmt.Step+"Stop: rc kill %s", r.Job.ID, describe.ShortDevices(r.Job), r.Job.ID, r.Job.ID)
 		if patience, err := model.DetachTimeout(r.detachAfter); err == nil && patience > 0 {
 			r.app.logf("it will be killed if no client reattaches within %s", model.FormatDuration(patience))
 		}

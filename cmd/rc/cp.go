@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/wire"
 )
@@ -165,7 +166,7 @@ func copyFailed(a *app, err error) error {
 	if errors.As(err, &begun) {
 		next = "To continue the copy, run the same command again"
 		if begun.Running {
-			next = fmt.Sprintf("Job %s may still be running. Stop: rc kill %[1]s", begun.JobID)
+			next = fmt.Sprintf("Job %s may still be running. "+textfmt.Step+"Stop: rc kill %[1]s", begun.JobID)
 		}
 	}
 	switch {

@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/term"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -47,7 +48,7 @@ func (r *runner) promptJobChoice(env map[string]string) (end func()) {
 		c.slow = fmt.Sprintf("job %s has up to %s to exit", c.id, grace) // the job around rc is interrupted
 	case !r.Exec && r.Session == 0:
 		c.stops = "the job"
-		c.slow = fmt.Sprintf("job %s has up to %s to exit; Ctrl-C stops waiting. End it now: rc kill %[1]s", c.id, grace)
+		c.slow = fmt.Sprintf("job %s has up to %s to exit; Ctrl-C stops waiting. "+textfmt.Step+"End it now: rc kill %[1]s", c.id, grace)
 	default: // the job ends with rc, so there is nothing to ask
 		c.slow = fmt.Sprintf("job %s has up to %s to exit; Ctrl-C ends it now", c.id, grace)
 	}
@@ -62,7 +63,7 @@ func (r *runner) promptArrayChoice(latest *atomic.Pointer[wire.Array]) (end func
 	id := latest.Load().ID
 	return r.handleCtrlC(choice{
 		kind: "array", id: id, stops: "all its jobs",
-		slow:   "its jobs have time to exit; Ctrl-C stops waiting. End them now: rc kill " + id,
+		slow:   "its jobs have time to exit; Ctrl-C stops waiting. " + textfmt.Step + "End them now: rc kill " + id,
 		queued: func() bool { return latest.Load().State == wire.ArrayQueued },
 	})
 }
@@ -81,7 +82,7 @@ func (r *runner) handleCtrlC(c choice) (end func()) {
 		}
 		asked = true
 		notifyLeave(a.signals)
-		a.prompt(fmt.Sprintf("%s %s is still running.\n    Press Ctrl-C again to stop %s, or %s to leave it running", c.kind, c.id, c.stops, leaveKey))
+		a.prompt(fmt.Sprintf("%s %s is still running."+textfmt.Step+"Press Ctrl-C again to stop %s, or %s to leave it running", c.kind, c.id, c.stops, leaveKey))
 		return true
 	}
 	a.choice.Store(&choose)
@@ -98,7 +99,7 @@ func (r *runner) interruptJob(c choice) bool {
 	err := r.Kill(ctx, c.id, client.KillOptions{Submitter: r.Submitter, Interrupt: true})
 	if err != nil && !errors.Is(err, client.ErrNotCancellable) {
 		a.stopped.Store(false)
-		a.logf("could not stop %s %s: %s. Stop: rc kill %[2]s", c.kind, c.id, failure.Text(err))
+		a.logf("could not stop %s %s: %s. "+textfmt.Step+"Stop: rc kill %[2]s", c.kind, c.id, failure.Text(err))
 		return false
 	}
 	r.Stopping.Store(true)
@@ -113,5 +114,5 @@ func (r *runner) interruptJob(c choice) bool {
 // prompt prints a message for the person at the keyboard, also with -o json and if stderr is redirected.
 func (a *app) prompt(text string) {
 	term.EndRow(term.Console())
-	_, _ = fmt.Fprintf(term.Console(), "rc: %s\n", stepsBelow(a.withScope(text)))
+	_, _ = fmt.Fprintf(term.Console(), "rc: %s\n", textfmt.StepsBelow(a.withScope(text)))
 }

@@ -8,6 +8,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
 )
 
 // eventsCmd prints each event when it arrives, one per line.
@@ -24,7 +25,7 @@ func (v *eventsCmd) Run(a *app, c *client.Client) error {
 		return err
 	}
 	if last != "" {
-		return a.endInterrupted(fmt.Sprintf("interrupted after event %s", human.Clean(last)), "Continue: rc events --after "+human.Clean(last))
+		return a.endInterrupted(fmt.Sprintf("interrupted after event %s", human.Clean(last)), textfmt.Step+"Continue: rc events --after "+human.Clean(last))
 	}
 	return a.stoppedWatching()
 }

@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
+	"rcd/internal/textfmt"
 )
 
 // fail prints err, unless it is nil or was printed before, and the final object. It returns the exit code.
@@ -32,7 +33,7 @@ func (a *app) failed(err error) int {
 			a.logf("%s", message)
 		}
 		if j := aborted.Job; a.fetches && a.outcome == nil && j != nil && !client.Terminal(j) {
-			a.logf("nothing was fetched. When it finishes: rc wait --fetch %s", j.ID)
+			a.logf("nothing was fetched. "+textfmt.Step+"When it finishes: rc wait --fetch %s", j.ID)
 		}
 	}
 	var code failure.Exit

@@ -18,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/term"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -84,7 +85,7 @@ func (v *fetchCmd) failed(a *app, id string, err error) error {
 	if v.Watch {
 		words = append(words, "--watch")
 	}
-	next := "Continue: rc fetch " + human.WholeCommand(words)
+	next := textfmt.Step + "Continue: rc fetch " + human.WholeCommand(words)
 	switch {
 	case err == nil:
 	case a.interrupted():
@@ -256,12 +257,12 @@ func (a *app) fetchAtEnd(c *client.Client, submitter, id string, code int) int {
 	case err == nil || files.IsNotStarted(err):
 		return code
 	case a.interrupted():
-		a.warnOfFetch(nil, []string{"interrupted. Fetch the rest: rc fetch " + id})
+		a.warnOfFetch(nil, []string{"interrupted. " + textfmt.Step + "Fetch the rest: rc fetch " + id})
 		failed = failure.ExitInterrupted
 	case failure.Of(err).Code == failure.CodeNotOwner: // another attempt would fail, too
 		a.warnOfFetch(nil, []string{"could not fetch the results: " + failure.Text(err)})
 	default:
-		a.warnOfFetch(nil, []string{fmt.Sprintf("could not fetch all results: %s. Try again: rc fetch %s", failure.Text(err), id)})
+		a.warnOfFetch(nil, []string{fmt.Sprintf("could not fetch all results: %s. "+textfmt.Step+"Try again: rc fetch %s", failure.Text(err), id)})
 	}
 	if code == failure.ExitOK {
 		return failed

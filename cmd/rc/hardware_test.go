@@ -59,6 +59,17 @@ func wantTexts(t *testing.T, got string, wanted []string, unwanted ...string) {
 	}
 }
 
+func TestAJobOnAnUnreachableHostHasAWarning(t *testing.T) {
+	now := time.Now()
+	view := wire.JobView{Job: wire.Job{ID: "j-1", Kind: "job", State: "running", DeviceID: "box:gpu0"}, NoContactSince: &now}
+	details := shownAs(t, false, func(w io.Writer) error {
+		return describe.PrintJob(w, &describe.JobDescription{JobView: view}, now, false)
+	})
+	for _, text := range []string{details, mcp.StateOf(&view)} {
+		wantTexts(t, text, []string{"host box is unreachable"})
+	}
+}
+
 func TestListsAndDetailsOfAJobNameTheXID(t *testing.T) {
 	now := time.Now()
 	job := wire.Job{

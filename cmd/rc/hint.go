@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"regexp"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"rcd/cmd/rc/internal/diagnosis"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/project"
-	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -23,9 +21,6 @@ import (
 func (a *app) hint(text string) {
 	switch {
 	case text == "":
-	case a.outcome == nil && hasAlternatives(text) && !term.OnTerminal(a.stderr): // logf does this on a terminal
-		a.endRoutine()
-		_, _ = fmt.Fprintf(a.stderr, "rc: %s\n", stepsBelow(human.Clean(a.withScope(text))))
 	case a.outcome == nil:
 		a.logf("%s", text)
 	default:
@@ -34,9 +29,6 @@ func (a *app) hint(text string) {
 		a.outcome.result.Hint = human.Clean(a.withScope(text))
 	}
 }
-
-// hasAlternatives reports whether a hint offers several commands. Each needs its own line to be pasted.
-func hasAlternatives(text string) bool { return len(nextStep().FindAllString(text, 2)) > 1 }
 
 func (a *app) hints(c *client.Client) diagnosis.Finder {
 	return diagnosis.Finder{Cluster: a.cluster(c), HasDefaults: project.HasDefaults}

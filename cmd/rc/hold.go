@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/term"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -87,7 +88,7 @@ func (h *holder) run(detach bool, o client.SubmitOptions) error {
 		if h.Job.State == model.JobQueued.String() {
 			next = "Wait for the device: rc wait --for scheduled %[1]s"
 		}
-		return h.detach(next + "   Release: rc release %[1]s")
+		return h.detach(textfmt.Step + next + textfmt.Step + "Release: rc release %[1]s")
 	}
 	if err := h.WaitInQueue(); err != nil {
 		return err
@@ -168,7 +169,7 @@ func (h *holder) runCommand(cmd *exec.Cmd) error {
 				case <-h.app.ctx.Done(): // Ctrl-C, to which ssh has reacted first
 					code = failure.Exit(failure.ExitInterrupted)
 				case <-time.After(signalDelay):
-					h.app.logf("ssh has lost the connection; hold %s continues for %s without a session. Return: rc ssh %[1]s   Release: rc release %[1]s", id, human.Duration(h.Session))
+					h.app.logf("ssh has lost the connection; hold %s continues for %s without a session. "+textfmt.Step+"Return: rc ssh %[1]s"+textfmt.Step+"Release: rc release %[1]s", id, human.Duration(h.Session))
 					return code
 				}
 			}

@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/project"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
 
@@ -59,7 +60,7 @@ func (a *app) warnOfEnvironments(place *project.Place) {
 	for _, e := range place.Tree.Entries {
 		if dir, found := strings.CutSuffix(e.Path, "/pyvenv.cfg"); found {
 			exclude := mirror.AppendCommand(place.Tree.Dir, worktree.Pattern(dir+"/"))
-			a.logf("%q is a virtual environment, which works only on this machine. Exclude it: %s", dir, exclude)
+			a.logf("%q is a virtual environment, which works only on this machine. "+textfmt.Step+"Exclude it: %s", dir, exclude)
 		}
 	}
 }
@@ -104,7 +105,7 @@ func (v *initCmd) Run(a *app) error {
 	if a.conf.Err != nil {
 		a.logf("wrote %s. You are not logged in yet; use rc login CODE; %s", place.Name(), setsUpCluster)
 	} else {
-		a.logf("wrote %s. Preview a job: rc run --explain", place.Name())
+		a.logf("wrote %s. "+textfmt.Step+"Preview a job: rc run --explain", place.Name())
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -65,6 +66,14 @@ func (a *app) endRoutine() {
 	a.routine.parts = nil
 }
 
+// inlineCommand matches the start of a command within a sentence, as in "see: rc hosts".
+var inlineCommand = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(: \(?| \()(rcd?|cd|echo|printf|rm) `) })
+
+// wrapped breaks a message between words, up to its first command, which must stay on one line.
 func wrapped(message string) string {
-	return strings.Join(human.Wrap(message, term.ErrorWidth()-len("rc: ")), "\n    ")
+	prose, command := message, ""
+	if at := inlineCommand().FindStringIndex(message); at != nil {
+		prose, command = message[:at[0]], message[at[0]:]
+	}
+	return strings.Join(human.Wrap(prose, term.ErrorWidth()-len("rc: ")), "\n    ") + command
 }

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/overload"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -65,7 +66,7 @@ func (v *killCmd) Run(a *app, c *client.Client) error {
 func (v *killCmd) killAll(a *app, c *client.Client, rows []wire.JobRow, by string) error {
 	results := a.cluster(c).KillAll(a.ctx, rows, v.Jobs, v.options(by))
 	if a.interrupted() {
-		return a.endInterrupted("interrupted; some jobs may not have been stopped", "Check: rc ps")
+		return a.endInterrupted("interrupted; some jobs may not have been stopped", textfmt.Step+"Check: rc ps")
 	}
 	return a.each(v.Jobs, func(id string) error {
 		if describe.IsArrayID(id) {
@@ -142,9 +143,9 @@ func (a *app) reportKill(c *client.Client, id string, err error) error {
 	job, err := c.Job(ctx, id)
 	switch {
 	case err != nil && a.interrupted():
-		return a.endInterrupted("interrupted; stopping job "+id, "Wait for it: rc wait "+id)
+		return a.endInterrupted("interrupted; stopping job "+id, textfmt.Step+"Wait for it: rc wait "+id)
 	case err != nil:
-		a.logf("stopping job %s, but could not read its state: %s. Wait for it: rc wait %s", id, failure.Text(err), id)
+		a.logf("stopping job %s, but could not read its state: %s. "+textfmt.Step+"Wait for it: rc wait %s", id, failure.Text(err), id)
 	default:
 		a.follow(func() *wire.Job { return job })
 		a.logf("%s", describe.Stop(job))
@@ -182,7 +183,7 @@ func (v *releaseCmd) release(a *app, c *client.Client, id string) error {
 	defer a.remindToFetch(c, job.ID, v.As)
 	switch {
 	case client.Terminal(job) && len(inside) > 0:
-		a.logf("released %s; its device is free when the jobs inside have stopped. Wait for them: rc wait %s", job.ID, strings.Join(inside, " "))
+		a.logf("released %s; its device is free when the jobs inside have stopped. "+textfmt.Step+"Wait for them: rc wait %s", job.ID, strings.Join(inside, " "))
 		if a.interrupted() {
 			return failure.Exit(failure.ExitInterrupted)
 		}

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/internal/textfmt"
 )
 
 // lastWord stands for the newest job or array of the user.
@@ -143,7 +144,7 @@ func (a *app) needsID(id string) error {
 	if at := slices.Index(args, lastWord); at >= 0 {
 		args[at] = id
 	}
-	return failure.NotFound(fmt.Sprintf("%q cannot stop or change a job; your newest is %s. Name it: rc %s", lastWord, id, human.WholeCommand(args)))
+	return failure.NotFound(fmt.Sprintf("%q cannot stop or change a job; your newest is %s. "+textfmt.Step+"Name it: rc %s", lastWord, id, human.WholeCommand(args)))
 }
 
 // lastIsTaken reports whether an argument or a flag accepts lastWord as the name of a host or a service, or as the

@@ -8,10 +8,8 @@ import (
 	"io"
 	"os"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -343,15 +341,14 @@ func (a *app) logf(format string, args ...any) {
 // logAhead is logf for a message that can precede those of logRoutine.
 func (a *app) logAhead(format string, args ...any) {
 	message := a.withScope(fmt.Sprintf(format, args...))
-	text := human.Clean(message)
 	if a.outcome != nil {
-		a.outcome.set(failure.Result{Message: text})
+		a.outcome.set(failure.Result{Message: human.Clean(message)})
 		return
 	}
-	text = layOut(a.stderr, message)
+	text := layOut(a.stderr, message)
 	if term.OnTerminal(a.stderr) {
 		term.EndRow(a.stderr)
-		if text = stepsBelow(text); a.routine.on && strings.HasPrefix(text, "warning: ") && !strings.Contains(text, "\n") {
+		if a.routine.on && strings.HasPrefix(text, "warning: ") && !strings.Contains(text, "\n") {
 			text = wrapped(text)
 		}
 	}
@@ -366,11 +363,3 @@ func layOut(w io.Writer, message string) string {
 	}
 	return textfmt.Line(message)
 }
-
-// nextStep is the start of a next step at the end of a message, such as "Stop: rc kill j-1".
-var nextStep = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(?:\. |   )([A-Z][a-z0-9 -]*(?: of \S+)?: (?:\w+=\$\()?(?:rc|\(cd|echo|printf|rm|--from) )`)
-})
-
-// stepsBelow puts each next step on a line of its own, so that a terminal does not break the command.
-func stepsBelow(text string) string { return nextStep().ReplaceAllString(text, "\n    $1") }

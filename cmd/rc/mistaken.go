@@ -108,15 +108,16 @@ func (a *app) nameAdvice() string {
 	if id == "" {
 		return ""
 	}
-	text := fmt.Sprintf("%q is the name of a job, not an ID. List them: rc jobs --name %s", name, textfmt.ShellWord(name))
+	text := fmt.Sprintf("%q is the name of a job, not an ID. ", name)
+	list := textfmt.Step + "List them: rc jobs --name " + textfmt.ShellWord(name)
 	if !slices.Contains([]string{"logs", "describe", "why", "files", "fetch", "wait"}, a.verb) {
-		return text // the user chooses which job to change
+		return text + list // the user chooses which job to change
 	}
 	args := slices.Clone(a.args)
 	if at := slices.Index(args[1:], name); at >= 0 {
 		args[1+at] = id
 	}
-	return text + "   Use the newest: rc " + human.WholeCommand(args)
+	return text + textfmt.Step + "Use the newest: rc " + human.WholeCommand(args) + list
 }
 
 // newestNamed returns the ID of the newest job or array with a name, preferably of the user. It returns

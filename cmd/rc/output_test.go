@@ -14,6 +14,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
 )
 
 // drives reports whether a character must be escaped on a terminal.
@@ -96,13 +97,23 @@ func TestShortFlagsAcceptAnEqualsSign(t *testing.T) {
 	}
 }
 
-func TestNextStepsAreBelowTheMessage(t *testing.T) {
+func TestAlternativesAreBelowTheMessageWithoutATerminal(t *testing.T) {
 	for text, want := range map[string]string{
-		"job j-1 assigned to a:b. Follow: rc logs -f j-1   Stop: rc kill j-1": "job j-1 assigned to a:b\n    Follow: rc logs -f j-1\n    Stop: rc kill j-1",
-		"no such job; see: rc jobs": "no such job; see: rc jobs",
+		"job j-1 assigned to a:b. " + textfmt.Steps("Follow: rc logs -f j-1", "Stop: rc kill j-1"): "job j-1 assigned to a:b\n    Follow: rc logs -f j-1\n    Stop: rc kill j-1",
+		"j-1 wrote 1 file. " + textfmt.Steps("Fetch: rc fetch j-1"):                                "j-1 wrote 1 file. Fetch: rc fetch j-1",
+		"cannot read a. Fix: rm x   Fix: rm y\n    Fix: rm z":                                      "cannot read a. Fix: rm x   Fix: rm y     Fix: rm z",
+		"no such job; see: rc jobs":                                                                "no such job; see: rc jobs",
 	} {
-		if got := stepsBelow(text); got != want {
+		if got := layOut(io.Discard, text); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
+	}
+}
+
+func TestAWrappedWarningKeepsItsCommandOnOneLine(t *testing.T) {
+	command := "rc cp 'a  b' " + strings.Repeat("long ", 100) + "j-1:"
+	got := wrapped(strings.Repeat("word ", 100) + "see: " + command)
+	if !strings.Contains(got, "\n") || !strings.HasSuffix(got, "see: "+command) {
+		t.Errorf("got %q, want wrapped words and the whole command", got)
 	}
 }

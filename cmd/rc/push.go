@@ -36,7 +36,7 @@ func (v *pushCmd) Run(a *app, c *client.Client) error {
 		a.reportPush(cmp.Or(target.Job.Service, target.Job.ID), report)
 	}
 	if err != nil && a.interrupted() {
-		return a.endInterrupted("interrupted; some files may not have been pushed", "Continue: rc push "+v.Job)
+		return a.endInterrupted("interrupted; some files may not have been pushed", textfmt.Step+"Continue: rc push "+v.Job)
 	}
 	return err
 }

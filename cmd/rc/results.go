@@ -8,6 +8,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -22,7 +23,7 @@ type resultsFlags struct {
 }
 
 const (
-	fetchAndDetach  = "--fetch cannot be combined with --detach; fetch later with rc wait --fetch ID, or rc fetch ID"
+	fetchAndDetach  = "--fetch cannot be combined with --detach. " + textfmt.Step + "Wait for the job and fetch: rc wait --fetch ID" + textfmt.Step + "Fetch later: rc fetch ID"
 	fetchNeedsFiles = "--fetch needs a job with a directory of its own; run rc init, or add --sync or --results"
 	resultsAndNone  = "--results cannot be combined with --no-results"
 	noWaitResults   = "--no-wait cannot be combined with --from or --resume, because the job must wait for the results; to limit the wait, use --timeout"

@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/term"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -345,7 +346,7 @@ func (r *runner) followJob(detach bool, o client.SubmitOptions) error {
 		r.meter.close() // the output of the job is not a message
 	}
 	if detach {
-		err := r.detach("Follow: rc logs -f %[1]s   Wait: rc wait %[1]s   Stop: rc kill %[1]s")
+		err := r.detach(textfmt.Step + "Follow: rc logs -f %[1]s" + textfmt.Step + "Wait: rc wait %[1]s" + textfmt.Step + "Stop: rc kill %[1]s")
 		if err == nil && term.OnTerminal(os.Stdout) { // a script does not wait for advice
 			r.Advise()
 		}

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -125,7 +126,7 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 	}
 	switch {
 	case err != nil && a.interrupted():
-		return a.endInterrupted("interrupted; service "+s.Name+" continues to start", "Check: rc service show "+s.Name+"   Stop: rc service stop "+s.Name)
+		return a.endInterrupted("interrupted; service "+s.Name+" continues to start", textfmt.Step+"Check: rc service show "+s.Name+textfmt.Step+"Stop: rc service stop "+s.Name)
 	case err != nil:
 		return err
 	}
@@ -143,7 +144,7 @@ func (v startFlags) await(a *app, c *client.Client, s *wire.Service) (err error)
 		for _, warning := range s.Warnings {
 			a.logf("warning: %s", warning)
 		}
-		a.logf("%s. Logs: rc logs -f %[2]s   In a browser: rc forward %[2]s", describe.ServiceSentence(s, a.now()), s.Name)
+		a.logf("%s. "+textfmt.Step+"Logs: rc logs -f %[2]s"+textfmt.Step+"In a browser: rc forward %[2]s", describe.ServiceSentence(s, a.now()), s.Name)
 		_, err := fmt.Fprintln(a.stdout, human.FirstOf(d.URL, s.Path))
 		return err
 	})
@@ -197,7 +198,7 @@ func (a *app) stopService(c *client.Client, name string, o client.KillOptions) e
 	case err != nil:
 		return err
 	case len(s.Devices) > 0:
-		a.logf("stopped service %s; its job finishes the open requests. Wait for it: rc wait %s", name, s.Job)
+		a.logf("stopped service %s; its job finishes the open requests. "+textfmt.Step+"Wait for it: rc wait %s", name, s.Job)
 	default:
 		a.logf("stopped service %s", name)
 	}

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
 )
 
 type serviceSetCmd struct {
@@ -133,7 +134,7 @@ func (v *serviceRun) run(r *runner, o client.SubmitOptions) error {
 		r.meter.close() // the output of the job is not a message
 	}
 	if old := v.Result.Replaces; old != "" && !table.IsData(v.Output) {
-		r.app.logf("this replaces %s. To roll back: rc again %[1]s", old)
+		r.app.logf("this replaces %s. "+textfmt.Step+"To roll back: rc again %[1]s", old)
 	}
 	r.app.remindToFetch(r.Client, replaced, r.Submitter)
 	return v.await(r.app, r.Client, v.Result)

@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/term"
+	"rcd/internal/textfmt"
 )
 
 // repeatedSignalGrace is long enough to cancel a job. timeout(1) sends its signal to the command and
@@ -98,7 +99,7 @@ func (a *app) requestInterrupted(err error) error {
 	f := failure.Result{Code: failure.CodeInterrupted, Message: "interrupted; nothing was changed"}
 	if errors.As(err, &outage) && outage.Unknown {
 		f.Message = "interrupted; the request was already sent and may have taken effect"
-		f.Hint, f.RequestID = "Check before you retry: rc jobs, rc devices", outage.RequestID
+		f.Hint, f.RequestID = textfmt.Steps("Check your jobs before you retry: rc jobs", "Check the devices: rc devices"), outage.RequestID
 	}
 	a.report(f)
 	return failure.Exit(failure.ExitInterrupted)

@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -159,7 +160,7 @@ var finalCheckTimeout = time.Second // longer in tests
 func (a *app) reportLate(late []failure.Result) error {
 	all := late[0]
 	for _, f := range late[1:] {
-		all.Message, all.Hint = all.Message+"; "+f.Message, all.Hint+"; "+f.Hint
+		all.Message, all.Hint = all.Message+"; "+f.Message, all.Hint+"; "+textfmt.StepsInline(f.Hint)
 	}
 	if a.forPrograms {
 		late = []failure.Result{all}

@@ -9,7 +9,6 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
-	"rcd/cmd/rc/internal/term"
 	"rcd/wire"
 )
 
@@ -42,9 +41,9 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 	}
 	hint := ""
 	if mayHaveFailed := last.LastLine != "" || describe.IsArrayID(why.ID); mayHaveFailed && !a.stale && v.Node == "" && v.Output != table.FormatName {
-		hint = human.Clean(a.withScope(a.hints(c).AdviseCardByID(a.ctx, why.ID).String()))
+		hint = a.withScope(a.hints(c).AdviseCardByID(a.ctx, why.ID).String())
 	}
-	return v.show(a.stdout, describe.AdvisedWhy{Hint: hint, Why: why, LastOutput: last, Notes: notes, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
+	return v.show(a.stdout, describe.AdvisedWhy{Hint: human.Clean(hint), Why: why, LastOutput: last, Notes: notes, Fetch: fetch, Advice: e.Advice}, why.ID, func() error {
 		if err := describe.PrintWhy(a.stdout, why, v.Output == table.FormatWide); err != nil {
 			return err
 		}
@@ -52,11 +51,8 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 		if last.LastLine != "" {
 			_, _ = fmt.Fprintf(a.stdout, "\nLast line: %s\nFull logs: rc logs %s\n", last.Text(why.ID), why.ID)
 		}
-		if term.OnTerminal(a.stdout) {
-			hint = stepsBelow(hint)
-		}
 		if hint != "" {
-			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", hint)
+			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", layOut(a.stdout, hint))
 		}
 		if fetch != nil {
 			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", job.Fetching{JobID: why.ID, Fetch: fetch})

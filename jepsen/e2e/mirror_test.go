@@ -70,7 +70,7 @@ func TestAMirrorSendsRenamedOutputsAndAdvisesOnIgnoredPaths(t *testing.T) {
 	u.wants("rc run rm -r out/baseline; ls out", "notes\nstep")
 
 	u.wants("rc run --each n=1 sh step >&2; git status --short", "")
-	const advice = `will not receive it. Send it: (.*?)(?:   |\n)`
+	const advice = `will not receive it(?:\. |\n +)Send it: (.*)`
 	u.must(u.says(0, "rc service set model --detach -- echo {port} a-*/j-*/out && rc service rm model", advice))
 	u.wants("rc run cat a-*/j-*/out/step", "1")
 
@@ -104,7 +104,7 @@ func TestAMirrorNeverMixesAFolder(t *testing.T) {
 
 	id = u.says(3, "rc run sh -c 'sh step; truncate -s 1100M out/big; exit 3'", `Fetch the rest: rc fetch (\S+)`)
 	u.wants("cat out/step "+id+"/out/step", "2\n3")
-	way := func(label string) string { return u.says(2, "rc run true", label+`: (.*?)(?:   |\n)`) }
+	way := func(label string) string { return u.says(2, "rc run true", label+`: (.*)`) }
 	u.wants(way("Run without it")+"; rc run sh -c 'echo o*'; rm .rcignore", "o*")
 	u.wants(way("Delete it")+"; rc run sh step", "1")
 

@@ -50,7 +50,7 @@ func (p *paster) types(code int, line string) *paster {
 // advice returns what the last command has printed after a label, which is a regular expression.
 func (p *paster) advice(label string) string {
 	p.t.Helper()
-	m := regexp.MustCompile(label + ` (.*?)(   |\n)`).FindStringSubmatch(p.stderr)
+	m := regexp.MustCompile(label + ` (.*)`).FindStringSubmatch(p.stderr)
 	if m == nil {
 		p.t.Fatalf("want a command after %q", label)
 	}

@@ -3,7 +3,7 @@ package e2e
 import "testing"
 
 // sendWay matches the command behind a label in a message.
-func sendWay(label string) string { return label + ` on the host: (.*?)(?:   |\n)` }
+func sendWay(label string) string { return label + ` on the host: (.*)` }
 
 func TestOnePastedCommandEndsEachSizeLimit(t *testing.T) {
 	t.Parallel()

@@ -114,7 +114,7 @@ func (f *Follower) reportFailure(ctx context.Context, a *wire.Array) {
 	}
 	f.reported = true
 	if m := first(ctx, f.Client, a.ID, wire.ArrayFailed); m != nil {
-		f.Log("job %s: %s. Logs: rc logs %s", human.WithNote(m.JobID, describe.MemberValues(a, m)), human.FirstOf(m.Message, m.State), m.JobID)
+		f.Log("job %s: %s. "+textfmt.Step+"Logs: rc logs %s", human.WithNote(m.JobID, describe.MemberValues(a, m)), human.FirstOf(m.Message, m.State), m.JobID)
 	}
 }
 
@@ -198,7 +198,7 @@ func Why(ctx context.Context, c *client.Client, node string, a *wire.Array, limi
 
 // Late describes an array that has not reached the requested state in time. a is nil if it could not be read.
 func Late(id string, a *wire.Array, timeout time.Duration) failure.Result {
-	late := failure.Result{ArrayID: id, Code: failure.CodeDeadline, Hint: fmt.Sprintf("Keep waiting: rc wait %s   Stop: rc kill %[1]s", id),
+	late := failure.Result{ArrayID: id, Code: failure.CodeDeadline, Hint: fmt.Sprintf(textfmt.Step+"Keep waiting: rc wait %s"+textfmt.Step+"Stop: rc kill %[1]s", id),
 		Message: fmt.Sprintf("could not read array %s within %s", id, model.FormatDuration(timeout))}
 	if a != nil {
 		late.State = string(a.State)

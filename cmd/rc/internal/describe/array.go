@@ -51,7 +51,7 @@ func ArrayStop(a *wire.Array) string {
 	if a.Ended() {
 		return fmt.Sprintf("stopped array %s: %s", a.ID, ArrayCounts(a))
 	}
-	return fmt.Sprintf("stopping array %s: %s. Wait for it: rc wait %[1]s", a.ID, ArrayCounts(a))
+	return fmt.Sprintf("stopping array %s: %s. "+textfmt.Step+"Wait for it: rc wait %[1]s", a.ID, ArrayCounts(a))
 }
 
 // ArrayRow returns the row that stands for an array in a table of jobs. members are those of its jobs that

@@ -27,7 +27,7 @@ type FileList struct {
 	Ignored int           `json:"ignored"`
 	Left    []mirror.Left `json:"left,omitempty"`
 	// Notes name the outputs of earlier jobs that --mirror sends or leaves out.
-	Notes []string `json:"notes,omitempty"`
+	Notes []textfmt.Message `json:"notes,omitempty"`
 	// Commit and Modified are as in wire.Bundle.
 	Commit   string `json:"commit,omitempty"`
 	Modified bool   `json:"modified,omitempty"`
@@ -71,7 +71,7 @@ func (l *FileList) Print(w io.Writer, short bool) error {
 		_, _ = fmt.Fprintf(b, "%10s  %s\n", human.BytesText(f.Bytes), human.Clean(f.Path))
 	}
 	for _, line := range l.Notes {
-		_, _ = fmt.Fprintln(b, line)
+		_, _ = fmt.Fprintln(b, textfmt.StepsBelow(string(line)))
 	}
 	shown := len(l.Left)
 	if short {

@@ -92,7 +92,11 @@ func PrintJob(w io.Writer, d *JobDescription, now time.Time, wide bool) error {
 	if end := LatestEnd(job); !client.Terminal(job) {
 		endsBy = human.FullTime(&end)
 	}
-	table.PrintWrapped(w, job.ID+"  ", EndText(job))
+	state := EndText(job)
+	if d.NoContactSince != nil {
+		state += "; " + unreachableText(job)
+	}
+	table.PrintWrapped(w, job.ID+"  ", state)
 	err := table.PrintDetails(w, slices.Concat([][2]string{
 		{"last line", d.Text(job.ID)},
 		{"name", job.Name},

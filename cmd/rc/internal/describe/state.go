@@ -269,9 +269,9 @@ func OwnHolder(view *wire.JobView) string {
 	case id == "":
 		return ""
 	case hold:
-		return fmt.Sprintf(". Use your hold: rc run --in %s   End it: rc release %[1]s", id)
+		return fmt.Sprintf(". "+textfmt.Step+"Use your hold: rc run --in %s"+textfmt.Step+"End it: rc release %[1]s", id)
 	default:
-		return fmt.Sprintf(". Or stop your own job: rc kill %s", id)
+		return fmt.Sprintf(". "+textfmt.Step+"Or stop your own job: rc kill %s", id)
 	}
 }
 
@@ -327,18 +327,23 @@ func IdleText(job *wire.Job, now time.Time) string {
 	return fmt.Sprintf("for %s; it ends %s. Keep it: rc extend %s", human.Duration(now.Sub(job.Idle.Since)), ends, job.ID)
 }
 
+// unreachableText warns that the state of a job is only the last that its host reported.
+func unreachableText(job *wire.Job) string {
+	return "host " + human.Clean(job.Host()) + " is unreachable, so this state may be outdated"
+}
+
 // State describes an unfinished job, and what the user can do next.
 func State(view *wire.JobView) (where, next string) {
 	job := &view.Job
 	if job.State != "queued" {
 		text := ", on " + ShortDevices(job)
 		if view.NoContactSince != nil {
-			text += " (no contact with its host)"
+			text += " (" + unreachableText(job) + ")"
 		}
 		if end := LatestEnd(job); !end.IsZero() && job.Preemption == nil {
 			text += ", and ends by " + human.LocalTime(end)
 		}
-		return text + preemptionClause(job), "Keep waiting: rc wait " + job.ID + "   Stop: rc kill " + job.ID
+		return text + preemptionClause(job), textfmt.Steps("Keep waiting: rc wait "+job.ID, "Stop: rc kill "+job.ID)
 	}
 	text := ""
 	if view.QueuePosition > 0 {
@@ -350,5 +355,5 @@ func State(view *wire.JobView) (where, next string) {
 			text += "; " + LatestStart(view.Waiting.ExpectedStart)
 		}
 	}
-	return text, "Keep waiting: rc wait " + job.ID + "   Cancel: rc kill " + job.ID
+	return text, textfmt.Steps("Keep waiting: rc wait "+job.ID, "Cancel: rc kill "+job.ID)
 }

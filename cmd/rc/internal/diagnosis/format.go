@@ -40,7 +40,7 @@ func (c Finder) writableAdvice(root string, v model.Volume) string {
 	if c.ProjectVolumes != nil && root != "" {
 		defaults, _, _ := c.ProjectVolumes(c.Config, root) // an invalid file only changes the advice
 		if entry, _ := defaults.At(v.Path); entry.Path == v.Path && entry.Mode == model.VolumeReadOnly {
-			return problem + "Make it writable: rc volume add " + c.MountPointWord(root, v) + " --rw"
+			return problem + textfmt.Step + "Make it writable: rc volume add " + c.MountPointWord(root, v) + " --rw"
 		}
 	}
 	v.Mode = model.VolumeReadWrite
@@ -54,5 +54,5 @@ func (c Finder) wholeVolumeAdvice(r *report, root string, v model.Volume) string
 	}
 	v.Mode = model.VolumeReadWrite // only output volumes have a subdirectory for each member
 	return fmt.Sprintf("each array member starts with an empty %s/. With this flag, which rc run also accepts, members share the whole volume, "+
-		"and rc does not fetch what they write there. Run again: rc again %s %s", textfmt.Line(v.Path), again, c.VolumeFlag(root, v))
+		"and rc does not fetch what they write there. "+textfmt.Step+"Run again: rc again %s %s", textfmt.Line(v.Path), again, c.VolumeFlag(root, v))
 }

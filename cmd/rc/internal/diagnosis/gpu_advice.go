@@ -62,7 +62,7 @@ func (a *CardAdvice) String() string {
 	if describe.IsArrayID(id) {
 		id = "--failed " + id
 	}
-	return fmt.Sprintf("%s. Use %s: rc again %s %s", a.Problem, a.Better, id, flags)
+	return fmt.Sprintf("%s. "+textfmt.Step+"Use %s: rc again %s %s", a.Problem, a.Better, id, flags)
 }
 
 // Repeatable reports whether rc again needs no more than the fields of the advice.

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/job"
 	"rcd/internal/script"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -88,9 +89,9 @@ func (q *inquiry) syncAdvice(file localFile) string {
 	case j.Hold != "", j.Stdio != "", len(j.Secrets) > 0: // rc again would need more than the ID
 		return text + "; use rc run with " + flags
 	case array != nil:
-		return text + ". Send this directory: rc again --failed " + array.ID + " " + flags
+		return text + ". " + textfmt.Step + "Send this directory: rc again --failed " + array.ID + " " + flags
 	}
-	return text + ". Send this directory: rc again " + j.ID + " " + flags
+	return text + ". " + textfmt.Step + "Send this directory: rc again " + j.ID + " " + flags
 }
 
 // localFiles returns the paths in a job's command that exist under the current directory.

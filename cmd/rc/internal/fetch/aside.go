@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
 
@@ -96,7 +97,7 @@ func (t *transfer) reportFolders(plan fetchplan.Plan) {
 	}
 	for _, f := range plan.Folders {
 		if f.Diverted != "" && waiting[f.Name] {
-			t.report.Diverted = append(t.report.Diverted, failure.Diverted{Folder: f.Name, As: path.Join(t.id, f.Name), Why: t.explain(f)})
+			t.report.Diverted = append(t.report.Diverted, failure.Diverted{Folder: f.Name, As: path.Join(t.id, f.Name), Why: textfmt.Message(t.explain(f))})
 		}
 	}
 }
@@ -106,22 +107,22 @@ func (t *transfer) explain(f fetchplan.Folder) string {
 	cause, force := t.report.shown(f.Cause), mirror.ForceAdvice(t.id)
 	switch f.Diverted {
 	case fetchplan.PartOfFolder:
-		return "they are only part of a directory. Fetch all: rc fetch " + t.id
+		return "they are only part of a directory. " + textfmt.Step + "Fetch all: rc fetch " + t.id
 	case fetchplan.AwaitsRest:
 		return "the rest of the directory has not been downloaded"
 	case fetchplan.AwaitsSource:
-		return fmt.Sprintf("they depend on files from %s. Fetch both: rc fetch %[1]s && rc fetch %s", t.record.Unfetched[f.Cause].ID, t.id)
+		return fmt.Sprintf("they depend on files from %s. "+textfmt.Step+"Fetch both: rc fetch %[1]s && rc fetch %s", t.record.Unfetched[f.Cause].ID, t.id)
 	case fetchplan.Obstructed:
 		return fmt.Sprintf("your %s is in the way. %s", cause, force)
 	case fetchplan.OtherRun:
 		other := t.record.Outputs[f.Cause].By.ID
 		if t.job.Repeats != "" {
-			return fmt.Sprintf("%s is from %s, and the rerun started with older files. Rerun with the current ones: rc again %s --mirror   %s", cause, other, t.id, force)
+			return fmt.Sprintf("%s is from %s, and the rerun started with older files. "+textfmt.Step+"Rerun with the current ones: rc again %s --mirror%s", cause, other, t.id, force)
 		}
 		return fmt.Sprintf("%s is from %s, and this job did not start with it. %s", cause, other, force)
 	}
 	if f.Diverted == fetchplan.Edited || t.record.Sent[f.Cause] != nil {
 		return fmt.Sprintf("you changed %s after the submission. %s", cause, force)
 	}
-	return fmt.Sprintf("the job did not receive your %s. %s   %s", cause, t.sendAdvice(f.Cause), force)
+	return fmt.Sprintf("the job did not receive your %s. %s%s", cause, t.sendAdvice(f.Cause), force)
 }

@@ -181,7 +181,7 @@ func (r *Report) Notes() (lines []string) {
 		lines = append(lines, r.DeletedNote())
 	}
 	if r.TrashBytes > largeTrash {
-		lines = append(lines, fmt.Sprintf("the trash holds %s of files that may exist nowhere else, and expire after seven days. Empty it now: rm -rf %s",
+		lines = append(lines, fmt.Sprintf("the trash holds %s of files that may exist nowhere else, and expire after seven days. "+textfmt.Step+"Empty it now: rm -rf %s",
 			human.BytesText(r.TrashBytes), textfmt.ShellWord(r.trashPath())))
 	}
 	if len(r.Displaced) > 0 {
@@ -199,7 +199,7 @@ func (r *Report) Notes() (lines []string) {
 		}
 		slices.Sort(jobs)
 		jobs = slices.Compact(jobs)
-		lines = append(lines, fmt.Sprintf("replaced %s from %s, which this job did not receive; --mirror sends earlier results to jobs. Restore: rc fetch %s",
+		lines = append(lines, fmt.Sprintf("replaced %s from %s, which this job did not receive; --mirror sends earlier results to jobs. "+textfmt.Step+"Restore: rc fetch %s",
 			andMore(r.shown(r.unseen[0].name), len(r.unseen)), strings.Join(jobs, ", "), strings.Join(jobs, " && rc fetch ")))
 	}
 	for _, why := range slices.Sorted(maps.Keys(r.refused)) {
@@ -207,7 +207,7 @@ func (r *Report) Notes() (lines []string) {
 		lines = append(lines, fmt.Sprintf("skipped %s, because %s", what, why))
 	}
 	if r.Postponed > 0 {
-		lines = append(lines, fmt.Sprintf("left %s (%s) in the cluster. Fetch the rest: rc fetch %s",
+		lines = append(lines, fmt.Sprintf("left %s (%s) in the cluster. "+textfmt.Step+"Fetch the rest: rc fetch %s",
 			textfmt.Count(r.Postponed, "large file"), human.BytesText(r.PostponedBytes), r.ID))
 		if r.advice != "" {
 			lines = append(lines, "large files need not be downloaded between jobs. "+r.advice)

@@ -314,7 +314,7 @@ func (t *transfer) err() error {
 		if advice := describe.OneJobAdvice("fetch", t.id, t.absent...); advice != "" {
 			return &absentError{failure.NotFound(advice)}
 		}
-		return &absentError{failure.NotFound(fmt.Sprintf("%s has no results at %.100q; name a file or a directory, not a pattern. List: rc files %[1]s", t.id, t.absent[0]))}
+		return &absentError{failure.NotFound(fmt.Sprintf("%s has no results at %.100q; name a file or a directory, not a pattern. "+textfmt.Step+"List: rc files %[1]s", t.id, t.absent[0]))}
 	}
 	return nil
 }

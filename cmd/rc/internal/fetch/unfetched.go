@@ -23,14 +23,14 @@ func UnfetchedText(ctx context.Context, cluster job.Cluster, id, submitter strin
 	missing = slices.DeleteFunc(missing, func(r *result) bool { return r.unverified != nil })
 	switch {
 	case err == nil && len(missing) == 0:
-		return fmt.Sprintf("%s may have changed files since you fetched them. Fetch: rc fetch %[1]s", id)
+		return fmt.Sprintf("%s may have changed files since you fetched them. "+textfmt.Step+"Fetch: rc fetch %[1]s", id)
 	case err == nil:
 		count := textfmt.Count(len(missing), "unfetched file")
-		return fmt.Sprintf("%s has %s, including %s. Fetch: rc fetch %[1]s", id, count, files.Quoted(missing[0].name))
+		return fmt.Sprintf("%s has %s, including %s. "+textfmt.Step+"Fetch: rc fetch %[1]s", id, count, files.Quoted(missing[0].name))
 	case failure.CodeOf(err) == failure.ExitNotFound, failure.Of(err).Code == failure.CodeNotOwner:
 		return ""
 	}
-	return fmt.Sprintf("%s may have unfetched files. Fetch: rc fetch %[1]s", id)
+	return fmt.Sprintf("%s may have unfetched files. "+textfmt.Step+"Fetch: rc fetch %[1]s", id)
 }
 
 func unfetched(ctx context.Context, cluster job.Cluster, id, submitter string) (missing []*result, err error) {

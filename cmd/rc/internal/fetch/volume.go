@@ -197,7 +197,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		if len(listed) == 0 {
 			return nil
 		}
-		text := fmt.Sprintf("output volume %q is not fetched, because your %s is a link or a file; make it a directory. Copy the volume elsewhere: rc cp %s NEW_DIR",
+		text := fmt.Sprintf("output volume %q is not fetched, because your %s is a link or a file; make it a directory. "+textfmt.Step+"Copy the volume elsewhere: rc cp %s NEW_DIR",
 			t.volume.Path, t.report.shown(obstacle), job.CopyArgument(t.job, t.volume.Path))
 		if len(t.volume.named) > 0 {
 			return errors.New(text)

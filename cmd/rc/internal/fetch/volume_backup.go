@@ -102,7 +102,7 @@ func (t *volumeTransfer) remoteNote(remote []*result) string {
 	if !t.Repeats { // --watch prints each distinct line, and the size keeps changing
 		what += " (" + human.BytesText(sizeOf(remote)) + ")"
 	}
-	return fmt.Sprintf("left %s on %s: %s. Download: rc fetch %s %s",
+	return fmt.Sprintf("left %s on %s: %s. "+textfmt.Step+"Download: rc fetch %s %s",
 		what, newest.Host, andMore(t.report.shown(newest.name), len(remote)), t.id, t.pathWord(newest.name))
 }
 
@@ -115,14 +115,14 @@ func (t *volumeTransfer) backupNotes(b backups) (lines []string) {
 		if n > 1 {
 			line += fmt.Sprintf(" (likewise %s)", textfmt.Count(n-1, "more file"))
 		}
-		lines = append(lines, fmt.Sprintf("%s; downloading moves yours to the trash. Download: rc fetch %s %s", line, t.id, t.pathWord(r.name)))
+		lines = append(lines, fmt.Sprintf("%s; downloading moves yours to the trash. "+textfmt.Step+"Download: rc fetch %s %s", line, t.id, t.pathWord(r.name)))
 	}
 	if n := len(b.outdated); n > 0 {
-		lines = append(lines, fmt.Sprintf("your copy of %s is outdated; rc replaces a large download only when you name it. Download: rc fetch %s %s",
+		lines = append(lines, fmt.Sprintf("your copy of %s is outdated; rc replaces a large download only when you name it. "+textfmt.Step+"Download: rc fetch %s %s",
 			andMore(t.report.shown(b.outdated[0]), n), t.id, t.pathWord(b.outdated[0])))
 	}
 	if n := len(b.unverified); n > 0 {
-		lines = append(lines, fmt.Sprintf("your copy of %s may be outdated, because you fetched it while a job could write to it. Replace it if it differs: rc fetch %s %s",
+		lines = append(lines, fmt.Sprintf("your copy of %s may be outdated, because you fetched it while a job could write to it. "+textfmt.Step+"Replace it if it differs: rc fetch %s %s",
 			andMore(t.report.shown(b.unverified[0]), n), t.id, t.pathWord(b.unverified[0])))
 	}
 	return lines

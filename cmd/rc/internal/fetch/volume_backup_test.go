@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -16,7 +17,7 @@ var checkpoint = strings.Repeat("w", 12<<20)
 
 func (v *outputVolume) wantNote(r *Report, part string) {
 	v.t.Helper()
-	if notes := r.Notes(); len(notes) != 1 || !strings.Contains(notes[0], part) {
+	if notes := r.Notes(); len(notes) != 1 || !strings.Contains(textfmt.Line(notes[0]), part) {
 		v.t.Errorf("got %q, want one note with %q", notes, part)
 	}
 }

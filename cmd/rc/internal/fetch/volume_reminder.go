@@ -111,5 +111,5 @@ func (t *volumeTransfer) takeReminder(v model.Volume) string {
 	if !volumedir.IsManaged(v.Dir) {
 		return line + ". To start from scratch, delete the files in " + v.Location()
 	}
-	return line + ". Delete them permanently: rc volume clear " + t.pathWord(v.Path)
+	return line + ". " + textfmt.Step + "Delete them permanently: rc volume clear " + t.pathWord(v.Path)
 }

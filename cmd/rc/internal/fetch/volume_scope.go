@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/stored"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -51,7 +52,7 @@ func (f *Fetcher) selection() (s selection, err error) {
 		case f.Saved:
 			return s, &failure.Usage{Text: stored.NotSavedText}
 		case v.Mode != model.VolumeOutputs:
-			return s, &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is not an output volume, so rc fetch does not read it. Copy from it: rc cp --no-clobber %s %s", v.Path, job.CopyArgument(f.job, name), f.copyDestination(name))}
+			return s, &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is not an output volume, so rc fetch does not read it. "+textfmt.Step+"Copy from it: rc cp --no-clobber %s %s", v.Path, job.CopyArgument(f.job, name), f.copyDestination(name))}
 		default:
 			s.named = append(s.named, name)
 		}

@@ -20,6 +20,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/clock"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -105,7 +106,7 @@ func (s *Service) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() != nil {
 		panic(http.ErrAbortHandler) // an empty response would look like a success
 	}
-	status, e := http.StatusBadGateway, wire.Error{Code: wire.CodeRequestCut, Message: failure.Text(err)}
+	status, e := http.StatusBadGateway, wire.Error{Code: wire.CodeRequestCut, Message: textfmt.StepsInline(failure.Text(err))}
 	if errors.Is(err, client.ErrUnreachable) && !errors.Is(err, client.ErrRequestCut) {
 		status, e.Code = http.StatusServiceUnavailable, wire.CodeNoLeader
 	}

@@ -76,7 +76,7 @@ func (r *Tracker) reportRelated(ctx context.Context, job *wire.Job) {
 		id = r.Array.ID
 	}
 	if !earlier.ended {
-		r.emit(Warning{Text: fmt.Sprintf("%s has not ended (%s), so %s is a duplicate. To keep only the new one: rc kill %[1]s", earlier.id, earlier.state, id)})
+		r.emit(Warning{Text: fmt.Sprintf("%s has not ended (%s), so %s is a duplicate. "+textfmt.Step+"To keep only the new one: rc kill %[1]s", earlier.id, earlier.state, id)})
 	}
 	if text := r.repeatsText(ctx, id); text != "" {
 		r.emit(Warning{Text: text})
@@ -130,9 +130,9 @@ func (r *Tracker) repairText(ctx context.Context, newID string) string {
 	}
 	text += ", and " + newID + " runs all of them again. "
 	if last.failed() && describe.IsArrayID(last.id) {
-		return text + fmt.Sprintf("To run only the rest: rc kill %s; rc again %s --failed%s", newID, last.id, r.ResumeFlag(ctx, last.id))
+		return text + fmt.Sprintf(textfmt.Step+"To run only the rest: rc kill %s; rc again %s --failed%s", newID, last.id, r.ResumeFlag(ctx, last.id))
 	}
-	return text + "To stop it: rc kill " + newID
+	return text + textfmt.Step + "To stop it: rc kill " + newID
 }
 
 // cancelledSteps returns the user's jobs that were cancelled because of the earlier job, also through other steps,

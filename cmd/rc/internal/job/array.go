@@ -39,7 +39,7 @@ func (r *Tracker) send(ctx context.Context, o client.SubmitOptions) (_ *wire.Job
 // undoArray is undoSubmit for an array whose submit has an unknown outcome.
 func (r *Tracker) undoArray(ctx context.Context, o client.SubmitOptions, why string, code int) error {
 	if _, err := r.send(ctx, o); err != nil || r.Array == nil {
-		return r.abort(code, fmt.Sprintf("%sthe array may have been submitted. Check: rc jobs --submitter %s", why, r.Submitter))
+		return r.abort(code, fmt.Sprintf("%sthe array may have been submitted. "+textfmt.Step+"Check: rc jobs --submitter %s", why, r.Submitter))
 	}
 	return r.abort(code, why+r.StopArray(ctx, r.Array.ID))
 }
@@ -49,9 +49,9 @@ func (r *Tracker) StopArray(ctx context.Context, id string) string {
 	stopped, err := r.Client.KillArray(ctx, id, r.Submitter)
 	switch {
 	case errors.Is(err, client.ErrNotCancellable):
-		return fmt.Sprintf("array %s had already ended. Results: rc describe %[1]s", id)
+		return fmt.Sprintf("array %s had already ended. "+textfmt.Step+"Results: rc describe %[1]s", id)
 	case err != nil:
-		return fmt.Sprintf("could not stop array %s: %s. Stop: rc kill %[1]s", id, failure.Text(err))
+		return fmt.Sprintf("could not stop array %s: %s. "+textfmt.Step+"Stop: rc kill %[1]s", id, failure.Text(err))
 	}
 	r.Array = stopped
 	return describe.ArrayStop(stopped)

@@ -95,7 +95,7 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 			return !v.Contains(name) && slices.EqualFunc(patterns[:n], parts[:n], mayMatch)
 		}
 		if v.InProject() && slices.ContainsFunc(sourcesOf(o), passesOver) {
-			advice := ". Copy it: rc cp --no-clobber " + CopyArgument(job, v.Path) + " ."
+			advice := ". " + textfmt.Step + "Copy it: rc cp --no-clobber " + CopyArgument(job, v.Path) + " ."
 			if job.Array != "" { // omit the job ID, so that the members' notes can be merged
 				advice = "; name it as the source to copy it"
 			}
@@ -110,7 +110,7 @@ func redirectUpload(job *wire.Job, host string, o client.CopyOptions) (string, e
 	name := projectPath(job, o.To)
 	if v, found := job.Volumes.At(name); found {
 		if v.Mode == model.VolumeReadOnly {
-			return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q is read-only in job %s. Write to its host instead: rc cp %s %s",
+			return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q is read-only in job %s. "+textfmt.Step+"Write to its host instead: rc cp %s %s",
 				v.Path, job.ID, sourceWords(o, sourcesOf(o)...), textfmt.ShellWord(host+":"+redirected(job, o.To)))}
 		}
 		return redirected(job, o.To), nil
@@ -122,7 +122,7 @@ func redirectUpload(job *wire.Job, host string, o client.CopyOptions) (string, e
 		}
 		for _, source := range sourcesOf(o) {
 			if hidden := partAt(source, below); hidden != "" && (!o.Push || exists(hidden)) {
-				return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q of job %s would hide the copy of %q; name the other files individually. Copy into the volume, overwriting its files: rc cp %s %s",
+				return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q of job %s would hide the copy of %q; name the other files individually. "+textfmt.Step+"Copy into the volume, overwriting its files: rc cp %s %s",
 					v.Path, job.ID, hidden, sourceWords(o, hidden+"/"), CopyArgument(job, v.Path))}
 			}
 		}
@@ -186,7 +186,7 @@ func (c Cluster) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o clien
 			if namesContents(o.To) {
 				destination += "/"
 			}
-			return &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is a symbolic link into volume %q. Copy into the volume: rc cp %s %s",
+			return &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("%q is a symbolic link into volume %q. "+textfmt.Step+"Copy into the volume: rc cp %s %s",
 				link.Path, v.Path, sourceWords(o, sourcesOf(o)...), destination)}
 		}
 	}

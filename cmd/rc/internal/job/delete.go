@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/internal/clock"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -41,7 +42,7 @@ func (e ResultsProtected) String() string {
 	if len(e.JobIDs) > 1 {
 		subject = fmt.Sprintf("job %s and %d more did not succeed, so their hosts keep their", e.JobIDs[0], len(e.JobIDs)-1)
 	}
-	return fmt.Sprintf("%s results (%s) for at least a day, even on a full disk. This may be the only copy. Delete: rc files %s --delete",
+	return fmt.Sprintf("%s results (%s) for at least a day, even on a full disk. This may be the only copy. "+textfmt.Step+"Delete: rc files %s --delete",
 		subject, describe.Size(e.Size.Files, e.Size.Bytes), e.JobIDs[0])
 }
 
@@ -186,7 +187,7 @@ func (d *Deletion) Lines() (lines []string, complete bool) {
 		lines = append(lines, "no host stores files for "+d.ID)
 	}
 	if len(d.Stored) > 0 {
-		lines = append(lines, "files stored on the controllers were not deleted. List: rc files "+d.ID)
+		lines = append(lines, "files stored on the controllers were not deleted. "+textfmt.Step+"List: rc files "+d.ID)
 	}
 	if n := len(d.Jobs); n > 0 && d.Jobs[n-1].Purge != nil {
 		// For an array, the last member's response also covers the earlier members.

@@ -331,5 +331,5 @@ func (e HoldContinues) String() string {
 	if e.Session > 0 {
 		until = "ends within " + human.Duration(e.Session)
 	}
-	return fmt.Sprintf("it %s. Release: rc release %s", until, e.JobID)
+	return fmt.Sprintf("it %s. "+textfmt.Step+"Release: rc release %s", until, e.JobID)
 }

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -52,10 +53,10 @@ func (r *Tracker) WatchHold(untilRunning bool) error {
 	case err != nil && r.interrupted():
 		return r.Interrupt()
 	case err != nil && r.Session > 0:
-		return r.abort(failure.CodeOf(err), failure.Text(err), r.sessionEnd("hold")+". Check: rc describe "+id)
+		return r.abort(failure.CodeOf(err), failure.Text(err), r.sessionEnd("hold")+". "+textfmt.Step+"Check: rc describe "+id)
 	case err != nil:
 		return r.abort(failure.CodeOf(err), failure.Text(err),
-			fmt.Sprintf("hold %s continues without rc. Wait for it: rc wait %s   Release: rc release %s", id, id, id))
+			fmt.Sprintf("hold %s continues without rc. "+textfmt.Step+"Wait for it: rc wait %s"+textfmt.Step+"Release: rc release %s", id, id, id))
 	}
 	return nil
 }

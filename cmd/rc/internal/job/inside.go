@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -69,7 +70,7 @@ func (r *Tracker) warnOfOwnDirectory(in *wire.Job, o client.SubmitOptions) {
 	if words != "" {
 		command += " -- " + words
 	}
-	r.emit(Warning{Text: fmt.Sprintf("the command starts in a new directory, without the files that %s wrote. To use those files: %s", id, command)})
+	r.emit(Warning{Text: fmt.Sprintf("the command starts in a new directory, without the files that %s wrote. "+textfmt.Step+"To use those files: %s", id, command)})
 }
 
 // Enter makes o a job inside a hold or another job.
@@ -165,7 +166,7 @@ func (r *Tracker) AwaitHold(hold *wire.JobView, noWait bool) error {
 		}
 	}
 	if client.Terminal(job) && job.Kind != describe.KindHold && len(describe.LastHosts(job)) > 0 {
-		return failure.NotFound(fmt.Sprintf("%s has ended%s. List its files: rc files %s", r.Target, describe.HowEnded(job), job.ID))
+		return failure.NotFound(fmt.Sprintf("%s has ended%s. "+textfmt.Step+"List its files: rc files %s", r.Target, describe.HowEnded(job), job.ID))
 	}
 	if client.Terminal(job) {
 		return failure.NotFound(fmt.Sprintf("%s has ended%s; reserve the device with rc hold", r.Target, describe.HowEnded(job)))

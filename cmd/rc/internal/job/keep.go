@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
 	"rcd/internal/overload"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -39,7 +40,7 @@ type AfterKept struct {
 
 func (e AfterKept) String() string {
 	if name := e.Failed.Service; name != "" {
-		return fmt.Sprintf("To reuse them, fix the problem and rerun rc service set %s. Release: rc service stop %[1]s", name)
+		return fmt.Sprintf(textfmt.Step+"To reuse them, fix the problem and rerun: rc service set %s"+textfmt.Step+"Release: rc service stop %[1]s", name)
 	}
 	label, flags := "Repeat", ""
 	if describe.CanResume(e.Failed) {
@@ -54,7 +55,7 @@ func (e AfterKept) String() string {
 	case e.Failed.Files:
 		flags += " --sync DIR"
 	}
-	return fmt.Sprintf("Inspect: rc ssh %[1]s   %[3]s: rc again %[1]s%[2]s   Release: rc release %[1]s", e.Failed.ID, flags, label)
+	return fmt.Sprintf(textfmt.Step+"Inspect: rc ssh %[1]s"+textfmt.Step+"%[3]s: rc again %[1]s%[2]s"+textfmt.Step+"Release: rc release %[1]s", e.Failed.ID, flags, label)
 }
 
 // NotKept means that the devices of a failed job with --keep have not become a hold.
@@ -115,7 +116,7 @@ func (r *Tracker) reportTakeover(ctx context.Context, job *wire.Job) {
 		r.emit(TakesOver{Job: job})
 	case id == "" || job.Hold != "":
 	case r.liveHold(ctx, id) != nil:
-		r.emit(Warning{Text: fmt.Sprintf("job %s cannot take over the devices of hold %s, and is queued as usual; the hold continues. Release: rc release %[2]s", job.ID, id)})
+		r.emit(Warning{Text: fmt.Sprintf("job %s cannot take over the devices of hold %s, and is queued as usual; the hold continues. "+textfmt.Step+"Release: rc release %[2]s", job.ID, id)})
 	case job.State == "queued":
 		r.emit(Warning{Text: fmt.Sprintf("hold %s has ended, so job %s is queued as usual", id, job.ID)})
 	}

@@ -9,6 +9,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -63,7 +64,7 @@ func (c Cluster) newest(ctx context.Context, as string, holds bool) (string, err
 	case err != nil:
 		return "", err
 	case newest == nil:
-		return "", failure.NotFound(fmt.Sprintf("%s has no job for \"last\" to refer to; submit one with rc run, or list the jobs of all users with rc jobs", owner))
+		return "", failure.NotFound(fmt.Sprintf("%s has no job for \"last\" to refer to; submit one with rc run. "+textfmt.Step+"List the jobs of all users: rc jobs", owner))
 	case newest.Array != "":
 		return newest.Array, nil
 	}

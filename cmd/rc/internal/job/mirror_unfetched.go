@@ -12,6 +12,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/internal/overload"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -53,7 +54,7 @@ func (r *Tracker) nameUnfetched(open []openJob) {
 	}
 	requests.Wait()
 	var ids, unchecked []string
-	format := "this job will not see the results of %s, which you have not fetched. Fetch: rc fetch %s"
+	format := "this job will not see the results of %s, which you have not fetched. " + textfmt.Step + "Fetch: rc fetch %s"
 	for i, each := range open {
 		if failure.IsOverload(errs[i]) {
 			unchecked = append(unchecked, each.ID)
@@ -63,7 +64,7 @@ func (r *Tracker) nameUnfetched(open []openJob) {
 		}
 		ids = append(ids, each.ID)
 		if each.fetchedBefore {
-			format = "this job may not see all of the final results of %s. Fetch: rc fetch %s"
+			format = "this job may not see all of the final results of %s. " + textfmt.Step + "Fetch: rc fetch %s"
 		}
 	}
 	if len(ids) > 0 {

@@ -18,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/internal/overload"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -166,7 +167,9 @@ func (e ArrayResultsAvailable) String() string {
 }
 
 // fetchHint returns the commands that download and list the results of a job or an array.
-func fetchHint(id string) string { return fmt.Sprintf("Fetch: rc fetch %s   List: rc files %[1]s", id) }
+func fetchHint(id string) string {
+	return fmt.Sprintf(textfmt.Step+"Fetch: rc fetch %s"+textfmt.Step+"List: rc files %[1]s", id)
+}
 
 // uploadWait is how long rc waits for a finished job's results to be stored. It is enough for small
 // results and for most failures to appear. The upload continues if rc exits.

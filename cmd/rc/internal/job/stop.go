@@ -10,6 +10,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/internal/overload"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -97,7 +98,7 @@ func (r *Tracker) StopJob(ctx context.Context) (asked bool, err error) {
 func (r *Tracker) Interrupt() error {
 	switch id := r.Job.ID; {
 	case r.Watching:
-		return r.abort(failure.ExitInterrupted, fmt.Sprintf("detached from job %s; it continues. Follow: rc attach %s   Stop: rc kill %s", id, id, id))
+		return r.abort(failure.ExitInterrupted, fmt.Sprintf("detached from job %s; it continues. "+textfmt.Step+"Follow: rc attach %s"+textfmt.Step+"Stop: rc kill %s", id, id, id))
 	case r.Job.Kind == describe.KindHold:
 		r.ReleaseHold(true)
 		return r.abort(failure.ExitInterrupted)
@@ -121,17 +122,17 @@ func (r *Tracker) cancelOrDetach() error {
 		said = append(said, describe.Stop(r.Job))
 	case err != nil:
 		said = append(said, fmt.Sprintf("interrupted; could not read the state of job %s: %s", id, failure.Text(err)))
-		said = append(said, fmt.Sprintf("it may be queued or running. Follow: %s   Stop: rc kill %s", r.FollowCommand(), id))
+		said = append(said, fmt.Sprintf("it may be queued or running. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: rc kill %s", r.FollowCommand(), id))
 	case client.Terminal(r.Job):
-		said = append(said, fmt.Sprintf("job %s had already ended%s. Logs: %s", id, describe.HowEnded(r.Job), strings.Replace(r.FollowCommand(), " -f", "", 1)))
+		said = append(said, fmt.Sprintf("job %s had already ended%s. "+textfmt.Step+"Logs: %s", id, describe.HowEnded(r.Job), strings.Replace(r.FollowCommand(), " -f", "", 1)))
 	case r.Job.State == model.JobQueued.String():
-		said = append(said, fmt.Sprintf("job %s stays in the queue. Follow: %s   Stop: rc kill %[1]s", id, r.FollowCommand()))
+		said = append(said, fmt.Sprintf("job %s stays in the queue. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: rc kill %[1]s", id, r.FollowCommand()))
 	case r.Stopping.Load() && describe.HasDirectory(r.Job):
-		said = append(said, fmt.Sprintf("job %s is still stopping. Get its files: rc wait --fetch %[1]s   End it now: rc kill %[1]s", id))
+		said = append(said, fmt.Sprintf("job %s is still stopping. "+textfmt.Step+"Get its files: rc wait --fetch %[1]s"+textfmt.Step+"End it now: rc kill %[1]s", id))
 	case r.Stopping.Load():
-		said = append(said, fmt.Sprintf("job %s is still stopping. Follow: %s   End it now: rc kill %[1]s", id, r.FollowCommand()))
+		said = append(said, fmt.Sprintf("job %s is still stopping. "+textfmt.Step+"Follow: %s"+textfmt.Step+"End it now: rc kill %[1]s", id, r.FollowCommand()))
 	default:
-		said = append(said, fmt.Sprintf("job %s is still running on %s. Follow: %s   Stop: rc kill %s", id, describe.ShortDevices(r.Job), r.FollowCommand(), id))
+		said = append(said, fmt.Sprintf("job %s is still running on %s. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: rc kill %s", id, describe.ShortDevices(r.Job), r.FollowCommand(), id))
 	}
 	return r.abort(failure.ExitInterrupted, said...)
 }
@@ -207,7 +208,7 @@ func (r *Tracker) stopExec(why string, code int) error {
 		if r.hold != "" {
 			until = " until " + r.Target + " ends"
 		}
-		said = append(said, fmt.Sprintf("it may continue%s. Stop: rc kill %s", until, r.Job.ID))
+		said = append(said, fmt.Sprintf("it may continue%s. "+textfmt.Step+"Stop: rc kill %s", until, r.Job.ID))
 	}
 	return r.abort(code, said...)
 }

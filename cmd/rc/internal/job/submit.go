@@ -240,7 +240,7 @@ func (r *Tracker) undoSubmit(o client.SubmitOptions, err error, why string, code
 		why += "; "
 	}
 	if r.Service != nil {
-		return r.abort(code, why+"the service may have been created or updated. Check: rc service show "+r.Service.Name)
+		return r.abort(code, why+"the service may have been created or updated. "+textfmt.Step+"Check: rc service show "+r.Service.Name)
 	}
 	if r.Members != nil {
 		return r.undoArray(ctx, o, why, code)
@@ -254,9 +254,9 @@ func (r *Tracker) undoSubmit(o client.SubmitOptions, err error, why string, code
 	case r.Job != nil && (asked || err == nil):
 		said = append(said, fmt.Sprintf("%s%s%s", why, describe.Stop(r.Job), r.holdContinues()))
 	case r.Job != nil:
-		said = append(said, fmt.Sprintf("%sjob %s may be queued or running. Follow: %s   Stop: rc kill %s", why, r.Job.ID, r.FollowCommand(), r.Job.ID))
+		said = append(said, fmt.Sprintf("%sjob %s may be queued or running. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: rc kill %s", why, r.Job.ID, r.FollowCommand(), r.Job.ID))
 	default:
-		said = append(said, fmt.Sprintf("%sthe job may have been submitted. Check: rc jobs --submitter %s", why, r.Submitter))
+		said = append(said, fmt.Sprintf("%sthe job may have been submitted. "+textfmt.Step+"Check: rc jobs --submitter %s", why, r.Submitter))
 	}
 	return r.abort(code, said...)
 }

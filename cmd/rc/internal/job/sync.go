@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
 )
@@ -69,8 +70,10 @@ func (r *Tracker) ListFiles(o client.SubmitOptions) (*describe.FileList, error) 
 		r.emit(Warning{Text: note})
 	}
 	list := &describe.FileList{Directory: tree.Dir, Files: []describe.ListedFile{}, Bytes: tree.Bytes, Ignored: int(tree.Ignored), Commit: tree.Commit, Modified: tree.Modified(r.ctx)}
-	list.Left, list.Notes = mirror.LeftBehind(tree), append(out.Notes, out.Warnings...)
-	list.Notes = append(list.Notes, out.Advisor.ForProject(tree, list.Left)...)
+	list.Left = mirror.LeftBehind(tree)
+	for _, note := range slices.Concat(out.Notes, out.Warnings, out.Advisor.ForProject(tree, list.Left)) {
+		list.Notes = append(list.Notes, textfmt.Message(note))
+	}
 	for _, e := range tree.Entries {
 		if !e.Mode.IsDir() {
 			list.Files = append(list.Files, describe.ListedFile{Path: e.Path, Bytes: e.Size, Target: e.Target})

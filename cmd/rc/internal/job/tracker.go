@@ -15,6 +15,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
@@ -71,7 +72,7 @@ func (c Cluster) emit(e Event) {
 
 // warnOfSkippedCheck reports a question that an overload has left open, and the command that answers it.
 func (c Cluster) warnOfSkippedCheck(whether, command string) {
-	c.emit(Warning{Text: "the cluster is overloaded, so rc could not check whether " + whether + ". Check: " + command})
+	c.emit(Warning{Text: "the cluster is overloaded, so rc could not check whether " + whether + ". " + textfmt.Step + "Check: " + command})
 }
 
 // Tracker submits one job or hold and follows it. It is not safe for concurrent use.
@@ -165,13 +166,13 @@ func (r *Tracker) abort(code int, messages ...string) error {
 // err. For a job with a session, it returns when the job stops. before are messages that precede it.
 func (r *Tracker) LeaveRunning(err error, why string, before ...string) error {
 	if r.Session > 0 {
-		return r.abort(failure.CodeOf(err), append(before, r.sessionEnd("job")+": "+why+". Check: rc describe "+r.Job.ID)...)
+		return r.abort(failure.CodeOf(err), append(before, r.sessionEnd("job")+": "+why+". "+textfmt.Step+"Check: rc describe "+r.Job.ID)...)
 	}
 	if r.keepQueued && r.Job.State == model.JobQueued.String() {
 		why += "; it is cancelled unless it starts within " + human.Duration(QueueSession)
 	}
 	return r.abort(failure.CodeOf(err), append(before,
-		fmt.Sprintf("job %s continues without rc: %s. Follow: %s   Stop: rc kill %s", r.Job.ID, why, r.FollowCommand(), r.Job.ID))...)
+		fmt.Sprintf("job %s continues without rc: %s. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: rc kill %s", r.Job.ID, why, r.FollowCommand(), r.Job.ID))...)
 }
 
 // Attached reports whether the job's output is sent to attached clients instead

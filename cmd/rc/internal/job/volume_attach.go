@@ -148,7 +148,7 @@ func (c Cluster) NotAddedError(ctx context.Context, store *volumestate.Store, sl
 	}
 	steps = slices.Insert(steps, 0, "Create a new one: "+c.SlotCommand(all, "add"))
 	return &failure.State{Exit: failure.ExitFailed, Code: "volume_not_added",
-		Text: fmt.Sprintf("this checkout has no volume for %s, which .rc.yaml declares. %s", strings.Join(names, " and "), strings.Join(steps, "   "))}
+		Text: fmt.Sprintf("this checkout has no volume for %s, which .rc.yaml declares. %s", strings.Join(names, " and "), textfmt.Steps(steps...))}
 }
 
 // SlotCommand returns an rc volume command for a slot, whose Path can be "". The command works from

@@ -68,9 +68,9 @@ func (r *Tracker) startChangeCheck(ctx context.Context, dir string, slot volumes
 	if _, err := os.Stat(local); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	advice := fmt.Sprintf("Update the volume: %s   Stop checking: %s", r.SlotCommand(slot, "sync"), r.SlotCommand(slot, "sync", "--ignore-changes"))
+	advice := fmt.Sprintf(textfmt.Step+"Update the volume: %s"+textfmt.Step+"Stop checking: %s", r.SlotCommand(slot, "sync"), r.SlotCommand(slot, "sync", "--ignore-changes"))
 	warn := func(format string, args ...any) {
-		r.emit(Warning{Text: textfmt.Line(fmt.Sprintf(format, args...) + ". " + advice)})
+		r.emit(Warning{Text: textfmt.Line(fmt.Sprintf(format, args...)) + ". " + advice})
 	}
 	cannotCheck := func(err error) func(context.Context) {
 		return func(context.Context) { warn("cannot check %q for local changes: %v", slot.Path, err) }

@@ -9,6 +9,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -55,7 +56,7 @@ func (f *volumeFinder) locate(ctx context.Context, rank *wire.Job, v model.Volum
 		}
 	}
 	if at.DeviceID = f.devices[at.Host]; at.DeviceID == "" {
-		return at, fmt.Errorf("volume %q has moved to host %q, which is not in the cluster. See: rc hosts", v.Path, at.Host)
+		return at, fmt.Errorf("volume %q has moved to host %q, which is not in the cluster. "+textfmt.Step+"See: rc hosts", v.Path, at.Host)
 	}
 	return at, nil
 }

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
 	"rcd/model"
 	"rcd/wire"
@@ -92,14 +93,14 @@ func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from V
 	}
 	current := slices.DeleteFunc(slices.Clone(v.Hosts), func(host string) bool { return slices.Contains(copies.Outdated, host) })
 	if len(current) == 0 {
-		return v, refuseVolume("the last sync of volume %q did not finish, so jobs would read outdated files. Complete it: %s", v.Path, r.SlotCommand(from.Slot, "sync"))
+		return v, refuseVolume("the last sync of volume %q did not finish, so jobs would read outdated files. "+textfmt.Step+"Complete it: %s", v.Path, r.SlotCommand(from.Slot, "sync"))
 	}
 	if from.Declared && IsOwnDir(v.Dir) && len(v.Hosts) > 1 && v.Mode != model.VolumeReadOnly {
-		return v, refuseVolume("volume %q is writable, and its copies on %s would diverge. Keep one: %s",
+		return v, refuseVolume("volume %q is writable, and its copies on %s would diverge. "+textfmt.Step+"Keep one: %s",
 			v.Path, strings.Join(v.Hosts, " and "), r.SlotCommand(from.Slot, "add", "--"+ModeName(v.Mode), "--on", current[0]))
 	}
 	if at := slices.IndexFunc(current, copies.WasOverlooked); at >= 0 {
-		r.emit(Warning{Text: fmt.Sprintf("the last sync of volume %q did not include %s, so the job can read outdated files there. Update the volume: %s",
+		r.emit(Warning{Text: fmt.Sprintf("the last sync of volume %q did not include %s, so the job can read outdated files there. "+textfmt.Step+"Update the volume: %s",
 			v.Path, current[at], r.SlotCommand(from.Slot, "sync"))})
 	}
 	v.Hosts = current
@@ -144,7 +145,7 @@ func (r *Tracker) checkNamedEntry(ctx context.Context, store *volumestate.Store,
 		return nil
 	}
 	if len(earlier) == 0 {
-		r.emit(Warning{Text: fmt.Sprintf(".rc.yaml puts volume %q in %s for every checkout, so their jobs can overwrite each other's files. Keep it for this checkout only: %s",
+		r.emit(Warning{Text: fmt.Sprintf(".rc.yaml puts volume %q in %s for every checkout, so their jobs can overwrite each other's files. "+textfmt.Step+"Keep it for this checkout only: %s",
 			v.Path, store.Expand(v).Location(), r.SlotCommand(slot, "add", "--convert"))})
 	}
 	// Without the record, the next submission only repeats these checks.
@@ -181,9 +182,9 @@ func (r *Tracker) checkConfirmed(ctx context.Context, store *volumestate.Store, 
 		}
 	}
 	if !answered {
-		return refuseVolume("cannot check whether you have confirmed %s as output volume %q: %s; try again later. See: rc hosts", v.Location(), v.Path, failure.Text(failed))
+		return refuseVolume("cannot check whether you have confirmed %s as output volume %q: %s; try again later. "+textfmt.Step+"See: rc hosts", v.Location(), v.Path, failure.Text(failed))
 	}
-	return refuseVolume(".rc.yaml puts output volume %q in %s, where your jobs could overwrite someone else's files. Use your own volume: %s && %s   If that directory is yours, confirm it: %s",
+	return refuseVolume(".rc.yaml puts output volume %q in %s, where your jobs could overwrite someone else's files. "+textfmt.Step+"Use your own volume: %s && %s"+textfmt.Step+"If that directory is yours, confirm it: %s",
 		v.Path, v.Location(), r.SlotCommand(slot, "remove"), r.SlotCommand(slot, "add"), r.SlotCommand(slot, "add", "--dir", entry.Dir))
 }
 

@@ -94,11 +94,11 @@ func (c Cluster) wroteText(ctx context.Context, subject, id string, jobs []wire.
 	case files == 0 && exact:
 		return ""
 	case files == 0:
-		return fmt.Sprintf("%s may have written files. Fetch: rc fetch %s", subject, id)
+		return fmt.Sprintf("%s may have written files. "+textfmt.Step+"Fetch: rc fetch %s", subject, id)
 	case !exact:
 		what = "at least " + what
 	}
-	return fmt.Sprintf("%s wrote %s. Fetch: rc fetch %s", subject, what, id)
+	return fmt.Sprintf("%s wrote %s. "+textfmt.Step+"Fetch: rc fetch %s", subject, what, id)
 }
 
 // JobOrMember looks up a job by ID. Given an array ID, it returns one of the array's members.

@@ -145,7 +145,7 @@ func (t *Tools) reportArray(ctx, limited context.Context, in OutputArgs, progres
 		a.Message += cardText(t.hints().AdviseArrayCard(ctx, &list.Array))
 	}
 	if !a.Ended {
-		a.Message += t.whyArrayWaits(ctx, &list.Array) + fmt.Sprintf("\nNot finished yet. Wait: %s   Stop: %s",
+		a.Message += t.whyArrayWaits(ctx, &list.Array) + fmt.Sprintf("\nNot finished yet. "+textfmt.Step+"Wait: %s"+textfmt.Step+"Stop: %s",
 			next("output", `"job":%q,"wait":30`, a.Job), next("stop", `"job":%q`, a.Job))
 	}
 	if number, more := model.ParseJobID(rest); more {
@@ -155,7 +155,7 @@ func (t *Tools) reportArray(ctx, limited context.Context, in OutputArgs, progres
 		}
 		a.Message += "\nMore jobs: " + next("output", `"job":%q,"offset":%d%s`, a.Job, a.NextOffset, filter)
 		if list.Array.Failed > 0 && in.Result == "" {
-			a.Message += "   Failed jobs: " + next("output", `"job":%q,"result":"failed"`, a.Job)
+			a.Message += "\nFailed jobs: " + next("output", `"job":%q,"result":"failed"`, a.Job)
 		}
 	}
 	if at := slices.IndexFunc(list.Members, func(m wire.ArrayMember) bool { return m.StartedAt != nil }); at >= 0 {

@@ -18,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -151,7 +152,7 @@ func (d *download) answer() (*Answer, error) {
 		text += ". The results are in " + files.Quoted(r.Directory)
 	}
 	for _, line := range slices.Concat(r.Warnings, r.Notes()) {
-		text += "\nWarning: " + human.Clean(line)
+		text += "\nWarning: " + textfmt.CleanSteps(line)
 	}
 	text += d.notes.warningLines()
 	if d.err != nil {

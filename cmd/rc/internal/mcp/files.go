@@ -88,8 +88,8 @@ func (t *Tools) showFiles(a *Answer, list *files.List) error {
 		a.Message += fmt.Sprintf(". Only the first %d are listed; narrow the list with path", strings.Count(a.Output, "\n")-1)
 	}
 	if len(list.Files) > 0 {
-		a.Message += ". Read a small text file: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID) +
-			"   Look at a picture: " + next("picture", `"job":%q,"path":"…"`, list.Files[0].JobID)
+		a.Message += ". " + textfmt.Step + "Read a small text file: " + next("files", `"job":%q,"path":"…","read":true`, list.Files[0].JobID) +
+			textfmt.Step + "Look at a picture: " + next("picture", `"job":%q,"path":"…"`, list.Files[0].JobID)
 	}
 	return nil
 }
@@ -106,17 +106,17 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 	if f.Target != "" {
 		return fmt.Errorf("%q is a link to %q; read that file if it is among the results", path, f.Target)
 	}
-	fetch := "download it: " + next("fetch", `"job":%q,"paths":[%q]%s`, list.ID, path, savedArgument(saved)) + "   In a shell: " + list.CopyCommand(f)
+	fetch := textfmt.Step + "Download it: " + next("fetch", `"job":%q,"paths":[%q]%s`, list.ID, path, savedArgument(saved)) + textfmt.Step + "In a shell: " + list.CopyCommand(f)
 	look := next("picture", `"job":%q,"path":%q`, list.ID, path)
 	limit, convert := int64(maxScaled), scaledPicture
 	if !scale {
 		limit, convert = maxPicture, pictureOf
-		fetch += "   For a picture: " + look
+		fetch += textfmt.Step + "For a picture: " + look
 	}
 	data, err := f.Read(ctx, owner, limit)
 	switch {
 	case errors.Is(err, files.ErrTooLarge):
-		return fmt.Errorf("%q exceeds %d bytes, the limit for an image; the limit for text is %d; %s", path, limit, maxOutput, fetch)
+		return fmt.Errorf("%q exceeds %d bytes, the limit for an image; the limit for text is %d. %s", path, limit, maxOutput, fetch)
 	case err != nil:
 		return err
 	}
@@ -124,14 +124,14 @@ func readFile(ctx context.Context, owner *client.Client, a *Answer, list *files.
 	a.picture, err = convert(data)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%q %v; %s", path, err, fetch)
+		return fmt.Errorf("%q %v. %s", path, err, fetch)
 	case scale:
 	case a.picture != nil:
 		a.Message += ", and is attached as a picture. If you cannot see it: " + look
 	case len(data) > maxOutput:
-		return fmt.Errorf("%q has more than %d bytes; %s", path, maxOutput, fetch)
+		return fmt.Errorf("%q has more than %d bytes. %s", path, maxOutput, fetch)
 	case !utf8.Valid(data) || bytes.Contains(data, []byte{0}):
-		return fmt.Errorf("%q is neither UTF-8 text nor a PNG, JPEG, GIF or WebP image; %s", path, fetch)
+		return fmt.Errorf("%q is neither UTF-8 text nor a PNG, JPEG, GIF or WebP image. %s", path, fetch)
 	default:
 		a.Output = textfmt.Lines(string(data))
 	}

@@ -421,13 +421,16 @@ func (t *Tools) await(ctx, limited context.Context, id string, progress func(str
 	return last, err
 }
 
-// StateOf describes a job or a hold in one line.
-func StateOf(view *wire.JobView) string {
+// StateOf describes a job or a hold in one line, which can end with steps.
+func StateOf(view *wire.JobView) string { return attemptsText(view) + keptText(&view.Job) }
+
+// attemptsText describes the present state of a job and its earlier attempts.
+func attemptsText(view *wire.JobView) string {
 	text := presentState(view)
 	for _, a := range view.Job.EarlierAttempts {
 		text += ". Before, " + describe.AttemptText(a)
 	}
-	return textfmt.Line(text) + keptText(&view.Job)
+	return textfmt.Line(text)
 }
 
 // withRuntime adds for how long a job ran to the text about its end.

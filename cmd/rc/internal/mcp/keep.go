@@ -7,6 +7,7 @@ import (
 
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
+	"rcd/internal/textfmt"
 	"rcd/wire"
 )
 
@@ -39,6 +40,6 @@ func keptCalls(hold, failed string, resume bool) string {
 	if resume {
 		again = next("again", `"job":%q,"resume":true`, failed)
 	}
-	return fmt.Sprintf("Inspect: %s   Rerun without queueing (add sync to upload fixes): %s   Release: %s",
+	return fmt.Sprintf(textfmt.Step+"Inspect: %s"+textfmt.Step+"Rerun without queueing (add sync to upload fixes): %s"+textfmt.Step+"Release: %s",
 		next("run", `"in":%q,"command":"…"`, hold), again, next("stop", `"job":%q`, hold))
 }

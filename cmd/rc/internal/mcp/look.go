@@ -141,7 +141,7 @@ func (t *Tools) printDetails(ctx context.Context, w io.Writer, id string) error 
 
 // jobCalls returns the usual next calls for a job.
 func jobCalls(id string) string {
-	return fmt.Sprintf("Logs: %s   Stop: %s", next("output", `"job":%q`, id), next("stop", `"job":%q`, id))
+	return fmt.Sprintf(textfmt.Step+"Logs: %s"+textfmt.Step+"Stop: %s", next("output", `"job":%q`, id), next("stop", `"job":%q`, id))
 }
 
 func (t *Tools) PrintStatus(w io.Writer, all *wire.Status, o *Overview) error {

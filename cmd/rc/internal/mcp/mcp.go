@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,7 +13,6 @@ import (
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/internal/textfmt"
@@ -84,18 +84,18 @@ const maxMessage = 12_000
 // receives what the tool waits for. Errors contain the next step.
 func Call[In any](ctx context.Context, t *Tools, tool func(context.Context, In, func(string)) (*Answer, error), in In, progress func(string)) (*Answer, error) {
 	if t.err != nil {
-		return nil, errors.New(advice(t.err) + ". Then restart this MCP server")
+		return nil, errors.New(textfmt.Line(advice(t.err)) + ". Then restart this MCP server")
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(t.ctx, func() { cancel(job.ErrInterrupted) })
 	defer stop()
 	masked := t.secrets.mask.Text // hosts mask only stored output, and not files or the jobs of others
-	a, err := tool(ctx, in, func(message string) { progress(masked(message)) })
+	a, err := tool(ctx, in, func(message string) { progress(masked(textfmt.StepsInline(message))) })
 	if err != nil {
-		return nil, errors.New(masked(advice(err)))
+		return nil, errors.New(masked(layOut(advice(err))))
 	}
-	a.Message, a.Output = textfmt.Lines(masked(a.Message)), masked(a.Output)
+	a.Message, a.Output = layOut(masked(a.Message)), masked(a.Output)
 	if n := len(a.Message) - maxMessage; n > 0 {
 		half := maxMessage / 2
 		a.Message = fmt.Sprintf("%s\n[%d bytes omitted]\n%s", strings.ToValidUTF8(a.Message[:half], ""), n, strings.ToValidUTF8(a.Message[half+n:], ""))
@@ -104,9 +104,22 @@ func Call[In any](ctx context.Context, t *Tools, tool func(context.Context, In, 
 		a.Message += "\nWarning: ignoring the configuration file: " + textfmt.Line(t.conf.FileErr.Error())
 	}
 	if others := t.others(ctx, a); others != "" {
-		a.Message += "\n" + others
+		a.Message += "\n" + layOut(others)
 	}
 	return a, nil
+}
+
+// layOut returns a message of several lines as it is sent, with each alternative on its own line.
+func layOut(message string) string {
+	lines := strings.Split(message, "\n")
+	for i, line := range lines {
+		if textfmt.HasAlternatives(line) {
+			lines[i] = textfmt.StepsBelow(line)
+		} else {
+			lines[i] = textfmt.StepsInline(line)
+		}
+	}
+	return textfmt.Lines(strings.Join(lines, "\n"))
 }
 
 // advice returns an error with the next step for an agent.
@@ -118,7 +131,13 @@ func advice(err error) string {
 	case failure.ExitNotFound:
 		f.Hint = "List the devices and your jobs: " + next("status", "")
 	}
-	return textfmt.Line(strings.TrimSuffix(strings.TrimSuffix(f.Message, ".")+". "+f.Hint, ". "))
+	if f.Hint != "" && strings.Contains(f.Message, textfmt.Step) {
+		return textfmt.CleanSteps(f.Message) + "\n" + textfmt.CleanSteps(f.Hint)
+	}
+	if f.Hint != "" {
+		f.Message = strings.TrimSuffix(f.Message, ".") + ". " + f.Hint
+	}
+	return textfmt.CleanSteps(f.Message)
 }
 
 // cluster returns the access to jobs, whose events go to n. n may be nil.
@@ -167,7 +186,7 @@ func (n *notes) warningLines() (lines string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, text := range n.warnings {
-		lines += "\n" + human.Clean(text)
+		lines += "\n" + textfmt.CleanSteps(text)
 	}
 	return lines
 }
@@ -178,11 +197,18 @@ func (n *notes) add(texts ...string) {
 	n.texts = append(n.texts, texts...)
 }
 
-// sentences returns the notes as one line.
+// sentences returns the notes as one line, which can end with steps.
 func (n *notes) sentences() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return human.Clean(strings.Join(n.texts, ". "))
+	if len(n.texts) == 0 {
+		return ""
+	}
+	texts := slices.Clone(n.texts)
+	for i := range len(texts) - 1 { // only the last note's steps are at the end
+		texts[i] = textfmt.Line(texts[i])
+	}
+	return textfmt.CleanSteps(strings.Join(texts, ". "))
 }
 
 // explain adds why a tracker has given up to the notes, and returns them as the error. Other errors do

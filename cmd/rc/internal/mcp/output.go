@@ -72,7 +72,7 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	}
 	job := &view.Job
 	a := answerFor(job)
-	a.Message = StateOf(view)
+	a.Message = attemptsText(view)
 	if figures := job.Used.Figures(); figures != nil {
 		var parts []string
 		for _, f := range figures {
@@ -92,16 +92,17 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	if job.Array != "" {
 		a.Message += ". It is a member of array " + job.Array
 	}
+	a.Message += warningsOf(job, t.Now()) + keptText(job)
 	if hint := nextSteps(view, t.canResumeAfter(ctx, job)); hint != "" {
-		a.Message += ". " + hint
+		a.Message = addSentence(a.Message, ". "+hint)
 	} else if a.Ended && job.Kind != describe.KindHold && (job.Files || job.Bundle != nil) && job.StartedAt != nil && !in.fetches {
-		a.Message += ". Download its results: " + next("fetch", `"job":%q`, job.ID)
+		a.Message = addSentence(a.Message, ". Download its results: "+next("fetch", `"job":%q`, job.ID))
 	}
-	a.Message += warningsOf(job, t.Now()) + resultsText(job, in.fetches) + cardText(t.hints().AdviseCard(ctx, job)) + unusedGPUText(job)
+	a.Message = addSentence(a.Message, resultsText(job, in.fetches)) + cardText(t.hints().AdviseCard(ctx, job)) + unusedGPUText(job)
 	if job.Kind == describe.KindHold || job.StartedAt == nil {
 		a.Message += t.adviceFor(ctx, job)
 		if !a.Ended && job.State != "running" {
-			a.Message += fmt.Sprintf("\nWait: %s   Stop: %s", next("output", `"job":%q,"wait":30`, job.ID), next("stop", `"job":%q`, job.ID))
+			a.Message += fmt.Sprintf("\n"+textfmt.Step+"Wait: %s"+textfmt.Step+"Stop: %s", next("output", `"job":%q,"wait":30`, job.ID), next("stop", `"job":%q`, job.ID))
 		}
 		return a, nil
 	}
@@ -119,14 +120,23 @@ func (t *Tools) report(ctx, limited context.Context, in OutputArgs, progress fun
 	a.Output, a.NextOffset = text.text, text.next
 	switch {
 	case !a.Ended:
-		a.Message += fmt.Sprintf("\nNot finished yet. Follow: %s   Stop: %s",
+		a.Message += fmt.Sprintf("\nNot finished yet. "+textfmt.Step+"Follow: %s"+textfmt.Step+"Stop: %s",
 			next("output", `"job":%q,"offset":%d,"wait":30`, job.ID, text.next), next("stop", `"job":%q`, job.ID))
 	case text.cut:
-		a.Message += fmt.Sprintf("\nMore output: %s   Last lines: %s", next("output", `"job":%q,"offset":%d`, job.ID, text.next), next("output", `"job":%q,"tail":50`, job.ID))
+		a.Message += fmt.Sprintf("\n"+textfmt.Step+"More output: %s"+textfmt.Step+"Last lines: %s", next("output", `"job":%q,"offset":%d`, job.ID, text.next), next("output", `"job":%q,"tail":50`, job.ID))
 	case a.Output == "":
-		a.Message += ". No output"
+		a.Message += "\nNo output"
 	}
 	return a, nil
+}
+
+// addSentence appends a sentence that begins with ". ", or "". After a step, it starts a new line.
+func addSentence(message, sentence string) string {
+	lastLine := message[strings.LastIndex(message, "\n")+1:]
+	if sentence != "" && strings.Contains(lastLine, textfmt.Step) {
+		return message + "\n" + strings.TrimPrefix(sentence, ". ")
+	}
+	return message + sentence
 }
 
 // warningsOf returns sentences with what rc run prints about a job besides its state, or "".
@@ -156,8 +166,8 @@ func nextSteps(view *wire.JobView, resume bool) string {
 	case job.HeldAfter != "" && job.State == "running":
 		return keptCalls(job.ID, job.HeldAfter, resume)
 	case job.Kind == describe.KindHold && job.State == "running":
-		return fmt.Sprintf("Use it: %s   Release it when you are done: %s   Extend it: %s",
-			next("run", `"in":%q,"command":"…"`, job.ID), next("stop", `"job":%q`, job.ID), next("extend", `"job":%q,"by":"1h"`, job.ID))
+		return fmt.Sprintf(textfmt.Step+"Use it: %s"+textfmt.Step+"Extend it: %s"+textfmt.Step+"Release it when you are done: %s",
+			next("run", `"in":%q,"command":"…"`, job.ID), next("extend", `"job":%q,"by":"1h"`, job.ID), next("stop", `"job":%q`, job.ID))
 	case job.State == "queued":
 		text := ""
 		if view.Waiting == nil {

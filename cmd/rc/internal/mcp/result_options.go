@@ -46,9 +46,9 @@ func resultsText(j *wire.Job, fetches bool) (text string) {
 		text += ". Outside its results paths: " + textfmt.Line(rest)
 	}
 	if !describe.NothingToFetch(j) {
-		text += ". List or read them: " + next("files", `"job":%q`, j.ID)
+		text += ". " + textfmt.Step + "List or read them: " + next("files", `"job":%q`, j.ID)
 		if fetch := describe.FetchCommand(j); fetch != "" && !fetches {
-			text += "   In a shell, fetch them with: " + textfmt.Line(fetch)
+			text += textfmt.Step + "In a shell, fetch them with: " + textfmt.Line(fetch)
 		}
 	}
 	return text

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/internal/filename"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
 
@@ -171,7 +172,7 @@ func (s *search) searchIgnored() (found []candidate) {
 			continue
 		}
 		if f.own != "" {
-			s.notes = append(s.notes, fmt.Sprintf("%q is sent without your own or edited files, such as %q. Send them: %s", name, f.own, SendAdvice(s.tree, f.own)))
+			s.notes = append(s.notes, fmt.Sprintf("%q is sent without your own or edited files, such as %q. "+textfmt.Step+"Send them: %s", name, f.own, SendAdvice(s.tree, f.own)))
 		}
 		found = append(found, f.matches...)
 		found = append(found, slices.DeleteFunc(f.blanks, func(c candidate) bool { return f.mixed[path.Dir(c.name)] })...)

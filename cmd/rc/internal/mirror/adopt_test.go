@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
 
@@ -213,7 +214,7 @@ func TestAFilledInPlaceholderStaysPrivate(t *testing.T) {
 		t.Fatalf("got the warnings %q, want three", notes)
 	}
 	_, advice, _ := strings.Cut(notes[0], "Send it: ")
-	advice, _, _ = strings.Cut(advice, "   ")
+	advice, _, _ = strings.Cut(advice, textfmt.Step)
 	p.sh(advice)
 	p.sends(".env? out/tokenizer.json?")
 }

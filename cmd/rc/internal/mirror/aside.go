@@ -60,7 +60,9 @@ func (r *Record) isAwaited(bundle string) bool {
 }
 
 // ForceAdvice returns the label and command that put a job's results in place.
-func ForceAdvice(id string) string { return "Put them in place: rc fetch " + id + " --force" }
+func ForceAdvice(id string) string {
+	return textfmt.Step + "Put them in place: rc fetch " + id + " --force"
+}
 
 // asideWarnings returns a warning for each job whose set-aside results the new job will not see,
 // oldest first. sources is Outgoing.Sources.
@@ -92,7 +94,7 @@ func (r *Record) partialWarnings(tree *worktree.Tree) (warnings []string) {
 			continue
 		}
 		if output, known := r.Outputs[name]; known && output.Contents == r.Jobs[j].OutdatedContents && !r.lacks(name) {
-			warnings = append(warnings, fmt.Sprintf("only part of %s was fetched, so this job gets an older %s. Fetch the rest: rc fetch %[1]s", j.ID, textfmt.Line(name)))
+			warnings = append(warnings, fmt.Sprintf("only part of %s was fetched, so this job gets an older %s. "+textfmt.Step+"Fetch the rest: rc fetch %[1]s", j.ID, textfmt.Line(name)))
 		}
 	}
 	return warnings

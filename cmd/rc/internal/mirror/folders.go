@@ -191,7 +191,7 @@ func (o *Outgoing) warnOfStaleSources(r *Record, tree *worktree.Tree) {
 			if by := f.files[name]; by.SubmittedMS != 0 && !o.delivers(r, name, by) {
 				warning := fmt.Sprintf("this job may not get the newest %s, which %s wrote", textfmt.Line(name), by.ID)
 				if from := r.fromFlags(needed, tree); from != "" {
-					warning += ". For the newest files, replace --from with: " + from
+					warning += ". " + textfmt.Step + "For the newest files, replace --from with: " + from
 				}
 				o.Warnings = append(o.Warnings, warning)
 				return
@@ -249,9 +249,9 @@ type Refusal struct {
 	Ways []string // remedies, each a label followed by a command or flags
 }
 
-func (e *Refusal) Error() string { return e.Why + ". " + strings.Join(e.Ways, wayGap) }
+func (e *Refusal) Error() string { return e.Why + ". " + textfmt.Steps(e.Ways...) }
 
-// refuse returns a *Refusal that lists remedies, including those in ways. The remedies cover every
+// refuse returns a *Refusal that lists remedies, starting with those in ways. The remedies cover every
 // folder that cannot be uploaded, so that following one does not lead to another refusal.
 func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...string) error {
 	needed := o.unsendable(r, tree)
@@ -261,7 +261,7 @@ func (o *Outgoing) refuse(r *Record, tree *worktree.Tree, why string, ways ...st
 	}
 	plan.shrink(o.Limit())
 	writer := slices.MaxFunc(needed.joined().jobs(), Job.compare)
-	ways = slices.Insert(ways, 0, o.Advisor.ways(plan, writer.ID))
+	ways = append(ways, o.Advisor.ways(plan, writer.ID))
 	if from := r.fromFlags(needed, tree); from != "" {
 		ways = append(ways, "Use it in the cluster: "+from)
 	}

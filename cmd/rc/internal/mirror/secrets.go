@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
 
@@ -52,8 +53,8 @@ func (r *Record) isFilledIn(name string) bool {
 func (r *Record) warnOfFilledIn(tree *worktree.Tree) {
 	for _, name := range tree.Left {
 		if _, known := r.Outputs[name]; known && !tree.Excludes(name, false) && r.isFilledIn(name) {
-			tree.Notes = append(tree.Notes, fmt.Sprintf("%q is no longer sent, because you edited it and it may contain secrets. Send it: %s   Hide this warning: %s",
-				name, AppendCommand(tree.Dir, "!"+worktree.Pattern(name)), AppendCommand(tree.Dir, worktree.Pattern(name))))
+			tree.Notes = append(tree.Notes, fmt.Sprintf("%q is no longer sent, because you edited it and it may contain secrets. "+textfmt.Step+"Hide this warning: %s"+textfmt.Step+"Send it: %s",
+				name, AppendCommand(tree.Dir, worktree.Pattern(name)), AppendCommand(tree.Dir, "!"+worktree.Pattern(name))))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
 
@@ -21,7 +22,7 @@ func checkTrusted(ctx context.Context, dir string) error {
 	for _, name := range []string{worktree.RecordDir, worktree.RecordFile, worktree.RecordLock} {
 		file := filepath.Join(dir, name)
 		if _, err := os.Readlink(file); err == nil {
-			return fmt.Errorf("%w, because %q is a symbolic link. Remove the link: rm %s", ErrUntrusted, name, word(file))
+			return fmt.Errorf("%w, because %q is a symbolic link. "+textfmt.Step+"Remove the link: rm %s", ErrUntrusted, name, word(file))
 		}
 	}
 	file := filepath.Join(dir, worktree.RecordFile)

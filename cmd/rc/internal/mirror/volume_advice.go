@@ -19,16 +19,13 @@ import (
 // This file suggests rc volume add commands for data that is too large to upload or is outside the
 // project.
 
-// wayGap separates the alternatives in a message.
-const wayGap = "   "
-
 // VolumeHost identifies the host to suggest for a new volume.
 type VolumeHost struct {
 	Name  string // "" if rc volume add needs no --on
 	Local bool   // the host is this machine
 }
 
-// Advisor suggests volumes. Its methods return labeled commands, or "" if they have no advice.
+// Advisor suggests volumes. Its methods return steps (see textfmt.Step), or "" if they have no advice.
 // The zero value assumes a single remote host and the default size limit.
 type Advisor struct {
 	// Host chooses the host for the files of a job, or for local files if jobID is "".
@@ -232,7 +229,7 @@ func (a Advisor) ways(p *volumePlan, jobID string) string {
 		}
 		ways = append(ways, fmt.Sprintf("A volume needs a directory without code or tracked files, so %s files like %q into %s/%s", verb, p.stuck, example, command))
 	}
-	return strings.Join(ways, wayGap)
+	return textfmt.Steps(ways...)
 }
 
 func (a Advisor) directoryWays(p *volumePlan, dirs []string, host VolumeHost) []string {
@@ -288,10 +285,10 @@ func (a Advisor) ForResults(tree *worktree.Tree, jobID string, names []string) s
 // ForIgnored returns how a job can receive an ignored path: through .rcignore if the path's
 // directory fits, and otherwise through a volume. label introduces the command for .rcignore.
 func (a Advisor) ForIgnored(tree *worktree.Tree, name, label string) string {
-	send := label + ": " + SendAdvice(tree, name)
+	send := textfmt.Step + label + ": " + SendAdvice(tree, name)
 	for _, at := range lineage(name) {
 		if ways := a.ForLink(tree, at); ways != "" {
-			return send + wayGap + ways
+			return send + ways
 		}
 	}
 	p := a.newVolumePlan(tree, noOutputs)
@@ -313,7 +310,7 @@ func (a Advisor) ForIgnored(tree *worktree.Tree, name, label string) string {
 	if lines == nil {
 		lines = []string{own.Line}
 	}
-	return a.ways(p, "") + wayGap + "Send only this path: " + AppendCommand(tree.Dir, lines...)
+	return a.ways(p, "") + textfmt.Step + "Send only this path: " + AppendCommand(tree.Dir, lines...)
 }
 
 // ForLink suggests volumes to replace a symlink to a directory outside the project.
@@ -343,7 +340,7 @@ func (a Advisor) ForOutside(root, mountPoint, source string) string {
 	if !host.Local && isPersonal(root, source) { // other machines are unlikely to have it
 		slices.Reverse(ways)
 	}
-	return strings.Join(ways, wayGap)
+	return textfmt.Steps(ways...)
 }
 
 // isPersonal reports whether a local directory is in the user's home or beside the project at root.
@@ -357,7 +354,7 @@ func isPersonal(root, dir string) bool {
 
 // ForNew suggests a volume for a directory that jobs need to create outside the project at root.
 func (a Advisor) ForNew(root, mountPoint string) string {
-	return "Keep data on the host: " + a.command(root, []string{mountPoint}, a.host(""), noFlags)
+	return textfmt.Step + "Keep data on the host: " + a.command(root, []string{mountPoint}, a.host(""), noFlags)
 }
 
 // ForProject returns advice about project data that requires a volume, because it is too large or

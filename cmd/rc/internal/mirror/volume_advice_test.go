@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
 
@@ -22,7 +23,7 @@ func (p sandbox) list(volumes ...string) *worktree.Tree {
 func (p sandbox) mentions(text string, wants ...string) {
 	p.Helper()
 	for _, want := range wants {
-		if !strings.Contains(text+wayGap, want) {
+		if !strings.Contains(textfmt.Line(text)+"   ", want) {
 			p.Errorf("want %q in: %s", want, text)
 		}
 	}
