@@ -38,12 +38,13 @@ func TestAWaitReasonNamesTheVolumeOnlyToItsOwner(t *testing.T) {
 		c.register()
 		c.must(&command.AgentRegister{
 			Host: "other", MachineID: "machine-2", BootID: "boot", Instance: "agent-2", Protocol: c.protocol,
-			Devices: []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "rack", Value: "r3"}}}}, Proof: model.Proof{SurvivorsChecked: true},
+			Devices: []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "rack", Value: "r3"}}, Detected: []model.KV{{Key: model.HostLabel, Value: "other"}}}},
+			Proof: model.Proof{SurvivorsChecked: true},
 		})
-		n.submit(submitTrue)
-		n.submit(strings.Replace(submitTrue, "box:gpu0", "other:gpu0", 1))
-		job := n.submit(strings.Replace(submitBundle, `"device_id":"box:gpu0"`, `"selector":"rack=r3","volumes":[{"path":"out","hosts":["box"],"dir":"/data/out"}]`, 1))
-		for token, want := range map[string]string{clientToken: `its volume "out" restricts it to box`, adminToken: "its volume restricts it to box"} {
+		n.submit(strings.Replace(submitTrue, "box:gpu1", "box:gpu0", 1))
+		n.submit(strings.Replace(submitTrue, "box:gpu1", "other:gpu0", 1))
+		job := n.submit(strings.Replace(submitBundle, `"device_id":"box:gpu1"`, `"selector":"rack=r3","volumes":[{"path":"out","hosts":["other"],"dir":"/data/out"}]`, 1))
+		for token, want := range map[string]string{clientToken: `its volume "out" restricts it to other`, adminToken: "its volume restricts it to other"} {
 			reasons := fetchAs[wire.JobView](n, token, "GET", "/v1/jobs/"+job.ID, "").Waiting.Reasons
 			if got := reasons[len(reasons)-1]; got.Code != wire.WaitVolume || got.Message != want || got.Devices != nil {
 				t.Errorf("got the reasons %+v, want %q last", reasons, want)
