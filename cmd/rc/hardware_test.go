@@ -92,7 +92,16 @@ func TestListsAndDetailsOfAJobNameTheXID(t *testing.T) {
 	wantTexts(t, shownAs(t, false, func(w io.Writer) error { return table.PrintJSON(w, final, false) }), []string{job.Message, "XID 119"})
 
 	var messages bytes.Buffer
-	r := (&app{ctx: t.Context(), stderr: &messages}).runner(nil, "")
+	withoutLogs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		reply(w, http.StatusNotFound, wire.Error{Code: wire.CodeNotFound})
+	}))
+	defer withoutLogs.Close()
+	c, err := client.New(client.Options{Controllers: []string{withoutLogs.URL}, Token: "token"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	r := (&app{ctx: t.Context(), stderr: &messages}).runner(c, "")
 	r.Job = &job
 	r.ReportAttempts()
 	if err := r.exit(); err != failure.Exit(1) || strings.Count(messages.String(), "XID 119") != 1 || !strings.HasSuffix(messages.String(), job.Message+"\n") {
