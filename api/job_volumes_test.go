@@ -39,7 +39,7 @@ func TestAWaitReasonNamesTheVolumeOnlyToItsOwner(t *testing.T) {
 		c.must(&command.AgentRegister{
 			Host: "other", MachineID: "machine-2", BootID: "boot", Instance: "agent-2", Protocol: c.protocol,
 			Devices: []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "rack", Value: "r3"}}, Detected: []model.KV{{Key: model.HostLabel, Value: "other"}}}},
-			Proof: model.Proof{SurvivorsChecked: true},
+			Proof:   model.Proof{SurvivorsChecked: true},
 		})
 		n.submit(strings.Replace(submitTrue, "box:gpu1", "box:gpu0", 1))
 		n.submit(strings.Replace(submitTrue, "box:gpu1", "other:gpu0", 1))
