@@ -22,7 +22,8 @@ func (a *agent) Storage() *wire.StorageReport { return a.disks.Report() }
 // if the data directory is a mount point.
 func (a *agent) jobRoots() (used []string) {
 	roots := workdir.RootsOf(a.config.DataDir)
-	for runAs, as := range a.accounts {
+	accounts, _ := a.config.Accounts() // a.accounts is set later, and Run has reported an error by now
+	for runAs, as := range accounts {
 		root := roots[0]
 		if as.User != nil || as.PerUser || runAs == config.RunAsSubmitter {
 			root = roots[1]
@@ -37,8 +38,8 @@ func (a *agent) jobRoots() (used []string) {
 }
 
 // dataPlaces returns the directories of the agent that jobs fill.
-func (a *agent) dataPlaces() (places []disks.Place) {
-	for _, root := range a.jobRoots() {
+func (a *agent) dataPlaces(jobRoots []string) (places []disks.Place) {
+	for _, root := range jobRoots {
 		places = append(places, disks.Place{Dir: root, Holds: []string{wire.HoldsResults, wire.HoldsEnvironments}})
 	}
 	return append(places, disks.Place{Dir: a.config.DataDir, Holds: []string{wire.HoldsLogs}})

@@ -105,11 +105,16 @@ func (r *Reporter) diskOf(places []*place) wire.Disk {
 			}
 		}
 	}
+	holdsVolumes := false // also before the place of a new volume has been measured
 	for _, v := range r.usage.volumes {
 		if devices[v.Device] {
 			add(v.StorageUse)
+			holdsVolumes = true
 			d.Partial = d.Partial || v.Partial
 		}
+	}
+	if holdsVolumes {
+		d.Holds = append(d.Holds, wire.HoldsVolumes)
 	}
 	d.Holds = slices.DeleteFunc(slices.Clone(holdsOrder), func(kind string) bool { return !slices.Contains(d.Holds, kind) })
 	volumesMissing := !r.usage.complete && slices.Contains(d.Holds, wire.HoldsVolumes)
