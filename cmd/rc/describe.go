@@ -32,8 +32,21 @@ func (v *describeCmd) Run(a *app, c *client.Client) error {
 	case service != nil:
 		return a.showService(c, format{v.Output}, service)
 	}
-	return format{v.Output}.show(a.stdout, d, d.Device.ID, func() error {
-		return describe.PrintDevice(a.stdout, d, a.now(), v.Output == table.FormatWide)
+	// The name of a host with one device selects that device, and must still show the host's disks.
+	var disks *wire.HostStorage
+	if d.Device.Host == v.Device {
+		disks = describe.WithStorage([]wire.Host{{Name: v.Device}}, a.storage(c, v.Device))[0].Storage
+	}
+	document := struct {
+		*wire.Describe
+		Storage *wire.HostStorage `json:"storage,omitempty"`
+	}{d, disks}
+	return format{v.Output}.show(a.stdout, document, d.Device.ID, func() error {
+		wide := v.Output == table.FormatWide
+		if err := describe.PrintDevice(a.stdout, d, a.now(), wide); err != nil {
+			return err
+		}
+		return describe.PrintDisks(a.stdout, disks, a.now(), wide)
 	})
 }
 

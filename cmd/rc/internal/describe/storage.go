@@ -160,7 +160,7 @@ func diskDetails(d wire.Disk) [][2]string {
 		}
 		others := " by other files"
 		if d.Partial {
-			others = " by other files and data that has not been measured"
+			others = " by other or unmeasured files"
 		}
 		used = textfmt.Size(max(s.Bytes-s.FreeBytes-known, 0)) + others
 		if known > 0 {
