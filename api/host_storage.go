@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"rcd/fsm/command"
-	"rcd/internal/diskuse"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -48,7 +47,7 @@ func (s *server) listStorage(v *view, r *http.Request, _ Identity) (any, error) 
 		}
 	}
 	out := wire.Storage{Hosts: make([]wire.HostStorage, len(agents))}
-	var totals diskuse.Totals
+	var totals wire.StorageTotals
 	for i, a := range agents {
 		out.Hosts[i] = v.hostStorage(a, reports[a.Host])
 		out.Partial = out.Partial || out.Hosts[i].State != wire.StorageReported

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"rcd/fsm"
-	"rcd/internal/diskuse"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/session"
@@ -52,7 +51,7 @@ func (c *Controller) DiskWarning(user string) string {
 
 // lowDisks returns each low disk once, starting with those on which results are at risk.
 func lowDisks(contacts []session.Contact) (all []*lowDisk) {
-	shares, totals := map[string]*lowDisk{}, map[string]*diskuse.Totals{}
+	shares, totals := map[string]*lowDisk{}, map[string]*wire.StorageTotals{}
 	for _, h := range contacts {
 		if !h.Attached {
 			continue
@@ -69,7 +68,7 @@ func lowDisks(contacts []session.Contact) (all []*lowDisk) {
 			case d.Share == "":
 				all = append(all, low)
 			case shares[d.Share] == nil:
-				shares[d.Share], totals[d.Share] = low, &diskuse.Totals{}
+				shares[d.Share], totals[d.Share] = low, &wire.StorageTotals{}
 				totals[d.Share].Add(d)
 				all = append(all, low)
 			default:

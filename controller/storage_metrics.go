@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"rcd/internal/diskuse"
 	"rcd/internal/metrics"
 	"rcd/session"
 	"rcd/wire"
@@ -16,7 +15,7 @@ var (
 )
 
 func storageMetrics(contacts []session.Contact, emit metrics.Emit) {
-	var totals diskuse.Totals
+	var totals wire.StorageTotals
 	emitted := map[[2]string]bool{}
 	for _, h := range contacts {
 		if !h.Attached {

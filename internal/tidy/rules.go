@@ -24,7 +24,7 @@ var layers = map[string]int{
 	"api/internal/catalog": 2, "internal/gpumodel": 1,
 	"cmd/rc/internal/localchanges": 3, "internal/manifest": 1,
 	"model": 1, "model/selector": 1, "internal/compress": 1,
-	"internal/ages": 2, "internal/diskuse": 3, "internal/codec": 0, "internal/clock": 1, "internal/durable": 0, "internal/volumedir": 1, "internal/ident": 1, "internal/nearest": 1,
+	"internal/ages": 2, "internal/codec": 0, "internal/clock": 1, "internal/durable": 0, "internal/volumedir": 1, "internal/ident": 1, "internal/nearest": 1,
 	"internal/sdnotify": 1, "internal/systemd": 1, "internal/backlog": 1, "internal/pki": 1, "internal/localsock": 1, "internal/httpstream": 1, "internal/sshkey": 1, "internal/metrics": 1, "internal/defect": 1, "internal/socket": 1, "internal/await": 1, "internal/witness": 1, "internal/typedflag": 1, "cmd/rc/internal/foreign": 1, "cmd/rc/internal/envfile": 1, "internal/filelock": 0,
 	"internal/worktree": 1, "internal/room": 1, "internal/edits": 2, "agent/internal/workdir": 4, "agent/internal/serving": 4, "internal/bundle": 2, "internal/setupenv": 2, "agent/internal/samepath": 2, "agent/internal/mounttable": 1, "internal/bundle/pack": 3, "internal/bundle/resultlist": 3, "internal/bundle/store": 3, "internal/bundle/unpack": 3, "controller/internal/bundling": 7,
 	"cmd/rc/internal/slurm/layout": 0, "internal/rankcopy": 0, "internal/pathorder": 0, "internal/gitdir": 0, "internal/filename": 0, "internal/textfmt": 0, "internal/typed": 0, "internal/textfile": 0, "internal/script": 0, "internal/fair": 0, "internal/turns": 0, "internal/sorted": 0, "internal/hostenv": 0, "internal/jobtoken": 0, "internal/mask": 0, "internal/progress": 0, "internal/overload": 0, "internal/lastline": 0, "internal/version": 0, "deploy/systemd": 0,

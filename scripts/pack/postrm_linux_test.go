@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"rcd/internal/exe"
 )
 
 func TestRemovingThePackageNamesTheVolumes(t *testing.T) {
@@ -18,7 +20,7 @@ func TestRemovingThePackageNamesTheVolumes(t *testing.T) {
 		"getent":    "echo rc-ann:x:1:1::" + dir + "/rc-ann:; echo bob:x:2:2::" + dir + "/bob:",
 		"systemctl": "true",
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+		if err := exe.Write(filepath.Join(dir, name), "#!/bin/sh\n"+script+"\n"); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,18 +1,17 @@
-package diskuse
+package wire
 
 import (
 	"maps"
 	"slices"
 	"strings"
-
-	"rcd/wire"
 )
 
-// Totals adds up the usage of disks by user. The zero value is empty.
-type Totals struct {
-	users map[string]wire.StorageUse
+// StorageTotals adds up the usage of disks by user. Volumes on a network share count once, however
+// many hosts mount it. The zero value is empty.
+type StorageTotals struct {
+	users map[string]StorageUse
 	// shared contains the newest measurement of each user's volumes on each file server.
-	shared map[sharedVolumes]wire.StorageUse
+	shared map[sharedVolumes]StorageUse
 	// Partial is set once a disk with unmeasured data has been added.
 	Partial bool
 }
@@ -22,9 +21,9 @@ type Totals struct {
 type sharedVolumes struct{ server, user string }
 
 // Add adds one host's report of a disk.
-func (t *Totals) Add(d wire.Disk) {
+func (t *StorageTotals) Add(d Disk) {
 	if t.users == nil {
-		t.users, t.shared = map[string]wire.StorageUse{}, map[sharedVolumes]wire.StorageUse{}
+		t.users, t.shared = map[string]StorageUse{}, map[sharedVolumes]StorageUse{}
 	}
 	t.Partial = t.Partial || d.Partial
 	server, _, _ := strings.Cut(d.Share, ":/")
@@ -32,7 +31,7 @@ func (t *Totals) Add(d wire.Disk) {
 		if d.Share != "" && u.VolumeBytes > 0 { // job directories belong to one host, even on a share
 			key := sharedVolumes{server, u.User}
 			if last, known := t.shared[key]; !known || u.MeasuredAt.After(last.MeasuredAt) {
-				t.shared[key] = wire.StorageUse{User: u.User, VolumeBytes: u.VolumeBytes, MeasuredAt: u.MeasuredAt}
+				t.shared[key] = StorageUse{User: u.User, VolumeBytes: u.VolumeBytes, MeasuredAt: u.MeasuredAt}
 			}
 			u.VolumeBytes = 0
 		}
@@ -42,13 +41,13 @@ func (t *Totals) Add(d wire.Disk) {
 	}
 }
 
-// Users returns the totals in the order of wire.CompareStorageUse. The result is never nil.
-func (t *Totals) Users() []wire.StorageUse {
+// Users returns the totals in the order of CompareStorageUse. The result is never nil.
+func (t *StorageTotals) Users() []StorageUse {
 	users := maps.Clone(t.users)
 	for key, u := range t.shared {
 		users[key.user] = users[key.user].Plus(u)
 	}
-	all := slices.AppendSeq([]wire.StorageUse{}, maps.Values(users))
-	slices.SortFunc(all, wire.CompareStorageUse)
+	all := slices.AppendSeq([]StorageUse{}, maps.Values(users))
+	slices.SortFunc(all, CompareStorageUse)
 	return all
 }
