@@ -55,6 +55,12 @@ func (p plan) notReady(devices []wire.DeviceView) (names []string) {
 	return names
 }
 
+// leftOutNotice omits --yes, so that its command first lists the host's volumes and results.
+func leftOutNotice(host string) string {
+	return "rcd dev: host " + host + " from an earlier run was not started; increase --hosts to use it. " +
+		"To remove it, first review what would be lost: rc retire --host " + host
+}
+
 // leftOut returns the hosts that have devices in the cluster, and would run with a higher number of hosts.
 func (p plan) leftOut(devices []wire.DeviceView) (names []string) {
 	all, _ := planHosts(maxHosts, false) // a valid number

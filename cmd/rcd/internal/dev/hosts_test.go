@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"rcd/wire"
@@ -43,6 +44,9 @@ func TestDevicesOfOtherHostsMakeNoHostReady(t *testing.T) {
 	}
 	if got := p.notReady(devices); !slices.Equal(got, []string{"dev2"}) {
 		t.Errorf("not ready: %q, want dev2", got)
+	}
+	if notice := leftOutNotice("dev3"); !strings.HasSuffix(notice, ": rc retire --host dev3") {
+		t.Errorf("%q must end with the command that only lists what would be lost", notice)
 	}
 	if got := p.leftOut(devices); !slices.Equal(got, []string{"dev3"}) {
 		t.Errorf("left out: %q, want dev3", got)

@@ -117,7 +117,7 @@ func Run(ctx context.Context, config Config) (err error) {
 		return fmt.Errorf("%w; the logs are in %s", err, dir)
 	}
 	for _, name := range p.leftOut(all) {
-		fmt.Fprintf(config.Stderr, "rcd dev: host %s from an earlier run was not started; increase --hosts, or remove it: rc retire --host %[1]s --yes\n", name)
+		_, _ = fmt.Fprintln(config.Stderr, leftOutNotice(name))
 	}
 	if err := announce(config, p, processes); err != nil {
 		return err
