@@ -219,7 +219,7 @@ func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.Ar
 	case in.Failed && len(in.Each) > 0:
 		return nil, badRequest("the failed members keep their values; omit --each or --failed")
 	case in.Failed && !a.Ended():
-		return nil, badRequest("array %s has not ended (%d queued, %d running); wait for it with rc wait %[1]s, or stop it with rc kill %[1]s", a.ID(), a.Queued, a.Running)
+		return nil, badRequest("array %s has not ended (%d queued, %d running); try again when it has. Wait for it: rc wait %[1]s", a.ID(), a.Queued, a.Running)
 	case in.Failed && a.AllSucceeded():
 		return nil, badRequest("all members of array %s have succeeded; to run them again, omit --failed", a.ID())
 	}

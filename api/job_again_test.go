@@ -229,7 +229,7 @@ func TestAgainFailedRunsWhatHasNotSucceededWithItsValues(t *testing.T) {
 		failed := arrayChanges("", `"failed":true`)
 		n.do("POST", "/v1/arrays", clientToken, submitFour)
 		c.runAll(1, 0, 1, 0)
-		n.notAgain("a-1", failed, 400, wire.CodeBadRequest, "rc wait a-1")
+		n.notAgain("a-1", failed, 400, wire.CodeBadRequest, `: rc wait a-1"`)
 		c.runAll(4, 2)
 		want(n.againArray("a-1", `"failed":true`), "1[echo b]3[echo d]", 2)
 		c.runAll(5, 0, 1)

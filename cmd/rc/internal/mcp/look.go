@@ -294,7 +294,7 @@ func (t *Tools) preview(ctx context.Context, in previewArgs, _ func(string)) (*A
 			fmt.Fprintf(&out, "Usage notes: %s\n", next("status", `"id":%q`, e.Matching[0]))
 		}
 	}
-	fmt.Fprintf(&out, "Nothing was submitted. Next: %s, or %s\n", next("run", `"command":"…"`), next("hold", `"reason":"…","ttl":"1h"`))
+	out.WriteString("Nothing was submitted. " + textfmt.Steps("Run a job: "+next("run", `"command":"…"`), "Reserve a GPU: "+next("hold", `"reason":"…","ttl":"1h"`)) + "\n")
 	return &Answer{Message: out.String() + strings.TrimPrefix(PlaceArgs{Select: p.Select}.warning()+n.warningLines()+p.warnings, "\n")}, nil
 }
 

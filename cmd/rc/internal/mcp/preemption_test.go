@@ -57,7 +57,7 @@ func TestAnAgentLearnsHowToGetKeptAndPreemptibleDevices(t *testing.T) {
 		answer(t, tools, tools.Output, OutputArgs{Job: id}, `again {"job":"j-101"}`, `"in":"j-102"`, `stop {"job":"j-102"}`)
 	}
 	for device, want := range map[string]string{"box:gpu0": "its job can be preempted by a regular job", "box:gpu1": "j-104 gets it next"} {
-		answer(t, tools, tools.preview, previewArgs{PlaceArgs: PlaceArgs{Device: device}}, device+": "+want)
+		answer(t, tools, tools.preview, previewArgs{PlaceArgs: PlaceArgs{Device: device}}, device+": "+want, "\n    Run a job: run {", "\n    Reserve a GPU: hold {")
 	}
 }
 
