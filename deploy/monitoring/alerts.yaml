@@ -28,7 +28,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: There are only two controllers with a vote, so the cluster stops if either fails.
+          summary: The cluster has only two voting controllers, so it loses its quorum if either fails.
           description: Run `rc token create --role controller --name NAME`, and add a third controller.
       - alert: RcRackDecisive
         expr: max(rc_survives_rack_loss) == 0 unless on () rc_rack_silent_controller
@@ -126,13 +126,13 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Rack {{ $labels.rack }} is silent.
+          summary: Rack {{ $labels.rack }} is unreachable.
           description: Run `rc status`. Check the power and the network of the rack.
       - alert: RcHostSilent
         expr: rc_host_contact_age_seconds > 300 unless on (host) rc_rack_silent_host
         labels: {severity: warning}
         annotations:
-          summary: There was no contact with host {{ $labels.host }} for five minutes.
+          summary: Host {{ $labels.host }} has been unreachable for five minutes.
           description: Run `rc status`. Check the host and its network, or remove it with `rc retire` if it will not return.
       - alert: RcHostDiskLow
         expr: rc_disk_low == 1
@@ -146,7 +146,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Host {{ $labels.host }} gets no jobs that need {{ $labels.ability }}.
+          summary: Host {{ $labels.host }} cannot run jobs that need {{ $labels.ability }}.
           description: Run `rc status`, which shows the cause and the remedy. For files, free some space on the host; for containers, repair its engine. The host returns by itself.
       - alert: RcDevicesOutOfService
         expr: rc_devices{state="out_of_service"} > 0 unless on (instance) rc_devices{state="out_of_service"} <= on (instance) sum by (instance) (rc_rack_silent_devices)
@@ -191,7 +191,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: The agent on {{ $labels.instance }} has no contact with a leader. Its jobs continue.
+          summary: The agent on {{ $labels.instance }} cannot reach the leader. Its jobs continue.
           description: Run `rcd agent status` on the host, and `rc status`.
       - alert: RcGpuIdle
         expr: rc_gpu_utilization_ratio{job_id!=""} == 0
