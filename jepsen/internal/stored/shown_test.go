@@ -179,6 +179,8 @@ var recentRewordings = []rewording{
 	{regexp.MustCompile(`(after \S+) became unreachable`), "$1 went silent"},
 	{regexp.MustCompile(`was updated from its sign-in claim`), "has followed its claim"},
 	{regexp.MustCompile(`files outside the --results paths`), "files outside of --results"},
+	{regexp.MustCompile(`\. Logs: rc logs`), ". Output: rc logs"},
+	{regexp.MustCompile(`Inspect it: (rc ssh j-\d+)\. Rerun it without`), "Look: $1. Repeat without"},
 }
 
 // rewordings restore the words of earlier versions from those of 0.8.0.

@@ -43,7 +43,7 @@ func preemptionClause(job *wire.Job) string {
 // returnNotes returns what a table adds to the state of a job that has not ended.
 func returnNotes(r *wire.JobRow, now time.Time) (notes []string) {
 	if r.NoContact {
-		notes = append(notes, "host unreachable")
+		notes = append(notes, "host without contact") // scripts read this column
 	}
 	switch {
 	case len(r.Claim) > 0:
