@@ -34,7 +34,7 @@ func TestTheStatusHeadlineSaysWhatIsWrong(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	if got := statusText(t, wire.Healthy, minor); !strings.HasPrefix(got, "cluster    healthy\n") {
+	if got := statusText(t, wire.Healthy, minor); !strings.HasPrefix(got, "cluster    healthy: no serious problems\n") {
 		t.Errorf("a minor problem is in the headline:\n%s", got)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"rcd/wire"
 )
 
-// ClusterLine returns the health of the cluster and, unless it is healthy, what is wrong.
+// ClusterLine returns the health of the cluster, and what is wrong. Scripts match the first word with its colon.
 func ClusterLine(s *wire.Status) string {
 	serious := slices.DeleteFunc(Causes(s), wire.Problem.Minor)
 	if len(serious) == 0 {
-		return string(s.Health)
+		return string(s.Health) + ": no serious problems"
 	}
 	text := fmt.Sprintf("%s: %s", s.Health, serious[0].Title())
 	if others := len(serious) - 1; others > 0 {
