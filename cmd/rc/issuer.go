@@ -108,7 +108,7 @@ func (v *issuerRmCmd) warnOfVolumes(a *app, c *client.Client) {
 	defer cancel()
 	people, err := c.People(ctx)
 	if err != nil { // the caller may have signed in with that issuer
-		a.warn("the volumes of its users are unknown. Before you delete any Unix account, run: rc volume list --all")
+		a.warn("the volumes of its users are unknown. Before you delete a Unix account, check its ~/rc-volumes")
 	}
 	var users []string
 	for _, p := range people {

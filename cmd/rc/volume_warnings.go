@@ -79,7 +79,7 @@ func (a *app) warnOfUserVolumes(c *client.Client, users ...string) {
 	hosts, err := a.inventory(c, "", revokedInventoryTimeout)
 	if err != nil { // the caller may have revoked its own token
 		cause, _, _ := strings.Cut(failure.Text(err), "; ")
-		a.warn("the volumes of " + admin.FirstNames(users) + " are unknown: " + cause + ". Before you delete any Unix account, run: rc volume list --all")
+		a.warn("the volumes of " + admin.FirstNames(users) + " are unknown: " + cause + ". Before you delete a Unix account, check its ~/rc-volumes")
 		return
 	}
 	a.warnLines(admin.UserVolumeLines(users, hosts))

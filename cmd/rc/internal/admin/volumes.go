@@ -29,7 +29,7 @@ func LeavingVolumeLines(h wire.HostVolumes) []string {
 		return nil
 	}
 	steps := textfmt.Steps(moveStep(h), saveStep(h), guideStep)
-	return append(lines, "rc neither backs up volumes nor moves them automatically, so keep the host's disk until they are saved. "+steps)
+	return append(lines, "volumes are neither backed up nor moved automatically, so keep the host's disk until they are saved. "+steps)
 }
 
 // DrainedVolumeLines lists the volumes for which jobs wait while the hosts are drained.
