@@ -266,9 +266,9 @@ func TestRunbooks(t *testing.T) {
 		repair.follow("Fix a full or failing disk", c2)
 		finished := writer("true")
 		c2.must("rc wait " + finished)
-		g := s.open("operate/repair-host", "j-12", finished)
+		g := s.open("operate/repair-host", "j-12", finished, "box", "far")
 		g.mentions = []string{"rc cp", "rc kill", "rc status"}
-		g.follow("The disk is full", far, c1) // a host without the files of any job
+		g.follow("The disk is full", c1, c1, c1, far, c1) // du runs on a host without the files of any job
 		c1.awaitOutput("rc status", "")
 	})
 	part("move", func() { s.moveHost(c1) })
