@@ -21,7 +21,7 @@ func (a *agent) fault(all ...model.Fault) error {
 		if f.Check == model.CheckNone {
 			a.log.Error("device is out of service; fix it, then return it with rc clear", "device", f.Device, "detail", f.Detail)
 		} else {
-			a.log.Warn("device is out of service; it returns by itself when the cause is gone", "device", f.Device, "detail", f.Detail)
+			a.log.Warn("device is out of service; it returns to service automatically once this is fixed", "device", f.Device, "detail", f.Detail)
 		}
 	}
 	err := a.state.AddFaults(all...)

@@ -3,8 +3,10 @@ package describe
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -108,20 +110,52 @@ func printQuarantine(w io.Writer, d *wire.Describe) {
 	if d.ProofDetail != "" {
 		_, _ = fmt.Fprintf(w, "last check by its host: %s\n", human.Clean(d.ProofDetail))
 	}
+	if needsRepair := d.QuarantineCategory == "fault" || d.QuarantineCategory == "unrecorded"; needsRepair && !d.ReturnsByItself {
+		printRepair(w, d)
+		return
+	}
 	window := human.Duration(time.Duration(d.RecoveryWindowSeconds) * time.Second)
 	switch {
 	case d.ManualClear:
 		_, _ = fmt.Fprintf(w, "its host requires a manual return to service: rc clear %s\n", d.Device.ID)
 	case d.ReturnsByItself:
-		_, _ = fmt.Fprintln(w, "it returns by itself when its host finds that the cause is gone")
-	case d.QuarantineCategory == "fault" || d.QuarantineCategory == "unrecorded":
-		_, _ = fmt.Fprintf(w, "return it to service with: rc clear %s\n", d.Device.ID)
+		_, _ = fmt.Fprintln(w, "it returns to service automatically once this is fixed")
 	case d.RecoveryWindowSeconds == 0: // from a controller of the ancestor
 	case d.RecoveriesRemaining == 0:
 		_, _ = fmt.Fprintf(w, "recovered automatically %d times within %s; now return it to service with: rc clear %s\n", len(d.Recoveries), window, d.Device.ID)
 	default:
 		_, _ = fmt.Fprintf(w, "recovers automatically when its host reports that no process is left; %d more times within %s\n", d.RecoveriesRemaining, window)
 	}
+}
+
+// xidNumber matches an XID in the detail of a fault. Agents report the number only in that text,
+// so use it only to choose advice.
+var xidNumber = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\bXID \d+`) })
+
+// printRepair prints the steps for a device that needs an operator. rc clear comes last, because
+// it repairs nothing.
+func printRepair(w io.Writer, d *wire.Describe) {
+	const fallenOffTheBus = "XID 79"
+	id := human.Clean(d.Device.ID)
+	host, _ := model.SplitDeviceID(id)
+	readLog := "first read the driver's messages on " + host + ": sudo dmesg | grep NVRM"
+	var steps []string
+	switch xids := xidNumber().FindAllString(d.QuarantineReason, -1); {
+	case slices.Contains(xids, fallenOffTheBus):
+		steps = []string{
+			readLog,
+			"let the host's other jobs finish: rc drain " + host,
+			"then reboot the host, and check the GPU's power and cooling",
+		}
+	case len(xids) > 0:
+		steps = []string{readLog, "then reset the GPU, or drain and reboot the host; replace the GPU if the error recurs"}
+	case d.QuarantineCategory == "unrecorded":
+		steps = []string{"first check on " + host + " that the device is idle and works"}
+	default:
+		steps = []string{"first fix the cause on " + host + "; its agent logs the details: journalctl -u rcd-agent"}
+	}
+	_, _ = fmt.Fprintf(w, "%s\nrepair guide: docs/operate/repair-host.md\n", strings.Join(steps, "\n"))
+	_, _ = fmt.Fprintf(w, "only after the repair, return it to service with: rc clear %s\n", id)
 }
 
 // printSheet prints a usage sheet and keeps its line breaks.
