@@ -37,44 +37,49 @@ func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) 
 		if n := len(v.LiveJobsOn(a.Host)); n > 0 {
 			text += fmt.Sprintf("; %s may still be running there", textfmt.Count(n, "job"))
 		}
-		var next, command string
+		var p wire.Problem
 		if r, refused := v.info.Refusals[a.Host]; refused {
-			next, command = v.refusalAdvice(a.Host, r, own(a))
+			p = v.refusalAdvice(a.Host, r, own(a))
 		} else {
-			next, command = v.silenceAdvice(a, own(a), peers)
+			p = v.silenceAdvice(a, own(a), peers)
 		}
-		out = append(out, wire.Problem{Code: wire.ProblemHostSilent, Message: text + "; " + next, Command: command, Since: &since, Host: a.Host})
+		p.Code, p.Since, p.Host = wire.ProblemHostSilent, &since, a.Host
+		p.Message = text + "; " + p.Message
+		out = append(out, p)
 	}
 	return out
 }
 
-// refusalAdvice returns the cause and the next step for a host whose agent is refused, and a command or "".
-func (v *view) refusalAdvice(host string, r HostRefusal, own bool) (string, string) {
+// refusalAdvice returns the end of the message and the commands for a host whose agent is refused.
+func (v *view) refusalAdvice(host string, r HostRefusal, own bool) wire.Problem {
 	const refused = "the controllers reject its agent: "
 	switch r.Code {
 	case RefusedToken:
-		return refused + r.Message + ". Create a join code, then run sudo rcd join CODE and sudo systemctl restart rcd-agent on the host",
-			"rc token create --role agent --name " + host
+		return wire.Problem{
+			Message: refused + r.Message + ". Create a join code, then run sudo rcd join CODE and sudo systemctl restart rcd-agent on the host",
+			Command: "rc token create --role agent --name " + host,
+		}
 	case session.RefusedInUse:
 		wait := time.Duration(max(v.Settings().UnknownSilenceMS, v.Settings().HoldoffMS)) * time.Millisecond
-		return "it has rebooted, and will reconnect automatically within about " + model.FormatDuration(wait), ""
+		return wire.Problem{Message: "it has rebooted, and will reconnect automatically within about " + model.FormatDuration(wait)}
 	case string(command.WrongMachine):
 		text := refused + "a different machine now uses this host name, or the operating system was reinstalled. Give the new machine its own host name"
+		p := wire.Problem{Message: text, Command: "rc hosts"}
 		if !own {
-			text += ". If it replaces the old machine permanently, " + retireAdvice(host)
+			p.Alternatives = previewRetirement("Only if it replaces the old machine permanently", host)
 		}
-		return text, "rc hosts"
+		return p
 	}
-	return refused + r.Message, "rc hosts"
+	return wire.Problem{Message: refused + r.Message, Command: "rc hosts"}
 }
 
-// silenceAdvice returns the next step for a host whose agent does not connect, and a command.
-func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) (string, string) {
+// silenceAdvice returns the end of the message and the commands for a host whose agent does not connect.
+func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) wire.Problem {
 	if a.Drain != nil && !a.Drain.Shutdown { // an operator is working on it
-		return eventlog.WithReason("it is drained", a.Drain.Reason), "rc hosts"
+		return wire.Problem{Message: eventlog.WithReason("it is drained", a.Drain.Reason), Command: "rc hosts"}
 	}
 	if own {
-		return "it also runs this controller, so check its agent", "systemctl status rcd-agent"
+		return wire.Problem{Message: "it also runs this controller, so check its agent", Command: "systemctl status rcd-agent"}
 	}
 	text := "check its power, network and agent"
 	if a.Drain != nil {
@@ -85,12 +90,16 @@ func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) (s
 		text += fmt.Sprintf(`. If the controller's address has changed, set "controllers: [%s]" in the host's agent.yaml and restart its agent`, at)
 	}
 	if id := v.waitingFor(a.Host); id != "" {
-		return text + ". " + id + " is waiting for files that only this host has. Retiring the host abandons those files and its volumes", "rc why " + id
+		text += ". " + id + " is waiting for files that only this host has. Retiring the host abandons those files and its volumes"
+		return wire.Problem{Message: text, Command: "rc why " + id}
 	}
-	return text + ". If it will never return, " + retireAdvice(a.Host), "rc hosts"
+	return wire.Problem{Message: text, Command: "rc hosts", Alternatives: previewRetirement("Only if "+a.Host+" will never return", a.Host)}
 }
 
-// retireAdvice omits --yes, so that the command only lists what the cluster would lose.
-func retireAdvice(host string) string {
-	return "review the volumes and results that would be lost: rc retire --host " + host
+// previewRetirement omits --yes, so that the command only lists what the cluster would lose.
+func previewRetirement(condition, host string) []wire.Alternative {
+	return []wire.Alternative{{
+		When:    condition + ", preview the volumes and results that would be lost (nothing changes without --yes)",
+		Command: "rc retire --host " + host,
+	}}
 }

@@ -33,9 +33,13 @@ func TestStatusNamesTheCauseOfAnAbsentHostAndRetiresLast(t *testing.T) {
 			}
 			for _, p := range wantStatus(t, n, wire.Degraded, wire.ProblemHostSilent, wire.ProblemHostSilent).Problems {
 				retires := want.retires && p.Host != n.id
-				if !strings.Contains(p.Message, want.text) || strings.Contains(p.Message+p.Command, "retire") != retires ||
-					(retires && !strings.HasSuffix(p.Message, "volumes and results that would be lost: rc retire --host a")) {
+				if !strings.Contains(p.Message, want.text) || strings.Contains(p.Message+p.Command, "retire") || (len(p.Alternatives) == 1) != retires {
 					t.Errorf("%+v: %+v", want, p)
+				}
+				for _, a := range p.Alternatives {
+					if a.Command != "rc retire --host a" || !strings.HasPrefix(a.When, "Only if ") || !strings.Contains(a.When, "without --yes") {
+						t.Errorf("got %+v, want a preview of the retirement with its condition", a)
+					}
 				}
 			}
 		}
