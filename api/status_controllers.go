@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -76,7 +77,8 @@ func failedController(p wire.RaftPeer, q wire.Quorum) wire.Problem {
 		return problem
 	default:
 		problem.Command = "systemctl status rcd-serve"
-		problem.Message = fmt.Sprintf("controller %s is unreachable. Check its machine and network, and restart the service there if it has stopped", p.ID)
+		problem.Message = fmt.Sprintf("controller %s is unreachable. Check its machine (%s) and network. "+
+			"On that machine, check the service, and restart it if it has stopped", p.ID, cmp.Or(p.Address, "address unknown"))
 	}
 	if q.Kept() { // otherwise no controller can be removed
 		problem.Alternatives = []wire.Alternative{{When: removeWhen, Command: "rc raft remove " + p.ID}}

@@ -64,3 +64,10 @@ func TestASlowDiskSuggestsATransferOnlyIfThatHelps(t *testing.T) {
 		wantSame(t, got, want)
 	}
 }
+
+func TestTheServiceOfAnUnreachableControllerIsCheckedOnItsMachine(t *testing.T) {
+	p := failedController(wire.RaftPeer{ID: "c3", Address: "10.0.0.3:7400"}, wire.Quorum{})
+	if !strings.Contains(p.Message, "10.0.0.3:7400") || !strings.Contains(p.Message, "On that machine") || p.Title() != "controller c3 is unreachable" {
+		t.Errorf("got %+v, want the address and where to run the command", p)
+	}
+}
