@@ -71,3 +71,28 @@ func TestTheStatusNamesAHostThatCannotStartJobs(t *testing.T) {
 		}
 	})
 }
+
+func TestWhyDoesNotSayThatARefusedJobHasEnded(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		c.preferShelf()
+		n.submit(submitAnywhere)
+		c.notStarted(1, model.Outcome{Origin: model.OriginHost, Refusal: model.RefusalAccount, Reason: "start: no account"})
+		if _, steps := n.reasons("j-1"); !strings.Contains(steps, "j-1 failed to start: no account; ") || strings.Contains(steps, "ended") {
+			t.Errorf("steps\n%s", steps)
+		}
+	})
+}
+
+func TestWhyExplainsAMissingShareInSentences(t *testing.T) {
+	withResults(t, func(t *testing.T, c *cluster, n *node) {
+		c.preferShelf()
+		n.submit(`{"submitter":"ann@box","device_id":"shelf:gpu0","command":["train"]}`)
+		const reason = "start: /mnt/lab is on a file system that is not mounted; ask an operator to mount it; see: rc status"
+		c.notStarted(1, model.Outcome{Origin: model.OriginHost, Refusal: model.RefusalDirectory, Reason: reason})
+		const want = "ann@box's job j-1 failed because no host can start it. On shelf: /mnt/lab is on a file system that is not mounted. " +
+			"Ask an operator to mount it (see rc status)"
+		if why, steps := n.reasons("j-1"); !strings.HasPrefix(why.State, want) || !strings.Contains(steps, want) {
+			t.Errorf("got %q, want %q; steps\n%s", why.State, want, steps)
+		}
+	})
+}

@@ -62,7 +62,7 @@ func (s *server) why(w http.ResponseWriter, r *http.Request, who Identity) error
 	if err != nil {
 		return err
 	}
-	out.ID, out.State = job.ID(), v.jobSentence(job, who)+v.retryWaitText(job)+v.unreachableText(job)
+	out.ID, out.State = job.ID(), v.jobSentence(job, who)+v.retryWaitText(job)+cmp.Or(v.unreachableText(job), v.outOfServiceText(job))
 	if err := s.addSteps(r.Context(), v, &out, LogFilter{Job: job.Number}, n); err != nil {
 		return err
 	}
@@ -86,10 +86,18 @@ func rowSteps(job *model.Job, later []wire.WhyStep) (steps []wire.WhyStep) {
 		}
 		known.Job, known.Owner, known.Host = job.Number, job.Submitter, job.Host
 		known.JobKind = job.Kind
-		steps = append(steps, wire.WhyStep{Time: at, Text: known.Sentence()})
+		steps = append(steps, wire.WhyStep{Time: at, Text: startFailureWords.Replace(known.Sentence())})
 	}
 	return steps
 }
+
+// startFailureWords rewords the end of a job or an attempt that has not started. The lease table and
+// the journal store these phrases, so they can change only for display.
+var startFailureWords = strings.NewReplacer(
+	" ended: not started: no host can start it; ", " failed because no host can start it. On ",
+	" ended: not started", " failed to start",
+	"; ask an operator to mount it; see: rc status", ". Ask an operator to mount it (see rc status)",
+)
 
 // jobSentence describes the present state of a job.
 func (v *view) jobSentence(job *model.Job, who Identity) string {
@@ -98,8 +106,12 @@ func (v *view) jobSentence(job *model.Job, who Identity) string {
 	switch {
 	case phase.Step == model.StepEnded:
 		text = eventlog.Ended(text, job.EndText()).String()
+		had := "; it had "
+		if job.EndCode() == model.EndStartFailed {
+			text, had = startFailureWords.Replace(text), ". It was assigned to "
+		}
 		if cards := v.cardsNote(job); cards != "" {
-			text += "; it had " + textfmt.DeviceRanges(job.Devices) + cards
+			text += had + textfmt.DeviceRanges(job.Devices) + cards
 		}
 		return text + v.firstFailureText(job)
 	case phase.Queued():
@@ -128,6 +140,30 @@ func (v *view) unreachableText(job *model.Job) string {
 	for _, rank := range append([]*model.Job{job}, v.Ranks(job)...) {
 		if since := v.noContactSince(rank); since != nil && job.State.Active() {
 			return fmt.Sprintf("; warning: host %s has been unreachable for %s, so this state may be outdated", rank.Host, model.Seconds(max(v.seconds(*since), 1)))
+		}
+	}
+	return ""
+}
+
+// outOfServiceText returns the end of the sentence of an active job on a device that is out of service, or "".
+func (v *view) outOfServiceText(job *model.Job) string {
+	if !job.State.Active() {
+		return ""
+	}
+	for _, rank := range append([]*model.Job{job}, v.Ranks(job)...) {
+		for _, id := range rank.Devices {
+			d := v.Device(id)
+			if d == nil || d.State != model.DeviceUnhealthy {
+				continue
+			}
+			text := "; warning: " + id + " is out of service"
+			switch d.Reason {
+			case model.ReasonFault:
+				return text + ", so the job may fail: " + quarantineCause(d)
+			case model.ReasonWorkerLost:
+				return text + ": " + quarantineCause(d) + hostIsBack
+			}
+			return text + ": " + quarantineCause(d)
 		}
 	}
 	return ""

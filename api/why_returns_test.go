@@ -70,3 +70,24 @@ func TestWhyAndTheLogShowEachReturnOfADevice(t *testing.T) {
 		})
 	})
 }
+
+func TestWhyWarnsOfARunningJobOnAFailedGPU(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		n := c.nodes["c2"]
+		n.submit(submitLimited)
+		c.start(1)
+		c.must(&command.DeviceFault{Device: "box:gpu1", Detail: "fan stopped"})
+		if why, _ := n.reasons("j-1"); strings.Contains(why.State, "warning") {
+			t.Errorf("a warning about another job's GPU: %s", why.State)
+		}
+		c.must(&command.DeviceFault{Device: "box:gpu0", Detail: "XID 48"})
+		const want = "; warning: box:gpu0 is out of service, so the job may fail: XID 48"
+		if why, _ := n.reasons("j-1"); !strings.HasSuffix(why.State, want) {
+			t.Errorf("got %q, want the end %q", why.State, want)
+		}
+		c.finish(1, model.EndExited, 0, "")
+		if why, _ := n.reasons("j-1"); strings.Contains(why.State, "warning") {
+			t.Errorf("a warning about a finished job: %s", why.State)
+		}
+	})
+}

@@ -149,6 +149,9 @@ func (f LogFilter) stepText(entry *journal.Entry) string {
 			continue
 		}
 		commands[e.Command] = true
+		if e.Kind == journal.Ended {
+			e.Text = startFailureWords.Replace(e.Text)
+		}
 		if e.Text != "" {
 			texts = append(texts, e.Text)
 		}
