@@ -7,6 +7,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	"rcd/cmd/rc/internal/table"
 	"rcd/wire"
 )
 
@@ -17,14 +18,20 @@ type hostsCmd struct {
 }
 
 func (v *hostsCmd) Run(a *app, c *client.Client) error {
-	return v.watching.show(a, v.Output, func(since client.Since) (func(io.Writer) error, uint64, error) {
+	var shown []wire.Host
+	err := v.watching.show(a, v.Output, func(since client.Since) (func(io.Writer) error, uint64, error) {
 		hosts, index, err := c.HostsSince(a.ctx, since)
 		if err != nil {
 			return nil, 0, err
 		}
+		shown = hosts
 		all := describe.WithStorage(hosts, a.storage(c, ""))
 		return func(w io.Writer) error { return describe.PrintHosts(w, v.Output, a.now(), all) }, index, nil
 	})
+	if err == nil && !table.IsData(v.Output) && v.Output != table.FormatName {
+		a.explainNewerContacts(shown)
+	}
+	return err
 }
 
 // storageTimeout limits how long a list of hosts waits for their disks.

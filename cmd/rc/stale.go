@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/wire"
 )
 
 // staleFlag is the flag --stale of commands that read.
@@ -41,6 +42,21 @@ func (a *app) staleStep() string {
 // errStaleFollow is the error for --stale together with --watch or --follow.
 func errStaleFollow(flag string) error {
 	return &failure.Usage{Text: "--stale shows the state once; omit " + flag}
+}
+
+// explainNewerContacts explains a last contact that is newer than the stale state. Agents keep
+// contacting every controller while they look for a leader, so such a contact is real.
+func (a *app) explainNewerContacts(hosts []wire.Host) {
+	out, ok := a.stdout.(*table.Output)
+	if !ok || out.Stale == nil {
+		return
+	}
+	node, old, known := out.Stale()
+	const precision = time.Second // of LastContactAt
+	isNewer := func(h wire.Host) bool { return a.now().Sub(h.LastContactAt)+precision < old }
+	if known && slices.ContainsFunc(hosts, isNewer) {
+		a.logf("LAST CONTACT is newer than the other columns, because agents have since contacted controller %s directly", node)
+	}
 }
 
 // reportAge prints the age of the state that the command has read.
