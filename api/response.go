@@ -162,7 +162,7 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 // Messages that several routes use.
 const (
 	msgNoLeader = "the cluster has no leader, so nothing was changed; try again in a few seconds, " +
-		"and if this continues, check rc raft status: a majority of the controllers must be running and connected"
+		"and if this continues, check rc raft peers: a quorum of the controllers must be running and connected"
 	msgOutcomeUnknown = "the leader failed during the request, so the change may have happened; " +
 		"retry with the same Idempotency-Key, so that it is applied only once"
 	msgOverloaded = "the controller is overloaded and changed nothing; try again in a few seconds"

@@ -247,7 +247,7 @@ func (e *OutageError) Hint() string {
 	case wire.CodeHalted:
 		return "Add the other controllers to RC_CONTROLLER. Show their state: rc raft peers"
 	}
-	return "A majority of the controllers must be running and connected. Show their state: rc raft peers"
+	return "A quorum of the controllers must be running and connected. Show their state: rc raft peers"
 }
 
 // unreachableHint returns what to do if no node has responded. A controller that cannot start logs its repair.

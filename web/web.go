@@ -346,7 +346,7 @@ func (d *dashboard) fail(w http.ResponseWriter, r *http.Request, err error) {
 		f.Data = problem{Text: "Running jobs continue. Try again later, or run rc status to see the progress.", Back: backOf(r)}
 	case isOutage && outage.Code() == wire.CodeNoLeader:
 		status, f.Title = http.StatusServiceUnavailable, "The cluster has no leader"
-		f.Data = problem{Text: "A majority of the controllers must be running and connected. Run rc status to see which are missing.", Back: backOf(r)}
+		f.Data = problem{Text: "A quorum of the controllers must be running and connected. Run rc status to see which are missing.", Back: backOf(r)}
 	case errors.Is(err, turns.ErrBusy), isOutage && outage.Code() == wire.CodeOverloaded:
 		status, f.Title = http.StatusServiceUnavailable, "The controller is busy"
 		f.Data = problem{f.Title, "It is receiving more requests than it can serve. Try again in a few seconds. Running jobs are not affected.", backOf(r)}

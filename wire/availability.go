@@ -170,6 +170,9 @@ func (n DeviceCounts) Unavailable() (parts []string) {
 			continue
 		}
 		part := fmt.Sprintf("%d %s", n.Of(a), a.Text())
+		if a == DeviceNoContact { // Text is also the state in tables, which scripts read
+			part = fmt.Sprintf("%d unreachable", n.Of(a))
+		}
 		var notes []string
 		if a == DeviceBusy && n.Idle > 0 {
 			notes = append(notes, fmt.Sprintf("%d idle", n.Idle))

@@ -182,6 +182,9 @@ func TestAFullGPUIsShownWithItsProcessAndItsGroup(t *testing.T) {
 	wantTexts(t, shownAs(t, false, func(w io.Writer) error { return describe.PrintExplanation(w, e) }), []string{"0/2, 1 for another group, 1 full"})
 	status := &wire.Status{Devices: wire.DeviceCounts{Total: 5, Free: 2, Foreign: 2, UsedOutside: 3, Full: 1}, NextFree: &wire.NextFree{DeviceID: "far:gpu0"}}
 	wantTexts(t, describe.DeviceLine(status, time.Now()), []string{"0 of 5 free, 2 for another group, 1 full, 2 used outside rc", "far:gpu0"})
+	var lost wire.Status
+	lost.Devices.Add(wire.DeviceNoContact)
+	wantTexts(t, describe.DeviceLine(&lost, time.Now()), []string{"0 of 1 free, 1 unreachable"})
 	status.Devices.Foreign, status.Devices.Reserved = 1, 1
 	wantTexts(t, describe.DeviceLine(status, time.Now()), []string{"0 of 5 free, 1 reserved, 1 for another group", "far:gpu0"})
 	wantTexts(t, shownAs(t, false, func(w io.Writer) error {
@@ -191,7 +194,7 @@ func TestAFullGPUIsShownWithItsProcessAndItsGroup(t *testing.T) {
 
 func TestADeviceThatReturnsByItselfNeedsNoClear(t *testing.T) {
 	d := wire.Describe{DeviceView: wire.DeviceView{Device: wire.Device{ID: "box:gpu0", State: "unhealthy"}, QuarantineCategory: "fault", QuarantineReason: "in use", ReturnsByItself: true}}
-	wantTexts(t, shownAs(t, true, func(w io.Writer) error { return describe.PrintDevice(w, &d, time.Now(), false) }), []string{"returns by itself"}, "rc clear")
+	wantTexts(t, shownAs(t, true, func(w io.Writer) error { return describe.PrintDevice(w, &d, time.Now(), false) }), []string{"returns to service automatically"}, "rc clear")
 	wantTexts(t, describe.StateNote(d.DeviceView, human.Whole), []string{"returns by itself", "in use"})
 }
 

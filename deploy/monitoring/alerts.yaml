@@ -147,7 +147,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Host {{ $labels.host }} cannot run jobs that need {{ $labels.ability }}.
-          description: Run `rc status`, which shows the cause and the remedy. For files, free some space on the host; for containers, repair its engine. The host returns by itself.
+          description: Run `rc status`, which shows the cause and the remedy. For files, free some space on the host; for containers, repair its engine. The host then recovers automatically.
       - alert: RcDevicesOutOfService
         expr: rc_devices{state="out_of_service"} > 0 unless on (instance) rc_devices{state="out_of_service"} <= on (instance) sum by (instance) (rc_rack_silent_devices)
         for: 15m

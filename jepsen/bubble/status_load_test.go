@@ -112,7 +112,7 @@ func TestCommandsAndPagesNameAReplayInsteadOfAMissingLeader(t *testing.T) {
 		replay(f.nodes...)
 		_, err := f.rc.Devices(t.Context())
 		outage, ok := errors.AsType[*client.OutageError](err)
-		if !ok || !outage.Replaying() || strings.Contains(err.Error(), "no leader") || strings.Contains(err.Error(), "majority") {
+		if !ok || !outage.Replaying() || strings.Contains(err.Error(), "no leader") || strings.Contains(err.Error(), "quorum of the controllers") {
 			t.Errorf("got %v, want a replay", err)
 		}
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://c1:8080/jobs", nil)

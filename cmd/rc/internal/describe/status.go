@@ -32,7 +32,11 @@ func QuorumLine(q wire.Quorum) string {
 	if q.Voters == 1 {
 		return "the only controller is not working"
 	}
-	text := fmt.Sprintf("%d of %d controllers are reachable", q.Reachable, q.Voters)
+	verb := "are"
+	if q.Reachable == 1 {
+		verb = "is"
+	}
+	text := fmt.Sprintf("%d of %d controllers %s reachable", q.Reachable, q.Voters, verb)
 	switch spare := q.Spare(); {
 	case spare > 0:
 		return text + "; rc tolerates " + textfmt.Count(spare, "failure")
