@@ -177,8 +177,9 @@ func (d *lowDisk) riskSentences(jobs func(uint64) *model.Job) (sentences []strin
 		case e.Stalled:
 			sentences = append(sentences, "The host has stopped deleting results because that freed no space, so check the file system for snapshots")
 		case e.Jobs > 0:
-			sentences = append(sentences, fmt.Sprintf("%s, the host will delete results that are stored nowhere else: %s of %s, which the owners can still download with rc fetch or rc cp",
-				when, textfmt.Size(e.AtRisk), textfmt.Count(e.Jobs, "finished job")))
+			sentences = append(sentences, fmt.Sprintf("%s, the host will delete results that are stored nowhere else: %s of %s",
+				when, textfmt.Size(e.AtRisk), textfmt.Count(e.Jobs, "finished job")),
+				ownersText(e.Endangered, jobs)+" can still download them with rc fetch or rc cp")
 		}
 		if p := e.Protected; p != nil && len(p.Largest) > 0 {
 			sentences = append(sentences, protectedText(p, jobs))
@@ -188,6 +189,29 @@ func (d *lowDisk) riskSentences(jobs func(uint64) *model.Job) (sentences []strin
 		return []string{"Jobs that write to it can fail"}
 	}
 	return sentences
+}
+
+// ownersText begins a sentence about the owners of the results at risk. endangered may be nil.
+func ownersText(endangered *wire.ProtectedJobs, jobs func(uint64) *model.Job) string {
+	if endangered == nil {
+		return "Their owners"
+	}
+	var owners []string
+	known := 0
+	for _, each := range endangered.Largest {
+		if j := jobs(each.Job); j != nil {
+			owners, known = append(owners, j.Submitter), known+1
+		}
+	}
+	slices.Sort(owners)
+	names := firstFew(slices.Compact(owners))
+	switch known {
+	case 0:
+		return "Their owners"
+	case endangered.Jobs:
+		return "They belong to " + names + ", who"
+	}
+	return "Some belong to " + names + ". The owners"
 }
 
 func protectedText(p *wire.ProtectedJobs, jobs func(uint64) *model.Job) string {

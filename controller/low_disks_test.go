@@ -64,3 +64,16 @@ func TestOnlyTheOwnerOfAJobIsToldHowToDeleteItsFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestALowDiskNamesTheOwnersOfResultsAtRisk(t *testing.T) {
+	for want, endangered := range map[string]*wire.ProtectedJobs{
+		"They belong to bob,": {Jobs: 1, Largest: []wire.JobBytes{{Job: 7}}},
+		"Some belong to bob.": {Jobs: 2, Largest: []wire.JobBytes{{Job: 9}, {Job: 7}}},
+		"Their owners can":    nil,
+	} {
+		disk := &lowDisk{eviction: &wire.LowDisk{Jobs: 2, Endangered: endangered}}
+		if text := strings.Join(disk.riskSentences(jobsOfBob), ". "); !strings.Contains(text, want) {
+			t.Errorf("%q lacks %q", text, want)
+		}
+	}
+}

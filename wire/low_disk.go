@@ -21,9 +21,11 @@ type LowDisk struct {
 	Largest *JobBytes `cbor:"862,keyasint,omitempty"`
 	// Outside: Largest counts files that the job has open for writing outside of its directory.
 	Outside bool `cbor:"863,keyasint,omitempty"`
+	// Endangered lists the jobs behind AtRisk. It is nil if there are none, or if the agent is older.
+	Endangered *ProtectedJobs `cbor:"864,keyasint,omitempty"`
 }
 
-// ProtectedJobs are the jobs with protected results on a disk.
+// ProtectedJobs are the jobs with protected results on a disk, or those in LowDisk.Endangered.
 type ProtectedJobs struct {
 	Jobs    int        `cbor:"1,keyasint"`
 	Bytes   int64      `cbor:"2,keyasint"`

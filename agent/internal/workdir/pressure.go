@@ -311,7 +311,7 @@ func (d *Dirs) relieve(ctx context.Context, disk room.Disk, w *watch) {
 func (r *relief) warning(ctx context.Context) (_ *wire.LowDisk, short bool) {
 	lack := r.lack(r.disk.Comfortable()).Minus(r.cacheSize())
 	low := &wire.LowDisk{Free: max(r.disk.Free.Bytes, 0), Reserve: r.disk.HostReserve().Bytes, Stalled: r.isStalled()}
-	protected := map[uint64]int64{}
+	protected, endangered := map[uint64]int64{}, map[uint64]int64{}
 	for i, e := range slices.Concat(r.finished, r.settling) {
 		if (room.Space{}).Covers(lack) {
 			return nil, false
@@ -325,9 +325,12 @@ func (r *relief) warning(ctx context.Context) (_ *wire.LowDisk, short bool) {
 			protected[o.runIn(e.path).Job] += results.Bytes
 		default:
 			low.AtRisk, low.Jobs = low.AtRisk+results.Bytes, low.Jobs+1
+			o := readOrigin(e.path)
+			endangered[cmp.Or(o.runIn(e.path).Job, e.job)] += results.Bytes
 		}
 	}
 	low.Inodes, low.Protected = lack.Bytes <= 0, protectedJobs(protected)
+	low.Endangered = protectedJobs(endangered)
 	full := !r.disk.Free.Covers(r.disk.HostReserve()) && len(r.list(r.Roots()[0]))+len(r.list(r.Roots()[1])) > 0
 	nothingToReport := low.Jobs+len(protected) == 0 && !full && !low.Stalled
 	short = !(room.Space{}).Covers(lack)

@@ -103,7 +103,10 @@ func TestALargeDiskKeepsResultsDownToTheReserve(t *testing.T) {
 	h.squeeze(2*gib + 1)
 	h.wantFiles("j-1/result")
 	if low := h.LowDisk(); low == nil || low.Reserve != 2<<30 || low.Jobs != 1 || low.AtRisk/unit != 3 {
-		t.Errorf("the warning is %+v", low)
+		t.Fatalf("the warning is %+v", low)
+	}
+	if jobs := h.LowDisk().Endangered; jobs == nil || jobs.Largest[0].Job != 1 {
+		t.Errorf("the endangered jobs are %+v, want j-1", jobs)
 	}
 	h.squeeze(2*gib - 1) // takes the recent bundle
 	h.wantFiles("j-1/result")
