@@ -16,3 +16,15 @@ func TestStatusListsTheAlarmAboutClocksOnce(t *testing.T) {
 		t.Errorf("want one problem for the clocks and one for each disk, got %+v", got)
 	}
 }
+
+func TestALowDiskKeepsItsHostAndCommand(t *testing.T) {
+	alarm := wire.Alarm{Code: wire.AlarmHostDisk, Host: "box", Command: "rc describe box"}
+	one := alarmProblem(alarm, wire.RaftPeer{ID: "c1"}, nil)
+	if one.Host != alarm.Host || one.Command != alarm.Command {
+		t.Errorf("got %+v for %+v", one, alarm)
+	}
+	alarm.Host = ""
+	if several := alarmProblem(alarm, wire.RaftPeer{ID: "c1"}, nil); subjectOf(several) != subjectOf(one) {
+		t.Error("a second low disk changes the subject, so a webhook would report the first as resolved")
+	}
+}

@@ -132,7 +132,7 @@ var ownAlarms = []string{
 // alarmProblem returns the problem for an alarm that a controller reports.
 func alarmProblem(a wire.Alarm, from wire.RaftPeer, peers []wire.RaftPeer) wire.Problem {
 	id := from.ID
-	p := wire.Problem{Code: a.Code, Message: a.Message, Since: &a.Since, Command: alarmCommand(a.Code, id)}
+	p := wire.Problem{Code: a.Code, Message: a.Message, Since: &a.Since, Host: a.Host, Command: cmp.Or(a.Command, alarmCommand(a.Code, id))}
 	if slices.Contains(ownAlarms, a.Code) {
 		p.Controller = id
 	}

@@ -42,7 +42,7 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 		out.Silent[p.ID] = !p.Working()
 	}
 	for _, p := range status.Problems {
-		subject := cmp.Or(strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service)
+		subject := subjectOf(p)
 		if p.Code == wire.ProblemHostSilent {
 			out.Silent[subject] = true
 		}
@@ -52,6 +52,14 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 	}
 	out.Problems = append(out.Problems, v.quarantineFindings(out.Silent)...)
 	return out, nil
+}
+
+// subjectOf returns model.Problem.Subject, which must not change while a problem lasts.
+func subjectOf(p wire.Problem) string {
+	if p.Code == wire.AlarmHostDisk { // it loses its Host when the disk of a second host fills up
+		return ""
+	}
+	return cmp.Or(strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service)
 }
 
 // isCovered reports whether another webhook or finding stands for a problem.

@@ -25,15 +25,21 @@ type alarms struct {
 
 // raise adds an alarm. If there is one with the same code, its start time is kept.
 func (a *alarms) raise(code string, since time.Time, message string) {
+	a.put(wire.Alarm{Code: code, Since: since, Message: message})
+}
+
+// put is raise for an alarm with further fields.
+func (a *alarms) put(alarm wire.Alarm) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if old, ok := a.all[code]; ok {
-		since = old.Since
+	alarm.Since = alarm.Since.UTC()
+	if old, ok := a.all[alarm.Code]; ok {
+		alarm.Since = old.Since
 	}
 	if a.all == nil {
 		a.all = map[string]wire.Alarm{}
 	}
-	a.all[code] = wire.Alarm{Code: code, Since: since.UTC(), Message: message}
+	a.all[alarm.Code] = alarm
 }
 
 // clear removes an alarm.

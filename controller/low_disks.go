@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"rcd/fsm"
 	"rcd/internal/textfmt"
@@ -38,7 +39,18 @@ func (c *Controller) reportLowDisks(view *fsm.View, contacts []session.Contact) 
 		c.alarms.clear(wire.AlarmHostDisk)
 		return
 	}
-	c.alarms.raise(wire.AlarmHostDisk, c.now(view), lowDisksText(disks, view.Job))
+	c.alarms.put(lowDisksAlarm(disks, view.Job, c.now(view)))
+}
+
+// lowDisksAlarm returns the alarm for one or more disks.
+func lowDisksAlarm(disks []*lowDisk, jobs func(uint64) *model.Job, since time.Time) wire.Alarm {
+	host := disks[0].hosts[0]
+	alarm := wire.Alarm{Code: wire.AlarmHostDisk, Since: since, Message: lowDisksText(disks, jobs), Command: "rc describe " + host}
+	involvesOthers := func(d *lowDisk) bool { return len(d.hosts) > 1 || d.hosts[0] != host }
+	if !slices.ContainsFunc(disks, involvesOthers) {
+		alarm.Host = host
+	}
+	return alarm
 }
 
 // DiskWarning implements api.DiskWarningBackend.
@@ -132,7 +144,7 @@ func lowDisksText(disks []*lowDisk, jobs func(uint64) *model.Job) string {
 			sentences[i+1] = "The " + rest
 		}
 	}
-	return strings.Join(sentences, ". ") + ". To see the usage by user, run: rc describe " + disks[0].hosts[0]
+	return strings.Join(sentences, ". ")
 }
 
 // conditionText names the disk and its free space.

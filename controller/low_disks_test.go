@@ -3,6 +3,7 @@ package controller
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"rcd/model"
 	"rcd/session"
@@ -33,7 +34,7 @@ func TestALowDiskNamesItsLargestUserAndSuggestsNoDeletion(t *testing.T) {
 		want     []string
 		told     string
 	}{
-		"volumes beside a model": {[]session.Contact{host("box", "", eviction, volumes, weights)}, []string{"ann uses the most space: 345", "volumes", "1 finished job", "rc describe box"}, "ann"},
+		"volumes beside a model": {[]session.Contact{host("box", "", eviction, volumes, weights)}, []string{"ann uses the most space: 345", "volumes", "1 finished job"}, "ann"},
 		"only volumes":           {[]session.Contact{host("box", "", nil, volumes)}, []string{"/data on box", "ann uses the most"}, "ann"},
 		"a share":                {[]session.Contact{host("a", "nas:/home", nil, volumes), host("b", "nas:/home", nil, volumes)}, []string{"the share nas:/home at /data on a, b is", ": 345"}, "ann"},
 		"other files":            {[]session.Contact{host("box", "", eviction, weights)}, []string{"does not manage take 345"}, ""},
@@ -42,6 +43,10 @@ func TestALowDiskNamesItsLargestUserAndSuggestsNoDeletion(t *testing.T) {
 	} {
 		disks := lowDisks(c.contacts)
 		text, warnings := lowDisksText(disks, jobsOfBob), userWarnings(disks, jobsOfBob)
+		alarm, first := lowDisksAlarm(disks, jobsOfBob, time.Time{}), c.contacts[0].Host
+		if alarm.Command != "rc describe "+first || (alarm.Host == first) != (len(c.contacts) == 1) {
+			t.Errorf("%s: got %+v, want a command for %s, and a host only if there is no other", name, alarm, first)
+		}
 		for _, want := range c.want {
 			if !strings.Contains(text, want) {
 				t.Errorf("%s: %q lacks %q", name, text, want)

@@ -22,6 +22,7 @@ func TestAnAlertHasATitleThatItsDetailDoesNotRepeat(t *testing.T) {
 		{wire.Problem{Code: wire.ProblemUnreachable, Controller: "c2", Message: "controller c2 is unreachable; check it:\n  one\n  two"},
 			"Controller c2 is unreachable", []alertLine{{Text: "check it:"}, {"one", true}, {"two", true}}},
 		{wire.Problem{Code: wire.ProblemLink, Controller: "c1", Peer: "c3"}, "Controllers c1 and c3 cannot reach each other", nil},
+		{wire.Problem{Code: wire.AlarmHostDisk, Host: "box"}, "Low disk space on box", nil},
 		{wire.Problem{Code: wire.AlarmHostDisk}, "Low disk space on one or more hosts", nil},
 		{wire.Problem{Code: "fan_stopped", Message: "since noon"}, "Fan stopped", []alertLine{{Text: "since noon"}}},
 	} {

@@ -62,6 +62,10 @@ type Alarm struct {
 	Code    string    `json:"code"`
 	Since   time.Time `json:"since"`
 	Message string    `json:"message"` // the condition and the next step
+	// Host is set if the alarm concerns exactly one host. Not every kind of alarm sets it.
+	Host string `json:"host,omitempty"`
+	// Command, if set, shows more about the alarm.
+	Command string `json:"command,omitempty"`
 }
 
 // The codes of alarms.
