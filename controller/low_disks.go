@@ -253,6 +253,8 @@ type diskCause struct {
 	// other is the used space that is not known to be rc's data, if it exceeds that data.
 	other   int64
 	partial bool
+	// unowned is the size of rc's data without a known owner, if it is too large to name any user.
+	unowned int64
 	// jobsOnly means that the host measures only job directories, so that something else may be larger.
 	jobsOnly bool
 }
@@ -277,12 +279,17 @@ func (d *lowDisk) cause(jobs func(uint64) *model.Job) diskCause {
 		}
 		known = max(known, bytes) // the job was measured at another time
 	}
+	if unowned := d.unownedBytes(); unowned > 2*c.use.Bytes() { // twice, because it can include c.job
+		c.use, c.job, c.unowned = wire.StorageUse{}, nil, unowned
+	}
 	if space := d.disk.Space; space != nil {
 		used := space.Bytes - space.FreeBytes
 		if used-known > known {
 			c.other = used - known
 		}
-		if known < used/causeShare {
+		isRunning := c.job != nil && !c.job.State.Terminal()
+		mostlyUnmeasured := c.partial && c.other > 0 && !isRunning
+		if known < used/causeShare || mostlyUnmeasured {
 			c.use, c.job = wire.StorageUse{}, nil
 		}
 		if space.LowInodes { // sizes do not show who has the most files
@@ -290,6 +297,16 @@ func (d *lowDisk) cause(jobs func(uint64) *model.Job) diskCause {
 		}
 	}
 	return c
+}
+
+// unownedBytes returns the size of the data whose owner the host has not recorded, such as the job
+// directories of an older agent. It is 0 if the report mixes that data with the total of small users.
+func (d *lowDisk) unownedBytes() int64 {
+	usage := d.disk.Usage
+	if len(usage) == 0 || len(usage) > wire.MaxDiskUsers || usage[len(usage)-1].User != "" {
+		return 0
+	}
+	return usage[len(usage)-1].Bytes()
 }
 
 // largestText names the largest user and kind of data, or is "".
@@ -317,6 +334,9 @@ func (c diskCause) sentences() (sentences []string) {
 	if text := c.largestText(); text != "" {
 		sentences = append(sentences, text)
 	}
+	if c.unowned > 0 {
+		sentences = append(sentences, "Results and environments whose owners are unknown take "+textfmt.Size(c.unowned))
+	}
 	switch {
 	case c.other > 0 && c.partial:
 		sentences = append(sentences, "Files that rc has not measured take "+textfmt.Size(c.other))
@@ -325,6 +345,8 @@ func (c diskCause) sentences() (sentences []string) {
 	}
 	switch {
 	case c.use.User == "":
+	case c.jobsOnly:
+		sentences = append(sentences, "Volumes and other files may take more, so check the disk on the host")
 	case c.job != nil && !c.job.State.Terminal():
 		sentences = append(sentences, fmt.Sprintf("Ask %s to stop %s and free space", c.use.User, c.job.ID()))
 	default:
@@ -356,7 +378,7 @@ func userWarnings(disks []*lowDisk, jobs func(uint64) *model.Job) map[string]str
 	warnings := map[string]string{}
 	for _, d := range disks {
 		c := d.cause(jobs)
-		if user := c.use.User; user != "" && warnings[user] == "" {
+		if user := c.use.User; user != "" && !c.jobsOnly && warnings[user] == "" {
 			warnings[user] = fmt.Sprintf("%s, and you are its largest user, with %s; %s", d.conditionText(), kindsText(c.use), c.ownerAdvice(d.hosts[0]))
 		}
 	}

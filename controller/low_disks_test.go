@@ -82,3 +82,19 @@ func TestALowDiskNamesTheOwnersOfResultsAtRisk(t *testing.T) {
 		}
 	}
 }
+
+func TestNobodyIsAskedToFreeSpaceWhileMostOfTheDataHasNoKnownOwner(t *testing.T) {
+	space := &wire.DiskSpace{Bytes: 400 * megabyte, FreeBytes: 47 * megabyte, Low: true}
+	bob := wire.StorageUse{User: "bob", ResultBytes: 45 * megabyte}
+	for want, disk := range map[string]*lowDisk{
+		"owners are unknown take 300": {disk: wire.Disk{Space: space, Usage: []wire.StorageUse{bob, {ResultBytes: 300 * megabyte}}}},
+		"has not measured take 308":   {disk: wire.Disk{Space: space, Usage: []wire.StorageUse{bob}, Partial: true}},
+		"may take more":               {eviction: &wire.LowDisk{Largest: &wire.JobBytes{Job: 7, Bytes: 8 * megabyte}}}, // an older agent
+	} {
+		disk.hosts = []string{"box"}
+		text, warnings := lowDisksText([]*lowDisk{disk}, jobsOfBob), userWarnings([]*lowDisk{disk}, jobsOfBob)
+		if !strings.Contains(text, want) || strings.Contains(text, "Ask bob") || len(warnings) > 0 {
+			t.Errorf("got %q and the warnings %q, want %q and no request to bob", text, warnings, want)
+		}
+	}
+}
