@@ -3,6 +3,7 @@ package mounttable
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -13,7 +14,7 @@ type Mount struct {
 	Device     string // equal for all mounts of one file system
 	Point      string
 	Type       string
-	// Share is the source of a file system that is not local, such as nas:/home.
+	// Share is the source of a file system that is not local, such as nas:/home, without credentials.
 	Share string
 	// Receives reports whether mounts below the same directory elsewhere also appear in this mount.
 	Receives bool
@@ -43,6 +44,9 @@ func Read() (Table, error) {
 
 var unescaper = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
+// userInfo matches the name and password in a source such as ftp://ann:secret@files/.
+var userInfo = regexp.MustCompile(`//.*@`)
+
 // Parse parses the format of /proc/PID/mountinfo, and skips malformed lines.
 func Parse(text string) (t Table) {
 	const fixedFields = 6
@@ -55,7 +59,7 @@ func Parse(text string) (t Table) {
 		m := Mount{ID: fields[0], Parent: fields[1], Device: fields[2], Point: unescaper.Replace(fields[4])}
 		m.Type, after, _ = strings.Cut(after, " ")
 		if source, _, _ := strings.Cut(after, " "); !m.IsLocal() && !m.IsAutomounter() {
-			m.Share = unescaper.Replace(source)
+			m.Share = userInfo.ReplaceAllString(unescaper.Replace(source), "//")
 		}
 		m.Receives = slices.ContainsFunc(fields[fixedFields:], func(tag string) bool {
 			return strings.HasPrefix(tag, "shared:") || strings.HasPrefix(tag, "master:")

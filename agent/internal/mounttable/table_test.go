@@ -46,6 +46,18 @@ func TestOnlyAUsersFUSEMountIsPersonal(t *testing.T) {
 	}
 }
 
+func TestAShareOmitsCredentials(t *testing.T) {
+	for source, want := range map[string]string{
+		"curlftpfs#ftp://ann:p@ss/word@files/data": "curlftpfs#ftp://files/data",
+		"//ann:secret@files/data":                  "//files/data",
+		"10.0.0.1@tcp:/lustre":                     "10.0.0.1@tcp:/lustre",
+	} {
+		if got := Parse("2 1 0:40 / /mnt rw - fuse " + source + " rw\n")[0].Share; got != want {
+			t.Errorf("%s: got %q, want %q", source, got, want)
+		}
+	}
+}
+
 func TestFstabListsMountPoints(t *testing.T) {
 	got := ParseFstab(`#files:/old /old nfs defaults
 /swapfile none swap sw 0 0
