@@ -3,6 +3,7 @@ package disks
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -135,6 +136,19 @@ func TestTheDataDiskIsLowOnlyOnceEvictionNoLongerHelps(t *testing.T) {
 		}
 		if d = h.after(10*time.Second, func() {})[0]; d.Partial || len(d.Usage) != 1 {
 			t.Errorf("after the survey, got %+v", d)
+		}
+	})
+}
+
+func TestADiskHoldsVolumesAsSoonAsTheirUsageIsReported(t *testing.T) {
+	withHost(t, func(t *testing.T, h *host) {
+		h.after(tick/2, func() {})
+		h.Refresh()
+		d := h.after(tick, func() {
+			h.volumes = []inventory.Use{{StorageUse: wire.StorageUse{User: "ann", VolumeBytes: 80}, Dir: "/data/ann", Device: dataDisk}}
+		})[0]
+		if len(d.Usage) == 0 || !slices.Contains(d.Holds, wire.HoldsVolumes) {
+			t.Errorf("got %+v, want ann's usage on a disk that holds volumes", d)
 		}
 	})
 }
