@@ -55,7 +55,7 @@ func TestAJobShowsEachFieldOfItsSubmit(t *testing.T) {
 }
 
 func TestEachFieldOfAShownJobComesFromItsRow(t *testing.T) {
-	elsewhere := []string{"Preemption", "NoContact", "Abridged", "SharedHosts", "RepeatedBy", "HeldFor", "Cards", "LimitOfDevice"} // see shownJob, abridger, sharedHosts and showJob
+	elsewhere := []string{"Preemption", "NoContact", "Abridged", "SharedHosts", "RepeatedBy", "HeldFor", "Cards", "LimitOfDevice", "DiskWarning"} // see shownJob, abridger, sharedHosts, showJob and submit.go
 
 	// Some fields exclude each other, so one row is not enough.
 	failed := nonzero.All[model.Job]()

@@ -166,7 +166,7 @@ func TestLeadershipMovesOnlyToAControllerThatCanLead(t *testing.T) {
 		}
 		transfer(next.ID, next.ID)
 		f.net.Isolate(away.ID)
-		for id, why := range map[string]string{away.ID: "is not reachable", "c9": `there is no controller "c9"`} {
+		for id, why := range map[string]string{away.ID: "is unreachable", "c9": `there is no controller "c9"`} {
 			_, err := f.rc.TransferLeadership(t.Context(), id)
 			refusal, ok := errors.AsType[*client.APIError](err)
 			if !ok || refusal.Code != wire.CodeCannotLead || !strings.Contains(refusal.Message, why) || !next.Controller.Leader().Self {

@@ -39,7 +39,7 @@ func QuorumLine(q wire.Quorum) string {
 	text := fmt.Sprintf("%d of %d controllers %s reachable", q.Reachable, q.Voters, verb)
 	switch spare := q.Spare(); {
 	case spare > 0:
-		return text + "; rc tolerates " + textfmt.Count(spare, "failure")
+		return text + "; the cluster tolerates " + textfmt.Count(spare, "failure")
 	case spare == 0 && q.LostToLinks > 0:
 		return text + "; one failure can stop the cluster"
 	case spare == 0:
