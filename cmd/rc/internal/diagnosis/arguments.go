@@ -121,6 +121,9 @@ func (q *inquiry) outsideArgument() Diagnosis {
 	if !programFailed || j.Bundle == nil || q.Root == "" || job.OutsideFiles(j.Cwd) {
 		return Diagnosis{}
 	}
+	if q.Array != nil && q.Array.Succeeded > 0 { // those members have found their data
+		return Diagnosis{}
+	}
 	texts, searched := argumentTexts(), 0
 	for _, a := range argumentsOf(j) {
 		word := a.path()
