@@ -197,7 +197,7 @@ func TestABackupReplacesALostCluster(t *testing.T) {
 	if owners[early] != "ann running" || owners[late] != "unknown running" {
 		t.Errorf("jobs %v, want %s of ann and %s", owners, early, late)
 	}
-	if out := output("new", "rc why "+late); !strings.Contains(out, "box reported that it runs unknown's job "+late) {
+	if out := output("new", "rc why "+late); !strings.Contains(oneLine(out), "box reported that it is running unknown's job "+late) {
 		t.Errorf("rc why: %s", out)
 	}
 	output("new", "rc kill "+late)

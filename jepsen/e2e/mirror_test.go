@@ -50,7 +50,7 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.says(127, "rc run ./missing", "the host lacks this file")
 
 	id := u.must("id=$(rc run --detach sh step); rc wait $id >&2; echo $id")
-	u.must(u.says(0, "rc run true", "this job will not see the results of "+id+`.*Fetch: (.*)`))
+	u.must(u.says(0, "rc run true", "this job will not see the results of "+id+`(?s:.*?)Fetch: (.*)`))
 	u.wants("rc again "+id+" --mirror; rc again last --resume; cat out/step", "5\n6\n6")
 	u.says(0, "rc run --each n=1 sh step && cat a-*/*/out/step", `(?s)ignored generated files are not sent to job arrays: out/.*\n1\n`)
 	u.says(0, "rc run --each n=1 true", `^rc: array a-`) // the rule is explained once
@@ -59,7 +59,7 @@ func TestAMirrorContinuesOnOtherHostsAtTheSamePath(t *testing.T) {
 	u.wants("rm -r out; rc run sh step", "1")
 
 	u.says(0, "rc run --explain", `5 B  !/data/`)
-	u.wants(u.says(1, "rc run cat data/mine.csv", `is ignored.*Send it: (.*)`)+"; rc run cat data/mine.csv", "mine")
+	u.wants(u.says(1, "rc run cat data/mine.csv", `is ignored(?s:.*?)Send it: (.*)`)+"; rc run cat data/mine.csv", "mine")
 	u.wants("id=$(rc run --detach sh step); mv ../project ../moved; rc wait --fetch $id >&2; cat out/step", "2")
 }
 

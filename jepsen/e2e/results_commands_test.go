@@ -92,7 +92,7 @@ func TestTheHintFetchesResultsAndALinkGetsAWarning(t *testing.T) {
 	id := c.submit("run", "-n", "--detach", "--sync", dir, "--cwd", "src", "--results", "src/latest", "--results", "out", "--results", "unwritten",
 		"--", "sh", "-c", "echo 2 > ../out; ln -s code latest")
 	c.MustRC("run", "-n", "--from", id, "--", "true") // it waits for the upload
-	c.says(t, 0, []string{"Fetch: rc fetch j-1 ", `"src/latest" is a link to "code"`}, "wait", id)
+	c.says(t, 0, []string{"Fetch: rc fetch j-1\n", `"src/latest" is a link to "code"`}, "wait", id)
 	c.MustRC("fetch", id)
 	wantTree(t, dir, "out=2 src/code=1 src/latest->code")
 	c.copies(t, 0, nil, "out=2 src/code=1 src/latest=1", id+":../")

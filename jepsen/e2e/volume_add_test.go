@@ -25,7 +25,7 @@ func TestVolumeAddContinuesFromUnfetchedResults(t *testing.T) {
 	ann.must("rc run sh step; echo mine >out/notes")
 	first := detached(ann, "sh -c 'sh step; echo best >out/best'")
 	second := detached(ann, "--from "+first+":out sh step")
-	ann.says(125, "rc volume add out --on box", "are on far.*Create it there: rc volume add out --on far")
+	ann.says(125, "rc volume add out --on box", "are on far(?s:.*?)Create it there: rc volume add out --on far")
 	outside := detached(ann, "touch score")
 	ann.says(0, "rc volume add out", "uploaded 5 B")
 	ann.says(0, "rc run true", "will not see the results of "+outside+", which") // the volume has the others
@@ -38,14 +38,14 @@ func TestVolumeAddContinuesFromUnfetchedResults(t *testing.T) {
 	bob := c.inProject("bob")
 	bob.must("rc run sh step")
 	id := detached(bob, "sh step")
-	bob.must(bob.says(125, "echo 70 >out/step; rc volume add out", "local copy have conflicting.*Use "+id+addStep))
+	bob.must(bob.says(125, "echo 70 >out/step; rc volume add out", "local copy have conflicting(?s:.*?)Use "+id+addStep))
 	bob.wants("rc run sh step; cat out/step", "3\n70")
 
 	eve := c.inProject("eve")
 	eve.must("rm .rc.yaml")
 	resumed := eve.must("id=$(rc again --detach --resume " + detached(eve, "--sync . sh step") + "); rc wait $id >&2; echo $id")
 	detached(eve, "--sync . sh step")
-	eve.must(eve.says(125, "rc volume add out", "conflicting.*Use "+resumed+addStep))
+	eve.must(eve.says(125, "rc volume add out", "conflicting(?s:.*?)Use "+resumed+addStep))
 	eve.wants("rc run true; rc run --sync . sh -c 'echo out/*; sh step'; rc run --mirror sh step", "out/at-2 out/step\n3\n4")
 }
 
@@ -61,7 +61,7 @@ func TestVolumeAddIncludesAPostponedCheckpoint(t *testing.T) {
 	u.says(0, "rc run sh -c 'mkdir out/run; cd out/run; sh ../../step'", "fetched")
 	u.says(0, "rc run --no-results sh -c 'truncate -s 1100M out/large; cd out/run; sh ../../step'", "left 1 large file")
 	u.says(0, "rc volume add out/run", "uploaded 0 B")
-	u.says(2, "rc run --volume out/run= true", `resume from it. Use the existing volume "out/run"[^:]*files like "out/large"`)
+	u.says(2, "rc run --volume out/run= true", `resume from it\n +Fetch it: .*\n +Use the existing volume "out/run"[^:]*files like "out/large"`)
 	u.wants("rm -r out; rc run sh -c 'cd out/run; echo out/*; sh ../../step'", "out/at-2 out/step\n3")
 }
 

@@ -32,7 +32,7 @@ func TestNoReferenceReachesTheOldCopyOfAMovedVolume(t *testing.T) {
 
 	// Jobs and services keep the volume where it is.
 	u.must("rc service set api --detach -- sleep {port}; rc run --detach sleep 600")
-	stop := u.says(125, "rc volume move far data --yes", `in use by j-\d+, service api.*Stop`+addStep)
+	stop := u.says(125, "rc volume move far data --yes", `in use by j-\d+, service api(?s:.*?)Stop`+addStep)
 	u.says(125, "rc volume add out --on far", "in use by")
 	u.must(stop + "; rc wait --mine || true; rc service rm api")
 
@@ -77,7 +77,7 @@ func TestAVolumeMovedByHandStaysWithItsUser(t *testing.T) {
 
 	// A colleague pulls the change. His checkpoint is still on the old host.
 	add := bob.says(126, "cp "+ann.home+"/.rc.yaml .; rc run sh step", `create it with`+addStep)
-	bob.must(bob.says(125, add, "already exists on box.*Keep it there"+addStep))
+	bob.must(bob.says(125, add, "already exists on box(?s:.*?)Keep it there"+addStep))
 	bob.wants(where, "box:gpu0\n2")
 
 	// An older branch still lists the old host.

@@ -39,7 +39,7 @@ func TestVolumeSyncAppliesLocalChanges(t *testing.T) {
 		rc volume add data --on box; rc volume add out --outputs`)
 	u.wantsNoWarning("rc run true")
 
-	const cure = `warning: [^\n]*"data/labels"[^\n]*?: (rc volume sync data)`
+	const cure = `warning: [^\n]*"data/labels"\n +Update the volume: (rc volume sync data)`
 	u.must("echo dog >data/labels")
 	for _, submit := range []string{"rc again last", "rc sbatch --sync . --wrap true", "rc service set s --sync . --detach -- sleep {port}; rc service rm s"} {
 		u.says(0, submit, cure)
@@ -47,7 +47,7 @@ func TestVolumeSyncAppliesLocalChanges(t *testing.T) {
 	startAgentWith(t, u.env).must("&& rc volume sync data)", "run", `{"command":"true","sync":%q,"max_runtime":"1h"}`, u.home)
 	u.must(u.says(0, "rc run true", cure))
 	u.wantsNoWarning("rc run grep dog data/labels")
-	u.must(u.says(0, "rc volume clear data/labels --yes; rc run true", `warning: [^\n]*?: (rc volume sync data)`))
+	u.must(u.says(0, "rc volume clear data/labels --yes; rc run true", `warning: .*\n +Update the volume: (rc volume sync data)`))
 	u.wantsNoWarning("rc run grep dog data/labels")
 
 	u.must("rc run sh -c 'echo job >data/train/cache'; mv data/train/b data/val")
@@ -218,7 +218,7 @@ func TestAVolumeOfRelease08IsSyncedAfterTheUpgrade(t *testing.T) {
 		c.Agent.argv[0] = bin.RCD
 		c.Agent.Start(t)
 		c.WaitHosts()
-		u.must(u.says(125, "rc volume sync --yes", `no record.*: (rc volume sync data --force)`) + " --yes")
+		u.must(u.says(125, "rc volume sync --yes", `no record(?s:.*?): (rc volume sync data --force)`) + " --yes")
 		u.wants(old.RC+" run find data -name b", "data/val/b")
 	}, lastOfLevel8)
 }
