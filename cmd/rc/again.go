@@ -156,7 +156,7 @@ func (v *againCmd) changes(a *app, env map[string]string) (*job.Again, error) {
 		each.SpellColumns(slices.Concat(a.command, slices.Sorted(maps.Values(spec.PlainEnv()))))
 		each.CheckCommand(v.withEntrypoint(a.command))
 		for _, text := range each.Warnings {
-			_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
+			_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", term.LayOut(a.stderr, text))
 		}
 		again.Members.Each = each.Axes
 	}

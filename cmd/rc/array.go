@@ -92,7 +92,7 @@ func (v *runCmd) readEach(a *app, env map[string]string) (err error) {
 	v.each.CheckCommand(v.withEntrypoint(v.Command))
 	v.each.CheckBraces(texts)
 	for _, text := range v.each.Warnings {
-		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
+		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", term.LayOut(a.stderr, text))
 	}
 	for _, text := range v.each.UnusedWarnings(append(texts, v.Setup), v.Sync) {
 		a.warn(text)

@@ -79,7 +79,7 @@ func (a *app) report(f failure.Result, lines ...string) {
 		}
 		a.logf("%s", lines[0])
 		for _, line := range lines[1:] {
-			fmt.Fprintln(a.stderr, layOut(a.stderr, line))
+			fmt.Fprintln(a.stderr, term.LayOut(a.stderr, line))
 		}
 		return
 	}

@@ -26,7 +26,6 @@ import (
 	"rcd/cmd/rc/internal/slurm"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
-	"rcd/internal/textfmt"
 )
 
 // cli is the command line.
@@ -345,7 +344,7 @@ func (a *app) logAhead(format string, args ...any) {
 		a.outcome.set(failure.Result{Message: human.Clean(message)})
 		return
 	}
-	text := layOut(a.stderr, message)
+	text := term.LayOut(a.stderr, message)
 	if term.OnTerminal(a.stderr) {
 		term.EndRow(a.stderr)
 		if a.routine.on && strings.HasPrefix(text, "warning: ") && !strings.Contains(text, "\n") {
@@ -353,13 +352,4 @@ func (a *app) logAhead(format string, args ...any) {
 		}
 	}
 	fmt.Fprintf(a.stderr, "rc: %s\n", text)
-}
-
-// layOut returns a message as it is printed to w. Alternative steps always have their own lines. A
-// single step has one only on a terminal, whose edge would otherwise break the command.
-func layOut(w io.Writer, message string) string {
-	if textfmt.HasAlternatives(message) || term.OnTerminal(w) {
-		return textfmt.StepsBelow(message)
-	}
-	return textfmt.Line(message)
 }

@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/term"
 	"rcd/wire"
 )
 
@@ -102,7 +103,7 @@ func (a *app) done(format string, args ...any) error {
 		a.logf(format, args...)
 		return nil
 	}
-	_, err := fmt.Fprintln(a.stdout, layOut(a.stdout, fmt.Sprintf(format, args...)))
+	_, err := fmt.Fprintln(a.stdout, term.LayOut(a.stdout, fmt.Sprintf(format, args...)))
 	return err
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 )
 
@@ -104,7 +105,7 @@ func TestAlternativesAreBelowTheMessageWithoutATerminal(t *testing.T) {
 		"cannot read a. Fix: rm x   Fix: rm y\n    Fix: rm z":                                      "cannot read a. Fix: rm x   Fix: rm y     Fix: rm z",
 		"no such job; see: rc jobs":                                                                "no such job; see: rc jobs",
 	} {
-		if got := layOut(io.Discard, text); got != want {
+		if got := term.LayOut(io.Discard, text); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

@@ -315,7 +315,7 @@ func (v *runCmd) warnOfSbatch(a *app) {
 		dir = filepath.Join(v.Sync, dir)
 	}
 	if text := foreign.BatchWarning(v.Command, dir, os.Stdin); text != "" {
-		fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
+		fmt.Fprintf(a.stderr, "rc: warning: %s\n", term.LayOut(a.stderr, text))
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"os"
 	"slices"
 
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/term"
@@ -50,7 +49,7 @@ func (v *runCmd) useProject(a *app, env map[string]string) (map[string]string, e
 	}
 	report, warnings, err := r.Apply(a.conf)
 	for _, text := range warnings {
-		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
+		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", term.LayOut(a.stderr, text))
 	}
 	ordinaryRun := a.outcome == nil && !v.Explain && v.service == nil
 	a.routine.on = (r.Mirror || r.Interactive) && a.speaksToPerson() && ordinaryRun

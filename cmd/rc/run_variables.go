@@ -7,9 +7,9 @@ import (
 	"unicode"
 
 	"rcd/cmd/rc/internal/envfile"
-	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/term"
 	"rcd/internal/textfmt"
 )
 
@@ -73,6 +73,6 @@ func (v *runCmd) warnOfVariables(a *app, env map[string]string) {
 func (a *app) adviseSecrets(env map[string]string, secrets []string) {
 	if names := job.UnmaskedSecrets(env, secrets); names != nil {
 		text := fmt.Sprintf("%s; add --secret %s", job.UnmaskedText(names), textfmt.ShellWord(strings.Join(names, ",")))
-		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", human.Clean(text))
+		_, _ = fmt.Fprintf(a.stderr, "rc: warning: %s\n", term.LayOut(a.stderr, text))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/term"
 	"rcd/wire"
 )
 
@@ -52,7 +53,7 @@ func (v *whyCmd) Run(a *app, c *client.Client) error {
 			_, _ = fmt.Fprintf(a.stdout, "\nLast line: %s\nFull logs: rc logs %s\n", last.Text(why.ID), why.ID)
 		}
 		if hint != "" {
-			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", layOut(a.stdout, hint))
+			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", term.LayOut(a.stdout, hint))
 		}
 		if fetch != nil {
 			_, _ = fmt.Fprintf(a.stdout, "\n%s\n", job.Fetching{JobID: why.ID, Fetch: fetch})
