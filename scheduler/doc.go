@@ -19,7 +19,7 @@
 // Preemptible jobs come after all others, count for no quota and take turns only among themselves. For the other
 // jobs and the reservation, their devices count as free. If the first job that can start needs such a device, it
 // claims its set instead of starting; preempt.go chooses the set, and preempt_test.go has that part of the steps.
-// From feature level 4, it chooses among these and free devices alike (invisible.go).
+// From feature level 4, it chooses among these and free devices alike (preempt_packing.go).
 //
 // Jobs are grouped, and a pass considers only the first jobs of groups that the entry may have
 // affected, so its cost does not depend on the length of the queue.

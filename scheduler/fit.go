@@ -20,7 +20,7 @@ const (
 	// few training runs fit on them.
 	leastSize = 8
 	// lastSize is an artificial size that makes a device rank last. It is assigned to GPUs below
-	// leastSize, weak GPUs (weak.go), MIG slices and devices of unknown size.
+	// leastSize, weak GPUs (low_end_gpus.go), MIG slices and devices of unknown size.
 	lastSize = 1<<20 - 1
 )
 

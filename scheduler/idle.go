@@ -9,8 +9,8 @@ import (
 
 // With Scheduler.TakeIdle, a job with a claim starts on devices that remain free at the end of a
 // pass, even if it prefers the host or GPU size that it claimed. Queued preemptible jobs have
-// already been tried by then. If they keep the cluster full, hosts are still packed as invisible.go
-// describes. Otherwise, no job is preempted while a suitable device sits idle.
+// already been tried by then. If they keep the cluster full, hosts are still packed as
+// preempt_packing.go describes. Otherwise, no job is preempted while a suitable device sits idle.
 
 // nextOnIdle returns the first job with a claim that can start on free devices at the end of a
 // pass. It checks every such job each time, because there are few and any reservation or hard limit

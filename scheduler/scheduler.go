@@ -86,11 +86,11 @@ type Scheduler struct {
 	FileServers bool
 	// Promises: the rules of promise.go apply. Set it before the first job.
 	Promises bool
-	// Invisible: the rules of invisible.go apply. Set it before the first job.
+	// Invisible: the rules of preempt_packing.go apply. Set it before the first job.
 	Invisible bool
 	// TakeIdle: the rules of idle.go apply. It needs Invisible. Set it before the first pass.
 	TakeIdle bool
-	// Further: the rules of further.go apply. Set it before the first pass.
+	// Further: the rules of reserve_additional.go apply. Set it before the first pass.
 	Further bool
 	// Lend: the rules of lend.go apply. Set it before the first job.
 	Lend bool
