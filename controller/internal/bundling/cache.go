@@ -27,7 +27,8 @@ func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []b
 		return nil, err
 	}
 	key := keyOf(owner, bundle.SumOf(manifest))
-	// Requesting no objects leads to StoreBundle, so a host can end its upload by repeating the manifest.
+	// Requesting no objects makes the host call StoreBundle next, so a host can end its upload by
+	// sending the manifest again.
 	if s.Has(key, key.ID) { // a job may use the bundle, so do not demote it to cache-only
 		return nil, nil
 	}

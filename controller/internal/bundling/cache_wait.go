@@ -27,8 +27,8 @@ const (
 // hostWait is the state of a submission that waits for cache uploads.
 type hostWait struct {
 	uploads  []store.Key
-	have     int64     // bytes of the submission at the last check
-	deadline time.Time // for the next object
+	have     int64     // bytes of the submission that were stored at the last check
+	deadline time.Time // when to give up waiting for the next object
 }
 
 // addCacheUpload records that a host will send a bundle's objects, and forgets evicted uploads.

@@ -53,7 +53,7 @@ func treeWith(m bundle.Manifest, user, letters string) tree {
 	return b
 }
 
-// table is a lease table. It never changes.
+// table is an immutable fake of the lease table.
 type table struct {
 	jobs     []model.Job
 	settings model.Settings
@@ -87,7 +87,7 @@ func (t table) Job(number uint64) *model.Job {
 func (t table) LastJob() uint64          { return uint64(len(t.jobs)) }
 func (t table) Settings() model.Settings { return t.settings }
 
-// cluster has Keepers with real directories. The test plays Raft and the API.
+// cluster is a set of Keepers with real directories. The test stands in for Raft and the API.
 type cluster struct {
 	t *testing.T
 
@@ -97,16 +97,16 @@ type cluster struct {
 	leading string
 }
 
-// condition is what is wrong with a controller.
+// condition describes a controller's simulated faults and its role.
 type condition struct {
 	down     bool // refuses connections
 	frozen   bool // never responds
 	behind   bool // has an empty lease table, and no leader
 	full     bool // has no free space
-	old      bool // lacks the route copy
+	old      bool // does not serve the copy route
 	nonVoter bool
 	tie      bool          // is a tie-breaker
-	delay    time.Duration // of each response
+	delay    time.Duration // added to each response
 }
 
 type node struct {
@@ -118,10 +118,10 @@ type node struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	wait    sync.WaitGroup
-	sent    atomic.Int64 // objects, to other controllers
+	sent    atomic.Int64 // number of objects sent to other controllers
 }
 
-// inCluster runs a test with the voters c1, which leads, c2 and c3.
+// inCluster runs a test with three voters: c1 (the leader), c2 and c3.
 func inCluster(t *testing.T, test func(t *testing.T, c *cluster)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -228,7 +228,7 @@ func (c *cluster) send(b tree) error {
 	return err
 }
 
-// upload makes a majority store a bundle.
+// upload sends a bundle and waits until a quorum has stored it.
 func (c *cluster) upload(b tree) error {
 	err := c.send(b)
 	for i := 0; err == nil && i < 10; i++ {
@@ -284,7 +284,7 @@ func (c *cluster) path(id string, b tree, name string) string {
 	return filepath.Join(c.node(id).dir, "bundles", b.owner, name)
 }
 
-// on checks which controllers have all files of a bundle in their directories.
+// on checks that exactly the controllers in want have all of a bundle's files on disk.
 func (c *cluster) on(b tree, want ...string) {
 	c.t.Helper()
 	synctest.Wait()
@@ -367,7 +367,7 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
-	r.Header.Del("Connection") // a recorder would take a signal of progress for the response
+	r.Header.Del("Connection") // a recorder would mistake a progress signal for the response
 	w := httptest.NewRecorder()
 	switch path.Base(r.URL.Path) {
 	case "put":

@@ -163,7 +163,7 @@ func TestAForwardedCopyCountsOnlyWhileItsVoterConfirmsIt(t *testing.T) {
 	})
 }
 
-func TestTheLastVoterLeavesTheLinkToTheHost(t *testing.T) {
+func TestAVoterOutsideTheQuorumFetchesSlowlyToLeaveBandwidthForTheHost(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		const perObject = 100 * time.Millisecond
 		c.set("c1", condition{delay: perObject})
@@ -173,7 +173,7 @@ func TestTheLastVoterLeavesTheLinkToTheHost(t *testing.T) {
 		c.on(b, "c1", "c3")
 		_, err := c.leader().StoreBundle(t.Context(), b.owner, b.id)
 		c.must(err)
-		c.enqueue(b) // so that the repair fetches the bundle, too
+		c.enqueue(b) // makes the background repair fetch the bundle too
 		time.Sleep(time.Duration(2*len(alphabet)-3) * perObject)
 		c.on(b, "c1", "c3")
 		time.Sleep(5 * perObject)
@@ -181,7 +181,7 @@ func TestTheLastVoterLeavesTheLinkToTheHost(t *testing.T) {
 	})
 }
 
-func TestTheLastVoterHurriesIfTheRecipientFreezesAtTheEnd(t *testing.T) {
+func TestTheLastVoterFetchesAtFullSpeedIfTheRecipientFreezesAtTheEnd(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		const perObject = time.Second / 2
 		c.set("c1", condition{delay: perObject})

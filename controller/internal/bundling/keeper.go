@@ -53,7 +53,7 @@ type Controller interface {
 	// includes every acknowledged change.
 	Table() Table
 	CurrentTable(ctx context.Context) (Table, error)
-	// Propose commits a command, if this controller leads.
+	// Propose commits a command. It fails unless this controller is the leader.
 	Propose(ctx context.Context, body any) error
 	// Now returns the cluster time.
 	Now() time.Time
@@ -123,11 +123,11 @@ type lease struct {
 	// after is the latest job number at the last renewal. The lease is dropped when a newer job
 	// that uses the bundle finishes.
 	after uint64
-	// target is the controller that receives the upload, if this one is the leader.
+	// target is the controller that receives the upload. It is set only on the leader.
 	target string
-	// forwarder is nil unless this controller leads and is the target of a large upload.
+	// forwarder is set only on the leader, when it is itself the target of a large upload.
 	forwarder *forwarder
-	// hosts is empty unless this controller leads and hosts supply some of the objects.
+	// hosts is set only on the leader, when hosts supply some of the objects.
 	hosts hostWait
 }
 
@@ -212,7 +212,7 @@ func (k *Keeper) protected(ctx context.Context) (map[store.Key]bool, error) {
 // a consistent read, because the local table of a restarted or lagging controller lacks jobs.
 func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, last []store.Key, err error) {
 	keys = map[store.Key]bool{}
-	k.mu.Lock() // leases first, so the table includes the job of any lease that has ended
+	k.mu.Lock() // read the leases first, so the table has the job of any ended lease
 	for key, l := range k.leases {
 		keys[key] = time.Now().Before(l.until)
 	}
@@ -240,8 +240,8 @@ func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, la
 	return keys, append(optional, last...), nil
 }
 
-// renew extends the lease of a bundle. Touch or begin the bundle afterwards, which protects it from an
-// eviction that has already read the leases.
+// renew extends a bundle's lease. The caller must then touch or begin the bundle in the store, to
+// protect it from a concurrent eviction that has already read the leases.
 func (k *Keeper) renew(key store.Key, after uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -316,7 +316,7 @@ func keyOf(owner string, id bundle.Sum) store.Key {
 
 func needsOf(table Table) (list []need) {
 	for _, b := range table.NeededBundles() {
-		if id, err := bundle.ParseSum(b.ID); err == nil { // the lease table has checked it
+		if id, err := bundle.ParseSum(b.ID); err == nil { // the lease table has validated the ID
 			outputs := !b.Results && b.Job.Serves == nil && b.Job.Mirror != nil && b.Job.Mirror.Outputs
 			list = append(list, need{key: keyOf(b.Owner, id), job: b.Job.Number, results: b.Results, outputs: outputs, optional: b.Spare, serves: b.Job.Serves})
 		}

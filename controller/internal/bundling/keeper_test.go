@@ -66,7 +66,7 @@ func TestAFrozenControllerDelaysNoSubmit(t *testing.T) {
 func TestASlowCopyReportsItsProgress(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		b := treeOf("ann", "abcdefghijklmnopqrst")
-		c.set("c1", condition{down: true}) // for the other controllers, so that it forwards nothing
+		c.set("c1", condition{down: true}) // unreachable for its peers, so that it forwards nothing
 		c.must(c.send(b))
 		synctest.Wait()
 		c.set("c1", condition{delay: 900 * time.Millisecond})
@@ -155,7 +155,7 @@ func TestWithoutRoomOnAMajorityAnUploadIsRefused(t *testing.T) {
 				}
 				c.wantError(c.upload(treeOf("ann", "a")), api.ErrBundleNoRoom)
 				large := treeOf("ann", "abcdefghi")
-				_, err := c.leader().BeginBundle(t.Context(), large.owner, large.manifest) // before anything is sent
+				_, err := c.leader().BeginBundle(t.Context(), large.owner, large.manifest) // fails before any object is sent
 				c.wantError(err, api.ErrBundleNoRoom)
 			})
 		})
@@ -170,7 +170,7 @@ func TestSettingsLimitABundleAndTheShareOfAnOwner(t *testing.T) {
 		c.wantError(c.upload(treeOf("ann", "def")), api.ErrBundleShare)
 		c.submit(treeOf("bob", "def"))
 		c.end(job)
-		c.submit(treeOf("ann", "def")) // at once
+		c.submit(treeOf("ann", "def")) // the share is free as soon as the job ends
 	})
 }
 
@@ -227,7 +227,7 @@ func TestANeededBundleStaysOnAControllerThatDoesNotKnowItsJob(t *testing.T) {
 	})
 }
 
-func TestAConfirmedBundleWaitsForItsJob(t *testing.T) {
+func TestAConfirmedBundleIsNotEvictedUntilItsLeaseExpires(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		b := treeOf("ann", "abc")
 		earlier := c.submit(b)
@@ -257,20 +257,20 @@ func (c *cluster) addAge(id string, age time.Duration) {
 	c.must(errors.Join(err, os.WriteFile(path, data, 0o600)))
 }
 
-func TestTheWeekOfABundleBeginsWhenItsJobEnds(t *testing.T) {
+func TestABundlesRetentionPeriodStartsWhenItsJobEnds(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		b := treeOf("ann", "a")
 		job := c.submit(b)
 		time.Sleep(10 * time.Minute)
 		c.end(job)
 		time.Sleep(2 * time.Minute) // until the ages are saved
-		// A week has many ticks, so the test adds it to the saved ages.
+		// Simulating a week of ticks would be slow, so add the time to the saved ages instead.
 		restart := func(after time.Duration) {
 			for _, id := range c.ids() {
 				c.stop(id)
 				c.addAge(id, after)
 			}
-			time.Sleep(365 * 24 * time.Hour) // like a clock that is ahead
+			time.Sleep(365 * 24 * time.Hour) // simulates a clock that jumps ahead
 			for _, id := range c.ids() {
 				c.start(id, c.node(id).dir, condition{})
 			}
@@ -342,7 +342,7 @@ func TestTheLeaderReportsNeededBundlesWithoutAMajority(t *testing.T) {
 	})
 }
 
-// The last job of a stopped service has ended, so its ID would be of no use.
+// The alarm must name the service, because the ID of a stopped service's last job would not help.
 func TestTheAlarmNamesAServiceWhoseFilesAreLost(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.submit(treeOf("ann", "a"))
@@ -367,7 +367,7 @@ func TestARemovalWarnsOfBundlesWithoutAMajority(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		want := func(node string, starts ...string) {
 			t.Helper()
-			synctest.Wait() // a sleep can end together with the tick that finds the damage
+			synctest.Wait() // let a repair tick at the same instant finish first
 			got := c.leader().RemovalWarnings(t.Context(), node)
 			if len(got) != len(starts) {
 				t.Fatalf("removal of %s: %q", node, got)

@@ -24,7 +24,7 @@ func (k *Keeper) retainedOf(table Table, needed []need) (list []need) {
 	local, nowMS := time.Now(), k.c.Now().UnixMilli()
 	for _, b := range table.KeptResults(nowMS) {
 		id, err := bundle.ParseSum(b.ID)
-		if err != nil { // the lease table has checked it
+		if err != nil { // impossible: the lease table has validated the ID
 			continue
 		}
 		// Convert from cluster time to the local clock, which the store uses.

@@ -35,7 +35,7 @@ func (n *node) Propose(_ context.Context, body any) error {
 	return nil
 }
 
-// finish adds a finished job with results. retained has their flags.
+// finish adds a finished job with stored results. retained supplies their Last and Outdated flags.
 func (c *cluster) finish(user, letters string, retained fsm.KeptBundle) tree {
 	c.t.Helper()
 	b := resultsOf(user, letters)
@@ -54,7 +54,8 @@ func (c *cluster) finish(user, letters string, retained fsm.KeptBundle) tree {
 	return b
 }
 
-// beginNeeded begins a needed bundle, and checks the jobs whose results the lease table has afterwards.
+// beginNeeded calls BeginNeededBundle and expects the error want. It then checks that the lease
+// table retains the results of exactly the given jobs.
 func (c *cluster) beginNeeded(b tree, want error, jobs ...uint64) {
 	c.t.Helper()
 	_, err := c.leader().BeginNeededBundle(c.t.Context(), b.owner, b.manifest)
@@ -72,9 +73,9 @@ func (c *cluster) share(units int64) {
 	c.change(func() { c.table.settings.MaxBundleShareBytes = units * unit })
 }
 
-func TestLastCopiesGoLastAndOnlyForUnfinishedJobs(t *testing.T) {
+func TestLastCopiesAreEvictedLastAndOnlyForUnfinishedJobs(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.share(20) // for four results
+		c.share(20) // room for four result bundles
 		c.finish("bob", "ab", fsm.KeptBundle{Last: true})
 		oldest := c.finish("ann", "ab", fsm.KeptBundle{Last: true})
 		c.finish("ann", "cd", fsm.KeptBundle{Last: true})
@@ -100,7 +101,7 @@ func TestAnOptionalBundleEvictsNothingAndLeavesRoom(t *testing.T) {
 			_, err := c.leader().BeginSpareBundle(t.Context(), b.owner, b.manifest, leave*unit)
 			return err
 		}
-		c.share(20) // for four results
+		c.share(20) // room for four result bundles
 		second := c.finish("ann", "abcdef", fsm.KeptBundle{})
 		c.wantError(begin("ghijk", 0), api.ErrBundleShare)
 		c.wantError(begin("gh", 2), api.ErrBundleShare)
@@ -109,9 +110,9 @@ func TestAnOptionalBundleEvictsNothingAndLeavesRoom(t *testing.T) {
 	})
 }
 
-func TestASavedRestGivesWayToNeededFilesBeforeALastCopy(t *testing.T) {
+func TestOptionalSavedFilesAreEvictedBeforeALastCopy(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.share(20) // for four results
+		c.share(20) // room for four result bundles
 		last := c.finish("ann", "ab", fsm.KeptBundle{Last: true})
 		paths, rest := resultsOf("ann", "cd"), resultsOf("ann", "efgh")
 		c.must(c.upload(paths))
@@ -136,7 +137,7 @@ func TestASavedRestGivesWayToNeededFilesBeforeALastCopy(t *testing.T) {
 	})
 }
 
-func TestALowerShareCostsOnlyTheRoomThatIsNeeded(t *testing.T) {
+func TestLoweringAShareEvictsOnlyEnoughForTheNewBundle(t *testing.T) {
 	inCluster(t, func(_ *testing.T, c *cluster) {
 		for _, letters := range []string{"ab", "cd", "ef"} {
 			c.finish("ann", letters, fsm.KeptBundle{Last: true})
@@ -146,7 +147,7 @@ func TestALowerShareCostsOnlyTheRoomThatIsNeeded(t *testing.T) {
 	})
 }
 
-func TestLastCopiesOutlastALimitButNotASubmitOrTheirTime(t *testing.T) {
+func TestLastCopiesSurviveALowerLimitUntilASubmissionNeedsSpaceOrTheyExpire(t *testing.T) {
 	inCluster(t, func(_ *testing.T, c *cluster) {
 		c.change(func() { c.table.settings.KeepResultsMS = (2 * time.Minute).Milliseconds() })
 		first, last := c.finish("ann", "ab", fsm.KeptBundle{Last: true}), c.finish("ann", "cd", fsm.KeptBundle{Last: true})

@@ -97,7 +97,7 @@ func (k *Keeper) Handler(next http.Handler) http.Handler {
 			out = k.sent.PackResponse(w, r, out)
 			w.Header().Set("Content-Type", "application/octet-stream")
 			w.Header().Set("Content-Length", strconv.Itoa(len(out)))
-			_, _ = w.Write(out) // the other controller retries
+			_, _ = w.Write(out) // if this fails, the other controller retries
 			return
 		}
 		for code, kind := range errorCodes {
@@ -268,7 +268,7 @@ func askAll[T any](ctx context.Context, k *Keeper, nodes []string, within time.D
 	ask func(context.Context, member) (T, error), enough func([]response[T]) bool,
 ) (all []response[T]) {
 	arrived := make(chan response[T], len(nodes))
-	ctx, cancel := progress.WithTimeout(ctx, within) // a call to the local disk may never return
+	ctx, cancel := progress.WithTimeout(ctx, within) // local disk I/O may hang
 	defer cancel()
 	moved := func() { progress.Report(ctx) }
 	for _, node := range nodes {

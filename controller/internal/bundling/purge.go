@@ -58,7 +58,7 @@ func (k *Keeper) Purge(ctx context.Context, owner string, ids []string, users []
 
 func keysNamed(owner string, ids []string) (keys []store.Key) {
 	for _, id := range ids {
-		if sum, err := bundle.ParseSum(id); err == nil { // the lease table has checked it
+		if sum, err := bundle.ParseSum(id); err == nil { // the lease table has validated the ID
 			keys = append(keys, keyOf(owner, sum))
 		}
 	}

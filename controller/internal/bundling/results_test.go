@@ -51,7 +51,7 @@ func TestResultsAreRepairedAndRetainedWhileTheyAreNeeded(t *testing.T) {
 
 func TestAJobThatSavesOftenDisplacesOnlyItsOwnVersions(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
-		c.change(func() { c.table.settings.MaxBundleShareBytes = 16 * unit }) // for three versions
+		c.change(func() { c.table.settings.MaxBundleShareBytes = 16 * unit }) // room for three versions
 		ended, final := c.submit(treeOf("ann", "s")), resultsOf("ann", "yz")
 		c.save(ended, final)
 		c.end(ended)
@@ -61,7 +61,7 @@ func TestAJobThatSavesOftenDisplacesOnlyItsOwnVersions(t *testing.T) {
 		}
 		c.on(final, "c1", "c2", "c3")
 
-		// The last version stays until the next one is recorded.
+		// The latest version is not evicted until the next one is recorded.
 		c.wantError(c.upload(resultsOf("ann", "ijklmn")), api.ErrBundleShare)
 		c.on(resultsOf("ann", "gh"), "c1", "c2", "c3")
 		c.submit(treeOf("ann", "ijklmn"))

@@ -38,8 +38,8 @@ func (k *Keeper) BeginSpareBundle(ctx context.Context, owner string, manifest []
 	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1) // results may use half a share
 }
 
-// begin starts an upload using o.share and o.optional, and returns the missing objects. If their
-// number is at least from, it also reserves space on the voters.
+// begin starts an upload using o.share and o.optional, and returns the missing objects. If the
+// number of missing objects is at least from, it also reserves space on the voters.
 func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o terms, from int) ([]bundle.Sum, error) {
 	m, err := bundle.DecodeManifest(manifest)
 	if err != nil {
@@ -67,7 +67,7 @@ func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o ter
 		}
 	}
 	var hosts hostWait
-	if target == k.config.NodeID && !m.Results { // saving results must never wait for a fetch
+	if target == k.config.NodeID && !m.Results { // saving results must not wait for a user's download
 		missing, hosts = k.leaveToHosts(key, missing)
 	}
 	k.renew(key, table.LastJob())
@@ -252,7 +252,8 @@ func (k *Keeper) ConfirmBundle(ctx context.Context, owner string, id bundle.Sum)
 	return 0, errBeginAgain
 }
 
-// keepOn calls keep on controllers, and returns when a majority of them has stored the bundle.
+// keepOn calls keep on the given controllers. It returns as soon as a majority of them have stored
+// the bundle, or else when all have responded or timed out.
 func (k *Keeper) keepOn(ctx context.Context, nodes []string, key store.Key, o terms) []response[keepState] {
 	return askAll(ctx, k, nodes, askWithin,
 		func(ctx context.Context, m member) (keepState, error) { return m.keep(ctx, key, o) },
