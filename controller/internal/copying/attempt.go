@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	// attemptAwait limits AwaitAttempt, because another job may wait for the devices. A copy that follows its
-	// job needs milliseconds, and one that a new leader must start a copyTick.
+	// attemptAwait is the timeout of AwaitAttempt. It is short because another job may be waiting
+	// for the devices. A copy that already streams the logs needs only milliseconds, and one that a
+	// new leader has yet to start needs a copyTick.
 	attemptAwait = 3 * time.Second
 	attemptPoll  = 5 * time.Millisecond
 )
 
-// AwaitAttempt waits for a short time until the output of an attempt is copied, if its job may return to the
-// queue after this outcome. Call it before the outcome is proposed: afterwards the lease table no longer names
-// the host that has the last lines. It returns at once for other jobs.
+// AwaitAttempt waits briefly for an attempt's logs to be copied if the job may be requeued after
+// outcome o, and otherwise returns immediately. Call it before proposing the outcome, because
+// afterwards the lease table no longer names the host that has the last lines.
 func (k *Copier) AwaitAttempt(ctx context.Context, o model.Outcome) {
 	store, row := k.store.Load(), k.c.View().Job(o.Job)
 	if store == nil || row == nil {
@@ -34,16 +35,16 @@ func (k *Copier) AwaitAttempt(ctx context.Context, o model.Outcome) {
 	defer cancel()
 	pause := attemptPoll
 	if row.State == model.JobRunning {
-		k.start(o.Job) // ends a pause
+		k.start(o.Job) // wakes the copy if it is backing off
 	}
 	for store.Stopped() == "" {
 		if state, _ := store.State(o.Job); state.Length >= int64(o.OutputLength) {
 			return
 		}
 		k.grantTurn(o.Job)
-		if row.State != model.JobRunning { // its start was not recorded, so no goroutine copies it
+		if row.State != model.JobRunning { // the start was never recorded, so no goroutine copies the logs
 			if _, err := k.fetch(ctx, store, row, k.c.Leader(), 0); err == nil {
-				return // the host has no more
+				return // the host has no more data
 			}
 			pause = copyFirst
 		}
@@ -53,7 +54,8 @@ func (k *Copier) AwaitAttempt(ctx context.Context, o model.Outcome) {
 	}
 }
 
-// mayReturn reports whether a job may return to the queue after an outcome. Only the state machine decides that.
+// mayReturn reports whether a job might be requeued after an outcome. This is only a prediction,
+// because the state machine makes the decision.
 func mayReturn(row *model.Job, o model.Outcome) bool {
 	if row.KillRequested && row.KillCause.Returns() {
 		return true

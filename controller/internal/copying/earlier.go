@@ -15,21 +15,22 @@ import (
 	"rcd/scheduler"
 )
 
-// A controller that has missed an earlier attempt of a job gets its output from the copies of the others, which
-// are not complete yet. The leader can also read it from the hosts of the last model.MaxAttempts attempts.
+// A controller that missed an earlier attempt of a job reads that attempt's logs from the other
+// controllers' partial copies. The leader can also read them from the hosts that ran the last
+// model.MaxAttempts attempts.
 
-// errEnough ends the reading of a copy at a gap, at its end, or at the last wanted offset.
+// errEnough stops readPart at a gap, at the end of the copy, or at the last requested offset.
 var errEnough = errors.New("end of the wanted output in the copy")
 
-// ReadEarlier passes the output of earlier attempts from offset from up to offset to from other
-// controllers and from hosts to sink, and returns the next offset. It passes only data, and stops where no source that
-// responds has more. Errors of the sink end it, too.
+// ReadEarlier reads the logs of a job's earlier attempts in the byte range [from, to) from other
+// controllers and hosts, and returns the first offset that it did not read. It passes only data
+// records to sink. It stops early if no reachable source has more, or if sink fails.
 func (k *Copier) ReadEarlier(ctx context.Context, row *model.Job, from, to int64, sink relay.Sink) (next int64) {
 	if row.Attempt == 0 || defect.Earlier {
 		return from
 	}
 	peers, leader := k.c.Members(), k.c.Leader().ID
-	if i := slices.Index(peers, leader); i > 0 { // it is known to be up
+	if i := slices.Index(peers, leader); i > 0 { // try the leader first, because it is known to be up
 		peers = slices.Concat(peers[i:], peers[:i])
 	}
 	next = from
@@ -42,7 +43,7 @@ func (k *Copier) ReadEarlier(ctx context.Context, row *model.Job, from, to int64
 		}
 	}
 	for _, a := range row.Earlier {
-		// The spool of a lost attempt can have more bytes than the job has continued from.
+		// Skip lost attempts, whose spools can extend past the offset at which the job continued.
 		if a.ExitCode == nil || len(a.Devices) == 0 || next >= to {
 			continue
 		}
@@ -55,14 +56,14 @@ func (k *Copier) ReadEarlier(ctx context.Context, row *model.Job, from, to int64
 	return next
 }
 
-// servesAttempts reports whether the host of a device supports wire.StreamOpen.Attempt, which has the same
-// protocol as results.
+// servesAttempts reports whether a device's host supports wire.StreamOpen.Attempt. That field
+// requires the same agent protocol version as results, so it checks for support of results.
 func (k *Copier) servesAttempts(device string) bool {
 	d := k.c.View().Device(device)
 	return d != nil && scheduler.Supports(d, &model.JobSpec{Results: []string{"."}})
 }
 
-// readPart is ReadEarlier for one source.
+// readPart does the work of ReadEarlier for a single source.
 func readPart(ctx context.Context, from, to int64, sink relay.Sink, open func(context.Context) (relay.Conn, error)) (next int64) {
 	dialing, cancel := progress.WithTimeout(ctx, DialWithin)
 	conn, err := open(dialing)
@@ -86,8 +87,9 @@ func readPart(ctx context.Context, from, to int64, sink relay.Sink, open func(co
 	return next
 }
 
-// EarlierEnd returns the offset up to which ReadEarlier can read if the host of a job has not reported where
-// its attempt begins. Without a host there is no limit: a lost attempt has output of an unknown length.
+// EarlierEnd returns the end offset to pass to ReadEarlier if the job's host has not reported where
+// the current attempt's logs begin. For a job without a host there is no limit, because the length
+// of a lost attempt's logs is unknown.
 func EarlierEnd(row *model.Job) int64 {
 	if row.Host == "" {
 		return math.MaxInt64
@@ -95,7 +97,8 @@ func EarlierEnd(row *model.Job) int64 {
 	return int64(row.OutputStart)
 }
 
-// needsEarlier is needsCopy for a job without a host: it is queued, or has ended in the queue.
+// needsEarlier is the variant of needsCopy for a job without a host, which is either queued or
+// ended while it was queued.
 func needsEarlier(store *copies.Store, row *model.Job) bool {
 	if row.Attempt == 0 {
 		return false
@@ -110,12 +113,13 @@ func needsEarlier(store *copies.Store, row *model.Job) bool {
 	return held || !row.State.Terminal() || store.Fits(row.FinishedAtMS, int64(row.OutputStart))
 }
 
-// fetchEarlier is fetch for a job without a host.
+// fetchEarlier is the variant of fetch for a job without a host.
 func (k *Copier) fetchEarlier(ctx context.Context, store *copies.Store, row *model.Job) (progress bool, err error) {
-	// The copy keeps its lease, so that the next attempt continues it. A new one gets the lowest.
+	// An existing copy keeps its lease number, so that the next attempt appends to it. A new copy
+	// gets the lowest number, 0.
 	state, _ := store.State(row.Number)
 	if state.Damaged {
-		return false, copies.ErrDamaged // it may be the only one
+		return false, copies.ErrDamaged // do not overwrite it, as it may be the only copy
 	}
 	w, err := store.Begin(copies.Key{Job: row.Number, Lease: state.Lease})
 	if err != nil {
@@ -126,7 +130,8 @@ func (k *Copier) fetchEarlier(ctx context.Context, store *copies.Store, row *mod
 	return k.ReadEarlier(ctx, row, from, EarlierEnd(row), k.paced(w)) > from, nil
 }
 
-// takeGap writes a gap of the host or the leader, except for the part that other controllers have.
+// takeGap handles a gap that the host or the leader reports in a job's logs. It fills as much as
+// possible with ReadEarlier, and records the remainder as a gap.
 func (k *Copier) takeGap(ctx context.Context, w *copies.Writing, row *model.Job, gap relay.Gap) error {
 	gap.From = k.ReadEarlier(ctx, row, gap.From, gap.To, k.paced(w))
 	if gap.From == gap.To || ctx.Err() != nil {

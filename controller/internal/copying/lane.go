@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// lane limits the attempts for one kind of job. Running and ended jobs have one each: a running job
-// keeps its slot while it prints nothing, and the output of an ended job must not wait for that.
+// lane limits concurrent copy attempts for one kind of job. Running and finished jobs use separate
+// lanes, because a running job keeps its slot even while it prints nothing, which must not delay
+// the logs of finished jobs.
 type lane struct {
 	slots   chan struct{} // one value for each attempt in progress
-	waiting atomic.Int64  // number of outputs that wait for a slot
+	waiting atomic.Int64  // number of copies waiting for a slot
 	retry   chan struct{} // full until the next retry may begin
 }
 
@@ -18,8 +19,8 @@ func newLane(slots int) *lane {
 	return &lane{slots: make(chan struct{}, slots), retry: make(chan struct{}, 1)}
 }
 
-// acquire waits for a slot, and before a retry for its turn among all retries. It returns false
-// without a slot if it receives from changed first, or if ctx ends.
+// acquire waits for a slot. A retry first waits for the lane's rate limit on retries. acquire
+// returns false without a slot if changed is signaled first or ctx is canceled.
 func (l *lane) acquire(ctx context.Context, changed <-chan struct{}, retry bool) bool {
 	if retry {
 		select {

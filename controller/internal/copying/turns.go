@@ -10,28 +10,30 @@ import (
 	"rcd/model"
 )
 
-// In a small cluster, a controller follows the output of each running job, so a line is copied at once. That needs
-// a connection for each job, also for a silent one. In a large cluster, a job waits for a turn instead, which copies
-// what is there and ends. Only a job whose source has more than the copy gets one: hosts report their lengths with
-// each heartbeat, and the leader reports those of its copies to each follower.
+// In a small cluster, a controller streams the logs of every running job, so each line is copied
+// immediately. That takes a connection per job, even for a job that prints nothing. In a large
+// cluster, jobs take turns instead: each turn copies the available data and then ends. A job gets a
+// turn only if its source has more data than the local copy. To that end, hosts report their log
+// lengths in each heartbeat, and the leader reports the lengths of its copies to each follower.
 
 const (
-	// maxFollowed is the number of running jobs up to which their output is followed. Up to here, a job waits
-	// at most one copyTurn for a slot, which is no longer than it waits between two turns.
+	// maxFollowed is the most running jobs whose logs are streamed continuously. Up to this number,
+	// a job waits at most one copyTurn for a slot, which is no longer than it would wait between
+	// two turns.
 	maxFollowed = 2 * maxCopying
-	// maxTurns is the number of turns in one copyTick on the leader. It limits the CPU time for copies, and
-	// copies each of 1,000 printing jobs every 10 s.
+	// maxTurns is how many turns the leader grants per copyTick. It limits the CPU time spent on
+	// copying, while still serving each of 1,000 printing jobs every 10 s.
 	maxTurns = 100
 )
 
-// runningJob is a running job whose output is copied.
+// runningJob is a running job whose logs are being copied.
 type runningJob struct {
 	*task
 	row *model.Job
 }
 
-// Lengths returns the lengths of the copies of running jobs, for the SetLeaderLengths of a follower. It returns
-// nil unless the jobs take turns. Empty copies are omitted.
+// Lengths returns the length of each running job's log copy, which followers pass to
+// SetLeaderLengths. It omits empty copies, and returns nil unless jobs take turns.
 func (k *Copier) Lengths() []api.CopyLength {
 	store, jobs := k.store.Load(), k.inTurns.Load()
 	if store == nil || jobs == nil {
@@ -46,8 +48,8 @@ func (k *Copier) Lengths() []api.CopyLength {
 	return lengths
 }
 
-// SetLeaderLengths stores the Lengths of the leader. With nil, as from an older leader, this controller follows
-// all outputs.
+// SetLeaderLengths stores the result of the leader's Lengths. If lengths is nil, as it always is
+// from an older leader, this controller streams all logs instead of taking turns.
 func (k *Copier) SetLeaderLengths(lengths []api.CopyLength) {
 	if lengths == nil {
 		k.leaderLengths.Store(nil)
@@ -60,21 +62,21 @@ func (k *Copier) SetLeaderLengths(lengths []api.CopyLength) {
 	k.leaderLengths.Store(&byJob)
 }
 
-// takesTurns reports whether the output of a job is copied only in its turn.
+// takesTurns reports whether a job's logs are copied in turns rather than streamed.
 func (k *Copier) takesTurns(row *model.Job) bool {
 	return row.State == model.JobRunning && k.inTurns.Load() != nil
 }
 
-// planTurns decides whether running jobs take turns, and grants those of one copyTick. returned are the
-// hosts that have a new session.
+// planTurns decides whether running jobs take turns, and grants the turns for one copyTick.
+// returned contains the hosts that have just reconnected.
 func (k *Copier) planTurns(store *copies.Store, returned map[string]bool) {
 	jobs, leads, ofLeader := k.runningJobs(), k.c.Leader().Self, k.leaderLengths.Load()
 	switch {
-	case store.Stopped() != "": // followers of a leader without space read from the hosts, so they need no lengths
+	case store.Stopped() != "": // if the leader has no space, followers read from the hosts and need no lengths
 		k.setInTurns(nil)
 	case leads && len(jobs) > maxFollowed:
 		k.setInTurns(&jobs)
-		k.leaderLengths.Store(&map[uint64]int64{}) // as a follower, take turns even before the next leader reports
+		k.leaderLengths.Store(&map[uint64]int64{}) // after losing leadership, keep taking turns until the next leader reports
 		grantTurns(k.dueOnLeader(store, jobs, returned), maxTurns)
 	case !leads && ofLeader != nil:
 		k.setInTurns(&jobs)
@@ -84,7 +86,7 @@ func (k *Copier) planTurns(store *copies.Store, returned map[string]bool) {
 	}
 }
 
-// grantTurns gives a turn to the n jobs whose last one is the oldest. It sorts due.
+// grantTurns gives a turn to the n jobs that have gone longest without one. It sorts due.
 func grantTurns(due []runningJob, n int) {
 	slices.SortFunc(due, func(a, b runningJob) int { return a.lastTurn.Compare(b.lastTurn) })
 	for _, j := range due[:min(len(due), n)] {
@@ -93,7 +95,8 @@ func grantTurns(due []runningJob, n int) {
 	}
 }
 
-// setInTurns stores the jobs that take turns. A change from or to nil ends the waits for a slot or for a turn.
+// setInTurns stores the jobs that take turns, or nil to stream all logs. Switching between the two
+// modes wakes the jobs that are waiting for a slot or a turn.
 func (k *Copier) setInTurns(jobs *[]runningJob) {
 	if before := k.inTurns.Swap(jobs); (before == nil) == (jobs == nil) {
 		return
@@ -104,7 +107,7 @@ func (k *Copier) setInTurns(jobs *[]runningJob) {
 }
 
 func (k *Copier) runningJobs() []runningJob {
-	k.mu.Lock() // only briefly, because Applied needs it
+	k.mu.Lock() // held only briefly, because Applied needs the lock
 	tasks := make([]*task, 0, len(k.tasks))
 	for _, t := range k.tasks {
 		tasks = append(tasks, t)
@@ -119,8 +122,8 @@ func (k *Copier) runningJobs() []runningJob {
 	return jobs
 }
 
-// dueOnLeader returns the jobs whose hosts may have more than the copies. An older agent reports no lengths, so
-// its jobs are always due.
+// dueOnLeader returns the jobs whose hosts may have log data that the leader has not copied. An
+// older agent reports no lengths, so its jobs are due once every copyTurn.
 func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned map[string]bool) (due []runningJob) {
 	now := time.Now()
 	for _, j := range jobs {
@@ -128,7 +131,7 @@ func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned ma
 		if j.awaitsLength(now, returned[j.row.Host], reported) {
 			continue
 		}
-		first := reported && !j.hadTurn // without a length, the first heartbeat may still bring one
+		first := reported && !j.hadTurn // without a length, wait: the first heartbeat may bring one
 		if !first && now.Sub(j.lastTurn) < copyTurn {
 			continue
 		}
@@ -142,9 +145,10 @@ func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned ma
 	return due
 }
 
-// awaitsLength reports whether a job gets no turn yet, because its host has returned and may still report a length.
-// Otherwise each host would open a bytes session after a failover. Further sessions do not prolong the wait, and the
-// job keeps its place, because a host with an unstable connection needs its copies most.
+// awaitsLength reports whether to delay a job's turn because its host has just reconnected and may
+// still report the log length. Without the delay, every host would open a session for log data
+// after a failover. Further reconnects do not extend the delay, and the job keeps its place in
+// line, because copies matter most for a host with an unstable connection.
 func (t *task) awaitsLength(now time.Time, returned, reported bool) bool {
 	switch {
 	case reported:
@@ -155,7 +159,7 @@ func (t *task) awaitsLength(now time.Time, returned, reported bool) bool {
 	return now.Sub(t.returned) < copyTurn
 }
 
-// dueOnFollower returns the jobs of which the leader has more.
+// dueOnFollower returns the jobs for which the leader has more log data than this follower.
 func dueOnFollower(store *copies.Store, jobs []runningJob, ofLeader map[uint64]int64) (due []runningJob) {
 	for _, j := range jobs {
 		if isBehind(store, j.row, ofLeader[j.row.Number]) {
@@ -174,7 +178,7 @@ func isBehind(store *copies.Store, row *model.Job, length int64) bool {
 	return state.Length < length || state.Lease != row.Lease || state.Damaged
 }
 
-// grantTurn gives a job a turn outside of the plan.
+// grantTurn gives a job an extra turn immediately, independently of planTurns.
 func (k *Copier) grantTurn(job uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -38,7 +38,7 @@ func TestASnapshotWakesTheJobsThatWaitForATurn(t *testing.T) {
 		waiting := &task{job: 1, turn: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 		k := &Copier{tasks: map[uint64]*task{1: waiting}}
 		k.Restored()
-		if waiting.awaitTurn(t.Context()) { // synctest reports it if this blocks
+		if waiting.awaitTurn(t.Context()) { // if this blocks, synctest reports a deadlock
 			t.Error("a snapshot must not count as a turn")
 		}
 	})
@@ -54,7 +54,7 @@ func TestAHostThatKeepsReconnectingStillGetsItsTurns(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		jobs  int
-		every int // ticks between two sessions
+		every int // ticks between reconnects
 	}{
 		{"faster than a turn", 1, 3},
 		{"faster than a round of all jobs", 30 * maxTurns, 20},

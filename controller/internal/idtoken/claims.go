@@ -13,13 +13,14 @@ import (
 
 type claims map[string]json.RawMessage
 
-// object returns a claim that contains others, or nil.
+// object returns the claims nested in the named claim, or nil if that claim is not an object.
 func (c claims) object(name string) (inner claims) {
-	_ = json.Unmarshal(c[name], &inner) // other types contain nothing
+	_ = json.Unmarshal(c[name], &inner) // a non-object leaves inner nil
 	return inner
 }
 
-// values returns the texts of a claim or of its elements, and whether it exists. A dot can lead into an object.
+// values returns a claim's value as a string, or its elements if it is an array, and reports
+// whether the claim exists. A dotted name such as realm.roles can refer to a nested claim.
 func (c claims) values(name string) (texts []string, found bool) {
 	raw, found := c[name]
 	if outer, rest, nested := strings.Cut(name, "."); !found && nested {
@@ -31,7 +32,7 @@ func (c claims) values(name string) (texts []string, found bool) {
 	}
 	for _, element := range list {
 		text := string(element)
-		_ = json.Unmarshal(element, &text) // true and numbers stay as they are
+		_ = json.Unmarshal(element, &text) // booleans and numbers keep their JSON text
 		texts = append(texts, text)
 	}
 	return texts, list != nil
@@ -50,7 +51,8 @@ func (c claims) overflows(name string) bool {
 	return name == "groups" && c.is("hasgroups", "true")
 }
 
-// sources are the claims of an ID token, and the request for those that it lacks.
+// sources holds an ID token's claims, and a function that requests missing ones from the issuer's
+// UserInfo endpoint.
 type sources struct {
 	token    claims
 	userInfo func() (claims, error)
@@ -58,7 +60,7 @@ type sources struct {
 
 var errUnverified = errors.New("the issuer has not verified your address; verify it there")
 
-// fixedNamesAdvice applies where users cannot verify the address themselves.
+// fixedNamesAdvice is the advice for users who cannot verify their email address themselves.
 const fixedNamesAdvice = "an administrator can run rc issuer set with --fixed-names and a --name-claim that users cannot edit"
 
 var errNeverVerified = errors.New("the issuer does not send email_verified, so rc cannot trust your address; " +
@@ -86,7 +88,8 @@ func (s sources) values(name string) (_ []string, err error) {
 	return values, nil
 }
 
-// name returns the name of the person. If people can edit it, an address in it must be their verified one.
+// name returns the user's name. Unless the issuer has fixed names, users may be able to edit it, so
+// a name that contains "@" must equal the user's verified email address.
 func (s sources) name(issuer *model.Issuer) (string, error) {
 	names, err := s.values(issuer.NameClaim)
 	if err != nil {

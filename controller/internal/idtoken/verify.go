@@ -31,7 +31,7 @@ type Verifier struct {
 	known map[string]*discovery // by the name of the issuer
 }
 
-// discovery is one request for the description of an issuer, which concurrent sign-ins share.
+// discovery is one request for an issuer's OpenID configuration, shared by concurrent sign-ins.
 type discovery struct {
 	url, ca string
 	at      time.Time
@@ -88,7 +88,7 @@ func (v *Verifier) Verify(ctx context.Context, issuer *model.Issuer, in wire.Sig
 		return out, err
 	}
 	token, err := p.Verifier(&oidc.Config{ClientID: issuer.Client}).Verify(ctx, in.IDToken)
-	if err != nil && strings.HasPrefix(err.Error(), "failed to verify signature: fetching keys") { // it has no type
+	if err != nil && strings.HasPrefix(err.Error(), "failed to verify signature: fetching keys") { // go-oidc has no type for this error
 		return out, unavailable(err)
 	} else if err != nil {
 		return out, errors.New(strings.TrimPrefix(err.Error(), "oidc: "))
@@ -115,8 +115,8 @@ func (v *Verifier) Verify(ctx context.Context, issuer *model.Issuer, in wire.Sig
 	return out, err
 }
 
-// checkRest applies the rules that go-oidc leaves to its caller. There is no nonce: PKCE protects the flow
-// with a browser, and neither the device flow nor a refresh can have one.
+// checkRest performs the checks that go-oidc leaves to its caller. It checks no nonce, because PKCE
+// protects the browser flow, and neither the device flow nor a token refresh can carry one.
 func checkRest(token *oidc.IDToken, c claims, client string) error {
 	switch age := time.Since(token.IssuedAt); {
 	case token.Subject == "":

@@ -23,7 +23,7 @@ import (
 	"rcd/wire"
 )
 
-// serveIssuer starts an issuer whose UserInfo is the text of the access token.
+// serveIssuer starts an issuer whose UserInfo endpoint echoes the access token as its response.
 func serveIssuer(t *testing.T, key *ecdsa.PrivateKey) (*httptest.Server, *model.Issuer) {
 	mux := http.NewServeMux()
 	mux.Handle("/keys", &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "k", Algorithm: "ES256"}}})

@@ -8,11 +8,11 @@ import (
 	"rcd/model"
 )
 
-// mattermostPath matches the path of an incoming webhook of Mattermost, whose keys have 26 characters.
+// mattermostPath matches a Mattermost incoming webhook, whose path ends in a 26-character key.
 var mattermostPath = regexp.MustCompile(`/hooks/[a-z0-9]{26}$`)
 
-// isChat reports whether a URL is one of the chats in docs/reference/webhooks.md. Any other receiver may be a
-// program that relies on an event for each device.
+// isChat reports whether a URL belongs to one of the chat services in docs/reference/webhooks.md.
+// Any other receiver may be a program that relies on a separate event for each device.
 func isChat(address string) bool {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -24,5 +24,5 @@ func isChat(address string) bool {
 	return slack || discord || ntfy || mattermostPath.MatchString(u.Path)
 }
 
-// repeatsRack reports whether a webhook is about a device, and another one reports the same for its rack.
+// repeatsRack reports whether a device's webhook duplicates one that covers its whole rack.
 func repeatsRack(w *model.Webhook) bool { return w.Rack != "" && w.Device != "" }

@@ -12,11 +12,13 @@ import (
 // mergedWebhooks contains the numbers of pending webhooks that an earlier chat message covers.
 type mergedWebhooks map[uint64]bool
 
-// contains also checks the kind, because a gap reuses the number of a dropped webhook.
+// contains reports whether an earlier message covered w. It also checks the kind, because the
+// webhook that reports dropped events reuses the number of a dropped one.
 func (m mergedWebhooks) contains(w *model.Webhook) bool { return m[w.Number] && isServiceChange(w) }
 
-// byHost returns one webhook for all devices of a host that one log entry changed in the same way
-// as first, and records the later ones as merged. It returns first if there are no others.
+// byHost merges first with the later webhooks that report the same change, from the same Raft log
+// entry, for other devices of the same host. It records those in m and returns a single webhook for
+// the host. If there are none, it returns first.
 func (m mergedWebhooks) byHost(table *fsm.View, first *model.Webhook) *model.Webhook {
 	if !isServiceChange(first) {
 		return first
@@ -64,5 +66,5 @@ func isServiceChange(w *model.Webhook) bool {
 	return false
 }
 
-// isAboutHost reports whether byHost built a webhook, whose reason is then the whole message.
+// isAboutHost reports whether w was merged by byHost. If so, its Reason is the whole message.
 func isAboutHost(w *model.Webhook) bool { return isServiceChange(w) && w.Device == "" }

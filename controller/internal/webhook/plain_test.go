@@ -6,7 +6,7 @@ import (
 	"rcd/model"
 )
 
-func TestTextOfUsersHasNoMeaningInAChat(t *testing.T) {
+func TestChatMarkupInUserTextIsEscaped(t *testing.T) {
 	for text, want := range map[string]string{
 		"train_a.py my_data/*.pt ~/x a || b": "train_a.py my_data/*.pt ~/x a || b",
 		"a\n# b\x1b\u202e":                   `a # b\x1b\u202e`,

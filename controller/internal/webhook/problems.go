@@ -15,10 +15,11 @@ import (
 const (
 	// problemsEvery is the interval at which the leader looks for problems.
 	problemsEvery = 5 * time.Second
-	// goneAfter is how long a problem must be absent, so that one check without it ends nothing.
+	// goneAfter is how long a problem must be absent to count as resolved. It exceeds
+	// problemsEvery, so that a single check that misses the problem does not resolve it.
 	goneAfter = 8 * time.Second
-	// rediscovery is how long a new leader may need to find a problem of the cluster. webhookAlarm and the
-	// following pause take longest.
+	// rediscovery is how long a new leader may need to detect an existing cluster-wide problem. The
+	// slowest case is a failing webhook receiver, which takes webhookAlarm plus one retry pause.
 	rediscovery = 150 * time.Second
 )
 
@@ -30,7 +31,8 @@ type Inspector interface {
 	Now() time.Time
 }
 
-// WatchProblems records the problems of rc status in the lease table while that has webhooks, until ctx ends.
+// WatchProblems records the problems that rc status shows in the lease table, as long as webhooks
+// are enabled. It runs until ctx is canceled.
 func (w *Sender) WatchProblems(ctx context.Context, c Inspector) {
 	watch := problemWatch{began: time.Now(), seen: map[string]time.Time{}}
 	for clock.Tick(ctx, problemsEvery) == nil {
@@ -51,13 +53,14 @@ func (w *Sender) WatchProblems(ctx context.Context, c Inspector) {
 	}
 }
 
-// problemWatch is what one leader knows beyond the lease table.
+// problemWatch is the current leader's in-memory state about problems. It is not replicated.
 type problemWatch struct {
 	began time.Time
 	seen  map[string]time.Time // when each problem was last found, by its key
 }
 
-// changes returns the commands that bring the stored problems up to date. A problem is posted after afterMS.
+// changes returns the commands that bring the stored problems up to date with found. A problem is
+// marked as posted, which triggers its webhook, once it has lasted for afterMS.
 func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowMS, afterMS int64) (out []command.ProblemSet) {
 	rows := map[string]*model.Problem{}
 	for _, p := range stored {
@@ -68,7 +71,7 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 		switch old := rows[p.Key()]; {
 		case old != nil && old.Posted:
 			continue
-		case old == nil || old.SeenMS > nowMS: // the time may have been set back
+		case old == nil || old.SeenMS > nowMS: // the cluster time may have been set back
 			p.SeenMS = nowMS
 		case nowMS-old.SeenMS >= afterMS:
 			p.SeenMS, p.Posted = old.SeenMS, true
@@ -90,9 +93,10 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 	return out
 }
 
-// machinesOf returns words among which are the controllers and hosts of a problem.
+// machinesOf returns the names of the controllers and hosts that a problem concerns. The list may
+// also contain unrelated words.
 func machinesOf(p *model.Problem) []string {
-	if p.Subject == "" && strings.HasPrefix(p.Code, "host_") { // an alarm has its hosts only in the message
+	if p.Subject == "" && strings.HasPrefix(p.Code, "host_") { // an alarm names its hosts only in the message
 		return strings.FieldsFunc(p.Message, func(r rune) bool { return strings.ContainsRune(" ,;:()", r) })
 	}
 	return strings.Fields(p.Subject)
@@ -112,9 +116,9 @@ func (w *problemWatch) isGone(p *model.Problem) bool {
 func problemSentence(w *model.Webhook) string {
 	p := w.Problem
 	if w.Kind == model.WebhookProblemEnded {
-		condition, _, _ := strings.Cut(p.Message, "; ") // without the advice
+		condition, _, _ := strings.Cut(p.Message, "; ") // drop the advice
 		condition, _, _ = strings.Cut(condition, ". ")
-		condition, _, _ = strings.Cut(condition, ", so ") // and without the impact
+		condition, _, _ = strings.Cut(condition, ", so ") // drop the impact
 		return "resolved: " + condition
 	}
 	text := strings.TrimSuffix(p.Message, ".")

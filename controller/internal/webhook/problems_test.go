@@ -24,16 +24,16 @@ func TestALastingProblemAndItsEndArePostedOnce(t *testing.T) {
 			minutes   time.Duration
 			want      []string
 		}{
-			{true, backup, 4, nil}, {false, api.Findings{}, 1, nil}, // too short
+			{true, backup, 4, nil}, {false, api.Findings{}, 1, nil}, // too brief to be posted
 			{false, backup, 3, nil}, {true, backup, 3, []string{"c2 has no backup; check it. Next step: rc raft status"}},
 			{true, backup, 10, nil},
 			{true, api.Findings{Silent: map[string]bool{"c2": true}}, 10, nil},
 			{true, api.Findings{}, 1, []string{"resolved: c2 has no backup"}},
 			{false, clocks, 6, []string{"the clocks differ. Set them. Details: rc status"}},
-			{true, api.Findings{}, 1, nil}, {false, clocks, 10, nil}, // a new leader needs time to find it
+			{true, api.Findings{}, 1, nil}, {false, clocks, 10, nil}, // a new leader needs time to rediscover the problem
 			{false, faulty, 10, []string{"resolved: the clocks differ"}},
 			{false, api.Findings{}, 1, []string{"resolved: it is faulty"}},
-			{false, returned, 1, nil}, {false, api.Findings{}, 1, nil}, // the table has it in service
+			{false, returned, 1, nil}, {false, api.Findings{}, 1, nil}, // the device is in service in the lease table
 		} {
 			if step.newLeader {
 				watch = problemWatch{began: time.Now(), seen: map[string]time.Time{}}

@@ -13,24 +13,25 @@ import (
 )
 
 const (
-	// maxRetryAfter limits the pause that a receiver can request, so that a wrong header does not stop
-	// the messages about faults for days.
+	// maxRetryAfter limits the pause that a receiver can request, so that a bad Retry-After header
+	// cannot suppress fault notifications for days.
 	maxRetryAfter = time.Hour
-	// maxReason is the length of the receiver's reason in logs and alarms, in characters.
+	// maxReason is how many characters of the receiver's error text appear in logs and alarms.
 	maxReason = 200
-	// minSecret is the length from which a part of the URL counts as secret.
+	// minSecret is the minimum length of a URL component that is redacted as a possible secret.
 	minSecret = 6
 )
 
-// webhookRejection is a response that does not accept a webhook.
+// webhookRejection is an HTTP response in which the receiver did not accept a webhook.
 type webhookRejection struct {
 	code       int
 	status     string
 	reason     string        // from the body; may be ""
-	retryAfter time.Duration // 0: the receiver has requested no pause
+	retryAfter time.Duration // 0 if the receiver requested no pause
 }
 
-// rejectionOf returns the rejection in a response with this body. address is the URL of the receiver.
+// rejectionOf builds a webhookRejection from a response and its body. address is the receiver's
+// URL.
 func rejectionOf(resp *http.Response, body []byte, address *url.URL) *webhookRejection {
 	return &webhookRejection{
 		code: resp.StatusCode, status: textfmt.Line(resp.Status), reason: reasonOf(body, address),
@@ -55,7 +56,8 @@ func (r *webhookRejection) final() bool {
 	return r.code >= 400 && r.code < 500 && !slices.Contains(later, r.code) && r.retryAfter == 0
 }
 
-// retryAfter returns the pause that the header Retry-After requests, in seconds or as a date, or 0.
+// retryAfter returns the pause that the Retry-After header requests, up to maxRetryAfter, or 0 if
+// there is none. The header may contain seconds or a date.
 func retryAfter(h http.Header, now time.Time) time.Duration {
 	text := strings.TrimSpace(h.Get("Retry-After"))
 	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds > 0 {
@@ -71,11 +73,11 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 	return min(max(until.Sub(now), 0), maxRetryAfter)
 }
 
-// htmlMarkup matches what a browser does not show of an error page.
+// htmlMarkup matches the parts of an HTML error page that a browser does not display.
 var htmlMarkup = regexp.MustCompile(`(?is)<(head|style|script)\b.*?</(head|style|script)>|<[!/a-z][^>]*>`)
 
-// reasonOf returns the body of a response as a short line. Error pages often repeat the URL, so its parts
-// are removed.
+// reasonOf condenses a response body into one short line. Error pages often repeat the URL, which
+// may be secret, so the URL's components are redacted.
 func reasonOf(body []byte, address *url.URL) string {
 	text := strings.TrimSpace(strings.ToValidUTF8(string(body), ""))
 	if strings.HasPrefix(text, "<") {

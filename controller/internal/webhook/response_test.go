@@ -14,7 +14,8 @@ import (
 	"rcd/fsm"
 )
 
-// chat is a receiver whose first responses are given, and the leader of its sender.
+// chat is a fake webhook receiver that rejects its first requests with a configured response. It
+// also acts as the sender's Leader.
 type chat struct {
 	table    *webhookTable
 	refusals int
@@ -24,7 +25,7 @@ type chat struct {
 	textOnly bool
 
 	begun  time.Time
-	at     []time.Duration // of each request
+	at     []time.Duration // when each request arrived, relative to begun
 	bodies []string
 	alarms []string
 }
@@ -85,7 +86,7 @@ func TestNothingIsSentDuringThePauseThatAReceiverRequests(t *testing.T) {
 	}
 }
 
-func TestTheAlarmHasTheReasonOfTheReceiver(t *testing.T) {
+func TestTheAlarmIncludesTheReceiversErrorText(t *testing.T) {
 	c := &chat{refusals: 100, status: http.StatusGone, reason: "channel_is_archived\n"}
 	c.receive(t)
 	if len(c.alarms) == 0 || !strings.Contains(c.alarms[0], "Gone: channel_is_archived. ") {
@@ -111,7 +112,7 @@ func TestAReasonIsAShortLineWithoutTheURL(t *testing.T) {
 	}
 }
 
-func TestTheFormatTextHasNoOtherField(t *testing.T) {
+func TestTheTextFormatSendsOnlyTheTextField(t *testing.T) {
 	c := &chat{textOnly: true}
 	c.receive(t)
 	if want := `{"text":"box:gpu0 is out of service: XID 1. Details: rc describe box:gpu0"}`; len(c.bodies) != 2 || c.bodies[0] != want {
