@@ -12,12 +12,12 @@ import (
 	"rcd/session"
 )
 
-// absences has the reasons why the agents of known hosts are refused, for the status. An agent that is
-// refused tries all controllers, so the leader knows each reason.
+// absences records why the agents of known hosts were refused a connection, so that rc status can
+// show it. A refused agent tries every controller, so the leader learns every reason.
 type absences struct {
 	mu       sync.Mutex // guards the fields below
 	own      map[string]absence
-	reported map[string]api.HostRefusal // by the last leader; immutable
+	reported map[string]api.HostRefusal // as last reported by a leader; never modified
 }
 
 type absence struct {
@@ -32,7 +32,8 @@ func (a agents) Refused(host string, r session.Refusal) {
 	a.c.recordRefusal(host, api.HostRefusal{Code: r.Code, Message: r.Message})
 }
 
-// recordRefusal ignores hosts that are not in the lease table, because anyone can claim a name.
+// recordRefusal records why a host's agent was refused. It ignores hosts that are not in the lease
+// table, because an unauthenticated agent can claim any name.
 func (c *Controller) recordRefusal(host string, r api.HostRefusal) {
 	if c.machine.View().Agent(host) == nil {
 		return
@@ -59,7 +60,8 @@ func (a *absences) setReported(refusals map[string]api.HostRefusal) {
 	a.reported = refusals
 }
 
-// hostRefusals returns api.ReadInfo.Refusals. Do not change the map.
+// hostRefusals returns the value of api.ReadInfo.Refusals: this controller's own records if it is
+// the leader, and otherwise the leader's last report. The caller must not modify the map.
 func (c *Controller) hostRefusals() map[string]api.HostRefusal {
 	leads := c.Leader().Self
 	c.absences.mu.Lock()
@@ -75,14 +77,15 @@ func (c *Controller) hostRefusals() map[string]api.HostRefusal {
 	return refusals
 }
 
-// ownMachine returns api.Config.OwnMachine. Without an ID from the operating system, an agent makes up its
-// own, so only the name shows the machine.
+// ownMachine returns the function for api.Config.OwnMachine, which reports whether an agent runs on
+// this machine. It compares machine IDs. If the operating system provides none, the agent generates
+// its own, so the function compares host names instead.
 func ownMachine() func(*model.Agent) bool {
-	text, _ := os.ReadFile("/etc/machine-id") // it is optional
+	text, _ := os.ReadFile("/etc/machine-id") // the file is optional
 	if id := strings.TrimSpace(string(text)); id != "" && id != "uninitialized" {
 		return func(a *model.Agent) bool { return a.MachineID == id }
 	}
-	name, _ := os.Hostname() // no host has the name ""
+	name, _ := os.Hostname() // an error leaves name empty, which matches no host
 	short, _, _ := strings.Cut(name, ".")
 	return func(a *model.Agent) bool { return strings.EqualFold(a.Host, name) || strings.EqualFold(a.Host, short) }
 }

@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// adminKeyEvery is how often a controller compares the key for its administrators with the cluster.
+	// adminKeyEvery is how often a controller checks that its admin key is up to date.
 	adminKeyEvery = time.Second
 	// adminKeyRetry is the pause after a failed write, which usually means a full disk.
 	adminKeyRetry = 30 * time.Second
 )
 
-// keepAdminKey keeps the key with which the administrators of this machine use the controllers, until
-// ctx ends. A sole controller writes one, too: once its disk is full, it is too late.
+// keepAdminKey keeps the admin key up to date until ctx is canceled. Administrators of this machine
+// use the key to connect to the controllers. Even a single controller writes one, because it needs
+// the key when its disk is full, and cannot write it then.
 func (c *Controller) keepAdminKey(ctx context.Context) {
-	key, _ := adminkey.Read(c.config.DataDir) // a missing or damaged one does not fit
+	key, _ := adminkey.Read(c.config.DataDir) // a missing or corrupt key is replaced below
 	own := localAddress(c.ports.streams.Addr())
 	for pause := adminKeyEvery; clock.Sleep(ctx, pause) == nil; {
 		pause = adminKeyEvery
@@ -47,7 +48,7 @@ func (c *Controller) keepAdminKey(ctx context.Context) {
 	}
 }
 
-// localAddress returns the address at which programs of this machine reach a listener.
+// localAddress returns the address at which programs on this machine can reach a listener.
 func localAddress(listener net.Addr) string {
 	if at, ok := listener.(*net.TCPAddr); ok && at.IP.IsUnspecified() {
 		return net.JoinHostPort("127.0.0.1", strconv.Itoa(at.Port))
@@ -55,8 +56,8 @@ func localAddress(listener net.Addr) string {
 	return listener.String()
 }
 
-// adminListener accepts the administrators of the controllers' machines. Package mux has checked their
-// certificates, and that their controllers are members.
+// adminListener accepts connections from the administrators of controller machines. Package mux has
+// already verified their certificates and that their controllers are cluster members.
 type adminListener struct{ net.Listener }
 
 // muxConn has the methods of mux.Conn that the API uses.
@@ -72,8 +73,8 @@ type muxConn interface {
 
 type adminConn struct{ muxConn }
 
-// Administrator implements api.Trusted. The name is claimed, like that of each caller that a controller
-// forwards.
+// Administrator implements api.Trusted. The peer supplies the name and it is not verified, as with
+// the caller's name in a request that a controller forwards.
 func (c adminConn) Administrator() string { return c.Token() }
 
 func (c *Controller) listenForAdmins() net.Listener {

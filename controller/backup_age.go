@@ -18,17 +18,17 @@ var (
 	metricBackupEvery = metrics.Gauge("rc_backup_interval_seconds", "Interval of the scheduled backups of this controller; absent without them.")
 )
 
-// lastBackupFile contains the time of the last backup, because one that a client has saved leaves no
-// other trace on a controller.
+// lastBackupFile stores the time of the last backup. It is needed because a backup that a client
+// downloads leaves no other trace on the controller.
 const lastBackupFile = "last-backup"
 
 // lastBackup is the time of the last backup of this controller.
 type lastBackup struct {
-	storing sync.Mutex   // held while the time changes; a scrape does not wait for the disk
-	unixMS  atomic.Int64 // 0: there is none
+	storing sync.Mutex   // serializes updates; metrics scrapes read unixMS without it
+	unixMS  atomic.Int64 // 0 if there has been no backup
 }
 
-// loadLastBackup reads the time that an earlier process has stored.
+// loadLastBackup reads the time of the last backup from disk, so that it survives a restart.
 func (c *Controller) loadLastBackup() {
 	data, _ := os.ReadFile(filepath.Join(c.config.DataDir, lastBackupFile)) // missing before the first backup
 	if at, err := time.Parse(time.RFC3339, strings.TrimSpace(string(data))); err == nil {
@@ -44,7 +44,7 @@ func (c *Controller) recordBackup(at time.Time) {
 	last := &c.backups.last
 	last.storing.Lock()
 	defer last.storing.Unlock()
-	// After the clock was set back, the known time is in the future.
+	// A recorded time in the future means that the clock was set back, so it is overwritten.
 	if known := last.unixMS.Load(); at.UnixMilli() <= known && known <= time.Now().UnixMilli() {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 	"rcd/internal/metrics"
 )
 
-// defaultBundleSpace replaces a Config.BundleSpace that is nil.
+// defaultBundleSpace is the limit that applies if Config.BundleSpace is nil.
 var defaultBundleSpace = copies.Limit{Percent: 20}
 
 func (c Config) bundleSpace() copies.Limit {
@@ -20,14 +20,14 @@ func (c Config) bundleSpace() copies.Limit {
 	return *c.BundleSpace
 }
 
-// backend is what the API gets: the controller, with its bundles. It is a separate type, so that the methods
-// for bundles are not exported by Controller.
+// backend implements api.Backend by combining the controller with its bundle store. It is a
+// separate type so that Controller does not export the bundle methods.
 type backend struct {
 	*Controller
 	bundleBackend
 }
 
-// bundleBackend has all optional methods for bundles.
+// bundleBackend combines the API's optional interfaces for bundles.
 type bundleBackend interface {
 	api.LastCopyBackend
 	api.SpareBackend

@@ -14,8 +14,8 @@ import (
 	"rcd/session"
 )
 
-// callDialTimeout limits each step of the connect of a follower to the leader. Requests wait for it, and by then there may
-// be another leader.
+// callDialTimeout limits each step of a follower's connection attempt to the leader. It is short
+// because service requests wait for the attempt, and the leader may change in the meantime.
 const callDialTimeout = time.Second
 
 // callSessions implements api.CallSessions.
@@ -25,7 +25,7 @@ type callSessions struct {
 	leader  atomic.Pointer[leaderSession] // may be nil
 }
 
-// leaderSession is the session of a follower to a leader.
+// leaderSession is a follower's session with the leader that has the given ID.
 type leaderSession struct {
 	*session.CallSession
 	id string
@@ -76,7 +76,8 @@ func (s *callSessions) current(id string) *session.CallSession {
 	return nil
 }
 
-// dial opens a session that ends when another controller leads, because the former leader may be silent.
+// dial opens a session with the leader id. The session is closed as soon as another controller
+// becomes leader, because an unreachable former leader would never close it.
 func (s *callSessions) dial(id string) (*session.CallSession, error) {
 	if calls := s.current(id); calls != nil {
 		return calls, nil

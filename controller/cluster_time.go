@@ -10,22 +10,26 @@ import (
 )
 
 const (
-	// agreedWithin is the age up to which the report of a clock counts for a correction of cluster time.
+	// agreedWithin is the maximum age of a clock report that is used to correct cluster time.
 	agreedWithin = 3 * contactEvery
-	// agreedFor is how long several controllers must agree on a correction. A step of the leader's clock makes
-	// the reports before it wrong, so this is longer than agreedWithin.
+	// agreedFor is how long the controllers must agree on a correction before it is made. A jump of
+	// the leader's clock invalidates all earlier reports, so this exceeds agreedWithin.
 	agreedFor = 2 * agreedWithin
-	// recordEvery is the longest time without an entry while there are unfinished jobs. If all controllers crash,
-	// uptime ends with the last entry, so these jobs lose at most that much of their usage and their waits.
+	// recordEvery is the longest that the Raft log stays idle while there are unfinished jobs. If
+	// all controllers crash, uptime is counted only up to the last entry, so these jobs lose at
+	// most this much of their recorded usage and waiting time.
 	recordEvery = 5 * time.Minute
-	// A leader that stops records its uptime if the log has been idle for recordAtStop, and waits for recordWithin.
+	// A leader that shuts down records its uptime if the Raft log has been idle for recordAtStop.
+	// It waits up to recordWithin for the entry to commit.
 	recordAtStop = 10 * time.Second
 	recordWithin = time.Second
-	// marksPerAlertDelay bounds the error in the duration of an outage: one minute by default.
+	// marksPerAlertDelay is how often markAvailable writes to an idle Raft log per alert delay. It
+	// bounds the error in an outage's reported duration, to one minute by default.
 	marksPerAlertDelay = 5
 )
 
-// agreed returns the offset from the local clock of the time that a majority of the voters has, if there is one.
+// agreed reports whether the clocks of a majority of the voters agree to within maxClockSkew, and
+// returns their offset from the local clock.
 func (c *clocks) agreed(voters int) (time.Duration, bool) {
 	offsets := []time.Duration{0}
 	for _, r := range c.known() {
@@ -42,7 +46,8 @@ func (c *clocks) agreed(voters int) (time.Duration, bool) {
 	return 0, false
 }
 
-// recordUptime ends an idle log after recordEvery, if there are unfinished jobs.
+// recordUptime writes an entry if there are unfinished jobs and the Raft log has been idle for
+// recordEvery.
 func (c *Controller) recordUptime(ctx context.Context) {
 	if counts := c.machine.View().Counts(); counts.Queued+counts.Active > 0 {
 		c.endIdleLog(ctx, recordEvery)
@@ -58,9 +63,9 @@ func (c *Controller) markAvailable(ctx context.Context) {
 	}
 }
 
-// reportStall posts an outage that ended without an election, such as a pause of the only controller.
-// gap is the time between two of the leader's checks. If another controller took over meanwhile,
-// the proposal fails.
+// reportStall triggers a webhook for an outage that ended without an election, such as a pause of
+// the only controller. gap is the time between two of the leader's periodic checks. If another
+// controller became leader in the meantime, the proposal fails.
 func (c *Controller) reportStall(ctx context.Context, gap time.Duration) {
 	view := c.machine.View()
 	if !view.ReportsOutages() || gap.Milliseconds() < view.Settings().WriteOffAfterMS {
@@ -69,7 +74,7 @@ func (c *Controller) reportStall(ctx context.Context, gap time.Duration) {
 	stall := model.Problem{
 		Code: "no_leader", Command: "rc status", SeenMS: c.now(view).Add(-gap).UnixMilli(),
 		Message: "the cluster was stalled for about " + model.Seconds(int64(gap.Seconds())) + " and could not start jobs",
-		Posted:  true, // so that only its end gets a webhook
+		Posted:  true, // so that only the end of the stall triggers a webhook
 	}
 	for _, ended := range []bool{false, true} {
 		if _, _, err := c.propose(ctx, &command.ProblemSet{Problem: stall, Ended: ended}); err != nil {
@@ -79,8 +84,9 @@ func (c *Controller) reportStall(ctx context.Context, gap time.Duration) {
 	}
 }
 
-// recordLastUptime ends an idle log before a leader stops. Otherwise, no results would age on a controller that is
-// switched off after each idle day.
+// recordLastUptime writes an entry to an idle Raft log before the leader shuts down. Results age by
+// uptime, so they would otherwise never expire on a controller that is switched off after each idle
+// day.
 func (c *Controller) recordLastUptime(ctx context.Context) {
 	if c.Leader().Self {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordWithin)
@@ -89,7 +95,8 @@ func (c *Controller) recordLastUptime(ctx context.Context) {
 	}
 }
 
-// endIdleLog proposes a clock.set that changes no time, if the log has been idle for a while.
+// endIdleLog records uptime if the Raft log has been idle for at least the given duration. It
+// proposes a clock.set command that leaves the cluster time unchanged.
 func (c *Controller) endIdleLog(ctx context.Context, after time.Duration) {
 	view := c.machine.View()
 	if view.FeatureLevel() >= command.LevelClockSet && c.now(view).Sub(time.UnixMilli(view.NowMS())) >= after {
@@ -106,8 +113,9 @@ func (c *Controller) setClock(ctx context.Context, wallMS int64) (committed bool
 	return true
 }
 
-// correctTime proposes clock.set if cluster time differs from the clocks of a majority. since is its previous
-// result: from when on it has differed, or the zero time.
+// correctTime proposes clock.set if cluster time differs from the clocks of a majority of the
+// voters. It returns when an uncorrected difference was first seen, or the zero time if there is
+// none. The caller passes that value as since in the next call.
 func (c *Controller) correctTime(ctx context.Context, since time.Time) time.Time {
 	view, voters := c.machine.View(), len(c.voters())
 	offset, agreed := c.clocks.agreed(voters)

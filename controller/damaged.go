@@ -9,21 +9,22 @@ import (
 	"rcd/raftnode"
 )
 
-// CredentialsError means that a controller cannot start, because the file with the secret of its cluster is
-// damaged. Its text ends with the repair for a cluster that has other controllers.
+// CredentialsError means that a controller cannot start because the file that holds the cluster
+// secret is corrupt. Its message ends with advice that applies only if the cluster has other
+// controllers.
 type CredentialsError struct {
 	Path  string
-	Cause error // without advice
+	Cause error // the underlying error, without the advice
 }
 
 func (e *CredentialsError) Error() string { return e.Cause.Error() + "; run rcd join again" }
 
 func (e *CredentialsError) Unwrap() error { return e.Cause }
 
-// KnowsOthers reports whether the configuration or the data directory names another controller, which may
-// have been removed since. It works with a damaged log, and changes nothing.
+// KnowsOthers reports whether the configuration or the data directory refers to another controller,
+// even one that has since been removed. It works with a corrupt Raft log and modifies nothing.
 func (c Config) KnowsOthers() bool {
-	credentials, _ := readCredentials(c) // damaged ones name none
+	credentials, _ := readCredentials(c) // corrupt credentials count as empty
 	isOther := func(p raftnode.Peer) bool { return p.ID != c.NodeID }
 	return credentials.ClusterID != "" || slices.ContainsFunc(c.Join, isOther) || raftnode.KnowsOthers(c.DataDir)
 }
@@ -33,11 +34,12 @@ func (c Config) KnowsOthers() bool {
 func (c Config) NewestBackup() (path string, saved time.Time) {
 	credentials, _ := readCredentials(c)
 	_, cluster := raftnode.Stored(c.DataDir)
-	paths, _ := c.Backups.list(c.NodeID) // there may be no directory
+	paths, _ := c.Backups.list(c.NodeID) // the directory may not exist
 	for _, path := range slices.Backward(paths) {
 		header, err := verifyBackup(path)
-		// A restored cluster writes the ID of the lost one into its backups, so that only the secret matches.
-		// If that is unknown, the ID would select the empty backup from before the restore.
+		// A restored cluster writes the lost cluster's ID into its backups, so they match only by
+		// secret. If the secret is unknown, accept any backup: matching by ID would select the
+		// empty backup from before the restore.
 		matches := header.Cluster == cluster || header.Secret == credentials.Secret
 		if err == nil && (matches || credentials.Secret == "") {
 			return path, time.UnixMilli(header.SavedMS)

@@ -12,13 +12,14 @@ import (
 // elections records the leader changes that this controller has witnessed since it started.
 type elections struct {
 	mu sync.Mutex // guards the fields below
-	// term is that of the last change, or at first that of the first leader. Earlier epochs are replayed
-	// from the log. 0: there was no leader yet.
+	// term is the term of the latest leader change, or of the first leader that this process saw.
+	// Entries up to that term are replayed history and are not counted. It is 0 until there is a
+	// leader.
 	term     uint64
-	timeouts []time.Time // of the changes after a timeout, oldest first
+	timeouts []time.Time // when timeouts caused leader changes, oldest first
 }
 
-// begin records the term of a leader, if it is the first.
+// begin records the term of the first leader that this process sees. Later calls do nothing.
 func (e *elections) begin(term uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -27,7 +28,8 @@ func (e *elections) begin(term uint64) {
 	}
 }
 
-// record stores the change that began a term, and reports whether it is a new one.
+// record records the leader change that began a term. It returns false if the change was already
+// recorded or is being replayed from the Raft log.
 func (e *elections) record(term uint64, cause command.Observation) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -35,7 +37,8 @@ func (e *elections) record(term uint64, cause command.Observation) bool {
 		return false
 	}
 	e.term = term
-	// Longer Raft timeouts would not have prevented a transfer, a crash or a restart.
+	// Count only changes that longer Raft timeouts could have prevented, which excludes leadership
+	// transfers, crashes and restarts.
 	if cause == command.ObservedSilence || cause == command.ObservedStepDown {
 		e.forgetOld()
 		e.timeouts = append(e.timeouts, time.Now())
@@ -43,7 +46,8 @@ func (e *elections) record(term uint64, cause command.Observation) bool {
 	return true
 }
 
-// recentTimeouts returns wire.RaftPeer.Elections.
+// recentTimeouts returns how many leader changes were caused by timeouts within
+// wire.ElectionWindow, for wire.RaftPeer.Elections.
 func (e *elections) recentTimeouts() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -55,10 +59,11 @@ func (e *elections) forgetOld() {
 	e.timeouts = slices.DeleteFunc(e.timeouts, func(at time.Time) bool { return time.Since(at) > wire.ElectionWindow })
 }
 
-// decoded is called for each entry by the goroutine of the state machine, and must not block.
+// decoded passes a Raft log entry to the journal and counts leader changes. It runs on the state
+// machine's goroutine and must not block.
 func (c *Controller) decoded(entry command.Entry, commands []command.Command) {
 	c.journal.Decoded(entry, commands)
-	if len(commands) != 1 { // epoch.begin has an entry of its own
+	if len(commands) != 1 { // epoch.begin is never batched with other commands
 		return
 	}
 	begin, ok := commands[0].Body.(*command.EpochBegin)

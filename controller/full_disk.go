@@ -16,8 +16,8 @@ import (
 	"rcd/wire"
 )
 
-// refuseOnFullDisk rejects a command that adds work while the disk is full, so that the room in the Raft log is left
-// for kills, deletions and the reports of hosts. No entry is written for it.
+// refuseOnFullDisk rejects a command that adds work while the disk is full, without writing a Raft
+// log entry. This saves the log's remaining space for kills, deletions and host reports.
 func (c *Controller) refuseOnFullDisk(cmd []byte) command.Result {
 	if !c.node.DiskFull() {
 		return command.Result{}
@@ -28,14 +28,15 @@ func (c *Controller) refuseOnFullDisk(cmd []byte) command.Result {
 	}
 	view := c.machine.View()
 	for _, r := range []command.Request{decoded.Request, decoded.Also} {
-		if r.ID != "" && view.RequestFor(r.Scope, r.ID) != nil { // a repetition must get the first result
+		if r.ID != "" && view.RequestFor(r.Scope, r.ID) != nil { // a retry must get the original result
 			return command.Result{}
 		}
 	}
 	return command.Result{Code: wire.CodeDiskFull, Message: c.fullDiskTextFor(submitterOf(decoded.Body))}
 }
 
-// addsWork reports whether a command queues a job. A copy does not count: it can save results before their deletion.
+// addsWork reports whether a command queues a job. File transfer jobs do not count, because users
+// need them to download results before deleting them.
 func addsWork(body any) bool {
 	switch b := body.(type) {
 	case *command.JobEnqueue:
@@ -54,10 +55,11 @@ func submitterOf(body any) string {
 	return ""
 }
 
-// fullDiskText is the message of the alarm.
+// fullDiskText returns the message of the full-disk alarm.
 func (c *Controller) fullDiskText() string { return c.fullDiskTextFor("") }
 
-// fullDiskTextFor tells a user which disk is full, and what uses the most space if a host shares the disk.
+// fullDiskTextFor returns a message for the user reader that says which disk is full. If a host
+// shares the disk, the message also says what uses the most space.
 func (c *Controller) fullDiskTextFor(reader string) string {
 	text := fmt.Sprintf("controller %s accepts no new jobs, because the disk of %s is full; ", c.config.NodeID, c.config.DataDir)
 	id := c.node.DiskID()
@@ -72,7 +74,8 @@ func (c *Controller) fullDiskTextFor(reader string) string {
 	return text + "free space on that disk. Users can still stop jobs and delete their own results and volumes"
 }
 
-// remedyFor names the largest user. Only the owner of a job is given the commands that delete its files.
+// remedyFor returns advice for the user reader, which names who uses the most space. Only a job's
+// owner is shown the commands that delete its files.
 func (c diskCause) remedyFor(reader string) string {
 	j, text := c.job, c.largestText()
 	switch {
@@ -93,8 +96,9 @@ func (c diskCause) remedyFor(reader string) string {
 // socketRetry is the pause between two attempts to create the socket on a full disk.
 const socketRetry = time.Second
 
-// listenDespiteFullDisk is localsock.Listen. If the disk has no room for the socket, the listener creates it when
-// there is, and administrators use the key of package adminkey until then.
+// listenDespiteFullDisk is like localsock.Listen, but succeeds on a full disk. The listener then
+// creates the socket once there is space. Until then, administrators connect with the admin key
+// (see package adminkey).
 func listenDespiteFullDisk(path string) (net.Listener, error) {
 	l, err := localsock.Listen(path)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
@@ -103,7 +107,7 @@ func listenDespiteFullDisk(path string) (net.Listener, error) {
 	return l, err
 }
 
-// lateListener is a socket that Accept creates as soon as it can.
+// lateListener is a listener whose Unix socket is created by Accept, as soon as that is possible.
 type lateListener struct {
 	path   string
 	closed chan struct{}
@@ -127,12 +131,12 @@ func (l *lateListener) Accept() (net.Conn, error) {
 	}
 }
 
-// open returns nil while there is no socket.
+// open returns the socket, creating it if necessary, or nil if it cannot be created.
 func (l *lateListener) open() net.Listener {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.socket == nil && !l.isClosed() {
-		l.socket, _ = localsock.Listen(l.path) // the alarm reports the disk
+		l.socket, _ = localsock.Listen(l.path) // an alarm already reports the full disk
 	}
 	return l.socket
 }

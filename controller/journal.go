@@ -10,8 +10,9 @@ import (
 	"rcd/internal/room"
 )
 
-// journalGrace is how long the Raft log stays open for the last write of the journal, which usually takes
-// a millisecond. The next start applies what is left again, unless a snapshot includes it.
+// journalGrace is how long shutdown keeps the Raft log open for the journal's final write, which
+// usually takes a millisecond. Entries that remain unwritten are applied again at the next start,
+// unless a snapshot includes them.
 const journalGrace = 200 * time.Millisecond
 
 // newJournal returns the journal in the data directory. disk is Deps.Disk.
@@ -33,7 +34,8 @@ func (c *Controller) newJournal(disk func(dir string) (size, free int64, err err
 	})
 }
 
-// startJournal writes the journal until stop is called, which waits for up to journalGrace.
+// startJournal starts writing the journal in the background. stop ends that, and waits up to
+// journalGrace for the final write.
 func (c *Controller) startJournal() (stop func()) {
 	ctx, cancel := context.WithCancel(c.life.ctx)
 	stopped := make(chan struct{})

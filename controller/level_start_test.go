@@ -6,8 +6,9 @@ import (
 	"rcd/fsm"
 )
 
-// A script that starts all programs at once must get the behaviour of this build from the first job on.
-func TestTheFirstHostOfANewClusterFindsItsFeatureLevel(t *testing.T) {
+// Even if a script starts all controllers and agents at once, the first job must already run at
+// this build's feature level.
+func TestANewClusterReachesItsFeatureLevelBeforeTheFirstHostRegisters(t *testing.T) {
 	t.Parallel()
 	c := start(t)
 	if got, want := c.leader().Controller.FeatureLevel(), fsm.New(fsm.Options{}).Knows(); got != want {

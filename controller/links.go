@@ -15,23 +15,25 @@ import (
 )
 
 const (
-	// peersWithin limits RaftPeers.
+	// peersWithin is the timeout of RaftPeers.
 	peersWithin = 2 * time.Second
-	// linkWithin limits the check of a link, so that its result arrives within peersWithin.
+	// linkWithin is the timeout of LinkedPeers. It is shorter than peersWithin, so that the result
+	// reaches the calling controller in time.
 	linkWithin = 1300 * time.Millisecond
-	// connectAfter is how long a request for the state of a member takes before its port is checked too.
+	// connectAfter is how long reach waits for a member's response before it also probes the
+	// member's port.
 	connectAfter = 200 * time.Millisecond
 )
 
-// RaftPeers implements api.Backend. Each member checks its links for this call, so the result is never old, and an
-// idle cluster sends nothing for it.
+// RaftPeers implements api.Backend. Each member checks its connections to the others on demand, so
+// the result is never stale and an idle cluster needs no probe traffic.
 func (c *Controller) RaftPeers(ctx context.Context) []wire.RaftPeer {
 	ctx, cancel := context.WithTimeout(ctx, peersWithin)
 	defer cancel()
 	var mu sync.Mutex // guards views
 	views := map[string][]wire.RaftPeer{}
 	peers := c.directPeers(ctx, func(ctx context.Context, id string) {
-		view, _ := c.peerClient.LinkedPeers(ctx, id) // without one, its links count as working
+		view, _ := c.peerClient.LinkedPeers(ctx, id) // on error, assume that its connections work
 		mu.Lock()
 		defer mu.Unlock()
 		views[id] = view
@@ -45,7 +47,8 @@ func (c *Controller) RaftPeers(ctx context.Context) []wire.RaftPeer {
 	return peers
 }
 
-// addView adds to the peers what one of them has reported about the others.
+// addView merges view, which is what the member from reported about the others, into peers. It
+// records the voters that from cannot reach, and fills in those that only from can reach.
 func addView(peers []wire.RaftPeer, from *wire.RaftPeer, view []wire.RaftPeer) {
 	for _, seen := range view {
 		at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.ID == seen.ID })
@@ -63,14 +66,16 @@ func addView(peers []wire.RaftPeer, from *wire.RaftPeer, view []wire.RaftPeer) {
 	}
 }
 
-// LinkedPeers returns the members as this controller reaches them, for RaftPeers of another one.
+// LinkedPeers returns each member's state as seen from this controller. Other controllers call it
+// from RaftPeers.
 func (c *Controller) LinkedPeers(ctx context.Context) []wire.RaftPeer {
 	ctx, cancel := context.WithTimeout(ctx, linkWithin)
 	defer cancel()
 	return c.directPeers(ctx, func(context.Context, string) {})
 }
 
-// directPeers requests the state of each member. It also calls beside for the others, and cancels that if they do not respond.
+// directPeers asks each member for its state. For each member other than this controller, it also
+// runs beside concurrently, and cancels it if the state request fails.
 func (c *Controller) directPeers(ctx context.Context, beside func(ctx context.Context, id string)) []wire.RaftPeer {
 	members := c.node.Members()
 	peers := make([]wire.RaftPeer, len(members))
@@ -99,7 +104,7 @@ func (c *Controller) directPeers(ctx context.Context, beside func(ctx context.Co
 			peer.Self = m.ID == c.config.NodeID
 			if leader != "" {
 				peer.Leader = m.ID == leader
-			} // else the peer's own value: a halted controller has no leader
+			} // otherwise keep what the peer reported: a halted controller knows no leader
 			peers[i] = peer
 		})
 	}
@@ -107,9 +112,9 @@ func (c *Controller) directPeers(ctx context.Context, beside func(ctx context.Co
 	return peers
 }
 
-// reach runs a request to a member. If that fails, slow reports whether a lack of CPU time is the likely
-// cause. The kernel accepts connections even for a process that does not run, so a port that accepts them
-// rules out a firewall, a machine without power and a process that has ended.
+// reach sends a request to a member. If the request fails, slow reports whether CPU starvation is
+// the likely cause. The kernel accepts connections even for a process that gets no CPU time, so a
+// port that accepts them rules out a firewall, a power failure and a process that has exited.
 func (c *Controller) reach(ctx context.Context, m raftnode.Member, request func(context.Context) error) (slow bool, err error) {
 	checking, cancel := context.WithCancel(ctx)
 	var check sync.WaitGroup
@@ -121,7 +126,7 @@ func (c *Controller) reach(ctx context.Context, m raftnode.Member, request func(
 		if err == nil {
 			_ = conn.Close() // nothing was sent
 		}
-		// A starved controller may also miss its own connection.
+		// If this controller is itself starved, the probe may time out although the port is open.
 		slow = err == nil || (checking.Err() != nil && c.starvation.isRecent())
 	})
 	err = c.node.Reach(ctx, m.ID, request)
@@ -130,7 +135,7 @@ func (c *Controller) reach(ctx context.Context, m raftnode.Member, request func(
 	return slow && err != nil && !errors.Is(err, mux.ErrOtherCluster), err
 }
 
-// unresponsive returns the members for which a request would probably wait in vain.
+// unresponsive returns the members whose last request timed out, as the next probably would.
 func (c *Controller) unresponsive() []string {
 	return slices.DeleteFunc(parts{c}.Members(), func(id string) bool { return !c.node.IsSilent(id) })
 }

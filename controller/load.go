@@ -10,11 +10,12 @@ import (
 )
 
 const (
-	// overloadRejections is the number of rejected reads from which a controller reports an overload.
-	// Clients retry, so a few in a minute affect nobody.
+	// overloadRejections is the minimum number of rejected reads for which a controller reports an
+	// overload. Clients retry, so a few rejections per minute affect nobody.
 	overloadRejections = 10
-	// overloadUsers is how many users an overload names. It omits those with less than 1/overloadShare of
-	// the first user's rejections, because they are its victims.
+	// overloadUsers is the most users that an overload report names. The report omits users with
+	// less than 1/overloadShare of the top user's rejections, because they suffer from the overload
+	// rather than cause it.
 	overloadUsers = 3
 	overloadShare = 10
 )
@@ -59,8 +60,8 @@ func (c *Controller) Replaying() (id string, progress *wire.Replay) {
 	return c.config.NodeID, c.replay()
 }
 
-// checkLeaderReplay records whether a replay is why the leader has refused a report, so that requests
-// can name that cause without asking the leader.
+// checkLeaderReplay records whether the leader rejected this follower's report because it is still
+// replaying its Raft log. Errors for clients can then name that cause without asking the leader.
 func (c *Controller) checkLeaderReplay(ctx context.Context, leader string, reportErr error) {
 	var replaying *wire.RaftPeer
 	if errors.Is(reportErr, raftnode.ErrNotLeader) {

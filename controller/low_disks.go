@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	// maxDescribedDisks limits the disks that the alarm describes in full.
+	// maxDescribedDisks is the most disks that the alarm describes in detail.
 	maxDescribedDisks = 2
-	// rc's data is not the cause of a full disk if it is less than 1/causeShare of the used space.
+	// No user is blamed for a full disk if rc's data is less than 1/causeShare of the used space.
 	causeShare = 10
 )
 
 // lowDisk is a disk that is nearly full, according to the hosts that mount it.
 type lowDisk struct {
-	hosts []string  // more than one for a share
+	hosts []string  // more than one for a network share
 	disk  wire.Disk // without Space if the host's agent is too old to report it
 	// eviction is the host's warning about the job directories on the disk, or nil.
 	eviction *wire.LowDisk
 }
 
-// reportLowDisks raises an alarm while a host in contact has a disk that is nearly full, and updates the
-// warnings for the largest users.
+// reportLowDisks raises an alarm while any connected host has a nearly full disk, and updates the
+// warnings for the users who take the most space.
 func (c *Controller) reportLowDisks(view *fsm.View, contacts []session.Contact) {
 	disks := lowDisks(contacts)
 	warnings := userWarnings(disks, view.Job)
@@ -61,7 +61,8 @@ func (c *Controller) DiskWarning(user string) string {
 	return ""
 }
 
-// lowDisks returns each low disk once, starting with those on which results are at risk.
+// lowDisks lists each nearly full disk once, starting with those that have the most results at risk
+// of deletion.
 func lowDisks(contacts []session.Contact) (all []*lowDisk) {
 	shares, totals := map[string]*lowDisk{}, map[string]*wire.StorageTotals{}
 	for _, h := range contacts {
@@ -99,8 +100,9 @@ func lowDisks(contacts []session.Contact) (all []*lowDisk) {
 	return all
 }
 
-// setEviction adds the host's warning. That can arrive before the host has measured the disk again, and the
-// old usage must not put the blame on a small user.
+// setEviction attaches the host's eviction warning. The warning can arrive before the host has
+// measured the disk again. The stale usage is then marked as partial, so that a user with little
+// data is not blamed.
 func (d *lowDisk) setEviction(e *wire.LowDisk) {
 	d.eviction = e
 	if old := d.disk.Space; old != nil && !old.Low {
@@ -123,8 +125,9 @@ func (d *lowDisk) atRisk() int64 {
 	return d.eviction.AtRisk
 }
 
-// lowDisksText returns the message of the alarm. Operators read it, so it suggests no deletion. Its first
-// sentence is the condition, which the webhook repeats when the alarm ends.
+// lowDisksText returns the alarm's message. It is addressed to operators, who do not own the data,
+// so it suggests no deletion. Its first sentence must state the condition, because the webhook
+// repeats that sentence when the alarm clears.
 func lowDisksText(disks []*lowDisk, jobs func(uint64) *model.Job) string {
 	var sentences, hosts []string
 	for i, d := range disks {
@@ -140,7 +143,7 @@ func lowDisksText(disks []*lowDisk, jobs func(uint64) *model.Job) string {
 		sentences = slices.Insert(sentences, 0, summary)
 	}
 	for i, sentence := range sentences[1:] {
-		if rest, found := strings.CutPrefix(sentence, "the "); found { // other sentences can begin with a user's name
+		if rest, found := strings.CutPrefix(sentence, "the "); found { // capitalize only "the", never a user's name
 			sentences[i+1] = "The " + rest
 		}
 	}
@@ -178,7 +181,7 @@ func (d *lowDisk) lacksInodes() bool {
 	return d.eviction.Inodes
 }
 
-// riskSentences says what happens if nobody frees space.
+// riskSentences describes what will happen if nobody frees space.
 func (d *lowDisk) riskSentences(jobs func(uint64) *model.Job) (sentences []string) {
 	if e := d.eviction; e != nil {
 		when := "If free space falls below " + textfmt.Size(e.Reserve)
@@ -203,7 +206,8 @@ func (d *lowDisk) riskSentences(jobs func(uint64) *model.Job) (sentences []strin
 	return sentences
 }
 
-// ownersText begins a sentence about the owners of the results at risk. endangered may be nil.
+// ownersText returns the start of a sentence that names the owners of the results at risk.
+// endangered may be nil.
 func ownersText(endangered *wire.ProtectedJobs, jobs func(uint64) *model.Job) string {
 	if endangered == nil {
 		return "Their owners"
@@ -242,18 +246,22 @@ func protectedText(p *wire.ProtectedJobs, jobs func(uint64) *model.Job) string {
 	return "The host keeps the results of unsuccessful jobs for a day, unless their owners delete them: " + list
 }
 
-// diskCause is what takes the space on a disk.
+// diskCause describes what is using the space on a disk.
 type diskCause struct {
-	// use is the data of the largest user. It has no User if that is unknown, or too small to matter.
+	// use is the usage of the user with the most data. Its User is empty if that user is unknown or
+	// has too little data to matter.
 	use wire.StorageUse
-	// job, if set, accounts for most of that data. outside is as in wire.LowDisk.
+	// job, if set, accounts for most of that data. outside means that jobBytes counts files outside
+	// the job's directory; see wire.LowDisk.
 	job      *model.Job
 	jobBytes int64
 	outside  bool
-	// other is the used space that is not known to be rc's data, if it exceeds that data.
+	// other is the used space that cannot be attributed to rc. It is 0 unless it exceeds the size
+	// of rc's data.
 	other   int64
 	partial bool
-	// unowned is the size of rc's data without a known owner, if it is too large to name any user.
+	// unowned is the size of rc's data whose owner is unknown. It is set only if that data is so
+	// large that no user can be blamed.
 	unowned int64
 	// jobsOnly means that the host measures only job directories, so that something else may be larger.
 	jobsOnly bool
@@ -279,7 +287,7 @@ func (d *lowDisk) cause(jobs func(uint64) *model.Job) diskCause {
 		}
 		known = max(known, bytes) // the job was measured at another time
 	}
-	if unowned := d.unownedBytes(); unowned > 2*c.use.Bytes() { // twice, because it can include c.job
+	if unowned := d.unownedBytes(); unowned > 2*c.use.Bytes() { // doubled, because unowned can include c.job
 		c.use, c.job, c.unowned = wire.StorageUse{}, nil, unowned
 	}
 	if space := d.disk.Space; space != nil {
@@ -299,8 +307,9 @@ func (d *lowDisk) cause(jobs func(uint64) *model.Job) diskCause {
 	return c
 }
 
-// unownedBytes returns the size of the data whose owner the host has not recorded, such as the job
-// directories of an older agent. It is 0 if the report mixes that data with the total of small users.
+// unownedBytes returns the size of the data whose owner the host has not recorded, such as job
+// directories that an older agent created. It returns 0 if the report combines that data with the
+// total for users who are too small to be listed.
 func (d *lowDisk) unownedBytes() int64 {
 	usage := d.disk.Usage
 	if len(usage) == 0 || len(usage) > wire.MaxDiskUsers || usage[len(usage)-1].User != "" {
@@ -309,7 +318,8 @@ func (d *lowDisk) unownedBytes() int64 {
 	return usage[len(usage)-1].Bytes()
 }
 
-// largestText names the largest user and kind of data, or is "".
+// largestText returns a sentence that says who uses the most space and for what, or "" if no user
+// is to blame.
 func (c diskCause) largestText() string {
 	most := "the most space"
 	switch {
@@ -363,7 +373,7 @@ func kindsText(u wire.StorageUse) string {
 	}
 	kinds := []kind{{wire.HoldsVolumes, u.VolumeBytes}, {wire.HoldsResults, u.ResultBytes}, {wire.HoldsEnvironments, u.EnvironmentBytes}}
 	slices.SortStableFunc(kinds, func(a, b kind) int { return cmp.Compare(b.bytes, a.bytes) })
-	const negligible = 100 // a kind with less than this fraction of the total is omitted
+	const negligible = 100 // omit kinds that take at most 1/negligible of the total
 	var parts []string
 	for _, k := range kinds {
 		if k.bytes > u.Bytes()/negligible {
@@ -373,7 +383,8 @@ func kindsText(u wire.StorageUse) string {
 	return strings.Join(parts, ", ")
 }
 
-// userWarnings returns a warning for the largest user of each disk, by user. Of several disks, the first counts.
+// userWarnings returns a warning for each disk's largest user, keyed by user name. A user who is
+// the largest on several disks is warned only about the first.
 func userWarnings(disks []*lowDisk, jobs func(uint64) *model.Job) map[string]string {
 	warnings := map[string]string{}
 	for _, d := range disks {
