@@ -23,7 +23,8 @@ import (
 	"rcd/wire"
 )
 
-// problem waits until the status has a problem with a code, and returns both.
+// problem waits until the status lists a problem with the given code, and returns the status and
+// the problem.
 func (c *cluster) problem(code string) (s *wire.Status, p wire.Problem) {
 	c.t.Helper()
 	polling.NoError(c.t, "problem "+code, func() (err error) {
@@ -91,7 +92,7 @@ func TestStatusReportsAnotherClusterAtTheAddressOfAController(t *testing.T) {
 		}
 	}})
 	lost := c.nodes[2]
-	for _, key = range []string{"", rig.ClusterKey} { // a new secret, and that of the first cluster
+	for _, key = range []string{"", rig.ClusterKey} { // a new secret, then the first cluster's secret
 		succeed(t, lost.Stop())
 		c.problem("controller_unreachable")
 		succeed(t, os.RemoveAll(lost.Dir()))
@@ -140,7 +141,7 @@ func TestOneControllerHoldsTheFeatureLevelUntilAReload(t *testing.T) {
 	}
 }
 
-// backupAge returns the metric of a controller, and whether it has it.
+// backupAge returns a controller's rc_backup_age_seconds metric, and whether it is present.
 func backupAge(t *testing.T, n *rig.Node) (time.Duration, bool) {
 	t.Helper()
 	_, scrape, err := get(n, "/metrics")
@@ -154,7 +155,7 @@ func backupAge(t *testing.T, n *rig.Node) (time.Duration, bool) {
 	return time.Duration(seconds * float64(time.Second)), true
 }
 
-// withBackups returns one controller that keeps one daily backup in dir.
+// withBackups returns the configuration of a single controller that keeps one daily backup in dir.
 func withBackups(dir string) rig.Config {
 	return rig.Config{Controllers: 1, Change: func(_ string, config *controller.Config, _ *controller.Deps) {
 		config.Backups = controller.Backups{Dir: dir, Every: 24 * time.Hour, Keep: 1}
@@ -189,7 +190,7 @@ func TestASnapshotOnRequestReplacesTheScheduledBackup(t *testing.T) {
 		age, _ := backupAge(t, c.nodes[0])
 		return age >= 5*time.Hour
 	})
-	for range 2 { // usually in the same second, which is in the name of the file
+	for range 2 { // both backups usually get the same file name, which has a resolution of one second
 		applied := c.nodes[0].Controller.Peer().Applied
 		written, err := c.rc.Snapshot(t.Context(), "c1")
 		succeed(t, err)

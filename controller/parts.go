@@ -12,8 +12,8 @@ import (
 	"rcd/wire"
 )
 
-// parts implements the interfaces of the packages below controller/internal. It is a separate type,
-// so that their methods are not exported by Controller.
+// parts implements the interfaces that the packages under controller/internal require of a
+// controller. It is a separate type so that Controller does not export these methods.
 type parts struct{ c *Controller }
 
 func (p parts) View() *fsm.View { return p.c.machine.View() }

@@ -27,8 +27,9 @@ func (c *Controller) problemMetrics(ctx context.Context, emit metrics.Emit) {
 	}
 }
 
-// exportedProblems returns the cluster's problems on the leader only, so that each counts once.
-// Any controller reports the lack of a working leader.
+// exportedProblems returns the problems to export as metrics. Only the leader exports the cluster's
+// problems, so that each is counted once. Any controller that knows of no working leader exports
+// no_leader.
 func (c *Controller) exportedProblems(ctx context.Context) []wire.Problem {
 	switch leader := c.Leader(); {
 	case leader.Self:

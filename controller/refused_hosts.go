@@ -13,20 +13,24 @@ import (
 )
 
 const (
-	// refusalShown is how long a host is reported after its last attempt. Agents retry within seconds.
+	// refusalShown is how long a refused host is still reported after its last connection attempt.
+	// Agents retry within seconds.
 	refusalShown = time.Minute
-	// maxRefusedHosts limits the remembered names, because their senders are not authenticated.
+	// maxRefusedHosts limits how many host names are stored, because they come from unauthenticated
+	// agents.
 	maxRefusedHosts = 1000
 )
 
-// refusedHosts are the hosts whose tokens were lost with a lease table. The present table may not have
-// these hosts at all, so only their attempts to connect show that they exist.
+// refusedHosts tracks hosts whose tokens were lost when the lease table was replaced, as in a
+// restore from a backup. The current table may not list these hosts at all, so only their
+// connection attempts show that they exist.
 type refusedHosts struct {
 	mu   sync.Mutex           // guards last
 	last map[string]time.Time // the last attempt of each host
 }
 
-// agentRefused records an agent with an invalid token, if it has last worked with a lost lease table.
+// agentRefused is called for an agent with an invalid token. It records the agent if the agent last
+// connected to this cluster before the lease table was replaced.
 func (c *Controller) agentRefused(agent mux.Identity) {
 	if c.machine.View().ReplacedAt().IsZero() {
 		return
@@ -38,7 +42,7 @@ func (c *Controller) agentRefused(agent mux.Identity) {
 
 func (r *refusedHosts) add(host string) {
 	if host != textfmt.ShellWord(host) {
-		return // it becomes part of a command for an administrator
+		return // the name would be unsafe in the shell command that the alarm suggests
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -56,7 +60,8 @@ func (r *refusedHosts) remove(host string) {
 	delete(r.last, host)
 }
 
-// alarm deletes the hosts that no longer try to connect, and returns the alarm for the others.
+// alarm forgets the hosts that have stopped trying to connect, and returns an alarm that lists the
+// rest. It returns false if none remain.
 func (r *refusedHosts) alarm(restored time.Time) (wire.Alarm, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

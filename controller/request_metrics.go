@@ -9,11 +9,11 @@ import (
 	"rcd/wire"
 )
 
-// measured counts the requests of clients to the API and the dashboard. Forwarded requests use another
-// handler, so only the controller that the client has contacted counts them. Calls of services have
-// their own metrics.
+// measured returns the handler for the API and the dashboard, with request metrics. Forwarded
+// requests use another handler, so only the controller that the client contacted counts a request.
+// Requests to services have their own metrics.
 func (c *Controller) measured(api http.Handler) http.Handler {
-	// The dashboard's own requests to the API count too, because those are what the limits reject.
+	// The dashboard's internal API requests count too, because the request limits apply to them.
 	all := c.withDashboard(c.measuredIf(web.IsAPI, api))
 	isPage := func(path string) bool { return !web.IsAPI(path) && !strings.HasPrefix(path, wire.ServicePrefix) }
 	return c.measuredIf(isPage, all)
@@ -29,11 +29,12 @@ func (c *Controller) measuredIf(counts func(path string) bool, next http.Handler
 	})
 }
 
-// longRoutes matches the patterns of routes that respond with JSON only after files have been transferred or
-// processed.
+// longRoutes matches the route patterns whose JSON response is sent only after files have been
+// transferred or processed.
 var longRoutes = regexp.MustCompile(`/(bundles|uploads|save|streams|tty|backup|restore|snapshot|volumes)\b`)
 
-// waitsByDesign reports whether the duration of a request says nothing about the load of the controller.
+// waitsByDesign reports whether a request is expected to take long, so that its duration says
+// nothing about the controller's load.
 func waitsByDesign(r *http.Request) bool {
 	if r.URL.RawQuery != "" {
 		if query := r.URL.Query(); query.Has("index") || query.Has("term") { // a long poll

@@ -7,8 +7,8 @@ import (
 	"rcd/wire"
 )
 
-// serviceActivity returns api.ReadInfo.Services. Without leadership, this is the last report of a leader. Do not
-// change the map.
+// serviceActivity returns the value of api.ReadInfo.Services. A follower returns the last report
+// that it received from a leader. The caller must not modify the map.
 func (c *Controller) serviceActivity(view *fsm.View) map[string]api.ServiceActivity {
 	if !c.Leader().Self {
 		if last := c.activity.Load(); last != nil {
@@ -31,7 +31,8 @@ func (c *Controller) serviceActivity(view *fsm.View) map[string]api.ServiceActiv
 	return all
 }
 
-// unreadyJobs returns the reports of attached hosts about their own jobs, by job.
+// unreadyJobs returns the hosts' reports of service jobs that are not ready, by job number. It
+// ignores a report unless the host is connected and runs the job's current attempt.
 func (c *Controller) unreadyJobs(view *fsm.View) map[uint64]wire.UnreadyJob {
 	reports := map[uint64]wire.UnreadyJob{}
 	for _, h := range c.hub.Contacts() {

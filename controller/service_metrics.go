@@ -6,7 +6,7 @@ import (
 	"rcd/model"
 )
 
-// The metrics of services. Only the leader has them.
+// Service metrics, which only the leader exports.
 var (
 	metricServices     = metrics.Gauge("rc_services", "Services by state.", "state")
 	metricServiceState = metrics.Gauge("rc_service_state", "1 for the current state of each service.", "service", "state")

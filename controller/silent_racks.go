@@ -8,8 +8,8 @@ import (
 	"rcd/model"
 )
 
-// The metrics of the racks of hosts, which only the leader has. All but the first let alert rules leave out
-// what the alert for the rack already reports.
+// Metrics about unreachable racks, which only the leader exports. Alert rules use all but the first
+// to suppress host, device and controller alerts that the rack's alert already covers.
 var (
 	metricRackSilent     = metrics.Gauge("rc_rack_silent", "1 if several hosts of a rack are silent, and more than half.", "rack")
 	metricRackHost       = metrics.Gauge("rc_rack_silent_host", "1 for each silent host of a silent rack.", "rack", "host")

@@ -11,18 +11,19 @@ import (
 )
 
 const (
-	// wakeEvery is the interval of Raft's watchdog, so the check causes no further wake-ups.
+	// wakeEvery matches the interval of Raft's watchdog, so that the check adds no wake-ups.
 	wakeEvery = 250 * time.Millisecond
-	// lateWake is a quarter of the default Raft timeout. A busy process with enough CPU is not that late.
+	// lateWake is the delay at which a wake-up counts as late. It is a quarter of the default Raft
+	// timeout. A process that is busy but gets enough CPU time is not delayed that long.
 	lateWake = 100 * time.Millisecond
 	// A controller is starved if lateWakes of its last 32 wake-ups were late. One long pause counts only once.
 	lateWakes = 8
 )
 
-// starvation detects that this process waits for CPU time, whether the cause is its own work, other
+// starvation detects when this process is short of CPU time, whether because of its own work, other
 // processes, a CPU limit or swapping.
 type starvation struct {
-	recent uint32                    // one bit for each wake-up, set if it was late; only for record
+	recent uint32                    // one bit per wake-up, set if late; used only by record
 	last   atomic.Pointer[time.Time] // when the process was last starved
 }
 

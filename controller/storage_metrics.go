@@ -6,7 +6,7 @@ import (
 	"rcd/wire"
 )
 
-// The metrics of the hosts' disks. Only the leader has them, and a value that is unknown has no series.
+// Metrics about the hosts' disks, which only the leader exports. Unknown values are omitted.
 var (
 	metricDiskSize = metrics.Gauge("rc_disk_size_bytes", "Size of a disk that jobs write to. A network share has one series, without a host.", "host", "disk")
 	metricDiskFree = metrics.Gauge("rc_disk_free_bytes", "Free space on a disk that jobs write to.", "host", "disk")

@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-func TestTheAlarmAboutASnapshotNamesTheLeaderAndEnds(t *testing.T) {
+func TestTheSnapshotAlarmNamesTheControllerAndClears(t *testing.T) {
 	c := &Controller{config: Config{NodeID: "c2"}, machine: fsm.New(fsm.Options{})}
 	now := time.Now()
 	c.reportHealth(raftnode.Health{Snapshot: errors.New("no snapshot"), SnapshotSince: now}, now)

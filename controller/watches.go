@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	// maxWatches limits the hosts to which a controller announces new leaders. It is as many as can have a
-	// session.
+	// maxWatches is the most hosts to which a controller announces new leaders. It equals the
+	// maximum number of agent sessions.
 	maxWatches = 16_384
-	// watchShare is the fraction (1/3) of the limit of open connections that their connections may use.
+	// Watch connections may use at most 1/watchShare of the limit on open connections.
 	watchShare = 3
 )
 
-// serveWatches announces each new leader to the agents that watch this controller. open is the limit of
-// open connections.
+// serveWatches announces each new leader to the agents that watch this controller. open is the
+// controller's limit on open connections.
 func (c *Controller) serveWatches(open int) {
 	announcer := session.NewAnnouncer(c.announcement, min(open/watchShare, maxWatches))
 	watches := c.ports.streams.Channel(mux.Watch)
