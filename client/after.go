@@ -8,8 +8,9 @@ import (
 	"rcd/wire"
 )
 
-// checkWaits kills a job whose dependencies the controller has ignored, as the oldest builds do with
-// unknown fields. With an IdempotencyKey, the job may be that of another request.
+// checkWaits kills a job if the controller ignored its dependencies, which the oldest controllers
+// treat as unknown fields. It skips the check if an IdempotencyKey is set, because an earlier
+// request may have created the job.
 func (c *Client) checkWaits(ctx context.Context, o SubmitOptions, job *wire.Job) error {
 	if len(o.After)+len(o.AfterAny) == 0 || len(job.After)+len(job.AfterAny) > 0 || o.IdempotencyKey != "" {
 		return nil

@@ -11,12 +11,13 @@ import (
 	"rcd/wire"
 )
 
-// AgainOptions are the changes to a job that is submitted again. The fields mean the same as in SubmitOptions;
-// wire.AgainRequest has the details. A nil pointer keeps the earlier value, and one to a zero value removes it.
+// AgainOptions are the changes to apply when resubmitting a job. The fields have the same meaning
+// as in SubmitOptions; see wire.AgainRequest for details. A nil pointer keeps the earlier job's
+// value, and a pointer to a zero value clears it.
 type AgainOptions struct {
 	Submitter string
 	Name, Cwd *string
-	Command   []string // empty: the earlier one
+	Command   []string // empty keeps the earlier command
 	// Env is added to the earlier environment, after the variables in UnsetEnv have been removed.
 	Env                     map[string]string
 	UnsetEnv                []string
@@ -26,30 +27,33 @@ type AgainOptions struct {
 	Requeue, Preemptible    *bool
 	MemoryBytes             *int64
 	Image, Pull, Setup      *string
-	Entrypoint              *string // "": none, not that of the image
+	Entrypoint              *string // "" means no entrypoint, not the image's default
 	Mounts, Notify          *[]string
-	// Secrets are added to the earlier ones. Those keep no value: each must be in Env again, or in UnsetEnv.
+	// Secrets are added to the earlier job's secrets. The values of the earlier secrets are not
+	// kept, so each must be supplied again in Env or removed with UnsetEnv.
 	Secrets []string
 	// Stdio must be set if the earlier job had a terminal or read its stdin.
 	Stdio *string
-	// Bundle or Files replace the files. Without them, ErrBundleMissing means that the earlier ones are gone.
+	// Bundle or Files replaces the job's files. If neither is set, ErrBundleMissing means that the
+	// earlier job's files are no longer stored.
 	Bundle *wire.Bundle
-	Mirror *model.Mirror // of Bundle
+	Mirror *model.Mirror // the --mirror settings for Bundle
 	// Volumes replaces all volumes of the earlier job.
 	Volumes      *model.Volumes
 	VolumeSubdir *string
 	Files        bool
-	// Results and NoResults replace each other.
+	// Setting Results overrides the earlier job's NoResults, and vice versa.
 	Results, From *[]string
 	NoResults     *bool
 
-	// These choose other devices, if one is set. GPUs is their number on each host; 0: the job runs in a slot.
+	// Setting any of these fields selects different devices. GPUs is the number of GPUs per host; 0
+	// runs the job in a CPU slot.
 	DeviceID, Selector string
 	GPUs               *int
 	Count, Hosts       int
 	Hold, Job          string
 
-	// These never have the value of the earlier job.
+	// These fields are never inherited from the earlier job.
 	After, AfterAny       []string
 	NoWait, Merge         bool
 	Survive               bool
@@ -60,21 +64,23 @@ type AgainOptions struct {
 	RequestID             string
 	// Resume starts the new job with the results of the earlier one.
 	Resume bool
-	// ResumeSaved lets Resume take the version of the last rc save.
+	// ResumeSaved lets Resume use the results from the last rc save.
 	ResumeSaved bool
 }
 
-// AgainArrayOptions select the members of an array that is submitted again, and change its limits.
+// AgainArrayOptions select which members of an array to resubmit, and change the array's limits.
 type AgainArrayOptions struct {
 	// Failed selects the members that have not succeeded. They keep their values and their index.
 	Failed bool
-	// Each replaces the values of the axes with these names, and adds the other axes. It excludes Failed.
+	// Each replaces the values of existing axes with the same names, and adds any new axes. It
+	// cannot be combined with Failed.
 	Each             []wire.Axis
-	AtOnce, MaxFails *int // nil: as before; 0: no limit
+	AtOnce, MaxFails *int // nil keeps the earlier limit; 0 means no limit
 }
 
-// Again submits the job with this complete ID again, with its files and options, and returns the new job. Only
-// its owner can do this, not an admin. Retries and errors are those of Submit.
+// Again resubmits a job with its files and options, and returns the new job. id must be a full job
+// ID. Only the job's owner may call it; admins may not. It retries and fails in the same way as
+// Submit.
 func (c *Client) Again(ctx context.Context, id string, o AgainOptions) (*wire.Job, error) {
 	if err := o.check(); err != nil {
 		return nil, err
@@ -100,7 +106,7 @@ func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 	}
 }
 
-// check is SubmitOptions.check.
+// check applies SubmitOptions.check to the corresponding fields of o.
 func (o AgainOptions) check() error {
 	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), valueOf(o.Results), valueOf(o.From), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
 	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Secrets: o.Secrets, Entrypoint: o.Entrypoint, Setup: valueOf(o.Setup), Screen: o.Screen, Command: texts,
@@ -114,7 +120,7 @@ func valueOf[T any](p *T) (value T) {
 	return value
 }
 
-// request is the body. submitter is that of the client.
+// request builds the request body. submitter is the default for o.Submitter.
 func (o AgainOptions) request(submitter string) wire.AgainRequest {
 	if o.Volumes != nil && *o.Volumes == nil { // null would keep the earlier volumes
 		o.Volumes = &model.Volumes{}

@@ -21,12 +21,13 @@ type ArrayOptions struct {
 	Each []wire.Axis
 	// AtOnce is how many members may run at the same time; 0: no limit.
 	AtOnce int
-	// MaxFails is the number of failed members at which the rest is cancelled; 0: no limit.
+	// MaxFails is how many members may fail before the rest are cancelled; 0 means no limit.
 	MaxFails int
 }
 
-// SubmitArray submits one job for each combination of values, all or none. {NAME} in the command and in the
-// values of the environment is replaced by the member's value. Retries and errors are those of Submit.
+// SubmitArray atomically submits one job for each combination of values. {NAME} in the command and
+// in environment values is replaced by the member's value. It retries and fails in the same way as
+// Submit.
 func (c *Client) SubmitArray(ctx context.Context, o SubmitOptions, a ArrayOptions) (*wire.Array, error) {
 	o.Submitter = cmp.Or(o.Submitter, c.submitter)
 	if err := cmp.Or(o.check(), a.check()); err != nil {
@@ -62,22 +63,23 @@ func (c *Client) Array(ctx context.Context, id string) (*wire.Array, error) {
 	return array, err
 }
 
-// ArraySince is Array that waits for a change of a member, as DevicesSince does.
+// ArraySince is like Array, but first waits for a member to change. See DevicesSince.
 func (c *Client) ArraySince(ctx context.Context, id string, s Since) (*wire.Array, uint64, error) {
 	return fetch[wire.Array](ctx, c, s.read(arrayPath(id, ""), url.Values{}, c.retryTimeout))
 }
 
-// arrayPace is the least time between two requests of WaitArray. The members of an array can end faster
-// than anyone reads its progress.
+// arrayPace is the minimum interval between WaitArray's requests. Members can finish faster than
+// anyone could read the progress updates.
 const arrayPace = 100 * time.Millisecond
 
 // WaitArray waits until all members of an array have ended, and returns it; check its State. It calls
 // onProgress, if not nil, at the start, after changes, every few seconds and at the end.
 //
-// It retries during outages up to LongRetryTimeout, and outlasts any overload. An error does not mean that
-// the array has failed. See WatchQueued for the end of the context.
+// It retries for up to LongRetryTimeout during an outage, and indefinitely while the controllers
+// are overloaded. An error does not mean that the array has failed. See WatchQueued for how to
+// detect that ctx has expired.
 func (c *Client) WaitArray(ctx context.Context, id string, onProgress func(*wire.Array)) (*wire.Array, error) {
-	defer c.monitor.use()() // also between the requests, so that its connections stay open
+	defer c.monitor.use()() // keep the monitor's connections open between requests
 	since := Since{Wait: lookWait}
 	for {
 		begun := time.Now()
@@ -109,8 +111,9 @@ type MembersOptions struct {
 	Cursor    string          // the NextCursor of an earlier call, or the ID of the first job to return
 }
 
-// ArrayMembers returns the table of an array. It reads as many pages as the limit needs; the summary is
-// that of the last one. NextCursor is set only if the limit has left members out.
+// ArrayMembers lists the members of an array. It reads as many pages as the limit requires, and
+// returns the array summary from the last page. NextCursor is set only if the limit excluded some
+// members.
 func (c *Client) ArrayMembers(ctx context.Context, id string, o MembersOptions) (*wire.ArrayMembers, error) {
 	members := []wire.ArrayMember{}
 	for {
@@ -142,9 +145,9 @@ func (c *Client) ArrayMembers(ctx context.Context, id string, o MembersOptions) 
 	}
 }
 
-// KillArray cancels the queued members of an array and requests the end of the running ones, in one step.
-// It returns the array and does not wait for the end. Only the submitter and an admin can do this.
-// ErrNotCancellable means that all members have ended.
+// KillArray atomically cancels an array's queued members and requests that its running members be
+// killed. It returns the array without waiting for them to exit. Only the submitter and admins may
+// call it. ErrNotCancellable means that all members have already ended.
 func (c *Client) KillArray(ctx context.Context, id, submitter string) (*wire.Array, error) {
 	return c.KillArrayWith(ctx, id, KillOptions{Submitter: submitter})
 }
@@ -158,8 +161,8 @@ func (c *Client) KillArrayWith(ctx context.Context, id string, o KillOptions) (a
 	return array, err
 }
 
-// QueueByArray is Queue with one entry for each array that has not ended, in place of its members. The limit
-// applies to the jobs and to the arrays.
+// QueueByArray is like Queue, but lists each unfinished array as one entry instead of listing its
+// members. The limit applies to both the jobs and the arrays.
 func (c *Client) QueueByArray(ctx context.Context, limit int) (*wire.Queue, error) {
 	return get[wire.Queue](ctx, c, "/v1/queue?by_array=true&limit="+strconv.Itoa(limit))
 }

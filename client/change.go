@@ -11,13 +11,15 @@ import (
 
 // ChangeOptions are the new options of a queued job. A nil field keeps its value.
 type ChangeOptions struct {
-	Submitter  string         // "": that of the client
-	MaxRuntime *time.Duration // rounded up to seconds; 0: the job gets the limit of its devices
+	Submitter  string         // defaults to the client's submitter
+	MaxRuntime *time.Duration // rounded up to seconds; 0 uses the time limit of the job's devices
 	Priority   *int
 	Name       *string // "" removes it
-	// NoResults lets the job start without the results for which it waits, and stores no further ones.
+	// NoResults lets the job start without the results that it is waiting for, and stops storing
+	// its future results.
 	NoResults bool
-	// StopWaiting is like NoResults, but later results follow the job as before.
+	// StopWaiting is like NoResults, but future results are still passed on to the job's later
+	// attempts.
 	StopWaiting bool
 	// AtOnce is how many members of an array may run at the same time; 0: no limit. Running members continue.
 	AtOnce *int
@@ -31,13 +33,13 @@ func (c *Client) changeRequest(o ChangeOptions) wire.ChangeRequest {
 	return body
 }
 
-// Change changes a queued job, which keeps its time of submit. It returns the job, which has devices if the
-// change has let it start. Only the submitter of the job and an admin can do this.
+// Change modifies a queued job without changing its submission time. The returned job has devices
+// assigned if the change allowed it to start. Only the job's submitter and admins may call it.
 func (c *Client) Change(ctx context.Context, id string, o ChangeOptions) (*wire.Job, error) {
 	return change[wire.Job](ctx, c, http.MethodPost, jobPath(id, "/change"), c.changeRequest(o))
 }
 
-// ChangeArray is Change for all queued members of an array, or none.
+// ChangeArray is like Change, but atomically modifies all queued members of an array.
 func (c *Client) ChangeArray(ctx context.Context, id string, o ChangeOptions) (*wire.Array, error) {
 	return change[wire.Array](ctx, c, http.MethodPost, arrayPath(id, "/change"), c.changeRequest(o))
 }

@@ -8,16 +8,16 @@ import (
 	"rcd/wire"
 )
 
-// Clock is the time of a cluster, as its last response with a state has reported it. Compute ages from it,
-// because the clock of this machine may be wrong. Set it in Options.Clock; several clients of one cluster
-// can share it. The zero value is ready for use, also concurrently.
+// Clock tracks the cluster's time, as reported by the latest read of the cluster state. Use it to
+// compute ages, because the local clock may be wrong. Set it in Options.Clock; clients of the same
+// cluster can share one. The zero value is ready to use, and is safe for concurrent use.
 type Clock struct {
-	// Local returns the time before the first response; nil means time.Now.
+	// Local supplies the time until the first response arrives. It defaults to time.Now.
 	Local func() time.Time
 
 	mu       sync.Mutex // guards the fields below
 	reported time.Time  // zero before the first response
-	received time.Time  // by the monotonic clock of this machine
+	received time.Time  // when reported arrived, on the local monotonic clock
 }
 
 // Now returns the time of the cluster, to about one second.
@@ -33,8 +33,9 @@ func (c *Clock) Now() time.Time {
 	return time.Now()
 }
 
-// record stores the time of a response to a read of the state. Other responses have only the time of one
-// controller, as do all those of older controllers.
+// record stores the Date header of a response to a read of the cluster state. It ignores other
+// responses, and all responses from older controllers, because they carry only the responding
+// controller's local time.
 func (c *Clock) record(r *call, h http.Header) {
 	if c == nil || r.method != http.MethodGet || h.Get(wire.HeaderIndex) == "" {
 		return

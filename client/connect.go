@@ -12,7 +12,7 @@ import (
 	"rcd/internal/pki"
 )
 
-// Pin identifies the CA of a cluster. Its text is the value of RC_CA_PIN.
+// Pin identifies a cluster's CA. Its string form is the value of RC_CA_PIN.
 type Pin = pki.Pin
 
 // Conn is a connection to a process in a hold or job, see Forward.
@@ -24,11 +24,12 @@ type DialError = httpstream.StatusError
 // ParsePin parses a pin as rc ca prints it.
 func ParsePin(text string) (Pin, error) { return pki.ParsePin(text) }
 
-// Connect returns a client of the cluster that rc would use: that of RC_CONTROLLER, RC_TOKEN and
-// RC_CA_PIN, or of the context that RC_CONTEXT, the configuration file or rc login selects. The client
-// sends the submitter name of rc with changes of jobs that name none. Like New, it sends no request.
-// Inside a job and without a login of its submitter, it is ConnectAsJob. If the job's account is shared and has a
-// login of an earlier version, one request determines whose it is.
+// Connect returns a client for the cluster that the rc command would use. The cluster is selected
+// by RC_CONTROLLER, RC_TOKEN and RC_CA_PIN, or by the context chosen with RC_CONTEXT, the
+// configuration file or rc login. Job changes that specify no submitter use the same submitter name
+// as rc. Inside a job whose submitter has no login there, Connect is equivalent to ConnectAsJob.
+// Like New, it sends no request, with one exception: if the job runs in a shared account that has a
+// login stored by an earlier version, one request finds out who owns that login.
 func Connect() (*Client, error) {
 	o, err := LoadOptions("")
 	if err != nil {
@@ -37,9 +38,10 @@ func Connect() (*Client, error) {
 	return New(o)
 }
 
-// LoadOptions returns the options that Connect uses, for a program that changes some before New. context
-// selects a context as rc --context does; "" means the current one. An invalid file is an error, unless
-// RC_CONTROLLER selects the cluster. PinChanged and ControllersChanged update the stored login.
+// LoadOptions returns the options that Connect uses, so that a program can adjust them before
+// calling New. context selects a context as rc --context does; "" means the current one. An invalid
+// configuration file is an error, unless RC_CONTROLLER selects the cluster. The returned PinChanged
+// and ControllersChanged callbacks update the stored login.
 func LoadOptions(context string) (Options, error) {
 	conf := login.Load(context, os.Getenv, identify)
 	if conf.FileErr != nil && conf.From.Controllers != "RC_CONTROLLER" && conf.From.Controllers != jobtoken.Env {

@@ -13,14 +13,16 @@ import (
 	"rcd/wire"
 )
 
-// A controller that is cut off from the leader still responds, but cannot serve most requests, and its
-// log is out of date. This file finds a better one.
+// A controller that is cut off from the leader still responds, but it cannot serve most requests
+// and its Raft log is out of date. This file finds a controller that has a leader.
 
-// maxDiscovered limits the leaders that one search adds: the other members of a cluster of five.
+// maxDiscovered limits how many discovered leaders one search may add to its nodes. Four covers the
+// other members of a five-controller cluster.
 const maxDiscovered = 4
 
-// discoverLeader returns the leader if from is cut off from it and its address is not configured, or
-// else nil. Both connections use TLS with the client's certificate check, which protects the token.
+// discoverLeader asks from for the leader's address. It returns a node for the leader if from is
+// cut off from the leader and the address is not already configured, or nil otherwise. The token is
+// safe to send, because connections to both nodes use TLS with the client's certificate check.
 func (c *Client) discoverLeader(ctx context.Context, from *node) *node {
 	if from.url.Scheme != "https" || c.dialController != nil {
 		return nil
@@ -77,8 +79,9 @@ func (c *Client) bypass(ctx context.Context, n *node) {
 // led reports whether the responding controller has a leader.
 func (a answer) led() bool { return a.header.Get(wire.HeaderLeader) != "" }
 
-// readFromLed repeats a read once at each other node and at the leader. It returns the first response
-// from a controller that has a leader, or else the original response and its node.
+// readFromLed retries a read concurrently at every other node and at the discovered leader. It
+// returns the first response from a controller that has a leader. If there is none, it returns the
+// original response and node.
 func (c *Client) readFromLed(ctx context.Context, r *call, original answer, from *node) (answer, *node) {
 	ctx, cancel := context.WithTimeout(ctx, peersTimeout)
 	defer cancel()
@@ -102,7 +105,8 @@ func (c *Client) readFromLed(ctx context.Context, r *call, original answer, from
 	return best, by
 }
 
-// warnIfUnled sends NoticeNoLeader for the first of a series of responses without a leader.
+// warnIfUnled sends NoticeNoLeader if the responding controller has no leader. Consecutive such
+// responses produce only one notice.
 func (c *Client) warnIfUnled(a answer, by *node) {
 	warned := c.unled.Swap(!a.led())
 	if !a.led() && !warned {

@@ -10,7 +10,7 @@ import (
 	"rcd/wire"
 )
 
-// Groups returns the groups by name. A controller of an older version has none.
+// Groups lists the groups, sorted by name. The list is empty if the controller predates groups.
 func (c *Client) Groups(ctx context.Context) ([]wire.Group, error) {
 	list, err := get[[]wire.Group](ctx, c, "/v1/groups")
 	if old, ok := errors.AsType[*APIError](err); ok && old.Code == codeUnknownRoute {
@@ -22,7 +22,8 @@ func (c *Client) Groups(ctx context.Context) ([]wire.Group, error) {
 	return *list, nil
 }
 
-// SetGroup creates a group or changes the given fields, and returns it; for admins. No running job is stopped.
+// SetGroup creates a group or updates the given fields, and returns the group. It never stops a
+// running job. Only admins may call it.
 func (c *Client) SetGroup(ctx context.Context, name string, in wire.GroupRequest) (*wire.Group, error) {
 	// A nil list would be sent as null, which changes nothing.
 	if in.Members != nil && *in.Members == nil {
@@ -34,7 +35,7 @@ func (c *Client) SetGroup(ctx context.Context, name string, in wire.GroupRequest
 	return changeGroup[wire.Group](ctx, c, http.MethodPatch, name, in)
 }
 
-// RemoveGroup removes a group, so that its hosts become common; for admins.
+// RemoveGroup removes a group, which leaves its hosts unowned. Only admins may call it.
 func (c *Client) RemoveGroup(ctx context.Context, name string) (*wire.GroupRemoved, error) {
 	return changeGroup[wire.GroupRemoved](ctx, c, http.MethodDelete, name, nil)
 }

@@ -11,9 +11,10 @@ import (
 // version of rcd.
 var ErrNotInJob = login.ErrNotInJob
 
-// ConnectAsJob returns a client with the token of the job that the program runs in, also if there is a login.
-// It can read, save and requeue that job, start commands inside it with SubmitOptions.Job, on each of its hosts, and
-// control these. All other calls fail with ErrForbidden. Like New, it sends no request.
+// ConnectAsJob returns a client that uses the token of the job in which the program runs, even if a
+// login exists. The client can read, save and requeue that job. It can also start commands inside
+// the job on any of its hosts, using SubmitOptions.Job, and control those commands. All other calls
+// fail with ErrForbidden. Like New, ConnectAsJob sends no request.
 func ConnectAsJob() (*Client, error) {
 	o, err := JobOptions()
 	if err != nil {
@@ -22,7 +23,8 @@ func ConnectAsJob() (*Client, error) {
 	return New(o)
 }
 
-// JobOptions returns the options that ConnectAsJob uses, for a program that changes some before New.
+// JobOptions returns the options that ConnectAsJob uses, so that a program can adjust them before
+// calling New.
 func JobOptions() (Options, error) {
 	conf := login.OfJob(os.Getenv)
 	if conf.Err != nil {
@@ -31,9 +33,10 @@ func JobOptions() (Options, error) {
 	return Options{Controllers: conf.Controllers, Token: conf.Token, Pin: conf.Pin, Submitter: conf.Submitter}, nil
 }
 
-// awaitsRestore reports whether the certificate of another cluster is an outage, and not a mistake in the
-// configuration: the addresses and the pin are from an agent, or have worked before. A cluster that
-// replaces a lost one has its own certificate until the backup is restored.
+// awaitsRestore reports whether to treat another cluster's certificate as an outage rather than a
+// configuration error. That is the case if the addresses and pin came from an agent or have worked
+// before, because a replacement for a lost cluster presents its own certificate until the backup is
+// restored.
 func (c *Client) awaitsRestore() bool {
 	_, ofJob := jobtoken.Parse(c.token)
 	return c.pinned != nil && (ofJob || c.everReached())

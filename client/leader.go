@@ -17,8 +17,9 @@ func (c *Client) learnLeader(h http.Header) {
 	}
 }
 
-// preferLeader makes the leader the preferred node, if it has one of the client's addresses and responds
-// within connectHedge. A follower would decrypt and encrypt each byte of a stream once more.
+// preferLeader makes the leader the preferred node, if it is at one of the client's addresses and
+// responds within connectHedge. This avoids a follower, which would have to decrypt and re-encrypt
+// every byte that it forwards.
 func (c *Client) preferLeader(ctx context.Context) {
 	c.mu.Lock()
 	leader := c.leader
@@ -50,7 +51,7 @@ func (c *Client) preferLeader(ctx context.Context) {
 func (c *Client) Prepare(ctx context.Context, n int) {
 	c.preferLeader(ctx)
 	for range min(n, objectsAtOnce) {
-		// The connection is not reused until its response is read.
+		// Reading the responses is deferred so that each request has to open its own connection.
 		resp, err := c.open(ctx, ctx, c.preferred(), &call{method: http.MethodGet, path: pathHealth}, func() {})
 		if err != nil {
 			return

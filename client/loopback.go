@@ -9,19 +9,19 @@ import (
 	"rcd/internal/dial"
 )
 
-// On the machine of a controller, a client must outlast a change of that machine's address. So it has
-// fallbacks on loopback, for when no configured address accepts a connection.
+// A client on a controller's machine must keep working when that machine's address changes. It
+// therefore falls back to loopback addresses if no configured address accepts a connection.
 
-// fallbackAfter is how long a configured address may take to accept a connection before the fallbacks are
-// tried. It is longer than any round trip, because a copy of the cluster that was restored on this machine
-// has the same certificate.
+// fallbackAfter is how long to wait for a configured address to accept a connection before trying
+// the fallbacks. It exceeds any round-trip time, because loopback might reach a copy of the cluster
+// that was restored on this machine and has the same certificate.
 const fallbackAfter = time.Second
 
-// errNotNeeded is the failure of a fallback that was not tried, because a configured node has responded.
+// errNotNeeded is recorded for a fallback that was skipped because a configured node responded.
 var errNotNeeded = errors.New("not needed")
 
-// fallbacksOf returns the fallbacks of a client with a pin. They always use TLS, so that only a controller
-// of the cluster receives the token.
+// fallbacksOf returns the loopback fallbacks for a client that has a CA pin. They always use TLS,
+// so only one of the cluster's controllers can receive the token.
 func fallbacksOf(nodes []*node) (fallbacks []*node) {
 	var addresses []string
 	for _, n := range nodes {
@@ -36,7 +36,7 @@ func fallbacksOf(nodes []*node) (fallbacks []*node) {
 	return fallbacks
 }
 
-// address returns HOST:PORT, or "" if that does not describe the node.
+// address returns the node's HOST:PORT, or "" unless its URL is exactly https://HOST:PORT.
 func (n *node) address() string {
 	if n.url.Scheme != "https" || n.url.Port() == "" || n.url.Path != "" {
 		return ""
@@ -44,8 +44,8 @@ func (n *node) address() string {
 	return n.url.Host
 }
 
-// withFallbacks adds the fallbacks to the configured nodes: first the one that has responded last, if any,
-// and the others at the end.
+// withFallbacks adds the fallbacks to the configured nodes. A fallback that is currently the
+// preferred node goes first, and the others go last.
 func (c *Client) withFallbacks(nodes []*node) []*node {
 	preferred := c.preferred()
 	if preferred.discovered {
@@ -79,16 +79,18 @@ func postponeFallback(state []nodeState, at int, now time.Time) bool {
 	return true
 }
 
-// responded reports whether the last failure of a node is the response of a controller.
+// responded reports whether the node's last failure was an error response from a controller.
 func (s nodeState) responded() bool {
 	_, ok := errors.AsType[*APIError](s.last)
 	return ok
 }
 
-// mayRespond reports whether the attempt at a node has a connection, or has only just begun.
+// mayRespond reports whether an attempt at the node is in flight, and has either connected or only
+// just started.
 func (s nodeState) mayRespond(now time.Time) bool {
 	return s.inFlight && (s.connected || now.Sub(s.begun) < fallbackAfter)
 }
 
-// irrelevant reports whether a node is a fallback without a controller, as on most machines. Errors omit it.
+// irrelevant reports whether the node is a fallback at which no controller has responded, which is
+// normal on most machines. Error messages omit such nodes.
 func (s nodeState) irrelevant() bool { return s.fallback && !s.responded() }
