@@ -19,8 +19,9 @@ type memberList struct {
 	known []string   // sorted
 }
 
-// record reads the addresses in the header of a response from an address, which may be "". It ignores a list
-// that a client cannot use.
+// record reads the controller addresses from a response header, and calls changed if they differ
+// from the known ones. from is the address that responded, or "". A list that the client cannot use
+// is ignored.
 func (m *memberList) record(h http.Header, from string) {
 	if m.changed == nil {
 		return
@@ -42,9 +43,10 @@ func (m *memberList) record(h http.Header, from string) {
 	}
 }
 
-// usableAddresses returns the addresses to store after a controller has announced some in a response from an
-// address, which may be "". That one stays, because it is the only one that is known to work here. A controller
-// of an earlier version that has started without a network announces loopback to all machines.
+// usableAddresses returns which addresses to store, given those that a controller announced. from
+// is the address that responded, or "". It is always kept, because it is the only address known to
+// work from this machine. Loopback addresses announced by a remote controller are dropped: an older
+// controller that started without a network announces loopback to every machine.
 func usableAddresses(announced []string, from string) []string {
 	usable := slices.Clone(announced)
 	if from == "" {
@@ -62,8 +64,9 @@ func usableAddresses(announced []string, from string) []string {
 	return slices.Insert(usable, 0, from)
 }
 
-// UsableAddresses returns the addresses to store after the last response has named those of the controllers:
-// with the address that has responded, and without loopback addresses of another machine.
+// UsableAddresses returns which addresses to store, given the controller addresses announced in the
+// latest response. It includes the address that responded, and omits loopback addresses that belong
+// to another machine.
 func (c *Client) UsableAddresses(announced []string) []string {
 	return usableAddresses(announced, c.preferred().address())
 }

@@ -20,65 +20,70 @@ import (
 const (
 	pathLeader = "/v1/leader"
 
-	// monitorAfter is how long a stream lasts, or a request shows no progress, before it uses the monitor.
-	// So short calls cause no further requests, and neither do calls that a busy controller has queued,
-	// because it reports progress. An election begins after 400 ms at the earliest.
+	// monitorAfter is how long a stream must last, or a request must stall, before it starts the
+	// monitor. Short calls therefore cause no extra requests. Neither do calls that a busy
+	// controller has queued, because the controller reports progress. An election starts no sooner
+	// than 400 ms after a failure.
 	monitorAfter = 350 * time.Millisecond
 
-	// confirmWithin is how much later than the first node another one may report a new term. A new leader
-	// contacts all followers at once.
+	// confirmWithin is how long the other nodes have to report a new term after the first node
+	// does. It can be short, because a new leader contacts all followers at once.
 	confirmWithin = 100 * time.Millisecond
 
 	// leaderWait is the longest time that a controller waits before it responds to pathLeader.
 	leaderWait = 32 * time.Second
 
-	// After a failure or a response without news, the time between two requests to a node doubles from
-	// monitorPauseMin to monitorPauseMax.
+	// After a failure, or a response that reports no change, the interval between requests to a
+	// node doubles from monitorPauseMin up to monitorPauseMax.
 	monitorPauseMin = time.Second
 	monitorPauseMax = 8 * time.Second
 
-	// monitorRefused is the pause after a refusal, such as that of an older controller.
+	// monitorRefused is the pause after a controller rejects the request, for example because it is
+	// too old.
 	monitorRefused = time.Minute
 )
 
-// errNodeSilent is why a connection is closed whose node the leader reports as silent.
+// errNodeSilent is the cause for closing a connection to a node that the leader reports as
+// unreachable.
 var errNodeSilent = errors.New("the controller does not respond to the leader")
 
-// monitor finds silent nodes before their connections time out. While long calls are in progress, it has
-// one request at each node that waits for a new leader. A node is silent if it does not report a new
-// term that another one has reported, or if the leader reports it. A replaced leader gets no time for that.
+// monitor detects unreachable ("silent") nodes before their connections time out. While long calls
+// are in progress, it keeps one long poll open to each node, waiting for a leader change. A node
+// counts as silent if the leader reports it as unreachable, or if it does not confirm a new term
+// within confirmWithin of another node. A replaced leader gets no such grace period.
 //
-// That is only a hint: calls continue elsewhere, and still use a silent node if no other one responds.
-// A nil monitor finds nothing.
+// The result is only a hint: calls move to other nodes, but still use a silent node if no other
+// responds. A nil monitor detects nothing.
 type monitor struct {
 	client *Client
 
 	mu     sync.Mutex // guards the fields below, and those of round
 	users  int
 	round  *round          // nil without users
-	alerts map[*node]alert // for the next time that a node becomes silent
+	alerts map[*node]alert // each fires the next time that its node becomes silent
 }
 
-// alert is a context that ends with the reason why a node is silent.
+// alert is a context that is canceled when a node becomes silent. Its cause says why.
 type alert struct {
 	ctx  context.Context
 	fire context.CancelCauseFunc
 }
 
-// round is the state of a monitor from its first user to its last.
+// round is the state of one run of the monitor, from when its first user joins until its last user
+// leaves.
 type round struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 
-	terms  map[*node]uint64 // the highest that each node has reported
-	latest wire.Leader      // the report of the highest term
-	former string           // the leader before that of latest, if it was another controller
+	terms  map[*node]uint64 // the highest term that each node has reported
+	latest wire.Leader      // the report with the highest term
+	former string           // the leader before latest.ID, or "" if it was re-elected
 	due    uint64           // the term that every node should have reported by now
 	silent map[*node]bool
 }
 
-// use runs the monitor from monitorAfter on, until release is called. The last release waits for the
-// goroutines of the monitor.
+// use keeps the monitor running from monitorAfter after the call until release is called. The last
+// user's release waits for the monitor's goroutines to exit.
 func (m *monitor) use() (release func()) {
 	if m == nil {
 		return func() {}
@@ -142,7 +147,8 @@ func (m *monitor) poll(ctx context.Context, r *round, n *node) {
 		switch {
 		case err == nil && isNews(report, known):
 			m.update(r, n, func() { r.record(n, report) })
-			// The first response proves no change, and other nodes may still be connecting.
+			// The first response does not indicate a leader change, and other nodes may still be
+			// connecting, so it sets no deadline for them.
 			if known != nil && clock.Sleep(ctx, confirmWithin) == nil {
 				m.update(r, n, func() { r.due = max(r.due, report.Term) })
 			}
@@ -156,7 +162,8 @@ func (m *monitor) poll(ctx context.Context, r *round, n *node) {
 	}
 }
 
-// isNews reports whether a node has reported more than known, its earlier report or nil.
+// isNews reports whether report has a newer term than known, or a different list of silent nodes in
+// the same term. known is the node's previous report, or nil.
 func isNews(report wire.Leader, known *wire.Leader) bool {
 	if known == nil || report.Term > known.Term {
 		return true
@@ -164,7 +171,8 @@ func isNews(report wire.Leader, known *wire.Leader) bool {
 	return report.Term == known.Term && !slices.Equal(report.Silent, known.Silent)
 }
 
-// awaitLeader returns the leader that a node knows. Unless known is nil, the node first waits for news.
+// awaitLeader asks a node who the leader is. If known is not nil, the node first waits for its
+// information to differ from known.
 func (c *Client) awaitLeader(ctx context.Context, n *node, known *wire.Leader) (report wire.Leader, err error) {
 	r := &call{method: http.MethodGet, path: pathLeader}
 	if known != nil {
@@ -178,7 +186,8 @@ func (c *Client) awaitLeader(ctx context.Context, n *node, known *wire.Leader) (
 	return report, err
 }
 
-// record stores the report of a node. Only the leader knows who is silent.
+// record stores a node's report. Within a term, only the leader's report replaces latest, because
+// only the leader knows which controllers are unreachable.
 func (r *round) record(n *node, report wire.Leader) {
 	r.terms[n] = report.Term
 	if report.Term > r.latest.Term {
@@ -198,18 +207,19 @@ func (r *round) whySilent(n *node) error {
 	switch {
 	case r.terms[n] < r.due:
 		return &relay.MovedError{}
-	case id != "" && id == r.former && r.terms[n] < r.latest.Term: // if it works, it ends its streams, too
+	case id != "" && id == r.former && r.terms[n] < r.latest.Term: // a healthy former leader would end its streams anyway
 		return &relay.MovedError{}
 	case slices.Contains(r.latest.Silent, id):
 		return errNodeSilent
-	case id == "" && len(r.latest.Silent) > 0: // it has never responded, so it may be one of them
+	case id == "" && len(r.latest.Silent) > 0: // n has never responded, so it may be one of the silent nodes
 		return errNodeSilent
 	}
 	return nil
 }
 
-// replacement returns the leader if it has responded in this round, else the node that has just responded.
-// A follower would need a further connection for each stream.
+// replacement returns the node to prefer instead of a silent one: the leader if it has responded in
+// this round, or else responded. The leader is better because a follower needs an extra connection
+// to forward each stream.
 func (r *round) replacement(nodes []*node, responded *node) *node {
 	for _, n := range nodes {
 		if r.terms[n] > 0 && n.id() == r.latest.ID && r.whySilent(n) == nil {
@@ -219,9 +229,9 @@ func (r *round) replacement(nodes []*node, responded *node) *node {
 	return responded
 }
 
-// update changes a round after a response of a node, and alerts the users of nodes that have become
-// silent. Before that, it replaces a silent preferred node, because the next one in the list may be in the
-// same rack.
+// update applies change to the round after a response from by, and alerts the users of any nodes
+// that have become silent. If the preferred node is silent, update first replaces it with a node
+// known to respond, because the next node in the list may be in the same failed rack.
 func (m *monitor) update(r *round, by *node, change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -242,8 +252,9 @@ func (m *monitor) update(r *round, by *node, change func()) {
 	}
 }
 
-// onSilent calls f in its own goroutine when a node becomes silent, unless stop was called. A node that is
-// silent already causes no call: the caller has found no better one, and would reconnect without end.
+// onSilent calls f in its own goroutine when n becomes silent, unless stop is called first. It does
+// not call f for a node that is already silent, because the caller has found no better node and
+// would reconnect forever.
 func (m *monitor) onSilent(n *node, f func(why error)) (stop func() bool) {
 	if m == nil {
 		return func() bool { return true }

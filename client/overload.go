@@ -13,20 +13,21 @@ import (
 // file decides when a call may try again.
 
 const (
-	// The least pause after overloaded doubles from overloadPauseMin to overloadPauseMax, unless Retry-After
-	// is longer. Jitter adds up to the same time again.
+	// The minimum pause after an overloaded response doubles from overloadPauseMin up to
+	// overloadPauseMax, unless Retry-After is longer. Jitter can double the pause.
 	overloadPauseMin = 250 * time.Millisecond
 	overloadPauseMax = 4 * time.Second
 
-	// maxRetryAfter limits the pause that a response can request, so that a wrong header does not stop a wait.
+	// maxRetryAfter caps the pause that a response can request, so that a bad header cannot stall a
+	// call indefinitely.
 	maxRetryAfter = time.Minute
 
 	// triesPerNode is the number of rejections after which a call tries another node. Some limits apply
 	// to one controller, so the others may be idle.
 	triesPerNode = 3
 
-	// NoticeOverloaded is sent when a call will have waited for overloadNoticeAfter, and then again after
-	// overloadNoticeEvery at the earliest.
+	// NoticeOverloaded is sent before a pause that brings a call's total wait to
+	// overloadNoticeAfter. It is repeated at most once per overloadNoticeEvery.
 	overloadNoticeAfter = 5 * time.Second
 	overloadNoticeEvery = time.Minute
 )
@@ -34,7 +35,7 @@ const (
 // backoff paces one call while controllers respond that they are overloaded.
 type backoff struct {
 	begun   time.Time
-	timeout time.Duration // from begun
+	timeout time.Duration // measured from begun
 	urgent  bool          // the pauses do not grow, and ignore Retry-After
 	// pausing is called before each pause, with the time from begun to the end of the pause.
 	pausing func(waited time.Duration)
@@ -54,7 +55,7 @@ func (c *Client) backoffOf(ctx context.Context, r *call) backoff {
 		timeout = 0
 	case r.follows:
 		timeout = noLimit
-	case r.retryTimeout >= c.retryTimeout: // the caller of any other request prefers an early error
+	case r.retryTimeout >= c.retryTimeout: // a request with a shorter timeout is meant to fail early
 		timeout = max(timeout, c.overloadTimeout)
 	}
 	b := newBackoff(timeout, func(waited time.Duration) { c.noticeOverload(waited, timeout) })
@@ -62,8 +63,8 @@ func (c *Client) backoffOf(ctx context.Context, r *call) backoff {
 	return b
 }
 
-// next counts a rejection. It returns the pause before the next attempt, and the time that the call has left.
-// The call must end unless the pause is shorter.
+// next records a rejection. It returns the pause before the next attempt, and the time left until
+// the call's timeout. The caller must give up unless pause is less than left.
 func (b *backoff) next(rejection error) (pause, left time.Duration) {
 	least := overloadPauseMin
 	if refusal, ok := errors.AsType[*APIError](rejection); ok && !b.urgent {
@@ -79,11 +80,12 @@ func (b *backoff) next(rejection error) (pause, left time.Duration) {
 	return pause, left
 }
 
-// staysAtNode reports whether the next attempt goes to the node that has just rejected one, which needs no
-// new connection.
+// staysAtNode reports whether to retry at the node that just rejected the request, which avoids
+// opening a new connection.
 func (b *backoff) staysAtNode() bool { return b.rejections%triesPerNode != 0 }
 
-// noticeOverload sends NoticeOverloaded if it is due. All calls of a client share it.
+// noticeOverload sends NoticeOverloaded if it is due. All of a client's calls share one rate limit
+// for the notice.
 func (c *Client) noticeOverload(waited, timeout time.Duration) {
 	c.mu.Lock()
 	due := waited >= overloadNoticeAfter && time.Since(c.overloadNoticed) >= overloadNoticeEvery

@@ -10,9 +10,10 @@ import (
 	"rcd/wire"
 )
 
-// Profile returns a profile of a node's process; for admins. For nodeID see RaftStatus. A CPU profile
-// takes seconds, from 1 to wire.MaxProfileSeconds; other kinds ignore them. It fails with http_404 at a
-// controller that is too old.
+// Profile returns a runtime profile of a controller. Only admins may call it. See RaftStatus for
+// the meaning of nodeID. seconds is the duration of a CPU profile, from 1 to
+// wire.MaxProfileSeconds, and is ignored for other kinds. A controller that is too old returns the
+// error code http_404.
 func (c *Client) Profile(ctx context.Context, nodeID string, kind wire.Profile, seconds int) ([]byte, error) {
 	q := url.Values{"kind": {string(kind)}}
 	r := &call{method: http.MethodGet, retryTimeout: min(c.retryTimeout, answerTimeout)}

@@ -15,14 +15,17 @@ import (
 )
 
 const (
-	// refreshPause is how long the result of a refresh stands for further requests.
+	// refreshPause is how long later requests reuse the result of a refresh instead of starting
+	// another.
 	refreshPause = 3 * time.Second
-	// refreshWithin limits a refresh, and earlyRefreshWithin one that a command does not need yet.
+	// refreshWithin is the timeout of a refresh that a request needs. earlyRefreshWithin applies
+	// instead while the token is still usable.
 	refreshWithin      = 30 * time.Second
 	earlyRefreshWithin = 5 * time.Second
 )
 
-// refreshers has one *refresher for each file, which all clients of the process share.
+// refreshers maps the path of each sign-in record to its *refresher, which all clients in the
+// process share.
 var refreshers sync.Map
 
 // refresher keeps a signed-in token valid. A nil refresher does nothing.
@@ -35,10 +38,11 @@ type refresher struct {
 	turn   chan struct{} // guards the fields below, and is held during a refresh
 	record signin.Record
 	tried  time.Time
-	err    error // of that try
+	err    error // the result of the latest refresh
 }
 
-// refresherFor returns nil unless the token is that of a stored sign-in.
+// refresherFor returns the refresher for o.Token, or nil if the token does not belong to a stored
+// sign-in.
 func refresherFor(o Options) *refresher {
 	if o.LoginsFile == "" {
 		return nil
@@ -50,7 +54,7 @@ func refresherFor(o Options) *refresher {
 	}
 	r := &refresher{path: path, record: record, turn: make(chan struct{}, 1)}
 	if r.client, err = New(Options{Controllers: o.Controllers, Pin: o.Pin, Token: o.Token, Dial: o.Dial, AddressFile: o.AddressFile}); err != nil {
-		return nil // the caller finds the same error
+		return nil // the caller will get the same error from these options
 	}
 	r.expires.Store(record.Expires.Unix())
 	shared, _ := refreshers.LoadOrStore(path, r)
@@ -58,8 +62,9 @@ func refresherFor(o Options) *refresher {
 	return r
 }
 
-// ensure refreshes the token if that is due, or if a controller has refused it. A failure is an error only
-// if the token cannot be used. It is an *APIError if a repetition would not help.
+// ensure refreshes the token if a refresh is due, or if a controller has refused the token. It
+// reports a failed refresh only if the token is unusable. The error is an *APIError if retrying
+// would not help.
 func (r *refresher) ensure(ctx context.Context, refused bool) error {
 	if r == nil {
 		return nil
@@ -90,15 +95,17 @@ func (r *refresher) ensure(ctx context.Context, refused bool) error {
 	return r.err
 }
 
-// run lasts as long as the process, because a stream sends no requests, and outlives Close.
+// run refreshes the token periodically, because an open stream sends no requests that would trigger
+// a refresh. It runs until the process exits, because streams outlive Client.Close.
 func (r *refresher) run() {
 	for range time.Tick(time.Minute) {
-		_ = r.ensure(context.Background(), false) // the next request reports it
+		_ = r.ensure(context.Background(), false) // the next request reports any error
 	}
 }
 
 func (r *refresher) renew(ctx context.Context, within time.Duration) error {
-	own, cancel := context.WithTimeout(context.Background(), within) // ctx may have the trace of another request
+	// Do not derive from ctx, which may carry another request's HTTP trace.
+	own, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
 	defer r.client.Close()
@@ -111,7 +118,7 @@ func (r *refresher) renew(ctx context.Context, within time.Duration) error {
 		return &APIError{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Message: fmt.Sprintf("your sign-in has ended (%v); sign in again with: rc login", err)}
 	case ok && refused.Code == wire.CodeIssuerUnavailable:
 		err = errors.New(refused.Message)
-	case ok && refused.Status < http.StatusInternalServerError: // callers must not take a 404 for that of their job
+	case ok && refused.Status < http.StatusInternalServerError: // a 404 must not look like a missing job
 		return &APIError{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Message: "your sign-in has ended: " + refused.Message}
 	}
 	return fmt.Errorf("refresh your sign-in: %w", err)
@@ -132,9 +139,10 @@ func (r *refresher) Extend(ctx context.Context, of *signin.Record, tokens signin
 	return in.TTLSeconds, nil
 }
 
-// answer sends a request to any node, with retries, and with a refresh of the sign-in where it needs one.
+// answer sends a request to any node, with retries. It refreshes the sign-in if necessary.
 func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
-	// After a first response, the retries of the call apply: a laptop wakes before its network.
+	// Once the cluster has been reached, a failed refresh is left to the call's retry logic,
+	// because a laptop can wake up before its network does.
 	if err := c.refresher.ensure(ctx, false); err != nil && !c.everReached() {
 		return answer{}, err
 	}
@@ -142,7 +150,8 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 	return withRefresh(ctx, c, func() (answer, error) { return c.search(ctx, r) })
 }
 
-// withRefresh repeats a request after a refresh, if the cluster has lost a signed-in token.
+// withRefresh calls request. If the cluster rejects a signed-in token with a 401, it refreshes the
+// token and calls request once more.
 func withRefresh[T any](ctx context.Context, c *Client, request func() (T, error)) (T, error) {
 	result, err := request()
 	if refused, ok := errors.AsType[*APIError](err); !ok || refused.Status != http.StatusUnauthorized || c.refresher == nil {

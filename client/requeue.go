@@ -8,10 +8,10 @@ import (
 	"rcd/wire"
 )
 
-// Requeue stops a job and queues it again with the same ID and output, without using a retry. The job gets its
-// grace signal first. Requeue returns the job and does not wait for the stop; a queued job stays as it is. Only
-// the submitter and an admin can do this. The code not_requeueable means that the job has ended, or cannot
-// start again.
+// Requeue stops a job and returns it to the queue with the same ID and logs, without using a retry.
+// The job receives its grace signal first. Requeue returns the job without waiting for it to stop,
+// and leaves a queued job unchanged. Only the submitter and admins may call it. The error code
+// not_requeueable means that the job has ended or cannot be restarted.
 func (c *Client) Requeue(ctx context.Context, id, submitter string) (*wire.Job, error) {
 	return change[wire.Job](ctx, c, http.MethodPost, jobPath(id, "/requeue"), wire.RequeueRequest{Submitter: cmp.Or(submitter, c.submitter)})
 }

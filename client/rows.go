@@ -13,15 +13,15 @@ import (
 	"rcd/wire"
 )
 
-// Rows returns the jobs that have a device, newest first, and then the queue in order, as rows for a table. The
-// controller selects them, so the cost depends on their number. From an older controller, it reads the whole
-// State.
+// Rows returns table rows for the jobs that have a device, newest first, followed by the queued
+// jobs in queue order. The controller does the filtering, so the cost depends on the number of rows
+// returned. With an older controller, Rows reads the whole State instead.
 func (c *Client) Rows(ctx context.Context, q wire.RowQuery) (*wire.JobRows, error) {
 	rows, _, err := c.RowsSince(ctx, q, Since{})
 	return rows, err
 }
 
-// RowsSince is Rows that waits, as DevicesSince does.
+// RowsSince is like Rows, but first waits for a change. See DevicesSince.
 func (c *Client) RowsSince(ctx context.Context, q wire.RowQuery, s Since) (*wire.JobRows, uint64, error) {
 	a, err := c.answer(ctx, s.read("/v1/ps", rowParams(q), c.retryTimeout))
 	if old, ok := errors.AsType[*APIError](err); ok && old.Code == codeUnknownRoute {
@@ -34,7 +34,8 @@ func (c *Client) RowsSince(ctx context.Context, q wire.RowQuery, s Since) (*wire
 	if err != nil {
 		return nil, 0, err
 	}
-	// The decoder would copy a growing list about five times.
+	// Preallocate the rows. Otherwise the decoder would copy the list about five times while
+	// growing it.
 	list := &wire.JobRows{Rows: make([]wire.JobRow, 0, bytes.Count(a.body, []byte(`{"id":`)))}
 	if err := json.Unmarshal(a.body, list); err != nil {
 		return nil, 0, fmt.Errorf("decode response to GET /v1/ps: %w; the controllers may have a different version", err)

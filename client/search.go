@@ -14,25 +14,26 @@ import (
 	"rcd/internal/progress"
 )
 
-// After these times, the request is also sent to the next node. This is safe, because changes have
-// a request ID.
+// These are the hedging delays, after which a request is also sent to the next node. Hedging is
+// safe for writes, because their request IDs prevent duplicates.
 const (
-	// connectHedge: no connection yet. An address that drops packets must cost less than 300 ms;
-	// most networks connect in a tenth of this time.
+	// connectHedge applies while connecting. An address that drops packets must delay a call by
+	// less than 300 ms, and most networks connect in a tenth of this time.
 	connectHedge = 200 * time.Millisecond
-	// readHedge: connected, but no byte moves. A stopped process still accepts connections.
+	// readHedge applies to a read that has connected but makes no progress. A stopped process still
+	// accepts connections.
 	readHedge = time.Second
 	// writeHedge is longer, because changes wait for a leader, and more requests would add load
 	// during an election.
 	writeHedge = 2 * time.Second
 )
 
-// Timeouts of one attempt at one node. They count from its last progress.
+// These timeouts apply to one attempt at one node, and are measured from its latest progress.
 const (
 	connectTimeout = 3 * time.Second
-	// answerTimeout: a node can wait for a leader for 5 s before it responds.
+	// answerTimeout allows for the 5 s that a node may wait for a leader before it responds.
 	answerTimeout = 6 * time.Second
-	// bodyTimeout: maximum time between two parts of a response.
+	// bodyTimeout is the maximum time between two parts of a response.
 	bodyTimeout = 5 * time.Second
 )
 
@@ -42,7 +43,7 @@ const (
 	backoffMax = time.Second
 )
 
-// class is how to continue after a failed attempt.
+// class classifies the error of a failed attempt by what the search should do next.
 type class int
 
 const (
@@ -54,14 +55,15 @@ const (
 // search tries nodes until one responds. All attempts have ended when run returns.
 type search[T any] struct {
 	nodes        []*node
-	monitor      *monitor      // if it finds a node silent, the next attempt begins at once; may be nil
-	hedge        time.Duration // delay between the connection, or the last progress, and the next attempt
+	monitor      *monitor      // starts the next attempt at once if a node goes silent; may be nil
+	hedge        time.Duration // how long a connected attempt may stall before the next one starts
 	retryTimeout time.Duration
 	spent        time.Duration // the part of retryTimeout that has passed before the search
-	// backoff paces the retries after responses of the class overloaded. Each restarts retryTimeout.
+	// backoff paces the retries after overloaded responses. Each such response restarts
+	// retryTimeout.
 	backoff backoff
-	// object: the progress of other objects at the same node counts too. On a slow link, one of several
-	// connections can pause for seconds.
+	// object is set for bundle object transfers, where progress on any object at the same node
+	// counts as progress. On a slow link, one of several connections can stall for seconds.
 	object bool
 
 	// try sends the request to one node, and calls connected when it is connected. That call blocks
@@ -73,13 +75,13 @@ type search[T any] struct {
 	waiting   func(failures []Failure)
 	waitAfter time.Duration
 
-	// settle: after retryTimeout, wait for the current attempts, because the outcome of a cancelled
-	// change is unknown. answerTimeout limits each.
+	// settle makes the search wait for in-flight attempts after retryTimeout, because canceling a
+	// write would leave its outcome unknown. answerTimeout limits each attempt.
 	settle bool
 	// enough, if not nil, reports whether to stop retrying. It is called after each failure once
 	// all nodes have failed.
 	enough func(failures []Failure) bool
-	// awaitRestore: also retry nodes with the certificate of another cluster.
+	// awaitRestore makes the search keep retrying nodes that present another cluster's certificate.
 	awaitRestore bool
 	// discover, if not nil, asks a node for another one to try, and returns nil if there is none. It runs
 	// in the background once all nodes have failed or stalled.
@@ -96,23 +98,23 @@ type outcome[T any] struct {
 // nodeState is the state of one node in a search.
 type nodeState struct {
 	inFlight bool
-	failed   int // attempts
+	failed   int // number of failed attempts
 	last     error
 	retryAt  time.Time
-	attempt  *attempt // the last one
-	held     bool     // it is connected, and waits for its turn
-	silent   bool     // the monitor has reported the node during it
+	attempt  *attempt // the latest attempt
+	held     bool     // the attempt has connected, but may not send its request yet
+	silent   bool     // the monitor reported the node as silent during the attempt
 
-	fallback  bool      // see node
-	begun     time.Time // of the last attempt
-	connected bool      // the last attempt has got a connection
+	fallback  bool      // see node.fallback
+	begun     time.Time // when the latest attempt started
+	connected bool      // the latest attempt got a connection
 }
 
 // attempt is the progress of one request to a node.
 type attempt struct {
 	turn  chan struct{} // receives when the request may be sent; capacity 1
 	sent  progress.Mark
-	moved progress.Mark // after it was sent
+	moved progress.Mark // the latest progress since the request was sent
 }
 
 // tryOnce runs an attempt, and calls connected when it has a connection.
@@ -120,7 +122,7 @@ func (c *search[T]) tryOnce(ctx context.Context, n *node, a *attempt, connected 
 	var sent atomic.Bool
 	observed := progress.Observe(progress.Unobserved(ctx), func() {
 		if !sent.Load() {
-			return // a stopped process accepts connections too
+			return // connecting is not progress: a stopped process accepts connections too
 		}
 		a.moved.Touch()
 		if c.object {
@@ -138,7 +140,8 @@ func (c *search[T]) tryOnce(ctx context.Context, n *node, a *attempt, connected 
 	})
 }
 
-// untilIdle returns the time until no attempt has moved bytes for idle, or was sent within fresh.
+// untilIdle returns how long it will take until every active attempt is idle. An attempt is idle if
+// it was sent at least fresh ago, and has made no progress for idle.
 func (c *search[T]) untilIdle(state []nodeState, fresh, idle time.Duration) (left time.Duration) {
 	for i, s := range state {
 		if !s.inFlight || s.held || s.silent {
@@ -158,8 +161,8 @@ func (s nodeState) awaitsResponse() bool { return s.inFlight && s.connected && !
 // available reports whether an attempt can begin.
 func (s nodeState) available(now time.Time) bool { return !s.inFlight && !now.Before(s.retryAt) }
 
-// run returns the first response or final error, and its node. After retryTimeout or the end of
-// ctx, by is nil and failures contains the failure of each node.
+// run returns the first response or final error, along with the node that it came from. If
+// retryTimeout passes or ctx ends first, by is nil and failures lists each node's failure.
 func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Failure, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var attempts sync.WaitGroup
@@ -190,7 +193,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 	defer notice.Stop()
 	next := time.NewTimer(0) // when to try another node
 	defer next.Stop()
-	// The monitor needs a connection to each node, so only a request without a sign of life starts it.
+	// The monitor needs a connection to every node, so start it only when a request stalls.
 	stalled := time.NewTimer(noLimit)
 	defer stalled.Stop()
 	leaveMonitor := func() {}
@@ -201,7 +204,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 		state[i].fallback = n.fallback
 	}
 	newest, ending, monitored, noticed := -1, false, false, false
-	var pausedUntil time.Time // after overloaded, no node receives a request before it
+	var pausedUntil time.Time // after an overloaded response, no request is sent until this time
 	favoured := -1            // the node for the next attempt, if it is available
 	send := func(at int) {
 		newest, state[at].held = at, false
@@ -222,7 +225,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			return answer, nil, c.failures(state), context.Cause(ctx)
 		case <-giveUp.C:
 			left := c.untilIdle(state, 0, bodyTimeout)
-			if left > 0 && !everyFailed(state) { // if this long transfer fails, another node can repeat it
+			if left > 0 && !everyFailed(state) { // allow time to repeat a long transfer at another node
 				giveUp.Reset(max(left, c.retryTimeout))
 				continue
 			}
@@ -307,7 +310,8 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				next.Reset(0)
 			}
 		case at := <-connected:
-			// On a distant link, several nodes connect. Only one gets the request.
+			// With high latency, several nodes may connect before any responds. Send the request to
+			// only one of them at a time.
 			state[at].held, state[at].connected = true, true
 			if left := max(c.untilIdle(state, c.hedge, c.hedge), time.Until(pausedUntil)); left > 0 {
 				next.Reset(left)
@@ -326,7 +330,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			if r.err == nil {
 				return r.answer, c.nodes[r.at], c.failures(state), nil
 			}
-			if ctx.Err() != nil { // the error may be the cause of ctx, which is no response of this node
+			if ctx.Err() != nil { // the error may come from ctx rather than from the node
 				return answer, nil, c.failures(state), context.Cause(ctx)
 			}
 			awaited := r.at == newest || c.untilIdle(state, c.hedge, c.hedge) > 0
@@ -368,8 +372,8 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 	}
 }
 
-// pick returns the node for the next attempt: the available one with the fewest failures, the first
-// in order if equal. -1 means that none is available now.
+// pick returns the index of the available node with the fewest failures, preferring earlier nodes
+// in a tie. It returns -1 if no node is available.
 func pick(state []nodeState, now time.Time) int {
 	best := -1
 	for i, s := range state {

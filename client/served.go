@@ -12,9 +12,11 @@ import (
 	"rcd/wire"
 )
 
-// ReadServed writes to out what another host serves for a job that is starting. Only the host of that job may call it,
-// and the format is internal to rcd. It uses one connection; after an error, request the rest. If the source cannot
-// serve the files, the error is an *APIError with the code of a model.Unsaved. That of out is an *OutputError.
+// ReadServed downloads results that another host serves for a starting job, and writes them to out.
+// Only the starting job's host may call it, and the format is internal to rcd. It does not
+// reconnect, so after an error, call it again for the remaining bytes. If the source host cannot
+// serve the files, the error is an *APIError whose code names a model.Unsaved. A failed write to
+// out returns an *OutputError.
 func (c *Client) ReadServed(ctx context.Context, jobID string, read wire.ServedRead, out io.Writer) error {
 	query := url.Values{
 		"of": {read.Part.Job}, "lease": {strconv.FormatUint(read.Part.Lease, 10)}, "part": {strconv.Itoa(int(read.Part.Part))},
@@ -35,7 +37,8 @@ func (c *Client) ReadServed(ctx context.Context, jobID string, read wire.ServedR
 	return translate(err)
 }
 
-// MayFetch reports whether a job, or one of its ranks, can be fetching results from another host now.
+// MayFetch reports whether a job or any of its ranks might currently be fetching results from
+// another host.
 func MayFetch(view *wire.JobView) bool {
 	job := &view.Job
 	if len(job.From) == 0 && job.Resume == "" && len(job.EarlierAttempts) == 0 {
@@ -49,7 +52,8 @@ func MayFetch(view *wire.JobView) bool {
 	return job.State == model.JobAssigned.String()
 }
 
-// FetchProgress returns how much of the results from other hosts a starting job has, or nil if it fetches none now.
+// FetchProgress returns a starting job's progress in fetching results from other hosts, or nil if
+// it is not fetching any.
 func (c *Client) FetchProgress(ctx context.Context, jobID string) (*wire.Fetch, error) {
 	progress, _, err := fetch[wire.Fetch](ctx, c, c.readResults(jobID, "/fetch"))
 	if err != nil || progress.From == "" {

@@ -12,20 +12,22 @@ import (
 	"rcd/wire"
 )
 
-// ServiceOptions are what a service has besides the options of its job.
+// ServiceOptions are the options of a service, apart from those of its job.
 type ServiceOptions struct {
-	// Ready is a path that must return 2xx before the program gets requests; "": its port must be open.
+	// Ready is a path that must return 2xx before the program receives requests. If it is empty,
+	// the program is ready once its port is open.
 	Ready string
-	// YieldAfter is the time without a request after which the service sleeps for a queued job, in whole
-	// seconds (rounded up); 0: never.
+	// YieldAfter is how long the service must be idle before it sleeps to free its GPUs for a
+	// queued job. It is rounded up to whole seconds; 0 means never.
 	YieldAfter time.Duration
-	// Share are the names of the tokens that can call it besides the owner, or only "all".
+	// Share lists the token names that may call the service in addition to its owner, or contains
+	// the single entry "all".
 	Share []string
 }
 
-// SetService creates a service, or replaces the job of one that the caller owns, and starts it. It does not wait
-// until the service is ready. The host replaces {port} in o.Command and o.Env, and sets PORT. Retries and errors
-// are those of Submit.
+// SetService creates and starts a service. If the caller already owns a service with this name, its
+// job is replaced. SetService does not wait for the service to become ready. The host substitutes
+// {port} in o.Command and o.Env, and sets PORT. It retries and fails in the same way as Submit.
 func (c *Client) SetService(ctx context.Context, name string, o SubmitOptions, s ServiceOptions) (*wire.Service, error) {
 	o.Submitter = cmp.Or(o.Submitter, c.submitter)
 	if err := cmp.Or(o.check(), SubmitOptions{Command: slices.Concat([]string{name, s.Ready}, s.Share)}.check()); err != nil {
@@ -45,7 +47,7 @@ func (c *Client) Services(ctx context.Context) ([]wire.Service, error) {
 	return list, err
 }
 
-// ServicesSince is Services that waits, as DevicesSince does.
+// ServicesSince is like Services, but first waits for a change. See DevicesSince.
 func (c *Client) ServicesSince(ctx context.Context, s Since) ([]wire.Service, uint64, error) {
 	list, index, err := fetch[wire.ServiceList](ctx, c, s.read("/v1/services", url.Values{}, c.retryTimeout))
 	if err != nil {
@@ -60,23 +62,24 @@ func (c *Client) Service(ctx context.Context, name string) (*wire.Service, error
 	return service, err
 }
 
-// ServiceSince is Service that waits, as DevicesSince does.
+// ServiceSince is like Service, but first waits for a change. See DevicesSince.
 func (c *Client) ServiceSince(ctx context.Context, name string, s Since) (*wire.Service, uint64, error) {
 	service, index, err := fetch[wire.Service](ctx, c, s.read(servicePath(name, ""), url.Values{}, c.retryTimeout))
 	return service, index, serviceError(err)
 }
 
-// StartService starts a service that is stopped, has failed or sleeps. Only its owner can do this. It does not
-// wait until the service is ready. submitter is "" for that of the client.
+// StartService starts a stopped, failed or sleeping service, without waiting for it to become
+// ready. Only its owner may call it. An empty submitter defaults to the client's.
 func (c *Client) StartService(ctx context.Context, name, submitter string) (*wire.Service, error) {
 	return c.changeService(ctx, http.MethodPost, servicePath(name, "/start"), submitter)
 }
 
-// ServiceChanges are the options of ServiceOptions that need no restart. One that is nil stays as it is.
+// ServiceChanges are the ServiceOptions that can change without a restart. Nil fields are left
+// unchanged.
 type ServiceChanges struct {
 	Share      *[]string // replaces all names
 	YieldAfter *time.Duration
-	Submitter  string // "" for that of the client
+	Submitter  string // defaults to the client's submitter
 }
 
 // ChangeService changes options of a service while its job continues. Only its owner can do this.
@@ -95,8 +98,8 @@ func (c *Client) ChangeService(ctx context.Context, name string, o ServiceChange
 	return service, err
 }
 
-// StopService stops a service until its owner starts it. It does not wait for the end of its job. Only the
-// owner and an admin can do this.
+// StopService stops a service until its owner starts it again. It does not wait for the service's
+// job to end. Only the owner and admins may call it.
 func (c *Client) StopService(ctx context.Context, name, submitter string) (*wire.Service, error) {
 	return c.StopServiceWith(ctx, name, KillOptions{Submitter: submitter})
 }
@@ -108,7 +111,7 @@ func (c *Client) StopServiceWith(ctx context.Context, name string, o KillOptions
 	return service, serviceError(err)
 }
 
-// RemoveService is StopService that also deletes the service, with its files and secrets.
+// RemoveService is like StopService, but also deletes the service with its files and secrets.
 func (c *Client) RemoveService(ctx context.Context, name, submitter string) error {
 	return serviceError(c.change(ctx, http.MethodDelete, servicePath(name, ""), wire.ServiceChange{Submitter: cmp.Or(submitter, c.submitter)}))
 }
@@ -121,7 +124,7 @@ func (c *Client) changeService(ctx context.Context, method, path, submitter stri
 // servicePath returns the path of a service in the API, followed by rest, such as "/stop".
 func servicePath(name, rest string) string { return "/v1/services/" + url.PathEscape(name) + rest }
 
-// serviceError explains the response of a controller that has no routes for services.
+// serviceError rewords the error from a controller that predates services.
 func serviceError(err error) error {
 	if old, ok := errors.AsType[*APIError](err); ok && old.Code == codeUnknownRoute {
 		old.Message = "a controller has an older version of rcd, which has no services; upgrade all controllers"

@@ -20,31 +20,33 @@ import (
 )
 
 const (
-	// trustedFor is how long after a response a controller gets requests for a service without a check that it
-	// still runs. A page of a browser consists of many requests.
+	// trustedFor is how long after a controller's response further service requests are sent to it
+	// without a health check. This saves time in a browser, where one page makes many requests.
 	trustedFor = time.Second
 	// idleServiceConns is the number of connections to a controller that stay open for further requests.
 	idleServiceConns = 64
 )
 
-// ErrRequestCut means that a request for a service has got no response, although the program may have received it.
+// ErrRequestCut means that a service request got no response, although the program may have
+// received it.
 var ErrRequestCut = errors.New("the connection to the controller was lost; the service may have received the request")
 
 // ServiceTransport is an http.RoundTripper that sends requests to one service, through any controller.
 //
-// The path of a request is that which the program receives, and its host is only sent as Host. The token of the
-// client identifies the caller. The request's Authorization and cookies are for the program. Streams and
-// WebSockets have no time limit.
+// The program receives the request's path unchanged. The request's host is only passed on as the
+// Host header. The client's token identifies the caller, while the request's Authorization header
+// and cookies go to the program. Streams and WebSockets have no time limit.
 //
-// It tries another controller only if the program has not received the request, and otherwise returns
-// ErrRequestCut. A response with wire.ServiceErrorHeader is from a controller, and not from the program.
+// The transport retries at another controller only if the program cannot have received the request,
+// and otherwise returns ErrRequestCut. A response with wire.ServiceErrorHeader comes from a
+// controller rather than from the program.
 type ServiceTransport struct {
 	client    *Client
 	name      string
 	transport *http.Transport
 
 	mu        sync.Mutex // guards the next fields
-	trusted   *node      // the last one that has responded, or nil
+	trusted   *node      // the node that last responded, or nil
 	trustedAt time.Time
 }
 
@@ -53,7 +55,8 @@ func (c *Client) ServiceTransport(name string) *ServiceTransport {
 	transport := c.transport.Clone()
 	transport.MaxIdleConnsPerHost = idleServiceConns
 	transport.DisableCompression = true
-	// net/http repeats a GET if it loses a reused connection. Only this function can prevent that.
+	// net/http retries a GET if a reused connection is lost. It calls Proxy before each try, so
+	// returning an error here is the only way to prevent a second delivery.
 	transport.Proxy = func(r *http.Request) (*url.URL, error) {
 		if sent, ok := r.Context().Value(sentKey{}).(*atomic.Bool); ok && sent.Load() {
 			return nil, io.ErrUnexpectedEOF
@@ -63,7 +66,8 @@ func (c *Client) ServiceTransport(name string) *ServiceTransport {
 	return &ServiceTransport{client: c, name: name, transport: transport}
 }
 
-// sentKey is the key of an *atomic.Bool in the context of a request, which is set when its header is written.
+// sentKey is the context key for an *atomic.Bool that is set once the request's header has been
+// written.
 type sentKey struct{}
 
 // CloseIdleConnections closes the connections that no request uses. Client.Close does not close them.
@@ -103,7 +107,8 @@ func (t *ServiceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// storeBody returns a function that returns the body for each attempt. Unless repeatable, there can be only one.
+// storeBody buffers the request body if it can, and returns a function that supplies the body for
+// each attempt. If repeatable is false, the body can be sent only once.
 func storeBody(r *http.Request) (body func() io.ReadCloser, repeatable bool, err error) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return func() io.ReadCloser { return http.NoBody }, true, nil
@@ -115,13 +120,15 @@ func storeBody(r *http.Request) (body func() io.ReadCloser, repeatable bool, err
 	return func() io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }, true, errors.Join(err, r.Body.Close())
 }
 
-// worthAnotherNode reports whether a controller has refused a request for a cause of its own.
+// worthAnotherNode reports whether the controller refused a request for a reason that may not apply
+// to other controllers.
 func worthAnotherNode(resp *http.Response) bool {
 	code := resp.Header.Get(wire.ServiceErrorHeader)
 	return code == wire.CodeNoLeader || code == wire.CodeOverloaded
 }
 
-// choose returns a controller that runs. A stopped process still accepts a request, which would then be lost.
+// choose returns a controller that has recently responded. The check is needed because a stopped
+// process still accepts connections, and a request sent to it would be lost.
 func (t *ServiceTransport) choose(ctx context.Context, repeatable bool) (*node, error) {
 	if err := model.CheckServiceName(t.name); err != nil {
 		return nil, err
@@ -141,7 +148,8 @@ func (t *ServiceTransport) trust(n *node) {
 	t.trusted, t.trustedAt = n, time.Now()
 }
 
-// send sends a request to one controller. The request and its response end when that no longer responds.
+// send sends a request to one controller. It cancels the request and its response body if that
+// controller stops responding.
 func (t *ServiceTransport) send(r *http.Request, body io.ReadCloser, n *node) (*http.Response, error) {
 	target, err := url.Parse(n.url.String() + wire.ServicePrefix + t.name + "/" + strings.TrimPrefix(r.URL.EscapedPath(), "/"))
 	if err = cmp.Or(err, t.client.refresher.ensure(r.Context(), false)); err != nil {
@@ -183,13 +191,13 @@ func (t *ServiceTransport) send(r *http.Request, body io.ReadCloser, n *node) (*
 	watched := watchedBody{resp.Body, end}
 	resp.Body = watched
 	if conn, ok := watched.ReadCloser.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
-		context.AfterFunc(ctx, func() { _ = conn.Close() }) // the transport no longer does that
+		context.AfterFunc(ctx, func() { _ = conn.Close() }) // after an upgrade, the transport ignores ctx
 		resp.Body = watchedConn{watched, conn}
 	}
 	return resp, nil
 }
 
-// watchedBody is the body of a response whose controller is watched until Close.
+// watchedBody is a response body whose Close also stops the health checks of its controller.
 type watchedBody struct {
 	io.ReadCloser
 	end func()
@@ -200,7 +208,7 @@ func (b watchedBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// watchedConn is a watchedBody after an upgrade.
+// watchedConn is the writable watchedBody of an upgraded connection, such as a WebSocket.
 type watchedConn struct {
 	watchedBody
 	io.Writer

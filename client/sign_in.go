@@ -10,7 +10,7 @@ import (
 	"rcd/wire"
 )
 
-// Issuers returns the providers of OpenID Connect whose people can sign in.
+// Issuers lists the OpenID Connect providers whose users can sign in.
 func (c *Client) Issuers(ctx context.Context) ([]wire.Issuer, error) {
 	list, err := get[[]wire.Issuer](ctx, c, "/v1/issuers")
 	if err != nil {
@@ -19,18 +19,18 @@ func (c *Client) Issuers(ctx context.Context) ([]wire.Issuer, error) {
 	return *list, nil
 }
 
-// SetIssuer creates or replaces an issuer; for admins.
+// SetIssuer creates or replaces an issuer. Only admins may call it.
 func (c *Client) SetIssuer(ctx context.Context, name string, in wire.IssuerRequest) (*wire.Issuer, error) {
 	issuer, err := change[wire.Issuer](ctx, c, http.MethodPut, "/v1/issuers/"+url.PathEscape(name), in)
 	return issuer, needsIssuers(err)
 }
 
-// RemoveIssuer removes an issuer and revokes its tokens; for admins.
+// RemoveIssuer removes an issuer and revokes its tokens. Only admins may call it.
 func (c *Client) RemoveIssuer(ctx context.Context, name string) error {
 	return c.change(ctx, http.MethodDelete, "/v1/issuers/"+url.PathEscape(name), nil)
 }
 
-// People returns the names that are bound to accounts at issuers; for admins.
+// People lists the user names that are bound to issuer accounts. Only admins may call it.
 func (c *Client) People(ctx context.Context) ([]wire.Person, error) {
 	list, err := get[[]wire.Person](ctx, c, "/v1/people")
 	if err != nil {
@@ -39,12 +39,13 @@ func (c *Client) People(ctx context.Context) ([]wire.Person, error) {
 	return *list, nil
 }
 
-// SetPerson binds, confirms or unblocks a name; for admins.
+// SetPerson binds, confirms or unblocks a user name. Only admins may call it.
 func (c *Client) SetPerson(ctx context.Context, name string, in wire.PersonRequest) error {
 	return c.change(ctx, http.MethodPatch, "/v1/people/"+url.PathEscape(name), in)
 }
 
-// needsIssuers explains the 404 of a route that has none of its own.
+// needsIssuers rewords a 404 as advice to upgrade. Use it only for routes that never return 404 on
+// a controller that supports issuers.
 func needsIssuers(err error) error {
 	if refused, ok := errors.AsType[*APIError](err); ok && refused.Status == http.StatusNotFound {
 		refused.Message = "issuers need a newer version of rcd; upgrade all controllers, see: rc version"
@@ -52,14 +53,16 @@ func needsIssuers(err error) error {
 	return err
 }
 
-// Provider returns where the people of an issuer get an ID token. It needs no token.
+// Provider returns the details that an issuer's users need to obtain an ID token. It requires no rc
+// token.
 func (c *Client) Provider(ctx context.Context, issuer string) (*wire.Provider, error) {
 	return get[wire.Provider](ctx, c, "/v1/sign-in/"+url.PathEscape(issuer))
 }
 
-// SignIn exchanges an ID token for a token with the hash of NewSecret, or extends that. It needs no token.
-// An access token may grant access to other services, so SignIn sends in.AccessToken only if the
-// controller reports that the ID token lacks a claim.
+// SignIn exchanges an ID token for an rc token, or extends such a token. in.Hash is the token's
+// hash, from NewSecret. The call itself requires no rc token. An access token may grant access to
+// other services, so SignIn sends in.AccessToken only if the controller reports that the ID token
+// lacks a claim.
 func (c *Client) SignIn(ctx context.Context, issuer string, in wire.SignInRequest) (*wire.SignedIn, error) {
 	path := "/v1/sign-in/" + url.PathEscape(issuer)
 	withoutAccessToken := in

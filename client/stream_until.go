@@ -17,8 +17,8 @@ var (
 	errTimesUnknown = &APIError{Code: wire.CodeTimesUnknown, Message: "an older agent stored these logs without timestamps; omit --until"}
 )
 
-// writeUntil passes output on until a line begins at or after a time, and then returns errUntilReached.
-// Each state of a progress bar counts as a line.
+// writeUntil wraps write so that it returns errUntilReached at the first line that begins at or
+// after until. A carriage return also ends a line, so each update of a progress bar counts as one.
 func writeUntil(until time.Time, write func(context.Context, relay.Record) error) func(context.Context, relay.Record) error {
 	inLine := false
 	return func(ctx context.Context, record relay.Record) error {

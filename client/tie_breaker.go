@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// lastResortFor is how long a client stays with a tie-breaker after no other node has responded. Otherwise each
-// request would first wait for the others.
+// lastResortFor is how long a client keeps using a tie-breaker after all other nodes have failed.
+// Without it, every request would first wait for those nodes to fail again.
 const lastResortFor = 10 * time.Second
 
 // isTieBreaker reports whether the last response of a node had wire.HeaderTieBreaker.
@@ -39,7 +39,8 @@ func (c *Client) tieBreakersLast(nodes []*node) []*node {
 	return append(first, last...)
 }
 
-// preferResponder prefers the node that has ended a search with these failures.
+// preferResponder prefers the node that answered a search. If that node is a tie-breaker and all
+// regular nodes failed, the client stops avoiding tie-breakers for lastResortFor.
 func (c *Client) preferResponder(by *node, failures []Failure) {
 	c.prefer(by)
 	untried := func(n *node) bool {
@@ -52,8 +53,9 @@ func (c *Client) preferResponder(by *node, failures []Failure) {
 	}
 }
 
-// hasBetter reports whether n is a tie-breaker, and the next search would begin with a node that is none. The
-// client learns of a tie-breaker only from its first response.
+// hasBetter reports whether n is a tie-breaker to avoid, and the next search would start with a
+// regular node. A search can end at a tie-breaker, because the client only recognizes one from its
+// first response.
 func (c *Client) hasBetter(n *node) bool { return c.avoids(n) && !c.inOrder()[0].isTieBreaker() }
 
 // findRunning returns a node that has just responded.

@@ -9,10 +9,11 @@ import (
 	"sync"
 )
 
-// TTY is the local terminal of AttachTTY. The caller sets raw mode and watches for changes of the size.
+// TTY is the local terminal for AttachTTY. The caller must put it in raw mode and watch for
+// resizes.
 type TTY struct {
-	// In provides the keystrokes; nil only watches the job. A Read that is in progress when AttachTTY
-	// returns is not interrupted, and its bytes are discarded.
+	// In provides the keystrokes. If it is nil, AttachTTY only shows the job's output. A Read that
+	// is in progress when AttachTTY returns is not interrupted, and its bytes are discarded.
 	In io.Reader
 	// Out receives the output of the job.
 	Out io.Writer
@@ -22,9 +23,9 @@ type TTY struct {
 	Resized <-chan struct{}
 }
 
-// AttachTTY connects a terminal to a job with Stdio "tty" until the job has ended. The job may still be
-// queued. It is Attach for an io.Reader, and has its errors; the exit code is in the result of
-// WaitTerminal.
+// AttachTTY connects a terminal to a job with Stdio "tty" until the job ends. The job may still be
+// queued. It is like Attach and returns the same errors, but reads input from an io.Reader. Call
+// WaitTerminal to get the exit code.
 func (c *Client) AttachTTY(ctx context.Context, jobID string, term TTY) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var work sync.WaitGroup
@@ -68,8 +69,8 @@ func forwardResizes(ctx context.Context, from <-chan struct{}, to chan<- os.Sign
 	}
 }
 
-// cancellable returns an AttachOptions.In that reads r. Nothing can interrupt an io.Reader, so the last
-// read can outlive the call; it has a buffer of its own.
+// cancellable adapts r for AttachOptions.In. An io.Reader cannot be interrupted, so the last read
+// may outlive the call. It therefore reads into a separate buffer instead of the caller's.
 func cancellable(r io.Reader) func(context.Context, []byte) (int, error) {
 	buffered := bufio.NewReader(r)
 	return func(ctx context.Context, p []byte) (int, error) {

@@ -8,9 +8,10 @@ import (
 	"rcd/wire"
 )
 
-// Validate returns the *APIError with which every cluster would reject the job, without a request.
-// It leaves to the cluster what only that knows: the devices, the selector, the job in Hold or Job,
-// and the submitter if it is "". Submit does not call it, because a newer cluster may accept more.
+// Validate checks the options locally, and returns an *APIError if every cluster would reject the
+// job. It skips what only the cluster can check: the devices, the selector, the job named by Hold
+// or Job, and an empty submitter. Submit does not call Validate, because a newer cluster may accept
+// more.
 func (o SubmitOptions) Validate() error {
 	if err := o.check(); err != nil {
 		return err
