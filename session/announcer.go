@@ -12,19 +12,20 @@ import (
 )
 
 const (
-	// announceEvery is the interval at which a controller repeats its announcement, so that both sides
-	// notice a dead connection. No failover waits for it.
+	// announceEvery is how often a controller repeats its announcement, so that both sides notice a
+	// dead connection. A new leader is announced immediately, so this does not delay failover.
 	announceEvery = 10 * time.Second
-	// announceDeadline is how long an agent waits for the next announcement. One may be late.
+	// announceDeadline is how long an agent waits for the next announcement. It tolerates one late
+	// announcement.
 	announceDeadline = 2*announceEvery + readDeadline
 )
 
 // errWatchClosed ends a watch that the agent has closed.
 var errWatchClosed = errors.New("the agent has closed its watch")
 
-// Announcer is the controllers' side of watches: idle connections on which it announces each new
-// leader to agents. A watch is no contact with a host, because it does not show that the session of
-// the host works. All methods may be called concurrently.
+// Announcer is the controller's side of watches. A watch is an otherwise idle connection on which a
+// controller announces each new leader to an agent. It does not count as contact with the host,
+// because it does not prove that the host's session works. All methods may be called concurrently.
 type Announcer struct {
 	current func() (wire.Announcement, <-chan struct{})
 	limit   int
@@ -42,8 +43,8 @@ func NewAnnouncer(current func() (wire.Announcement, <-chan struct{}), limit int
 	return &Announcer{current: current, limit: limit, watches: map[string]*servedWatch{}}
 }
 
-// Serve serves one accepted watch of a host until it ends, and closes it. It replaces an earlier watch
-// of the host. It returns the reason for the end, after its goroutine has ended.
+// Serve serves a host's watch until it ends, and then closes conn. The watch replaces any earlier
+// one from the same host. Serve waits for its goroutine to exit, and returns why the watch ended.
 func (a *Announcer) Serve(ctx context.Context, conn net.Conn, host string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var reading sync.WaitGroup
@@ -68,7 +69,9 @@ func (a *Announcer) announce(ctx context.Context, out *messages) error {
 	defer repeat.Stop()
 	for due := true; ; {
 		now, changed := a.current()
-		if due || now.Addr != "" { // an election needs the CPU, and agents cannot use its start
+		// Do not announce the start of an election: agents cannot act on it, and the election needs
+		// the CPU time.
+		if due || now.Addr != "" {
 			if err := out.send(wire.AgentMessage{Announcement: &now}); err != nil {
 				return err
 			}

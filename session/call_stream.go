@@ -15,32 +15,36 @@ import (
 	"rcd/wire"
 )
 
-// The stream of a request has these bytes towards the program:
+// Each service request has its own stream. Towards the program, the stream has one of two forms:
 //
 //	wire.ServiceCall, the whole request, and after the response perhaps keepConnection; or
 //	wire.ServiceCall, and after the admission the bytes for the program
 //
-// The caller closes the stream when it needs no more. In the other direction there are frames: a kind, a
-// length of two bytes and a payload. The first one is frameRefused, or else means that the request was admitted.
+// The caller closes the stream when it is done. The opposite direction carries frames, each with a
+// kind byte, a two-byte length and a payload. If the first frame is not frameRefused, the request
+// was admitted.
 
-// frameKind is part of the protocol: append only.
+// frameKind values are part of the protocol, so only add new ones.
 type frameKind byte
 
 const (
-	frameRefused  frameKind = 1 // wire.ServiceRefusal
-	frameAdmitted frameKind = 2 // only if the request follows its admission
-	frameData     frameKind = 3 // bytes of the program
-	// frameEnd: the program has closed the connection. A stream that ends without it was cut.
+	frameRefused  frameKind = 1 // the payload is a wire.ServiceRefusal
+	frameAdmitted frameKind = 2 // sent only if the caller waits for admission before sending
+	frameData     frameKind = 3 // the payload is part of the program's response
+	// frameEnd means that the program closed the connection. A stream that ends without this frame
+	// was interrupted.
 	frameEnd frameKind = 4
 )
 
 const (
-	// keepConnection reports that the response is complete, and allows another request on its connection.
+	// keepConnection tells the host that the response is complete, and that it may reuse its
+	// connection to the program.
 	keepConnection = 'K'
 
 	frameHeader = 3
-	// MaxWholeRequest limits a request that is sent before its admission, in bytes. It fits into the
-	// window of a stream, so a refusal never waits for it.
+	// MaxWholeRequest is the size limit, in bytes, of a request that is sent without waiting for
+	// admission. Such a request fits in a stream's flow control window, so sending it never delays
+	// a refusal.
 	MaxWholeRequest = 192 << 10
 	// maxCallMessage limits an encoded wire.ServiceCall or wire.ServiceRefusal, in bytes.
 	maxCallMessage = 16 << 10
@@ -54,9 +58,9 @@ type callBuffer [32<<10 - 64]byte
 
 var callBuffers = sync.Pool{New: func() any { return new(callBuffer) }}
 
-// CallStream is an admitted request. Read returns the bytes of the program: with io.EOF if it has closed
-// the connection, and with another error if they were cut. One goroutine may read while another writes,
-// and any may close.
+// CallStream is an admitted request. Read returns the program's response, followed by io.EOF if the
+// program closed the connection, or by another error if the response was interrupted. One goroutine
+// may read while another writes, and any goroutine may close the stream.
 type CallStream struct {
 	stream *yamux.Stream
 	whole  bool
@@ -65,15 +69,16 @@ type CallStream struct {
 	header [frameHeader]byte
 }
 
-// Call sends a request and returns when it is admitted. whole is the whole request, of at most
-// MaxWholeRequest bytes; then the admission arrives with the response. With nil, the caller writes the
-// request afterwards. ctx limits only this call. Unless the error wraps ErrCallCut, the program has
-// received nothing. A refusal of the peer is a *wire.ServiceRefusal.
+// Call sends a request and returns once it is admitted. If whole is not nil, it is the entire
+// request, of at most MaxWholeRequest bytes, and the start of the response signals admission.
+// Otherwise the caller writes the request to the returned stream. ctx applies only until Call
+// returns. After an error, the program has received nothing, unless the error wraps ErrCallCut. If
+// the peer refuses the request, the error is a *wire.ServiceRefusal.
 func (s *CallSession) Call(ctx context.Context, call wire.ServiceCall, whole []byte) (*CallStream, error) {
 	call.Length = len(whole)
 	stream, err := s.yamux.OpenStream()
 	if err != nil {
-		s.Close() // also if it has used all its numbers for streams
+		s.Close() // the session is unusable, even if it has only run out of stream IDs
 		return nil, fmt.Errorf("open a stream: %w", err)
 	}
 	c := &CallStream{stream: stream, whole: whole != nil}
@@ -94,7 +99,7 @@ func (s *CallSession) Call(ctx context.Context, call wire.ServiceCall, whole []b
 	return nil, err
 }
 
-// writeOpening writes the first message and the request with one frame of yamux.
+// writeOpening writes the wire.ServiceCall and the request in a single yamux frame.
 func writeOpening(stream *yamux.Stream, call *wire.ServiceCall, whole []byte) error {
 	buffer := callBuffers.Get().(*callBuffer)
 	defer callBuffers.Put(buffer)
@@ -114,7 +119,8 @@ func (c *CallStream) nextFrame() error {
 	return nil
 }
 
-// unexpected replaces io.EOF, which yamux also returns when the session has failed.
+// unexpected converts io.EOF to io.ErrUnexpectedEOF, because yamux also returns io.EOF when the
+// session fails.
 func unexpected(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
@@ -151,16 +157,17 @@ func (c *CallStream) Read(p []byte) (int, error) {
 	return n, unexpected(err)
 }
 
-// Whole reports whether the request was sent with the call. Then Write must not be used.
+// Whole reports whether Call sent the entire request. If so, Write must not be called.
 func (c *CallStream) Whole() bool { return c.whole }
 
 // Write sends bytes to the program.
 func (c *CallStream) Write(p []byte) (int, error) { return c.stream.Write(p) }
 
-// Keep is Close after a complete response that allows another request on its connection.
+// Keep is like Close, but lets the host reuse its connection to the program. Call it only after
+// reading a complete response that permits reuse.
 func (c *CallStream) Keep() {
 	if c.whole && c.left == 0 {
-		_, _ = c.stream.Write([]byte{keepConnection}) // without it, the host closes the connection
+		_, _ = c.stream.Write([]byte{keepConnection}) // on failure, the host just closes the connection
 	}
 	abort(c.stream)
 }
@@ -171,10 +178,10 @@ func (c *CallStream) Close() error {
 	return nil
 }
 
-// IncomingCall is a request of the peer that is neither admitted nor refused yet.
+// IncomingCall is a request from the peer that has not yet been admitted or refused.
 type IncomingCall struct {
 	wire.ServiceCall
-	Whole  []byte // the request; nil if it follows the admission
+	Whole  []byte // the entire request, or nil if it is sent after admission
 	stream *yamux.Stream
 }
 
@@ -194,7 +201,8 @@ func readIncoming(stream *yamux.Stream) (*IncomingCall, error) {
 	return in, err
 }
 
-// writeFrame writes a frame whose payload follows the room for its header in frame.
+// writeFrame fills in a frame's header and writes the frame. The payload must start at
+// frame[frameHeader].
 func (in *IncomingCall) writeFrame(kind frameKind, frame []byte) error {
 	frame[0] = byte(kind)
 	binary.BigEndian.PutUint16(frame[1:], uint16(len(frame)-frameHeader))
@@ -204,13 +212,14 @@ func (in *IncomingCall) writeFrame(kind frameKind, frame []byte) error {
 
 func (in *IncomingCall) refuse(r wire.ServiceRefusal) {
 	if payload, err := codec.Marshal(&r); err == nil && len(payload) <= maxCallMessage {
-		_ = in.writeFrame(frameRefused, append(make([]byte, frameHeader), payload...)) // the caller is gone
+		_ = in.writeFrame(frameRefused, append(make([]byte, frameHeader), payload...)) // fails only if the caller is gone
 	}
 }
 
-// Relay serves the request of a follower, on the leader. connect returns the admitted request on the host,
-// or an error as CallSession.Call does. Its context ends when the follower closes the stream. Relay
-// sends Whole unless connect has, and returns when the request has ended.
+// Relay runs on the leader, and relays a follower's request to a host until the request ends.
+// connect must return the stream that the host admitted, or an error like those of
+// CallSession.Call. Its context is canceled when the follower closes the stream. Relay sends
+// in.Whole to the host unless connect has already done so.
 func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context) (*CallStream, error)) {
 	ctx, cancel := context.WithCancel(ctx)
 	connected := make(chan *CallStream, 1)
@@ -223,7 +232,8 @@ func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context)
 	}()
 	upstream.Go(func() {
 		defer cancel()
-		// A follower sends nothing more before the admission, so this read only notices that it is gone.
+		// A follower sends nothing more until the request is admitted, so until then this read only
+		// detects that the follower has gone.
 		var first [1]byte
 		if _, err := io.ReadFull(in.stream, first[:]); err != nil {
 			return
@@ -244,8 +254,8 @@ func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context)
 	defer abort(host.stream)
 	defer context.AfterFunc(ctx, func() { abort(host.stream); abort(in.stream) })()
 	if in.Whole != nil && !host.whole {
-		connected <- nil            // the host would pass keepConnection to the program
-		_, _ = host.Write(in.Whole) // an error repeats in the read
+		connected <- nil            // do not relay keepConnection: the host would pass it to the program
+		_, _ = host.Write(in.Whole) // the next read reports any error
 	} else {
 		connected <- host
 	}

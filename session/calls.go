@@ -16,14 +16,16 @@ import (
 )
 
 const (
-	// callPing is the interval of pings, and callSilence how long the peer may then neither send
-	// nor accept bytes. Requests cannot resume, so the limit is above that of a control session.
+	// callPing is the interval between pings. callSilence is how long after that the peer may
+	// neither send nor accept bytes before the session ends. It is longer than a control session's
+	// timeout, because interrupted requests cannot resume.
 	callPing    = 2 * time.Second
 	callSilence = 10 * time.Second
-	// callQueue limits the wait of a ping or a frame behind others that move.
+	// callQueue is how long a ping or frame may wait behind other frames on a connection that is
+	// still making progress.
 	callQueue = 5 * time.Minute
-	// callWindow is how many unread bytes the peer may send on one stream. It is the minimum of yamux,
-	// because thousands of callers may be slow.
+	// callWindow is how many unread bytes the peer may send on one stream. It is the smallest
+	// window that yamux allows, because there may be thousands of slow callers.
 	callWindow = 256 << 10
 	// callBacklog is how many streams may wait to be accepted.
 	callBacklog = 1024
@@ -38,8 +40,8 @@ type CallSession struct {
 	conn  *batchConn
 }
 
-// NewCallSession starts a session on a connection. dialed is whether this side has opened it. The caller
-// must call Close, also after the session has ended.
+// NewCallSession starts a session on conn. dialed is true if this side opened the connection. The
+// caller must call Close, even if the session has already ended.
 func NewCallSession(conn net.Conn, dialed bool, logger *slog.Logger) (*CallSession, error) {
 	build := yamux.Server
 	if dialed {
@@ -58,7 +60,7 @@ func NewCallSession(conn net.Conn, dialed bool, logger *slog.Logger) (*CallSessi
 	return &CallSession{yamux: session, conn: batched}, nil
 }
 
-// Close ends the session, cuts its requests, and closes the connection.
+// Close ends the session, aborts its requests, and closes the connection.
 func (s *CallSession) Close() {
 	_ = s.yamux.Close() // always nil
 	<-s.conn.flushed
@@ -70,8 +72,8 @@ func (s *CallSession) Done() <-chan struct{} { return s.yamux.CloseChan() }
 // Ended reports whether the session has ended.
 func (s *CallSession) Ended() bool { return s.yamux.IsClosed() }
 
-// Serve calls serve concurrently for each request of the peer, until the session or ctx ends. It then
-// closes the session, and returns after all calls. Their context ends with the session.
+// Serve calls serve concurrently for each request from the peer, until the session or ctx ends. It
+// then cancels the context of those calls, closes the session, and waits for them to return.
 func (s *CallSession) Serve(ctx context.Context, serve func(context.Context, *IncomingCall)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var calls sync.WaitGroup
@@ -80,7 +82,8 @@ func (s *CallSession) Serve(ctx context.Context, serve func(context.Context, *In
 		s.Close()
 		calls.Wait()
 	}()
-	// A goroutine serves one request after the other, because a new one spends much time on growing its stack.
+	// Workers are reused across requests, because a new goroutine spends significant time growing
+	// its stack.
 	next, idleWorkers := make(chan *yamux.Stream), make(chan struct{}, maxIdleWorkers)
 	defer close(next)
 	work := func(stream *yamux.Stream) {
@@ -111,13 +114,14 @@ func (s *CallSession) Serve(ctx context.Context, serve func(context.Context, *In
 	}
 }
 
-// abort closes a stream in both directions. yamux closes it only for writing, and lets a read wait for the peer.
+// abort closes a stream in both directions. yamux's Close only ends writing, and would leave a Read
+// blocked until the peer closes too.
 func abort(stream *yamux.Stream) {
-	_ = stream.Close() // these two never fail
+	_ = stream.Close() // neither call can fail
 	_ = stream.SetReadDeadline(time.Unix(1, 0))
 }
 
-// maxBatch is the number of bytes above which a write to a batchConn waits.
+// maxBatch is how many bytes a batchConn buffers before Write blocks.
 const maxBatch = 256 << 10
 
 // batchConn writes in the background, so that the frames of concurrent requests share a TLS record and
@@ -154,14 +158,14 @@ func (c *batchConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Read implements net.Conn. It fails if the peer is silent.
+// Read implements net.Conn. It times out if the peer neither sends nor accepts bytes.
 func (c *batchConn) Read(p []byte) (int, error) {
 	c.renewRead()
 	return c.Conn.Read(p)
 }
 
 func (c *batchConn) renewRead() {
-	_ = c.SetReadDeadline(time.Now().Add(callPing + callSilence)) // an error repeats in the read
+	_ = c.SetReadDeadline(time.Now().Add(callPing + callSilence)) // the next read reports any error
 }
 
 // Close implements net.Conn. It discards pending bytes.
@@ -178,15 +182,15 @@ func (c *batchConn) flush() {
 	var batch []byte
 	out := progress.Writer{W: c.Conn, Piece: writePiece, Renew: func() error { return c.SetWriteDeadline(time.Now().Add(callSilence)) }}
 	for c.awaitPending() {
-		runtime.Gosched() // requests that can run add their frames
+		runtime.Gosched() // let runnable requests add their frames to this batch
 		c.mu.Lock()
 		batch, c.pending = c.pending, batch[:0]
 		c.changed.Broadcast()
 		c.mu.Unlock()
 		begun := time.Now()
 		if _, err := out.Write(batch); err != nil {
-			_ = c.Close() // the read of yamux reports it
-		} else if time.Since(begun) >= slowWrite { // the buffer was full, so the peer has accepted bytes
+			_ = c.Close() // yamux notices when its next read fails
+		} else if time.Since(begun) >= slowWrite { // a slow write waited for the peer to read, so it is alive
 			c.renewRead()
 		}
 	}

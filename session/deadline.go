@@ -10,20 +10,23 @@ import (
 	"rcd/wire"
 )
 
-// The time limit of a job on several hosts counts from the start of its earliest rank. Hosts and the leader
-// exchange durations, so their clocks need not agree. A delayed message only understates a duration, and
-// the longest one counts, so no rank ever loses time. Between two corrections, each shim counts alone.
+// The time limit of a multi-node job is measured from the start of its earliest rank. Hosts and the
+// leader exchange elapsed times rather than timestamps, so their clocks need not agree. A delayed
+// message can only understate the elapsed time, and the largest value wins, so no rank is stopped
+// early. Between corrections, each shim keeps time on its own.
 
 const (
-	// maxLag is how far a rank may be behind the earliest one without a correction.
+	// maxLag is how far a rank's elapsed time may lag behind the earliest rank's before the leader
+	// corrects it.
 	maxLag = 100 * time.Millisecond
-	// reportTransit is how long a heartbeat is assumed to travel at most.
+	// reportTransit is the longest that a heartbeat is assumed to spend in transit.
 	reportTransit = time.Second
-	// warningWait limits the wait for the reports of other ranks. Hosts find a new leader well within it.
+	// warningWait is how long awaitWarning waits for the other ranks to report. It leaves their
+	// hosts ample time to find a new leader.
 	warningWait = 10 * time.Second
 )
 
-// noteStarts records from when the time limits of jobs count. The caller holds the mutex of the Hub.
+// noteStarts records when each job's time limit started counting. The caller holds Hub.mu.
 func (e *hostEntry) noteStarts(jobs ...wire.ReportedJob) {
 	for _, j := range jobs {
 		if j.RanMS == 0 {
@@ -52,8 +55,8 @@ func (h *Hub) ran(host string, job jobKey) time.Duration {
 	return 0
 }
 
-// aligned returns the desired jobs of a host with the time that their other ranks have used. It does not
-// change desired.
+// aligned returns a host's desired jobs with ran set to the longest time that any of their other
+// ranks has run, and lags set if this host's rank is behind. It does not modify desired.
 func (h *Hub) aligned(desired []Desired, host string) []Desired {
 	if !slices.ContainsFunc(desired, func(d Desired) bool { return len(d.others) > 0 }) {
 		return desired
@@ -70,8 +73,8 @@ func (h *Hub) aligned(desired []Desired, host string) []Desired {
 	return desired
 }
 
-// graceOf returns what a host has last reported about the grace signal of a job, and whether that was still
-// true at a time.
+// graceOf returns the state of a job's grace signal, as last reported by its host. current is true
+// if the report is recent enough to cover the time at, or if the job has ended.
 func (h *Hub) graceOf(host string, job jobKey, at time.Time) (step wire.GraceStep, current bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -88,9 +91,10 @@ func (h *Hub) graceOf(host string, job jobKey, at time.Time) (step wire.GraceSte
 	return wire.GraceNotDue, current
 }
 
-// awaitWarning reports whether another rank has received the grace signal that an ended job has missed. Ranks
-// agree to exit, so the exit code of this one then does not show whether its work is complete. The reports
-// of hosts arrive in any order, so it waits for those of the others. The only error is that of ctx.
+// awaitWarning reports whether another rank received the grace signal that this ended job missed.
+// Ranks coordinate their exit, so in that case this rank's exit code does not show whether its work
+// is complete. Hosts report in any order, so awaitWarning waits up to warningWait for the other
+// ranks' reports. It fails only if ctx ends.
 func (s *controlSession) awaitWarning(ctx context.Context, job jobKey) (bool, error) {
 	ended := time.Now()
 	own, _ := s.hub.graceOf(s.hello.Host, job, ended)
@@ -116,7 +120,7 @@ func (s *controlSession) awaitWarning(ctx context.Context, job jobKey) (bool, er
 	}
 }
 
-// desiredJob returns a job of this host as the lease table has it, or zero.
+// desiredJob returns the lease table's view of one of this host's jobs, or the zero Desired.
 func (s *controlSession) desiredJob(job jobKey) Desired {
 	s.mu.Lock()
 	term := s.role.Term

@@ -15,15 +15,15 @@ const (
 	// duplicateTimeout is how long an agent counts as running after its last message. A refused
 	// agent tries again within refusedPause, and may need a few more seconds to find the leader.
 	duplicateTimeout = 3 * refusedPause
-	// minOverlap is how long two agents must have run at the same time. The last message from before
-	// a reboot can arrive after the first one of the new agent.
+	// minOverlap is how long two agents must overlap to count as duplicates. It is needed because
+	// the last message from before a reboot can arrive after the new agent's first message.
 	minOverlap = time.Second
 )
 
-// cloneAdvice is the next step for a machine that has the host name of another one.
+// cloneAdvice tells the operator how to fix a machine that uses another machine's host name.
 const cloneAdvice = "stop the agent on the clone, empty its data directory, and join it under a new name"
 
-// HostTable is the view of the lease table that is needed to decide which agent has a host name.
+// HostTable is the view of the lease table that is needed to decide which agent owns a host name.
 type HostTable interface {
 	Agent(host string) *model.Agent
 	LeasesOn(host string) []*model.Lease
@@ -31,20 +31,22 @@ type HostTable interface {
 	EpochUptimeMS() int64
 }
 
-// Duplicate describes the refused agents of a host.
+// Duplicate describes the agents that were refused because another agent is registered for their
+// host.
 type Duplicate struct {
 	Host    string
-	Address string // from which the last one has connected, or ""
+	Address string // where the most recently refused agent connected from, or ""
 
-	first, last time.Time // of the refusals
+	first, last time.Time // times of the first and latest refusals
 }
 
-// Register is Registration, but it also refuses an agent that must not replace the registered one,
-// and records refusals for Duplicates. attached: the host has a session with this leader.
+// Register is like Registration, but also refuses an agent that must not replace the registered
+// one, and records refusals for Duplicates. attached is true if the host has a session with this
+// leader.
 //
-// A clone of a machine looks like the machine after a reboot, and its registration would end the jobs
-// of the original. Only the silence of the original shows the difference, and the lease table does
-// not know it. So the leader decides, and a refusal needs no entry.
+// A cloned machine looks like the original after a reboot, and registering it would end the
+// original's jobs. The only difference is whether the original still sends messages, which the
+// lease table does not know. The leader therefore decides, and a refusal needs no Raft log entry.
 func (l *Liveness) Register(now time.Time, view HostTable, hello wire.Hello, attached bool) (*command.AgentRegister, *Refusal) {
 	known := view.Agent(hello.Host)
 	registration, refusal := Registration(hello, known)
@@ -76,16 +78,17 @@ func (l *Liveness) Register(now time.Time, view HostTable, hello wire.Hello, att
 	return nil, refusal
 }
 
-// inUse refuses the agent of another boot while the registered agent may still run. A host without
-// leases has no job to lose, and changes its agent at once unless both were seen running. The caller
-// holds mu.
+// inUse refuses an agent with a different boot ID while the registered agent may still be running.
+// A host without leases has no jobs to lose, so its agent is replaced immediately, unless both
+// agents have been seen running. The caller holds mu.
 func (l *Liveness) inUse(now time.Time, view HostTable, known *model.Agent, hello wire.Hello, attached bool) *Refusal {
 	both := l.bothRun(now, known)
 	if !both && len(view.LeasesOn(known.Host)) == 0 {
 		return nil
 	}
 	wait := l.untilSilent(view, known)
-	// Without boot IDs, this may be a restart, which must not wait. The end of the session shows it.
+	// Without boot IDs, this may be an agent restart, which must not be delayed. Assume a restart
+	// if the registered agent's session has ended.
 	restarted := (hello.BootID == "" || known.BootID == "") && !attached
 	switch {
 	case wait <= 0 || restarted:
@@ -119,8 +122,8 @@ func (l *Liveness) bothRun(now time.Time, a *model.Agent) bool {
 	return refused && running(d.last) && running(l.contacts[process{a.Host, a.Instance}])
 }
 
-// Duplicates returns the hosts that have a running agent beside the registered one, by name. It
-// forgets agents that no longer connect.
+// Duplicates returns the hosts for which a second agent is running alongside the registered one,
+// sorted by name. It forgets refused agents that have stopped connecting.
 func (l *Liveness) Duplicates(now time.Time, view HostTable) []Duplicate {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -5,7 +5,8 @@ import (
 	"rcd/wire"
 )
 
-// startForHost returns the start of one of the desired jobs as its host receives it.
+// startForHost returns start as it is sent to the host. If the matching desired job contains only
+// an outline of its specification, the result is a copy with the full specification.
 func startForHost(start *wire.StartJob, desired []Desired) *wire.StartJob {
 	for i := range desired {
 		if d := &desired[i]; d.Job == start.Job && d.outlineOf != nil {
@@ -17,15 +18,15 @@ func startForHost(start *wire.StartJob, desired []Desired) *wire.StartJob {
 	return start
 }
 
-// specForHost returns the specification that the host of a job receives. It shares slices and maps with the
-// row, which it does not change.
+// specForHost returns the specification to send to a job's host. It does not modify j, but the
+// result shares slices and maps with j.
 func specForHost(j *model.Job) model.JobSpec {
 	spec := j.Expanded()
-	spec.After = nil       // hosts store the order, and older builds could not read it
-	if j.Template != nil { // Expanded has made a new map
+	spec.After = nil       // hosts store the order on disk, and older agents could not read this field
+	if j.Template != nil { // Expanded has copied Env, so it is safe to modify
 		spec.Env[model.ArrayIDEnv] = model.ArrayID(j.Array)
 	}
-	if j.Retries > 0 { // hosts compare it with Attempt, which also counts the returns that use no retry
+	if j.Retries > 0 { // hosts compare Retries with Attempt, which also counts requeues that use no retry
 		spec.Retries += j.Attempt - j.RetriesUsed()
 	}
 	return spec

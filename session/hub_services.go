@@ -10,22 +10,23 @@ import (
 	"rcd/wire"
 )
 
-// errNoServices: the agent did not open a session for services in time.
+// errNoServices means that the agent did not open a service session in time.
 var errNoServices = errors.New("the agent of the host has not opened a connection for requests")
 
-// hostServices is the state of the session for services of one host. It is guarded by Hub.mu.
+// hostServices tracks a host's service session, which carries the requests for its services. It is
+// guarded by Hub.mu.
 type hostServices struct {
-	current   *CallSession  // gets the new requests; may be nil
-	instance  string        // of the agent of current
+	current   *CallSession  // carries new requests; may be nil
+	instance  string        // the agent process that opened current
 	through   string        // follower that forwards current, or ""
-	arrived   chan struct{} // closed at the next session; nil without waiters
+	arrived   chan struct{} // closed when the next session attaches; nil if nobody is waiting
 	requested time.Time
-	asked     uint64 // serial number of the control session that was asked at that time
+	asked     uint64 // serial number of the control session that carried the latest request
 }
 
-// ServeServices serves one accepted connection for the requests of services until it ends, and closes it.
-// peerHost is as for ServeControl. The session ends with the epoch, or after a newer one of the host has
-// replaced it and its last request has ended.
+// ServeServices serves an agent's service session until it ends, and then closes conn. See
+// ServeControl for peerHost. The session ends when the epoch does, or once a newer session from the
+// host has replaced it and its last request has finished.
 func (h *Hub) ServeServices(ctx context.Context, conn net.Conn, peerHost string) error {
 	role, _ := h.backend.Role()
 	hello, err := readServicesHello(conn, peerHost, role)
@@ -114,8 +115,8 @@ func (h *Hub) Services(ctx context.Context, host string) (*CallSession, error) {
 	return calls, err
 }
 
-// requestServices returns the session, or a channel that is closed when there is one. It requests a session
-// from the agent if no other caller has just done so.
+// requestServices returns the host's service session, or else a channel that is closed when one
+// attaches. It asks the agent to open a session, unless another caller has just done so.
 func (h *Hub) requestServices(host string) (*CallSession, <-chan struct{}, error) {
 	h.mu.Lock()
 	e := h.hosts[host]
@@ -124,7 +125,8 @@ func (h *Hub) requestServices(host string) (*CallSession, <-chan struct{}, error
 		return nil, nil, ErrNotAttached
 	}
 	s, control := &e.calls, e.control
-	// If the host now connects in another way, the old way may be dead without an error.
+	// If the host's route has changed, a session on the old route may be dead without having
+	// reported an error.
 	if calls := s.current; calls != nil && !calls.Ended() && s.instance == e.instance && s.through == control.through {
 		h.mu.Unlock()
 		return calls, nil, nil

@@ -14,33 +14,33 @@ import (
 )
 
 const (
-	// lateDialTimeout limits the silence of a dial for which the link no longer waits. A dialer allows
-	// no more for a handshake.
+	// lateDialTimeout is how long a background dial may go without progress. It matches the
+	// dialer's handshake timeout.
 	lateDialTimeout = 5 * time.Second
-	// keepFor is how long a connection is kept for the link. The controller waits for its hello only
-	// for helloTimeout.
+	// keepFor is how long an unused connection is kept for the link's next attempt. It is below
+	// helloTimeout, after which the controller stops waiting for a hello.
 	keepFor = helloTimeout - 2*time.Second
 )
 
-// dials opens the control connections and the watches of a Link. A distant or busy controller looks
-// like a dead one at first, for which the link must not wait. So a dial that times out continues in
-// the background, and its connection is kept for the next attempt on that route. The next dial also
-// gets half as much time again as the last one took. All methods may be called concurrently, but
-// only one caller at a time may wait for a target.
+// dials opens a Link's control connections and watches. The link must give up quickly on a dead
+// controller, but a distant or busy one looks the same at first. A dial that times out therefore
+// continues in the background, and its connection is kept for the next attempt on that route. The
+// next dial's timeout is also raised to 1.5 times the duration of the last one. All methods may be
+// called concurrently, but only one caller at a time may wait for a given target.
 type dials struct {
 	life context.Context
 	end  context.CancelFunc
 	wait sync.WaitGroup
 
 	mu    sync.Mutex              // guards the fields below, and those of each line and each dialing
-	took  map[Route]time.Duration // of the last dial, if it has succeeded
+	took  map[Route]time.Duration // duration of each route's last dial, if it succeeded
 	lines map[target]*line
 }
 
 // target is what a dial connects to.
 type target struct {
 	Route
-	watch bool // otherwise the connection is for control
+	watch bool // false for a control connection
 }
 
 // line is the state of the dials to one target.
@@ -54,7 +54,7 @@ type line struct {
 // dialing is one dial in progress.
 type dialing struct {
 	cancel   context.CancelFunc
-	accepted bool          // the machine of the controller has responded
+	accepted bool          // the controller's machine has responded
 	failed   chan struct{} // closed after err was set
 	err      error
 }
@@ -66,13 +66,14 @@ func newDials() *dials {
 	return &dials{life: life, end: end, took: map[Route]time.Duration{}, lines: map[target]*line{}}
 }
 
-// shut ends all dials, closes the kept connections, and waits for that.
+// shut cancels all dials, closes the kept connections, and waits for the goroutines to exit.
 func (d *dials) shut() {
 	d.end()
 	d.wait.Wait()
 }
 
-// open returns a connection to a target, or an error after idle without progress.
+// open returns a connection to a target. It fails if the dial makes no progress for the duration
+// idle.
 func (d *dials) open(ctx context.Context, to target, idle time.Duration, dial dialFunc) (net.Conn, error) {
 	if err := d.prepare(ctx, to, idle, dial); err != nil {
 		return nil, err
@@ -85,8 +86,9 @@ func (d *dials) open(ctx context.Context, to target, idle time.Duration, dial di
 	return nil, fmt.Errorf("the connection to %s was not used in time", to) // this process was paused
 }
 
-// prepare is open, but it keeps the connection for the next open. If the controller has accepted an
-// earlier dial, prepare waits for that one, because another handshake would only add to its load.
+// prepare is like open, but keeps the connection for the next call to open. If the controller has
+// accepted an earlier dial, prepare waits for that dial, because another handshake would only add
+// to the controller's load.
 func (d *dials) prepare(ctx context.Context, to target, idle time.Duration, dial dialFunc) error {
 	d.mu.Lock()
 	l := d.line(to)
@@ -187,7 +189,7 @@ func (d *dials) start(to target, dial dialFunc) *dialing {
 		}))
 		cancel()
 		if d.finish(to, r, time.Since(begun), conn, err) {
-			_ = clock.Sleep(d.life, keepFor) // the connection is closed in both cases
+			_ = clock.Sleep(d.life, keepFor) // discard the connection on timeout or shutdown
 			d.discard(l, conn)
 		} else if err == nil {
 			_ = conn.Close()

@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	// admitWait is how long a host holds a request for a job that loads. The leader then reads the lease
-	// table again.
+	// admitWait is how long a host holds a request for a service that is still loading. After that,
+	// the leader checks the lease table again.
 	admitWait = time.Second
-	// programIdle is how long a connection to a program is kept without a request. Servers close theirs
-	// after 2 s (gunicorn) or later, and a request that crosses the close could not be repeated.
+	// programIdle is how long an idle connection to a program is kept open. It is shorter than
+	// servers' own idle timeouts (2 s for gunicorn, and longer for others), because a request sent
+	// just as the server closes the connection could not be retried.
 	programIdle = time.Second
 )
 
-// programs passes the requests of one session to the programs of services.
+// programs forwards one session's requests to the service programs on this host.
 type programs struct {
 	handler ServiceHandler
 	readers sync.WaitGroup
@@ -63,7 +64,7 @@ func (p *programs) serve(ctx context.Context, in *IncomingCall) {
 		return
 	}
 	defer call.End()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // the program may not read
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // unblocks a write if the program is not reading
 	keep := call.send(conn)
 	if !stop() || !keep || !p.release(conn) {
 		_ = conn.Close() // nothing is buffered
@@ -94,9 +95,9 @@ func (p *programs) admit(ctx context.Context, in *IncomingCall) (*programCall, *
 	return call, conn, nil
 }
 
-// send writes the request to the program, and returns when the leader has ended it. It reports whether the
-// connection can serve another request. After a failed write it still waits for the leader, because a
-// program can respond and close the connection before it has read the request.
+// send writes the request to the program, and returns once the leader has ended the request. It
+// reports whether the connection can be reused. It waits for the leader even after a failed write,
+// because a program may respond and close the connection without reading the whole request.
 func (c *programCall) send(conn net.Conn) (keep bool) {
 	if c.Whole == nil {
 		if c.writeFrame(frameAdmitted, make([]byte, frameHeader)) == nil {
@@ -112,7 +113,7 @@ func (c *programCall) send(conn net.Conn) (keep bool) {
 	return failed == nil && err == nil && last[0] == keepConnection
 }
 
-// usedWriter reports each write as a use.
+// usedWriter calls request.Used on each write.
 type usedWriter struct {
 	to      io.Writer
 	request AdmittedRequest
@@ -123,15 +124,15 @@ func (w usedWriter) Write(p []byte) (int, error) {
 	return w.to.Write(p)
 }
 
-// read passes the bytes of a connection to its current request, until the connection ends. It closes an idle
-// one that expires, or on which the program sends anything.
+// read forwards the program's bytes to the connection's current request, until the connection ends.
+// It closes an idle connection if it expires or if the program sends anything on it.
 func (p *programs) read(conn *programConn) {
 	buffer := callBuffers.Get().(*callBuffer)
 	defer callBuffers.Put(buffer)
 	for {
 		n, err := conn.Read(buffer[frameHeader:])
 		if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) {
-			err = nil // it counts only while the connection is idle
+			err = nil // the deadline applies only while the connection is idle
 		}
 		call := p.receiver(conn, err != nil)
 		if call == nil {
@@ -142,7 +143,7 @@ func (p *programs) read(conn *programConn) {
 			if call.Used(); !call.responding {
 				call.responding = true
 				call.Responding()
-				if buffer[frameHeader+n-1] == '\n' { // perhaps only headers
+				if buffer[frameHeader+n-1] == '\n' { // this may be just the response headers
 					acknowledge(conn.Conn)
 				}
 			}
@@ -168,9 +169,9 @@ func (p *programs) read(conn *programConn) {
 	}
 }
 
-// acknowledge makes TCP acknowledge the received bytes now. A server without TCP_NODELAY, such as Python's
-// http.server, sends a body only after the acknowledgement of its headers, which Linux delays by 40 ms on
-// a connection that has had requests.
+// acknowledge sends a TCP ACK for the received bytes immediately. A server without TCP_NODELAY,
+// such as Python's http.server, sends the body only after its headers are acknowledged, and Linux
+// delays that ACK by 40 ms on a reused connection.
 func acknowledge(conn net.Conn) {
 	socket, ok := conn.(syscall.Conn)
 	if !ok {
@@ -181,8 +182,8 @@ func acknowledge(conn net.Conn) {
 	}
 }
 
-// receiver returns the request of a connection, or nil if it is idle. An idle one, and one that has ended,
-// gets no further request.
+// receiver returns the connection's current request, or nil if the connection is idle. It also
+// prevents reuse of the connection if it is idle or if ended is true.
 func (p *programs) receiver(conn *programConn, ended bool) *programCall {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -196,7 +197,8 @@ func (p *programs) receiver(conn *programConn, ended bool) *programCall {
 	return call
 }
 
-// acquire returns the connection that was used last, or nil.
+// acquire assigns the most recently used idle connection for key to call and returns it, or returns
+// nil if there is none.
 func (p *programs) acquire(key programKey, call *programCall) *programConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -207,7 +209,7 @@ func (p *programs) acquire(key programKey, call *programCall) *programConn {
 	conn := idle[len(idle)-1]
 	p.setIdle(key, slices.Delete(idle, len(idle)-1, len(idle)))
 	conn.call = call
-	_ = conn.SetReadDeadline(time.Time{}) // an error repeats in the read
+	_ = conn.SetReadDeadline(time.Time{}) // the reader reports any error
 	return conn
 }
 

@@ -12,11 +12,11 @@ import (
 	"rcd/wire"
 )
 
-// serviceLink owns the sessions of an agent that carry requests for services. They outlive a control
-// session, because a request cannot resume in another one.
+// serviceLink owns an agent's service sessions, which carry requests for services. They outlive the
+// control session, because a request cannot resume on a new session.
 type serviceLink struct {
 	wait    sync.WaitGroup
-	dialing atomic.Uint64 // term of the session that is being opened; 0: none
+	dialing atomic.Uint64 // term of the session being opened, or 0
 
 	// These are used only by the goroutine of Link.Run.
 	term   uint64
@@ -24,7 +24,7 @@ type serviceLink struct {
 	cancel context.CancelFunc // nil before the first session
 }
 
-// dial opens a session to the leader in the background, and ends those of other terms.
+// dial opens a session to the leader in the background, and ends any sessions from other terms.
 func (s *serviceLink) dial(l *Link, to Route, term uint64) {
 	if s.cancel == nil || s.term != term {
 		s.drop()
@@ -84,7 +84,7 @@ func servePrograms(ctx context.Context, l *Link, conn net.Conn) error {
 	return calls.Serve(ctx, p.serve)
 }
 
-// DialServices opens a connection of a Link (LinkConfig.DialServices) with the dialer of an agent.
+// DialServices implements LinkConfig.DialServices using an agent's dialer.
 func DialServices(ctx context.Context, d *mux.Dialer, to Route) (net.Conn, error) {
 	dial, addr := d.Dial, to.Addr
 	if to.Through != "" {
@@ -92,7 +92,7 @@ func DialServices(ctx context.Context, d *mux.Dialer, to Route) (net.Conn, error
 	}
 	conn, err := dial(ctx, addr, mux.Services)
 	if err != nil {
-		return nil, err // not a nil *mux.Conn
+		return nil, err // avoid returning a nil *mux.Conn in a non-nil net.Conn
 	}
 	return conn, nil
 }

@@ -6,8 +6,9 @@ import (
 	"rcd/wire"
 )
 
-// avoidTieBreaker replaces a tie-breaker in a route by another follower, because all output of the host takes
-// that way. It proposes each follower once between two welcomes, and none for which down returns true.
+// avoidTieBreaker replaces a tie-breaker in a route with another follower, because the route
+// carries all of the host's logs. It proposes each follower at most once until the next welcome,
+// and skips those for which down returns true.
 func (b *addressBook) avoidTieBreaker(r Route, down func(addr string) bool) Route {
 	if r.Through == "" || !slices.ContainsFunc(b.known, func(c wire.Controller) bool { return c.TieBreaker && c.Addr == r.Through }) {
 		return r

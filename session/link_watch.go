@@ -15,26 +15,28 @@ import (
 )
 
 const (
-	// watchPauseMax limits the pause between attempts to open a watch. A controller that returns must be
-	// watched before the next leader fails.
+	// watchPauseMax limits the pause between attempts to open a watch. It is short so that a
+	// restarted controller is watched again before the next leader failure.
 	watchPauseMax = 2 * time.Second
-	// watchRejectedPause is the pause after a controller has rejected a watch. It may be of an older
-	// version, which logs each attempt.
+	// watchRejectedPause is the pause after a controller rejects a watch. It is long because an
+	// older controller logs every attempt.
 	watchRejectedPause = time.Minute
-	// maxUnconfirmed is how many announcements of one controller an agent follows without a welcome.
-	// One election can follow another, but announcements must not interrupt each attempt.
+	// maxUnconfirmed is how many announcements from one controller an agent follows until a leader
+	// welcomes it. Several are allowed because elections can occur back to back, but a stream of
+	// announcements must not interrupt every connection attempt.
 	maxUnconfirmed = 3
-	// distrustFor is how long an agent ignores a controller that has announced a term above that of the
-	// next welcome.
+	// distrustFor is how long an agent ignores a controller whose announced term turned out to be
+	// higher than the term of the leader that then welcomed the agent.
 	distrustFor = time.Minute
 )
 
 // errNewLeader ends an attempt or a session after an announcement.
 var errNewLeader = errors.New("another controller has announced a new leader")
 
-// watches keeps a watch, which is an idle connection, to each controller except the leader, and
-// decides which announcements the agent follows. An announcement only selects the next connection:
-// the agent stores no term before a leader has sent it. All methods may be called concurrently.
+// watches maintains a watch (an idle connection for leader announcements) to every controller
+// except the leader, and decides which announcements the agent follows. An announcement only
+// determines where the agent connects next: the agent never stores a term until a leader has sent
+// it. All methods may be called concurrently.
 type watches struct {
 	dials  *dials
 	spread *spread
@@ -44,21 +46,21 @@ type watches struct {
 
 	mu        sync.Mutex // guards the fields below, and those of each watch
 	all       []*watch
-	welcome   wire.Announcement       // the leader of the last welcome
+	welcome   wire.Announcement       // the leader that last welcomed the agent
 	target    string                  // address to which the link connects, or ""
-	interrupt context.CancelCauseFunc // ends what the link does; nil: nothing to end
+	interrupt context.CancelCauseFunc // cancels the link's current attempt or session; may be nil
 }
 
 // watch is the state of one controller.
 type watch struct {
 	addr      string
 	stop      context.CancelFunc // nil while it is not watched
-	retry     chan struct{}      // capacity 1; ends the pause
+	retry     chan struct{}      // capacity 1; skips the pause before the next dial
 	connected bool
 
 	latest      wire.Announcement
-	since       time.Time         // when latest arrived or, if the watch has just opened, when it last failed
-	followed    wire.Announcement // the last one; none is followed twice
+	since       time.Time         // when latest arrived or, for a newly opened watch, its last failure
+	followed    wire.Announcement // the last announcement followed, which is not followed again
 	unconfirmed int               // announcements followed since the last welcome
 	ignoreUntil time.Time
 }
@@ -71,8 +73,8 @@ func newer(a, b wire.Announcement) bool {
 	return a.Term > b.Term
 }
 
-// welcomed records the leader of a new session. Watches that failed are tried again at once, because
-// their controllers may have elected it.
+// welcomed records the leader of a new session. Disconnected watches are retried immediately,
+// because their controllers may be back and may have elected that leader.
 func (ws *watches) welcomed(leader wire.Announcement) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -160,8 +162,9 @@ func (ws *watches) reaches(addr string) bool {
 	return w != nil && w.connected
 }
 
-// until returns a context that ends with errNewLeader when there is an announcement to follow, unless
-// that names target. It replaces the previous one.
+// until returns a context that is canceled with errNewLeader when the agent should follow an
+// announcement of a leader other than target. Only the context from the latest call is canceled in
+// this way.
 func (ws *watches) until(ctx context.Context, target string) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	ws.mu.Lock()
@@ -171,7 +174,8 @@ func (ws *watches) until(ctx context.Context, target string) (context.Context, c
 	return ctx, cancel
 }
 
-// take returns the announcement to follow, the address of its controller and the start of its spread, or false.
+// take returns the announcement to follow, if any, and marks it as followed. from is the address of
+// the announcing controller, and since is when the reconnect spread began.
 func (ws *watches) take() (leader wire.Announcement, from string, since time.Time, ok bool) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -198,14 +202,15 @@ func (ws *watches) news() *watch {
 	return best
 }
 
-// interruptForNews ends the context of until if there is a reason. The caller holds mu.
+// interruptForNews cancels the context returned by until if a leader other than target has been
+// announced. The caller holds mu.
 func (ws *watches) interruptForNews() {
 	if w := ws.news(); w != nil && w.latest.Addr != ws.target && ws.interrupt != nil {
 		ws.interrupt(errNewLeader)
 	}
 }
 
-// keep opens the connection of a watch again and again, until ctx ends.
+// keep keeps a watch connected, redialing with backoff, until ctx ends.
 func (ws *watches) keep(ctx context.Context, w *watch) {
 	for pause := backoffMin; ctx.Err() == nil; pause = min(2*pause, watchPauseMax) {
 		began := time.Now()
@@ -217,10 +222,11 @@ func (ws *watches) keep(ctx context.Context, w *watch) {
 		case time.Since(began) > announceEvery:
 			pause = backoffMin
 		}
-		if pause != watchPauseMax { // not each attempt during an outage
+		if pause != watchPauseMax { // do not log every attempt during an outage
 			ws.log.Debug("watch ended", "controller", w.addr, "err", err)
 		}
-		timer := time.NewTimer(jitter(pause) + ws.spread.delay(time.Now())) // all hosts lose a controller at once
+		// All hosts lose a controller at the same time, so spread out their reconnections.
+		timer := time.NewTimer(jitter(pause) + ws.spread.delay(time.Now()))
 		select {
 		case <-timer.C:
 		case <-w.retry:
@@ -233,8 +239,8 @@ func (ws *watches) keep(ctx context.Context, w *watch) {
 
 func (w *watch) target() target { return target{Route: Route{Addr: w.addr}, watch: true} }
 
-// receive opens one connection and records its announcements until it ends. rejected means that the
-// controller runs, but does not accept the watch.
+// receive opens one connection and records its announcements until it ends. rejected is true if the
+// controller is running but refused the watch.
 func (ws *watches) receive(ctx context.Context, w *watch) (rejected bool, err error) {
 	conn, err := ws.dials.open(ctx, w.target(), dialTimeout, func(ctx context.Context) (net.Conn, error) { return ws.dial(ctx, w.addr) })
 	if err != nil {
@@ -247,20 +253,22 @@ func (ws *watches) receive(ctx context.Context, w *watch) (rejected bool, err er
 	for first := true; ; first = false {
 		msg, err := in.receive(announceDeadline)
 		if err != nil {
-			return first && errors.Is(err, io.EOF), err // a controller at its limit closes at once
+			return first && errors.Is(err, io.EOF), err // a controller with too many watches closes immediately
 		}
-		if msg.Announcement != nil { // otherwise a message of a later version
+		if msg.Announcement != nil { // ignore other messages, which newer controllers may send
 			ws.set(ctx, w, true, *msg.Announcement)
 		}
 	}
 }
 
-// set records the state of a watch, unless that was stopped with ctx.
+// set records the state of a watch, unless ctx shows that the watch has been stopped.
 func (ws *watches) set(ctx context.Context, w *watch, connected bool, latest wire.Announcement) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ctx.Err() == nil {
-		if opened := connected && !w.connected; !opened { // its pause has already used a part of the spread
+		// A newly opened watch keeps its earlier since, because the pause before its dial has
+		// already used part of the reconnect spread.
+		if opened := connected && !w.connected; !opened {
 			w.since = time.Now()
 		}
 		w.connected, w.latest = connected, latest
