@@ -16,7 +16,7 @@ import (
 	"rcd/wire"
 )
 
-// bundleOf returns a bundle of objects with one byte each.
+// bundleOf returns a bundle of count one-byte objects.
 func bundleOf(count int) BundleSource {
 	var m bundle.Manifest
 	objects := map[[32]byte][]byte{}
@@ -28,7 +28,8 @@ func bundleOf(count int) BundleSource {
 	return BundleSource{Manifest: m.Encode(), Object: func(sum [32]byte) ([]byte, error) { return objects[sum], nil }}
 }
 
-// bundleLeader is a leader that needs delay for each object, and one more request for the other controllers.
+// bundleLeader is a fake leader that takes delay to receive each object, and needs one more request
+// to report that the bundle is replicated.
 type bundleLeader struct {
 	delay    time.Duration
 	requests atomic.Int64
@@ -91,7 +92,9 @@ func TestAnUploadSendsSeveralObjectsAtOnceAndAnUnchangedTreeNeedsOneRequest(t *t
 
 func TestAnUploadContinuesWithANewLeader(t *testing.T) {
 	for name, failure := range map[string]http.HandlerFunc{"killed": drop, "stopped": hang} {
-		for _, after := range []int64{0, 1, 5, 9} { // before the manifest, the first object, another one, the majority
+		// The leader fails before the manifest, the first object, a later object, or replication to
+		// a quorum.
+		for _, after := range []int64{0, 1, 5, 9} {
 			bubble(t, func(t *testing.T, n *network) {
 				var served atomic.Int64
 				first, second := &bundleLeader{}, &bundleLeader{}
@@ -116,8 +119,8 @@ func TestAnUploadContinuesWithANewLeader(t *testing.T) {
 
 func TestAnUploadOverASlowLinkSendsMostObjectsOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, n *network) {
-		// Not the 30 s of an idle connection: net/http can lose a response that arrives at the instant
-		// of that timer, and the client then sends the object again.
+		// Avoid 30 s, the idle connection timeout. net/http can lose a response that arrives just
+		// as that timer fires, and the client would then resend the object.
 		l := &bundleLeader{delay: 29 * time.Second}
 		for _, address := range []string{"a:1", "b:1", "c:1"} {
 			n.serve(t, address, address[:1], l.ServeHTTP)

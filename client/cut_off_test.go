@@ -42,7 +42,8 @@ func TestLogReadsPreferAControllerWithALeaderOrWarn(t *testing.T) {
 	})
 }
 
-// serveMember starts a controller with the certificate of the cluster that has a secret.
+// serveMember starts a controller whose certificate is issued by the cluster CA derived from
+// secret.
 func (n *network) serveMember(t *testing.T, address, secret string, h http.HandlerFunc) Pin {
 	authority, err := pki.NewAuthority(strings.Repeat(secret, 32))
 	if err != nil {

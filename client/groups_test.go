@@ -9,12 +9,13 @@ import (
 	"rcd/wire"
 )
 
-// The oldest controllers ignore max, and would take the rest of the request for a removal.
+// The oldest controllers ignore max, and would interpret the rest of the request as removing the
+// quota.
 func TestNoHardLimitIsSentToAnOlderCluster(t *testing.T) {
 	ann := wire.QuotaRequest{User: "ann"}
 	for _, row := range []struct {
 		change     wire.QuotaChange
-		older, now string // the body that is sent; "": none
+		older, now string // the body sent to an older and a current cluster, or "" for none
 	}{
 		{wire.QuotaChange{QuotaRequest: wire.QuotaRequest{User: "ann", Max: new(int64(0))}}, "", `{"user":"ann","max":0}`},
 		{wire.QuotaChange{QuotaRequest: wire.QuotaRequest{User: "ann", Devices: new(int64(2))}}, `{"user":"ann","devices":2}`, `{"user":"ann","devices":2}`},

@@ -29,8 +29,8 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-// withoutLogin removes the access of the user who runs the tests, and returns the directory of the
-// configuration.
+// withoutLogin hides the login of the user running the tests, and returns a temporary configuration
+// directory.
 func withoutLogin(t *testing.T) string {
 	dir := t.TempDir()
 	t.Setenv("RC_CONFIG", filepath.Join(dir, "config.yaml"))
@@ -151,7 +151,7 @@ func TestStreamLogsAndAttachTTYLastUntilTheEndOfTheJob(t *testing.T) {
 		t.Fatalf("the output is %q, %v", &out, err)
 	}
 
-	// The host of the rig passes on input only for a pipe.
+	// The test rig's host forwards stdin only to jobs that use a pipe.
 	o.Stdio, o.Command = model.StdioPipe.String(), []string{"sh", "-c", `read name; echo "hello $name"`}
 	job, err = c.Submit(ctx, o)
 	noError(t, err)
@@ -182,7 +182,7 @@ func TestCopyToAndCopyFromWorkWhileAnotherUserHoldsTheDevice(t *testing.T) {
 	noError(t, os.Symlink("../model", here+"/src/sub/inside"))
 
 	noError(t, os.Mkdir(home+"/work", 0o700))
-	_, err = c.CopyTo(ctx, paths("src", "work")) // the new name, although it exists
+	_, err = c.CopyTo(ctx, paths("src", "work")) // work is the destination itself, even though it exists
 	noError(t, err)
 	exists(home + "/work/model")
 	_, err = c.CopyTo(ctx, paths("src/", "work/"))
@@ -225,7 +225,8 @@ func TestCopyToAndCopyFromWorkWhileAnotherUserHoldsTheDevice(t *testing.T) {
 	exists(here + "/links/sub/outside")
 }
 
-// The examples have no Output comment, because go test would run them on the cluster of its user.
+// The examples have no Output comment, because go test would then run them against the developer's
+// own cluster.
 func TestTheExamplesRun(t *testing.T) {
 	nodes := rig.Start(t, rig.Config{Controllers: 1})
 	rig.StartBox(t, nodes, withHolds(t, t.TempDir()))
@@ -247,7 +248,8 @@ func TestTheExamplesRun(t *testing.T) {
 	}
 }
 
-// withHolds runs jobs and copies in home, and for a hold a process that waits to be killed.
+// withHolds returns a rig.Command that runs jobs and file transfers in home. For a hold, it runs a
+// process that waits to be killed.
 func withHolds(t *testing.T, home string) rig.Command {
 	command := rig.InHome(home, self(t)...)
 	return func(start wire.StartJob) (*exec.Cmd, error) {

@@ -21,18 +21,19 @@ import (
 	"rcd/wire"
 )
 
-// cluster is five controllers, of which c1 leads at first. Only pathLeader is served as by real ones.
+// cluster is five fake controllers, initially led by c1. Only pathLeader behaves as on real
+// controllers.
 type cluster struct {
 	*network
 	addresses []string
 	asked     atomic.Int32 // requests for pathLeader
-	waiting   atomic.Int32 // those in progress
+	waiting   atomic.Int32 // requests for pathLeader in progress
 
 	mu      sync.Mutex // guards the fields below
 	leader  wire.Leader
 	changed chan struct{}
 	frozen  map[string]bool
-	served  []string // the controller of each other request
+	served  []string // which controller received each request for another path
 }
 
 // newCluster starts the controllers. h serves all other requests.
@@ -59,7 +60,8 @@ func newCluster(t *testing.T, n *network, h func(id string, w http.ResponseWrite
 	return c
 }
 
-// freezingConn discards what a frozen controller sends, also the end of the connection.
+// freezingConn discards everything that a frozen controller sends, including the close of the
+// connection.
 type freezingConn struct {
 	net.Conn
 	cluster *cluster
@@ -133,7 +135,7 @@ func (c *cluster) serveLeader(id string, w http.ResponseWriter, r *http.Request)
 
 // failures are the ways in which a client loses c1, its first controller.
 var failures = map[string]struct {
-	leader string // before
+	leader string // the leader before the failure
 	frozen []string
 	report wire.Leader
 }{
@@ -144,7 +146,8 @@ var failures = map[string]struct {
 	"the rack of followers": {"c5", []string{"c1", "c2"}, wire.Leader{ID: "c5", Term: 1, Silent: []string{"c1", "c2"}}},
 }
 
-// longCalls returns nil after a response of any controller but c1, as serveLong sends them.
+// longCalls are long-running calls against serveLong. Each returns nil once a controller other than
+// c1 responds.
 var longCalls = map[string]func(ctx context.Context, c *Client) error{
 	"stream": func(ctx context.Context, c *Client) error {
 		_, _, err := c.Stream(ctx, "j-1", StreamOptions{})
@@ -228,7 +231,7 @@ func TestLongCallsLeaveASilentControllerAsSoonAsTheClusterKnows(t *testing.T) {
 					if _, err := c.Job(t.Context(), "j-1"); err != nil {
 						t.Fatal(err)
 					}
-					within(t, begun, 0) // so it has not begun with a silent controller
+					within(t, begun, 0) // no delay, so the call did not start at a silent controller
 				})
 			})
 		}
@@ -248,7 +251,8 @@ func TestANewClientLeavesAControllerThatHasFailedBefore(t *testing.T) {
 	})
 }
 
-// streamFor reads numbered lines from every controller for about d, and checks them.
+// streamFor returns a handler that streams numbered lines for about d from any controller, and a
+// function that reads and checks them.
 func streamFor(t *testing.T, d time.Duration) (serve func(string, http.ResponseWriter, *http.Request), read func(*Client)) {
 	out, want, _ := numbered(60)
 	s := &streamer{out: out, every: d/60 + time.Microsecond}
@@ -303,8 +307,8 @@ func TestTheMonitorSendsFewRequests(t *testing.T) {
 		lasts       time.Duration
 		addresses   int
 		stale       bool
-		leader      func(string, http.ResponseWriter, *http.Request) // nil: that of the cluster
-		least, most int32                                            // for each address
+		leader      func(string, http.ResponseWriter, *http.Request) // nil uses the cluster's handler
+		least, most int32                                            // bounds on the requests per address
 	}{
 		"short call":            {lasts: 300 * time.Millisecond, addresses: 5},
 		"one address":           {lasts: 100 * time.Second, addresses: 1},
@@ -326,7 +330,7 @@ func TestTheMonitorSendsFewRequests(t *testing.T) {
 				}
 				client, seen := n.client(t, Options{Controllers: cluster.addresses[:c.addresses], Stale: c.stale})
 				var streams sync.WaitGroup
-				for range 3 { // they share the requests
+				for range 3 { // the streams share one monitor
 					streams.Go(func() { read(client) })
 				}
 				streams.Wait()

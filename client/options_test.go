@@ -13,12 +13,12 @@ import (
 	"rcd/wire"
 )
 
-// nameInBody has the options whose field in the body of a request has another name.
+// nameInBody maps an option to its request body field, where their names differ.
 var nameInBody = map[string]string{
 	"MaxRuntime": "MaxRuntimeSeconds", "IdleTimeout": "IdleTimeoutSeconds", "Keep": "KeepSeconds", "Session": "SessionSeconds",
 }
 
-// headerOf has the options that are sent as headers.
+// headerOf maps an option to the header that carries it.
 var headerOf = map[string]string{
 	"RequestID": wire.HeaderRequestID, "StartBy": wire.HeaderStartWithin, "QueueSession": wire.HeaderQueueSession,
 	"Merge": wire.HeaderMerge, "Survive": wire.HeaderSurvive, "Screen": wire.HeaderScreen,
@@ -44,8 +44,9 @@ func received[Body any](t *testing.T, send func(*Client) error) (body Body, head
 	return body, header
 }
 
-// checkEachOption sends each field of Opts alone. It must arrive in its field of Body or in its header, and
-// nowhere else. Each field of Body must have an option. The options in refused are not sent.
+// checkEachOption sends one request for each field of Opts, with only that field set. The value
+// must arrive in the matching Body field or header, and nowhere else. Every field of Body must have
+// an option. The options in refused are not sent.
 func checkEachOption[Opts, Body any](t *testing.T, send func(Opts) (Body, http.Header), refused ...string) {
 	t.Helper()
 	reached := map[string]bool{}
@@ -145,7 +146,8 @@ func TestEachAgainOptionReachesTheController(t *testing.T) {
 	})
 }
 
-// spoil replaces the texts in a value of nonzero.Set by one that is not UTF-8, and reports whether it has any.
+// spoil replaces the strings in v, a value filled by nonzero.Set, with invalid UTF-8. It reports
+// whether v contains any strings.
 func spoil(v reflect.Value) bool {
 	const text = "\xff"
 	switch v.Kind() {
@@ -166,8 +168,8 @@ func spoil(v reflect.Value) bool {
 func checkEachText[Opts interface{ check() error }](t *testing.T) {
 	t.Helper()
 	unchecked := []string{
-		"Kind", "Stdio", "Pull", "Hold", "Job", "After", "AfterAny", // the controller knows all valid values
-		"RequestID", "IdempotencyKey", // they name nothing, and a retry is changed in the same way
+		"Kind", "Stdio", "Pull", "Hold", "Job", "After", "AfterAny", // the controller rejects unknown values
+		"RequestID", "IdempotencyKey", // opaque keys, which JSON alters identically on a retry
 	}
 	for field := range reflect.TypeFor[Opts]().Fields() {
 		o := nonzero.Only[Opts](field.Name)

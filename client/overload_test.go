@@ -21,7 +21,7 @@ import (
 // queueFor is how long a busy controller keeps a read in its queue.
 const queueFor = 900 * time.Millisecond
 
-// queued waits as a busy controller does, which reports progress meanwhile.
+// queued waits for d while reporting progress, as a busy controller does.
 func queued(w http.ResponseWriter, r *http.Request, d time.Duration) {
 	ctx, stop := progress.Signal(w, r)
 	defer stop()
@@ -52,7 +52,7 @@ func TestACallToABusyControllerNeedsOneConnection(t *testing.T) {
 					answerOverloaded(w, r)
 					return
 				}
-				queued(w, r, queueFor+3*readHedge) // with a large response on a busy processor
+				queued(w, r, queueFor+3*readHedge) // simulates a large response on a busy CPU
 				isAdmin(w, r)
 			})
 			c, _ := n.client(t, Options{Controllers: cluster.addresses})
@@ -76,7 +76,7 @@ func TestSlowHandshakesDoNotStartTheMonitor(t *testing.T) {
 				return dial(ctx)
 			})
 		}
-		defer time.Sleep(time.Minute) // for the other dials
+		defer time.Sleep(time.Minute) // let the other dials finish
 		c, _ := n.client(t, Options{Controllers: cluster.addresses})
 		if _, err := c.Whoami(t.Context()); err != nil {
 			t.Fatal(err)
@@ -99,7 +99,7 @@ func TestACallLeavesABusyControllerThatFreezes(t *testing.T) {
 					queued(w, r, queueFor)
 					answerOverloaded(w, r)
 				})
-				defer time.Sleep(time.Minute) // for the handler
+				defer time.Sleep(time.Minute) // let the handler finish
 				c, _ := n.client(t, Options{Controllers: cluster.addresses})
 				done := make(chan error)
 				go func() {
@@ -356,7 +356,7 @@ func TestACallMovesOnFromAControllerThatCannotServeIt(t *testing.T) {
 						isAdmin(w, r)
 					}
 				})
-				defer time.Sleep(time.Minute) // for the handler
+				defer time.Sleep(time.Minute) // let the handler finish
 				cluster.leader.ID = "c3"
 				c, _ := n.client(t, Options{Controllers: cluster.addresses})
 				for _, most := range []time.Duration{tc.most, 0} { // the second call begins with the ready controller

@@ -15,7 +15,7 @@ import (
 )
 
 func TestARefusedStreamOfEventsTriesToRefreshTheSignIn(t *testing.T) {
-	n := newNetwork() // in real time, because a refresher lasts as long as the process
+	n := newNetwork() // no synctest bubble, because a refresher's goroutine never exits
 	logins, record := filepath.Join(t.TempDir(), "config.yaml"), signin.Record{Issuer: "staff"}
 	if err := record.Store(signin.Path(logins, "lost"), 12*3600); err != nil {
 		t.Fatal(err)

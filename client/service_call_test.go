@@ -41,7 +41,8 @@ func transportTo(t *testing.T, nodes ...*httptest.Server) *ServiceTransport {
 	return transport
 }
 
-// callService returns the status and the body of a response. header contains names and values.
+// callService sends a request and returns the response's status and body. header contains
+// alternating names and values.
 func callService(t *testing.T, transport *ServiceTransport, method, path string, body io.Reader, header ...string) (string, error) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://localhost:8888"+path, body)

@@ -14,7 +14,7 @@ func TestSignInSendsTheAccessTokenOnlyForMissingClaims(t *testing.T) {
 		return &wire.Error{Code: wire.CodeUnauthorized, Message: "the ID token was refused: " + reason}
 	}
 	for name, tc := range map[string]struct {
-		refusal           *wire.Error // of a request without an access token
+		refusal           *wire.Error // the response to a request without an access token
 		wantSent, wantErr bool
 	}{
 		"complete ID token":    {},

@@ -44,7 +44,7 @@ func TestTransfersThatAlwaysBreakAreNotRepeatedForever(t *testing.T) {
 				panic(http.ErrAbortHandler)
 			})
 		}
-		defer time.Sleep(time.Minute) // for the handlers
+		defer time.Sleep(time.Minute) // let the handlers finish
 		c, _ := n.client(t, Options{})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
