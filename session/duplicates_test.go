@@ -8,8 +8,8 @@ import (
 	"rcd/wire"
 )
 
-// oneHost is a lease table with the host box. It implements HostTable, and what Evidence calls
-// without agents.
+// oneHost is a lease table with a single host, box. It implements HostTable, and the methods that
+// Evidence calls when there are no agents.
 type oneHost struct {
 	Table
 	agent  model.Agent
@@ -45,7 +45,7 @@ func TestAnotherBootReplacesTheAgentOfABusyHostOnlyAfterItsSilence(t *testing.T)
 	for name, c := range map[string]struct {
 		boot                          string
 		idle, attached                bool
-		registered, contact, observed int // seconds of the epoch
+		registered, contact, observed int // seconds since the epoch began
 		paused                        int // seconds since then
 		refused                       bool
 	}{

@@ -24,7 +24,7 @@ func TestEachFieldOfASpecIsSentChangedOrWithheld(t *testing.T) {
 	}
 	withheld := []string{"After"}
 
-	// The row is a member of an array that has returned to the queue three times without using a retry.
+	// The job is an array member that has been requeued three times without using a retry.
 	newRow := func() *model.Job {
 		spec := nonzero.All[model.JobSpec]()
 		spec.Command = []string{"train", "{lr}"}

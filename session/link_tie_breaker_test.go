@@ -16,6 +16,6 @@ func TestATieBreakerForwardsOnlyAfterTheOtherFollowers(t *testing.T) {
 				t.Fatalf("the route is %s, want %s", got, want)
 			}
 		}
-		_ = b.welcomed(named) // it returns why the route is not direct
+		_ = b.welcomed(named) // the result only explains why the route is not direct
 	}
 }

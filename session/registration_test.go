@@ -12,7 +12,7 @@ import (
 	"rcd/wire"
 )
 
-// warnings collects what a logger writes at that level or above.
+// warnings collects log messages at warning level or above.
 type warnings struct {
 	mu   sync.Mutex
 	text strings.Builder

@@ -7,17 +7,18 @@ import (
 	"rcd/wire"
 )
 
-// ServiceReporter is a Handler that reports with each heartbeat the jobs of services that have become ready,
-// sorted by job. It must not block.
+// ServiceReporter is an optional Handler interface that lists, for each heartbeat, the service jobs
+// that have become ready, sorted by job. It must not block.
 type ServiceReporter interface {
 	Services() []model.ServiceReport
 }
 
-// ServiceWatcher is a Handler that probes the programs of services. Its methods must not block.
+// ServiceWatcher is an optional Handler interface for hosts that run health checks on services. Its
+// methods must not block.
 type ServiceWatcher interface {
-	// SetFeatureLevel receives wire.HeartbeatAck.Level of the leader.
+	// SetFeatureLevel receives the cluster's feature level, from wire.HeartbeatAck.Level.
 	SetFeatureLevel(level uint32)
-	// Unready returns wire.Heartbeat.Unready.
+	// Unready returns the value to send in wire.Heartbeat.Unready.
 	Unready() []wire.UnreadyJob
 }
 

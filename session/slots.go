@@ -5,13 +5,14 @@ import (
 	"rcd/wire"
 )
 
-// SlotTable is the view of the lease table that the slots of a hello are compared with.
+// SlotTable is the view of the lease table that MissingSlots reads.
 type SlotTable interface {
 	LacksSlots(host, instance string) bool
 }
 
-// MissingSlots returns the command that adds the slots of a registered agent, or nil if none is needed. An
-// older leader, and a cluster at a lower feature level, register an agent without its slots.
+// MissingSlots returns a command that adds a registered agent's CPU slots to the lease table, or
+// nil if none are missing. They can be missing if the agent registered with an older leader or at a
+// lower feature level.
 func MissingSlots(table SlotTable, hello wire.Hello) *command.AgentRegister {
 	if len(hello.Slots) == 0 || !table.LacksSlots(hello.Host, hello.Instance) {
 		return nil

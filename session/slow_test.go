@@ -20,7 +20,8 @@ func (c slowReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// The sender receives nothing meanwhile, because its heartbeats wait behind the message.
+// The sender receives nothing while the message is in transit, because its heartbeats are queued
+// behind the message.
 func TestALargeMessageOutlastsTheDeadlinesOfBothSides(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *world) {
 		near, far := net.Pipe()
@@ -50,7 +51,7 @@ func TestFramesAreSmallOnlyWhileTheLinkIsSlow(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *world) {
 		near, far := net.Pipe()
 		go func() { _, _ = io.Copy(io.Discard, slowReader{far}) }()
-		defer time.Sleep(time.Second) // for that reader
+		defer time.Sleep(time.Second) // let the reading goroutine finish
 		counted := &countedConn{Conn: near}
 		tr, err := newTransport(counted, bulkProfile, true, quiet())
 		if err != nil {
@@ -77,7 +78,7 @@ func TestFramesAreSmallOnlyWhileTheLinkIsSlow(t *testing.T) {
 
 func TestASessionForServicesEndsOnlyWhenNoByteMoves(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *world) {
-		const streams, size = 20, 200 << 10 // 40 s, without a response to a ping
+		const streams, size = 20, 200 << 10 // takes 40 s to send, during which no ping is answered
 		near, far := net.Pipe()
 		calls, err := NewCallSession(near, true, quiet())
 		if err != nil {
@@ -95,7 +96,7 @@ func TestASessionForServicesEndsOnlyWhenNoByteMoves(t *testing.T) {
 			t.Fatalf("after %d bytes: %v", n, err)
 		}
 		silent := time.Now()
-		_, _ = io.Copy(io.Discard, far) // like the buffer of a socket whose peer is dead
+		_, _ = io.Copy(io.Discard, far) // accept bytes without replying, like a socket to a dead peer
 		if took := time.Since(silent); took > callPing+callSilence {
 			t.Errorf("the session has ended after %v of silence, want %v", took, callPing+callSilence)
 		}

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// hostsAtOnce is how many hosts a new leader admits without a spread. They need less CPU time than
-	// the interval of Raft's heartbeats.
+	// hostsAtOnce is how many hosts may reconnect to a new leader simultaneously. Admitting that
+	// many takes less CPU time than one Raft heartbeat interval.
 	hostsAtOnce = 32
-	// spreadPerHost is the time for each further host. A handshake and an admission take about 1 ms of
-	// CPU time, so reconnects use a tenth of a core.
+	// spreadPerHost is how much each additional host lengthens the reconnect spread. A handshake
+	// and admission take about 1 ms of CPU time, so reconnections use a tenth of a core.
 	spreadPerHost = 10 * time.Millisecond
-	// maxSpread limits the spread whatever the holdoff is.
+	// maxSpread caps the reconnect spread, however long the holdoff is.
 	maxSpread = time.Minute
 )
 
@@ -38,7 +38,7 @@ func (h *Hub) spreadMS() int64 {
 	return 0
 }
 
-// spread is the ReconnectSpread that an agent has last received from a leader. It is safe for
+// spread holds the latest ReconnectSpread that an agent has received from a leader. It is safe for
 // concurrent use.
 type spread struct{ ms atomic.Int64 }
 
@@ -46,7 +46,7 @@ func (s *spread) set(ms int64) { s.ms.Store(min(max(ms, 0), maxSpread.Millisecon
 
 func (s *spread) period() time.Duration { return time.Duration(s.ms.Load()) * time.Millisecond }
 
-// delay returns a random part of what is left of a period that began at since.
+// delay returns a random delay within the remainder of the spread period that began at since.
 func (s *spread) delay(since time.Time) time.Duration {
 	return rand.N(max(s.period()-time.Since(since), 0) + 1)
 }

@@ -32,7 +32,7 @@ func TestTheSpreadGrowsWithTheClusterUpToHalfTheHoldoff(t *testing.T) {
 	}
 }
 
-// fleet is a number of agents, and the record of their control connections.
+// fleet is a set of agents, with a record of their control connections.
 type fleet struct {
 	size  int
 	nodes []*node
@@ -109,7 +109,7 @@ func (f *fleet) awaitAll(t *testing.T, leader *node, limit time.Duration) {
 	})
 }
 
-// busiest returns the highest number of times in any period.
+// busiest returns the largest number of times that fall within any window of length period.
 func busiest(times []time.Time, period time.Duration) (most int) {
 	for first, last := 0, 0; last < len(times); last++ {
 		for times[last].Sub(times[first]) > period {
@@ -162,7 +162,7 @@ func TestHostsOfALargeClusterLeaveAnElectionAlone(t *testing.T) {
 			n.roles.Set(Role{Term: 6})
 		}
 		time.Sleep(3 * spread)
-		if n := len(f.take()); n > 6*hosts { // one in half of the spread
+		if n := len(f.take()); n > 6*hosts { // one per host in each half of the spread
 			t.Errorf("%d handshakes of %d hosts while there was no leader", n, hosts)
 		}
 		w.lead(f.nodes[2], 7)
@@ -196,7 +196,7 @@ func TestAHostUsesTheConnectionThatABusyLeaderAcceptsLate(t *testing.T) {
 		name         string
 		spread, busy time.Duration
 		watches      bool
-		handshakes   int // with the leader, and with the followers to which the host turns
+		handshakes   int // with the leader and any followers that the host tries
 	}{
 		{"announced", 0, 1500 * time.Millisecond, true, 2},
 		{"named by a follower", 0, 1500 * time.Millisecond, false, 2},
@@ -242,7 +242,7 @@ func TestALateConnectionThatNoAttemptUsesIsClosed(t *testing.T) {
 	})
 }
 
-// largeTable lists its host many times.
+// largeTable simulates a large cluster by listing the same host many times.
 type largeTable struct {
 	onlyTable
 	hosts int
@@ -305,7 +305,7 @@ func TestAnAttemptDoesNotWaitForACanceledDial(t *testing.T) {
 			progress.Report(ctx)
 			cancel()
 			<-ctx.Done()
-			time.Sleep(time.Millisecond) // until this goroutine runs again
+			time.Sleep(time.Millisecond) // simulate a goroutine that is slow to be scheduled
 			return nil, ctx.Err()
 		})
 		if err == nil {

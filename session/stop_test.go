@@ -53,7 +53,7 @@ func TestAStopIsOrderedOnceAndAKillOverridesIt(t *testing.T) {
 		reported[i].Killing, reported[i].Yielding = true, true
 	}
 	book.SetReported(reported)
-	wantKills(NewOrderBook(reported)) // of a new leader
+	wantKills(NewOrderBook(reported)) // a new leader starts with a new order book
 
 	outer.KillBy, outer.KillCause = "killed by ann", model.KillByUser
 	wantKills(book, model.KillByUser, model.KillWithHold)

@@ -7,17 +7,18 @@ import (
 	"rcd/wire"
 )
 
-// The files of a job can take hours to arrive, and a program on several hosts waits only minutes for its peers.
-// So all ranks are first ordered to prepare, and rank 0 starts when all have their files. The hosts report
-// that in each heartbeat, so a new leader needs no record of it.
+// A job's files can take hours to arrive, but a multi-node program waits only minutes for its
+// peers. The leader therefore first orders all ranks to prepare, and starts rank 0 once they all
+// have their files. Hosts report this in every heartbeat, so a new leader needs no stored record of
+// it.
 
-// fetchesFiles reports whether the host of a job is still to make its directory. Copied files are there
-// before the order.
+// fetchesFiles reports whether a job's host may still have to fetch files into the job's directory.
+// That excludes jobs with Files set, whose files are copied to the host before the start order.
 func fetchesFiles(j *model.Job) bool {
 	return j.State == model.JobAssigned && j.HasDirectory() && !j.Files
 }
 
-// otherRanks returns the other ranks of a job, in their order.
+// otherRanks returns the other ranks of a job, in rank order.
 func otherRanks(view JobTable, j *model.Job) (others []*model.Job) {
 	if j.Hosts <= 1 {
 		return nil
@@ -30,8 +31,8 @@ func otherRanks(view JobTable, j *model.Job) (others []*model.Job) {
 	return others
 }
 
-// together returns the desired jobs of a host, with PrepareOnly for those that wait for other ranks. It does
-// not change desired.
+// together returns a host's desired jobs, with PrepareOnly set on those that must wait for other
+// ranks. It does not modify desired.
 func (h *Hub) together(desired []Desired, protocol int) []Desired {
 	fetches := func(d Desired) bool { return len(d.FetchesWith) > 0 }
 	if protocol < model.ProtocolServed || !slices.ContainsFunc(desired, fetches) {
@@ -46,14 +47,14 @@ func (h *Hub) together(desired []Desired, protocol int) []Desired {
 		case d.Waiting:
 			d.Waiting, d.Start.PrepareOnly = false, true
 			if first := d.FetchesWith[0]; first.Rank == 0 && first.State == model.JobAssigned {
-				h.Nudge(first.Host) // this rank may be the last for which it waits
+				h.Nudge(first.Host) // rank 0 may be waiting only for this rank
 			}
 		}
 	}
 	return desired
 }
 
-// isPreparing reports whether the host of a rank is still to report that it has its files.
+// isPreparing reports whether a rank's host has yet to report that it has the job's files.
 func (h *Hub) isPreparing(rank *model.Job) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -61,7 +62,8 @@ func (h *Hub) isPreparing(rank *model.Job) bool {
 	if e == nil || e.control == nil {
 		return true
 	}
-	if e.control.hello.Protocol < model.ProtocolServed { // installed after the placement; it would never report
+	// An older agent, installed after the job was placed, would never send that report.
+	if e.control.hello.Protocol < model.ProtocolServed {
 		return false
 	}
 	return !slices.ContainsFunc(e.reported, func(r wire.ReportedJob) bool {
@@ -69,7 +71,8 @@ func (h *Hub) isPreparing(rank *model.Job) bool {
 	})
 }
 
-// reportRanks sends a heartbeat at once if a job has news for which the leader delays other ranks.
+// reportRanks sends a heartbeat immediately if a job has finished preparing or the state of its
+// grace signal has changed, because other ranks may be waiting for that report.
 func (s *linkSession) reportRanks(jobs []wire.ReportedJob) error {
 	for _, now := range jobs {
 		same := func(sent wire.ReportedJob) bool {

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// The race detector finds an open that close has not counted.
+// This test relies on the race detector to catch a call to open that close does not wait for.
 func TestAStreamMayBeOpenedWhileItsTransportCloses(t *testing.T) {
-	bubble(t, func(t *testing.T, _ *world) { openWhileClosing(t) }) // for the timers of yamux
+	bubble(t, func(t *testing.T, _ *world) { openWhileClosing(t) }) // the bubble fakes yamux's timers
 }
 
 func openWhileClosing(t *testing.T) {
@@ -22,7 +22,7 @@ func openWhileClosing(t *testing.T) {
 		}
 		var all sync.WaitGroup
 		all.Go(func() { _, _ = io.Copy(io.Discard, far) })
-		all.Go(func() { _, _ = tr.open(t.Context()) }) // it may come before or after the end
+		all.Go(func() { _, _ = tr.open(t.Context()) }) // may run before or after close
 		all.Go(tr.close)
 		all.Wait()
 		if _, err := tr.open(t.Context()); err == nil {

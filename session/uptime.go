@@ -5,7 +5,8 @@ type UptimeBackend interface {
 	UptimeMS() int64
 }
 
-// UptimeWatcher is a Handler whose files expire by the uptime of the cluster.
+// UptimeWatcher is an optional Handler interface for hosts that expire files based on the cluster's
+// uptime.
 type UptimeWatcher interface {
 	// SetUptime receives wire.HeartbeatAck.UptimeMS, if the leader reports it. It must not block.
 	SetUptime(ms int64)

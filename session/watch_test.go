@@ -14,7 +14,7 @@ import (
 	"rcd/wire"
 )
 
-// announcement returns the leader that the node knows, or what lie has set.
+// announcement returns the leader that the node knows, or the false announcement set by lie.
 func (n *node) announcement() (wire.Announcement, <-chan struct{}) {
 	role, changed := n.roles.Get()
 	n.mu.Lock()
@@ -55,7 +55,7 @@ func (n *node) watched() int {
 	return len(n.announcer.watches)
 }
 
-// watching starts the controllers c1 to cN with the leader c1 in term 5, and an attached agent with watches.
+// watching starts count controllers, led by c1 in term 5, and an attached agent that watches them.
 func watching(t *testing.T, w *world, count int, prepare func(c []*node)) ([]*node, *host) {
 	t.Helper()
 	var c []*node
@@ -75,7 +75,7 @@ func watching(t *testing.T, w *world, count int, prepare func(c []*node)) ([]*no
 	return c, h
 }
 
-// soon is the time for a step that waits for no timeout.
+// soon is how long to allow for a step that does not wait for any timeout.
 const soon = 20 * time.Millisecond
 
 func TestAnAgentFollowsAnAnnouncementAtOnce(t *testing.T) {
