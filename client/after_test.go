@@ -11,7 +11,7 @@ import (
 	"rcd/client"
 )
 
-func TestAJobIsKilledIfAnOldControllerIgnoresItsParents(t *testing.T) {
+func TestAJobIsKilledIfAnOldControllerIgnoresItsDependencies(t *testing.T) {
 	var killed atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		killed.Store(r.URL.Path == "/v1/jobs/j-2/kill")

@@ -238,7 +238,7 @@ func TestLongCallsLeaveASilentControllerAsSoonAsTheClusterKnows(t *testing.T) {
 	}
 }
 
-func TestANewClientLeavesAControllerThatHasFailedBefore(t *testing.T) {
+func TestANewClientLeavesAControllerThatIsAlreadyUnreachable(t *testing.T) {
 	bubble(t, func(t *testing.T, n *network) {
 		cluster := newCluster(t, n, serveLong)
 		cluster.fail(wire.Leader{ID: "c4", Term: 2, Silent: []string{"c1", "c2"}}, "c1", "c2")

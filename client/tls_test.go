@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestARequestForAControllerThatIsTooOldIsNoOutage(t *testing.T) {
+func TestAControllerThatIsTooOldIsNotTreatedAsAnOutage(t *testing.T) {
 	c, err := New(Options{Controllers: []string{"https://c1:7400"}, DialController: func(context.Context, string) (net.Conn, error) {
 		return nil, fmt.Errorf("too old: %w", errors.ErrUnsupported)
 	}})

@@ -39,7 +39,7 @@ func (s *controlSession) reportRank(r wire.ReportedJob) {
 	s.hub.recordContact(s, &wire.Heartbeat{Jobs: []wire.ReportedJob{r}, WallMS: int64(r.Job) << 40})
 }
 
-func TestARankIsToldTheTimeOfTheEarliestOne(t *testing.T) {
+func TestARankIsToldHowLongTheEarliestRankHasRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table, sessions := runningRanks()
 		h := sessions[0].hub

@@ -133,7 +133,7 @@ func TestAnOrderNamesTheDirectoryAndHowToFillIt(t *testing.T) {
 	}
 }
 
-func TestTheLastResortOfAJobHoldsForAllItsRanks(t *testing.T) {
+func TestLastResortOnOneRankAppliesToAllRanks(t *testing.T) {
 	spec := model.JobSpec{Bundle: &model.Bundle{}, Hosts: 2}
 	for name, c := range map[string]struct{ first, second, want bool }{
 		"none":               {false, false, false},

@@ -41,7 +41,7 @@ func busyHost() *oneHost {
 
 func epochSecond(n int) time.Time { return time.Unix(1_000_000+int64(n), 0) }
 
-func TestAnotherBootReplacesTheAgentOfABusyHostOnlyAfterItsSilence(t *testing.T) {
+func TestANewBootIDReplacesABusyHostsAgentOnlyOnceItIsUnreachable(t *testing.T) {
 	for name, c := range map[string]struct {
 		boot                          string
 		idle, attached                bool

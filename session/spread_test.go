@@ -153,7 +153,7 @@ func TestHostsOfALargeClusterReconnectEvenlyAndAboutOnce(t *testing.T) {
 	}
 }
 
-func TestHostsOfALargeClusterLeaveAnElectionAlone(t *testing.T) {
+func TestHostsOfALargeClusterRarelyDialDuringAnElection(t *testing.T) {
 	const hosts, spread = 20, 10 * time.Second
 	bubble(t, func(t *testing.T, w *world) {
 		f := newFleet(t, w, hosts, spread, true)

@@ -226,7 +226,7 @@ func TestAControllerThatAnnouncesEverHigherTermsIsIgnored(t *testing.T) {
 	})
 }
 
-func TestOlderControllersAreRarelyAskedAndOneNewerIsEnough(t *testing.T) {
+func TestOlderControllersAreRarelyRedialedAndOneWatchSufficesForFailover(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		c, _ := watching(t, w, 3, func(c []*node) { c[0].old, c[1].old = true, true })
 		time.Sleep(10 * time.Minute)
@@ -253,7 +253,7 @@ func TestWithOnlyOlderControllersTheAgentWaitsForItsDeadline(t *testing.T) {
 	})
 }
 
-func TestEachFollowerHasOneWatchWhichIsNoContact(t *testing.T) {
+func TestEachFollowerHasOneWatchThatDoesNotCountAsContact(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		c, _ := watching(t, w, 3, nil)
 		if got := c[2].hub.Contacts(); len(got) != 0 || c[2].watched() != 1 {
@@ -302,7 +302,7 @@ func TestAWatchThatIsSilentIsOpenedAgain(t *testing.T) {
 	})
 }
 
-func TestWatchesAreLimitedAndAHostHasOne(t *testing.T) {
+func TestWatchesAreLimitedInTotalAndToOnePerHost(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		n := w.node("c1")
 		a := NewAnnouncer(n.announcement, 1)
