@@ -32,8 +32,8 @@ func TestOnlyAJobWithACommandHasABundle(t *testing.T) {
 	}
 }
 
-// Controllers and hosts name directories by it.
-func TestTheKeyOfAnOwnerIsFrozen(t *testing.T) {
+// Controllers and hosts use the owner key in directory names, so it must never change.
+func TestOwnerKeyNeverChanges(t *testing.T) {
 	if got, want := OwnerKey("user=ann", "ann"), "4696f94bdf37f6003be02956334f6322"; got != want {
 		t.Errorf("the key is %s, want %s", got, want)
 	}

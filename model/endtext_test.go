@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestNoEndIsShownWithAnEmptyReason(t *testing.T) {
+func TestEndTextNeverHasAnEmptyReason(t *testing.T) {
 	empty := regexp.MustCompile(`^$|^[:;]|\(\)|: (;|$)`)
 	for end := EndKind(0); end.Known(); end++ {
 		for cause := range KillCause(16) {

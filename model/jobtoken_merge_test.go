@@ -2,7 +2,7 @@ package model
 
 import "testing"
 
-func TestAJobMayStartACommandWithOnePipe(t *testing.T) {
+func TestAJobTokenMayStartACommandWithMergedOutput(t *testing.T) {
 	s := JobSpec{Kind: KindJob, Of: 1, Command: []string{"true"}, Merge: true}
 	if err := s.CheckCommandOfJob(); err != nil {
 		t.Error(err)

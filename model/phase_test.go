@@ -2,7 +2,7 @@ package model
 
 import "testing"
 
-func TestThePhaseFollowsFromTheRow(t *testing.T) {
+func TestPhaseIsDerivedFromTheJobsFields(t *testing.T) {
 	withFiles := JobSpec{Files: true}
 	for name, c := range map[string]struct {
 		job              Job

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Hosts parse the path with package url, and released versions have checked it with that package.
+// Hosts parse the ready path with net/url, and released versions validate it with that package, so
+// validation must accept the same escapes.
 func TestAReadyPathHasTheEscapesThatPackageURLAccepts(t *testing.T) {
 	for a := '!'; a <= '~'; a++ {
 		for b := '!'; b <= '~'; b++ {

@@ -9,7 +9,7 @@ func withSetup(text string) JobSpec {
 	return JobSpec{Submitter: "ann", Selector: "vram", Command: []string{"train"}, Setup: text, Bundle: &Bundle{ID: strings.Repeat("a", 64)}}
 }
 
-// wantError checks that an error contains a text, or with "" that there is none.
+// wantError checks that an error contains the wanted text, or that it is nil if that text is "".
 func wantError(t *testing.T, name string, err error, want string) {
 	t.Helper()
 	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {

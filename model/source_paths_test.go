@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSourcesAreNarrowedUnlessTheyAreAlsoNamedWhole(t *testing.T) {
+func TestSourcePathsApplyUnlessTheWholeSourceIsAlsoRequested(t *testing.T) {
 	for typed, want := range map[string]string{ // "": an error
 		"j-2:out/ a-2:x:y j-2:./out j-2:b": "j-2:out j-2:b a-2:x:y",
 		"j-2:out j-1:out j-2":              "j-2 j-1:out",

@@ -122,7 +122,7 @@ func TestTheColumnsOfATableVaryTogether(t *testing.T) {
 	}
 }
 
-func TestAnEmptyValueGivesNoArgumentOnlyOnRequest(t *testing.T) {
+func TestEmptyArgumentsAreDroppedOnlyWithOmitEmpty(t *testing.T) {
 	each := []Axis{{Name: "f", Values: []string{"", "-x"}, OmitEmpty: true}, {Name: "kept", Values: []string{""}}}
 	got := commandsOf(t, each, "run", "{f}", "{f}{f}", "f={f}", "", "{kept}", "{f}{kept}")
 	if want := []string{"run|f=|||", "run|-x|-x-x|f=-x|||-x"}; !slices.Equal(got, want) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestACardMatchesTheSizeInItsName(t *testing.T) {
+func TestAGPUMatchesItsNominalMemorySize(t *testing.T) {
 	for mib, gib := range map[int]int{
 		5754: 6, 7611: 8, 10240: 10, 11178: 11, 11264: 11, 11441: 12, 15109: 16, 15360: 16, 16160: 16, 19190: 20, 22528: 22,
 		22731: 24, 23028: 24, 23034: 24, 24564: 24, 30712: 32, 32607: 32, 40536: 40, 40960: 40, 45634: 48, 46068: 48, 49140: 48,
@@ -48,13 +48,13 @@ func TestOtherSizesAreComparedExactly(t *testing.T) {
 	}
 }
 
-func TestStrictOperatorsGetTheChecksOfTheOthers(t *testing.T) {
+func TestUnitMistakesAreReportedForStrictComparisons(t *testing.T) {
 	if mustParse(t, "link>100Gbps").CheckUnits() == nil || mustParse(t, `cuda<"12"`).CheckUnits() == nil || mustParse(t, "vram>40").Warning() == "" {
 		t.Error("a mistake is not reported")
 	}
 }
 
-func TestOnlyLeadingZerosDoNotCountInTheNameOfARack(t *testing.T) {
+func TestRackComparisonIgnoresOnlyLeadingZeros(t *testing.T) {
 	for _, c := range []struct {
 		text, label string
 		want, exact bool
