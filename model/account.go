@@ -1,6 +1,6 @@
 package model
 
-// AccountLabel is the label with the AccountKind of a device or a slot. Its agent detects it.
+// AccountLabel is the label that holds the AccountKind of a device or CPU slot. The agent sets it.
 const AccountLabel = "rcd_account"
 
 // AccountKind is how a host chooses the Unix account for the jobs of a device.
@@ -9,18 +9,20 @@ type AccountKind string
 // The values of AccountLabel.
 const (
 	AccountPerUser   AccountKind = "per-user"  // the agent creates an account for each identity
-	AccountSubmitter AccountKind = "submitter" // the account with the name of the submitter
+	AccountSubmitter AccountKind = "submitter" // the account named after the submitter
 	AccountShared    AccountKind = "shared"    // one account for all jobs
 )
 
-// Account returns how the jobs of the device get their account, or "" if its agent does not report that.
+// Account returns how the host chooses accounts for the device's jobs, or "" if its agent does not
+// report that.
 func (d *Device) Account() AccountKind {
 	kind, _ := find(d.Detected, AccountLabel)
 	return AccountKind(kind)
 }
 
-// Shared reports whether jobs of other users can run in the account of a job. verified: the name of its
-// submitter is that of the token, see Job.Account. The users of one token of RC_TOKENS have one identity.
+// Shared reports whether other users' jobs can run in the same Unix account as a job. verified is
+// true if the job's token proves the submitter's name (see Job.Account). All users of a static
+// token (RC_TOKENS) have the same identity, and so share an account.
 func (k AccountKind) Shared(verified bool) bool {
 	return k == AccountShared || (k == AccountPerUser && !verified)
 }

@@ -9,12 +9,13 @@ import (
 // MaxAfter is the maximum number of dependencies of a job. An array counts as one.
 const MaxAfter = 100
 
-// Dependency is a job or an array, the parent, that must have ended before a job starts.
+// Dependency is a job or array (the parent) that must end before another job can start.
 type Dependency struct {
-	// Job is the number of the parent. For a job on several hosts, the lease table stores that of rank 0.
+	// Job is the parent's number. For a multi-node job, the lease table stores the number of rank
+	// 0.
 	Job   uint64 `cbor:"1,keyasint,omitempty"`
 	Array bool   `cbor:"2,keyasint,omitempty"` // the parent is the array with this number
-	Any   bool   `cbor:"3,keyasint,omitempty"` // it need not succeed, but it must have started
+	Any   bool   `cbor:"3,keyasint,omitempty"` // the parent need not succeed, but must have started
 }
 
 // ID returns the public ID of the parent.
@@ -25,8 +26,8 @@ func (d Dependency) ID() string {
 	return JobID(d.Job)
 }
 
-// ParseDependencies returns the dependencies for the IDs of jobs and arrays that must succeed, and of
-// those that can have any result. The error is a message for the submitter.
+// ParseDependencies converts job and array IDs to dependencies. Those in after must succeed,
+// whereas those in afterAny can end with any result. The error is a message for the submitter.
 func ParseDependencies(after, afterAny []string) (all []Dependency, err error) {
 	for i, id := range slices.Concat(after, afterAny) {
 		d, ok := Dependency{Any: i >= len(after)}, false

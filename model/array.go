@@ -8,44 +8,50 @@ func ArrayID(n uint64) string { return "a-" + strconv.FormatUint(n, 10) }
 // ParseArrayID returns the number in an array ID. It accepts only the canonical form.
 func ParseArrayID(id string) (uint64, bool) { return parseID(id, "a-") }
 
-// Array is a row of the table of arrays. It is deleted with the last member. A batch, whose jobs have
-// separate specifications, gets a row only when it is killed or a member is deleted.
+// Array is the lease table's record of a job array. It is deleted with its last member. A batch (an
+// array whose jobs have separate specifications) gets a record only when it is killed or one of its
+// members is deleted.
 type Array struct {
-	Number uint64 `cbor:"1,keyasint"` // of the first job; the others follow without gaps
+	Number uint64 `cbor:"1,keyasint"` // the first job's number; the others are consecutive
 	Size   int    `cbor:"2,keyasint"` // number of members, including deleted ones
-	// Template is what the members share; nil for a batch. Identity is then the scope of their token.
+	// Template is the specification that the members share, or nil for a batch. If it is set,
+	// Identity is the scope of the token that submitted them.
 	Template *Template `cbor:"3,keyasint,omitempty"`
 	Identity string    `cbor:"4,keyasint,omitempty"`
-	AtOnce   int       `cbor:"5,keyasint,omitempty"` // most members that run at once; 0: no limit
-	MaxFails int       `cbor:"6,keyasint,omitempty"` // failed members at which the rest is cancelled; 0: no limit
-	// Stopped is why the queued members were cancelled, for display; "": they were not.
+	AtOnce   int       `cbor:"5,keyasint,omitempty"` // maximum members running at once; 0: no limit
+	MaxFails int       `cbor:"6,keyasint,omitempty"` // cancel the rest after this many failures; 0: no limit
+	// Stopped is the displayed reason why the queued members were cancelled, or "" if they were
+	// not.
 	Stopped string `cbor:"7,keyasint,omitempty"`
-	// Pruned counts the deleted members, so that the result of the array stays known.
+	// Pruned counts the deleted members, so that the array's overall result is still known.
 	Pruned ArrayCounts `cbor:"8,keyasint"`
-	// Announced: a member with Notify has started. Only the first start can cause a notification.
+	// Announced is set once a member with Notify has started. Only the array's first start can
+	// cause a notification.
 	Announced bool `cbor:"9,keyasint,omitempty"`
-	// Missing is nil unless a member has lacked its program or directory.
+	// Missing is nil unless a member has failed because its host lacked its program or directory.
 	Missing *Missing `cbor:"245,keyasint,omitempty"`
-	// AtOnceChanged: AtOnce was set after the submit, so more members than that may have passed GateAtOnce.
+	// AtOnceChanged is set if AtOnce was changed after submission. In that case, more than AtOnce
+	// members may already have passed GateAtOnce.
 	AtOnceChanged bool `cbor:"332,keyasint,omitempty"`
 }
 
 // ID returns the public ID.
 func (a *Array) ID() string { return ArrayID(a.Number) }
 
-// ArrayCounts are numbers of members. Each counts in exactly one field besides Started and CutShort.
+// ArrayCounts counts an array's members by state. Each member is in exactly one of the first five
+// fields, and may also be counted in Started and CutShort.
 type ArrayCounts struct {
 	Queued    int `cbor:"1,keyasint,omitempty"`
-	Running   int `cbor:"2,keyasint,omitempty"` // or assigned
+	Running   int `cbor:"2,keyasint,omitempty"` // includes assigned jobs
 	Succeeded int `cbor:"3,keyasint,omitempty"`
-	Failed    int `cbor:"4,keyasint,omitempty"` // also lost, or ended at a limit
+	Failed    int `cbor:"4,keyasint,omitempty"` // includes lost jobs and those ended by a limit
 	Cancelled int `cbor:"5,keyasint,omitempty"` // ended in the queue, or killed by a user
-	Started   int `cbor:"6,keyasint,omitempty"` // have or had devices, unless CancelledUnstarted
-	// CutShort is the part of Succeeded that has Job.CutShort.
+	Started   int `cbor:"6,keyasint,omitempty"` // were assigned devices, unless CancelledUnstarted
+	// CutShort counts the succeeded members that have Job.CutShort set.
 	CutShort int `cbor:"271,keyasint,omitempty"`
 }
 
-// Plus returns the counts with others added, or subtracted if sign is -1.
+// Plus returns c plus o if sign is 1, or c minus o if sign is -1.
 func (c ArrayCounts) Plus(o ArrayCounts, sign int) ArrayCounts {
 	return ArrayCounts{
 		c.Queued + sign*o.Queued, c.Running + sign*o.Running, c.Succeeded + sign*o.Succeeded,
@@ -60,8 +66,8 @@ func (c ArrayCounts) Total() int { return c.Queued + c.Running + c.Succeeded + c
 // Ended reports whether no member is queued or running.
 func (c ArrayCounts) Ended() bool { return c.Queued+c.Running == 0 }
 
-// ArraySummary is an array with the current numbers of its members, including pruned ones. Their total
-// is below Size only if a restore has lost members.
+// ArraySummary is an array with its current member counts, including deleted members. The total is
+// less than Size only if members were lost in a restore.
 type ArraySummary struct {
 	Array
 	ArrayCounts
@@ -72,11 +78,12 @@ type ArraySummary struct {
 // AllSucceeded reports whether every member has succeeded.
 func (s *ArraySummary) AllSucceeded() bool { return s.Succeeded == s.Size }
 
-// InArray reports whether the job is a member of the array j.Array. The ranks of a job on several hosts
-// are not.
+// InArray reports whether the job is a member of the array j.Array. The ranks of a multi-node job
+// are not array members.
 func (j *Job) InArray() bool { return j.Array != 0 && j.Hosts <= 1 }
 
-// Index returns the index of a member, from 0: that of its combination, or its position in a batch.
+// Index returns a member's zero-based index: the number of its combination of values, or its
+// position in a batch.
 func (j *Job) Index() int {
 	if j.Template != nil || !j.InArray() {
 		return int(j.Combination)
@@ -84,7 +91,7 @@ func (j *Job) Index() int {
 	return int(j.Number - j.Array)
 }
 
-// Tally returns how the job counts in its array.
+// Tally returns the job's contribution to its array's counts.
 func (j *Job) Tally() (c ArrayCounts) {
 	switch {
 	case j.State == JobQueued:

@@ -5,11 +5,12 @@ import (
 	"strings"
 )
 
-// MaxAttempts is the number of earlier attempts that a job keeps: the last ones.
+// MaxAttempts is how many of its most recent earlier attempts a job records.
 const MaxAttempts = 5
 
-// Attempt is how a run of a job ended after which the job returned to the queue. Its fields are those
-// of the job at that time. It contains no text for display, so that a new wording changes no digest.
+// Attempt records how one run of a job ended before the job returned to the queue. Its fields are
+// copied from the job at that time. It stores no formatted message, so rewording a message does not
+// change the state digest.
 type Attempt struct {
 	Number       uint32   `cbor:"1,keyasint"` // from 1, as in RC_ATTEMPT
 	Devices      []string `cbor:"2,keyasint"`
@@ -21,12 +22,12 @@ type Attempt struct {
 	Signal       uint8    `cbor:"8,keyasint"`
 	Kill         Kill     `cbor:"9,keyasint"` // KillBy and KillCause
 
-	StartedAtMS int64 `cbor:"215,keyasint,omitempty"` // 0: its process did not start
-	// Refused: its host, or that of another rank, has refused the job.
+	StartedAtMS int64 `cbor:"215,keyasint,omitempty"` // 0 if the process never started
+	// Refused is set if the job's host, or the host of another rank, refused to start it.
 	Refused bool `cbor:"246,keyasint,omitempty"`
 }
 
-// AsAttempt returns the end of a job that is retried.
+// AsAttempt returns the record of the attempt that has just ended, for a job that will run again.
 func (j *Job) AsAttempt() Attempt {
 	return Attempt{
 		Number: j.Attempt + 1, Devices: j.Devices, StartedAtMS: j.StartedAtMS, FinishedAtMS: j.FinishedAtMS,
@@ -35,8 +36,8 @@ func (j *Job) AsAttempt() Attempt {
 	}
 }
 
-// LostAttempt returns the number of the last earlier attempt if it was lost, else 0. Attempts whose program has
-// not run do not count.
+// LostAttempt returns the number of the most recent earlier attempt if that attempt was lost, and
+// otherwise 0. It skips attempts whose program never ran.
 func (j *Job) LostAttempt() uint32 {
 	for _, a := range slices.Backward(j.Earlier) {
 		if a.End == EndHostLost || a.End == EndSupervisorDied {
@@ -49,10 +50,11 @@ func (j *Job) LostAttempt() uint32 {
 	return 0
 }
 
-// withoutSubmitAdvice corrects the reason of a host, which does not know that the job is retried.
+// withoutSubmitAdvice removes the advice to submit again from a host's end reason. The host does
+// not know that the job will be retried.
 var withoutSubmitAdvice = strings.NewReplacer("; submit the job again", "", ", then submit the job again", "", ", and submit the job again", "")
 
-// EndText returns how the attempt ended, in the words of Job.EndText.
+// EndText describes how the attempt ended, with the same wording as Job.EndText.
 func (a *Attempt) EndText() string {
 	reason := withoutSubmitAdvice.Replace(a.EndReason)
 	job := Job{

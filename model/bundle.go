@@ -9,14 +9,15 @@ import (
 	"strings"
 )
 
-// Bundle names the files with which a job starts. The controllers store them outside of the Raft log, for
-// each owner. Files, Commit and Modified are what the submitter has stated, for display.
+// Bundle identifies the files that a job starts with. The controllers store them outside the Raft
+// log, separately for each owner. Files, Commit and Modified are reported by the submitter and are
+// only for display.
 type Bundle struct {
 	ID    string `cbor:"1,keyasint"` // SHA-256 of the manifest, in lower-case hex
 	Files int64  `cbor:"2,keyasint,omitempty"`
 	Bytes int64  `cbor:"3,keyasint,omitempty"`
-	// Commit is the commit of git that was checked out, in lower-case hex; "": none. Modified: the files differ
-	// from it.
+	// Commit is the checked-out git commit in lower-case hex, or "" if there is none. Modified is
+	// set if the files differ from that commit.
 	Commit   string `cbor:"4,keyasint,omitempty"`
 	Modified bool   `cbor:"5,keyasint,omitempty"`
 }
@@ -28,7 +29,7 @@ func OwnerKey(identity, submitter string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// OwnerKey returns the key of the owner of the job.
+// OwnerKey returns the storage key of the job's owner.
 func (j *Job) OwnerKey() string { return OwnerKey(j.Identity, j.Submitter) }
 
 // HasDirectory reports whether the job has a directory of its own on its host.
@@ -36,7 +37,7 @@ func (s *JobSpec) HasDirectory() bool { return s.Files || s.Bundle != nil || s.U
 
 func isHex(text string) bool { return strings.Trim(text, "0123456789abcdef") == "" }
 
-// Check returns an error if a bundle cannot be stored in a row. A nil bundle is valid.
+// Check returns an error if the bundle is not valid for the lease table. A nil bundle is valid.
 func (b *Bundle) Check() error { return (&JobSpec{Bundle: b}).checkBundle() }
 
 func (s *JobSpec) checkBundle() error {
@@ -54,8 +55,9 @@ func (s *JobSpec) checkBundle() error {
 	return nil
 }
 
-// checkCwd accepts a relative directory only inside the files of a bundle or of sources. A copy of such a job has its Cwd, and
-// Files.
+// checkCwd accepts a relative working directory only if the job has a bundle or starts with other
+// jobs' results, and the path stays inside those files. It also accepts one for a file transfer of
+// such a job, which has the job's Cwd and has Files set.
 func (s *JobSpec) checkCwd() error {
 	switch clean := path.Clean(s.Cwd); {
 	case s.Cwd == "" || path.IsAbs(s.Cwd) || InImage(s.Cwd):

@@ -2,27 +2,29 @@ package model
 
 import "slices"
 
-// OutsideUse is whether a process outside rc has used a GPU during a job. The result of several
-// readings is the highest one.
+// OutsideUse records whether a process outside rc used a GPU during a job. Several readings are
+// combined by taking the highest value.
 type OutsideUse uint8
 
 // The values are persisted: append only.
 const (
-	OutsideNotRead OutsideUse = 0 // no reading had the processes of the GPU
+	OutsideNotRead OutsideUse = 0 // no reading listed the GPU's processes
 	OutsideNone    OutsideUse = 1
-	OutsideUnsure  OutsideUse = 2 // a process could not be assigned to the job, or to anything else
+	OutsideUnsure  OutsideUse = 2 // it is unclear whether a process belongs to the job
 	OutsideSeen    OutsideUse = 3
 )
 
-// GPUConditions are the conditions under which a job has run on one NVIDIA GPU. Times are estimates: each
-// sample counts for the seconds since the one before.
+// GPUConditions describes the clock speed, throttling and outside use of one NVIDIA GPU during a
+// job. Times are estimates: each sample stands for the time since the previous one.
 type GPUConditions struct {
-	Name string `cbor:"1,keyasint"` // of the device on its host
-	// MinMHz and MaxMHz are the range of the clock of the multiprocessors under load; 0: not measured.
+	Name string `cbor:"1,keyasint"` // the device's name on its host
+	// MinMHz and MaxMHz are the range of the multiprocessor (SM) clock under load, or 0 if it was
+	// not measured.
 	MinMHz uint32 `cbor:"2,keyasint,omitempty"`
 	MaxMHz uint32 `cbor:"3,keyasint,omitempty"`
-	// SampledS is the time for which it is known whether the GPU was throttled, and ThrottledS the part of
-	// it in which it was. The times of the reasons can overlap.
+	// SampledS is how long the throttling state was known, and ThrottledS is how much of that time
+	// the GPU was throttled. PowerS, HeatS and HardwareS give the time for each cause, and can
+	// overlap.
 	SampledS   uint32 `cbor:"4,keyasint,omitempty"`
 	ThrottledS uint32 `cbor:"5,keyasint,omitempty"`
 	PowerS     uint32 `cbor:"6,keyasint,omitempty"`
@@ -30,7 +32,8 @@ type GPUConditions struct {
 	HardwareS  uint32 `cbor:"8,keyasint,omitempty"`
 
 	Outside OutsideUse `cbor:"9,keyasint,omitempty"`
-	// Outsider names the process that made Outside OutsideSeen, else one of a desktop: "python (pid 4711, 2 GiB)".
+	// Outsider names the process that set Outside to OutsideSeen or, failing that, a desktop
+	// process on the GPU. An example is "python (pid 4711, 2 GiB)".
 	Outsider string `cbor:"10,keyasint,omitempty"`
 }
 

@@ -9,16 +9,17 @@ const (
 	MaxGroupHosts   = 1000
 )
 
-// Group is a row of the table of groups: people, and the hosts that they own. A host is in at most one
-// group. A host in none is common.
+// Group is a team of users and the hosts that they own. A host belongs to at most one group. A host
+// that belongs to none is called a common host.
 type Group struct {
 	Name    string   `cbor:"1,keyasint"`
 	Members []string `cbor:"2,keyasint"` // names of tokens, sorted
 	Hosts   []string `cbor:"3,keyasint"` // sorted; they need not have joined
-	// NoGuests: other users cannot run preemptible jobs on the hosts either.
+	// NoGuests prevents non-members from running even preemptible jobs on the group's hosts.
 	NoGuests bool `cbor:"4,keyasint"`
 
-	// Claim, as CLAIM=VALUE, makes the people of Issuer members who have it. SignedIn has their names, sorted.
+	// Claim is an ID token claim, written CLAIM=VALUE. Users who sign in through Issuer with that
+	// claim become members, and SignedIn lists their names in sorted order.
 	Issuer   string   `cbor:"993,keyasint,omitempty"`
 	Claim    string   `cbor:"994,keyasint,omitempty"`
 	SignedIn []string `cbor:"995,keyasint,omitempty"`
@@ -34,7 +35,7 @@ func (g *Group) Has(account string) bool {
 	return found || claimed
 }
 
-// Access is how a job can use a host. A job prefers the lower values.
+// Access is the basis on which a job can use a host. The scheduler prefers lower values.
 type Access uint8
 
 // The kinds of access.

@@ -2,18 +2,19 @@ package model
 
 import "slices"
 
-// Check is a test that a host repeats on a device, and that answers a fault. A device returns to the
-// pool by itself when the checks of all its faults pass (law 7).
+// Check is a test that a host repeats on a faulty device to see whether the fault has cleared. A
+// device returns to service automatically when the checks for all its faults pass (invariant 7).
 type Check uint8
 
 // The checks are persisted: append only.
 const (
-	CheckNone      Check = 0 // only an operator can answer the fault
+	CheckNone      Check = 0 // only an operator can clear the fault
 	CheckLeftovers Check = 1 // no process or memory of an ended job is on the GPU
 	CheckDriver    Check = 2 // the driver lists the GPU, and programs can use it
-	// CheckProcesses: no process of an ended job is on the host. A Proof answers it, not a PassedCheck.
+	// CheckProcesses passes when no process of an ended job remains on the host. The host reports
+	// that with a Proof instead of a PassedCheck.
 	CheckProcesses Check = 3
-	// CheckRecovery: the driver requests no action for the GPU.
+	// CheckRecovery passes when the driver requests no recovery action for the GPU.
 	CheckRecovery Check = 4
 )
 
@@ -23,33 +24,33 @@ type PassedCheck struct {
 	Check  Check  `cbor:"2,keyasint"`
 }
 
-// AwaitsChecks reports whether the device is in quarantine only for faults that a check of its host can
-// answer.
+// AwaitsChecks reports whether the device is quarantined only for faults that its host's checks can
+// clear.
 func (d *Device) AwaitsChecks() bool {
 	return d.Reason == ReasonFault && !slices.ContainsFunc(d.Faults, func(f Fault) bool { return f.Check == CheckNone })
 }
 
-// AnsweredBy reports whether these checks of its host answer all faults of a device in quarantine.
+// AnsweredBy reports whether the passed checks clear all faults of a quarantined device.
 func (d *Device) AnsweredBy(passed []PassedCheck) bool {
 	open := func(f Fault) bool { return !slices.Contains(passed, PassedCheck{Device: d.Name, Check: f.Check}) }
 	return d.AwaitsChecks() && !slices.ContainsFunc(d.Faults, open)
 }
 
-// Resources is what a job has used. A value that was not measured is 0.
+// Resources is a job's measured resource usage. A value that was not measured is 0.
 type Resources struct {
-	// GPUSamples is the number of readings of the utilisation, over all GPUs of the job, and
-	// GPUPercentSum their sum.
+	// GPUSamples is the number of utilization readings across all the job's GPUs, and GPUPercentSum
+	// is their sum.
 	GPUSamples    uint64 `cbor:"1,keyasint,omitempty"`
 	GPUPercentSum uint64 `cbor:"2,keyasint,omitempty"`
 	// PeakGPUBytes is the most memory that was in use on one GPU of the job.
 	PeakGPUBytes uint64 `cbor:"3,keyasint,omitempty"`
-	// PeakHostBytes is the most memory of the host that the job has used at once.
+	// PeakHostBytes is the job's peak use of host memory.
 	PeakHostBytes uint64 `cbor:"4,keyasint,omitempty"`
-	// GPUs is read with Conditions. It is a pointer, so that Resources is comparable.
+	// GPUs is a pointer so that Resources stays comparable. Use Conditions to read it.
 	GPUs *[]GPUConditions `cbor:"290,keyasint,omitempty"`
 }
 
-// MeanGPUPercent returns the mean utilisation of the GPUs from 0 to 100, or false if it was not measured.
+// MeanGPUPercent returns the mean GPU utilization from 0 to 100, or false if it was not measured.
 func (r Resources) MeanGPUPercent() (int, bool) {
 	if r.GPUSamples == 0 {
 		return 0, false
@@ -67,7 +68,8 @@ const (
 	// UsedOutsideLabel names the process that uses a GPU without a lease, such as "python (pid 4711)".
 	// Other GPUs lack it.
 	UsedOutsideLabel = "used_outside"
-	// FullLabel is like UsedOutsideLabel, while such processes have more than half of the memory of a GPU.
+	// FullLabel is like UsedOutsideLabel, but is present only while processes outside rc use more
+	// than half of the GPU's memory.
 	FullLabel = "rcd_full"
 	// SharesLabel lists the resources whose shares the host enforces, such as "cpu+memory+pids", or is
 	// SharesNone.
@@ -75,8 +77,9 @@ const (
 	SharesNone  = "none"
 )
 
-// Full reports whether processes outside rc leave too little memory for the next job. That is not known
-// during the lease of an ordinary job or a hold, whose owner may have started them.
+// Full reports whether processes outside rc leave too little GPU memory for the next job. It
+// returns false while a non-preemptible job or a hold leases the device, because the lease's owner
+// may have started those processes.
 func (d *Device) Full() bool {
 	if d.Lease != 0 && d.Victim == nil {
 		return false
@@ -85,7 +88,7 @@ func (d *Device) Full() bool {
 	return full
 }
 
-// GPULabels returns the labels that agents detect for a GPU. No slot has them.
+// GPULabels returns the labels that agents detect for a GPU. CPU slots have none of them.
 func GPULabels() []string {
 	return []string{
 		"vram", "vram_free", "vendor", "model", "driver", "cuda", "uuid", "pci", "numa", "compute_cap", "ecc", "power_limit", "unified_memory", "gfx",

@@ -18,33 +18,35 @@ const (
 	PullNever   Pull = "never"
 )
 
-// ImageDirPrefix begins a working directory that is in the image, even if the host has one with the same
-// path. An absolute path follows, or nothing for the directory that the image names.
+// ImageDirPrefix marks a working directory as being inside the image, even if the host has the same
+// path. It is followed by an absolute path, or by nothing to select the image's default working
+// directory.
 const ImageDirPrefix = "image:"
 
 // InImage reports whether a working directory begins with ImageDirPrefix.
 func InImage(cwd string) bool { return strings.HasPrefix(cwd, ImageDirPrefix) }
 
-// ShellCommand is the command of a job with a terminal whose user has named none. No entrypoint applies to it.
+// ShellCommand is the default command of a job with a terminal. It bypasses the image's entrypoint.
 var ShellCommand = []string{"sh", "-c", "if command -v bash >/dev/null 2>&1; then exec bash -i; fi; exec sh -i"}
 
 // UsedImage is the image in which a job has started, as its host reports it.
 type UsedImage struct {
-	// Digest is that of the registry, such as sha256:1b0d…, or the ID of an image that has none.
+	// Digest is the registry digest, such as sha256:1b0d…, or the image ID if there is no digest.
 	Digest string `cbor:"1,keyasint"`
-	// Dir is the directory of the image in which the job has started; "": it has started in one of the host.
+	// Dir is the job's working directory inside the image, or "" if it started in a host directory.
 	Dir string `cbor:"2,keyasint,omitempty"`
 }
 
-// maxDigest leaves room for SHA-512, in bytes.
+// maxDigest is the maximum length of a digest in bytes. It is long enough for SHA-512.
 const maxDigest = 160
 
-// Valid reports whether there is a report, and whether its texts fit into the lease table.
+// Valid reports whether u is non-nil, has a digest, and is small enough for the lease table.
 func (u *UsedImage) Valid() bool {
 	return u != nil && u.Digest != "" && len(u.Digest) <= maxDigest && len(u.Dir) <= maxCwd
 }
 
-// EntrypointOption returns the entrypoint as in a request. nil: that of the image; "": none.
+// EntrypointOption returns the entrypoint in its API form: nil selects the image's entrypoint, and
+// "" disables it.
 func (s *JobSpec) EntrypointOption() *string {
 	if s.Entrypoint == "" && !s.NoEntrypoint {
 		return nil
@@ -59,17 +61,17 @@ func (s *JobSpec) MayOmitCommand() bool {
 	return s.Entrypoint != "" || usesImageDefault
 }
 
-// HasImageOptions reports whether the job needs more of a container than its image and its mounts.
+// HasImageOptions reports whether the job uses container options other than an image and mounts.
 func (s *JobSpec) HasImageOptions() bool {
 	defaultCommand := s.Kind == KindJob && s.Image != "" && len(s.Command) == 0
 	return s.Entrypoint != "" || s.NoEntrypoint || s.Pull != "" || InImage(s.Cwd) || defaultCommand
 }
 
-// ErrNoImage means that a job has an option of containers, but no image.
+// ErrNoImage means that a job has a container option but no image.
 var ErrNoImage = errors.New("an entrypoint, a pull policy and a working directory of the image require an image; add one, or omit them")
 
-// checkImageOptions checks the options of HasImageOptions. The lease table checks that a job inside
-// another one inherits an image.
+// checkImageOptions validates the options that HasImageOptions covers. For a job inside a hold or
+// another job, the lease table checks that there is an image to inherit.
 func (s *JobSpec) checkImageOptions() error {
 	dir, inImage := strings.CutPrefix(s.Cwd, ImageDirPrefix)
 	switch {

@@ -7,7 +7,8 @@ import (
 	"rcd/internal/jobtoken"
 )
 
-// checkJobTokenEnv refuses a submit that sets the token of the job. ValidateProcess must accept it, because the host adds it.
+// checkJobTokenEnv rejects a submission that sets the job token variable. This is not part of
+// ValidateProcess, which must accept the variable because the host adds it.
 func (s *JobSpec) checkJobTokenEnv() error {
 	if _, set := s.Env[jobtoken.Env]; set {
 		return fmt.Errorf("environment sets the reserved variable %s; submit the job without it, and it gets a token of its own", jobtoken.Env)
@@ -15,16 +16,17 @@ func (s *JobSpec) checkJobTokenEnv() error {
 	return nil
 }
 
-// commandOptions are those of a command that a job starts with its token. It excludes new options by default.
+// commandOptions are the options allowed for a command that a job starts with its job token. It is
+// an allowlist, so new options are excluded by default.
 const commandOptions = optsOfAll | optName | optsOfProcess | optStdio | optMerge | optScreen | optMaxRuntime | optImage | optMounts | optsOfHost | optHold | optOf
 
-// CheckCommandOfJob returns an error if no job can submit s with its token.
+// CheckCommandOfJob returns an error if s cannot be submitted with a job token.
 func (s *JobSpec) CheckCommandOfJob() error {
 	inside := JobSpec{Hold: max(s.Hold, s.Of), Command: s.Command}
 	switch {
 	case s.Kind != KindJob || inside.Hold == 0:
 		return errors.New("the token of a job can only start commands inside that job; use rc exec $RC_JOB_ID, or a login")
-	case inside.OwnProgram(): // they run outside of a container
+	case inside.OwnProgram(): // these programs run outside the job's container
 		return errors.New("the token of a job cannot be used for rc ssh and rc forward; use a login")
 	case len(s.Command) == 0:
 		return errors.New("the token of a job cannot start the default command of an image; name a command")
@@ -34,5 +36,5 @@ func (s *JobSpec) CheckCommandOfJob() error {
 	return nil
 }
 
-// FirstRank returns the number of the job of rank 0, which is that of j itself on one host.
+// FirstRank returns the job number of rank 0. For a single-host job, that is its own number.
 func (j *Job) FirstRank() uint64 { return j.Number - uint64(j.Rank) }

@@ -2,7 +2,8 @@ package model
 
 import "errors"
 
-// checkKeep checks KeepS. The lease table checks it against Settings.MaxKeep, and refuses it for arrays.
+// checkKeep validates KeepS. The lease table also checks it against Settings.MaxKeep, and rejects
+// it for arrays.
 func (s *JobSpec) checkKeep() error {
 	switch {
 	case s.KeepS == 0:
@@ -19,16 +20,19 @@ func (s *JobSpec) checkKeep() error {
 // Takeover marks a job that skips the queue to use the devices kept after a failure. It is cleared
 // when the job loses its claim or returns to the queue.
 type Takeover struct {
-	// Hold is the hold. For the job of a service, it can also be an earlier job of that service.
+	// Hold is the number of the hold that keeps the devices. For a service's job, it can also be an
+	// earlier job of that service.
 	Hold uint64 `cbor:"1,keyasint"`
-	// NoWait: the job ends if it loses its claim.
+	// NoWait is set if the job must end, instead of queuing, when it loses its claim.
 	NoWait bool `cbor:"2,keyasint,omitempty"`
-	// Cut: the time limit was reduced to end at Job.EndByMS. It was UncutS seconds; 0: none.
+	// Cut is set if the time limit was shortened to end at Job.EndByMS. UncutS is the original
+	// limit in seconds, or 0 if there was none.
 	Cut    bool  `cbor:"3,keyasint,omitempty"`
 	UncutS int64 `cbor:"4,keyasint,omitempty"`
 }
 
-// HasKeptClaim reports whether the job waits for the devices of a failed job, as its hold or to take them over.
+// HasKeptClaim reports whether the job is waiting for a failed job's devices, either as the hold
+// that keeps them or as a takeover.
 func (j *Job) HasKeptClaim() bool { return len(j.Claim) > 0 && (j.HeldAfter != 0 || j.Takeover != nil) }
 
 // UncutSpec returns the specification of the job with the time limit that it had before a takeover.

@@ -8,10 +8,12 @@ import (
 	"unicode/utf8"
 )
 
-// maxKillReason limits the reason of a kill, in bytes. Each member of an array stores it.
+// maxKillReason is the maximum length of a kill reason in bytes. It is small because every member
+// of a killed array stores a copy.
 const maxKillReason = 256
 
-// CheckKillReason returns why a text cannot be the reason that a user gives for a kill, or nil.
+// CheckKillReason returns an error if a user's reason for a kill is too long or is not one line of
+// text.
 func CheckKillReason(reason string) error {
 	if len(reason) > maxKillReason {
 		return fmt.Errorf("the reason is longer than %d bytes; shorten it", maxKillReason)

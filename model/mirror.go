@@ -6,20 +6,22 @@ import (
 	"unicode"
 )
 
-// Mirror describes the project from which the bundle of a job was made, so that the job sees it as its
-// submitter does. It is never modified.
+// Mirror describes the project that a job's bundle came from, so that the job can see the project
+// as its submitter does. It is immutable.
 type Mirror struct {
 	// Path is the project's absolute path, in the notation of the submitter's system.
 	Path string `json:"path" cbor:"1,keyasint"`
 	// Zone is the submitter's time zone, such as Asia/Tokyo.
 	Zone string `json:"zone,omitempty" cbor:"2,keyasint,omitempty"`
-	// OffsetS is the distance of that zone from UTC in seconds, for a host that does not know its name.
+	// OffsetS is the zone's UTC offset in seconds, for hosts that do not recognize its name.
 	OffsetS int32 `json:"utc_offset_seconds,omitempty" cbor:"3,keyasint,omitempty"`
-	// Sources identifies the contents of the C, C++ and CUDA files in the bundle; "": it has none.
+	// Sources identifies the contents of the bundle's C, C++ and CUDA files, or is "" if it has
+	// none.
 	Sources string `json:"sources,omitempty" cbor:"4,keyasint,omitempty"`
 	// Outputs is set if the bundle has results of earlier jobs.
 	Outputs bool `json:"outputs,omitempty" cbor:"5,keyasint,omitempty"`
-	// Project is the same for all work trees of one directory of a repository; "": Path identifies the project.
+	// Project identifies the project directory across all work trees of a repository. If it is "",
+	// Path identifies the project.
 	Project string `json:"project,omitempty" cbor:"6,keyasint,omitempty"`
 	// Home is the submitter's home directory, in the same notation as Path. If the job's account cannot
 	// enter it, the host mounts the account's home there and sets HOME to match.
@@ -42,7 +44,7 @@ const (
 	maxOffsetS    = 24 * 3600
 )
 
-// Bytes returns the length of the texts. m can be nil.
+// Bytes returns the total length of the string fields. m can be nil.
 func (m *Mirror) Bytes() int {
 	if m == nil {
 		return 0

@@ -27,16 +27,18 @@ type JobVolume struct {
 	Index int // in JobSpec.Volumes
 }
 
-// MountFaults are the file systems and volumes that jobs have needed on a host, and that are still
-// unavailable there. Unlike an Inability, they exclude no other jobs from the host.
+// MountFaults lists the file systems and volumes that jobs needed on a host and that are still
+// unavailable there. Unlike an Inability, they do not keep other jobs off the host.
 type MountFaults struct {
 	Unresponsive []string // mount points
 	Unmounted    []string // mount points
-	// Volumes have directories that are missing or inaccessible. Their jobs may have mistyped them.
+	// Volumes lists the volumes whose directories are missing or inaccessible. The submitter may
+	// simply have mistyped the directory.
 	Volumes []JobVolume
 }
 
-// Labels returns the detected labels that report the faults. Each is sorted, and omits what does not fit.
+// Labels returns the detected labels that report the faults. Each value is a sorted list, and omits
+// entries that would make it longer than maxFaultsLabel.
 func (f MountFaults) Labels() map[string]string {
 	var volumes []string
 	for _, v := range slices.SortedFunc(slices.Values(f.Volumes), func(a, b JobVolume) int {
@@ -68,7 +70,7 @@ func printable(r rune) rune {
 	return r
 }
 
-// MountFaults returns what the host of the device reports.
+// MountFaults returns the mount faults that the device's host reports.
 func (d *Device) MountFaults() (f MountFaults) {
 	list := func(key string) []string {
 		if value, _ := find(d.Detected, key); value != "" {
