@@ -8,11 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// MaxJobName limits JobSpec.Name, in characters, so that the limit is the same for each script.
+// MaxJobName limits JobSpec.Name. It counts characters instead of bytes, so that the limit is the
+// same for every writing system.
 const MaxJobName = 64
 
-// CheckJobName returns an error if a text cannot be the name of a job. The empty text is valid. The lease
-// table calls it, so it uses only classes of characters that no version of Unicode changes.
+// CheckJobName returns an error if name is not a valid job name. An empty name is valid. The lease
+// table calls it and must be deterministic, so it uses only character classes that are the same in
+// every Unicode version.
 func CheckJobName(name string) error {
 	switch n := utf8.RuneCountInString(name); {
 	case !utf8.ValidString(name):
@@ -21,7 +23,7 @@ func CheckJobName(name string) error {
 		return fmt.Errorf("the name has %d characters; use at most %d", n, MaxJobName)
 	case strings.ContainsFunc(name, unicode.IsControl):
 		return fmt.Errorf("the name %q contains a control character; remove it", name)
-	case strings.Trim(name, " ") != name: // a list would not show why its filter does not match
+	case strings.Trim(name, " ") != name: // invisible in job lists, but it would break filters
 		return fmt.Errorf("the name %q begins or ends with a space; remove it", name)
 	}
 	return nil

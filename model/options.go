@@ -127,14 +127,14 @@ func (s *JobSpec) options() option {
 		optBundle.when(s.Bundle != nil)
 }
 
-// kindOptions lists the options of one kind of job. Each option is allowed, or in exactly one
-// refusal.
+// kindOptions lists the options that one kind of job accepts. Each option is either in allows or in
+// exactly one element of refuses.
 type kindOptions struct {
 	allows  option
 	refuses []refusal
 }
 
-// refusal is the message for options that a kind of job cannot have.
+// refusal is the error message for a set of options that a kind of job does not accept.
 type refusal struct {
 	options option
 	message string
@@ -164,7 +164,7 @@ const notAService = "only a job with devices of its own can be a service"
 // What each kind of job allows.
 var (
 	jobOptions = kindOptions{
-		// With Hold or Of, it is a job inside another.
+		// Setting Hold or Of makes it a job inside another, which selects insideOptions.
 		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optScreen | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
 			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optsOfBundle | optHold | optOf | optsOfResults | optsOfSources | optsOfSetup |
 			optServes, // which selects serviceOptions
@@ -218,7 +218,8 @@ var (
 		},
 	}
 	copyOptions = kindOptions{
-		// The lease table accepts mounts. ValidateProcess refuses them, because there is no image.
+		// The lease table accepts mounts on a file transfer. ValidateProcess rejects them, because
+		// a file transfer has no image.
 		allows: optsOfAll | optStdio | optOf | optMounts,
 		refuses: []refusal{
 			{optServes, notAService},

@@ -1,14 +1,15 @@
 package model
 
-// Step is what a job does or waits for within its state. It is derived from the row and never stored.
+// Step is what a job is doing or waiting for within its state. It is derived from the Job and is
+// never stored.
 type Step uint8
 
-// The steps, in the order in which an attempt can pass them.
+// The steps, in the order in which an attempt can go through them.
 const (
 	StepAwaitingRanks Step = iota + 1 // queued until its previous attempt has ended on its other hosts
-	StepAtGate                        // queued at Phase.Gates
-	StepCompeting                     // queued for devices
-	StepClaiming                      // queued until the leases on the devices of its claim have ended
+	StepAtGate                        // queued and blocked by Phase.Gates
+	StepCompeting                     // queued and competing for devices
+	StepClaiming                      // queued until the leases on its claimed devices end
 	StepAwaitingFiles                 // assigned; its client copies files to the host
 	StepStarting                      // assigned
 	StepRunning
@@ -19,9 +20,10 @@ const (
 // Phase is where a job is in its life cycle. fsm/DESIGN.md has the diagram.
 type Phase struct {
 	Step  Step
-	Gates Gates     // all that are closed, at StepAtGate and StepClaiming
+	Gates Gates     // the gates that block the job, at StepAtGate and StepClaiming
 	Cause KillCause // at StepStopping
-	// RanBefore: the job has returned to the queue after an earlier attempt that no host has refused.
+	// RanBefore is set if the job returned to the queue after an attempt whose program may have
+	// started.
 	RanBefore bool
 }
 
@@ -67,7 +69,7 @@ func (j *Job) queuedStep() Step {
 	return StepCompeting
 }
 
-// Queued reports whether the job has no devices yet, or again.
+// Queued reports whether the job is in the queue, either for the first time or after an attempt.
 func (p Phase) Queued() bool { return p.Step <= StepClaiming }
 
 // Yielding reports whether the job is being stopped in order to return to the queue.

@@ -11,9 +11,9 @@ import (
 // RackLabel is the label with the rack of a device's host. Racks are compared by RackKey.
 const RackLabel = "rack"
 
-// RackOf returns the rack of a host, or "", from its devices in the order of their IDs. If they
-// disagree, the first one with a rack counts. Devices that the host no longer declares do not count,
-// because their labels stay when the host moves.
+// RackOf returns a host's rack, or "", given its devices in ID order. If they disagree, the first
+// device with a rack wins. Devices that the host no longer declares are ignored, because they keep
+// their old labels when the host moves.
 func RackOf(devices iter.Seq[*Device]) string {
 	for d := range devices {
 		if rack, _ := d.Label(RackLabel); rack != "" && !d.Absent {
@@ -23,15 +23,15 @@ func RackOf(devices iter.Seq[*Device]) string {
 	return ""
 }
 
-// RackKey returns the same text for all names of one rack, such as 1 and 01. Selectors compare racks in the
-// same way. Below feature level 4, the lease table compares the names themselves.
+// RackKey normalizes a rack name, so that equivalent names such as 1 and 01 are equal. Selectors
+// compare racks in the same way. Below feature level 4, the lease table compares the raw names.
 func RackKey(name string) string { return typed.NameKey(name) }
 
 // SameRack reports whether two names mean one rack.
 func SameRack(a, b string) bool { return RackKey(a) == RackKey(b) }
 
-// RoughRackKey is RackKey for names that a person may have meant to be equal, such as r1, R01 and r-1. It
-// ignores letter case, punctuation, leading zeros and the word rack.
+// RoughRackKey is a looser RackKey that matches names probably meant to be the same, such as r1,
+// R01 and r-1. It ignores letter case, punctuation, leading zeros and the prefix "rack".
 func RoughRackKey(name string) string {
 	var words []string
 	rest := strings.TrimPrefix(strings.ToLower(name), "rack")

@@ -9,7 +9,7 @@ import (
 // the job has not run, and the devices are not at fault.
 type Refusal uint8
 
-// The refusals are persisted: append only. An unknown one counts as a refusal, too.
+// The values are persisted: append only. An unknown value also counts as a refusal.
 const (
 	RefusalNone    Refusal = 0
 	RefusalNoRoom  Refusal = 1 // a disk has no room for the job's files, image or records
@@ -42,8 +42,8 @@ func (r Refusal) String() string {
 	return "other"
 }
 
-// MaxRefusals is the length of Job.RefusedBy at which a job fails, unless it is bound to a host or
-// waits for a file server.
+// MaxRefusals is how many hosts can refuse a job (Job.RefusedBy) before it fails. A job that is
+// pinned to a host or is waiting for a file server does not fail at this limit.
 const MaxRefusals = 10
 
 // HostRefusal is the refusal of a job by one host.
@@ -51,14 +51,15 @@ type HostRefusal struct {
 	Host   string  `cbor:"1,keyasint"`
 	Cause  Refusal `cbor:"2,keyasint"`
 	Reason string  `cbor:"3,keyasint"` // from the host, for display
-	// UptimeMS is when the host has refused the job last.
+	// UptimeMS is when the host last refused the job.
 	UptimeMS int64 `cbor:"4,keyasint"`
 }
 
 // Text returns the cause for display.
 func (r HostRefusal) Text() string { return cmp.Or(r.Reason, r.Cause.String()) }
 
-// Ability is something that only some jobs need, and that a host can lose for a while. It is a set of bits.
+// Ability is a bit set of host capabilities that only some jobs need, and that a host can lose
+// temporarily.
 type Ability uint8
 
 // The abilities.
@@ -67,7 +68,8 @@ const (
 	AbilityContainers                     // an engine that starts containers
 )
 
-// abilities has the name of each ability, and the detected labels with which a host reports that it lacks it.
+// abilities lists each ability's name, and the detected labels that a host sets when it lacks the
+// ability.
 var abilities = [...]struct {
 	ability             Ability
 	name, label, remedy string
@@ -100,8 +102,9 @@ func (s *JobSpec) Needs() (needed Ability) {
 	return needed
 }
 
-// Inability is one ability that a host lacks at present. The host reports it as detected labels, so a text
-// that changes costs an entry in the log: it must not contain a measurement. Each text has at most 1,024 bytes.
+// Inability is an ability that a host currently lacks. The host reports it through detected labels,
+// so every change to Detail or Remedy costs a Raft log entry. They must therefore not contain
+// measurements. Each is at most 1,024 bytes long.
 type Inability struct {
 	Ability Ability
 	Detail  string // what is wrong, such as "no space left in /var/lib/rcd/jobs"
@@ -128,7 +131,7 @@ func (d *Device) Lacks() (lacking Ability) {
 	return lacking
 }
 
-// Inabilities returns Lacks with the details, in the order of the constants.
+// Inabilities is like Lacks but includes the details, in the order of the Ability constants.
 func (d *Device) Inabilities() (all []Inability) {
 	for _, row := range abilities {
 		if detail, ok := find(d.Detected, row.label); ok {
@@ -139,20 +142,22 @@ func (d *Device) Inabilities() (all []Inability) {
 	return all
 }
 
-// MaxMissing is the number of members of an array that fail on a host for lack of their program or directory
-// before the others avoid that host.
+// MaxMissing is how many members of an array can fail on a host because their program or directory
+// is missing before the remaining members avoid that host.
 const MaxMissing = 3
 
-// Missing lists the hosts on which members of an array have lacked their program, directory or account.
+// Missing lists the hosts where array members failed because their program, directory or account
+// was missing.
 type Missing struct {
 	Hosts []MissingOn `cbor:"1,keyasint"` // sorted by host
 }
 
-// MissingOn counts such members on one host.
+// MissingOn counts the array members that failed on one host for a reason that Missing covers.
 type MissingOn struct {
 	Host   string `cbor:"1,keyasint"`
 	Failed int    `cbor:"2,keyasint"` // at most MaxMissing
-	// Started: another member has started there. It is set only from MaxMissing on.
+	// Started is set if another member did start on the host. It is recorded only after Failed
+	// reaches MaxMissing.
 	Started bool `cbor:"3,keyasint,omitempty"`
 }
 
@@ -177,8 +182,8 @@ func (j *Job) AwaitsFileServer() bool {
 	return slices.ContainsFunc(j.RefusedBy, func(r HostRefusal) bool { return r.Cause == RefusalNoResponse })
 }
 
-// PausedForFileServer reports whether so many hosts have refused a job that it tries no others until
-// the file server may be back.
+// PausedForFileServer reports whether a job is waiting for an unresponsive file server and has
+// reached MaxRefusals. It then tries no more hosts until the server may have recovered.
 func (j *Job) PausedForFileServer() bool {
 	return len(j.RefusedBy) >= MaxRefusals && j.AwaitsFileServer()
 }

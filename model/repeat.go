@@ -1,10 +1,11 @@
 package model
 
-// Repeat names the job or the array that a submit repeats. It is only shown, and changes nothing about the new jobs.
+// Repeat identifies the job or array that a submission reruns. It is only for display, and has no
+// effect on the new jobs.
 type Repeat struct {
-	Number uint64 `cbor:"1,keyasint,omitempty"` // of the array, or of the job's rank 0
+	Number uint64 `cbor:"1,keyasint,omitempty"` // the number of the array, or of the job's rank 0
 	Array  bool   `cbor:"2,keyasint,omitempty"`
-	Failed bool   `cbor:"3,keyasint,omitempty"` // only the members that had not succeeded
+	Failed bool   `cbor:"3,keyasint,omitempty"` // only members that did not succeed are rerun
 }
 
 // ID returns the public ID of the job or array, or "" for nil.
@@ -15,7 +16,8 @@ func (r *Repeat) ID() string {
 	return Dependency{Job: r.Number, Array: r.Array}.ID()
 }
 
-// SubmitID returns the ID that the submit of a job has returned: that of its array, or of its rank 0.
+// SubmitID returns the ID that was returned when the job was submitted: the ID of its array or of
+// its rank 0.
 func (j *Job) SubmitID() string {
 	if j.InArray() {
 		return ArrayID(j.Array)

@@ -7,8 +7,8 @@ import (
 
 // Limits of jobs that are stopped to return to the queue.
 const (
-	// MaxRequeues is how often a job can be queued again by a request or at its time limit. Preemption
-	// does not count.
+	// MaxRequeues is how many times a job can be requeued on request or at its time limit.
+	// Preemption does not count.
 	MaxRequeues = 100
 	// MaxStopGrace limits JobSpec.StopGrace, because another job may wait for the devices.
 	MaxStopGrace = 5 * time.Minute
@@ -23,8 +23,8 @@ func (c KillCause) Returns() bool {
 	return c == KillRequeue || c == KillRequeueInPlace || c == KillPreempted
 }
 
-// StopGrace returns how long a job that is stopped to return to the queue can run after its grace signal; 0
-// if it has requested none.
+// StopGrace returns how long the job can keep running after its grace signal when it is requeued or
+// preempted. It is 0 if the job requested no grace signal.
 func (s *JobSpec) StopGrace() time.Duration {
 	g, err := ParseGraceSignal(s.Env[GraceSignalEnv])
 	if err != nil {
@@ -41,7 +41,7 @@ func (j *Job) RetriesUsed() uint32 {
 // Starts returns the number of earlier attempts whose program may have started.
 func (j *Job) Starts() uint32 { return j.Attempt - min(j.Attempt, j.Refusals+j.Unfetched) }
 
-// checkReturns checks the options with which a job runs more than once.
+// checkReturns validates the options that can make a job run more than once.
 func (s *JobSpec) checkReturns() error {
 	if (s.Requeue || s.Preemptible) && s.Stdio != StdioLogs {
 		return errors.New("a job with requeue or preemptible runs several times, so it cannot have a terminal or read stdin; put its input into a file")

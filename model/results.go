@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// The results of a job are the files in its directory that it has created or changed, or got by
-// JobSpec.Resume. This file has the options about them, and work.go their state.
+// A job's results are the files in its directory that it created, changed or inherited through
+// JobSpec.Resume. This file defines the job options for results, and work.go tracks their state.
 
 // Limits of JobSpec.Results.
 const (
@@ -20,7 +20,8 @@ const (
 // HasSources reports whether the job starts with the results of other jobs.
 func (s *JobSpec) HasSources() bool { return len(s.From) > 0 || s.Resume != 0 }
 
-// Sources returns From, and last the job of Resume. The caller must not modify the slice.
+// Sources returns From, followed by the resumed job if there is one. The caller must not modify the
+// slice.
 func (s *JobSpec) Sources() []Dependency {
 	if s.Resume == 0 {
 		return s.From
@@ -41,8 +42,9 @@ func ParseSources(ids []string) ([]Dependency, error) {
 	return ParseDependencies(ids, nil)
 }
 
-// CleanResultPath returns a path as JobSpec.Results has it: relative to the directory of the job, with slashes,
-// and "." for all of it. The error is a message for the submitter.
+// CleanResultPath normalizes a path for JobSpec.Results. The result is slash-separated and relative
+// to the job's directory, and "." means the whole directory. The error is a message for the
+// submitter.
 func CleanResultPath(typed string) (string, error) {
 	clean := path.Clean(typed)
 	switch {
@@ -79,50 +81,56 @@ func (s *JobSpec) checkResults() error {
 	return s.checkSourcePaths()
 }
 
-// Layer is a part of the files with which a job starts. Each layer replaces the files of the submit and of
-// the layers before it.
+// Layer is an earlier job's results, written into a new job's directory before it starts. Each
+// layer overwrites the submitted files and those of earlier layers.
 type Layer struct {
-	Source string `json:"source"`         // the ID of the job whose results it has
-	Path   string `json:"path,omitempty"` // where they go in the directory; "": at their own paths
-	// Own: the files are results of the job that starts, also if it does not change them.
+	Source string `json:"source"`         // the ID of the job that produced the results
+	Path   string `json:"path,omitempty"` // the destination subdirectory; "" keeps the original paths
+	// Own is set if the files count as results of the new job, even if it does not change them.
 	Own bool `json:"own,omitempty"`
-	// From is the ID in JobSpec.From that brings the layer: that of Source, or of its array. An own layer has none,
-	// and one with the files of other ranks has the ID of the job itself.
+	// From is the entry of JobSpec.From that requested the layer: the ID of Source or of its array.
+	// It is empty if Own is set. For a layer with other ranks' files, it is the job's own ID.
 	From string `json:"from,omitempty"`
-	// Only narrows the layer to these paths of its source; none: all.
+	// Only restricts the layer to these paths of its source. If it is empty, all paths are
+	// included.
 	Only []string `json:"only,omitempty"`
-	// Parts has one element for each rank with results, those of later attempts first. Of several with the
-	// same file, the first that has changed it wins, unless a later attempt has received a newer one.
+	// Parts has one element for each rank with results, with later attempts first. If several parts
+	// contain the same file, the first part that changed it wins, unless a later attempt received a
+	// newer version.
 	Parts []LayerPart `json:"parts"`
 }
 
-// LayerPart is the results of one rank: in a bundle, in a directory of the host that reads it, or both. The
-// directory is the newer one.
+// LayerPart is the results of one rank. They are in a bundle, in a directory on the host that reads
+// them, or in both. If both exist, the directory is newer.
 type LayerPart struct {
 	Job    string `json:"job"`              // the ID of the rank
-	Bundle string `json:"bundle,omitempty"` // its ID
-	// Directory is the number in the name of the directory, and Results is JobSpec.Results of its job.
+	Bundle string `json:"bundle,omitempty"` // the bundle's ID
+	// Directory is the job number in the directory's name, and Results is that job's
+	// JobSpec.Results.
 	Directory uint64   `json:"directory,omitempty"`
 	Results   []string `json:"results,omitempty"`
-	// Lease is that of the attempt that has last run in Directory. A directory that was made later lacks its files.
+	// Lease is the lease of the last attempt that ran in Directory. A directory that was created
+	// after that lease does not contain the attempt's files.
 	Lease uint64 `json:"lease,omitempty"`
-	// Part selects the files of Directory, and tells which files Bundle has.
+	// Part selects which files to take from Directory, and says which files Bundle contains.
 	Part Part `json:"part,omitempty"`
-	// Host is set if Directory is that of an attempt with Run.Served. If it is another host, it serves the files.
-	// The part then has no Bundle. If the directory cannot be read, the attempt ends with a FetchFault.
+	// Host is set if Directory belongs to an attempt with Run.Served. If Host is not the reading
+	// host, it serves the files. A part with Host has no Bundle. If the directory cannot be read,
+	// the new attempt ends with a FetchFault.
 	Host string `json:"host,omitempty"`
-	// Attempt is the attempt that has left the files, from 1; 0: not reported.
+	// Attempt is the attempt that wrote the files, starting at 1, or 0 if it was not reported.
 	Attempt uint32 `json:"attempt,omitempty"`
 }
 
 // Prepared is what a host reports about the directory in which it has started a program.
 type Prepared struct {
-	// Reused: it is the untouched directory of the last attempt.
+	// Reused is set if the previous attempt's directory was used unchanged.
 	Reused bool `cbor:"1,keyasint,omitempty"`
-	// Lost: no controller had the stored results of the job any more, so it has started without them.
+	// Lost is set if the job started without its stored results because no controller still had
+	// them.
 	Lost bool `cbor:"2,keyasint,omitempty"`
-	// Replaced is the number of files of the submit that the results of other jobs have replaced.
+	// Replaced is the number of submitted files that other jobs' results overwrote.
 	Replaced uint32 `cbor:"3,keyasint,omitempty"`
-	// Missing is set if a source has brought no file.
+	// Missing is set if a source or a requested path provided no files.
 	Missing *MissingPaths `cbor:"870,keyasint,omitempty"`
 }

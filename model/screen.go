@@ -5,11 +5,12 @@ import (
 	"strings"
 )
 
-// Screen describes the terminal of a submitter as COLSxROWS and its type, such as "80x24 xterm-256color". The
-// type can be missing. See JobSpec.Screen.
+// Screen describes the submitter's terminal as COLSxROWS followed by an optional terminal type,
+// such as "80x24 xterm-256color". See JobSpec.Screen.
 type Screen string
 
-// InteractiveEnv is 1 in a job that has the terminal of a Screen.
+// InteractiveEnv is the variable that is set to 1 in a job that gets a terminal through
+// JobSpec.Screen.
 const InteractiveEnv = "RC_INTERACTIVE"
 
 // maxScreen limits a Screen, in bytes.
@@ -31,8 +32,9 @@ func (s Screen) Check() error {
 	return nil
 }
 
-// CanUseScreen reports whether a job can get a terminal whose output is stored. In a container, the end of
-// a wrapping shell would send SIGHUP to a program that is saving its work.
+// CanUseScreen reports whether a job can get a terminal whose output is stored as logs. Containers
+// are excluded because, when a wrapper shell exits, a program that is still saving its work would
+// receive SIGHUP.
 func (s *JobSpec) CanUseScreen() bool {
 	return s.Kind == KindJob && s.Stdio == StdioLogs && s.Hosts <= 1 && s.Image == "" && !s.OwnProgram()
 }

@@ -11,8 +11,8 @@ import (
 
 // Limits of JobSpec.Secrets.
 const (
-	// MinSecretBytes is the length of the shortest value. A shorter one would also appear by chance, and the
-	// asterisks in a known text would reveal it.
+	// MinSecretBytes is the minimum length of a secret. A shorter value could appear in logs by
+	// chance, and masking it in predictable text would reveal it.
 	MinSecretBytes = 8
 	MaxSecrets     = 64
 )
@@ -51,7 +51,7 @@ func (s *JobSpec) checkSecretNames() error {
 		return fmt.Errorf("the job has %d secrets and the limit is %d; pass the others in a file", len(s.Secrets), MaxSecrets)
 	}
 	for i, name := range s.Secrets {
-		if _, set := s.Env[name]; !set { // it may be a value by mistake, so the message does not repeat it
+		if _, set := s.Env[name]; !set { // the name may be a value given by mistake, so do not quote it
 			return errors.New("secrets has a text that is no name in env; list names there, and put the values into env")
 		}
 		if i > 0 && name <= s.Secrets[i-1] {
@@ -61,8 +61,8 @@ func (s *JobSpec) checkSecretNames() error {
 	return nil
 }
 
-// CheckSecrets is the part of Validate about secrets. Its error never contains a value. It must come before the
-// other checks, whose errors quote the options.
+// CheckSecrets is the part of Validate that checks secrets. Its error never contains a secret's
+// value. It must run before the other checks, whose errors quote the job's options.
 func (s *JobSpec) CheckSecrets() error {
 	if err := s.checkSecretNames(); err != nil {
 		return err
@@ -78,18 +78,19 @@ func (s *JobSpec) CheckSecrets() error {
 	return s.CheckNotShownBy(s)
 }
 
-// isReadByRC reports whether rc reads or replaces a variable, so that its messages can contain the value.
+// isReadByRC reports whether rc reads or replaces a variable, in which case rc's messages could
+// reveal its value.
 func isReadByRC(name string) bool {
 	return name == "PATH" || name == "HOME" || name == MasterPortEnv || strings.HasPrefix(name, "RC_")
 }
 
-// CheckNotShownBy returns an error if responses about a job would contain a secret of s. job is s itself, or
-// runs inside it.
+// CheckNotShownBy returns an error if API responses about job would reveal a secret of s. job is
+// either s itself or a job that runs inside s.
 func (s *JobSpec) CheckNotShownBy(job *JobSpec) error {
 	if len(s.Secrets) == 0 {
 		return nil
 	}
-	// A shell makes several words of a value with spaces.
+	// A shell splits a value with spaces into several arguments, so compare the joined command.
 	if name := s.secretIn(singleSpaced(strings.Join(job.Command, " ")), singleSpaced); name != "" {
 		return fmt.Errorf("the command contains the value of the secret %.100s, and all users can read it; let the job read the variable, as in: sh -c 'program \"$%[1]s\"'", name)
 	}
@@ -115,7 +116,8 @@ func (s *JobSpec) CheckNotShownBy(job *JobSpec) error {
 	return nil
 }
 
-// CheckNoSecretIn returns an error if one of the texts contains the value of a secret. what names them.
+// CheckNoSecretIn returns an error if one of the texts contains the value of a secret. what
+// describes the texts in the error message.
 func (s *JobSpec) CheckNoSecretIn(what string, texts ...string) error {
 	for _, text := range texts {
 		if name := s.secretIn(text, strings.TrimSpace); name != "" {
@@ -135,8 +137,8 @@ func (s *JobSpec) CheckNoSecretInAxes(each []Axis) error {
 	return nil
 }
 
-// secretIn returns the name of the first secret whose value a text contains, or "". form returns
-// what a shell leaves of the white space in a value.
+// secretIn returns the name of the first secret whose value appears in text, or "". form normalizes
+// the white space in a value as a shell would.
 func (s *JobSpec) secretIn(text string, form func(string) string) string {
 	for _, name := range s.Secrets {
 		if value := form(s.Env[name]); value != "" && strings.Contains(text, value) {

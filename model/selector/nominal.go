@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// This file compares the memory of a GPU by the size in its name. Log entries depend on these rules and
-// numbers: a change needs a new feature level.
+// This file compares GPU memory by its nominal (advertised) size. Replaying the Raft log depends on
+// these rules and numbers, so any change needs a new feature level.
 
 const gibibyte = 1 << 30
 
@@ -15,18 +15,20 @@ const gibibyte = 1 << 30
 // 24 GB reports 22.5 GiB, which is nearer to 23.
 var soldGiB = []int64{6, 8, 10, 11, 12, 16, 20, 24, 32, 40, 48, 64, 72, 80, 96, 128, 144, 180, 192, 256, 288}
 
-// unusualGiB are the sizes of a few models whose drivers report almost all of it, and which would
-// otherwise count as the next size of soldGiB.
+// unusualGiB are the sizes of a few GPU models whose drivers report almost all their memory.
+// Without this list, they would be rounded up to the next size in soldGiB.
 var unusualGiB = []int64{94, 141, 186}
 
-// leastPercent is the part of its size that a card reports at least. ECC takes a 16th, and some drivers
-// subtract what they reserve: a T4 of 16 GB reports as little as 15,109 MiB.
+// leastPercent is the smallest percentage of its nominal size that a card reports. ECC takes a
+// 16th, and some drivers subtract the memory they reserve: a 16 GB T4 reports as little as 15,109
+// MiB.
 const leastPercent = 92
 
-// isCardMemory reports whether a label is the whole memory of a GPU.
+// isCardMemory reports whether a label holds a GPU's total memory.
 func isCardMemory(key string) bool { return key == "vram" || strings.HasSuffix(key, ".vram") }
 
-// nominalBytes returns the size in the name of a card that reports this much memory. It is never less.
+// nominalBytes returns the nominal size of a card that reports this much memory. The result is
+// never less than reported.
 func nominalBytes(reported int64) int64 {
 	whole := (reported + gibibyte - 1) / gibibyte
 	fits := func(gib int64) bool { return gib >= whole && reported*100 >= gib*gibibyte*leastPercent }
@@ -39,7 +41,7 @@ func nominalBytes(reported int64) int64 {
 	return reported
 }
 
-// bytes returns the value of a size that a card can have.
+// bytes returns the operand in bytes, and whether it is a plausible memory size for a GPU.
 func (o operand) bytes() (int64, bool) {
 	const most = 1 << 50 // so that nominalBytes does not overflow
 	if o.number == nil || o.unit == percentUnit || !o.number.IsInt() || !o.number.Num().IsInt64() {
@@ -52,8 +54,10 @@ func (o operand) bytes() (int64, bool) {
 // inGiB reports whether a size is written with the unit G.
 func (o operand) inGiB() bool { return strings.ContainsAny(o.text, "Gg") }
 
-// named returns a label as the term compares it with want. Only a whole number of GiB names a card, so
-// 81000M is compared with the reported memory. A label such as 45G is a name already; drivers report MiB.
+// named returns the value of label to compare with want: the card's nominal size where that
+// applies, and otherwise label itself. It applies only if want is a whole number of GiB, so 81000M
+// is compared with the reported memory. A label such as 45G is already nominal, because drivers
+// report MiB.
 func (t *Term) named(label, want operand) operand {
 	if !t.nominal {
 		return label
@@ -72,8 +76,9 @@ func (t *Term) named(label, want operand) operand {
 	return label
 }
 
-// Exact returns the selector with the comparisons of feature level 3, which old log entries need: the
-// memory of a GPU is only what its driver reports, and a rack is compared like other labels.
+// Exact returns the selector with the comparison rules of feature level 3, for replaying old log
+// entries. GPU memory is compared as the driver reports it, and racks are compared like any other
+// label.
 func (s Selector) Exact() Selector {
 	s.terms = slices.Clone(s.terms)
 	for i := range s.terms {
@@ -83,11 +88,11 @@ func (s Selector) Exact() Selector {
 	return s
 }
 
-// CardGiB returns the size in the name of a card whose memory is this value, in whole GiB; 0 if it is no
-// size. v can be nil.
+// CardGiB returns the nominal size, in whole GiB, of a card that reports v as its memory. It
+// returns 0 if v is nil or is not a size.
 func (v *Value) CardGiB() int64 { return v.CardBytes() / gibibyte }
 
-// CardBytes is CardGiB in bytes, so it is not 0 for less than 1 GiB.
+// CardBytes is like CardGiB but returns bytes, so sizes below 1 GiB are not rounded to 0.
 func (v *Value) CardBytes() int64 {
 	if v == nil {
 		return 0

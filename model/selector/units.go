@@ -17,12 +17,13 @@ const (
 	noUnit      unitKind = iota
 	letterUnit           // K, M, G or T directly after the number
 	sizeUnit             // another spelling of a size, such as GB or GiB
-	nameUnit             // B, P or Ti, which also end names: rack 1B, 1080p, 4090Ti
+	nameUnit             // B, P or Ti, which can also be the end of a name: rack 1B, 1080p, 4090Ti
 	percentUnit          // %
 	unknownUnit          // other letters; the value is text
 )
 
-// parseNumber returns the exact value of a number with its unit, or nil for a text.
+// parseNumber returns the exact value of a number, scaled by its unit, or nil if text is not a
+// number.
 func parseNumber(text string) (*big.Rat, unitKind) {
 	number, unit := typed.Quantity(text)
 	scale, known := typed.Unit(unit)
@@ -44,7 +45,8 @@ func parseNumber(text string) (*big.Rat, unitKind) {
 	return number, sizeUnit
 }
 
-// parseBoolean returns "true", "false" or "". A single letter is a name, and a digit is a number.
+// parseBoolean returns "true" or "false", or "" if text is not a boolean. Single letters and digits
+// are not booleans, because they are compared as names and numbers.
 func parseBoolean(text string) string {
 	if len(text) < len("no") || len(text) > len("false") {
 		return ""
@@ -84,7 +86,7 @@ func rulesFor(key string) rules {
 // leastBytes is the smallest number without a unit that is more likely a size than a name.
 var leastBytes = big.NewRat(1<<20, 1)
 
-// isNumber reports whether o is a number, and not a text, in a comparison with other.
+// isNumber reports whether o is treated as a number, instead of as text, when compared with other.
 func (r rules) isNumber(o, other operand) bool {
 	switch {
 	case o.number == nil:
@@ -98,7 +100,7 @@ func (r rules) isNumber(o, other operand) bool {
 	case o.unit == sizeUnit || r == sizeRules || !other.digit:
 		return true
 	}
-	// 1B is a size beside 4K, and a name beside 1 or 1C.
+	// 1B is a size when compared with 4K, but a name when compared with 1 or 1C.
 	return other.number != nil && (other.unit != noUnit || other.number.Cmp(leastBytes) >= 0)
 }
 
@@ -114,10 +116,10 @@ func (s Selector) Legacy() Selector {
 	return s
 }
 
-// CheckUnits returns an *Error for a number with an unknown unit, if the term needs a number: it uses
-// <, <=, > or >=, or its label is a size. So model=7900XTX is valid. It also refuses such a number with
-// quotes, and a size with a final + or a decimal comma. Parse does not check this, because queued jobs
-// can have such selectors.
+// CheckUnits returns an *Error if a term that needs a number has a number with an unknown unit. A
+// term needs a number if it uses <, <=, > or >=, or if its label is a size, so model=7900XTX is
+// valid. It also rejects a quoted number in such a term, and a size with a trailing + or a decimal
+// comma. Parse does not check this, because queued jobs can have such selectors.
 func (s Selector) CheckUnits() error {
 	for _, t := range s.terms {
 		if hint := s.typo(t); hint != "" {
@@ -141,10 +143,11 @@ func (s Selector) CheckUnits() error {
 	return nil
 }
 
-// quotes remain in a selector that has two pairs of them in a shell, or one in JSON or YAML.
+// quotes are the quote characters left in a selector that was quoted twice in a shell, or quoted
+// inside a JSON or YAML string.
 const quotes = "\"'`‘’“”"
 
-// typo returns how to correct a term whose number would be compared as a text, or "".
+// typo returns a hint for correcting a term whose number would be compared as text, or "".
 func (s Selector) typo(t Term) string {
 	needsNumber := t.rules == sizeRules || t.op.isOrdering()
 	if t.rules == legacyRules || !needsNumber {
@@ -181,8 +184,9 @@ func (s Selector) after(t Term) (next *Term) {
 	return next
 }
 
-// Warning describes a term such as vram>=40, whose author has probably not meant bytes, or returns "".
-// The term is valid, because vram>=1 selects every GPU and a declared label can lack a unit too.
+// Warning returns a warning about a term such as vram>=40, where the user probably did not mean
+// bytes, or "" if there is none. Such a term is not an error, because vram>=1 selects every GPU and
+// a declared label can also lack a unit.
 func (s Selector) Warning() string {
 	for _, t := range s.terms {
 		if !t.op.isOrdering() || !strings.Contains(t.key, "vram") || t.rules != sizeRules {
