@@ -10,11 +10,11 @@ import (
 // form two parts: those inside the result paths, and the rest. The controllers store a part if it
 // fits. Otherwise other hosts download it from the host that ran the attempt.
 
-// DefaultKeepResults is how long controllers and hosts keep results after the end of their job.
+// DefaultKeepResults is how long controllers and hosts keep results after their job ends.
 const DefaultKeepResults = 30 * 24 * time.Hour
 
-// ProtectedFor is how long a host keeps the only copy of the results of a job that has not succeeded, however
-// full its disk is.
+// ProtectedFor is how long a host keeps the only copy of an unsuccessful job's results, no matter
+// how full its disk is.
 const ProtectedFor = 24 * time.Hour
 
 // KeepResults returns KeepResultsMS or its default, in milliseconds.
@@ -22,17 +22,17 @@ func (s *Settings) KeepResults() int64 {
 	return cmp.Or(s.KeepResultsMS, DefaultKeepResults.Milliseconds())
 }
 
-// Part selects among the files that a job has written.
+// Part selects a subset of the files that a job wrote.
 type Part uint8
 
 // The parts are persisted: append only.
 const (
-	PartPaths Part = 0 // those in JobSpec.Results; all, if the job names no paths
-	PartRest  Part = 1 // the others
+	PartPaths Part = 0 // the files in JobSpec.Results, or all files if that is empty
+	PartRest  Part = 1 // all other files
 	PartAll   Part = 2 // both; the lease table does not use it
 )
 
-// ResultSizes are the sizes of both parts. Files and links count as files.
+// ResultSizes holds the sizes of PartPaths and PartRest. Links count as files.
 type ResultSizes struct {
 	Files     int64 `cbor:"1,keyasint,omitempty" json:"files"`
 	Bytes     int64 `cbor:"2,keyasint,omitempty" json:"bytes"`
@@ -40,9 +40,9 @@ type ResultSizes struct {
 	RestBytes int64 `cbor:"4,keyasint,omitempty" json:"rest_bytes"`
 }
 
-// SourcePath is a path that a job needs of one of its sources.
+// SourcePath is a path that a job requests from the results of one of its sources.
 type SourcePath struct {
-	Job   uint64 `cbor:"1,keyasint"` // with Array, as in Dependency
+	Job   uint64 `cbor:"1,keyasint"` // Job and Array identify the source, as in Dependency
 	Array bool   `cbor:"2,keyasint,omitempty"`
 	Path  string `cbor:"3,keyasint"` // see CleanResultPath
 }
@@ -61,11 +61,11 @@ func (s *JobSpec) PathsOf(source Dependency) (paths []string) {
 // it from a newer directory with the same number.
 type OldDirectory struct {
 	Host   string `cbor:"1,keyasint,omitempty"`
-	Number uint64 `cbor:"2,keyasint"` // in its name
-	Lease  uint64 `cbor:"3,keyasint"` // of the last attempt in it
+	Number uint64 `cbor:"2,keyasint"` // the job number in the directory's name
+	Lease  uint64 `cbor:"3,keyasint"` // the lease of the last attempt that ran there
 }
 
-// FetchFault names the LayerPart that a host could not get.
+// FetchFault identifies the LayerPart that a host could not download or read.
 type FetchFault struct {
 	Job   uint64 `cbor:"1,keyasint"`
 	Lease uint64 `cbor:"2,keyasint"`
@@ -74,7 +74,7 @@ type FetchFault struct {
 	Cause Unsaved `cbor:"4,keyasint"`
 }
 
-// HasRest reports whether the job can write files outside of its paths of results.
+// HasRest reports whether the job can write files outside its result paths.
 func (s *JobSpec) HasRest() bool { return len(s.Results) > 0 && !slices.Contains(s.Results, ".") }
 
 // RestCurrent reports whether the controllers store the final PartRest of the latest attempt.
@@ -82,7 +82,7 @@ func (w *Work) RestCurrent() bool {
 	return w.Rest != nil && w.Rest.Final && w.Rest.Lease == w.Run.Lease
 }
 
-// SavedRest returns Rest if it is from rc save, and otherwise nil.
+// SavedRest returns Rest if rc save stored it, and otherwise nil.
 func (w *Work) SavedRest() *Version {
 	if w.Rest == nil || w.Rest.Final {
 		return nil
@@ -136,5 +136,5 @@ func (j *Job) WantsRest() bool {
 	return j.State == JobQueued || restartsOnSameHost
 }
 
-// Storing reports whether the upload of one of the parts is wanted and has not failed.
+// Storing reports whether an upload of PartPaths or PartRest is pending and has not failed.
 func (j *Job) Storing() bool { return j.Uploading() || (j.WantsRest() && j.Work.RestUnsaved == 0) }

@@ -15,63 +15,70 @@ const (
 	MaxServices       = 1000
 	MaxServicesOfUser = 20
 	MaxShare          = 100 // names in Service.Share
-	// MaxFailedStarts is the number of starts in a row that never became ready, after which a service has failed,
-	// unless it is Proven.
+	// MaxFailedStarts is how many consecutive starts can end without becoming ready before a
+	// service is marked failed. It does not apply to a Proven service.
 	MaxFailedStarts = 5
 
 	maxReadyPath = 1024 // bytes
 )
 
-// Service is a name under which one job after the other serves requests.
+// Service is a named HTTP server that rc keeps running as a series of jobs.
 type Service struct {
 	Name string `cbor:"1,keyasint"`
 	// Spec is the specification of each of its jobs. Spec.Serves is never nil.
 	Spec     JobSpec `cbor:"2,keyasint"`
 	Identity string  `cbor:"3,keyasint"` // scope of the owner's token
-	// Share are the sorted names of the tokens that can call it besides the owner, or only ShareAll.
+	// Share lists the sorted names of the tokens that can call the service besides its owner, or
+	// contains only ShareAll.
 	Share []string     `cbor:"4,keyasint,omitempty"`
 	State ServiceState `cbor:"5,keyasint"`
-	// Job is its newest job, which may have ended or been deleted. No other job gets requests.
+	// Job is the service's newest job, which may have ended or been deleted. No other job receives
+	// requests.
 	Job uint64 `cbor:"6,keyasint,omitempty"`
-	// Reason is why it is in its state, for display.
+	// Reason explains the current state, for display.
 	Reason  string `cbor:"7,keyasint,omitempty"`
 	SinceMS int64  `cbor:"8,keyasint"` // cluster time at which it entered its state
-	// FailedStarts counts the last jobs in a row that ended without having been ready.
+	// FailedStarts counts the most recent consecutive jobs that ended without becoming ready.
 	FailedStarts uint32 `cbor:"9,keyasint,omitempty"`
 	// Listener is where its newest job listens, while the service is ready; otherwise "".
 	Listener string `cbor:"10,keyasint,omitempty"`
-	// WasReady: its newest job has become ready.
+	// WasReady is set once the newest job has become ready.
 	WasReady bool `cbor:"11,keyasint,omitempty"`
-	// Exits counts the last jobs in a row that ended soon after their start. The pause grows with it.
+	// Exits counts the most recent consecutive jobs that ended soon after starting. The restart
+	// delay grows with this count.
 	Exits uint32 `cbor:"12,keyasint,omitempty"`
-	// RestartAtMS is the cluster time at which the pause of a restarting service ends, and RestartUptimeMS the
-	// same in uptime.
+	// RestartAtMS is the cluster time at which the restart delay ends, and RestartUptimeMS is the
+	// same moment as an uptime.
 	RestartAtMS     int64 `cbor:"13,keyasint,omitempty"`
 	RestartUptimeMS int64 `cbor:"14,keyasint,omitempty"`
-	// SleptFor is the job for which it has gone to sleep, until its next start; 0: none. If a request wakes it
-	// before that job has its devices, it is restarting, at most until RestartUptimeMS.
+	// SleptFor is the queued job for which the service went to sleep, or 0. It is cleared at the
+	// next start. If a request wakes the service before that job has its devices, the service waits
+	// in the restarting state, at most until RestartUptimeMS.
 	SleptFor uint64 `cbor:"15,keyasint,omitempty"`
-	// Restored: the row is from before the loss of a lease table, and no host has reported its job as ready since.
-	// Its owner may have stopped it, so it does not start again by itself.
+	// Restored is set if the service comes from a restored lease table and no host has since
+	// reported its job as ready. The owner may have stopped it in the meantime, so it does not
+	// restart automatically.
 	Restored bool `cbor:"16,keyasint,omitempty"`
-	// AdminPriority is that of each of its jobs.
+	// AdminPriority is passed on to each of the service's jobs.
 	AdminPriority bool `cbor:"17,keyasint,omitempty"`
 
-	// The rest is set from feature level 5 on.
+	// The following fields are set only from feature level 5 on.
 
-	// Proven: an earlier job with this specification has been ready.
+	// Proven is set if an earlier job with this specification became ready.
 	Proven bool `cbor:"650,keyasint,omitempty"`
-	// FailingSinceMS is the uptime at which the first of the FailedStarts of a proven service has ended.
+	// FailingSinceMS is the uptime at which a Proven service's current series of FailedStarts
+	// began, that is, when the first of those jobs ended.
 	FailingSinceMS int64 `cbor:"651,keyasint,omitempty"`
-	// Correctable: the specification has replaced a ready one, so its failed starts keep the devices until
-	// the uptime CorrectByMS, which is 0 before the first of them.
+	// Correctable is set if this specification replaced one that was ready. After a failed start,
+	// the service then keeps its devices until the uptime CorrectByMS, so that the owner can
+	// correct the specification. CorrectByMS is 0 until the first failed start.
 	Correctable bool  `cbor:"652,keyasint,omitempty"`
 	CorrectByMS int64 `cbor:"653,keyasint,omitempty"`
-	// Leaving: its job still runs on a drained host.
+	// Leaving is set while the service's job still runs on a drained host.
 	Leaving bool `cbor:"654,keyasint,omitempty"`
 
-	// StoppedBy is who has stopped it with a request, and StopReason the reason in that request. They are
-	// set from feature level 7 on.
+	// StoppedBy is the user who stopped the service, and StopReason is the reason they gave. Both
+	// are set from feature level 7 on.
 	StoppedBy  string `cbor:"971,keyasint,omitempty"`
 	StopReason string `cbor:"972,keyasint,omitempty"`
 }
@@ -81,19 +88,19 @@ func (s *Service) OwnedBy(identity, submitter string) bool {
 	return identity == s.Identity && (submitter == "" || submitter == s.Spec.Submitter)
 }
 
-// OwnerKey returns the key of its owner, see the function OwnerKey.
+// OwnerKey returns the storage key of the service's owner. See the function OwnerKey.
 func (s *Service) OwnerKey() string { return OwnerKey(s.Identity, s.Spec.Submitter) }
 
 // ShareAll in Service.Share admits every token that can call services.
 const ShareAll = "all"
 
-// ServiceState is what a service does.
+// ServiceState is a service's lifecycle state.
 type ServiceState uint8
 
 // The states are persisted: append only.
 const (
 	ServiceStopped    ServiceState = 0 // until its owner starts it
-	ServiceStarting   ServiceState = 1 // its job is queued or loads
+	ServiceStarting   ServiceState = 1 // its job is queued or not yet ready
 	ServiceReady      ServiceState = 2 // its job serves requests
 	ServiceRestarting ServiceState = 3 // its job has ended, and the next one follows after a pause
 	ServiceSleeping   ServiceState = 4 // until the next request
@@ -105,19 +112,22 @@ var serviceStates = [...]string{"stopped", "starting", "ready", "restarting", "s
 // String returns the name in the API.
 func (s ServiceState) String() string { return word(serviceStates[:], uint8(s)) }
 
-// HasJob reports whether Service.Job is queued or placed in this state, and gets the requests.
+// HasJob reports whether, in this state, Service.Job is queued or has a host, and is the job that
+// receives requests.
 func (s ServiceState) HasJob() bool { return s == ServiceStarting || s == ServiceReady }
 
-// Serves is the part of a job's specification that makes it the job of a service.
+// Serves holds the part of a job's specification that applies only to a service's job.
 type Serves struct {
 	Service string `cbor:"1,keyasint"`
-	// Ready is the path that must return 2xx before the job gets requests; "": its port must be open.
+	// Ready is the HTTP path that must return 2xx before the job receives requests. If it is "",
+	// the job's port only needs to be open.
 	Ready string `cbor:"2,keyasint,omitempty"`
-	// YieldAfterMS is the time without a request after which the service sleeps for a queued job; 0: never.
+	// YieldAfterMS is how long the service must be idle before it sleeps to free its devices for a
+	// queued job, or 0 if it never sleeps.
 	YieldAfterMS int64 `cbor:"3,keyasint,omitempty"`
 }
 
-// ServiceReport is what a host reports about a job of a service that has become ready.
+// ServiceReport is what a host reports about a service's job once the job is ready.
 type ServiceReport struct {
 	JobRef
 	Listener string `cbor:"3,keyasint"` // address and port of the program's socket
@@ -170,7 +180,8 @@ func isRequestPath(path string) bool {
 	return true
 }
 
-// CleanShare returns names as Service.Share has them. The error is a message for the owner.
+// CleanShare validates, sorts and deduplicates names for Service.Share. The error is a message for
+// the owner.
 func CleanShare(names []string) ([]string, error) {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	for _, name := range names {

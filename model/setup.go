@@ -6,11 +6,13 @@ import (
 	"strings"
 )
 
-// MaxSetupBytes limits JobSpec.Setup. Each build prints the text, and a longer one belongs in a script.
+// MaxSetupBytes limits JobSpec.Setup. Every build prints the setup command, and a longer one
+// belongs in a script.
 const MaxSetupBytes = 16 << 10
 
-// CleanSetup returns a text as JobSpec.Setup has it. sh would read the CR of a Windows line end as a
-// part of a word, and white space around the text must not cause another build.
+// CleanSetup normalizes a setup command for JobSpec.Setup. It converts Windows line endings,
+// because sh would treat the CR as part of a word. It also trims surrounding white space, which
+// must not cause a rebuild.
 func CleanSetup(text string) string {
 	return strings.TrimSpace(strings.ReplaceAll(text, "\r\n", "\n"))
 }
@@ -40,8 +42,8 @@ func (s *JobSpec) checkSetup() error {
 	return CheckSetup(s.Setup)
 }
 
-// CheckSetupOfArray refuses a set-up with the {NAME} of an axis, which would not be replaced. ${NAME} is
-// a variable of the shell.
+// CheckSetupOfArray rejects a setup command that contains the {NAME} placeholder of an axis,
+// because it would not be substituted. ${NAME} is a shell variable, and is allowed.
 func CheckSetupOfArray(setup string, each []Axis) error {
 	for _, axis := range each {
 		placeholder := "{" + axis.Name + "}"

@@ -6,41 +6,45 @@ import (
 	"time"
 )
 
-// Limits of the sign-in.
+// Limits on single sign-on.
 const (
-	// SignInLifetime is how long a token lasts from the issue of its last ID token.
+	// SignInLifetime is how long a token stays valid after its latest ID token was issued.
 	SignInLifetime = 12 * time.Hour
 	MaxIssuers     = 16
 	MaxPeople      = 10_000
-	// MaxSignIns limits the signed-in tokens of one name.
+	// MaxSignIns is the maximum number of sign-in tokens for one user name.
 	MaxSignIns = 10
 )
 
-// Issuer is a provider of OpenID Connect whose people can sign in.
+// Issuer is an OpenID Connect provider whose users can sign in.
 type Issuer struct {
 	Name      string `cbor:"1,keyasint"`
 	URL       string `cbor:"2,keyasint"`
-	Client    string `cbor:"3,keyasint"` // the ID of rc at the provider
+	Client    string `cbor:"3,keyasint"` // rc's client ID at the provider
 	NameClaim string `cbor:"4,keyasint"`
-	// Require has conditions as CLAIM=VALUE. A person needs one of the values of each claim.
+	// Require lists conditions as CLAIM=VALUE. For each claim listed, a user must have one of its
+	// values.
 	Require []string `cbor:"5,keyasint"`
 	Scopes  []string `cbor:"6,keyasint"` // beyond the standard ones
-	CA      string   `cbor:"7,keyasint"` // certificates in PEM; "": those of the system
-	// FixedNames: an administrator has declared that people cannot edit NameClaim.
+	CA      string   `cbor:"7,keyasint"` // PEM certificates; "" uses the system's
+	// FixedNames is set if an administrator has declared that users cannot edit NameClaim.
 	FixedNames bool `cbor:"8,keyasint"`
 	// ClientSecret is public, because every user's rc sends it to the provider. It requires feature level 8.
 	ClientSecret string `cbor:"9,keyasint,omitempty"`
 }
 
-// Person binds a name to an account at an issuer. Rows are never deleted, because hosts keep the files of a name.
+// Person binds a user name to an account at an issuer. It is never deleted, because hosts keep the
+// files that belong to the name.
 type Person struct {
 	Name string `cbor:"1,keyasint"`
-	// Subject is the result of SubjectAt. "": the name is only taken.
+	// Subject is the result of SubjectAt, or "" if the name is reserved but not bound to an
+	// account.
 	Subject string `cbor:"2,keyasint"`
-	Issuer  string `cbor:"3,keyasint"` // its name
-	// Vouched: an administrator has given the name, by a binding or by an earlier token.
+	Issuer  string `cbor:"3,keyasint"` // the issuer's name
+	// Vouched is set if an administrator assigned the name, either by binding it or by issuing an
+	// earlier token for it.
 	Vouched bool `cbor:"4,keyasint"`
-	// Fixed: the issuer has stated the name while it had FixedNames.
+	// Fixed is set if the issuer supplied the name while it had FixedNames set.
 	Fixed   bool `cbor:"5,keyasint"`
 	Blocked bool `cbor:"6,keyasint"`
 	// SeenMS is the cluster time of the last sign-in or refresh, or 0.
@@ -60,7 +64,8 @@ type SignInHistory struct {
 	EverRevoked bool `cbor:"3,keyasint,omitempty"`
 }
 
-// SubjectAt identifies an account at the issuer with a URL, without revealing it.
+// SubjectAt returns a hash that identifies an account at the issuer with this URL, without
+// revealing the account.
 func SubjectAt(url, subject string) string {
 	sum := sha256.Sum256([]byte(url + "\x00" + subject))
 	return hex.EncodeToString(sum[:])

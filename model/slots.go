@@ -8,19 +8,20 @@ import (
 	"strings"
 )
 
-// A slot is a device without hardware, in which a job without a GPU runs. It has leases, a fence and a
-// quarantine like any other, but only what asks for slots sees it.
+// A CPU slot is a device without hardware that runs one CPU-only job. Like any other device, it has
+// leases and a fencing token and can be quarantined, but it is visible only to requests that ask
+// for slots.
 
 // MaxSlots limits the slots of a host. They do not count towards Settings.MaxDevicesInHost.
 const MaxSlots = 64
 
-// MinMemoryBytes is the lowest JobSpec.MemoryBytes. Less is a number without its unit.
+// MinMemoryBytes is the minimum JobSpec.MemoryBytes. A smaller value probably lacks its unit.
 const MinMemoryBytes = 16 << 20
 
 // Labels for the requirements of a job.
 const (
-	// SlotLabel is the label that the lease table gives to slots. A selector matches one only if it has
-	// this key.
+	// SlotLabel is the label that the lease table gives to slots. A selector matches a slot only if
+	// it mentions this key.
 	SlotLabel = "rcd_slot"
 	// MemoryLabel is the memory of the host in bytes, and CPUsLabel the number of its CPUs.
 	MemoryLabel = "mem_total_bytes"
@@ -30,7 +31,7 @@ const (
 // slotPrefix begins the names of slots. A host cannot declare a device with a slash in its name.
 const slotPrefix = "cpu/"
 
-// SlotName returns the name of slot n of a host, from 0.
+// SlotName returns the name of a host's slot n, counting from 0.
 func SlotName(n int) string { return slotPrefix + strconv.Itoa(n) }
 
 // IsSlot reports whether a text is the name or the ID of a slot.
@@ -41,7 +42,7 @@ func IsSlot(device string) bool {
 // IsSlot reports whether the device is a slot.
 func (d *Device) IsSlot() bool { return IsSlot(d.Name) }
 
-// CountDevices returns how many of the device IDs are no slots.
+// CountDevices returns how many of the device IDs are not CPU slots.
 func CountDevices(ids []string) (n int) {
 	for _, id := range ids {
 		if !IsSlot(id) {
@@ -54,8 +55,9 @@ func CountDevices(ids []string) (n int) {
 // HasRequirements reports whether the job asks for a slot, for memory or for CPUs.
 func (s *JobSpec) HasRequirements() bool { return s.NoGPU || s.MemoryBytes != 0 || s.CPUs != 0 }
 
-// requirementTerms returns the terms that SelectHosts adds for the requirements. The first one is on
-// SlotLabel, which no submitted selector has, so that withoutRequirements finds where they begin.
+// requirementTerms returns the selector terms that SelectHosts adds for the job's slot, memory and
+// CPU requirements. The first term uses SlotLabel, which no submitted selector may contain, so
+// withoutRequirements can find where the added terms begin.
 func (s *JobSpec) requirementTerms() string {
 	terms := SlotLabel
 	if !s.NoGPU {
@@ -77,7 +79,7 @@ func withoutRequirements(selector string) string {
 	return selector
 }
 
-// checkRequirements checks the options of this file against the others.
+// checkRequirements validates the slot and memory options against the job's other options.
 func (s *JobSpec) checkRequirements() error {
 	pinned := s.PinnedDevices()
 	switch {
@@ -93,7 +95,7 @@ func (s *JobSpec) checkRequirements() error {
 	return nil
 }
 
-// checkSubmittedSelector refuses a selector that asks for slots by itself.
+// checkSubmittedSelector rejects a selector that uses SlotLabel directly.
 func (s *JobSpec) checkSubmittedSelector() error {
 	if strings.Contains(s.Selector, SlotLabel) {
 		return fmt.Errorf("the selector of a job cannot use %s; request no GPU instead (--gpus 0)", SlotLabel)
@@ -101,8 +103,8 @@ func (s *JobSpec) checkSubmittedSelector() error {
 	return nil
 }
 
-// FormatMemory returns an amount of memory as --mem accepts it, such as 64G or 62.7G. It rounds down, so
-// that a host has what is printed for it.
+// FormatMemory formats an amount of memory as --mem accepts it, such as 64G or 62.7G. It rounds
+// down, so a request for a host's printed memory always fits on that host.
 func FormatMemory(bytes int64) string {
 	for i, unit := range [...]string{"T", "G", "M", "K"} {
 		size := int64(1) << (40 - 10*i)

@@ -5,23 +5,24 @@ import (
 	"unicode/utf8"
 )
 
-// A job starts also if a source brings no file, because a first step may have no checkpoint yet. Its host
-// reports that, and the job gets a note.
+// A job starts even if a source provides no files, because the first step of a workflow may not
+// have a checkpoint yet. The host reports the missing paths, and the job gets a note.
 
 const (
-	// MaxMissingPaths limits MissingPaths.First, so that other notes keep half of MaxWorkNotes.
+	// MaxMissingPaths limits MissingPaths.First, so that half of MaxWorkNotes remains for other
+	// notes.
 	MaxMissingPaths = 4
 	// maxNearest limits MissingPath.Nearest, in bytes.
 	maxNearest = 255
 )
 
-// MissingPaths are the elements of JobSpec.WantedPaths at which a job has got no file.
+// MissingPaths lists the elements of JobSpec.WantedPaths for which a job received no files.
 type MissingPaths struct {
 	First []MissingPath `cbor:"1,keyasint,omitempty"`
-	More  uint32        `cbor:"2,keyasint,omitempty"` // the number of the others
+	More  uint32        `cbor:"2,keyasint,omitempty"` // how many more did not fit in First
 }
 
-// MissingPath is one of MissingPaths.
+// MissingPath is a requested path for which a job received no files.
 type MissingPath struct {
 	Index   uint32 `cbor:"1,keyasint,omitempty"` // in JobSpec.WantedPaths
 	Nearest string `cbor:"2,keyasint,omitempty"` // the most similar path of the source; "": none is known
@@ -30,7 +31,8 @@ type MissingPath struct {
 // ValidNearest reports whether a path can be MissingPath.Nearest.
 func ValidNearest(path string) bool { return len(path) <= maxNearest && utf8.ValidString(path) }
 
-// WantedPaths returns the paths of all sources in From, with "." for a source that is not narrowed.
+// WantedPaths returns the paths that the job requests from all sources in From, with "." for a
+// source whose results it requests in full.
 func (s *JobSpec) WantedPaths() (wanted []SourcePath) {
 	for _, d := range s.From {
 		paths := s.PathsOf(d)
@@ -44,7 +46,8 @@ func (s *JobSpec) WantedPaths() (wanted []SourcePath) {
 	return wanted
 }
 
-// missingText returns the text of a NoteMissing, after the attempt. It names paths only for the owner.
+// missingText returns the part of a NoteMissing's text that follows "attempt N". It includes paths
+// only for the job's owner.
 func (n *WorkNote) missingText(owner bool) string {
 	id, path := n.Missing.ID(), n.Missing.Path
 	if path == "." {

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// A submit names each source as ID, or as ID:PATH if the job needs only that path of its results.
+// A submission names each source as ID, or as ID:PATH if the job needs only that path from the
+// source's results.
 
 // MaxSourcePaths limits JobSpec.FromPaths.
 const MaxSourcePaths = 64
@@ -14,7 +15,7 @@ const MaxSourcePaths = 64
 // ID returns the ID of the job or the array.
 func (p SourcePath) ID() string { return Dependency{Job: p.Job, Array: p.Array}.ID() }
 
-// SourceIDs returns sources without their paths, each ID once and at its first place.
+// SourceIDs returns the distinct IDs in sources, without paths, in order of first appearance.
 func SourceIDs(sources []string) (ids []string) {
 	seen := map[string]bool{}
 	for _, source := range sources {
@@ -26,8 +27,9 @@ func SourceIDs(sources []string) (ids []string) {
 	return ids
 }
 
-// ParseSourcePaths returns JobSpec.From and FromPaths. A source that is also named without a path, or with ".",
-// brings all its results. The error is a message for the submitter.
+// ParseSourcePaths parses sources into JobSpec.From and FromPaths. If a source is also named
+// without a path, or with ".", the job gets all its results. The error is a message for the
+// submitter.
 func ParseSourcePaths(sources []string) (from []Dependency, paths []SourcePath, err error) {
 	if len(sources) == 0 {
 		return nil, nil, nil

@@ -1,6 +1,7 @@
 package model
 
-// Variables that rc ssh sends with a session: JobSpec.ClientCwd and ClientVenv of the same command with rc exec.
+// Environment variables that rc ssh sends with a session. They carry the values that rc exec would
+// put in JobSpec.ClientCwd and ClientVenv.
 const (
 	SSHCwdEnv  = "RC_SSH_CWD"
 	SSHVenvEnv = "RC_SSH_VENV"

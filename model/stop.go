@@ -2,12 +2,12 @@ package model
 
 import "time"
 
-// StopFileEnv is the environment variable with the path of a file in which the host writes why it sends
-// the grace signal: the name of EndPreempted, EndRequeued or EndTimedOut.
+// StopFileEnv is the environment variable with the path of a file in which the host records why it
+// sent the grace signal. The file contains the name of EndPreempted, EndRequeued or EndTimedOut.
 const StopFileEnv = "RC_STOP_FILE"
 
-// SavesForDrain reports whether a drain ends the job, and it gets its grace signal and its time to exit first.
-// For its host, that is a preemption.
+// SavesForDrain reports whether a drain is ending the job, and the job first gets its grace signal
+// and time to exit. The host treats this as a preemption.
 func (j *Job) SavesForDrain() bool {
 	return j.KillRequested && j.KillCause == KillDrained && j.StopGrace() > 0
 }
@@ -18,12 +18,14 @@ const minInterruptGrace = time.Minute
 // InterruptGrace returns how long a job with this JobSpec.StopGrace can run after the SIGINT of KillInterrupt.
 func InterruptGrace(stopGrace time.Duration) time.Duration { return max(stopGrace, minInterruptGrace) }
 
-// Graceful reports whether a job gets time to save its work before SIGTERM: at a stop, and at an interrupt.
+// Graceful reports whether a job killed for this cause gets time to save its work before SIGTERM.
+// That is the case for requeues, preemptions and interrupts.
 func (c KillCause) Graceful() bool { return c.Returns() || c == KillInterrupt }
 
-// Replaces reports whether a host acts on this kill of a job that has the earlier one, which is zero if
-// there is none. The first kill counts, except that any other overrides a stop (KillCause.Returns), and
-// any but a stop overrides an interrupt.
+// Replaces reports whether a host should act on kill k, given the job's earlier kill, which is zero
+// if there is none. The first kill wins, with two exceptions. A kill that returns the job to the
+// queue (KillCause.Returns) is overridden by any kill that ends the job. An interrupt is overridden
+// by any other kind of kill that ends the job.
 func (k Kill) Replaces(earlier Kill) bool {
 	if k.Reason == "" || earlier.Reason == "" {
 		return k.Reason != ""

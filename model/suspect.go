@@ -2,21 +2,22 @@ package model
 
 import "slices"
 
-// SuspectUsers is the number of users whose jobs must fail on a device until it is paused for all.
-// With fewer, their programs are the more likely cause.
+// SuspectUsers is how many users' jobs must fail on a device before it is paused for everyone. With
+// fewer users, their programs are the more likely cause.
 const SuspectUsers = 3
 
-// PausedFor reports whether the jobs of a submitter wait for other devices, if they have the choice.
+// PausedFor reports whether the device is paused for a submitter, whose jobs then wait for other
+// devices if they have a choice.
 func (d *Device) PausedFor(submitter string) bool {
 	if d.PauseEndUptimeMS == 0 || slices.Contains(d.SparedUsers, submitter) {
 		return false
 	}
-	forAll := len(d.FailedUsers) == 0 || len(d.FailedUsers) >= SuspectUsers // none: below feature level 3
+	forAll := len(d.FailedUsers) == 0 || len(d.FailedUsers) >= SuspectUsers // FailedUsers is empty below feature level 3
 	return forAll || slices.Contains(d.FailedUsers, submitter)
 }
 
-// SuspectWithoutAlarm reports whether the failures that made a device suspect have paused it for no user.
-// They look like errors in a program, so they are no problem of the cluster.
+// SuspectWithoutAlarm reports whether the device is suspect but not paused for any user. Its
+// failures then look like bugs in a program, so they are not reported as a cluster problem.
 func (d *Device) SuspectWithoutAlarm() bool {
 	return len(d.SparedUsers) > 0 && len(d.SparedUsers) == len(d.FailedUsers)
 }

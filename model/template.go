@@ -16,11 +16,11 @@ const (
 	MaxAxes    = 32
 	// MaxAxisName limits the name of an axis, in bytes.
 	MaxAxisName = 64
-	// MaxValuesBytes limits all values together. With their lengths and a usual job, they fit into the
-	// 1 MiB of one log entry.
+	// MaxValuesBytes limits the total size of all values. Together with their length prefixes and a
+	// typical job, they fit in one 1 MiB Raft log entry.
 	MaxValuesBytes = 900 << 10
-	// MaxExpandedBytes limits command and environment of a member. It is the most that a single job can
-	// have.
+	// MaxExpandedBytes limits a member's command and environment after substitution. It equals the
+	// limit for a single job.
 	MaxExpandedBytes = 1 << 20
 )
 
@@ -30,8 +30,8 @@ const (
 	eachPrefix    = "RC_EACH_"
 )
 
-// ArrayIDEnv is the variable with the ID that the submit of a job has returned. The host sets it, unless
-// its order has the ID of an array there.
+// ArrayIDEnv is the variable with the ID that was returned when the job was submitted. The host
+// sets it, unless the leader's start order already sets it to an array ID.
 const ArrayIDEnv = "RC_ARRAY_ID"
 
 // EachEnv returns the variable with the value of an axis.
@@ -45,24 +45,24 @@ func IsMemberEnv(name string) bool {
 // ErrArraySize means that an array has too many combinations, or that its values are too large.
 var ErrArraySize = errors.New("the array is too large")
 
-// Axis is a name with its values. They can be empty, and can repeat.
+// Axis is a parameter of an array and its values. Values can be empty, and can repeat.
 type Axis struct {
 	Name   string   `cbor:"1,keyasint"`
 	Values []string `cbor:"2,keyasint"`
-	// Table makes the axis a column, unless it is 0. The columns with one number follow each other, and vary
-	// together: a member has the values of one row.
+	// Table, if not 0, makes the axis a column of the table with this number. A table's columns
+	// must be adjacent, and they vary together: each member gets the values of one row.
 	Table uint32 `cbor:"395,keyasint,omitempty"`
-	// OmitEmpty: a word of the command that consists only of an empty value gives no argument.
+	// OmitEmpty drops a command argument that consists only of an empty value of this axis.
 	OmitEmpty bool `cbor:"396,keyasint,omitempty"`
 }
 
-// continuesTable reports whether an axis is a further column of the table of the axis before it.
+// continuesTable reports whether axis i is a column of the same table as the previous axis.
 func continuesTable(each []Axis, i int) bool {
 	return i > 0 && each[i].Table != 0 && each[i].Table == each[i-1].Table
 }
 
-// Dimensions divides axes into those that vary together: the columns of a table, or a single axis. The
-// results are parts of each.
+// Dimensions groups the axes that vary together: the columns of a table, or a single axis. The
+// results are subslices of the argument.
 func Dimensions(each []Axis) (dimensions [][]Axis) {
 	start := 0
 	for end := 1; end <= len(each); end++ {
@@ -77,7 +77,7 @@ func Dimensions(each []Axis) (dimensions [][]Axis) {
 // Template is what the members of an array share. There is one member for each combination of values.
 // The combinations are numbered from 0, and the last axis or table varies fastest.
 type Template struct {
-	Spec JobSpec `cbor:"1,keyasint"` // {NAME} in Command and in the values of Env, except secrets, stands for a value
+	Spec JobSpec `cbor:"1,keyasint"` // {NAME} is substituted in Command and in non-secret values of Env
 	Each []Axis  `cbor:"2,keyasint"`
 }
 
@@ -142,7 +142,8 @@ func (a Axis) check(earlier []Axis) error {
 	return a.checkColumn(earlier)
 }
 
-// checkColumn returns an error if an axis does not fit to the earlier columns of its table.
+// checkColumn returns an error if an axis is not adjacent to the earlier columns of its table, or
+// has a different number of values.
 func (a Axis) checkColumn(earlier []Axis) error {
 	first := slices.IndexFunc(earlier, func(other Axis) bool { return other.Table == a.Table })
 	if a.Table == 0 || first < 0 {
@@ -222,7 +223,8 @@ func (s *JobSpec) checkMember() error {
 	return nil
 }
 
-// checkPinned limits the work for an array that names devices: each member is indexed by each of them.
+// checkPinned limits the size of an array that names specific devices, because the index has an
+// entry for every pair of member and device.
 func (t *Template) checkPinned(size int) error {
 	if devices := len(t.Spec.PinnedDevices()); size*devices > MaxMembers {
 		return fmt.Errorf("%w: with %d named devices it can have %d jobs, and it has %d; use a selector, or split it", ErrArraySize, devices, MaxMembers/devices, size)
@@ -230,7 +232,7 @@ func (t *Template) checkPinned(size int) error {
 	return nil
 }
 
-// checkExpansion checks what depends on the values in command and environment.
+// checkExpansion checks the command and environment that result from substituting the values.
 func (t *Template) checkExpansion() error {
 	for _, name := range slices.Sorted(maps.Keys(t.Spec.Env)) {
 		if name == ArrayIndexEnv || slices.ContainsFunc(t.Each, func(a Axis) bool { return EachEnv(a.Name) == name }) {
@@ -247,7 +249,8 @@ func (t *Template) checkExpansion() error {
 	return nil
 }
 
-// pick returns one value of each axis, which choose selects by length.
+// pick returns the shortest or longest value of each axis, depending on whether choose is
+// slices.MinFunc or slices.MaxFunc.
 func (t *Template) pick(choose func([]string, func(a, b string) int) string) []KV {
 	values := make([]KV, len(t.Each))
 	for i, axis := range t.Each {
@@ -273,7 +276,8 @@ func (t *Template) LargestBytes() (command, env int64) {
 	return command, env
 }
 
-// valuesFor returns the values that are substituted in a variable. Braces in a secret are part of it.
+// valuesFor returns the values to substitute in a variable. It returns none for a secret, whose
+// braces are literal.
 func (s *JobSpec) valuesFor(name string, values []KV) []KV {
 	if s.IsSecret(name) {
 		return nil
@@ -281,8 +285,8 @@ func (s *JobSpec) valuesFor(name string, values []KV) []KV {
 	return values
 }
 
-// substitute calls write with the parts of a text in which each {NAME} is replaced by its value. Other
-// braces stay, and so do those in values.
+// substitute replaces each {NAME} in text with its value, and passes the result to write in pieces.
+// Other braces are left alone, including those inside values.
 func substitute(text string, values []KV, write func(string)) {
 	written := 0
 	for at := 0; ; {
@@ -352,8 +356,9 @@ func (j *Job) ExpandedCommand() []string {
 	return command
 }
 
-// Expanded returns the job as it runs: for a member, with its values in command and environment. The
-// caller must not modify its slices and maps.
+// Expanded returns the specification that the job runs with. For an array member, its values are
+// substituted in the command and environment. The caller must not modify the result's slices and
+// maps.
 func (j *Job) Expanded() JobSpec {
 	s := j.JobSpec
 	if j.Template == nil {

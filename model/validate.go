@@ -20,19 +20,19 @@ const (
 	MaxNameBytes = 256
 	// MaxNoteBytes limits JobSpec.Note.
 	MaxNoteBytes = 1024
-	// MaxDurationS limits each duration, in seconds. Ten years are far below the overflow of
-	// nanoseconds.
+	// MaxDurationS limits every duration, in seconds. Ten years is far too short to overflow a
+	// time.Duration.
 	MaxDurationS = 10 * 365 * 24 * 3600
 
 	maxClientKey = 256  // bytes
 	maxCwd       = 4096 // bytes
 )
 
-// Variables with a rule for the submitter.
+// Environment variables that are restricted in a submission.
 const (
-	// JobMarkEnv has the secret mark of a job. Only its host sets it.
+	// JobMarkEnv holds the secret marker that identifies a job's processes. Only the host sets it.
 	JobMarkEnv = "RC_JOB_MARK"
-	// MasterPortEnv is the port at which the processes of a distributed program meet.
+	// MasterPortEnv holds the rendezvous port of a distributed program.
 	MasterPortEnv = "MASTER_PORT"
 )
 
@@ -45,8 +45,9 @@ var (
 	ErrReservedEnv = errors.New("environment name is reserved")
 )
 
-// Validate returns an error if a submitted job is invalid in every cluster. The error is a message
-// for the submitter. The API has a code of its own for ErrPriority; all others are bad requests.
+// Validate returns an error if a submitted job would be invalid in any cluster, whatever its state.
+// The error is a message for the submitter. The API reports ErrPriority with its own code, and all
+// other errors as bad requests.
 func (s *JobSpec) Validate() error {
 	if err := cmp.Or(s.CheckSecrets(), s.ValidateOptions()); err != nil {
 		return err
@@ -195,9 +196,10 @@ func (s *JobSpec) checkCommand() error {
 	return nil
 }
 
-// ValidateProcess is the part of Validate that a host applies before it starts a job: what no process
-// can start with. It also accepts a job that the lease table has placed, and one whose environment
-// its host has completed. The lease table must not call it, because old entries contain such jobs.
+// ValidateProcess is the part of Validate that a host applies before it starts a job. It rejects
+// specifications from which no process could be started. It also accepts a job after placement, and
+// after the host has added its own variables. The lease table must not call it, because old log
+// entries contain jobs that it would reject.
 func (s *JobSpec) ValidateProcess() error {
 	for _, text := range slices.Concat([]string{s.Cwd, s.ClientCwd, s.ClientVenv}, s.Command, s.Mounts) {
 		if err := CheckText(text); err != nil {
@@ -229,8 +231,8 @@ func CheckText(text string) error {
 
 func plainText(text string) bool { return !strings.ContainsRune(text, 0) && utf8.ValidString(text) }
 
-// checkVariable checks one variable of the environment. Values can be secret, so only those of known
-// variables are part of an error.
+// checkVariable checks one environment variable. Values can be secret, so errors quote only the
+// values of variables that rc defines.
 func (s *JobSpec) checkVariable(name, value string) error {
 	var err error
 	switch {

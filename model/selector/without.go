@@ -2,7 +2,8 @@ package selector
 
 import "strings"
 
-// Without returns the canonical text of the terms whose key drop does not select; "" if there is none.
+// Without returns the selector's canonical text, omitting the terms for whose key drop returns
+// true. It returns "" if no term remains.
 func (s Selector) Without(drop func(key string) bool) string {
 	var remaining []string
 	for _, t := range s.terms {
