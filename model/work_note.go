@@ -12,7 +12,7 @@ type Unsaved uint8
 
 // The causes are persisted: append only. Hosts report those up to UnsavedDeleted.
 const (
-	UnsavedFailed     Unsaved = 1 // another error, which the log of the agent has
+	UnsavedFailed     Unsaved = 1 // any other error; the agent's log has the details
 	UnsavedTooLarge   Unsaved = 2
 	UnsavedShareUsed  Unsaved = 3
 	UnsavedNoRoom     Unsaved = 4 // on the controllers
@@ -67,7 +67,7 @@ func ParseUnsaved(code string) Unsaved {
 	return UnsavedFailed
 }
 
-// Final reports whether no further upload is tried.
+// Final reports whether the failure is permanent, so the upload is not retried.
 func (u Unsaved) Final() bool { return u >= UnsavedDeleted }
 
 // MaxWorkNotes limits Work.Notes.
@@ -78,39 +78,43 @@ type NoteKind uint8
 
 // The kinds are persisted: append only.
 const (
-	NoteUnsaved  NoteKind = 1 // the attempt has started without the last results of the job, or of Source
+	NoteUnsaved  NoteKind = 1 // the attempt started without the latest results of this job or of Source
 	NoteLost     NoteKind = 2 // no controller had the stored results
-	NoteOldHost  NoteKind = 3 // Host has started the attempt, and cannot fetch results
+	NoteOldHost  NoteKind = 3 // Host started the attempt, but is too old to fetch results
 	NoteRestored NoteKind = 4 // see Work.Restored
 	NoteReplaced NoteKind = 5 // Count is Prepared.Replaced
-	// NoteUnreported: an attempt on Host was lost at WrittenAtMS without a report, so its program may have run.
+	// NoteUnreported means that an attempt on Host was lost at WrittenAtMS before its start was
+	// reported, so its program may have run.
 	NoteUnreported NoteKind = 6
 	NoteRest       NoteKind = 7 // like NoteUnsaved, but only PartRest is missing
-	// NoteMissing: a source has brought no file. Count is the number of further such paths without a note.
+	// NoteMissing means that a source provided no files. Count is the number of other such paths
+	// that have no note of their own.
 	NoteMissing NoteKind = 8
 )
 
-// WorkNote tells the owner that an attempt has started with other files than expected. It contains no text
-// for display, so that a new wording changes no digest.
+// WorkNote tells the owner that an attempt started with different files than expected. It stores no
+// formatted message, so rewording a message does not change the state digest.
 type WorkNote struct {
 	Kind    NoteKind `cbor:"1,keyasint"`
 	Attempt uint32   `cbor:"2,keyasint"` // from 1
 	AtMS    int64    `cbor:"3,keyasint"`
-	// Source is the job whose results are missing; 0: this one. Count is the number of such jobs.
+	// Source is the job whose results are missing, or 0 for this job. Count is the number of such
+	// jobs.
 	Source uint64 `cbor:"4,keyasint,omitempty"`
 	Count  uint32 `cbor:"5,keyasint,omitempty"`
-	// Host is where they were written until WrittenAtMS, and Cause why they are not stored; 0: the job has not
-	// waited for that.
+	// Host is where the missing results were written, until WrittenAtMS. Cause is why they were not
+	// stored, or 0 if the job did not wait for their upload.
 	Host        string  `cbor:"6,keyasint,omitempty"`
 	WrittenAtMS int64   `cbor:"7,keyasint,omitempty"`
 	Cause       Unsaved `cbor:"8,keyasint,omitempty"`
-	// VersionAtMS is when the older version was stored with which the attempt has started; 0: there is none.
+	// VersionAtMS is when the older version that the attempt started with was stored, or 0 if there
+	// is none.
 	VersionAtMS int64 `cbor:"9,keyasint,omitempty"`
-	// LostMS is how long the work took that the attempt lacks, up to the last contact with Host; 0: not known.
-	// RestLostMS is the same for PartRest, if that lacks more.
+	// LostMS is how much runtime was lost with the missing files, up to the last contact with Host,
+	// or 0 if that is unknown. RestLostMS is the same for PartRest, if it lost more.
 	LostMS     int64 `cbor:"845,keyasint,omitempty"`
 	RestLostMS int64 `cbor:"846,keyasint,omitempty"`
-	// Missing and Nearest are as in MissingPath. Only the owner may see their paths.
+	// Missing and Nearest are as in MissingPath. Only the job's owner may see these paths.
 	Missing *SourcePath `cbor:"870,keyasint,omitempty"`
 	Nearest string      `cbor:"871,keyasint,omitempty"`
 }
@@ -118,7 +122,7 @@ type WorkNote struct {
 // Text returns the note as a sentence without a period. It names no file.
 func (n *WorkNote) Text() string { return n.TextFor(false) }
 
-// TextFor is Text, with the names of files for the owner of the job.
+// TextFor is like Text, but includes file names if owner is true.
 func (n *WorkNote) TextFor(owner bool) string {
 	attempt := fmt.Sprint("attempt ", n.Attempt)
 	switch n.Kind {
@@ -148,7 +152,7 @@ func (n *WorkNote) unsavedText() string {
 		writer = JobID(n.Source)
 	}
 	text := fmt.Sprintf("started without the files that %s wrote on host %s", writer, n.Host)
-	if n.LostMS == 0 { // after the loss of a host, WrittenAtMS is the end of the wait for it
+	if n.LostMS == 0 { // for a lost host, WrittenAtMS is only when the wait for the host ended
 		text += " until " + n.age(n.WrittenAtMS)
 	}
 	if n.VersionAtMS != 0 {
@@ -171,7 +175,7 @@ func (n *WorkNote) unsavedText() string {
 	return text
 }
 
-// age returns a time relative to the start, such as "5m earlier".
+// age formats a time relative to the attempt's start, such as "5m earlier".
 func (n *WorkNote) age(atMS int64) string {
 	return inSeconds(n.AtMS-atMS) + " earlier"
 }
