@@ -14,9 +14,9 @@ import (
 	"rcd/wire"
 )
 
-// recordAction adds an action that takes effect outside the lease table to the audit log, once for
-// each caller and id. The action must not depend on it: a full disk can delay the entry, and older
-// controllers cannot decode it. A missing record is therefore reported in this controller's log.
+// recordAction writes an audit record for an action that takes effect outside the lease table, at
+// most once per caller and id. The action must proceed even if this fails, because a full disk can
+// delay the entry and older controllers cannot decode it. A failure is logged as a warning.
 func (s *server) recordAction(ctx context.Context, c *call, id string, body any) error {
 	table := auth.Table(s.Access)
 	request := command.Request{Scope: c.request().Scope, ID: storedRequestID("a:", id)}
@@ -39,13 +39,14 @@ var errOldControllers = errors.New("the cluster's feature level is too low; upgr
 
 // recordFilter selects the audit records of one page.
 type recordFilter struct {
-	index, next uint64 // the page has the entries from index to before next
+	index, next uint64 // the page covers Raft log indexes in [index, next)
 	since       time.Time
-	who         string // "": everyone
+	who         string // "" matches all users
 }
 
-// withRecords merges the audit records of the lease table into the changes from the log. A record replaces the change
-// of its command, so that all controllers show the same, whatever their logs still contain.
+// withRecords merges the lease table's audit records into the changes that were read from the log.
+// If a command appears in both, the audit record wins, so that all controllers give the same
+// response no matter how much of the log each has retained.
 func withRecords(logged []wire.Change, view *fsm.View, f recordFilter) []wire.Change {
 	type place struct {
 		index    uint64
@@ -58,7 +59,7 @@ func withRecords(logged []wire.Change, view *fsm.View, f recordFilter) []wire.Ch
 		}
 		cmd, err := command.Decode(row.Command)
 		if err != nil {
-			continue // impossible, because the lease table has encoded it
+			continue // cannot happen: the lease table encoded this command
 		}
 		recorded[place{row.Index, row.Position}] = true
 		cmd.Caller.Role = cmp.Or(cmd.Caller.Role, model.RoleController)
@@ -73,7 +74,7 @@ func withRecords(logged []wire.Change, view *fsm.View, f recordFilter) []wire.Ch
 			changes = append(changes, change)
 		}
 	}
-	// The records of a lost cluster all have the index 0, and keep their order.
+	// Sort stably, because records restored from a lost cluster all have index 0.
 	slices.SortStableFunc(changes, func(a, b wire.Change) int {
 		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Position, b.Position))
 	})

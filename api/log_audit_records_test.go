@@ -12,7 +12,8 @@ import (
 	"rcd/wire"
 )
 
-// allAudits returns the changes of all pages, and checks that a follower of the list gets none again.
+// allAudits returns the changes from all audit pages, and checks that polling past the last page
+// returns no duplicates.
 func (n *node) allAudits(query string) (changes []wire.Change) {
 	n.cluster.t.Helper()
 	page := wire.Audit{More: true}
@@ -66,7 +67,7 @@ func TestAuditListsChangesOfAccessAfterTheLogWasCompacted(t *testing.T) {
 			}
 		}
 
-		// It has received a snapshot, and no entry since.
+		// The controller has received a snapshot, but no entries after it.
 		n.log, n.waiting = LogPage{}, "an entry"
 		if got, want := n.allAudits(""), []wire.Change{whole[0], whole[2], whole[3]}; !slices.Equal(got, want) {
 			t.Errorf("without a log: got %+v, want %+v", got, want)

@@ -12,9 +12,10 @@ import (
 	"rcd/model"
 )
 
-// changeText returns wire.Change.Text, or "" for a command that no client can request. It uses the
-// imperative, which is also true of a rejected request. jobs names the jobs that a submission has
-// created, or is "". Only administrators read the text, but it still contains no secrets.
+// changeText returns the value of wire.Change.Text, or "" for a command that clients cannot
+// request. The text is imperative ("kill j-1"), so it also fits a rejected request. jobs lists the
+// jobs that a submission created, or is "". The text omits secrets, even though only administrators
+// can read it.
 func changeText(body any, jobs string) string {
 	if b, ok := body.(*command.JobEnqueue); ok && len(b.Jobs) > 0 {
 		return oneLine(submissionText(b, jobs), maxSummary)
@@ -203,7 +204,7 @@ func accessChangeText(body any) string {
 			textIf(b.Vouch, "vouch for the name"), textIf(b.Unblock, "unblock the user")))
 	case *command.GroupRemove:
 		return "remove group " + b.Name
-	case *command.GroupSet: // the longest lists come last, because a long line is cut
+	case *command.GroupSet: // put the longest lists last, because long lines are truncated
 		return eventlog.WithReason("set group "+b.Name, strings.Join(nonEmpty(
 			textIf(b.SetGuests && b.NoGuests, "admit no guests"), textIf(b.SetGuests && !b.NoGuests, "admit guests"),
 			textIf(b.SetClaim && b.Claim != "", "follow the claim "+b.Claim), textIf(b.SetClaim && b.Claim == "", "follow no claim"),

@@ -59,7 +59,7 @@ func TestALeadershipTransferIsAudited(t *testing.T) {
 			}
 		}
 		transfer("before")
-		wantSame(t, n.auditedAs("leader.transfer"), "") // older controllers would halt at the command
+		wantSame(t, n.auditedAs("leader.transfer"), "") // older controllers would halt on this command
 		c.auditActions()
 		transfer("after")
 		transfer("after")
@@ -75,10 +75,10 @@ func TestAVolumeDeletionIsAudited(t *testing.T) {
 			wantSame(t, fetchAs[wire.VolumeDeletion](n, token, "POST", deleteVolumePath, deletionOf(annsVolume)).State, wire.DeletionDone)
 		}
 		remove("rc_olga")
-		wantSame(t, n.auditedAs("volume.delete"), "") // older controllers would halt at the command
+		wantSame(t, n.auditedAs("volume.delete"), "") // older controllers would halt on this command
 		c.auditActions()
 		remove("rc_olga")
-		remove("rc_olga") // a client that waits for the host
+		remove("rc_olga") // clients repeat the request until the host is done
 		c.advance(time.Hour)
 		c.must(&command.JobPrune{Limit: 1})
 		remove("rc_olga")

@@ -15,8 +15,9 @@ import (
 	"rcd/wire"
 )
 
-// The archive of rc debug has the headline of each sentence. These tests treat each
-// text as private unless it is listed here, so they also cover later commands, events and fields.
+// The rc debug archive includes the headline of each sentence, so headlines must not contain
+// private text. These tests treat every string field as private unless it is listed here, so they
+// also cover commands, events and fields that are added later.
 
 // markTexts sets each string in a value to <Type.Field>, and each boolean to on.
 func markTexts(v reflect.Value, name string, on bool, depth int) {
@@ -44,8 +45,9 @@ func markTexts(v reflect.Value, name string, on bool, depth int) {
 
 var markedText = regexp.MustCompile(`<(\w+\.(\w+))>`)
 
-// checkDetails fails if a sentence without its details has a field other than a name. The rc of 0.6.0 finds the
-// details by their punctuation, so its result is checked too, and the headline must not show more.
+// checkDetails fails the test if a sentence's headline contains any field other than a name. rc
+// 0.6.0 uses punctuation to find where the details start, so it checks that version's headline too,
+// and that text.Headline is a prefix of it.
 func checkDetails(t *testing.T, text eventlog.Text, names ...string) {
 	t.Helper()
 	sentence := text.String()
@@ -75,7 +77,7 @@ func TestTheSentenceOfACommandHasFreeTextOnlyInItsDetails(t *testing.T) {
 }
 
 func TestTheSentenceOfAnEventHasFreeTextOnlyInItsDetails(t *testing.T) {
-	// The controllers write these texts, from names and numbers.
+	// The controllers generate these texts from names and numbers, so they are not private.
 	reason, words := "Record.Reason", "Record.Words"
 	const headline = "Text.Headline"
 	names := map[command.EventKind][]string{

@@ -17,26 +17,27 @@ import (
 )
 
 const (
-	// journalPause is the time between two writes, so that a busy controller writes in batches.
+	// journalPause is the delay between writes, which lets a busy controller batch them.
 	journalPause = 250 * time.Millisecond
 	// journalRetry is the pause after a failed write.
 	journalRetry = 5 * time.Second
 
-	// maxJournalBacklog limits the memory of the entries that wait for a slow disk, in bytes.
+	// maxJournalBacklog limits the memory, in bytes, of entries that are waiting to be written.
 	maxJournalBacklog = 64 << 20
-	// backlogEntryBytes is the approximate memory of such an entry without its events.
+	// backlogEntryBytes is the approximate size of one backlog entry, excluding its events.
 	backlogEntryBytes = 64
-	// Decoded copies commands only while the backlog is below copiesBelow, so that a slow disk leaves the
-	// rest to the events. A copy needs about copyBytes more than its encoding.
+	// Decoded copies commands only while the backlog is smaller than copiesBelow bytes, so that
+	// most of the backlog remains available for events when the disk is slow. A copy uses about
+	// copyBytes more memory than the encoded command.
 	copiesBelow = maxJournalBacklog / 8
 	copyBytes   = 1 << 10
 )
 
-// JournalConfig describes the files of a Journal, and the controller whose entries they get.
+// JournalConfig specifies where a Journal stores its files and where it reads its entries from.
 type JournalConfig struct {
 	Dir   string
-	LogID string                // is new whenever the controller starts with an empty Raft log
-	Spare func() (int64, error) // returns the free bytes of the disk above its reserve
+	LogID string                // changes whenever the controller starts with an empty Raft log
+	Spare func() (int64, error) // returns the free disk space in bytes, less the reserve
 
 	RaftLog   func(since uint64, n int) (LogPage, error) // see Backend
 	Table     func() *fsm.View
@@ -45,26 +46,26 @@ type JournalConfig struct {
 	Logger    *slog.Logger
 }
 
-// Journal keeps the entries that a controller applies in files, as they are printed and with their effects.
-// Entries that it cannot write become a gap, which the responses name.
+// Journal writes the Raft log entries that a controller applies to files, in readable form and with
+// their effects. Entries that it cannot write leave a gap, which API responses report.
 type Journal struct {
 	config  JournalConfig
 	dir     journal.Dir
 	reader  *journal.Reader
-	writer  *journal.Writer // only for Run; nil at the start and after an error
-	printer printer         // only for Run
+	writer  *journal.Writer // used only by Run; nil initially and after an error
+	printer printer         // used only by Run
 	wake    chan struct{}
 
 	mu      sync.Mutex // guards the fields below; never held during I/O
 	backlog []backlogEntry
 	bytes   int
-	decoded *decodedEntry // that is being applied
+	decoded *decodedEntry // the entry that is being applied, or nil
 }
 
 // backlogEntry is an applied entry that is not written yet.
 type backlogEntry struct {
 	eventlog.Batch
-	known *decodedEntry // or nil
+	known *decodedEntry // nil if Decoded did not save the entry
 }
 
 // NewJournal returns a journal. It does not access the disk.
@@ -73,8 +74,9 @@ func NewJournal(config JournalConfig) *Journal {
 	return &Journal{config: config, dir: dir, reader: journal.NewReader(dir), wake: make(chan struct{}, 1)}
 }
 
-// Decoded is for fsm.Machine.OnDecode. It keeps the entry that Applied queues next and copies its simple
-// submits, because decoding them again would be almost half of the journal's work. It never blocks.
+// Decoded is the callback for fsm.Machine.OnDecode. It saves the entry for the next call to
+// Applied, and copies the entry's simple submissions (see isSimpleSubmit), because decoding them
+// again would be almost half of the journal's work. It never blocks.
 func (j *Journal) Decoded(entry command.Entry, commands []command.Command) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -92,20 +94,20 @@ func (j *Journal) Decoded(entry command.Entry, commands []command.Command) {
 	}
 }
 
-// decodedEntry is an entry as the lease table has decoded it.
+// decodedEntry is a decoded Raft log entry, with any copies of its simple submissions.
 type decodedEntry struct {
 	command.Entry
-	submits []*submitCopy // by position; nil for other commands
+	submits []*submitCopy // indexed by command position; nil for other commands
 }
 
-// submitCopy is a simple submit as it was before the lease table changed it.
+// submitCopy is a copy of a simple submission, taken before the lease table modifies it.
 type submitCopy struct {
-	cmd  command.Command // refers to the other fields
+	cmd  command.Command // cmd.Body points to body, and body.Jobs to jobs
 	body command.JobEnqueue
 	jobs [1]model.JobSpec
 }
 
-// submitCopies is a pool because a job is large.
+// submitCopies pools submitCopy values, because a model.JobSpec is large.
 var submitCopies = sync.Pool{New: func() any { return new(submitCopy) }}
 
 func copySubmit(cmd command.Command, body *command.JobEnqueue) *submitCopy {
@@ -118,7 +120,7 @@ func copySubmit(cmd command.Command, body *command.JobEnqueue) *submitCopy {
 	return c
 }
 
-// decodeEntry returns an entry without any submitCopy.
+// decodeEntry decodes a Raft log entry. All elements of the result's submits field are nil.
 func decodeEntry(data []byte) (*decodedEntry, error) {
 	entry, err := command.DecodeEntry(data)
 	return &decodedEntry{entry, make([]*submitCopy, len(entry.Commands))}, err
@@ -132,7 +134,7 @@ func (e *decodedEntry) command(position int) (command.Command, error) {
 	return command.Decode(e.Commands[position])
 }
 
-// recycle returns the copies of Decoded to submitCopies. Nothing may use them afterwards.
+// recycle returns the backlog's submitCopy values to the pool. They must not be used afterward.
 func recycle(backlog []backlogEntry) {
 	for _, entry := range backlog {
 		if entry.known == nil {
@@ -140,15 +142,16 @@ func recycle(backlog []backlogEntry) {
 		}
 		for _, c := range entry.known.submits {
 			if c != nil {
-				*c = submitCopy{} // it can contain secrets
+				*c = submitCopy{} // the job can contain secrets
 				submitCopies.Put(c)
 			}
 		}
 	}
 }
 
-// isSimpleSubmit reports whether a submit has one job and names no others. The lease table then replaces
-// fields of the job, but changes nothing that they refer to.
+// isSimpleSubmit reports whether a submission has a single job that refers to no other jobs. A
+// shallow copy of such a job is safe: the lease table replaces some of its fields, but does not
+// modify the data that they point to.
 func isSimpleSubmit(b *command.JobEnqueue) bool {
 	return len(b.Jobs) == 1 && !b.HasTemplate() && len(b.Jobs[0].After) == 0 && !b.Jobs[0].HasSources()
 }
@@ -169,7 +172,7 @@ func (j *Journal) Applied() {
 	}
 }
 
-// Run writes the queued entries until ctx ends, and then once more.
+// Run writes queued entries until ctx is canceled, and then does one final write.
 func (j *Journal) Run(ctx context.Context) {
 	failing := false
 	for {
@@ -192,11 +195,11 @@ func (j *Journal) Run(ctx context.Context) {
 		if failing {
 			pause = journalRetry
 		}
-		_ = clock.Sleep(ctx, pause) // the next round is the last
+		_ = clock.Sleep(ctx, pause) // if ctx is canceled, the next iteration is the last
 	}
 }
 
-// writeBacklog empties the backlog, also if it fails.
+// writeBacklog writes the backlog to the journal. It empties the backlog even if the write fails.
 func (j *Journal) writeBacklog() (err error) {
 	j.mu.Lock()
 	backlog := j.backlog
@@ -204,7 +207,7 @@ func (j *Journal) writeBacklog() (err error) {
 	j.mu.Unlock()
 	defer recycle(backlog)
 	defer func() {
-		if p := recover(); p != nil { // all controllers print the same entry, so all would crash
+		if p := recover(); p != nil { // every controller formats the same entry, so a panic would crash them all
 			err = fmt.Errorf("print an entry: %v", p)
 		}
 		if err != nil {
@@ -219,7 +222,7 @@ func (j *Journal) writeBacklog() (err error) {
 			return err
 		}
 	}
-	for len(backlog) > 0 && backlog[0].Index <= j.writer.Last() { // applied again after a restart
+	for len(backlog) > 0 && backlog[0].Index <= j.writer.Last() { // skip entries replayed after a restart
 		backlog = backlog[1:]
 	}
 	if err := j.appendEntries(backlog); err != nil {
@@ -228,8 +231,9 @@ func (j *Journal) writeBacklog() (err error) {
 	return j.writer.Flush()
 }
 
-// appendEntries appends the entries of a backlog, and Raft's own entries between them. It omits the entries
-// that a snapshot has replaced: their effects are unknown, and they may never have been committed.
+// appendEntries appends the backlog to the journal, along with any Raft-internal entries in
+// between. It skips entries that a snapshot replaced, because their effects are unknown and they
+// may never have been committed.
 func (j *Journal) appendEntries(backlog []backlogEntry) error {
 	if len(backlog) == 0 {
 		return nil

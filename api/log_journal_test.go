@@ -21,7 +21,7 @@ import (
 	"rcd/wire"
 )
 
-// newJournal returns a journal without files, until runJournal is called.
+// newJournal returns a journal that writes no files until runJournal is called.
 func (n *node) newJournal() *Journal {
 	return NewJournal(JournalConfig{
 		Dir: filepath.Join(n.cluster.t.TempDir(), "journal"), LogID: n.id, RaftLog: n.RaftLog, Table: n.cluster.machine.View,
@@ -47,7 +47,8 @@ func awaitJournal() {
 	synctest.Wait()
 }
 
-// restartWith leaves what a start from a snapshot does: no events or decisions, and some entries.
+// restartWith simulates a restart from a snapshot. The node loses its events and decisions, and
+// keeps only the given number of Raft log entries.
 func (n *node) restartWith(entries int) {
 	awaitJournal()
 	c := n.cluster
@@ -108,8 +109,8 @@ func TestTheJournalHasASubmitAsItWasBeforeTheTableChangedIt(t *testing.T) {
 		parent := []model.Dependency{{Job: 1}, {Job: 1}}
 		for i, spec := range []model.JobSpec{
 			{Pinned: "box:gpu1"},
-			{Selector: "vram>=1G", MemoryBytes: 1 << 30}, // gets another selector
-			{Of: 1}, // gets a hold
+			{Selector: "vram>=1G", MemoryBytes: 1 << 30}, // the lease table rewrites the selector
+			{Of: 1}, // the lease table sets Hold
 			{Pinned: "box:gpu1", After: parent},
 			{Pinned: "box:gpu1", From: parent},
 		} {
@@ -157,7 +158,7 @@ func TestEachResponseNamesAGapInItsTime(t *testing.T) {
 			}
 		}
 		all := []string{"raft/log", "raft/log?newest=true", "raft/log?job=j-1", "audit", "audit?who=bob", "why/j-1", "why/box:gpu1"}
-		check(nil, all...) // the Raft log and the memory still have all
+		check(nil, all...) // no gaps yet: the Raft log and memory still have everything
 
 		n.restartWith(3)
 		check([]wire.LogGap{{First: 4, Last: 4, From: &from, Until: &second}, {First: 5, Last: 5, From: &second, Until: &second, OnlyEffects: true}}, all[:3]...)

@@ -12,8 +12,8 @@ import (
 	"rcd/wire"
 )
 
-// logKinds returns the kinds of the lines of the log and their first parts, and the kinds of package
-// wire, sorted.
+// logKinds returns the sorted values that the kind filter accepts: each kind of log line, its
+// prefix (such as "job" for "job.kill"), and the additional kinds that package wire defines.
 func logKinds() []string {
 	kinds := []string{
 		wire.KindEnqueue, wire.KindSchedule, wire.KindAllocate, wire.KindAutoRecover, wire.KindEffect, wire.KindDecision,
@@ -27,7 +27,7 @@ func logKinds() []string {
 	return slices.Compact(kinds)
 }
 
-// ParseKind sets Kind. It returns an error with the list of kinds for one that no entry can have.
+// ParseKind sets f.Kind from text. If the kind is unknown, the error lists the valid ones.
 func (f *LogFilter) ParseKind(text string) error {
 	f.Kind = strings.ToLower(text)
 	kinds := logKinds()
@@ -41,7 +41,7 @@ func (f *LogFilter) ParseKind(text string) error {
 	return badRequest("unknown kind %q%s; use one of: %s", oneLine(text, maxShownText), hint, strings.Join(kinds, ", "))
 }
 
-// selectsCommand reports whether Kind selects a line, whatever its effects are.
+// selectsCommand reports whether f.Kind matches a line's command, without considering its effects.
 func (f LogFilter) selectsCommand(line wire.RaftEntry) bool {
 	switch f.Kind {
 	case wire.KindEnqueue:
@@ -54,8 +54,9 @@ func (f LogFilter) selectsCommand(line wire.RaftEntry) bool {
 	return f.Kind == "" || f.Kind == line.Kind || strings.HasPrefix(line.Kind, f.Kind+".")
 }
 
-// selectsEffect reports whether Kind selects the line that has this effect. With a job, a device or a
-// host, the effect must be about it: the end of one job can be the assignment of another.
+// selectsEffect reports whether f.Kind matches a line because of the effect e. If f also filters by
+// job, device or host, then e itself must match that filter, because the command that ends one job
+// can also assign another.
 func (f LogFilter) selectsEffect(e journal.Event) bool {
 	if f.about() && !f.event(e) {
 		return false
@@ -69,7 +70,8 @@ func (f LogFilter) selectsEffect(e journal.Event) bool {
 	return f.Kind == wire.KindEffect && e.Text != ""
 }
 
-// kindWords returns words of which each entry that Kind selects has one, or nil.
+// kindWords returns journal search words for f.Kind. Every matching entry contains at least one of
+// them. It returns nil if words cannot narrow the search.
 func (f LogFilter) kindWords() []journal.Word {
 	switch f.Kind {
 	case "", wire.KindEffect, wire.KindDecision:

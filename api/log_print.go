@@ -18,20 +18,23 @@ import (
 	"rcd/wire"
 )
 
-// printEntry returns all that rc raft log, rc why and rc audit show of an entry, without secrets. decisions
-// is nil unless the entry has commands and is applied. Without a table, the lines have no Change.
+// printEntry formats everything that rc raft log, rc why and rc audit show for an entry, omitting
+// secrets. decisions must be nil unless the entry contains commands and has been applied. If table
+// is nil, the lines' Change fields are not set.
 func printEntry(entry inspect.Entry, records []*eventlog.Record, decisions *Decisions, table *fsm.View) *journal.Entry {
 	return new(printer).print(entry, nil, records, decisions, table)
 }
 
-// printer reuses its memory, because each controller prints each command for its journal.
+// printer formats entries. It reuses its buffers, because every controller formats every command
+// for its journal.
 type printer struct {
 	lines []logLine
-	own   [][]*eventlog.Record // by line
+	own   [][]*eventlog.Record // the events that each line's command caused
 	out   journal.Entry
 }
 
-// print is printEntry. Its result is valid until the next call. For known, see entryLines.
+// print is like printEntry, but its result is valid only until the next call. known is the decoded
+// entry, or nil if the caller has not decoded it.
 func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eventlog.Record, decisions *Decisions, table *fsm.View) *journal.Entry {
 	p.lines = entryLines(p.lines[:0], entry, known)
 	lines, out := p.lines, &p.out
@@ -71,11 +74,12 @@ func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eve
 			printed.Requester = words + cmp.Or(printed.Change.Who, "a token with the role "+printed.Change.Role)
 		}
 	}
-	clear(lines) // their commands can contain secrets
+	clear(lines) // the commands can contain secrets
 	return out
 }
 
-// onlyTransfers reports whether the events of a command are steps of transfers that have not failed.
+// onlyTransfers reports whether a command's events are only the normal progress of file transfer
+// jobs. Events that are not notable and concern no job are ignored.
 func onlyTransfers(records []*eventlog.Record) bool {
 	isStep := func(r *eventlog.Record) bool {
 		return r.Transfer && r.State != model.JobFailed.String() && r.State != model.JobLost.String()
@@ -84,10 +88,10 @@ func onlyTransfers(records []*eventlog.Record) bool {
 	return slices.ContainsFunc(records, isStep) && !slices.ContainsFunc(records, isOther)
 }
 
-// resized returns n elements, which may still have earlier values.
+// resized returns a slice of length n that reuses s if possible. It does not clear the elements.
 func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
 
-// printRecent is printEntry with the events and decisions that are still in memory.
+// printRecent calls printEntry with the entry's events and decisions, if they are still in memory.
 func printRecent(entry inspect.Entry, events *EventLog, decisions *Decisions, table *fsm.View) *journal.Entry {
 	if entry.Uncommitted || entry.Kind != inspect.Command || entry.Index > lastApplied(events, decisions) {
 		return printEntry(entry, nil, nil, table)
@@ -95,16 +99,17 @@ func printRecent(entry inspect.Entry, events *EventLog, decisions *Decisions, ta
 	return printEntry(entry, eventlog.OfEntry(eventlog.All(events), entry.Index), decisions, table)
 }
 
-// lastApplied returns the last index whose decisions and events are both known. They are recorded one
-// after the other, and in between a job's start would look like a repeat without effects.
+// lastApplied returns the highest index for which both decisions and events have been recorded. The
+// two are not recorded atomically, and with only one of them a job's start would look like a
+// repeated report that had no effect.
 func lastApplied(events *EventLog, decisions *Decisions) uint64 {
 	return min(audit.LastApplied(decisions), eventlog.LastApplied(events))
 }
 
-// unixMS returns 0 for the zero time.
+// unixMS returns at as Unix milliseconds, or 0 for the zero time.
 func unixMS(at time.Time) int64 { return max(at.UnixMilli(), 0) }
 
-// printedKinds contains the events that filters and histories distinguish.
+// printedKinds maps the event kinds that log filters and rc why distinguish to their journal kinds.
 var printedKinds = map[command.EventKind]journal.EventKind{
 	command.EventJobQueued:        journal.Queued,
 	command.EventJobPlaced:        journal.Placed,
@@ -120,7 +125,7 @@ var printedKinds = map[command.EventKind]journal.EventKind{
 	command.EventGeneration:       journal.Generation,
 }
 
-// printEvents returns an entry with only its events.
+// printEvents returns a journal entry that has events but no lines.
 func printEvents(index uint64, records []*eventlog.Record) *journal.Entry {
 	out := &journal.Entry{Index: index}
 	addEvents(out, records)
@@ -141,7 +146,7 @@ func addEvents(out *journal.Entry, records []*eventlog.Record) {
 	}
 }
 
-// bareEvent returns what is needed to select an event.
+// bareEvent converts r to a journal event that has the fields that filters need, but no text.
 func bareEvent(r *eventlog.Record) journal.Event {
 	e := journal.Event{Kind: printedKinds[r.Kind], Host: r.Host, Command: r.Command, End: (*journal.End)(r.Result)}
 	if r.Job != 0 {
@@ -153,7 +158,7 @@ func bareEvent(r *eventlog.Record) journal.Event {
 	return e
 }
 
-// addNames adds the jobs, devices and hosts that a command names to its line.
+// addNames adds to line every job, device and host that the command body v mentions.
 func addNames(line *journal.Line, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
@@ -188,7 +193,8 @@ func addNames(line *journal.Line, v reflect.Value) {
 	}
 }
 
-// withName adds a name to a set. A rejected command can have a name of any length.
+// withName appends name unless it is empty, already present or too long. A rejected command can
+// contain a name of any length.
 func withName(names []string, name string) []string {
 	if name == "" || len(name) > maxSummary || slices.Contains(names, name) {
 		return names
@@ -196,16 +202,16 @@ func withName(names []string, name string) []string {
 	return append(names, name)
 }
 
-// printedField is a field of a command, or of a struct in it.
+// printedField describes a field of a command, or of a struct nested in a command.
 type printedField struct {
 	Name      string
 	Anonymous bool
-	label     string // max_runtime_s for MaxRuntimeS
+	label     string // Name in snake case, such as max_runtime_s for MaxRuntimeS
 	public    bool   // see publicFields
-	mayName   bool   // addNames must inspect it
+	mayName   bool   // may contain a job, device or host, so addNames must inspect it
 }
 
-// printedFields contains the results of fieldsOf by type, because each controller prints each command.
+// printedFields caches the results of fieldsOf, because every controller formats every command.
 var printedFields sync.Map
 
 func fieldsOf(t reflect.Type) []printedField {

@@ -11,9 +11,10 @@ import (
 	"rcd/raftnode/inspect"
 )
 
-// publicFields lists the fields of commands, and of the structs in them, whose values every user may see in
-// rc raft log and rc audit. Any other field is private. List a field only if the API shows it to all users: not
-// variables, names or hashes of results, or an Identity, which contains a part of the hash of a token.
+// publicFields lists the fields of commands and their nested structs whose values any user may see
+// in rc raft log and rc audit. All other fields are private. Add a field only if the API already
+// shows it to all users. Never add environment variables, the names or hashes of results, or an
+// Identity, which contains part of a token's hash.
 var publicFields = map[reflect.Type]string{
 	reflect.TypeFor[command.AgentContact](): "Host Instance",
 	reflect.TypeFor[command.AgentRegister](): `Host MachineID BootID Instance Devices Jobs Proof RequireManualClear Protocol Faults Replaced Slots
@@ -118,8 +119,8 @@ func isPublic(t reflect.Type, field string) bool {
 	return slices.Contains(strings.Fields(publicFields[t]), field)
 }
 
-// journalPaths matches the paths of --from in a line that version 0.5.0 has written to its journal. The line can
-// be cut within them.
+// journalPaths matches the --from paths in a journal line written by version 0.5.0. The line may
+// have been truncated in the middle of the paths.
 var journalPaths = regexp.MustCompile(`from_paths=\[\{.*?(\}\]|$)`)
 
 // publicSummary returns the summary of a journal line without private values.

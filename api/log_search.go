@@ -7,11 +7,11 @@ import (
 	"rcd/wire"
 )
 
-// maxSearchedBack limits a search for the newest lines of the log, in decoded entries.
+// maxSearchedBack is the most entries that one log search decodes.
 const maxSearchedBack = 10_000
 
-// addNewest adds the last n lines of a filter before an index, or for 0 at the end of the log. An entry is
-// never split, so there can be more.
+// addNewest adds to out the last n matching lines before the given index, or before the end of the
+// log if before is 0. It never splits an entry, so it can add more than n lines.
 func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFilter, before uint64, n int) {
 	if before == 0 || before > out.Last {
 		before = out.Last + 1
@@ -32,8 +32,10 @@ func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFi
 	out.Next = max(w.rest.Last+1, min(out.First, before))
 }
 
-// addPage adds the lines of n entries from an index on, or for 0 those of the last n; the entries that
-// NoTransfers or NoLabels omits do not count. With another filter, it searches a page, and 0 is the start of the log.
+// addPage adds to out the lines of n entries starting at index since, or of the last n entries if
+// since is 0. Entries hidden by NoTransfers or NoLabels do not count toward n. If any other filter
+// is set, addPage ignores n and searches up to maxEntries entries, and a since of 0 means the start
+// of the log.
 func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilter, since uint64, n int) {
 	filtered := filter != LogFilter{NoTransfers: filter.NoTransfers, NoLabels: filter.NoLabels}
 	switch {
@@ -68,8 +70,9 @@ func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilt
 	out.More = continues && out.Next > since && out.Next <= w.applied
 }
 
-// firstOfLast returns the index at which the last n entries with lines begin, or at which the search for
-// them has ended. It uses up its copy of the walk.
+// firstOfLast returns the index of the nth-last entry that has matching lines. If there are fewer
+// than n, it returns the lowest index that it searched. It takes w by value so that the caller's
+// walk does not advance.
 func firstOfLast(ctx context.Context, w logWalk, filter LogFilter, last uint64, n int) uint64 {
 	q := filter.query(last-min(maxSearchedBack, last)+1, last)
 	q.Backward = true

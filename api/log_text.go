@@ -16,18 +16,18 @@ import (
 	"rcd/wire"
 )
 
-// maxClauses is the number of effects in the text of a command after which the others are only counted.
+// maxClauses is the most effects that a command's text describes. Any others are only counted.
 const maxClauses = 4
 
-// routineKinds are the commands that hosts and controllers send all the time. One of them is of interest only
-// if it has a notable event.
+// routineKinds are the commands that hosts and controllers send constantly. Such a command is worth
+// showing only if it caused a notable event.
 var routineKinds = []command.Kind{
 	command.KindLabelsReplace, command.KindSheetPut, command.KindSweep, command.KindRecover, command.KindCheckpoint,
 	command.KindJobPrune, command.KindWebhooksSent, command.KindMemberPut, command.KindBackupPart, command.KindProblemSet,
 	command.KindSignIn, command.KindTokenUse,
 }
 
-// notable reports whether an event adds something to the words for its command.
+// notable reports whether an event adds information to the description of its command.
 func notable(r *eventlog.Record) bool {
 	switch r.Kind {
 	case command.EventLabels, command.EventSheets, command.EventMembers, command.EventSettings, command.EventJobQueued:
@@ -43,7 +43,8 @@ func onlyRoutine(entry inspect.Entry, records []*eventlog.Record) bool {
 	return err == nil && !slices.ContainsFunc(decoded.Commands, other) && !slices.ContainsFunc(records, notable)
 }
 
-// inWords returns the text and the field Routine of a line whose command has caused these events.
+// inWords returns a line's text and the value of its Routine field. records are the events that the
+// line's command caused.
 func (line logLine) inWords(records []*eventlog.Record) (text eventlog.Text, routine bool) {
 	if line.cmd.Body == nil {
 		return line.words, line.Routine
@@ -68,8 +69,8 @@ func (line logLine) inWords(records []*eventlog.Record) (text eventlog.Text, rou
 	return text.And(effects.String()), routine
 }
 
-// effectWords returns the sentences of the events of a command, without those that repeat it. Devices to which
-// the same has happened share a sentence.
+// effectWords describes the events that a command caused, except for those that only restate the
+// command. Devices that changed in the same way share one sentence.
 func effectWords(kind command.Kind, records []*eventlog.Record) (text eventlog.Text) {
 	type clause struct {
 		first   *eventlog.Record
@@ -112,13 +113,13 @@ func effectWords(kind command.Kind, records []*eventlog.Record) (text eventlog.T
 	return text
 }
 
-// textAbout returns the text of an event of a device as if it were about these devices.
+// textAbout returns the text of the device event r, with devices substituted for its own device.
 func textAbout(r eventlog.Record, devices []string) eventlog.Text {
 	r.Device = textfmt.DeviceRanges(devices)
 	return r.Text()
 }
 
-// textInOneLine is oneLine for a text. The limit applies to both parts together.
+// textInOneLine is like oneLine, but limits the combined length of a headline and its details.
 func textInOneLine(t eventlog.Text) eventlog.Text {
 	whole := oneLine(t.String(), maxSummary)
 	headline := oneLine(t.Headline, maxSummary)
@@ -132,14 +133,15 @@ func implied(kind command.Kind, r *eventlog.Record) bool {
 		return kind == command.KindJobKill || kind == command.KindLeaseRelease || kind == command.KindJobRequeue
 	case command.EventHostDrained, command.EventHostUndrained:
 		return kind == command.KindHostDrain
-	case command.EventDeviceState: // a device is ready after its job
+	case command.EventDeviceState: // it is normal for a device to become ready after its job
 		ready := r.Shown != nil && r.Shown.Device.State == model.DeviceReady.String() && r.Shown.Suspect == "" && r.DeviceChange() == ""
 		return ready && (kind == command.KindJobFinish || kind == command.KindHostDrain || r.OfSlot())
 	}
 	return false
 }
 
-// commandWords describes a command without secrets. For those of clients, it names who has requested what.
+// commandWords describes a command, omitting secrets. If a client requested the command, byClient
+// is true and the text says who made the request.
 func commandWords(cmd command.Command, records []*eventlog.Record) (text eventlog.Text, byClient bool) {
 	text.Details = commandDetails(cmd.Body)
 	request, claimed := requestedBy(cmd.Body, records)
@@ -152,13 +154,13 @@ func commandWords(cmd command.Command, records []*eventlog.Record) (text eventlo
 	} else {
 		text.Headline = cmp.Or(reportWords(cmd.Body), "a command of the kind "+cmd.Kind.String())
 	}
-	if text.HasRemark() { // rare, and the search is too slow for each submit
+	if text.HasRemark() { // check first, because searching every submission would be too slow
 		text = upToRemarks(text.UpToRemarkIn(cmd.Caller.Name), reflect.ValueOf(cmd.Body))
 	}
 	return textInOneLine(text), request != ""
 }
 
-// upToRemarks is eventlog.Text.UpToRemarkIn for each string in a value.
+// upToRemarks calls text.UpToRemarkIn with every string in v, recursively.
 func upToRemarks(text eventlog.Text, v reflect.Value) eventlog.Text {
 	switch v.Kind() {
 	case reflect.String:
@@ -177,7 +179,8 @@ func upToRemarks(text eventlog.Text, v reflect.Value) eventlog.Text {
 	return text
 }
 
-// commandDetails returns what follows the words of requestedBy and reportWords. All free text belongs here.
+// commandDetails returns the details that follow the headline from requestedBy or reportWords.
+// Free-form text, such as a reason, must go here and never in the headline.
 func commandDetails(body any) (details string) {
 	switch b := body.(type) {
 	case *command.JobEnqueue:
@@ -205,8 +208,8 @@ func commandDetails(body any) (details string) {
 	return details
 }
 
-// requestedBy describes the request of a client without a subject, and returns the person that it names. text is ""
-// for other commands.
+// requestedBy describes a client's command as a phrase without a subject, such as "asked to stop
+// j-1". who is the requester named in the command, if any. text is "" for all other commands.
 func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 	switch b := body.(type) {
 	case *command.JobEnqueue:
@@ -263,7 +266,7 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		return quotaText(b, "removed"), ""
 	case *command.GroupSet:
 		names := *b
-		names.SetClaim = false // free text
+		names.SetClaim = false // a claim is free-form text, so omit it from the headline
 		return "set group " + groupTarget(&names), ""
 	case *command.GroupRemove:
 		return "removed group " + b.Name, ""
@@ -301,7 +304,7 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 	return "", ""
 }
 
-// submitWords describes a submit, with the IDs of its jobs if the events are known.
+// submitWords describes a job submission. It includes the job IDs if records contains them.
 func submitWords(b *command.JobEnqueue, records []*eventlog.Record) string {
 	var jobs []uint64
 	for _, r := range records {
@@ -331,7 +334,7 @@ func submitWords(b *command.JobEnqueue, records []*eventlog.Record) string {
 	return "requested " + what
 }
 
-// reportWords describes a command of a host or of the leader.
+// reportWords describes a command that a host or the leader sent.
 func reportWords(body any) string {
 	switch b := body.(type) {
 	case *command.EpochBegin:
@@ -396,7 +399,7 @@ func reportWords(body any) string {
 	return ""
 }
 
-// entryWords returns the text and the field Routine of an entry that Raft itself has written.
+// entryWords returns the text and the Routine value for an entry that Raft itself wrote.
 func entryWords(entry inspect.Entry) (text eventlog.Text, routine bool) {
 	switch entry.Kind {
 	case inspect.Configuration:
@@ -421,7 +424,7 @@ func entryWords(entry inspect.Entry) (text eventlog.Text, routine bool) {
 	return eventlog.Text{Headline: "an entry without readable commands"}, false
 }
 
-// quotaText describes a command in words. remove is that verb in the tense of the sentence.
+// quotaText describes a quota change. remove is "remove" or "removed", to suit the caller's tense.
 func quotaText(b *command.QuotaSet, remove string) string {
 	whose := b.User + "'s"
 	if b.User == model.EveryUser {
@@ -444,7 +447,7 @@ func quotaText(b *command.QuotaSet, remove string) string {
 	return strings.Join(parts, ", and ")
 }
 
-// limitTarget describes a command that changes a hard limit, for the audit.
+// limitTarget returns the audit log target for a command that changes a hard limit.
 func limitTarget(b *command.QuotaSet) string {
 	text := shown("User", reflect.ValueOf(b.User))
 	switch {
@@ -460,8 +463,8 @@ func limitTarget(b *command.QuotaSet) string {
 	return text + fmt.Sprintf(" max=%d", b.Max)
 }
 
-// groupTarget names the group of a command and what the command sets. The lists come last, because a long
-// line is cut.
+// groupTarget returns the group's name and the values that the command sets. The lists come last,
+// because long lines are truncated.
 func groupTarget(b *command.GroupSet) string {
 	text := b.Name
 	if b.SetGuests {

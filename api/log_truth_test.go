@@ -20,7 +20,7 @@ func TestTheLogIsFilteredByOperation(t *testing.T) {
 		c.request("k1", "eve", &command.JobKill{Job: 1, By: "eve"})
 		c.finish(1, model.EndExited, 0, "")
 		c.start(2)
-		for _, proof := range []bool{false, true} { // j-2 is lost, and its device returns after the proof
+		for _, proof := range []bool{false, true} { // j-2 is lost; its device recovers once the agent has checked for survivors
 			c.must(&command.AgentRegister{
 				Host: "box", MachineID: "machine", BootID: "boot", Instance: fmt.Sprint("agent-", proof),
 				Devices: []model.DeviceSpec{{Name: "gpu0"}}, Proof: model.Proof{SurvivorsChecked: proof},

@@ -18,7 +18,7 @@ import (
 // entriesAtOnce is the number of entries in one read of the Raft log.
 const entriesAtOnce = 200
 
-// raftEntries returns the entries that the Raft log has in the range of a query, in its order.
+// raftEntries iterates over the Raft log entries in q's index range, in q's direction.
 func raftEntries(read func(since uint64, n int) (LogPage, error), q journal.Query) iter.Seq2[inspect.Entry, error] {
 	return func(yield func(inspect.Entry, error) bool) {
 		for q.First <= q.Last {
@@ -50,20 +50,21 @@ func raftEntries(read func(since uint64, n int) (LogPage, error), q journal.Quer
 	}
 }
 
-// logWalk is one pass through what a controller has of the log. It reads the newest entries from the Raft
-// log and from memory, and older ones from the journal. The former also fill the gaps of the journal.
+// logWalk is a single pass over a controller's log history. It reads recent entries from the Raft
+// log and memory, and older ones from the journal. Where the journal has a gap, it falls back to
+// the Raft log and memory.
 type logWalk struct {
 	s       *server
-	raft    LogPage // only the bounds
+	raft    LogPage // used only for the log's first and last indexes
 	applied uint64
 
-	rest     journal.Query // the part that the pass has not reached
-	passedMS int64         // time of the entry before that part; 0: unknown
-	gaps     []wire.LogGap // in the part that it has passed, oldest first
+	rest     journal.Query // the range that remains to be read
+	passedMS int64         // time of the last entry passed, or 0 if unknown
+	gaps     []wire.LogGap // gaps found so far, oldest first
 	err      error
 }
 
-// spanSource returns the spans of a range without the journal.
+// spanSource returns the spans in a query's range from the Raft log or memory, not the journal.
 type spanSource func(journal.Query) iter.Seq[journal.Span]
 
 func (s *server) newLogWalk() (*logWalk, error) {
@@ -72,7 +73,8 @@ func (s *server) newLogWalk() (*logWalk, error) {
 	return &logWalk{s: s, raft: page, applied: applied}, err
 }
 
-// earliest returns the first index of the journal, or the given one if that is earlier. 0 means none.
+// earliest returns the lower of index and the journal's first index. For both, 0 means that there
+// are no entries.
 func (w *logWalk) earliest(index uint64) uint64 {
 	if w.s.Journal == nil {
 		return index
@@ -81,13 +83,13 @@ func (w *logWalk) earliest(index uint64) uint64 {
 	return min(cmp.Or(first, index), cmp.Or(index, first))
 }
 
-// entries returns the entries that a query may select. If the caller stops at an entry, rest begins with
-// that entry. Check err afterwards.
+// entries iterates over the entries that may match q. If the caller stops early, w.rest starts at
+// the entry where it stopped. Check w.err afterward.
 func (w *logWalk) entries(ctx context.Context, q journal.Query, recent spanSource) iter.Seq[*journal.Entry] {
 	return func(yield func(*journal.Entry) bool) {
 		w.rest = q
 		pass := func(span journal.Span) bool {
-			if err := turnOf(ctx).Yield(ctx, logWalkBytes); err != nil { // a search can take seconds
+			if err := turnOf(ctx).Yield(ctx, logWalkBytes); err != nil { // let other reads run: a search can take seconds
 				w.err = err
 				return false
 			}
@@ -110,7 +112,7 @@ func (w *logWalk) entries(ctx context.Context, q journal.Query, recent spanSourc
 			return
 		}
 		if w.s.Journal != nil && old.First <= old.Last {
-			releaseSlot(ctx, logWalkBytes) // Read waits for other searches, and they wait for slots
+			releaseSlot(ctx, logWalkBytes) // avoid a deadlock: Read waits for other searches, which need slots
 			for span := range w.s.Journal.reader.Read(ctx, old) {
 				if before, _ := w.rest.Split(span.First, span.Last); !fill(before) || !pass(span) {
 					return
@@ -124,7 +126,8 @@ func (w *logWalk) entries(ctx context.Context, q journal.Query, recent spanSourc
 	}
 }
 
-// wholeFrom returns the index from which on the journal adds nothing.
+// wholeFrom returns the first index for which the Raft log and memory hold complete information, so
+// that the journal is not needed.
 func (w *logWalk) wholeFrom() uint64 {
 	return max(w.raft.First, eventlog.Known(w.s.backend.Events()), audit.Known(w.s.backend.Decisions()))
 }
@@ -149,8 +152,8 @@ func (w *logWalk) pass(span journal.Span, yield func(*journal.Entry) bool) bool 
 	return true
 }
 
-// skip advances over missing entries, and records them if they may be in the requested time. nextMS is the
-// time of the entry that the pass reaches next.
+// skip advances past missing entries, and records them as a gap if they may fall in the requested
+// time range. nextMS is the time of the next entry that the walk will reach.
 func (w *logWalk) skip(missing journal.Query, nextMS int64) {
 	if missing.First > missing.Last {
 		return
@@ -173,7 +176,8 @@ func gapTime(ms int64) *time.Time {
 	return new(time.UnixMilli(ms).UTC())
 }
 
-// fromRaft returns the Raft log as a source. Entries that the filter omits as routine have no lines.
+// fromRaft returns a spanSource that reads the Raft log. If f hides routine entries, they are
+// returned without lines.
 func (w *logWalk) fromRaft(f LogFilter) spanSource {
 	backend := w.s.backend
 	return func(q journal.Query) iter.Seq[journal.Span] {
