@@ -19,7 +19,7 @@ import (
 	"rcd/wire"
 )
 
-// tokenOf returns the token of the present attempt of a job.
+// tokenOf returns the token for a job's current attempt.
 func (c *cluster) tokenOf(number uint64) jobtoken.Token {
 	ref := c.ref(number)
 	return jobtoken.Token{Job: ref.Job, Lease: ref.Lease, Secret: strings.Repeat(string(rune('A'+ref.Job)), 13) + strings.Repeat(string(rune('A'+ref.Lease)), 13), Addresses: []string{"c1:7400"}}
@@ -41,8 +41,8 @@ func (c *cluster) placeJobOfAnn() {
 	c.nodes["c2"].submitAs("rc_ann", `{"device_id":"box:gpu0","command":["train"]}`)
 }
 
-// TestTheTokenOfAJobOnEveryRoute sends each route through a follower, for each kind of job that it can name.
-// A route that is not listed here must refuse the token.
+// TestTheTokenOfAJobOnEveryRoute calls every route through a follower with a job token, once for
+// each kind of target job. Routes that are not listed here must reject the token.
 func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 	const (
 		self, other, ofBob  = "j-1", "j-2", "j-3"
@@ -128,7 +128,8 @@ func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 		}
 		for _, r := range routes {
 			for _, id := range permitted[r.pattern] {
-				// A pipe has no stored output, and the other command no input.
+				// A 400 is allowed: a piped command has no stored logs, and the other command takes
+				// no input.
 				if resp, raw := send(r, id); resp.StatusCode > http.StatusBadRequest || strings.Contains(raw, c.tokenOf(1).Secret) {
 					t.Errorf("%s for %s: %d %s, want a permitted request", r.pattern, id, resp.StatusCode, raw)
 				}
@@ -163,7 +164,7 @@ func TestTheTokenOfAJobEndsWithItsAttempt(t *testing.T) {
 		defer func() { _ = stream.Body.Close() }()
 
 		fetchAs[wire.Job](n, ofCommand, "POST", "/v1/jobs/j-1/requeue", "{}")
-		fetchAs[wire.JobView](n, first, "GET", "/v1/jobs/j-1", "") // during its grace time
+		fetchAs[wire.JobView](n, first, "GET", "/v1/jobs/j-1", "") // still valid during the grace period
 		c.finish(1, model.EndKilled, 143, "")
 		ended := time.AfterFunc(5*time.Second, func() {
 			t.Error("the stream is still open")
@@ -194,7 +195,7 @@ func TestAJobCanCallBeforeItsStartIsRecorded(t *testing.T) {
 		c.placeJobOfAnn()
 		token := c.tokenOf(1).Text()
 		resp, raw := n.do("GET", "/v1/jobs/j-1", token, "")
-		wantError(t, resp, raw, 503, wire.CodeOverloaded) // clients repeat it
+		wantError(t, resp, raw, 503, wire.CodeOverloaded) // clients retry after this error
 		status := make(chan int)
 		go func() {
 			resp, _ := n.do("GET", "/v1/jobs/j-1", token, "")

@@ -10,7 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// requestWith returns a submit in which one field has a value that Spec accepts.
+// requestWith returns a submission in which only the named field is set, to a value that Spec
+// accepts.
 func requestWith(field string) wire.SubmitRequest {
 	parsed := map[string]wire.SubmitRequest{
 		"Kind":     {Kind: "hold"},
@@ -37,7 +38,7 @@ func TestAJobShowsEachFieldOfItsSubmit(t *testing.T) {
 			t.Errorf("SubmitRequest.%s does not reach model.JobSpec (error: %v); copy it in Spec", field.Name, err)
 			continue
 		}
-		if field.Name == "Job" { // the lease table turns that of other kinds into Hold
+		if field.Name == "Job" { // for other kinds of job, the lease table converts Job to Hold
 			spec.Kind = model.KindCopy
 		}
 		shown := reflect.ValueOf(wireJob(Identity{}, &model.Job{JobSpec: spec})).FieldByName(field.Name)

@@ -15,22 +15,23 @@ import (
 	"rcd/wire"
 )
 
-// Limits of the last lines in one page of an array's members.
+// Limits on reading the last log line of each member in a page of a job array.
 const (
-	// lastLineBytes is how much of the end of an output is searched for its last line.
+	// lastLineBytes is how much of the end of a job's logs is searched for the last line.
 	lastLineBytes = 8 << 10
-	// resultLineBytes is how far the search goes back for a line before a progress bar. tqdm writes that much
-	// in about an hour.
+	// resultLineBytes is how far back to search for a line that precedes a progress bar. tqdm
+	// writes this much in about an hour.
 	resultLineBytes = 4 << 20
-	// lastLinesWithin is the time after which no further output is opened. Clients repeat a read at another
-	// controller after 1 s. An output that is open has searchTimeout.
+	// lastLinesWithin is the deadline for starting to read another job's logs. It is short because
+	// clients retry on another controller after 1 s. Reads in progress end at searchTimeout.
 	lastLinesWithin = 400 * time.Millisecond
-	// lastLineReaders is the number of outputs that are open at a time.
+	// lastLineReaders is the number of jobs whose logs are read concurrently.
 	lastLineReaders = 8
 )
 
-// addLastLines sets the last lines of the members of rows, in order, until the time is up. It returns how many
-// members are complete, at least one of any.
+// addLastLines sets the last log line of each members[i] from the job rows[i], in order, until
+// lastLinesWithin has elapsed. It returns the number of members that it handled, which is at least
+// 1 unless rows is empty.
 func (s *server) addLastLines(r *http.Request, v *view, who Identity, rows []*model.Job, members []wire.ArrayMember) (n int) {
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -55,7 +56,7 @@ func (s *server) addLastLines(r *http.Request, v *view, who Identity, rows []*mo
 	return len(rows)
 }
 
-// mayHaveOutput reports whether a job has run, and is not known to have written nothing.
+// mayHaveOutput reports whether a job has started and its logs are not known to be empty.
 func mayHaveOutput(job *model.Job) bool {
 	if job.State.Terminal() && job.OutputKnown {
 		return job.OutputLength > 0
@@ -63,8 +64,8 @@ func mayHaveOutput(job *model.Job) bool {
 	return job.StartedAtMS != 0
 }
 
-// lastLine returns the last line of the output of a job, or false if its end is not available. If the host of a running
-// job does not respond, it is the last line that was copied.
+// lastLine returns the last line of a job's logs, or false if the end of the logs is unavailable.
+// If a running job's host does not respond, it returns the last line of the controllers' copy.
 func (s *server) lastLine(r *http.Request, who Identity, job *model.Job) (string, bool) {
 	ctx, cancel := context.WithTimeout(r.Context(), searchTimeout)
 	defer cancel()
@@ -82,7 +83,7 @@ func (s *server) lastLine(r *http.Request, who Identity, job *model.Job) (string
 	}
 	near := s.backend.Copied(job)
 	end, complete := s.readEnd(r, who, job, lastLineBytes, near, near+searchStep)
-	if end.next == near+searchStep { // the copy is far behind, or there is none
+	if end.next == near+searchStep { // the controller's copy is far behind or missing
 		search, err := s.newSearch(r, who, output{job: job})
 		if err != nil {
 			return "", false
@@ -94,8 +95,8 @@ func (s *server) lastLine(r *http.Request, who Identity, job *model.Job) (string
 	return end.line(), len(end.bytes) > 0 || seenAll
 }
 
-// beforeBars returns the end of a complete output without the progress bars that follow its last other line. It
-// returns last, the end with them, if it finds no such line.
+// beforeBars returns the end of a finished job's logs with trailing progress bars removed. last is
+// the untrimmed end, which it returns if it finds no ordinary line before the bars.
 func (s *server) beforeBars(r *http.Request, who Identity, job *model.Job, last *outputEnd) *outputEnd {
 	for end := last; end.next == last.next; {
 		text := string(end.bytes)
@@ -104,7 +105,7 @@ func (s *server) beforeBars(r *http.Request, who Identity, job *model.Job, last 
 		switch {
 		case len(rest) == len(text) && line != "":
 			return end
-		case line != "" && (!first || !end.cut): // a line that is cut may be the end of a bar
+		case line != "" && (!first || !end.cut): // a partial line may be the tail of a progress bar
 			return &outputEnd{bytes: end.bytes[:len(rest)], cut: end.cut}
 		case !end.cut || end.size >= resultLineBytes:
 			return last
@@ -114,14 +115,14 @@ func (s *server) beforeBars(r *http.Request, who Identity, job *model.Job, last 
 	return last
 }
 
-// readEnd reads the existing output of a job from size bytes before near, up to limit. It reports whether it
-// has reached its end or the limit.
+// readEnd reads a job's logs from offset near-size up to offset limit, without waiting for new
+// data, and keeps the last size bytes. It reports whether it reached limit or the end of the logs.
 func (s *server) readEnd(r *http.Request, who Identity, job *model.Job, size int, near, limit int64) (*outputEnd, bool) {
 	from := max(near-int64(size), 0)
 	end := &outputEnd{size: size, next: from, cut: from > 0}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	// A local source needs no stream with its buffers.
+	// Read directly if possible, to avoid allocating a stream and its buffers.
 	source, err := s.source(ctx, output{job: job, offset: from, until: limit})
 	if errors.Is(err, raftnode.ErrNotLeader) {
 		remote := &search{server: s, request: r, who: who, want: output{job: job}, end: math.MaxInt64}
@@ -144,12 +145,12 @@ func (s *server) readEnd(r *http.Request, who Identity, job *model.Job, size int
 	return end, false
 }
 
-// outputEnd contains the last bytes of the data that was added.
+// outputEnd keeps the most recent bytes of the log data that is passed to add.
 type outputEnd struct {
-	size   int // limits bytes
+	size   int // maximum length of bytes
 	bytes  []byte
-	next   int64 // offset after bytes
-	cut    bool  // the output does not begin with bytes
+	next   int64 // log offset just past the end of bytes
+	cut    bool  // the logs have earlier data that is not in bytes
 	stream wire.Stream
 }
 
@@ -168,7 +169,7 @@ func (e *outputEnd) add(data relay.Data) {
 	}
 }
 
-// line returns the last line in at most wire.MaxLastLine bytes. … stands for a part that is left out.
+// line returns the last line, shortened to wire.MaxLastLine bytes. An ellipsis marks omitted text.
 func (e *outputEnd) line() string {
 	const room = wire.MaxLastLine - len("…")
 	line, first := textfmt.LastLine(string(e.bytes))

@@ -10,10 +10,11 @@ import (
 	"rcd/wire"
 )
 
-// A terminal echoes what is typed into the stored output. So the leader makes that output private before it
-// passes on the first key, and checks the access of other readers after it has read each record.
+// A terminal echoes keyboard input into the job's stored logs. The leader therefore makes the logs
+// private before it forwards the first keystroke, and rechecks other users' access after reading
+// each log record.
 
-// keyboardConn is the stream to the host of a job with a screen.
+// keyboardConn is a stream to the host of a job with a screen. Writes go through passKeys.
 type keyboardConn struct {
 	io.ReadCloser
 	frames *io.PipeWriter
@@ -26,8 +27,8 @@ func (c keyboardConn) Close() error {
 	return c.ReadCloser.Close()
 }
 
-// privateAtFirstKey returns a stream to the host that ends if the output cannot be made private. The client
-// then sends its keys again.
+// privateAtFirstKey wraps the stream to a job's host so that the first keystroke makes the job's
+// logs private. If that fails, the stream closes and the client resends its keystrokes.
 func (s *server) privateAtFirstKey(ctx context.Context, who Identity, job *model.Job, host io.ReadWriteCloser) io.ReadWriteCloser {
 	if job.Screen == "" || job.Typed {
 		return host
@@ -57,14 +58,15 @@ func (s *server) passKeys(ctx context.Context, who Identity, job *model.Job, cli
 	}
 }
 
-// untilTyped is the output of a job with a screen for a reader who does not own it.
+// untilTyped streams the logs of a job with a screen to another user, until the owner types into
+// it.
 type untilTyped struct {
 	relay.Source
 	server *server
 	job    *model.Job
 }
 
-// sourceFor is source for a stream that can outlast the access of its reader.
+// sourceFor is like source, but the stream fails if the logs become private while who is reading.
 func (s *server) sourceFor(ctx context.Context, who Identity, want output) (relay.Source, error) {
 	source, err := s.source(ctx, want)
 	if err != nil || want.job.Screen == "" || want.job.State.Terminal() || want.job.OwnedBy(who.Scope, submitterOf(who, "")) {
@@ -73,7 +75,7 @@ func (s *server) sourceFor(ctx context.Context, who Identity, want output) (rela
 	return untilTyped{source, s, want.job}, nil
 }
 
-// Next returns the next record, or an error if the output is private by then.
+// Next returns the next record, or an error if the logs have become private.
 func (u untilTyped) Next(ctx context.Context) (relay.Record, error) {
 	record, err := u.Source.Next(ctx)
 	if err != nil {

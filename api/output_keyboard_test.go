@@ -88,7 +88,7 @@ func TestTheTailCountsNoErasedLines(t *testing.T) {
 	})
 }
 
-// readUntilBroken returns as much of a response as arrives.
+// readUntilBroken returns the part of a response body that arrives before it ends or fails.
 func (n *node) readUntilBroken(path, token string) string {
 	resp, err := n.try(n.cluster.t.Context(), "GET", path, token, "")
 	if err != nil {

@@ -5,15 +5,15 @@ import (
 	"rcd/model"
 )
 
-// private reports whether only the owner of a job may read its output. Terminals, pipes and copies
-// carry typed secrets and files, and a command inside a hold or a job has the access of its owner. The
-// lease table does not record whether rc exec or rc run --in has submitted such a command. The output of a
-// service can contain the requests of its callers.
+// private reports whether only a job's owner may read its logs. Terminals, pipes and file transfers
+// carry typed secrets and file contents. A command inside a hold or another job runs with its
+// owner's access, and the lease table does not record whether it came from rc exec or rc run --in.
+// A service's logs can contain its callers' requests.
 func private(job *model.Job) bool {
 	return job.Stdio.Attached() || job.Typed || job.Kind == model.KindCopy || job.Hold != 0 || job.Serves != nil
 }
 
-// mayRead reports whether a caller can read the output of a job of another user.
+// mayRead reports whether the caller may read the logs of another user's job.
 func (v *view) mayRead(who Identity, job *model.Job) bool {
 	switch {
 	case private(job):
@@ -21,13 +21,15 @@ func (v *view) mayRead(who Identity, job *model.Job) bool {
 	case !v.Settings().PrivateOutput:
 		return true
 	}
-	// A name that is only claimed, and that of a token for viewers or hosts, is no account.
+	// Only a user's own token counts, not a self-declared name or the name of a viewer or host
+	// token.
 	return who.Scope == model.UserScope(who.Name) && v.ShareGroup(who.Name, job.Account())
 }
 
-// checkStream refuses a caller who may not read the output of a job or, with writes, send its input.
-// Every route to either calls it. Unlike checkOwner, it makes no exception for administrators, because
-// input runs in the account of the owner. Without a submitter, the token alone decides.
+// checkStream returns an error if the caller may not read a job's logs or, if writes is true, send
+// it input. Every route that does either calls it. Unlike checkOwner, it does not exempt
+// administrators, because input runs under the owner's account. If submitter is empty, only the
+// token is checked.
 func (v *view) checkStream(who Identity, job *model.Job, submitter string, writes bool) error {
 	if job.OwnedBy(who.Scope, submitterOf(who, submitter)) {
 		return nil

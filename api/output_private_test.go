@@ -29,7 +29,7 @@ func (c *cluster) setPrivateOutput(value int64) {
 	c.must(&command.ConfigSet{Settings: []command.Setting{{Name: "private_output", Value: value}}})
 }
 
-// wantReader checks all routes to the stored output of j-1, a member of a-1.
+// wantReader checks whether token can read the logs of j-1, a member of a-1, on every route.
 func (c *cluster) wantReader(token string, allowed bool) {
 	c.t.Helper()
 	for _, via := range []string{"c1", "c2"} {

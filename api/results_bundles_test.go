@@ -29,13 +29,13 @@ var (
 	objectPath     = "/v1/bundles/" + sampleID + "/objects/" + sampleSum.String()
 )
 
-// shelf is the store of bundles that all controllers of a test share.
+// shelf is a fake bundle store that all controllers in a test share.
 type shelf struct {
 	mu      sync.Mutex // guards the fields below
 	objects map[string][]byte
-	err     error         // of every call
-	behind  bool          // no other controller has fetched anything
-	blocked chan struct{} // if not nil, an upload of an object waits for it
+	err     error         // if not nil, every call returns it
+	behind  bool          // simulates that no other controller has fetched anything
+	blocked chan struct{} // if not nil, object uploads block on this channel
 }
 
 func (s *shelf) set(change func()) {
@@ -44,7 +44,8 @@ func (s *shelf) set(change func()) {
 	change()
 }
 
-// use stores an object unless it is nil, and returns it, or absent if the owner does not have it.
+// use stores put unless it is nil, and then returns the owner's object with the given sum. It
+// returns the error absent if there is no such object.
 func (n *node) use(owner string, sum bundle.Sum, put []byte, absent error) ([]byte, error) {
 	s := &n.cluster.shelf
 	s.mu.Lock()
@@ -140,7 +141,8 @@ func withBundle(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	})
 }
 
-// bundleRefusal sends the sample of a route, or a submit with the bundle.
+// bundleRefusal sends a route's sample request, or a submission with the sample bundle. It checks
+// that the request fails with the given status and code, and leaves the lease table unchanged.
 func (n *node) bundleRefusal(pattern string, status int, code string) {
 	t := n.cluster.t
 	t.Helper()
@@ -198,7 +200,7 @@ func TestAJobIsAcceptedWhenAMajorityHasItsBundle(t *testing.T) {
 func TestARepeatedSubmitReturnsItsJobWithoutTheBundle(t *testing.T) {
 	withBundle(t, func(t *testing.T, c *cluster, n *node) {
 		submits := map[string]string{"/v1/jobs": submitBundle, "/v1/jobs:batch": `{"jobs":[` + submitBundle + `]}`}
-		for _, id := range []string{sampleID, strings.Repeat("0", 64)} { // the second is of another checkout, and not stored
+		for _, id := range []string{sampleID, strings.Repeat("0", 64)} { // the second ID is from another checkout, and is not stored
 			for path, body := range submits {
 				if resp, raw := n.do("POST", path, clientToken, strings.Replace(body, sampleID, id, 1), "Idempotency-Key", path); resp.StatusCode != 201 || !strings.Contains(raw, sampleID) {
 					t.Errorf("%s: %d %s", path, resp.StatusCode, raw)

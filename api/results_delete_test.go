@@ -49,7 +49,7 @@ func TestADeletionIsAuditedOnceForEachCaller(t *testing.T) {
 		const path = "/v1/jobs/j-1/results/delete"
 		n.submit(submitResults)
 		c.runMember(1, "", 0)
-		n.wants(200, "POST", path, adminToken, `{"submitter":"early"}`) // below the level
+		n.wants(200, "POST", path, adminToken, `{"submitter":"early"}`) // not audited: the feature level is too low
 		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelResultsDelete})
 		c.must(&command.FeatureRaise{Level: command.LevelResultsDelete})
 		for range 2 {
@@ -81,7 +81,7 @@ func TestOnlyResultsOfAJobThatHasNotSucceededCountAsProtected(t *testing.T) {
 	}
 }
 
-// protectedSize is what the simulated agent has of job 3.
+// protectedSize is the result size that the simulated agent reports for job 3.
 var protectedSize = wire.HostResults{
 	State: wire.ResultsCounted, Files: 1, KeptMS: model.DefaultKeepResults.Milliseconds(), Protected: &wire.ProtectedResults{Files: 3, Bytes: 2500},
 }

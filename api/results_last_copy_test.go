@@ -29,7 +29,7 @@ func (c *cluster) allowLastCopies() {
 	c.must(&command.FeatureRaise{Level: command.LevelServed})
 }
 
-// wantRelease is wantUpload, after which box has stored the results.
+// wantRelease calls wantUpload, uploads the results from host box, and enables last copies.
 func (c *cluster) wantRelease(owner string) {
 	c.t.Helper()
 	c.wantUpload(owner)

@@ -44,7 +44,7 @@ func TestAFollowerPassesOnServedResultsUntilTheJobRuns(t *testing.T) {
 		if part.Attempt == 0 {
 			t.Error("the reader does not learn the attempt")
 		}
-		part.Attempt = 0 // for the source, which may be of 0.6.0
+		part.Attempt = 0 // the source host may run 0.6.0, which rejects the field
 		upgrade := []string{"Connection", "Upgrade", "Upgrade", relay.UpgradeProtocol}
 		wantStream := func(text string, headers ...string) {
 			t.Helper()
@@ -85,7 +85,8 @@ func TestAFollowerPassesOnServedResultsUntilTheJobRuns(t *testing.T) {
 
 var sampleFetch = wire.Fetch{From: "far", Bytes: 1, Total: 2}
 
-// serveFetch responds as a host, with sampleFetch or with the request for a part.
+// serveFetch simulates a host. It responds to a progress request with sampleFetch, and to a request
+// for a part with an error that echoes the request.
 func serveFetch(conn net.Conn, open wire.StreamOpen) {
 	if open.Fetch {
 		_ = wire.WriteFrame(conn, wire.FetchFrame(sampleFetch))

@@ -29,11 +29,12 @@ const (
 	storeResultsRoute = "POST /v1/jobs/{id}/uploads/{bundle}/store"
 	reportRoute       = "POST /v1/jobs/{id}/results"
 
-	// submitResults runs on box:gpu1. Only its owner may see its path.
+	// submitResults is a job on box:gpu1. Only the owner may see its result path, "planted".
 	submitResults = `{"submitter":"ann@box","device_id":"box:gpu1","command":["train"],"results":["planted"]}`
 )
 
-// The manifests of two versions of results, which consist of sampleObject, and all manifests by their IDs.
+// firstResults and secondResults are the manifests of two versions of results, both made of
+// sampleObject. manifests maps IDs to all test manifests.
 var (
 	firstResults, secondResults = resultsManifest(1), resultsManifest(2)
 
@@ -72,7 +73,8 @@ func withResults(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	})
 }
 
-// wantUpload ends j-1 and runs j-3 in its place, so that box must store its results under lease 3. j-2 must have a lease.
+// wantUpload finishes j-1 and runs j-3 in its place, so that the cluster expects host box to upload
+// results under lease 3. j-2 must already have a lease.
 func (c *cluster) wantUpload(owner string) {
 	c.t.Helper()
 	c.allowResults()
@@ -81,7 +83,7 @@ func (c *cluster) wantUpload(owner string) {
 	c.runMember(3, "", 0)
 }
 
-// report sends the report of the last attempt of a job, with more fields.
+// report sends a results report for a job's last attempt. fields holds additional JSON fields.
 func (n *node) report(job uint64, request uint32, fields string) {
 	n.cluster.t.Helper()
 	body := fmt.Sprintf(`{"lease":%d,"request":%d,%s}`, n.cluster.job(job).Work.Run.Lease, request, fields)
@@ -110,7 +112,7 @@ func (n *node) produce(manifest string) {
 	n.storeResults(job, 0, manifest)
 }
 
-// wants returns the body of a response that must have a status.
+// wants sends a request, checks the response status, and returns the body.
 func (n *node) wants(status int, method, path, token, body string) string {
 	n.cluster.t.Helper()
 	resp, raw := n.do(method, path, token, body)
@@ -120,7 +122,7 @@ func (n *node) wants(status int, method, path, token, body string) string {
 	return raw
 }
 
-// refuses returns the message of a request that must fail with a code.
+// refuses sends a request, checks that it fails with code, and returns the error message.
 func (n *node) refuses(code command.Code, method, path, token, body string) string {
 	t := n.cluster.t
 	t.Helper()
@@ -179,7 +181,8 @@ func TestTheOwnerReadsTheResultsOfAFinishedJob(t *testing.T) {
 	})
 }
 
-// submits returns a request for each route that submits jobs of ann@box with more fields. j-1 and a-2 are repeated.
+// submits returns a request body for each route that submits jobs, as ann@box and with the given
+// JSON fields added. The "again" routes rerun j-1 and a-2.
 func submits(fields string) map[string]string {
 	job := submitAfter(fields)
 	return map[string]string{

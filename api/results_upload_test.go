@@ -28,7 +28,8 @@ func uploadSteps(lease uint64, request uint32) map[string][3]string {
 	}
 }
 
-// notWanted checks that each step of an upload for j-1 is refused, and adds no entry.
+// notWanted checks that every step of an upload for j-1 is rejected without adding a Raft log
+// entry.
 func (n *node) notWanted(lease uint64, request uint32) {
 	n.cluster.t.Helper()
 	before := n.cluster.machine.Index()
@@ -92,7 +93,8 @@ func TestAReportNamesResultsThatAMajorityHas(t *testing.T) {
 		n.refuses(wire.CodeBundleMissing, report[0], report[1], "rc_box", report[2])
 		c.shelf.set(func() { c.shelf.behind = false })
 
-		// As results, the host could read the files of any submit of the owner.
+		// Project files must not pass as results, or the host could read any of the owner's
+		// uploads.
 		n.refuses(wire.CodeBadRequest, "POST", steps[beginResultsRoute][1], "rc_box", sampleManifest)
 		for _, id := range []string{sampleID, "out"} {
 			n.refuses(wire.CodeBadRequest, report[0], report[1], "rc_box", strings.Replace(report[2], idOf(firstResults), id, 1))
@@ -331,7 +333,7 @@ func TestTheRestHasReportsOfItsOwn(t *testing.T) {
 		n.requeueFirst()
 		steps := uploadSteps(1, 0)
 		begin := steps[beginResultsRoute]
-		n.refuses(command.UploadNotWanted, begin[0], begin[1]+"&part=1", "rc_box", begin[2]) // the paths are first
+		n.refuses(command.UploadNotWanted, begin[0], begin[1]+"&part=1", "rc_box", begin[2]) // the result paths must be uploaded first
 		n.refuses(wire.CodeBadRequest, begin[0], begin[1]+"&part=2", "rc_box", begin[2])
 		n.refuses(wire.CodeBadRequest, "POST", steps[reportRoute][1], "rc_box", `{"lease":1,"part":2}`)
 		n.report(1, 0, `"unsaved":"no_room","sizes":{"files":1,"rest_files":2}`)

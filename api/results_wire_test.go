@@ -11,7 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// withSavedJob runs a test at the level of served results. j-1 runs, and has saved firstResults.
+// withSavedJob runs a test at feature level command.LevelServed. j-1 is running and has saved
+// firstResults.
 func withSavedJob(t *testing.T, f func(c *cluster, n *node)) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelServed})
@@ -32,7 +33,7 @@ func withSavedJob(t *testing.T, f func(c *cluster, n *node)) {
 
 const sizesWithRest = `"sizes":{"files":1,"bytes":2,"rest_files":3,"rest_bytes":40}`
 
-// shows checks that the response to a GET of the owner has each text.
+// shows checks that the owner's GET response for path contains each of texts.
 func (n *node) shows(path string, texts ...string) {
 	n.cluster.t.Helper()
 	raw := n.wants(200, "GET", path, clientToken, "")
