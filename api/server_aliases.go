@@ -12,12 +12,12 @@ import (
 	"rcd/fsm"
 )
 
-// Decisions contains how the lease table decided about recent commands, for audits. Its zero value is
-// ready for use, and its methods may be called concurrently.
+// Decisions records whether the lease table accepted or rejected each recent command, for auditing.
+// Its zero value is ready for use, and its methods may be called concurrently.
 type Decisions = audit.Decisions
 
-// EventLog is the replicated event log. It contains the changes of the latest entries, with the same
-// IDs on every controller. Applied and Restored are called by the goroutine of the state machine and
+// EventLog is the replicated event log. It holds the events from recent Raft log entries, with the
+// same IDs on every controller. The state machine's goroutine calls Applied and Restored, which
 // never block.
 type EventLog = eventlog.Log
 
@@ -30,8 +30,8 @@ func EventID(generation, index uint64, position int) string {
 }
 
 type (
-	// Access checks the credentials of clients and agents, and ends what they have open after their
-	// token was revoked or has expired. Its methods may be called concurrently.
+	// Access authenticates clients and agents, and ends their open requests and connections when
+	// their token is revoked or expires. Its methods may be called concurrently.
 	Access = auth.Access
 	// Tokens contains the credentials of the HTTP API and of agents, with their roles. It is
 	// immutable and safe for concurrent use.
@@ -46,8 +46,8 @@ var ErrBadTokens = auth.ErrBadTokens
 // ParseTokens parses "token:role,token:role". Errors wrap ErrBadTokens.
 func ParseTokens(text string) (Tokens, error) { return auth.ParseTokens(text) }
 
-// NewAccess returns the access to a controller with the tokens of RC_TOKENS and those of its lease
-// table. table returns the current view of this controller; it must not block.
+// NewAccess returns an Access that accepts the static tokens from RC_TOKENS and the tokens in the
+// lease table. table returns this controller's current view; it must not block.
 func NewAccess(tokens Tokens, table func() *fsm.View, logger *slog.Logger) *Access {
 	return auth.NewAccess(tokens, table, logger)
 }
@@ -56,7 +56,8 @@ func NewAccess(tokens Tokens, table func() *fsm.View, logger *slog.Logger) *Acce
 type (
 	// PeerClient sends requests to other controllers. Its methods may be called concurrently.
 	PeerClient = peer.Client
-	// Internal is what requests between controllers need in addition to Backend; see NewInternal.
+	// Internal is the interface that requests between controllers need in addition to Backend. See
+	// NewInternal.
 	Internal = peer.Internal
 
 	// ContactReport is a report that a follower sends to the leader about once a second.
@@ -69,20 +70,21 @@ type (
 	PeerClock = peer.PeerClock
 	// DigestAt is the digest of a controller's lease table at the index of a checkpoint.
 	DigestAt = peer.DigestAt
-	// SetCA is a step of the replacement of the cluster CA. It can be repeated.
+	// SetCA requests one step of a cluster CA rotation. It is idempotent.
 	SetCA = peer.SetCA
 	// CAStep names the step of a SetCA.
 	CAStep = peer.CAStep
-	// CopyLength is the length of the copy of a job's output.
+	// CopyLength is the length of a controller's copy of a job's logs.
 	CopyLength = peer.CopyLength
 
-	// CopyRequest requests a controller's own copy of the output of a job.
+	// CopyRequest asks a controller for its local copy of a job's logs.
 	CopyRequest = peer.CopyRequest
-	// CopySource is an open copy. Its End is Complete if the copy is complete.
+	// CopySource reads a copy of a job's logs. Its End record has Complete set if the copy is
+	// complete.
 	CopySource = peer.CopySource
 )
 
-// The steps of the replacement of the cluster CA, in this order.
+// The steps of a cluster CA rotation, in order.
 const (
 	AcceptCA = peer.AcceptCA
 	UseCA    = peer.UseCA

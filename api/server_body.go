@@ -22,16 +22,17 @@ import (
 )
 
 const (
-	// maxWarnings limits the unknown fields that a response names.
+	// maxWarnings is the most unknown fields that a response reports.
 	maxWarnings = 20
 	// maxFieldName limits the name of an unknown field in a message, in characters.
 	maxFieldName = 64
 )
 
-// decode reads the body of a call into a pointer, and records what it ignores in the warnings of the
-// call. With wire.HeaderStrict, an unknown field is an error.
+// decode parses the request body and stores it in the value that into points to. It adds a warning
+// to c.warnings for anything that it ignores. If the request has wire.HeaderStrict, an unknown
+// field is an error.
 func (c *call) decode(into any) error {
-	c.warnings = nil // of an earlier attempt
+	c.warnings = nil // discard the warnings of an earlier attempt
 	if decodeExact(c.body, into) {
 		return nil
 	}
@@ -43,7 +44,7 @@ func (c *call) decode(into any) error {
 	var first json.RawMessage
 	d := json.NewDecoder(bytes.NewReader(body))
 	if !utf8.Valid(body) || d.Decode(&first) != nil {
-		return decodeBody(body, into) // reports the cause
+		return decodeBody(body, into) // fails with an error that explains the cause
 	}
 	var f fields
 	first, err = f.conform(first, reflect.TypeOf(into), "")
@@ -62,24 +63,26 @@ func (c *call) decode(into any) error {
 	return cmp.Or(err, decodeBody(first, into))
 }
 
-// decodeExact reads a body, and reports whether it was one valid value with only known fields. Most are,
-// and need no second pass.
+// decodeExact is the fast path of decode. It succeeds if body is a single valid JSON value with no
+// unknown fields, as most bodies are.
 func decodeExact(body []byte, into any) bool {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	return utf8.Valid(body) && d.Decode(into) == nil && len(bytes.TrimSpace(body[d.InputOffset():])) == 0
 }
 
-// warnOfBody records the fields of a body for a route that has none. Such a body is never an error.
+// warnOfBody adds warnings for any fields sent to a route that takes no body. Such a body is never
+// an error.
 func (c *call) warnOfBody() {
 	lenient := call{body: c.body}
 	_ = lenient.decode(&struct{}{})
 	c.warnings = lenient.warnings
 }
 
-// decodeBody reads the first JSON value of a body. Like the ancestor, it ignores unknown fields.
+// decodeBody decodes the first JSON value in body. It ignores unknown fields, as the
+// single-controller version of rc does.
 func decodeBody(body []byte, into any) error {
-	if err := textfile.CheckUTF8(body); err != nil { // otherwise such a byte would silently become another character
+	if err := textfile.CheckUTF8(body); err != nil { // package json would silently replace invalid bytes
 		return badRequest("the request body is not valid UTF-8: %v", err)
 	}
 	err := json.NewDecoder(bytes.NewReader(body)).Decode(into)
@@ -114,17 +117,17 @@ func jsonForm(t reflect.Type) string {
 	return "an integer in range"
 }
 
-// fields compares the fields of a body with those of its type.
+// fields collects the fields in a request body that the body's Go type does not have.
 type fields struct {
-	unknown []unknownField // each name once, so that an array of jobs does not repeat it
+	unknown []unknownField // deduplicated by name, since every job in a list may repeat a field
 	more    bool           // there are more than maxWarnings
 }
 
-// unknownField is a field that the type of its object does not have.
+// unknownField is a JSON field that has no counterpart in the Go struct.
 type unknownField struct {
 	within  string // the path of the object, such as "jobs[2]."
 	name    string
-	nearest string // or ""
+	nearest string // the known field that was probably meant, or ""
 }
 
 func (u unknownField) String() string {
@@ -141,8 +144,9 @@ func (u unknownField) warning() string {
 	return fmt.Sprintf("unknown field %q was ignored; did you mean %q?", u.within+u.name, u.nearest)
 }
 
-// conform returns a JSON value with numbers in place of durations and sizes that are text, and records
-// its unknown fields. A value of the wrong type is left for decodeBody to report.
+// conform rewrites a JSON value for decoding into type t. It converts durations and sizes written
+// as strings to numbers, and records unknown fields. It leaves values of the wrong type for
+// decodeBody to report.
 func (f *fields) conform(value json.RawMessage, t reflect.Type, path string) (json.RawMessage, error) {
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -167,8 +171,8 @@ func (f *fields) conform(value json.RawMessage, t reflect.Type, path string) (js
 	return value, nil
 }
 
-// conformObject is conform for a struct. It keeps the order of the fields, because the last of two with
-// the same name counts.
+// conformObject implements conform for structs. It preserves the field order, because the last of
+// several duplicate fields wins.
 func (f *fields) conformObject(value json.RawMessage, t reflect.Type, path string) (json.RawMessage, error) {
 	d := json.NewDecoder(bytes.NewReader(value))
 	if open, err := d.Token(); err != nil || open != json.Delim('{') {
@@ -222,7 +226,8 @@ func fieldTypes(t reflect.Type) map[string]reflect.Type {
 	return types
 }
 
-// otherNames lists for a field the names that flags of rc, its MCP tools and other schedulers have for it.
+// otherNames maps a field to the names that rc's flags, rc's MCP tools and other schedulers use for
+// the same thing.
 var otherNames = map[string][]string{
 	"command":             {"cmd", "args", "argv", "script"},
 	"count":               {"gpus", "gpu", "num_gpus", "gpu_count", "gres", "devices"},
@@ -242,8 +247,8 @@ var otherNames = map[string][]string{
 	"user":                {"submitter", "name"},
 }
 
-// nearestField returns the known field that a name most likely means, or "". The meaning counts before
-// the spelling, and a unit may be missing or wrong.
+// nearestField returns the known field that the client most likely meant by name, or "". It tries
+// synonyms before similar spellings, and tolerates a missing or wrong unit suffix.
 func nearestField(name string, known []string) string {
 	name = strings.ToLower(strings.ReplaceAll(name, "-", "_"))
 	stems := make([]string, len(known))
@@ -267,8 +272,8 @@ func withoutUnit(name string) string {
 	return name
 }
 
-// numberOf converts text such as "1h" or "40GB" to a number in the unit with which the name of its field
-// ends. Other values do not change.
+// numberOf converts a JSON string such as "1h" or "40GB" to a number. The suffix of the field's
+// name (_seconds, _ms or _bytes) determines the unit. Other values are returned unchanged.
 func numberOf(value json.RawMessage, path string) (json.RawMessage, error) {
 	suffix := path[strings.LastIndexByte(path, '_')+1:]
 	unit, isTime := map[string]time.Duration{"seconds": time.Second, "ms": time.Millisecond}[suffix]
@@ -282,7 +287,7 @@ func numberOf(value json.RawMessage, path string) (json.RawMessage, error) {
 	case err == nil:
 	case isTime:
 		var d time.Duration
-		if d, err = typed.Duration(text); err == nil && d%unit != 0 { // rounded to 0, it would mean no limit
+		if d, err = typed.Duration(text); err == nil && d%unit != 0 { // rounding down to 0 would mean no limit
 			return nil, badRequest("%s: %q is not a whole number of %s; round it", path, textfmt.Chars(text, maxFieldName), suffix)
 		}
 		n = int64(d / unit)
@@ -295,7 +300,7 @@ func numberOf(value json.RawMessage, path string) (json.RawMessage, error) {
 	return strconv.AppendInt(nil, n, 10), nil
 }
 
-// withWarnings returns the JSON object of a response with the field warnings.
+// withWarnings adds a "warnings" field to a response body if there are any warnings.
 func withWarnings(body any, warnings []string) (any, error) {
 	if len(warnings) == 0 || body == nil {
 		return body, nil
@@ -309,8 +314,8 @@ func withWarnings(body any, warnings []string) (any, error) {
 	return object, err
 }
 
-// explained adds the warnings of a call to the message of a refusal, because an ignored field is often
-// its cause.
+// explained appends the call's warnings to the message of a client error, because an ignored field
+// is often the cause of the error.
 func (c *call) explained(err error) error {
 	refused, ok := errors.AsType[*refusal](err)
 	if !ok || len(c.warnings) == 0 || refused.status >= 500 {

@@ -51,7 +51,8 @@ func TestWarningsAreFewAndNameThePlace(t *testing.T) {
 	}
 }
 
-// Through a follower. A request that the sample makes fail has the warning in its message.
+// Requests go through a follower. If a route's sample request fails, the warning must appear in the
+// error message.
 func TestEveryRouteWithABodyWarnsOfUnknownFields(t *testing.T) {
 	for _, r := range newServer(Config{Logger: slog.New(slog.DiscardHandler)}, nil).routes() {
 		if r.write == nil || strings.HasPrefix(r.pattern, "GET") || r.pattern == "PATCH /v1/settings" { // it refuses unknown settings

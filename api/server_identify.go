@@ -18,14 +18,16 @@ import (
 	"rcd/wire"
 )
 
-// Trusted is a connection whose peer needs no token, because it is an administrator of a controller's machine.
+// Trusted is implemented by connections that need no token, because the peer is an administrator of
+// the controller's machine.
 type Trusted interface{ Administrator() string }
 
-// Exposed is a connection that others may read. It is refused for administrators.
+// Exposed is implemented by connections that others could eavesdrop on. Requests with the admin or
+// controller role are rejected on them.
 type Exposed interface{ Exposed() }
 
-// identify returns the identity of the caller, or a refusal. Without a role, the credential is a join
-// code. It also refuses a job that cannot use the route.
+// identify authenticates the caller. If role is 0, the credential must be a join code. It also
+// rejects a job token on a route that jobs may not use.
 func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 	if s.internal {
 		who, ok := peer.Caller(r.Header)
@@ -103,7 +105,7 @@ func addressOf(remote string) string {
 
 var errRevoked = refuse(wire.CodeUnauthorized, "the token was revoked or has expired; get a new one from an administrator")
 
-// watched returns the request with a context that ends when the token is no longer valid.
+// watched returns a copy of r whose context is canceled when the caller's token becomes invalid.
 func watched(a *Access, r *http.Request, who Identity) (_ *http.Request, done func()) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	cause := errRevoked
@@ -117,12 +119,12 @@ func watched(a *Access, r *http.Request, who Identity) (_ *http.Request, done fu
 	}
 }
 
-// submitterOf returns the name that a request acts under: that of the token, or the claimed one.
+// submitterOf returns the token's name or, if the token has none, the name that the client gave.
 func submitterOf(who Identity, claimed string) string { return cmp.Or(who.Name, claimed) }
 
 func callerOf(who Identity) command.Caller {
 	if who.Role == model.RoleJob && who.Scope != model.UserScope(who.Name) {
-		who.Name = "" // the owner of the job has only claimed it
+		who.Name = "" // the name is self-declared by the job's owner, not verified
 	}
 	return command.Caller{Name: who.Name, Role: who.Role, Address: who.Address}
 }

@@ -11,22 +11,24 @@ import (
 	"rcd/wire"
 )
 
-// maxLeaderWaiters limits the requests that wait for a new leader. They have slots of their own, because
-// clients send them in addition to their streams and waiting reads.
+// maxLeaderWaiters limits the requests that are waiting for a new leader. They have a separate
+// limit, because clients send them in addition to their streams and long polls.
 const maxLeaderWaiters = 4096
 
-// leaderWaiterShare is the fraction (1/16) of the limit of open connections that they may use.
+// leaderWaiterShare limits requests that are waiting for a new leader to 1/16 of the connections.
 const leaderWaiterShare = 16
 
-// SilenceBackend is a Backend that knows which controllers do not respond to it as the leader.
+// SilenceBackend is a Backend that, while it is the leader, knows which controllers are
+// unreachable.
 type SilenceBackend interface {
-	// SilentMembers returns their IDs, sorted, and the positive time after which to call it again. It
-	// never blocks.
+	// SilentMembers returns the sorted IDs of the unreachable controllers, and how long to wait
+	// before calling it again, which is always positive. It never blocks.
 	SilentMembers() (ids []string, next time.Duration)
 }
 
-// leader responds with the leader that this controller knows. With a term, it first waits until it knows
-// more than the client. So a client learns that its controller has failed before a connection times out.
+// leader responds with the current leader, as far as this controller knows. If the request has a
+// term, it long-polls until there is something new to report (see awaitLeader). This lets a client
+// detect that its controller has failed without waiting for a connection to time out.
 func (s *server) leader(w http.ResponseWriter, r *http.Request, who Identity) error {
 	q := queryOf(r)
 	term := uint64(q.int("term", 0, math.MaxInt64, 0))
@@ -50,8 +52,9 @@ func (s *server) leader(w http.ResponseWriter, r *http.Request, who Identity) er
 	return s.send(w, reply{status: http.StatusOK, body: known, leader: known.ID})
 }
 
-// awaitLeader returns when there is a leader of a later term, when this controller leads in term and
-// finds other controllers silent than those in the list, or when ctx ends.
+// awaitLeader waits until a leader is elected in a later term, or ctx is canceled. If this
+// controller is the leader in the given term, it also returns when the unreachable controllers
+// differ from the comma-separated IDs in silent.
 func (s *server) awaitLeader(ctx context.Context, term uint64, silent string) wire.Leader {
 	for {
 		var known wire.Leader

@@ -9,15 +9,18 @@ import (
 )
 
 const (
-	// bodyPiece is how many bytes of a body renew its deadline: one TLS record. If each byte did, a
-	// client could keep its slot for months.
+	// bodyPiece is how many bytes of a request body must arrive to extend the read deadline. It is
+	// the size of one TLS record. If every byte extended the deadline, a slow client could hold its
+	// slot for months.
 	bodyPiece = 16 << 10
-	// answerPiece is the same for a response. TLS writes that much with one system call.
+	// answerPiece is the equivalent of bodyPiece for responses. TLS writes this much in one system
+	// call.
 	answerPiece = 256 << 10
 )
 
-// arrivingBody returns the body of an authenticated request, of which each piece must arrive within idle.
-// The client learns of the progress. For stop see progress.Signal.
+// arrivingBody wraps the body of an authenticated request so that each bodyPiece bytes must arrive
+// within idle. It reports progress to the client. The handler must call stop before it uses w; see
+// progress.Signal.
 func arrivingBody(w http.ResponseWriter, r *http.Request, idle time.Duration) (body io.Reader, stop func()) {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(idle)) // not supported by recorders in tests

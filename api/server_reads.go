@@ -15,24 +15,24 @@ import (
 	"rcd/wire"
 )
 
-// readQueueWait limits how long a read waits for a slot. It leaves time to compute the response,
-// because clients repeat a read at another controller after 1 s.
+// readQueueWait limits how long a read waits for a slot. Clients retry on another controller after
+// 1 s, and the rest of that time is needed to compute the response.
 const readQueueWait = 500 * time.Millisecond
 
-// Estimates of the memory that a read keeps while it waits for another machine or for its client.
-// Together with turns.MaxUserBytes, they limit the number of such reads.
+// Estimates of the memory that a read holds while it waits for another machine or for its client.
+// They count toward turns.MaxUserBytes, which limits how many such reads a user can have.
 const (
-	// rowBytes is for each device or array member of a response that is not encoded yet.
+	// rowBytes is charged for each device or array member in a response that is not encoded yet.
 	rowBytes = 1 << 10
-	// hostRequestBytes is for each request to a host: a goroutine, a stream and the response.
+	// hostRequestBytes covers the goroutine, stream and response of one request to a host.
 	hostRequestBytes = 16 << 10
-	// peerRequestBytes is for a request that queries all controllers: 64 for each user.
+	// peerRequestBytes allows each user 64 concurrent requests that query all controllers.
 	peerRequestBytes = turns.MaxUserBytes / 64
-	// scrapeBytes is for the metrics, which are collected outside a slot: 4 for each user.
+	// scrapeBytes allows each user 4 concurrent metrics scrapes, which run without a slot.
 	scrapeBytes = turns.MaxUserBytes / 4
-	// logWalkBytes is for a search of the Raft log and the journal: 4 for each user.
+	// logWalkBytes allows each user 4 concurrent searches of the Raft log and the journal.
 	logWalkBytes = turns.MaxUserBytes / 4
-	// backupBytes is for a backup, which keeps a whole view: one for each user.
+	// backupBytes allows each user one backup at a time, because a backup holds an entire view.
 	backupBytes = turns.MaxUserBytes
 )
 
@@ -40,7 +40,7 @@ const (
 type readClass uint8
 
 const (
-	// byMethod is bulk for GET, and exempt for other methods.
+	// byMethod, the default, means bulk for GET and exempt for other methods.
 	byMethod readClass = iota
 	// bulk is for reads whose cost grows with the queue, the history or the cluster.
 	bulk
@@ -82,7 +82,7 @@ func newReads(slots int) *Reads {
 
 // UserReads contains the number of recent reads of one user.
 type UserReads struct {
-	// User is a person's name, or the scope of another token; see Identity.
+	// User is a person's name or, for other tokens, the token's scope; see Identity.
 	User     string
 	Requests int // including the rejected ones
 	Rejected int
@@ -105,21 +105,22 @@ var errTooManyReads = refuse(wire.CodeOverloaded,
 // turnKey is the context key of a request's *turns.Request.
 type turnKey struct{}
 
-// waitingKey is the context key of a function that tells the client that its request waits for a slot.
-// Otherwise the client would suspect a failure, and connect to all controllers.
+// waitingKey is the context key of a function that tells the client that its request is queued for
+// a slot. Without that signal, the client would suspect a failure and connect to all controllers.
 type waitingKey struct{}
 
-// turnOf returns the turn of a request. It is nil, which has no limit, for an exempt route.
+// turnOf returns the request's handle in its read limiter. For an exempt route it returns nil,
+// which is safe to use and imposes no limit.
 func turnOf(ctx context.Context) *turns.Request {
 	turn, _ := ctx.Value(turnKey{}).(*turns.Request)
 	return turn
 }
 
-// limitReads subjects a route's handler to the route's limiter. The request has no slot until it
-// calls takeSlot, which send does at the latest.
+// limitReads applies the route's read limiter to h. The request does not hold a slot until h calls
+// takeSlot, either directly or through send.
 //
-// The user is the token's scope. So a person's tokens and jobs count as one user, and so does a
-// shared token, whatever names it claims.
+// Users are identified by token scope. All of a person's tokens and jobs therefore count as one
+// user, as does a shared token, whatever names its clients give.
 func (s *server) limitReads(route route, h handler) handler {
 	limiter := s.Reads.limiters[route.readClass()]
 	if limiter == nil {
@@ -147,8 +148,8 @@ func (s *server) limitReads(route route, h handler) handler {
 	}
 }
 
-// takeSlot waits until a request may compute its response, or returns a refusal. Until send or
-// releaseSlot, the request must not wait for anything, because other users wait for it.
+// takeSlot waits for a slot in which to compute the response, or returns an API error. The request
+// must not block until it calls send or releaseSlot, because other users are waiting for the slot.
 func takeSlot(ctx context.Context) error {
 	stop := func() {}
 	if signal, ok := ctx.Value(waitingKey{}).(func() (stop func())); ok {
@@ -157,7 +158,7 @@ func takeSlot(ctx context.Context) error {
 	err := turnOf(ctx).Wait(ctx)
 	stop()
 	if err == nil {
-		err = turnOf(ctx).Wait(ctx) // stop has released the slot if it had to wait for the client
+		err = turnOf(ctx).Wait(ctx) // stop releases the slot if it has to wait for the client
 	}
 	if err == nil {
 		return nil
@@ -165,14 +166,15 @@ func takeSlot(ctx context.Context) error {
 	if refused, ok := errors.AsType[*refusal](err); ok {
 		return refused // the token was revoked
 	}
-	return errTooManyReads // also if ctx has ended: a client that is still there should retry
+	return errTooManyReads // even if ctx is canceled, since a client that is still connected should retry
 }
 
-// releaseSlot lets other requests run while this one waits and keeps some bytes of memory.
+// releaseSlot frees the request's slot before the request blocks. kept is the memory, in bytes,
+// that the request holds in the meantime.
 func releaseSlot(ctx context.Context, kept int) { turnOf(ctx).Release(int64(kept)) }
 
-// admit waits for the turn of a request that will wait for something else next, and keep some bytes
-// of memory meanwhile.
+// admit waits for a slot and releases it immediately. Use it for a request that is about to block
+// while holding kept bytes of memory.
 func admit(ctx context.Context, kept int) error {
 	if err := takeSlot(ctx); err != nil {
 		return err
@@ -191,7 +193,7 @@ func admitted(kept int, h handler) handler {
 	}
 }
 
-// inSlot runs a handler that waits for nothing in a slot.
+// inSlot runs h while holding a slot. h must not block.
 func inSlot(h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		if err := takeSlot(r.Context()); err != nil {
@@ -209,9 +211,9 @@ func limitedContext(w http.ResponseWriter) context.Context {
 	return context.Background()
 }
 
-// sharedPeers is Backend.RaftPeers for concurrent requests, which share one query. Otherwise a flood of
-// status requests would also flood the other controllers. The caller may change the slice, but not
-// what its elements refer to.
+// sharedPeers calls Backend.RaftPeers, sharing one call among concurrent requests so that a flood
+// of status requests does not also flood the other controllers. The caller may modify the slice,
+// but not the data that its elements point to.
 func (s *server) sharedPeers(ctx context.Context) []wire.RaftPeer {
 	peers, _, _ := s.peerProbes.Do("peers", func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), peersWithin)

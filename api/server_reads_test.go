@@ -22,7 +22,7 @@ import (
 	"rcd/wire"
 )
 
-// occupy takes the only slot of some classes for another user, until the returned function is called.
+// occupy takes the only slot of each given class as another user, until release is called.
 func (n *node) occupy(classes ...readClass) (release func()) {
 	n.cluster.t.Helper()
 	var releases []func(int64)
@@ -117,7 +117,7 @@ func TestAForwardedReadWaitsForASlotOfTheLeader(t *testing.T) {
 	})
 }
 
-// stall sends a read whose body nobody receives.
+// stall sends a GET request and leaves the response body unread.
 func (n *node) stall(path, token string) *http.Response {
 	n.cluster.t.Helper()
 	resp, err := n.try(context.Background(), "GET", path, token, "")

@@ -13,7 +13,7 @@ import (
 	"rcd/internal/overload"
 )
 
-// Clients ask the other controllers about one that shows no progress for 350 ms.
+// If a controller shows no progress for 350 ms, clients ask the other controllers about it.
 func TestAQueuedReadReportsProgress(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c1"]

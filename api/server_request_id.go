@@ -9,13 +9,14 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// storedRequestID returns the form of a client's request ID in the lease table. The prefix, such as
-// "h:", separates IDs from different places of a request. An ID that leaves no room for it is stored as
-// its beginning and its hash, after the prefix in upper case, so that it equals no shorter ID.
+// storedRequestID converts a client's request ID to the form that the lease table stores. The
+// prefix, such as "h:", distinguishes IDs that come from different parts of a request. If the
+// result would be too long, the ID is truncated and its hash is appended. The prefix is then
+// uppercased, so that the result cannot collide with an untruncated ID.
 func storedRequestID(prefix, id string) string {
 	if len(prefix)+len(id) <= command.MaxRequestID {
 		return prefix + id
 	}
-	const shown = 128 // bytes, for rc audit
+	const shown = 128 // bytes of the ID to keep, so that rc audit can show them
 	return fmt.Sprintf("%s%s sha256=%x", strings.ToUpper(prefix), textfmt.Bytes(id, shown), sha256.Sum256([]byte(id)))
 }

@@ -19,12 +19,13 @@ import (
 	"rcd/wire"
 )
 
-// Issuers contacts providers of OpenID Connect.
+// Issuers contacts OpenID Connect providers.
 type Issuers interface {
-	// Check returns an error unless the provider describes itself as this issuer.
+	// Check returns an error unless the provider identifies itself as the given issuer.
 	Check(ctx context.Context, issuer *model.Issuer) error
-	// Verify returns what a valid ID token states, with the claims that have these names. An error other than
-	// ErrIssuerUnavailable and ErrAccessTokenNeeded is the reason for a refusal.
+	// Verify validates an ID token and returns its claims, including those listed in names. Any
+	// error other than ErrIssuerUnavailable or ErrAccessTokenNeeded explains why the token was
+	// rejected.
 	Verify(ctx context.Context, issuer *model.Issuer, in wire.SignInRequest, names []string) (Claims, error)
 }
 
@@ -35,7 +36,7 @@ type Claims struct {
 	Values        []string // as CLAIM=VALUE
 }
 
-// ErrIssuerUnavailable means that an issuer has not responded as it must.
+// ErrIssuerUnavailable means that an issuer did not respond, or that its response was invalid.
 var ErrIssuerUnavailable = errors.New("the controller cannot use the issuer")
 
 // ErrAccessTokenNeeded means that a valid ID token lacks a claim, and that UserInfo cannot be
@@ -75,10 +76,11 @@ func (s *server) signOut(ctx context.Context, c *call) (any, error) {
 	return nil, err
 }
 
-// handleAnonymous serves a caller without a token. Its connection keeps the limits of such callers.
+// handleAnonymous serves a route that needs no token. The connection remains subject to the limits
+// for unauthenticated callers.
 func (s *server) handleAnonymous(h handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		// A forwarded request needs a role and a scope. These own nothing.
+		// Forwarding a request requires a role and a scope, so use ones that own nothing.
 		if err := h(w, r, Identity{Role: model.RoleCaller, Scope: "sign-in", Address: addressOf(r.RemoteAddr)}); err != nil {
 			s.fail(w, r, err)
 		}
@@ -114,7 +116,7 @@ func (s *server) signIn(ctx context.Context, c *call, in wire.SignInRequest) (an
 		auth.RefusedFor(ctx, s.Access, c.who.Address, err.Error())
 		return nil, err
 	}
-	by := call{} // without a caller, the audit list omits it
+	by := call{} // rc audit omits commands without a caller, which hides routine refreshes
 	if !in.Refresh || v.PersonWith(b.Subject) == nil {
 		by.who = Identity{Role: model.RoleClient, Name: name, Address: c.who.Address}
 	}
@@ -123,7 +125,8 @@ func (s *server) signIn(ctx context.Context, c *call, in wire.SignInRequest) (an
 	return wire.SignedIn{Name: name, TTLSeconds: b.TTLMS / 1000, Addresses: s.backend.Cluster().Addresses}, err
 }
 
-// admitSignIn returns the command for a request and the person's name. A refusal does not reach the log of Raft.
+// admitSignIn validates a sign-in request, and returns the command to propose and the person's
+// name. Rejected requests never reach the Raft log.
 func (s *server) admitSignIn(ctx context.Context, v *view, issuerName string, in wire.SignInRequest) (*command.SignIn, string, error) {
 	issuer := v.Issuer(issuerName)
 	if issuer == nil || s.Issuers == nil {
@@ -169,7 +172,8 @@ func (s *server) admitSignIn(ctx context.Context, v *view, issuerName string, in
 	return b, name, nil
 }
 
-// verify returns the claims of a person who meets the conditions of an issuer.
+// verify validates an ID token, checks the issuer's required claims, and returns the token's
+// claims. ofGroups lists the additional claims that determine group membership.
 func (s *server) verify(ctx context.Context, issuer *model.Issuer, in wire.SignInRequest, ofGroups []string) (Claims, error) {
 	defer progress.Busy(ctx, issuerWithin)()
 	var names []string
@@ -196,5 +200,5 @@ func (s *server) verify(ctx context.Context, issuer *model.Issuer, in wire.SignI
 	return claims, nil
 }
 
-// reasonBytes cuts a reason that may quote a token or the response of an issuer.
+// reasonBytes limits the length of an error message that may quote a token or an issuer's response.
 const reasonBytes = 400

@@ -153,7 +153,7 @@ func TestARevocationBlocksTheSignIn(t *testing.T) {
 			n.signIn("rc_"+strconv.Itoa(i), "1 zoe", "")
 		}
 		wantSame(t, len(c.machine.View().Tokens()), model.MaxSignIns)
-		for _, target := range []string{"t-20", "zoe"} { // the name has no token by then
+		for _, target := range []string{"t-20", "zoe"} { // zoe has no tokens left by the second revocation
 			n.ask("DELETE", "/v1/tokens/"+target, "", 200)
 			wantSame(t, len(c.machine.View().Tokens()), 0)
 			wantSame(t, n.firstPerson().Access, wire.AccessBlocked)

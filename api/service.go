@@ -17,7 +17,8 @@ import (
 )
 
 func (s *server) serviceRoutes() []route {
-	// Each start checks the job against the cluster as it is then.
+	// Every start revalidates the job against the current cluster, so it can fail like a
+	// submission.
 	startCodes := func(more ...command.Code) []command.Code {
 		return ownedCodes(append(more, command.UnknownDevice, command.NoMatchingDevice, command.RuntimeAboveLimit, command.EnvTooLarge,
 			command.QueueFull, command.TooManySelectors, command.SourceGone, command.FeatureRefused, command.HostOfGroup, command.AboveMax, wire.CodeDiskFull)...)
@@ -57,7 +58,8 @@ func (s *server) serviceRoutes() []route {
 	}
 }
 
-// setService creates or replaces a service. A known request ID returns its current row.
+// setService creates or replaces a service. A retry with the same request ID returns the service's
+// current state.
 func (s *server) setService(ctx context.Context, c *call, in wire.ServiceRequest) (any, error) {
 	body, err := s.serviceSet(ctx, c, c.target, in)
 	if err != nil {
@@ -74,8 +76,9 @@ func (s *server) setService(ctx context.Context, c *call, in wire.ServiceRequest
 	return out, err
 }
 
-// setBack sets a service as one of its jobs had it, and returns the new job. in is the submit of that job.
-// The list of callers stays, because the owner may have removed one since.
+// setBack rolls a service back to the configuration of one of its earlier jobs, and returns the new
+// job. serves and in describe the earlier job. The list of callers is not rolled back, because the
+// owner may have removed a caller since then.
 func (s *server) setBack(ctx context.Context, c *call, v *view, serves *model.Serves, in wire.SubmitRequest) (any, error) {
 	request := wire.ServiceRequest{Job: in, Ready: serves.Ready, YieldAfterSeconds: serves.YieldAfterMS / 1000}
 	if current := v.Service(serves.Service); current != nil {
@@ -100,7 +103,8 @@ func (s *server) setBack(ctx context.Context, c *call, v *view, serves *model.Se
 	return out, nil
 }
 
-// serviceSet checks a request, and returns its command when its files are stored.
+// serviceSet validates a request, confirms that its files are stored, and returns the command to
+// propose.
 func (s *server) serviceSet(ctx context.Context, c *call, name string, in wire.ServiceRequest) (*command.ServiceSet, error) {
 	spec, err := c.serviceSpec(name, in)
 	if err != nil {
@@ -111,7 +115,7 @@ func (s *server) serviceSet(ctx context.Context, c *call, name string, in wire.S
 		return nil, badRequest("%v", err)
 	}
 	in.Job, _ = withoutBundle(in.Job)
-	in.Job.ClientCwd, in.Job.ClientVenv = "", "" // as in a submit
+	in.Job.ClientCwd, in.Job.ClientVenv = "", "" // ignored when comparing retries, as for jobs
 	if c.compared, err = json.Marshal(in); err != nil {
 		return nil, err
 	}
@@ -128,7 +132,7 @@ func (s *server) serviceSet(ctx context.Context, c *call, name string, in wire.S
 	return &command.ServiceSet{Spec: job.Jobs[0], Identity: c.who.Scope, Share: share, Evicted: job.Evicted}, nil
 }
 
-// serviceSpec converts a body to the valid specification of the jobs of a service.
+// serviceSpec converts a request to a validated specification for the service's jobs.
 func (c *call) serviceSpec(name string, in wire.ServiceRequest) (model.JobSpec, error) {
 	if err := checkYieldAfter(in.YieldAfterSeconds); err != nil {
 		return model.JobSpec{}, err
@@ -195,7 +199,7 @@ func (c *call) serviceRef(in wire.ServiceChange) command.ServiceRef {
 	return command.ServiceRef{Name: c.target, By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin}
 }
 
-// changeService proposes a command, and returns the service in the path of the call.
+// changeService proposes a command, and returns the updated state of the service in the URL path.
 func (s *server) changeService(ctx context.Context, c *call, body any) (wire.Service, error) {
 	if _, err := s.propose(ctx, c, body); err != nil {
 		return wire.Service{}, err
@@ -215,7 +219,7 @@ func (s *server) changeService(ctx context.Context, c *call, body any) (wire.Ser
 	return out, nil
 }
 
-// service returns the service with a name.
+// service looks up a service by name, or returns a not-found error.
 func (v *view) service(name string) (*model.Service, error) {
 	if s := v.Service(name); s != nil {
 		return s, nil
@@ -246,8 +250,8 @@ func (v *view) showService(r *http.Request, who Identity) (any, error) {
 	return v.wireService(who, s), nil
 }
 
-// wireService returns the public form of a service for a caller. Its listener needs no token, so only the owner
-// and administrators get the address.
+// wireService returns a service's API representation. Only the owner and administrators see the
+// program's listening address, because connecting to it directly requires no token.
 func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 	out := wire.Service{
 		Name: s.Name, Owner: s.Spec.Submitter, State: s.State.String(), Reason: s.Reason, Since: wireTime(s.SinceMS),
@@ -310,7 +314,8 @@ func (v *view) countServices() map[string]int {
 
 func ofService(r *eventlog.Record) bool { return r.Kind == command.EventService }
 
-// servicesInterest includes all jobs, because an event does not show whether its job belongs to a service.
+// servicesInterest selects the events that wake a long poll of the service list. It includes all
+// job events, because an event does not say whether its job belongs to a service.
 func servicesInterest(*view, *http.Request) (interest, error) {
 	return interest{related: func(r *eventlog.Record) bool { return ofService(r) || r.OfJobs() }, settle: listSettle}, nil
 }
@@ -323,7 +328,8 @@ func serviceInterest(v *view, r *http.Request) (interest, error) {
 	return interest{job: s.Job, related: ofService}, nil
 }
 
-// addKeptOfService sets the fields about how long a service keeps its devices. j is its newest job.
+// addKeptOfService sets the fields that say how long a service can keep its devices. j is the
+// service's newest job.
 func (v *view) addKeptOfService(out *wire.Service, s *model.Service, j *model.Job) {
 	if s.State.HasJob() {
 		out.EndBy = endBy(j)

@@ -9,7 +9,7 @@ import (
 	"rcd/wire"
 )
 
-// ServiceActivity is what the leader knows about a service besides the lease table.
+// ServiceActivity is the state of a service that the leader tracks outside the lease table.
 type ServiceActivity = peer.ServiceActivity
 
 // LastUse returns wire.Service.LastRequest on the leader, or nil. now is the cluster time.
@@ -17,7 +17,8 @@ func (g *Gateway) LastUse(s *model.Service, now time.Time) *wire.ServiceUse {
 	return g.inner.LastUse(s, now)
 }
 
-// activityOf returns the activity of a service, unless it is from the time of another job.
+// activityOf returns a service's activity, or the zero value if it was recorded for a different
+// job.
 func (v *view) activityOf(s *model.Service) ServiceActivity {
 	if a := v.info.Services[s.Name]; a.Job == s.Job {
 		return a
@@ -25,13 +26,13 @@ func (v *view) activityOf(s *model.Service) ServiceActivity {
 	return ServiceActivity{}
 }
 
-// addActivity adds the activity of a service to its public form.
+// addActivity adds a service's activity to out.
 func (v *view) addActivity(out *wire.Service, who Identity, s *model.Service) {
 	a := v.activityOf(s)
 	if a.FailingMS > 0 {
 		out.Unready = a.Cause
 		out.Warnings = append(out.Warnings, "the program "+unreadyText(a))
-	} else if who.Role == model.RoleAdmin || s.OwnedBy(who.Scope, "") { // it names ports
+	} else if who.Role == model.RoleAdmin || s.OwnedBy(who.Scope, "") { // the cause mentions ports
 		out.Loading = a.Cause
 	}
 	if s.OwnedBy(who.Scope, "") {
@@ -44,7 +45,7 @@ func unreadyText(a ServiceActivity) string {
 	return fmt.Sprintf("has not been ready for %s: %s; after 5m, a new job replaces %s", model.FormatDuration(failing), a.Cause, model.JobID(a.Job))
 }
 
-// serviceProblems lists the services whose programs fail their probes.
+// serviceProblems lists the services that are failing their probes or waiting for a device.
 func (v *view) serviceProblems() (out []wire.Problem) {
 	for _, s := range v.Services() {
 		if a := v.activityOf(s); a.FailingMS > 0 {

@@ -21,21 +21,22 @@ import (
 	"rcd/wire"
 )
 
-// CallSessions are the connections of a controller that carry requests for services. Its methods may be called
-// concurrently, and a retry may succeed after any error.
+// CallSessions provides a controller's connections for relaying requests to services. Its methods
+// may be called concurrently, and a retry may succeed after any error.
 type CallSessions interface {
 	// ToLeader returns the session to another controller.
 	ToLeader(ctx context.Context, id string) (*session.CallSession, error)
-	// ToHost returns the session to a host, on the leader.
+	// ToHost returns the session to a host. Only the leader calls it.
 	ToHost(ctx context.Context, host string) (*session.CallSession, error)
 }
 
-// Gateway passes the requests below wire.ServicePrefix to the programs of services. Its methods may be called
-// concurrently.
+// Gateway proxies requests under wire.ServicePrefix to the services' programs. Its methods may be
+// called concurrently.
 type Gateway struct{ inner *gateway.Gateway }
 
-// callShare is the fraction (1/32) of the limit of open connections that is reserved for requests for services.
-// They also get the part of the quarter for submits that these cannot use.
+// callShare reserves 1/32 of the connection limit for requests to services. Another quarter of the
+// limit is meant for job submissions, and services also get whatever part of it maxSubmits leaves
+// unused.
 const callShare = 32
 
 // NewGateway returns the value for Config.Gateway. It needs no cleanup.
@@ -47,15 +48,18 @@ func NewGateway(config Config, backend Backend, sessions CallSessions) *Gateway 
 	return &Gateway{gateway.New(gatewayCluster{sessions, newServer(config, backend)}, connections, config.Logger)}
 }
 
-// ServeFollower serves the requests that a follower sends on a connection, until it or ctx ends, and closes it.
+// ServeFollower serves the requests that a follower sends on conn until conn fails or ctx is
+// canceled. It then closes conn.
 func (g *Gateway) ServeFollower(ctx context.Context, conn net.Conn) error {
 	return g.inner.ServeFollower(ctx, conn)
 }
 
-// Finish prepares a planned stop. It refuses new requests, and waits a few seconds for the open ones.
+// Finish prepares for a graceful shutdown. It rejects new requests, and waits a few seconds for
+// those in progress.
 func (g *Gateway) Finish() { g.inner.Finish() }
 
-// Count calls open for each service that has had a request on this controller, and ended for each of its results.
+// Count reports request counts for each service that has received a request on this controller. It
+// calls open with the number in progress, and ended with the number completed for each result.
 func (g *Gateway) Count(open func(service string, n int64), ended func(service, result string, n int64)) {
 	for service, count := range g.inner.Counts() {
 		open(service, count.Open)
@@ -65,7 +69,7 @@ func (g *Gateway) Count(open func(service string, n int64), ended func(service, 
 	}
 }
 
-// isCall reports whether a request is for the program of a service. Such a request does not pass the
+// isCall reports whether a request should be proxied to a service. Such requests bypass
 // http.ServeMux, which would redirect paths that it does not consider clean.
 func (s *server) isCall(r *http.Request) bool {
 	return s.Gateway != nil && !s.internal && strings.HasPrefix(r.URL.Path, wire.ServicePrefix)
@@ -100,7 +104,7 @@ func (s *server) serveCall(w http.ResponseWriter, r *http.Request) {
 	}, model.RoleCaller)(w, r)
 }
 
-// call passes a request to the program, if the caller may call it.
+// call proxies a request to a service's program, if the caller is authorized.
 func (s *server) call(w http.ResponseWriter, r *http.Request, who Identity, to gateway.Request) (*wire.ServiceRefusal, error) {
 	if err := s.ifHalted(); err != nil {
 		return nil, err
@@ -132,7 +136,8 @@ func (s *server) call(w http.ResponseWriter, r *http.Request, who Identity, to g
 	return refused, nil
 }
 
-// heldByCaller returns a device of the calling job for which the job of a service waits, or "".
+// heldByCaller returns a device that the calling job occupies and the service's queued job is
+// waiting for, or "" if there is none.
 func (s *server) heldByCaller(ctx context.Context, name string, caller model.JobRef) string {
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || v.Service(name) == nil {
@@ -142,7 +147,7 @@ func (s *server) heldByCaller(ctx context.Context, name string, caller model.Job
 		return ""
 	}
 	e, err := v.ExplainJob(v.Service(name).Job, v.forecasts.of(v), v.now.UnixMilli())
-	if err != nil { // it is not queued
+	if err != nil { // the service's job is not queued
 		return ""
 	}
 	for _, id := range e.Tolerating {
@@ -153,13 +158,13 @@ func (s *server) heldByCaller(ctx context.Context, name string, caller model.Job
 	return ""
 }
 
-// callStatuses contains the codes that no route of the API has.
+// callStatuses maps the error codes that only the gateway uses to HTTP statuses.
 var callStatuses = map[string]int{
 	wire.CodeServiceUnavailable: http.StatusServiceUnavailable,
 	wire.CodeRequestCut:         http.StatusBadGateway,
 }
 
-// refuseCall sends an error of the gateway. It has Retry-After only if waiting can help.
+// refuseCall sends a gateway error. It sets Retry-After only if waiting can help.
 func (s *server) refuseCall(w http.ResponseWriter, r *http.Request, refused *wire.ServiceRefusal) error {
 	w.Header()["Retry-After"] = nil
 	if refused.RetryAfterS > 0 {
@@ -168,7 +173,7 @@ func (s *server) refuseCall(w http.ResponseWriter, r *http.Request, refused *wir
 	return s.sendCallError(w, r, cmp.Or(callStatuses[refused.Code], statusOf(refused.Code)), wire.Error{Code: refused.Code, Message: refused.Message})
 }
 
-// sendCallError sends an error of rc in place of the response of a program.
+// sendCallError sends an error from rc itself in place of the program's response.
 func (s *server) sendCallError(w http.ResponseWriter, r *http.Request, status int, e wire.Error) error {
 	w.Header().Set(wire.ServiceErrorHeader, e.Code)
 	return s.send(w, reply{status: status, raw: e.ServiceBody(r.UserAgent()), contentType: "application/json"})
@@ -216,6 +221,7 @@ func (c gatewayCluster) Outlook(job *model.Job) (why string, start time.Duration
 	if latest := waiting.ExpectedStart.Latest; latest != nil {
 		start = max(latest.Sub(v.now), time.Second)
 	}
-	// Not its message, which names jobs and users that a caller cannot read.
+	// Return the reason's code, because its message names jobs and users that the caller may not
+	// see.
 	return strings.ReplaceAll(waiting.Reasons[0].Code, "_", " "), start
 }

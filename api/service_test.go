@@ -44,7 +44,8 @@ func withServices(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 
 func serviceWith(job string) string { return `{"job":` + job + `}` }
 
-// setService sets a service of ann@box on box:gpu1. fields are further ones of the request, each before a comma.
+// setService creates or replaces a service of ann@box on box:gpu1. fields holds additional JSON
+// fields for the request, each followed by a comma.
 func (n *node) setService(token, name, fields string) wire.Service {
 	n.cluster.t.Helper()
 	return fetchAs[wire.Service](n, token, "PUT", "/v1/services/"+name, "{"+fields+`"job":`+submitAfter(`"env":{"KEY":"planted"}`)+"}")
@@ -211,7 +212,7 @@ func selecting(selector string) string {
 	return strings.Replace(submitTrue, `"device_id":"box:gpu1"`, `"selector":"`+selector+`"`, 1)
 }
 
-// The cluster changes while a service is stopped, so that its job is no longer possible.
+// The cluster changes while a service is stopped, so that the service's job can no longer run.
 func TestSetAndStartCheckTheJobAgainstTheCluster(t *testing.T) {
 	setting := func(body string) func(*cluster, *node) {
 		return func(_ *cluster, n *node) { n.ask("PATCH", "/v1/settings", body, 200) }
