@@ -12,8 +12,9 @@ import (
 // repairGuide is the page of the manual about controllers that have failed.
 const repairGuide = "docs/operate/repair-controller.md"
 
-// leaderWithoutSelf returns the leader of a majority that works on while this controller cannot use its
-// disk or its link to that leader, or is too far behind it, or "".
+// leaderWithoutSelf returns the leader's ID if a quorum is still working without this controller,
+// whose disk or link to the leader has failed or which has fallen too far behind. Otherwise it
+// returns "".
 func leaderWithoutSelf(peers []wire.RaftPeer) string {
 	at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Leader && p.Working() && p.Replay == nil })
 	failed := func(p wire.RaftPeer) bool {
@@ -55,8 +56,9 @@ func (s *server) noDecisions(q wire.Quorum, peers []wire.RaftPeer) wire.Problem 
 	return p
 }
 
-// failedController returns the problem of a controller that has halted or does not respond. A
-// controller may return, so its removal is only ever an alternative.
+// failedController returns the problem for a controller that has halted or is unreachable. The
+// controller may come back, so removing it is offered only as an alternative, never as the main
+// advice.
 func failedController(p wire.RaftPeer, q wire.Quorum) wire.Problem {
 	problem := wire.Problem{Code: wire.ProblemUnreachable, Controller: p.ID}
 	removeWhen := "Only if " + p.ID + " is permanently lost"
@@ -95,10 +97,10 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 		}
 		for _, a := range p.Alarms {
 			key := a.Message
-			if a.Code == wire.AlarmClocks { // each controller has its own measurements
+			if a.Code == wire.AlarmClocks { // deduplicate by code: each controller's measurements differ
 				key = a.Code
 			}
-			if !alarms[key] { // several controllers can report the same
+			if !alarms[key] { // several controllers can report the same alarm
 				alarms[key] = true
 				out = append(out, alarmProblem(a, p, peers))
 			}
@@ -107,7 +109,7 @@ func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Proble
 	return out
 }
 
-// linkProblems lists the failed links between controllers that work.
+// linkProblems lists the failed network links between working controllers.
 func linkProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	for _, pair := range wire.FailedLinks(peers) {
 		a, b := pair[0], pair[1]
@@ -123,7 +125,7 @@ func linkProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	return out
 }
 
-// ownAlarms are those about the controller that reports them. The others are about the cluster.
+// ownAlarms are the alarms that concern the reporting controller, rather than the whole cluster.
 var ownAlarms = []string{
 	wire.AlarmDisk, wire.AlarmDiskFull, wire.AlarmDiskSlow, wire.AlarmSnapshot, wire.AlarmGaveUp, wire.AlarmBackup,
 	wire.AlarmOutputCopies, wire.AlarmBundlesNotStored,
@@ -148,7 +150,7 @@ func isFastVoter(p wire.RaftPeer) bool {
 	return p.Voter && p.Working() && !slow
 }
 
-// alarmCommand returns a command that shows more about an alarm of a controller, or "".
+// alarmCommand returns a command that shows more about an alarm from controller id, or "".
 func alarmCommand(code, id string) string {
 	switch code {
 	case wire.AlarmWriteOffWithheld, wire.AlarmHostClocks, wire.AlarmDuplicateHost:
@@ -163,16 +165,16 @@ func alarmCommand(code, id string) string {
 	return ""
 }
 
-// followerProblems lists the controllers that run, but could not replace the leader.
+// followerProblems lists the controllers that are running but could not take over as leader.
 func (s *server) followerProblems(ctx context.Context, peers []wire.RaftPeer) (out []wire.Problem) {
-	var last uint64 // a committed entry
+	var last uint64 // the highest index known to be committed
 	for _, p := range peers {
 		last = max(last, p.Applied)
 	}
 	for _, p := range peers {
 		switch {
 		case !p.Reachable || p.Halted != "":
-		case p.LacksSnapshot(peers): // the alarm of the leader has the cause
+		case p.LacksSnapshot(peers): // the leader's alarm already explains the cause
 		case !p.Voter:
 			text, waiting := "", s.backend.RaftStatus(ctx).NonVoters
 			if i := slices.IndexFunc(waiting, func(n wire.NonVoter) bool { return n.ID == p.ID }); i >= 0 && waiting[i].Waiting != "" {

@@ -22,7 +22,7 @@ func TestAFailedLinkAndASlowLeaderAreProblemsWithANextStep(t *testing.T) {
 	})
 }
 
-// A controller that has just crashed looks like one that is lost forever.
+// A controller that has just crashed is indistinguishable from one that is permanently lost.
 func TestRemovingAControllerIsOnlyAnAlternative(t *testing.T) {
 	for want, failed := range map[string]wire.RaftPeer{
 		"systemctl status rcd-serve": {},

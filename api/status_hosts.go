@@ -14,15 +14,15 @@ import (
 	"rcd/wire"
 )
 
-// HostRefusal is why a controller has last refused the agent of a host.
+// HostRefusal is the reason why a controller last rejected a host's agent.
 type HostRefusal = peer.HostRefusal
 
-// RefusedToken is the code of a HostRefusal for a token that is not valid for the host.
+// RefusedToken is the HostRefusal code for a token that is not valid for the host.
 const RefusedToken = "invalid_token"
 
 func (s *server) isOwnMachine(a *model.Agent) bool { return s.OwnMachine != nil && s.OwnMachine(a) }
 
-// hostProblems lists the unreachable hosts. own reports whether a host is the machine of this controller.
+// hostProblems lists the unreachable hosts. own reports whether a host also runs this controller.
 func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) (out []wire.Problem) {
 	for _, a := range v.Agents() {
 		if !a.Silent {
@@ -50,7 +50,8 @@ func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) 
 	return out
 }
 
-// refusalAdvice returns the end of the message and the commands for a host whose agent is refused.
+// refusalAdvice returns the advice for a host whose agent the controllers reject. The caller adds
+// the start of the message.
 func (v *view) refusalAdvice(host string, r HostRefusal, own bool) wire.Problem {
 	const refused = "the controllers reject its agent: "
 	switch r.Code {
@@ -73,7 +74,8 @@ func (v *view) refusalAdvice(host string, r HostRefusal, own bool) wire.Problem 
 	return wire.Problem{Message: refused + r.Message, Command: "rc hosts"}
 }
 
-// silenceAdvice returns the end of the message and the commands for a host whose agent does not connect.
+// silenceAdvice returns the advice for a host whose agent is not connecting. The caller adds the
+// start of the message.
 func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) wire.Problem {
 	if a.Drain != nil && !a.Drain.Shutdown { // an operator is working on it
 		return wire.Problem{Message: eventlog.WithReason("it is drained", a.Drain.Reason), Command: "rc hosts"}
@@ -85,7 +87,8 @@ func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) wi
 	if a.Drain != nil {
 		text = "it was shut down, so start it and check its network"
 	}
-	// With several controllers, an agent learns a new address from the others. A host name does not change.
+	// Only a lone controller with an IP address needs this hint. With several controllers, an agent
+	// learns a new address from the others, and a host name does not change.
 	if at, err := netip.ParseAddrPort(peers[0].Address); len(peers) == 1 && err == nil && !at.Addr().IsLoopback() {
 		text += fmt.Sprintf(`. If the controller's address has changed, set "controllers: [%s]" in the host's agent.yaml and restart its agent`, at)
 	}
@@ -96,7 +99,7 @@ func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) wi
 	return wire.Problem{Message: text, Command: "rc hosts", Alternatives: previewRetirement("Only if "+a.Host+" will never return", a.Host)}
 }
 
-// previewRetirement omits --yes, so that the command only lists what the cluster would lose.
+// previewRetirement suggests rc retire without --yes, which only lists what the cluster would lose.
 func previewRetirement(condition, host string) []wire.Alternative {
 	return []wire.Alternative{{
 		When:    condition + ", preview the volumes and results that would be lost (nothing changes without --yes)",

@@ -14,7 +14,7 @@ import (
 func TestStatusNamesTheCauseOfAnAbsentHostAndRetiresLast(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := withHardware(c)
-		withRack(c, "r1", "a", n.id, "b", "c", "d", "e") // a host with the name of a controller is its machine
+		withRack(c, "r1", "a", n.id, "b", "c", "d", "e") // a host named after a controller is that controller's machine
 		silence(c, time.Minute, "a", n.id)
 		for _, want := range []struct {
 			refusal HostRefusal

@@ -8,18 +8,18 @@ import (
 	"rcd/wire"
 )
 
-// holdersWithin limits the search for the controllers that hold the feature level, which only
-// improves a message.
+// holdersWithin is the timeout for finding the controllers that hold back the feature level. It is
+// short because the result only improves a message.
 const holdersWithin = 500 * time.Millisecond
 
-// heldLevel returns why the feature level does not rise although it could, or "".
+// heldLevel explains why the feature level is being held back, or returns "" if it is not.
 func (s *server) heldLevel(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, holdersWithin)
 	defer cancel()
 	return wire.HeldLevel(s.backend.RaftPeers(ctx))
 }
 
-// heldLevelProblem reminds operators that they hold the feature level.
+// heldLevelProblem reminds operators that they are holding back the feature level.
 func (v *view) heldLevelProblem(peers []wire.RaftPeer) []wire.Problem {
 	held := wire.HeldLevel(peers)
 	if held == "" {

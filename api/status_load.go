@@ -11,31 +11,32 @@ import (
 )
 
 const (
-	// repeatedElections is the number of elections in wire.ElectionWindow that is a problem. A machine that
-	// fails and returns can cause two.
+	// repeatedElections is how many elections within wire.ElectionWindow count as a problem. A
+	// single machine that fails and recovers can cause two.
 	repeatedElections = 3
 
 	// overloadGuide is the page of the manual about the problems in this file.
 	overloadGuide = "docs/operate/overload.md"
 )
 
-// advisedMultipliers are the values of --raft-multiplier that a status suggests, in this order. With more
-// than the last, a failover would take longer than requestDeadline.
+// advisedMultipliers are the --raft-multiplier values that rc status suggests, in order. With a
+// higher value, a failover would take longer than requestDeadline.
 var advisedMultipliers = []float64{5, 10}
 
-// ReplayBackend is a Backend that knows whether a replay of the Raft log keeps it from serving requests.
+// ReplayBackend is a Backend that can report when a Raft log replay is blocking requests.
 type ReplayBackend interface {
-	// Replaying returns the ID and the progress of the leader if it is replaying its log, and otherwise
-	// those of this controller. progress is nil if neither is replaying. It never blocks.
+	// Replaying returns the leader's ID and progress if the leader is replaying its log, and
+	// otherwise this controller's. progress is nil if neither is replaying. It never blocks.
 	Replaying() (id string, progress *wire.Replay)
 }
 
-// replayError is a refusal whose cause is a replay; see wire.Error.
+// replayError is an API error caused by a Raft log replay; see wire.Error.
 type replayError struct{ *refusal }
 
 func (e replayError) Unwrap() error { return e.refusal }
 
-// ifReplaying returns a replayError with a code if this controller or the leader is replaying its log, or nil.
+// ifReplaying returns a replayError with the given code if this controller or the leader is
+// replaying its log. Otherwise it returns nil.
 func (s *server) ifReplaying(code string) error {
 	backend, ok := s.backend.(ReplayBackend)
 	if !ok {
@@ -52,8 +53,8 @@ func (s *server) ifReplaying(code string) error {
 	return replayError{refuse(code, "controller %s is replaying its log (%s); %s", id, progress, next)}
 }
 
-// loadProblems lists the overloaded and the replaying controllers, and repeated elections. The messages
-// name no users, because webhooks and the Raft log receive them.
+// loadProblems reports overloaded controllers, replaying controllers and repeated elections. The
+// messages omit user names, because they are sent to webhooks and stored in the Raft log.
 func loadProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	for _, p := range peers {
 		if p.Overload != nil {
@@ -71,7 +72,8 @@ func loadProblems(peers []wire.RaftPeer) (out []wire.Problem) {
 	return append(out, electionProblem(peers)...)
 }
 
-// overloadText describes the overload of a controller, with the users who cause it if there are any.
+// overloadText describes an overloaded controller, and names the responsible users if any are
+// given.
 func overloadText(p wire.RaftPeer, users []wire.RejectedUser) string {
 	var symptoms []string
 	next := "Give it more CPU cores, or reduce the load on its machine"
@@ -92,7 +94,7 @@ func overloadText(p wire.RaftPeer, users []wire.RejectedUser) string {
 	return fmt.Sprintf("controller %s is overloaded: it %s in the last minute, so commands may be slow. %s (see %s)", p.ID, strings.Join(symptoms, " and "), next, overloadGuide)
 }
 
-// seesUsers reports whether a caller may learn who overloads a controller.
+// seesUsers reports whether the caller may see which users are overloading a controller.
 func seesUsers(who Identity) bool { return who.Role == model.RoleAdmin }
 
 // nameUsers adds the responsible users to the problems about overloaded controllers.
@@ -106,7 +108,7 @@ func nameUsers(problems []wire.Problem, peers []wire.RaftPeer) {
 	}
 }
 
-// hideUsers removes the users who overload the peers.
+// hideUsers removes the user names from the peers' overload reports.
 func hideUsers(peers []wire.RaftPeer) {
 	for i, p := range peers {
 		if p.Overload != nil {
@@ -115,18 +117,18 @@ func hideUsers(peers []wire.RaftPeer) {
 	}
 }
 
-// electionProblem reports repeated elections. It counts those that every responding voter has witnessed.
-// So a restart begins a new count, whether it is part of an upgrade or applies the advice.
+// electionProblem reports repeated elections. It uses the lowest count among the responding voters,
+// so restarting any of them, whether to upgrade or to follow the advice, resets the count.
 func electionProblem(peers []wire.RaftPeer) []wire.Problem {
 	var counts []int
 	var multipliers []float64
 	for _, p := range peers {
-		reports := p.RaftMultiplier > 0 // older versions and unreachable controllers do not
+		reports := p.RaftMultiplier > 0 // older versions and unreachable controllers report nothing
 		if p.Voter && reports && p.Halted == "" {
 			counts, multipliers = append(counts, p.Elections), append(multipliers, p.RaftMultiplier)
 		}
 	}
-	// The only voter elects itself again for other reasons than timeouts.
+	// Ignore a cluster with one voter, whose reelections are not caused by timeouts.
 	if counts == nil || slices.Min(counts) < repeatedElections || wire.QuorumOf(peers, "").Voters == 1 {
 		return nil
 	}
@@ -142,7 +144,8 @@ func electionProblem(peers []wire.RaftPeer) []wire.Problem {
 	}}
 }
 
-// waitsForReplay reports whether a replay may keep this controller from confirming its state.
+// waitsForReplay reports whether this controller or the leader is replaying its log, which can
+// block consistent reads.
 func waitsForReplay(peers []wire.RaftPeer) bool {
 	return slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Replay != nil && (p.Self || p.Leader) })
 }

@@ -9,7 +9,7 @@ import (
 	"rcd/wire"
 )
 
-// mountProblems lists the hosts in contact that lack a file system or a volume that jobs have needed.
+// mountProblems lists the reachable hosts that lack a file system or volume that jobs have needed.
 func (v *view) mountProblems() (out []wire.Problem) {
 	for _, a := range v.Agents() {
 		if a.Silent {
@@ -34,8 +34,9 @@ func (v *view) mountProblems() (out []wire.Problem) {
 	return out
 }
 
-// unusableVolumes describes the volumes that a host lacks although their jobs have started on other
-// hosts, and returns one of those jobs. Any other volume may just be mistyped.
+// unusableVolumes describes the volumes that host lacks, and returns a job that needed one. It
+// includes a volume only if its job started on another host, since otherwise the path may just be
+// mistyped.
 func (v *view) unusableVolumes(host string, reported []model.JobVolume) (text string, job uint64) {
 	paths := map[string]bool{}
 	var example *model.Job

@@ -14,8 +14,9 @@ import (
 // diagnosticPaths are the routes that people use to find the cause of an outage.
 var diagnosticPaths = []string{"/v1/status", "/v1/raft/status", "/v1/raft/peers"}
 
-// cannotVerify returns the refusal for a token that only a leader could confirm. After a power cut,
-// that can be every token, so the diagnostic routes still list the missing controllers.
+// cannotVerify returns the error for a token that cannot be verified without a leader. After a
+// power outage that can apply to every token, so on the diagnostic routes the error lists the
+// missing controllers.
 func (s *server) cannotVerify(r *http.Request) error {
 	err := cmp.Or(s.ifHalted(), s.noLeader(r.Context()))
 	if !errors.Is(err, errNoLeader) || !slices.Contains(diagnosticPaths, r.URL.Path) {
@@ -30,8 +31,8 @@ func (s *server) cannotVerify(r *http.Request) error {
 	return err
 }
 
-// missingQuorum returns no_leader for an action that requires a leader. Unauthenticated callers read
-// the message, so it contains only controller IDs, and only if there is no quorum.
+// missingQuorum returns a no_leader error for an action that requires a leader. Unauthenticated
+// callers see the message, so it reveals only controller IDs, and only if there is no quorum.
 func (s *server) missingQuorum(peers []wire.RaftPeer, action string) error {
 	var missing []string
 	for _, p := range peers {

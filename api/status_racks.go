@@ -15,8 +15,9 @@ import (
 	"rcd/wire"
 )
 
-// groupByRack marks the problems that the loss of a rack causes as parts of one for that rack, which comes
-// first. A single silent host counts as a rack only together with a controller.
+// groupByRack prepends one problem for each unreachable rack, and sets PartOf on the problems that
+// the rack's outage caused. A rack with a single host counts as unreachable only if a controller in
+// it is unreachable too.
 func (v *view) groupByRack(problems []wire.Problem, peers []wire.RaftPeer) []wire.Problem {
 	if !slices.ContainsFunc(problems, func(p wire.Problem) bool { return p.Code == wire.ProblemHostSilent }) {
 		return problems
@@ -55,10 +56,11 @@ func (v *view) groupByRack(problems []wire.Problem, peers []wire.RaftPeer) []wir
 	return append(grouped, problems...)
 }
 
-// rackProblem describes a silent rack with its unreachable controllers. withheld: its hosts are not written off.
+// rackProblem describes an unreachable rack and its unreachable controllers. withheld means that so
+// many hosts are unreachable that rc is not treating them as failed.
 func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire.Problem {
 	hosts := r.SilentHosts()
-	var since time.Time // the latest, because one host may have failed long before
+	var since time.Time // the latest contact, because one host may have failed long before the rack
 	jobs, drained := 0, true
 	for _, host := range hosts {
 		if contact := v.lastContactOf(host); contact.After(since) {
@@ -96,12 +98,13 @@ func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire
 	return p
 }
 
-// permitMassLoss returns the step that lets rc give up the jobs of many unreachable hosts.
+// permitMassLoss suggests the setting that lets rc treat many unreachable hosts as failed at once.
 func permitMassLoss() []wire.Alternative {
 	return []wire.Alternative{{When: "Only if the hosts are really down, to treat them as failed", Command: "rc settings mass_permit 1"}}
 }
 
-// offerMassPermit adds that step to the alarm about many unreachable hosts, unless it has been taken.
+// offerMassPermit adds permitMassLoss to the alarm about many unreachable hosts, unless mass_permit
+// is already set.
 func (v *view) offerMassPermit(problems []wire.Problem) {
 	for i, p := range problems {
 		if p.Code == wire.AlarmWriteOffWithheld && !v.Settings().MassPermit {
@@ -110,14 +113,14 @@ func (v *view) offerMassPermit(problems []wire.Problem) {
 	}
 }
 
-// repeatsRack reports whether an event is the start or the end of a quarantine that the events of a silent
-// rack describe.
+// repeatsRack reports whether an event is redundant: it starts or ends a device quarantine that the
+// events for an unreachable rack already cover.
 func (v *view) repeatsRack(r *eventlog.Record) bool {
 	a := v.Agent(r.Host)
 	return a != nil && a.SilentRack != "" && r.Device != "" && r.Reason == model.ReasonWorkerLost.String()
 }
 
-// rackNameProblems reports the names of racks that differ only in their spelling.
+// rackNameProblems reports rack names that look like different spellings of the same name.
 func (v *view) rackNameProblems(peers []wire.RaftPeer) (problems []wire.Problem) {
 	users := map[string][]string{} // hosts and controllers by the name of their rack
 	for _, a := range v.Agents() {

@@ -22,7 +22,7 @@ func withRack(c *cluster, rack string, hosts ...string) {
 	}
 }
 
-// silence reports hosts as silent for a time.
+// silence advances the clock by d, and reports that the hosts were unreachable for that long.
 func silence(c *cluster, d time.Duration, hosts ...string) {
 	c.advance(d)
 	sweep := &command.Sweep{EpochMS: time.Hour.Milliseconds()}

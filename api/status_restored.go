@@ -7,8 +7,9 @@ import (
 	"rcd/wire"
 )
 
-// withAbsentHosts adds the problem of the hosts that have not connected since the lease table replaced
-// a lost one. Such a host probably works and runs jobs, so its own problem no longer offers to retire it.
+// withAbsentHosts reports, as a single problem, the hosts that have not connected since a lost
+// cluster was restored from a backup. These hosts are probably still running jobs, so it drops
+// their individual problems, which would suggest retiring them.
 func (v *view) withAbsentHosts(problems []wire.Problem, own func(*model.Agent) bool) []wire.Problem {
 	if v.Cluster() == "" {
 		return problems
@@ -16,7 +17,7 @@ func (v *view) withAbsentHosts(problems []wire.Problem, own func(*model.Agent) b
 	var hosts []string
 	last := ". Use rc retire only for a host that is permanently lost"
 	for _, a := range v.Agents() {
-		if a.Silent && a.Instance == "" { // a restore removes the instances
+		if a.Silent && a.Instance == "" { // a restore clears Instance
 			hosts = append(hosts, a.Host)
 			if own(a) {
 				last = ""

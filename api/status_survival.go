@@ -12,7 +12,7 @@ import (
 	"rcd/wire"
 )
 
-// minRedundant is the smallest number of voters of which one may fail.
+// minRedundant is the smallest number of voters that can tolerate one failure.
 const minRedundant = 3
 
 // RackSurvival returns whether the cluster survives the loss of any one rack, or nil if no controller
@@ -32,9 +32,10 @@ func hostRacks(table *fsm.View) (racks []string) {
 	return racks
 }
 
-// survival decides whether the voters among the peers keep a majority without any one rack. The verdict
-// is nil if no rack is named. There is a problem if moving controllers would help; a controller that is
-// down is a problem of its own. otherRacks are further racks to which a controller could move.
+// survival determines whether the voters keep a quorum after losing any one rack. The verdict is
+// nil if no racks are configured. It returns a problem only if moving controllers would help;
+// controllers that are down are reported elsewhere. otherRacks lists additional racks that a
+// controller could move to.
 func survival(peers []wire.RaftPeer, otherRacks []string) (*wire.RackSurvival, []wire.Problem) {
 	l := layoutOf(peers, otherRacks)
 	if len(l.racks) == 0 {
@@ -54,12 +55,12 @@ func survival(peers []wire.RaftPeer, otherRacks []string) (*wire.RackSurvival, [
 	return s, nil
 }
 
-// layout is where the voters are.
+// layout describes how the voters are distributed over racks.
 type layout struct {
 	peers    []wire.RaftPeer
 	quorum   wire.Quorum
-	racks    map[string][]wire.RaftPeer // contains each named rack, also those without voters
-	unplaced []wire.RaftPeer            // without a rack
+	racks    map[string][]wire.RaftPeer // voters by rack; includes racks with no voters
+	unplaced []wire.RaftPeer            // voters without a rack
 	down     []string
 }
 
@@ -99,7 +100,9 @@ func (l layout) names() []string { return slices.Sorted(maps.Keys(l.racks)) }
 // perRack is the most voters that a rack may have.
 func (l layout) perRack() int { return l.quorum.Voters - l.quorum.Needed }
 
-// verdict also returns the decisive racks. Voters without a rack may all be in any one rack.
+// verdict reports whether the cluster survives the loss of any one rack, and lists the racks whose
+// loss would break the quorum. It allows for the worst case, in which all unplaced voters are in
+// the lost rack.
 func (l layout) verdict() (_ wire.Survival, decisive []string) {
 	certain := true
 	for _, rack := range l.names() {
@@ -143,8 +146,9 @@ func (l layout) sentence(s *wire.RackSurvival) string {
 	return text
 }
 
-// moves returns the last voters of each rack that has too many, each with the rack that has the fewest.
-// It ignores which of them leads or is down, so that the advice stays the same.
+// moves suggests moving the excess voters of each overfull rack to the rack with the fewest. It
+// always picks a rack's last voters, regardless of which is the leader or is down, so that the
+// advice is stable.
 func (l layout) moves() (moves []wire.RackMove) {
 	limit, names := l.perRack(), l.names()
 	if limit <= 0 {
@@ -167,7 +171,7 @@ func (l layout) moves() (moves []wire.RackMove) {
 	return moves
 }
 
-// advice returns which racks have too many voters, and what to do.
+// advice returns a message that names the racks with too many voters and says what to move.
 func (l layout) advice(moves []wire.RackMove) string {
 	var crowded, steps, toNew []string
 	voters, limit := l.quorum.Voters, l.perRack()
@@ -197,12 +201,13 @@ func (l layout) advice(moves []wire.RackMove) string {
 	return text
 }
 
-// nameRacks returns what to do about the voters without a rack.
+// nameRacks returns the advice to configure a rack for each voter that has none.
 func (l layout) nameRacks() string {
 	return "set rack in controller.yaml on " + series(peerIDs(l.unplaced), "and")
 }
 
-// redundancyProblem reports two voters. They fail more often than one, which an operator has chosen.
+// redundancyProblem reports a cluster with exactly two voters, which fails more often than a single
+// controller. A single controller is not reported, because that is a deliberate choice.
 func redundancyProblem(peers []wire.RaftPeer) []wire.Problem {
 	if joining := len(peers) >= minRedundant; joining || wire.QuorumOf(peers, "").Voters != 2 {
 		return nil
@@ -220,7 +225,7 @@ func peerIDs(peers []wire.RaftPeer) (list []string) {
 	return list
 }
 
-// series returns words as in "a, b and c".
+// series joins words in the form "a, b and c".
 func series(words []string, conjunction string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")

@@ -9,8 +9,8 @@ import (
 	"rcd/wire"
 )
 
-// peersIn returns c1, c2 and so on, one for each word: its rack or "-", and then "!" if it is
-// unreachable, or "?" if it has no vote.
+// peersIn returns controllers c1, c2 and so on, one per word in racks. A word is a rack name, or
+// "-" for none. The suffix "!" marks the controller as unreachable, and "?" as a non-voter.
 func peersIn(racks string) (peers []wire.RaftPeer) {
 	for i, word := range strings.Fields(racks) {
 		peers = append(peers, wire.RaftPeer{
@@ -63,8 +63,8 @@ func TestSurvivalOfTheLossOfARack(t *testing.T) {
 	}
 }
 
-// For each placement of 3 to 6 voters in four racks, the verdict is that of switching each rack off, and
-// the cluster survives after the moves.
+// For every placement of 3 to 6 voters in four racks, the verdict must match a simulated failure of
+// each rack, and the cluster must survive once the suggested moves are made.
 func TestTheMovesMakeEachPlacementSurvive(t *testing.T) {
 	survives := func(peers []wire.RaftPeer) bool {
 		return !slices.ContainsFunc(peers, func(lost wire.RaftPeer) bool {

@@ -11,17 +11,20 @@ import (
 	"rcd/wire"
 )
 
-// Findings are the problems that make rc status fail, without those that have webhooks of their own.
+// Findings are the problems that make rc status fail, except those that have their own webhooks.
 type Findings struct {
-	// Problems has Posted set where another webhook has reported the begin, and none would report the end.
+	// Problems has Posted set on each problem whose start another webhook has reported, but whose
+	// end no other webhook would report.
 	Problems []model.Problem
-	// Silent has the controllers that do not work, and the hosts without contact. Their other problems cannot be seen, but may last.
+	// Silent is true for failed controllers and unreachable hosts. Their other problems cannot be
+	// observed, but may persist.
 	Silent map[string]bool
 	// All contains every problem of rc status, including those that Problems omits.
 	All []wire.Problem
 }
 
-// NewFinder returns a function that finds the present problems. It fails without a leader.
+// NewFinder returns a function that lists the current problems. The function fails without a
+// leader.
 func NewFinder(config Config, backend Backend) func(context.Context) (Findings, error) {
 	return newServer(config, backend).findings
 }
@@ -56,13 +59,13 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 
 // subjectOf returns model.Problem.Subject, which must not change while a problem lasts.
 func subjectOf(p wire.Problem) string {
-	if p.Code == wire.AlarmHostDisk { // it loses its Host when the disk of a second host fills up
+	if p.Code == wire.AlarmHostDisk { // the alarm's Host is cleared when a second host's disk fills up
 		return ""
 	}
 	return cmp.Or(strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service)
 }
 
-// isCovered reports whether another webhook or finding stands for a problem.
+// isCovered reports whether another webhook or finding already reports a problem.
 func (v *view) isCovered(p wire.Problem) bool {
 	if p.PartOf != "" && p.Code != wire.ProblemUnreachable { // rack_silent names only hosts
 		for _, rack := range v.SilentRacks() {
@@ -71,7 +74,7 @@ func (v *view) isCovered(p wire.Problem) bool {
 			}
 		}
 	}
-	if p.Code == wire.ProblemHostSilent { // worker_lost needs a device that was in service
+	if p.Code == wire.ProblemHostSilent { // worker_lost is sent only if a device was in service
 		return slices.ContainsFunc(v.DevicesOn(p.Host), func(d *model.Device) bool {
 			return !d.IsSlot() && (d.State != model.DeviceUnhealthy || d.Reason == model.ReasonWorkerLost)
 		})
@@ -79,7 +82,8 @@ func (v *view) isCovered(p wire.Problem) bool {
 	return p.Code == wire.ProblemRackSilent || p.Code == wire.ProblemQuarantined || p.Code == wire.ProblemHostUnable
 }
 
-// quarantineFindings has a problem for each device, because the groups of deviceProblems change while they last.
+// quarantineFindings returns one problem per out-of-service device. It does not group devices as
+// deviceProblems does, because a group's membership can change while the problem lasts.
 func (v *view) quarantineFindings(silent map[string]bool) (out []model.Problem) {
 	for _, d := range slices.Concat(v.Devices(), v.Slots()) {
 		hostUnreachable := d.Reason == model.ReasonWorkerLost && silent[d.Host]
@@ -98,7 +102,8 @@ func (v *view) quarantineFindings(silent map[string]bool) (out []model.Problem) 
 	return out
 }
 
-// unableFindings has a problem for each host, for the same reason.
+// unableFindings returns one problem per host that cannot run some jobs. Like quarantineFindings,
+// it avoids grouping so that each problem's subject is stable.
 func (v *view) unableFindings() (out []model.Problem) {
 	for _, h := range v.UnableHosts() {
 		var causes []string

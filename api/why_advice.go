@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// adviceShare is the part of one CPU core that advice may use, after adviceBurst of CPU time at once.
+	// Computing advice may use 1/adviceShare of one CPU core, with bursts of up to adviceBurst.
 	adviceShare = 10
 	adviceBurst = 2 * time.Second
 )
@@ -21,11 +21,11 @@ var adviceParams = []parameter{
 	{"never_preemptible", "with advice: the job cannot be preemptible", false},
 }
 
-// adviceBudget limits the time for advice. On a large cluster, that for one job takes many forecasts, and a
-// script can start thousands of clients that wait.
+// adviceBudget limits the CPU time spent on advice. On a large cluster, advice for one job requires
+// many forecasts, and a script can start thousands of waiting clients.
 type adviceBudget struct {
 	mu    sync.Mutex // guards until, and is held while advice is computed
-	until time.Time  // when the time used so far is within the share
+	until time.Time  // when the budget will be fully replenished
 }
 
 // spend returns the result of compute, or nil if the budget is used up.
@@ -44,7 +44,7 @@ func (b *adviceBudget) spend(compute func() []fsm.Advice) []fsm.Advice {
 	return advice
 }
 
-// adviceRequest is what a query says about advice.
+// adviceRequest holds the values of adviceParams in a request.
 type adviceRequest struct {
 	wanted bool
 	limits fsm.AdviceLimits
@@ -56,7 +56,8 @@ func adviceOf(q *query) adviceRequest {
 	}}
 }
 
-// addAdvice adds the result of compute to the explanation of a job that waits, if it was requested.
+// addAdvice adds the result of compute to a queued job's explanation, if the client asked for
+// advice.
 func (v *view) addAdvice(e *wire.Explain, r adviceRequest, compute func() []fsm.Advice) {
 	if !r.wanted || len(e.Reasons) == 0 {
 		return

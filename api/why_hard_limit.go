@@ -7,24 +7,27 @@ import (
 	"rcd/model"
 )
 
-// maxLimitWaits limits the jobs of one list whose reasons are computed. Each costs a scan of the devices.
+// maxLimitWaits is the most jobs in one list for which wait reasons are computed, because each
+// computation scans all devices.
 const maxLimitWaits = 100
 
-// limitWaits finds the jobs of a list that wait for a hard limit. The zero value is ready for use.
+// limitWaits finds the jobs in a list that are blocked by a hard limit. The zero value is ready for
+// use.
 type limitWaits struct {
 	counted map[string]int64
-	reached map[string]bool // by user: an earlier job waits for the limit, and can hold back later ones
+	reached map[string]bool // by user: the limit blocks an earlier job, which can hold back later ones
 	known   map[limitShape]bool
 }
 
-// limitShape is what jobs of one user have in common that wait for the limit alike.
+// limitShape is the cache key of limitWaits. A hard limit treats jobs with the same shape alike.
 type limitShape struct {
 	user, selector, pinned string
 	perHost, hosts         int
 	service, behind        bool
 }
 
-// includes reports whether a queued job waits for its owner's hard limit. Call it in the order of the queue.
+// includes reports whether a queued job is blocked by its owner's hard limit. Call it in queue
+// order.
 func (w *limitWaits) includes(v *view, j *model.Job) bool {
 	most, limited := v.HardLimit(j.Submitter)
 	if !limited || j.Preemptible || j.NoGPU || j.Gates != 0 {
@@ -33,7 +36,7 @@ func (w *limitWaits) includes(v *view, j *model.Job) bool {
 	if w.known == nil {
 		*w = limitWaits{counted: v.Counted(), reached: map[string]bool{}, known: map[limitShape]bool{}}
 		if r := v.Reservation(); r != nil && r.Promise {
-			w.counted[v.Job(r.Job).Submitter] += int64(len(r.Devices)) // at most these count
+			w.counted[v.Job(r.Job).Submitter] += int64(len(r.Devices)) // an upper bound
 		}
 	}
 	shape := limitShape{

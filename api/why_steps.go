@@ -14,7 +14,8 @@ import (
 	"rcd/wire"
 )
 
-// addSteps sets the last n steps that this controller knows, and what is missing among them.
+// addSteps fills out with the last n steps in the history of a job or device, as far as this
+// controller knows it, and with any gaps in that history.
 func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about LogFilter, n int) error {
 	walk, _ := s.newLogWalk() // the steps do not need the Raft log
 	end, _ := eventlog.End(s.backend.Events())
@@ -31,7 +32,7 @@ func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about Log
 			break
 		}
 		if out.From == nil && slices.ContainsFunc(entry.Events, beginsGeneration) {
-			out.From = new(wireTime(entry.AtMS)) // earlier steps may have been in a lost log
+			out.From = new(wireTime(entry.AtMS)) // earlier steps may have been lost with the old Raft log
 		}
 	}
 	slices.Reverse(out.Steps)
@@ -49,8 +50,8 @@ func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about Log
 	return walk.err
 }
 
-// repeatsSave reports whether a step only stores the results of the job, like one of the later steps. A training
-// that saves regularly would otherwise fill the list.
+// repeatsSave reports whether a step only stores the job's results and has the same text as a later
+// step. Such steps are omitted, or a training job that saves regularly would fill the list.
 func (f LogFilter) repeatsSave(entry *journal.Entry, text string, later []wire.WhyStep) bool {
 	isOther := func(e journal.Event) bool { return f.explains(e) && e.Kind != journal.Results }
 	if slices.ContainsFunc(entry.Events, isOther) {
@@ -99,7 +100,8 @@ func (s *server) fromEvents(about LogFilter) spanSource {
 	}
 }
 
-// printStep prints an applied entry. It has no lines if the Raft log no longer contains it.
+// printStep formats an applied entry. If the Raft log no longer contains the entry, the result has
+// events but no lines.
 func (s *server) printStep(index uint64, records []*eventlog.Record) *journal.Entry {
 	page, err := s.backend.RaftLog(index, 1)
 	if err != nil || len(page.Entries) == 0 || page.Entries[0].Index != index {
@@ -110,13 +112,13 @@ func (s *server) printStep(index uint64, records []*eventlog.Record) *journal.En
 
 func beginsGeneration(e journal.Event) bool { return e.Kind == journal.Generation }
 
-// submits reports whether an event is the first of the job.
+// submits reports whether e is the submission of the filter's job, which is its first event.
 func (f LogFilter) submits(e journal.Event) bool { return e.Kind == journal.Queued && f.isJob(e.Job) }
 
 // inHistory reports whether addSteps needs the entry of an event.
 func (f LogFilter) inHistory(e journal.Event) bool { return f.explains(e) || beginsGeneration(e) }
 
-// explains reports whether an event is a step of the job or the device.
+// explains reports whether e is a step in the history of the filter's job or device.
 func (f LogFilter) explains(e journal.Event) bool {
 	if f.Job != 0 {
 		return f.isJob(e.Job)
@@ -131,7 +133,8 @@ func (f LogFilter) explains(e journal.Event) bool {
 	return false
 }
 
-// requestWords describes commands whose events do not contain who requested them.
+// requestWords maps commands whose events do not name the requester to the phrase that precedes the
+// requester's name.
 var requestWords = map[command.Kind]string{
 	command.KindJobChange:   "changed by ",
 	command.KindDeviceClear: "cleared by ", command.KindDeviceFault: "reported by ", command.KindHostDrain: "requested by ", command.KindLeaseExtend: "extended by ",
@@ -167,14 +170,15 @@ func (f LogFilter) stepText(entry *journal.Entry) string {
 	return strings.Join(texts, "; ")
 }
 
-// ofTransfer reports whether an event is a step of a transfer. Connections would fill the history of a device.
+// ofTransfer reports whether an event belongs to a file transfer job. These events are omitted from
+// a device's history, which they would otherwise flood.
 func ofTransfer(entry *journal.Entry, e journal.Event) bool {
 	position := min(e.Command, len(entry.Lines)-1)
 	return position >= 0 && entry.Lines[position].Transfer
 }
 
-// freedBy reports whether an event is the end of the job that had a device before the job of the
-// filter got it in the same entry.
+// freedBy reports whether e is the end of another job whose device was assigned to the filter's job
+// in the same entry.
 func (f LogFilter) freedBy(e journal.Event, events []journal.Event) bool {
 	return f.Job != 0 && e.Kind == journal.Ended && e.Host != "" && slices.ContainsFunc(events, func(placed journal.Event) bool {
 		return placed.Kind == journal.Placed && f.isJob(placed.Job) &&
