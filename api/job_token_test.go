@@ -231,7 +231,7 @@ func TestNoRequestStoresTheTokenOfAJob(t *testing.T) {
 	})
 }
 
-func TestANewClusterIsAnOutageForTheTokenOfAJob(t *testing.T) {
+func TestAnEmptyClusterAnswersAJobTokenWithUnavailable(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		token := jobtoken.Token{Job: 7, Lease: 7, Secret: strings.Repeat("A", 26), Addresses: []string{"c1:7400"}}
 		before, _ := c.nodes["c2"].do("GET", "/v1/jobs/j-7", token.Text(), "")

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-func TestRefusalOfANumberOrANameHasTheID(t *testing.T) {
+func TestLookupByNumberOrNameSuggestsTheJobID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := slotCluster(t, 0).nodes["c2"]
 		n.submit(`{"submitter":"ann","name":"train","selector":"vram","command":["true"]}`)

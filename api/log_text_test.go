@@ -92,7 +92,7 @@ func everyCommand() []any {
 	}
 }
 
-func TestEveryKindOfCommandHasWords(t *testing.T) {
+func TestEveryKindOfCommandHasADescription(t *testing.T) {
 	var kinds []command.Kind
 	for _, body := range everyCommand() {
 		raw, err := command.Encode(command.Request{}, body)

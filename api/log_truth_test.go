@@ -54,7 +54,7 @@ func TestTheLogIsFilteredByOperation(t *testing.T) {
 	})
 }
 
-func TestACopyIsOnAHost(t *testing.T) {
+func TestAFileTransferIsShownOnItsHostNotOnADevice(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := withHardware(c)
 		n.submit(submitLimited)

@@ -16,7 +16,7 @@ func (c *cluster) allowScreens() {
 	c.must(&command.FeatureRaise{Level: command.LevelScreen})
 }
 
-func TestAScreenIsAWishOfOneJobWithoutOtherInput(t *testing.T) {
+func TestTheScreenHeaderAppliesOnlyToASingleNonInteractiveJob(t *testing.T) {
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
 		screenHeader := []string{wire.HeaderScreen, "100x30 xterm"}
 		n.submit(submitTrue, screenHeader...)

@@ -9,7 +9,7 @@ import (
 	"rcd/wire"
 )
 
-func TestOnePipeIsAWishOfEachSubmit(t *testing.T) {
+func TestTheMergeHeaderAppliesOnlyToItsOwnSubmission(t *testing.T) {
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
 		want := func(number uint64, merge bool, what string) {
 			t.Helper()

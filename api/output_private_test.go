@@ -84,7 +84,7 @@ func TestAClaimedNameSharesPrivateOutputWithNoGroup(t *testing.T) {
 	})
 }
 
-func TestAGroupOpensNoTerminal(t *testing.T) {
+func TestGroupMembersCannotAttachToEachOthersTerminals(t *testing.T) {
 	withTeam(t, func(t *testing.T, c *cluster, n *node) {
 		n.submitAs("rc_ann", `{"device_id":"box:gpu0","command":["sh"],"stdio":"tty"}`)
 		c.start(1)

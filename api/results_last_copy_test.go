@@ -37,7 +37,7 @@ func (c *cluster) wantRelease(owner string) {
 	c.allowLastCopies()
 }
 
-func TestAHostMayDeleteOnlyWhatTheControllersHaveAfterTheRecord(t *testing.T) {
+func TestAHostMayDeleteResultsOnlyIfTheyAreStillStoredAfterTheRelease(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		const path, body = "/v1/jobs/j-1/results/release", `{"lease":1}`
 		evicted := func(is bool) { c.shelf.set(func() { c.shelf.behind = is }) }

@@ -19,7 +19,7 @@ func (n *node) BeginSpareBundle(ctx context.Context, owner string, manifest []by
 	return n.BeginBundle(ctx, owner, manifest)
 }
 
-func TestASaveWaitsForItsRestAndSucceedsWithoutIt(t *testing.T) {
+func TestASaveWaitsForFilesOutsideTheResultPathsButSucceedsWithoutThem(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		const path = "/v1/jobs/j-1/save"
 		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelSavedRest})

@@ -71,7 +71,7 @@ func TestAHostUploadsOnlyWhileTheTableWantsIt(t *testing.T) {
 	})
 }
 
-func TestAFinalEndWantsNoUploadWithoutTheOption(t *testing.T) {
+func TestAFinishedJobWithoutResultPathsUploadsNothing(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		n.step("PUT", objectPath, clientToken, "ann@box", sampleObject)
 		n.submit(submitBundle)
@@ -81,7 +81,7 @@ func TestAFinalEndWantsNoUploadWithoutTheOption(t *testing.T) {
 	})
 }
 
-func TestAReportNamesResultsThatAMajorityHas(t *testing.T) {
+func TestAReportIsAcceptedOnlyForResultsThatAQuorumStores(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		n.submit(submitResults)
 		c.runMember(1, "", 0)
@@ -324,7 +324,7 @@ func TestTheGoClientSavesUploadsAndReadsResults(t *testing.T) {
 	}
 }
 
-func TestTheRestHasReportsOfItsOwn(t *testing.T) {
+func TestFilesOutsideTheResultPathsAreReportedSeparately(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelServed})
 		c.must(&command.FeatureRaise{Level: command.LevelServed})

@@ -64,7 +64,7 @@ func TestAHostReadsTheSavedVersionOnlyForAJobThatResumesIt(t *testing.T) {
 	})
 }
 
-func TestTheRestIsShownUntilItIsStored(t *testing.T) {
+func TestFilesOutsideTheResultPathsAreShownUntilStored(t *testing.T) {
 	withSavedJob(t, func(c *cluster, n *node) {
 		c.must(&command.HostDrain{Host: "box"})
 		n.wants(200, "POST", "/v1/jobs/j-1/requeue", clientToken, ofAnn(""))

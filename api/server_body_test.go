@@ -31,7 +31,7 @@ func TestAnUnknownFieldIsNamedWithTheNearestOne(t *testing.T) {
 	}
 }
 
-func TestWarningsAreFewAndNameThePlace(t *testing.T) {
+func TestWarningsAreLimitedAndIncludeTheFieldPath(t *testing.T) {
 	c := &call{body: []byte(`{"jobs":[{},{"gpus":1},{"gpus":1,"\u001b\n":0}]} {}`)}
 	want := []string{
 		`unknown field "jobs[1].gpus" was ignored; did you mean "count"?`,

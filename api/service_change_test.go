@@ -32,7 +32,7 @@ func TestAChangeKeepsTheJobAndTheOtherOptions(t *testing.T) {
 	})
 }
 
-func TestAnOldJobSetsItsServiceBack(t *testing.T) {
+func TestRerunningAnOldJobRollsItsServiceBack(t *testing.T) {
 	withServices(t, func(t *testing.T, c *cluster, n *node) {
 		const path, body = "/v1/jobs/j-1/again", `{"submitter":"ann@box"}`
 		c.allowServiceChanges()
@@ -56,7 +56,7 @@ func TestAnOldJobSetsItsServiceBack(t *testing.T) {
 	})
 }
 
-func TestAWokenJobSetsItsServiceBackWithoutItsAddedPriority(t *testing.T) {
+func TestRollingBackToAWokenJobDropsItsAddedPriority(t *testing.T) {
 	withServices(t, func(t *testing.T, c *cluster, n *node) {
 		c.allowServiceChanges()
 		n.setService(clientToken, "qwen", `"yield_after_seconds":1,`)
