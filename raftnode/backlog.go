@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// maxBacklogBytes limits the memory of the committed entries that wait for the state machine. It is
-	// enough for the log between two snapshots. Beyond it, raft has to wait.
+	// maxBacklogBytes limits the memory used by committed entries that are waiting for the state
+	// machine. It is enough for all entries between two snapshots. At the limit, raft has to wait.
 	maxBacklogBytes = 2 * snapshotLogBytes
-	// taskBytes is the approximate memory of such an entry without its data.
+	// taskBytes is the approximate memory overhead of one queued entry, excluding its data.
 	taskBytes = 512
 )
 
@@ -28,14 +28,15 @@ type backlog struct {
 	mu       sync.Mutex // guards the next fields
 	shrunk   *sync.Cond
 	tasks    []task // the first one is running
-	bytes    int    // of tasks
+	bytes    int    // total size of tasks
 	received uint64 // index of the last command that raft has delivered
-	// inherited is the index of the last command that the log had when the node started or won an
-	// election, or 0 if a snapshot covers it. Raft delivers it only once it is known to be committed.
+	// inherited is the index of the last command in the log when the node started or won an
+	// election, or 0 if a snapshot covers that command. Raft delivers the command only once it is
+	// known to be committed.
 	inherited uint64
 }
 
-// task is a queued call of the state machine.
+// task is a queued call to the state machine.
 type task struct {
 	run    func()
 	bytes  int
@@ -50,7 +51,7 @@ func newBacklog(m *machine) *backlog {
 	return b
 }
 
-// add queues a call after waiting for room. It requires b.mu.
+// add queues a call, first waiting until the backlog is below its limit. The caller must hold b.mu.
 func (b *backlog) add(bytes int, run func()) {
 	for b.bytes >= maxBacklogBytes {
 		b.shrunk.Wait()
@@ -63,7 +64,8 @@ func (b *backlog) add(bytes int, run func()) {
 	}
 }
 
-// work runs the tasks until there are none. After a halt or a shutdown, they return immediately.
+// work runs tasks until the queue is empty. After a halt or a shutdown, each task returns
+// immediately.
 func (b *backlog) work() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -79,7 +81,8 @@ func (b *backlog) work() {
 	}
 }
 
-// queuedEntry is the response of raft's future for an entry.
+// queuedEntry is what raft's ApplyFuture returns as its response. It holds the result once the
+// state machine has applied the entry.
 type queuedEntry struct {
 	done   chan struct{}
 	result any // of machine.Apply; valid when done is closed
@@ -87,7 +90,7 @@ type queuedEntry struct {
 
 // Apply implements raft.FSM. It returns a *queuedEntry.
 func (b *backlog) Apply(entry *raft.Log) any {
-	b.machine.early.wait(entry.Index) // may end the goroutine, which must be one of raft
+	b.machine.early.wait(entry.Index) // may call runtime.Goexit, so it must run on raft's goroutine
 	queued := &queuedEntry{done: make(chan struct{})}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -99,7 +102,8 @@ func (b *backlog) Apply(entry *raft.Log) any {
 	return queued
 }
 
-// appliedFuture completes when the state machine has applied the entry, and not when it is queued.
+// appliedFuture wraps raft's future, which completes as soon as the entry is queued. The wrapper
+// completes only when the state machine has applied the entry.
 type appliedFuture struct{ raft.ApplyFuture }
 
 func (f appliedFuture) Error() error {
@@ -112,8 +116,8 @@ func (f appliedFuture) Error() error {
 	return nil
 }
 
-// Response returns the result of machine.Apply, or nil if raft ended before the entry was on the
-// disk. Error must have returned nil.
+// Response returns the result of machine.Apply, or nil if raft stopped before the entry reached the
+// disk. Call it only after Error has returned nil.
 func (f appliedFuture) Response() any {
 	if queued, ok := f.ApplyFuture.Response().(*queuedEntry); ok {
 		return queued.result
@@ -125,7 +129,7 @@ func (f appliedFuture) Response() any {
 // a membership change as applied, and would refuse all snapshots until the next command.
 func (b *backlog) StoreConfiguration(uint64, raft.Configuration) {}
 
-// queuedSnapshot is the state after the entries that were queued before it.
+// queuedSnapshot is a snapshot that is taken once all entries queued before it have been applied.
 type queuedSnapshot struct {
 	done  chan struct{}
 	state raft.FSMSnapshot // valid when done is closed, as is err

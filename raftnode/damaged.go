@@ -11,10 +11,11 @@ import (
 	"syscall"
 )
 
-// DamagedError means that a node cannot start, because a file in its data directory is damaged or missing.
-// Its text ends with the repair for a node whose data the other members have, too.
+// DamagedError means that a node cannot start because a file in its data directory is damaged or
+// missing. Its message ends with repair advice, which assumes that other members have the same
+// data.
 type DamagedError struct {
-	Cause error // without advice
+	Cause error // the error without the repair advice
 }
 
 func (e *DamagedError) Error() string {
@@ -30,7 +31,8 @@ func damagedf(format string, args ...any) error {
 // damageErrnos are the errors with which Linux reports a bad block, a damaged file system or a wrong checksum.
 var damageErrnos = []syscall.Errno{syscall.EIO, syscall.Errno(117) /* EUCLEAN */, syscall.EBADMSG}
 
-// unopenedLog returns the error for a log that bbolt cannot open. Missing rights or memory are no damage.
+// unopenedLog returns the error for a log that bbolt cannot open. System errors such as a lack of
+// permission or memory are not reported as damage.
 func unopenedLog(path string, err error) error {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok && !slices.Contains(damageErrnos, errno) {
 		return fmt.Errorf("%w: open %s: %w", ErrLogStore, path, err)
@@ -38,9 +40,11 @@ func unopenedLog(path string, err error) error {
 	return damagedf("%w: %s is damaged (%w)", ErrLogStore, path, err)
 }
 
-// CheckLog returns a DamagedError for a member of a cluster that has lost its log; the file exists before a node
-// becomes a member. With a new log, it would forget its votes and the entries that it has confirmed. An only
-// member would create an empty cluster under the old ID, or lead in a term that its snapshot rejects.
+// CheckLog returns a DamagedError if this node is a cluster member but has lost its log. The log
+// file is always created before a node becomes a member. If the node started with a new log, it
+// would forget its votes and the entries that it has acknowledged. The sole member of a cluster
+// would create an empty cluster under the old ID, or become leader in a term that its snapshot
+// rejects.
 func (id *Identity) CheckLog() error {
 	dir := filepath.Dir(id.path)
 	if id.Self().ClusterID == "" || HasLog(dir) {
@@ -53,8 +57,8 @@ func lostLog(dir string) error {
 	return damagedf("%w: %s is missing or empty", ErrLogStore, logPath(dir))
 }
 
-// KnowsOthers reports whether a data directory names another member, which may have been removed since. It does
-// not read the log, and skips files that are damaged.
+// KnowsOthers reports whether a data directory has a record of another member, even one that has
+// since been removed. It does not read the Raft log, and it skips damaged files.
 func KnowsOthers(dir string) bool {
 	var rec record
 	if data, err := os.ReadFile(filepath.Join(dir, identityFile)); err == nil {

@@ -8,29 +8,30 @@ import (
 	"rcd/fsm/command"
 )
 
-// maxEarlierLeaders limits the leaders that a node remembers before the most recent one.
+// maxEarlierLeaders limits how many leaders a node remembers, besides the most recent one.
 const maxEarlierLeaders = 16
 
-// observedLeader is what a node has observed of the leader of a term.
+// observedLeader is what this node has observed about the leader of one term.
 type observedLeader struct {
-	id      string // "" if there was none since the start
+	id      string // "" if this node has seen no leader since it started
 	term    uint64
-	contact time.Time           // its last message, or the start
+	contact time.Time           // the leader's last message, or when this node started
 	end     command.Observation // "" if nothing shows that its term has ended
 	endedAt time.Time
 }
 
-// lastLeader is what a node has observed of the most recent leaders. It explains the next epoch of this node.
+// lastLeader tracks the most recent leaders. When this node becomes the leader, it uses these
+// observations to report the cause and duration of the failover.
 type lastLeader struct {
-	timeout time.Duration // of heartbeats
+	timeout time.Duration // the heartbeat timeout
 
 	mu sync.Mutex // guards the next fields
 	observedLeader
 	earlier []observedLeader // oldest first
-	first   uint64           // the first term with a leader since the start
+	first   uint64           // the first term in which this node saw a leader
 }
 
-// recordContact records that a node leads a term.
+// recordContact records that node id is the leader of term.
 func (l *lastLeader) recordContact(id string, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -42,7 +43,8 @@ func (l *lastLeader) recordContact(id string, term uint64) {
 		l.earlier = l.earlier[max(0, len(l.earlier)-maxEarlierLeaders):]
 	}
 	l.contact = time.Now()
-	// Its last messages can arrive after its end. Later ones show that it still leads.
+	// A leader's last messages can arrive just after it was seen to stop. Messages that arrive more
+	// than a timeout later show that it is still the leader.
 	if term > l.term || l.contact.Sub(l.endedAt) > l.timeout {
 		l.end = ""
 	}
@@ -50,15 +52,16 @@ func (l *lastLeader) recordContact(id string, term uint64) {
 	l.first = cmp.Or(l.first, term)
 }
 
-// isFirst reports whether this node has known no leader before that of a term.
+// isFirst reports whether the leader of term is the first one that this node has seen since it
+// started.
 func (l *lastLeader) isFirst(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return term == l.first
 }
 
-// recordEnd records a sign that a leader no longer leads. The first one counts, because a leader that shuts down
-// transfers leadership and then refuses connections.
+// recordEnd records evidence that id is no longer the leader. Only the first observation is kept,
+// because a leader that shuts down first transfers leadership and then refuses connections.
 func (l *lastLeader) recordEnd(id string, sign command.Observation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,8 +77,9 @@ func (l *lastLeader) transferredTo(term uint64) bool {
 	return l.end == command.ObservedTransfer && l.term+1 == term
 }
 
-// explain returns why this node is the leader now. epochTerm is the term of the previous epoch.
-// Leaders of later terms have served no request, so they neither caused nor ended the outage.
+// explain returns why this node has become the leader. epochTerm is the term of the previous epoch.
+// Leaders of later terms are skipped: they served no requests, so they neither caused nor ended the
+// outage.
 func (l *lastLeader) explain(epochTerm uint64) command.Failover {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,7 +93,7 @@ func (l *lastLeader) explain(epochTerm uint64) command.Failover {
 		observed = command.ObservedStart
 	case previous.end == "":
 		observed = command.ObservedSilence
-	case previous.end == command.ObservedStepDown, previous.endedAt.Sub(previous.contact) < l.timeout: // it worked until then
+	case previous.end == command.ObservedStepDown, previous.endedAt.Sub(previous.contact) < l.timeout: // it led until endedAt
 		since = previous.endedAt
 	}
 	return command.Failover{Previous: previous.id, Observed: observed, LeaderlessMS: time.Since(since).Milliseconds()}

@@ -9,9 +9,11 @@ import (
 )
 
 const (
-	// silentAfter is how long a failed request must have waited, so that its link counts as silent.
+	// silentAfter is how long a request must have waited before failing for its link to count as
+	// silent (timed out) rather than refused.
 	silentAfter = time.Second
-	// silentWait limits further connections on such a link. Gossip waits longer, so it clears a link that is only slow.
+	// silentWait is the timeout for new connections on a silent link. Gossip uses a longer timeout,
+	// so it marks a link as working again if the link is merely slow.
 	silentWait = 400 * time.Millisecond
 )
 
@@ -36,7 +38,8 @@ func (l *links) state(address string) linkState {
 	return l.states[address]
 }
 
-// record stores the result of a request that began at a time. A caller that stopped waiting early proves nothing.
+// record updates the state of a link with the result of a request that started at began. If the
+// caller gave up before silentAfter, the failure says nothing about the link and is ignored.
 func (l *links) record(ctx context.Context, address string, began time.Time, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,9 +56,10 @@ func (l *links) record(ctx context.Context, address string, began time.Time, err
 	}
 }
 
-// Reach runs a request that shows whether the link to a member works. It waits only briefly for a member that was
-// silent last time. After any failure it also needs a new connection, as an election does: a firewall may still
-// pass the established ones.
+// Reach runs a request to a member and records whether the link works. If the previous request
+// failed, Reach first checks that it can open a new connection, as an election would have to: a
+// firewall may block new connections but still pass established ones. If the previous request timed
+// out, that check uses a short timeout.
 func (n *Node) Reach(ctx context.Context, id string, request func(context.Context) error) (err error) {
 	address, began := n.Address(id), time.Now()
 	state := n.links.state(address)

@@ -8,32 +8,33 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// rivals chooses between two nodes that request pre-votes at nearly the same time. Without it, an election
-// has no winner in two cases, and the next one begins one or two timeouts later:
+// rivals breaks the tie between two nodes that request pre-votes at nearly the same time. Without
+// it, an election has no winner in two cases, and the next one begins one or two timeouts later:
 //
 //   - Each grants the pre-vote of the other, and then votes for itself.
 //   - The first is rejected because the second still has a leader, and the second because its log is shorter.
 //
-// So the node with the longer log, or else the first in order, denies the request of its rival and repeats its own.
-// Pre-votes change no state, so this cannot harm the safety of Raft. A node does it once for each rival and
-// term: if it cannot win, it delays the other one by one election at most.
+// To avoid this, the node with the more up-to-date log denies its rival's request and resends its
+// own. If the logs are equal, order decides. Pre-votes change no state, so this cannot affect
+// Raft's safety. A node denies each rival only once per term, so a node that cannot win delays the
+// other by at most one election.
 type rivals struct {
-	window time.Duration         // in which a request belongs to the current election
-	order  func(a, b string) int // of two IDs; see candidate.compare
+	window time.Duration         // how long a request counts as part of the current election
+	order  func(a, b string) int // compares two node IDs; see candidate.compare
 
-	mu      sync.Mutex         // guards ballots, and denied in each
+	mu      sync.Mutex         // guards ballots, and the denied field of each ballot
 	ballots map[string]*ballot // by peer
 }
 
-// ballot is the last request for a pre-vote that this node has sent to a peer.
+// ballot is the latest pre-vote request that this node has sent to a peer.
 type ballot struct {
 	request raft.RequestPreVoteRequest
 	until   time.Time
-	denied  bool          // the request of the peer for this term
-	repeat  chan struct{} // closed when this ballot has denied it
+	denied  bool          // this node has denied the peer's request in this term
+	repeat  chan struct{} // closed on that denial, so that request is sent again
 }
 
-// open records a request to a peer.
+// open records a pre-vote request that this node is sending to a peer.
 func (r *rivals) open(peer string, request *raft.RequestPreVoteRequest) *ballot {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -45,7 +46,8 @@ func (r *rivals) open(peer string, request *raft.RequestPreVoteRequest) *ballot 
 	return b
 }
 
-// deny reports whether this node denies the request of a peer, and then lets it repeat its own.
+// deny reports whether this node should deny a peer's pre-vote request. If so, it also tells
+// RequestPreVote to resend this node's own request to that peer.
 func (r *rivals) deny(theirs *raft.RequestPreVoteRequest) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,8 +65,8 @@ func (r *rivals) deny(theirs *raft.RequestPreVoteRequest) bool {
 	return true
 }
 
-// RequestPreVote implements raft.WithPreVote. Without a grant, it waits whether the peer becomes a
-// candidate too; see rivals.
+// RequestPreVote implements raft.WithPreVote. If the pre-vote is not granted, it waits briefly in
+// case the peer also becomes a candidate, and may then resend the request. See rivals.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	b := t.rivals.open(string(id), args)
 	err := t.NetworkTransport.RequestPreVote(id, target, args, resp)

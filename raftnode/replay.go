@@ -16,13 +16,13 @@ type Replay struct {
 	// Active reports whether the node is replaying: it has not yet applied the log with which it
 	// started or won an election, or an entry or snapshot has been pending for over a second.
 	Active bool
-	// Waiting reports whether an active replay cannot continue until a leader confirms that the
-	// remaining entries are committed. Without a quorum, that does not end.
+	// Waiting reports whether an active replay is blocked until a leader confirms that the
+	// remaining entries are committed. The wait lasts for as long as there is no quorum.
 	Waiting bool
 	// Applied is the index of the last applied entry.
 	Applied uint64
-	// Target is the index that the node must reach, as far as it knows. It is at least Applied, and
-	// may equal it while the node restores a snapshot.
+	// Target is the highest index that the node knows it must apply. It is at least Applied, and
+	// may equal Applied while the node restores a snapshot.
 	Target uint64
 }
 
@@ -43,10 +43,11 @@ func (b *backlog) replay() Replay {
 	return progress
 }
 
-// awaitReplay returns when the node is not replaying, or the error of ctx.
+// awaitReplay waits until the node is no longer replaying. It returns ctx.Err() if ctx ends first.
 func (b *backlog) awaitReplay(ctx context.Context) error {
 	for progress := b.replay(); progress.Active; progress = b.replay() {
-		// A replay can also end without a new index, for example with a halt.
+		// Poll, because a replay can also end without the index advancing, for example if the node
+		// halts.
 		step, cancel := context.WithTimeout(ctx, watchInterval)
 		_ = b.machine.wait(step, max(progress.Target, progress.Applied+1))
 		cancel()
@@ -57,9 +58,10 @@ func (b *backlog) awaitReplay(ctx context.Context) error {
 	return nil
 }
 
-// inherit records the last command of the log with which the node has started or won an election.
+// inherit records the index of the last command in the log. It is called when the node starts or
+// wins an election.
 func (b *backlog) inherit(log *logStore, snapshotIndex uint64) {
-	b.mu.Lock() // before the search, because raft may already be replacing the end of the log
+	b.mu.Lock() // lock before searching, because raft may already be replacing the end of the log
 	defer b.mu.Unlock()
 	b.inherited = log.lastCommand(snapshotIndex).Index
 }
@@ -72,10 +74,10 @@ func (b *backlog) limitInherited(index uint64) {
 	b.inherited = min(b.inherited, index)
 }
 
-// lastCommand returns the last entry after an index that is for the state machine. It returns the
-// zero value if there is none, or if the log cannot be read.
+// lastCommand returns the last command entry whose index is greater than after. It returns the zero
+// value if there is none, or if the log cannot be read.
 func (s *logStore) lastCommand(after uint64) (found raft.Log) {
-	_ = withoutPanic(func() error { // raft's own accesses report a damaged log
+	_ = withoutPanic(func() error { // a damaged log is reported when raft itself reads it
 		index, err := s.LastIndex()
 		for ; err == nil && index > after; index-- {
 			var entry raft.Log

@@ -20,45 +20,52 @@ import (
 )
 
 const (
-	// logRoom is the space that stays allocated behind the last page of the log, for the time in which the disk is
-	// full. A kill and its report need less than 4 KiB. On a small disk, it is one part in logRoomShare.
+	// logRoom is the space that is preallocated after the last page of the log, so that the log can
+	// still grow when the disk is full. Killing a job and recording its outcome take less than 4
+	// KiB. On a small disk, the reserve is limited to 1/logRoomShare of the disk's size.
 	logRoom      = 16 << 20
 	logRoomShare = 16
-	// logRoomStep is how much more is allocated, so that few writes wait for an allocation.
+	// logRoomStep is the extra space added to each allocation, so that few writes have to wait for
+	// one.
 	logRoomStep = 1 << 20
-	// While the disk has space, writes complete the room after keepEvery, or after entries of keepBytes. Each entry
-	// counts entryOverhead more than its data: raft's fields, and bbolt's key and header.
+	// While the disk has space, a write refills the reserve once keepEvery has passed or keepBytes
+	// of entries have been stored. Each entry counts as its data plus entryOverhead, which covers
+	// raft's fields and bbolt's key and header.
 	keepEvery     = time.Second
 	keepBytes     = logRoomStep / 4
 	entryOverhead = 128
 	// lowDiskBytes is the free space below which a node checks whether it can still write a new file.
 	lowDiskBytes = 1 << 20
-	// takeoverTime is how long a leader with a full disk accepts new work if there are other voters. They have
-	// replaced it by then, if they can.
+	// takeoverTime is how long a leader with a full disk keeps accepting new work if there are
+	// other voters. That is enough time for one of them to take over, if any can.
 	takeoverTime = 2*diskTimeout + 4*supportInterval
 )
 
-// reserve keeps blocks allocated in the file of the log, from its start to logRoom behind the last page. bbolt uses
-// its free pages and then the next ones, and never shortens the file. So it writes into these blocks, and no other
-// program can get them. The size and the contents of the file do not change.
+// reserve keeps disk blocks allocated for the log file, from its start to logRoom bytes past its
+// last page. bbolt reuses free pages first, then appends new ones, and never shrinks the file. Its
+// writes therefore go to these blocks, which no other program can take. Allocating them changes
+// neither the size nor the contents of the file.
 type reserve struct {
 	path string
-	// low: the disk may be full. halfUsed: the log has grown into half of its room, and usedUp into all of it.
+	// low is set if the disk may be full. halfUsed and usedUp are set when the log has consumed
+	// half or all of the reserved space.
 	low, halfUsed, usedUp atomic.Bool
-	// failed: the last write of entries has failed, as it can on a copy-on-write file system despite the room.
+	// failed is set if the last write of entries failed. On a copy-on-write file system, that can
+	// happen despite the reserve.
 	failed atomic.Bool
-	// writable: a new file could be written although low is set, as root can in the reserved blocks of ext4.
+	// writable is set if a new file could be written even though low is set. For example, root can
+	// use the reserved blocks of ext4.
 	writable atomic.Bool
 	diskID   atomic.Value // a string; see room.Disk.ID
 
 	mu        sync.Mutex // guards the next fields, and is held during keep
-	end       int64      // of the allocated blocks
+	end       int64      // offset at which the allocated blocks end
 	refreshed time.Time  // the last call of keep
 	stored    int64      // size of the entries since then
 }
 
-// afterWrite notes a write of entries and its error, and calls keep if that is due. Its system calls are too
-// expensive for each write.
+// afterWrite records the outcome of a write of entries, and calls keep when it is due. The system
+// calls in keep are too expensive to make after every write.
 func (r *reserve) afterWrite(logs []*raft.Log, err error) {
 	r.failed.Store(err != nil)
 	r.mu.Lock()
@@ -72,8 +79,8 @@ func (r *reserve) afterWrite(logs []*raft.Log, err error) {
 	}
 }
 
-// keep allocates what is missing of the room. It returns an error only if the disk is too full for that: a file
-// system without fallocate has no room, and other failures show in the next write.
+// keep refills the reserve. It returns an error only if the disk is too full for that. A file
+// system without fallocate simply has no reserve, and the next write reveals any other failure.
 func (r *reserve) keep() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,22 +119,24 @@ func (r *reserve) keep() error {
 	return nil
 }
 
-// extend allocates the file up to end, also its holes.
+// extend allocates the file's blocks up to offset end, including any holes.
 func (r *reserve) extend(file *os.File, end int64) error {
 	err := allocate(file, r.end, end-r.end)
 	if err == nil {
 		r.end = end
 		return nil
 	}
-	// A part may have been allocated. And on a full disk, XFS also refuses blocks that the file has already.
+	// Check how much the file really has. The allocation may have partly succeeded, and on a full
+	// disk XFS fails even for blocks that are already allocated.
 	if info, failed := file.Stat(); failed == nil && isFull(err) {
 		r.end = max(r.end, info.Sys().(*syscall.Stat_t).Blocks*512)
 	}
 	return err
 }
 
-// usedBytes returns the end of the last page that bbolt has ever used in a file. The size of the file is up to 16 MiB
-// larger, and raft-boltdb has no method for this number. Both meta pages of bbolt have it, and it never decreases.
+// usedBytes returns the offset at which the last page that bbolt has ever used ends. The file can
+// be up to 16 MiB larger, and raft-boltdb does not expose this number. Both of bbolt's meta pages
+// store it, and it never decreases.
 func usedBytes(file *os.File) (int64, error) {
 	const pageSizeAt, pagesAt = 24, 56 // in a meta page of version 2
 	var meta [pagesAt + 8]byte
@@ -151,7 +160,8 @@ func usedBytes(file *os.File) (int64, error) {
 
 func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
-// full reports whether an access has found the disk full, and has waited for at least limit.
+// full reports whether a pending disk operation has hit a full disk and has been waiting for at
+// least limit.
 func (d *disk) full(now time.Time, limit time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -163,8 +173,9 @@ func (d *disk) full(now time.Time, limit time.Duration) bool {
 	return false
 }
 
-// DiskFull reports whether the disk is full, and the room in the log must be left to the commands that free space.
-// Propose accepts all commands, so its caller refuses the others. DiskFull does not wait for the disk.
+// DiskFull reports whether the disk is full, so that the log's reserve must be saved for commands
+// that free space. Propose does not check this, so its caller must reject all other commands.
+// DiskFull never blocks on the disk.
 func (n *Node) DiskFull() bool {
 	r := n.running()
 	if r == nil || !n.store.reserve.low.Load() {
@@ -185,16 +196,18 @@ func (n *Node) DiskID() string {
 	return id
 }
 
-// inUse reports whether the disk may be full, and the log can still grow.
+// inUse reports whether the log is relying on the reserve: the disk may be full, but the reserve is
+// not used up.
 func (r *reserve) inUse() bool { return r.low.Load() && !r.usedUp.Load() }
 
-// checkWithRoom completes the room in the log, and then checks the disk with a write.
+// checkWithRoom refills the reserve, and then tests the disk by calling write.
 func (n *Node) checkWithRoom(ctx context.Context, write func(path string) error) error {
 	return n.disk.try(ctx, func(path string) error { return cmp.Or(n.store.reserve.keep(), write(path)) })
 }
 
-// checkLowDisk starts a check of a disk that may be full, because the writes of raft do not fail while there is room in
-// the log. The check lasts until the disk has space and the room is complete again.
+// checkLowDisk starts a background check if the disk may be full. Raft's own writes do not reveal a
+// full disk, because they succeed while the reserve lasts. The check continues until the disk has
+// space and the reserve has been refilled.
 func (w *watchdog) checkLowDisk(now time.Time) {
 	n, r := w.node, w.instance
 	if !n.store.reserve.low.Load() || now.Sub(w.checked) < supportInterval || !w.checkingLow.CompareAndSwap(false, true) {
@@ -211,8 +224,9 @@ func (w *watchdog) checkLowDisk(now time.Time) {
 	})
 }
 
-// openSnapshots opens the snapshots of a data directory, also if the disk has no inode left. Raft creates and removes a
-// file to test the directory. That needs no inode if the name is a link to an empty file that exists.
+// openSnapshots opens the snapshot store of a data directory, even if the disk has no free inodes.
+// Raft tests the directory by creating and removing a file named permTest. Making that name a hard
+// link to an existing empty file lets the test pass without a new inode.
 func openSnapshots(dir string, logger hclog.Logger) (*raft.FileSnapshotStore, error) {
 	empty := filepath.Join(raftDir(dir), "empty")
 	_ = os.WriteFile(empty, nil, 0o600) // raft's own test reports why the directory cannot be used

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// allocate gives a part of a file its blocks, also behind its end, without a change of its size.
+// allocate allocates disk blocks for a range of a file without changing the file's size. The range
+// may extend past the end of the file.
 func allocate(file *os.File, offset, length int64) error {
 	return unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, offset, length)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Seed is a cluster of one controller that begins with a snapshot instead of an empty state.
+// Seed describes a single-controller cluster that starts from a snapshot instead of an empty state.
 type Seed struct {
 	NodeID, Address, ClusterID string
 	Generation                 uint64
@@ -15,7 +15,7 @@ type Seed struct {
 	Snapshot                   []byte
 }
 
-// Write creates the data directory of the controller. After an error, it must be deleted.
+// Write creates the controller's data directory. If it fails, the caller must delete the directory.
 func (s *Seed) Write(dir string) error {
 	id, err := LoadIdentity(dir, s.NodeID)
 	if err != nil {

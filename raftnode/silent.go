@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// SilentMembers returns the sorted IDs of the members that have not responded to this leader for its
-// heartbeat timeout, and the time before which no further one can be silent. It returns none unless this
-// node leads and a majority responds, because the fault may then be its own. The result is a hint for
-// clients, and decides nothing.
+// SilentMembers returns the sorted IDs of the members that have not responded to this leader within
+// its heartbeat timeout. next is the shortest time until another member could time out. The list is
+// empty unless this node is the leader and a quorum responds, because otherwise the fault may lie
+// with this node. The result is only a hint for clients, and no decision depends on it.
 func (n *Node) SilentMembers() (ids []string, next time.Duration) {
 	timeout := time.Duration(leaderPace * float64(n.config.heartbeat()))
 	epoch, leads := n.Epoch()
@@ -40,7 +40,8 @@ func (n *Node) SilentMembers() (ids []string, next time.Duration) {
 	return ids, next
 }
 
-// lastResponse returns when the last heartbeat of a term was sent to which a peer has responded.
+// lastResponse returns the send time of the latest heartbeat in term that a peer has acknowledged,
+// and whether there is one.
 func (t *transport) lastResponse(id string, term uint64) (time.Time, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

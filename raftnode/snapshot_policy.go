@@ -19,17 +19,19 @@ const (
 	// snapshotAge is the time after which a snapshot is taken if there are new entries. A node that
 	// starts without a leader has only the state of its last snapshot.
 	snapshotAge = time.Hour
-	// snapshotApplyTime is the time spent applying entries after which a snapshot is taken. A restart
-	// would need that time again. Neither the number nor the size of the entries predicts it.
+	// snapshotApplyTime triggers a snapshot once applying the entries since the last one has taken
+	// this long, because a restart would have to spend that time again. Neither the number nor the
+	// size of the entries predicts the time.
 	snapshotApplyTime = time.Second
-	// snapshotPauseFactor delays such a snapshot by this multiple of the previous one's duration, so
-	// that snapshots take 5% of the time.
+	// snapshotPauseFactor sets the pause before a snapshot triggered by snapshotApplyTime, as a
+	// multiple of the previous snapshot's duration. With 19, snapshots take 5% of the time.
 	snapshotPauseFactor = 19
-	// snapshotReplayFactor ends that pause once the entries have taken this multiple of the same
-	// duration. Restoring a snapshot takes two to three times as long as writing it, so a restart
-	// then takes at most about three times as long as the restore alone.
+	// snapshotReplayFactor ends that pause early once applying the new entries has taken this
+	// multiple of the previous snapshot's duration. Restoring a snapshot takes two to three times
+	// as long as writing it, so a restart takes at most about three times as long as the restore
+	// alone.
 	snapshotReplayFactor = 4
-	// snapshotFailurePause delays such a snapshot after a failed one.
+	// snapshotFailurePause is how long snapshotApplyTime is ignored after a snapshot has failed.
 	snapshotFailurePause = time.Minute
 	// snapshotRefusedPause is the pause after raft has refused to start a snapshot.
 	snapshotRefusedPause = 100 * time.Millisecond
@@ -39,14 +41,15 @@ const (
 type snapshotCosts struct {
 	mu       sync.Mutex    // guards the next fields
 	applying time.Duration // time spent applying entries since the start
-	covered  time.Duration // the part of applying that the newest snapshot contains
-	// The rest describes the last snapshot, and is zero if this process has written none.
+	covered  time.Duration // the value of applying when the newest snapshot was taken
+	// The remaining fields describe the last snapshot. They are zero if this process has not
+	// written one.
 	written time.Time
 	took    time.Duration
 	bytes   int64
 }
 
-// addApply records the time that an entry has taken.
+// addApply records the time spent applying one entry.
 func (c *snapshotCosts) addApply(took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,7 +63,8 @@ func (c *snapshotCosts) applyTime() time.Duration {
 	return c.applying
 }
 
-// recordRestored records that the state is that of a stored snapshot.
+// recordRestored records that the state was restored from a snapshot, so there is nothing to
+// replay.
 func (c *snapshotCosts) recordRestored() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,22 +88,23 @@ func (c *snapshotCosts) due() (due bool, bytes int64) {
 	return replay >= snapshotApplyTime && affordable, c.bytes
 }
 
-// replayIsCostly reports whether to take a snapshot only to shorten the next replay. That is not
-// worth filling the disk, which would pause the node.
+// replayIsCostly reports whether to take a snapshot just to shorten the next replay. It returns
+// false if the snapshot might fill the disk, because a full disk would pause the node.
 func (n *Node) replayIsCostly() bool {
 	due, bytes := n.machine.costs.due()
 	if !due {
 		return false
 	}
 	disk, err := room.Stat(raftDir(n.config.Dir))
-	// The state may have grown. A snapshot is a directory with two files.
+	// Allow for the state to have doubled. A snapshot needs three inodes: a directory and two
+	// files.
 	return err == nil && disk.Free.Covers(room.Space{Bytes: 2*bytes + lowDiskBytes, Files: 3})
 }
 
 // keepSnapshots takes a snapshot when the log since the last one exceeds snapshotApplyTime,
-// snapshotLogBytes or snapshotAge. Raft itself checks the number of entries, but only minutes after
-// the start. A node that restarts more often would replay more each time, so that its first
-// snapshot is taken here.
+// snapshotLogBytes or snapshotAge. Raft checks the number of entries itself, but not until minutes
+// after it starts. A node that restarted more often than that would replay a longer log each time,
+// so keepSnapshots also takes the first snapshot that snapshotThreshold calls for.
 func (n *Node) keepSnapshots(ctx context.Context) {
 	r := n.running()
 	last, written := time.Now(), n.store.written.Load()
@@ -130,9 +135,10 @@ func (n *Node) keepSnapshots(ctx context.Context) {
 // takeSnapshot writes a snapshot of all entries that raft has delivered, so it waits for a replay.
 // It returns nil if there is nothing to write, and the error of ctx if that ends first.
 //
-// Raft refuses a snapshot during a transfer of leadership, and until it has delivered a committed
-// membership change. Both pass quickly, so the request is repeated. A refusal has no error value of
-// its own, but it is the only failure that precedes the creation of the snapshot's files.
+// Raft refuses to take a snapshot during a leadership transfer, or before it has delivered a
+// committed membership change. Both conditions are brief, so takeSnapshot retries. Raft has no
+// distinct error for a refusal, but a refusal is the only failure that occurs before the snapshot's
+// files are created.
 func (n *Node) takeSnapshot(ctx context.Context, r *instance) error {
 	for {
 		created := n.snaps.created.Load()

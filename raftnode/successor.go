@@ -19,21 +19,23 @@ const (
 	// slowSuccessorTimeout replaces successorTimeout for a voter that accepts heartbeats. It allows
 	// for a busy disk, or for opening a connection to a distant site.
 	slowSuccessorTimeout = time.Second
-	// replayBacklog is the number of unapplied entries above which a voter declines to become the
-	// leader without trying to apply them in time. Fewer entries do not make a voter ready.
+	// replayBacklog is the number of unapplied entries above which a voter immediately declines to
+	// become the leader. With fewer, the voter is not automatically ready, but tries to catch up
+	// before the probe times out.
 	replayBacklog = 256
 	// replayGrace is how long a new leader replays its log before it looks for a successor, and the
 	// pause between two searches. A shorter replay is not worth another election.
 	replayGrace = 200 * time.Millisecond
 
-	// handOverCheck is the interval at which a tie-breaker that leads looks for a successor. It also leads for at
-	// least this time, so that the requests that have waited for a leader complete.
+	// handOverCheck is how often a tie-breaker looks for a successor while it is the leader. It
+	// also remains the leader for at least this long, so that requests that were waiting for a
+	// leader can complete.
 	handOverCheck = time.Second
-	// handOverPause is the minimum time between two hand-overs. Each begins a holdoff, and the successor may
-	// fail again.
+	// handOverPause is the minimum time between two handovers, because each one starts a holdoff
+	// and the successor may fail again.
 	handOverPause = 5 * time.Minute
-	// handOverRetry is the pause after a hand-over that has failed. It doubles up to handOverPause, because a
-	// leader accepts no changes during an attempt.
+	// handOverRetry is the pause after a failed handover. It doubles up to handOverPause, because
+	// the leader accepts no changes during an attempt.
 	handOverRetry = 10 * time.Second
 	// takeOverTimeout is how long a successor may need for its election and its first heartbeat.
 	takeOverTimeout = 2 * time.Second
@@ -42,7 +44,8 @@ const (
 // TieBreaker reports whether this node is the last choice as a leader.
 func (n *Node) TieBreaker() bool { return n.reports.own().TieBreaker }
 
-// SetTieBreaker changes Config.TieBreaker. It does not wait until the other controllers have received it.
+// SetTieBreaker changes Config.TieBreaker. It does not wait for the other controllers to learn of
+// the change.
 func (n *Node) SetTieBreaker(on bool) {
 	n.reports.mu.Lock()
 	defer n.reports.mu.Unlock()
@@ -67,7 +70,8 @@ type candidate struct {
 	tieBreaker bool
 }
 
-// compare sorts candidates with equal logs: tie-breakers last, and then by ID.
+// compare orders candidates whose logs are equal: tie-breakers come last, and otherwise the lower
+// ID comes first.
 func (a candidate) compare(b candidate) int {
 	switch {
 	case a.tieBreaker == b.tieBreaker:
@@ -78,7 +82,8 @@ func (a candidate) compare(b candidate) int {
 	return -1
 }
 
-// compareVoters is candidate.compare by the last reports of two voters.
+// compareVoters applies candidate.compare to two voters, using the tie-breaker status that each
+// last reported.
 func (n *Node) compareVoters(a, b string) int {
 	return candidate{a, n.isTieBreaker(a)}.compare(candidate{b, n.isTieBreaker(b)})
 }
@@ -114,8 +119,9 @@ func (r *instance) transfer(ctx context.Context) error {
 	return r.awaitTransfer(ctx, r.raft.LeadershipTransfer)
 }
 
-// finishReplay returns when this new leader has applied its whole log, or when ctx ends with its
-// term. Meanwhile it makes at most one attempt to transfer leadership, and only to a ready voter.
+// finishReplay waits until this newly elected leader has applied its whole log, or until ctx ends,
+// which happens when its term ends. While waiting, it makes at most one attempt to transfer
+// leadership, and only to a voter that is ready.
 func (n *Node) finishReplay(ctx context.Context) {
 	r := n.running()
 	r.backlog.inherit(n.store, r.counter("last_snapshot_index"))
@@ -130,7 +136,7 @@ func (n *Node) finishReplay(ctx context.Context) {
 		_ = r.backlog.awaitReplay(ctx) // fails only if ctx ends
 	})
 	if r.transport.last.transferredTo(r.raft.CurrentTerm()) {
-		return // the previous leader has chosen this node, and might get back what it must give up
+		return // the previous leader chose this node, so avoid handing leadership back to it
 	}
 	for clock.Sleep(replaying, replayGrace) == nil {
 		progress := r.backlog.replay()
@@ -148,16 +154,19 @@ func (n *Node) finishReplay(ctx context.Context) {
 	}
 }
 
-// successorProbe returns the request with which a leader in its epoch looks for a ready voter.
+// successorProbe returns the request that an established leader sends to find a voter that is ready
+// to take over.
 func (r *instance) successorProbe() probeRequest {
 	return probeRequest{Op: opDisk, Index: r.machine.current()}
 }
 
-// awaitCaughtUp returns nil when this node has applied enough to succeed the sender of opDisk.
+// awaitCaughtUp returns nil once this node has applied enough entries to take over from the leader
+// that sent the opDisk probe q.
 //
-// A replaying leader cannot demand the end of its log, because followers learn of commits only as
-// it applies them. It is enough that this node has finished its own replay and is ahead of that
-// leader. Builds that ignore Replayed do wait for Index, which is stricter.
+// A leader that is still replaying cannot require this node to reach the end of the leader's log,
+// because followers learn of commits only as the leader applies them. In that case, it is enough
+// that this node has finished its own replay and is ahead of the leader. Versions that ignore
+// q.Replayed wait for q.Index, which is stricter.
 func (n *Node) awaitCaughtUp(ctx context.Context, q probeRequest) error {
 	errReplaying := fmt.Errorf("%s is replaying its log", n.config.NodeID)
 	progress := n.Replay()
@@ -172,10 +181,11 @@ func (n *Node) awaitCaughtUp(ctx context.Context, q probeRequest) error {
 	return n.machine.wait(ctx, progress.Target)
 }
 
-// successors contains a voter of each kind, or "".
+// successors classifies the voters that were probed. Each field is the ID of one such voter, or ""
+// if there is none.
 type successors struct {
-	// ready has a working disk and has applied as much as this node. So it receives new entries, and does not
-	// replay its log, which took 5 s with 50,000 jobs.
+	// ready has a working disk and has applied as many entries as this node. That shows that it is
+	// receiving new entries and is not replaying its log, which can take 5 s with 50,000 jobs.
 	ready string
 	// slow responds to heartbeats, but has not responded to the request in time.
 	slow string
@@ -239,7 +249,8 @@ func (r *instance) responds(id string, within time.Duration) bool {
 	return r.transport.ackedSince([]string{id}, r.raft.CurrentTerm(), time.Now().Add(-within)) > 0
 }
 
-// handOver transfers leadership while this node leads as a tie-breaker, until ctx ends.
+// handOver runs until ctx ends. Whenever this node is both the leader and a tie-breaker, it tries
+// to transfer leadership to a regular voter.
 func (n *Node) handOver(ctx context.Context) {
 	r := n.running()
 	var notBefore time.Time
@@ -257,13 +268,14 @@ func (n *Node) handOver(ctx context.Context) {
 			continue
 		}
 		n.logger.Info("this controller is a tie-breaker, transferring leadership", "to", to)
-		// The error does not show who leads: a slow successor wins after raft's timeout, and another one can lose.
+		// The error does not tell who the leader is now. A slow successor can still win after raft
+		// has timed out, and a transfer that returned no error can end in a lost election.
 		err := r.transferTo(ctx, to)
 		switch {
 		case !r.awaitOtherLeader(ctx):
 			n.logger.Warn("failed to transfer leadership", "to", to, "retry_in", retry, "err", err)
 			notBefore, retry = time.Now().Add(retry), min(2*retry, handOverPause)
-		case !r.transport.last.isFirst(epoch.Term): // the first leader only shows which node started first
+		case !r.transport.last.isFirst(epoch.Term): // no pause for the first leader, which merely started first
 			notBefore, retry = time.Now().Add(handOverPause), handOverRetry
 		}
 	}
