@@ -8,7 +8,7 @@ import (
 	poll "rcd/internal/await"
 )
 
-func TestADiskIsSlowOnlyWhileEachWriteIs(t *testing.T) {
+func TestADiskCountsAsSlowOnlyWhileConsecutiveWritesAreSlow(t *testing.T) {
 	var s slowSeries
 	now := time.Now()
 	for i, write := range []struct{ tookMS, wantMS int64 }{{2500, 0}, {5, 0}, {1400, 0}, {700, 0}, {1400, 700}, {900, 700}, {20, 0}} {

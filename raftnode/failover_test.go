@@ -43,7 +43,7 @@ func TestANewLeaderKnowsWhatEndedThePreviousOne(t *testing.T) {
 						last.Store(&begin{h.node.Failover(), at})
 						return encode(term, at)
 					}
-					ended = time.Now() // a node that starts counts from here
+					ended = time.Now() // a restarted node measures the outage from its start
 				}
 				r.startAll()
 				r.settled()
@@ -54,7 +54,7 @@ func TestANewLeaderKnowsWhatEndedThePreviousOne(t *testing.T) {
 				if observed == command.ObservedStart {
 					previous = ""
 				}
-				const heartbeatMS = 120 // the longest interval
+				const heartbeatMS = 120 // the longest interval between heartbeats
 				outage := got.at.Sub(ended).Milliseconds()
 				if got.Observed != observed || got.Previous != previous || max(got.LeaderlessMS-outage, outage-got.LeaderlessMS) > heartbeatMS {
 					t.Errorf("got %+v, want %s after %q and %d ms", got.Failover, observed, previous, outage)

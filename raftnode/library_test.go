@@ -21,7 +21,7 @@ import (
 // The tests of this file check assumptions about raft that no test of a feature would notice.
 // DESIGN.md lists all assumptions.
 
-func TestTheAssumptionsAreThoseOfThisVersionOfRaft(t *testing.T) {
+func TestDocumentedAssumptionsNameThisRaftVersionAndExistingTests(t *testing.T) {
 	read := func(name string) string {
 		text, err := os.ReadFile(name)
 		if err != nil {
@@ -46,7 +46,8 @@ func TestTheAssumptionsAreThoseOfThisVersionOfRaft(t *testing.T) {
 	}
 }
 
-// Else a former leader would respond to the next one with entries that its disk does not have.
+// Otherwise, a former leader could acknowledge entries to the new leader before they are on its
+// disk.
 func TestRaftStoresALaterTermBeforeItResponds(t *testing.T) {
 	const write = 100 * time.Millisecond
 	var slow atomic.Value
@@ -69,7 +70,7 @@ func TestRaftStoresALaterTermBeforeItResponds(t *testing.T) {
 		}
 		slow.Store(old.id)
 		begun := time.Now()
-		go func() { _, _ = old.write("x", time.Second) }() // its outcome is unknown
+		go func() { _, _ = old.write("x", time.Second) }() // the write may succeed or fail
 		time.Sleep(write / 10)
 		err := next.NetworkTransport.AppendEntries(raft.ServerID(old.id), raft.ServerAddress(old.id), heartbeat, new(raft.AppendEntriesResponse))
 		if took := time.Since(begun); err != nil || took < write {
@@ -99,7 +100,7 @@ func TestUnfinishedSnapshotsOfRaftAreRecognized(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = sink.Cancel() }() // its files are gone
+	defer func() { _ = sink.Cancel() }() // removeUnfinished has already deleted its files
 	err = removeUnfinished(dir)
 	if left, failed := os.ReadDir(filepath.Join(raftDir(dir), "snapshots")); len(left) > 0 || err != nil || failed != nil {
 		t.Errorf("%v remain: %v", left, errors.Join(err, failed))
@@ -125,7 +126,7 @@ func (deaf) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	return near, nil
 }
 
-// raftConn only extends the deadlines that raft has set.
+// raftConn relies on this, because it only extends deadlines that raft has set.
 func TestRaftSetsADeadlineForEachRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener, err := bubble.NewNetwork().Listen("c1:7001")

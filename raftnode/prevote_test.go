@@ -10,7 +10,7 @@ import (
 	"rcd/jepsen/bubble"
 )
 
-func TestOfTwoRivalsExactlyOneDeniesTheOtherOnce(t *testing.T) {
+func TestExactlyOneOfTwoRivalsDeniesAPreVoteOncePerTerm(t *testing.T) {
 	request := func(id string, term, lastTerm, lastIndex uint64) *raft.RequestPreVoteRequest {
 		return &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}
 	}
@@ -37,7 +37,7 @@ func TestOfTwoRivalsExactlyOneDeniesTheOtherOnce(t *testing.T) {
 	}
 }
 
-// The follower with the smaller ID notices the silence first, while the other still has a leader.
+// The follower with the smaller ID times out first, while the other follower still has a leader.
 func TestOneElectionIsEnoughIfTheLaterCandidateHasTheShorterLog(t *testing.T) {
 	formed(t, 3, nil, func(t *testing.T, r *rig) {
 		for range 3 {

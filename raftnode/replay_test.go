@@ -15,7 +15,8 @@ import (
 	"rcd/jepsen/bubble"
 )
 
-// applyDelays makes the state machines of a rig slow, and records the explanations of epochs.
+// applyDelays slows down the state machines of a rig, and records the failover that each new leader
+// reports.
 type applyDelays struct {
 	mu        sync.Mutex // guards the next fields
 	byNode    map[string]time.Duration
@@ -34,7 +35,7 @@ func (a *applyDelays) of(id string) time.Duration {
 	return a.byNode[id]
 }
 
-// epochs returns and forgets the explanations of the epochs that nodes have tried to begin.
+// epochs returns and clears the recorded failovers, one for each attempt to begin an epoch.
 func (a *applyDelays) epochs() []command.Failover {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -43,7 +44,8 @@ func (a *applyDelays) epochs() []command.Failover {
 	return all
 }
 
-// withApplyDelays runs a test on three nodes, of which c3 leads. c1 wins a forced election against c2.
+// withApplyDelays runs a test on three nodes, with c3 as the leader. If an election is forced, c1
+// beats c2.
 func withApplyDelays(t *testing.T, test func(*testing.T, *rig, *applyDelays)) {
 	virtual(t, nil, three, func(t *testing.T, r *rig) {
 		delays := &applyDelays{byNode: map[string]time.Duration{}}
@@ -67,7 +69,7 @@ func withApplyDelays(t *testing.T, test func(*testing.T, *rig, *applyDelays)) {
 	})
 }
 
-// fill appends entries without effect, many at a time, and waits until the leader has applied them.
+// fill appends no-op entries in batches, and waits until the leader has applied them.
 func (h *host) fill(t *testing.T, entries int) {
 	t.Helper()
 	entry, err := command.EncodeEntry(0, 1, [][]byte{[]byte("x")})
@@ -83,7 +85,8 @@ func (h *host) fill(t *testing.T, entries int) {
 	}
 }
 
-// restartSlowly restarts a node once it has the whole log. It then needs this long for each entry.
+// restartSlowly waits until a node has applied the whole log, and then restarts it. After the
+// restart, the node takes perEntry to apply each entry.
 func (r *rig) restartSlowly(id string, delays *applyDelays, perEntry time.Duration) *host {
 	r.t.Helper()
 	last := r.leader().state.Index()
@@ -163,7 +166,7 @@ func TestAReadyNodeLeadsIfTheLeaderDiesDuringAReplay(t *testing.T) {
 				if why.Previous != "c3" || reported < replayGrace {
 					t.Errorf("the failover is explained as %+v, want the loss of c3 for about %v", why, outage)
 				}
-				if why.Observed != observed && !tt.early { // there, c1 may be faster than c2's observation
+				if why.Observed != observed && !tt.early { // in the early case, c1 may campaign before c2 notices the failure
 					t.Errorf("observed %q, want %q", why.Observed, observed)
 				}
 			})
@@ -174,7 +177,7 @@ func TestAReadyNodeLeadsIfTheLeaderDiesDuringAReplay(t *testing.T) {
 func TestAWinnerKeepsLeadershipIfAllVotersAreReplaying(t *testing.T) {
 	withApplyDelays(t, func(t *testing.T, r *rig, delays *applyDelays) {
 		r.hosts["c3"].fill(t, 20)
-		// c2 is far ahead of c1, but not done before it.
+		// c2 is far ahead of c1, but is slower and does not finish first.
 		r.restartSlowly("c2", delays, time.Second)
 		time.Sleep(15 * time.Second)
 		r.restartSlowly("c1", delays, 200*time.Millisecond)
@@ -209,7 +212,7 @@ func TestAReplayingWinnerTriesOnlyOneTransfer(t *testing.T) {
 		r.hosts["c3"].fill(t, 20)
 		slow := r.restartSlowly("c1", delays, time.Second)
 		poll.True(t, "c1 to begin its replay", func() bool { return slow.state.Index() > 0 })
-		// An unfinished transfer to the dead leader makes raft refuse the one to c2.
+		// While a transfer to the dead leader is pending, raft refuses the transfer to c2.
 		r.kill("c3")
 		poll.True(t, "c1 to win", func() bool { return slow.node.Stats().State == "leader" })
 		slow.node.running().raft.LeadershipTransferToServer("c3", "c3")
@@ -308,7 +311,8 @@ func TestAReplayDoesNotDelayAShutdown(t *testing.T) {
 		if took := time.Since(began); took > 2*time.Second {
 			t.Errorf("the shutdown took %v", took)
 		}
-		// A snapshot with the index of the dropped entries would hide them from the next start.
+		// The shutdown dropped queued entries. If a snapshot claimed to include them, the node
+		// would never apply them after the restart.
 		delays.set("c1", 0)
 		h = r.start("c1")
 		r.agree()

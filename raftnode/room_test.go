@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// The room begins at a number that is read from bbolt's meta pages.
-func TestTheEndOfTheLogIsThatOfBolt(t *testing.T) {
+// The reserve starts at the offset that usedBytes reads from bbolt's meta pages.
+func TestUsedBytesMatchesTheSizeThatBboltReports(t *testing.T) {
 	dir := t.TempDir()
 	s, err := openLogStore(dir)
 	if err != nil {
@@ -39,7 +39,7 @@ func TestTheEndOfTheLogIsThatOfBolt(t *testing.T) {
 	}
 }
 
-func TestTheRoomIsCheckedRarelyButGrowsWithTheLog(t *testing.T) {
+func TestTheDiskReserveIsCheckedRarelyButGrowsWithTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := openLogStore(t.TempDir())
 		if err != nil {

@@ -11,7 +11,8 @@ import (
 )
 
 func TestAReplayingVoterIsAWorseSuccessorThanAnyOther(t *testing.T) {
-	// c2 declines a long replay. During a short one, it does not answer the probe until it is done.
+	// c2 declines to lead if its replay is long. If the replay is short, c2 does not answer the
+	// probe until it has finished.
 	const declines, misses = 2 * replayBacklog, replayBacklog - 50
 	const late, tooLate = successorTimeout + 50*time.Millisecond, slowSuccessorTimeout + 50*time.Millisecond
 	for name, tt := range map[string]struct {

@@ -11,7 +11,8 @@ import (
 // firstBreaksTies makes c1 a tie-breaker. By its ID, it would be the first choice.
 func firstBreaksTies(c *Config, _ *Deps) { c.TieBreaker = c.NodeID == "c1" }
 
-// settled returns the leader when hand-overs are complete, and all logs and reports are equal.
+// settled waits for handovers to finish and for logs and reports to reach every node, and then
+// returns the leader.
 func (r *rig) settled() *host {
 	r.t.Helper()
 	r.leader()
@@ -106,7 +107,7 @@ func TestATieBreakerHandsOverOnceInFiveMinutes(t *testing.T) {
 	})
 }
 
-func TestATieBreakerLeadsUntilAnotherVoterMay(t *testing.T) {
+func TestATieBreakerLeadsUntilARegularVoterIsAvailable(t *testing.T) {
 	virtual(t, func(c *Config, _ *Deps) { c.TieBreaker = c.NodeID != "c3" }, three, func(t *testing.T, r *rig) {
 		r.startAll()
 		if id := r.settled().id; id != "c3" {
