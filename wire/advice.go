@@ -9,22 +9,23 @@ import (
 	"rcd/model/selector"
 )
 
-// Advice is one other option with which a job would start much sooner. Exactly one of the first four fields
-// is set; they are those of a SubmitRequest.
+// Advice suggests changing one option so that a job would start much sooner. Exactly one of the
+// first four fields is set. They have the same meaning as in SubmitRequest.
 type Advice struct {
 	MaxRuntimeSeconds int64 `json:"max_runtime_seconds,omitempty"`
 	Count             int   `json:"count,omitempty"`
 	Hosts             int   `json:"hosts,omitempty"`
 	Preemptible       bool  `json:"preemptible,omitempty"`
-	// WaitSeconds is the time until the latest start, if the queue does not change; 0: the job starts at once.
+	// WaitSeconds is the longest that the job would wait if the queue does not change. Zero means
+	// that it would start immediately.
 	WaitSeconds int64 `json:"wait_seconds"`
-	// KeepsPlace: the advice is for POST /v1/jobs/{id}/change. Otherwise a queued job must be cancelled first,
-	// and then submitted again.
+	// KeepsPlace is set if POST /v1/jobs/{id}/change can apply the advice, so that the job keeps
+	// its place in the queue. Otherwise, a queued job must be cancelled and then resubmitted.
 	KeepsPlace bool `json:"keeps_place,omitempty"`
 }
 
-// AdviceLines returns a line for each advice of an explanation, such as "with --gpus 6: in 20 min". countFlag is
-// the flag with which the user has given the number of devices; "": it is not known.
+// AdviceLines returns one line for each entry in e.Advice, such as "with --gpus 6: in 20 min".
+// countFlag is the flag that the user passed to set the number of devices, or "" if it is unknown.
 func (e *Explain) AdviceLines(countFlag string) (lines []string) {
 	if countFlag == "" {
 		countFlag = "--count"
@@ -57,7 +58,8 @@ func (e *Explain) AdviceLines(countFlag string) (lines []string) {
 	return lines
 }
 
-// StartText returns when a job starts with advice: "now", "in 20 min" or "in 3 h 5 min". It rounds up.
+// StartText returns when the job would start if the advice were followed: "now", "in 20 min" or "in
+// 3 h 5 min". It rounds up to whole minutes.
 func (a Advice) StartText() string {
 	switch minutes := (a.WaitSeconds + 59) / 60; {
 	case minutes == 0:

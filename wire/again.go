@@ -2,11 +2,11 @@ package wire
 
 import "rcd/model"
 
-// AgainRequest is the body of POST /v1/jobs/{id}/again. The new job has the files and the options of the
-// earlier one, except for the fields that are given. They mean the same as in a SubmitRequest; null or no
-// field keeps the earlier value, and 0, "" or [] removes it.
+// AgainRequest is the body of POST /v1/jobs/{id}/again. The new job inherits the files and options
+// of the earlier job, except for the fields that are set here. These have the same meaning as in
+// SubmitRequest. A null or absent field keeps the earlier value, and 0, "" or [] clears it.
 type AgainRequest struct {
-	// Submitter must be that of the earlier job. A token with a name ignores it.
+	// Submitter must match the earlier job's submitter. It is ignored if the token has a name.
 	Submitter string   `json:"submitter,omitempty"`
 	Name      *string  `json:"name,omitempty"`
 	Command   []string `json:"command,omitempty"`
@@ -23,43 +23,47 @@ type AgainRequest struct {
 	KeepSeconds        *int64            `json:"keep_seconds,omitempty"`
 	MemoryBytes        *int64            `json:"memory_bytes,omitempty"`
 	CPUs               *int              `json:"cpus,omitempty"`
-	Image              *string           `json:"image,omitempty"` // "" also removes its mounts and its other options
+	Image              *string           `json:"image,omitempty"` // "" also clears the mounts and other container options
 	Mounts             *[]string         `json:"mounts,omitempty"`
-	Entrypoint         *string           `json:"entrypoint,omitempty"` // "": none, not that of the image
+	Entrypoint         *string           `json:"entrypoint,omitempty"` // "" means no entrypoint, not even the image's
 	Pull               *string           `json:"pull,omitempty"`
 	Notify             *[]string         `json:"notify,omitempty"`
 	Setup              *string           `json:"setup,omitempty"`
-	// Secrets are added to the earlier ones. Those keep no value: each must be in Env again, or in UnsetEnv.
+	// Secrets are added to the earlier job's secrets. The values of those are not inherited, so
+	// each must be set again in Env or listed in UnsetEnv.
 	Secrets []string `json:"secrets,omitempty"`
 	// Stdio must be given if the earlier job had a terminal or read its stdin, because input is not stored.
 	Stdio *string `json:"stdio,omitempty"`
-	// Mirror belongs to Bundle, and is replaced with the files.
+	// Mirror describes Bundle, and is replaced whenever the files are.
 	Mirror *model.Mirror `json:"mirror,omitempty"`
 	// Volumes replaces all volumes of the earlier job.
 	Volumes      *model.Volumes `json:"volumes,omitempty"`
 	VolumeSubdir *string        `json:"volume_subdir,omitempty"`
-	// Bundle or Files replace the files. One is needed if the earlier job had Files, or if its bundle is gone.
+	// Bundle or Files replaces the job's files. One of them is required if the earlier job used
+	// Files, or if its bundle is no longer stored.
 	Bundle *Bundle `json:"bundle,omitempty"`
 	Files  bool    `json:"files,omitempty"`
-	// Results and NoResults replace each other.
+	// Results and NoResults are alternatives: setting one clears the inherited value of the other.
 	Results   *[]string `json:"results,omitempty"`
 	NoResults *bool     `json:"no_results,omitempty"`
 	From      *[]string `json:"from,omitempty"`
 
-	// DeviceID replaces the selector and the numbers of devices and hosts. Selector, GPUs and several Hosts
-	// replace named devices, and keep the rest. Each of them takes a job out of its hold, unless Hold is given.
+	// DeviceID replaces the selector and the device and host counts. Selector, GPUs, or Hosts
+	// greater than 1 replaces any explicitly named devices, and keeps the other options. Any of
+	// these fields also moves the job out of its hold, unless Hold is set.
 	DeviceID string `json:"device_id,omitempty"`
 	Selector string `json:"selector,omitempty"`
-	// GPUs is the number of GPUs on each host. With 0, the job runs in a slot, and its selector loses the
-	// terms about GPUs.
+	// GPUs is the number of GPUs on each host. If it is 0, the job runs in a CPU slot, and the GPU
+	// terms are removed from its selector.
 	GPUs  *int `json:"gpus,omitempty"`
 	Count int  `json:"count,omitempty"`
 	Hosts int  `json:"hosts,omitempty"`
-	// Hold or Job name where the job runs inside. It then has no selector, priority and retries.
+	// Hold or Job names the hold or running job to run inside. The new job then has no selector,
+	// priority or retries.
 	Hold string `json:"hold,omitempty"`
 	Job  string `json:"job,omitempty"`
 
-	// The remaining fields never have the value of the earlier job.
+	// The remaining fields are never inherited from the earlier job.
 	After          []string `json:"after,omitempty"`
 	AfterAny       []string `json:"after_any,omitempty"`
 	NoWait         bool     `json:"no_wait,omitempty"`
@@ -75,11 +79,12 @@ type AgainRequest struct {
 type ArrayAgainRequest struct {
 	// Job contains the changes for every member.
 	Job AgainRequest `json:"job,omitempty"`
-	// Failed selects the members that have not succeeded. They keep their values and their index. The array
-	// must have ended.
+	// Failed resubmits only the members that did not succeed, with their original values and
+	// indexes. The array must have ended.
 	Failed bool `json:"failed,omitempty"`
-	// Each replaces the values of the axes with these names, and adds the other axes. It excludes Failed.
-	// It must have all columns of an earlier table, or none.
+	// Each replaces the values of existing axes with the same names, and adds any new axes. It
+	// cannot be combined with Failed. It must include either all columns of an existing table or
+	// none.
 	Each     []Axis `json:"each,omitempty"`
 	AtOnce   *int   `json:"at_once,omitempty"`
 	MaxFails *int   `json:"max_fails,omitempty"`
@@ -88,9 +93,11 @@ type ArrayAgainRequest struct {
 // Resubmitted is the response to POST /v1/arrays/{id}/again. It has either Array or Job.
 type Resubmitted struct {
 	Array *Array `json:"array,omitempty"`
-	// Job is set if only one job of POST /v1/jobs:batch was selected, because that is no array.
+	// Job is set instead of Array if only one job from a POST /v1/jobs:batch was selected, because
+	// a single job does not form an array.
 	Job *Job `json:"job,omitempty"`
-	// RepairedBy is set if the failed members were already repeated with Failed, and one of those jobs has succeeded
-	// or has not ended. It is the last array or job that did so. The response to a retry omits it.
+	// RepairedBy is set if an earlier request with Failed already resubmitted the failed members,
+	// and one of the resubmitted jobs has succeeded or is unfinished. It is the ID of the latest
+	// such array or job. It is omitted from the response to a retried request.
 	RepairedBy string `json:"repaired_by,omitempty"`
 }

@@ -2,41 +2,43 @@ package wire
 
 import "time"
 
-// Axis is a variable of an array with its values.
+// Axis is one parameter of a job array, with the values that it takes.
 type Axis struct {
 	Name   string   `json:"name"`
 	Values []string `json:"values"`
-	// Table makes the axis a column, unless it is 0. The columns with one number must follow each other, and
-	// have equally many values. They vary together: a member has the values of one row.
+	// Table, if nonzero, makes the axis a column of the table with that number. The columns of a
+	// table must be adjacent and have the same number of values. They vary together, so each member
+	// gets the values from one row.
 	Table uint32 `json:"table,omitempty"`
-	// OmitEmpty: a word of the command that consists only of an empty value gives no argument.
+	// OmitEmpty drops a command argument that consists only of this axis's value if that value is
+	// empty.
 	OmitEmpty bool `json:"omit_empty,omitempty"`
 }
 
-// ArrayRequest is the body of POST /v1/arrays. It creates one job for each combination of values, all or
-// none. The response is the Array.
+// ArrayRequest is the body of POST /v1/arrays. It atomically creates one job for each combination
+// of values. The response is the Array.
 type ArrayRequest struct {
-	// Job is the job of every member. {NAME} in its command and in the values of its environment is
-	// replaced by the member's value of that axis.
+	// Job is the template for every member. {NAME} in its command and environment values is
+	// replaced by the member's value for the axis NAME.
 	Job SubmitRequest `json:"job"`
 	// Each lists the axes. The last axis or table varies fastest.
 	Each []Axis `json:"each"`
 	// AtOnce is how many members may run at the same time; 0: no limit.
 	AtOnce int `json:"at_once,omitempty"`
-	// MaxFails is the number of failed members at which the rest is cancelled; 0: no limit.
+	// MaxFails cancels the remaining members once this many have failed. Zero means no limit.
 	MaxFails int `json:"max_fails,omitempty"`
 }
 
-// ArrayState is the state of an array, or of a member as its array counts it.
+// ArrayState is the state of an array, or the category in which an array counts one of its members.
 type ArrayState string
 
 // The states of arrays and their members.
 const (
-	ArrayQueued    ArrayState = "queued"    // an array: no member runs or has ended
-	ArrayRunning   ArrayState = "running"   // a member: it has devices; an array: it is not queued and has not ended
-	ArraySucceeded ArrayState = "succeeded" // an array: all members have succeeded
-	ArrayFailed    ArrayState = "failed"    // a member: failed or lost; an array: it has ended with such a member
-	ArrayCancelled ArrayState = "cancelled" // a member: cancelled or killed; an array: it has ended in another way
+	ArrayQueued    ArrayState = "queued"    // array: no member is running or has ended
+	ArrayRunning   ArrayState = "running"   // member: has devices; array: neither queued nor ended
+	ArraySucceeded ArrayState = "succeeded" // array: all members succeeded
+	ArrayFailed    ArrayState = "failed"    // member: failed or lost; array: ended with such a member
+	ArrayCancelled ArrayState = "cancelled" // member: cancelled or killed; array: ended in any other way
 )
 
 // ArrayStates returns all states, in the order in which they are shown.
@@ -44,8 +46,8 @@ func ArrayStates() []ArrayState {
 	return []ArrayState{ArraySucceeded, ArrayFailed, ArrayCancelled, ArrayRunning, ArrayQueued}
 }
 
-// Array is the summary of an array of jobs, and the response to GET /v1/arrays/{id}. Its members have
-// consecutive IDs, from the number in its own ID on.
+// Array is the summary of a job array, and the response to GET /v1/arrays/{id}. Its members have
+// consecutive IDs that start at the array's own number, so the first member of a-12 is j-12.
 type Array struct {
 	ID        string     `json:"id"` // "a-12"
 	Name      string     `json:"name,omitempty"`
@@ -64,20 +66,21 @@ type Array struct {
 	Succeeded int `json:"succeeded"`
 	Failed    int `json:"failed"`
 	Cancelled int `json:"cancelled"`
-	// CutShort is how many of the members that have succeeded have Job.CutShort.
+	// CutShort is the number of successful members that have Job.CutShort set.
 	CutShort int `json:"cut_short,omitempty"`
 
 	AtOnce   int `json:"at_once,omitempty"`
 	MaxFails int `json:"max_fails,omitempty"`
-	// AvoidedHosts are those on which three members have not found their program, directory or account, and
-	// none has started. They get further members only if no other host can. It is omitted after the end of the array.
+	// AvoidedHosts are hosts on which three members failed to find their program, directory or
+	// account, and no member has started. Further members go there only if no other host can run
+	// them. It is omitted once the array has ended.
 	AvoidedHosts []string `json:"avoided_hosts,omitempty"`
 	// SharedHosts is as in Job.
 	SharedHosts []string `json:"shared_hosts,omitempty"`
 	// DiskWarning is as in Job.
 	DiskWarning string `json:"disk_warning,omitempty"`
-	// Repeats and RepeatedBy are as in Job. RepeatedBy includes the jobs that repeat one member, and is omitted in
-	// the queue and in the response to a change.
+	// Repeats and RepeatedBy are as in Job. RepeatedBy also lists jobs that rerun a single member.
+	// It is omitted from queue listings and from the response to a change.
 	Repeats    string   `json:"repeats,omitempty"`
 	RepeatedBy []string `json:"repeated_by,omitempty"`
 	// Message is why the rest of the array was cancelled, if it was.
@@ -107,7 +110,7 @@ func (a *Array) Count(state ArrayState) int {
 	return 0
 }
 
-// ArrayMember is a row in the table of an array. GET /v1/jobs/{id} has the whole job.
+// ArrayMember summarizes one member of an array. GET /v1/jobs/{id} returns the full job.
 type ArrayMember struct {
 	JobID  string   `json:"job_id"`
 	Index  int      `json:"index"`            // of its combination, from 0, as in RC_ARRAY_INDEX
@@ -130,10 +133,12 @@ type ArrayMember struct {
 	DurationMS int64 `json:"duration_ms,omitempty"`
 	Work       *Work `json:"work,omitempty"` // as in Job
 
-	// LastLine is the last line of its output that is not blank, on request. It has at most MaxLastLine
-	// bytes and no control characters. Of a line that was redrawn, it is the last state.
+	// LastLine is the last nonblank line of the member's logs, if requested. It has at most
+	// MaxLastLine bytes and no control characters. For a line that was redrawn, such as a progress
+	// bar, it is the final text.
 	LastLine string `json:"last_line,omitempty"`
-	// LastLineMissing: the output is private or no longer stored, or the controller could not read it in time.
+	// LastLineMissing is set if the logs are private or no longer stored, or if the controller
+	// could not read them in time.
 	LastLineMissing bool `json:"last_line_missing,omitempty"`
 }
 
@@ -143,10 +148,10 @@ const MaxLastLine = 512
 // ArrayMembers is the response to GET /v1/arrays/{id}/members.
 type ArrayMembers struct {
 	Array Array `json:"array"`
-	// Members are in the order of their IDs. Those that the history no longer keeps are left out.
+	// Members are sorted by ID. Members that have been removed from the job history are omitted.
 	Members []ArrayMember `json:"members"`
-	// NextCursor is the value of ?cursor= for the next page; omitted on the last one. A page with last lines
-	// can be shorter than the limit.
+	// NextCursor is the value of ?cursor= for the next page, and is omitted on the last page. If
+	// LastLine was requested, a page can have fewer members than the limit.
 	NextCursor string `json:"next_cursor,omitempty"`
 }
 

@@ -7,14 +7,15 @@ import (
 	"rcd/model"
 )
 
-// Availability is what a person can expect of a device. Later versions may add values.
+// Availability tells users whether a device is free and, if not, why. Later versions may add
+// values.
 type Availability string
 
-// A device has the first of these that applies.
+// A device's availability is the first of these values that applies.
 const (
 	DeviceQuarantined Availability = "quarantined"
 	DeviceUndeclared  Availability = "undeclared" // see DeviceView.NotDeclared
-	DeviceNoContact   Availability = "no_contact" // with its host; a job may still run on it
+	DeviceNoContact   Availability = "no_contact" // its host is unreachable; a job may still be running
 	DeviceBusy        Availability = "busy"
 	DeviceDrained     Availability = "drained"
 	DeviceClaimed     Availability = "claimed"      // see DeviceView.ClaimedFor and AwaitsRanks
@@ -26,7 +27,7 @@ const (
 	DeviceFree        Availability = "free"
 )
 
-// Availabilities returns all values, in the order in which a summary names them.
+// Availabilities returns all values, in the order in which summaries list them.
 func Availabilities() []Availability {
 	return []Availability{
 		DeviceFree, DeviceBusy, DeviceReserved, DeviceClaimed, DeviceForeign, DeviceFull, DeviceUsedOutside,
@@ -34,9 +35,9 @@ func Availabilities() []Availability {
 	}
 }
 
-// AvailabilityOf returns what a person can expect of a device. It is the only function that decides this.
-// A controller calls it to set DeviceView.Availability. A client gets that value, or for an older
-// controller the result of the same rules.
+// AvailabilityOf returns the availability of a device, and is the only place that defines the
+// rules. A controller calls it to set DeviceView.Availability. On a client, it returns that field,
+// or applies the same rules if an older controller left the field empty.
 func AvailabilityOf(d *DeviceView) Availability {
 	silent := d.Device.State == model.DeviceUnknown.String()
 	switch {
@@ -68,7 +69,7 @@ func AvailabilityOf(d *DeviceView) Availability {
 	return DeviceFree
 }
 
-// Text returns the words for people. They can follow "it is", or a number.
+// Text returns a phrase for display, which can follow "it is" or a number.
 func (a Availability) Text() string {
 	switch a {
 	case DeviceQuarantined:
@@ -131,8 +132,9 @@ func (n *DeviceCounts) Add(a Availability) {
 	}
 }
 
-// Of returns the number of devices with an availability. Unlike the fields, these numbers do not overlap.
-// An older controller counts all of OutOfService as DeviceQuarantined, whose text is true for each of them.
+// Of returns the number of devices with availability a. Unlike the fields of DeviceCounts, these
+// numbers do not overlap. An older controller does not break down OutOfService, so all of those
+// devices count as DeviceQuarantined. Its text, "out of service", is true of each of them.
 func (n DeviceCounts) Of(a Availability) int {
 	switch a {
 	case DeviceQuarantined:
@@ -170,7 +172,7 @@ func (n DeviceCounts) Unavailable() (parts []string) {
 			continue
 		}
 		part := fmt.Sprintf("%d %s", n.Of(a), a.Text())
-		if a == DeviceNoContact { // Text is also the state in tables, which scripts read
+		if a == DeviceNoContact { // Text cannot say this, because scripts parse it in tables
 			part = fmt.Sprintf("%d unreachable", n.Of(a))
 		}
 		var notes []string

@@ -2,7 +2,7 @@ package wire
 
 import "testing"
 
-// Each device also has all that comes later in the order of the rules.
+// The steps are cumulative, so at each step the device also meets the lower-priority conditions.
 func TestADeviceHasTheFirstAvailabilityThatApplies(t *testing.T) {
 	d := DeviceView{Device: Device{State: "ready"}}
 	var counts DeviceCounts
@@ -54,7 +54,7 @@ func TestADeviceCountsForOneAvailability(t *testing.T) {
 	}
 }
 
-func TestAClientShowsTheAvailabilityOfALaterController(t *testing.T) {
+func TestAClientShowsAnUnknownAvailabilityFromANewerController(t *testing.T) {
 	d := DeviceView{Device: Device{State: "ready"}, Availability: "powered_off"}
 	if got := AvailabilityOf(&d).Text(); got != "powered off" {
 		t.Errorf("the device is %q, want powered off", got)

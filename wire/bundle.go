@@ -1,11 +1,11 @@
 package wire
 
-// Bundle names the files with which a job starts; see model.Bundle.
+// Bundle identifies the files that a job starts with. See model.Bundle.
 type Bundle struct {
 	ID    string `json:"id"`
 	Files int64  `json:"files"`
 	Bytes int64  `json:"bytes"`
-	// Commit is the commit of git that was checked out. Modified: the files differ from it.
+	// Commit is the Git commit that was checked out. Modified is set if the files differ from it.
 	Commit   string `json:"commit,omitempty"`
 	Modified bool   `json:"modified,omitempty"`
 }
@@ -15,9 +15,10 @@ type BundleState struct {
 	ID string `json:"id"`
 	// Missing are the objects that the client must send, by their SHA-256.
 	Missing []string `json:"missing,omitempty"`
-	// Stored: a majority of the controllers has the bundle on disk, so a job can name it.
+	// Stored is set once a quorum of controllers has the bundle on disk, so that a job can refer to
+	// it.
 	Stored bool `json:"stored"`
-	// PendingBytes is how much other controllers must still receive until then.
+	// PendingBytes is how much data other controllers must still receive before Stored is set.
 	PendingBytes int64 `json:"pending_bytes,omitempty"`
 }
 
@@ -28,8 +29,8 @@ const ObjectMediaType = "application/octet-stream"
 const (
 	CodeBundleUnsupported = "bundle_unsupported" // 409: a controller, or each host that could run the job, is too old
 	CodeBundleTooLarge    = "bundle_too_large"   // 413: larger than the limit for one bundle
-	CodeBundleShareUsed   = "bundle_share_used"  // 409: the needed bundles of the owner leave no room for it
-	CodeDiskFull          = "disk_full"          // 507: the controllers have no room for it
-	CodeBundleMissing     = "bundle_missing"     // 409: the cluster does not have it for this owner; upload it again
+	CodeBundleShareUsed   = "bundle_share_used"  // 409: the owner's bundles in use leave no room for this one
+	CodeDiskFull          = "disk_full"          // 507: the controllers have no space for the bundle
+	CodeBundleMissing     = "bundle_missing"     // 409: the bundle is not stored for this owner; upload it again
 	CodeBundleLost        = "bundle_lost"        // 410: no controller has the object any more
 )

@@ -5,8 +5,8 @@ package wire
 type CA struct {
 	Pin         string `json:"pin"`         // SHA-256 of the public key, in hexadecimal digits
 	Certificate string `json:"certificate"` // PEM
-	// KeyStale, after a replacement: the configuration of the leader has a cluster key that is not the
-	// secret of this CA, so it cannot add a controller.
+	// KeyStale is set after the CA has been replaced if the cluster key in the leader's
+	// configuration is not the secret of the new CA. The leader then cannot add controllers.
 	KeyStale bool `json:"key_stale,omitempty"`
 }
 

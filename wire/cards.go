@@ -5,16 +5,17 @@ import (
 	"strings"
 )
 
-// Card describes the GPUs of a job that are of one kind, by the present labels of their devices. A field is
-// omitted if they lack its label.
+// Card describes a group of identical GPUs in a job, based on the devices' current labels. A field
+// is omitted if the devices lack the corresponding label.
 type Card struct {
 	Count int    `json:"count"`
 	Model string `json:"model,omitempty"`
-	// MemoryGiB is the memory of each, as in the name of the card and in a selector: 80 for vram=81559M.
+	// MemoryGiB is the nominal memory of each GPU, as used in product names and selectors: 80 for
+	// vram=81559M.
 	MemoryGiB  int64  `json:"memory_gib,omitempty"`
 	Vendor     string `json:"vendor,omitempty"`
 	ComputeCap string `json:"compute_cap,omitempty"`
-	// CUDA is the newest version that the driver of the first one supports.
+	// CUDA is the newest CUDA version that the first GPU's driver supports.
 	CUDA string `json:"cuda,omitempty"`
 }
 
@@ -42,7 +43,8 @@ func CardsText(cards []Card) string {
 	return strings.Join(texts, "; ")
 }
 
-// ShortModel returns a model without its brand. A selector still finds it by the rest.
+// ShortModel returns a GPU model name without its brand prefixes. The short name still matches in a
+// selector.
 func ShortModel(name string) string {
 	for _, brand := range []string{"NVIDIA ", "GeForce ", "Tesla ", "AMD ", "Instinct ", "Radeon "} {
 		name = strings.TrimPrefix(name, brand)
@@ -50,10 +52,10 @@ func ShortModel(name string) string {
 	return name
 }
 
-// GPULoad is the current use of a GPU by all programs, also those outside rc. It is never in the log. A figure
-// is omitted if the driver does not report it.
+// GPULoad is the current load on a GPU from all programs, including those outside rc. It is never
+// stored in the Raft log. A value is omitted if the driver does not report it.
 type GPULoad struct {
-	// Utilization is the part of a recent second in which the GPU computed, in percent.
+	// Utilization is the percentage of a recent second during which the GPU was busy.
 	Utilization *int `cbor:"1,keyasint,omitempty" json:"utilization,omitempty"`
 	// MemoryUsed and MemorySize are in bytes.
 	MemoryUsed *uint64 `cbor:"2,keyasint,omitempty" json:"memory_used,omitempty"`

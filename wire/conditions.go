@@ -12,23 +12,25 @@ import (
 // GPUConditions are the conditions under which a job has run on one NVIDIA GPU. A value that was not
 // measured is omitted.
 type GPUConditions struct {
-	// Name is that of the device on its host, such as gpu0.
+	// Name is the device's name on its host, such as gpu0.
 	Name string `cbor:"1,keyasint" json:"name"`
-	// MinClockMHz is the lowest clock of the multiprocessors under load.
+	// MinClockMHz is the lowest streaming multiprocessor (SM) clock speed seen under load.
 	MinClockMHz uint32 `cbor:"2,keyasint,omitempty" json:"min_clock_mhz,omitempty"`
-	// MaxClockMHz is the highest clock of the multiprocessors under load.
+	// MaxClockMHz is the highest SM clock speed seen under load.
 	MaxClockMHz uint32 `cbor:"3,keyasint,omitempty" json:"max_clock_mhz,omitempty"`
-	// Throttled is for how long the driver has lowered the clock, and why.
+	// Throttled records how long the driver lowered the clock speed, and why.
 	Throttled *Throttled `cbor:"4,keyasint,omitempty" json:"throttled,omitempty"`
 	// UsedOutside is whether a process outside rc has used the GPU.
 	UsedOutside *bool `cbor:"5,keyasint,omitempty" json:"used_outside,omitempty"`
-	// OutsideProcess names the first such process, or else a small process of a desktop, which does not count.
+	// OutsideProcess names the first process outside rc that used the GPU. If there was none, it
+	// may name a small desktop process, which does not set UsedOutside.
 	OutsideProcess string `cbor:"6,keyasint,omitempty" json:"outside_process,omitempty"`
 }
 
-// Throttled has estimates of the time for which a GPU was throttled. The times of the reasons can overlap.
+// Throttled estimates how long a GPU was throttled. The times for different reasons can overlap.
 type Throttled struct {
-	// Seconds is the time with any reason. Only it includes heat and slowdowns of an idle GPU.
+	// Seconds is the time throttled for any reason. Unlike the per-reason fields, it includes
+	// thermal and hardware slowdowns while the GPU was idle.
 	Seconds uint32 `cbor:"1,keyasint" json:"seconds"`
 	// SampledSeconds is the time that the samples cover.
 	SampledSeconds uint32 `cbor:"2,keyasint" json:"sampled_seconds"`
@@ -36,13 +38,14 @@ type Throttled struct {
 	PowerSeconds uint32 `cbor:"3,keyasint" json:"power_seconds"`
 	// HeatSeconds is the time in which the GPU or its memory was too hot.
 	HeatSeconds uint32 `cbor:"4,keyasint" json:"heat_seconds"`
-	// HardwareSeconds is the time of other slowdowns by the hardware, such as the brake of a power supply.
+	// HardwareSeconds is the time spent in other hardware slowdowns, such as a power brake
+	// triggered by the power supply.
 	HardwareSeconds uint32 `cbor:"5,keyasint" json:"hardware_seconds"`
 }
 
 const notMeasured = "not measured"
 
-// conditionsOf returns the public form of all, or nil if it is empty.
+// conditionsOf converts all to its API form. It returns nil if all is empty.
 func conditionsOf(all []model.GPUConditions) *[]GPUConditions {
 	if len(all) == 0 {
 		return nil
@@ -68,7 +71,8 @@ func (u *Used) Conditions() []GPUConditions {
 	return *u.GPUs
 }
 
-// ConditionFigures is Figures for the conditions of each GPU. It also names what was not measured.
+// ConditionFigures is like Figures, but returns the conditions of each GPU. It also lists values
+// that were not measured.
 func (u *Used) ConditionFigures() (all [][2]string) {
 	for _, c := range u.Conditions() {
 		all = append(all,
@@ -125,8 +129,9 @@ func (t *Throttled) text() string {
 
 func secondsText(n uint32) string { return (time.Duration(n) * time.Second).String() }
 
-// Disturbance returns one line about the GPUs of jobs that heat or hardware has throttled, or that a
-// process outside rc has used; "" without such a GPU. The jobs are one job, or its ranks.
+// Disturbance returns a one-line summary of the GPUs that were throttled by heat or hardware, or
+// used by a process outside rc. It returns "" if there are none. Pass either one job or all ranks
+// of a multi-node job.
 func Disturbance(jobs ...Job) string {
 	var heat, hardware, outside []string
 	for _, j := range jobs {
@@ -150,7 +155,7 @@ func Disturbance(jobs ...Job) string {
 		disturbed("heat throttled", heat), disturbed("hardware throttled", hardware), disturbed("a process outside rc used", outside)), "; ")
 }
 
-// disturbed returns the part of Disturbance for one cause, or nothing without GPUs.
+// disturbed returns the part of Disturbance for one cause, or nil if gpus is empty.
 func disturbed(cause string, gpus []string) []string {
 	switch len(gpus) {
 	case 0:

@@ -9,23 +9,23 @@ import (
 
 // DeviceQuery contains the parameters of GET /v1/devices. The zero value selects all devices.
 type DeviceQuery struct {
-	Slots  bool   // the slots for jobs without a GPU instead
-	Prefix string // of the ID
+	Slots  bool   // list CPU slots instead of other devices
+	Prefix string // a prefix of the device ID
 	IDs    []string
 	Use    DeviceUse // "": any
-	Limit  int       // 0: none
+	Limit  int       // 0: no limit
 }
 
 // DeviceUse selects devices that are ready, have no job and are neither drained nor claimed.
 type DeviceUse string
 
-// The uses, as DeviceCounts counts them.
+// The values of DeviceUse. They correspond to DeviceCounts.Free and DeviceCounts.UsedOutside.
 const (
 	UseFree    DeviceUse = "free"
 	UseOutside DeviceUse = "outside" // by a process without a lease
 )
 
-// SelectsID reports whether a device in a response passes Slots, Prefix and IDs.
+// SelectsID reports whether a device ID from a response matches the Slots, Prefix and IDs filters.
 func (q *DeviceQuery) SelectsID(id string) bool {
 	return (!q.Slots || model.IsSlot(id)) && strings.HasPrefix(id, q.Prefix) && (len(q.IDs) == 0 || slices.Contains(q.IDs, id))
 }

@@ -2,21 +2,24 @@ package wire
 
 import "rcd/model"
 
-// Directories is what the lease table needs of the directories of a host, as of an index. Each message
-// replaces the one before. The leader sends it after the welcome, after each change, and after it has
-// acknowledged the outcome of a job with a directory.
+// Directories tells a host which job directories to keep, upload or delete, according to the lease
+// table at Index. Each message replaces the previous one. The leader sends it after the welcome
+// message, after each change, and after acknowledging the outcome of a job that has a directory.
 type Directories struct {
 	Generation uint64 `cbor:"1,keyasint"`
 	Index      uint64 `cbor:"2,keyasint"`
-	// Keep are the numbers of the directories that a job, a hold, a copy or an upload needs, sorted.
+	// Keep lists, in sorted order, the numbers of the directories that a job, hold, file transfer
+	// or upload still needs.
 	Keep []uint64 `cbor:"3,keyasint,omitempty"`
-	// Uploads are the first of those that the host must make: requests of rc save, then those that have not
-	// failed yet. The host stops one that is no longer listed.
+	// Uploads lists the next uploads that the host must perform: rc save requests first, and then
+	// uploads that have not failed yet. The host cancels an upload that is no longer listed.
 	Uploads []Upload `cbor:"4,keyasint,omitempty"`
-	// MaxBytes is the setting max_bundle_bytes. The host need not read larger results.
+	// MaxBytes is the max_bundle_bytes setting. The host does not need to read results that exceed
+	// it.
 	MaxBytes int64 `cbor:"5,keyasint,omitempty"`
-	// Fallbacks are directories whose files a later attempt has got. They are no last copies while they are listed.
-	// The host deletes the Superseded ones at once. Neither has a Host.
+	// Fallbacks are directories whose files a later attempt has received. While they are listed,
+	// they do not count as last copies. Superseded are directories that the host deletes
+	// immediately. The Host field is empty in both lists.
 	Fallbacks  []model.OldDirectory `cbor:"6,keyasint,omitempty"`
 	Superseded []model.OldDirectory `cbor:"7,keyasint,omitempty"`
 }
@@ -24,31 +27,37 @@ type Directories struct {
 // Upload is an order to store the results of an attempt.
 type Upload struct {
 	model.JobRef
-	Directory uint64 `cbor:"3,keyasint"` // the number in its name
-	// Request is the number of the last request of rc save; 0: the attempt has ended.
+	Directory uint64 `cbor:"3,keyasint"` // the number in the directory's name
+	// Request is the number of the latest rc save request, or 0 if the attempt has ended.
 	Request uint32   `cbor:"4,keyasint,omitempty"`
 	Results []string `cbor:"5,keyasint,omitempty"` // as in model.JobSpec
 	Owner   string   `cbor:"6,keyasint,omitempty"` // as in StartJob
-	// Account is as in StartJob, and Device one of the attempt. They determine the user of the job.
+	// Account is as in StartJob, and Device is one of the attempt's devices. Together they
+	// determine which Unix user the job runs as.
 	Account string `cbor:"7,keyasint,omitempty"`
 	Device  string `cbor:"8,keyasint,omitempty"`
-	// Failed: the lease table has a failure of this upload. It is tried again every ten minutes.
+	// Failed is set if the lease table has recorded a failure of this upload. The host retries it
+	// every ten minutes.
 	Failed bool `cbor:"9,keyasint,omitempty"`
-	// Bundle is the ID of the files of the submit, or "".
+	// Bundle is the ID of the project snapshot that the job was submitted with, or "".
 	Bundle string `cbor:"10,keyasint,omitempty"`
-	// Part is what to store. Served is model.Run.Served: the report then has the sizes of both parts.
+	// Part selects which part of the results to store. Served is model.Run.Served. If it is set,
+	// the host's ResultsReport includes the sizes of both parts.
 	Part   model.Part `cbor:"11,keyasint,omitempty"`
 	Served bool       `cbor:"12,keyasint,omitempty"`
 }
 
-// DirectoryOrder is the part of StartJob about the directory of a job, or the one that a hold or a copy uses.
+// DirectoryOrder is the part of StartJob that describes the directory used by a job, hold or file
+// transfer.
 type DirectoryOrder struct {
-	Number uint64 `cbor:"1,keyasint"` // in its name
-	// Reuse: the last attempt has run on this host, and the job starts in its directory if that is intact.
-	// Otherwise the host makes a new one, also if it has one of an older attempt. For a copy: the program
-	// of its job has run on this host, so a directory that is missing was deleted.
+	Number uint64 `cbor:"1,keyasint"` // the number in the directory's name
+	// Reuse is set if the previous attempt ran on this host. The job then starts in that attempt's
+	// directory if it is intact. Otherwise, the host creates a new directory, even if it has one
+	// from an older attempt. For a file transfer, Reuse means that the target job's program ran on
+	// this host, so a missing directory must have been deleted.
 	Reuse bool `cbor:"2,keyasint,omitempty"`
-	// Layers: a new directory can have more than the files of the submit. The host requests the Layers of the job.
+	// Layers is set if a new directory may need more files than the project snapshot. The host then
+	// requests the job's Layers.
 	Layers bool `cbor:"3,keyasint,omitempty"`
 	// KeepsAll is as in model.Job, and LastResort as in model.Work.
 	KeepsAll   bool `cbor:"4,keyasint,omitempty"`

@@ -10,14 +10,15 @@ type Explain struct {
 	JobID             string `json:"job_id,omitempty"`    // the queued job in the request, if any
 	DeviceID          string `json:"device_id,omitempty"` // the device that the job is pinned to
 	MaxRuntimeSeconds int64  `json:"max_runtime_seconds,omitempty"`
-	// Tolerating lists the matching devices that allow the runtime.
+	// Tolerating lists the matching devices whose time limit allows the requested runtime.
 	Tolerating []string `json:"tolerating"`
 	// Full and Foreign list the matching devices that the job cannot get, because processes outside rc have filled
 	// them, or because their hosts belong to another group. They are not in Free.
 	Full    []string `json:"full,omitempty"`
 	Foreign []string `json:"foreign,omitempty"`
-	// Availability has each matching device by its ID. A device is foreign if this job cannot get its host.
-	// Unlike Free, it distinguishes reserved devices from free ones. Older controllers omit it.
+	// Availability maps the ID of each matching device to its availability. A device is foreign if
+	// this job may not run on its host. Unlike Free, the map distinguishes reserved devices from
+	// free ones. Older controllers omit it.
 	Availability map[string]Availability `json:"availability,omitempty"`
 	// Devices lists the matching devices in the order in which they become available; MoreDevices
 	// counts the others.
@@ -25,7 +26,8 @@ type Explain struct {
 	MoreDevices   int               `json:"more_devices,omitempty"`
 	Reasons       []WaitReason      `json:"reasons,omitempty"` // empty: the job would start at once
 	ExpectedStart ExpectedStart     `json:"expected_start"`
-	// Advice lists at most two other options with which the job would start much sooner, if it was requested.
+	// Advice lists up to two option changes that would make the job start much sooner. It is set
+	// only on request.
 	Advice []Advice `json:"advice,omitempty"`
 }
 
@@ -34,7 +36,8 @@ type ExplainedDevice struct {
 	WaitDevice
 	CeilingSeconds int64 `json:"ceiling_seconds,omitempty"`
 	Tolerates      bool  `json:"tolerates"`
-	// Preemptible: its job is stopped when an ordinary job needs the device.
+	// Preemptible is set if the job on the device will be stopped when a regular job needs the
+	// device.
 	Preemptible bool `json:"preemptible,omitempty"`
 	// ClaimedFor is the queued job that gets the device next.
 	ClaimedFor string `json:"claimed_for,omitempty"`
@@ -42,6 +45,7 @@ type ExplainedDevice struct {
 	ReservedFor string `json:"reserved_for,omitempty"`
 	// UsedOutside is the process that uses the GPU without a lease.
 	UsedOutside string `json:"used_outside,omitempty"`
-	// Display is as in DeviceView. Such a device is listed even if it is not in Matching for this reason.
+	// Display is as in DeviceView. A display GPU is listed even if being one excludes it from
+	// Matching.
 	Display bool `json:"display,omitempty"`
 }

@@ -2,11 +2,11 @@ package wire
 
 import "rcd/internal/codec"
 
-// GPUHistoryProtocol is the agent protocol from which on hosts keep a GPUHistory.
+// GPUHistoryProtocol is the first version of the agent protocol in which hosts keep a GPUHistory.
 const GPUHistoryProtocol = 5
 
-// GPUHistory is the use of the GPUs of a job over time, on one host. For a job with retries it is that of
-// the last attempt.
+// GPUHistory is a job's GPU usage over time on one host. If the job was retried, it covers only the
+// last attempt.
 type GPUHistory struct {
 	// StepSeconds is the time that each point covers. It begins at 1, and doubles as the job gets older.
 	StepSeconds int64 `cbor:"1,keyasint,omitempty" json:"step_seconds,omitempty"`
@@ -31,7 +31,8 @@ type GPUSeries struct {
 	Device string `cbor:"1,keyasint" json:"device"` // ID
 	// MemorySize is in bytes; omitted if the driver does not report it.
 	MemorySize uint64 `cbor:"2,keyasint,omitempty" json:"memory_size,omitempty"`
-	// Points are in the order of time. A step in which the GPU was not read has none.
+	// Points are in chronological order. There is no point for a step in which the GPU was not
+	// sampled.
 	Points []GPUPoint `cbor:"3,keyasint" json:"points"`
 }
 

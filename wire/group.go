@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// LevelGroups is the feature level from which on a cluster has groups and hard limits.
+// LevelGroups is the first feature level that supports groups and hard limits.
 const LevelGroups = 5
 
-// Guests is what users who are not members can run on the hosts of a group.
+// Guests specifies what non-members may run on a group's hosts.
 type Guests string
 
 // The rules for guests.
@@ -23,52 +23,57 @@ type Group struct {
 	Members []string `json:"members"` // names of tokens, sorted
 	Hosts   []string `json:"hosts"`   // sorted
 	Guests  Guests   `json:"guests"`
-	// NotJoined are those of Hosts that are not in the cluster.
+	// NotJoined lists the entries of Hosts that are not in the cluster.
 	NotJoined []string `json:"not_joined,omitempty"`
-	// WithoutToken are those of Members who have no token or join code that can submit jobs. Only admins get it.
+	// WithoutToken lists the members who have no token or join code that allows submitting jobs. It
+	// is returned only to administrators.
 	WithoutToken []string `json:"without_token,omitempty"`
-	// Foreign are the jobs, holds and services on its hosts that could not start there now. They continue.
+	// Foreign lists the jobs, holds and services on the group's hosts that would no longer be
+	// allowed to start there. They keep running.
 	Foreign []ForeignJob `json:"foreign,omitempty"`
 
-	// Claim, as CLAIM=VALUE, makes the people of Issuer members who have it. SignedIn has these further members.
+	// Claim has the form CLAIM=VALUE. Anyone who signs in through Issuer with that claim becomes a
+	// member. SignedIn lists these additional members.
 	Issuer   string   `json:"issuer,omitempty"`
 	Claim    string   `json:"claim,omitempty"`
 	SignedIn []string `json:"signed_in,omitempty"`
 }
 
-// ForeignJob is a job that had started on a host before a change of groups forbade that.
+// ForeignJob is a job that started on a host before a group change made the host off limits to it.
 type ForeignJob struct {
 	ID        string `json:"id"`
 	Kind      string `json:"kind"` // as in Job
 	Submitter string `json:"submitter"`
 	Host      string `json:"host"`
 	Service   string `json:"service,omitempty"` // the name of the service that has submitted it
-	// Preemptible: it is stopped when a job of a member needs its devices.
+	// Preemptible is set if the job will be stopped when a member's job needs its devices.
 	Preemptible bool `json:"preemptible,omitempty"`
-	// YieldAfterSeconds: its service sleeps for a job of a member after this time without a request.
+	// YieldAfterSeconds is how long the job's service must go without a request before it sleeps to
+	// free its devices for a member's job.
 	YieldAfterSeconds int64 `json:"yield_after_seconds,omitempty"`
-	// EndsBy is when it reaches its time limit, which cannot be extended. It is omitted if it has none. For a
-	// job that has not started, it is an estimate.
+	// EndsBy is when the job reaches its time limit, which cannot be extended. It is omitted if the
+	// job has no limit, and is an estimate if the job has not started.
 	EndsBy *time.Time `json:"ends_by,omitempty"`
 }
 
-// GroupRequest is the body of PATCH /v1/groups/{id}. An omitted field stays as it is, and an empty list
-// removes all.
+// GroupRequest is the body of PATCH /v1/groups/{id}. An omitted field is left unchanged, and an
+// empty list removes all entries.
 type GroupRequest struct {
 	Members *[]string `json:"members,omitempty"` // names of tokens
 	Hosts   *[]string `json:"hosts,omitempty"`   // they need not have joined
 	Guests  Guests    `json:"guests,omitempty"`
 
-	Add    *[]string `json:"add,omitempty"`    // members
-	Remove *[]string `json:"remove,omitempty"` // members
+	Add    *[]string `json:"add,omitempty"`    // members to add
+	Remove *[]string `json:"remove,omitempty"` // members to remove
 	Claim  *string   `json:"claim,omitempty"`  // see Group; "" removes it
-	Issuer string    `json:"issuer,omitempty"` // of Claim; omitted: the only one
+	Issuer string    `json:"issuer,omitempty"` // the issuer of Claim; optional if there is only one
 }
 
 // GroupRemoved is the response to DELETE /v1/groups/{id}.
 type GroupRemoved struct {
 	Removed string `json:"removed"`
-	// Hosts have become common. The response to a repeated request omits them.
+	// Hosts lists the group's former hosts, which are now unowned. It is omitted from the response
+	// to a retried request.
 	Hosts []string `json:"hosts,omitempty"`
 }
 
