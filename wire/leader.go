@@ -1,6 +1,7 @@
 package wire
 
-// Leader is the response of GET /v1/leader: the leader as one controller knows it.
+// Leader is the response to GET /v1/leader. It identifies the leader as seen by the responding
+// controller.
 type Leader struct {
 	// ID and Term are zero while the controller has no leader.
 	ID   string `json:"leader"`

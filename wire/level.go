@@ -2,8 +2,8 @@ package wire
 
 import "strings"
 
-// HeldLevel returns a message with the controllers that hold the feature level and the next step, or
-// "" if none does.
+// HeldLevel returns a message that names the controllers whose max_feature_level keeps the feature
+// level from rising, and says what to do. It returns "" if there are none.
 func HeldLevel(peers []RaftPeer) string {
 	var ids []string
 	for _, p := range peers {

@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// LogGap is a range of entries that a response lacks, because its controller has deleted or never stored them.
+// LogGap is a range of Raft log entries that is missing from a response, because the responding
+// controller has deleted them or never stored them.
 type LogGap struct {
 	First uint64 `json:"first_index"`
 	Last  uint64 `json:"last_index"`
 	// The entries are between From and Until. Each is omitted if it is not known.
 	From  *time.Time `json:"from,omitempty"`
 	Until *time.Time `json:"until,omitempty"`
-	// OnlyEffects: the commands are known, but not what they changed.
+	// OnlyEffects is set if the commands are known, but their effects are not.
 	OnlyEffects bool `json:"only_effects,omitempty"`
 }
 
@@ -38,8 +39,8 @@ func (g LogGap) String() string {
 	return text
 }
 
-// AddGap adds a gap to a list that is sorted by index, and joins it with an adjacent gap of its kind. It
-// modifies the list.
+// AddGap inserts g into a list that is sorted by index, merging it with an adjacent gap of the same
+// kind. It modifies the list in place.
 func AddGap(gaps []LogGap, g LogGap) []LogGap {
 	i, _ := slices.BinarySearchFunc(gaps, g, func(a, b LogGap) int { return cmp.Compare(a.First, b.First) })
 	adjacent := func(a, b LogGap) bool { return a.Last+1 == b.First && a.OnlyEffects == b.OnlyEffects }

@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// The values of the parameter kind of GET /v1/raft/log that are not the kind of a command.
+// Values of the kind parameter of GET /v1/raft/log, in addition to the command kinds.
 const (
 	KindEnqueue     = "enqueue"      // the command job.enqueue
 	KindSchedule    = "schedule"     // commands after which a job was assigned
-	KindAllocate    = "allocate"     // the same
-	KindAutoRecover = "auto-recover" // the command recover, and others after which a device returned by itself
+	KindAllocate    = "allocate"     // same as KindSchedule
+	KindAutoRecover = "auto-recover" // the recover command, and others after which a device recovered automatically
 	KindEffect      = "effect"       // commands with an effect
 	KindDecision    = "decision"     // commands that were rejected or repeated
 )
 
-// KindNeedsEffects reports whether a kind selects by what commands have changed. The log does not
-// contain that; see RaftLog.EffectsFrom.
+// KindNeedsEffects reports whether kind filters commands by their effects, which the Raft log does
+// not record. See RaftLog.EffectsFrom.
 func KindNeedsEffects(kind string) bool {
 	return slices.Contains([]string{KindSchedule, KindAllocate, KindAutoRecover, KindEffect, KindDecision}, strings.ToLower(kind))
 }

@@ -1,25 +1,31 @@
 package wire
 
-// LowDisk is the warning of a host whose disk is nearly full, although it deletes what costs no work. Sizes are in bytes.
+// LowDisk is a host's warning that its disk is nearly full, even though the host deletes everything
+// that it can without losing work. Sizes are in bytes.
 type LowDisk struct {
 	Free int64 `cbor:"1,keyasint"`
-	// Reserve is the free space below which the host deletes results that the cluster does not have.
+	// Reserve is the free space below which the host deletes results that the controllers have not
+	// stored.
 	Reserve int64 `cbor:"2,keyasint"`
-	// AtRisk is the size of these results, and Jobs the number of their jobs.
+	// AtRisk is the size of those results, and Jobs is the number of jobs that they belong to.
 	AtRisk int64 `cbor:"3,keyasint,omitempty"`
 	Jobs   int   `cbor:"4,keyasint,omitempty"`
-	// Inodes: the disk lacks inodes, and not bytes.
+	// Inodes is set if the disk is short of inodes rather than bytes.
 	Inodes bool `cbor:"5,keyasint,omitempty"`
-	// Stalled: a deletion has freed no space, so the host deletes no more of these results.
+	// Stalled is set if a deletion freed no space, so the host has stopped deleting unstored
+	// results.
 	Stalled bool `cbor:"540,keyasint,omitempty"`
-	// Protected are the results that it does not delete yet, see model.ProtectedFor; nil: none. AtRisk omits them.
+	// Protected describes the results that the host will not delete yet (see model.ProtectedFor),
+	// or is nil if there are none. They are not included in AtRisk.
 	Protected *ProtectedJobs `cbor:"840,keyasint,omitempty"`
 	// Dir is a directory on the disk, and ID identifies the disk for a controller on the same machine.
 	Dir string `cbor:"860,keyasint,omitempty"`
 	ID  string `cbor:"861,keyasint,omitempty"`
-	// Largest is the job that uses the most of the disk, running or not; nil: none uses much.
+	// Largest is the running or finished job that uses the most disk space, or nil if no job uses
+	// much.
 	Largest *JobBytes `cbor:"862,keyasint,omitempty"`
-	// Outside: Largest counts files that the job has open for writing outside of its directory.
+	// Outside is set if Largest includes files that the job has open for writing outside its
+	// directory.
 	Outside bool `cbor:"863,keyasint,omitempty"`
 	// Endangered lists the jobs behind AtRisk. It is nil if there are none, or if the agent is older.
 	Endangered *ProtectedJobs `cbor:"864,keyasint,omitempty"`
@@ -32,7 +38,7 @@ type ProtectedJobs struct {
 	Largest []JobBytes `cbor:"3,keyasint"` // the first few, by size
 }
 
-// JobBytes is the room that the results of a job take.
+// JobBytes is the disk space used by one job's results.
 type JobBytes struct {
 	Job   uint64 `cbor:"1,keyasint"`
 	Bytes int64  `cbor:"2,keyasint"`

@@ -1,6 +1,6 @@
 package wire
 
-// Profile is the parameter kind of GET /v1/debug/profile.
+// Profile is a value of the kind parameter of GET /v1/debug/profile.
 type Profile string
 
 // The kinds of profiles.

@@ -3,10 +3,11 @@ package wire
 // QuotaRequest has the soft quota and the hard limit of a user.
 type QuotaRequest struct {
 	User string `json:"user"` // submitter of the jobs, or "*" for all users without a quota of their own
-	// Devices is how many devices the user can lease before jobs of other users have precedence. A
-	// request with only User removes this soft quota.
+	// Devices is the soft quota: how many devices the user can lease before other users' jobs take
+	// precedence. A request that sets only User removes the soft quota.
 	Devices *int64 `json:"devices,omitempty"`
-	// Max is the hard limit: the most common devices that the user can have. It needs feature level 5.
+	// Max is the hard limit: the most devices that the user can occupy on unowned hosts. It
+	// requires feature level 5.
 	Max *int64 `json:"max,omitempty"`
 }
 
@@ -17,11 +18,13 @@ type QuotaChange struct {
 	UnsetMax     bool `json:"unset_max,omitempty"`     // remove the hard limit
 }
 
-// Quota is an element of the response to GET /v1/quotas: a quota, or a user without a quota who has
-// devices now. Devices and Max are those of the user's own row. For an omitted one, that of "*" applies.
+// Quota is an element of the response to GET /v1/quotas. There is one for each configured quota,
+// and one for each user who has devices but no quota. Devices and Max are the user's own settings.
+// If either is omitted, the value for "*" applies.
 type Quota struct {
 	QuotaRequest
 	InUse int64 `json:"in_use"` // devices that the user has now
-	// Counted is how many of them count for the hard limit. It is omitted if none applies to the user.
+	// Counted is how many of the devices in use count toward the hard limit. It is omitted if the
+	// user has no hard limit.
 	Counted *int64 `json:"counted,omitempty"`
 }

@@ -2,7 +2,8 @@ package wire
 
 import "slices"
 
-// canVote reports whether the member counts towards a majority, apart from its links.
+// canVote reports whether the member can count toward a quorum, ignoring the state of its network
+// links.
 func (p RaftPeer) canVote(peers []RaftPeer) bool {
 	return p.Voter && p.Working() && !p.LacksSnapshot(peers)
 }
@@ -25,7 +26,8 @@ func FailedLinks(peers []RaftPeer) (pairs [][2]RaftPeer) {
 	return pairs
 }
 
-// LinksKnown reports whether each link has an end that has reported it. If not, another controller may know more.
+// LinksKnown reports whether the state of every link has been reported by at least one of its two
+// ends. If not, another controller may know more.
 func LinksKnown(peers []RaftPeer) bool {
 	return len(slices.DeleteFunc(slices.Clone(peers), func(p RaftPeer) bool { return p.Through == "" })) < 2
 }
@@ -42,7 +44,8 @@ func SurvivesLoss(peers []RaftPeer, lost []string) bool {
 	return elects(rest, QuorumOf(peers, "").Needed)
 }
 
-// votesAmong counts the voters that are linked with p, and p itself.
+// votesAmong returns how many votes p can get from voters: its own, plus one from each voter that
+// it is known to be linked with.
 func (p RaftPeer) votesAmong(voters []RaftPeer) (votes int) {
 	for _, other := range voters {
 		unknown := p.Through != "" && other.Through != "" // neither has reported its links
@@ -53,7 +56,8 @@ func (p RaftPeer) votesAmong(voters []RaftPeer) (votes int) {
 	return votes
 }
 
-// spareOf is Quorum.Spare for these working voters.
+// spareOf computes Quorum.Spare for a set of working voters: how many of them can fail, or -1 if
+// none can reach a quorum.
 func spareOf(voters []RaftPeer, needed int) int {
 	if !slices.ContainsFunc(voters, func(p RaftPeer) bool { return p.votesAmong(voters) >= needed }) {
 		return -1
@@ -65,7 +69,8 @@ func spareOf(voters []RaftPeer, needed int) int {
 	return tolerated
 }
 
-// electsWithoutAny reports whether the voters elect a leader without any n of voters[from:].
+// electsWithoutAny reports whether the voters can still elect a leader, no matter which n of
+// voters[from:] fail.
 func electsWithoutAny(n int, voters []RaftPeer, from, needed int) bool {
 	if n == 0 {
 		return elects(voters, needed)
@@ -78,8 +83,9 @@ func electsWithoutAny(n int, voters []RaftPeer, from, needed int) bool {
 	return true
 }
 
-// elects reports whether there is a group in which each voter has the needed votes from the group. One voter with
-// enough links would not do: it may lack the last entry, and then gets no votes.
+// elects reports whether the voters are certain to elect a leader. That requires a group in which
+// every voter can get the needed votes from within the group. A single well-connected voter is not
+// enough, because it gets no votes if it lacks the last log entry.
 func elects(voters []RaftPeer, needed int) bool {
 	group := slices.DeleteFunc(slices.Clone(voters), func(p RaftPeer) bool { return p.votesAmong(voters) < needed })
 	if len(group) == len(voters) {

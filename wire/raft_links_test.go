@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestWhatAClusterCanLoseDependsOnItsLinks(t *testing.T) {
+func TestFailureToleranceDependsOnTheLinksBetweenVoters(t *testing.T) {
 	for _, c := range []struct {
 		voters, cut, without string // "ab": a reports that it cannot reach b
 		want                 int

@@ -6,9 +6,10 @@ import (
 )
 
 const (
-	// ElectionWindow is the period of RaftPeer.Elections.
+	// ElectionWindow is the period over which RaftPeer.Elections is counted.
 	ElectionWindow = 10 * time.Minute
-	// OverloadWindow is about how long a controller reports an Overload after it has ended.
+	// OverloadWindow is roughly how long a controller keeps reporting an Overload after the
+	// overload has ended.
 	OverloadWindow = time.Minute
 )
 
@@ -29,10 +30,11 @@ func (r Replay) String() string {
 
 // Overload describes how a controller was overloaded in the last minute.
 type Overload struct {
-	// Starved: its process repeatedly had to wait for CPU time.
+	// Starved is set if the controller's process repeatedly had to wait for CPU time.
 	Starved  bool `json:"cpu_starved,omitempty"`
 	Rejected int  `json:"rejected_reads,omitempty"`
-	// Users sent most of the rejected reads, the user with the most first. Only administrators receive them.
+	// Users lists the users with the most rejected reads, highest first. It is returned only to
+	// administrators.
 	Users []RejectedUser `json:"users,omitempty"`
 }
 
@@ -47,6 +49,7 @@ type RejectedUser struct {
 // IsStarved reports whether the member has recently been short of CPU time.
 func (p RaftPeer) IsStarved() bool { return p.Overload != nil && p.Overload.Starved }
 
-// IsSlowLink reports whether a slow controller, rather than the network, explains one of FailedLinks.
-// An accepted connection proves nothing, because a tunnel or a wrong MTU can also drop the data after it.
+// IsSlowLink reports whether a pair from FailedLinks is explained by a CPU-starved controller
+// rather than by the network. It ignores whether connections are accepted, because a tunnel or a
+// wrong MTU can accept a connection and then drop its data.
 func IsSlowLink(a, b RaftPeer) bool { return a.IsStarved() || b.IsStarved() }

@@ -7,14 +7,15 @@ type Refusal struct {
 	Message string `json:"message"`
 }
 
-// Inability is something that a host cannot do at present. It gets no jobs that need it, until the cause is gone.
+// Inability is a capability that a host currently lacks. The host gets no jobs that need the
+// capability until the cause is fixed.
 type Inability struct {
-	Ability string `json:"ability"` // "files": it has no room for them; "containers": its engine fails
+	Ability string `json:"ability"` // "files" (no disk space) or "containers" (the container engine is failing)
 	Detail  string `json:"detail"`
 	Remedy  string `json:"remedy,omitempty"`
 }
 
-// Jobs returns the jobs that the host does not get, such as "jobs with files".
+// Jobs describes the jobs that the host cannot run, such as "jobs with files".
 func (n Inability) Jobs() string {
 	if n.Ability == "containers" {
 		return "jobs with an image"
@@ -30,17 +31,17 @@ func (n Inability) Text() string {
 	return n.Detail + "; " + n.Remedy
 }
 
-// ProblemHostUnable is the code of the problem that a host has an Inability.
+// ProblemHostUnable is the problem code for a host that has an Inability.
 const ProblemHostUnable = "host_unable"
 
-// The codes of the problems that keep only the jobs that need a certain directory from a host.
+// Codes of problems that block a host only for jobs that need a particular directory.
 const (
 	ProblemMountUnresponsive = "mount_unresponsive" // a file system hangs or fails
 	ProblemMountMissing      = "mount_missing"      // a file system is not mounted
 	ProblemVolumeUnusable    = "volume_unusable"    // the host cannot use a volume that another host can
 )
 
-// The codes of the reasons for which a job waits although a matching host is in the pool.
+// Reason codes for a job that stays queued even though a matching host is in service.
 const (
 	WaitRefused     = "refused"      // the host has refused the job
 	WaitHostUnable  = "host_unable"  // the host has an Inability

@@ -7,17 +7,20 @@ import (
 	"rcd/model"
 )
 
-// Work is the state of the results of a job, on all its hosts. Only the notes that its owner gets name files.
+// Work is the state of a job's results across all of its hosts. File names appear only in Notes,
+// and only for the job's owner.
 type Work struct {
-	// Hosts are those on which the program has last started, by rank.
+	// Hosts lists the hosts on which the program most recently started, ordered by rank.
 	Hosts []string `json:"hosts,omitempty"`
-	// Stored is the newest version that the cluster has; omitted if there is none.
+	// Stored is the newest version of the results on the controllers. It is omitted if there is
+	// none.
 	Stored *StoredResults `json:"stored,omitempty"`
 	// OnHosts is set by Client.AddResultsSize, and never by a controller.
 	OnHosts *HostResults `json:"on_hosts,omitempty"`
-	// Uploading: a host stores the results of an attempt that has ended.
+	// Uploading is set while a host is uploading the results of a finished attempt.
 	Uploading bool `json:"uploading,omitempty"`
-	// Unsaved is the code of the cause for which these are not stored, and UnsavedText the cause in words.
+	// Unsaved is the reason code if the results could not be stored, and UnsavedText is the reason
+	// for display.
 	Unsaved     string `json:"unsaved,omitempty"`
 	UnsavedText string `json:"unsaved_text,omitempty"`
 	// BoundTo is the only host on which the queued job can start.
@@ -25,24 +28,28 @@ type Work struct {
 	BoundSince *time.Time `json:"bound_since,omitempty"`
 	Notes      []WorkNote `json:"notes,omitempty"`
 
-	// Served: the hosts send what is not stored to the jobs that need it, so Unsaved binds no job.
+	// Served is set if hosts send unstored results directly to the jobs that need them. Unsaved
+	// then does not pin any job to a host.
 	Served bool `json:"served,omitempty"`
-	// Sizes are those at the end of the last attempt, or at its last rc save. The rest is what the job has written
-	// outside of its paths of results.
+	// Sizes were measured at the end of the last attempt, or at its last rc save. Here and below,
+	// "the rest" means the files that the job wrote outside its result paths.
 	Sizes *model.ResultSizes `json:"sizes,omitempty"`
-	// Rest, RestUploading and RestUnsaved are Stored, Uploading and Unsaved for the rest.
+	// Rest, RestUploading and RestUnsaved correspond to Stored, Uploading and Unsaved, for the
+	// files outside the result paths.
 	Rest          *StoredResults `json:"rest,omitempty"`
 	RestUploading bool           `json:"rest_uploading,omitempty"`
 	RestUnsaved   string         `json:"rest_unsaved,omitempty"`
-	// Saved is the version of the last rc save.
+	// Saved is the version stored by the last rc save.
 	Saved *StoredResults `json:"saved,omitempty"`
-	// FetchFrom is the host with most of the files that the job needs for its start and that no controller has.
+	// FetchFrom is the host that has most of the files that the job needs in order to start and
+	// that the controllers do not store.
 	FetchFrom string `json:"fetch_from,omitempty"`
-	// AwaySince is since when the queued job has waited for the files of a host that is not in contact.
+	// AwaySince is when the queued job began waiting for files on an unreachable host.
 	AwaySince *time.Time `json:"away_since,omitempty"`
 }
 
-// LacksRest reports whether the controllers lack the last state of the rest. w can be nil.
+// LacksRest reports whether the controllers lack the latest version of the files that the job wrote
+// outside its result paths. w may be nil.
 func (w *Work) LacksRest() bool {
 	if w == nil {
 		return false
@@ -53,7 +60,8 @@ func (w *Work) LacksRest() bool {
 	return w.Sizes != nil && w.Sizes.RestFiles > 0
 }
 
-// StoredVersion describes what the controllers have, which may be only the rest; nil: nothing. w can be nil.
+// StoredVersion describes the results on the controllers, which may consist only of files outside
+// the result paths. It returns nil if nothing is stored. w may be nil.
 func (w *Work) StoredVersion() *StoredResults {
 	switch {
 	case w == nil:
@@ -72,14 +80,17 @@ type StoredResults struct {
 	Bytes   int64     `json:"bytes"`
 	Attempt uint32    `json:"attempt"` // from 1
 	At      time.Time `json:"at"`
-	// Complete: the job has written nothing since.
+	// Complete is set if the job has written nothing since this version was stored.
 	Complete bool `json:"complete"`
-	// Until is how long the controllers keep them if they have room; omitted while a job needs them.
+	// Until is when the controllers will delete the results, unless they run out of space earlier.
+	// It is omitted while a job needs the results.
 	Until *time.Time `json:"until,omitempty"`
-	// RestFiles and RestBytes are set in a Save: it has left out that much outside of the paths of results.
+	// RestFiles and RestBytes are set in a Save. They count the files outside the result paths that
+	// were not saved.
 	RestFiles int64 `json:"rest_files,omitempty"`
 	RestBytes int64 `json:"rest_bytes,omitempty"`
-	// RestUnsaved is the code of the cause, as in Work. It is omitted below feature level 6, which saves no rest.
+	// RestUnsaved is the reason code for not saving those files, as in Work. It is omitted below
+	// feature level 6, at which they are never saved.
 	RestUnsaved string `json:"rest_unsaved,omitempty"`
 }
 
@@ -89,20 +100,24 @@ type HostResults struct {
 	State string `cbor:"1,keyasint" json:"state"`
 	Files int64  `cbor:"2,keyasint,omitempty" json:"files"`
 	Bytes int64  `cbor:"3,keyasint,omitempty" json:"bytes"`
-	// AtLeast: a host could not count all of them in time.
+	// AtLeast is set if a host could not finish counting in time, so that Files and Bytes are lower
+	// bounds.
 	AtLeast bool `cbor:"4,keyasint,omitempty" json:"at_least,omitempty"`
-	// KeptMS is keep_directories of the host.
+	// KeptMS is the host's keep_directories setting, in milliseconds.
 	KeptMS int64 `cbor:"5,keyasint,omitempty" json:"-"`
-	// Until is how long the hosts keep them if they have room; omitted until the job has ended.
+	// Until is when the hosts will delete the results, unless they run out of space earlier. It is
+	// omitted until the job has ended.
 	Until *time.Time `cbor:"-" json:"until,omitempty"`
-	// Protected is set while hosts keep the results of a job that has not succeeded even on a full disk.
+	// Protected is set while the hosts will keep an unsuccessful job's results even if their disks
+	// fill up.
 	Protected *ProtectedResults `cbor:"840,keyasint,omitempty" json:"protected,omitempty"`
 	// Unchanged is set if the job has finished without writing a result or, with a mirror, deleting a
 	// file. Older hosts never set it.
 	Unchanged bool `cbor:"841,keyasint,omitempty" json:"unchanged,omitempty"`
 }
 
-// ProtectedResults is the size of all that a job has written, also outside of its paths of results.
+// ProtectedResults is the size of everything that a job has written, including files outside its
+// result paths.
 type ProtectedResults struct {
 	Files int64 `cbor:"1,keyasint" json:"files"`
 	Bytes int64 `cbor:"2,keyasint" json:"bytes"`
@@ -112,7 +127,7 @@ type ProtectedResults struct {
 const (
 	ResultsCounted = "counted"
 	ResultsDeleted = "deleted"
-	ResultsUnknown = "unknown" // the job has not run, or its host is away or too old
+	ResultsUnknown = "unknown" // the job has not run, or its host is unreachable or too old
 )
 
 // HostResultsFrame returns the frame with the size of the results of a job.
@@ -125,46 +140,52 @@ func (f Frame) HostResults() (HostResults, error) {
 	return decodePayload[HostResults](f, FrameHostResults)
 }
 
-// WorkNote reports that an attempt has started with other files than expected.
+// WorkNote reports that an attempt started with different files than expected.
 type WorkNote struct {
 	Attempt uint32    `json:"attempt"` // from 1
 	At      time.Time `json:"at"`
 	Message string    `json:"message"`
 }
 
-// Layers are the files that a job gets in addition to those of its submit, in the order in which they are written.
+// Layers lists the results that are written on top of a job's project snapshot, in the order in
+// which they are written.
 type Layers struct {
 	Layers []model.Layer `json:"layers"`
-	// Members is the content of MembersFile; "": the job has none.
+	// Members is the content of MembersFile, or "" if the job gets no such file.
 	Members string `json:"members,omitempty"`
 }
 
-// MembersFile has the values and states of the members of the arrays whose results a job starts with.
+// MembersFile is the file that lists the values and state of each array member when a job starts
+// with the results of arrays.
 const MembersFile = "from/members.csv"
 
-// ResultsReport is how a host ends an Upload.
+// ResultsReport is a host's report of the outcome of an Upload.
 type ResultsReport struct {
 	Lease   uint64 `json:"lease"`
 	Request uint32 `json:"request,omitempty"`
-	// Bundle has the results, or Unsaved is the code of a model.Unsaved. Without both, the job has no results.
+	// Bundle contains the results. If they could not be stored, Unsaved is the code of a
+	// model.Unsaved instead. If neither is set, the job has no results.
 	Bundle  *Bundle `json:"bundle,omitempty"`
 	Unsaved string  `json:"unsaved,omitempty"`
-	// Part is that of the Upload. Sizes is set for Upload.Served, if the host could list both parts completely.
+	// Part is copied from the Upload. Sizes is set if Upload.Served is set and the host could list
+	// both parts completely.
 	Part  model.Part         `json:"part,omitempty"`
 	Sizes *model.ResultSizes `json:"sizes,omitempty"`
 }
 
-// ResultsRelease is the request of a host to delete results that it has stored.
+// ResultsRelease is a host's request for permission to delete its own copy of results that it has
+// uploaded.
 type ResultsRelease struct {
 	Lease uint64 `json:"lease"` // as in the Upload
-	// Rest: the host also counts on the stored model.PartRest.
+	// Rest is set if the host also relies on the controllers having model.PartRest.
 	Rest bool `json:"rest,omitempty"`
 }
 
 // Save is the state of a request to store the results of a running job.
 type Save struct {
 	Request uint32 `json:"request"`
-	// Stored is set when a majority of the controllers has them. Until then, repeat the GET.
+	// Stored is set once a quorum of controllers has the results. Until then, repeat the GET
+	// request.
 	Stored *StoredResults `json:"stored,omitempty"`
 }
 
@@ -177,19 +198,21 @@ const (
 	CodeSaveFailed      = "save_failed"       // 409: the host could not store the results; the previous version stays
 )
 
-// UnstoredResults describes the results of a job that only one host has.
+// UnstoredResults describes job results that exist on only one host.
 type UnstoredResults struct {
 	JobID     string `json:"job_id"`
 	Submitter string `json:"submitter"`
 	// Bytes is omitted if the host has not reported the size.
 	Bytes *int64 `json:"bytes,omitempty"`
-	// OnlyRest: the paths of results are stored, and these are the files outside of them.
+	// OnlyRest is set if the result paths are stored, so that only the files outside them are
+	// unstored.
 	OnlyRest bool `json:"only_rest,omitempty"`
-	// Needed: the job has not ended, or is a source of one that has not.
+	// Needed is set if the job is unfinished, or if an unfinished job needs its results.
 	Needed bool `json:"needed,omitempty"`
 }
 
-// NamedSources returns From of the submit, as far as the caller may see it.
+// NamedSources returns the job's SubmitRequest.From, including the paths if the caller may see
+// them.
 func (j *Job) NamedSources() []string {
 	if len(j.FromPaths) > 0 {
 		return j.FromPaths
@@ -197,11 +220,11 @@ func (j *Job) NamedSources() []string {
 	return j.From
 }
 
-// DrainResults names the first jobs whose results are only on a drained host. Drain points to it, and so stays
-// comparable.
+// DrainResults lists the first few jobs whose results exist only on a drained host. Drain holds it
+// by pointer, so that Drain remains comparable.
 type DrainResults struct {
-	Uploading []string `json:"uploading,omitempty"` // the host is storing them
-	Unsaved   []string `json:"unsaved,omitempty"`   // that has failed
+	Uploading []string `json:"uploading,omitempty"` // the host is uploading their results
+	Unsaved   []string `json:"unsaved,omitempty"`   // their upload has failed
 }
 
 // Pending returns Results, or its zero value.

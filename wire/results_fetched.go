@@ -9,7 +9,8 @@ type FetchedRequest struct {
 	Submitter string `json:"submitter,omitempty"`
 	// Stored is the digest of the files that came from the controllers.
 	Stored string `json:"stored,omitempty"`
-	// Hosts replaces Stored for each host that supplied files. Its digests cover both sources.
+	// Hosts maps each host that supplied files to a digest, which is used instead of Stored for
+	// that host. These digests cover the files from both the host and the controllers.
 	Hosts map[string]string `json:"hosts,omitempty"`
 }
 

@@ -8,20 +8,21 @@ import (
 	"rcd/model"
 )
 
-// JobRows is the response to GET /v1/ps: the jobs that have devices, newest first, and then the queue in
-// order. All rows are from one state.
+// JobRows is the response to GET /v1/ps. It lists the jobs that have devices, newest first,
+// followed by the queue in order. All rows come from the same version of the cluster state.
 type JobRows struct {
 	Rows []JobRow `json:"rows"`
-	More int      `json:"more,omitempty"` // number of rows after the limit
+	More int      `json:"more,omitempty"` // number of rows omitted because of the limit
 }
 
-// JobRow is what a table shows of a job. Fields without a comment are those of Job.
+// JobRow is the summary of a job that is shown in tables. Fields without a comment are as in Job.
 type JobRow struct {
 	ID        string   `json:"id"`
 	Submitter string   `json:"submitter"`
 	Command   []string `json:"command,omitempty"`
-	// QueuePlace is the position, from 1, among all queued jobs with the same DeviceID. It is omitted for a job
-	// that is not queued, or waits at a gate.
+	// QueuePlace is the position, starting at 1, among all queued jobs with the same DeviceID. It
+	// is omitted if the job is not queued, or is blocked by one of its Gates, such as an unfinished
+	// dependency.
 	QueuePlace int `json:"queue_place,omitempty"`
 	// ExpectedStart is only set for the first 1,000 jobs of the queue. Without RowsFull, it is also omitted if no
 	// time is known.
@@ -41,12 +42,14 @@ type JobRow struct {
 	StartedAt *time.Time `json:"started_at,omitempty"`
 	Idle      *Idle      `json:"idle,omitempty"`
 	Gates     []string   `json:"gates,omitempty"`
-	After     []string   `json:"after,omitempty"` // After and AfterAny of a job at a gate
+	After     []string   `json:"after,omitempty"` // After and AfterAny, if Gates is not empty
 
-	// AtMax: the job waits for the hard limit of its submitter. In a long queue, only the reasons of the job may show that.
+	// AtMax is set if the job is waiting because its submitter has reached the hard limit. In a
+	// long queue, this may show only in the job's wait reasons.
 	AtMax bool `json:"at_max,omitempty"`
 
-	// NoContact: the host of the job, or of a member of the array, is not in contact. The job may still run.
+	// NoContact is set if the host of the job, or of an array member, is unreachable. The job may
+	// still be running.
 	NoContact bool `json:"no_contact,omitempty"`
 
 	Preemptible bool        `json:"preemptible,omitempty"`
@@ -59,8 +62,8 @@ type JobRow struct {
 	FetchFrom   string      `json:"fetch_from,omitempty"` // as in Work
 	AwaySince   *time.Time  `json:"away_since,omitempty"` // as in Work
 
-	// Array is set if the row stands for an array. It has the place of the first member, the devices of all
-	// members and their earliest start.
+	// Array is set if the row represents an array. The row then has the queue position of the first
+	// member, the devices of all members, and their earliest start time.
 	Array *Array `json:"array,omitempty"`
 
 	// Only for a job that has ended, see RowQuery.EndedWithin.
@@ -83,37 +86,38 @@ type RowDetail string
 // The levels of detail. The default is RowsBrief.
 const (
 	RowsBrief RowDetail = "brief"
-	RowsWide  RowDetail = "wide" // with the selector, the priority and the time of the submit
+	RowsWide  RowDetail = "wide" // adds the selector, priority and submission time
 	RowsFull  RowDetail = "full" // with the whole job
 )
 
 // MaxRowIDs limits RowQuery.IDs and DeviceQuery.IDs.
 const MaxRowIDs = 200
 
-// RowQuery contains the parameters of GET /v1/ps. They apply in the order of the fields, and change no place
-// in the queue. The zero value selects all jobs that have not ended.
+// RowQuery contains the parameters of GET /v1/ps. They are applied in field order, and do not
+// affect the reported queue positions. The zero value selects all unfinished jobs.
 type RowQuery struct {
-	// EndedWithin adds the jobs that have ended within this time, after the queue and the latest first. An older
-	// controller ignores it.
+	// EndedWithin adds the jobs that ended within this time. They follow the queue, most recent
+	// first. Older controllers ignore it.
 	EndedWithin time.Duration
 
 	Submitter string
 	Name      string
 	IDs       []string // complete IDs of jobs
 	Except    string   // a submitter whose jobs are left out
-	// ForDevice selects the queued jobs that name this device, or name none and need one of its kind: a slot or
-	// not. Selectors are not compared.
+	// ForDevice selects the queued jobs that request this device by name, and those that name no
+	// device but need one of the same kind (CPU slot or not). Selectors are not evaluated.
 	ForDevice string
 
 	ByArray     bool // one row for each array, in place of its members
 	InQueue     bool // only rows with a QueuePlace
 	BySubmitter bool // only the first row of each submitter
-	Limit       int  // 0: none
+	Limit       int  // 0: no limit
 
 	Detail RowDetail
 }
 
-// MayUse reports whether a queued job with these named devices passes ForDevice.
+// MayUse reports whether a queued job matches the ForDevice filter. named is the comma-separated
+// list of devices that the job requests by name, or "".
 func (q *RowQuery) MayUse(named string, noGPU bool) bool {
 	if named == "" {
 		return noGPU == model.IsSlot(q.ForDevice)
@@ -153,8 +157,8 @@ func (j *Job) Row(detail RowDetail) JobRow {
 	return row
 }
 
-// Row returns the row that stands for an array. first is the row of its first member in the list, and started
-// are those of its members with devices or with a Claim on devices.
+// Row returns the row that represents an array. first is the row of its first listed member, and
+// started contains the rows of the members that have devices or have a Claim on devices.
 func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
 	row := JobRow{
 		ID: a.ID, Submitter: a.Submitter, Command: a.Command, Name: a.Name, Array: a,
@@ -194,8 +198,8 @@ func startsBefore(a, b *ExpectedStart) bool {
 	return b == nil || b.Latest == nil || a.Latest.Before(*b.Latest)
 }
 
-// Rows returns the response to GET /v1/ps for a state, for controllers without that route. The rows share
-// memory with the state.
+// Rows computes the response to GET /v1/ps from a State, for use with older controllers that lack
+// that route. The rows share memory with s.
 func (s *State) Rows(q RowQuery) *JobRows {
 	arrays := map[string]*Array{}
 	if q.ByArray {
@@ -255,7 +259,7 @@ func (s *State) Rows(q RowQuery) *JobRows {
 	return out
 }
 
-// selects reports whether a job passes the filters before ByArray.
+// selects reports whether a job matches the filters that precede ByArray in RowQuery.
 func (q *RowQuery) selects(j *Job, queued bool) bool {
 	switch {
 	case q.Submitter != "" && j.Submitter != q.Submitter, q.Name != "" && j.Name != q.Name:
