@@ -5,24 +5,26 @@ import (
 	"rcd/model"
 )
 
-// ServedRead is a request for results that a host serves. It returns their index, or a range of their data.
+// ServedRead requests results directly from the host that has them. The response is either the
+// index of the files or a range of their data.
 type ServedRead struct {
-	// Part and Only are from a layer of the reader.
+	// Part and Only are copied from a layer of the job that needs the results.
 	Part model.LayerPart `cbor:"1,keyasint"`
 	Only []string        `cbor:"2,keyasint,omitempty"`
-	// Version is that of the index to which the range refers; "" requests the index.
+	// Version identifies the index that the range refers to. If it is empty, the index itself is
+	// requested.
 	Version string `cbor:"3,keyasint,omitempty"`
 	From    int64  `cbor:"4,keyasint,omitempty"`
 	Until   int64  `cbor:"5,keyasint,omitempty"`
-	// Verify: after the range, the host checks that the files still have that version.
+	// Verify asks the host to check, after sending the range, that the files still match Version.
 	Verify bool `cbor:"6,keyasint,omitempty"`
-	// Owner is the key of the reader's owner. The leader sets it.
+	// Owner is the key that identifies the owner of the requesting job. The leader sets it.
 	Owner string `cbor:"7,keyasint,omitempty"`
 }
 
-// Fetch is the progress of a starting job that gets results from other hosts.
+// Fetch is the progress of a starting job that is downloading results from other hosts.
 type Fetch struct {
-	From  string `cbor:"1,keyasint,omitempty" json:"from"` // the host that sends now; "": the job fetches nothing
+	From  string `cbor:"1,keyasint,omitempty" json:"from"` // the host that is sending, or "" if nothing is being fetched
 	Bytes int64  `cbor:"2,keyasint,omitempty" json:"bytes"`
 	Total int64  `cbor:"3,keyasint,omitempty" json:"total"`
 }

@@ -2,7 +2,8 @@ package wire
 
 import "time"
 
-// ServicePrefix, followed by the name of a service and a slash, is the path at which every controller serves it.
+// ServicePrefix begins the URL path of every service. Each controller serves the service NAME at
+// /s/NAME/.
 const ServicePrefix = "/s/"
 
 // CallerHeader is the header in which the program of a service receives the name of the caller.
@@ -14,13 +15,15 @@ type ServiceRequest struct {
 	Job SubmitRequest `json:"job"`
 	// Ready is a path that must return 2xx before the program gets requests. Without it, the port must be open.
 	Ready string `json:"ready,omitempty"`
-	// YieldAfterSeconds is the time without a request after which the service sleeps for a queued job; 0: never.
+	// YieldAfterSeconds is how long the service must go without a request before it sleeps to free
+	// its devices for a queued job. Zero means that it never sleeps.
 	YieldAfterSeconds int64 `json:"yield_after_seconds,omitempty"`
-	// Share are the names of the tokens that can call it besides the owner, or only "all".
+	// Share lists the names of the tokens that may call the service besides its owner, or contains
+	// the single entry "all".
 	Share []string `json:"share,omitempty"`
 }
 
-// Service is a name under which one job after the other serves requests.
+// Service is a named HTTP server that rc keeps running. Each restart creates a new job.
 type Service struct {
 	Name  string `json:"name"`
 	Owner string `json:"owner"`
@@ -28,8 +31,9 @@ type Service struct {
 	State  string    `json:"state"`
 	Reason string    `json:"reason,omitempty"` // why it is in this state
 	Since  time.Time `json:"since"`            // when it entered this state
-	Path   string    `json:"path"`             // at which every controller serves it
-	// StoppedBy is who has stopped it with a request, for display, and StopReason the reason in that request.
+	Path   string    `json:"path"`             // the URL path of the service on every controller
+	// StoppedBy names who stopped the service, for display. StopReason is the reason that they
+	// gave.
 	StoppedBy  string `json:"stopped_by,omitempty"`
 	StopReason string `json:"stop_reason,omitempty"`
 
@@ -45,30 +49,38 @@ type Service struct {
 	JobState string `json:"job_state,omitempty"`
 	// Devices are those that this job holds now.
 	Devices []string `json:"devices,omitempty"`
-	// EndBy is the end of the time limit that this job has inherited with the devices of an earlier one.
+	// EndBy is when the job's time limit expires, if the job inherited the limit along with an
+	// earlier job's devices.
 	EndBy *time.Time `json:"end_by,omitempty"`
-	// HostLimitSeconds is the time limit that this job has from its devices, because the service has none.
+	// HostLimitSeconds is the time limit that the job's devices impose, if the service sets none
+	// itself.
 	HostLimitSeconds int64 `json:"host_limit_seconds,omitempty"`
 	// KeptBy is the hold that keeps the devices after a failed start, until KeptUntil.
 	KeptBy    string     `json:"kept_by,omitempty"`
 	KeptUntil *time.Time `json:"kept_until,omitempty"`
-	// Listener is the address and port on which the program listens on its host, for its owner and administrators.
+	// Listener is the address and port on which the program listens on its host. It is returned
+	// only to the owner and administrators.
 	Listener string `json:"listener,omitempty"`
-	// Loading is why its running job has not become ready yet, for its owner and administrators.
+	// Loading explains why the running job is not ready yet. It is returned only to the owner and
+	// administrators.
 	Loading string `json:"loading,omitempty"`
-	// Unready is why a program that was ready has failed its probes for a minute or more.
+	// Unready explains why a program that was ready has been failing its probes for a minute or
+	// more.
 	Unready string `json:"unready,omitempty"`
-	// LastRequest is the last request that has counted as use or has woken it, for its owner. A new leader
-	// does not know earlier ones.
+	// LastRequest is the latest request that counted as activity or woke the service. It is
+	// returned only to the owner. A new leader does not know about requests from before its
+	// election.
 	LastRequest *ServiceUse `json:"last_request,omitempty"`
-	// Replaces is the job of the version before, if that had become ready; only in the response to a PUT.
+	// Replaces is the job of the previous version of the service, if that job had become ready. It
+	// is set only in the response to a PUT.
 	Replaces string `json:"replaces,omitempty"`
-	// FailedStarts counts the last starts in a row that never became ready.
+	// FailedStarts is the number of consecutive recent starts that never became ready.
 	FailedStarts int `json:"failed_starts,omitempty"`
-	// RestartAt is when the next job is submitted, in the state restarting.
+	// RestartAt is when the next job will be submitted, if State is restarting.
 	RestartAt *time.Time `json:"restart_at,omitempty"`
 	Warnings  []string   `json:"warnings,omitempty"`
-	// SharedHosts is as in Job, and only in the response to a request that starts it.
+	// SharedHosts is as in Job. It is set only in the response to a request that starts the
+	// service.
 	SharedHosts []string `json:"shared_hosts,omitempty"`
 }
 
@@ -86,7 +98,7 @@ type ServiceList struct {
 
 // ServiceChange is the body of a request that starts, stops or removes a service.
 type ServiceChange struct {
-	Submitter string `json:"submitter,omitempty"` // of the service; tokens with a name ignore it
+	Submitter string `json:"submitter,omitempty"` // the service's submitter; ignored if the token has a name
 }
 
 // ServiceChangeRequest is the body of POST /v1/services/{id}/change. An option that is absent stays as it is.

@@ -7,32 +7,38 @@ import "rcd/model"
 type ServiceCall struct {
 	Service string        `cbor:"1,keyasint"`
 	Caller  ServiceCaller `cbor:"2,keyasint"`
-	// Probe: the request is for model.Serves.Ready or for metrics, and is no use of the service.
+	// Probe is set for a readiness check (model.Serves.Ready) or a metrics request. Neither counts
+	// as service activity.
 	Probe bool `cbor:"3,keyasint,omitempty"`
-	// Length is the size of the whole request, if it follows at once. With 0, the request follows its admission.
+	// Length is the size of the whole HTTP request if it immediately follows this message. If
+	// Length is 0, the request is sent only after it has been admitted.
 	Length int `cbor:"4,keyasint,omitempty"`
 	// WaitMS is how long the leader may wait for a job that admits the request.
 	WaitMS int64 `cbor:"5,keyasint,omitempty"`
-	// Job is the job that the leader has chosen; only for the host.
+	// Job is the job that the leader has chosen. It is set only in messages to a host.
 	Job model.JobRef `cbor:"6,keyasint"`
-	// Path is the start of the escaped path, without the query; only for the leader.
+	// Path is the beginning of the escaped URL path, without the query. It is set only in messages
+	// to the leader.
 	Path string `cbor:"673,keyasint,omitempty"`
 }
 
 // ServiceCaller identifies the token of a request for a service.
 type ServiceCaller struct {
 	Scope string `cbor:"1,keyasint"` // as model.Job.Identity
-	// Name is that of the token, or of the owner of a job's token; "" if the name is only claimed.
+	// Name is the token's name or, for a job token, the name of the job's owner. It is empty if the
+	// caller's name is unverified.
 	Name string `cbor:"2,keyasint,omitempty"`
 }
 
 // ServiceRefusal is the reason why a request was not passed to the program of a service.
 type ServiceRefusal struct {
-	Code    string `cbor:"1,keyasint"` // of the API
+	Code    string `cbor:"1,keyasint"` // an API error code
 	Message string `cbor:"2,keyasint"`
-	// RetryAfterS is the time after which the same request may succeed; 0: it needs a person.
+	// RetryAfterS is the number of seconds after which a retry may succeed. Zero means that someone
+	// has to intervene.
 	RetryAfterS int64 `cbor:"3,keyasint,omitempty"`
-	// Stopping, with CodeNoLeader: the controller finishes its open requests, and then gives up leadership.
+	// Stopping is set with CodeNoLeader if the controller is finishing its open requests before it
+	// gives up leadership.
 	Stopping bool `cbor:"690,keyasint,omitempty"`
 }
 

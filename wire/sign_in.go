@@ -12,8 +12,8 @@ const CodeAccessTokenNeeded = "access_token_needed"
 type Provider struct {
 	URL    string   `json:"url"`
 	Client string   `json:"client"`           // the ID of a public client
-	Scopes []string `json:"scopes,omitempty"` // beyond openid, profile, email and offline_access
-	CA     string   `json:"ca,omitempty"`     // certificates in PEM; omitted: those of the system
+	Scopes []string `json:"scopes,omitempty"` // in addition to openid, profile, email and offline_access
+	CA     string   `json:"ca,omitempty"`     // PEM certificates; if omitted, the system's are used
 	// ClientSecret is for providers that require one even from public clients. It is not confidential.
 	ClientSecret string `json:"client_secret,omitempty"`
 }
@@ -22,13 +22,14 @@ type Provider struct {
 type IssuerRequest struct {
 	Provider
 	NameClaim string `json:"name_claim"`
-	// Require has conditions as CLAIM=VALUE. A person needs one of the values of each claim.
+	// Require lists conditions of the form CLAIM=VALUE. For each claim that is listed, a user must
+	// have one of the listed values.
 	Require []string `json:"require"`
 	// FixedNames declares that people cannot edit NameClaim.
 	FixedNames bool `json:"fixed_names,omitempty"`
 }
 
-// Issuer is a provider of OpenID Connect whose people can sign in.
+// Issuer is an OpenID Connect provider whose users can sign in.
 type Issuer struct {
 	Name string `json:"name"`
 	IssuerRequest
@@ -40,10 +41,11 @@ type SignInRequest struct {
 	Hash        string `json:"hash"` // SHA-256 of the secret of the token to create or extend
 	IDToken     string `json:"id_token"`
 	AccessToken string `json:"access_token,omitempty"` // for UserInfo; send it only after access_token_needed
-	// EarlierToken is a token of rc that proves that a taken name is the person's.
+	// EarlierToken is an existing rc token, which proves that a name already in use belongs to this
+	// person.
 	EarlierToken string `json:"earlier_token,omitempty"`
 	Refresh      bool   `json:"refresh,omitempty"` // set when extending a token; the audit list omits it
-	Name         string `json:"name,omitempty"`    // that the token has had; another person is refused
+	Name         string `json:"name,omitempty"`    // the token's previous name; a different person is rejected
 }
 
 // SignedIn is the response to POST /v1/sign-in/{id}.
@@ -53,7 +55,7 @@ type SignedIn struct {
 	Addresses  []string `json:"addresses"`
 }
 
-// Access is whether a person can use the cluster by a sign-in.
+// Access says whether a person can currently use the cluster by signing in.
 type Access string
 
 // The values of Access.
@@ -68,16 +70,17 @@ type Person struct {
 	Name   string `json:"name"`
 	Issuer string `json:"issuer"`
 	Access Access `json:"access"`
-	// Confirmed: hosts with run_as: submitter accept the name.
+	// Confirmed is set if hosts with "run_as: submitter" accept the name.
 	Confirmed bool       `json:"confirmed"`
 	SeenAt    *time.Time `json:"seen_at,omitempty"` // the last sign-in or refresh
-	Jobs      []string   `json:"jobs"`              // that have not ended
+	Jobs      []string   `json:"jobs"`              // unfinished jobs
 	Services  []string   `json:"services"`
 }
 
 // PersonRequest is the body of PATCH /v1/people/{id}.
 type PersonRequest struct {
-	// Issuer and Subject, the claim sub, bind the name. Replace permits that if either has another binding.
+	// Issuer and Subject (the sub claim) identify the account to bind the name to. Replace allows
+	// this even if the name or the account is already bound to another.
 	Issuer  string `json:"issuer,omitempty"`
 	Subject string `json:"subject,omitempty"`
 	Replace bool   `json:"replace,omitempty"`

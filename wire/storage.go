@@ -10,7 +10,7 @@ const StorageProtocol = 11
 
 // The limits of a StorageReport, which keep the heartbeats of a large cluster small.
 const (
-	MaxHostDisks = 16 // the fullest disks are reported
+	MaxHostDisks = 16 // only the fullest disks are reported
 	MaxDiskUsers = 20 // the largest users are named, and the rest share an entry without a name
 )
 
@@ -26,7 +26,8 @@ type Storage struct {
 // HostStorage describes the disks of one host.
 type HostStorage struct {
 	Host string `json:"host"`
-	// State is reported, unreachable, old_agent or pending. Only with reported are the disks known.
+	// State is reported, unreachable, old_agent or pending. Disks is known only if the state is
+	// reported.
 	State string `json:"state"`
 	// Disks are the file systems that jobs write to. The one with job directories comes first.
 	Disks []Disk `json:"disks,omitempty"`

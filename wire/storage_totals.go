@@ -16,8 +16,9 @@ type StorageTotals struct {
 	Partial bool
 }
 
-// sharedVolumes names a server and not a share, because hosts can mount different directories of one
-// export, as an automounter does. A user's volumes are all in one home directory.
+// sharedVolumes is keyed by file server rather than by share, because hosts can mount different
+// directories of one export, as an automounter does. All of a user's volumes are in one home
+// directory.
 type sharedVolumes struct{ server, user string }
 
 // Add adds one host's report of a disk.

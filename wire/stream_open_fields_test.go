@@ -7,7 +7,8 @@ import (
 	"rcd/model"
 )
 
-// A host rejects a StreamOpen with an unknown field, also in a type that other messages share.
+// A host rejects a StreamOpen that has an unknown field, even if the field is in a nested type that
+// other messages also use.
 func TestANewFieldOfStreamOpenIsKeptFromOlderHosts(t *testing.T) {
 	for of, known := range map[reflect.Type]int{
 		reflect.TypeFor[StreamOpen]():      18,

@@ -26,49 +26,57 @@ type SubmitRequest struct {
 	Kind               string            `json:"kind,omitempty"`
 	Reason             string            `json:"reason,omitempty"`
 	Stdio              string            `json:"stdio,omitempty"`
-	// Name is shown in lists, and filters them. It has up to 64 characters, and need not be unique.
+	// Name is shown in job lists, and can be used to filter them. It has up to 64 characters, and
+	// need not be unique.
 	Name string `json:"name,omitempty"`
-	// Secrets are the names of up to 64 variables in Env. No response contains their values, and stored output has
-	// asterisks in their place. A value has at least 8 bytes, and must not be part of another field.
+	// Secrets names up to 64 variables in Env whose values are secret. The values never appear in
+	// responses, and are replaced by asterisks in stored logs. Each value must be at least 8 bytes
+	// long, and must not appear in any other field.
 	Secrets []string `json:"secrets,omitempty"`
-	// After are the complete IDs of jobs and arrays that must succeed before the job starts. If one does not,
-	// the job ends with the code dependency_failed, also if that is known at the submit. Those in AfterAny
-	// can have any result, unless they are cancelled before their start. Together at most 100.
+	// After lists the full IDs of jobs and arrays that must succeed before this job starts. If one
+	// does not succeed, this job ends with the code dependency_failed, even if the failure is
+	// already known at submission. Dependencies in AfterAny may end with any result, unless they
+	// are cancelled before they start. The two lists can have at most 100 entries in total.
 	After    []string `json:"after,omitempty"`
 	AfterAny []string `json:"after_any,omitempty"` // see After
-	// Count is the number of devices on each host, with a selector; 0: one.
+	// Count is the number of devices on each host, for use with a selector. Zero means one.
 	Count int `json:"count,omitempty"`
-	// Hosts is the number of hosts on which the command runs, with a selector; 0: one. The response is
-	// the job of rank 0.
+	// Hosts is the number of hosts on which the command runs, for use with a selector. Zero means
+	// one. The response describes the job with rank 0.
 	Hosts int `json:"hosts,omitempty"`
-	// Retries is how often the job returns to the queue after a failure of its host or device.
+	// Retries is how many times the job may return to the queue after its host or device fails.
 	Retries int `json:"retries,omitempty"`
-	// Requeue: the job returns to the end of the queue when it reaches its time limit, at most 100 times.
+	// Requeue returns the job to the end of the queue when it reaches its time limit, up to 100
+	// times.
 	Requeue bool `json:"requeue,omitempty"`
-	// Preemptible: the job uses only devices that no ordinary job can use now, and returns to the queue when
-	// one needs them.
+	// Preemptible restricts the job to devices that no regular job can use right now. The job
+	// returns to the queue when a regular job needs them.
 	Preemptible bool `json:"preemptible,omitempty"`
-	// KeepSeconds is how long the devices become a hold of the submitter if the program fails; 0: they do not.
+	// KeepSeconds is how long the submitter keeps the devices, as a hold, if the program fails.
+	// Zero releases them immediately.
 	KeepSeconds int64 `json:"keep_seconds,omitempty"`
 	// Hold is a running hold of the submitter in which the job runs. It replaces the selector.
 	Hold string `json:"hold,omitempty"`
-	// Job is a running job of the submitter. This job runs inside it: it starts at once on the same
-	// devices, with the same environment, directory and user, and ends with it at the latest.
+	// Job names one of the submitter's running jobs to run inside. The new job starts immediately
+	// with the same devices, environment, directory and user, and ends no later than the outer job.
 	//
-	// For a copy (Kind), Job is the job whose files it transfers, which may have ended. The copy
-	// runs on the host of the job, as its user and in its working directory. With DeviceID instead, the
-	// copy runs as the user of the jobs on that device. A copy has Stdio pipe, uses no device and is
-	// never queued.
+	// For a file transfer (Kind "copy"), Job is the job whose files are transferred, and may have
+	// ended. The transfer runs on that job's host, as its user and in its working directory. If
+	// DeviceID is given instead, the transfer runs as the user that jobs on that device run as. A
+	// file transfer has Stdio "pipe", uses no device and is never queued.
 	Job string `json:"job,omitempty"`
-	// Files: the job gets a directory of its own, in which it starts unless Cwd is set. When it is
-	// assigned, copy files there with a copy of this job, then send POST /v1/jobs/{id}/files. It starts
-	// after that. Until then, send heartbeats; without one for 10 minutes, the job is cancelled. It stays on
-	// the host; if the host is lost, the job ends. Its host removes the directory some days after the end of the job.
+	// Files gives the job its own directory, in which it starts unless Cwd is set. Once the job is
+	// assigned to a host, upload its files with a file transfer job, and then send POST
+	// /v1/jobs/{id}/files to start it. Send heartbeats until then, because the job is cancelled
+	// after 10 minutes without one. The job stays on that host, and ends if the host is lost. The
+	// host deletes the directory some days after the job ends.
 	Files bool `json:"files,omitempty"`
-	// Bundle names files that the submitter has stored with POST /v1/bundles. The job starts in a directory of
-	// its own with these files, on each of its hosts, and Cwd can be relative to it. It excludes Files.
+	// Bundle identifies files that the submitter has stored with POST /v1/bundles. On each of its
+	// hosts, the job starts in its own directory with these files, and Cwd can be relative to that
+	// directory. Bundle cannot be combined with Files.
 	Bundle *Bundle `json:"bundle,omitempty"`
-	// Mirror gives the job the path and the time zone that Bundle has on the submitter's machine, if its host can.
+	// Mirror gives the job the same project path and time zone as on the submitter's machine, if
+	// its host supports that.
 	Mirror *model.Mirror `json:"mirror,omitempty"`
 	// Volumes are host directories that are mounted into the job's project. They require Bundle or
 	// Files. The job runs only on hosts that have all of them.
@@ -76,48 +84,55 @@ type SubmitRequest struct {
 	// VolumeSubdir selects an array member's subdirectory of the output volumes, such as a-12/j-13.
 	// The members of a new array get their own instead.
 	VolumeSubdir string `json:"volume_subdir,omitempty"`
-	// Setup are commands for sh -e that build the environment in which the job runs, in a copy of the files of Bundle.
-	// A host reuses the environment until the text, or a file that the build has read, changes. The text has at most
-	// 16 KiB, and all users can read it. CRLF becomes LF, and white space around it is removed.
+	// Setup is a script for sh -e that builds the job's environment. It runs in a copy of the files
+	// in Bundle. A host reuses the environment until the script, or a file that the build read,
+	// changes. The script can be up to 16 KiB, and all users can read it. CRLF is converted to LF,
+	// and leading and trailing white space is removed.
 	Setup string `json:"setup,omitempty"`
-	// Rebuild builds the environment of Setup even if the host has one that fits. A service cannot have it.
+	// Rebuild runs Setup even if the host already has a matching environment. It is not allowed for
+	// services.
 	Rebuild bool `json:"rebuild,omitempty"`
-	// Results narrows the results of the job to these paths of its directory, and stores them also at its final
-	// end. NoResults never stores them, not even when the job returns to the queue.
+	// Results limits the job's results to these paths in its directory, and also stores them when
+	// the job finally ends. With NoResults, results are never stored, even when the job returns to
+	// the queue.
 	Results   []string `json:"results,omitempty"`
 	NoResults bool     `json:"no_results,omitempty"` // see Results
-	// From are the complete IDs of jobs and arrays of the same owner with whose results the job starts. Each is
-	// also in After, unless AfterAny has it. Results and From give a job without files an empty directory.
-	// ID:PATH brings only that path of the results, unless the ID is also there without a path.
+	// From lists the full IDs of jobs and arrays whose results this job starts with. They must have
+	// the same owner. Each is implicitly added to After, unless it is in AfterAny. ID:PATH selects
+	// only that path of the results, unless the ID is also listed without a path. If Results or
+	// From is set, a job without files gets an empty directory.
 	From []string `json:"from,omitempty"`
 	// Resume is the complete ID of a job that has ended. Its results become those of this job.
 	Resume string `json:"resume,omitempty"`
-	// ResumeSaved takes the version of that job's last rc save instead of its last results. It needs Resume.
+	// ResumeSaved uses the version from the resumed job's last rc save instead of its latest
+	// results. It requires Resume.
 	ResumeSaved bool `json:"resume_saved,omitempty"`
 	// SessionSeconds ends the job after this time without a heartbeat.
 	SessionSeconds int64 `json:"session_seconds,omitempty"`
-	// Notify are up to 10 people to notify when the job has started after a time in the queue, when it has
-	// ended, and before a hold or an idle job ends. The webhooks job_started, job_ended, hold_ending and
-	// job_idle mention them.
+	// Notify lists up to 10 people to notify when the job starts after waiting in the queue, when
+	// it ends, and before a hold or an idle job ends. The job_started, job_ended, hold_ending and
+	// job_idle webhooks mention these people.
 	Notify []string `json:"notify,omitempty"`
-	// ClientCwd is the working directory of the client, and ClientVenv its active virtual
-	// environment. A host that runs jobs as their submitter uses them if it has them, and Cwd and
-	// PATH are not set. They may differ in a repeated request.
+	// ClientCwd is the client's working directory, and ClientVenv is its active virtual
+	// environment. A host that runs jobs as their submitter uses them if they exist there, unless
+	// Cwd or PATH, respectively, is set. They may differ when a request is retried.
 	ClientCwd  string `json:"client_cwd,omitempty"`
 	ClientVenv string `json:"client_venv,omitempty"`
-	// Image is the container image in which the command runs. Select a device with the label container. For
-	// a hold, it is the default of the jobs inside. Without Command, the image runs its default. Cwd can be a
-	// directory of the image; with the prefix "image:", also if the host has the same path.
+	// Image is the container image in which the command runs. Select a device that has the
+	// container label. For a hold, Image is the default for the jobs inside it. If Command is
+	// empty, the image's default command runs. Cwd can be a directory in the image. Prefix it with
+	// "image:" to use the image's directory even if the same path exists on the host.
 	Image string `json:"image,omitempty"`
-	// Mounts are directories of the device host that the container has at the same path, as DIR or
-	// DIR:ro. It always has the home and the working directory.
+	// Mounts lists host directories to mount at the same path in the container, as DIR or DIR:ro.
+	// The home and working directories are always mounted.
 	Mounts []string `json:"mounts,omitempty"`
-	// Entrypoint is a program that replaces the entrypoint of the image; "" removes that.
+	// Entrypoint is a program that replaces the image's entrypoint. An empty string removes the
+	// entrypoint.
 	Entrypoint *string `json:"entrypoint,omitempty"`
 	// Pull is when the host downloads the image: always, missing or never. The default is missing.
 	Pull string `json:"pull,omitempty"`
-	// NoGPU runs the job in a slot of a host, where it sees no GPU. Selector is then optional, and chooses
-	// the host by its labels.
+	// NoGPU runs the job in a CPU slot, where it sees no GPU. Selector is then optional, and
+	// chooses the host by its labels.
 	NoGPU bool `json:"no_gpu,omitempty"`
 	// MemoryBytes and CPUs choose hosts that have this much in total. MemoryBytes is also a hard limit for
 	// the job.
@@ -129,9 +144,9 @@ type SubmitRequest struct {
 // checks the real limits.
 const MaxAmount = 10_000
 
-// Spec converts a request to the job that it describes, which shares its slices and maps. It checks
-// only what a model.JobSpec cannot represent; call Validate on the result. The error is like one of
-// Validate.
+// Spec converts the request to a model.JobSpec, which shares the request's slices and maps. It
+// rejects only values that a JobSpec cannot represent, so call Validate on the result. Its errors
+// have the same form as those of Validate.
 func (in SubmitRequest) Spec() (model.JobSpec, error) {
 	kind, ok := model.ParseJobKind(in.Kind)
 	if !ok {

@@ -6,7 +6,8 @@ import (
 	"rcd/model"
 )
 
-// RackSurvival is whether the controllers keep a majority after the loss of any one rack, now.
+// RackSurvival reports whether the controllers, in their current state, would keep a quorum if any
+// one rack were lost.
 type RackSurvival struct {
 	Verdict Survival `json:"verdict"`
 	Message string   `json:"message"` // the verdict as a sentence
@@ -16,7 +17,7 @@ type RackSurvival struct {
 	Down []string `json:"down,omitempty"`
 	// WithoutRack are the voters that name no rack.
 	WithoutRack []string `json:"without_rack,omitempty"`
-	// Moves are the fewest moves after which no named rack has too many voters.
+	// Moves is the smallest set of controller moves that leaves no named rack with too many voters.
 	Moves []RackMove `json:"moves,omitempty"`
 }
 
@@ -44,8 +45,8 @@ type RemovalPreview struct {
 	Warnings []string `json:"warnings"`
 }
 
-// GroupByRack orders peers by rack, and keeps their order within a rack. Those without one are last.
-// It reports whether any has a rack.
+// GroupByRack sorts peers by rack, preserving their order within each rack. Peers without a rack
+// come last. It reports whether any peer has a rack.
 func GroupByRack(peers []RaftPeer) bool {
 	slices.SortStableFunc(peers, func(a, b RaftPeer) int { return model.CompareRacks(a.Rack, b.Rack) })
 	return len(peers) > 0 && peers[0].Rack != ""

@@ -13,8 +13,9 @@ type Token struct {
 	Uses      int        `json:"uses,omitempty"`       // remaining uses of a join code
 
 	LastUsed string `json:"last_used,omitempty"` // a day in UTC, such as 2026-03-01
-	Issuer   string `json:"issuer,omitempty"`    // whose sign-in has created it
-	// BesideSignIn: a person signs in with its name, but this token stays when they leave the issuer.
+	Issuer   string `json:"issuer,omitempty"`    // set if a sign-in through this issuer created the token
+	// BesideSignIn is set if the token was not created by a sign-in, but has the name of a person
+	// who signs in. The token remains valid after that person loses their account at the issuer.
 	BesideSignIn bool `json:"beside_sign_in,omitempty"`
 }
 
@@ -29,8 +30,8 @@ type TokenRequest struct {
 	ValidSeconds int64 `json:"valid_seconds,omitempty"` // lifetime of the join code, up to a week; 0: an hour
 }
 
-// TokenCreated is the response to POST /v1/tokens. With the secret, pin and addresses are an
-// invitation to the cluster.
+// TokenCreated is the response to POST /v1/tokens. Pin, Addresses and the token's secret together
+// form an invitation to the cluster.
 type TokenCreated struct {
 	Token
 	Pin       string   `json:"pin"` // of the CA
@@ -40,7 +41,8 @@ type TokenCreated struct {
 // JoinRequest is the body of POST /v1/join.
 type JoinRequest struct {
 	Hash string `json:"hash"` // SHA-256 of the secret of the new token, 64 hexadecimal digits
-	// Roles are the roles that the client can use. A code for another role keeps its use.
+	// Roles lists the roles that the client can accept. A join code for any other role is not
+	// consumed.
 	Roles []string `json:"roles,omitempty"`
 }
 
@@ -50,7 +52,8 @@ type Joined struct {
 	Name      string   `json:"name"`
 	ClusterID string   `json:"cluster_id"`
 	Addresses []string `json:"addresses"`
-	Secret    string   `json:"secret,omitempty"` // of the cluster, for a controller
-	// Links connect the CA of the cluster to those that it has replaced, for a controller.
+	Secret    string   `json:"secret,omitempty"` // the cluster key; only for a controller
+	// Links connect the cluster's current CA to the CAs that it has replaced. They are sent only to
+	// a controller.
 	Links [][]byte `json:"links,omitempty"`
 }

@@ -7,13 +7,14 @@ import (
 	"rcd/model"
 )
 
-// Used is what a job has used of its GPUs and its host. A value that was not measured is omitted.
+// Used is a job's GPU and host resource usage. A value that was not measured is omitted.
 type Used struct {
-	// MeanGPUPercent is the mean utilisation of its GPUs, from 0 to 100. Times in which they were idle count.
+	// MeanGPUPercent is the mean utilization of the job's GPUs, from 0 to 100, including idle
+	// periods.
 	MeanGPUPercent *int `cbor:"1,keyasint,omitempty" json:"mean_gpu_percent,omitempty"`
 	// PeakGPUBytes is the most memory that was in use on one of its GPUs.
 	PeakGPUBytes uint64 `cbor:"2,keyasint,omitempty" json:"peak_gpu_bytes,omitempty"`
-	// PeakHostBytes is the most memory of the host that it has used at once.
+	// PeakHostBytes is the job's peak host memory usage.
 	PeakHostBytes uint64 `cbor:"3,keyasint,omitempty" json:"peak_host_bytes,omitempty"`
 	// GPUs has the conditions of each of its NVIDIA GPUs.
 	GPUs *[]GPUConditions `cbor:"290,keyasint,omitempty" json:"gpus,omitempty"`
@@ -34,7 +35,8 @@ func UsedOf(r *model.Resources) *Used {
 	return &used
 }
 
-// UsedSoFar returns what the running job with these GPUs has used, or nil if its host has not sent that.
+// UsedSoFar returns the usage so far of the running job on these GPUs, or nil if its host has not
+// reported any.
 func UsedSoFar(gpus []GPUUse) *Used {
 	if i := slices.IndexFunc(gpus, func(g GPUUse) bool { return g.JobUsed != nil }); i >= 0 {
 		return gpus[i].JobUsed
@@ -42,7 +44,7 @@ func UsedSoFar(gpus []GPUUse) *Used {
 	return nil
 }
 
-// Figures returns the name and the value of each measured figure, for people. u may be nil.
+// Figures returns the name and value of each measurement, formatted for display. u may be nil.
 func (u *Used) Figures() (all [][2]string) {
 	if u == nil {
 		return nil
@@ -59,8 +61,8 @@ func (u *Used) Figures() (all [][2]string) {
 	return all
 }
 
-// MemoryText prints a size in powers of 1024, as selectors read it. It rounds up to a MiB, so that only
-// 0 is printed as 0.
+// MemoryText formats a size in powers of 1024, the units that selectors use. It rounds up to a
+// whole MiB, so that only zero is shown as 0.
 func MemoryText(n uint64) string {
 	if n < 1<<30 {
 		return fmt.Sprintf("%d MiB", (n+1<<20-1)>>20)

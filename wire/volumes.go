@@ -42,9 +42,9 @@ type HostVolumes struct {
 	Volumes []StoredVolume `json:"volumes" cbor:"4,keyasint,omitempty"`
 	// Disks are the file systems that contain Volumes.
 	Disks []VolumeDisk `json:"disks,omitempty" cbor:"5,keyasint,omitempty"`
-	// Recorded are further volumes that the host may have, sorted by directory: those outside
-	// rc-volumes and, unless State is complete, those that it could not list. Only a request for all
-	// users returns them.
+	// Recorded lists other volumes that the host may have, sorted by directory. These are volumes
+	// outside rc-volumes and, unless State is complete, volumes that the host could not list. It is
+	// set only if AllUsers was requested.
 	Recorded []RecordedVolume `json:"recorded,omitempty" cbor:"-"`
 }
 
@@ -120,7 +120,8 @@ type VolumeUser struct {
 	Service string `json:"service,omitempty"`
 }
 
-// Advice says that u prevents the deletion of a volume, and what to do.
+// Advice returns a message that explains that u prevents the deletion of a volume, and what to do
+// about it.
 func (u VolumeUser) Advice() string {
 	if u.Service != "" {
 		return fmt.Sprintf("service %s refers to this volume; update the service without the volume, or delete it with: rc service rm %[1]s", u.Service)
@@ -148,8 +149,8 @@ type DeleteVolumeRequest struct {
 
 // VolumeDeletion is the response to a DeleteVolumeRequest.
 type VolumeDeletion struct {
-	// State is deleted, nothing, deleting, failed, host_away or old_agent. After deleting, repeat the
-	// request.
+	// State is deleted, nothing, deleting, failed, host_away or old_agent. If it is deleting,
+	// repeat the request.
 	State string `json:"state" cbor:"1,keyasint"`
 	// Message explains failed, host_away and old_agent.
 	Message string `json:"message,omitempty" cbor:"2,keyasint,omitempty"`

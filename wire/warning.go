@@ -1,5 +1,5 @@
 package wire
 
-// HeaderWarning names a part of the body of a request that was ignored, such as an unknown field. A
-// response has it once for each warning. See also HeaderStrict.
+// HeaderWarning is a response header that names an ignored part of the request body, such as an
+// unknown field. It appears once for each warning. See also HeaderStrict.
 const HeaderWarning = "Rc-Warning"
