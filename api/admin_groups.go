@@ -31,13 +31,13 @@ func (s *server) groupRoutes() []route {
 	}
 }
 
-// viewWithGroups returns the lease table, or a refusal that names a feature if the level is below that of
-// groups and hard limits.
+// viewWithGroups is viewAtLevel for the feature level that groups and hard limits require.
 func (s *server) viewWithGroups(ctx context.Context, feature string) (*view, error) {
 	return s.viewAtLevel(ctx, command.LevelGroups, feature)
 }
 
-// viewAtLevel is viewWithGroups for any level.
+// viewAtLevel returns a current view of the lease table. If the cluster's feature level is below
+// level, it returns a refusal that names the unavailable feature.
 func (s *server) viewAtLevel(ctx context.Context, level uint32, feature string) (*view, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *server) setGroup(ctx context.Context, c *call, in wire.GroupRequest) (a
 	if err != nil {
 		return nil, err
 	}
-	// Another request may have removed it since.
+	// Another request may already have removed the group.
 	return v.groupView(cmp.Or(v.Group(c.target), &model.Group{Name: c.target}), v.submitters(c.who)), nil
 }
 
@@ -108,7 +108,9 @@ func (v *view) listGroups(_ *http.Request, who Identity) (any, error) {
 	return out, nil
 }
 
-// submitters returns the names of the tokens and join codes for people, or nil if who cannot list tokens.
+// submitters returns the set of users who can submit jobs, because they have a token or join code
+// or can sign in. It returns nil unless the caller is an administrator, since others cannot list
+// tokens.
 func (v *view) submitters(who Identity) map[string]bool {
 	if who.Role != model.RoleAdmin {
 		return nil
@@ -125,7 +127,8 @@ func (v *view) submitters(who Identity) map[string]bool {
 	return names
 }
 
-// groupView describes a group. With nil submitters, it does not reveal who has a token.
+// groupView converts a group to its API form. If submitters is nil, the result does not reveal
+// which members have a token.
 func (v *view) groupView(g *model.Group, submitters map[string]bool) wire.Group {
 	out := wire.Group{Name: g.Name, Members: append([]string{}, g.Members...), Hosts: append([]string{}, g.Hosts...), Guests: guestsOf(g.NoGuests)}
 	out.Issuer, out.Claim, out.SignedIn = g.Issuer, g.Claim, g.SignedIn
@@ -153,13 +156,14 @@ func (v *view) groupName(host string) string {
 	return ""
 }
 
-// accountOf returns the name under which a caller can be a member, or "".
+// accountOf returns the name that identifies the caller in a group's member list, or "" if the
+// caller cannot be a member.
 func accountOf(who Identity) string {
 	return (&model.Job{Identity: who.Scope, JobSpec: model.JobSpec{Submitter: who.Name}}).Account()
 }
 
-// isForeign reports whether a host belongs to a group of which the caller is no member. No host is foreign to a
-// viewer, who cannot submit jobs.
+// isForeign reports whether a host belongs to a group that the caller is not a member of. It is
+// always false for viewers, who cannot submit jobs.
 func (v *view) isForeign(host string, who Identity) bool {
 	g := v.GroupOf(host)
 	return g != nil && who.Role != model.RoleViewer && !g.Has(accountOf(who))

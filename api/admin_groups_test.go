@@ -21,7 +21,8 @@ func (c *cluster) allowGroups() {
 	c.must(&command.FeatureRaise{Level: command.LevelGroups})
 }
 
-// withGroups runs a test through a follower. ann and bob have the tokens rc_ann and rc_bob.
+// withGroups runs a test against a follower in a cluster that supports groups. The users ann and
+// bob have the tokens rc_ann and rc_bob.
 func withGroups(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.allowServices()
@@ -165,7 +166,7 @@ func TestDevicesOfAGroupAreForeignToOtherUsers(t *testing.T) {
 		for id, n := range c.nodes {
 			n.peer = &wire.RaftPeer{ID: id, Voter: true}
 		}
-		n.submitAs("rc_ann", `{"device_id":"box:gpu0","command":["true"]}`) // it has a time limit
+		n.submitAs("rc_ann", `{"device_id":"box:gpu0","command":["true"]}`) // gpu0 has a time limit
 		c.start(1)
 		n.setGroup(`{"members":["ann"],"hosts":["box"]}`)
 		for token, foreign := range map[string]bool{"rc_ann": false, viewerToken: false, "rc_bob": true, adminToken: true} {
@@ -194,8 +195,8 @@ func TestDevicesOfAGroupAreForeignToOtherUsers(t *testing.T) {
 	})
 }
 
-// TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid has the host far, which allows a minute and gets no
-// jobs. ann can use it, but not box.
+// TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid adds a drained host, far, with a time limit
+// of one minute. ann may use far but not box, so any job that needs longer must be refused.
 func TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid(t *testing.T) {
 	for code, changes := range map[command.Code][]any{
 		command.HostOfGroup: {&command.GroupSet{Name: "speech", SetHosts: true, Hosts: []string{"box"}}},
@@ -233,7 +234,7 @@ func TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid(t *testing.T) {
 	}
 }
 
-func TestRowsAndExplanationsShowWhoWaitsForTheHardLimit(t *testing.T) {
+func TestPsAndExplainShowJobsBlockedByTheHardLimit(t *testing.T) {
 	withGroups(t, func(t *testing.T, c *cluster, n *node) {
 		const job = `{"selector":"cpus","command":["true"]}`
 		c.must(&command.QuotaSet{User: "*", KeepDevices: true, SetMax: true, Max: 1})

@@ -15,11 +15,12 @@ import (
 	"rcd/wire"
 )
 
-// profiling has a value while this process records a CPU profile. The runtime allows only one.
+// profiling is a semaphore that is held while this process records a CPU profile. The runtime
+// allows only one at a time.
 var profiling = make(chan struct{}, 1)
 
-// profile responds with a profile of this process. Profiles contain names of functions and numbers, but no
-// contents of the memory.
+// profile responds with a runtime profile of this process. Profiles contain function names and
+// counts, but no memory contents.
 func (s *server) profile(w http.ResponseWriter, r *http.Request, _ Identity) error {
 	q := queryOf(r)
 	length := time.Duration(q.int("seconds", 1, wire.MaxProfileSeconds, wire.DefaultProfileSeconds)) * time.Second
@@ -32,7 +33,7 @@ func (s *server) profile(w http.ResponseWriter, r *http.Request, _ Identity) err
 	case wire.ProfileGoroutines:
 		data, err = goroutines()
 	case wire.ProfileHeap:
-		runtime.GC() // the profile is that of the last collection
+		runtime.GC() // the heap profile reflects the last completed collection
 		data, err = namedProfile("heap", 0)
 	case wire.ProfileCPU:
 		data, err = cpuProfile(r.Context(), length)
@@ -54,10 +55,10 @@ func namedProfile(name string, debug int) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// goroutines returns the stacks of all goroutines without the arguments of their calls, which can be parts of
-// a key or a token.
+// goroutines returns the stack traces of all goroutines. It removes the call arguments, which can
+// contain parts of a key or token.
 func goroutines() ([]byte, error) {
-	const withStates = 2 // and with the time that each has waited
+	const withStates = 2 // the debug level that shows each goroutine's state and wait time
 	stacks, err := namedProfile("goroutine", withStates)
 	return regexp.MustCompile(`(?m)\([^()\n]*\)$`).ReplaceAll(stacks, []byte("(...)")), err
 }

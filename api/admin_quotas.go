@@ -61,7 +61,7 @@ func (v *view) listQuotas(*http.Request, Identity) (any, error) {
 		rows[l.Holder] = row
 	}
 	counted := v.Counted()
-	for user := range counted { // a user may only have claims
+	for user := range counted { // includes users who have claimed GPUs but hold no lease
 		if _, listed := rows[user]; !listed {
 			rows[user] = wire.Quota{}
 		}

@@ -9,17 +9,18 @@ import (
 	"rcd/wire"
 )
 
-// Removals is what a Backend can also implement about the removal of controllers.
+// Removals is an optional interface for a Backend that can report on the removal of controllers.
 type Removals interface {
-	// Removed reports whether this controller has halted because the cluster continues without it.
+	// Removed reports whether this controller has halted because it was removed from the cluster.
 	Removed() bool
-	// BundleWarnings returns what the removal of a controller would mean for the files of jobs. It
-	// changes nothing, and needs no leader.
+	// BundleWarnings returns warnings about how removing controller id would affect stored job
+	// files. It changes nothing and works without a leader.
 	BundleWarnings(ctx context.Context, id string) []string
 }
 
-// peersOfMember returns the controllers, or a refusal if this one is not among them: the others reject
-// its requests, so they would seem unreachable. lacks is as for notInCluster.
+// peersOfMember returns the cluster's controllers. It returns a refusal if this controller is not a
+// member, because the others would reject its requests and so appear unreachable. lacks is passed
+// to notInCluster, and says what a controller outside a cluster does not have.
 func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPeer, error) {
 	if r, ok := s.backend.(Removals); ok && r.Removed() {
 		return nil, refuse(wire.CodeNotInCluster,
@@ -28,7 +29,9 @@ func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPe
 	ctx, cancel := context.WithTimeout(ctx, peersWithin)
 	defer cancel()
 	query := s.backend.RaftPeers
-	if turnOf(ctx) != nil { // a client's read; the controller's own checks must end with their contexts
+	// Only client reads share a query. The controller's own checks must stop when their contexts
+	// end.
+	if turnOf(ctx) != nil {
 		query = s.sharedPeers
 	}
 	peers := query(ctx)
@@ -41,8 +44,9 @@ func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPe
 	return peers, nil
 }
 
-// previewRemoval shows what the removal of a controller would mean. It is a route of its own, because a
-// controller that does not know a parameter of the removal would ignore it, and remove.
+// previewRemoval reports the consequences of removing a controller. It is a separate route rather
+// than a dry-run parameter, because an older controller would ignore the parameter and perform the
+// removal.
 func (s *server) previewRemoval(w http.ResponseWriter, r *http.Request, _ Identity) error {
 	peers, err := s.peersOfMember(r.Context(), "no members to remove")
 	if err != nil {
@@ -68,7 +72,8 @@ func (s *server) previewRemoval(w http.ResponseWriter, r *http.Request, _ Identi
 	return s.send(w, reply{status: http.StatusOK, body: out, leader: s.backend.Leader().ID})
 }
 
-// removalWarnings returns the failures that the cluster would not survive without a voter. It is never nil.
+// removalWarnings describes the failures that the cluster would not survive after removing
+// controller id. The result is empty if that controller is not a voter, and is never nil.
 func removalWarnings(peers []wire.RaftPeer, id string) []string {
 	warnings := []string{}
 	rest := slices.DeleteFunc(slices.Clone(peers), func(p wire.RaftPeer) bool { return p.Voter && p.ID == id })
@@ -89,7 +94,7 @@ func removalWarnings(peers []wire.RaftPeer, id string) []string {
 	return warnings
 }
 
-// wouldStop returns the refusal of a removal that leaves no majority.
+// wouldStop returns the refusal for a removal that would leave the cluster without a quorum.
 func wouldStop(id string, before, after wire.Quorum) error {
 	if after.LostToLinks > 0 {
 		return refuse(wire.CodeQuorumLost, "without %s the cluster would stop, because too many links between the others have failed; first repair the links that rc status names", id)

@@ -30,7 +30,7 @@ func TestWarningsBeforeARemoval(t *testing.T) {
 	}
 }
 
-func TestAPreviewRefusesWhatARemovalWould(t *testing.T) {
+func TestRemovalPreviewFailsWhenTheRemovalWould(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		for _, p := range peersIn("a b c") {
 			c.nodes[p.ID].peer = &p

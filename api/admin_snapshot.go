@@ -10,14 +10,14 @@ import (
 	"rcd/wire"
 )
 
-// snapshotWithin limits the time for a snapshot and a backup.
+// snapshotWithin is the timeout for writing a snapshot and its backup.
 const snapshotWithin = time.Minute
 
 // SnapshotBackend is a Backend that writes snapshots on request, and knows the age of its last backup.
 // Every method may be called concurrently.
 type SnapshotBackend interface {
-	// Snapshot writes a Raft snapshot of this controller, and a backup if it has a directory for them. The
-	// text of an error is a complete message for the user.
+	// Snapshot writes a Raft snapshot on this controller, and also a backup if a backup directory
+	// is configured. The text of any error is a complete message for the user.
 	Snapshot(ctx context.Context) (wire.Snapshot, error)
 
 	// RecordBackup records that a client has received a complete backup.

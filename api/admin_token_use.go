@@ -13,14 +13,16 @@ import (
 	"rcd/model"
 )
 
-// pathTokenUse is where followers report to the leader. Clients cannot reach it.
+// pathTokenUse is the route on which followers report token use to the leader. Clients cannot reach
+// it.
 const pathTokenUse = "/v1/tokens/use"
 
 type tokenUse struct {
 	Tokens []uint64 `json:"tokens"`
 }
 
-// RecordTokenUse stores the day of the use of tokens at this controller, once a minute and until ctx ends.
+// RecordTokenUse keeps each token's last-used day up to date. Once a minute until ctx ends, it
+// reports the tokens that this controller has accepted to the leader.
 func RecordTokenUse(ctx context.Context, config Config, backend Backend) {
 	s := newServer(config, backend)
 	for clock.Sleep(ctx, time.Minute) == nil {
@@ -30,7 +32,7 @@ func RecordTokenUse(ctx context.Context, config Config, backend Backend) {
 	}
 }
 
-// reportUse reports whether the leader has recorded a use.
+// reportUse sends the used tokens to the leader, and reports whether the leader recorded them.
 func (s *server) reportUse(ctx context.Context, in tokenUse) bool {
 	ctx, cancel := context.WithTimeout(ctx, requestDeadline)
 	defer cancel()
@@ -39,13 +41,14 @@ func (s *server) reportUse(ctx context.Context, in tokenUse) bool {
 		_, err := s.recordUse(ctx, nil, in)
 		return err == nil
 	}
-	body, _ := json.Marshal(in) // it has only numbers
+	body, _ := json.Marshal(in) // marshaling numbers cannot fail
 	c := &call{who: Identity{Role: model.RoleController, Scope: s.NodeID}, method: http.MethodPost, path: pathTokenUse, body: body}
 	rep, err := s.forward(ctx, leader, c, time.Now().Add(requestDeadline))
 	return err == nil && rep.status == http.StatusOK
 }
 
-// recordUse writes only for tokens that have no record of today, also if several controllers report one.
+// recordUse marks tokens as used today. It skips tokens that are already marked, so each is written
+// at most once a day even if several controllers report it.
 func (s *server) recordUse(ctx context.Context, _ *call, in tokenUse) (any, error) {
 	done, err := auth.UseOf(s.Access).Turn(ctx)
 	if err != nil {

@@ -46,13 +46,15 @@ func (s *server) arrayRoutes() []route {
 	}
 }
 
-// submitArray queues the members of an array. A known request ID returns the current state of the earlier array.
+// submitArray queues the members of an array. If the request ID was already used, it returns the
+// current state of the array that was submitted then.
 func (s *server) submitArray(ctx context.Context, c *call, in wire.ArrayRequest) (any, error) {
 	return s.submitCombinations(ctx, c, in, nil, nil)
 }
 
-// submitCombinations is submitArray for the combinations with these indexes, ascending; nil: all. resumes
-// is as in command.JobEnqueue.
+// submitCombinations submits an array with the combinations of values whose indexes are in only, in
+// ascending order. If only is nil, it submits all combinations. resumes lists the job that each
+// member resumes; see command.JobEnqueue.Resumes.
 func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayRequest, only []uint32, resumes []uint64) (any, error) {
 	body, err := c.arraySpec(in)
 	if err != nil {
@@ -111,7 +113,7 @@ func (c *call) arraySpec(in wire.ArrayRequest) (*command.JobEnqueue, error) {
 	if err := template.Validate(); err != nil {
 		return nil, invalidArray(err)
 	}
-	// A higher limit has the same effect.
+	// No array is larger than model.MaxMembers, so capping the limits does not change their effect.
 	return &command.JobEnqueue{Jobs: []model.JobSpec{spec}, Each: template.Each,
 		AtOnce: uint32(min(in.AtOnce, model.MaxMembers)), MaxFails: uint32(min(in.MaxFails, model.MaxMembers))}, nil
 }
@@ -123,7 +125,7 @@ func modelAxes(each []wire.Axis) (axes []model.Axis) {
 	return axes
 }
 
-// invalidArray returns the refusal for an error about a template or its axes.
+// invalidArray converts a validation error for an array's template or axes to a refusal.
 func invalidArray(err error) error {
 	if errors.Is(err, model.ErrArraySize) {
 		return refuse(string(command.ArrayTooLarge), "%v", err)
@@ -144,7 +146,7 @@ func (s *server) arrayAnswer(ctx context.Context, _ *call, result command.Result
 	return wireArray(result.Array), nil
 }
 
-// killArray cancels the queued members of an array, and requests the end of the others.
+// killArray cancels an array's queued members and asks the running ones to stop.
 func (s *server) killArray(ctx context.Context, c *call, in wire.KillRequest) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
@@ -154,7 +156,8 @@ func (s *server) killArray(ctx context.Context, c *call, in wire.KillRequest) (a
 	if !ok {
 		return nil, v.noArray(c.target)
 	}
-	// Detached has an effect only on lost hosts, so it holds unless one of them has just returned.
+	// JobKill.Detached affects only members on lost hosts, so it is safe to set for the whole array
+	// unless one of those hosts has just reconnected.
 	returned := slices.ContainsFunc(v.Active(), func(j *model.Job) bool {
 		agent := v.Agent(j.Host)
 		return j.Array == number && agent != nil && agent.WrittenOff && s.backend.Attached(j.Host)
@@ -169,7 +172,7 @@ func (s *server) killArray(ctx context.Context, c *call, in wire.KillRequest) (a
 	return s.arrayAnswer(ctx, c, result)
 }
 
-// exactArray returns the array with an ID. There are no prefixes for arrays.
+// exactArray returns the array with the given ID. Unlike job IDs, array IDs cannot be abbreviated.
 func (v *view) exactArray(id string) (*model.ArraySummary, error) {
 	if number, ok := model.ParseArrayID(id); ok {
 		if a := v.Array(number); a != nil {
@@ -179,7 +182,8 @@ func (v *view) exactArray(id string) (*model.ArraySummary, error) {
 	return nil, v.noArray(id)
 }
 
-// noArray returns the refusal for an ID that names no array. If it has the number of a job, it names that job's array.
+// noArray returns the refusal for an ID that matches no array. If a job has the same number, the
+// message says which array, if any, that job belongs to.
 func (v *view) noArray(id string) error {
 	if text := v.GoneText(id); text != "" {
 		return refuse(wire.CodeNotFound, "%s", text)
@@ -198,7 +202,8 @@ func (v *view) noArray(id string) error {
 	}
 }
 
-// arrayForJob returns the refusal for the ID of an array in a request about one job, or nil for another ID.
+// arrayForJob returns a refusal if a request for a single job was given an array ID. It returns nil
+// for any other ID.
 func (v *view) arrayForJob(id string) error {
 	if _, ok := model.ParseArrayID(id); !ok {
 		return nil
@@ -219,7 +224,7 @@ func (v *view) showArray(r *http.Request, _ Identity) (any, error) {
 	return v.wireArray(a), nil
 }
 
-// arrayInterest returns the events that may change an array: those of its members.
+// arrayInterest selects the events that can change an array, which are the events of its members.
 func arrayInterest(v *view, r *http.Request) (interest, error) {
 	a, err := v.exactArray(r.PathValue("id"))
 	if err != nil {
@@ -229,8 +234,8 @@ func arrayInterest(v *view, r *http.Request) (interest, error) {
 	return interest{settle: listSettle, related: func(r *eventlog.Record) bool { return r.Job >= first && r.Job < end }}, nil
 }
 
-// maxMembersBytes limits the values and messages in one page of members. One value can have hundreds of
-// kilobytes, and belong to thousands of members.
+// maxMembersBytes limits the total size of the values and messages in one page of members. A single
+// value can be hundreds of kilobytes long and be repeated in thousands of members.
 const maxMembersBytes = 8 << 20
 
 // membersQuery selects a page of members.
@@ -259,7 +264,7 @@ func parseMembers(r *http.Request) (membersQuery, error) {
 	return want, q.err
 }
 
-// arrayMembers responds with a page of the table of an array.
+// arrayMembers responds with one page of an array's members.
 func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identity) error {
 	want, err := parseMembers(r)
 	if err != nil {
@@ -307,11 +312,12 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identi
 	return s.send(w, v.reply(w, out))
 }
 
-// queueByArray returns the next jobs that are not members of arrays, and the oldest arrays with their next members.
+// queueByArray returns the queue with each array collapsed to one entry. It lists the first limit
+// jobs that are not array members, and the oldest limit arrays, each with its next queued member.
 func (v *view) queueByArray(who Identity, limit int) wire.Queue {
 	arrays := v.Arrays()
 	out := wire.Queue{Total: v.Counts().Queued, Jobs: []wire.JobView{}, MoreArrays: max(len(arrays)-limit, 0)}
-	sought := map[uint64]int{} // the position in out.Arrays, by the number of the array
+	sought := map[uint64]int{} // array number to index in out.Arrays, until its Next is found
 	for i, a := range arrays[:min(len(arrays), limit)] {
 		if out.Arrays = append(out.Arrays, wire.QueuedArray{Array: wireArray(a)}); a.Queued > 0 {
 			sought[a.Number] = i

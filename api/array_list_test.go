@@ -8,7 +8,7 @@ import (
 	"rcd/wire"
 )
 
-func TestAnArrayTakesOnePlaceInAListOnlyOnRequest(t *testing.T) {
+func TestJobListCollapsesArraysOnlyOnRequest(t *testing.T) {
 	withBundle(t, func(t *testing.T, c *cluster, n *node) {
 		n.submit(submitTrue)
 		n.do("POST", "/v1/arrays", clientToken, submitFour)

@@ -14,7 +14,7 @@ const (
 	seedAxis  = `{"name":"s","values":["0","1"]}`
 )
 
-func TestATableHasAMemberForEachRowAlsoWhenItRunsAgain(t *testing.T) {
+func TestATableArrayHasOneMemberPerRowEvenWhenResubmitted(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		want := func(sent wire.Resubmitted, members string) {
 			t.Helper()
@@ -32,10 +32,10 @@ func TestATableHasAMemberForEachRowAlsoWhenItRunsAgain(t *testing.T) {
 		want(n.againArray("a-1", `"failed":true`), "1[train a -x 1]2[train b 0]")
 		for each, members := range map[string]string{
 			`{"name":"s","values":["7"]}`: "0[train a -x 7]1[train b 7]",
-			// Another table, with other capitals and another order.
+			// A replacement table whose columns differ in case and order.
 			`{"name":"F","values":["-y"],"table":1},{"name":"m","values":["c"],"table":1}`: "0[train c -y 0]1[train c -y 1]",
 			`{"name":"m","values":["c"]},{"name":"f","values":["-y"]}`:                     "0[train c -y 0]1[train c -y 1]",
-			// A second table has the number of the first.
+			// A second table that reuses the first table's number.
 			`{"name":"s","values":["7","8"],"table":5},{"name":"t","values":["7","8"],"table":5}`: "0[train a -x 7]1[train a -x 8]2[train b 7]3[train b 8]",
 		} {
 			want(n.againArray("a-1", `"each":[`+each+`]`), members)

@@ -18,10 +18,10 @@ const (
 	sampleAxes   = `[{"name":"seed","values":["1","2"]},{"name":"lr","values":["a","b"]}]`
 )
 
-// arrayOf returns the body of an array of four such jobs.
+// arrayOf returns the request body for a four-member array with job as its template.
 func arrayOf(job string) string { return `{"each":` + sampleAxes + `,"job":` + job + `}` }
 
-// rangeOf returns the body of an array with the values 0 to size-1 of seed.
+// rangeOf returns the request body for an array whose seed axis runs from 0 to size-1.
 func rangeOf(job string, size int) string {
 	values := make([]string, size)
 	for i := range values {
@@ -165,7 +165,7 @@ func TestKillEndsAWholeArrayOfItsOwner(t *testing.T) {
 	})
 }
 
-func TestAnIDOfTheOtherKindNamesTheRightOne(t *testing.T) {
+func TestMixingUpJobAndArrayIDsSuggestsTheRightID(t *testing.T) {
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
 		n.submitArray(arrayOf(submitMember))
 		n.submit(submitTrue)
@@ -298,7 +298,8 @@ func TestResponsesDoNotRepeatLargeTextForEachMember(t *testing.T) {
 	})
 }
 
-// lastLines returns the last lines of the first page, or "missing".
+// lastLines returns the last log line of each member on the first page, or "missing" where that
+// line is unavailable.
 func (n *node) lastLines(id string) (lines []string) {
 	n.cluster.t.Helper()
 	for _, m := range n.members(id, "last_line=true").Members {

@@ -6,7 +6,7 @@ import (
 	"rcd/wire"
 )
 
-// wireArray returns the public form of an array, without the time of its end.
+// wireArray converts an array to its API form, without FinishedAt and RepeatedBy.
 func wireArray(a *model.ArraySummary) wire.Array {
 	out := wire.Array{
 		ID: a.ID(), Name: a.First.Name, Submitter: a.First.Submitter, State: arrayState(a), Command: append([]string{}, a.First.Command...),
@@ -22,7 +22,7 @@ func wireArray(a *model.ArraySummary) wire.Array {
 	return out
 }
 
-// wireArray returns the public form of an array.
+// wireArray converts an array to its API form, including the fields that need the lease table.
 func (v *view) wireArray(a *model.ArraySummary) wire.Array {
 	out := wireArray(a)
 	out.RepeatedBy = v.repeatedBy(model.Dependency{Job: a.Number, Array: true})
@@ -58,7 +58,7 @@ func arrayState(a *model.ArraySummary) wire.ArrayState {
 	return wire.ArrayCancelled
 }
 
-// memberState returns how its array counts a job.
+// memberState returns the state under which a job is counted in its array's totals.
 func memberState(j *model.Job) wire.ArrayState {
 	switch count := j.Tally(); {
 	case count.Queued > 0:
@@ -73,7 +73,7 @@ func memberState(j *model.Job) wire.ArrayState {
 	return wire.ArrayCancelled
 }
 
-// wireMember returns a job as a row in the table of its array.
+// wireMember converts a job to an entry in its array's member list.
 func (v *view) wireMember(who Identity, j *model.Job) wire.ArrayMember {
 	out := wire.ArrayMember{
 		JobID: j.ID(), Index: j.Index(), Result: memberState(j), State: j.State.String(), ExitCode: optionalCode(j.ExitCode),
@@ -97,8 +97,8 @@ func (v *view) wireMember(who Identity, j *model.Job) wire.ArrayMember {
 	return out
 }
 
-// addArray completes the public form of a member of an array. Its row has the command and the environment that all
-// members share.
+// addArray sets the fields of out that are specific to array members. The lease table stores only
+// the command and environment that all members share, so addArray substitutes this member's values.
 func addArray(out *wire.Job, who Identity, j *model.Job) {
 	out.Array, out.ArrayIndex = model.ArrayID(j.Array), new(j.Index())
 	if j.Template == nil {
@@ -112,11 +112,14 @@ func addArray(out *wire.Job, who Identity, j *model.Job) {
 	}
 }
 
-// maxRepeatedBytes limits the text in GET /v1/state that queued members repeat from their arrays. It is 400 bytes for each
-// of 10,000. The limits of the queue count this text once, so with an environment of 64 KiB it would be 640 MiB.
+// maxRepeatedBytes limits how much text the queued members in GET /v1/state repeat from their
+// arrays' templates. It allows 400 bytes for each of 10,000 members. The queue's size limits count
+// a template only once, so without this limit a 64 KiB environment would produce a 640 MiB
+// response.
 const maxRepeatedBytes = 4 << 20
 
-// abridger converts the jobs of the queue, and abridges the members of arrays after maxRepeatedBytes.
+// abridger converts queued jobs to their API form. Once array members have used maxRepeatedBytes,
+// it omits or shortens the large fields of the remaining members.
 type abridger struct {
 	who   Identity
 	bytes int
@@ -143,7 +146,7 @@ func (a *abridger) wireJob(j *model.Job) wire.Job {
 	return out
 }
 
-// The size of a dependency in JSON, and what a string needs besides its text.
+// The JSON size of a dependency, and the JSON overhead of a string (two quotes and a separator).
 const (
 	dependencyBytes = 12
 	stringBytes     = 3
