@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-func TestAllRoutesAgreeOnWhatADeviceOffers(t *testing.T) {
+func TestAllRoutesAgreeOnDeviceAvailability(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		pair := []model.KV{{Key: "pool", Value: "pair"}}
 		for _, host := range []string{"left", "right"} {
@@ -79,7 +79,7 @@ func TestADisplayCardIsNotFreeOnAnyRoute(t *testing.T) {
 	})
 }
 
-func TestOwnErrorsAreAProblemOnlyWithQueuedJobs(t *testing.T) {
+func TestASuspectDeviceIsAStatusProblemOnlyWhileJobsAreQueued(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelMerge})
 		c.must(&command.FeatureRaise{Level: command.LevelMerge})

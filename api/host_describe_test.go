@@ -10,7 +10,7 @@ import (
 	"rcd/wire"
 )
 
-func TestSheetOfADeviceDoesNotHideThatOfItsHost(t *testing.T) {
+func TestDescribeShowsBothDeviceAndHostNotes(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.must(&command.SheetPut{Host: "box", Instance: "agent-1", Sheets: []model.SheetText{{Body: "all"}, {Name: "gpu1", Body: "mine"}}})
 		for id, want := range map[string][2]string{"box:gpu0": {"all", ""}, "box:gpu1": {"mine", "all"}} {

@@ -11,8 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// gpuHistory requests the use of the GPUs of a job over time from its host, to which only the leader is
-// connected.
+// gpuHistory fetches a job's GPU utilization history from its host. It runs on the leader, because
+// only the leader is connected to the host.
 func (s *server) gpuHistory(ctx context.Context, c *call) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *server) gpuHistory(ctx context.Context, c *call) (any, error) {
 	switch {
 	case job.StartedAtMS == 0 || len(job.Devices) == 0 || job.NoGPU || job.Kind == model.KindCopy:
 		history.Missing = wire.HistoryNotMeasured
-	case v.Agent(job.Host) == nil: // it was retired
+	case v.Agent(job.Host) == nil: // the host was retired
 		history.Missing = wire.HistoryNotKept
 	case hasAgentBelow(v.DevicesOn(job.Host), wire.GPUHistoryProtocol):
 		history.Missing = wire.HistoryOldAgent
@@ -44,8 +44,9 @@ func (s *server) gpuHistory(ctx context.Context, c *call) (any, error) {
 	return history, nil
 }
 
-// hasAgentBelow reports whether the agent of a host with these devices lacks a protocol. It would close a
-// stream that needs it, like an agent that stops.
+// hasAgentBelow reports whether the agent that owns these devices is older than the given protocol
+// version. Callers check first because such an agent just closes a stream that it does not support,
+// which looks the same as an agent shutting down.
 func hasAgentBelow(devices []*model.Device, protocol int) bool {
 	for _, d := range devices {
 		text, _ := d.Label(model.ProtocolLabel)

@@ -16,7 +16,8 @@ func sampleHistory(job *model.Job) wire.GPUHistory {
 	}}}}
 }
 
-// serveHistory simulates an agent that has the history of job 1, has deleted job 2, and hangs for others.
+// serveHistory simulates an agent that has the history of job 1, has deleted the history of job 2,
+// and does not respond for other jobs.
 func serveHistory(conn net.Conn, job *model.Job, lease uint64) {
 	switch {
 	case job.Number == 1 && lease == job.Lease:

@@ -8,10 +8,11 @@ import (
 	"rcd/wire"
 )
 
-// LoadBackend is a Backend that knows the current use of GPUs.
+// LoadBackend is a Backend that knows the current utilization and memory use of GPUs.
 type LoadBackend interface {
-	// GPULoads returns what some hosts have just reported to the leader, by host and name of the device. It
-	// omits what it cannot get within a moment. The caller must not change the result.
+	// GPULoads returns the latest loads that the given hosts reported to the leader, keyed by host
+	// and then by device name. It omits loads that it cannot get quickly. The caller must not
+	// modify the result.
 	GPULoads(ctx context.Context, hosts []string) map[string]map[string]wire.GPULoad
 }
 
@@ -35,8 +36,8 @@ func (s *server) describeWithLoad(v *view, r *http.Request, who Identity) (any, 
 	return out, nil
 }
 
-// addLoads sets wire.DeviceView.Load. It requests only the hosts of the devices, so a short list stays cheap in a
-// large cluster.
+// addLoads sets the Load of each device. It requests loads only for the hosts of these devices, so
+// a short list stays cheap in a large cluster.
 func (s *server) addLoads(ctx context.Context, v *view, devices []wire.DeviceView) {
 	backend, measures := s.backend.(LoadBackend)
 	if !measures || v.stale || len(devices) == 0 {
@@ -46,7 +47,7 @@ func (s *server) addLoads(ctx context.Context, v *view, devices []wire.DeviceVie
 	for i := range devices {
 		hosts[i] = devices[i].Device.Host
 	}
-	releaseSlot(ctx, len(devices)*rowBytes) // a follower asks the leader
+	releaseSlot(ctx, len(devices)*rowBytes) // a follower must wait for the leader
 	loads := backend.GPULoads(ctx, slices.Compact(hosts))
 	for i := range devices {
 		d := &devices[i]

@@ -14,7 +14,8 @@ func wireInabilities(all []model.Inability) (out []wire.Inability) {
 	return out
 }
 
-// unableProblems lists what hosts in contact cannot do. Hosts with the same cause share a problem.
+// unableProblems returns the status problems for reachable hosts that cannot run some kinds of
+// jobs. Hosts with the same cause are reported as one problem.
 func (v *view) unableProblems() (out []wire.Problem) {
 	hosts := map[wire.Inability][]string{}
 	var causes []wire.Inability // in the order of the hosts

@@ -8,7 +8,7 @@ import (
 	"rcd/wire"
 )
 
-func TestADeviceShowsOnlyAReservationThatBindsAndItsHandOver(t *testing.T) {
+func TestADeviceShowsOnlyEnforcedReservationsAndItsWaitForOtherRanks(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		for _, host := range []string{"left", "right"} {
 			devices := []model.DeviceSpec{{Name: "gpu0", Declared: []model.KV{{Key: "pool", Value: "pair"}}}}

@@ -40,14 +40,15 @@ func slotCluster(t *testing.T, slots int) *cluster {
 	return c
 }
 
-// writeOff reports a host as silent for long.
+// writeOff runs a liveness sweep in which a host has been unreachable long enough to be marked
+// lost.
 func (c *cluster) writeOff(host, instance string) {
 	c.advance(10 * time.Minute)
 	c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Silent: []command.AgentSilence{{Host: host, Instance: instance, SilenceMS: 400_000, DetachedMS: 400_000}}})
 }
 
-// seenWithSlots returns all that readers see of the life of a cluster that runs no job in a slot, by the
-// step and the source.
+// seenWithSlots runs a fixed scenario on hosts with CPU slots that no job uses. It returns the API
+// responses, webhooks and events that clients see, keyed by scenario step and source.
 func seenWithSlots(t *testing.T, slots int) map[string]string {
 	seen := map[string]string{}
 	paths := []string{
@@ -98,7 +99,7 @@ func seenWithSlots(t *testing.T, slots int) map[string]string {
 		read("retired")
 		for _, r := range eventlog.All(n.events) {
 			if event, err := r.WireEvent(1); r.Topic() != "" {
-				event.ID = "" // its position in the entry
+				event.ID = "" // the ID depends on the event's position in its Raft log entry
 				raw, _ := json.Marshal(event)
 				seen["events"] += string(raw) + "\n"
 			} else if err != nil {

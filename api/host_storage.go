@@ -10,16 +10,18 @@ import (
 	"rcd/wire"
 )
 
-// StorageBackend is a Backend that knows the disks of hosts.
+// StorageBackend is a Backend that knows the disk usage of hosts.
 type StorageBackend interface {
-	// Storage returns what some hosts have last reported to the leader, by host. It omits hosts without a
-	// session, and what it cannot get within a moment. The caller must not change the reports.
+	// Storage returns the latest report that each of the given hosts sent to the leader, keyed by
+	// host. It omits disconnected hosts and reports that it cannot get quickly. The caller must not
+	// modify the reports.
 	Storage(ctx context.Context, hosts []string) map[string]*wire.StorageReport
 }
 
 func (s *server) storageRoutes() []route {
 	return []route{{
-		// Viewers see each user's totals, as they see device time. A report contains no user's paths.
+		// Viewers may see each user's totals, just as they see each user's GPU time. Reports
+		// contain no paths of users' files.
 		pattern: "GET /v1/storage", role: model.RoleViewer, show: s.listStorage, contacts: true,
 		summary: "List the disks that jobs write to, with their free space and the usage by user. Unless a host's state is reported, its disks are unknown.",
 		query:   []parameter{{"host", "list only this host", ""}}, response: wire.Storage{},
@@ -40,7 +42,7 @@ func (s *server) listStorage(v *view, r *http.Request, _ Identity) (any, error) 
 		for i, a := range agents {
 			hosts[i] = a.Host
 		}
-		releaseSlot(r.Context(), len(hosts)*hostRequestBytes) // a follower asks the leader
+		releaseSlot(r.Context(), len(hosts)*hostRequestBytes) // a follower must wait for the leader
 		reports = backend.Storage(r.Context(), hosts)
 		if err := takeSlot(r.Context()); err != nil {
 			return nil, err
@@ -79,14 +81,15 @@ func (v *view) hostStorage(a *model.Agent, report *wire.StorageReport) wire.Host
 	return wire.HostStorage{Host: a.Host, State: wire.StorageReported, Disks: disks}
 }
 
-// DiskWarningBackend is a Backend that knows who fills the disks of hosts.
+// DiskWarningBackend is a Backend that knows which users are filling the hosts' disks.
 type DiskWarningBackend interface {
-	// DiskWarning returns wire.Job.DiskWarning for a user. Only on the leader. It never blocks.
+	// DiskWarning returns the value of wire.Job.DiskWarning for a user's submission. It works only
+	// on the leader, and never blocks.
 	DiskWarning(user string) string
 }
 
-// diskWarning returns wire.Job.DiskWarning for a job that this controller has just submitted. Copies
-// have none, because they are how users save and move their data.
+// diskWarning returns wire.Job.DiskWarning for a job that this controller has just submitted. File
+// transfer jobs get no warning, because they are how users save and move their data.
 func (s *server) diskWarning(j *model.Job) string {
 	backend, knows := s.backend.(DiskWarningBackend)
 	if !knows || j.Kind == model.KindCopy {

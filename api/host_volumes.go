@@ -18,8 +18,9 @@ import (
 	"rcd/wire"
 )
 
-// The cluster has no registry of volumes, so the leader asks the hosts. That depends on neither a
-// Raft log entry nor a job, either of which can fail on a full disk.
+// The cluster has no registry of volumes, so the leader asks the hosts directly. Listing and
+// deleting volumes therefore need neither a Raft log entry nor a job, either of which can fail on a
+// full disk.
 
 const (
 	// maxVolumeUsers limits wire.StoredVolume.UsedBy.
@@ -71,7 +72,7 @@ func (s *server) listVolumes(ctx context.Context, c *call, in wire.VolumesReques
 	if err := errors.Join(errs...); errors.Is(err, raftnode.ErrNotLeader) {
 		return nil, err
 	}
-	// The deadline of ctx may have passed while a host did not respond, and the listing is still valid.
+	// An unresponsive host may have used up the deadline of ctx, but the listing is still valid.
 	if err := takeSlot(context.WithoutCancel(ctx)); err != nil {
 		return nil, err
 	}
@@ -97,7 +98,8 @@ func (s *server) listVolumes(ctx context.Context, c *call, in wire.VolumesReques
 	return out, nil
 }
 
-// volumesOnHost lists one host. After an error, the result says that the host is unreachable.
+// volumesOnHost lists the volumes on one host. If it returns an error, it also returns a listing
+// that marks the host as unreachable.
 func (s *server) volumesOnHost(ctx context.Context, v *view, who Identity, host string, order wire.VolumesOrder) (wire.HostVolumes, error) {
 	if v.barsClaimedName(who, host) {
 		return wire.HostVolumes{State: wire.InventoryDenied, Message: msgClaimedName}, nil
@@ -149,7 +151,8 @@ func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolume
 		return wire.VolumeDeletion{State: wire.DeletionOldAgent, Message: msgVolumesOldAgent}, nil
 	}
 	s.Logger.Info("deleting a volume on request", "host", host, "dir", in.Dir, "by", order.Submitter, "role", c.who.Role)
-	// A client repeats its request while the host deletes, so each minute has at most one record.
+	// Clients repeat the request until the host has finished deleting. Including the minute in the
+	// ID limits the audit records to one per minute.
 	id := fmt.Sprint(host, " ", in.Account, " ", in.Dir, " ", v.UptimeMS()/time.Minute.Milliseconds())
 	record := &command.VolumeDelete{Host: host, Dir: in.Dir, Account: in.Account, By: order.Submitter}
 	if err := s.recordAction(ctx, c, fmt.Sprintf("%.8x", sha256.Sum256([]byte(id))), record); errors.Is(err, raftnode.ErrNotLeader) {
@@ -168,14 +171,16 @@ func noSuchVolumeHost(host string) error {
 	return refuse(wire.CodeNotFound, "the cluster has no host %q. See: rc hosts", oneLine(host, maxShownText))
 }
 
-// barsClaimedName reports whether a caller who can claim any name must be kept off a host. Elsewhere,
-// that caller could also reach the files with a job.
+// barsClaimedName reports whether to deny access to a host's volumes because the caller's token has
+// no name, which lets the caller claim to be anyone. This matters only on hosts whose group allows
+// no guests. On other hosts, the caller could reach the same files by running a job.
 func (v *view) barsClaimedName(who Identity, host string) bool {
 	group := v.GroupOf(host)
 	return group != nil && group.NoGuests && who.Name == "" && who.Role != model.RoleAdmin
 }
 
-// volumesOrder describes the caller to hosts in the way that the start of a job does.
+// volumesOrder builds the request for the hosts. It identifies the caller in the same way as a
+// request to start a job does.
 func (v *view) volumesOrder(who Identity, claimed string, allUsers bool) (wire.VolumesOrder, error) {
 	order := wire.VolumesOrder{Submitter: submitterOf(who, claimed), Identity: who.Scope, AllUsers: allUsers}
 	switch {
@@ -191,7 +196,8 @@ func (v *view) volumesOrder(who Identity, claimed string, allUsers bool) (wire.V
 	return order, nil
 }
 
-// userNames returns the users who have a token or have used a device, as far as they fit into an order.
+// userNames returns the sorted names of users who have a token or have used a device. It truncates
+// the list to maxUserBytes.
 func (v *view) userNames() []string {
 	known := map[string]bool{}
 	for _, t := range v.Tokens() {
@@ -212,7 +218,8 @@ func (v *view) userNames() []string {
 	return names
 }
 
-// orderVolumes sends an order to a host, and joins the frames of its response.
+// orderVolumes sends a request to list or delete volumes to a host, and merges the response frames
+// into one reply.
 func (s *server) orderVolumes(ctx context.Context, v *view, host string, order wire.VolumesOrder) (wire.VolumesReply, error) {
 	runsAsSubmitter := func(d *model.Device) bool { return d.Account() == model.AccountSubmitter }
 	if !slices.ContainsFunc(v.DevicesOn(host), runsAsSubmitter) {
@@ -220,7 +227,8 @@ func (s *server) orderVolumes(ctx context.Context, v *view, host string, order w
 	}
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
-	// Attach needs only the host, and the user whose share of its streams this one counts toward.
+	// There is no real job. Attach needs only the host and the submitter, because the stream counts
+	// toward that user's share of the host's streams.
 	conn, err := s.backend.Attach(ctx, &model.Job{Host: host, JobSpec: model.JobSpec{Submitter: order.Submitter}}, 0, wire.StreamOpen{Volumes: &order})
 	if err != nil {
 		return wire.VolumesReply{}, err
@@ -251,7 +259,8 @@ type volumeReference struct {
 	user   wire.VolumeUser
 }
 
-// volumeReferences includes stopped services, which can start again.
+// volumeReferences collects all references to volumes. It includes stopped services, because they
+// can start again.
 func (v *view) volumeReferences() volumeReferences {
 	all, seen := volumeReferences{}, map[wire.VolumeUser]bool{}
 	add := func(user wire.VolumeUser, volumes model.Volumes) {
@@ -277,8 +286,8 @@ func (v *view) volumeReferences() volumeReferences {
 	return all
 }
 
-// usersOf returns what prevents the deletion of a directory on a host, with services first. A
-// reference to the directory on any host counts, because hosts can share a home directory.
+// usersOf returns the services and then the jobs that prevent deleting a volume from a host. A
+// reference to the same directory on any host counts, because hosts can share a home directory.
 func (all volumeReferences) usersOf(s volumedir.Stored, host string) (users []wire.VolumeUser) {
 	var jobs []wire.VolumeUser
 	for dir, references := range all {

@@ -10,11 +10,13 @@ import (
 	"rcd/wire"
 )
 
-// A host must be disconnected before it can be retired, so it cannot list its volumes when that
-// matters most. The jobs and services that refer to them are then the only evidence.
+// A host must be disconnected before it can be retired, so it cannot list its volumes just when an
+// administrator most needs the list. The jobs and services that refer to those volumes are then the
+// only record of them.
 
-// recordedVolumes returns the volumes that services and the job history refer to, by host. Each
-// volume names its service, or else an unfinished job, or else the job that finished last.
+// recordedVolumes returns the volumes that services and the job history refer to, keyed by host.
+// Each volume's UsedBy is a service if one uses it, otherwise an unfinished job, and otherwise the
+// job that finished last.
 func (v *view) recordedVolumes() map[string][]wire.RecordedVolume {
 	type location struct{ host, owner, dir string }
 	byHost, seen := map[string][]wire.RecordedVolume{}, map[location]bool{}
@@ -46,8 +48,8 @@ func (v *view) recordedVolumes() map[string][]wire.RecordedVolume {
 	return byHost
 }
 
-// unlisted returns the recorded volumes that a host may have in addition to its listing, sorted by
-// directory. It modifies recorded.
+// unlisted returns the recorded volumes that are missing from a host's listing but may still exist
+// there, sorted by directory. It modifies recorded.
 func unlisted(recorded []wire.RecordedVolume, listing *wire.HostVolumes) []wire.RecordedVolume {
 	listed := make(map[string]bool, len(listing.Volumes))
 	for _, volume := range listing.Volumes {

@@ -24,7 +24,7 @@ func deletionOf(dir string) string {
 	return `{"submitter":"ann","account":"jobs","dir":"` + dir + `"}`
 }
 
-// serveVolumes simulates an agent. Its message repeats the order.
+// serveVolumes simulates an agent. It echoes the order in the listing's Message for tests to check.
 func serveVolumes(conn net.Conn, order wire.VolumesOrder) {
 	if order.DeleteDir != "" {
 		_ = wire.WriteFrame(conn, wire.VolumesFrame(wire.VolumesReply{Deletion: wire.VolumeDeletion{State: wire.DeletionDone}}))
@@ -106,7 +106,7 @@ func TestAVolumeInUseIsNotDeleted(t *testing.T) {
 			n.refuses(wire.CodeVolumeInUse, "POST", deleteVolumePath, "rc_ann", deletionOf(annsVolume))
 			n.refuses(wire.CodeVolumeInUse, "POST", deleteVolumePath, adminToken, deletionOf(annsVolume))
 		}
-		n.submit(job) // another user's
+		n.submit(job) // the job belongs to another user
 		inUse(wire.VolumeUser{Job: "j-1"})
 		c.runMember(1, "", 0)
 		n.wants(200, "POST", deleteVolumePath, "rc_ann", deletionOf(annsVolume))
