@@ -17,20 +17,22 @@ import (
 	"rcd/wire"
 )
 
-// maxDecisions limits the remembered decisions other than "accepted". Each needs about 50 bytes.
+// maxDecisions limits how many decisions other than "accepted" are stored. Each takes about 50
+// bytes.
 const maxDecisions = 16384
 
-// Decisions contains how the lease table decided about recent commands, for audits. The log only
-// contains the commands. Each controller records the decisions while it applies entries, so they
-// begin after the snapshot that it started from. Its methods may be called concurrently.
+// Decisions records whether the lease table accepted or rejected recent commands. Audits need it
+// because the Raft log contains only the commands. Each controller records decisions as it applies
+// entries, so it has none from before the snapshot that it started from. Its methods may be called
+// concurrently.
 type Decisions struct {
 	mu    sync.Mutex // guards the fields below
-	known uint64     // the decisions from this index on are known
+	known uint64     // first index from which all decisions are known
 	last  uint64     // index of the last applied entry with commands
-	other []decision // that are not wire.DecisionAccepted, in the order of the log
+	other []decision // all decisions except wire.DecisionAccepted, in log order
 }
 
-// decision is the decision about the command at a position of an entry.
+// decision is the outcome of one command, identified by its entry's index and its position there.
 type decision struct {
 	index    uint64
 	position int
@@ -55,7 +57,7 @@ func (d *Decisions) Applied(index uint64, results []command.Result) {
 		}
 	}
 	if len(d.other) > maxDecisions {
-		drop := len(d.other) - maxDecisions*7/8 // a batch, so that the others are rarely moved
+		drop := len(d.other) - maxDecisions*7/8 // drop in batches, so that copying is rare
 		d.known = d.other[drop-1].index + 1
 		d.other = slices.Clone(d.other[drop:])
 	}
@@ -89,7 +91,7 @@ func LastApplied(d *Decisions) uint64 {
 	return d.last
 }
 
-// Known returns the first index from which on all decisions are known.
+// Known returns the first index from which all decisions are known.
 func Known(d *Decisions) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

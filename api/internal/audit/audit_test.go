@@ -7,7 +7,8 @@ import (
 	"rcd/wire"
 )
 
-// TestOldDecisionsBecomeUnknown: their number is limited, and no rejection turns into "accepted".
+// TestOldDecisionsBecomeUnknown checks that the number of stored decisions is bounded, and that an
+// evicted rejection is never reported as accepted.
 func TestOldDecisionsBecomeUnknown(t *testing.T) {
 	var d Decisions
 	const entries = maxDecisions + 10

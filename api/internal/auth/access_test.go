@@ -13,7 +13,8 @@ import (
 	"rcd/fsm"
 )
 
-// TestReplacedTokensLoseAccess: what they have opened ends, unless their role is the same.
+// TestReplacedTokensLoseAccess checks that replacing the static tokens cancels the open requests of
+// any token that was removed or given a different role.
 func TestReplacedTokensLoseAccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		parsed := func(text string) Tokens {
@@ -54,7 +55,8 @@ func TestReplacedTokensLoseAccess(t *testing.T) {
 	})
 }
 
-// TestRefusedCredentialsAreSlow: valid ones from the same address are not delayed.
+// TestRefusedCredentialsAreSlow checks that repeated failures from one address are delayed, while
+// the first few failures and those from other addresses are not.
 func TestRefusedCredentialsAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var text strings.Builder

@@ -3,7 +3,7 @@
 //
 // It knows nothing about HTTP, and never logs or returns a secret.
 //
-// Its types are public as aliases in api, so what only api needs is a function and not a method.
-// Start with Access in access.go. tokens.go has identities and the tokens of RC_TOKENS, and job.go those
-// of jobs.
+// Package api exports its types as aliases, so internal operations are functions rather than
+// methods, to keep them out of the public API. Start with Access in access.go. tokens.go defines
+// identities and static tokens (RC_TOKENS), and job.go handles job tokens.
 package auth

@@ -8,8 +8,9 @@ import (
 	"rcd/model"
 )
 
-// OfJob returns the identity of the token of an attempt, or false unless that attempt runs and has a secret
-// with this hash. Scope and Name are those of the owner, so the caller must limit what it can do.
+// OfJob verifies a job token and returns its identity. It returns false unless the attempt ref is
+// running and its secret has the given hash. The identity has the Scope and Name of the job's
+// owner, so the caller must restrict what it is allowed to do.
 func OfJob(view *fsm.View, ref model.JobRef, hash []byte) (Identity, fsm.JobCaller, bool) {
 	c, runs := view.JobCaller(ref)
 	if !runs || subtle.ConstantTimeCompare(c.Self.CredentialHash, hash) != 1 {
@@ -18,8 +19,8 @@ func OfJob(view *fsm.View, ref model.JobRef, hash []byte) (Identity, fsm.JobCall
 	return Identity{Role: model.RoleJob, Scope: c.For.Identity, Name: c.For.Submitter, hash: string(hash), job: ref}, c, true
 }
 
-// ClaimsJob returns the identity of a caller with the token of an attempt that OfJob has not checked yet. It
-// owns nothing.
+// ClaimsJob returns a provisional identity for a job token that OfJob has not yet verified. The
+// identity has no scope or name, so it owns nothing.
 func ClaimsJob(ref model.JobRef, hash []byte, address string) Identity {
 	return Identity{Role: model.RoleJob, Address: address, hash: string(hash), job: ref}
 }
@@ -34,8 +35,9 @@ func Job(who Identity) *model.JobRef {
 
 const jobScopePrefix = "job="
 
-// OwnScope returns the scope of the request IDs and streams of a caller. Each attempt of a job has its own, so
-// a request ID of the owner or of an earlier attempt never returns their result to it.
+// OwnScope returns the namespace for a caller's request IDs and streams. Each attempt of a job has
+// its own, so reusing a request ID of the owner or of an earlier attempt never reveals the result
+// of that request.
 func OwnScope(who Identity) string {
 	if who.Role != model.RoleJob {
 		return who.Scope
@@ -43,7 +45,8 @@ func OwnScope(who Identity) string {
 	return jobScopePrefix + model.JobID(who.job.Job) + "/" + model.LeaseID(who.job.Lease)
 }
 
-// JobInScope returns the ID of the job in a result of OwnScope, or "".
+// JobInScope extracts the job ID from a scope that OwnScope returned. It returns "" if the scope
+// does not belong to a job.
 func JobInScope(scope string) string {
 	attempt, ofJob := strings.CutPrefix(scope, jobScopePrefix)
 	if !ofJob {

@@ -12,7 +12,8 @@ import (
 	"rcd/model"
 )
 
-// Use collects the tokens whose use the lease table lacks.
+// Use collects the tokens that have been used but are not yet marked as used today in the lease
+// table.
 type Use struct {
 	turn chan struct{} // see Turn
 
@@ -20,10 +21,10 @@ type Use struct {
 	pending map[uint64]bool
 }
 
-// UseOf returns the use of the tokens that a has accepted.
+// UseOf returns the Use in which an Access collects the tokens that it accepts.
 func UseOf(a *Access) *Use { return a.use }
 
-// Day returns a time as model.Token.UsedDay.
+// Day converts a time to days since the Unix epoch, the unit of model.Token.UsedDay.
 func Day(at time.Time) int64 { return at.Unix() / (24 * 60 * 60) }
 
 func (u *Use) note(view *fsm.View, t *model.Token) {
@@ -34,7 +35,7 @@ func (u *Use) note(view *fsm.View, t *model.Token) {
 	}
 }
 
-// Pending returns the numbers of the tokens.
+// Pending returns the sorted numbers of the tokens whose use still has to be recorded.
 func (u *Use) Pending() []uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -50,7 +51,7 @@ func (u *Use) Forget(tokens []uint64) {
 	}
 }
 
-// Turn waits until no other caller is recording a use.
+// Turn waits until no other caller is recording token use. Call done to let the next one proceed.
 func (u *Use) Turn(ctx context.Context) (done func(), err error) {
 	select {
 	case u.turn <- struct{}{}:

@@ -12,19 +12,20 @@ import (
 	"rcd/model/selector"
 )
 
-// Key is the label with the model of a device.
+// Key is the name of the label that holds a device's GPU model.
 const Key = "model"
 
-// keys are the labels that gpumodel.Labels reads, in the order in which a selector uses them.
+// keys are the labels that gpumodel.Labels reads, in the order in which termsFor adds them to a
+// selector.
 var keys = [...]string{Key, model.ProfileLabel, "vram", "vendor"}
 
-// kind contains the labels of keys that some devices have in common.
+// kind is one type of device. It maps each label in keys to the value that those devices share.
 type kind map[string]string
 
 func (k kind) label(key string) (string, bool) { return k[key], k[key] != "" }
 
-// Catalog contains the different kinds of devices that have a model.
-// The zero value is empty.
+// Catalog lists the distinct kinds of devices in a cluster, ignoring devices without a model label.
+// The zero value is an empty catalog.
 type Catalog struct {
 	kinds []kind
 	seen  map[[len(keys)]string]bool
@@ -41,7 +42,7 @@ func New(devices []*model.Device) *Catalog {
 	return c
 }
 
-// add adds a device, given by the function that returns its labels.
+// add adds a device's kind unless it is already listed. label looks up the device's labels.
 func (c *Catalog) add(label func(key string) (string, bool)) {
 	var values [len(keys)]string
 	for i, key := range keys {
@@ -66,9 +67,10 @@ var termPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`\s*[^\s,(]+\s+in\s*\([^)]*\)\s*|[^,]+`)
 })
 
-// Resolve returns a selector with full names in its terms model=, model!= and model in. It looks up
-// only names that equal no model. Other terms, and an invalid selector, stay as they are. It fails
-// if no selector has exactly the devices that a term means.
+// Resolve expands the short GPU model names in a selector's "model=", "model!=" and "model in"
+// terms. A name that exactly matches a model is not expanded. Other terms and invalid selectors are
+// returned unchanged. Resolve fails if no selector can match exactly the devices that a term refers
+// to.
 func (c *Catalog) Resolve(text string) (string, error) {
 	if _, err := selector.Parse(text); err != nil {
 		return text, nil
@@ -103,7 +105,8 @@ func namesIn(term string) (names []string, negated bool) {
 	return nil, false
 }
 
-// find returns for each kind whether it has one of the names, and whether a short name has found any.
+// find reports, for each kind, whether one of the names refers to it. short is true if any name
+// matched as an abbreviation rather than exactly.
 func (c *Catalog) find(names []string) (named []bool, short bool) {
 	named = make([]bool, len(c.kinds))
 	for _, name := range names {
@@ -120,7 +123,8 @@ func (c *Catalog) find(names []string) (named []bool, short bool) {
 	return named, short
 }
 
-// matches returns for each kind whether it matches a selector; nil for an invalid one.
+// matches reports, for each kind, whether it matches a selector. It returns nil if the selector is
+// invalid.
 func (c *Catalog) matches(text string) (matched []bool) {
 	parsed, err := selector.Parse(text)
 	if err != nil {
@@ -143,7 +147,8 @@ func (c *Catalog) values(key string, chosen []bool) (values []string) {
 	return slices.Compact(values)
 }
 
-// termsFor returns terms that match exactly the named kinds or, if negated, the others; or "".
+// termsFor returns selector terms that match exactly the named kinds or, if negated, exactly the
+// other kinds. It returns "" if there are no such terms.
 func (c *Catalog) termsFor(named []bool, negated bool) string {
 	wanted := make([]bool, len(named))
 	for i := range named {

@@ -3,6 +3,7 @@
 //
 // It never skips an event silently: a reader whose position was dropped gets an incomplete excerpt.
 //
-// Log is public as api.EventLog, so what only api needs is a function and not a method. Start with
-// Log.Applied and Read in log.go. text.go describes events for people.
+// Log is exported as api.EventLog, so internal operations are functions rather than methods, to
+// keep them out of the public API. Start with Log.Applied and Read in log.go. text.go turns events
+// into readable sentences.
 package eventlog

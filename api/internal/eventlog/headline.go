@@ -2,19 +2,20 @@ package eventlog
 
 import "strings"
 
-// Text is a sentence in two parts. The archive of rc debug has only the first.
+// Text is a sentence split into a headline and details. The archive that rc debug writes includes
+// only the headline, to keep users' free text out of it.
 type Text struct {
-	// Headline is who did what. It has names and numbers, but no free text such as a reason, a note or
-	// the name of a job.
+	// Headline says who did what. It contains names and numbers, but no free text such as a reason,
+	// a note or a job name.
 	Headline string
-	// Details is the rest, with its separator.
+	// Details is the rest of the sentence, including its leading separator.
 	Details string
 }
 
 // String returns the whole sentence.
 func (t Text) String() string { return t.Headline + t.Details }
 
-// And adds a clause to the details, unless it is "".
+// And returns t with clause appended to its details. An empty clause is ignored.
 func (t Text) And(clause string) Text {
 	if clause != "" {
 		t.Details += "; " + clause
@@ -28,8 +29,9 @@ func plain(headline string) Text { return Text{Headline: headline} }
 // because returns a sentence with a reason, which can be "".
 func because(headline, reason string) Text { return Text{headline, WithReason("", reason)} }
 
-// UpToRemarkIn ends the headline where a name in it has a remark, as in "ann (for bob)". Users choose
-// their names and those of racks freely, and a refused command can name anything.
+// UpToRemarkIn keeps free text out of the headline. If name appears in the headline and contains a
+// remark, as in "ann (for bob)", everything from the remark onward moves to the details. This is
+// needed because user and rack names are free-form, and a rejected command can contain any name.
 func (t Text) UpToRemarkIn(name string) Text {
 	remark := remarkIn(name)
 	if remark < 0 {
@@ -43,7 +45,7 @@ func (t Text) UpToRemarkIn(name string) Text {
 	return Text{headline, t.Headline[len(headline):] + t.Details}
 }
 
-// HasRemark reports whether UpToRemarkIn could have something to remove.
+// HasRemark reports whether the headline contains a remark that UpToRemarkIn might move.
 func (t Text) HasRemark() bool { return remarkIn(t.Headline) >= 0 }
 
 // remarkIn returns the index of the punctuation that begins a remark, or -1. The colon in the ID of a

@@ -56,10 +56,10 @@ func TestTheEventLogIsBounded(t *testing.T) {
 	}
 }
 
-// TestEveryEventHasASentence: an event without one would be missing in the history; see
-// Record.Sentence.
+// TestEveryEventHasASentence guards against events that are left out of the history because
+// Record.Sentence returns "" for them.
 func TestEveryEventHasASentence(t *testing.T) {
-	explained := []command.EventKind{command.EventLeaseEnded, command.EventCheckpoint} // by other events
+	explained := []command.EventKind{command.EventLeaseEnded, command.EventCheckpoint} // other events describe these
 	for kind := range eventKinds {
 		r := Record{Kind: kind, Job: 1, Device: "box:gpu0", Host: "box", Reason: "why", Shown: &wire.DeviceView{Device: wire.Device{State: "unhealthy"}, QuarantineReason: "fault"}}
 		if has := r.Sentence() != ""; has == slices.Contains(explained, kind) {

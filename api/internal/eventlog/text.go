@@ -10,18 +10,21 @@ import (
 	"rcd/wire"
 )
 
-// Text describes the event for people. It is empty for an event that another one explains.
+// Text returns a readable description of the event. It is empty if another event already describes
+// the same change.
 func (r *Record) Text() Text { return r.upToRemarks(r.sentence(textfmt.DeviceRanges)) }
 
-// Sentence is Text in one piece.
+// Sentence returns the same description as Text, as a single string.
 func (r *Record) Sentence() string { return r.sentence(textfmt.DeviceRanges).String() }
 
-// Effect is Text with the whole ID of each device, because programs search the log for them.
+// Effect is like Text, but lists each device's full ID instead of ranges, because programs search
+// the Raft log for those IDs.
 func (r *Record) Effect() Text {
 	return r.upToRemarks(r.sentence(func(ids []string) string { return strings.Join(ids, " and ") }))
 }
 
-// upToRemarks is Text.UpToRemarkIn for the names that users choose. Reason can be the name of a rack.
+// upToRemarks applies Text.UpToRemarkIn to the event's user-chosen names. These include Reason,
+// which can hold a rack name.
 func (r *Record) upToRemarks(t Text) Text { return t.UpToRemarkIn(r.Owner).UpToRemarkIn(r.Reason) }
 
 func (r *Record) sentence(list func(ids []string) string) Text {
@@ -39,7 +42,7 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 		}
 		return plain(job + " was submitted")
 	case command.EventJobPlaced:
-		if r.Device == "" { // a copy
+		if r.Device == "" { // a file transfer job
 			return plain(job + " was assigned to " + r.Host)
 		}
 		return plain(job + " was assigned to " + list(r.Devices()))
@@ -110,8 +113,8 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	return r.change()
 }
 
-// deviceText describes the state of the device after the entry, and its return if it was out of service
-// or unknown.
+// deviceText describes the device's state after the entry. If the device was out of service or
+// unknown before, the text also says that it is back.
 func (r *Record) deviceText() Text {
 	text := r.stateText()
 	switch {
@@ -130,8 +133,8 @@ func (r *Record) cleared() bool {
 	return r.Shown != nil && r.before == model.DeviceUnhealthy && r.Shown.Device.State != model.DeviceUnhealthy.String()
 }
 
-// stateText describes the state of the device after the entry. A device is busy, or drained, because
-// of another event.
+// stateText describes the device's state after the entry. It is empty for a busy or drained device,
+// because another event describes the cause.
 func (r *Record) stateText() Text {
 	if r.Shown == nil {
 		return Text{}
@@ -151,8 +154,8 @@ func (r *Record) stateText() Text {
 	return Text{}
 }
 
-// StatusChange describes an event for the status, without its time. The message is "" if operators need not
-// know about it.
+// StatusChange describes the event for rc status, leaving the time unset. The message is empty if
+// operators do not need to know about the event.
 func (r *Record) StatusChange() wire.StatusChange {
 	text := r.upToRemarks(r.change())
 	c := wire.StatusChange{Message: text.String(), Headline: text.Headline, Code: r.DeviceChange()}
@@ -165,7 +168,8 @@ func (r *Record) StatusChange() wire.StatusChange {
 	return c
 }
 
-// DeviceChange returns what the status reports about the device of the event, or "".
+// DeviceChange returns the code that rc status reports for the event's device, or "" if there is
+// nothing to report.
 func (r *Record) DeviceChange() wire.DeviceChange {
 	switch {
 	case r.Kind == command.EventDeviceRecovered:
@@ -235,5 +239,6 @@ func WithReason(text, reason string) string {
 	return text + ": " + reason
 }
 
-// Ended returns the sentence for a job that has ended. how is like model.Job.EndText, or "".
+// Ended returns the sentence for a job that has ended. how describes the outcome in the style of
+// model.Job.EndText, and may be empty.
 func Ended(job, how string) Text { return Text{job + " ended", textfmt.AfterVerb("ended", how)} }
