@@ -5,27 +5,27 @@ import (
 	"sync"
 )
 
-// Result is how a request for a service has ended.
+// Result is the outcome of a request to a service.
 type Result uint8
 
 // The results.
 const (
-	Served      Result = iota // the response of the program was passed on, with any status
-	Unavailable               // the program has not received the request
-	Cut                       // the request or its response is incomplete, also because the client has left
+	Served      Result = iota // the program's response was relayed, whatever its status
+	Unavailable               // the request never reached the program
+	Cut                       // the request or response was interrupted, possibly by the client
 )
 
-// String returns the name in the metrics.
+// String returns the result's label in metrics.
 func (r Result) String() string { return [...]string{"served", "unavailable", "cut"}[r] }
 
-// Count counts the requests that this controller has received for one service, from callers that may call it.
+// Count holds the number of authorized requests that this controller has received for one service.
 type Count struct {
 	Open  int64
 	Ended [Cut + 1]int64 // by Result
 }
 
-// maxCounts is the number of services at which counts start anew. It is reached only if nothing calls Counts, which
-// deletes those of removed services.
+// maxCounts is the number of tracked services at which the counts of those without open requests
+// are discarded. It is reached only if nothing calls Counts, which prunes removed services.
 const maxCounts = 4096
 
 type counts struct {

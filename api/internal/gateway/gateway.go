@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	// maxOpen limits the open requests of a cluster, also those that wait. Each needs about 150 KB on a
-	// controller, and up to 256 KB more while its caller does not read.
+	// maxOpen limits a cluster's open requests, including those that are waiting. Each takes about
+	// 150 KB on a controller, and up to 256 KB more while its caller is not reading.
 	maxOpen = 4096
-	// maxWait is how long a request waits for a job that admits it.
+	// maxWait is how long a request waits for the service's job to accept it.
 	maxWait = 2 * time.Minute
-	// leaderWait is how long it waits for a leader, as a request to the API does.
+	// leaderWait is how long a request waits for a leader. API requests wait equally long.
 	leaderWait = 5 * time.Second
 )
 
@@ -36,9 +36,11 @@ type Cluster interface {
 	Leader() (id string, self bool)
 	// ToLeader returns the session to another controller. A retry may succeed after an error.
 	ToLeader(ctx context.Context, id string) (*session.CallSession, error)
-	// ToHost returns the session to a host, on the leader. A retry may succeed after an error.
+	// ToHost returns the session to a host, and is called only on the leader. A retry may succeed
+	// after an error.
 	ToHost(ctx context.Context, host string) (*session.CallSession, error)
-	// Wake proposes to wake a service, on the leader, and returns when Table has the result.
+	// Wake proposes the command that wakes a service, and returns once Table reflects the result.
+	// It is called only on the leader.
 	Wake(ctx context.Context, service string) error
 	// Outlook returns why a queued job waits, and the time until its expected start, or 0 if that is unknown.
 	Outlook(job *model.Job) (why string, start time.Duration)
@@ -49,17 +51,18 @@ type Gateway struct {
 	cluster  Cluster
 	log      *slog.Logger
 	proxyLog *log.Logger
-	received *fair.Slots // one slot for each request of a client of this controller
-	routed   *fair.Slots // one slot for each request of the cluster, on the leader
+	received *fair.Slots // one slot per request that this controller received
+	routed   *fair.Slots // on the leader, one slot per request in the whole cluster
 	wakes    singleflight.Group
 	counts   counts
 	uses     uses
 
-	open     atomic.Int64 // the slots in use of received and routed
+	open     atomic.Int64 // total slots in use in received and routed
 	stopping atomic.Bool  // see Finish
 }
 
-// New returns a gateway whose clients use at most this number of connections, or with 0 any number.
+// New returns a gateway. connections limits how many connections its clients can use, and 0 means
+// no limit.
 func New(cluster Cluster, connections int, logger *slog.Logger) *Gateway {
 	return &Gateway{
 		cluster: cluster, log: logger, proxyLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),

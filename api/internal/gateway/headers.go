@@ -13,19 +13,22 @@ import (
 )
 
 const (
-	// programHost is the name in the Host that a program receives. Ollama and Jupyter refuse other names on loopback.
+	// programHost is the host name in the Host header that a service's program receives. Ollama and
+	// Jupyter refuse other names on loopback.
 	programHost = "localhost"
-	// dashboardCookie begins the cookie in which the dashboard keeps a token.
+	// dashboardCookie is the prefix of the cookie in which the dashboard stores its token.
 	dashboardCookie = "rc_token="
 )
 
-// originHeaders are the headers of a response that would affect the whole origin of the controller.
+// originHeaders are the response headers that would affect the controller's whole origin rather
+// than just one service.
 var originHeaders = []string{
 	"Set-Cookie", "Set-Cookie2", "Clear-Site-Data", "Service-Worker-Allowed", "Strict-Transport-Security", "Alt-Svc", "Nel", "Report-To",
 }
 
-// rewriteRequest removes the credentials of rc, and names the caller. The proxy has already removed the
-// hop-by-hop headers, so a client cannot have one of the new ones removed.
+// rewriteRequest strips rc's credentials from the request and adds a header that identifies the
+// caller. The proxy has already removed the hop-by-hop headers, so a client cannot use Connection
+// to strip the headers added here.
 func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 	out := p.Out
 	out.URL = &url.URL{Path: x.path, RawPath: x.Path, RawQuery: p.In.URL.RawQuery, ForceQuery: p.In.URL.ForceQuery}
@@ -36,12 +39,15 @@ func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 			delete(out.Header, name)
 		}
 	}
-	if !strings.EqualFold(out.Header.Get("Upgrade"), "websocket") { // with h2c, the sender would write all later headers
+	// Allow only WebSocket upgrades. After an h2c upgrade, the client could send further requests
+	// with unfiltered headers.
+	if !strings.EqualFold(out.Header.Get("Upgrade"), "websocket") {
 		out.Header.Del("Upgrade")
 		out.Header.Del("Connection")
 	}
 	out.Header.Set(wire.CallerHeader, cmp.Or(x.Caller.Name, x.Caller.Scope))
-	// A program that ignores a body would take it for the next request, with a caller of the sender's choice.
+	// Close the connection after an unexpected body. A program that ignores the body would parse it
+	// as the next request, which would let the client forge the caller header.
 	expectsBody := out.Method == http.MethodPost || out.Method == http.MethodPut || out.Method == http.MethodPatch
 	out.Close = out.ContentLength != 0 && !expectsBody
 	if x.Forwarded {
@@ -50,27 +56,28 @@ func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 		return
 	}
 	out.Header.Del("Authorization")
-	out.Header.Del("Cookie") // a response sets none, so all are those of the controller's host
+	out.Header.Del("Cookie") // services cannot set cookies, so these belong to the controller's host
 	x.keyed = slices.ContainsFunc(p.In.Header[wire.APIKeyHeader], x.isToken)
-	if isSameOrigin(p.In) { // Tornado and others compare it with Host
+	if isSameOrigin(p.In) { // Tornado and others compare Origin with Host
 		out.Header.Set("Origin", "http://"+out.Host)
 	}
 	p.SetXForwarded()
-	if p.In.Header.Get("X-Forwarded-Proto") == "https" { // a proxy before the controller has provided TLS
+	if p.In.Header.Get("X-Forwarded-Proto") == "https" { // a reverse proxy terminated TLS
 		out.Header.Set("X-Forwarded-Proto", "https")
 	}
 	out.Header.Set("X-Forwarded-Prefix", wire.ServicePrefix+x.Service.Name)
 }
 
-// host returns the Host for the program. The MCP SDK for Python requires a port in it. That of the program is
-// unknown until it is ready.
+// host returns the Host header to send to the program. It always includes a port, because the MCP
+// SDK for Python requires one. Port 80 stands in until the program is ready and its port is known.
 func (x *exchange) host() string {
 	_, port, _ := net.SplitHostPort(x.Service.Listener)
 	return programHost + ":" + cmp.Or(port, "80")
 }
 
-// isSameOrigin reports whether the Origin of a request is the address to which the client has sent it. It ignores
-// the scheme, because some WebSocket clients always write http. A proxy may have removed the port from Host.
+// isSameOrigin reports whether a request's Origin matches the address that the client sent it to.
+// It ignores the scheme, because some WebSocket clients always send http. It also accepts a Host
+// without a port, because a proxy may have removed it.
 func isSameOrigin(r *http.Request) bool {
 	text := r.Header.Get("Origin")
 	if text == "" {
@@ -86,7 +93,8 @@ func isSameOrigin(r *http.Request) bool {
 
 func (x *exchange) isToken(value string) bool { return strings.TrimPrefix(value, "Bearer ") == x.Token }
 
-// isOwn reports whether only rc may set a header. For CGI and WSGI, "_" is the same as "-".
+// isOwn reports whether a header name is reserved for rc. It accepts separators other than "-",
+// because CGI and WSGI treat "_" and "-" alike.
 func isOwn(name string) bool {
 	return len(name) >= 3 && strings.EqualFold(name[:2], "rc") && (name[2] == '-' || name[2] == '_' || name[2] == '.')
 }
@@ -107,7 +115,8 @@ func removeDashboardCookie(h http.Header) {
 	}
 }
 
-// rewriteResponse keeps a program from acting as the controller, whose origin it shares.
+// rewriteResponse filters the response headers so that a program cannot impersonate the controller,
+// whose origin it shares.
 func (x *exchange) rewriteResponse(response *http.Response) error {
 	h := response.Header
 	for name := range h {
@@ -120,7 +129,7 @@ func (x *exchange) rewriteResponse(response *http.Response) error {
 		x.client.Header()["Content-Type"] = nil // net/http would guess one
 	}
 	if x.Forwarded {
-		h.Add("Vary", wire.ForwardTokenHeader) // a cache before the controller must not serve it to a browser
+		h.Add("Vary", wire.ForwardTokenHeader) // a caching proxy must not serve this response to a browser
 		return nil
 	}
 	for _, name := range originHeaders {
@@ -132,7 +141,7 @@ func (x *exchange) rewriteResponse(response *http.Response) error {
 		prefix := wire.ServicePrefix + x.Service.Name
 		location = belowPrefix(location, response.Request, prefix)
 		if x.keyed && !strings.HasPrefix(location, prefix) {
-			location = "" // clients omit only Authorization when they follow it to another host
+			location = "" // on a redirect to another host, clients drop Authorization but not API keys
 		}
 		h.Set("Location", location)
 	}
@@ -144,8 +153,9 @@ func (x *exchange) rewriteResponse(response *http.Response) error {
 
 var escapedDots = strings.NewReplacer("%2e", ".", "%2E", ".")
 
-// belowPrefix returns a location of the program or of the controller as a path below prefix, and "" if it is
-// invalid. A client follows it with its token, so it must not lead to the API or to another service.
+// belowPrefix rewrites a redirect to the program or the controller as a path under prefix. Clients
+// send their token when they follow a redirect, so it must not lead to the API or to another
+// service. Redirects to other hosts are returned unchanged, and invalid ones as "".
 func belowPrefix(location string, sent *http.Request, prefix string) string {
 	u, err := url.Parse(location)
 	if err != nil {

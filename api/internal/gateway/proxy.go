@@ -20,27 +20,29 @@ import (
 )
 
 const (
-	// maxWholeBody limits a body that is read before the request is sent, in bytes. With the largest headers
-	// that a controller accepts, it fits into session.MaxWholeRequest.
+	// maxWholeBody is the size in bytes of the largest request body that is buffered rather than
+	// streamed. Even with the largest headers that a controller accepts, such a request fits in
+	// session.MaxWholeRequest.
 	maxWholeBody = 96 << 10
 	// maxResponseHead limits the status lines and headers of a response, in bytes.
 	maxResponseHead = 256 << 10
-	// lingerTime is how long a client may continue to send a body after its response.
+	// lingerTime is how long a client may keep sending its request body after the response is sent.
 	lingerTime = time.Second
 )
 
-// Request is a request below wire.ServicePrefix whose caller may call the service.
+// Request describes an authorized request for a path under wire.ServicePrefix.
 type Request struct {
 	Service *model.Service
 	Caller  wire.ServiceCaller
-	Path    string // escaped, after the name of the service
-	// Forwarded: the token was in wire.ForwardTokenHeader.
+	Path    string // the escaped path that follows the service name
+	// Forwarded is true if the token arrived in wire.ForwardTokenHeader.
 	Forwarded bool
 	Token     string
 }
 
-// Serve passes a request to the program and writes its response. After an error it has written nothing. It
-// aborts the handler if a response is cut.
+// Serve proxies a request to the service's program and writes the response. If it returns a
+// refusal, it has written nothing. If the response is interrupted, it aborts the handler with a
+// panic, as httputil.ReverseProxy does.
 func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wire.ServiceRefusal {
 	count := g.counts.begin(to.Service.Name)
 	result := Unavailable
@@ -62,7 +64,7 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wir
 		BufferPool: copyBuffers{}, ErrorLog: g.proxyLog,
 		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, failed error) { err = failed },
 	}
-	result = Cut // unless the proxy returns
+	result = Cut // stays Cut if the proxy aborts the handler
 	x.proxy.ServeHTTP(w, r)
 	refused, isRefusal := errors.AsType[*wire.ServiceRefusal](err)
 	switch {
@@ -74,7 +76,7 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wir
 		result = Unavailable
 		return refused
 	case x.stream == nil && !errors.Is(err, session.ErrCallCut):
-		if result = Unavailable; r.Context().Err() != nil { // this controller shuts down, or the client has left
+		if result = Unavailable; r.Context().Err() != nil { // this controller is stopping, or the client disconnected
 			return errNoLeader
 		}
 		return refusal(wire.CodeBadRequest, 0, "the request was not sent: %v", err)
@@ -82,8 +84,8 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wir
 	return refusal(wire.CodeRequestCut, 0, "service %q did not send a valid response (%v); it may have received the request, so repeat it only if that is safe", to.Service.Name, err)
 }
 
-// exchange is one request with its response. It is the transport of its proxy, because an http.Transport
-// repeats requests.
+// exchange is one request and its response. It also acts as its proxy's http.RoundTripper, because
+// http.Transport can retry a request that the program has already received.
 type exchange struct {
 	Request
 	gateway *Gateway
@@ -92,12 +94,12 @@ type exchange struct {
 	path    string // Request.Path without escapes
 	keyed   bool   // the client has sent its token in wire.APIKeyHeader
 
-	stream  *session.CallStream // nil before the admission
+	stream  *session.CallStream // nil until a host accepts the request
 	done    func()
 	unwatch func() bool
 	head    headLimit
 	reader  *bufio.Reader
-	written chan struct{} // closed when a body that follows the admission is written; nil without one
+	written chan struct{} // closed once a streamed request body is sent; nil if there is none
 }
 
 var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
@@ -114,7 +116,7 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if whole != nil {
-		x.client.Header().Del("Connection") // the API closes a connection whose request it has not read
+		x.client.Header().Del("Connection") // the body was read, so the connection can be reused
 	}
 	call := wire.ServiceCall{Service: x.Service.Name, Caller: x.Caller, Probe: x.isProbe(r), Path: x.Path[:min(len(x.Path), shownPath)]}
 	if x.stream, x.done, err = x.gateway.connect(r.Context(), call, whole); err != nil {
@@ -122,7 +124,7 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	x.unwatch = context.AfterFunc(r.Context(), func() {
 		_ = x.stream.Close() // never fails
-		// A token was revoked, and the handler may wait for a client that does not read.
+		// If the token was revoked, the handler may be blocked on a client that is not reading.
 		_ = control.SetWriteDeadline(time.Now().Add(time.Second))
 	})
 	switch {
@@ -142,7 +144,8 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	return x.readResponse(r)
 }
 
-// encodeWhole returns the bytes of a request, in room if they fit, or nil if they must be streamed.
+// encodeWhole serializes an entire request, using room as the buffer if it is large enough. It
+// returns nil if the request must be streamed instead.
 func encodeWhole(r *http.Request, room []byte) ([]byte, error) {
 	if r.ContentLength < 0 || r.ContentLength > maxWholeBody || r.Header.Get("Upgrade") != "" {
 		return nil, nil
@@ -157,7 +160,8 @@ func encodeWhole(r *http.Request, room []byte) ([]byte, error) {
 	return whole.Bytes(), nil
 }
 
-// write streams a request. If its body is incomplete, the program must not wait for the rest.
+// write streams a request to the program. On failure it closes the stream, so that the program does
+// not wait for the rest of the body.
 func (x *exchange) write(r *http.Request) {
 	buffered := bufio.NewWriterSize(x.stream, len(copyBuffer{})) // Write flushes it after the headers and each chunk
 	if r.Write(buffered) != nil || buffered.Flush() != nil {
@@ -176,7 +180,7 @@ func (x *exchange) readResponse(r *http.Request) (*http.Response, error) {
 			return nil, err
 		case response.StatusCode == http.StatusSwitchingProtocols && r.Header.Get("Upgrade") != "" && x.written == nil:
 			response.Body = upgraded{x.reader, x.stream}
-			x.reader = nil // the proxy may still read when it returns
+			x.reader = nil // keep it out of the pool: the proxy may still read after returning
 		case response.StatusCode < http.StatusContinue, response.StatusCode == http.StatusSwitchingProtocols:
 			return nil, fmt.Errorf("status %d", response.StatusCode)
 		case response.StatusCode < http.StatusOK:
@@ -184,7 +188,7 @@ func (x *exchange) readResponse(r *http.Request) (*http.Response, error) {
 		default:
 			response.Body = &responseBody{Reader: response.Body, of: x, keep: !response.Close && !r.Close}
 			if response.ContentLength > int64(x.reader.Buffered()) {
-				x.proxy.FlushInterval = -1 // by itself, it passes on at once only a body without a length
+				x.proxy.FlushInterval = -1 // by default, only bodies of unknown length are flushed at once
 			}
 		}
 		x.head.left = -1
@@ -192,8 +196,8 @@ func (x *exchange) readResponse(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// linger discards the rest of a streamed body after the response. Closing a connection with unread bytes resets
-// it, and the client would not learn why the program has refused its upload.
+// linger discards the rest of a streamed request body after the response. Closing a connection with
+// unread data resets it, and the client would then never see why the program refused its upload.
 func (x *exchange) linger(body io.Reader) {
 	if x.written == nil {
 		return
@@ -205,7 +209,8 @@ func (x *exchange) linger(body io.Reader) {
 	_, _ = io.Copy(io.Discard, body) // the connection is closed in any case
 }
 
-// close releases everything of a request, and waits for its goroutine.
+// close releases the exchange's resources and waits for the goroutine that streams the request
+// body.
 func (x *exchange) close() {
 	if x.stream == nil {
 		return
@@ -216,7 +221,7 @@ func (x *exchange) close() {
 	if x.written != nil {
 		select {
 		case <-x.written:
-		default: // it waits for the rest of a body, and the connection is closed after the response
+		default: // unblock the goroutine's read; the connection closes after the response anyway
 			_ = http.NewResponseController(x.client).SetReadDeadline(time.Now())
 			<-x.written
 		}
@@ -227,7 +232,8 @@ func (x *exchange) close() {
 	}
 }
 
-// isProbe reports whether a request only monitors the program. The root is the page of many programs.
+// isProbe reports whether a request is a metrics scrape or a readiness check. A request for "/"
+// never counts, because many programs serve their main page there.
 func (x *exchange) isProbe(r *http.Request) bool {
 	ready := x.Service.Spec.Serves.Ready
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
@@ -238,7 +244,7 @@ func (x *exchange) isProbe(r *http.Request) bool {
 	return isMetrics(x.Path) || (hasReadyPath && r.URL.RequestURI() == ready)
 }
 
-// headLimit limits the bytes of a response until its body begins.
+// headLimit is a reader that limits the size of a response's status lines and headers.
 type headLimit struct {
 	from io.Reader
 	left int // negative: no limit
@@ -256,8 +262,8 @@ func (l *headLimit) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// responseBody ends its request as soon as it is complete, so that the next request of the client finds the
-// connection to the program idle.
+// responseBody releases the connection to the program as soon as the body has been read, so that
+// the client's next request can reuse it.
 type responseBody struct {
 	io.Reader
 	of   *exchange
@@ -273,10 +279,10 @@ func (b *responseBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close does not read the rest of the body, as that of net/http would.
+// Close closes the stream without draining the body, unlike the Close of a net/http body.
 func (b *responseBody) Close() error { return b.of.stream.Close() }
 
-// upgraded is the connection of a request after status 101.
+// upgraded is the connection to the program after a 101 Switching Protocols response.
 type upgraded struct {
 	io.Reader
 	io.WriteCloser

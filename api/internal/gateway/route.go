@@ -15,18 +15,20 @@ import (
 	"rcd/wire"
 )
 
-// The pause between two attempts is a part of the time that a request has waited, within limits. So a
-// change of leader costs little time, and thousands of requests that wait for a model cost little CPU.
+// The pause between attempts is 1/pauseShare of the time that the request has already waited,
+// clamped to minPause and maxPause. A leader change therefore adds little delay, while thousands of
+// requests waiting for a model to load use little CPU.
 const (
 	pauseShare = 16
 	minPause   = 5 * time.Millisecond
 	maxPause   = 250 * time.Millisecond
 )
 
-// failedConnect is more than a failed connect to the leader takes.
+// failedConnect is an upper bound on the duration of a failed attempt to connect to the leader.
 const failedConnect = 1500 * time.Millisecond
 
-// Limits of Retry-After. The expected start of a job is the latest one, and it often starts earlier.
+// minRetry and maxRetry bound the Retry-After header. The cap exists because a job's expected start
+// is a worst case, and the job often starts earlier.
 const (
 	minRetry = 5 * time.Second
 	maxRetry = 5 * time.Minute
@@ -37,8 +39,10 @@ func pause(ctx context.Context, began time.Time) error {
 	return clock.Sleep(ctx, min(max(time.Since(began)/pauseShare, minPause), maxPause))
 }
 
-// early returns the request if it may be sent before its admission, or nil. That saves a round trip, but it
-// is lost if the connection fails. A request that probably waits is kept, and can wait for the next leader.
+// early returns the encoded request if it should be sent before a host has accepted it, and nil
+// otherwise. Sending early saves a round trip, but the request cannot be retried if the connection
+// fails. A request for a service that is not ready will probably wait, so it is held back and can
+// be retried with the next leader.
 func early(s *model.Service, whole []byte) []byte {
 	if s == nil || s.State != model.ServiceReady {
 		return nil
@@ -46,9 +50,9 @@ func early(s *model.Service, whole []byte) []byte {
 	return whole
 }
 
-// connect returns a request that a host has admitted, on any controller. whole is the encoded request, or
-// nil if it is too large for that. The error is a *wire.ServiceRefusal, wraps session.ErrCallCut, or is
-// that of ctx.
+// connect waits until a host accepts the request, and returns the stream to the program. It works
+// on any controller. whole is the encoded request, or nil if the request must be streamed. The
+// error is a *wire.ServiceRefusal, an error that wraps session.ErrCallCut, or the error of ctx.
 func (g *Gateway) connect(ctx context.Context, call wire.ServiceCall, whole []byte) (stream *session.CallStream, done func(), err error) {
 	began, patience := time.Now(), leaderWait
 	for lost := began; ; {
@@ -75,7 +79,7 @@ func (g *Gateway) connect(ctx context.Context, call wire.ServiceCall, whole []by
 			patience = stopTimeout + leaderWait
 			whole = nil // the connection to that leader is about to end, see early
 		}
-		if time.Since(attempt) > failedConnect { // it has waited on the former leader
+		if time.Since(attempt) > failedConnect { // the attempt was waiting on the previous leader
 			lost = time.Now()
 		}
 		if time.Since(lost) >= patience || time.Since(began) >= maxWait {
@@ -96,7 +100,8 @@ func (g *Gateway) forward(ctx context.Context, leader string, call wire.ServiceC
 	return calls.Call(ctx, call, early(g.cluster.Table().Service(call.Service), whole))
 }
 
-// ServeFollower serves the requests on a connection of a follower until it or ctx ends, and closes it.
+// ServeFollower serves the requests that a follower forwards over conn, until conn is closed or ctx
+// ends. It closes conn.
 func (g *Gateway) ServeFollower(ctx context.Context, conn net.Conn) error {
 	calls, err := session.NewCallSession(conn, false, g.log)
 	if err != nil {
@@ -114,13 +119,14 @@ func (g *Gateway) ServeFollower(ctx context.Context, conn net.Conn) error {
 	})
 }
 
-// route is connect on the leader.
+// route routes a request that the leader received directly from a client.
 func (g *Gateway) route(ctx context.Context, call wire.ServiceCall, whole []byte) (*session.CallStream, func(), error) {
 	return g.routeAs(ctx, call, func(s *model.Service) []byte { return early(s, whole) })
 }
 
-// routeAs waits until the job of a service admits a request. whole returns what is sent with the first attempt.
-// Without an error, the caller must call done after the request.
+// routeAs runs on the leader, and waits until the service's job accepts a request. whole returns
+// the encoded request to send with the first attempt, or nil. On success, the caller must call done
+// when the request ends.
 func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func(*model.Service) []byte) (_ *session.CallStream, done func(), err error) {
 	if !g.routed.Acquire(call.Caller.Scope) {
 		return nil, nil, errTooMany
@@ -151,7 +157,7 @@ func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func
 			return nil, nil, refused
 		}
 		g.uses.record(table, s, call, began)
-		var why error // nil: the table has the reason
+		var why error // if nil, notReady derives the reason from the lease table
 		if s.State == model.ServiceSleeping {
 			why = g.wake(ctx, s.Name)
 		} else if job := runningJob(table, s); job != nil {
@@ -173,7 +179,8 @@ func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func
 	}
 }
 
-// outOfService returns a refusal if only the owner can start a service.
+// outOfService returns a refusal if a service is stopped or has failed, in which case only its
+// owner can start it.
 func outOfService(s *model.Service) *wire.ServiceRefusal {
 	what := "is stopped"
 	if s.State == model.ServiceFailed {
@@ -184,7 +191,8 @@ func outOfService(s *model.Service) *wire.ServiceRefusal {
 	return refusal(wire.CodeServiceUnavailable, 0, "service %q %s; its owner %s can start it with rc service start %s", s.Name, what, s.Spec.Submitter, s.Name)
 }
 
-// runningJob returns the job that gets the requests of a service now, or nil. Only its host knows whether it is ready.
+// runningJob returns the running job that handles a service's requests, or nil. Only the job's host
+// knows whether the job is ready.
 func runningJob(table *fsm.View, s *model.Service) *model.Job {
 	job := table.Job(s.Job)
 	if !s.State.HasJob() || job == nil || job.State != model.JobRunning {
@@ -203,10 +211,11 @@ func (g *Gateway) send(ctx context.Context, job *model.Job, call wire.ServiceCal
 	return calls.Call(ctx, call, whole)
 }
 
-// wakePause is the minimum time between two entries for a service that does not wake.
+// wakePause is the minimum interval between Raft log entries that try to wake a service that stays
+// asleep.
 const wakePause = 5 * time.Second
 
-// wake wakes a sleeping service. Concurrent requests share one entry.
+// wake wakes a sleeping service. Concurrent requests share one Raft log entry.
 func (g *Gateway) wake(ctx context.Context, name string) error {
 	sleeps := func() bool {
 		s := g.cluster.Table().Service(name)
@@ -228,7 +237,8 @@ func (g *Gateway) wake(ctx context.Context, name string) error {
 	return err
 }
 
-// notReady returns the refusal of a request that has waited in vain. why is the error of its last attempt, or nil.
+// notReady returns the refusal for a request that timed out waiting for the service. why is the
+// error from the last attempt, or nil.
 func (g *Gateway) notReady(table *fsm.View, s *model.Service, why error) *wire.ServiceRefusal {
 	reason, retry := "it is "+s.State.String(), time.Duration(0)
 	switch job := table.Job(s.Job); {

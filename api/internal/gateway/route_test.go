@@ -9,7 +9,7 @@ import (
 	"rcd/wire"
 )
 
-func TestTheRefusalNamesTheJobForWhichAServiceLeaves(t *testing.T) {
+func TestTheRefusalNamesTheJobThatAServiceYieldsTo(t *testing.T) {
 	leaving := &model.Service{Name: "chat", State: model.ServiceRestarting, SleptFor: 7}
 	got := new(Gateway).notReady(fsm.New(fsm.Options{}).View(), leaving, nil)
 	if got.Code != wire.CodeServiceUnavailable || !strings.Contains(got.Message, "yielding its devices to job j-7") {

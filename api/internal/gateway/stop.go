@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// stopTimeout is how long open requests delay the planned stop of a controller. It is short, because no
-	// service gets a new request while the leader waits.
+	// stopTimeout is how long a controller's graceful shutdown waits for open requests. It is short
+	// because no service can receive new requests while the leader waits.
 	stopTimeout = 5 * time.Second
-	// stopPoll is the interval at which Finish counts them.
+	// stopPoll is the interval at which Finish checks for open requests.
 	stopPoll = 50 * time.Millisecond
 )
 
@@ -19,9 +19,10 @@ var errStopping = &wire.ServiceRefusal{
 	Message: "this controller is stopping, so the request was not sent; use another controller, or try again in a few seconds",
 }
 
-// Finish refuses all requests that no host has admitted yet, and waits a few seconds for the others.
+// Finish begins a graceful shutdown. It refuses all requests that no host has accepted yet, and
+// waits a few seconds for the others to complete.
 func (g *Gateway) Finish() {
-	g.stopping.Store(true) // a request is counted before it reads this, so none is missed
+	g.stopping.Store(true) // requests increment open before checking this, so none is missed
 	if g.open.Load() == 0 {
 		return
 	}

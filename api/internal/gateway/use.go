@@ -10,10 +10,11 @@ import (
 	"rcd/wire"
 )
 
-// shownPath is the number of bytes of a path that the owner of a service sees.
+// shownPath is how many bytes of a request's path are recorded for the service's owner to see.
 const shownPath = 200
 
-// isMetrics reports whether Prometheus scrapes a path. Starlette redirects it to the second form.
+// isMetrics reports whether path is the one that Prometheus scrapes. Starlette redirects /metrics
+// to /metrics/, so both count.
 func isMetrics(path string) bool { return path == "/metrics" || path == "/metrics/" }
 
 // refuseScrape returns a refusal for a request that must not wake a service.
@@ -24,7 +25,7 @@ func refuseScrape(s *model.Service, call wire.ServiceCall) *wire.ServiceRefusal 
 	return refusal(wire.CodeServiceUnavailable, 0, "service %q is sleeping, and a request for /metrics does not wake it; request another path first", s.Name)
 }
 
-// uses has the last request that has kept each service awake or has woken it, on the leader.
+// uses records, on the leader, the last request that woke each service or kept it awake.
 type uses struct {
 	mu   sync.Mutex // guards last
 	last map[string]use
@@ -32,8 +33,8 @@ type uses struct {
 
 type use struct {
 	wire.ServiceUse
-	owner string // another user can get the name of the service
-	term  uint64 // other leaders may have had later requests
+	owner string // detects that another user has reused the service name
+	term  uint64 // detects a leader change, after which this may not be the last request
 }
 
 func (u *uses) record(table *fsm.View, s *model.Service, call wire.ServiceCall, at time.Time) {
@@ -50,7 +51,8 @@ func (u *uses) record(table *fsm.View, s *model.Service, call wire.ServiceCall, 
 	}
 }
 
-// LastUse returns wire.Service.LastRequest on the leader, or nil. now is the cluster time.
+// LastUse returns the value of wire.Service.LastRequest, or nil if it is unknown. Only the leader
+// knows it. now is the cluster time.
 func (g *Gateway) LastUse(s *model.Service, now time.Time) *wire.ServiceUse {
 	g.uses.mu.Lock()
 	last, known := g.uses.last[s.Name]

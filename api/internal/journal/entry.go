@@ -9,7 +9,8 @@ import (
 	"strconv"
 )
 
-// Entry is an entry of the log as it is printed. Other builds read it, so fields are only added.
+// Entry is the readable form of a Raft log entry. Other versions of rc read it, so fields can be
+// added but never changed or removed.
 type Entry struct {
 	Index      uint64 `json:"-"`
 	AppendedMS int64  `json:"-"` // by the clock of the leader; 0: unknown
@@ -17,15 +18,16 @@ type Entry struct {
 	Term   uint64  `json:"term"`
 	Time   string  `json:"time,omitempty"`  // see wire.RaftEntry
 	AtMS   int64   `json:"at_ms,omitempty"` // cluster time of the events
-	Lines  []Line  `json:"lines"`           // by position
+	Lines  []Line  `json:"lines"`           // in command order
 	Events []Event `json:"events,omitempty"`
 
-	// The entries in files have neither of these.
+	// These fields are never set on entries that are read from journal files.
 	Uncommitted    bool `json:"-"`
 	EffectsUnknown bool `json:"-"`
 }
 
-// Line is a command, or an entry without commands. The first fields are those of wire.RaftEntry.
+// Line describes one command, or a whole entry that has no commands. Its first fields mirror those
+// of wire.RaftEntry.
 type Line struct {
 	Kind     string `json:"kind"`
 	Summary  string `json:"summary,omitempty"`
@@ -34,10 +36,11 @@ type Line struct {
 	Headline Prefix `json:"headline,omitempty"` // of Text
 	Routine  bool   `json:"routine,omitempty"`
 
-	// Transfer: the command is an ordinary step of a transfer; see model.JobSpec.IsTransfer.
+	// Transfer is true if the command is a routine step of a transfer; see
+	// model.JobSpec.IsTransfer.
 	Transfer bool `json:"transfer,omitempty"`
 
-	// The IDs that the command names.
+	// The jobs, devices and hosts that the command refers to.
 	Jobs    []string `json:"jobs,omitempty"`
 	Devices []string `json:"devices,omitempty"`
 	Hosts   []string `json:"hosts,omitempty"`
@@ -46,7 +49,8 @@ type Line struct {
 	Change    *Change `json:"change,omitempty"`    // only for administrators
 }
 
-// Change is a wire.Change that is stored without what its entry and its line already contain.
+// Change is the stored form of wire.Change. It omits the fields that its Entry and Line already
+// store.
 type Change struct {
 	Index     uint64 `json:"-"`
 	Position  int    `json:"-"`
@@ -68,22 +72,22 @@ type Change struct {
 // Event is an effect of an entry.
 type Event struct {
 	Kind     EventKind `json:"event,omitempty"`
-	Host     string    `json:"host,omitempty"` // follows Kind, see HostEvent
+	Host     string    `json:"host,omitempty"` // must directly follow Kind; see HostEvent
 	Job      string    `json:"job,omitempty"`
 	Devices  []string  `json:"devices,omitempty"`
 	Command  int       `json:"command,omitempty"` // see command.Event
 	OfJobs   bool      `json:"of_jobs,omitempty"`
 	Text     string    `json:"text,omitempty"`
-	Long     string    `json:"long,omitempty"`     // Text with the whole ID of each of several devices
+	Long     string    `json:"long,omitempty"`     // Text with full device IDs instead of ranges
 	Headline Prefix    `json:"headline,omitempty"` // of Long if that is set, otherwise of Text
 	End      *End      `json:"end,omitempty"`
 }
 
-// Prefix is the length of the beginning of a text, in bytes. It saves storing that part twice. Versions up
-// to 0.6.0 did not write it.
+// Prefix is the length in bytes of a prefix of another field's text, which avoids storing that
+// prefix twice. It is 0 in entries written by version 0.6.0 or earlier.
 type Prefix uint
 
-// Of returns the beginning of its text, or "" if it is not known.
+// Of returns the first p bytes of text, or "" if the prefix is unknown or too long.
 func (p Prefix) Of(text string) string {
 	if p > Prefix(len(text)) {
 		return ""
@@ -91,7 +95,7 @@ func (p Prefix) Of(text string) string {
 	return text[:p]
 }
 
-// End is a wire.LoggedEnd that is stored without what its event already contains.
+// End is the stored form of wire.LoggedEnd. It omits the fields that its Event already provides.
 type End struct {
 	JobID    string `json:"-"`
 	Effect   int    `json:"-"`
@@ -101,7 +105,7 @@ type End struct {
 	Signal   string `json:"signal,omitempty"`
 }
 
-// EventKind is what readers distinguish about events. It is "" for all others.
+// EventKind classifies the events that readers need to tell apart. It is "" for all other events.
 type EventKind string
 
 // The kinds of events.
@@ -116,25 +120,26 @@ const (
 	Generation    EventKind = "generation"
 )
 
-// Word is a part of a stored entry. A search for words is much faster than decoding.
+// Word is a fragment of a stored entry's JSON. Searching for words is much faster than decoding
+// every entry.
 type Word string
 
-// AnyChange is in each entry with a Change.
+// AnyChange appears in every entry that has a Change.
 const AnyChange Word = `"change":`
 
-// Value returns a word of each entry in which a field or a list has this value.
+// Value returns a word that appears in every entry with a field or list element equal to text.
 func Value(text string) Word {
 	quoted, _ := json.Marshal(text) // a string cannot fail
 	return Word(quoted)
 }
 
-// KindPrefix returns a word of each entry with a line whose kind begins like this.
+// KindPrefix returns a word that appears in every entry with a line whose Kind starts with kind.
 func KindPrefix(kind string) Word { return Word(`"kind":"` + kind) }
 
-// EventOf returns a word of each entry with such an event.
+// EventOf returns a word that appears in every entry with an event of the given kind.
 func EventOf(kind EventKind) Word { return `"event":` + Value(string(kind)) }
 
-// HostEvent returns a word of each entry with the event HostChanged for a host.
+// HostEvent returns a word that appears in every entry with a HostChanged event for host.
 func HostEvent(host string) Word { return EventOf(HostChanged) + `,"host":` + Value(host) }
 
 // record is a line of a file: "CHECKSUM INDEX APPENDED_MS JSON\n". The checksum covers all that follows it.
@@ -166,7 +171,7 @@ func encode(to *bytes.Buffer, e *Entry) {
 	copy(line, sum[:])
 }
 
-// parse returns the intact records of a file. They refer to data.
+// parse returns the intact records in a file's contents. Their bodies alias data.
 func parse(data []byte) (records []record) {
 	for line := range bytes.Lines(data) {
 		if len(line) <= checksumDigits || checksum(line[checksumDigits:]) != [checksumDigits]byte(line) {

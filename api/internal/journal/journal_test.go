@@ -21,7 +21,7 @@ func must(t *testing.T, err error) {
 // smallLimit gives files of about five entries.
 const smallLimit = 300 * fileShare
 
-// write opens a journal, as a start does, and appends a range of entries.
+// write opens a journal, as a controller does at startup, and appends the entries first to last.
 func write(t *testing.T, dir Dir, first, last uint64) *Writer {
 	t.Helper()
 	w, err := OpenWriter(dir, func() (int64, error) { return math.MaxInt64, nil })
@@ -41,7 +41,7 @@ func indexes(t *testing.T, dir Dir) (list []uint64) {
 	return list
 }
 
-func TestTheOldestFilesMakeRoom(t *testing.T) {
+func TestTheOldestFilesAreDeletedAtTheSizeLimit(t *testing.T) {
 	dir := Dir{t.TempDir(), "new"}
 	other := Dir{dir.Path, "old"}
 	write(t, other, 5000, 5010)
@@ -65,7 +65,7 @@ func TestTheOldestFilesMakeRoom(t *testing.T) {
 	}
 }
 
-func TestAStartCompletesATornFile(t *testing.T) {
+func TestReopeningRecoversFromATornWrite(t *testing.T) {
 	for _, cut := range []int64{1, 30, 100} { // the newline, half an entry, and more than an entry
 		dir := Dir{t.TempDir(), "a"}
 		f := write(t, dir, 1, 2).files[0]

@@ -11,9 +11,11 @@ import (
 )
 
 const (
-	// searchesAtOnce is the number of searches that have a file in memory. Others wait.
+	// searchesAtOnce limits concurrent searches, each of which holds one file in memory. Further
+	// searches wait.
 	searchesAtOnce = 4
-	// rememberedMisses is enough for 128 different searches through all files.
+	// rememberedMisses limits the cache of files in which a query found nothing. It is enough for
+	// 128 different queries over all files.
 	rememberedMisses = 128 * fileShare
 )
 
@@ -21,16 +23,17 @@ const (
 type Query struct {
 	First, Last uint64 // indexes, both included
 	Backward    bool
-	SinceMS     int64             // only entries that were appended from then on
-	Words       []Word            // only entries with one of them; nil: all
+	SinceMS     int64             // only entries appended at or after this time
+	Words       []Word            // only entries that contain one of these words; nil: all
 	Match       func(*Entry) bool // only these entries; nil: all
-	// Name is the same for all queries that select the same entries of a range. They skip the files in which
-	// one of them has found nothing, because the dashboard repeats its queries. "": all files are read.
+	// Name is a cache key, which must be shared only by queries with equivalent filters. A query
+	// skips the files in which an earlier one with the same name found nothing, which helps because
+	// the dashboard repeats its queries. If Name is empty, all files are read.
 	Name string
 }
 
-// Split returns the parts of the query that come before and after a range, in its order. In an empty part,
-// First is above Last.
+// Split returns the parts of the query that come before and after the range first to last, in the
+// query's reading direction. An empty part has First greater than Last.
 func (q Query) Split(first, last uint64) (before, after Query) {
 	lower, upper := q, q
 	lower.Last, upper.First = min(q.Last, first-1), max(q.First, last+1)
@@ -40,11 +43,11 @@ func (q Query) Split(first, last uint64) (before, after Query) {
 	return lower, upper
 }
 
-// Span is a range of entries of which none is missing.
+// Span is a range of consecutive entries that are all present in the journal.
 type Span struct {
 	First, Last     uint64
-	FirstMS, LastMS int64  // when these two were appended; 0: unknown
-	Entry           *Entry // the only selected one, or nil
+	FirstMS, LastMS int64  // when First and Last were appended; 0: unknown
+	Entry           *Entry // the one entry that matches the query, or nil if none does
 }
 
 // Reader searches a journal. It shares no lock with the Writer. Its methods may be called concurrently.
@@ -67,13 +70,14 @@ func NewReader(dir Dir) *Reader {
 	return &Reader{dir: dir, slots: make(chan struct{}, searchesAtOnce), misses: map[search]Span{}}
 }
 
-// files returns the files of this log. Those that cannot be listed are missing, like deleted ones.
+// files returns the journal files for the current Raft log. Files that cannot be listed are treated
+// as deleted.
 func (r *Reader) files() []file {
 	files, _ := r.dir.list()
 	return slices.DeleteFunc(files, func(f file) bool { return f.first == 0 })
 }
 
-// First returns the index with which the oldest file begins, or 0.
+// First returns the index of the first entry in the oldest file, or 0 if there are no files.
 func (r *Reader) First() uint64 {
 	if files := r.files(); len(files) > 0 {
 		return files[0].first
@@ -81,8 +85,8 @@ func (r *Reader) First() uint64 {
 	return 0
 }
 
-// Read returns the spans that the files have in the range of a query, in its order. It omits what
-// cannot be read, and stops when ctx ends.
+// Read yields the stored spans within a query's range, in the query's direction. It skips anything
+// that cannot be read, and stops when ctx ends.
 func (r *Reader) Read(ctx context.Context, q Query) iter.Seq[Span] {
 	return func(yield func(Span) bool) {
 		select {

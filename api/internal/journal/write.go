@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// maxBytes limits all files together.
+	// maxBytes limits the total size of the journal's files.
 	maxBytes = 256 << 20
-	// fileShare is the number of full files. A reader has one of them in memory.
+	// fileShare is the number of full files that fit in maxBytes. It determines the file size, and
+	// so the memory use of a reader, which loads one file at a time.
 	fileShare = 128
 
 	suffix = ".log"
@@ -25,8 +26,8 @@ const (
 // Dir is the directory of a journal.
 type Dir struct {
 	Path string
-	// Log identifies the Raft log. The indexes in the files of another log mean other entries, so these
-	// files are never read, and are deleted first.
+	// Log identifies the Raft log. Files written for a different Raft log use the same indexes for
+	// different entries, so they are never read, and are the first to be deleted.
 	Log string
 }
 
@@ -58,7 +59,8 @@ func (d Dir) list() ([]file, error) {
 	return files, err
 }
 
-// Writer appends to a journal, for one goroutine. After an error, open another one.
+// Writer appends to a journal. It is not safe for concurrent use. After an error, discard it and
+// open a new one.
 //
 // It does not call fsync, which would compete with Raft for the disk. After a power cut, the controller
 // applies the entries since its last snapshot again, and so appends them again.
@@ -68,13 +70,13 @@ type Writer struct {
 	limit     int64
 
 	files   []file
-	sealed  bool // the next entry begins a file
+	sealed  bool // the next entry starts a new file
 	last    uint64
-	pending bytes.Buffer // for the last file
+	pending bytes.Buffer // data not yet written to the last file
 }
 
-// OpenWriter continues a journal after its last intact entry. freeBytes returns the bytes that the disk has
-// above its reserve.
+// OpenWriter opens a journal for appending after its last intact entry. freeBytes must return the
+// free disk space in excess of the disk's reserve.
 func OpenWriter(dir Dir, freeBytes func() (int64, error)) (*Writer, error) {
 	if err := os.Mkdir(dir.Path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
@@ -108,7 +110,8 @@ func OpenWriter(dir Dir, freeBytes func() (int64, error)) (*Writer, error) {
 // Last returns the index of the last entry, or 0.
 func (w *Writer) Last() uint64 { return w.last }
 
-// Append adds an entry, unless its index is not above Last. It may stay in memory until Flush.
+// Append adds an entry, ignoring it unless its index is greater than Last. The entry may stay in
+// memory until Flush.
 func (w *Writer) Append(e *Entry) error {
 	if e.Index <= w.last {
 		return nil
@@ -148,8 +151,8 @@ func (w *Writer) Flush() error {
 // errReserve means that a write would use the reserve of the disk.
 var errReserve = errors.New("the disk has no space above its reserve")
 
-// makeRoom deletes the oldest files until size more bytes are within the limit. A full disk deletes
-// nothing, because the files may explain it.
+// makeRoom deletes the oldest files until size more bytes fit within the limit. If the disk is
+// full, it fails without deleting anything, because the journal may explain what filled the disk.
 func (w *Writer) makeRoom(size int64) error {
 	if freeBytes, err := w.freeBytes(); err != nil || freeBytes < size {
 		return cmp.Or(err, errReserve)

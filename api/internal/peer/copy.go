@@ -22,31 +22,33 @@ import (
 )
 
 const (
-	// maxIdleCopies limits the idle connections for copies to one controller. It is above the number
-	// of concurrent copies, so that each finds one.
+	// maxIdleCopies limits the idle connections to one controller that are kept for copying job
+	// logs. It exceeds the number of concurrent copies, so that each can reuse a connection.
 	maxIdleCopies = 128
-	// maxCopyDials limits the handshakes for copies that are in progress with one controller, so that
-	// they leave CPU time for heartbeats.
+	// maxCopyDials limits the concurrent handshakes with one controller for copying job logs, so
+	// that they leave CPU time for heartbeats.
 	maxCopyDials = 2
 )
 
-// CopyRequest requests a controller's own copy of the output of a job.
+// CopyRequest asks a controller for its local copy of a job's logs.
 type CopyRequest struct {
 	Job, Lease uint64
 	Offset     int64
-	// Follow waits for more while the copy is being written.
+	// Follow keeps the stream open for new data while the copy is still being written.
 	Follow bool
 	// Whole rejects a copy that is incomplete or has gaps.
 	Whole bool
-	// InBody permits the stream in the body of the response, which keeps the connection for the next
-	// request. The reader must not pause for long (relay.SendBody). Older controllers ignore it.
+	// InBody lets the controller stream the logs in the response body instead of upgrading the
+	// connection, so that the connection can be reused. The reader must not pause for long (see
+	// relay.SendBody). Older controllers ignore this field.
 	InBody bool
 }
 
-// CopySource is an open copy. Its End is Complete if the copy is complete.
+// CopySource reads a controller's local copy of a job's logs. Its final relay.End record has
+// Complete set if the copy is complete.
 type CopySource interface {
 	relay.Source
-	// Close releases it. Call it after the last call of Next.
+	// Close releases the source. Call it after the last call to Next.
 	Close()
 }
 
@@ -74,7 +76,7 @@ func copyRequest(q url.Values) (c CopyRequest, err error) {
 	return c, nil
 }
 
-// copyStream serves the local copy of an output to another controller.
+// copyStream returns the handler that serves the local copy of a job's logs to another controller.
 func copyStream(s Server, internal Internal, nodeID string, logger *slog.Logger) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		want, err := copyRequest(r.URL.Query())
@@ -85,7 +87,7 @@ func copyStream(s Server, internal Internal, nodeID string, logger *slog.Logger)
 		if err != nil {
 			return s.Refuse(wire.CodeNotFound, "controller %s has no such copy; use another controller", nodeID)
 		}
-		defer source.Close() // after Send, which does not use it any more
+		defer source.Close() // Send no longer uses source once it returns
 		if want.InBody {
 			w.Header().Set("Content-Type", wire.StreamMediaType)
 			if !want.Follow {
@@ -106,7 +108,8 @@ func copyStream(s Server, internal Internal, nodeID string, logger *slog.Logger)
 	}
 }
 
-// unflushed is a response whose source never waits. Without flushes, a short copy needs only one write.
+// unflushed is a ResponseWriter that ignores flushes, for sources that never wait for more data.
+// Short logs then take only one write.
 type unflushed struct{ http.ResponseWriter }
 
 // Flush implements http.Flusher.
@@ -115,9 +118,9 @@ func (unflushed) Flush() {}
 // Unwrap is for http.ResponseController.
 func (u unflushed) Unwrap() http.ResponseWriter { return u.ResponseWriter }
 
-// Copy opens a stream from a controller's own copy of an output, for relay.Receive. ctx limits only
-// the opening. It returns an error if the controller has no copy. With InBody, the connection serves
-// further copies after a refusal or the End.
+// Copy opens a stream of another controller's copy of a job's logs, to be read with relay.Receive.
+// ctx applies only to opening the stream. Copy returns an error if that controller has no copy.
+// With InBody, the connection is reused after a refusal or the final relay.End.
 func (c *Client) Copy(ctx context.Context, nodeID string, want CopyRequest) (relay.Conn, error) {
 	if !want.InBody {
 		return c.dialCopy(ctx, nodeID, want)
@@ -137,8 +140,8 @@ func (c *Client) Copy(ctx context.Context, nodeID string, want CopyRequest) (rel
 	return conn, nil
 }
 
-// dialCopy is Copy on a new connection. An idle one may be dead without an error, and the reader of an
-// output would get a gap because of that.
+// dialCopy implements Copy on a new connection. An idle connection may have died silently, which
+// would cause a gap in the logs that the reader sees.
 func (c *Client) dialCopy(ctx context.Context, nodeID string, want CopyRequest) (relay.Conn, error) {
 	r, err := http.NewRequest(http.MethodGet, want.url(), nil)
 	if err != nil {
@@ -154,13 +157,14 @@ func (c *Client) dialCopy(ctx context.Context, nodeID string, want CopyRequest) 
 	return conn, nil
 }
 
-// openCopy sends the request for a stream that lasts until ctx ends; cancel ends ctx.
+// openCopy requests a stream on a pooled connection. The stream lasts until ctx ends, and cancel
+// must be the function that cancels ctx.
 func (p *peer) openCopy(ctx context.Context, cancel context.CancelCauseFunc, want CopyRequest) (relay.Conn, error) {
 	var conn net.Conn
 	var waits atomic.Bool
 	defer waits.Store(false)
 	trace := &httptrace.ClientTrace{
-		GetConn: func(string) { waits.Store(true) }, // again if an idle connection was dead
+		GetConn: func(string) { waits.Store(true) }, // called again if an idle connection was dead
 		GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn; waits.Store(false) },
 	}
 	ctx = httptrace.WithClientTrace(context.WithValue(ctx, waitsKey{}, &waits), trace)
@@ -184,24 +188,25 @@ func (p *peer) openCopy(ctx context.Context, cancel context.CancelCauseFunc, wan
 	case http.StatusOK:
 		return newBodyConn(resp.Body, cancel), nil
 	}
-	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxPeerBody)) // keeps the connection
+	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxPeerBody)) // lets the connection be reused
 	_ = resp.Body.Close()
 	return nil, fmt.Errorf("%w: %s", ErrPeerFailed, resp.Status)
 }
 
-// waitsKey is the key of an *atomic.Bool in the context of a request: whether it waits for a connection.
+// waitsKey is the context key for an *atomic.Bool that is true while the request is waiting for a
+// connection.
 type waitsKey struct{}
 
-// errNotNeeded ends a dial for which no request waits.
+// errNotNeeded aborts a dial whose request no longer needs a connection.
 var errNotNeeded = errors.New("the connection is no longer needed")
 
-// limitDials returns dial with at most maxCopyDials calls at a time. It omits the call if the request has
-// got another connection meanwhile. net/http would make it, so a burst of short requests would cost a
-// handshake each, for connections that the server closes unused.
+// limitDials wraps dial to allow at most maxCopyDials concurrent calls. It skips a dial if the
+// request has obtained another connection in the meantime. net/http would dial anyway, so each
+// request in a burst would cost a handshake for a connection that the server later closes unused.
 func limitDials(dial dialFunc) dialFunc {
 	running := make(chan struct{}, maxCopyDials)
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := progress.WithTimeout(ctx, peerDeadline) // that of net/http outlives the request
+		ctx, cancel := progress.WithTimeout(ctx, peerDeadline) // net/http's dial context outlives the request
 		defer cancel()
 		select {
 		case running <- struct{}{}:
@@ -216,7 +221,8 @@ func limitDials(dial dialFunc) dialFunc {
 	}
 }
 
-// upgraded is a connection after status 101. in also returns what was read with the response.
+// upgraded is a connection after a 101 Switching Protocols response. It reads from in, which
+// includes any bytes that were buffered along with the response.
 type upgraded struct {
 	net.Conn
 	in io.Reader
@@ -224,8 +230,8 @@ type upgraded struct {
 
 func (u upgraded) Read(p []byte) (int, error) { return u.in.Read(p) }
 
-// bodyConn is the body of a response as a relay.Conn. It discards the acks of its reader. A deadline
-// applies to one Read.
+// bodyConn adapts a response body to relay.Conn. It discards writes, which are only the reader's
+// acknowledgments. A read deadline applies to a single Read.
 type bodyConn struct {
 	body     io.ReadCloser
 	cancel   context.CancelCauseFunc // ends the request

@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-func TestACopyArrivesFromAControllerThatOnlyUpgrades(t *testing.T) {
+func TestCopyWorksWithAControllerThatIgnoresInBody(t *testing.T) {
 	const output = "result\n"
 	source := relay.NewConduit(0)
 	for _, record := range []relay.Record{relay.Data{Stream: wire.StreamStdout, Bytes: []byte(output)}, relay.End{Length: int64(len(output))}} {

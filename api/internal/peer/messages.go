@@ -6,7 +6,8 @@ import (
 	"rcd/wire"
 )
 
-// Internal is the controller that serves the requests of a Client.
+// Internal is the interface through which the handlers call the local controller to serve another
+// controller's Client.
 type Internal interface {
 	// Contacts processes the report of a follower about its agents. Errors wrap
 	// raftnode.ErrNotLeader.
@@ -21,15 +22,16 @@ type Internal interface {
 	// SetCA executes a step of api.Backend.RotateCA.
 	SetCA(ctx context.Context, step SetCA) error
 
-	// Copy opens the local copy of an output. It returns an error without a copy.
+	// Copy opens the local copy of a job's logs. It returns an error if there is none.
 	Copy(ctx context.Context, r CopyRequest) (CopySource, error)
 }
 
-// SetCA is a step of the replacement of the cluster CA. It can be repeated.
+// SetCA asks a controller to perform one step of a cluster CA rotation. It is idempotent.
 type SetCA struct {
 	Step   CAStep `json:"step"`
 	Secret string `json:"secret,omitempty"` // of the new CA
-	// Links connect the new CA to others that it has replaced in a lost cluster.
+	// Links let clients that trust the CA of a lost cluster trust the new CA; see
+	// pki.Keyring.Links.
 	Links [][]byte `json:"links,omitempty"`
 }
 
@@ -56,7 +58,7 @@ type DigestAt struct {
 type ContactReport struct {
 	Node   string    `json:"node"`
 	WallMS int64     `json:"wall_ms"` // the follower's wall clock, Unix milliseconds
-	Agents []Contact `json:"agents"`  // with a session there, or with contact since the last report
+	Agents []Contact `json:"agents"`  // connected to the follower, or heard from since the last report
 	// The incarnation of the follower's data directory, the highest feature level that its build
 	// supports (0 if the build does not report it) and the version of the build.
 	Incarnation string `json:"incarnation,omitempty"`
@@ -79,8 +81,9 @@ type Contact struct {
 	AgoMS    int64  `json:"ago_ms"` // since the last contact
 }
 
-// ContactAnswer is the response to a ContactReport. It contains the known clocks, so that the next
-// leader has those of a majority at once, and what a follower needs for stale reads.
+// ContactAnswer is the response to a ContactReport. It contains the controller clocks that the
+// leader knows, so that the next leader immediately has clocks for a quorum. It also carries the
+// data that a follower needs for stale reads.
 type ContactAnswer struct {
 	Clocks []PeerClock `json:"clocks"`
 	NowMS  int64       `json:"now_ms,omitempty"` // cluster time, Unix milliseconds; 0 from a build that does not report it
@@ -98,26 +101,28 @@ type ContactAnswer struct {
 	Loads map[string]map[string]wire.GPULoad `json:"loads,omitempty"`
 	// Storage is the result of api.StorageBackend on the leader, if it is requested.
 	Storage map[string]*wire.StorageReport `json:"storage,omitempty"`
-	// NonVoters contains what each controller without a vote waits for.
+	// NonVoters says, for each non-voter, what it is waiting for before it can vote.
 	NonVoters map[string]string `json:"non_voters,omitempty"`
-	// Copies contains the leader's copies of the output of running jobs, except empty ones, if they are requested.
-	// It is nil, not empty, if the leader follows each output instead of copying in turns.
+	// Copies lists the lengths of the leader's non-empty copies of running jobs' logs, if
+	// requested. It is nil rather than empty if the leader streams every job's logs continuously
+	// instead of copying them in turns.
 	Copies []CopyLength `json:"copies,omitzero"`
 }
 
-// CopyLength is the length of the copy of a job's output, in bytes.
+// CopyLength is the length in bytes of a controller's copy of a job's logs.
 type CopyLength struct {
 	Job    uint64 `json:"job"`
 	Length int64  `json:"length"`
 }
 
-// HostRefusal is why a controller has last refused the agent of a host.
+// HostRefusal is the reason why a controller most recently refused a host's agent.
 type HostRefusal struct {
-	Code    string `json:"code"` // api.RefusedToken, or that of a session.Refusal
+	Code    string `json:"code"` // api.RefusedToken, or the code of a session.Refusal
 	Message string `json:"message"`
 }
 
-// ServiceActivity is what the leader knows about a service besides the lease table.
+// ServiceActivity is the information about a service that the leader has but the lease table does
+// not store.
 type ServiceActivity struct {
 	Job uint64 `json:"job"` // the newest job of the service at that time
 	// Cause and FailingMS are as in wire.UnreadyJob, if the host has reported that job.
