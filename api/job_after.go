@@ -8,7 +8,8 @@ import (
 	"rcd/wire"
 )
 
-// dependencies returns those of the hypothetical job of an explanation, or the error of its submit.
+// dependencies returns the dependencies of the hypothetical job in an explain request. If they are
+// invalid, it returns the error that submitting the job would cause.
 func (v *view) dependencies(query *query) ([]model.Dependency, error) {
 	ids := func(name string) []string {
 		return strings.FieldsFunc(query.Get(name), func(r rune) bool { return r == ',' })
@@ -27,7 +28,7 @@ func (v *view) dependencies(query *query) ([]model.Dependency, error) {
 	return after, nil
 }
 
-// wireGates returns the codes of the gates of a job.
+// wireGates returns the API codes for the conditions that block a queued job.
 func wireGates(gates model.Gates) (codes []string) {
 	if gates&model.GateAfter != 0 {
 		codes = append(codes, wire.WaitAfter)

@@ -10,7 +10,7 @@ import (
 	"rcd/wire"
 )
 
-// submitAfter returns the body of a submit with more fields.
+// submitAfter returns the request body submitTrue with additional JSON fields.
 func submitAfter(fields string) string { return strings.Replace(submitTrue, "{", "{"+fields+",", 1) }
 
 func TestAJobThatWaitsForAnotherIsListedWithItsReason(t *testing.T) {

@@ -15,8 +15,9 @@ import (
 	"rcd/wire"
 )
 
-// A job is submitted again on the leader, because only the lease table has its whole specification. The
-// result is an ordinary submit, with all its checks.
+// This file implements rc again. The leader builds the new request, because only the lease table
+// has the original job's full specification. The request then passes through all the checks of an
+// ordinary submission.
 
 func (s *server) againRoutes() []route {
 	codes := func(more command.Code) []command.Code {
@@ -38,7 +39,8 @@ func (s *server) againRoutes() []route {
 	}
 }
 
-// again submits a job again. A member of an array becomes a job of its own, with its values.
+// again resubmits a job. An array member is resubmitted as a standalone job, with its values
+// substituted.
 func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any, error) {
 	v, err := s.viewForAgain(ctx, c, withoutFiles(by))
 	if err != nil {
@@ -84,15 +86,17 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 	return answer, explainGone(err, c.target, &by)
 }
 
-// withoutFiles is withoutBundle for the comparison of repeated requests: the files may have changed since.
+// withoutFiles normalizes a request for comparison with a retry, like withoutBundle. It ignores
+// which files were sent, because they may have changed between the two tries.
 func withoutFiles(by wire.AgainRequest) wire.AgainRequest {
 	by.Bundle, by.Files = nil, by.Files || by.Bundle != nil
 	by.Mirror = nil
 	return by
 }
 
-// viewForAgain binds the request ID to a request, and returns the current state. The ID must not depend on the
-// submit that results from it, because the earlier job can change.
+// viewForAgain binds the request ID to the client's request, and returns a current view. The ID
+// cannot be bound to the submission derived from that request, because the original job may change
+// before a retry.
 func (s *server) viewForAgain(ctx context.Context, c *call, request any) (v *view, err error) {
 	if c.origin, err = json.Marshal(request); err != nil {
 		return nil, err
@@ -103,8 +107,8 @@ func (s *server) viewForAgain(ctx context.Context, c *call, request any) (v *vie
 	return v, err
 }
 
-// submittedBy returns the number of the first job that an earlier attempt of a request has submitted, or 0.
-// It remains the result if the original has been deleted since.
+// submittedBy returns the number of the first job that an earlier try of this request submitted, or
+// 0. A retry must return that job even if the job that it repeats has since been deleted.
 func (v *view) submittedBy(c *call) uint64 {
 	r := c.request()
 	switch known := v.RequestFor(r.Scope, r.ID); {
@@ -119,8 +123,8 @@ func (v *view) submittedBy(c *call) uint64 {
 
 const savedNeedsResume = "resume_saved chooses the version of the job that is resumed; add resume"
 
-// resubmit returns the submit of a job with changes, or why the caller cannot repeat it. what names the job
-// or its array.
+// resubmit builds the request that repeats job with the changes in by, or returns the reason why
+// the caller cannot repeat it. what names the job or its array in error messages.
 func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, what string) (wire.SubmitRequest, error) {
 	if err := checkRepeater(who, job, by.Submitter, what); err != nil {
 		return wire.SubmitRequest{}, err
@@ -159,7 +163,8 @@ func checkRepeater(who Identity, job *model.Job, submitter, what string) error {
 	return refuse(string(command.NotJobOwner), "%s belongs to %s, and only its owner can submit it again; %s", what, job.Submitter, next)
 }
 
-// checkRepeatable refuses a job that would lack something that it had the first time.
+// checkRepeatable refuses to repeat a job that depended on something that is no longer available,
+// such as its client, input, files or hold.
 func (v *view) checkRepeatable(job *model.Job, by *wire.AgainRequest) error {
 	switch hold := v.Job(job.Hold); {
 	case job.Kind == model.KindHold:
@@ -179,7 +184,8 @@ func (v *view) checkRepeatable(job *model.Job, by *wire.AgainRequest) error {
 	return nil
 }
 
-// explainGone returns the error of a submit, with the next step if the bundle of the earlier one is gone.
+// explainGone replaces a missing-bundle error with advice to resend the files, if the missing
+// bundle is the original job's. It returns other errors unchanged.
 func explainGone(err error, id string, by *wire.AgainRequest) error {
 	if refused, ok := errors.AsType[*refusal](err); ok && refused.code == wire.CodeBundleMissing && by.Bundle == nil {
 		return refuse(refused.code, "the cluster no longer has the files of %s; send them again with --sync DIR", id)
@@ -202,7 +208,8 @@ func (s *server) againArray(ctx context.Context, c *call, in wire.ArrayAgainRequ
 	return answer, explainGone(err, c.target, &in.Job)
 }
 
-// againMembers checks the array of a request in a view, and submits its members.
+// againMembers validates the request against the array as it is in v, and resubmits the selected
+// members.
 func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.ArrayAgainRequest) (any, error) {
 	a, err := v.exactArray(c.target)
 	if err != nil {
@@ -225,7 +232,8 @@ func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.Ar
 	}
 	c.again = v.recorded(model.Repeat{Number: a.Number, Array: true, Failed: in.Failed})
 	answer, err := submit(ctx, c, v, a, in)
-	// A retry would find its own first attempt.
+	// Skip this for a retried request, for which lastRepair would find the request's own
+	// submission.
 	if out, ok := answer.(wire.Resubmitted); ok && err == nil && in.Failed && v.submittedBy(c) == 0 {
 		out.RepairedBy = v.lastRepair(a.Number)
 		return out, nil
@@ -233,7 +241,7 @@ func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.Ar
 	return answer, err
 }
 
-// resubmitted returns the response for the array or the job with a number.
+// resubmitted builds the response for the new array or job with the given number.
 func (v *view) resubmitted(who Identity, number uint64) (any, error) {
 	if a := v.Array(number); a != nil {
 		out := v.wireArray(a)
@@ -248,10 +256,12 @@ func (v *view) resubmitted(who Identity, number uint64) (any, error) {
 	return nil, refuse(wire.CodeNotFound, "the jobs for this request ID have been deleted; submit again with a new ID")
 }
 
-// selected returns the stored members of an array, or those that have not succeeded, and how many more there were.
+// selected returns an array's members, or only the unsuccessful ones if failed is set. deleted
+// counts the matching members that are no longer in the history.
 func (v *view) selected(a *model.ArraySummary, failed bool) (members []*model.Job, deleted int) {
 	members = v.ArrayMembers(a.Number)
-	// Of a batch that was pruned before feature level 3, only the gaps show that it was larger.
+	// If a batch was pruned before feature level 3, only the gaps in its job numbers reveal that it
+	// had more members.
 	size := max(a.Size, int(members[len(members)-1].Number-a.Number)+1)
 	if !failed {
 		return members, size - len(members)
@@ -260,7 +270,8 @@ func (v *view) selected(a *model.ArraySummary, failed bool) (members []*model.Jo
 	return members, size - a.Succeeded - len(members)
 }
 
-// errDeleted is the refusal for an array of which the history has lost members that the request needs.
+// errDeleted returns the refusal for a request that needs array members that were deleted from the
+// history.
 func errDeleted(a *model.ArraySummary, deleted int, failed, canRepeatAll bool) error {
 	which, next := "", fmt.Sprintf("resubmit individual members (rc jobs %s lists them), or use rc run", a.ID())
 	if failed {
@@ -283,7 +294,7 @@ func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.A
 	if err != nil {
 		return nil, err
 	}
-	job.Resume = "" // each member has its own
+	job.Resume = "" // each member resumes a different job; see resumes
 	each, err := changedAxes(a.Template.Each, modelAxes(in.Each))
 	if err != nil {
 		return nil, err
@@ -304,7 +315,8 @@ func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.A
 	return nil, err
 }
 
-// resumedMembers returns the members of an array that those of the new one resume, in their order; nil: none does.
+// resumedMembers returns, in member order, the number of the job that each new member resumes. It
+// returns nil if the request does not ask to resume.
 func (v *view) resumedMembers(a *model.ArraySummary, in *wire.ArrayAgainRequest) (numbers []uint64, err error) {
 	if !in.Job.Resume {
 		return nil, nil
@@ -322,10 +334,11 @@ func (v *view) resumedMembers(a *model.ArraySummary, in *wire.ArrayAgainRequest)
 	return numbers, nil
 }
 
-// combinations returns the indexes that run again, ascending; nil: all.
+// combinations returns the indexes of the value combinations to rerun, in ascending order. nil
+// means all of them.
 func (v *view) combinations(a *model.ArraySummary, failed bool) (indexes []uint32, err error) {
 	size, err := model.CheckAxes(a.Template.Each)
-	complete := a.Size == size // otherwise it has the failed members of another array
+	complete := a.Size == size // false for a rerun of another array's failed members
 	repeatsAll := complete && !failed
 	if err != nil || repeatsAll {
 		return nil, err
@@ -359,7 +372,7 @@ func (s *server) againBatch(ctx context.Context, c *call, v *view, a *model.Arra
 	case deleted > 0:
 		return nil, errDeleted(a, deleted, in.Failed, false)
 	}
-	// A batch has the changes once for each job.
+	// A batch request repeats the changes for every job, which multiplies their size.
 	if changes, err := json.Marshal(in.Job); err != nil || len(changes)*len(members) > wire.MaxBody {
 		return nil, badRequest("the changes are too large to repeat them for the %d jobs of array %s; pass large values in a file", len(members), a.ID())
 	}

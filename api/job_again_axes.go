@@ -8,8 +8,9 @@ import (
 	"rcd/wire"
 )
 
-// changedAxes returns the axes of an array, with new values and further axes. A new table takes the place of
-// the first axis that it replaces. It modifies changes.
+// changedAxes merges changes into an array's earlier axes. A change replaces the axis of the same
+// name, or else adds an axis. A new table takes the position of the first axis that it replaces.
+// changedAxes modifies changes.
 func changedAxes(earlier, changes []model.Axis) ([]wire.Axis, error) {
 	if len(changes) > 0 {
 		if _, err := model.CheckAxes(changes); err != nil {
@@ -30,7 +31,7 @@ func changedAxes(earlier, changes []model.Axis) ([]wire.Axis, error) {
 			all = append(all, old)
 			continue
 		}
-		if unchanged >= 0 { // its values would be combined with those of other rows
+		if unchanged >= 0 { // the unchanged column would be paired with values from other rows
 			return nil, badRequest("%q and %q are columns of one table, and only %[1]q has new values; give all its columns, as with --each @FILE", old[replaced].Name, old[unchanged].Name)
 		}
 		for _, axis := range old {
@@ -43,7 +44,8 @@ func changedAxes(earlier, changes []model.Axis) ([]wire.Axis, error) {
 	return joinDimensions(append(all, rest...)), nil
 }
 
-// indexOfAxis returns the position of the axis that sets the same variable as a name, or -1.
+// indexOfAxis returns the index of the axis with the given name, or -1. It ignores case, because
+// names that differ only in case set the same environment variable.
 func indexOfAxis(axes []model.Axis, name string) int {
 	return slices.IndexFunc(axes, func(a model.Axis) bool { return strings.EqualFold(a.Name, name) })
 }

@@ -10,8 +10,9 @@ import (
 	"rcd/wire"
 )
 
-// requestOf returns the submit of a job, without what belonged only to that one request: dependencies,
-// deadline, session, no_wait, rebuild and key. It shares nothing that a submit changes with the row.
+// requestOf reconstructs the request that submitted a job. It omits the options that applied only
+// to that one submission: dependencies, deadline, session, no_wait, rebuild and idempotency key.
+// Anything that a submission modifies is copied, so the stored job stays intact.
 func requestOf(j *model.Job) wire.SubmitRequest {
 	in := wire.SubmitRequest{
 		Kind: j.Kind.String(), Name: j.Name, Reason: j.Note, Submitter: j.Submitter, Notify: j.Notify,
@@ -25,7 +26,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		Volumes: j.Volumes, VolumeSubdir: j.VolumeSubdir,
 	}
 	_, in.AfterAny = model.DependencyIDs(j.From)
-	if j.RuntimeRequested { // otherwise it is the ceiling of the devices that the job had
+	if j.RuntimeRequested { // otherwise the limit came from the job's devices
 		in.MaxRuntimeSeconds = j.UncutSpec().MaxRuntimeS
 	}
 	if j.Bundle != nil {
@@ -40,14 +41,14 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 	return in
 }
 
-// override sets a value, unless the new one is nil.
+// override sets *value to *with, unless with is nil.
 func override[T any](value, with *T) {
 	if with != nil {
 		*value = *with
 	}
 }
 
-// changed returns an earlier submit with the changes of a request. It modifies the environment of in.
+// changed returns the original request in with the changes in by applied. It modifies in.Env.
 func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, error) {
 	if err := place(&in, by); err != nil {
 		return in, err
@@ -107,7 +108,9 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	return in, nil
 }
 
-// changeResults applies the changes of the options about results. AfterAny keeps the sources that may have failed.
+// changeResults applies the changes to the results options. It keeps a source in AfterAny, which
+// allows that source to have failed, only if the job still reads from it and by does not list it as
+// a dependency.
 func changeResults(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	if by.Results != nil && len(*by.Results) > 0 {
 		in.NoResults = false
@@ -130,7 +133,7 @@ func moves(by *wire.AgainRequest) bool {
 	return by.DeviceID != "" || by.Selector != "" || by.GPUs != nil || by.Count != 0 || by.Hosts > 1
 }
 
-// place applies the changes of where a job runs.
+// place applies the changes that affect where the job runs.
 func place(in *wire.SubmitRequest, by *wire.AgainRequest) error {
 	selects := by.Selector != "" || by.GPUs != nil || by.Count != 0 || by.Hosts > 1
 	switch inside := by.Hold+by.Job != ""; {
@@ -192,7 +195,8 @@ func reselect(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	}
 }
 
-// forImage returns a selector that requires a container engine if the job has an image, as that of rc run does.
+// forImage adjusts a selector to require a container engine if the job has an image, as rc run
+// does. It drops that requirement if the request removes the image.
 func forImage(text, image string, by *wire.AgainRequest) string {
 	if image != "" {
 		return withKey(text, model.ContainerLabel)
@@ -205,7 +209,8 @@ func forImage(text, image string, by *wire.AgainRequest) string {
 
 func hasTerm(text, term string) bool { return slices.Contains(strings.Split(text, ","), term) }
 
-// withKey returns a selector that has a term on a label. The lease table reports an invalid one.
+// withKey adds a term that requires the label key, unless the selector already mentions that label.
+// An invalid selector is left for the lease table to reject.
 func withKey(text, key string) string {
 	if parsed, err := selector.Parse(text); err == nil && slices.Contains(parsed.Keys(), key) {
 		return text
@@ -213,7 +218,7 @@ func withKey(text, key string) string {
 	return strings.TrimPrefix(text+","+key, ",")
 }
 
-// without returns a selector without its terms on some labels.
+// without removes the terms for the given labels from a selector.
 func without(text string, keys ...string) string {
 	parsed, err := selector.Parse(text)
 	if err != nil {

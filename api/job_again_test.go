@@ -18,10 +18,10 @@ func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
 	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After", "Resume", "ResumeSaved", "Serves", "Merge", "Screen", "Rebuild"}
 	for field := range reflect.TypeFor[model.JobSpec]().Fields() {
 		job := model.Job{RuntimeRequested: true, JobSpec: nonzero.Only[model.JobSpec](field.Name)}
-		if field.Name == "From" { // with Any, it would also be in After
+		if field.Name == "From" { // with Any set, the source would also appear in After
 			job.From = []model.Dependency{{Job: 2}}
 		}
-		if field.Name == "Mirror" { // it belongs to a bundle
+		if field.Name == "Mirror" { // Mirror requires a bundle
 			job.Bundle = nonzero.Only[model.JobSpec]("Bundle").Bundle
 		}
 		if field.Name == "FromPaths" {
@@ -38,9 +38,9 @@ func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
 }
 
 func TestAgainCanChangeEachOption(t *testing.T) {
-	fixed := []string{"Submitter", "IdempotencyKey", "Kind", "Reason", "ClientCwd", "ClientVenv", "NoGPU"} // NoGPU by GPUs
+	fixed := []string{"Submitter", "IdempotencyKey", "Kind", "Reason", "ClientCwd", "ClientVenv", "NoGPU"} // NoGPU is changed through GPUs
 	for field := range reflect.TypeFor[wire.SubmitRequest]().Fields() {
-		if slices.Contains(fixed, field.Name) || field.Name == "Resume" { // it needs the job; see TestAJobIsResumedWithItsResults
+		if slices.Contains(fixed, field.Name) || field.Name == "Resume" { // Resume needs the job; see TestAJobIsResumedWithItsResults
 			continue
 		}
 		var by wire.AgainRequest
@@ -92,7 +92,7 @@ func ofAnn(fields string) string {
 	return `{"submitter":"ann@box"` + strings.TrimSuffix(","+fields, ",") + "}"
 }
 
-// again submits a job of ann@box again, and returns the new row.
+// again resubmits a job as ann@box, and returns the new job from the lease table.
 func (n *node) again(id, changes string, headers ...string) *model.Job {
 	t := n.cluster.t
 	t.Helper()
@@ -119,7 +119,8 @@ func arrayChanges(ofJob, fields string) string {
 	return `{"job":` + ofAnn(ofJob) + strings.TrimSuffix(","+fields, ",") + "}"
 }
 
-// notAgain sends a request that must be refused with a message that contains a text.
+// notAgain checks that resubmitting a job or array creates no jobs, and fails with the given status
+// and code and a message that contains text.
 func (n *node) notAgain(id, body string, status int, code, text string) {
 	t := n.cluster.t
 	t.Helper()
@@ -131,7 +132,7 @@ func (n *node) notAgain(id, body string, status int, code, text string) {
 	}
 }
 
-// runAll runs the jobs from a number on, one after the other, with these exit codes.
+// runAll runs consecutive jobs, starting with number first, and ends each with the next exit code.
 func (c *cluster) runAll(first uint64, codes ...int32) {
 	c.t.Helper()
 	for i, code := range codes {
@@ -245,7 +246,7 @@ func TestAgainFailedRunsWhatHasNotSucceededWithItsValues(t *testing.T) {
 	})
 }
 
-// keepFinished deletes the oldest finished jobs.
+// keepFinished deletes all but the newest count finished jobs.
 func (n *node) keepFinished(count int) {
 	n.ask("PATCH", "/v1/settings", fmt.Sprintf(`{"max_finished":%d}`, count), 200)
 	n.cluster.must(&command.JobPrune{Limit: 100})
@@ -295,7 +296,7 @@ func TestAgainRepeatsTheJobsOfABatch(t *testing.T) {
 	})
 }
 
-func TestARepeatedAgainHasOneEffectAlthoughTheOriginalHasChanged(t *testing.T) {
+func TestAgainIsIdempotentEvenIfTheOriginalJobChanges(t *testing.T) {
 	withBundle(t, func(t *testing.T, c *cluster, n *node) {
 		n.submit(strings.Replace(submitBundle, "{", `{"max_runtime_seconds":60,`, 1))
 		first := n.again("j-1", "", "Idempotency-Key", "k")

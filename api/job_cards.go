@@ -10,7 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// cardsOf returns wire.Job.Cards. Devices without a model and a size, such as retired ones, are left out.
+// cardsOf summarizes a job's GPUs by model, for wire.Job.Cards. It omits devices whose model and
+// memory size are both unknown, such as retired ones.
 func (v *view) cardsOf(job *model.Job) (cards []wire.Card) {
 	ranks := []*model.Job{job}
 	if job.Hosts > 1 && job.Rank == 0 {
@@ -51,8 +52,8 @@ func cardOf(d *model.Device) (card wire.Card) {
 	return card
 }
 
-// cardsAfterSubmit is cardsOf for a job that this controller has just submitted. Its own state has that
-// entry, so the submit waits for no other controller.
+// cardsAfterSubmit is cardsOf for a job that this controller has just submitted. The local state
+// already includes the job, so a stale read is enough and avoids waiting for other controllers.
 func (s *server) cardsAfterSubmit(ctx context.Context, job *model.Job) []wire.Card {
 	if len(job.Devices) == 0 {
 		return nil
@@ -64,7 +65,8 @@ func (s *server) cardsAfterSubmit(ctx context.Context, job *model.Job) []wire.Ca
 	return v.cardsOf(job)
 }
 
-// cardsNote returns the cards of a job on its own host, to follow its devices in a sentence, or "".
+// cardsNote returns a parenthetical such as " (A30, 24G)" to follow a job's device IDs in a
+// sentence, or "". For a multi-node job, it covers only this rank's host.
 func (v *view) cardsNote(job *model.Job) string {
 	own := *job
 	own.Hosts = 0

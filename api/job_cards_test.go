@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-// GPULoads implements LoadBackend: only the first GPU of the host rig reports its use.
+// GPULoads implements LoadBackend. Only rig:gpu0 reports a load.
 func (n *node) GPULoads(_ context.Context, hosts []string) map[string]map[string]wire.GPULoad {
 	all := map[string]map[string]wire.GPULoad{}
 	for _, host := range hosts {
@@ -35,7 +35,7 @@ func (c *cluster) registerRig() {
 	})
 }
 
-func TestAJobNamesItsCardsFromItsSubmitToAfterItsEnd(t *testing.T) {
+func TestAJobShowsItsGPUModelsWhenSubmittedRunningAndEnded(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.registerRig()
 		n := c.nodes["c2"]

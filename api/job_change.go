@@ -59,7 +59,7 @@ func (s *server) changeArray(ctx context.Context, c *call, in wire.ChangeRequest
 	return s.arrayAnswer(ctx, c, result)
 }
 
-// jobChange returns the command for a request, without its job.
+// jobChange converts a request to a command. The caller must set the command's Job.
 func jobChange(c *call, in wire.ChangeRequest) (*command.JobChange, error) {
 	body := &command.JobChange{
 		By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin,

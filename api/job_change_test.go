@@ -17,7 +17,7 @@ func TestAQueuedJobOrArrayIsChanged(t *testing.T) {
 			resp, raw := n.do("POST", path+"/change", clientToken, body)
 			wantError(t, resp, raw, status, string(code))
 		}
-		limited := strings.Replace(submitTrue, "box:gpu1", "box:gpu0", 1) // it allows an hour
+		limited := strings.Replace(submitTrue, "box:gpu1", "box:gpu0", 1) // gpu0 has a one-hour limit
 		n.submit(limited)
 		n.submit(limited)
 		c.nodes["c1"].heldLevel = command.LevelRequeue - 1

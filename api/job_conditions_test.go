@@ -10,7 +10,7 @@ import (
 	"rcd/wire"
 )
 
-// exitWith starts a job on the host box, and reports its exit with 0 and the rest of an outcome.
+// exitWith starts a job on the host box, and ends it with exit code 0 and the other fields of o.
 func (c *cluster) exitWith(number uint64, o model.Outcome) {
 	c.t.Helper()
 	c.start(number)

@@ -36,7 +36,8 @@ func submitHintsIn(r *http.Request) (submitHints, error) {
 
 // applySubmitHints applies the optional headers to the jobs that support them.
 func (s *server) applySubmitHints(ctx context.Context, requested submitHints, submit *command.JobEnqueue) error {
-	// The level only rises, so the local state is enough, and the submit does not wait for a read.
+	// The feature level never decreases, so a stale read is enough and does not delay the
+	// submission.
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || v.FeatureLevel() < command.LevelMerge {
 		return err
@@ -48,7 +49,7 @@ func (s *server) applySubmitHints(ctx context.Context, requested submitHints, su
 	merge, survive := requested[wire.HeaderMerge] != "", requested[wire.HeaderSurvive] != ""
 	for i := range jobs {
 		j := &jobs[i]
-		// The stdout of rc's own programs carries a protocol.
+		// rc's own programs speak a protocol on stdout, so their stderr must not be merged into it.
 		j.Merge = merge && j.Kind == model.KindJob && !j.OwnProgram()
 		canResume := (j.Preemptible || j.Requeue) && j.HasDirectory() && !j.NoResults
 		if survive && j.Retries == 0 && canResume {

@@ -8,7 +8,7 @@ import (
 	"rcd/wire"
 )
 
-func TestOnlyAJobThatCanContinueGetsRetriesByAWish(t *testing.T) {
+func TestTheSurviveHeaderAddsRetriesOnlyToResumableJobs(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		const stoppable = `"results":["out"],"preemptible":true`
 		retries := func(fields string, headers ...string) int {

@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-func TestTheIDOfADeletedJobNeverStandsForAnother(t *testing.T) {
+func TestADeletedJobIDNeverResolvesToAnotherJob(t *testing.T) {
 	const gone = "has left the history"
 	for _, jobs := range []int{10, 11} { // one or two IDs begin with j-1
 		inBubble(t, func(t *testing.T, c *cluster) {
@@ -100,7 +100,7 @@ func TestTransfersDoNotFillTheLog(t *testing.T) {
 	})
 }
 
-func TestTheLogHasTheResultOfEachEnd(t *testing.T) {
+func TestTheRaftLogShowsHowEachJobEnded(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := withHardware(c)
 		for range 3 {

@@ -11,7 +11,7 @@ import (
 func TestAJobShowsTheOptionsAndTheDigestOfItsImage(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c2"]
-		c.allowBundles() // it upgrades the cluster
+		c.allowBundles() // raises the feature level
 		n.submit(strings.Replace(submitTrue, "{", `{"image":"app","entrypoint":"python","pull":"always",`, 1))
 		c.must(&command.JobStart{JobRef: c.ref(1), Host: "box", Instance: "agent-1", UsedImage: &model.UsedImage{Digest: "sha256:aa"}})
 		for _, step := range [][4]string{

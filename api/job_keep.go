@@ -7,7 +7,7 @@ import (
 	"rcd/wire"
 )
 
-// addKept sets the fields about the devices of a failed job.
+// addKept sets the fields of out that describe devices retained by --keep after a failure.
 func addKept(out *wire.Job, j *model.Job) {
 	if out.NotKept = j.NotKept; j.Takeover != nil {
 		out.TakesOver = model.JobID(j.Takeover.Hold)
@@ -15,7 +15,9 @@ func addKept(out *wire.Job, j *model.Job) {
 	out.EndBy = endBy(j)
 }
 
-// endBy returns Job.EndByMS as a time, or nil. Such a row was queued only once, at its submit.
+// endBy converts Job.EndByMS from cluster uptime to wall-clock time, or returns nil if it is unset.
+// A job with EndByMS has been queued only once, so its SubmittedAtMS and QueuedUptimeMS refer to
+// the same instant.
 func endBy(j *model.Job) *time.Time {
 	if j.EndByMS == 0 {
 		return nil
@@ -23,7 +25,8 @@ func endBy(j *model.Job) *time.Time {
 	return optionalTime(j.SubmittedAtMS + j.EndByMS - j.QueuedUptimeMS)
 }
 
-// failedJobOf returns the failed job in place of the hold that keeps its devices, and any other job itself.
+// failedJobOf returns the failed job whose devices j retains, if j is a hold created by --keep.
+// Otherwise it returns j.
 func (v *view) failedJobOf(j *model.Job) *model.Job {
 	if failed := v.Job(j.HeldAfter); failed != nil && failed.KeptBy == j.Number {
 		return failed
@@ -31,8 +34,8 @@ func (v *view) failedJobOf(j *model.Job) *model.Job {
 	return j
 }
 
-// inheritedKeep returns the KeepSeconds of a submit that repeats a job and does not set it: as much of the earlier
-// one as the new options and the present setting allow.
+// inheritedKeep returns KeepSeconds for a resubmission that does not set it. This is the original
+// job's value, reduced to what the new options and the cluster's current limit allow.
 func (v *view) inheritedKeep(in *wire.SubmitRequest) int64 {
 	if in.Preemptible || in.Hosts > 1 {
 		return 0
