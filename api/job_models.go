@@ -10,8 +10,8 @@ import (
 	"rcd/model"
 )
 
-// resolveModels replaces the short names of models in the jobs of a command, so that the log has
-// only selectors that all builds match in the same way.
+// resolveModels expands short GPU model names in the selectors of a command's jobs. The Raft log
+// then contains only selectors that every version of rc evaluates in the same way.
 func (s *server) resolveModels(ctx context.Context, body any, requests ...command.Request) error {
 	var specs []*model.JobSpec
 	switch b := body.(type) {
@@ -22,7 +22,7 @@ func (s *server) resolveModels(ctx context.Context, body any, requests ...comman
 	case *command.ServiceSet:
 		specs = append(specs, &b.Spec)
 	}
-	if !slices.ContainsFunc(specs, mayNameModel) { // the usual submit does not wait for a read
+	if !slices.ContainsFunc(specs, mayNameModel) { // most submissions need not wait for a read
 		return nil
 	}
 	v, err := s.viewOnce(ctx, ReadOptions{})
@@ -36,7 +36,7 @@ func mayNameModel(spec *model.JobSpec) bool {
 	return !spec.NoGPU && strings.Contains(spec.Selector, catalog.Key)
 }
 
-// resolveModels replaces the short names of models in the selectors of jobs.
+// resolveModels expands short GPU model names in each job's selector, in place.
 func (v *view) resolveModels(specs ...*model.JobSpec) error {
 	if !slices.ContainsFunc(specs, mayNameModel) {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"rcd/wire"
 )
 
-// submitNamed returns the body of a submit with a name.
+// submitNamed returns the request body for a job with the given name.
 func submitNamed(name string) string {
 	text, _ := json.Marshal(name)
 	return strings.Replace(submitTrue, "{", `{"name":`+string(text)+",", 1)

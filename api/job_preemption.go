@@ -8,7 +8,8 @@ import (
 	"rcd/wire"
 )
 
-// shownJob is wireJob with what only the other rows of the lease table show about a job.
+// shownJob is like wireJob, but also sets the fields that depend on other jobs or hosts in the
+// lease table.
 func (v *view) shownJob(who Identity, j *model.Job) wire.Job {
 	out := wireJob(who, j)
 	out.Preemption, out.Work = v.preemption(j), v.applyKeep(out.Work)
@@ -24,7 +25,8 @@ func (v *view) shownJobs(who Identity, rows []*model.Job) []wire.Job {
 	return out
 }
 
-// preemption returns for which job and when a job is stopped, or nil if it is no victim.
+// preemption reports which job j is being preempted for, and when j will be signaled. It returns
+// nil if j is not being preempted.
 func (v *view) preemption(j *model.Job) *wire.Preemption {
 	if !j.Preemptible || !j.State.Active() {
 		return nil
@@ -42,7 +44,8 @@ func (v *view) preemption(j *model.Job) *wire.Preemption {
 	return out
 }
 
-// preemptionText continues the sentence about a job that has devices.
+// preemptionText returns the clause about preemption to append to the description of a job that has
+// devices, or "".
 func (v *view) preemptionText(j *model.Job) string {
 	switch p := v.preemption(j); {
 	case v.lentText(j) != "":
@@ -59,7 +62,8 @@ func (v *view) preemptionText(j *model.Job) string {
 	return "; it is being preempted"
 }
 
-// lentText returns for which job a service on reserved devices will be stopped, or "" for any other job.
+// lentText explains that a service is borrowing devices reserved for another job, and will be
+// stopped when that job needs them. It returns "" if j is not such a service.
 func (v *view) lentText(j *model.Job) string {
 	other := v.LentBy(j)
 	if other == nil || j.KillRequested {
@@ -68,7 +72,8 @@ func (v *view) lentText(j *model.Job) string {
 	return "its devices are reserved for " + other.ID() + ", so it is preemptible: it sleeps when they are needed, even with requests"
 }
 
-// endAtPreemption ends the period of a running or queued job when it is expected to leave for another one.
+// endAtPreemption ends a job's timeline period at the time when the forecast expects it to be
+// stopped for another job. j can be running or queued.
 func (v *view) endAtPreemption(p *wire.Period, j *model.Job) {
 	if !j.Preemptible && j.Serves == nil {
 		return
@@ -78,7 +83,8 @@ func (v *view) endAtPreemption(p *wire.Period, j *model.Job) {
 	}
 }
 
-// addAttempts adds the runs since a time after which their jobs returned to the queue.
+// addAttempts calls add with a timeline period for each earlier attempt of a requeued job, if that
+// attempt ended at or after from.
 func (v *view) addAttempts(from time.Time, add func(devices []string, p wire.Period)) {
 	for j := range v.ReturnedSince(from.UnixMilli()) {
 		for _, a := range j.Earlier {
@@ -93,7 +99,8 @@ func (v *view) addAttempts(from time.Time, add func(devices []string, p wire.Per
 	}
 }
 
-// claimText continues the sentence about a queued job that preempts others.
+// claimText returns the clauses to append to the description of a queued job that preempts others,
+// or "".
 func (v *view) claimText(j *model.Job) (text string) {
 	if j.Preempts == nil {
 		return ""
@@ -107,12 +114,12 @@ func (v *view) claimText(j *model.Job) (text string) {
 	return text
 }
 
-// signalTime returns when the victims of a job are signalled.
+// signalTime returns when the jobs that claimant preempts will be signaled to stop.
 func (v *view) signalTime(claimant *model.Job) *time.Time {
 	return latestTime(max(v.NowMS()+v.PreemptionAtMS(claimant)-v.UptimeMS(), v.now.UnixMilli()))
 }
 
-// startsWithin continues the sentence about a queued job with its latest start.
+// startsWithin returns a clause that gives a queued job's latest expected start.
 func (v *view) startsWithin(latest time.Time) string {
 	return "; it starts within " + textfmt.About(-v.seconds(latest))
 }

@@ -11,7 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// TestAPreemptionIsShownFromTheClaimToTheHistory: j-1 runs on one of two GPUs, and j-2 needs both.
+// In TestAPreemptionIsShownFromTheClaimToTheHistory, j-1 runs on one of two GPUs and is preempted
+// for j-2, which needs both.
 func TestAPreemptionIsShownFromTheClaimToTheHistory(t *testing.T) {
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
 		get := func(path string) string { return n.ask("GET", path, "", 200) }
@@ -99,7 +100,7 @@ func TestAPreemptionIsShownFromTheClaimToTheHistory(t *testing.T) {
 			t.Errorf("%+v", total)
 		}
 
-		// The rows of the queue take a shorter path than the others.
+		// Queued jobs are converted by a separate fast path (queuedRow), so check them too.
 		c.start(2)
 		fetchAs[wire.Job](n, clientToken, "POST", "/v1/jobs/j-2/requeue", `{"submitter":"ann"}`)
 		c.finish(2, model.EndRequeued, 143, "")

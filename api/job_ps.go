@@ -97,7 +97,8 @@ func (v *view) ps(r *http.Request, who Identity) (any, error) {
 	return body, nil
 }
 
-// listed yields the matching jobs that have not ended, and then those that have ended within a time.
+// listed yields the matching unfinished jobs, followed by the matching jobs that ended recently.
+// within is how far back to look.
 func (v *view) listed(f fsm.UnfinishedFilter, within time.Duration) iter.Seq[fsm.Listed] {
 	return func(yield func(fsm.Listed) bool) {
 		for at := range v.Unfinished(f) {
@@ -108,7 +109,8 @@ func (v *view) listed(f fsm.UnfinishedFilter, within time.Duration) iter.Seq[fsm
 		if within == 0 {
 			return
 		}
-		// Uptime does not include the time without a leader, so this includes all jobs since then.
+		// Cluster uptime pauses while there is no leader, so this range can include older jobs but
+		// never misses one. The wall-clock check below removes the older ones.
 		for j := range v.EndedAfter(v.UptimeMS() - within.Milliseconds()) {
 			recent := j.FinishedAtMS >= v.now.Add(-within).UnixMilli()
 			if recent && f.Selects(j) && !yield(fsm.Listed{Job: j}) {
@@ -118,7 +120,8 @@ func (v *view) listed(f fsm.UnfinishedFilter, within time.Duration) iter.Seq[fsm
 	}
 }
 
-// psBody is a wire.JobRows that is converted and encoded in parts, for the same reason as stateBody.
+// psBody is a wire.JobRows that is converted and encoded in parts, to avoid the large allocations
+// described at stateBody.
 type psBody struct {
 	v        *view
 	query    wire.RowQuery
@@ -188,7 +191,7 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 		}
 		started = append(started, wire.JobRow{DeviceID: m.Device(), StartedAt: optionalTime(m.StartedAtMS), NoContact: b.v.noContactSince(m) != nil})
 	}
-	first := row // so that only the rows of arrays are on the heap
+	first := row // copy, so that row escapes to the heap only for arrays
 	return new(wireArray(b.v.Array(j.Array))).Row(&first, started, detail)
 }
 
@@ -200,8 +203,9 @@ func (b *psBody) forecasted() *fsm.Forecast {
 	return b.forecast
 }
 
-// queuedRow returns the row of a job in the queue that has no template. It equals that of wireJob, whose other
-// fields would be most of the cost of a long queue.
+// queuedRow is a fast path for a queued job without an array template. It returns the same row as
+// going through wireJob, but skips the unused fields, which would dominate the cost of listing a
+// long queue.
 func queuedRow(j *model.Job, detail wire.RowDetail) wire.JobRow {
 	row := wire.JobRow{
 		ID: j.ID(), Submitter: j.Submitter, Command: j.Command, Name: j.Name, Reason: j.Note, Image: j.Image, DeviceID: j.Pinned, Service: serviceOf(j),

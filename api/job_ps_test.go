@@ -21,7 +21,7 @@ func registerFar(c *cluster) {
 	})
 }
 
-// submitMixed fills the cluster with jobs of each form that a row distinguishes.
+// submitMixed submits every kind of job that /v1/ps shows differently.
 func submitMixed(c *cluster, n *node) {
 	registerFar(c)
 	job := func(submitter, fields string) string {
@@ -48,7 +48,7 @@ func submitMixed(c *cluster, n *node) {
 	fetchAs[wire.Batch](n, clientToken, "POST", "/v1/jobs:batch", `{"jobs":[`+job("bob", `"selector":"vram"`)+","+job("bob", `"selector":"vram","name":"lr"`)+`]}`)
 }
 
-func TestRowsAreThoseOfTheWholeState(t *testing.T) {
+func TestPsRowsMatchRowsDerivedFromTheFullState(t *testing.T) {
 	filters := map[string]wire.RowQuery{
 		"":                                    {},
 		"submitter=ann":                       {Submitter: "ann"},

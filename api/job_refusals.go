@@ -5,7 +5,7 @@ import (
 	"rcd/wire"
 )
 
-// addRefusals adds to the public form of a job how often hosts have refused it, and which.
+// addRefusals records in out how often hosts have refused to start the job, and which hosts did.
 func addRefusals(out *wire.Job, j *model.Job) {
 	out.Refusals = int(j.Refusals)
 	for _, r := range j.RefusedBy {

@@ -10,14 +10,15 @@ import (
 	"rcd/wire"
 )
 
-// notStarted reports that a job on the host shelf has not started.
+// notStarted reports that the host named shelf failed to start a job.
 func (c *cluster) notStarted(number uint64, o model.Outcome) {
 	c.t.Helper()
 	o.JobRef, o.End = c.ref(number), model.EndStartFailed
 	c.must(&command.JobFinish{Host: "shelf", Instance: "agent-2", Outcome: o})
 }
 
-// preferShelf adds a host that has the fewest labels among those with the label cpus, so it is the first choice.
+// preferShelf adds a host named shelf. The scheduler tries it first, because it has the fewest
+// labels of the hosts with a cpus label.
 func (c *cluster) preferShelf() {
 	c.t.Helper()
 	c.registerShelf()
@@ -83,7 +84,7 @@ func TestWhyDoesNotSayThatARefusedJobHasEnded(t *testing.T) {
 	})
 }
 
-func TestWhyExplainsAMissingShareInSentences(t *testing.T) {
+func TestWhyExplainsAnUnmountedFileSystemInSentences(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		c.preferShelf()
 		n.submit(`{"submitter":"ann@box","device_id":"shelf:gpu0","command":["train"]}`)

@@ -7,7 +7,8 @@ import (
 	"rcd/model"
 )
 
-// recorded returns command.JobEnqueue.Again for a submit: nil until the cluster can store it.
+// recorded returns r for use as command.JobEnqueue.Again, or nil if the cluster's feature level is
+// too low to store it.
 func (v *view) recorded(r model.Repeat) *model.Repeat {
 	if v.FeatureLevel() < command.LevelRepeats {
 		return nil
@@ -15,7 +16,7 @@ func (v *view) recorded(r model.Repeat) *model.Repeat {
 	return &r
 }
 
-// repeatedBy returns the IDs of the last submits that repeat a job or an array.
+// repeatedBy returns the IDs of the most recent reruns of a job or array.
 func (v *view) repeatedBy(of model.Dependency) (ids []string) {
 	for _, j := range v.RepeatsOf(of) {
 		ids = append(ids, j.SubmitID())
@@ -23,14 +24,15 @@ func (v *view) repeatedBy(of model.Dependency) (ids []string) {
 	return ids
 }
 
-// lastRepair returns the ID of the newest submit that has repeated the failed members of an array, or those of
-// such a submit in turn, and of which a job has succeeded or has not ended. It is "" if there is none.
+// lastRepair returns the ID of the newest rerun of an array's failed members, following reruns of
+// those reruns. It skips reruns that ended without any job succeeding, and returns "" if none
+// remains.
 func (v *view) lastRepair(array uint64) string {
 	for _, j := range slices.Backward(v.RepeatsOf(model.Dependency{Job: array, Array: true})) {
 		if !j.Repeats.Failed || j.Number <= array {
 			continue
 		}
-		counts := j.Tally() // the only failed job of a batch is repeated without an array
+		counts := j.Tally() // a batch's only failed job is rerun as a standalone job
 		if j.InArray() {
 			if later := v.lastRepair(j.Array); later != "" {
 				return later

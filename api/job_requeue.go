@@ -9,7 +9,7 @@ import (
 	"rcd/wire"
 )
 
-// requeue stops a job so that it returns to the queue. The job shows the result.
+// requeue stops a job so that it returns to the queue, and responds with the updated job.
 func (s *server) requeue(ctx context.Context, c *call, in wire.RequeueRequest) (any, error) {
 	_, job, err := s.resolveJob(ctx, c)
 	if err != nil {

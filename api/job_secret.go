@@ -10,7 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// addEnv adds the variables of a job to its public form. Only the owner gets values, and never those of secrets.
+// addEnv adds a job's environment variables to out. Only the owner sees their values, and nobody
+// sees the values of secrets.
 func addEnv(out *wire.Job, who Identity, j *model.Job, spec *model.JobSpec) {
 	out.Secrets = spec.Secrets
 	if j.OwnedBy(who.Scope, "") {
@@ -20,7 +21,8 @@ func addEnv(out *wire.Job, who Identity, j *model.Job, spec *model.JobSpec) {
 	}
 }
 
-// checkOuterSecrets refuses jobs that would show a secret of the hold or job inside which they run.
+// checkOuterSecrets refuses a job that runs inside a hold or another job if its specification would
+// expose one of the outer job's secrets.
 func (s *server) checkOuterSecrets(ctx context.Context, who Identity, specs ...model.JobSpec) error {
 	for i := range specs {
 		spec := &specs[i]
@@ -36,7 +38,8 @@ func (s *server) checkOuterSecrets(ctx context.Context, who Identity, specs ...m
 		if err != nil {
 			return err
 		}
-		// For other callers, the refusal would confirm a guess. The lease table rejects their jobs.
+		// Check only callers who may enter the outer job. For anyone else, a refusal would confirm
+		// a guess at the secret, and the lease table rejects their jobs anyway.
 		if outer := v.Job(number); outer != nil && v.mayEnter(who, outer, spec.Submitter) {
 			if err := outer.CheckNotShownBy(spec); err != nil {
 				return badRequest("%v", err)
@@ -56,8 +59,9 @@ func (v *view) mayEnter(who Identity, outer *model.Job, submitter string) bool {
 	return runs && (c.Is(outer) || outer.Number == c.For.Hold)
 }
 
-// changeSecrets applies the changes of the secrets. It removes the earlier values, also of a job that has not
-// ended, so that the result does not depend on the time. It modifies the environment of in.
+// changeSecrets applies a resubmission's changes to the list of secrets. It always removes the old
+// values from in.Env, even if the original job is still running and has them, so that the result
+// does not depend on timing.
 func changeSecrets(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	var remaining []string
 	for _, name := range in.Secrets {
@@ -69,7 +73,8 @@ func changeSecrets(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	in.Secrets = append(remaining, by.Secrets...)
 }
 
-// checkSecretsGiven refuses a repeated job for which the caller has not sent an earlier secret again.
+// checkSecretsGiven refuses a resubmission unless the caller has resent or unset each of the
+// original job's secrets.
 func checkSecretsGiven(job *model.Job, in *wire.SubmitRequest, what string) error {
 	for _, name := range job.Secrets {
 		if _, given := in.Env[name]; !given && slices.Contains(in.Secrets, name) {

@@ -108,7 +108,7 @@ func TestASubmitWithASecretNamesTheHostsWithASharedAccount(t *testing.T) {
 			want       []string
 		}{
 			{"rc_bob", anywhere + secretEnv, []string{"shared"}},
-			{clientToken, anywhere + secretEnv, []string{"per-user", "shared"}}, // its users are one identity
+			{clientToken, anywhere + secretEnv, []string{"per-user", "shared"}}, // a static token's users share one identity
 			{"rc_bob", anywhere + `"env":{"SEED":"1"}`, nil},
 			{"rc_bob", `"selector":"rcd_account!=shared","command":["train"],` + secretEnv, nil},
 			{"rc_bob", `"device_id":"shared:gpu0","command":["train"],` + secretEnv, []string{"shared"}},

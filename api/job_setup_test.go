@@ -10,7 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// submitSetup returns a submit with files, a set-up from Windows, and more fields, each before a comma.
+// submitSetup returns the request body for a job with files and a setup script that has Windows
+// line endings. fields holds additional JSON fields, each followed by a comma.
 func submitSetup(fields string) string {
 	return strings.Replace(submitBundle, "{", "{"+fields+`"setup":"make\r\nmake install\r\n",`, 1)
 }

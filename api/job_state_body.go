@@ -8,15 +8,16 @@ import (
 	"rcd/wire"
 )
 
-// stateBody is a wire.State whose queue is converted and encoded job by job. As one value, a long queue needs
-// copies of many megabytes, which the garbage collector cannot interrupt, so all other requests would wait.
+// stateBody is a wire.State whose queue is converted and encoded one job at a time. Encoding a long
+// queue as one value requires memory copies of many megabytes. The garbage collector cannot
+// interrupt those copies, so they would stall all other requests.
 type stateBody struct {
 	rest   wire.State // with an empty Queued
 	queued []*model.Job
 	who    Identity
 }
 
-// partBytes is the length from which a part of an encoded state is complete.
+// partBytes is the size at which encode finishes one part and starts the next.
 const partBytes = 64 << 10
 
 // encode returns the JSON in parts.
@@ -25,7 +26,7 @@ func (s *stateBody) encode() (parts [][]byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	const empty = `"queued":[]` // no text contains it, because its quotes would be escaped
+	const empty = `"queued":[]` // cannot occur inside a string, where quotes are escaped
 	at := bytes.Index(rest, []byte(empty)) + len(empty) - 1
 	parts = append(parts, rest[:at])
 	var part bytes.Buffer
@@ -50,7 +51,7 @@ func (s *stateBody) encode() (parts [][]byte, err error) {
 	return append(parts, part.Bytes()), nil
 }
 
-// encode returns the body of a reply in parts, and its type.
+// encode returns a reply's body in parts, and its content type.
 func (rep *reply) encode() (parts [][]byte, contentType string, err error) {
 	switch body := rep.body.(type) {
 	case nil:

@@ -6,7 +6,7 @@ import (
 	"rcd/wire"
 )
 
-func TestAKnownKeyReturnsItsJobForInvalidOptions(t *testing.T) {
+func TestAKnownIdempotencyKeyReturnsItsJobDespiteInvalidOptions(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c1"]
 		const noCommand = `{"submitter":"ann","device_id":"box:gpu1","idempotency_key":"k"`

@@ -13,7 +13,7 @@ import (
 	"rcd/wire"
 )
 
-// jobAccess is what the token of a job can name in the path of a route.
+// jobAccess specifies which jobs a job token may name in a route's path.
 type jobAccess uint8
 
 const (
@@ -22,8 +22,8 @@ const (
 	noJob                             // the path names no job
 )
 
-// jobTokenRoutes are the only routes for the token of a job. Their handlers see the caller as the owner of
-// that job.
+// jobTokenRoutes are the only routes that accept a job token. Their handlers treat the caller as
+// the job's owner.
 var jobTokenRoutes = map[string]jobAccess{
 	"GET /v1/jobs/{id}":          ownJob | ownCommands,
 	"GET /v1/jobs/{id}/gpus":     ownJob | ownCommands,
@@ -37,21 +37,22 @@ var jobTokenRoutes = map[string]jobAccess{
 	"GET /v1/jobs/{id}/attach":   ownCommands,
 	"GET /v1/jobs/{id}/tty/out":  ownCommands,
 	"POST /v1/jobs/{id}/tty/in":  ownCommands,
-	"POST /v1/streams/{id}":      noJob, // only its own, see auth.OwnScope
+	"POST /v1/streams/{id}":      noJob, // only the job's own streams; see auth.OwnScope
 	"GET /v1/whoami":             noJob,
-	"GET /v1/leader":             noJob, // so that its streams leave a controller that has failed
+	"GET /v1/leader":             noJob, // lets the job's streams move off a failed controller
 }
 
-// admitJob checks the token of a job and its access to the route of a request, and returns its identity. The
-// leader checks a forwarded request again.
+// admitJob verifies a job token and its access to the requested route, and returns the caller's
+// identity. The leader checks a forwarded request again.
 func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 	ref := *auth.Job(claimed)
 	who, err := admitJobIn(auth.Table(s.Access), r, claimed)
 	if err == nil {
 		return who, nil
 	}
-	// This controller may not have applied the start of the job, or its command. A program can also be faster
-	// than the report of its start.
+	// Retry with current state, because this controller may not yet have applied the start of the
+	// job or of the command in the path. A program can also call the API before its host has
+	// reported the start.
 	ctx, cancel := context.WithTimeout(r.Context(), requestDeadline)
 	defer cancel()
 	for {
@@ -71,14 +72,15 @@ func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 	}
 }
 
-// errNotRestored is an outage, which clients outlast: a cluster that never had a job has probably
-// replaced the lost one of the caller.
+// errNotRestored is returned by a cluster that has never had a job, which probably replaces the
+// caller's lost cluster. It uses an outage code so that clients keep retrying until the backup is
+// restored.
 var errNotRestored = refuse(wire.CodeNoLeader, "this cluster is new, so it cannot verify job tokens; try again after its backup is restored")
 
 var errJobToken = refuse(wire.CodeUnauthorized, "the job token is not valid: its attempt has ended, "+
 	"or it started before all controllers were upgraded; use the %s of a running job, or a login", jobtoken.Env)
 
-// admitJobIn is admitJob for one state of the lease table.
+// admitJobIn performs the checks of admitJob against a single view of the lease table.
 func admitJobIn(table *fsm.View, r *http.Request, claimed Identity) (Identity, error) {
 	who, c, valid := auth.OfJob(table, *auth.Job(claimed), auth.Hash(claimed))
 	if !valid {
@@ -86,10 +88,10 @@ func admitJobIn(table *fsm.View, r *http.Request, claimed Identity) (Identity, e
 	}
 	who.Address = claimed.Address
 	access := jobTokenRoutes[r.Pattern]
-	number, _ := model.ParseJobID(r.PathValue("id")) // no prefixes: they would show which other jobs exist
+	number, _ := model.ParseJobID(r.PathValue("id")) // prefix matching would reveal which other jobs exist
 	switch j := table.Job(number); {
 	case access == noJob:
-	case r.Pattern == wire.ServicePrefix: // it calls services as its owner
+	case r.Pattern == wire.ServicePrefix: // a job calls services with its owner's access
 	case j != nil && access&ownJob != 0 && c.Is(j):
 	case j != nil && access&ownCommands != 0 && c.Started(j):
 	default:
@@ -99,7 +101,8 @@ func admitJobIn(table *fsm.View, r *http.Request, claimed Identity) (Identity, e
 	return who, nil
 }
 
-// actingFor returns the ID of the job whose rights a caller has, or "".
+// actingFor returns the ID of the job on whose behalf the caller acts, or "" if the caller has no
+// valid job token.
 func (s *server) actingFor(who Identity) string {
 	if ref := auth.Job(who); ref != nil {
 		if c, runs := auth.Table(s.Access).JobCaller(*ref); runs {
@@ -109,8 +112,8 @@ func (s *server) actingFor(who Identity) string {
 	return ""
 }
 
-// checkSubmitOfJob refuses a submit with the token of a job that the lease table would reject whatever the job
-// is, before the submit can read anything.
+// checkSubmitOfJob refuses a submission that no job token is allowed to make. The lease table would
+// reject it too, but this check runs before the submission can read anything.
 func checkSubmitOfJob(who Identity, spec *model.JobSpec) error {
 	if who.Role != model.RoleJob {
 		return nil
@@ -121,8 +124,8 @@ func checkSubmitOfJob(who Identity, spec *model.JobSpec) error {
 	return nil
 }
 
-// checkNoJobToken refuses an encoded command that would store the token of a job in the log. A backup is
-// restored as it is.
+// checkNoJobToken refuses an encoded command that would store a job token in the Raft log. Backups
+// are exempt, because they must be restored unchanged.
 func checkNoJobToken(cmd []byte) error {
 	if jobtoken.Contains(cmd) && command.KindOf(cmd) != command.KindBackupPart {
 		return badRequest("the request contains the value of %s, which must not be stored; remove it, because each job gets a token of its own", jobtoken.Env)
