@@ -50,7 +50,7 @@ func (u *Used) Figures() (all [][2]string) {
 		return nil
 	}
 	if u.MeanGPUPercent != nil {
-		all = append(all, [2]string{"mean GPU utilisation", fmt.Sprintf("%d %%", *u.MeanGPUPercent)})
+		all = append(all, [2]string{"mean GPU utilization", fmt.Sprintf("%d %%", *u.MeanGPUPercent)})
 	}
 	if u.PeakGPUBytes != 0 {
 		all = append(all, [2]string{"peak GPU memory", MemoryText(u.PeakGPUBytes)})

@@ -34,7 +34,7 @@ func (h *Health) ReadSimulated(dir string) error {
 			r, err = parseReading(words)
 		}
 		if err != nil {
-			return fmt.Errorf("read the utilisation of %s: %w", device, err)
+			return fmt.Errorf("read the utilization of %s: %w", device, err)
 		}
 		h.compare(device, probe.State{Measured: r.measured, Idle: r.measured && r.percent == 0, Utilization: float64(r.percent) / 100})
 		h.mu.Lock()

@@ -115,8 +115,8 @@ func TestDetailsLeaveOutWhatWasNotMeasured(t *testing.T) {
 		return shownAs(t, true, func(w io.Writer) error { return describe.PrintJob(w, &d, time.Now(), false) })
 	}
 	wantTexts(t, details("succeeded", model.Resources{GPUSamples: 2, GPUPercentSum: 174, PeakGPUBytes: 70 << 30, PeakHostBytes: 1}),
-		[]string{"utilisation 87 %", "GPU memory 70.0 GiB", "host memory 1 MiB"}, "so far")
-	wantTexts(t, details("running", model.Resources{GPUSamples: 2}), []string{"utilisation 0 % so far"}, "memory")
+		[]string{"utilization 87 %", "GPU memory 70.0 GiB", "host memory 1 MiB"}, "so far")
+	wantTexts(t, details("running", model.Resources{GPUSamples: 2}), []string{"utilization 0 % so far"}, "memory")
 	wantTexts(t, details("succeeded", model.Resources{PeakHostBytes: 5 << 20}), []string{"host memory 5 MiB"}, "GPU")
 	if used := wire.UsedOf(&model.Resources{}); used != nil {
 		t.Errorf("%+v", used)

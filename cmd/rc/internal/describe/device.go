@@ -26,7 +26,7 @@ func PrintDevice(w io.Writer, d *wire.Describe, now time.Time, wide bool) error 
 	}
 	_, _ = fmt.Fprintf(w, "%s  %s\n%s\nlast heartbeat %s\n", human.Clean(d.Device.ID), deviceState(d.DeviceView), holder, human.SecondsAgo(d.HeartbeatAgeSeconds))
 	if percent := deviceUtilization(d.DeviceView); percent != "" {
-		_, _ = fmt.Fprintf(w, "utilisation %s\n", percent)
+		_, _ = fmt.Fprintf(w, "utilization %s\n", percent)
 	}
 	if used := usedMemory(d.DeviceView); used != "" {
 		_, _ = fmt.Fprintf(w, "memory in use %s\n", used)
