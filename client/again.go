@@ -34,8 +34,8 @@ type AgainOptions struct {
 	Secrets []string
 	// Stdio must be set if the earlier job had a terminal or read its stdin.
 	Stdio *string
-	// Bundle or Files replaces the job's files. If neither is set, ErrBundleMissing means that the
-	// earlier job's files are no longer stored.
+	// Bundle (a project uploaded with StoreBundle) or Files replaces the job's files. If neither is
+	// set, ErrBundleMissing means that the earlier job's files are no longer stored.
 	Bundle *wire.Bundle
 	Mirror *model.Mirror // the --mirror settings for Bundle
 	// Volumes replaces all volumes of the earlier job.
@@ -62,9 +62,9 @@ type AgainOptions struct {
 	Session, QueueSession time.Duration
 	StartBy               time.Time
 	RequestID             string
-	// Resume starts the new job with the results of the earlier one.
+	// Resume starts the new job with the files that the earlier job created or changed.
 	Resume bool
-	// ResumeSaved lets Resume use the results from the last rc save.
+	// ResumeSaved lets Resume use the files that the earlier job stored with its last rc save.
 	ResumeSaved bool
 }
 
@@ -72,8 +72,8 @@ type AgainOptions struct {
 type AgainArrayOptions struct {
 	// Failed selects the members that have not succeeded. They keep their values and their index.
 	Failed bool
-	// Each replaces the values of existing axes with the same names, and adds any new axes. It
-	// cannot be combined with Failed.
+	// Each gives new values to the array's parameters with the same names, and adds any new
+	// parameters. It cannot be combined with Failed.
 	Each             []wire.Axis
 	AtOnce, MaxFails *int // nil keeps the earlier limit; 0 means no limit
 }
@@ -89,7 +89,7 @@ func (c *Client) Again(ctx context.Context, id string, o AgainOptions) (*wire.Jo
 	return job, err
 }
 
-// AgainArray is Again for an array.
+// AgainArray is like Again, but resubmits a job array.
 func (c *Client) AgainArray(ctx context.Context, id string, o AgainOptions, a AgainArrayOptions) (*wire.Resubmitted, error) {
 	if err := cmp.Or(o.check(), ArrayOptions{Each: a.Each}.check()); err != nil {
 		return nil, err

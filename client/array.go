@@ -14,10 +14,12 @@ import (
 	"rcd/wire"
 )
 
-// ArrayOptions describe the members of an array.
+// ArrayOptions describe a job array: a set of jobs, called members, that run the same command with
+// different parameter values.
 type ArrayOptions struct {
-	// Each lists the axes. There is one job for each combination of their values, up to 10,000. The last axis
-	// varies fastest. The columns of a table count as one axis; see wire.Axis.
+	// Each lists the parameters (axes) and their values. There is one job for each combination of
+	// values, up to 10,000, and the last parameter varies fastest. Parameters that are columns of
+	// one table vary together, row by row; see wire.Axis.
 	Each []wire.Axis
 	// AtOnce is how many members may run at the same time; 0: no limit.
 	AtOnce int

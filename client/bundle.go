@@ -18,7 +18,7 @@ import (
 	"rcd/wire"
 )
 
-// Errors about bundles, for use with errors.Is.
+// Errors about bundles (uploaded projects and stored job results), for use with errors.Is.
 var (
 	// ErrBundleUnsupported means that a controller, or every host that could run the job, is too
 	// old for bundles. StoreBundle and Submit return it. Use SubmitOptions.Files instead.
@@ -33,8 +33,8 @@ var (
 	ErrBundleLost = errors.New("the bundle is lost")
 )
 
-// BundleSource supplies a bundle to upload. A bundle is a directory snapshot that consists of a
-// manifest and content-addressed objects.
+// BundleSource supplies a bundle to upload. A bundle is a directory snapshot. It consists of a
+// manifest, which lists the files, and objects: pieces of file data named by their SHA-256.
 type BundleSource struct {
 	Manifest []byte
 	// Object returns the object with this SHA-256. It is called concurrently. StoreBundle wraps its error.
@@ -117,8 +117,9 @@ func (c *Client) storeBundle(ctx context.Context, path, query string, source Bun
 	}
 }
 
-// pace tracks how long recent object transfers took, so that a slow transfer is not retried too
-// early. It is needed because proxies and older controllers do not report progress.
+// pace tracks how long recent transfers of bundle objects (pieces of file data) took, so that a
+// slow transfer is not retried too early. It is needed because proxies and older controllers do not
+// report progress.
 type pace struct{ took atomic.Int64 }
 
 // record updates the estimate after a transfer. The estimate drops by at most half, because a fast

@@ -15,11 +15,11 @@ type ChangeOptions struct {
 	MaxRuntime *time.Duration // rounded up to seconds; 0 uses the time limit of the job's devices
 	Priority   *int
 	Name       *string // "" removes it
-	// NoResults lets the job start without the results that it is waiting for, and stops storing
-	// its future results.
+	// NoResults lets the job start without the result files that it is waiting for, and stops
+	// storing the files that it produces from now on.
 	NoResults bool
-	// StopWaiting is like NoResults, but future results are still passed on to the job's later
-	// attempts.
+	// StopWaiting also lets the job start without those files, but the files that it produces are
+	// still passed on if it is requeued or retried.
 	StopWaiting bool
 	// AtOnce is how many members of an array may run at the same time; 0: no limit. Running members continue.
 	AtOnce *int

@@ -12,10 +12,12 @@ import (
 	"rcd/internal/pki"
 )
 
-// Pin identifies a cluster's CA. Its string form is the value of RC_CA_PIN.
+// Pin is the SHA-256 of the public key of a cluster's certificate authority. Its string form is the
+// value of RC_CA_PIN.
 type Pin = pki.Pin
 
-// Conn is a connection to a process in a hold or job, see Forward.
+// Conn is a connection to a port of a process in a job or a hold (an interactive GPU reservation).
+// See Forward.
 type Conn = httpstream.Stream
 
 // DialError is the error of Forward.Dial if no process listens on the port.
@@ -57,7 +59,7 @@ func LoadOptions(context string) (Options, error) {
 	}, nil
 }
 
-// identify implements login.Identify.
+// identify asks the cluster whose token conf contains. It implements login.Identify.
 func identify(conf login.Config) (string, error) {
 	c, err := New(Options{Controllers: conf.Controllers, Token: conf.Token, Pin: conf.Pin})
 	if err != nil {

@@ -12,9 +12,10 @@ import (
 // transfer job's stdin.
 const maxCopyTries = 4
 
-// ResumeCopy calls try, which must run the copy that o describes in a new job. It retries after
-// ErrInputLost, unless a retry could duplicate data. It returns the last call's results, with Sent
-// summed over all calls. Copy already does this; callers of OpenCopy can use it too.
+// ResumeCopy calls try, which must run the file transfer that o describes in a new job. It retries
+// if the client loses the job's stdin (ErrInputLost), unless a retry could duplicate data. It
+// returns the last call's results, with Sent summed over all calls. Copy already does this; callers
+// of OpenCopy can use it too.
 //
 // ErrInputLost does not always mean that a second client took over stdin. If a controller is slow,
 // the client also attaches through the next one, and the abandoned request can reach the host last.

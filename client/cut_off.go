@@ -16,8 +16,8 @@ import (
 // A controller that is cut off from the leader still responds, but it cannot serve most requests
 // and its Raft log is out of date. This file finds a controller that has a leader.
 
-// maxDiscovered limits how many discovered leaders one search may add to its nodes. Four covers the
-// other members of a five-controller cluster.
+// maxDiscovered limits how many leader addresses a request may try in addition to the configured
+// addresses. Four covers the other members of a five-controller cluster.
 const maxDiscovered = 4
 
 // discoverLeader asks from for the leader's address. It returns a node for the leader if from is
@@ -69,7 +69,7 @@ func (c *search[T]) dueForDiscovery(state []nodeState, askedAt map[*node]time.Ti
 	return due
 }
 
-// bypass makes the next search begin with the leader, if n is cut off from it.
+// bypass makes the next request go to the leader first, if the controller n is cut off from it.
 func (c *Client) bypass(ctx context.Context, n *node) {
 	if leader := c.discoverLeader(ctx, n); leader != nil {
 		c.prefer(leader)

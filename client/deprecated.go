@@ -22,7 +22,7 @@ const (
 // Deprecated: No call returns it, because a copy works while the device is held.
 var ErrDeviceHeldByAnother = errors.New("the device is held by another job")
 
-// HeldError describes the holder of a device.
+// HeldError describes the job that occupies a device.
 //
 // Deprecated: No call returns it, because a copy works while the device is held.
 type HeldError struct {

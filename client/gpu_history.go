@@ -7,8 +7,8 @@ import (
 )
 
 // GPUHistory returns a job's GPU utilization and memory use over time, even after the job has
-// ended. For a multi-node job, pass the job ID of one rank. If the host has no history or does not
-// respond, the error is nil and Missing is set.
+// ended. A multi-node job has one job ID per host, so pass one of those. If the host has no history
+// or does not respond, the error is nil and Missing is set.
 func (c *Client) GPUHistory(ctx context.Context, id string) (*wire.GPUHistory, error) {
 	return get[wire.GPUHistory](ctx, c, jobPath(id, "/gpus/history"))
 }

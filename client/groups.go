@@ -10,7 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// Groups lists the groups, sorted by name. The list is empty if the controller predates groups.
+// Groups lists the groups (teams of users that own hosts), sorted by name. The list is empty if the
+// controller predates groups.
 func (c *Client) Groups(ctx context.Context) ([]wire.Group, error) {
 	list, err := get[[]wire.Group](ctx, c, "/v1/groups")
 	if old, ok := errors.AsType[*APIError](err); ok && old.Code == codeUnknownRoute {

@@ -7,9 +7,10 @@ import (
 	"rcd/filecopy"
 )
 
-// HostResults writes a listing of the results that are currently in a job's directory, on the host
-// of its last attempt. The format is internal to rc. As with Copy, the host must be reachable and
-// the caller must own the job. The error can match filecopy.ErrDeleted or filecopy.ErrOldHost.
+// HostResults lists the files that a job created or changed and that are still in its directory, on
+// the host where it last ran. The format is internal to rc. As with Copy, the host must be
+// reachable and the caller must own the job. The error can match filecopy.ErrDeleted or
+// filecopy.ErrOldHost.
 func (c *Client) HostResults(ctx context.Context, jobID string, list io.Writer) error {
 	job, err := c.submitCopy(ctx, CopyOptions{JobID: jobID})
 	if err != nil {

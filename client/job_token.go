@@ -34,9 +34,9 @@ func JobOptions() (Options, error) {
 }
 
 // awaitsRestore reports whether to treat another cluster's certificate as an outage rather than a
-// configuration error. That is the case if the addresses and pin came from an agent or have worked
-// before, because a replacement for a lost cluster presents its own certificate until the backup is
-// restored.
+// configuration error. A cluster that is rebuilt after a total loss presents a new certificate
+// until its backup is restored. It is therefore worth waiting if the client's addresses and CA
+// fingerprint came from an agent or have worked before.
 func (c *Client) awaitsRestore() bool {
 	_, ofJob := jobtoken.Parse(c.token)
 	return c.pinned != nil && (ofJob || c.everReached())

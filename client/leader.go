@@ -17,9 +17,9 @@ func (c *Client) learnLeader(h http.Header) {
 	}
 }
 
-// preferLeader makes the leader the preferred node, if it is at one of the client's addresses and
-// responds within connectHedge. This avoids a follower, which would have to decrypt and re-encrypt
-// every byte that it forwards.
+// preferLeader makes later requests go to the leader first, if it is at one of the client's
+// addresses and responds within connectHedge. This avoids a follower, which would have to decrypt
+// and re-encrypt every byte that it forwards.
 func (c *Client) preferLeader(ctx context.Context) {
 	c.mu.Lock()
 	leader := c.leader

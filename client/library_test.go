@@ -248,8 +248,8 @@ func TestTheExamplesRun(t *testing.T) {
 	}
 }
 
-// withHolds returns a rig.Command that runs jobs and file transfers in home. For a hold, it runs a
-// process that waits to be killed.
+// withHolds returns a rig.Command that runs jobs and file transfers in home. For a hold (an
+// interactive GPU reservation), it runs a process that waits to be killed.
 func withHolds(t *testing.T, home string) rig.Command {
 	command := rig.InHome(home, self(t)...)
 	return func(start wire.StartJob) (*exec.Cmd, error) {

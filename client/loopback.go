@@ -17,11 +17,13 @@ import (
 // that was restored on this machine and has the same certificate.
 const fallbackAfter = time.Second
 
-// errNotNeeded is recorded for a fallback that was skipped because a configured node responded.
+// errNotNeeded is recorded for a loopback address that was skipped because a configured address
+// responded.
 var errNotNeeded = errors.New("not needed")
 
-// fallbacksOf returns the loopback fallbacks for a client that has a CA pin. They always use TLS,
-// so only one of the cluster's controllers can receive the token.
+// fallbacksOf returns the loopback addresses to try if none of nodes can be reached. It is for
+// clients that know the fingerprint of the cluster's CA. These addresses always use TLS, so only
+// one of the cluster's controllers can receive the token.
 func fallbacksOf(nodes []*node) (fallbacks []*node) {
 	var addresses []string
 	for _, n := range nodes {
@@ -44,8 +46,8 @@ func (n *node) address() string {
 	return n.url.Host
 }
 
-// withFallbacks adds the fallbacks to the configured nodes. A fallback that is currently the
-// preferred node goes first, and the others go last.
+// withFallbacks adds the loopback addresses to the configured ones. A loopback address that the
+// client currently prefers goes first, and the others go last.
 func (c *Client) withFallbacks(nodes []*node) []*node {
 	preferred := c.preferred()
 	if preferred.discovered {
@@ -61,8 +63,8 @@ func (c *Client) withFallbacks(nodes []*node) []*node {
 	return nodes
 }
 
-// postponeFallback delays the attempt at a fallback while a configured node may still serve the request. It
-// reports whether it has done so.
+// postponeFallback delays the attempt at a loopback address while a configured address may still
+// serve the request. It reports whether it has done so.
 func postponeFallback(state []nodeState, at int, now time.Time) bool {
 	s := &state[at]
 	if !s.fallback || at == 0 {
@@ -91,6 +93,6 @@ func (s nodeState) mayRespond(now time.Time) bool {
 	return s.inFlight && (s.connected || now.Sub(s.begun) < fallbackAfter)
 }
 
-// irrelevant reports whether the node is a fallback at which no controller has responded, which is
-// normal on most machines. Error messages omit such nodes.
+// irrelevant reports whether the node is a loopback fallback at which no controller has responded,
+// which is normal on most machines. Error messages omit such nodes.
 func (s nodeState) irrelevant() bool { return s.fallback && !s.responded() }

@@ -11,7 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// memberList implements Options.ControllersChanged.
+// memberList tracks the cluster's controller addresses, and calls Options.ControllersChanged when
+// they change.
 type memberList struct {
 	changed func([]string) // may be nil
 

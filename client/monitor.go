@@ -20,17 +20,17 @@ import (
 const (
 	pathLeader = "/v1/leader"
 
-	// monitorAfter is how long a stream must last, or a request must stall, before it starts the
-	// monitor. Short calls therefore cause no extra requests. Neither do calls that a busy
-	// controller has queued, because the controller reports progress. An election starts no sooner
-	// than 400 ms after a failure.
+	// monitorAfter is how long a stream must last, or a request must stall, before the client
+	// starts checking for unreachable controllers. Short calls therefore cause no extra requests.
+	// Neither do calls that a busy controller has queued, because the controller reports progress.
+	// An election starts no sooner than 400 ms after a failure.
 	monitorAfter = 350 * time.Millisecond
 
-	// confirmWithin is how long the other nodes have to report a new term after the first node
-	// does. It can be short, because a new leader contacts all followers at once.
+	// confirmWithin is how long the other controllers have to report a new Raft term after the
+	// first one does. It can be short, because a new leader contacts all followers at once.
 	confirmWithin = 100 * time.Millisecond
 
-	// leaderWait is the longest time that a controller waits before it responds to pathLeader.
+	// leaderWait is the longest time that a controller holds a long poll for a leader change.
 	leaderWait = 32 * time.Second
 
 	// After a failure, or a response that reports no change, the interval between requests to a
@@ -47,10 +47,11 @@ const (
 // unreachable.
 var errNodeSilent = errors.New("the controller does not respond to the leader")
 
-// monitor detects unreachable ("silent") nodes before their connections time out. While long calls
-// are in progress, it keeps one long poll open to each node, waiting for a leader change. A node
-// counts as silent if the leader reports it as unreachable, or if it does not confirm a new term
-// within confirmWithin of another node. A replaced leader gets no such grace period.
+// monitor detects unreachable ("silent") controllers before their connections time out. While long
+// calls are in progress, it keeps one long poll open to each node (controller address), waiting for
+// a leader change. A node counts as silent if the leader reports it as unreachable, or if it does
+// not confirm a new Raft term within confirmWithin of another node. A replaced leader gets no such
+// grace period.
 //
 // The result is only a hint: calls move to other nodes, but still use a silent node if no other
 // responds. A nil monitor detects nothing.
@@ -63,14 +64,13 @@ type monitor struct {
 	alerts map[*node]alert // each fires the next time that its node becomes silent
 }
 
-// alert is a context that is canceled when a node becomes silent. Its cause says why.
+// alert is a context that is canceled when a controller becomes unreachable. Its cause says why.
 type alert struct {
 	ctx  context.Context
 	fire context.CancelCauseFunc
 }
 
-// round is the state of one run of the monitor, from when its first user joins until its last user
-// leaves.
+// round is the state of one run of the monitor, which lasts as long as any call is using it.
 type round struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
@@ -162,8 +162,8 @@ func (m *monitor) poll(ctx context.Context, r *round, n *node) {
 	}
 }
 
-// isNews reports whether report has a newer term than known, or a different list of silent nodes in
-// the same term. known is the node's previous report, or nil.
+// isNews reports whether report has a newer Raft term than known, or a different list of
+// unreachable controllers in the same term. known is the same controller's previous report, or nil.
 func isNews(report wire.Leader, known *wire.Leader) bool {
 	if known == nil || report.Term > known.Term {
 		return true
@@ -201,7 +201,7 @@ func (r *round) record(n *node, report wire.Leader) {
 	}
 }
 
-// whySilent returns why a node counts as silent, or nil.
+// whySilent returns why the controller n is considered unreachable, or nil if it is not.
 func (r *round) whySilent(n *node) error {
 	id := n.id()
 	switch {
@@ -217,9 +217,9 @@ func (r *round) whySilent(n *node) error {
 	return nil
 }
 
-// replacement returns the node to prefer instead of a silent one: the leader if it has responded in
-// this round, or else responded. The leader is better because a follower needs an extra connection
-// to forward each stream.
+// replacement returns the controller to use instead of an unreachable one: the leader if it has
+// answered during this run of the monitor, or else the node passed as responded. The leader is
+// better because a follower needs an extra connection to forward each stream.
 func (r *round) replacement(nodes []*node, responded *node) *node {
 	for _, n := range nodes {
 		if r.terms[n] > 0 && n.id() == r.latest.ID && r.whySilent(n) == nil {
@@ -229,9 +229,10 @@ func (r *round) replacement(nodes []*node, responded *node) *node {
 	return responded
 }
 
-// update applies change to the round after a response from by, and alerts the users of any nodes
-// that have become silent. If the preferred node is silent, update first replaces it with a node
-// known to respond, because the next node in the list may be in the same failed rack.
+// update calls change after a response from the controller by, and alerts the calls that use any
+// controller that is now unreachable. If that includes the client's first choice, update first
+// replaces it with one known to respond, because the next in the list may be in the same failed
+// rack.
 func (m *monitor) update(r *round, by *node, change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -252,9 +253,9 @@ func (m *monitor) update(r *round, by *node, change func()) {
 	}
 }
 
-// onSilent calls f in its own goroutine when n becomes silent, unless stop is called first. It does
-// not call f for a node that is already silent, because the caller has found no better node and
-// would reconnect forever.
+// onSilent calls f in its own goroutine when the controller n becomes unreachable, unless stop is
+// called first. It does not call f if n is already unreachable, because the caller has found no
+// better controller and would reconnect forever.
 func (m *monitor) onSilent(n *node, f func(why error)) (stop func() bool) {
 	if m == nil {
 		return func() bool { return true }
@@ -269,7 +270,7 @@ func (m *monitor) onSilent(n *node, f func(why error)) (stop func() bool) {
 	return context.AfterFunc(a.ctx, func() { f(context.Cause(a.ctx)) })
 }
 
-// isSilent reports whether a node counts as silent now.
+// isSilent reports whether the controller n is currently considered unreachable.
 func (m *monitor) isSilent(n *node) bool {
 	if m == nil {
 		return false
@@ -279,7 +280,7 @@ func (m *monitor) isSilent(n *node) bool {
 	return m.round != nil && m.round.silent[n]
 }
 
-// silentLast moves the silent nodes to the end of a list.
+// silentLast moves the unreachable controllers to the end of a list.
 func (m *monitor) silentLast(nodes []*node) []*node {
 	if m == nil {
 		return nodes

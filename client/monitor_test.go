@@ -21,8 +21,8 @@ import (
 	"rcd/wire"
 )
 
-// cluster is five fake controllers, initially led by c1. Only pathLeader behaves as on real
-// controllers.
+// cluster is five fake controllers, initially led by c1. Only the long poll for a leader change
+// (pathLeader) behaves as on real controllers.
 type cluster struct {
 	*network
 	addresses []string
@@ -82,10 +82,11 @@ func (c *cluster) isFrozen(id string) bool {
 	return c.frozen[id]
 }
 
-// detection is how long the cluster needs to notice a silent controller.
+// detection is how long the cluster needs to notice an unreachable controller.
 const detection = 470 * time.Millisecond
 
-// fail freezes controllers, and publishes a report after detection.
+// fail makes the controllers ids stop responding. After the detection delay, the others announce
+// report.
 func (c *cluster) fail(report wire.Leader, ids ...string) {
 	c.mu.Lock()
 	for _, id := range ids {

@@ -336,7 +336,7 @@ func TestCallersChooseHowToBackOff(t *testing.T) {
 	}
 }
 
-// A controller that replays its log responds to pathLeader, but cannot serve reads.
+// A controller that is replaying its Raft log can say who the leader is, but cannot serve reads.
 func TestACallMovesOnFromAControllerThatCannotServeIt(t *testing.T) {
 	for name, tc := range map[string]struct {
 		serve http.HandlerFunc

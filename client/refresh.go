@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// refreshPause is how long later requests reuse the result of a refresh instead of starting
-	// another.
+	// refreshPause is how long later requests reuse the result of a token refresh instead of
+	// starting another.
 	refreshPause = 3 * time.Second
 	// refreshWithin is the timeout of a refresh that a request needs. earlyRefreshWithin applies
 	// instead while the token is still usable.
@@ -28,7 +28,8 @@ const (
 // process share.
 var refreshers sync.Map
 
-// refresher keeps a signed-in token valid. A nil refresher does nothing.
+// refresher renews a token from an OpenID Connect sign-in before it expires. A nil refresher does
+// nothing.
 type refresher struct {
 	path    string
 	client  *Client // has no refresher; only discoverLeader needs its token
@@ -124,13 +125,14 @@ func (r *refresher) renew(ctx context.Context, within time.Duration) error {
 	return fmt.Errorf("refresh your sign-in: %w", err)
 }
 
-// Issuer implements signin.Cluster.
+// Issuer looks up an OpenID Connect provider by name. It implements signin.Cluster.
 func (r *refresher) Issuer(ctx context.Context, name string) (*signin.Issuer, error) {
 	p, err := r.client.Provider(ctx, name)
 	return (*signin.Issuer)(p), err
 }
 
-// Extend implements signin.Cluster.
+// Extend uses fresh tokens from the provider to postpone the expiry of the rc token. It implements
+// signin.Cluster.
 func (r *refresher) Extend(ctx context.Context, of *signin.Record, tokens signin.Tokens) (int64, error) {
 	in, err := r.client.SignIn(ctx, of.Issuer, wire.SignInRequest{Hash: of.Hash, IDToken: tokens.ID, AccessToken: tokens.Access, Refresh: true, Name: of.Name})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"rcd/wire"
 )
 
-// Errors about results, for use with errors.Is.
+// Errors about results (the files that a job created or changed), for use with errors.Is.
 var (
 	// ErrUploadNotWanted means that the job has a newer attempt, or that its results are no longer
 	// needed.
@@ -23,7 +23,8 @@ var (
 	ErrResultsChanged = errors.New("the job has stored newer results")
 )
 
-// saveWait is how long a controller may wait for the host before it reports that a save is not done.
+// saveWait is how long a controller may wait for a host to upload a running job's results, before
+// it responds that the upload is not done yet.
 const saveWait = 5 * time.Second
 
 // SaveResults stores a running job's results, and returns once a quorum of controllers has them.
@@ -44,14 +45,14 @@ func (c *Client) SaveResults(ctx context.Context, jobID string) (wire.StoredResu
 	return *save.Stored, nil
 }
 
-// StoredResults lists the parts of a job's results that are stored on the controllers, across all
-// of the job's hosts. Only the owner may call it. Use ResultsObject to read a part.
+// StoredResults lists the result files of a job that are stored on the controllers, as one part for
+// each of the job's hosts. Only the owner may call it. Use ResultsObject to read a part.
 func (c *Client) StoredResults(ctx context.Context, jobID string) (model.Layer, error) {
 	return c.storedVersion(ctx, jobID, url.Values{})
 }
 
-// AllStoredResults is like StoredResults, but appends the parts that contain the files written
-// outside the job's result paths (wire.Work.Rest).
+// AllStoredResults is like StoredResults, but also lists the parts with the files that the job
+// wrote outside the paths declared as its results (wire.Work.Rest).
 func (c *Client) AllStoredResults(ctx context.Context, jobID string) (model.Layer, error) {
 	return c.storedVersion(ctx, jobID, url.Values{"version": {"all"}})
 }
@@ -94,8 +95,9 @@ func (c *Client) readResults(jobID, rest string) *call {
 	return &call{method: http.MethodGet, path: jobPath(jobID, rest), retryTimeout: c.retryTimeout}
 }
 
-// ResultsObject is like BundleObject, but reads from a part that StoredResults or JobLayers
-// returned. readerID is the job ID that was passed to that call.
+// ResultsObject downloads the piece of stored results whose SHA-256 is sum, like BundleObject. part
+// must come from StoredResults or JobLayers, and readerID is the job ID that was passed to that
+// call.
 func (c *Client) ResultsObject(ctx context.Context, readerID string, part model.LayerPart, sum string) ([]byte, error) {
 	query := url.Values{"of": {part.Job}, "submitter": {c.submitter}}
 	return c.object(ctx, jobPath(readerID, "/results/"+url.PathEscape(part.Bundle)+"/"+sum+"?"+query.Encode()), sum)
@@ -112,8 +114,8 @@ func (c *Client) UploadResults(ctx context.Context, u wire.Upload, source Bundle
 	return c.uploadResults(ctx, u.Job, query, source)
 }
 
-// OfferResults is like UploadResults, but caches the results of a --mirror job. The leader stores
-// them only while it has free disk space.
+// OfferResults is like UploadResults, but uploads an optional, cached copy of the results of a job
+// submitted with --mirror. The leader stores it only while it has free disk space.
 func (c *Client) OfferResults(ctx context.Context, job model.JobRef, source BundleSource) error {
 	_, err := c.uploadResults(ctx, job.Job, fmt.Sprintf("?lease=%d&offer=1", job.Lease), source)
 	return err

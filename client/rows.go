@@ -13,9 +13,9 @@ import (
 	"rcd/wire"
 )
 
-// Rows returns table rows for the jobs that have a device, newest first, followed by the queued
-// jobs in queue order. The controller does the filtering, so the cost depends on the number of rows
-// returned. With an older controller, Rows reads the whole State instead.
+// Rows returns a one-row summary of each job that has a device, newest first, followed by the
+// queued jobs in queue order. The controller does the filtering, so the cost depends on the number
+// of rows returned. With an older controller, Rows reads the whole State instead.
 func (c *Client) Rows(ctx context.Context, q wire.RowQuery) (*wire.JobRows, error) {
 	rows, _, err := c.RowsSince(ctx, q, Since{})
 	return rows, err

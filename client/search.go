@@ -14,8 +14,8 @@ import (
 	"rcd/internal/progress"
 )
 
-// These are the hedging delays, after which a request is also sent to the next node. Hedging is
-// safe for writes, because their request IDs prevent duplicates.
+// After these delays without a response, a request is also sent to the next controller ("hedging").
+// This is safe for writes, because their request IDs prevent duplicates.
 const (
 	// connectHedge applies while connecting. An address that drops packets must delay a call by
 	// less than 300 ms, and most networks connect in a tenth of this time.
@@ -52,7 +52,8 @@ const (
 	overloaded              // pause, then retry
 )
 
-// search tries nodes until one responds. All attempts have ended when run returns.
+// search sends one request to a list of nodes (controller addresses) until one responds. All
+// attempts have ended when run returns.
 type search[T any] struct {
 	nodes        []*node
 	monitor      *monitor      // starts the next attempt at once if a node goes silent; may be nil
@@ -62,8 +63,9 @@ type search[T any] struct {
 	// backoff paces the retries after overloaded responses. Each such response restarts
 	// retryTimeout.
 	backoff backoff
-	// object is set for bundle object transfers, where progress on any object at the same node
-	// counts as progress. On a slow link, one of several connections can stall for seconds.
+	// object is set when transferring a piece of a project or of a job's results. Progress on any
+	// other piece at the same node then counts as progress, because on a slow link, one of several
+	// connections can stall for seconds.
 	object bool
 
 	// try sends the request to one node, and calls connected when it is connected. That call blocks
@@ -81,7 +83,8 @@ type search[T any] struct {
 	// enough, if not nil, reports whether to stop retrying. It is called after each failure once
 	// all nodes have failed.
 	enough func(failures []Failure) bool
-	// awaitRestore makes the search keep retrying nodes that present another cluster's certificate.
+	// awaitRestore makes the search keep retrying nodes that present another cluster's certificate,
+	// as a rebuilt cluster does until its backup is restored.
 	awaitRestore bool
 	// discover, if not nil, asks a node for another one to try, and returns nil if there is none. It runs
 	// in the background once all nodes have failed or stalled.
@@ -140,8 +143,9 @@ func (c *search[T]) tryOnce(ctx context.Context, n *node, a *attempt, connected 
 	})
 }
 
-// untilIdle returns how long it will take until every active attempt is idle. An attempt is idle if
-// it was sent at least fresh ago, and has made no progress for idle.
+// untilIdle returns how long it will take until every active attempt is idle. An attempt is idle
+// once the duration fresh has passed since it was sent, and the duration idle since it last made
+// progress.
 func (c *search[T]) untilIdle(state []nodeState, fresh, idle time.Duration) (left time.Duration) {
 	for i, s := range state {
 		if !s.inFlight || s.held || s.silent {

@@ -12,11 +12,11 @@ import (
 	"rcd/wire"
 )
 
-// ReadServed downloads results that another host serves for a starting job, and writes them to out.
-// Only the starting job's host may call it, and the format is internal to rcd. It does not
-// reconnect, so after an error, call it again for the remaining bytes. If the source host cannot
-// serve the files, the error is an *APIError whose code names a model.Unsaved. A failed write to
-// out returns an *OutputError.
+// ReadServed downloads result files that a starting job needs and that are on another host rather
+// than on the controllers, and writes them to out. Only the starting job's host may call it, and
+// the format is internal to rcd. It does not reconnect, so after an error, call it again for the
+// remaining bytes. If the other host cannot send the files, the error is an *APIError whose code
+// names the reason (a model.Unsaved). A failed write to out returns an *OutputError.
 func (c *Client) ReadServed(ctx context.Context, jobID string, read wire.ServedRead, out io.Writer) error {
 	query := url.Values{
 		"of": {read.Part.Job}, "lease": {strconv.FormatUint(read.Part.Lease, 10)}, "part": {strconv.Itoa(int(read.Part.Part))},
@@ -37,7 +37,7 @@ func (c *Client) ReadServed(ctx context.Context, jobID string, read wire.ServedR
 	return translate(err)
 }
 
-// MayFetch reports whether a job or any of its ranks might currently be fetching results from
+// MayFetch reports whether any of a job's hosts might currently be downloading result files from
 // another host.
 func MayFetch(view *wire.JobView) bool {
 	job := &view.Job

@@ -12,13 +12,15 @@ import (
 	"rcd/wire"
 )
 
-// ServiceOptions are the options of a service, apart from those of its job.
+// ServiceOptions are the options of a service (a named HTTP server that rc keeps running), apart
+// from those of the job that runs it.
 type ServiceOptions struct {
 	// Ready is a path that must return 2xx before the program receives requests. If it is empty,
 	// the program is ready once its port is open.
 	Ready string
-	// YieldAfter is how long the service must be idle before it sleeps to free its GPUs for a
-	// queued job. It is rounded up to whole seconds; 0 means never.
+	// YieldAfter is how long the service must be idle before rc may stop it to free its GPUs for a
+	// queued job. The next request restarts it. The duration is rounded up to whole seconds; 0
+	// means never.
 	YieldAfter time.Duration
 	// Share lists the token names that may call the service in addition to its owner, or contains
 	// the single entry "all".

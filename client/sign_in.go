@@ -19,18 +19,20 @@ func (c *Client) Issuers(ctx context.Context) ([]wire.Issuer, error) {
 	return *list, nil
 }
 
-// SetIssuer creates or replaces an issuer. Only admins may call it.
+// SetIssuer adds or replaces an OpenID Connect provider. Only admins may call it.
 func (c *Client) SetIssuer(ctx context.Context, name string, in wire.IssuerRequest) (*wire.Issuer, error) {
 	issuer, err := change[wire.Issuer](ctx, c, http.MethodPut, "/v1/issuers/"+url.PathEscape(name), in)
 	return issuer, needsIssuers(err)
 }
 
-// RemoveIssuer removes an issuer and revokes its tokens. Only admins may call it.
+// RemoveIssuer removes an OpenID Connect provider and revokes the rc tokens obtained through it.
+// Only admins may call it.
 func (c *Client) RemoveIssuer(ctx context.Context, name string) error {
 	return c.change(ctx, http.MethodDelete, "/v1/issuers/"+url.PathEscape(name), nil)
 }
 
-// People lists the user names that are bound to issuer accounts. Only admins may call it.
+// People lists the rc user names that are bound to accounts at an OpenID Connect provider. Only
+// admins may call it.
 func (c *Client) People(ctx context.Context) ([]wire.Person, error) {
 	list, err := get[[]wire.Person](ctx, c, "/v1/people")
 	if err != nil {
@@ -39,13 +41,14 @@ func (c *Client) People(ctx context.Context) ([]wire.Person, error) {
 	return *list, nil
 }
 
-// SetPerson binds, confirms or unblocks a user name. Only admins may call it.
+// SetPerson binds an rc user name to an account at an OpenID Connect provider, confirms that
+// binding, or unblocks the name. Only admins may call it.
 func (c *Client) SetPerson(ctx context.Context, name string, in wire.PersonRequest) error {
 	return c.change(ctx, http.MethodPatch, "/v1/people/"+url.PathEscape(name), in)
 }
 
 // needsIssuers rewords a 404 as advice to upgrade. Use it only for routes that never return 404 on
-// a controller that supports issuers.
+// a controller that supports OpenID Connect sign-in.
 func needsIssuers(err error) error {
 	if refused, ok := errors.AsType[*APIError](err); ok && refused.Status == http.StatusNotFound {
 		refused.Message = "issuers need a newer version of rcd; upgrade all controllers, see: rc version"
@@ -53,8 +56,8 @@ func needsIssuers(err error) error {
 	return err
 }
 
-// Provider returns the details that an issuer's users need to obtain an ID token. It requires no rc
-// token.
+// Provider returns the details that users need to obtain an ID token from the named OpenID Connect
+// provider. It requires no rc token.
 func (c *Client) Provider(ctx context.Context, issuer string) (*wire.Provider, error) {
 	return get[wire.Provider](ctx, c, "/v1/sign-in/"+url.PathEscape(issuer))
 }

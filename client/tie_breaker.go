@@ -7,11 +7,13 @@ import (
 	"time"
 )
 
-// lastResortFor is how long a client keeps using a tie-breaker after all other nodes have failed.
-// Without it, every request would first wait for those nodes to fail again.
+// A tie-breaker is a controller that votes but avoids leading, and that clients use only as a last
+// resort. lastResortFor is how long a client keeps using one after all other controllers have
+// failed. Without it, every request would first wait for those controllers to fail again.
 const lastResortFor = 10 * time.Second
 
-// isTieBreaker reports whether the last response of a node had wire.HeaderTieBreaker.
+// isTieBreaker reports whether the controller said in its last response that it is a tie-breaker,
+// which votes but avoids leading.
 func (n *node) isTieBreaker() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -26,7 +28,8 @@ func (c *Client) avoids(n *node) bool {
 	return !needed && n.isTieBreaker()
 }
 
-// tieBreakersLast moves the nodes that the client avoids to the end of a list.
+// tieBreakersLast moves the controllers that the client uses only as a last resort to the end of a
+// list.
 func (c *Client) tieBreakersLast(nodes []*node) []*node {
 	var first, last []*node
 	for _, n := range nodes {
@@ -39,8 +42,9 @@ func (c *Client) tieBreakersLast(nodes []*node) []*node {
 	return append(first, last...)
 }
 
-// preferResponder prefers the node that answered a search. If that node is a tie-breaker and all
-// regular nodes failed, the client stops avoiding tie-breakers for lastResortFor.
+// preferResponder makes later requests start with the controller that answered this one. If that is
+// a tie-breaker (a controller of last resort) and all regular controllers failed, the client stops
+// avoiding tie-breakers for lastResortFor.
 func (c *Client) preferResponder(by *node, failures []Failure) {
 	c.prefer(by)
 	untried := func(n *node) bool {
@@ -53,9 +57,9 @@ func (c *Client) preferResponder(by *node, failures []Failure) {
 	}
 }
 
-// hasBetter reports whether n is a tie-breaker to avoid, and the next search would start with a
-// regular node. A search can end at a tie-breaker, because the client only recognizes one from its
-// first response.
+// hasBetter reports whether n is a tie-breaker (a controller of last resort) to avoid, and the next
+// request would go to a regular controller first. A request can end up at a tie-breaker, because
+// the client only recognizes one from its first response.
 func (c *Client) hasBetter(n *node) bool { return c.avoids(n) && !c.inOrder()[0].isTieBreaker() }
 
 // findRunning returns a node that has just responded.

@@ -10,7 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// withTieBreaker returns a client whose first address is a tie-breaker. Each node responds with its ID.
+// withTieBreaker returns a client whose first address is a tie-breaker, a controller that votes but
+// should be used only as a last resort. Each controller responds with its ID.
 func withTieBreaker(t *testing.T, n *network) *Client {
 	for address, id := range map[string]string{"a:1": "c1", "b:1": "c2", "c:1": "c3"} {
 		n.serve(t, address, id, func(w http.ResponseWriter, _ *http.Request) {

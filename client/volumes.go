@@ -9,8 +9,9 @@ import (
 	"rcd/wire"
 )
 
-// Volumes lists the volumes that rc has created on the hosts: the caller's own, unless in.AllUsers
-// is set. A host that cannot respond does not cause an error, so check each host's state.
+// Volumes lists the volumes (persistent directories that jobs mount) that rc has created on the
+// hosts: the caller's own, unless in.AllUsers is set. A host that cannot respond does not cause an
+// error, so check each host's state.
 func (c *Client) Volumes(ctx context.Context, in wire.VolumesRequest) (*wire.VolumeInventory, error) {
 	in.Submitter = cmp.Or(in.Submitter, c.submitter)
 	return change[wire.VolumeInventory](ctx, c, http.MethodPost, "/v1/volumes:list", in)
