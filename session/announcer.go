@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// announceEvery is how often a controller repeats its announcement, so that both sides notice a
-	// dead connection. A new leader is announced immediately, so this does not delay failover.
+	// announceEvery is how often a controller tells an agent again who the leader is, so that both
+	// sides notice a dead connection. A new leader is announced immediately, so this does not delay
+	// failover.
 	announceEvery = 10 * time.Second
 	// announceDeadline is how long an agent waits for the next announcement. It tolerates one late
 	// announcement.
 	announceDeadline = 2*announceEvery + readDeadline
 )
 
-// errWatchClosed ends a watch that the agent has closed.
+// errWatchClosed means that the agent has closed its connection for leader announcements.
 var errWatchClosed = errors.New("the agent has closed its watch")
 
 // Announcer is the controller's side of watches. A watch is an otherwise idle connection on which a
@@ -34,7 +35,7 @@ type Announcer struct {
 	watches map[string]*servedWatch // by host
 }
 
-// servedWatch is the watch of one host.
+// servedWatch is one host's open connection for leader announcements.
 type servedWatch struct{ cancel context.CancelCauseFunc }
 
 // NewAnnouncer returns an Announcer for at most limit hosts. current returns the leader as this
@@ -43,8 +44,9 @@ func NewAnnouncer(current func() (wire.Announcement, <-chan struct{}), limit int
 	return &Announcer{current: current, limit: limit, watches: map[string]*servedWatch{}}
 }
 
-// Serve serves a host's watch until it ends, and then closes conn. The watch replaces any earlier
-// one from the same host. Serve waits for its goroutine to exit, and returns why the watch ended.
+// Serve announces leaders to a host on conn until the connection ends, and then closes it. conn
+// replaces any earlier one from the same host. Serve waits for its goroutine to exit, and returns
+// why the connection ended.
 func (a *Announcer) Serve(ctx context.Context, conn net.Conn, host string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var reading sync.WaitGroup

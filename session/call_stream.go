@@ -42,9 +42,9 @@ const (
 	keepConnection = 'K'
 
 	frameHeader = 3
-	// MaxWholeRequest is the size limit, in bytes, of a request that is sent without waiting for
-	// admission. Such a request fits in a stream's flow control window, so sending it never delays
-	// a refusal.
+	// MaxWholeRequest is the size limit, in bytes, of a request that is sent without first waiting
+	// for the host to accept it. Such a request fits in a stream's flow control window, so sending
+	// it never delays a refusal.
 	MaxWholeRequest = 192 << 10
 	// maxCallMessage limits an encoded wire.ServiceCall or wire.ServiceRefusal, in bytes.
 	maxCallMessage = 16 << 10
@@ -58,9 +58,10 @@ type callBuffer [32<<10 - 64]byte
 
 var callBuffers = sync.Pool{New: func() any { return new(callBuffer) }}
 
-// CallStream is an admitted request. Read returns the program's response, followed by io.EOF if the
-// program closed the connection, or by another error if the response was interrupted. One goroutine
-// may read while another writes, and any goroutine may close the stream.
+// CallStream is a service request that the peer has accepted ("admitted"). Read returns the service
+// program's response, followed by io.EOF if the program closed the connection, or by another error
+// if the response was interrupted. One goroutine may read while another writes, and any goroutine
+// may close the stream.
 type CallStream struct {
 	stream *yamux.Stream
 	whole  bool
@@ -69,11 +70,11 @@ type CallStream struct {
 	header [frameHeader]byte
 }
 
-// Call sends a request and returns once it is admitted. If whole is not nil, it is the entire
-// request, of at most MaxWholeRequest bytes, and the start of the response signals admission.
-// Otherwise the caller writes the request to the returned stream. ctx applies only until Call
-// returns. After an error, the program has received nothing, unless the error wraps ErrCallCut. If
-// the peer refuses the request, the error is a *wire.ServiceRefusal.
+// Call sends a service request and returns once the peer has accepted it. If whole is not nil, it
+// is the entire request, of at most MaxWholeRequest bytes, and the start of the response signals
+// acceptance. Otherwise the caller writes the request to the returned stream. ctx applies only
+// until Call returns. After an error, the service's program has received nothing, unless the error
+// wraps ErrCallCut. If the peer refuses the request, the error is a *wire.ServiceRefusal.
 func (s *CallSession) Call(ctx context.Context, call wire.ServiceCall, whole []byte) (*CallStream, error) {
 	call.Length = len(whole)
 	stream, err := s.yamux.OpenStream()
@@ -178,7 +179,7 @@ func (c *CallStream) Close() error {
 	return nil
 }
 
-// IncomingCall is a request from the peer that has not yet been admitted or refused.
+// IncomingCall is a service request from the peer that has not yet been accepted or refused.
 type IncomingCall struct {
 	wire.ServiceCall
 	Whole  []byte // the entire request, or nil if it is sent after admission

@@ -10,19 +10,20 @@ import (
 	"rcd/wire"
 )
 
-// The time limit of a multi-node job is measured from the start of its earliest rank. Hosts and the
-// leader exchange elapsed times rather than timestamps, so their clocks need not agree. A delayed
-// message can only understate the elapsed time, and the largest value wins, so no rank is stopped
-// early. Between corrections, each shim keeps time on its own.
+// A multi-node job has one part, called a rank, on each of its hosts. Its time limit is measured
+// from the start of its earliest rank. Hosts and the leader exchange elapsed times rather than
+// timestamps, so their clocks need not agree. A delayed message can only understate the elapsed
+// time, and the largest value wins, so no rank is stopped early. Between corrections, the process
+// that supervises each rank keeps time on its own.
 
 const (
-	// maxLag is how far a rank's elapsed time may lag behind the earliest rank's before the leader
-	// corrects it.
+	// maxLag is how far a multi-node job's elapsed time on one host may lag behind that on the host
+	// where it started first, before the leader corrects it.
 	maxLag = 100 * time.Millisecond
 	// reportTransit is the longest that a heartbeat is assumed to spend in transit.
 	reportTransit = time.Second
-	// warningWait is how long awaitWarning waits for the other ranks to report. It leaves their
-	// hosts ample time to find a new leader.
+	// warningWait is how long to wait for a multi-node job's other hosts to report whether they
+	// warned the job that it would be stopped. It leaves them ample time to find a new leader.
 	warningWait = 10 * time.Second
 )
 
@@ -55,8 +56,9 @@ func (h *Hub) ran(host string, job jobKey) time.Duration {
 	return 0
 }
 
-// aligned returns a host's desired jobs with ran set to the longest time that any of their other
-// ranks has run, and lags set if this host's rank is behind. It does not modify desired.
+// aligned synchronizes the time limits of multi-node jobs. It returns the jobs that should be on
+// host, with ran set to the longest time that each has run on any of its other hosts, and lags set
+// if this host is behind. It does not modify desired.
 func (h *Hub) aligned(desired []Desired, host string) []Desired {
 	if !slices.ContainsFunc(desired, func(d Desired) bool { return len(d.others) > 0 }) {
 		return desired
@@ -73,8 +75,9 @@ func (h *Hub) aligned(desired []Desired, host string) []Desired {
 	return desired
 }
 
-// graceOf returns the state of a job's grace signal, as last reported by its host. current is true
-// if the report is recent enough to cover the time at, or if the job has ended.
+// graceOf returns the state of a job's grace signal (the warning to save a checkpoint before it is
+// stopped), as last reported by its host. current is true if the report is recent enough to cover
+// the time at, or if the job has ended.
 func (h *Hub) graceOf(host string, job jobKey, at time.Time) (step wire.GraceStep, current bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -91,10 +94,11 @@ func (h *Hub) graceOf(host string, job jobKey, at time.Time) (step wire.GraceSte
 	return wire.GraceNotDue, current
 }
 
-// awaitWarning reports whether another rank received the grace signal that this ended job missed.
-// Ranks coordinate their exit, so in that case this rank's exit code does not show whether its work
-// is complete. Hosts report in any order, so awaitWarning waits up to warningWait for the other
-// ranks' reports. It fails only if ctx ends.
+// awaitWarning is for a multi-node job that ended on this host without receiving the grace signal,
+// the warning to save a checkpoint. It reports whether the job received that signal on another
+// host. The job's processes coordinate their exit, so in that case the exit code here does not show
+// whether the work is complete. Hosts report in any order, so awaitWarning waits up to warningWait
+// for their reports. It fails only if ctx ends.
 func (s *controlSession) awaitWarning(ctx context.Context, job jobKey) (bool, error) {
 	ended := time.Now()
 	own, _ := s.hub.graceOf(s.hello.Host, job, ended)
@@ -120,7 +124,8 @@ func (s *controlSession) awaitWarning(ctx context.Context, job jobKey) (bool, er
 	}
 }
 
-// desiredJob returns the lease table's view of one of this host's jobs, or the zero Desired.
+// desiredJob returns what the cluster state says about one of this host's jobs, or the zero Desired
+// if the job should not be on the host.
 func (s *controlSession) desiredJob(job jobKey) Desired {
 	s.mu.Lock()
 	term := s.role.Term

@@ -18,7 +18,7 @@ func (b rankBackend) Desired(host string, term uint64) ([]Desired, bool) {
 	return DesiredJobs(b.table, host, term, 0)
 }
 
-// runningRanks returns a job with a limit of a day, and the sessions of its two hosts.
+// runningRanks returns a two-host job with a time limit of a day, and the sessions of its hosts.
 func runningRanks() (table rankTable, sessions [2]*controlSession) {
 	h := &Hub{hosts: map[string]*hostEntry{}}
 	for rank, host := range []string{"a", "b"} {

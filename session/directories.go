@@ -8,8 +8,8 @@ import (
 	"rcd/wire"
 )
 
-// These constants limit wire.Directories.Uploads. Uploads that do not fit are requested after the
-// host reports on the earlier ones.
+// These constants limit how many result uploads the leader requests from a host in one message.
+// Uploads that do not fit are requested after the host reports on the earlier ones.
 const (
 	maxUploads     = 32 // does not restrict rc save requests or retries of failed uploads
 	maxUploadBytes = wire.MaxAgentMessage / 2
@@ -18,7 +18,8 @@ const (
 // DirectoryBackend is an optional Backend interface that lists the job directories that a host must
 // retain and the results that it must upload.
 type DirectoryBackend interface {
-	// Directories returns false, like Backend.Desired, if the lease table belongs to another epoch.
+	// Directories returns false, like Backend.Desired, if this controller's cluster state belongs
+	// to a different leader's term.
 	Directories(host string, term uint64) (list wire.Directories, known bool)
 }
 
@@ -28,7 +29,7 @@ type DirectoryHandler interface {
 	Directories(wire.Directories)
 }
 
-// DirectoryTable is the view of the lease table that DirectoriesOf reads.
+// DirectoryTable is the part of the cluster state that DirectoriesOf reads.
 type DirectoryTable interface {
 	Index() uint64
 	Settings() model.Settings
@@ -126,9 +127,10 @@ func workdirOf(view JobTable, j *model.Job) *wire.DirectoryOrder {
 	return order
 }
 
-// isLastResort reports whether any rank of j has model.Work.LastResort, which lets a host evict
-// results that have no other copy. All ranks are checked, because a rank's flag is cleared when it
-// starts and is not set again while another rank is still flagged.
+// isLastResort reports whether a host may make room for j by deleting result files that have no
+// other copy (model.Work.LastResort). It checks the flag of every rank (one host's part of a
+// multi-node job), because a rank's flag is cleared when it starts and is not set again while
+// another rank is still flagged.
 func isLastResort(view JobTable, j *model.Job) bool {
 	for rank := range uint64(max(j.Hosts, 1)) {
 		if each := view.Job(j.FirstRank() + rank); each != nil && each.Work != nil && each.Work.LastResort {
@@ -138,8 +140,9 @@ func isLastResort(view JobTable, j *model.Job) bool {
 	return false
 }
 
-// sendDirectories sends the host its directory list if the list has changed, or if a job outcome
-// has been acknowledged since the last send.
+// sendDirectories tells the host which job directories to retain and which results to upload. It
+// does so if that list has changed, or if the leader has acknowledged the end of a job since the
+// last send.
 func (s *controlSession) sendDirectories(role Role) error {
 	backend, ok := s.hub.backend.(DirectoryBackend)
 	if !ok || s.hello.Protocol < model.ProtocolResults {

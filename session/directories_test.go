@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-// directoryTable is a DirectoryTable whose jobs all have an upload on each host.
+// directoryTable is a fake cluster state in which every host has results to upload for every job.
 type directoryTable []*model.Job
 
 func (directoryTable) Index() uint64                   { return 7 }

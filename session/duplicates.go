@@ -23,7 +23,7 @@ const (
 // cloneAdvice tells the operator how to fix a machine that uses another machine's host name.
 const cloneAdvice = "stop the agent on the clone, empty its data directory, and join it under a new name"
 
-// HostTable is the view of the lease table that is needed to decide which agent owns a host name.
+// HostTable is the part of the cluster state that is needed to decide which agent owns a host name.
 type HostTable interface {
 	Agent(host string) *model.Agent
 	LeasesOn(host string) []*model.Lease
@@ -40,9 +40,9 @@ type Duplicate struct {
 	first, last time.Time // times of the first and latest refusals
 }
 
-// Register is like Registration, but also refuses an agent that must not replace the registered
-// one, and records refusals for Duplicates. attached is true if the host has a session with this
-// leader.
+// Register returns the command that registers a connecting agent, like Registration. It also
+// refuses an agent that must not replace the host's registered one, and records refusals for
+// Duplicates. attached is true if the host has a session with this leader.
 //
 // A cloned machine looks like the original after a reboot, and registering it would end the
 // original's jobs. The only difference is whether the original still sends messages, which the
@@ -78,9 +78,9 @@ func (l *Liveness) Register(now time.Time, view HostTable, hello wire.Hello, att
 	return nil, refusal
 }
 
-// inUse refuses an agent with a different boot ID while the registered agent may still be running.
-// A host without leases has no jobs to lose, so its agent is replaced immediately, unless both
-// agents have been seen running. The caller holds mu.
+// inUse refuses a new agent from a different boot or machine while the host's registered agent may
+// still be running. A host with no allocated devices has no jobs to lose, so its agent is replaced
+// immediately, unless both agents have been seen running. The caller holds mu.
 func (l *Liveness) inUse(now time.Time, view HostTable, known *model.Agent, hello wire.Hello, attached bool) *Refusal {
 	both := l.bothRun(now, known)
 	if !both && len(view.LeasesOn(known.Host)) == 0 {
@@ -102,8 +102,9 @@ func (l *Liveness) inUse(now time.Time, view HostTable, known *model.Agent, hell
 		known.Host, model.FormatDuration(max(wait.Round(time.Second), time.Second)), cloneAdvice)}
 }
 
-// untilSilent returns the time until the holdoff is over and an agent has been silent for
-// unknown_silence_ms. The caller holds mu.
+// untilSilent returns the time until an agent counts as unreachable. That requires both that the
+// grace period after the leader's election is over, and that nothing has been heard from the agent
+// for the unknown_silence_ms setting. The caller holds mu.
 func (l *Liveness) untilSilent(view HostTable, a *model.Agent) time.Duration {
 	// An agent that has just registered may have no recorded contact yet.
 	registered := l.started.Add(time.Duration(a.RegisteredUptime-view.EpochUptimeMS()) * time.Millisecond)

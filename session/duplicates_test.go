@@ -8,8 +8,8 @@ import (
 	"rcd/wire"
 )
 
-// oneHost is a lease table with a single host, box. It implements HostTable, and the methods that
-// Evidence calls when there are no agents.
+// oneHost is a fake cluster state with a single host, named box. It implements HostTable, and the
+// methods that Liveness.Evidence calls when there are no agents.
 type oneHost struct {
 	Table
 	agent  model.Agent

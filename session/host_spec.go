@@ -5,8 +5,9 @@ import (
 	"rcd/wire"
 )
 
-// startForHost returns start as it is sent to the host. If the matching desired job contains only
-// an outline of its specification, the result is a copy with the full specification.
+// startForHost returns the start order as it is sent to the host. To save allocations, a job in
+// desired may still have its specification as stored, such as without an array member's parameter
+// values. The result is then a copy of start with the complete specification.
 func startForHost(start *wire.StartJob, desired []Desired) *wire.StartJob {
 	for i := range desired {
 		if d := &desired[i]; d.Job == start.Job && d.outlineOf != nil {

@@ -24,9 +24,10 @@ type hostServices struct {
 	asked     uint64 // serial number of the control session that carried the latest request
 }
 
-// ServeServices serves an agent's service session until it ends, and then closes conn. See
-// ServeControl for peerHost. The session ends when the epoch does, or once a newer session from the
-// host has replaced it and its last request has finished.
+// ServeServices serves the connection on which an agent receives service requests, and closes conn
+// when it ends. See ServeControl for peerHost. The session ends when this controller's term as
+// leader does, or once a newer session from the host has replaced it and its last request has
+// finished.
 func (h *Hub) ServeServices(ctx context.Context, conn net.Conn, peerHost string) error {
 	role, _ := h.backend.Role()
 	hello, err := readServicesHello(conn, peerHost, role)

@@ -5,14 +5,14 @@ import (
 	"rcd/wire"
 )
 
-// SlotTable is the view of the lease table that MissingSlots reads.
+// SlotTable is the part of the cluster state that MissingSlots reads.
 type SlotTable interface {
 	LacksSlots(host, instance string) bool
 }
 
-// MissingSlots returns a command that adds a registered agent's CPU slots to the lease table, or
-// nil if none are missing. They can be missing if the agent registered with an older leader or at a
-// lower feature level.
+// MissingSlots returns a command that adds a registered agent's CPU slots (each has room for one
+// CPU-only job) to the cluster state, or nil if none are missing. They can be missing if the agent
+// registered with an older leader, or before the cluster enabled the feature.
 func MissingSlots(table SlotTable, hello wire.Hello) *command.AgentRegister {
 	if len(hello.Slots) == 0 || !table.LacksSlots(hello.Host, hello.Instance) {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"rcd/wire"
 )
 
-// rows is a lease table with the jobs of one host.
+// rows is a fake cluster state with the jobs of one host.
 type rows []*model.Job
 
 func (rows) Term() uint64                     { return 1 }

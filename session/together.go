@@ -8,9 +8,9 @@ import (
 )
 
 // A job's files can take hours to arrive, but a multi-node program waits only minutes for its
-// peers. The leader therefore first orders all ranks to prepare, and starts rank 0 once they all
-// have their files. Hosts report this in every heartbeat, so a new leader needs no stored record of
-// it.
+// peers. The leader therefore first orders all of the job's hosts to fetch the files, and starts
+// the job on the first host (rank 0) once they all have them. Hosts report this in every heartbeat,
+// so a new leader needs no stored record of it.
 
 // fetchesFiles reports whether a job's host may still have to fetch files into the job's directory.
 // That excludes jobs with Files set, whose files are copied to the host before the start order.
@@ -18,7 +18,7 @@ func fetchesFiles(j *model.Job) bool {
 	return j.State == model.JobAssigned && j.HasDirectory() && !j.Files
 }
 
-// otherRanks returns the other ranks of a job, in rank order.
+// otherRanks returns the parts of a multi-node job that belong to its other hosts, in rank order.
 func otherRanks(view JobTable, j *model.Job) (others []*model.Job) {
 	if j.Hosts <= 1 {
 		return nil
@@ -31,8 +31,9 @@ func otherRanks(view JobTable, j *model.Job) (others []*model.Job) {
 	return others
 }
 
-// together returns a host's desired jobs, with PrepareOnly set on those that must wait for other
-// ranks. It does not modify desired.
+// together returns the jobs that should be on a host. It sets PrepareOnly on multi-node jobs that
+// must not start yet, because their other hosts are still fetching files. It does not modify
+// desired.
 func (h *Hub) together(desired []Desired, protocol int) []Desired {
 	fetches := func(d Desired) bool { return len(d.FetchesWith) > 0 }
 	if protocol < model.ProtocolServed || !slices.ContainsFunc(desired, fetches) {
@@ -54,7 +55,8 @@ func (h *Hub) together(desired []Desired, protocol int) []Desired {
 	return desired
 }
 
-// isPreparing reports whether a rank's host has yet to report that it has the job's files.
+// isPreparing reports whether one host of a multi-node job has yet to report that it has the job's
+// files.
 func (h *Hub) isPreparing(rank *model.Job) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,8 +73,9 @@ func (h *Hub) isPreparing(rank *model.Job) bool {
 	})
 }
 
-// reportRanks sends a heartbeat immediately if a job has finished preparing or the state of its
-// grace signal has changed, because other ranks may be waiting for that report.
+// reportRanks sends a heartbeat immediately if a job has received its files, or if the state of its
+// grace signal (the warning before a stop) has changed. The other hosts of a multi-node job may be
+// waiting for that report.
 func (s *linkSession) reportRanks(jobs []wire.ReportedJob) error {
 	for _, now := range jobs {
 		same := func(sent wire.ReportedJob) bool {

@@ -7,7 +7,8 @@ import (
 	"rcd/wire"
 )
 
-// rankTable has the jobs 1 and 2, on the hosts a and b.
+// rankTable is a fake cluster state with one multi-node job, whose parts are job 1 on host a and
+// job 2 on host b.
 type rankTable [2]*model.Job
 
 func (rankTable) Term() uint64                          { return 1 }
