@@ -17,16 +17,18 @@ const (
 	// lateDialTimeout is how long a background dial may go without progress. It matches the
 	// dialer's handshake timeout.
 	lateDialTimeout = 5 * time.Second
-	// keepFor is how long an unused connection is kept for the link's next attempt. It is below
-	// helloTimeout, after which the controller stops waiting for a hello.
+	// keepFor is how long an unused connection is kept for the agent's next attempt to connect. It
+	// is below helloTimeout, after which the controller stops waiting for the agent's first
+	// message.
 	keepFor = helloTimeout - 2*time.Second
 )
 
-// dials opens a Link's control connections and watches. The link must give up quickly on a dead
-// controller, but a distant or busy one looks the same at first. A dial that times out therefore
-// continues in the background, and its connection is kept for the next attempt on that route. The
-// next dial's timeout is also raised to 1.5 times the duration of the last one. All methods may be
-// called concurrently, but only one caller at a time may wait for a given target.
+// dials opens an agent's connections to controllers, both for its session with the leader and for
+// leader announcements ("watches"). The agent must give up quickly on a dead controller, but a
+// distant or busy one looks the same at first. A dial that times out therefore continues in the
+// background, and its connection is kept for the next attempt on that route. The next dial's
+// timeout is also raised to 1.5 times the duration of the last one. All methods may be called
+// concurrently, but only one caller at a time may wait for a given target.
 type dials struct {
 	life context.Context
 	end  context.CancelFunc
@@ -37,7 +39,7 @@ type dials struct {
 	lines map[target]*line
 }
 
-// target is what a dial connects to.
+// target is the route to a controller, together with the kind of connection to open on it.
 type target struct {
 	Route
 	watch bool // false for a control connection
@@ -138,14 +140,15 @@ func (l *line) remove(r *dialing) {
 	l.running = slices.DeleteFunc(l.running, func(other *dialing) bool { return other == r })
 }
 
-// ready returns a channel that is closed when a connection to a target is kept.
+// ready returns a channel that is closed when an open, unused connection to a target is available.
 func (d *dials) ready(to target) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.line(to).ready
 }
 
-// keptRoute returns a route for which a control connection is kept, or false.
+// keptRoute returns a route that has an open, unused connection for the agent's session with the
+// leader, or false.
 func (d *dials) keptRoute() (Route, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -157,7 +160,7 @@ func (d *dials) keptRoute() (Route, bool) {
 	return Route{}, false
 }
 
-// line returns the line of a target. The caller holds mu.
+// line returns the state of the dials to a target, creating it if necessary. The caller holds mu.
 func (d *dials) line(to target) *line {
 	if d.lines[to] == nil {
 		d.lines[to] = &line{ready: make(chan struct{})}
@@ -165,7 +168,7 @@ func (d *dials) line(to target) *line {
 	return d.lines[to]
 }
 
-// take returns the kept connection, or nil. The caller holds dials.mu.
+// take removes and returns the open, unused connection, or nil. The caller holds dials.mu.
 func (l *line) take() net.Conn {
 	conn := l.kept
 	if conn != nil {
@@ -198,7 +201,7 @@ func (d *dials) start(to target, dial dialFunc) *dialing {
 	return r
 }
 
-// finish records the result of a dial, and reports whether its connection is now kept.
+// finish records the result of a dial, and reports whether its connection was saved for later use.
 func (d *dials) finish(to target, r *dialing, took time.Duration, conn net.Conn, err error) (kept bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -223,7 +226,7 @@ func (d *dials) finish(to target, r *dialing, took time.Duration, conn net.Conn,
 	return true
 }
 
-// discard closes conn if it is still kept.
+// discard closes conn if it is still waiting to be used.
 func (d *dials) discard(l *line, conn net.Conn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

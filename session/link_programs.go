@@ -18,7 +18,7 @@ import (
 
 const (
 	// admitWait is how long a host holds a request for a service that is still loading. After that,
-	// the leader checks the lease table again.
+	// the leader looks up the service in the cluster state again.
 	admitWait = time.Second
 	// programIdle is how long an idle connection to a program is kept open. It is shorter than
 	// servers' own idle timeouts (2 s for gunicorn, and longer for others), because a request sent
@@ -49,7 +49,7 @@ type programConn struct {
 	call *programCall // nil while it is idle
 }
 
-// programCall is an admitted request.
+// programCall is a service request that this host has accepted.
 type programCall struct {
 	*IncomingCall
 	AdmittedRequest
@@ -71,7 +71,8 @@ func (p *programs) serve(ctx context.Context, in *IncomingCall) {
 	}
 }
 
-// admit admits a request, and returns its connection.
+// admit asks the agent to accept a service request, and returns a connection to the service's
+// program.
 func (p *programs) admit(ctx context.Context, in *IncomingCall) (*programCall, *programConn, error) {
 	held, cancel := context.WithTimeout(ctx, admitWait)
 	request, err := p.handler.AdmitRequest(held, in.Job, in.Probe)
@@ -113,7 +114,7 @@ func (c *programCall) send(conn net.Conn) (keep bool) {
 	return failed == nil && err == nil && last[0] == keepConnection
 }
 
-// usedWriter calls request.Used on each write.
+// usedWriter reports each write as activity of the service, by calling request.Used.
 type usedWriter struct {
 	to      io.Writer
 	request AdmittedRequest

@@ -12,8 +12,8 @@ import (
 	"rcd/wire"
 )
 
-// serviceLink owns an agent's service sessions, which carry requests for services. They outlive the
-// control session, because a request cannot resume on a new session.
+// serviceLink owns the connections on which an agent receives requests for services. They outlive
+// the agent's main session with the leader, because a request cannot resume on a new connection.
 type serviceLink struct {
 	wait    sync.WaitGroup
 	dialing atomic.Uint64 // term of the session being opened, or 0

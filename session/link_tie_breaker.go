@@ -6,8 +6,9 @@ import (
 	"rcd/wire"
 )
 
-// avoidTieBreaker replaces a tie-breaker in a route with another follower, because the route
-// carries all of the host's logs. It proposes each follower at most once until the next welcome,
+// avoidTieBreaker changes a route that reaches the leader through a tie-breaker (a controller that
+// votes but should carry little traffic) to use another follower, because the route carries all of
+// the host's logs. It proposes each follower at most once until a leader next accepts the agent,
 // and skips those for which down returns true.
 func (b *addressBook) avoidTieBreaker(r Route, down func(addr string) bool) Route {
 	if r.Through == "" || !slices.ContainsFunc(b.known, func(c wire.Controller) bool { return c.TieBreaker && c.Addr == r.Through }) {
@@ -25,7 +26,8 @@ func (b *addressBook) avoidTieBreaker(r Route, down func(addr string) bool) Rout
 	return r
 }
 
-// down reports whether an address has a watch that is not connected.
+// down reports whether the agent wants leader announcements from the controller at addr, but is not
+// connected to it.
 func (ws *watches) down(addr string) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()

@@ -15,22 +15,23 @@ import (
 )
 
 const (
-	// watchPauseMax limits the pause between attempts to open a watch. It is short so that a
-	// restarted controller is watched again before the next leader failure.
+	// watchPauseMax limits the pause between attempts to open a watch, a connection on which a
+	// controller announces new leaders. It is short so that a restarted controller is watched again
+	// before the next leader failure.
 	watchPauseMax = 2 * time.Second
 	// watchRejectedPause is the pause after a controller rejects a watch. It is long because an
 	// older controller logs every attempt.
 	watchRejectedPause = time.Minute
-	// maxUnconfirmed is how many announcements from one controller an agent follows until a leader
-	// welcomes it. Several are allowed because elections can occur back to back, but a stream of
-	// announcements must not interrupt every connection attempt.
+	// maxUnconfirmed is how many leader announcements from one controller an agent acts on before
+	// some leader accepts its session. Several are allowed because elections can occur back to
+	// back, but a stream of announcements must not interrupt every connection attempt.
 	maxUnconfirmed = 3
-	// distrustFor is how long an agent ignores a controller whose announced term turned out to be
-	// higher than the term of the leader that then welcomed the agent.
+	// distrustFor is how long an agent ignores a controller whose announced Raft term turned out to
+	// be higher than the term of the leader that then accepted the agent.
 	distrustFor = time.Minute
 )
 
-// errNewLeader ends an attempt or a session after an announcement.
+// errNewLeader ends an agent's connection attempt or session when it learns of a new leader.
 var errNewLeader = errors.New("another controller has announced a new leader")
 
 // watches maintains a watch (an idle connection for leader announcements) to every controller
@@ -51,7 +52,7 @@ type watches struct {
 	interrupt context.CancelCauseFunc // cancels the link's current attempt or session; may be nil
 }
 
-// watch is the state of one controller.
+// watch is the state of the connection on which one controller announces new leaders.
 type watch struct {
 	addr      string
 	stop      context.CancelFunc // nil while it is not watched
@@ -65,7 +66,8 @@ type watch struct {
 	ignoreUntil time.Time
 }
 
-// newer reports whether a is of a later generation or term than b.
+// newer reports whether a announces a more recent leader than b. The generation, which increases
+// when the cluster is restored or recovered, takes precedence over the Raft term.
 func newer(a, b wire.Announcement) bool {
 	if a.Generation != b.Generation {
 		return a.Generation > b.Generation
@@ -73,8 +75,9 @@ func newer(a, b wire.Announcement) bool {
 	return a.Term > b.Term
 }
 
-// welcomed records the leader of a new session. Disconnected watches are retried immediately,
-// because their controllers may be back and may have elected that leader.
+// welcomed records the leader that has just accepted the agent's session. Broken connections to the
+// other controllers are retried immediately, because those may be back and may have elected that
+// leader.
 func (ws *watches) welcomed(leader wire.Announcement) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -96,8 +99,9 @@ func (ws *watches) welcomed(leader wire.Announcement) {
 	ws.interruptForNews()
 }
 
-// update starts and stops watches, so that all controllers except the leader have one. Before the first
-// welcome there are none, so that a rejected agent does not open more connections.
+// update opens and closes connections for leader announcements, so that there is one to every
+// controller except the leader. There are none until a leader first accepts the agent, so that a
+// rejected agent does not open more connections.
 func (ws *watches) update(controllers []wire.Controller) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -154,7 +158,7 @@ func (ws *watches) find(addr string) *watch {
 	return nil
 }
 
-// reaches reports whether the watch of an address is connected.
+// reaches reports whether the agent has a connection for leader announcements to addr.
 func (ws *watches) reaches(addr string) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -174,8 +178,9 @@ func (ws *watches) until(ctx context.Context, target string) (context.Context, c
 	return ctx, cancel
 }
 
-// take returns the announcement to follow, if any, and marks it as followed. from is the address of
-// the announcing controller, and since is when the reconnect spread began.
+// take returns the leader announcement to act on, if any, and marks it as followed. from is the
+// address of the announcing controller. since is the start of the period over which hosts stagger
+// their reconnections.
 func (ws *watches) take() (leader wire.Announcement, from string, since time.Time, ok bool) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -266,8 +271,8 @@ func (ws *watches) set(ctx context.Context, w *watch, connected bool, latest wir
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ctx.Err() == nil {
-		// A newly opened watch keeps its earlier since, because the pause before its dial has
-		// already used part of the reconnect spread.
+		// A newly opened connection keeps its earlier since, because the pause before its dial
+		// already counts towards the period over which hosts stagger their reconnections.
 		if opened := connected && !w.connected; !opened {
 			w.since = time.Now()
 		}

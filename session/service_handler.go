@@ -10,10 +10,10 @@ import (
 // ServiceHandler is an optional Handler interface for hosts that run services. The link forwards
 // the requests, and keeps idle connections to a program open for up to a second.
 type ServiceHandler interface {
-	// AdmitRequest admits one request for a job. While the job is loading, it may block until ctx
-	// ends, which takes at most a second. After an error, the program receives no part of the
-	// request, and the leader retries with this job or its replacement. The service's caller sees
-	// the error only if those retries time out.
+	// AdmitRequest decides whether to accept one request for the service that job runs. While the
+	// service is loading, it may block until ctx ends, which takes at most a second. After an
+	// error, the program receives no part of the request, and the leader retries with this job or
+	// its replacement. The service's caller sees the error only if those retries time out.
 	//
 	// probe is true for a readiness check (model.Serves.Ready) or a metrics request, neither of
 	// which counts as use of the service. AdmitRequest is called concurrently for every request, so
@@ -21,7 +21,8 @@ type ServiceHandler interface {
 	AdmitRequest(ctx context.Context, job model.JobRef, probe bool) (AdmittedRequest, error)
 }
 
-// AdmittedRequest is an open request. Its methods may be called concurrently.
+// AdmittedRequest is a service request that the host has accepted and that is still in progress.
+// Its methods may be called concurrently.
 type AdmittedRequest interface {
 	// Dial opens a connection to the program, which later requests for the same job may reuse. It
 	// is not called if the link has an idle connection. Its errors are handled like those of

@@ -16,9 +16,11 @@ type ServiceReporter interface {
 // ServiceWatcher is an optional Handler interface for hosts that run health checks on services. Its
 // methods must not block.
 type ServiceWatcher interface {
-	// SetFeatureLevel receives the cluster's feature level, from wire.HeartbeatAck.Level.
+	// SetFeatureLevel receives the number that determines which features the cluster has enabled,
+	// from wire.HeartbeatAck.Level.
 	SetFeatureLevel(level uint32)
-	// Unready returns the value to send in wire.Heartbeat.Unready.
+	// Unready returns the service jobs that have been loading or failing their health checks for
+	// some time, for wire.Heartbeat.Unready.
 	Unready() []wire.UnreadyJob
 }
 
@@ -34,7 +36,7 @@ func (h *Hub) featureLevel() uint32 {
 	return 0
 }
 
-// serviceReports returns the reports for a heartbeat.
+// serviceReports lists the service jobs that have become ready, for a heartbeat.
 func (s *linkSession) serviceReports() []model.ServiceReport {
 	if handler, ok := s.link.handler.(ServiceReporter); ok {
 		return handler.Services()

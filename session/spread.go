@@ -12,21 +12,24 @@ const (
 	// hostsAtOnce is how many hosts may reconnect to a new leader simultaneously. Admitting that
 	// many takes less CPU time than one Raft heartbeat interval.
 	hostsAtOnce = 32
-	// spreadPerHost is how much each additional host lengthens the reconnect spread. A handshake
-	// and admission take about 1 ms of CPU time, so reconnections use a tenth of a core.
+	// spreadPerHost is how much each additional host lengthens the period over which hosts
+	// reconnect to a new leader. Accepting a host, including the handshake, takes about 1 ms of CPU
+	// time, so reconnections use a tenth of a core.
 	spreadPerHost = 10 * time.Millisecond
-	// maxSpread caps the reconnect spread, however long the holdoff is.
+	// maxSpread caps the period over which hosts reconnect, however long the settings allow for it.
 	maxSpread = time.Minute
 )
 
-// ReconnectSpread returns the period over which the hosts of a cluster spread their connections to a
-// new leader. It is 0 for a small cluster, and at most half of the holdoff.
+// ReconnectSpread returns the period over which the hosts of a cluster spread their connections to
+// a new leader. It is 0 for a small cluster. It is at most half of the holdoff, the time that hosts
+// have to reconnect after an election before their jobs can be marked lost.
 func ReconnectSpread(hosts int, settings model.Settings) time.Duration {
 	holdoff := time.Duration(settings.HoldoffMS) * time.Millisecond
 	return min(time.Duration(max(hosts-hostsAtOnce, 0))*spreadPerHost, holdoff/2, maxSpread)
 }
 
-// SpreadBackend is a Backend that tells its agents the ReconnectSpread of the cluster. It must not block.
+// SpreadBackend is a Backend that tells agents over what period to stagger their connections to a
+// new leader. It must not block.
 type SpreadBackend interface {
 	ReconnectSpread() time.Duration
 }
@@ -38,8 +41,8 @@ func (h *Hub) spreadMS() int64 {
 	return 0
 }
 
-// spread holds the latest ReconnectSpread that an agent has received from a leader. It is safe for
-// concurrent use.
+// spread holds the period over which hosts stagger their connections to a new leader, as last
+// received from a leader. It is safe for concurrent use.
 type spread struct{ ms atomic.Int64 }
 
 func (s *spread) set(ms int64) { s.ms.Store(min(max(ms, 0), maxSpread.Milliseconds())) }

@@ -42,7 +42,8 @@ type fleet struct {
 	busy       map[string]time.Duration // how long the handshakes of a controller take
 }
 
-// newFleet starts three controllers that report a spread, and agents that are attached to the first.
+// newFleet starts three controllers and size agents that are connected to the first. The
+// controllers tell the agents to stagger reconnections over the period spread.
 func newFleet(t *testing.T, w *world, size int, spread time.Duration, watches bool) *fleet {
 	t.Helper()
 	f := &fleet{size: size, nodes: []*node{w.node("c1"), w.node("c2"), w.node("c3")}}

@@ -25,14 +25,14 @@ func (n *node) announcement() (wire.Announcement, <-chan struct{}) {
 	return wire.Announcement{Generation: 1, Term: role.Term, Leader: role.Leader, Addr: role.Addr}, changed
 }
 
-// lie makes the node announce a from now on.
+// lie makes the fake controller announce a as the leader from now on, whoever really leads.
 func (n *node) lie(a wire.Announcement) {
 	n.change(func() { n.lies = &a })
 	role, _ := n.roles.Get()
 	n.roles.Set(role)
 }
 
-// watch opens a watch of the agent "box".
+// watch opens a connection for leader announcements from the agent "box" to addr.
 func (w *world) watch(ctx context.Context, addr string) (net.Conn, error) {
 	w.mu.Lock()
 	n, blocked := w.nodes[addr], w.blocked[addr]
@@ -55,7 +55,8 @@ func (n *node) watched() int {
 	return len(n.announcer.watches)
 }
 
-// watching starts count controllers, led by c1 in term 5, and an attached agent that watches them.
+// watching starts count controllers, led by c1 in term 5, and an agent that has a session with c1
+// and listens to the others for leader announcements.
 func watching(t *testing.T, w *world, count int, prepare func(c []*node)) ([]*node, *host) {
 	t.Helper()
 	var c []*node
