@@ -31,13 +31,15 @@ func (s *server) groupRoutes() []route {
 	}
 }
 
-// viewWithGroups is viewAtLevel for the feature level that groups and hard limits require.
+// viewWithGroups returns the current cluster state, or an error naming feature if the controllers
+// are not all new enough to support groups and hard limits on a user's GPUs.
 func (s *server) viewWithGroups(ctx context.Context, feature string) (*view, error) {
 	return s.viewAtLevel(ctx, command.LevelGroups, feature)
 }
 
-// viewAtLevel returns a current view of the lease table. If the cluster's feature level is below
-// level, it returns a refusal that names the unavailable feature.
+// viewAtLevel returns the current cluster state. If the cluster's feature level, which rises only
+// once all controllers support it, is below level, it returns an error that names the unavailable
+// feature.
 func (s *server) viewAtLevel(ctx context.Context, level uint32, feature string) (*view, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {

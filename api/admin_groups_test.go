@@ -195,8 +195,9 @@ func TestDevicesOfAGroupAreForeignToOtherUsers(t *testing.T) {
 	})
 }
 
-// TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid adds a drained host, far, with a time limit
-// of one minute. ann may use far but not box, so any job that needs longer must be refused.
+// TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid adds a host named far, which is drained for
+// maintenance and limits jobs to one minute. The user ann may use far but not the host named box,
+// so any job of hers that needs longer must be refused.
 func TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid(t *testing.T) {
 	for code, changes := range map[command.Code][]any{
 		command.HostOfGroup: {&command.GroupSet{Name: "speech", SetHosts: true, Hosts: []string{"box"}}},

@@ -39,7 +39,7 @@ func providerOf(i *model.Issuer) wire.Provider {
 }
 
 func (s *server) wireIssuer(i *model.Issuer) wire.Issuer {
-	pin, _ := pki.ParsePin(s.backend.CA().Pin) // the cluster's own pin is always valid
+	pin, _ := pki.ParsePin(s.backend.CA().Pin) // the fingerprint of the cluster's own CA is always valid
 	return wire.Issuer{
 		Name: i.Name, Link: pki.SignInLink(pin, s.backend.Cluster().Addresses, i.Name).String(),
 		IssuerRequest: wire.IssuerRequest{Provider: providerOf(i), NameClaim: i.NameClaim, Require: i.Require, FixedNames: i.FixedNames},

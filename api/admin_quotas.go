@@ -11,7 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// setQuota sets or removes the soft quota and the hard limit of a user.
+// setQuota sets or removes a user's two GPU limits: the quota, above which the user moves back in
+// the queue, and the hard limit, which cannot be exceeded.
 func (s *server) setQuota(ctx context.Context, c *call, in wire.QuotaChange) (any, error) {
 	quotaConflict := in.Devices != nil && in.UnsetDevices
 	limitConflict := in.Max != nil && in.UnsetMax
@@ -61,7 +62,7 @@ func (v *view) listQuotas(*http.Request, Identity) (any, error) {
 		rows[l.Holder] = row
 	}
 	counted := v.Counted()
-	for user := range counted { // includes users who have claimed GPUs but hold no lease
+	for user := range counted { // includes users whose only GPUs are set aside for a queued job
 		if _, listed := rows[user]; !listed {
 			rows[user] = wire.Quota{}
 		}

@@ -29,8 +29,8 @@ func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPe
 	ctx, cancel := context.WithTimeout(ctx, peersWithin)
 	defer cancel()
 	query := s.backend.RaftPeers
-	// Only client reads share a query. The controller's own checks must stop when their contexts
-	// end.
+	// Concurrent client requests share one query of the other controllers. This controller's own
+	// checks do not, because they must stop when their contexts end.
 	if turnOf(ctx) != nil {
 		query = s.sharedPeers
 	}
@@ -94,7 +94,8 @@ func removalWarnings(peers []wire.RaftPeer, id string) []string {
 	return warnings
 }
 
-// wouldStop returns the refusal for a removal that would leave the cluster without a quorum.
+// wouldStop returns the error for removing controller id when the remaining controllers could not
+// form a quorum.
 func wouldStop(id string, before, after wire.Quorum) error {
 	if after.LostToLinks > 0 {
 		return refuse(wire.CodeQuorumLost, "without %s the cluster would stop, because too many links between the others have failed; first repair the links that rc status names", id)

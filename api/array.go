@@ -52,9 +52,9 @@ func (s *server) submitArray(ctx context.Context, c *call, in wire.ArrayRequest)
 	return s.submitCombinations(ctx, c, in, nil, nil)
 }
 
-// submitCombinations submits an array with the combinations of values whose indexes are in only, in
-// ascending order. If only is nil, it submits all combinations. resumes lists the job that each
-// member resumes; see command.JobEnqueue.Resumes.
+// submitCombinations submits a job array, which has one job (a member) per combination of parameter
+// values. only lists the indexes of the combinations to submit, in ascending order, or is nil for
+// all. resumes lists, for each member, the earlier job whose result files it starts with.
 func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayRequest, only []uint32, resumes []uint64) (any, error) {
 	body, err := c.arraySpec(in)
 	if err != nil {
@@ -93,7 +93,7 @@ func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayR
 	return nil, err
 }
 
-// arraySpec converts the request to the command for the lease table.
+// arraySpec converts a request for a job array to the Raft command that queues its jobs.
 func (c *call) arraySpec(in wire.ArrayRequest) (*command.JobEnqueue, error) {
 	switch {
 	case len(in.Each) == 0:
@@ -125,7 +125,7 @@ func modelAxes(each []wire.Axis) (axes []model.Axis) {
 	return axes
 }
 
-// invalidArray converts a validation error for an array's template or axes to a refusal.
+// invalidArray converts a validation error in a job array's template or parameters to an API error.
 func invalidArray(err error) error {
 	if errors.Is(err, model.ErrArraySize) {
 		return refuse(string(command.ArrayTooLarge), "%v", err)
@@ -156,7 +156,8 @@ func (s *server) killArray(ctx context.Context, c *call, in wire.KillRequest) (a
 	if !ok {
 		return nil, v.noArray(c.target)
 	}
-	// JobKill.Detached affects only members on lost hosts, so it is safe to set for the whole array
+	// JobKill.Detached tells the state machine that the leader cannot reach the job's host. It
+	// affects only jobs on hosts that are marked lost, so it is safe to set for the whole array
 	// unless one of those hosts has just reconnected.
 	returned := slices.ContainsFunc(v.Active(), func(j *model.Job) bool {
 		agent := v.Agent(j.Host)
@@ -238,7 +239,7 @@ func arrayInterest(v *view, r *http.Request) (interest, error) {
 // value can be hundreds of kilobytes long and be repeated in thousands of members.
 const maxMembersBytes = 8 << 20
 
-// membersQuery selects a page of members.
+// membersQuery selects one page of the jobs in an array.
 type membersQuery struct {
 	result    wire.ArrayState // "": all
 	from      uint64          // the lowest job number
@@ -312,12 +313,12 @@ func (s *server) arrayMembers(w http.ResponseWriter, r *http.Request, who Identi
 	return s.send(w, v.reply(w, out))
 }
 
-// queueByArray returns the queue with each array collapsed to one entry. It lists the first limit
-// jobs that are not array members, and the oldest limit arrays, each with its next queued member.
+// queueByArray returns the queue with each job array collapsed to one entry. It lists up to limit
+// standalone jobs, and up to limit arrays, oldest first, each with its next queued job.
 func (v *view) queueByArray(who Identity, limit int) wire.Queue {
 	arrays := v.Arrays()
 	out := wire.Queue{Total: v.Counts().Queued, Jobs: []wire.JobView{}, MoreArrays: max(len(arrays)-limit, 0)}
-	sought := map[uint64]int{} // array number to index in out.Arrays, until its Next is found
+	sought := map[uint64]int{} // index in out.Arrays of each array whose next queued job is not yet found
 	for i, a := range arrays[:min(len(arrays), limit)] {
 		if out.Arrays = append(out.Arrays, wire.QueuedArray{Array: wireArray(a)}); a.Queued > 0 {
 			sought[a.Number] = i

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// submitMember runs on box:gpu1, so one member runs at a time.
+	// submitMember is a job template that requires the GPU box:gpu1, so an array's jobs run one at
+	// a time.
 	submitMember = `{"submitter":"ann@box","name":"lr","device_id":"box:gpu1","command":["train","--seed={seed}","{lr}"],"env":{"KEY":"` + secret + `-{seed}"}}`
 	sampleAxes   = `[{"name":"seed","values":["1","2"]},{"name":"lr","values":["a","b"]}]`
 )
@@ -21,7 +22,7 @@ const (
 // arrayOf returns the request body for a four-member array with job as its template.
 func arrayOf(job string) string { return `{"each":` + sampleAxes + `,"job":` + job + `}` }
 
-// rangeOf returns the request body for an array whose seed axis runs from 0 to size-1.
+// rangeOf returns the request body for a job array whose seed parameter runs from 0 to size-1.
 func rangeOf(job string, size int) string {
 	values := make([]string, size)
 	for i := range values {

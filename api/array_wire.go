@@ -58,7 +58,8 @@ func arrayState(a *model.ArraySummary) wire.ArrayState {
 	return wire.ArrayCancelled
 }
 
-// memberState returns the state under which a job is counted in its array's totals.
+// memberState returns the category, such as queued or failed, under which a job is counted in its
+// array's totals.
 func memberState(j *model.Job) wire.ArrayState {
 	switch count := j.Tally(); {
 	case count.Queued > 0:
@@ -112,10 +113,10 @@ func addArray(out *wire.Job, who Identity, j *model.Job) {
 	}
 }
 
-// maxRepeatedBytes limits how much text the queued members in GET /v1/state repeat from their
-// arrays' templates. It allows 400 bytes for each of 10,000 members. The queue's size limits count
-// a template only once, so without this limit a 64 KiB environment would produce a 640 MiB
-// response.
+// maxRepeatedBytes limits how much text GET /v1/state repeats when it lists an array's shared
+// command and environment (its template) for each queued job. It allows 400 bytes for each of
+// 10,000 jobs. The queue's size limits count a template only once, so without this limit a 64 KiB
+// environment would produce a 640 MiB response.
 const maxRepeatedBytes = 4 << 20
 
 // abridger converts queued jobs to their API form. Once array members have used maxRepeatedBytes,

@@ -10,9 +10,9 @@ import (
 
 // LoadBackend is a Backend that knows the current utilization and memory use of GPUs.
 type LoadBackend interface {
-	// GPULoads returns the latest loads that the given hosts reported to the leader, keyed by host
-	// and then by device name. It omits loads that it cannot get quickly. The caller must not
-	// modify the result.
+	// GPULoads returns the latest GPU utilization and memory use that the given hosts reported to
+	// the leader, keyed by host and then by device name. It omits readings that it cannot get
+	// quickly. The caller must not modify the result.
 	GPULoads(ctx context.Context, hosts []string) map[string]map[string]wire.GPULoad
 }
 
@@ -36,8 +36,8 @@ func (s *server) describeWithLoad(v *view, r *http.Request, who Identity) (any, 
 	return out, nil
 }
 
-// addLoads sets the Load of each device. It requests loads only for the hosts of these devices, so
-// a short list stays cheap in a large cluster.
+// addLoads sets the Load (utilization and memory use) of each device. It asks only about the hosts
+// of these devices, so a short list stays cheap in a large cluster.
 func (s *server) addLoads(ctx context.Context, v *view, devices []wire.DeviceView) {
 	backend, measures := s.backend.(LoadBackend)
 	if !measures || v.stale || len(devices) == 0 {
@@ -47,7 +47,7 @@ func (s *server) addLoads(ctx context.Context, v *view, devices []wire.DeviceVie
 	for i := range devices {
 		hosts[i] = devices[i].Device.Host
 	}
-	releaseSlot(ctx, len(devices)*rowBytes) // a follower must wait for the leader
+	releaseSlot(ctx, len(devices)*rowBytes) // let other reads run while a follower asks the leader
 	loads := backend.GPULoads(ctx, slices.Compact(hosts))
 	for i := range devices {
 		d := &devices[i]

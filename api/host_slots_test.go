@@ -16,7 +16,8 @@ import (
 	"rcd/wire"
 )
 
-// slotHost returns the registration of a host with 64G, 16 CPUs, two GPUs and some slots.
+// slotHost returns the registration of a host with 64G, 16 CPUs, two GPUs and the given number of
+// CPU slots, each of which can run one CPU-only job.
 func slotHost(host, instance string, slots int) *command.AgentRegister {
 	labels := []model.KV{
 		{Key: model.HostLabel, Value: host}, {Key: model.CPUsLabel, Value: "16"}, {Key: model.MemoryLabel, Value: "68719476736"},
@@ -40,15 +41,16 @@ func slotCluster(t *testing.T, slots int) *cluster {
 	return c
 }
 
-// writeOff runs a liveness sweep in which a host has been unreachable long enough to be marked
+// writeOff simulates the leader finding that a host has been unreachable long enough to be marked
 // lost.
 func (c *cluster) writeOff(host, instance string) {
 	c.advance(10 * time.Minute)
 	c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Silent: []command.AgentSilence{{Host: host, Instance: instance, SilenceMS: 400_000, DetachedMS: 400_000}}})
 }
 
-// seenWithSlots runs a fixed scenario on hosts with CPU slots that no job uses. It returns the API
-// responses, webhooks and events that clients see, keyed by scenario step and source.
+// seenWithSlots runs a fixed scenario on hosts with unused CPU slots (capacity for CPU-only jobs).
+// It returns the API responses, webhooks and events that clients see, keyed by scenario step and by
+// where they were seen.
 func seenWithSlots(t *testing.T, slots int) map[string]string {
 	seen := map[string]string{}
 	paths := []string{

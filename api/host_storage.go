@@ -42,7 +42,7 @@ func (s *server) listStorage(v *view, r *http.Request, _ Identity) (any, error) 
 		for i, a := range agents {
 			hosts[i] = a.Host
 		}
-		releaseSlot(r.Context(), len(hosts)*hostRequestBytes) // a follower must wait for the leader
+		releaseSlot(r.Context(), len(hosts)*hostRequestBytes) // let other reads run while a follower asks the leader
 		reports = backend.Storage(r.Context(), hosts)
 		if err := takeSlot(r.Context()); err != nil {
 			return nil, err
@@ -83,13 +83,13 @@ func (v *view) hostStorage(a *model.Agent, report *wire.StorageReport) wire.Host
 
 // DiskWarningBackend is a Backend that knows which users are filling the hosts' disks.
 type DiskWarningBackend interface {
-	// DiskWarning returns the value of wire.Job.DiskWarning for a user's submission. It works only
-	// on the leader, and never blocks.
+	// DiskWarning returns a warning for a user who is the largest consumer of a nearly full disk,
+	// or "". It works only on the leader, and never blocks.
 	DiskWarning(user string) string
 }
 
-// diskWarning returns wire.Job.DiskWarning for a job that this controller has just submitted. File
-// transfer jobs get no warning, because they are how users save and move their data.
+// diskWarning returns the warning, if any, that the submitter of j is filling a disk. File transfer
+// jobs get no warning, because they are how users save and move their data.
 func (s *server) diskWarning(j *model.Job) string {
 	backend, knows := s.backend.(DiskWarningBackend)
 	if !knows || j.Kind == model.KindCopy {

@@ -18,14 +18,15 @@ import (
 	"rcd/wire"
 )
 
-// The cluster has no registry of volumes, so the leader asks the hosts directly. Listing and
-// deleting volumes therefore need neither a Raft log entry nor a job, either of which can fail on a
-// full disk.
+// A volume is a persistent directory on a host that jobs mount. The cluster has no registry of
+// volumes, so the leader asks the hosts directly. Listing and deleting volumes therefore need
+// neither a Raft log entry nor a job, either of which can fail on a full disk.
 
 const (
-	// maxVolumeUsers limits wire.StoredVolume.UsedBy.
+	// maxVolumeUsers limits how many jobs and services are listed as using one volume.
 	maxVolumeUsers = 5
-	// maxUserBytes limits wire.VolumesOrder.Users, which must fit into a frame.
+	// maxUserBytes limits the size of the list of user names that is sent to a host
+	// (wire.VolumesOrder.Users), which must fit into one protocol frame.
 	maxUserBytes = wire.MaxFramePayload / 2
 )
 
@@ -179,8 +180,8 @@ func (v *view) barsClaimedName(who Identity, host string) bool {
 	return group != nil && group.NoGuests && who.Name == "" && who.Role != model.RoleAdmin
 }
 
-// volumesOrder builds the request for the hosts. It identifies the caller in the same way as a
-// request to start a job does.
+// volumesOrder builds the message that asks a host to list or delete volumes. It identifies the
+// caller in the same way as a request to start a job does.
 func (v *view) volumesOrder(who Identity, claimed string, allUsers bool) (wire.VolumesOrder, error) {
 	order := wire.VolumesOrder{Submitter: submitterOf(who, claimed), Identity: who.Scope, AllUsers: allUsers}
 	switch {

@@ -10,9 +10,9 @@ import (
 	"rcd/wire"
 )
 
-// A host must be disconnected before it can be retired, so it cannot list its volumes just when an
-// administrator most needs the list. The jobs and services that refer to those volumes are then the
-// only record of them.
+// A host must be disconnected before it can be retired (removed from the cluster), so it cannot
+// list its volumes just when an administrator most needs the list. The jobs and services that refer
+// to those volumes are then the only record of them.
 
 // recordedVolumes returns the volumes that services and the job history refer to, keyed by host.
 // Each volume's UsedBy is a service if one uses it, otherwise an unfinished job, and otherwise the
@@ -48,8 +48,8 @@ func (v *view) recordedVolumes() map[string][]wire.RecordedVolume {
 	return byHost
 }
 
-// unlisted returns the recorded volumes that are missing from a host's listing but may still exist
-// there, sorted by directory. It modifies recorded.
+// unlisted returns the volumes that jobs or services refer to (recorded), and that the host did not
+// list but may still have. The result is sorted by directory. It modifies recorded.
 func unlisted(recorded []wire.RecordedVolume, listing *wire.HostVolumes) []wire.RecordedVolume {
 	listed := make(map[string]bool, len(listing.Volumes))
 	for _, volume := range listing.Volumes {

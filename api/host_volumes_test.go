@@ -24,7 +24,8 @@ func deletionOf(dir string) string {
 	return `{"submitter":"ann","account":"jobs","dir":"` + dir + `"}`
 }
 
-// serveVolumes simulates an agent. It echoes the order in the listing's Message for tests to check.
+// serveVolumes simulates an agent that is asked to list or delete volumes. It echoes the request in
+// the listing's Message for tests to check.
 func serveVolumes(conn net.Conn, order wire.VolumesOrder) {
 	if order.DeleteDir != "" {
 		_ = wire.WriteFrame(conn, wire.VolumesFrame(wire.VolumesReply{Deletion: wire.VolumeDeletion{State: wire.DeletionDone}}))
