@@ -70,7 +70,8 @@ func (d *Decisions) Restored(index uint64) {
 	d.known, d.last, d.other = index+1, index, nil
 }
 
-// About returns the decision about a command, or "" if it is not known.
+// About returns whether the command at a position in Raft log entry index was accepted or rejected,
+// or "" if that is not known.
 func About(d *Decisions, index uint64, position int) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -91,7 +92,7 @@ func LastApplied(d *Decisions) uint64 {
 	return d.last
 }
 
-// Known returns the first index from which all decisions are known.
+// Known returns the first Raft log index from which the outcome of every command is known.
 func Known(d *Decisions) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"rcd/model"
 )
 
-// Use collects the tokens that have been used but are not yet marked as used today in the lease
-// table.
+// Use collects the tokens that have authenticated a request, but whose last-used day in the cluster
+// state is not yet today.
 type Use struct {
 	turn chan struct{} // see Turn
 
@@ -21,7 +21,7 @@ type Use struct {
 	pending map[uint64]bool
 }
 
-// UseOf returns the Use in which an Access collects the tokens that it accepts.
+// UseOf returns the set of recently accepted tokens that a keeps.
 func UseOf(a *Access) *Use { return a.use }
 
 // Day converts a time to days since the Unix epoch, the unit of model.Token.UsedDay.

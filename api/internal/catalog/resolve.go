@@ -105,8 +105,8 @@ func namesIn(term string) (names []string, negated bool) {
 	return nil, false
 }
 
-// find reports, for each kind, whether one of the names refers to it. short is true if any name
-// matched as an abbreviation rather than exactly.
+// find reports, for each kind of device, whether one of the GPU model names refers to it. short is
+// true if any name matched as an abbreviation rather than exactly.
 func (c *Catalog) find(names []string) (named []bool, short bool) {
 	named = make([]bool, len(c.kinds))
 	for _, name := range names {
@@ -123,8 +123,8 @@ func (c *Catalog) find(names []string) (named []bool, short bool) {
 	return named, short
 }
 
-// matches reports, for each kind, whether it matches a selector. It returns nil if the selector is
-// invalid.
+// matches reports, for each kind of device, whether it matches a selector such as "vram>=40G". It
+// returns nil if the selector is invalid.
 func (c *Catalog) matches(text string) (matched []bool) {
 	parsed, err := selector.Parse(text)
 	if err != nil {
@@ -136,7 +136,7 @@ func (c *Catalog) matches(text string) (matched []bool) {
 	return matched
 }
 
-// values returns the sorted values of a label among the chosen kinds.
+// values returns the sorted values of a label among the kinds of devices for which chosen is true.
 func (c *Catalog) values(key string, chosen []bool) (values []string) {
 	for i, k := range c.kinds {
 		if chosen[i] {
@@ -147,8 +147,8 @@ func (c *Catalog) values(key string, chosen []bool) (values []string) {
 	return slices.Compact(values)
 }
 
-// termsFor returns selector terms that match exactly the named kinds or, if negated, exactly the
-// other kinds. It returns "" if there are no such terms.
+// termsFor returns selector conditions that match exactly the kinds of devices for which named is
+// true or, if negated, exactly the other kinds. It returns "" if there are no such conditions.
 func (c *Catalog) termsFor(named []bool, negated bool) string {
 	wanted := make([]bool, len(named))
 	for i := range named {

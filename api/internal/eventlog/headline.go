@@ -45,7 +45,8 @@ func (t Text) UpToRemarkIn(name string) Text {
 	return Text{headline, t.Headline[len(headline):] + t.Details}
 }
 
-// HasRemark reports whether the headline contains a remark that UpToRemarkIn might move.
+// HasRemark reports whether the headline contains punctuation that may begin free text, as in "ann
+// (for bob)". UpToRemarkIn moves such text to the details.
 func (t Text) HasRemark() bool { return remarkIn(t.Headline) >= 0 }
 
 // remarkIn returns the index of the punctuation that begins a remark, or -1. The colon in the ID of a

@@ -23,8 +23,8 @@ func (r *Record) Effect() Text {
 	return r.upToRemarks(r.sentence(func(ids []string) string { return strings.Join(ids, " and ") }))
 }
 
-// upToRemarks applies Text.UpToRemarkIn to the event's user-chosen names. These include Reason,
-// which can hold a rack name.
+// upToRemarks keeps free text in the event's user-chosen names, such as "ann (for bob)", out of t's
+// headline. These names include Reason, which can hold a rack name.
 func (r *Record) upToRemarks(t Text) Text { return t.UpToRemarkIn(r.Owner).UpToRemarkIn(r.Reason) }
 
 func (r *Record) sentence(list func(ids []string) string) Text {
@@ -51,7 +51,7 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	case command.EventJobStarted:
 		return plain(job + " started on " + r.Host)
 	case command.EventJobEnded:
-		return Ended(job, cmp.Or(r.Words, r.Reason)) // Words is "" if the same entry has deleted the job
+		return Ended(job, cmp.Or(r.Words, r.Reason)) // Words (the outcome) is "" if the same Raft entry deleted the job
 	case command.EventJobLateResult:
 		return plain(r.Host + " reported the result of " + job + " after it had ended")
 	case command.EventKillRequested:
@@ -113,8 +113,8 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	return r.change()
 }
 
-// deviceText describes the device's state after the entry. If the device was out of service or
-// unknown before, the text also says that it is back.
+// deviceText describes the device's state after the event's Raft log entry. If the device was out
+// of service or unknown before, the text also says that it is back.
 func (r *Record) deviceText() Text {
 	text := r.stateText()
 	switch {
@@ -128,13 +128,14 @@ func (r *Record) deviceText() Text {
 	return text
 }
 
-// cleared reports whether the device has left quarantine, and no other event describes that.
+// cleared reports whether the device is no longer out of service, and no other event describes
+// that.
 func (r *Record) cleared() bool {
 	return r.Shown != nil && r.before == model.DeviceUnhealthy && r.Shown.Device.State != model.DeviceUnhealthy.String()
 }
 
-// stateText describes the device's state after the entry. It is empty for a busy or drained device,
-// because another event describes the cause.
+// stateText describes the device's state after the event's Raft log entry. It is empty for a device
+// that is busy or drained for maintenance, because another event describes the cause.
 func (r *Record) stateText() Text {
 	if r.Shown == nil {
 		return Text{}
@@ -188,7 +189,7 @@ func (r *Record) DeviceChange() wire.DeviceChange {
 	return wire.ChangeReturned
 }
 
-// change returns the sentence of StatusChange.
+// change returns the sentence that rc status shows for the event.
 func (r *Record) change() Text {
 	switch r.DeviceChange() {
 	case wire.ChangeQuarantined:
@@ -217,8 +218,9 @@ func (r *Record) change() Text {
 	return Text{}
 }
 
-// glossaryTerms rewords phrases in the reasons of events. Package fsm cannot change them: it also
-// stores some of them, and its events are frozen for each release.
+// glossaryTerms rewords the reasons of events to use the manual's terms. Package fsm, which writes
+// the reasons, cannot change them: some are part of the replicated state, and replaying a release's
+// Raft log must produce the same events.
 var glossaryTerms = strings.NewReplacer(
 	"was recovered without a majority", "was recovered without a quorum",
 	" went silent", " became unreachable",
