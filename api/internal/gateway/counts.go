@@ -8,7 +8,7 @@ import (
 // Result is the outcome of a request to a service.
 type Result uint8
 
-// The results.
+// The outcomes of a request. "The program" is the service's HTTP server.
 const (
 	Served      Result = iota // the program's response was relayed, whatever its status
 	Unavailable               // the request never reached the program
@@ -24,8 +24,9 @@ type Count struct {
 	Ended [Cut + 1]int64 // by Result
 }
 
-// maxCounts is the number of tracked services at which the counts of those without open requests
-// are discarded. It is reached only if nothing calls Counts, which prunes removed services.
+// maxCounts bounds memory use: once this many services are tracked, the counters of those without
+// open requests are discarded. It is reached only if nothing calls Counts, which prunes removed
+// services.
 const maxCounts = 4096
 
 type counts struct {
@@ -55,7 +56,7 @@ func (c *counts) end(count *Count, result Result) {
 	count.Ended[result]++
 }
 
-// Counts returns the counts of each service that exists and has had a request.
+// Counts returns the request counters of each service that exists and has had a request.
 func (g *Gateway) Counts() map[string]Count {
 	table, all := g.cluster.Table(), map[string]Count{}
 	g.counts.mu.Lock()

@@ -1,6 +1,7 @@
-// Package gateway is the reverse proxy for services. The controller that receives an HTTP request
-// strips its credentials and encodes it. The leader wakes the service, waits for its job and
-// selects the host. Both then relay bytes (session.CallSession).
+// Package gateway is the reverse proxy for services, the HTTP servers that rc keeps running as
+// jobs. The controller that receives a request strips its credentials and encodes it. The leader
+// restarts (wakes) the service if it was stopped for being idle, waits for its job and selects the
+// host. Both controllers then relay bytes (session.CallSession).
 //
 // It must never retry a request that a service may have received, or pass rc credentials to a
 // service.

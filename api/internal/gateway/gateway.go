@@ -30,17 +30,18 @@ const (
 
 // Cluster is what a Gateway needs from its controller. All methods may be called concurrently.
 type Cluster interface {
-	// Table returns the lease table of this controller. It never blocks.
+	// Table returns this controller's copy of the cluster state. It never blocks.
 	Table() *fsm.View
 	// Leader returns the ID of the leader or "", and whether it is this controller. It never blocks.
 	Leader() (id string, self bool)
-	// ToLeader returns the session to another controller. A retry may succeed after an error.
+	// ToLeader returns the connection that carries service requests to the leader, whose ID is id.
+	// A retry may succeed after an error.
 	ToLeader(ctx context.Context, id string) (*session.CallSession, error)
-	// ToHost returns the session to a host, and is called only on the leader. A retry may succeed
-	// after an error.
+	// ToHost returns the connection that carries service requests to a host, and is called only on
+	// the leader. A retry may succeed after an error.
 	ToHost(ctx context.Context, host string) (*session.CallSession, error)
-	// Wake proposes the command that wakes a service, and returns once Table reflects the result.
-	// It is called only on the leader.
+	// Wake proposes the Raft command that restarts a service that was stopped for being idle, and
+	// returns once Table reflects the result. It is called only on the leader.
 	Wake(ctx context.Context, service string) error
 	// Outlook returns why a queued job waits, and the time until its expected start, or 0 if that is unknown.
 	Outlook(job *model.Job) (why string, start time.Duration)

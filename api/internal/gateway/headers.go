@@ -33,7 +33,7 @@ func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 	out := p.Out
 	out.URL = &url.URL{Path: x.path, RawPath: x.Path, RawQuery: p.In.URL.RawQuery, ForceQuery: p.In.URL.ForceQuery}
 	out.Host, out.Trailer = x.host(), nil
-	out.Header.Del("Expect") // this controller responds to it
+	out.Header.Del("Expect") // this controller handles Expect: 100-continue itself
 	for name, values := range out.Header {
 		if isOwn(name) || slices.ContainsFunc(values, x.isToken) { // some clients send their key twice
 			delete(out.Header, name)

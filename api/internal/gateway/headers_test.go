@@ -9,8 +9,8 @@ import (
 	"rcd/model"
 )
 
-// rewritten returns an exchange for /s/m/a/b with the token "secret", and the rewritten request
-// that the program would receive.
+// rewritten prepares to proxy a request for /s/m/a/b with the token "secret". It returns the
+// proxy's state, and the rewritten request that the service would receive.
 func rewritten(forwarded bool, header http.Header) (*exchange, *http.Request) {
 	in := httptest.NewRequest(http.MethodGet, "http://gpu-1:7400/s/m/a/b", nil)
 	in.Header = header

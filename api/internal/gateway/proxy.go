@@ -35,7 +35,8 @@ type Request struct {
 	Service *model.Service
 	Caller  wire.ServiceCaller
 	Path    string // the escaped path that follows the service name
-	// Forwarded is true if the token arrived in wire.ForwardTokenHeader.
+	// Forwarded is true if the token arrived in wire.ForwardTokenHeader rather than in a standard
+	// authentication header.
 	Forwarded bool
 	Token     string
 }
@@ -130,7 +131,7 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch {
 	case x.stream.Whole():
 	case whole != nil:
-		_, _ = x.stream.Write(whole) // an error repeats in the read
+		_, _ = x.stream.Write(whole) // the next read reports any error
 	case r.ContentLength == 0:
 		x.write(r)
 	default:
@@ -203,7 +204,7 @@ func (x *exchange) linger(body io.Reader) {
 		return
 	}
 	control := http.NewResponseController(x.client)
-	_ = control.Flush() // an error repeats in the read
+	_ = control.Flush() // the next read reports any error
 	_ = control.SetReadDeadline(time.Now().Add(lingerTime))
 	<-x.written
 	_, _ = io.Copy(io.Discard, body) // the connection is closed in any case

@@ -39,10 +39,10 @@ func pause(ctx context.Context, began time.Time) error {
 	return clock.Sleep(ctx, min(max(time.Since(began)/pauseShare, minPause), maxPause))
 }
 
-// early returns the encoded request if it should be sent before a host has accepted it, and nil
-// otherwise. Sending early saves a round trip, but the request cannot be retried if the connection
-// fails. A request for a service that is not ready will probably wait, so it is held back and can
-// be retried with the next leader.
+// early returns whole, the encoded request, if it should be sent without waiting for the service's
+// host to agree to take it, and nil otherwise. Sending early saves a round trip, but the request
+// cannot be retried if the connection fails. A request for a service that is not ready will
+// probably wait, so it is held back and can be retried with the next leader.
 func early(s *model.Service, whole []byte) []byte {
 	if s == nil || s.State != model.ServiceReady {
 		return nil
@@ -77,7 +77,7 @@ func (g *Gateway) connect(ctx context.Context, call wire.ServiceCall, whole []by
 		}
 		if isRefusal && refused.Stopping {
 			patience = stopTimeout + leaderWait
-			whole = nil // the connection to that leader is about to end, see early
+			whole = nil // stop sending early: the connection to that leader is about to end
 		}
 		if time.Since(attempt) > failedConnect { // the attempt was waiting on the previous leader
 			lost = time.Now()
@@ -119,7 +119,8 @@ func (g *Gateway) ServeFollower(ctx context.Context, conn net.Conn) error {
 	})
 }
 
-// route routes a request that the leader received directly from a client.
+// route finds the service's host for a request that the leader received directly from a client, and
+// returns a stream to the service.
 func (g *Gateway) route(ctx context.Context, call wire.ServiceCall, whole []byte) (*session.CallStream, func(), error) {
 	return g.routeAs(ctx, call, func(s *model.Service) []byte { return early(s, whole) })
 }
@@ -165,7 +166,7 @@ func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func
 			if stream, why = g.send(ctx, job, call, whole(s)); why == nil {
 				return stream, release, nil
 			}
-			whole = func(*model.Service) []byte { return nil } // its agent may be stopping, see early
+			whole = func(*model.Service) []byte { return nil } // stop sending early: the host's agent may be stopping
 		}
 		if errors.Is(why, session.ErrCallCut) {
 			return nil, nil, why
@@ -215,7 +216,8 @@ func (g *Gateway) send(ctx context.Context, job *model.Job, call wire.ServiceCal
 // asleep.
 const wakePause = 5 * time.Second
 
-// wake wakes a sleeping service. Concurrent requests share one Raft log entry.
+// wake restarts a service that was stopped for being idle. Concurrent requests share one Raft log
+// entry.
 func (g *Gateway) wake(ctx context.Context, name string) error {
 	sleeps := func() bool {
 		s := g.cluster.Table().Service(name)

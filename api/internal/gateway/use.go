@@ -17,7 +17,8 @@ const shownPath = 200
 // to /metrics/, so both count.
 func isMetrics(path string) bool { return path == "/metrics" || path == "/metrics/" }
 
-// refuseScrape returns a refusal for a request that must not wake a service.
+// refuseScrape returns an error for a metrics scrape of a service that was stopped for being idle,
+// because monitoring must not restart the service.
 func refuseScrape(s *model.Service, call wire.ServiceCall) *wire.ServiceRefusal {
 	if s.State != model.ServiceSleeping || !call.Probe || !isMetrics(call.Path) {
 		return nil
@@ -25,7 +26,8 @@ func refuseScrape(s *model.Service, call wire.ServiceCall) *wire.ServiceRefusal 
 	return refusal(wire.CodeServiceUnavailable, 0, "service %q is sleeping, and a request for /metrics does not wake it; request another path first", s.Name)
 }
 
-// uses records, on the leader, the last request that woke each service or kept it awake.
+// uses records, on the leader, the last request that restarted each idle service or kept it from
+// counting as idle.
 type uses struct {
 	mu   sync.Mutex // guards last
 	last map[string]use
@@ -51,8 +53,8 @@ func (u *uses) record(table *fsm.View, s *model.Service, call wire.ServiceCall, 
 	}
 }
 
-// LastUse returns the value of wire.Service.LastRequest, or nil if it is unknown. Only the leader
-// knows it. now is the cluster time.
+// LastUse returns the last request that counted as use of a service, or nil if it is unknown. Only
+// the leader knows it. now is the cluster time.
 func (g *Gateway) LastUse(s *model.Service, now time.Time) *wire.ServiceUse {
 	g.uses.mu.Lock()
 	last, known := g.uses.last[s.Name]

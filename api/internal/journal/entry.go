@@ -33,11 +33,11 @@ type Line struct {
 	Summary  string `json:"summary,omitempty"`
 	Decision string `json:"decision,omitempty"`
 	Text     string `json:"text,omitempty"`
-	Headline Prefix `json:"headline,omitempty"` // of Text
+	Headline Prefix `json:"headline,omitempty"` // the start of Text that has no user-written text
 	Routine  bool   `json:"routine,omitempty"`
 
-	// Transfer is true if the command is a routine step of a transfer; see
-	// model.JobSpec.IsTransfer.
+	// Transfer is true if the command is a routine step of a job that only carries a client's data,
+	// such as a file copy; see model.JobSpec.IsTransfer.
 	Transfer bool `json:"transfer,omitempty"`
 
 	// The jobs, devices and hosts that the command refers to.
@@ -49,8 +49,8 @@ type Line struct {
 	Change    *Change `json:"change,omitempty"`    // only for administrators
 }
 
-// Change is the stored form of wire.Change. It omits the fields that its Entry and Line already
-// store.
+// Change records a command that a client requested, for auditing. It is the stored form of
+// wire.Change, without the fields that its Entry and Line already store.
 type Change struct {
 	Index     uint64 `json:"-"`
 	Position  int    `json:"-"`
@@ -69,17 +69,17 @@ type Change struct {
 	Transfer  bool   `json:"-"`
 }
 
-// Event is an effect of an entry.
+// Event is one effect of applying a Raft log entry, such as a job ending.
 type Event struct {
 	Kind     EventKind `json:"event,omitempty"`
 	Host     string    `json:"host,omitempty"` // must directly follow Kind; see HostEvent
 	Job      string    `json:"job,omitempty"`
 	Devices  []string  `json:"devices,omitempty"`
-	Command  int       `json:"command,omitempty"` // see command.Event
+	Command  int       `json:"command,omitempty"` // position in the entry of the command that caused the event
 	OfJobs   bool      `json:"of_jobs,omitempty"`
 	Text     string    `json:"text,omitempty"`
 	Long     string    `json:"long,omitempty"`     // Text with full device IDs instead of ranges
-	Headline Prefix    `json:"headline,omitempty"` // of Long if that is set, otherwise of Text
+	Headline Prefix    `json:"headline,omitempty"` // the start of Long (or else Text) that has no user-written text
 	End      *End      `json:"end,omitempty"`
 }
 
@@ -95,7 +95,8 @@ func (p Prefix) Of(text string) string {
 	return text[:p]
 }
 
-// End is the stored form of wire.LoggedEnd. It omits the fields that its Event already provides.
+// End records how a job, or one run of it, ended. It is the stored form of wire.LoggedEnd, without
+// the fields that its Event already provides.
 type End struct {
 	JobID    string `json:"-"`
 	Effect   int    `json:"-"`
@@ -124,22 +125,27 @@ const (
 // every entry.
 type Word string
 
-// AnyChange appears in every entry that has a Change.
+// AnyChange is a search string that appears in every stored entry with a client-requested command
+// (a Change).
 const AnyChange Word = `"change":`
 
-// Value returns a word that appears in every entry with a field or list element equal to text.
+// Value returns a search string that appears in every stored entry with a field or list element
+// equal to text.
 func Value(text string) Word {
 	quoted, _ := json.Marshal(text) // a string cannot fail
 	return Word(quoted)
 }
 
-// KindPrefix returns a word that appears in every entry with a line whose Kind starts with kind.
+// KindPrefix returns a search string that appears in every stored entry with a Line whose Kind
+// starts with kind.
 func KindPrefix(kind string) Word { return Word(`"kind":"` + kind) }
 
-// EventOf returns a word that appears in every entry with an event of the given kind.
+// EventOf returns a search string that appears in every stored entry with an event of the given
+// kind.
 func EventOf(kind EventKind) Word { return `"event":` + Value(string(kind)) }
 
-// HostEvent returns a word that appears in every entry with a HostChanged event for host.
+// HostEvent returns a search string that appears in every stored entry with a HostChanged event for
+// host.
 func HostEvent(host string) Word { return EventOf(HostChanged) + `,"host":` + Value(host) }
 
 // record is a line of a file: "CHECKSUM INDEX APPENDED_MS JSON\n". The checksum covers all that follows it.

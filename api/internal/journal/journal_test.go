@@ -18,7 +18,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// smallLimit gives files of about five entries.
+// smallLimit is a journal size limit at which each file holds about five entries.
 const smallLimit = 300 * fileShare
 
 // write opens a journal, as a controller does at startup, and appends the entries first to last.

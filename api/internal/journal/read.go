@@ -59,7 +59,7 @@ type Reader struct {
 	misses map[search]Span
 }
 
-// search is a named query in one file.
+// search is the key for remembering that the query with this Query.Name found nothing in a file.
 type search struct {
 	file file
 	name string
@@ -85,8 +85,8 @@ func (r *Reader) First() uint64 {
 	return 0
 }
 
-// Read yields the stored spans within a query's range, in the query's direction. It skips anything
-// that cannot be read, and stops when ctx ends.
+// Read yields the runs of consecutive entries that the journal has within a query's index range, in
+// the query's direction. It skips anything that cannot be read, and stops when ctx ends.
 func (r *Reader) Read(ctx context.Context, q Query) iter.Seq[Span] {
 	return func(yield func(Span) bool) {
 		select {
@@ -110,7 +110,7 @@ func (r *Reader) Read(ctx context.Context, q Query) iter.Seq[Span] {
 	}
 }
 
-// readFile yields the spans of one file, and reports whether to continue.
+// readFile yields the runs of consecutive entries in one file, and reports whether to continue.
 func (r *Reader) readFile(f file, q Query, yield func(Span) bool) bool {
 	r.mu.Lock()
 	whole, missed := r.misses[search{f, q.Name}]
@@ -162,7 +162,7 @@ func (r *Reader) remember(miss search, whole Span) {
 	r.misses[miss] = whole
 }
 
-// selected returns the entry of a record, or nil if the query does not select it.
+// selected decodes one line of a journal file, or returns nil if the query does not match it.
 func (q Query) selected(rec record, words [][]byte) (*Entry, error) {
 	has := func(word []byte) bool { return bytes.Contains(rec.body, word) }
 	if rec.appendedMS < q.SinceMS {

@@ -76,7 +76,7 @@ type Writer struct {
 }
 
 // OpenWriter opens a journal for appending after its last intact entry. freeBytes must return the
-// free disk space in excess of the disk's reserve.
+// free disk space, less the amount that the controller keeps in reserve.
 func OpenWriter(dir Dir, freeBytes func() (int64, error)) (*Writer, error) {
 	if err := os.Mkdir(dir.Path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
@@ -148,7 +148,7 @@ func (w *Writer) Flush() error {
 	return errors.Join(err, f.Close())
 }
 
-// errReserve means that a write would use the reserve of the disk.
+// errReserve means that a write would use disk space that the controller keeps in reserve.
 var errReserve = errors.New("the disk has no space above its reserve")
 
 // makeRoom deletes the oldest files until size more bytes fit within the limit. If the disk is
