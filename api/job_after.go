@@ -8,8 +8,9 @@ import (
 	"rcd/wire"
 )
 
-// dependencies returns the dependencies of the hypothetical job in an explain request. If they are
-// invalid, it returns the error that submitting the job would cause.
+// dependencies returns the jobs that a hypothetical job would wait for, in a request to explain how
+// it would be scheduled. If they are invalid, it returns the error that submitting the job would
+// cause.
 func (v *view) dependencies(query *query) ([]model.Dependency, error) {
 	ids := func(name string) []string {
 		return strings.FieldsFunc(query.Get(name), func(r rune) bool { return r == ',' })

@@ -15,9 +15,9 @@ import (
 	"rcd/wire"
 )
 
-// This file implements rc again. The leader builds the new request, because only the lease table
-// has the original job's full specification. The request then passes through all the checks of an
-// ordinary submission.
+// This file implements rc again, which resubmits an earlier job. The leader builds the new request,
+// because only the cluster state has the original job's full specification. The request then passes
+// through all the checks of an ordinary submission.
 
 func (s *server) againRoutes() []route {
 	codes := func(more command.Code) []command.Code {
@@ -39,8 +39,8 @@ func (s *server) againRoutes() []route {
 	}
 }
 
-// again resubmits a job. An array member is resubmitted as a standalone job, with its values
-// substituted.
+// again resubmits a job. A job from an array is resubmitted as a standalone job, with its parameter
+// values filled in.
 func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any, error) {
 	v, err := s.viewForAgain(ctx, c, withoutFiles(by))
 	if err != nil {
@@ -86,17 +86,17 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 	return answer, explainGone(err, c.target, &by)
 }
 
-// withoutFiles normalizes a request for comparison with a retry, like withoutBundle. It ignores
-// which files were sent, because they may have changed between the two tries.
+// withoutFiles normalizes a request so that it can be compared with a retry of itself. It ignores
+// which project files were uploaded, because they may have changed between the two tries.
 func withoutFiles(by wire.AgainRequest) wire.AgainRequest {
 	by.Bundle, by.Files = nil, by.Files || by.Bundle != nil
 	by.Mirror = nil
 	return by
 }
 
-// viewForAgain binds the request ID to the client's request, and returns a current view. The ID
-// cannot be bound to the submission derived from that request, because the original job may change
-// before a retry.
+// viewForAgain returns the current cluster state, and arranges for retries to be recognized by the
+// request as the client sent it. The submission derived from that request would not do, because the
+// original job may change before a retry.
 func (s *server) viewForAgain(ctx context.Context, c *call, request any) (v *view, err error) {
 	if c.origin, err = json.Marshal(request); err != nil {
 		return nil, err
@@ -164,7 +164,7 @@ func checkRepeater(who Identity, job *model.Job, submitter, what string) error {
 }
 
 // checkRepeatable refuses to repeat a job that depended on something that is no longer available,
-// such as its client, input, files or hold.
+// such as its client, input, files or the GPU reservation (hold) that it ran in.
 func (v *view) checkRepeatable(job *model.Job, by *wire.AgainRequest) error {
 	switch hold := v.Job(job.Hold); {
 	case job.Kind == model.KindHold:
@@ -184,8 +184,8 @@ func (v *view) checkRepeatable(job *model.Job, by *wire.AgainRequest) error {
 	return nil
 }
 
-// explainGone replaces a missing-bundle error with advice to resend the files, if the missing
-// bundle is the original job's. It returns other errors unchanged.
+// explainGone adds advice to resend the files if err says that the original job's uploaded project
+// (its bundle) is no longer stored. It returns other errors unchanged.
 func explainGone(err error, id string, by *wire.AgainRequest) error {
 	if refused, ok := errors.AsType[*refusal](err); ok && refused.code == wire.CodeBundleMissing && by.Bundle == nil {
 		return refuse(refused.code, "the cluster no longer has the files of %s; send them again with --sync DIR", id)
@@ -232,8 +232,8 @@ func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.Ar
 	}
 	c.again = v.recorded(model.Repeat{Number: a.Number, Array: true, Failed: in.Failed})
 	answer, err := submit(ctx, c, v, a, in)
-	// Skip this for a retried request, for which lastRepair would find the request's own
-	// submission.
+	// Tell the user if the array's failed jobs were already rerun. Skip this for a retried request,
+	// for which lastRepair would find the request's own submission.
 	if out, ok := answer.(wire.Resubmitted); ok && err == nil && in.Failed && v.submittedBy(c) == 0 {
 		out.RepairedBy = v.lastRepair(a.Number)
 		return out, nil
@@ -260,8 +260,8 @@ func (v *view) resubmitted(who Identity, number uint64) (any, error) {
 // counts the matching members that are no longer in the history.
 func (v *view) selected(a *model.ArraySummary, failed bool) (members []*model.Job, deleted int) {
 	members = v.ArrayMembers(a.Number)
-	// If a batch was pruned before feature level 3, only the gaps in its job numbers reveal that it
-	// had more members.
+	// If some jobs of a batch were deleted from the history before feature level 3, only the gaps
+	// in its job numbers reveal that it had more.
 	size := max(a.Size, int(members[len(members)-1].Number-a.Number)+1)
 	if !failed {
 		return members, size - len(members)
@@ -283,7 +283,8 @@ func errDeleted(a *model.ArraySummary, deleted int, failed, canRepeatAll bool) e
 	return refuse(wire.CodeNotFound, "the history no longer has %s of array %s%s; %s", textfmt.Count(deleted, "member"), a.ID(), which, next)
 }
 
-// againTemplate is againArray for an array with axes.
+// againTemplate resubmits an array that was generated from a job template and lists of parameter
+// values.
 func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.ArraySummary, in *wire.ArrayAgainRequest) (any, error) {
 	resumes, err := v.resumedMembers(a, in)
 	if err != nil {
@@ -294,7 +295,7 @@ func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.A
 	if err != nil {
 		return nil, err
 	}
-	job.Resume = "" // each member resumes a different job; see resumes
+	job.Resume = "" // each new job continues from a different earlier job, listed in resumes
 	each, err := changedAxes(a.Template.Each, modelAxes(in.Each))
 	if err != nil {
 		return nil, err
@@ -315,8 +316,8 @@ func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.A
 	return nil, err
 }
 
-// resumedMembers returns, in member order, the number of the job that each new member resumes. It
-// returns nil if the request does not ask to resume.
+// resumedMembers returns, for each job of the new array in order, the number of the earlier job
+// whose result files it starts with. It returns nil if the request does not ask to resume.
 func (v *view) resumedMembers(a *model.ArraySummary, in *wire.ArrayAgainRequest) (numbers []uint64, err error) {
 	if !in.Job.Resume {
 		return nil, nil
@@ -334,8 +335,8 @@ func (v *view) resumedMembers(a *model.ArraySummary, in *wire.ArrayAgainRequest)
 	return numbers, nil
 }
 
-// combinations returns the indexes of the value combinations to rerun, in ascending order. nil
-// means all of them.
+// combinations returns the indexes of the array's combinations of parameter values to rerun, in
+// ascending order. nil means all of them.
 func (v *view) combinations(a *model.ArraySummary, failed bool) (indexes []uint32, err error) {
 	size, err := model.CheckAxes(a.Template.Each)
 	complete := a.Size == size // false for a rerun of another array's failed members
@@ -361,7 +362,8 @@ func (v *view) combinations(a *model.ArraySummary, failed bool) (indexes []uint3
 	return indexes, nil
 }
 
-// againBatch is againArray for the jobs of POST /v1/jobs:batch.
+// againBatch resubmits an array that was submitted as a list of separate jobs (POST
+// /v1/jobs:batch).
 func (s *server) againBatch(ctx context.Context, c *call, v *view, a *model.ArraySummary, in *wire.ArrayAgainRequest) (any, error) {
 	members, deleted := v.selected(a, in.Failed)
 	switch limits := func(n *int) bool { return n != nil && *n != 0 }; {

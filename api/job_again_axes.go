@@ -8,9 +8,10 @@ import (
 	"rcd/wire"
 )
 
-// changedAxes merges changes into an array's earlier axes. A change replaces the axis of the same
-// name, or else adds an axis. A new table takes the position of the first axis that it replaces.
-// changedAxes modifies changes.
+// changedAxes merges changes into a job array's earlier axes, each of which is a parameter and its
+// values. A change replaces the axis of the same name, or else adds an axis. A new table (axes that
+// vary together) takes the position of the first axis that it replaces. changedAxes modifies
+// changes.
 func changedAxes(earlier, changes []model.Axis) ([]wire.Axis, error) {
 	if len(changes) > 0 {
 		if _, err := model.CheckAxes(changes); err != nil {
@@ -44,13 +45,14 @@ func changedAxes(earlier, changes []model.Axis) ([]wire.Axis, error) {
 	return joinDimensions(append(all, rest...)), nil
 }
 
-// indexOfAxis returns the index of the axis with the given name, or -1. It ignores case, because
-// names that differ only in case set the same environment variable.
+// indexOfAxis returns the index of the job array parameter with the given name, or -1. It ignores
+// case, because names that differ only in case set the same environment variable.
 func indexOfAxis(axes []model.Axis, name string) int {
 	return slices.IndexFunc(axes, func(a model.Axis) bool { return strings.EqualFold(a.Name, name) })
 }
 
-// joinDimensions reverses model.Dimensions. It renumbers the tables, because they come from two requests.
+// joinDimensions flattens groups of array parameters that vary together into one list, reversing
+// model.Dimensions. It renumbers the groups (Axis.Table), because they come from two requests.
 func joinDimensions(dimensions [][]model.Axis) (each []wire.Axis) {
 	for i, axes := range dimensions {
 		for _, axis := range axes {

@@ -108,9 +108,9 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	return in, nil
 }
 
-// changeResults applies the changes to the results options. It keeps a source in AfterAny, which
-// allows that source to have failed, only if the job still reads from it and by does not list it as
-// a dependency.
+// changeResults applies a resubmission's changes to the options for result files. in.From names the
+// earlier jobs whose result files the job starts with, and in.AfterAny allows them to have failed.
+// A job stays in AfterAny only if it is still in From, and by does not list it as a dependency.
 func changeResults(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	if by.Results != nil && len(*by.Results) > 0 {
 		in.NoResults = false
@@ -128,7 +128,8 @@ func changeResults(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	})
 }
 
-// moves reports whether a request chooses other devices.
+// moves reports whether a resubmission chooses new devices instead of inheriting the original job's
+// choice.
 func moves(by *wire.AgainRequest) bool {
 	return by.DeviceID != "" || by.Selector != "" || by.GPUs != nil || by.Count != 0 || by.Hosts > 1
 }

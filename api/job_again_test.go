@@ -18,10 +18,10 @@ func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
 	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After", "Resume", "ResumeSaved", "Serves", "Merge", "Screen", "Rebuild"}
 	for field := range reflect.TypeFor[model.JobSpec]().Fields() {
 		job := model.Job{RuntimeRequested: true, JobSpec: nonzero.Only[model.JobSpec](field.Name)}
-		if field.Name == "From" { // with Any set, the source would also appear in After
+		if field.Name == "From" { // with Any set, the job that From names would also appear in After
 			job.From = []model.Dependency{{Job: 2}}
 		}
-		if field.Name == "Mirror" { // Mirror requires a bundle
+		if field.Name == "Mirror" { // Mirror requires uploaded project files
 			job.Bundle = nonzero.Only[model.JobSpec]("Bundle").Bundle
 		}
 		if field.Name == "FromPaths" {

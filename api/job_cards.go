@@ -66,7 +66,7 @@ func (s *server) cardsAfterSubmit(ctx context.Context, job *model.Job) []wire.Ca
 }
 
 // cardsNote returns a parenthetical such as " (A30, 24G)" to follow a job's device IDs in a
-// sentence, or "". For a multi-node job, it covers only this rank's host.
+// sentence, or "". For a multi-node job, it covers only the GPUs on job's own host.
 func (v *view) cardsNote(job *model.Job) string {
 	own := *job
 	own.Hosts = 0

@@ -110,7 +110,7 @@ func TestTheRaftLogShowsHowEachJobEnded(t *testing.T) {
 		c.finish(1, model.EndExited, 0, "")
 		c.finish(2, model.EndKilled, 143, "")
 		n.submit(submitTrue)
-		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["eval"],"after":["j-4"]}`) // one command ends both
+		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["eval"],"after":["j-4"]}`) // one Raft command ends j-4 and this job
 		c.start(4)
 		c.must(&command.JobFinish{Host: "box", Instance: "agent-1", Outcome: model.Outcome{JobRef: c.ref(4), ExitCode: new(int32(139)), Signal: 11}})
 		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["train"],"retries":1}`)

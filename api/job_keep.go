@@ -15,9 +15,10 @@ func addKept(out *wire.Job, j *model.Job) {
 	out.EndBy = endBy(j)
 }
 
-// endBy converts Job.EndByMS from cluster uptime to wall-clock time, or returns nil if it is unset.
-// A job with EndByMS has been queued only once, so its SubmittedAtMS and QueuedUptimeMS refer to
-// the same instant.
+// endBy returns the wall-clock time at which j must give up GPUs that --keep retained from a failed
+// job, or nil if there is no such limit. Job.EndByMS stores it as cluster uptime. A job with
+// EndByMS has been queued only once, so its SubmittedAtMS and QueuedUptimeMS refer to the same
+// instant.
 func endBy(j *model.Job) *time.Time {
 	if j.EndByMS == 0 {
 		return nil
@@ -25,8 +26,8 @@ func endBy(j *model.Job) *time.Time {
 	return optionalTime(j.SubmittedAtMS + j.EndByMS - j.QueuedUptimeMS)
 }
 
-// failedJobOf returns the failed job whose devices j retains, if j is a hold created by --keep.
-// Otherwise it returns j.
+// failedJobOf returns the failed job whose GPUs j retains, if j is the reservation (hold) that
+// --keep creates after a failure. Otherwise it returns j.
 func (v *view) failedJobOf(j *model.Job) *model.Job {
 	if failed := v.Job(j.HeldAfter); failed != nil && failed.KeptBy == j.Number {
 		return failed
@@ -34,8 +35,9 @@ func (v *view) failedJobOf(j *model.Job) *model.Job {
 	return j
 }
 
-// inheritedKeep returns KeepSeconds for a resubmission that does not set it. This is the original
-// job's value, reduced to what the new options and the cluster's current limit allow.
+// inheritedKeep returns how many seconds a resubmitted job retains its GPUs after a failure, if the
+// request does not say. This is the original job's value, reduced to what the new options and the
+// cluster's current limit allow.
 func (v *view) inheritedKeep(in *wire.SubmitRequest) int64 {
 	if in.Preemptible || in.Hosts > 1 {
 		return 0

@@ -8,8 +8,8 @@ import (
 	"rcd/wire"
 )
 
-// shownJob is like wireJob, but also sets the fields that depend on other jobs or hosts in the
-// lease table.
+// shownJob converts a job to its API form. Unlike wireJob, it also sets the fields that depend on
+// other jobs or hosts.
 func (v *view) shownJob(who Identity, j *model.Job) wire.Job {
 	out := wireJob(who, j)
 	out.Preemption, out.Work = v.preemption(j), v.applyKeep(out.Work)
@@ -72,8 +72,8 @@ func (v *view) lentText(j *model.Job) string {
 	return "its devices are reserved for " + other.ID() + ", so it is preemptible: it sleeps when they are needed, even with requests"
 }
 
-// endAtPreemption ends a job's timeline period at the time when the forecast expects it to be
-// stopped for another job. j can be running or queued.
+// endAtPreemption shortens p, job j's period on the GPU timeline, to end when the scheduler's
+// forecast expects j to be stopped for another job. j can be running or queued.
 func (v *view) endAtPreemption(p *wire.Period, j *model.Job) {
 	if !j.Preemptible && j.Serves == nil {
 		return
@@ -83,8 +83,8 @@ func (v *view) endAtPreemption(p *wire.Period, j *model.Job) {
 	}
 }
 
-// addAttempts calls add with a timeline period for each earlier attempt of a requeued job, if that
-// attempt ended at or after from.
+// addAttempts calls add with a period on the GPU timeline for each earlier run of a job that
+// returned to the queue, if that run ended at or after from.
 func (v *view) addAttempts(from time.Time, add func(devices []string, p wire.Period)) {
 	for j := range v.ReturnedSince(from.UnixMilli()) {
 		for _, a := range j.Earlier {
@@ -114,7 +114,8 @@ func (v *view) claimText(j *model.Job) (text string) {
 	return text
 }
 
-// signalTime returns when the jobs that claimant preempts will be signaled to stop.
+// signalTime returns when running jobs will be signaled to stop, so that the queued job claimant
+// can have their GPUs.
 func (v *view) signalTime(claimant *model.Job) *time.Time {
 	return latestTime(max(v.NowMS()+v.PreemptionAtMS(claimant)-v.UptimeMS(), v.now.UnixMilli()))
 }

@@ -127,13 +127,14 @@ type psBody struct {
 	query    wire.RowQuery
 	listed   []fsm.Listed
 	more     int
-	started  map[uint64][]*model.Job // the members with devices or a claim, by array
+	started  map[uint64][]*model.Job // by array, its jobs that have devices assigned or set aside
 	queue    abridger
 	forecast *fsm.Forecast // nil until a row needs it
 	limits   limitWaits
 }
 
-// rowsInPart is the number of rows that are encoded at once. Brief ones have about 100 bytes.
+// rowsInPart is the number of rows that are encoded at once. A row at the default level of detail
+// has about 100 bytes.
 const rowsInPart = 256
 
 // encode returns the JSON in parts.
@@ -195,7 +196,8 @@ func (b *psBody) row(at fsm.Listed) (row wire.JobRow) {
 	return new(wireArray(b.v.Array(j.Array))).Row(&first, started, detail)
 }
 
-// forecasted returns the forecast, which it computes at the first call.
+// forecasted returns the scheduler's prediction of when queued jobs will start, computing it on the
+// first call.
 func (b *psBody) forecasted() *fsm.Forecast {
 	if b.forecast == nil {
 		b.forecast = b.v.forecasts.of(b.v)

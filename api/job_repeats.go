@@ -7,8 +7,8 @@ import (
 	"rcd/model"
 )
 
-// recorded returns r for use as command.JobEnqueue.Again, or nil if the cluster's feature level is
-// too low to store it.
+// recorded returns r, which says what job or array a submission reruns, for storing in the Raft
+// command. It returns nil if the cluster's feature level is too low to store it.
 func (v *view) recorded(r model.Repeat) *model.Repeat {
 	if v.FeatureLevel() < command.LevelRepeats {
 		return nil
@@ -24,7 +24,7 @@ func (v *view) repeatedBy(of model.Dependency) (ids []string) {
 	return ids
 }
 
-// lastRepair returns the ID of the newest rerun of an array's failed members, following reruns of
+// lastRepair returns the ID of the newest rerun of an array's failed jobs, following reruns of
 // those reruns. It skips reruns that ended without any job succeeding, and returns "" if none
 // remains.
 func (v *view) lastRepair(array uint64) string {

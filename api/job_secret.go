@@ -21,8 +21,8 @@ func addEnv(out *wire.Job, who Identity, j *model.Job, spec *model.JobSpec) {
 	}
 }
 
-// checkOuterSecrets refuses a job that runs inside a hold or another job if its specification would
-// expose one of the outer job's secrets.
+// checkOuterSecrets refuses a job that runs inside an outer job or GPU reservation (hold) if its
+// specification would expose the value of one of the outer job's secret environment variables.
 func (s *server) checkOuterSecrets(ctx context.Context, who Identity, specs ...model.JobSpec) error {
 	for i := range specs {
 		spec := &specs[i]
@@ -38,8 +38,8 @@ func (s *server) checkOuterSecrets(ctx context.Context, who Identity, specs ...m
 		if err != nil {
 			return err
 		}
-		// Check only callers who may enter the outer job. For anyone else, a refusal would confirm
-		// a guess at the secret, and the lease table rejects their jobs anyway.
+		// Check only callers who may run commands inside the outer job. For anyone else, a refusal
+		// would confirm a guess at the secret, and the state machine rejects their jobs anyway.
 		if outer := v.Job(number); outer != nil && v.mayEnter(who, outer, spec.Submitter) {
 			if err := outer.CheckNotShownBy(spec); err != nil {
 				return badRequest("%v", err)
@@ -49,7 +49,7 @@ func (s *server) checkOuterSecrets(ctx context.Context, who Identity, specs ...m
 	return nil
 }
 
-// mayEnter reports whether a caller can run commands inside a hold or job.
+// mayEnter reports whether a caller can run commands inside outer, a job or GPU reservation.
 func (v *view) mayEnter(who Identity, outer *model.Job, submitter string) bool {
 	ref := auth.Job(who)
 	if ref == nil {
@@ -84,7 +84,8 @@ func checkSecretsGiven(job *model.Job, in *wire.SubmitRequest, what string) erro
 	return nil
 }
 
-// sharedHosts returns wire.Job.SharedHosts for a job that this controller has just submitted.
+// sharedHosts returns the hosts on which other users could read the secrets of a newly submitted
+// job, because their jobs would run in the same Unix account.
 func (s *server) sharedHosts(ctx context.Context, j *model.Job) []string {
 	if len(j.Secrets) == 0 {
 		return nil

@@ -37,7 +37,7 @@ func TestAgainNeedsEachSecretFromItsCaller(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		n.submit(ofAnn(secretJob))
 		n.submitArray(`{"job":` + ofAnn(secretJob) + `,"each":[{"name":"x","values":["1"]}]}`)
-		n.notAgain("j-1", ofAnn(""), 400, wire.CodeBadRequest, "secret TOKEN") // although the table still has the value
+		n.notAgain("j-1", ofAnn(""), 400, wire.CodeBadRequest, "secret TOKEN") // although the cluster state still has the value
 		n.notAgain("a-2", arrayChanges("", ""), 400, wire.CodeBadRequest, "secret TOKEN")
 		n.notAgain("j-1", ofAnn(`"env":{"TOKEN":"short"}`), 400, wire.CodeBadRequest, "8 bytes")
 		n.notAgain("j-1", ofAnn(`"env":{"TOKEN":"another-value"},"command":["echo","another-value"]`), 400, wire.CodeBadRequest, "the command")

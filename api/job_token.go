@@ -13,12 +13,13 @@ import (
 	"rcd/wire"
 )
 
-// jobAccess specifies which jobs a job token may name in a route's path.
+// jobAccess specifies which jobs may be named in a route's path by a job token, the credential with
+// which a running job calls the API.
 type jobAccess uint8
 
 const (
 	ownJob      jobAccess = 1 << iota // the job itself, on each of its hosts
-	ownCommands                       // the commands that it has started
+	ownCommands                       // the commands that the job has started on its own GPUs
 	noJob                             // the path names no job
 )
 
@@ -72,9 +73,9 @@ func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 	}
 }
 
-// errNotRestored is returned by a cluster that has never had a job, which probably replaces the
-// caller's lost cluster. It uses an outage code so that clients keep retrying until the backup is
-// restored.
+// errNotRestored is returned for a job token by a cluster that has never had a job. Such a cluster
+// is probably an empty replacement for the one that issued the token. The error has the code of an
+// outage, so that clients keep retrying until the backup is restored.
 var errNotRestored = refuse(wire.CodeNoLeader, "this cluster is new, so it cannot verify job tokens; try again after its backup is restored")
 
 var errJobToken = refuse(wire.CodeUnauthorized, "the job token is not valid: its attempt has ended, "+
