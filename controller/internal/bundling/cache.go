@@ -13,12 +13,13 @@ import (
 
 var _ api.OfferBackend = (*Keeper)(nil)
 
-// Offers implements api.OfferBackend. It returns the backend for hosts' cache uploads.
+// Offers implements api.OfferBackend. It returns the backend to which hosts upload a finished job's
+// results in advance, in case the user's next submission contains the same files.
 func (k *Keeper) Offers() api.BundleBackend { return bundleCache{k} }
 
-// bundleCache stores bundles on this controller and replicates them in the background, so a later
-// submission with the same objects need not wait for replication. Cached bundles have no lease and
-// are evicted first.
+// bundleCache stores job results that a host uploads in case a later submission contains the same
+// files. It replicates them in the background, so that submission need not wait for replication.
+// Nothing protects these cache-only bundles, and they are evicted first.
 type bundleCache struct{ *Keeper }
 
 func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, _ error) {
@@ -29,7 +30,7 @@ func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []b
 	key := keyOf(owner, bundle.SumOf(manifest))
 	// Requesting no objects makes the host call StoreBundle next, so a host can end its upload by
 	// sending the manifest again.
-	if s.Has(key, key.ID) { // a job may use the bundle, so do not demote it to cache-only
+	if s.Has(key, key.ID) { // a job may use the bundle, so do not mark it as disposable
 		return nil, nil
 	}
 	_, share := o.c.Table().Settings().BundleLimits()

@@ -11,10 +11,11 @@ import (
 	"rcd/internal/clock"
 )
 
-// A host begins a cache upload when a job finishes, but sends the objects only after the user's
-// fetch. A submission that follows immediately would therefore upload what the user has just
-// downloaded. Instead, the leader omits those objects from its request to the client, and waits for
-// the host. The submission is still stored only when a quorum has every object.
+// When a job finishes, its host announces that it will copy the results to the leader's cache (a
+// cache upload), but sends the data only after the user has downloaded them. A submission that
+// follows immediately would therefore upload what the user has just downloaded. Instead, the leader
+// omits those objects from its request to the client, and waits for the host. The submission is
+// still stored only when a quorum has every object.
 
 const (
 	// hostTimeout is how long a submission waits for its next object from a host. A host sends four
@@ -24,7 +25,7 @@ const (
 	hostPoll = 10 * time.Millisecond
 )
 
-// hostWait is the state of a submission that waits for cache uploads.
+// hostWait is the state of a job submission that waits for hosts to upload some of its files.
 type hostWait struct {
 	uploads  []store.Key
 	have     int64     // bytes of the submission that were stored at the last check
@@ -44,7 +45,8 @@ func (k *Keeper) addCacheUpload(s *store.Store, key store.Key) {
 	}
 }
 
-// endCacheUpload forgets a cache upload, and reports whether a submission has waited for it.
+// endCacheUpload stops expecting a bundle from a host, and reports whether a job submission has
+// waited for it.
 func (k *Keeper) endCacheUpload(key store.Key) (awaited bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -57,8 +59,8 @@ func (k *Keeper) endCacheUpload(key store.Key) (awaited bool) {
 	return false
 }
 
-// leaveToHosts returns the missing objects of a submission that no host is about to send, and the
-// cache uploads that supply the others.
+// leaveToHosts splits a job submission's missing objects between the client and the hosts. It
+// returns those that the client must send, and the pending host uploads that supply the others.
 func (k *Keeper) leaveToHosts(key store.Key, missing []bundle.Sum) (fromClient []bundle.Sum, wait hostWait) {
 	k.mu.Lock()
 	uploads := slices.Collect(maps.Keys(k.cacheUploads))
@@ -85,7 +87,8 @@ func (k *Keeper) leaveToHosts(key store.Key, missing []bundle.Sum) (fromClient [
 	return fromClient, wait
 }
 
-// forwardCached passes an object of a cache upload to the forwarders of the waiting submissions.
+// forwardCached replicates an object that a host has just uploaded to the cache, on behalf of each
+// job submission that is waiting for that upload.
 func (k *Keeper) forwardCached(upload store.Key, sum bundle.Sum) {
 	var forwarders []*forwarder
 	k.mu.Lock()
@@ -120,8 +123,9 @@ func (k *Keeper) awaitHosts(ctx context.Context, key store.Key) (state store.Sta
 	}
 }
 
-// updateHostWait records a submission's progress, and reports whether to keep waiting. After a
-// timeout it forgets the cache uploads, so that the next begin requests the objects from the client.
+// updateHostWait records how many bytes of a submission are stored, and reports whether to keep
+// waiting for hosts to send the rest. After a timeout it forgets the hosts' uploads, so that the
+// next call to begin requests the objects from the client.
 func (k *Keeper) updateHostWait(key store.Key, have int64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

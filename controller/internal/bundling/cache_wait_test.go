@@ -8,7 +8,7 @@ import (
 	"rcd/internal/bundle"
 )
 
-// announce begins a cache upload without sending its objects.
+// announce acts as a host that begins uploading results to the cache, but sends no objects yet.
 func (c *cluster) announce(b tree) tree {
 	c.t.Helper()
 	_, err := c.leader().Offers().BeginBundle(c.t.Context(), b.owner, b.manifest)

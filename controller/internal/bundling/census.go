@@ -66,10 +66,10 @@ func (c census) anyReports(i int, h holding) bool {
 	return false
 }
 
-// beyondRepair returns the results of finished jobs that are not worth a warning. gone lists
-// results of which no controller has a complete copy. declined lists results that a host also
-// stores and a controller had no space for. A last copy counts as gone only if all members
-// responded.
+// beyondRepair returns the results of finished jobs that have too few replicas but are not worth a
+// warning. gone lists results of which no controller has a complete copy. declined lists results
+// that a host also stores and a controller had no space for. Results that no host has count as gone
+// only if all controllers responded.
 func (c census) beyondRepair(members int) (gone, declined []need) {
 	for i, n := range c.needed {
 		switch {
@@ -131,15 +131,15 @@ func without(list, others []need) []need {
 	return slices.DeleteFunc(slices.Clone(list), func(n need) bool { return other[n.key] })
 }
 
-// watcher raises an alarm on the leader while a needed or retained bundle is not stored on a
-// quorum.
+// watcher raises an alarm on the leader while a bundle that the cluster should keep (a job's
+// project files or unexpired results) is not stored on a quorum.
 type watcher struct {
 	k                *Keeper
 	needed, retained shortage
 }
 
-// shortage lists the under-replicated bundles at the last count: few were not on a quorum, and none
-// were not on any controller that responded.
+// shortage lists the bundles that had too few replicas at the last count. The field few lists those
+// that were not on a quorum, and none lists those that no responding controller had.
 type shortage struct {
 	counted   time.Time
 	few, none []need
@@ -182,8 +182,9 @@ func (w *watcher) step(ctx context.Context) {
 	k.c.RaiseAlarm(wire.AlarmBundlesAtRisk, k.c.Now(), message)
 }
 
-// Needed returns the number of bundles in use. On the leader, atRisk is the number of needed or
-// retained bundles that were not stored on a quorum at the last count.
+// Needed returns the number of bundles that unfinished jobs and services use. On the leader, atRisk
+// is how many bundles, including finished jobs' results, were not stored on a quorum at the last
+// count.
 func (k *Keeper) Needed() (all, atRisk int) { return len(*k.needed.Load()), int(k.atRisk.Load()) }
 
 // RemovalWarnings warns about bundles that would be lost or under-replicated without node. Call it

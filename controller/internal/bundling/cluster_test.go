@@ -29,7 +29,7 @@ import (
 // unit is the size of each object in these tests.
 const unit = 64 << 10
 
-// tree is a bundle with one object for each letter.
+// tree is a test bundle, described by a string in which each letter stands for one object.
 type tree struct {
 	user, owner string
 	id          bundle.Sum
@@ -103,9 +103,9 @@ type condition struct {
 	frozen   bool // never responds
 	behind   bool // has an empty lease table, and no leader
 	full     bool // has no free space
-	old      bool // does not serve the copy route
+	old      bool // runs an old version that cannot copy objects from a peer on request
 	nonVoter bool
-	tie      bool          // is a tie-breaker
+	tie      bool          // votes, but is the last choice for storing files
 	delay    time.Duration // added to each response
 }
 

@@ -1,12 +1,13 @@
 // Package bundling replicates bundles (uploaded project files and job results) among the
-// controllers. Each controller stores its copies with package store.
+// controllers. A bundle consists of objects, which are pieces of data named by their checksums, and
+// a manifest that lists them. Each controller stores its copies with package store.
 //
 // The leader receives an upload, or redirects it to another voter if it lacks disk space. A large
 // upload is forwarded to a quorum while it is in progress, and voters fetch any missing objects at
 // the end. Before the leader proposes a job, a quorum confirms that the bundle is on disk and
-// reserves it for leaseTime. After that, the job's entry in the lease table protects the bundle: a
-// controller must never evict without a read that the leader has confirmed. The Raft log never
-// records which controller stores a bundle.
+// reserves it for leaseTime. After that, the job's entry in the lease table (the replicated cluster
+// state) protects the bundle: a controller must never evict without a read that the leader has
+// confirmed. The Raft log never records which controller stores a bundle.
 //
 // Results that no longer exist on a host (last copies) are protected in the same way. To evict
 // them, the leader first proposes results.evict, the only command that this package proposes. Other

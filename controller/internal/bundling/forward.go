@@ -22,7 +22,7 @@ const forwardWithin = fetchWithin / 2
 //
 // Objects are read back from disk, so a slow voter neither blocks the upload nor consumes memory.
 // Forwarding is only an optimization: during StoreBundle, each voter fetches whatever it still
-// lacks. A forwarder stops sending once the bundle's lease no longer refers to it.
+// lacks. A forwarder stops sending once the bundle's entry in Keeper.leases no longer refers to it.
 type forwarder struct {
 	k      *Keeper
 	key    store.Key
@@ -52,7 +52,7 @@ func sumsOf(list []bundle.Sum) sums {
 	return set
 }
 
-// recipient is a voter in the forwarding chain.
+// recipient is a voting controller to which an upload is being forwarded.
 type recipient struct {
 	node    string
 	lacks   sums
@@ -64,9 +64,9 @@ type recipient struct {
 	direct bool
 }
 
-// newForwarder returns a forwarder for an upload. begun holds every voter's response to begin, in
-// the order received. The fastest voters become the recipients, because they are probably nearby
-// and healthy. Tie-breakers are chosen last.
+// newForwarder returns a forwarder for an upload. begun holds the objects that each voter reported
+// missing, in the order of the responses. The fastest voters become the recipients, because they
+// are probably nearby and healthy. Tie-breakers (controllers that avoid leading) are chosen last.
 func (k *Keeper) newForwarder(key store.Key, upload []bundle.Sum, begun []response[[]bundle.Sum]) *forwarder {
 	f := &forwarder{k: k, key: key, upload: upload, awaited: sumsOf(upload), begun: time.Now(), delivered: make(chan struct{}, 1)}
 	f.aborted, f.abort = context.WithCancel(context.Background())
@@ -131,9 +131,9 @@ func (f *forwarder) behind() int {
 	return most
 }
 
-// await briefly lets the chain catch up after the upload, because otherwise all voters would fetch
-// over the leader's link. It returns the number of outstanding objects, or 0 if the chain runs at
-// less than half the upload speed and is not worth waiting for.
+// await briefly lets the recipients finish passing objects to each other after the upload, because
+// otherwise all voters would fetch over the leader's link. It returns the number of outstanding
+// objects, or 0 if forwarding runs at less than half the upload speed and is not worth waiting for.
 func (f *forwarder) await(ctx context.Context) (left int) {
 	before := f.behind()
 	// Wait as long as the upload took for 2*pullWorkers objects, and expect half as many to be

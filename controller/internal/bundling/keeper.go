@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// bundlesDir is the directory for bundles, inside the data directory.
+	// bundlesDir holds the bundles (uploaded projects and job results), inside the data directory.
 	bundlesDir = "bundles"
 
 	// agesFile records the bundles' ages. It is also in the data directory.
@@ -37,7 +37,7 @@ const (
 	readWithin = 5 * time.Second
 )
 
-// Table is the part of the lease table that a Keeper reads.
+// Table is the part of the replicated cluster state (the lease table) that a Keeper reads.
 type Table interface {
 	NeededBundles() []fsm.NeededBundle
 	KeptResults(nowMS int64) []fsm.KeptBundle
@@ -62,8 +62,8 @@ type Controller interface {
 	// owns the slices.
 	Members() []string
 	Voters() []string
-	// IsTieBreaker reports whether a controller is a tie-breaker, and so the last choice for a
-	// replica.
+	// IsTieBreaker reports whether a controller votes but avoids leading. Such a controller is the
+	// last choice for a replica.
 	IsTieBreaker(node string) bool
 	// Peer returns a transport that reaches another controller's Handler.
 	Peer(node string) http.RoundTripper
@@ -85,8 +85,8 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// Keeper maintains the bundles of this controller, and implements api.BundleBackend. Its methods may be
-// called concurrently.
+// Keeper stores, replicates and evicts this controller's bundles (uploaded projects and job
+// results). It implements api.BundleBackend, and its methods may be called concurrently.
 type Keeper struct {
 	c      Controller
 	config Config
@@ -97,12 +97,12 @@ type Keeper struct {
 	opening *semaphore.Weighted // a lock, held while the store is being opened
 	store   atomic.Pointer[store.Store]
 
-	transfers *semaphore.Weighted    // limits the objects that pulls hold in memory
+	transfers *semaphore.Weighted    // limits the objects that downloads hold in memory
 	forwards  *semaphore.Weighted    // limits the objects that forwarders hold in memory
 	source    atomic.Pointer[string] // the last controller to deliver an object; never nil
 	changed   atomic.Bool            // needed may be out of date
-	needed    atomic.Pointer[[]need] // as of the last tick; never nil
-	retained  atomic.Pointer[[]need] // see retainedOf; refreshed less often; never nil
+	needed    atomic.Pointer[[]need] // bundles in use at the last tick; never nil
+	retained  atomic.Pointer[[]need] // finished jobs' results; refreshed less often; never nil
 	evicting  *semaphore.Weighted    // a lock, held from planning an eviction to using the space
 	caching   *semaphore.Weighted    // a lock, held while a cache-only bundle is fetched
 	atRisk    atomic.Int64           // bundles not on a quorum at this leader's last count
@@ -110,10 +110,10 @@ type Keeper struct {
 	mu     sync.Mutex // guards the fields below
 	leases map[store.Key]lease
 	pulls  map[store.Key]*pull
-	// declined records the second copies that did not fit on this controller, and why.
+	// declined records the results that a host also stores and that did not fit here, and why.
 	declined map[store.Key]error
 	received map[string]*progress.Mark // see receivedFrom
-	// cacheUploads are the cache-only bundles whose objects a host has yet to send to this leader.
+	// cacheUploads are the results that hosts have announced to this leader's cache, but not sent.
 	cacheUploads map[store.Key]bool
 }
 
@@ -131,17 +131,18 @@ type lease struct {
 	hosts hostWait
 }
 
-// need is a needed or retained bundle, and one job that refers to it.
+// need describes a bundle that this controller should store, because a job or service uses it or it
+// holds a finished job's unexpired results. It also names one job that refers to the bundle.
 type need struct {
 	key       store.Key
 	job       uint64
 	results   bool          // the bundle contains the job's results
 	serves    *model.Serves // the job's service, which can outlive the job
 	outputs   bool          // the bundle includes generated files that the owner also stores
-	cacheOnly bool          // no job refers to the bundle; see bundleCache
+	cacheOnly bool          // stored only to speed up a later upload; see bundleCache
 	value     value
-	optional  bool      // see fsm.NeededBundle
-	since     time.Time // start of the retention period; unset for inUse
+	optional  bool      // can be evicted although a job uses it; see fsm.NeededBundle.Spare
+	since     time.Time // when the results began to age; unset if value is inUse
 }
 
 // New returns a Keeper. It serves requests immediately, but background repair and eviction require
@@ -161,8 +162,8 @@ func New(c Controller, config Config) *Keeper {
 	return k
 }
 
-// SetLimit changes the limit on the total size of bundles. Needed bundles and last copies are
-// retained even if they exceed it.
+// SetLimit changes the limit on the total size of bundles. Bundles that unfinished jobs or services
+// use, and results that no host has, are retained even if they exceed it.
 func (k *Keeper) SetLimit(limit copies.Limit) { k.limit.Store(&limit) }
 
 func (k *Keeper) limitOn(disk int64) int64 {
@@ -207,12 +208,13 @@ func (k *Keeper) protected(ctx context.Context) (map[store.Key]bool, error) {
 	return keys, err
 }
 
-// readProtected returns the needed or leased bundles as keys. last lists the bundles that only
-// results.evict may remove: optional bundles, then last copies in the order of retainedOf. It uses
-// a consistent read, because the local table of a restarted or lagging controller lacks jobs.
+// readProtected returns, as keys, the bundles that jobs use or that a recent upload has reserved.
+// last lists the bundles that can be deleted only after a results.evict command: those marked
+// need.optional, then results that no host has, least valuable first. It uses a consistent read,
+// because the local table of a restarted or lagging controller lacks jobs.
 func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, last []store.Key, err error) {
 	keys = map[store.Key]bool{}
-	k.mu.Lock() // read the leases first, so the table has the job of any ended lease
+	k.mu.Lock() // read k.leases first: if one has ended, its job is then in the table
 	for key, l := range k.leases {
 		keys[key] = time.Now().Before(l.until)
 	}
@@ -240,8 +242,9 @@ func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, la
 	return keys, append(optional, last...), nil
 }
 
-// renew extends a bundle's lease. The caller must then touch or begin the bundle in the store, to
-// protect it from a concurrent eviction that has already read the leases.
+// renew extends a bundle's temporary protection from eviction (its lease). The caller must then
+// call the store's Touch or Begin, to protect the bundle from a concurrent eviction that has
+// already read the leases.
 func (k *Keeper) renew(key store.Key, after uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -250,15 +253,15 @@ func (k *Keeper) renew(key store.Key, after uint64) {
 	k.leases[key] = l
 }
 
-// endLeases deletes the leases for which over returns true.
+// endLeases ends the temporary eviction protection of the bundles for which over returns true.
 func (k *Keeper) endLeases(over func(store.Key, lease) bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	maps.DeleteFunc(k.leases, over)
 }
 
-// Applied updates the leases after a log entry. It runs on the state machine's goroutine, and must
-// not block.
+// Applied updates which bundles are protected from eviction after a Raft log entry. It runs on the
+// state machine's goroutine, and must not block.
 func (k *Keeper) Applied(events []command.Event) {
 	var done *model.Job
 	for _, e := range slices.Backward(events) {
@@ -295,7 +298,8 @@ func (k *Keeper) Applied(events []command.Event) {
 	}
 }
 
-// Restored schedules a refresh of the needed bundles after the lease table is replaced.
+// Restored schedules a refresh of the list of bundles that jobs use. Call it after the cluster
+// state is replaced.
 func (k *Keeper) Restored() { k.changed.Store(true) }
 
 // Usage returns the bundles' disk usage, or false if the store is not open yet.

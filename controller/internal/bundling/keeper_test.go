@@ -170,7 +170,7 @@ func TestSettingsLimitABundleAndTheShareOfAnOwner(t *testing.T) {
 		c.wantError(c.upload(treeOf("ann", "def")), api.ErrBundleShare)
 		c.submit(treeOf("bob", "def"))
 		c.end(job)
-		c.submit(treeOf("ann", "def")) // the share is free as soon as the job ends
+		c.submit(treeOf("ann", "def")) // the job's files stop counting toward ann's limit when it ends
 	})
 }
 

@@ -15,11 +15,11 @@ import (
 
 var _ api.LastCopyBackend = (*Keeper)(nil)
 
-// evictStep is the maximum number of bundles per results.evict command.
+// evictStep is the maximum number of bundles whose eviction one Raft command records.
 const evictStep = 1000
 
-// retainedOf returns the retained results of finished jobs, least valuable first, omitting
-// duplicates and the bundles in needed.
+// retainedOf returns the bundles that hold finished jobs' unexpired results, least valuable first.
+// It omits duplicates and the bundles in needed.
 func (k *Keeper) retainedOf(table Table, needed []need) (list []need) {
 	local, nowMS := time.Now(), k.c.Now().UnixMilli()
 	for _, b := range table.KeptResults(nowMS) {
@@ -52,16 +52,17 @@ type value int8
 
 const (
 	secondCopy value = iota - 3 // a host also stores the files
-	lastSave                    // the last copy of an rc save that newer results supersede
-	lastCopy
-	inUse // an unfinished job needs it; the zero value
+	lastSave                    // like lastCopy, but from an rc save that newer results supersede
+	lastCopy                    // no host has the results any more
+	inUse                       // an unfinished job needs it; the zero value
 )
 
-// CheckBundle implements api.LastCopyBackend. It marks the bundle as used, so that a concurrent
-// eviction based on an older lease table skips it.
+// CheckBundle implements api.LastCopyBackend. It returns nil if a quorum has the bundle on disk. It
+// marks the bundle as used, so that a concurrent eviction based on older cluster state skips it.
 func (k *Keeper) CheckBundle(ctx context.Context, owner string, id bundle.Sum) error {
 	key := keyOf(owner, id)
-	// Check the owner's share here: followers that do not enforce it may still store the bundle.
+	// Check the owner's storage limit here: followers that do not enforce it may still store the
+	// bundle.
 	if errors.Is(k.whyDeclined(key), store.ErrShare) {
 		return fmt.Errorf("%w: they are beyond the share of their owner; keep them on the host", api.ErrBundleMissing)
 	}
@@ -75,13 +76,14 @@ func (k *Keeper) CheckBundle(ctx context.Context, owner string, id bundle.Sum) e
 	return fmt.Errorf("%w; keep them on the host", api.ErrBundleMissing)
 }
 
-// BeginNeededBundle implements api.LastCopyBackend.
+// BeginNeededBundle implements api.LastCopyBackend. It starts an upload that an unfinished job
+// needs. As a last resort, it makes room by evicting last copies: results that no host has.
 func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
 	from := reserveFrom
 	if k.hasCandidates() {
-		// Reserve space on the followers even for a small bundle. A follower that is full of last
-		// copies must refuse now, while this function can still evict some.
+		// Reserve space on the followers even for a small bundle. A follower that is full of such
+		// results must refuse now, while this function can still evict some.
 		from = 1
 	}
 	// First try without evicting any last copies.
@@ -101,15 +103,16 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 		return nil, err
 	}
 	missing, err = k.begin(ctx, owner, manifest, terms{share: share}, from)
-	// If last copies already exceeded the owner's share, Plan frees only as much as the new bundle
-	// adds, so retry without the share limit.
+	// If the owner's protected results already exceeded the storage limit (share), Plan frees only
+	// as much as the new bundle adds, so retry without that limit.
 	if errors.Is(err, api.ErrBundleShare) {
 		return k.begin(ctx, owner, manifest, terms{}, from)
 	}
 	return missing, err
 }
 
-// hasCandidates reports whether there are bundles that results.evict could remove to free space.
+// hasCandidates reports whether any protected bundle can be given up as a last resort to free
+// space.
 func (k *Keeper) hasCandidates() bool {
 	if retained := *k.retained.Load(); len(retained) > 0 && retained[len(retained)-1].value > secondCopy {
 		return true
@@ -117,8 +120,8 @@ func (k *Keeper) hasCandidates() bool {
 	return slices.ContainsFunc(*k.needed.Load(), func(n need) bool { return n.optional })
 }
 
-// plan returns the last copies that must be evicted for a bundle to fit on a quorum. ok is false if
-// no quorum can free enough space.
+// plan returns the protected results that must be evicted for a bundle to fit on a quorum. ok is
+// false if no quorum can free enough space.
 func (k *Keeper) plan(ctx context.Context, key store.Key, manifest []byte, share int64) (victims []store.Key, ok bool) {
 	var plans [][]store.Key
 	voters := k.c.Voters()
@@ -143,7 +146,8 @@ func (k *Keeper) plan(ctx context.Context, key store.Key, manifest []byte, share
 	return slices.Concat(plans[:majority(len(voters))]...), true
 }
 
-// giveUp removes last copies from the lease table, after which the controllers can evict them.
+// giveUp records in the cluster state that the given results are lost, although no host has them.
+// Only then can the controllers delete them.
 func (k *Keeper) giveUp(ctx context.Context, victims []store.Key) error {
 	byOwner := map[store.Owner][]string{}
 	for _, key := range victims {

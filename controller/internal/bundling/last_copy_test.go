@@ -35,7 +35,8 @@ func (n *node) Propose(_ context.Context, body any) error {
 	return nil
 }
 
-// finish adds a finished job with stored results. retained supplies their Last and Outdated flags.
+// finish adds a finished job with stored results. retained says whether no host has the results
+// (Last), and whether newer results supersede them (Outdated).
 func (c *cluster) finish(user, letters string, retained fsm.KeptBundle) tree {
 	c.t.Helper()
 	b := resultsOf(user, letters)

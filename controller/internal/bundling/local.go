@@ -13,7 +13,8 @@ import (
 // member is the interface to one controller's bundle store, local or remote. Rejections wrap an
 // error from package store or bundle.ErrInvalid. Any other error is treated as no response.
 type member interface {
-	// begin calls store.Store.Begin and starts a lease that protects the bundle from eviction.
+	// begin starts an upload, temporarily protects the bundle from eviction, and returns the
+	// checksums of the missing objects.
 	begin(ctx context.Context, key store.Key, manifest []byte, o terms) ([]bundle.Sum, error)
 	put(ctx context.Context, key store.Key, sum bundle.Sum, object []byte) error
 	// copy is like put, but the controller downloads the object from the node named from.
@@ -21,7 +22,7 @@ type member interface {
 	// get returns an object. It fails with store.ErrNotListed if the manifest does not list the
 	// object, and with store.ErrMissing if the object or its bundle is not stored.
 	get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error)
-	// keep renews a bundle's lease and reports how much of the bundle is on disk.
+	// keep extends a bundle's protection from eviction, and reports how much of it is on disk.
 	keep(ctx context.Context, key store.Key, o terms) (keepState, error)
 	// cache starts fetching a bundle into free disk space in the background.
 	cache(ctx context.Context, key store.Key, from string) error
@@ -29,23 +30,23 @@ type member interface {
 	count(ctx context.Context, keys []store.Key) ([]holding, error)
 	// purge deletes an owner's bundles, except those in use or listed in keep.
 	purge(ctx context.Context, owner store.Owner, keep []store.Key) error
-	// plan returns the last copies to evict so that a bundle fits; see store.Store.Plan.
+	// plan returns the protected results to evict so that a bundle fits; see store.Store.Plan.
 	plan(ctx context.Context, key store.Key, manifest []byte, o terms) ([]store.Key, error)
 }
 
 // terms holds the options for begin, keep and plan.
 type terms struct {
 	after uint64 // the leader's latest job number; see lease.after
-	share int64  // the owner's storage share in bytes, or 0 for no limit
+	share int64  // the owner's storage limit in bytes, or 0 for none
 	// from, if set, makes keep fetch missing objects, trying this node first, and wait up to
 	// storeWait for them.
 	from string
 	// unhurried makes keep fetch slowly, to leave bandwidth for the job's host. It is set when a
 	// quorum already has nearly the whole bundle.
 	unhurried bool
-	// noLease makes keep check the bundle without renewing its lease.
+	// noLease makes keep check the bundle without extending its protection from eviction.
 	noLease bool
-	// optional makes begin evict only demoted bundles.
+	// optional makes begin evict only bundles that are marked to go first; see store.Store.Demote.
 	optional bool
 }
 
@@ -65,7 +66,7 @@ const (
 	holdsNothing holding = iota
 	holdsPart
 	holdsAll
-	holdsNoRoom // see Keeper.declined
+	holdsNoRoom // the controller had no space for results that a host also stores
 )
 
 // storeWait is how long keep waits for a bundle that is being fetched.
@@ -108,7 +109,7 @@ func (l local) put(ctx context.Context, key store.Key, sum bundle.Sum, object []
 	return l.receive(ctx, key, func(s *store.Store) error { return s.Put(ctx, key, sum, object) })
 }
 
-// receive calls put, and renews the lease of the bundle.
+// receive stores an object by calling put, and extends the bundle's protection from eviction.
 func (l local) receive(ctx context.Context, key store.Key, put func(*store.Store) error) error {
 	s, err := l.k.open(ctx)
 	if err != nil {

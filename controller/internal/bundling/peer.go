@@ -19,9 +19,9 @@ import (
 	"rcd/internal/progress"
 )
 
-// Each member method maps to a POST under pathPrefix, with its parameters in the query string.
-// Controllers of different versions share this protocol, so routes, parameters and error codes must
-// never change.
+// Each method of the member interface maps to a POST under pathPrefix, with its parameters in the
+// query string. Controllers of different versions share this protocol, so routes, parameters and
+// error codes must never change.
 const (
 	pathPrefix = "/internal/bundles/"
 	// headerError carries a key of errorCodes in an error response. The body holds the message.

@@ -11,7 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// Purge implements api.PurgeBackend.
+// Purge implements api.PurgeBackend. It deletes an owner's stored files from all controllers,
+// except those that other jobs and services use.
 func (k *Keeper) Purge(ctx context.Context, owner string, ids []string, users []fsm.BundleUser) (left wire.Purge) {
 	// Preserve the bundles of other jobs and services, and report which of those still hold files.
 	keep := map[store.Key]bool{}
@@ -71,8 +72,8 @@ func (l local) purge(ctx context.Context, owner store.Owner, keep []store.Key) e
 		return err
 	}
 	// A job may have stored results since keep was computed. Collect the unprotected bundles first,
-	// without deleting any, and only then read the lease table. Results whose lease has already
-	// ended are certain to appear in that read.
+	// without deleting any, and only then read the cluster state. An upload's temporary protection
+	// ends when its results are recorded, so such results are certain to appear in that read.
 	chosen := map[store.Key]bool{}
 	if err := s.Delete(ctx, func(key store.Key) bool {
 		chosen[key] = key.Owner == owner && !slices.Contains(keep, key)

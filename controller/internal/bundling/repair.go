@@ -16,9 +16,9 @@ import (
 
 const (
 	tick        = time.Second      // how often to check for work
-	rescanEvery = time.Minute      // how often to relist needed bundles without an event
+	rescanEvery = time.Minute      // how often to relist the bundles in use if nothing changed
 	sweepEvery  = 10 * time.Second // how often to look for bundles to evict
-	touchEvery  = time.Hour        // how often to persist the last use of needed bundles
+	touchEvery  = time.Hour        // how often to save the last-use time of bundles in use
 	retryLast   = 15 * time.Second // maximum backoff after a failed repair
 	retrySecond = 10 * time.Minute // maximum backoff for results that a host also stores
 
@@ -61,7 +61,7 @@ func slowed(interval time.Duration, bundles int) time.Duration {
 	return interval * time.Duration(1+bundles/countStep)
 }
 
-// tracker refreshes the bundle lists from the lease table and triggers eviction.
+// tracker rereads from the cluster state which bundles to keep, and triggers eviction of the rest.
 type tracker struct {
 	k                       *Keeper
 	scanned, swept, touched time.Time
@@ -75,7 +75,7 @@ func (t *tracker) step(ctx context.Context) {
 		now = needsOf(k.c.Table())
 		k.needed.Store(&now)
 	}
-	// Poll the retained results, because they can change without an event.
+	// Poll the list of finished jobs' results, because it can change without an event.
 	if isDue(&t.listed, slowed(tick, len(*k.retained.Load()))) {
 		k.retained.Store(new(k.retainedOf(k.c.Table(), now)))
 	}
@@ -111,7 +111,8 @@ func (t *tracker) step(ctx context.Context) {
 	}
 }
 
-// scrubber checks needed bundles and last copies for corruption, in round-robin order.
+// scrubber verifies checksums, in round-robin order, of the bundles that jobs use and of results
+// that no host has.
 type scrubber struct {
 	k      *Keeper
 	next   int
@@ -202,8 +203,8 @@ func (r *repairer) lacking(s *store.Store) (list []need) {
 	return list
 }
 
-// fetch tries to repair the due bundles. It limits the time spent on results of finished jobs, so
-// that they cannot hold up bundles that active jobs need.
+// fetch tries to download the missing bundles listed in due. It limits the time spent on results of
+// finished jobs, so that they cannot hold up bundles that active jobs need.
 func (r *repairer) fetch(ctx context.Context, s *store.Store, due []need) {
 	k := r.k
 	others := slices.DeleteFunc(k.c.Members(), func(node string) bool { return node == k.config.NodeID })

@@ -12,7 +12,8 @@ import (
 
 var errFewResponses = errors.New("too few controllers have responded")
 
-// MissingBundles implements api.ResultsBackend.
+// MissingBundles implements api.ResultsBackend. It returns the IDs of which no controller has a
+// complete copy.
 func (k *Keeper) MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) (missing []bundle.Sum, err error) {
 	asked := make([]need, len(ids))
 	for i, id := range ids {
@@ -41,9 +42,9 @@ func storedResults(j *model.Job) (keys []store.Key) {
 	return keys
 }
 
-// recorded drops the leases on a job's result bundles once the lease table records them. Otherwise
-// a job that saves often would fill its owner's share with superseded versions that are still
-// leased.
+// recorded ends the temporary eviction protection of a job's uploaded results once the cluster
+// state refers to them. Otherwise a job that saves often would fill its owner's storage limit with
+// superseded versions that cannot be evicted yet.
 func (k *Keeper) recorded(j *model.Job) {
 	k.changed.Store(true)
 	k.mu.Lock()

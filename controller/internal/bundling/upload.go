@@ -23,7 +23,8 @@ const (
 
 func majority(voters int) int { return voters/2 + 1 }
 
-// BeginBundle implements api.BundleBackend.
+// BeginBundle implements api.BundleBackend. It starts an upload, and returns the checksums of the
+// objects that the client must send.
 func (k *Keeper) BeginBundle(ctx context.Context, owner string, manifest []byte) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
 	return k.begin(ctx, owner, manifest, terms{share: share}, reserveFrom)
@@ -31,11 +32,12 @@ func (k *Keeper) BeginBundle(ctx context.Context, owner string, manifest []byte)
 
 var _ api.SpareBackend = (*Keeper)(nil)
 
-// BeginSpareBundle implements api.SpareBackend. It reserves space on all voters immediately,
-// because a voter that fetched the bundle later would evict other bundles to fit it.
+// BeginSpareBundle implements api.SpareBackend. It starts a best-effort upload that must leave room
+// for leave bytes of the owner's results. It reserves space on all voters immediately, because a
+// voter that fetched the bundle later would evict other bundles to fit it.
 func (k *Keeper) BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
-	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1) // results may use half a share
+	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1) // results may use half of the owner's limit
 }
 
 // begin starts an upload using o.share and o.optional, and returns the missing objects. If the
@@ -100,8 +102,8 @@ func (k *Keeper) beginAnywhere(ctx context.Context, key store.Key, manifest []by
 	return best.node, best.value, nil
 }
 
-// reserve begins a bundle on all voters, and returns their responses in the order received. It
-// fails if isRefused is true for those responses.
+// reserve asks all voters to set aside space for a bundle, and returns their responses in the order
+// received. It fails if no quorum accepted and at least one voter lacked space.
 func (k *Keeper) reserve(ctx context.Context, key store.Key, manifest []byte, o terms) ([]response[[]bundle.Sum], error) {
 	voters := k.c.Voters()
 	all := askAll(ctx, k, voters, askWithin,
@@ -131,7 +133,8 @@ func isRefused[T any](all []response[T]) bool {
 	return accepted(all) < majority(len(all)) && slices.ContainsFunc(all, func(r response[T]) bool { return isRefusal(r.err) })
 }
 
-// refuse releases the local lease, and combines the voters' reasons into an error for the user.
+// refuse ends a rejected upload's protection from eviction on this controller, and combines the
+// voters' reasons into an error for the user.
 func refuse[T any](ctx context.Context, k *Keeper, key store.Key, all []response[T]) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -202,7 +205,8 @@ func (k *Keeper) PutBundleObject(ctx context.Context, owner string, id, sum bund
 	return errBeginAgain // restarting picks another target if this one is full or down
 }
 
-// StoreBundle implements api.BundleBackend.
+// StoreBundle implements api.BundleBackend. It replicates a finished upload to a quorum, and
+// reports the progress.
 func (k *Keeper) StoreBundle(ctx context.Context, owner string, id bundle.Sum) (api.BundleProgress, error) {
 	key, o := keyOf(owner, id), terms{after: k.c.Table().LastJob()}
 	if state, pending := k.awaitHosts(ctx, key); pending {
@@ -240,7 +244,8 @@ func (k *Keeper) StoreBundle(ctx context.Context, owner string, id bundle.Sum) (
 	return api.BundleProgress{Stored: isStored(all, len(all)), Bytes: have[len(have)-majority(len(all))], Total: source.Total}, nil
 }
 
-// ConfirmBundle implements api.BundleBackend.
+// ConfirmBundle implements api.BundleBackend. It checks that a quorum has a bundle, and protects
+// the bundle from eviction while the caller submits its job.
 func (k *Keeper) ConfirmBundle(ctx context.Context, owner string, id bundle.Sum) (int64, error) {
 	all := k.keepOn(ctx, k.c.Voters(), keyOf(owner, id), terms{after: k.c.Table().LastJob()})
 	switch {
@@ -252,8 +257,8 @@ func (k *Keeper) ConfirmBundle(ctx context.Context, owner string, id bundle.Sum)
 	return 0, errBeginAgain
 }
 
-// keepOn calls keep on the given controllers. It returns as soon as a majority of them have stored
-// the bundle, or else when all have responded or timed out.
+// keepOn asks the given controllers to keep a bundle (see member.keep). It returns as soon as a
+// majority of them have stored it, or else when all have responded or timed out.
 func (k *Keeper) keepOn(ctx context.Context, nodes []string, key store.Key, o terms) []response[keepState] {
 	return askAll(ctx, k, nodes, askWithin,
 		func(ctx context.Context, m member) (keepState, error) { return m.keep(ctx, key, o) },
