@@ -16,9 +16,9 @@ const (
 	attemptPoll  = 5 * time.Millisecond
 )
 
-// AwaitAttempt waits briefly for an attempt's logs to be copied if the job may be requeued after
-// outcome o, and otherwise returns immediately. Call it before proposing the outcome, because
-// afterwards the lease table no longer names the host that has the last lines.
+// AwaitAttempt waits briefly for the logs of a job's current run (attempt) to be copied if the job
+// may be requeued after outcome o, and otherwise returns immediately. Call it before proposing the
+// outcome, because afterwards the cluster state no longer names the host that has the last lines.
 func (k *Copier) AwaitAttempt(ctx context.Context, o model.Outcome) {
 	store, row := k.store.Load(), k.c.View().Job(o.Job)
 	if store == nil || row == nil {

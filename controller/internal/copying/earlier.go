@@ -15,11 +15,12 @@ import (
 	"rcd/scheduler"
 )
 
-// A controller that missed an earlier attempt of a job reads that attempt's logs from the other
-// controllers' partial copies. The leader can also read them from the hosts that ran the last
-// model.MaxAttempts attempts.
+// A requeued job runs several times, and each run is called an attempt. A controller that missed an
+// earlier attempt reads that attempt's logs from the other controllers' partial copies. The leader
+// can also read them from the hosts that ran the last model.MaxAttempts attempts.
 
-// errEnough stops readPart at a gap, at the end of the copy, or at the last requested offset.
+// errEnough stops readPart at a missing byte range, at the end of the source's copy of the logs, or
+// at the last requested offset.
 var errEnough = errors.New("end of the wanted output in the copy")
 
 // ReadEarlier reads the logs of a job's earlier attempts in the byte range [from, to) from other
@@ -43,7 +44,8 @@ func (k *Copier) ReadEarlier(ctx context.Context, row *model.Job, from, to int64
 		}
 	}
 	for _, a := range row.Earlier {
-		// Skip lost attempts, whose spools can extend past the offset at which the job continued.
+		// Skip attempts that reported no exit code. Their hosts' log files can extend past the
+		// offset at which the next attempt continued.
 		if a.ExitCode == nil || len(a.Devices) == 0 || next >= to {
 			continue
 		}
@@ -56,8 +58,9 @@ func (k *Copier) ReadEarlier(ctx context.Context, row *model.Job, from, to int64
 	return next
 }
 
-// servesAttempts reports whether a device's host supports wire.StreamOpen.Attempt. That field
-// requires the same agent protocol version as results, so it checks for support of results.
+// servesAttempts reports whether a device's host can send the logs of an earlier attempt
+// (wire.StreamOpen.Attempt). That requires the same agent protocol version as job results, so it
+// checks for support of results.
 func (k *Copier) servesAttempts(device string) bool {
 	d := k.c.View().Device(device)
 	return d != nil && scheduler.Supports(d, &model.JobSpec{Results: []string{"."}})
@@ -97,8 +100,8 @@ func EarlierEnd(row *model.Job) int64 {
 	return int64(row.OutputStart)
 }
 
-// needsEarlier is the variant of needsCopy for a job without a host, which is either queued or
-// ended while it was queued.
+// needsEarlier reports whether logs of a job's earlier attempts remain to be copied. It replaces
+// needsCopy for a job without a host, which is either queued or ended while it was queued.
 func needsEarlier(store *copies.Store, row *model.Job) bool {
 	if row.Attempt == 0 {
 		return false
@@ -113,10 +116,12 @@ func needsEarlier(store *copies.Store, row *model.Job) bool {
 	return held || !row.State.Terminal() || store.Fits(row.FinishedAtMS, int64(row.OutputStart))
 }
 
-// fetchEarlier is the variant of fetch for a job without a host.
+// fetchEarlier copies the logs of a job's earlier attempts. It replaces fetch for a job that
+// currently has no host.
 func (k *Copier) fetchEarlier(ctx context.Context, store *copies.Store, row *model.Job) (progress bool, err error) {
-	// An existing copy keeps its lease number, so that the next attempt appends to it. A new copy
-	// gets the lowest number, 0.
+	// A log copy is tagged with the number of the GPU allocation (lease) that produced it. An
+	// existing copy keeps its number, so that the next attempt appends to it. A new copy gets the
+	// lowest number, 0.
 	state, _ := store.State(row.Number)
 	if state.Damaged {
 		return false, copies.ErrDamaged // do not overwrite it, as it may be the only copy
@@ -130,8 +135,8 @@ func (k *Copier) fetchEarlier(ctx context.Context, store *copies.Store, row *mod
 	return k.ReadEarlier(ctx, row, from, EarlierEnd(row), k.paced(w)) > from, nil
 }
 
-// takeGap handles a gap that the host or the leader reports in a job's logs. It fills as much as
-// possible with ReadEarlier, and records the remainder as a gap.
+// takeGap handles a byte range that the host or the leader reports missing from a job's logs. It
+// fills as much as possible from other sources, and records the remainder as missing.
 func (k *Copier) takeGap(ctx context.Context, w *copies.Writing, row *model.Job, gap relay.Gap) error {
 	gap.From = k.ReadEarlier(ctx, row, gap.From, gap.To, k.paced(w))
 	if gap.From == gap.To || ctx.Err() != nil {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// lane limits concurrent copy attempts for one kind of job. Running and finished jobs use separate
-// lanes, because a running job keeps its slot even while it prints nothing, which must not delay
-// the logs of finished jobs.
+// lane limits how many logs are copied at once for one kind of job. Running and finished jobs use
+// separate lanes, because a running job keeps its slot even while it prints nothing, which must not
+// delay the logs of finished jobs.
 type lane struct {
 	slots   chan struct{} // one value for each attempt in progress
 	waiting atomic.Int64  // number of copies waiting for a slot

@@ -18,11 +18,11 @@ import (
 
 const (
 	// maxFollowed is the most running jobs whose logs are streamed continuously. Up to this number,
-	// a job waits at most one copyTurn for a slot, which is no longer than it would wait between
-	// two turns.
+	// a job waits at most copyTurn for a free connection, which is no longer than it would wait if
+	// the logs were copied in rotation.
 	maxFollowed = 2 * maxCopying
-	// maxTurns is how many turns the leader grants per copyTick. It limits the CPU time spent on
-	// copying, while still serving each of 1,000 printing jobs every 10 s.
+	// maxTurns is how many jobs' logs the leader polls per copyTick. It limits the CPU time spent
+	// on copying, while still serving each of 1,000 printing jobs every 10 s.
 	maxTurns = 100
 )
 
@@ -33,7 +33,8 @@ type runningJob struct {
 }
 
 // Lengths returns the length of each running job's log copy, which followers pass to
-// SetLeaderLengths. It omits empty copies, and returns nil unless jobs take turns.
+// SetLeaderLengths. It omits empty copies, and returns nil if logs are streamed continuously rather
+// than copied in rotation.
 func (k *Copier) Lengths() []api.CopyLength {
 	store, jobs := k.store.Load(), k.inTurns.Load()
 	if store == nil || jobs == nil {
@@ -48,8 +49,9 @@ func (k *Copier) Lengths() []api.CopyLength {
 	return lengths
 }
 
-// SetLeaderLengths stores the result of the leader's Lengths. If lengths is nil, as it always is
-// from an older leader, this controller streams all logs instead of taking turns.
+// SetLeaderLengths tells a follower how much of each job's logs the leader has. If lengths is nil,
+// as it always is from an older leader, the follower streams all logs instead of copying them in
+// rotation.
 func (k *Copier) SetLeaderLengths(lengths []api.CopyLength) {
 	if lengths == nil {
 		k.leaderLengths.Store(nil)
@@ -67,8 +69,9 @@ func (k *Copier) takesTurns(row *model.Job) bool {
 	return row.State == model.JobRunning && k.inTurns.Load() != nil
 }
 
-// planTurns decides whether running jobs take turns, and grants the turns for one copyTick.
-// returned contains the hosts that have just reconnected.
+// planTurns decides whether running jobs' logs are streamed or copied in rotation, and in the
+// latter case picks the jobs for this copyTick. returned contains the hosts that have just
+// reconnected.
 func (k *Copier) planTurns(store *copies.Store, returned map[string]bool) {
 	jobs, leads, ofLeader := k.runningJobs(), k.c.Leader().Self, k.leaderLengths.Load()
 	switch {
@@ -86,7 +89,7 @@ func (k *Copier) planTurns(store *copies.Store, returned map[string]bool) {
 	}
 }
 
-// grantTurns gives a turn to the n jobs that have gone longest without one. It sorts due.
+// grantTurns starts a round of log copying for the n jobs that have waited longest. It sorts due.
 func grantTurns(due []runningJob, n int) {
 	slices.SortFunc(due, func(a, b runningJob) int { return a.lastTurn.Compare(b.lastTurn) })
 	for _, j := range due[:min(len(due), n)] {
@@ -95,8 +98,8 @@ func grantTurns(due []runningJob, n int) {
 	}
 }
 
-// setInTurns stores the jobs that take turns, or nil to stream all logs. Switching between the two
-// modes wakes the jobs that are waiting for a slot or a turn.
+// setInTurns stores the jobs whose logs are copied in rotation, or nil to stream all logs.
+// Switching between the two modes wakes the copies that are waiting to run.
 func (k *Copier) setInTurns(jobs *[]runningJob) {
 	if before := k.inTurns.Swap(jobs); (before == nil) == (jobs == nil) {
 		return
@@ -178,7 +181,7 @@ func isBehind(store *copies.Store, row *model.Job, length int64) bool {
 	return state.Length < length || state.Lease != row.Lease || state.Damaged
 }
 
-// grantTurn gives a job an extra turn immediately, independently of planTurns.
+// grantTurn lets a job's logs be copied immediately, outside the rotation of planTurns.
 func (k *Copier) grantTurn(job uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -187,7 +190,8 @@ func (k *Copier) grantTurn(job uint64) {
 	}
 }
 
-// awaitTurn waits for a turn. It returns false without one if the job changes first, or if ctx ends.
+// awaitTurn waits until it is this job's turn to have its logs copied. It returns false if the job
+// changes first, or if ctx ends.
 func (t *task) awaitTurn(ctx context.Context) bool {
 	select {
 	case <-t.turn:

@@ -44,7 +44,7 @@ func TestASnapshotWakesTheJobsThatWaitForATurn(t *testing.T) {
 	})
 }
 
-// unreportedLengths is a Controller whose hosts are attached, but report no lengths.
+// unreportedLengths is a fake Controller whose hosts are connected, but report no log lengths.
 type unreportedLengths struct{ Controller }
 
 func (unreportedLengths) Attached(string) bool                  { return true }

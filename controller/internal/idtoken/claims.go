@@ -88,8 +88,9 @@ func (s sources) values(name string) (_ []string, err error) {
 	return values, nil
 }
 
-// name returns the user's name. Unless the issuer has fixed names, users may be able to edit it, so
-// a name that contains "@" must equal the user's verified email address.
+// name returns the user's name. Unless an administrator has declared that users cannot edit their
+// names at this issuer (--fixed-names), a name that contains "@" must equal the user's verified
+// email address.
 func (s sources) name(issuer *model.Issuer) (string, error) {
 	names, err := s.values(issuer.NameClaim)
 	if err != nil {

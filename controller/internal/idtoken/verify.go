@@ -25,7 +25,8 @@ const (
 	clockSkew = 5 * time.Minute
 )
 
-// Verifier implements api.Issuers. The zero value is ready for use.
+// Verifier checks ID tokens from single sign-on providers (issuers). It implements api.Issuers. The
+// zero value is ready for use.
 type Verifier struct {
 	mu    sync.Mutex            // guards known
 	known map[string]*discovery // by the name of the issuer
@@ -55,7 +56,7 @@ func discover(ctx context.Context, issuer *model.Issuer) (p provider, err error)
 	return p, nil
 }
 
-// Check implements api.Issuers.
+// Check implements api.Issuers. It tests that the issuer's OpenID configuration can be fetched.
 func (*Verifier) Check(ctx context.Context, issuer *model.Issuer) error {
 	_, err := discover(ctx, issuer)
 	return err
@@ -81,7 +82,7 @@ func (v *Verifier) provider(ctx context.Context, issuer *model.Issuer) (provider
 	return p, err
 }
 
-// Verify implements api.Issuers.
+// Verify implements api.Issuers. It validates a sign-in's ID token and returns the user's claims.
 func (v *Verifier) Verify(ctx context.Context, issuer *model.Issuer, in wire.SignInRequest, names []string) (out api.Claims, _ error) {
 	p, err := v.provider(ctx, issuer)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"rcd/model"
 )
 
-// mergedWebhooks contains the numbers of pending webhooks that an earlier chat message covers.
+// mergedWebhooks contains the sequence numbers of pending webhooks that need not be sent, because
+// an earlier chat message about the whole host included them.
 type mergedWebhooks map[uint64]bool
 
 // contains reports whether an earlier message covered w. It also checks the kind, because the
@@ -57,7 +58,7 @@ func hostSentence(w *model.Webhook, host string, names []string) string {
 	return fmt.Sprintf("host %s: %s are out of service: %s", host, devices, w.Reason)
 }
 
-// isServiceChange reports whether a webhook is about devices that leave or return to service.
+// isServiceChange reports whether a webhook says that devices became unusable or usable again.
 func isServiceChange(w *model.Webhook) bool {
 	switch w.Kind {
 	case model.WebhookWorkerLost, model.WebhookDeviceRecovered, model.WebhookDeviceUnhealthy, model.WebhookVerifyFailed:
@@ -66,5 +67,6 @@ func isServiceChange(w *model.Webhook) bool {
 	return false
 }
 
-// isAboutHost reports whether w was merged by byHost. If so, its Reason is the whole message.
+// isAboutHost reports whether w summarizes several devices of one host (see byHost). If so, its
+// Reason is the whole message.
 func isAboutHost(w *model.Webhook) bool { return isServiceChange(w) && w.Device == "" }

@@ -23,7 +23,7 @@ const (
 	rediscovery = 150 * time.Second
 )
 
-// Inspector is a Leader that can find problems.
+// Inspector is a Leader that can also list the cluster problems that rc status shows.
 type Inspector interface {
 	Leader
 	Findings(ctx context.Context) (api.Findings, error)
@@ -31,8 +31,9 @@ type Inspector interface {
 	Now() time.Time
 }
 
-// WatchProblems records the problems that rc status shows in the lease table, as long as webhooks
-// are enabled. It runs until ctx is canceled.
+// WatchProblems copies the problems that rc status shows into the replicated cluster state, so that
+// they trigger webhooks. It does so only while webhooks are enabled, and runs until ctx is
+// canceled.
 func (w *Sender) WatchProblems(ctx context.Context, c Inspector) {
 	watch := problemWatch{began: time.Now(), seen: map[string]time.Time{}}
 	for clock.Tick(ctx, problemsEvery) == nil {
