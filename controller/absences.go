@@ -27,7 +27,7 @@ type absence struct {
 
 var _ session.RefusalBackend = agents{}
 
-// Refused implements session.RefusalBackend.
+// Refused implements session.RefusalBackend. It records why a host's agent could not connect.
 func (a agents) Refused(host string, r session.Refusal) {
 	a.c.recordRefusal(host, api.HostRefusal{Code: r.Code, Message: r.Message})
 }
@@ -60,8 +60,9 @@ func (a *absences) setReported(refusals map[string]api.HostRefusal) {
 	a.reported = refusals
 }
 
-// hostRefusals returns the value of api.ReadInfo.Refusals: this controller's own records if it is
-// the leader, and otherwise the leader's last report. The caller must not modify the map.
+// hostRefusals returns, by host, why agents were refused a connection (api.ReadInfo.Refusals). The
+// leader returns its own records, and a follower the leader's last report. The caller must not
+// modify the map.
 func (c *Controller) hostRefusals() map[string]api.HostRefusal {
 	leads := c.Leader().Self
 	c.absences.mu.Lock()

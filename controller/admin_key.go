@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// adminKeyEvery is how often a controller checks that its admin key is up to date.
+	// adminKeyEvery is how often a controller checks that its administrators' credentials file (the
+	// admin key) is up to date.
 	adminKeyEvery = time.Second
 	// adminKeyRetry is the pause after a failed write, which usually means a full disk.
 	adminKeyRetry = 30 * time.Second
 )
 
-// keepAdminKey keeps the admin key up to date until ctx is canceled. Administrators of this machine
-// use the key to connect to the controllers. Even a single controller writes one, because it needs
-// the key when its disk is full, and cannot write it then.
+// keepAdminKey keeps the admin key up to date until ctx is canceled. The key is a credentials file
+// with which administrators of this machine connect to the controllers. Even a single controller
+// writes one, because it needs the key when its disk is full, and cannot write it then.
 func (c *Controller) keepAdminKey(ctx context.Context) {
 	key, _ := adminkey.Read(c.config.DataDir) // a missing or corrupt key is replaced below
 	own := localAddress(c.ports.streams.Addr())
@@ -73,8 +74,9 @@ type muxConn interface {
 
 type adminConn struct{ muxConn }
 
-// Administrator implements api.Trusted. The peer supplies the name and it is not verified, as with
-// the caller's name in a request that a controller forwards.
+// Administrator implements api.Trusted. It returns the name of the administrator who connected. The
+// peer supplies the name and it is not verified, as with the caller's name in a request that a
+// controller forwards.
 func (c adminConn) Administrator() string { return c.Token() }
 
 func (c *Controller) listenForAdmins() net.Listener {

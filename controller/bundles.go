@@ -10,7 +10,8 @@ import (
 	"rcd/internal/metrics"
 )
 
-// defaultBundleSpace is the limit that applies if Config.BundleSpace is nil.
+// defaultBundleSpace limits the disk space for bundles (uploaded projects and stored job results)
+// if Config.BundleSpace is nil.
 var defaultBundleSpace = copies.Limit{Percent: 20}
 
 func (c Config) bundleSpace() copies.Limit {
@@ -20,14 +21,15 @@ func (c Config) bundleSpace() copies.Limit {
 	return *c.BundleSpace
 }
 
-// backend implements api.Backend by combining the controller with its bundle store. It is a
-// separate type so that Controller does not export the bundle methods.
+// backend implements api.Backend by combining the controller with its store of bundles (uploaded
+// projects and job results). It is a separate type so that Controller does not export the bundle
+// methods.
 type backend struct {
 	*Controller
 	bundleBackend
 }
 
-// bundleBackend combines the API's optional interfaces for bundles.
+// bundleBackend combines the API's optional interfaces for storing project files and job results.
 type bundleBackend interface {
 	api.LastCopyBackend
 	api.SpareBackend

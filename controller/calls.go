@@ -18,14 +18,16 @@ import (
 // because service requests wait for the attempt, and the leader may change in the meantime.
 const callDialTimeout = time.Second
 
-// callSessions implements api.CallSessions.
+// callSessions implements api.CallSessions. It provides the connections over which HTTP requests
+// for users' services travel from a follower to the leader, and from the leader to a host.
 type callSessions struct {
 	c       *Controller
 	dialing singleflight.Group
 	leader  atomic.Pointer[leaderSession] // may be nil
 }
 
-// leaderSession is a follower's session with the leader that has the given ID.
+// leaderSession is a follower's connection for relaying service requests, with the ID of the leader
+// at its other end.
 type leaderSession struct {
 	*session.CallSession
 	id string
@@ -55,12 +57,12 @@ func (c *Controller) acceptFollowers(l net.Listener, gateway *api.Gateway) {
 	}
 }
 
-// ToHost implements api.CallSessions.
+// ToHost returns the connection that relays service requests to a host.
 func (s *callSessions) ToHost(ctx context.Context, host string) (*session.CallSession, error) {
 	return s.c.hub.Services(ctx, host)
 }
 
-// ToLeader implements api.CallSessions.
+// ToLeader returns the connection that relays service requests to the leader id, dialing if needed.
 func (s *callSessions) ToLeader(_ context.Context, id string) (*session.CallSession, error) {
 	if calls := s.current(id); calls != nil {
 		return calls, nil

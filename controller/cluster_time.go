@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// agreedWithin is the maximum age of a clock report that is used to correct cluster time.
+	// agreedWithin is the maximum age of another controller's clock reading that is used to correct
+	// cluster time, the shared clock that timestamps Raft log entries.
 	agreedWithin = 3 * contactEvery
 	// agreedFor is how long the controllers must agree on a correction before it is made. A jump of
 	// the leader's clock invalidates all earlier reports, so this exceeds agreedWithin.
@@ -23,8 +24,9 @@ const (
 	// It waits up to recordWithin for the entry to commit.
 	recordAtStop = 10 * time.Second
 	recordWithin = time.Second
-	// marksPerAlertDelay is how often markAvailable writes to an idle Raft log per alert delay. It
-	// bounds the error in an outage's reported duration, to one minute by default.
+	// marksPerAlertDelay is how many entries markAvailable writes to an idle Raft log within the
+	// time that an outage must last to be reported (the alert delay). It bounds the error in an
+	// outage's reported duration, to one minute by default.
 	marksPerAlertDelay = 5
 )
 
@@ -46,8 +48,8 @@ func (c *clocks) agreed(voters int) (time.Duration, bool) {
 	return 0, false
 }
 
-// recordUptime writes an entry if there are unfinished jobs and the Raft log has been idle for
-// recordEvery.
+// recordUptime writes a Raft log entry, as evidence that the cluster is still running, if there are
+// unfinished jobs and the log has been idle for recordEvery.
 func (c *Controller) recordUptime(ctx context.Context) {
 	if counts := c.machine.View().Counts(); counts.Queued+counts.Active > 0 {
 		c.endIdleLog(ctx, recordEvery)
@@ -84,9 +86,9 @@ func (c *Controller) reportStall(ctx context.Context, gap time.Duration) {
 	}
 }
 
-// recordLastUptime writes an entry to an idle Raft log before the leader shuts down. Results age by
-// uptime, so they would otherwise never expire on a controller that is switched off after each idle
-// day.
+// recordLastUptime writes an entry to an idle Raft log before the leader shuts down. Only time in
+// which the cluster is known to have run counts toward the expiry of job results, so they would
+// otherwise never expire on a controller that is switched off after each idle day.
 func (c *Controller) recordLastUptime(ctx context.Context) {
 	if c.Leader().Self {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordWithin)

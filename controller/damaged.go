@@ -37,9 +37,9 @@ func (c Config) NewestBackup() (path string, saved time.Time) {
 	paths, _ := c.Backups.list(c.NodeID) // the directory may not exist
 	for _, path := range slices.Backward(paths) {
 		header, err := verifyBackup(path)
-		// A restored cluster writes the lost cluster's ID into its backups, so they match only by
-		// secret. If the secret is unknown, accept any backup: matching by ID would select the
-		// empty backup from before the restore.
+		// A cluster that was restored from a backup writes the original cluster's ID into its own
+		// backups, so only the cluster secret identifies them. If the secret is unknown, accept any
+		// backup: matching by ID would select the empty backup from before the restore.
 		matches := header.Cluster == cluster || header.Secret == credentials.Secret
 		if err == nil && (matches || credentials.Secret == "") {
 			return path, time.UnixMilli(header.SavedMS)

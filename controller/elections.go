@@ -63,7 +63,7 @@ func (e *elections) forgetOld() {
 // machine's goroutine and must not block.
 func (c *Controller) decoded(entry command.Entry, commands []command.Command) {
 	c.journal.Decoded(entry, commands)
-	if len(commands) != 1 { // epoch.begin is never batched with other commands
+	if len(commands) != 1 { // a new leader's first command is never batched with others
 		return
 	}
 	begin, ok := commands[0].Body.(*command.EpochBegin)

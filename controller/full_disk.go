@@ -58,8 +58,8 @@ func submitterOf(body any) string {
 // fullDiskText returns the message of the full-disk alarm.
 func (c *Controller) fullDiskText() string { return c.fullDiskTextFor("") }
 
-// fullDiskTextFor returns a message for the user reader that says which disk is full. If a host
-// shares the disk, the message also says what uses the most space.
+// fullDiskTextFor returns a message that says which disk is full. reader is the user who will see
+// it. If a GPU host shares the disk, the message also says what uses the most space.
 func (c *Controller) fullDiskTextFor(reader string) string {
 	text := fmt.Sprintf("controller %s accepts no new jobs, because the disk of %s is full; ", c.config.NodeID, c.config.DataDir)
 	id := c.node.DiskID()
@@ -74,8 +74,8 @@ func (c *Controller) fullDiskTextFor(reader string) string {
 	return text + "free space on that disk. Users can still stop jobs and delete their own results and volumes"
 }
 
-// remedyFor returns advice for the user reader, which names who uses the most space. Only a job's
-// owner is shown the commands that delete its files.
+// remedyFor returns advice on freeing space, which names who uses the most. reader is the user who
+// will see it. Only a job's owner is shown the commands that delete its files.
 func (c diskCause) remedyFor(reader string) string {
 	j, text := c.job, c.largestText()
 	switch {

@@ -6,8 +6,8 @@ import (
 	"rcd/fsm"
 )
 
-// Even if a script starts all controllers and agents at once, the first job must already run at
-// this build's feature level.
+// Even if a script starts all controllers and agents at once, the cluster must enable all of this
+// build's features (reach its feature level) before the first job runs.
 func TestANewClusterReachesItsFeatureLevelBeforeTheFirstHostRegisters(t *testing.T) {
 	t.Parallel()
 	c := start(t)

@@ -15,18 +15,19 @@ import (
 )
 
 const (
-	// peersWithin is the timeout of RaftPeers.
+	// peersWithin is how long RaftPeers may take to collect the state of all controllers.
 	peersWithin = 2 * time.Second
-	// linkWithin is the timeout of LinkedPeers. It is shorter than peersWithin, so that the result
-	// reaches the calling controller in time.
+	// linkWithin is how long a controller may take to probe the others in LinkedPeers. It is
+	// shorter than peersWithin, so that the result reaches the calling controller in time.
 	linkWithin = 1300 * time.Millisecond
 	// connectAfter is how long reach waits for a member's response before it also probes the
 	// member's port.
 	connectAfter = 200 * time.Millisecond
 )
 
-// RaftPeers implements api.Backend. Each member checks its connections to the others on demand, so
-// the result is never stale and an idle cluster needs no probe traffic.
+// RaftPeers implements api.Backend. It returns the state of every controller. Each one checks its
+// connections to the others on demand, so the result is never stale and an idle cluster needs no
+// probe traffic.
 func (c *Controller) RaftPeers(ctx context.Context) []wire.RaftPeer {
 	ctx, cancel := context.WithTimeout(ctx, peersWithin)
 	defer cancel()
@@ -47,8 +48,8 @@ func (c *Controller) RaftPeers(ctx context.Context) []wire.RaftPeer {
 	return peers
 }
 
-// addView merges view, which is what the member from reported about the others, into peers. It
-// records the voters that from cannot reach, and fills in those that only from can reach.
+// addView merges one controller's report about the others (view) into peers. It records the voters
+// that the reporting controller (from) cannot reach, and fills in those that only it can reach.
 func addView(peers []wire.RaftPeer, from *wire.RaftPeer, view []wire.RaftPeer) {
 	for _, seen := range view {
 		at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.ID == seen.ID })
@@ -74,8 +75,8 @@ func (c *Controller) LinkedPeers(ctx context.Context) []wire.RaftPeer {
 	return c.directPeers(ctx, func(context.Context, string) {})
 }
 
-// directPeers asks each member for its state. For each member other than this controller, it also
-// runs beside concurrently, and cancels it if the state request fails.
+// directPeers asks each controller for its state. Alongside each request to another controller, it
+// runs the callback beside, and cancels the callback if the request fails.
 func (c *Controller) directPeers(ctx context.Context, beside func(ctx context.Context, id string)) []wire.RaftPeer {
 	members := c.node.Members()
 	peers := make([]wire.RaftPeer, len(members))

@@ -20,7 +20,8 @@ const (
 	overloadShare = 10
 )
 
-// overload returns nil unless this controller was recently overloaded.
+// overload describes this controller's recent shortage of CPU time and the read requests that it
+// rejected. It returns nil if the controller was not overloaded.
 func (c *Controller) overload() *wire.Overload {
 	rejected, users := c.reads.Overload()
 	return overloadOf(c.starvation.isRecent(), rejected, users)
@@ -42,8 +43,9 @@ func overloadOf(starved bool, rejected int, users []api.UserReads) *wire.Overloa
 	return out
 }
 
-// replay returns nil unless this controller is replaying its log. A replay that waits for an election is
-// not reported, because the cause is then the missing leader.
+// replay returns this controller's progress in reapplying its Raft log, or nil if it is not doing
+// so. A replay that waits for an election is not reported, because the cause is then the missing
+// leader.
 func (c *Controller) replay() *wire.Replay {
 	r := c.node.Replay()
 	if !r.Active || (r.Waiting && c.node.Leader().ID == "") {

@@ -25,7 +25,7 @@ const (
 type lowDisk struct {
 	hosts []string  // more than one for a network share
 	disk  wire.Disk // without Space if the host's agent is too old to report it
-	// eviction is the host's warning about the job directories on the disk, or nil.
+	// eviction is the host's warning that it may delete job directories to free space, or nil.
 	eviction *wire.LowDisk
 }
 
@@ -100,9 +100,9 @@ func lowDisks(contacts []session.Contact) (all []*lowDisk) {
 	return all
 }
 
-// setEviction attaches the host's eviction warning. The warning can arrive before the host has
-// measured the disk again. The stale usage is then marked as partial, so that a user with little
-// data is not blamed.
+// setEviction attaches the host's warning that it may delete job directories. The warning can
+// arrive before the host has measured the disk again. The stale usage is then marked as partial, so
+// that a user with little data is not blamed.
 func (d *lowDisk) setEviction(e *wire.LowDisk) {
 	d.eviction = e
 	if old := d.disk.Space; old != nil && !old.Low {
@@ -383,8 +383,8 @@ func kindsText(u wire.StorageUse) string {
 	return strings.Join(parts, ", ")
 }
 
-// userWarnings returns a warning for each disk's largest user, keyed by user name. A user who is
-// the largest on several disks is warned only about the first.
+// userWarnings returns a warning for the user with the most data on each disk, keyed by user name.
+// A user who has the most on several disks is warned only about the first.
 func userWarnings(disks []*lowDisk, jobs func(uint64) *model.Job) map[string]string {
 	warnings := map[string]string{}
 	for _, d := range disks {
@@ -396,7 +396,7 @@ func userWarnings(disks []*lowDisk, jobs func(uint64) *model.Job) map[string]str
 	return warnings
 }
 
-// ownerAdvice tells the largest user how to list their data.
+// ownerAdvice tells the user with the most data on the disk how to list that data.
 func (c diskCause) ownerAdvice(host string) string {
 	switch u := c.use; {
 	case c.job != nil && c.outside:

@@ -43,7 +43,8 @@ func (p parts) Cluster() (id string, generation uint64) {
 
 func (p parts) Leader() api.Leader { return p.c.Leader() }
 
-// Members lists tie-breakers last, because data is fetched in this order.
+// Members returns the IDs of all controllers in the order in which to ask them for data.
+// Tie-breakers (controllers that vote but avoid leading) come last.
 func (p parts) Members() (ids []string) {
 	var last []string
 	for _, m := range p.c.node.Members() {

@@ -21,8 +21,8 @@ const (
 	maxRefusedHosts = 1000
 )
 
-// refusedHosts tracks hosts whose tokens were lost when the lease table was replaced, as in a
-// restore from a backup. The current table may not list these hosts at all, so only their
+// refusedHosts tracks hosts whose tokens were lost when the cluster state was replaced, as in a
+// restore from a backup. The current state may not list these hosts at all, so only their
 // connection attempts show that they exist.
 type refusedHosts struct {
 	mu   sync.Mutex           // guards last

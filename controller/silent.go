@@ -8,7 +8,8 @@ import (
 
 var _ api.SilenceBackend = (*Controller)(nil)
 
-// SilentMembers implements api.SilenceBackend.
+// SilentMembers implements api.SilenceBackend. It returns the controllers that this leader cannot
+// reach, and how long to wait before asking again.
 func (c *Controller) SilentMembers() (ids []string, next time.Duration) {
 	return c.node.SilentMembers()
 }

@@ -16,7 +16,8 @@ const (
 	// lateWake is the delay at which a wake-up counts as late. It is a quarter of the default Raft
 	// timeout. A process that is busy but gets enough CPU time is not delayed that long.
 	lateWake = 100 * time.Millisecond
-	// A controller is starved if lateWakes of its last 32 wake-ups were late. One long pause counts only once.
+	// A controller counts as short of CPU time (starved) if lateWakes of its last 32 timer wake-ups
+	// were late. One long pause counts only once.
 	lateWakes = 8
 )
 

@@ -10,7 +10,8 @@ const (
 	// maxWatches is the most hosts to which a controller announces new leaders. It equals the
 	// maximum number of agent sessions.
 	maxWatches = 16_384
-	// Watch connections may use at most 1/watchShare of the limit on open connections.
+	// The connections on which agents wait for news of a new leader may use at most 1/watchShare of
+	// the limit on open connections.
 	watchShare = 3
 )
 
