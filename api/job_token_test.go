@@ -25,7 +25,8 @@ func (c *cluster) tokenOf(number uint64) jobtoken.Token {
 	return jobtoken.Token{Job: ref.Job, Lease: ref.Lease, Secret: strings.Repeat(string(rune('A'+ref.Job)), 13) + strings.Repeat(string(rune('A'+ref.Lease)), 13), Addresses: []string{"c1:7400"}}
 }
 
-// startWithToken starts an assigned job as a current agent does, and returns its token.
+// startWithToken reports that an assigned job has started, as an up-to-date agent would, and
+// returns the token with which the job calls the API.
 func (c *cluster) startWithToken(number uint64) string {
 	c.t.Helper()
 	token := c.tokenOf(number)
@@ -33,7 +34,7 @@ func (c *cluster) startWithToken(number uint64) string {
 	return token.Text()
 }
 
-// placeJobOfAnn submits j-1.
+// placeJobOfAnn submits the first job, j-1, as the user ann on the device box:gpu0.
 func (c *cluster) placeJobOfAnn() {
 	c.t.Helper()
 	c.allowBundles()
@@ -46,9 +47,9 @@ func (c *cluster) placeJobOfAnn() {
 func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 	const (
 		self, other, ofBob  = "j-1", "j-2", "j-3"
-		started, piped      = "j-4", "j-5" // commands of j-1
-		byHand, pipedByHand = "j-6", "j-7" // commands of its owner, inside j-1
-		ofOther             = "j-8"        // a command of j-2
+		started, piped      = "j-4", "j-5" // commands that j-1 started with its job token
+		byHand, pipedByHand = "j-6", "j-7" // commands that j-1's owner started inside j-1
+		ofOther             = "j-8"        // a command that j-2 started
 	)
 	permitted := map[string][]string{
 		"GET /v1/jobs/{id}":          {self, started, piped},

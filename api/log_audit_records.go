@@ -14,9 +14,10 @@ import (
 	"rcd/wire"
 )
 
-// recordAction writes an audit record for an action that takes effect outside the lease table, at
-// most once per caller and id. The action must proceed even if this fails, because a full disk can
-// delay the entry and older controllers cannot decode it. A failure is logged as a warning.
+// recordAction writes an audit record for an action that does not change the replicated state, such
+// as deleting files on a host. It writes at most one per caller and id. The action must proceed
+// even if this fails, because a full disk can delay the Raft log entry and older controllers cannot
+// decode it. A failure is logged as a warning.
 func (s *server) recordAction(ctx context.Context, c *call, id string, body any) error {
 	table := auth.Table(s.Access)
 	request := command.Request{Scope: c.request().Scope, ID: storedRequestID("a:", id)}

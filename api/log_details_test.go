@@ -15,9 +15,10 @@ import (
 	"rcd/wire"
 )
 
-// The rc debug archive includes the headline of each sentence, so headlines must not contain
-// private text. These tests treat every string field as private unless it is listed here, so they
-// also cover commands, events and fields that are added later.
+// Each log message is split into a headline (who did what) and details. The rc debug archive
+// includes the headlines, so they must not contain private text. These tests treat every string
+// field as private unless it is listed here, so they also cover commands, events and fields that
+// are added later.
 
 // markTexts sets each string in a value to <Type.Field>, and each boolean to on.
 func markTexts(v reflect.Value, name string, on bool, depth int) {
@@ -45,9 +46,9 @@ func markTexts(v reflect.Value, name string, on bool, depth int) {
 
 var markedText = regexp.MustCompile(`<(\w+\.(\w+))>`)
 
-// checkDetails fails the test if a sentence's headline contains any field other than a name. rc
-// 0.6.0 uses punctuation to find where the details start, so it checks that version's headline too,
-// and that text.Headline is a prefix of it.
+// checkDetails fails the test if the headline (the public first part of a log message) contains any
+// field other than a name. rc 0.6.0 uses punctuation to find where the headline ends, so
+// checkDetails checks that version's headline too, and that text.Headline is a prefix of it.
 func checkDetails(t *testing.T, text eventlog.Text, names ...string) {
 	t.Helper()
 	sentence := text.String()

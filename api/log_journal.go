@@ -74,9 +74,9 @@ func NewJournal(config JournalConfig) *Journal {
 	return &Journal{config: config, dir: dir, reader: journal.NewReader(dir), wake: make(chan struct{}, 1)}
 }
 
-// Decoded is the callback for fsm.Machine.OnDecode. It saves the entry for the next call to
-// Applied, and copies the entry's simple submissions (see isSimpleSubmit), because decoding them
-// again would be almost half of the journal's work. It never blocks.
+// Decoded is the callback for fsm.Machine.OnDecode. It saves the Raft log entry for the next call
+// to Applied, and copies the entry's single-job submissions (see isSimpleSubmit), because decoding
+// them again would be almost half of the journal's work. It never blocks.
 func (j *Journal) Decoded(entry command.Entry, commands []command.Command) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -94,13 +94,15 @@ func (j *Journal) Decoded(entry command.Entry, commands []command.Command) {
 	}
 }
 
-// decodedEntry is a decoded Raft log entry, with any copies of its simple submissions.
+// decodedEntry is a decoded Raft log entry, with copies of the single-job submissions in it so that
+// they need not be decoded again.
 type decodedEntry struct {
 	command.Entry
 	submits []*submitCopy // indexed by command position; nil for other commands
 }
 
-// submitCopy is a copy of a simple submission, taken before the lease table modifies it.
+// submitCopy is a copy of a command that submits one job, taken before the state machine modifies
+// the command.
 type submitCopy struct {
 	cmd  command.Command // cmd.Body points to body, and body.Jobs to jobs
 	body command.JobEnqueue
@@ -156,7 +158,8 @@ func isSimpleSubmit(b *command.JobEnqueue) bool {
 	return len(b.Jobs) == 1 && !b.HasTemplate() && len(b.Jobs[0].After) == 0 && !b.Jobs[0].HasSources()
 }
 
-// Applied queues the entry that Events and Decisions have just recorded. It never blocks.
+// Applied queues the Raft log entry that was just applied, to be written to the journal. Events and
+// Decisions must already have recorded the entry. It never blocks.
 func (j *Journal) Applied() {
 	batch := eventlog.Latest(j.config.Events)
 	j.mu.Lock()

@@ -47,8 +47,8 @@ func awaitJournal() {
 	synctest.Wait()
 }
 
-// restartWith simulates a restart from a snapshot. The node loses its events and decisions, and
-// keeps only the given number of Raft log entries.
+// restartWith simulates a restart from a snapshot. The node forgets its events and which commands
+// were accepted, and keeps only the given number of Raft log entries.
 func (n *node) restartWith(entries int) {
 	awaitJournal()
 	c := n.cluster

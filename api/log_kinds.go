@@ -54,9 +54,9 @@ func (f LogFilter) selectsCommand(line wire.RaftEntry) bool {
 	return f.Kind == "" || f.Kind == line.Kind || strings.HasPrefix(line.Kind, f.Kind+".")
 }
 
-// selectsEffect reports whether f.Kind matches a line because of the effect e. If f also filters by
-// job, device or host, then e itself must match that filter, because the command that ends one job
-// can also assign another.
+// selectsEffect reports whether f.Kind matches a log line because of e, an event that the line's
+// command caused. If f also filters by job, device or host, then e itself must match that filter,
+// because the command that ends one job can also assign another.
 func (f LogFilter) selectsEffect(e journal.Event) bool {
 	if f.about() && !f.event(e) {
 		return false
@@ -70,8 +70,9 @@ func (f LogFilter) selectsEffect(e journal.Event) bool {
 	return f.Kind == wire.KindEffect && e.Text != ""
 }
 
-// kindWords returns journal search words for f.Kind. Every matching entry contains at least one of
-// them. It returns nil if words cannot narrow the search.
+// kindWords returns substrings to search the journal files for, which is faster than decoding them.
+// Every entry that matches f.Kind contains at least one. It returns nil if no substring can narrow
+// the search.
 func (f LogFilter) kindWords() []journal.Word {
 	switch f.Kind {
 	case "", wire.KindEffect, wire.KindDecision:

@@ -18,9 +18,10 @@ import (
 	"rcd/wire"
 )
 
-// printEntry formats everything that rc raft log, rc why and rc audit show for an entry, omitting
-// secrets. decisions must be nil unless the entry contains commands and has been applied. If table
-// is nil, the lines' Change fields are not set.
+// printEntry formats everything that rc raft log, rc why and rc audit show for a Raft log entry,
+// omitting secrets. decisions tells which commands were accepted, and must be nil unless the entry
+// contains commands and has been applied. If table is nil, the lines' Change fields (the data for
+// rc audit) are not set.
 func printEntry(entry inspect.Entry, records []*eventlog.Record, decisions *Decisions, table *fsm.View) *journal.Entry {
 	return new(printer).print(entry, nil, records, decisions, table)
 }
@@ -78,8 +79,9 @@ func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eve
 	return out
 }
 
-// onlyTransfers reports whether a command's events are only the normal progress of file transfer
-// jobs. Events that are not notable and concern no job are ignored.
+// onlyTransfers reports whether a command's events are only the normal progress of jobs that rc
+// creates to move files, as for rc cp. It ignores events that concern no job and add nothing to the
+// command's description.
 func onlyTransfers(records []*eventlog.Record) bool {
 	isStep := func(r *eventlog.Record) bool {
 		return r.Transfer && r.State != model.JobFailed.String() && r.State != model.JobLost.String()
@@ -91,7 +93,8 @@ func onlyTransfers(records []*eventlog.Record) bool {
 // resized returns a slice of length n that reuses s if possible. It does not clear the elements.
 func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }
 
-// printRecent calls printEntry with the entry's events and decisions, if they are still in memory.
+// printRecent formats a Raft log entry like printEntry. It includes the entry's events and whether
+// its commands were accepted, if that information is still in memory.
 func printRecent(entry inspect.Entry, events *EventLog, decisions *Decisions, table *fsm.View) *journal.Entry {
 	if entry.Uncommitted || entry.Kind != inspect.Command || entry.Index > lastApplied(events, decisions) {
 		return printEntry(entry, nil, nil, table)
@@ -99,9 +102,9 @@ func printRecent(entry inspect.Entry, events *EventLog, decisions *Decisions, ta
 	return printEntry(entry, eventlog.OfEntry(eventlog.All(events), entry.Index), decisions, table)
 }
 
-// lastApplied returns the highest index for which both decisions and events have been recorded. The
-// two are not recorded atomically, and with only one of them a job's start would look like a
-// repeated report that had no effect.
+// lastApplied returns the highest Raft log index for which both the decisions (whether each command
+// was accepted) and the resulting events have been recorded. The two are not recorded atomically,
+// and with only one of them a job's start would look like a repeated report that had no effect.
 func lastApplied(events *EventLog, decisions *Decisions) uint64 {
 	return min(audit.LastApplied(decisions), eventlog.LastApplied(events))
 }
@@ -125,7 +128,8 @@ var printedKinds = map[command.EventKind]journal.EventKind{
 	command.EventGeneration:       journal.Generation,
 }
 
-// printEvents returns a journal entry that has events but no lines.
+// printEvents returns a journal entry that describes the events of a Raft log entry, but not the
+// commands that caused them.
 func printEvents(index uint64, records []*eventlog.Record) *journal.Entry {
 	out := &journal.Entry{Index: index}
 	addEvents(out, records)

@@ -33,9 +33,9 @@ func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFi
 }
 
 // addPage adds to out the lines of n entries starting at index since, or of the last n entries if
-// since is 0. Entries hidden by NoTransfers or NoLabels do not count toward n. If any other filter
-// is set, addPage ignores n and searches up to maxEntries entries, and a since of 0 means the start
-// of the log.
+// since is 0. Entries that the filter hides as file transfers or label updates do not count toward
+// n. If any other filter is set, addPage ignores n and searches up to maxEntries entries, and a
+// since of 0 means the start of the log.
 func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilter, since uint64, n int) {
 	filtered := filter != LogFilter{NoTransfers: filter.NoTransfers, NoLabels: filter.NoLabels}
 	switch {
@@ -72,7 +72,7 @@ func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilt
 
 // firstOfLast returns the index of the nth-last entry that has matching lines. If there are fewer
 // than n, it returns the lowest index that it searched. It takes w by value so that the caller's
-// walk does not advance.
+// position in the log does not change.
 func firstOfLast(ctx context.Context, w logWalk, filter LogFilter, last uint64, n int) uint64 {
 	q := filter.query(last-min(maxSearchedBack, last)+1, last)
 	q.Backward = true

@@ -36,15 +36,16 @@ func notable(r *eventlog.Record) bool {
 	return r.Sentence() != ""
 }
 
-// onlyRoutine reports whether all commands of an entry are routine, without the cost of decoding them.
+// onlyRoutine reports whether a Raft log entry has only commands that are sent constantly (see
+// routineKinds), without the cost of decoding them.
 func onlyRoutine(entry inspect.Entry, records []*eventlog.Record) bool {
 	decoded, err := command.DecodeEntry(entry.Data)
 	other := func(raw []byte) bool { return !slices.Contains(routineKinds, command.KindOf(raw)) }
 	return err == nil && !slices.ContainsFunc(decoded.Commands, other) && !slices.ContainsFunc(records, notable)
 }
 
-// inWords returns a line's text and the value of its Routine field. records are the events that the
-// line's command caused.
+// inWords describes a log line in English. routine is true if the line is background activity that
+// is not worth showing by default. records are the events that the line's command caused.
 func (line logLine) inWords(records []*eventlog.Record) (text eventlog.Text, routine bool) {
 	if line.cmd.Body == nil {
 		return line.words, line.Routine
@@ -119,7 +120,8 @@ func textAbout(r eventlog.Record, devices []string) eventlog.Text {
 	return r.Text()
 }
 
-// textInOneLine is like oneLine, but limits the combined length of a headline and its details.
+// textInOneLine shortens a message to one line. Unlike oneLine, it limits the combined length of
+// the message's two parts, the headline and the details.
 func textInOneLine(t eventlog.Text) eventlog.Text {
 	whole := oneLine(t.String(), maxSummary)
 	headline := oneLine(t.Headline, maxSummary)
@@ -160,7 +162,8 @@ func commandWords(cmd command.Command, records []*eventlog.Record) (text eventlo
 	return textInOneLine(text), request != ""
 }
 
-// upToRemarks calls text.UpToRemarkIn with every string in v, recursively.
+// upToRemarks keeps free text out of a message's headline, which rc debug exports. If a string
+// anywhere in v, such as "ann (for bob)", appears in the headline, its remark moves to the details.
 func upToRemarks(text eventlog.Text, v reflect.Value) eventlog.Text {
 	switch v.Kind() {
 	case reflect.String:
@@ -179,8 +182,9 @@ func upToRemarks(text eventlog.Text, v reflect.Value) eventlog.Text {
 	return text
 }
 
-// commandDetails returns the details that follow the headline from requestedBy or reportWords.
-// Free-form text, such as a reason, must go here and never in the headline.
+// commandDetails returns the private part of a command's description, which follows the headline
+// (who did what) from requestedBy or reportWords. Free-form text, such as a reason, must go here,
+// because rc debug exports headlines.
 func commandDetails(body any) (details string) {
 	switch b := body.(type) {
 	case *command.JobEnqueue:
@@ -399,7 +403,8 @@ func reportWords(body any) string {
 	return ""
 }
 
-// entryWords returns the text and the Routine value for an entry that Raft itself wrote.
+// entryWords describes a log entry that Raft itself wrote. routine is true if the entry is not
+// worth showing by default.
 func entryWords(entry inspect.Entry) (text eventlog.Text, routine bool) {
 	switch entry.Kind {
 	case inspect.Configuration:
@@ -447,7 +452,8 @@ func quotaText(b *command.QuotaSet, remove string) string {
 	return strings.Join(parts, ", and ")
 }
 
-// limitTarget returns the audit log target for a command that changes a hard limit.
+// limitTarget returns what the audit log shows as the target of a command that changes a hard
+// limit, the cap on a user's GPUs.
 func limitTarget(b *command.QuotaSet) string {
 	text := shown("User", reflect.ValueOf(b.User))
 	switch {

@@ -51,8 +51,8 @@ func raftEntries(read func(since uint64, n int) (LogPage, error), q journal.Quer
 }
 
 // logWalk is a single pass over a controller's log history. It reads recent entries from the Raft
-// log and memory, and older ones from the journal. Where the journal has a gap, it falls back to
-// the Raft log and memory.
+// log and memory, and older ones from the journal, the readable history on disk. Where the journal
+// has a gap, it falls back to the Raft log and memory.
 type logWalk struct {
 	s       *server
 	raft    LogPage // used only for the log's first and last indexes
@@ -64,7 +64,8 @@ type logWalk struct {
 	err      error
 }
 
-// spanSource returns the spans in a query's range from the Raft log or memory, not the journal.
+// spanSource iterates over the spans (runs of consecutive log entries) in a query's range. It reads
+// the Raft log or memory, not the journal files.
 type spanSource func(journal.Query) iter.Seq[journal.Span]
 
 func (s *server) newLogWalk() (*logWalk, error) {
@@ -132,7 +133,8 @@ func (w *logWalk) wholeFrom() uint64 {
 	return max(w.raft.First, eventlog.Known(w.s.backend.Events()), audit.Known(w.s.backend.Decisions()))
 }
 
-// pass advances over a span, and reports whether to continue.
+// pass advances the walk over a run of consecutive entries, yields the one that matches the query,
+// if any, and reports whether to continue.
 func (w *logWalk) pass(span journal.Span, yield func(*journal.Entry) bool) bool {
 	nearMS, farMS := span.FirstMS, span.LastMS
 	if w.rest.Backward {
@@ -176,8 +178,8 @@ func gapTime(ms int64) *time.Time {
 	return new(time.UnixMilli(ms).UTC())
 }
 
-// fromRaft returns a spanSource that reads the Raft log. If f hides routine entries, they are
-// returned without lines.
+// fromRaft returns a spanSource that reads the Raft log. If f hides routine background entries,
+// they are returned without their formatted text.
 func (w *logWalk) fromRaft(f LogFilter) spanSource {
 	backend := w.s.backend
 	return func(q journal.Query) iter.Seq[journal.Span] {

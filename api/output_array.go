@@ -29,9 +29,9 @@ const (
 	lastLineReaders = 8
 )
 
-// addLastLines sets the last log line of each members[i] from the job rows[i], in order, until
-// lastLinesWithin has elapsed. It returns the number of members that it handled, which is at least
-// 1 unless rows is empty.
+// addLastLines sets the last log line of each job in a job array listing: members[i] describes the
+// job rows[i]. It works in order until lastLinesWithin has elapsed, and returns the number of jobs
+// that it handled, which is at least 1 unless rows is empty.
 func (s *server) addLastLines(r *http.Request, v *view, who Identity, rows []*model.Job, members []wire.ArrayMember) (n int) {
 	var reading sync.WaitGroup
 	defer reading.Wait()

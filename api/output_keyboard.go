@@ -14,7 +14,8 @@ import (
 // private before it forwards the first keystroke, and rechecks other users' access after reading
 // each log record.
 
-// keyboardConn is a stream to the host of a job with a screen. Writes go through passKeys.
+// keyboardConn is a stream to the host of a job that runs in a terminal. Writes go through
+// passKeys, which makes the job's logs private before it forwards a keystroke.
 type keyboardConn struct {
 	io.ReadCloser
 	frames *io.PipeWriter
@@ -58,15 +59,16 @@ func (s *server) passKeys(ctx context.Context, who Identity, job *model.Job, cli
 	}
 }
 
-// untilTyped streams the logs of a job with a screen to another user, until the owner types into
-// it.
+// untilTyped streams the logs of a job that runs in a terminal to a user other than its owner. The
+// stream fails once the owner types into the terminal, which makes the logs private.
 type untilTyped struct {
 	relay.Source
 	server *server
 	job    *model.Job
 }
 
-// sourceFor is like source, but the stream fails if the logs become private while who is reading.
+// sourceFor opens a job's logs like source, but the stream fails if the logs become private while
+// the caller, who, is reading.
 func (s *server) sourceFor(ctx context.Context, who Identity, want output) (relay.Source, error) {
 	source, err := s.source(ctx, want)
 	if err != nil || want.job.Screen == "" || want.job.State.Terminal() || want.job.OwnedBy(who.Scope, submitterOf(who, "")) {

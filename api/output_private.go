@@ -6,9 +6,9 @@ import (
 )
 
 // private reports whether only a job's owner may read its logs. Terminals, pipes and file transfers
-// carry typed secrets and file contents. A command inside a hold or another job runs with its
-// owner's access, and the lease table does not record whether it came from rc exec or rc run --in.
-// A service's logs can contain its callers' requests.
+// carry typed secrets and file contents. A command inside another job or a hold (an interactive GPU
+// reservation) runs with its owner's access, and the cluster does not record whether it came from
+// rc exec or rc run --in. A service's logs can contain its callers' requests.
 func private(job *model.Job) bool {
 	return job.Stdio.Attached() || job.Typed || job.Kind == model.KindCopy || job.Hold != 0 || job.Serves != nil
 }

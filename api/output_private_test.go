@@ -29,7 +29,8 @@ func (c *cluster) setPrivateOutput(value int64) {
 	c.must(&command.ConfigSet{Settings: []command.Setting{{Name: "private_output", Value: value}}})
 }
 
-// wantReader checks whether token can read the logs of j-1, a member of a-1, on every route.
+// wantReader checks, on every route, whether token can read the logs of job j-1, which belongs to
+// the job array a-1.
 func (c *cluster) wantReader(token string, allowed bool) {
 	c.t.Helper()
 	for _, via := range []string{"c1", "c2"} {
