@@ -15,7 +15,7 @@ import (
 	"rcd/wire"
 )
 
-// resultsRoutes are the routes that read stored results.
+// resultsRoutes are the routes that read the result files that the controllers store for jobs.
 func (s *server) resultsRoutes() []route {
 	submitter := parameter{"submitter", "the submitter of the job; without it, only the token is checked", ""}
 	return []route{
@@ -66,7 +66,9 @@ func (v *view) storedResults(r *http.Request, who Identity) (any, error) {
 	return layer, nil
 }
 
-// partsOf returns each rank's bundle for the selected version of its results, latest attempt first.
+// partsOf lists the bundles (stored sets of files) that hold a job's results, latest attempt first.
+// ranks has one job per host of a multi-node job, and of selects which stored version of each one's
+// results to list.
 func partsOf(ranks []*model.Job, of versionOf, part model.Part) (parts []model.LayerPart) {
 	for _, j := range ranks {
 		if version, _ := of(new(j.WorkState())); version != nil && version.Bundle != nil {
@@ -85,15 +87,18 @@ func (v *view) layers(r *http.Request, who Identity) (any, error) {
 	return wire.Layers{Layers: append([]model.Layer{}, v.Layers(job)...), Members: v.membersTable(job)}, nil
 }
 
-// maxMembersTable is the size in bytes above which wire.MembersFile omits the axis columns. Axis
-// values repeat in every row, so even a small array could otherwise exhaust a controller's memory.
+// maxMembersTable is the size in bytes above which the CSV table of a job array's jobs
+// (wire.MembersFile) omits the columns for the parameters that the array varies. Their values
+// repeat in every row, so even a small array could otherwise exhaust a controller's memory.
 const maxMembersTable = 16 << 20
 
-// memberColumns are the first columns of wire.MembersFile.
+// memberColumns are the first columns of the CSV table that lists a job array's jobs
+// (wire.MembersFile).
 var memberColumns = []string{"job", "array", "state", "exit_code"}
 
-// membersTable returns the contents of wire.MembersFile, a CSV table of the array members whose
-// results reader starts with. It returns "" if reader depends on no array's results.
+// membersTable returns the contents of wire.MembersFile for reader, a job that starts with the
+// result files of job arrays. The file is a CSV table of the jobs in those arrays. It returns "" if
+// reader uses no array's results.
 func (v *view) membersTable(reader *model.Job) string {
 	arrays := slices.DeleteFunc(slices.Clone(reader.From), func(d model.Dependency) bool { return !d.Array })
 	if len(arrays) == 0 {
@@ -106,7 +111,7 @@ func (v *view) membersTable(reader *model.Job) string {
 	return text
 }
 
-// axisNames returns the distinct axis names of the given job arrays.
+// axisNames returns the distinct names of the parameters (axes) that the given job arrays vary.
 func (v *view) axisNames(arrays []model.Dependency) (names []string) {
 	for _, d := range arrays {
 		a := v.Array(d.Job)
@@ -122,8 +127,8 @@ func (v *view) axisNames(arrays []model.Dependency) (names []string) {
 	return names
 }
 
-// membersCSV formats one row per array member, with a column for each axis in names. It returns an
-// incomplete table once the text exceeds maxMembersTable.
+// membersCSV formats one row per job in the arrays, with a column for each varied parameter in
+// names. It returns an incomplete table once the text exceeds maxMembersTable.
 func (v *view) membersCSV(reader *model.Job, arrays []model.Dependency, names []string) string {
 	var text strings.Builder
 	w, row := csv.NewWriter(&text), slices.Clone(memberColumns)
@@ -157,7 +162,8 @@ func (v *view) membersCSV(reader *model.Job, arrays []model.Dependency, names []
 	return text.String()
 }
 
-// resultsObject serves one object from a job's stored results.
+// resultsObject serves one object (a piece of file data, or the list of files) from a job's stored
+// results.
 func (s *server) resultsObject(w http.ResponseWriter, r *http.Request, who Identity) error {
 	var sum bundle.Sum
 	if err := cmp.Or(s.ifHalted(), sumIn(r, "sum", &sum)); err != nil {
@@ -170,7 +176,7 @@ func (s *server) resultsObject(w http.ResponseWriter, r *http.Request, who Ident
 	return s.sendObject(w, r, source, r.PathValue("bundle"), sum)
 }
 
-// jobWithResults authorizes a results download and returns the job that produced the bundle.
+// jobWithResults authorizes a download of result files, and returns the job that produced them.
 func (v *view) jobWithResults(r *http.Request, who Identity) (*model.Job, error) {
 	reader, err := v.jobWithFiles(r, who)
 	if err != nil {
@@ -188,8 +194,9 @@ func (v *view) jobWithResults(r *http.Request, who Identity) (*model.Job, error)
 	return source, nil
 }
 
-// mayReadBundle reports whether the caller may download the given bundle of source. Apart from the
-// latest results, a host may download only bundles that its job, reader, starts with.
+// mayReadBundle reports whether the caller may download id, a stored version of the result files of
+// the job source. The latest version is always allowed. A host may download an older one only if
+// reader, the job that it runs, starts with those files.
 func (v *view) mayReadBundle(who Identity, reader, source *model.Job, id string) bool {
 	if storedID(source) == id {
 		return true
@@ -210,8 +217,8 @@ func storedID(j *model.Job) string {
 	return j.Work.Stored.Bundle.ID
 }
 
-// findEvicted fills body.Evicted with the result bundles that the submitted jobs depend on but the
-// controllers no longer store, so that the hosts upload them again.
+// findEvicted fills body.Evicted with the result files of earlier jobs that the submitted jobs
+// need, but that the controllers no longer store, so that the hosts upload them again.
 func (s *server) findEvicted(ctx context.Context, who Identity, body *command.JobEnqueue) error {
 	bundles, ok := s.backend.(ResultsBackend)
 	specs := slices.Clip(body.Jobs)
@@ -237,8 +244,9 @@ func (s *server) findEvicted(ctx context.Context, who Identity, body *command.Jo
 	return nil
 }
 
-// storedSources returns the result bundles of the finished jobs that specs depend on, grouped by
-// owner. It skips other users' jobs, because the lease table rejects such dependencies.
+// storedSources returns the IDs of the stored results of the finished jobs that specs depend on,
+// grouped by owner. It skips other users' jobs, because the state machine rejects such
+// dependencies.
 func (v *view) storedSources(who Identity, specs []model.JobSpec) map[string][]bundle.Sum {
 	ids, seen := map[string][]bundle.Sum{}, map[uint64]bool{}
 	for i := range specs {

@@ -15,7 +15,8 @@ import (
 var (
 	// ErrBundleTooLarge means that a bundle exceeds the configured size limit.
 	ErrBundleTooLarge = errors.New("the files are too large")
-	// ErrBundleShare means that a bundle does not fit in the rest of its owner's storage share.
+	// ErrBundleShare means that an upload would exceed its owner's share of the controllers'
+	// storage.
 	ErrBundleShare = errors.New("your share of the space for files is used")
 	// ErrBundleNoRoom means that no quorum of controllers has enough disk space for a bundle.
 	ErrBundleNoRoom = errors.New("the controllers have no room for the files")
@@ -23,13 +24,16 @@ var (
 	ErrBundleMissing = errors.New("the files are not stored on the controllers")
 	// ErrBundleLost means that every controller has confirmed that it lacks an object.
 	ErrBundleLost = errors.New("no controller has the files of the job")
-	// ErrNotInBundle means that the manifest does not list an object.
+	// ErrNotInBundle means that a requested object (a piece of file data) is not listed in the
+	// bundle's manifest.
 	ErrNotInBundle = errors.New("the object is not a part of the bundle")
 )
 
-// BundleBackend is a Backend that stores bundles. owner is an opaque key that identifies the
-// bundle's owner. All methods are idempotent, are safe for concurrent use, and return promptly when
-// their context is canceled. Followers call only BundleObject.
+// BundleBackend is a Backend that stores bundles. A bundle is an uploaded project or a job's result
+// files. It consists of objects (pieces of file data, addressed by checksum) and a manifest that
+// lists them. owner is an opaque key that identifies the bundle's owner. All methods are
+// idempotent, are safe for concurrent use, and return promptly when their context is canceled.
+// Followers call only BundleObject.
 type BundleBackend interface {
 	// BeginBundle starts an upload. It checks the limits, reserves disk space, and returns the
 	// objects that the client must send. The bundle ID is the manifest's checksum.
@@ -38,8 +42,8 @@ type BundleBackend interface {
 	// PutBundleObject verifies and stores one object. Call BeginBundle first.
 	PutBundleObject(ctx context.Context, owner string, id, sum bundle.Sum, object []byte) error
 
-	// StoreBundle tells the other voters to fetch an uploaded bundle. It returns once a quorum has
-	// the bundle on disk, or after a few seconds with the progress so far.
+	// StoreBundle tells the other voting controllers to fetch the uploaded files. It returns once a
+	// quorum has them on disk, or after a few seconds with the progress so far.
 	StoreBundle(ctx context.Context, owner string, id bundle.Sum) (BundleProgress, error)
 
 	// ConfirmBundle returns the size of the files if a quorum has the bundle on disk. Those
@@ -65,12 +69,13 @@ type ResultsBackend interface {
 type LastCopyBackend interface {
 	ResultsBackend
 
-	// BeginNeededBundle is like BeginBundle for files that an unfinished job needs. As a last
-	// resort, it frees space by evicting last copies, and records the eviction in the lease table.
+	// BeginNeededBundle starts an upload like BeginBundle, for files that an unfinished job needs.
+	// As a last resort, it frees space by deleting results that exist nowhere else, and records
+	// that loss in the cluster state.
 	BeginNeededBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, err error)
 
-	// CheckBundle returns nil if a quorum has the bundle on disk. Those controllers will not evict
-	// the bundle without first rereading the lease table.
+	// CheckBundle returns nil if a quorum has the bundle's files on disk. Those controllers will
+	// not delete the files to free space without first rereading the cluster state.
 	CheckBundle(ctx context.Context, owner string, id bundle.Sum) error
 }
 
@@ -79,23 +84,25 @@ type LastCopyBackend interface {
 type SpareBackend interface {
 	BundleBackend
 
-	// BeginSpareBundle is like BeginBundle, but evicts only superseded results. leave is the number
-	// of bytes that must remain free for results in the owner's storage share.
+	// BeginSpareBundle starts an upload like BeginBundle, but frees space only by deleting results
+	// that a newer version has replaced. leave is the number of bytes that must remain free for
+	// results in the owner's storage share.
 	BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) (missing []bundle.Sum, err error)
 }
 
-// OfferBackend is a BundleBackend that caches objects, so that a later submission need not upload
-// them. Only the leader calls its method.
+// OfferBackend is a BundleBackend that caches file data, so that a later job submission need not
+// upload it. Only the leader calls its method.
 type OfferBackend interface {
-	// Offers returns a backend whose uploads evict no results, and can be evicted at any time.
+	// Offers returns a backend for cache uploads. They never displace stored results, and can be
+	// deleted at any time to free space.
 	Offers() BundleBackend
 }
 
 // PurgeBackend is a BundleBackend that deletes bundles on request. Only the leader calls its method.
 type PurgeBackend interface {
-	// Purge deletes an owner's bundles on all controllers, including earlier saves and cached
-	// uploads. It skips bundles that are in use or listed in users. The result describes only the
-	// bundles in ids.
+	// Purge deletes an owner's stored files on all controllers, including earlier saves and cached
+	// uploads. It skips bundles that are in use, or that a job or service in users refers to. The
+	// result describes only the bundles in ids.
 	Purge(ctx context.Context, owner string, ids []string, users []fsm.BundleUser) wire.Purge
 }
 

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// maxUploads limits concurrent upload requests, each of which holds an object of up to 1 MiB in
+	// maxUploads limits concurrent upload requests, each of which holds up to 1 MiB of file data in
 	// memory. Uploads have a separate limit so that they never delay job submissions.
 	maxUploads = 128
 
@@ -72,8 +72,8 @@ type uploadStep struct {
 	claim   roomClaim
 }
 
-// uploadOwner authorizes an upload request and returns the bundle owner's key. It runs on the
-// leader.
+// uploadOwner authorizes an upload request, and returns a key that identifies the user who will own
+// the files. It runs on the leader.
 type uploadOwner func(context.Context, *http.Request, Identity) (string, error)
 
 // ownUpload is the uploadOwner for project files, which belong to the user who uploads them.
@@ -146,7 +146,8 @@ func bundleInPath(r *http.Request) string {
 	return "id"
 }
 
-// readObject is like readBody, but applies the size limit and timeout for bundle objects.
+// readObject is like readBody, but applies the size limit and timeout for a piece of uploaded file
+// data.
 func readObject(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	control := http.NewResponseController(w)
 	in, stop := arrivingBody(w, r, objectDeadline)
@@ -217,8 +218,8 @@ func storeBundle(ctx context.Context, bundles BundleBackend, step uploadStep) (a
 var errBundleUnsupported = refuse(wire.CodeBundleUnsupported,
 	"a controller has an older version of rcd, so the cluster cannot store files; upgrade all controllers, or submit the job without a bundle")
 
-// usableBundles returns the bundle backend, or an error if the cluster does not support bundles
-// yet.
+// usableBundles returns the store for bundles (uploaded projects and job results), or an error if
+// the cluster does not support them yet.
 func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 	bundles, ok := s.backend.(BundleBackend)
 	if !ok {
@@ -265,9 +266,9 @@ func bundleError(err error) error {
 	return refuse(code, "%v", err)
 }
 
-// confirmBundles verifies that a quorum has each job's bundle on disk under the job's owner, and
-// fills in the bundle sizes. A retry of an accepted request always passes, because it creates no
-// job.
+// confirmBundles verifies that a quorum has each job's uploaded project (its bundle) on disk under
+// the job's owner, and fills in the sizes. A retry of an accepted request always passes, because it
+// creates no job.
 func (s *server) confirmBundles(ctx context.Context, c *call, specs []model.JobSpec, requests ...command.Request) error {
 	if !slices.ContainsFunc(specs, func(spec model.JobSpec) bool { return spec.Bundle != nil }) {
 		return nil
@@ -318,8 +319,8 @@ func confirmEach(ctx context.Context, bundles BundleBackend, who Identity, specs
 }
 
 // withoutBundle normalizes a request for comparison with a retry, and reports whether it had a
-// bundle. The bundle must be ignored: a fresh checkout of the same files has a different bundle ID,
-// and clients send Files instead to an older cluster.
+// bundle (an uploaded project). The bundle must be ignored: a fresh checkout of the same files has
+// a different bundle ID, and clients send Files instead to an older cluster.
 func withoutBundle(in wire.SubmitRequest) (_ wire.SubmitRequest, had bool) {
 	if had = in.Bundle != nil; had {
 		in.Bundle, in.Files = nil, true
@@ -356,7 +357,7 @@ func (s *server) allowedRead(r *http.Request, allow func(*view) (*model.Job, err
 	return allow(v)
 }
 
-// sendObject writes one object from a job's bundle as the response.
+// sendObject responds with one piece of a job's stored files, identified by its checksum.
 func (s *server) sendObject(w http.ResponseWriter, r *http.Request, job *model.Job, bundleID string, sum bundle.Sum) error {
 	bundles, ok := s.backend.(BundleBackend)
 	if !ok {

@@ -18,7 +18,7 @@ import (
 	"rcd/wire"
 )
 
-// The bundle of these tests has one object.
+// sampleObject is the only file content in the project that these tests upload.
 const sampleObject = "print(1)"
 
 var (
@@ -29,7 +29,7 @@ var (
 	objectPath     = "/v1/bundles/" + sampleID + "/objects/" + sampleSum.String()
 )
 
-// shelf is a fake bundle store that all controllers in a test share.
+// shelf is a fake store for uploaded projects and job results. All controllers in a test share it.
 type shelf struct {
 	mu      sync.Mutex // guards the fields below
 	objects map[string][]byte
@@ -113,7 +113,7 @@ func (n *node) BundleObject(_ context.Context, owner string, id, sum bundle.Sum)
 	return n.use(owner, sum, nil, ErrBundleLost)
 }
 
-// allowBundles upgrades the controllers and the host.
+// allowBundles upgrades the controllers and the host to a version that supports project uploads.
 func (c *cluster) allowBundles() {
 	c.t.Helper()
 	c.protocol = wire.AgentProtocol
@@ -132,7 +132,8 @@ func (n *node) step(method, path, token, submitter, body string) (state wire.Bun
 	return state
 }
 
-// withBundle runs a test through a follower, after ann@box has stored the bundle with clientToken.
+// withBundle runs a test through a follower, after the user ann@box has uploaded the sample project
+// with clientToken.
 func withBundle(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.allowBundles()
@@ -141,8 +142,8 @@ func withBundle(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	})
 }
 
-// bundleRefusal sends a route's sample request, or a submission with the sample bundle. It checks
-// that the request fails with the given status and code, and leaves the lease table unchanged.
+// bundleRefusal sends a route's sample request, or submits a job with the sample project. It checks
+// that the request fails with the given status and code, and leaves the cluster state unchanged.
 func (n *node) bundleRefusal(pattern string, status int, code string) {
 	t := n.cluster.t
 	t.Helper()

@@ -28,10 +28,11 @@ func (s *server) deleteResultsRoutes() []route {
 // recordWithin is the timeout for committing a deletion's audit entry.
 const recordWithin = 2 * time.Second
 
-// deleteResults tells a finished job's hosts to delete its directories. Unless it purges, it
-// depends on neither a Raft log entry nor a file transfer job, because both can fail on a full
-// disk. As with any deletion on a host, the lease table finds out when the host releases the
-// results or another job needs them.
+// deleteResults tells a finished job's hosts to delete its directories. Unless the request is a
+// purge, which also deletes the controllers' copies, it needs neither a Raft log entry nor a helper
+// job on the host, because both can fail on a full disk. As with any deletion on a host, the
+// cluster state is updated only when the host reports that it is giving up the results or another
+// job needs them.
 func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResultsRequest) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
@@ -47,7 +48,8 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	if !owns && c.who.Role != model.RoleAdmin {
 		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s; only its owner, with the same token, or an administrator can delete its results", job.ID(), job.Submitter)
 	}
-	// Rank 0 stands for the whole multi-node job. A purge always covers all ranks.
+	// A multi-node job has one rank per host, and rank 0 stands for all of them. A purge always
+	// covers all ranks.
 	ranks := []*model.Job{job}
 	if job.Rank == 0 || in.Purge {
 		ranks = v.Ranks(job)
@@ -150,8 +152,8 @@ func checkDeletable(ranks []*model.Job) error {
 	return nil
 }
 
-// ranksByHost maps each registered host that may hold a directory of these ranks, even from an
-// earlier attempt, to one such rank.
+// ranksByHost takes a job's ranks (its per-host parts), and maps each registered host that may hold
+// a directory of theirs, even from an earlier attempt, to one such rank.
 func (v *view) ranksByHost(ranks []*model.Job) map[string]*model.Job {
 	rankOn := map[string]*model.Job{}
 	for _, j := range ranks {

@@ -18,9 +18,10 @@ func (s *server) releaseRoutes() []route {
 	}}
 }
 
-// releaseResults permits a host to delete results that the controllers store. It checks the bundles
-// before recording the release, to avoid a false record, and again afterward, because a controller
-// can evict them until the record exists.
+// releaseResults permits a host to delete its copy of a job's results, because the controllers
+// store them too. It checks the controllers' copies before recording the permission, to avoid a
+// false record, and again afterward, because until the record exists a controller can delete them
+// to free space.
 func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRelease) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {

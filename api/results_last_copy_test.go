@@ -29,7 +29,8 @@ func (c *cluster) allowLastCopies() {
 	c.must(&command.FeatureRaise{Level: command.LevelServed})
 }
 
-// wantRelease calls wantUpload, uploads the results from host box, and enables last copies.
+// wantRelease prepares for host box to ask whether it may delete j-3's results: it runs the job,
+// stores its results, and enables the feature that lets the controllers keep the only copy.
 func (c *cluster) wantRelease(owner string) {
 	c.t.Helper()
 	c.wantUpload(owner)

@@ -9,12 +9,15 @@ import (
 	"rcd/wire"
 )
 
-// retryTime returns the cluster time at which a retry stops waiting for an unreachable host.
+// retryTime returns the cluster time at which a job stops waiting for its unreachable host and
+// returns to the queue.
 func (v *view) retryTime(w fsm.RetryWait) time.Time {
 	return wireTime(v.NowMS() + w.EndUptimeMS - v.UptimeMS())
 }
 
-// lastRetryWait returns the wait that ends last among a job's ranks. ok is false if no rank waits.
+// lastRetryWait returns a job's wait for an unreachable host, which delays its retry. If a
+// multi-node job waits for several hosts, it returns the wait that ends last. ok is false if the
+// job is not waiting.
 func (v *view) lastRetryWait(job *model.Job) (last fsm.RetryWait, ok bool) {
 	for _, w := range v.RetryWaits(job) {
 		if !ok || w.EndUptimeMS > last.EndUptimeMS {
@@ -24,7 +27,8 @@ func (v *view) lastRetryWait(job *model.Job) (last fsm.RetryWait, ok bool) {
 	return last, ok
 }
 
-// retryAt returns wire.JobView.RetryAt.
+// retryAt returns when a job stops waiting for its unreachable host and is retried, or nil if it is
+// not waiting.
 func (v *view) retryAt(job *model.Job) *time.Time {
 	if w, ok := v.lastRetryWait(job); ok {
 		return new(v.retryTime(w))
@@ -32,8 +36,9 @@ func (v *view) retryAt(job *model.Job) *time.Time {
 	return nil
 }
 
-// describeRetryWait returns a phrase to print after the job ID, and the command that stops the
-// wait. The command is empty if running it would not shorten the wait.
+// describeRetryWait describes a job's wait for its unreachable host. It returns a phrase to print
+// after the job ID, and the command that stops the wait. The command is empty if running it would
+// not shorten the wait.
 func (v *view) describeRetryWait(w fsm.RetryWait) (text, command string) {
 	at := v.retryTime(w)
 	until := at.Format(time.RFC3339)

@@ -90,8 +90,9 @@ func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 	return output{job: job, index: v.Index(), served: read, query: r.URL.Query()}, nil
 }
 
-// servedPart finds the part that matches wanted and that a host serves, among the layers restricted
-// to exactly the paths in only.
+// servedPart finds wanted among the earlier results that a job starts with (layers), provided that
+// a host can send those files directly. It considers only layers that are restricted to exactly the
+// paths in only.
 func servedPart(layers []model.Layer, wanted model.LayerPart, only []string) (model.LayerPart, bool) {
 	for _, l := range layers {
 		if !slices.Equal(l.Only, only) {

@@ -62,8 +62,8 @@ func (s *server) sizeOnHost(ctx context.Context, v *view, job *model.Job) (wire.
 	return size, err
 }
 
-// sumOfSizes totals the result sizes of a job's ranks. An empty State means that a rank's size is
-// unknown, which makes the total a lower bound.
+// sumOfSizes totals the result sizes that the hosts of a job have reported. An empty State means
+// that one host's size is unknown, which makes the total a lower bound.
 func sumOfSizes(sizes []wire.HostResults) wire.HostResults {
 	sum := wire.HostResults{Unchanged: len(sizes) > 0}
 	counted, deleted := 0, 0

@@ -14,8 +14,9 @@ import (
 	"rcd/wire"
 )
 
-// drainOf returns a host's drain status, including its pending result uploads, or nil if it has no
-// drain. Uploads on an unreachable host are listed as unsaved, not as in progress.
+// drainOf returns the progress of a host's drain (its preparation for maintenance), including its
+// pending result uploads, or nil if it is not being drained. Uploads on an unreachable host are
+// listed as unsaved, not as in progress.
 func (v *view) drainOf(host string, drain *model.Drain) *wire.Drain {
 	out := wireDrain(drain)
 	if out == nil {
@@ -36,8 +37,8 @@ func (v *view) drainOf(host string, drain *model.Drain) *wire.Drain {
 	return out
 }
 
-// boundProblems reports jobs that are pinned to a host by results that exist only there. It returns
-// one problem per host.
+// boundProblems reports queued jobs that can start on only one host, because they need result files
+// that exist only there. It returns one problem per host.
 func (v *view) boundProblems() (out []wire.Problem) {
 	for rest := v.BoundJobs(); len(rest) > 0; {
 		host, oldest := rest[0].BoundTo(), rest[0]
@@ -148,10 +149,12 @@ func (v *view) hasExpired(j *model.Job) bool {
 	return v.now.UnixMilli() > v.TimeAfter(j.FinishedAtMS, retentionMS)
 }
 
-// evictionShown is how long rc status reports the eviction of the last copy of a job's results.
+// evictionShown is how long rc status reports that the controllers deleted the only copy of a job's
+// results to free space.
 const evictionShown = 7 * 24 * time.Hour
 
-// evictionProblems lists the jobs whose last copies were evicted, one problem for each user.
+// evictionProblems lists the jobs whose results are lost because the controllers deleted the only
+// copy to free space. It returns one problem per user.
 func (v *view) evictionProblems() (out []wire.Problem) {
 	byUser := map[string][]*model.Job{}
 	for _, j := range slices.Backward(v.EvictedSince(v.now.Add(-evictionShown).UnixMilli())) {

@@ -33,8 +33,8 @@ const (
 	submitResults = `{"submitter":"ann@box","device_id":"box:gpu1","command":["train"],"results":["planted"]}`
 )
 
-// firstResults and secondResults are the manifests of two versions of results, both made of
-// sampleObject. manifests maps IDs to all test manifests.
+// firstResults and secondResults are the manifests (file lists) of two versions of a job's results,
+// both with the content sampleObject. manifests maps IDs to all test manifests.
 var (
 	firstResults, secondResults = resultsManifest(1), resultsManifest(2)
 
@@ -55,7 +55,7 @@ func (n *node) MissingBundles(_ context.Context, owner string, ids []bundle.Sum)
 	return ids, nil
 }
 
-// allowResults upgrades the controllers and the host.
+// allowResults upgrades the controllers and the host to a version that stores jobs' result files.
 func (c *cluster) allowResults() {
 	c.t.Helper()
 	c.protocol = wire.AgentProtocol
@@ -74,7 +74,7 @@ func withResults(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 }
 
 // wantUpload finishes j-1 and runs j-3 in its place, so that the cluster expects host box to upload
-// results under lease 3. j-2 must already have a lease.
+// j-3's results. j-2 must already have been assigned a device, so that j-3 gets lease number 3.
 func (c *cluster) wantUpload(owner string) {
 	c.t.Helper()
 	c.allowResults()
@@ -83,7 +83,8 @@ func (c *cluster) wantUpload(owner string) {
 	c.runMember(3, "", 0)
 }
 
-// report sends a results report for a job's last attempt. fields holds additional JSON fields.
+// report tells the cluster how the upload of a job's results ended, as the host of its last attempt
+// would. fields holds additional JSON fields.
 func (n *node) report(job uint64, request uint32, fields string) {
 	n.cluster.t.Helper()
 	body := fmt.Sprintf(`{"lease":%d,"request":%d,%s}`, n.cluster.job(job).Work.Run.Lease, request, fields)
@@ -146,7 +147,9 @@ func wantSame[T any](t *testing.T, got, want T) {
 	}
 }
 
-// objectOf returns the path at which a reader gets sampleObject from the results of a source.
+// objectOf returns the URL path for downloading sampleObject from one job's results on behalf of
+// another job. source is the ID of the job that produced the files, reader is the ID of the job
+// that uses them as input, and manifest is their file list.
 func objectOf(reader, source, manifest string) string {
 	return "/v1/jobs/" + reader + "/results/" + idOf(manifest) + "/" + sampleSum.String() + "?of=" + source
 }
@@ -251,7 +254,7 @@ func TestOnlyTheOwnerSeesNamesAndContents(t *testing.T) {
 			}
 		}
 
-		// Another user knows the ID of the bundle, and has a job.
+		// Another user knows the ID of these stored results, and has a job.
 		asFiles := submitAfter(`"bundle":{"id":"` + idOf(firstResults) + `"}`)
 		for _, token := range []string{otherToken, "rc_named", adminToken} {
 			n.refuses(wire.CodeBundleMissing, "POST", "/v1/jobs", token, asFiles)
@@ -343,7 +346,8 @@ func TestAgainWaitsForItsSourcesAsBefore(t *testing.T) {
 	})
 }
 
-// membersOf returns the rows of wire.MembersFile of an assigned job.
+// membersOf returns the rows of the CSV file that an assigned job receives, which lists the array
+// jobs whose results it starts with.
 func (n *node) membersOf(id string) [][]string {
 	t := n.cluster.t
 	t.Helper()

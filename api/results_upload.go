@@ -125,8 +125,8 @@ func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error)
 	return stored, err
 }
 
-// addRestOfSave accounts for files outside the result paths. It adds them to the totals if the last
-// save stored them, and otherwise reports them as unsaved.
+// addRestOfSave accounts for the files that a job wrote outside its declared result paths. It adds
+// them to the totals if the last rc save stored them, and otherwise reports them as unsaved.
 func addRestOfSave(stored *wire.StoredResults, w *model.Work) {
 	rest := w.SavedRest()
 	switch {
@@ -153,9 +153,9 @@ func saveAdvice(cause model.Unsaved) string {
 	return "try again, and if this continues, see: rc status"
 }
 
-// wantedUpload authorizes an upload, returns its job, and fills in report.Job and report.Host. The
-// caller must be the host that ran the attempt, and the lease table must expect the report or
-// already contain it. Administrators are not exempt.
+// wantedUpload authorizes a host's upload of results, returns their job, and fills in report.Job
+// and report.Host. The caller must be the host that ran the attempt, and the cluster must be
+// waiting for this upload or have recorded it already. Administrators are not exempt.
 func (s *server) wantedUpload(ctx context.Context, who Identity, id string, report *command.ResultsReport) (job *model.Job, err error) {
 	// Try the local state first: each object is a request, and a consistent read for each is slow.
 	for _, stale := range []bool{true, false} {
@@ -175,9 +175,9 @@ func (s *server) wantedUpload(ctx context.Context, who Identity, id string, repo
 	return nil, refuse(string(command.UploadNotWanted), "the results of job %.40s under lease %s are not wanted from this host; stop the upload", id, model.LeaseID(report.Lease))
 }
 
-// hasBundleOf reports whether the bundle in an attempt's final report is already recorded. job can
-// be nil. A host that repeats a report after a lost response must see it succeed, because it may
-// delete only results that it knows are stored.
+// hasBundleOf reports whether the cluster has already recorded the results that a host reports
+// having uploaded at the end of a job's attempt. job can be nil. A host that repeats a report after
+// a lost response must see it succeed, because it may delete only results that it knows are stored.
 func hasBundleOf(job *model.Job, report *command.ResultsReport) bool {
 	if job == nil || job.Work == nil || report.Bundle == nil || report.Request != 0 {
 		return false
@@ -192,7 +192,8 @@ func hasBundleOf(job *model.Job, report *command.ResultsReport) bool {
 	return w.Current() && storedID(job) == report.Bundle.ID
 }
 
-// hasFailureOf reports whether the failure in an attempt's final report is already recorded.
+// hasFailureOf reports whether the cluster has already recorded the upload failure that a host
+// reports at the end of a job's attempt.
 func hasFailureOf(w *model.Work, report *command.ResultsReport) bool {
 	if report.Request != 0 || report.Unsaved == 0 {
 		return false
@@ -224,8 +225,9 @@ func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identi
 
 func isCacheUpload(r *http.Request) bool { return r.URL.Query().Get("offer") == "1" }
 
-// ownerOfCached authorizes a host to cache a mirrored job's results, and returns the owner's key.
-// The lease table does not record such uploads.
+// ownerOfCached authorizes a host to upload the results of a job run with --mirror to the
+// controllers' cache, and returns the key of the job's owner. The cluster state does not record
+// such uploads.
 func (s *server) ownerOfCached(ctx context.Context, who Identity, id string, lease uint64) (string, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil {
@@ -247,8 +249,8 @@ func beginResults(ctx context.Context, bundles BundleBackend, step uploadStep) (
 	return beginBundle(ctx, bundles, step)
 }
 
-// checkResults rejects a manifest that is not marked as results. Otherwise a host could report any
-// of the owner's project uploads as results, and then download it.
+// checkResults rejects an upload whose manifest (file list) is not marked as job results. Otherwise
+// a host could report any of the owner's project uploads as results, and then download it.
 func checkResults(manifest []byte) error {
 	m, err := bundle.DecodeManifest(manifest)
 	if err == nil && !m.Results {
@@ -281,7 +283,7 @@ func (s *server) reportResults(ctx context.Context, c *call, in wire.ResultsRepo
 	return nil, err
 }
 
-// confirmResults verifies that a quorum has a results bundle on disk, and returns its size.
+// confirmResults verifies that a quorum has the uploaded results on disk, and returns their size.
 func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (int64, error) {
 	bundles, err := s.usableBundles(ctx)
 	if err != nil {
@@ -302,16 +304,16 @@ func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (in
 	return size, bundleError(err)
 }
 
-// roomClaim specifies what an upload may evict to free disk space.
+// roomClaim specifies which stored files the controllers may delete to make room for an upload.
 type roomClaim struct {
-	needed bool // may evict even the last copies of results
-	// bestEffort uploads evict only superseded results, and must leave the given number of bytes
-	// free in the owner's storage share.
+	needed bool // may delete even results that exist nowhere else
+	// bestEffort uploads delete only results that a newer version has replaced, and must leave the
+	// given number of bytes free in the owner's storage share.
 	bestEffort bool
 	leave      int64
 }
 
-// claimOf decides what an authorized upload may evict.
+// claimOf decides which stored files may be deleted to make room for an authorized upload.
 func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	number, ofJob := model.ParseJobID(r.PathValue("id"))
 	if !ofJob {
@@ -326,7 +328,8 @@ func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	if !isRest || q.int("request", 0, math.MaxUint32, 0) == 0 {
 		return roomClaim{needed: needsUpload(j)}
 	}
-	// During rc save, files outside the result paths are stored only if space allows.
+	// During rc save, files outside the job's declared result paths are stored only if space
+	// allows.
 	claim := roomClaim{bestEffort: true}
 	if j != nil && j.Work != nil && j.Work.Sizes != nil {
 		// Leave space for the next save, which must coexist with the current one.
@@ -335,9 +338,9 @@ func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	return claim
 }
 
-// needsUpload reports whether an unfinished job depends on j's pending upload. j can be nil. Files
-// outside the result paths never count, nor do results that dependent jobs can download from j's
-// host.
+// needsUpload reports whether an unfinished job depends on the pending upload of j's results. j can
+// be nil. Files outside j's declared result paths never count, nor do results that dependent jobs
+// can download from j's host.
 func needsUpload(j *model.Job) bool {
 	if j == nil || j.Work == nil || j.WantsRest() {
 		return false

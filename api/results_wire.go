@@ -10,8 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// addResults copies one rank's result options and result state to out. Only the owner sees the
-// paths in the options.
+// addResults copies to out the job's options for result files, and the state of those files. For a
+// multi-node job it covers one host's part. Only the owner sees the paths in the options.
 func addResults(out *wire.Job, who Identity, j *model.Job) {
 	out.Results, out.NoResults, out.From = j.Results, j.NoResults, sourceIDs(j.From)
 	if len(j.Results) > 0 && !j.OwnedBy(who.Scope, "") {
@@ -37,7 +37,8 @@ func addResults(out *wire.Job, who Identity, j *model.Job) {
 	}
 }
 
-// sourceIDs returns the IDs of sources in order, since later sources override earlier ones.
+// sourceIDs returns the IDs of the jobs and arrays whose results a job starts with. It keeps their
+// order, because files from later ones overwrite files from earlier ones.
 func sourceIDs(sources []model.Dependency) (ids []string) {
 	for _, d := range sources {
 		ids = append(ids, d.ID())
@@ -45,8 +46,8 @@ func sourceIDs(sources []model.Dependency) (ids []string) {
 	return ids
 }
 
-// wireWork combines the result state of a job's ranks. It returns nil if there is nothing to
-// report.
+// wireWork returns the state of a job's result files for the API, combined over its ranks (one per
+// host of a multi-node job). It returns nil if there is nothing to report.
 func wireWork(who Identity, ranks []*model.Job) *wire.Work {
 	var out wire.Work
 	for _, j := range ranks {
@@ -113,7 +114,8 @@ func serves(w *model.Work) bool {
 	return w.Run.Served && !w.Unsaved.Final() && w.Unsaved != model.UnsavedUnreadable
 }
 
-// wireStored totals the latest stored results of a job's ranks, or returns nil if there are none.
+// wireStored totals a job's latest stored results over all of its hosts, or returns nil if there
+// are none.
 func wireStored(ranks []*model.Job) *wire.StoredResults { return wireVersion(ranks, storedVersion) }
 
 // A versionOf selects one stored version of a job's results, which can be nil. current reports
@@ -126,7 +128,8 @@ func restVersion(w *model.Work) (*model.Version, bool)   { return w.Rest, w.Rest
 
 func savedRestVersion(w *model.Work) (*model.Version, bool) { return w.SavedRest(), false }
 
-// wireVersion is like wireStored for the version that the given function selects.
+// wireVersion totals a job's stored results over all of its hosts, like wireStored, for the version
+// that the function of selects.
 func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 	out, needed := wire.StoredResults{Complete: true}, false
 	var until time.Time
@@ -159,8 +162,8 @@ func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 	return &out
 }
 
-// notesOf returns the notes about a rank's results. The eviction note is not stored, so it is
-// generated from EvictedAtMS.
+// notesOf returns the notes to show about a job's result files. The note that the controllers
+// deleted them to free space is not stored, so it is generated from EvictedAtMS.
 func notesOf(w *model.Work, owner bool) (notes []wire.WorkNote) {
 	for _, n := range w.Notes {
 		notes = append(notes, wire.WorkNote{Attempt: n.Attempt, At: wireTime(n.AtMS), Message: n.TextFor(owner)})
