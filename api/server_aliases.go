@@ -62,17 +62,18 @@ type (
 
 	// ContactReport is a report that a follower sends to the leader about once a second.
 	ContactReport = peer.ContactReport
-	// Contact is one agent that a follower has contact with.
+	// Contact identifies an agent that a follower has heard from.
 	Contact = peer.Contact
-	// ContactAnswer is the response to a ContactReport.
+	// ContactAnswer is the leader's response to a follower's periodic ContactReport.
 	ContactAnswer = peer.ContactAnswer
 	// PeerClock is the clock of one controller, as an offset from the clock of the leader.
 	PeerClock = peer.PeerClock
-	// DigestAt is the digest of a controller's lease table at the index of a checkpoint.
+	// DigestAt is a hash of a controller's replicated state at a given Raft log index. Controllers
+	// compare these hashes to detect that their states have diverged.
 	DigestAt = peer.DigestAt
 	// SetCA requests one step of a cluster CA rotation. It is idempotent.
 	SetCA = peer.SetCA
-	// CAStep names the step of a SetCA.
+	// CAStep identifies a step in replacing the cluster's certificate authority; see SetCA.
 	CAStep = peer.CAStep
 	// CopyLength is the length of a controller's copy of a job's logs.
 	CopyLength = peer.CopyLength
@@ -99,8 +100,9 @@ var (
 	ErrPeerFailed = peer.ErrPeerFailed
 )
 
-// NewPeerClient returns a client. dial opens an authenticated connection of the forward type to the
-// internal handler of a controller. Close the client after use.
+// NewPeerClient returns a client for requests to other controllers. dial opens an authenticated
+// connection to a controller's internal handler, of the type used for forwarded requests. Close the
+// client after use.
 func NewPeerClient(dial func(ctx context.Context, nodeID string) (net.Conn, error)) *PeerClient {
 	return peer.NewClient(dial)
 }

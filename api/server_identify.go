@@ -26,8 +26,9 @@ type Trusted interface{ Administrator() string }
 // controller role are rejected on them.
 type Exposed interface{ Exposed() }
 
-// identify authenticates the caller. If role is 0, the credential must be a join code. It also
-// rejects a job token on a route that jobs may not use.
+// identify authenticates the caller. If role is 0, the credential must be a join code, the
+// short-lived code that a new user or machine exchanges for credentials. It also rejects a running
+// job's token on a route that jobs may not use.
 func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 	if s.internal {
 		who, ok := peer.Caller(r.Header)

@@ -10,8 +10,8 @@ import (
 
 const (
 	// bodyPiece is how many bytes of a request body must arrive to extend the read deadline. It is
-	// the size of one TLS record. If every byte extended the deadline, a slow client could hold its
-	// slot for months.
+	// the size of one TLS record. If every byte extended the deadline, a slow client could occupy
+	// part of the limit on concurrent requests for months.
 	bodyPiece = 16 << 10
 	// answerPiece is the equivalent of bodyPiece for responses. TLS writes this much in one system
 	// call.

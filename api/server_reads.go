@@ -15,8 +15,9 @@ import (
 	"rcd/wire"
 )
 
-// readQueueWait limits how long a read waits for a slot. Clients retry on another controller after
-// 1 s, and the rest of that time is needed to compute the response.
+// readQueueWait limits how long a read request waits for a slot, one of the limited permits to
+// compute a response. Clients retry on another controller after 1 s, and the rest of that time is
+// needed to compute the response.
 const readQueueWait = 500 * time.Millisecond
 
 // Estimates of the memory that a read holds while it waits for another machine or for its client.
@@ -28,30 +29,33 @@ const (
 	hostRequestBytes = 16 << 10
 	// peerRequestBytes allows each user 64 concurrent requests that query all controllers.
 	peerRequestBytes = turns.MaxUserBytes / 64
-	// scrapeBytes allows each user 4 concurrent metrics scrapes, which run without a slot.
+	// scrapeBytes allows each user 4 concurrent metrics scrapes, which do not count toward the
+	// limit on concurrently computed responses.
 	scrapeBytes = turns.MaxUserBytes / 4
 	// logWalkBytes allows each user 4 concurrent searches of the Raft log and the journal.
 	logWalkBytes = turns.MaxUserBytes / 4
-	// backupBytes allows each user one backup at a time, because a backup holds an entire view.
+	// backupBytes allows each user one backup at a time, because a backup holds a snapshot of the
+	// entire cluster state.
 	backupBytes = turns.MaxUserBytes
 )
 
-// readClass selects the limiter of a route.
+// readClass selects which concurrency limit applies to a route's requests.
 type readClass uint8
 
 const (
-	// byMethod, the default, means bulk for GET and exempt for other methods.
+	// byMethod, the default, treats GET requests as bulk reads and does not limit other methods.
 	byMethod readClass = iota
 	// bulk is for reads whose cost grows with the queue, the history or the cluster.
 	bulk
-	// quick is for the reads that commands need to follow and stop a job, and that operators need to
-	// diagnose an overload. They have separate slots, so they never wait for a bulk read.
+	// quick is for the reads that commands need to follow and stop a job, and that operators need
+	// to diagnose an overload. They have a separate limit, so they never wait for an expensive
+	// read.
 	quick
 	// exempt is for routes that take constant time or have another limit.
 	exempt
 )
 
-// readClass returns bulk, quick or exempt.
+// readClass returns the concurrency limit that applies to the route. It never returns byMethod.
 func (r route) readClass() readClass {
 	switch {
 	case r.class != byMethod:
@@ -82,7 +86,8 @@ func newReads(slots int) *Reads {
 
 // UserReads contains the number of recent reads of one user.
 type UserReads struct {
-	// User is a person's name or, for other tokens, the token's scope; see Identity.
+	// User is a person's name or, for other tokens, the token's scope: the key that identifies who
+	// owns the token's jobs. See Identity.
 	User     string
 	Requests int // including the rejected ones
 	Rejected int
@@ -105,22 +110,24 @@ var errTooManyReads = refuse(wire.CodeOverloaded,
 // turnKey is the context key of a request's *turns.Request.
 type turnKey struct{}
 
-// waitingKey is the context key of a function that tells the client that its request is queued for
-// a slot. Without that signal, the client would suspect a failure and connect to all controllers.
+// waitingKey is the context key of a function that tells the client that its request is queued
+// behind other reads. Without that signal, the client would suspect a failure and connect to all
+// controllers.
 type waitingKey struct{}
 
-// turnOf returns the request's handle in its read limiter. For an exempt route it returns nil,
-// which is safe to use and imposes no limit.
+// turnOf returns the request's handle in the limiter for concurrent reads. For a route without a
+// limit it returns nil, which is safe to use.
 func turnOf(ctx context.Context) *turns.Request {
 	turn, _ := ctx.Value(turnKey{}).(*turns.Request)
 	return turn
 }
 
-// limitReads applies the route's read limiter to h. The request does not hold a slot until h calls
-// takeSlot, either directly or through send.
+// limitReads applies the route's limit on concurrent reads to h. The request does not count toward
+// the limit until h calls takeSlot, either directly or through send.
 //
-// Users are identified by token scope. All of a person's tokens and jobs therefore count as one
-// user, as does a shared token, whatever names its clients give.
+// Users are identified by their token's scope, the key that says who owns a job. All of a person's
+// tokens and jobs therefore count as one user, as does a shared token, whatever names its clients
+// give.
 func (s *server) limitReads(route route, h handler) handler {
 	limiter := s.Reads.limiters[route.readClass()]
 	if limiter == nil {
@@ -148,8 +155,9 @@ func (s *server) limitReads(route route, h handler) handler {
 	}
 }
 
-// takeSlot waits for a slot in which to compute the response, or returns an API error. The request
-// must not block until it calls send or releaseSlot, because other users are waiting for the slot.
+// takeSlot waits for a slot, one of the limited permits to compute a response, or returns an API
+// error. The request must not block until it calls send or releaseSlot, because other users are
+// waiting for the slot.
 func takeSlot(ctx context.Context) error {
 	stop := func() {}
 	if signal, ok := ctx.Value(waitingKey{}).(func() (stop func())); ok {
@@ -169,12 +177,12 @@ func takeSlot(ctx context.Context) error {
 	return errTooManyReads // even if ctx is canceled, since a client that is still connected should retry
 }
 
-// releaseSlot frees the request's slot before the request blocks. kept is the memory, in bytes,
-// that the request holds in the meantime.
+// releaseSlot lets another read run while this request blocks. kept is the memory, in bytes, that
+// the request holds in the meantime.
 func releaseSlot(ctx context.Context, kept int) { turnOf(ctx).Release(int64(kept)) }
 
-// admit waits for a slot and releases it immediately. Use it for a request that is about to block
-// while holding kept bytes of memory.
+// admit waits for the request's turn among the concurrent reads, and gives it up immediately. Use
+// it for a request that is about to block while holding kept bytes of memory.
 func admit(ctx context.Context, kept int) error {
 	if err := takeSlot(ctx); err != nil {
 		return err
@@ -183,7 +191,8 @@ func admit(ctx context.Context, kept int) error {
 	return nil
 }
 
-// admitted calls admit before a handler.
+// admitted wraps a handler that blocks while holding kept bytes of memory, so that each request
+// first waits for its turn among the concurrent reads.
 func admitted(kept int, h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		if err := admit(r.Context(), kept); err != nil {
@@ -193,7 +202,8 @@ func admitted(kept int, h handler) handler {
 	}
 }
 
-// inSlot runs h while holding a slot. h must not block.
+// inSlot wraps h so that it counts toward the limit on concurrent reads while it runs. h must not
+// block.
 func inSlot(h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		if err := takeSlot(r.Context()); err != nil {

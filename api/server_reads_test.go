@@ -22,7 +22,8 @@ import (
 	"rcd/wire"
 )
 
-// occupy takes the only slot of each given class as another user, until release is called.
+// occupy makes another user fill each of the given limits on concurrent reads, which have room for
+// one request, until release is called.
 func (n *node) occupy(classes ...readClass) (release func()) {
 	n.cluster.t.Helper()
 	var releases []func(int64)
@@ -40,8 +41,8 @@ func (n *node) occupy(classes ...readClass) (release func()) {
 	}
 }
 
-// unlimitedReads are the GET routes that never wait for a slot. Add a route only if it takes constant
-// time or has another limit.
+// unlimitedReads are the GET routes that are exempt from the limits on concurrent reads. Add a
+// route only if it takes constant time or has another limit.
 var unlimitedReads = []string{
 	"/healthz", "/readyz", "/openapi.json", "/v1/ca", "/v1/leader", "/v1/whoami", "/v1/sign-in/{id}", "/v1/debug/profile",
 	"/v1/jobs/{id}/attach", "/v1/jobs/{id}/tty/out", "/v1/jobs/{id}/save",

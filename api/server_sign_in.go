@@ -29,7 +29,7 @@ type Issuers interface {
 	Verify(ctx context.Context, issuer *model.Issuer, in wire.SignInRequest, names []string) (Claims, error)
 }
 
-// Claims are what an issuer has stated about a person.
+// Claims are the facts that an OpenID Connect provider has stated about a person.
 type Claims struct {
 	Subject, Name string
 	IssuedAt      time.Time
@@ -80,7 +80,7 @@ func (s *server) signOut(ctx context.Context, c *call) (any, error) {
 // for unauthenticated callers.
 func (s *server) handleAnonymous(h handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		// Forwarding a request requires a role and a scope, so use ones that own nothing.
+		// Forwarding a request to the leader requires an identity, so use one that owns nothing.
 		if err := h(w, r, Identity{Role: model.RoleCaller, Scope: "sign-in", Address: addressOf(r.RemoteAddr)}); err != nil {
 			s.fail(w, r, err)
 		}

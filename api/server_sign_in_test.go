@@ -63,7 +63,8 @@ func signInBody(token, idToken, more string) string {
 	return fmt.Sprintf(`{"hash":%q,"id_token":%q,"access_token":"a"%s}`, hashOf(token), idToken, more)
 }
 
-// signIn returns the name of a person who is in the required group.
+// signIn signs in a person who is in the required group, and returns the user name that the cluster
+// gives them.
 func (n *node) signIn(token, person, more string) string {
 	n.cluster.t.Helper()
 	return fetchAs[wire.SignedIn](n, "", "POST", signInPath, signInBody(token, person+" groups=gpu", more)).Name

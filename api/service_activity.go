@@ -9,16 +9,18 @@ import (
 	"rcd/wire"
 )
 
-// ServiceActivity is the state of a service that the leader tracks outside the lease table.
+// ServiceActivity is what the leader knows about a service beyond the replicated state, such as why
+// its health probe is failing.
 type ServiceActivity = peer.ServiceActivity
 
-// LastUse returns wire.Service.LastRequest on the leader, or nil. now is the cluster time.
+// LastUse returns the latest request that woke a service or counted as activity, or nil if the
+// leader knows of none. now is the cluster time.
 func (g *Gateway) LastUse(s *model.Service, now time.Time) *wire.ServiceUse {
 	return g.inner.LastUse(s, now)
 }
 
-// activityOf returns a service's activity, or the zero value if it was recorded for a different
-// job.
+// activityOf returns the leader's unreplicated information about a service, or the zero value if it
+// was recorded for a different job.
 func (v *view) activityOf(s *model.Service) ServiceActivity {
 	if a := v.info.Services[s.Name]; a.Job == s.Job {
 		return a
@@ -26,7 +28,8 @@ func (v *view) activityOf(s *model.Service) ServiceActivity {
 	return ServiceActivity{}
 }
 
-// addActivity adds a service's activity to out.
+// addActivity adds to out the leader's unreplicated information about a service, such as why it is
+// not ready.
 func (v *view) addActivity(out *wire.Service, who Identity, s *model.Service) {
 	a := v.activityOf(s)
 	if a.FailingMS > 0 {
