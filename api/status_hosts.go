@@ -99,7 +99,8 @@ func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) wi
 	return wire.Problem{Message: text, Command: "rc hosts", Alternatives: previewRetirement("Only if "+a.Host+" will never return", a.Host)}
 }
 
-// previewRetirement suggests rc retire without --yes, which only lists what the cluster would lose.
+// previewRetirement suggests rc retire, which removes a host from the cluster. It leaves out --yes,
+// so the command only lists what the cluster would lose.
 func previewRetirement(condition, host string) []wire.Alternative {
 	return []wire.Alternative{{
 		When:    condition + ", preview the volumes and results that would be lost (nothing changes without --yes)",

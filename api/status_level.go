@@ -8,18 +8,20 @@ import (
 	"rcd/wire"
 )
 
-// holdersWithin is the timeout for finding the controllers that hold back the feature level. It is
-// short because the result only improves a message.
+// holdersWithin is the timeout for finding the controllers that keep the cluster from enabling
+// newer features. It is short because the result only improves a message.
 const holdersWithin = 500 * time.Millisecond
 
-// heldLevel explains why the feature level is being held back, or returns "" if it is not.
+// heldLevel explains why the cluster is being kept at an older feature level (the number that
+// determines which features are enabled), or returns "" if it is not.
 func (s *server) heldLevel(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, holdersWithin)
 	defer cancel()
 	return wire.HeldLevel(s.backend.RaftPeers(ctx))
 }
 
-// heldLevelProblem reminds operators that they are holding back the feature level.
+// heldLevelProblem reminds operators that they are keeping the cluster at an older feature level,
+// which leaves newer features disabled.
 func (v *view) heldLevelProblem(peers []wire.RaftPeer) []wire.Problem {
 	held := wire.HeldLevel(peers)
 	if held == "" {

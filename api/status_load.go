@@ -19,8 +19,9 @@ const (
 	overloadGuide = "docs/operate/overload.md"
 )
 
-// advisedMultipliers are the --raft-multiplier values that rc status suggests, in order. With a
-// higher value, a failover would take longer than requestDeadline.
+// advisedMultipliers are the values of --raft-multiplier, which scales Raft's timeouts, that rc
+// status suggests, in order. With a higher value, a failover would take longer than
+// requestDeadline.
 var advisedMultipliers = []float64{5, 10}
 
 // ReplayBackend is a Backend that can report when a Raft log replay is blocking requests.

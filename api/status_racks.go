@@ -103,8 +103,8 @@ func permitMassLoss() []wire.Alternative {
 	return []wire.Alternative{{When: "Only if the hosts are really down, to treat them as failed", Command: "rc settings mass_permit 1"}}
 }
 
-// offerMassPermit adds permitMassLoss to the alarm about many unreachable hosts, unless mass_permit
-// is already set.
+// offerMassPermit adds a suggestion to the alarm about many unreachable hosts: to set mass_permit,
+// which lets rc treat them all as failed. It does nothing if that is already set.
 func (v *view) offerMassPermit(problems []wire.Problem) {
 	for i, p := range problems {
 		if p.Code == wire.AlarmWriteOffWithheld && !v.Settings().MassPermit {
@@ -113,8 +113,8 @@ func (v *view) offerMassPermit(problems []wire.Problem) {
 	}
 }
 
-// repeatsRack reports whether an event is redundant: it starts or ends a device quarantine that the
-// events for an unreachable rack already cover.
+// repeatsRack reports whether an event is redundant: it takes a device out of service or returns
+// it, and the events for the device's unreachable rack already say so.
 func (v *view) repeatsRack(r *eventlog.Record) bool {
 	a := v.Agent(r.Host)
 	return a != nil && a.SilentRack != "" && r.Device != "" && r.Reason == model.ReasonWorkerLost.String()

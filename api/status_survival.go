@@ -32,10 +32,10 @@ func hostRacks(table *fsm.View) (racks []string) {
 	return racks
 }
 
-// survival determines whether the voters keep a quorum after losing any one rack. The verdict is
-// nil if no racks are configured. It returns a problem only if moving controllers would help;
-// controllers that are down are reported elsewhere. otherRacks lists additional racks that a
-// controller could move to.
+// survival determines whether the voting controllers keep a quorum after losing any one rack. The
+// first result is nil if no racks are configured. It returns a problem only if moving controllers
+// would help; controllers that are down are reported elsewhere. otherRacks lists additional racks
+// that a controller could move to.
 func survival(peers []wire.RaftPeer, otherRacks []string) (*wire.RackSurvival, []wire.Problem) {
 	l := layoutOf(peers, otherRacks)
 	if len(l.racks) == 0 {
@@ -97,12 +97,12 @@ func layoutOf(peers []wire.RaftPeer, otherRacks []string) layout {
 // names returns the racks, sorted.
 func (l layout) names() []string { return slices.Sorted(maps.Keys(l.racks)) }
 
-// perRack is the most voters that a rack may have.
+// perRack is the most voting controllers that a rack can have without its loss breaking the quorum.
 func (l layout) perRack() int { return l.quorum.Voters - l.quorum.Needed }
 
 // verdict reports whether the cluster survives the loss of any one rack, and lists the racks whose
-// loss would break the quorum. It allows for the worst case, in which all unplaced voters are in
-// the lost rack.
+// loss would break the quorum. It allows for the worst case, in which all voting controllers with
+// no configured rack are in the lost one.
 func (l layout) verdict() (_ wire.Survival, decisive []string) {
 	certain := true
 	for _, rack := range l.names() {
@@ -121,7 +121,7 @@ func (l layout) verdict() (_ wire.Survival, decisive []string) {
 	return wire.Survives, nil
 }
 
-// sentence returns a verdict in words.
+// sentence says in English whether the cluster survives the loss of any one rack.
 func (l layout) sentence(s *wire.RackSurvival) string {
 	switch {
 	case s.Verdict == wire.Survives:

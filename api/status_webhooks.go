@@ -16,8 +16,8 @@ type Findings struct {
 	// Problems has Posted set on each problem whose start another webhook has reported, but whose
 	// end no other webhook would report.
 	Problems []model.Problem
-	// Silent is true for failed controllers and unreachable hosts. Their other problems cannot be
-	// observed, but may persist.
+	// Silent is true for the names of failed controllers and unreachable hosts. Their other
+	// problems cannot be observed, but may persist.
 	Silent map[string]bool
 	// All contains every problem of rc status, including those that Problems omits.
 	All []wire.Problem
@@ -57,7 +57,8 @@ func (s *server) findings(ctx context.Context) (Findings, error) {
 	return out, nil
 }
 
-// subjectOf returns model.Problem.Subject, which must not change while a problem lasts.
+// subjectOf returns what a problem is about, such as a host's name. The value identifies the
+// problem in webhooks, so it must not change while the problem lasts.
 func subjectOf(p wire.Problem) string {
 	if p.Code == wire.AlarmHostDisk { // the alarm's Host is cleared when a second host's disk fills up
 		return ""
@@ -65,7 +66,8 @@ func subjectOf(p wire.Problem) string {
 	return cmp.Or(strings.TrimSpace(p.Controller+" "+p.Peer), p.Host, p.Service)
 }
 
-// isCovered reports whether another webhook or finding already reports a problem.
+// isCovered reports whether a problem needs no webhook of its own, because another webhook or
+// problem already reports it.
 func (v *view) isCovered(p wire.Problem) bool {
 	if p.PartOf != "" && p.Code != wire.ProblemUnreachable { // rack_silent names only hosts
 		for _, rack := range v.SilentRacks() {

@@ -9,20 +9,22 @@ import (
 )
 
 const (
-	// Computing advice may use 1/adviceShare of one CPU core, with bursts of up to adviceBurst.
+	// Computing advice on how a queued job could start sooner may use 1/adviceShare of one CPU
+	// core, with bursts of up to adviceBurst.
 	adviceShare = 10
 	adviceBurst = 2 * time.Second
 )
 
-// adviceParams are the parameters of GET /v1/explain for advice.
+// adviceParams are the parameters of GET /v1/explain that ask how a queued job could start sooner.
 var adviceParams = []parameter{
 	{"advice", "also list up to two other options with which the job would start much sooner; a busy controller omits them", false},
 	{"min_runtime_seconds", "with advice: the shortest time limit that the job can have", uint64(0)},
 	{"never_preemptible", "with advice: the job cannot be preemptible", false},
 }
 
-// adviceBudget limits the CPU time spent on advice. On a large cluster, advice for one job requires
-// many forecasts, and a script can start thousands of waiting clients.
+// adviceBudget limits the CPU time spent on finding options with which a queued job would start
+// sooner. On a large cluster, that takes many start time forecasts for each job, and a script can
+// start thousands of waiting clients.
 type adviceBudget struct {
 	mu    sync.Mutex // guards until, and is held while advice is computed
 	until time.Time  // when the budget will be fully replenished

@@ -11,15 +11,16 @@ import (
 // computation scans all devices.
 const maxLimitWaits = 100
 
-// limitWaits finds the jobs in a list that are blocked by a hard limit. The zero value is ready for
-// use.
+// limitWaits finds the jobs in a list that are blocked by a hard limit, the cap on how many GPUs
+// their owner can occupy. The zero value is ready for use.
 type limitWaits struct {
 	counted map[string]int64
 	reached map[string]bool // by user: the limit blocks an earlier job, which can hold back later ones
 	known   map[limitShape]bool
 }
 
-// limitShape is the cache key of limitWaits. A hard limit treats jobs with the same shape alike.
+// limitShape is the cache key of limitWaits. It has the properties of a job that determine whether
+// its owner's GPU limit blocks it.
 type limitShape struct {
 	user, selector, pinned string
 	perHost, hosts         int

@@ -72,7 +72,8 @@ func (f LogFilter) historyQuery(last uint64) journal.Query {
 	return q
 }
 
-// fromEvents returns the events in memory as a source for a historyQuery.
+// fromEvents returns a function that searches the events in memory for the history of a job or
+// device.
 func (s *server) fromEvents(about LogFilter) spanSource {
 	records, known := eventlog.All(s.backend.Events()), eventlog.Known(s.backend.Events())
 	return func(q journal.Query) iter.Seq[journal.Span] {
@@ -100,8 +101,8 @@ func (s *server) fromEvents(about LogFilter) spanSource {
 	}
 }
 
-// printStep formats an applied entry. If the Raft log no longer contains the entry, the result has
-// events but no lines.
+// printStep formats an applied Raft log entry. If the log no longer contains the entry, the result
+// describes its events but not the commands that caused them.
 func (s *server) printStep(index uint64, records []*eventlog.Record) *journal.Entry {
 	page, err := s.backend.RaftLog(index, 1)
 	if err != nil || len(page.Entries) == 0 || page.Entries[0].Index != index {
@@ -115,7 +116,8 @@ func beginsGeneration(e journal.Event) bool { return e.Kind == journal.Generatio
 // submits reports whether e is the submission of the filter's job, which is its first event.
 func (f LogFilter) submits(e journal.Event) bool { return e.Kind == journal.Queued && f.isJob(e.Job) }
 
-// inHistory reports whether addSteps needs the entry of an event.
+// inHistory reports whether addSteps needs the log entry with the event e: e concerns the filter's
+// job or device, or marks a restore or recovery of the cluster.
 func (f LogFilter) inHistory(e journal.Event) bool { return f.explains(e) || beginsGeneration(e) }
 
 // explains reports whether e is a step in the history of the filter's job or device.
