@@ -30,9 +30,9 @@ type backlog struct {
 	tasks    []task // the first one is running
 	bytes    int    // total size of tasks
 	received uint64 // index of the last command that raft has delivered
-	// inherited is the index of the last command in the log when the node started or won an
-	// election, or 0 if a snapshot covers that command. Raft delivers the command only once it is
-	// known to be committed.
+	// inherited is the index of the last command that was already in the log when the node started
+	// or won an election, or 0 if a snapshot covers that command. The node is replaying its log
+	// until it has applied that command, which raft delivers only once it is known to be committed.
 	inherited uint64
 }
 
@@ -64,8 +64,8 @@ func (b *backlog) add(bytes int, run func()) {
 	}
 }
 
-// work runs tasks until the queue is empty. After a halt or a shutdown, each task returns
-// immediately.
+// work runs tasks until the queue is empty. If the node has shut down or halted on a fatal error,
+// each task returns immediately.
 func (b *backlog) work() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

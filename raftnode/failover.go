@@ -77,9 +77,9 @@ func (l *lastLeader) transferredTo(term uint64) bool {
 	return l.end == command.ObservedTransfer && l.term+1 == term
 }
 
-// explain returns why this node has become the leader. epochTerm is the term of the previous epoch.
-// Leaders of later terms are skipped: they served no requests, so they neither caused nor ended the
-// outage.
+// explain returns why this node has become the leader. epochTerm is the Raft term of the last
+// leader that began serving requests. Leaders of later terms are skipped: they served none, so they
+// neither caused nor ended the outage.
 func (l *lastLeader) explain(epochTerm uint64) command.Failover {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -46,8 +46,8 @@ func TestDocumentedAssumptionsNameThisRaftVersionAndExistingTests(t *testing.T) 
 	}
 }
 
-// Otherwise, a former leader could acknowledge entries to the new leader before they are on its
-// disk.
+// A leader that learns of a later term must store it before responding. Otherwise, it could
+// acknowledge entries to the new leader before they are on its disk.
 func TestRaftStoresALaterTermBeforeItResponds(t *testing.T) {
 	const write = 100 * time.Millisecond
 	var slow atomic.Value
@@ -126,7 +126,8 @@ func (deaf) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	return near, nil
 }
 
-// raftConn relies on this, because it only extends deadlines that raft has set.
+// raftConn, our wrapper for raft's connections, only extends deadlines that raft has set. A request
+// without a deadline could therefore hang forever.
 func TestRaftSetsADeadlineForEachRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener, err := bubble.NewNetwork().Listen("c1:7001")

@@ -12,8 +12,9 @@ const (
 	// silentAfter is how long a request must have waited before failing for its link to count as
 	// silent (timed out) rather than refused.
 	silentAfter = time.Second
-	// silentWait is the timeout for new connections on a silent link. Gossip uses a longer timeout,
-	// so it marks a link as working again if the link is merely slow.
+	// silentWait is the timeout for new connections to a controller whose last request timed out.
+	// The periodic status exchange between controllers (gossip) uses a longer timeout, so it marks
+	// the link as working again if it is merely slow.
 	silentWait = 400 * time.Millisecond
 )
 
@@ -26,7 +27,8 @@ const (
 	linkSilent
 )
 
-// links contains the state of the link to each address. The zero value is ready for use.
+// links records, for each controller address, whether the last request to it succeeded, was refused
+// or timed out. The zero value is ready for use.
 type links struct {
 	mu     sync.Mutex // guards states
 	states map[string]linkState

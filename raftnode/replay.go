@@ -66,8 +66,8 @@ func (b *backlog) inherit(log *logStore, snapshotIndex uint64) {
 	b.inherited = log.lastCommand(snapshotIndex).Index
 }
 
-// limitInherited records that the commands after index will not be replayed, because a leader has
-// replaced them.
+// limitInherited records that the commands after index no longer have to be applied before the
+// replay counts as finished, because a leader has overwritten them.
 func (b *backlog) limitInherited(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	"rcd/jepsen/bubble"
 )
 
-// applyDelays slows down the state machines of a rig, and records the failover that each new leader
-// reports.
+// applyDelays slows down the state machines of a test cluster, and records the cause and duration
+// of the failover that each new leader reports.
 type applyDelays struct {
 	mu        sync.Mutex // guards the next fields
 	byNode    map[string]time.Duration
@@ -35,7 +35,8 @@ func (a *applyDelays) of(id string) time.Duration {
 	return a.byNode[id]
 }
 
-// epochs returns and clears the recorded failovers, one for each attempt to begin an epoch.
+// epochs returns and clears the recorded failovers. There is one for each attempt by a new leader
+// to begin serving requests.
 func (a *applyDelays) epochs() []command.Failover {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -48,7 +48,7 @@ const (
 type reserve struct {
 	path string
 	// low is set if the disk may be full. halfUsed and usedUp are set when the log has consumed
-	// half or all of the reserved space.
+	// half or all of the space that was preallocated for it.
 	low, halfUsed, usedUp atomic.Bool
 	// failed is set if the last write of entries failed. On a copy-on-write file system, that can
 	// happen despite the reserve.
@@ -79,8 +79,9 @@ func (r *reserve) afterWrite(logs []*raft.Log, err error) {
 	}
 }
 
-// keep refills the reserve. It returns an error only if the disk is too full for that. A file
-// system without fallocate simply has no reserve, and the next write reveals any other failure.
+// keep tops up the space that is preallocated for the log. It returns an error only if the disk is
+// too full for that. A file system without fallocate simply has no reserve, and the next write
+// reveals any other failure.
 func (r *reserve) keep() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -173,9 +174,9 @@ func (d *disk) full(now time.Time, limit time.Duration) bool {
 	return false
 }
 
-// DiskFull reports whether the disk is full, so that the log's reserve must be saved for commands
-// that free space. Propose does not check this, so its caller must reject all other commands.
-// DiskFull never blocks on the disk.
+// DiskFull reports whether the disk is full, so that the space preallocated for the Raft log must
+// be saved for commands that free space. Propose does not check this, so its caller must reject all
+// other commands. DiskFull never blocks on the disk.
 func (n *Node) DiskFull() bool {
 	r := n.running()
 	if r == nil || !n.store.reserve.low.Load() {
@@ -190,7 +191,8 @@ func (n *Node) DiskFull() bool {
 	return !n.store.reserve.writable.Load()
 }
 
-// DiskID returns room.Disk.ID for the disk of the log, or "" before the first write.
+// DiskID returns an identifier (room.Disk.ID) of the disk that stores the Raft log, or "" before
+// the first write.
 func (n *Node) DiskID() string {
 	id, _ := n.store.reserve.diskID.Load().(string)
 	return id
@@ -200,14 +202,15 @@ func (n *Node) DiskID() string {
 // not used up.
 func (r *reserve) inUse() bool { return r.low.Load() && !r.usedUp.Load() }
 
-// checkWithRoom refills the reserve, and then tests the disk by calling write.
+// checkWithRoom tops up the space preallocated for the Raft log, and then tests the disk by calling
+// write.
 func (n *Node) checkWithRoom(ctx context.Context, write func(path string) error) error {
 	return n.disk.try(ctx, func(path string) error { return cmp.Or(n.store.reserve.keep(), write(path)) })
 }
 
 // checkLowDisk starts a background check if the disk may be full. Raft's own writes do not reveal a
-// full disk, because they succeed while the reserve lasts. The check continues until the disk has
-// space and the reserve has been refilled.
+// full disk, because they succeed while the log's preallocated space lasts. The check continues
+// until the disk has room and that space has been allocated again.
 func (w *watchdog) checkLowDisk(now time.Time) {
 	n, r := w.node, w.instance
 	if !n.store.reserve.low.Load() || now.Sub(w.checked) < supportInterval || !w.checkingLow.CompareAndSwap(false, true) {

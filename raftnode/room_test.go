@@ -11,7 +11,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// The reserve starts at the offset that usedBytes reads from bbolt's meta pages.
+// The log's spare disk space is preallocated from the offset that usedBytes reads out of bbolt's
+// meta pages, so that offset must be where bbolt's data really ends.
 func TestUsedBytesMatchesTheSizeThatBboltReports(t *testing.T) {
 	dir := t.TempDir()
 	s, err := openLogStore(dir)

@@ -37,7 +37,8 @@ const (
 	snapshotRefusedPause = 100 * time.Millisecond
 )
 
-// snapshotCosts compares the cost of a replay with that of a snapshot.
+// snapshotCosts compares the time that a restart would spend reapplying log entries with the time
+// that writing a snapshot takes.
 type snapshotCosts struct {
 	mu       sync.Mutex    // guards the next fields
 	applying time.Duration // time spent applying entries since the start

@@ -27,12 +27,13 @@ const (
 	// pause between two searches. A shorter replay is not worth another election.
 	replayGrace = 200 * time.Millisecond
 
-	// handOverCheck is how often a tie-breaker looks for a successor while it is the leader. It
-	// also remains the leader for at least this long, so that requests that were waiting for a
-	// leader can complete.
+	// handOverCheck is how often a leader that is a tie-breaker (a controller that votes but avoids
+	// leading) looks for a successor. It also remains the leader for at least this long, so that
+	// requests that were waiting for a leader can complete.
 	handOverCheck = time.Second
-	// handOverPause is the minimum time between two handovers, because each one starts a holdoff
-	// and the successor may fail again.
+	// handOverPause is the minimum time between two transfers of leadership by a tie-breaker. Each
+	// transfer suspends the detection of lost jobs while agents reconnect, and the successor may
+	// fail again.
 	handOverPause = 5 * time.Minute
 	// handOverRetry is the pause after a failed handover. It doubles up to handOverPause, because
 	// the leader accepts no changes during an attempt.
@@ -41,11 +42,11 @@ const (
 	takeOverTimeout = 2 * time.Second
 )
 
-// TieBreaker reports whether this node is the last choice as a leader.
+// TieBreaker reports whether this node votes but avoids leading: it leads only as a last choice.
 func (n *Node) TieBreaker() bool { return n.reports.own().TieBreaker }
 
-// SetTieBreaker changes Config.TieBreaker. It does not wait for the other controllers to learn of
-// the change.
+// SetTieBreaker sets whether this node avoids leading (Config.TieBreaker). It does not wait for the
+// other controllers to learn of the change.
 func (n *Node) SetTieBreaker(on bool) {
 	n.reports.mu.Lock()
 	defer n.reports.mu.Unlock()
@@ -55,7 +56,7 @@ func (n *Node) SetTieBreaker(on bool) {
 	}
 }
 
-// isTieBreaker reports whether a member has last reported that it is a tie-breaker.
+// isTieBreaker reports whether a member, according to its latest report, votes but avoids leading.
 func (n *Node) isTieBreaker(id string) bool {
 	if id == n.config.NodeID {
 		return n.TieBreaker()
@@ -70,8 +71,8 @@ type candidate struct {
 	tieBreaker bool
 }
 
-// compare orders candidates whose logs are equal: tie-breakers come last, and otherwise the lower
-// ID comes first.
+// compare orders candidates whose logs are equal, best first. Tie-breakers, which avoid leading,
+// come last. Otherwise, the lower ID comes first.
 func (a candidate) compare(b candidate) int {
 	switch {
 	case a.tieBreaker == b.tieBreaker:
@@ -82,8 +83,8 @@ func (a candidate) compare(b candidate) int {
 	return -1
 }
 
-// compareVoters applies candidate.compare to two voters, using the tie-breaker status that each
-// last reported.
+// compareVoters orders two voters by preference as leader (see candidate.compare), using what each
+// last reported about whether it avoids leading.
 func (n *Node) compareVoters(a, b string) int {
 	return candidate{a, n.isTieBreaker(a)}.compare(candidate{b, n.isTieBreaker(b)})
 }
@@ -189,14 +190,14 @@ type successors struct {
 	ready string
 	// slow responds to heartbeats, but has not responded to the request in time.
 	slow string
-	// Tie-breakers are recorded here instead of in ready and slow.
+	// Voters that avoid leading (tie-breakers) are recorded here instead of in ready and slow.
 	readyTieBreaker, slowTieBreaker string
 	// declined is replaying its log or cannot write to its disk.
 	declined string
 }
 
-// findSuccessors probes the other voters, and returns as soon as one that is not a tie-breaker is
-// ready.
+// findSuccessors asks the other voters whether they could take over as leader. It returns as soon
+// as one is ready, unless that one is a tie-breaker, which avoids leading.
 func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration, request probeRequest) (found successors) {
 	others, _ := r.otherVoters()
 	var asking sync.WaitGroup
@@ -249,8 +250,8 @@ func (r *instance) responds(id string, within time.Duration) bool {
 	return r.transport.ackedSince([]string{id}, r.raft.CurrentTerm(), time.Now().Add(-within)) > 0
 }
 
-// handOver runs until ctx ends. Whenever this node is both the leader and a tie-breaker, it tries
-// to transfer leadership to a regular voter.
+// handOver runs until ctx ends. Whenever this node is the leader although it is configured to avoid
+// leading (a tie-breaker), it tries to transfer leadership to a regular voter.
 func (n *Node) handOver(ctx context.Context) {
 	r := n.running()
 	var notBefore time.Time

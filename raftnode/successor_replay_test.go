@@ -11,13 +11,13 @@ import (
 )
 
 func TestAReplayingVoterIsAWorseSuccessorThanAnyOther(t *testing.T) {
-	// c2 declines to lead if its replay is long. If the replay is short, c2 does not answer the
-	// probe until it has finished.
+	// These are numbers of entries for c2 to replay. With the first, c2 declines to lead. With the
+	// second, it does not answer the leader's readiness probe until it has finished.
 	const declines, misses = 2 * replayBacklog, replayBacklog - 50
 	const late, tooLate = successorTimeout + 50*time.Millisecond, slowSuccessorTimeout + 50*time.Millisecond
 	for name, tt := range map[string]struct {
 		entries    int
-		tieBreaker bool          // c3's role
+		tieBreaker bool          // whether c3 avoids leading
 		delay      time.Duration // of c3's answer
 	}{
 		"declined, tie-breaker":             {declines, true, 0},

@@ -8,11 +8,12 @@ import (
 	"rcd/jepsen/bubble"
 )
 
-// firstBreaksTies makes c1 a tie-breaker. By its ID, it would be the first choice.
+// firstBreaksTies makes c1 a tie-breaker, which votes but avoids leading. By its ID, c1 would
+// otherwise be the first choice as leader.
 func firstBreaksTies(c *Config, _ *Deps) { c.TieBreaker = c.NodeID == "c1" }
 
-// settled waits for handovers to finish and for logs and reports to reach every node, and then
-// returns the leader.
+// settled waits for leadership transfers to finish and for logs and status reports to reach every
+// node, and then returns the leader.
 func (r *rig) settled() *host {
 	r.t.Helper()
 	r.leader()
