@@ -34,13 +34,14 @@ type AgainRequest struct {
 	Secrets []string `json:"secrets,omitempty"`
 	// Stdio must be given if the earlier job had a terminal or read its stdin, because input is not stored.
 	Stdio *string `json:"stdio,omitempty"`
-	// Mirror describes Bundle, and is replaced whenever the files are.
+	// Mirror describes the submitter's project that Bundle was made from, such as its path. It is
+	// replaced whenever the files are.
 	Mirror *model.Mirror `json:"mirror,omitempty"`
 	// Volumes replaces all volumes of the earlier job.
 	Volumes      *model.Volumes `json:"volumes,omitempty"`
 	VolumeSubdir *string        `json:"volume_subdir,omitempty"`
-	// Bundle or Files replaces the job's files. One of them is required if the earlier job used
-	// Files, or if its bundle is no longer stored.
+	// Bundle (an uploaded project) or Files replaces the job's files. One of them is required if
+	// the earlier job used Files, or if its uploaded project is no longer stored.
 	Bundle *Bundle `json:"bundle,omitempty"`
 	Files  bool    `json:"files,omitempty"`
 	// Results and NoResults are alternatives: setting one clears the inherited value of the other.
@@ -49,8 +50,9 @@ type AgainRequest struct {
 	From      *[]string `json:"from,omitempty"`
 
 	// DeviceID replaces the selector and the device and host counts. Selector, GPUs, or Hosts
-	// greater than 1 replaces any explicitly named devices, and keeps the other options. Any of
-	// these fields also moves the job out of its hold, unless Hold is set.
+	// greater than 1 replaces any explicitly named devices, and keeps the other options. Unless
+	// Hold is set, any of these fields also moves the job out of the hold (interactive GPU
+	// reservation) in which it ran.
 	DeviceID string `json:"device_id,omitempty"`
 	Selector string `json:"selector,omitempty"`
 	// GPUs is the number of GPUs on each host. If it is 0, the job runs in a CPU slot, and the GPU
@@ -58,8 +60,8 @@ type AgainRequest struct {
 	GPUs  *int `json:"gpus,omitempty"`
 	Count int  `json:"count,omitempty"`
 	Hosts int  `json:"hosts,omitempty"`
-	// Hold or Job names the hold or running job to run inside. The new job then has no selector,
-	// priority or retries.
+	// Hold or Job names the interactive GPU reservation or the running job whose devices the new
+	// job shares. The new job then has no selector, priority or retries.
 	Hold string `json:"hold,omitempty"`
 	Job  string `json:"job,omitempty"`
 
@@ -71,20 +73,20 @@ type AgainRequest struct {
 	SessionSeconds int64    `json:"session_seconds,omitempty"`
 	// Resume starts the new job with the results of the earlier one, which must have ended.
 	Resume bool `json:"resume,omitempty"`
-	// ResumeSaved is as in SubmitRequest.
+	// ResumeSaved resumes from the files stored by the last rc save instead of the latest results.
 	ResumeSaved bool `json:"resume_saved,omitempty"`
 }
 
 // ArrayAgainRequest is the body of POST /v1/arrays/{id}/again.
 type ArrayAgainRequest struct {
-	// Job contains the changes for every member.
+	// Job contains the changes for every job of the array.
 	Job AgainRequest `json:"job,omitempty"`
 	// Failed resubmits only the members that did not succeed, with their original values and
 	// indexes. The array must have ended.
 	Failed bool `json:"failed,omitempty"`
-	// Each replaces the values of existing axes with the same names, and adds any new axes. It
-	// cannot be combined with Failed. It must include either all columns of an existing table or
-	// none.
+	// Each replaces the values of the array's parameters that have the same names, and adds any new
+	// parameters. It cannot be combined with Failed. Of parameters that vary together (see
+	// Axis.Table), it must include either all or none.
 	Each     []Axis `json:"each,omitempty"`
 	AtOnce   *int   `json:"at_once,omitempty"`
 	MaxFails *int   `json:"max_fails,omitempty"`

@@ -21,7 +21,8 @@ type ArrayRequest struct {
 	// Job is the template for every member. {NAME} in its command and environment values is
 	// replaced by the member's value for the axis NAME.
 	Job SubmitRequest `json:"job"`
-	// Each lists the axes. The last axis or table varies fastest.
+	// Each lists the parameters to vary, with their values. The last parameter, or the last table
+	// of parameters that vary together, varies fastest.
 	Each []Axis `json:"each"`
 	// AtOnce is how many members may run at the same time; 0: no limit.
 	AtOnce int `json:"at_once,omitempty"`
@@ -56,7 +57,8 @@ type Array struct {
 	// Command is the command with its {NAME} placeholders. For the jobs of POST /v1/jobs:batch, it is
 	// that of the first job.
 	Command []string `json:"command"`
-	// Axes are the names of the axes; omitted for the jobs of POST /v1/jobs:batch.
+	// Axes lists the names of the parameters that vary between the array's jobs, such as "lr" and
+	// "seed". It is omitted for the jobs of POST /v1/jobs:batch.
 	Axes []string `json:"axes,omitempty"`
 
 	// Size is the number of members, and the sum of the five counts after it.
@@ -66,7 +68,8 @@ type Array struct {
 	Succeeded int `json:"succeeded"`
 	Failed    int `json:"failed"`
 	Cancelled int `json:"cancelled"`
-	// CutShort is the number of successful members that have Job.CutShort set.
+	// CutShort is the number of successful members that exited after being warned of their time
+	// limit, so that their work may be incomplete.
 	CutShort int `json:"cut_short,omitempty"`
 
 	AtOnce   int `json:"at_once,omitempty"`
@@ -75,12 +78,12 @@ type Array struct {
 	// account, and no member has started. Further members go there only if no other host can run
 	// them. It is omitted once the array has ended.
 	AvoidedHosts []string `json:"avoided_hosts,omitempty"`
-	// SharedHosts is as in Job.
+	// SharedHosts lists hosts on which other users' jobs could read the array's secrets. See Job.
 	SharedHosts []string `json:"shared_hosts,omitempty"`
-	// DiskWarning is as in Job.
+	// DiskWarning warns the submitter if they are the largest user of a nearly full disk. See Job.
 	DiskWarning string `json:"disk_warning,omitempty"`
-	// Repeats and RepeatedBy are as in Job. RepeatedBy also lists jobs that rerun a single member.
-	// It is omitted from queue listings and from the response to a change.
+	// Repeats is the job or array that this array reruns. RepeatedBy lists reruns of this array or
+	// of a single member, and is omitted from queue listings and from the response to a change.
 	Repeats    string   `json:"repeats,omitempty"`
 	RepeatedBy []string `json:"repeated_by,omitempty"`
 	// Message is why the rest of the array was cancelled, if it was.
@@ -110,11 +113,11 @@ func (a *Array) Count(state ArrayState) int {
 	return 0
 }
 
-// ArrayMember summarizes one member of an array. GET /v1/jobs/{id} returns the full job.
+// ArrayMember summarizes one job of an array. GET /v1/jobs/{id} returns the full job.
 type ArrayMember struct {
 	JobID  string   `json:"job_id"`
 	Index  int      `json:"index"`            // of its combination, from 0, as in RC_ARRAY_INDEX
-	Values []string `json:"values,omitempty"` // in the order of Array.Axes
+	Values []string `json:"values,omitempty"` // its parameter values, in the order of Array.Axes
 	// Result is how the array counts the member. State, ExitCode, Code, Message, Origin and CutShort are those of its Job.
 	Result   ArrayState `json:"result"`
 	State    string     `json:"state"`
@@ -123,7 +126,7 @@ type ArrayMember struct {
 	Message  string     `json:"message,omitempty"`
 	Origin   string     `json:"origin,omitempty"`
 	CutShort bool       `json:"cut_short,omitempty"`
-	// SetupFailed is as in Job.
+	// SetupFailed is set if building the job's environment failed, so its program never started.
 	SetupFailed bool `json:"setup_failed,omitempty"`
 
 	DeviceID   string     `json:"device_id,omitempty"`
@@ -131,7 +134,7 @@ type ArrayMember struct {
 	FinishedAt *time.Time `json:"finished_at,omitempty"`
 	// DurationMS is how long it ran, or has run so far, in milliseconds.
 	DurationMS int64 `json:"duration_ms,omitempty"`
-	Work       *Work `json:"work,omitempty"` // as in Job
+	Work       *Work `json:"work,omitempty"` // the state of its result files, as in Job
 
 	// LastLine is the last nonblank line of the member's logs, if requested. It has at most
 	// MaxLastLine bytes and no control characters. For a line that was redrawn, such as a progress

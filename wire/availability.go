@@ -14,16 +14,16 @@ type Availability string
 // A device's availability is the first of these values that applies.
 const (
 	DeviceQuarantined Availability = "quarantined"
-	DeviceUndeclared  Availability = "undeclared" // see DeviceView.NotDeclared
+	DeviceUndeclared  Availability = "undeclared" // its host no longer lists it
 	DeviceNoContact   Availability = "no_contact" // its host is unreachable; a job may still be running
 	DeviceBusy        Availability = "busy"
 	DeviceDrained     Availability = "drained"
-	DeviceClaimed     Availability = "claimed"      // see DeviceView.ClaimedFor and AwaitsRanks
-	DeviceDisplay     Availability = "display_card" // see DeviceView.Display
-	DeviceFull        Availability = "full"         // see DeviceView.Full
-	DeviceUsedOutside Availability = "used_outside" // see DeviceView.UsedOutside
-	DeviceForeign     Availability = "foreign"      // see DeviceView.Foreign
-	DeviceReserved    Availability = "reserved"     // see DeviceView.ReservedFor
+	DeviceClaimed     Availability = "claimed"      // promised to a queued job, or its last job is ending on other hosts
+	DeviceDisplay     Availability = "display_card" // a display GPU, which jobs must request by name or model
+	DeviceFull        Availability = "full"         // programs outside rc use most of its memory
+	DeviceUsedOutside Availability = "used_outside" // a program outside rc uses it
+	DeviceForeign     Availability = "foreign"      // its host belongs to a group that the user is not in
+	DeviceReserved    Availability = "reserved"     // saved for a queued job that needs several devices
 	DeviceFree        Availability = "free"
 )
 

@@ -1,6 +1,7 @@
 package wire
 
-// Bundle identifies the files that a job starts with. See model.Bundle.
+// Bundle identifies a set of files that the controllers store: an uploaded project or a job's
+// results. See model.Bundle.
 type Bundle struct {
 	ID    string `json:"id"`
 	Files int64  `json:"files"`
@@ -13,19 +14,20 @@ type Bundle struct {
 // BundleState is the response to POST /v1/bundles and POST /v1/bundles/{id}/store.
 type BundleState struct {
 	ID string `json:"id"`
-	// Missing are the objects that the client must send, by their SHA-256.
+	// Missing lists the SHA-256 hashes of the pieces of the upload that the client must still send.
 	Missing []string `json:"missing,omitempty"`
-	// Stored is set once a quorum of controllers has the bundle on disk, so that a job can refer to
-	// it.
+	// Stored is set once a quorum of controllers has the uploaded files on disk, so that a job can
+	// refer to them.
 	Stored bool `json:"stored"`
 	// PendingBytes is how much data other controllers must still receive before Stored is set.
 	PendingBytes int64 `json:"pending_bytes,omitempty"`
 }
 
-// ObjectMediaType is the media type of the manifest and the other objects of a bundle.
+// ObjectMediaType is the media type in which the file list (manifest) and file contents of a Bundle
+// are transferred.
 const ObjectMediaType = "application/octet-stream"
 
-// Codes of errors about bundles.
+// Codes of errors about bundles, which are uploaded projects and jobs' stored results.
 const (
 	CodeBundleUnsupported = "bundle_unsupported" // 409: a controller, or each host that could run the job, is too old
 	CodeBundleTooLarge    = "bundle_too_large"   // 413: larger than the limit for one bundle

@@ -5,8 +5,9 @@ package wire
 type CA struct {
 	Pin         string `json:"pin"`         // SHA-256 of the public key, in hexadecimal digits
 	Certificate string `json:"certificate"` // PEM
-	// KeyStale is set after the CA has been replaced if the cluster key in the leader's
-	// configuration is not the secret of the new CA. The leader then cannot add controllers.
+	// KeyStale is set if the CA has been replaced, but the leader's configuration does not have the
+	// cluster key (the controllers' shared secret) that belongs to the new CA. The leader then
+	// cannot add controllers.
 	KeyStale bool `json:"key_stale,omitempty"`
 }
 

@@ -34,7 +34,7 @@ func (c Card) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// CardsText returns the cards of a job for display, or "" if none is known.
+// CardsText describes a job's GPUs for display, or returns "" if none is known.
 func CardsText(cards []Card) string {
 	var texts []string
 	for _, c := range cards {

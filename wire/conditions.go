@@ -9,8 +9,8 @@ import (
 	"rcd/model"
 )
 
-// GPUConditions are the conditions under which a job has run on one NVIDIA GPU. A value that was not
-// measured is omitted.
+// GPUConditions records what may have affected a job's speed on one NVIDIA GPU: clock speeds,
+// throttling and use by other programs. A value that was not measured is omitted.
 type GPUConditions struct {
 	// Name is the device's name on its host, such as gpu0.
 	Name string `cbor:"1,keyasint" json:"name"`
@@ -63,7 +63,7 @@ func conditionsOf(all []model.GPUConditions) *[]GPUConditions {
 	return &list
 }
 
-// Conditions returns the conditions of each NVIDIA GPU. u may be nil.
+// Conditions returns the clock speeds, throttling and outside use of each NVIDIA GPU. u may be nil.
 func (u *Used) Conditions() []GPUConditions {
 	if u == nil || u.GPUs == nil {
 		return nil
@@ -71,8 +71,8 @@ func (u *Used) Conditions() []GPUConditions {
 	return *u.GPUs
 }
 
-// ConditionFigures is like Figures, but returns the conditions of each GPU. It also lists values
-// that were not measured.
+// ConditionFigures returns name and value pairs for display that describe each GPU's clock speeds,
+// throttling and outside use. Unlike Figures, it also lists values that were not measured.
 func (u *Used) ConditionFigures() (all [][2]string) {
 	for _, c := range u.Conditions() {
 		all = append(all,
@@ -130,8 +130,8 @@ func (t *Throttled) text() string {
 func secondsText(n uint32) string { return (time.Duration(n) * time.Second).String() }
 
 // Disturbance returns a one-line summary of the GPUs that were throttled by heat or hardware, or
-// used by a process outside rc. It returns "" if there are none. Pass either one job or all ranks
-// of a multi-node job.
+// used by a process outside rc. It returns "" if there are none. Pass either one job or, for a
+// multi-node job, the Job of each host.
 func Disturbance(jobs ...Job) string {
 	var heat, hardware, outside []string
 	for _, j := range jobs {

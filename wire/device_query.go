@@ -9,20 +9,22 @@ import (
 
 // DeviceQuery contains the parameters of GET /v1/devices. The zero value selects all devices.
 type DeviceQuery struct {
-	Slots  bool   // list CPU slots instead of other devices
+	Slots  bool   // list CPU slots (capacity for CPU-only jobs) instead of other devices
 	Prefix string // a prefix of the device ID
 	IDs    []string
 	Use    DeviceUse // "": any
 	Limit  int       // 0: no limit
 }
 
-// DeviceUse selects devices that are ready, have no job and are neither drained nor claimed.
+// DeviceUse filters devices by whether a program outside rc uses them. Its values select only
+// working devices that have no job, are not promised to a queued job, and whose host is not drained
+// for maintenance.
 type DeviceUse string
 
 // The values of DeviceUse. They correspond to DeviceCounts.Free and DeviceCounts.UsedOutside.
 const (
 	UseFree    DeviceUse = "free"
-	UseOutside DeviceUse = "outside" // by a process without a lease
+	UseOutside DeviceUse = "outside" // in use by a process outside rc
 )
 
 // SelectsID reports whether a device ID from a response matches the Slots, Prefix and IDs filters.

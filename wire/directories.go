@@ -2,9 +2,10 @@ package wire
 
 import "rcd/model"
 
-// Directories tells a host which job directories to keep, upload or delete, according to the lease
-// table at Index. Each message replaces the previous one. The leader sends it after the welcome
-// message, after each change, and after acknowledging the outcome of a job that has a directory.
+// Directories tells a host which job directories to keep, upload or delete, according to the
+// cluster state at Raft index Index. Each message replaces the previous one. The leader sends it
+// after welcoming the host's agent, after each change, and after acknowledging the outcome of a job
+// that has a directory.
 type Directories struct {
 	Generation uint64 `cbor:"1,keyasint"`
 	Index      uint64 `cbor:"2,keyasint"`
@@ -17,14 +18,14 @@ type Directories struct {
 	// MaxBytes is the max_bundle_bytes setting. The host does not need to read results that exceed
 	// it.
 	MaxBytes int64 `cbor:"5,keyasint,omitempty"`
-	// Fallbacks are directories whose files a later attempt has received. While they are listed,
-	// they do not count as last copies. Superseded are directories that the host deletes
-	// immediately. The Host field is empty in both lists.
+	// Fallbacks are directories of earlier attempts whose files a later attempt has received. While
+	// they are listed, the host does not treat them as the only copy of a job's results. Superseded
+	// are directories that the host deletes immediately. The Host field is empty in both lists.
 	Fallbacks  []model.OldDirectory `cbor:"6,keyasint,omitempty"`
 	Superseded []model.OldDirectory `cbor:"7,keyasint,omitempty"`
 }
 
-// Upload is an order to store the results of an attempt.
+// Upload tells a host to send the result files of one run of a job to the controllers.
 type Upload struct {
 	model.JobRef
 	Directory uint64 `cbor:"3,keyasint"` // the number in the directory's name
@@ -36,13 +37,14 @@ type Upload struct {
 	// determine which Unix user the job runs as.
 	Account string `cbor:"7,keyasint,omitempty"`
 	Device  string `cbor:"8,keyasint,omitempty"`
-	// Failed is set if the lease table has recorded a failure of this upload. The host retries it
+	// Failed is set if the cluster state records a failure of this upload. The host retries it
 	// every ten minutes.
 	Failed bool `cbor:"9,keyasint,omitempty"`
 	// Bundle is the ID of the project snapshot that the job was submitted with, or "".
 	Bundle string `cbor:"10,keyasint,omitempty"`
-	// Part selects which part of the results to store. Served is model.Run.Served. If it is set,
-	// the host's ResultsReport includes the sizes of both parts.
+	// Part selects which files to store: those in the Results paths, or the others that the job
+	// wrote. Served is set if the host also sends files directly to later attempts (see
+	// model.Run.Served). Its ResultsReport then includes the sizes of both parts.
 	Part   model.Part `cbor:"11,keyasint,omitempty"`
 	Served bool       `cbor:"12,keyasint,omitempty"`
 }
@@ -56,10 +58,12 @@ type DirectoryOrder struct {
 	// from an older attempt. For a file transfer, Reuse means that the target job's program ran on
 	// this host, so a missing directory must have been deleted.
 	Reuse bool `cbor:"2,keyasint,omitempty"`
-	// Layers is set if a new directory may need more files than the project snapshot. The host then
-	// requests the job's Layers.
+	// Layers is set if a new directory may need earlier results on top of the uploaded project. The
+	// host then requests the list of those results (a Layers value).
 	Layers bool `cbor:"3,keyasint,omitempty"`
-	// KeepsAll is as in model.Job, and LastResort as in model.Work.
+	// KeepsAll is set if every file that the job writes carries over to its later attempts, even
+	// outside its result paths. LastResort is set if no host had disk space for the job, so this
+	// host may delete old results even if no other copy exists.
 	KeepsAll   bool `cbor:"4,keyasint,omitempty"`
 	LastResort bool `cbor:"5,keyasint,omitempty"`
 }

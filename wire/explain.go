@@ -1,6 +1,7 @@
 package wire
 
-// Explain is the response to GET /v1/explain.
+// Explain is the response to GET /v1/explain. It says which devices a job could use, why it would
+// have to wait, and when it would start.
 type Explain struct {
 	Selector   string   `json:"selector"`
 	Matching   []string `json:"matching"`
@@ -8,7 +9,7 @@ type Explain struct {
 	QueueDepth int      `json:"queue_depth"`
 
 	JobID             string `json:"job_id,omitempty"`    // the queued job in the request, if any
-	DeviceID          string `json:"device_id,omitempty"` // the device that the job is pinned to
+	DeviceID          string `json:"device_id,omitempty"` // the device that the job requests by name
 	MaxRuntimeSeconds int64  `json:"max_runtime_seconds,omitempty"`
 	// Tolerating lists the matching devices whose time limit allows the requested runtime.
 	Tolerating []string `json:"tolerating"`
@@ -16,9 +17,9 @@ type Explain struct {
 	// them, or because their hosts belong to another group. They are not in Free.
 	Full    []string `json:"full,omitempty"`
 	Foreign []string `json:"foreign,omitempty"`
-	// Availability maps the ID of each matching device to its availability. A device is foreign if
-	// this job may not run on its host. Unlike Free, the map distinguishes reserved devices from
-	// free ones. Older controllers omit it.
+	// Availability maps the ID of each matching device to its availability. DeviceForeign means
+	// that this job may not run on the device's host. Unlike Free, the map distinguishes free
+	// devices from those reserved for a queued job. Older controllers omit it.
 	Availability map[string]Availability `json:"availability,omitempty"`
 	// Devices lists the matching devices in the order in which they become available; MoreDevices
 	// counts the others.
@@ -43,9 +44,9 @@ type ExplainedDevice struct {
 	ClaimedFor string `json:"claimed_for,omitempty"`
 	// ReservedFor is the queued job that needs several devices and for which this one is reserved.
 	ReservedFor string `json:"reserved_for,omitempty"`
-	// UsedOutside is the process that uses the GPU without a lease.
+	// UsedOutside names the process outside rc that uses the GPU, if any.
 	UsedOutside string `json:"used_outside,omitempty"`
-	// Display is as in DeviceView. A display GPU is listed even if being one excludes it from
-	// Matching.
+	// Display is set for a display GPU, which a job gets only by naming it or selecting its model.
+	// Such a GPU is listed here even if that rule excludes it from Matching.
 	Display bool `json:"display,omitempty"`
 }

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// LevelGroups is the first feature level that supports groups and hard limits.
+// LevelGroups is the first cluster feature level that supports groups (teams that own hosts) and
+// hard limits on a user's GPUs.
 const LevelGroups = 5
 
 // Guests specifies what non-members may run on a group's hosts.
@@ -32,8 +33,9 @@ type Group struct {
 	// allowed to start there. They keep running.
 	Foreign []ForeignJob `json:"foreign,omitempty"`
 
-	// Claim has the form CLAIM=VALUE. Anyone who signs in through Issuer with that claim becomes a
-	// member. SignedIn lists these additional members.
+	// Claim is an OpenID Connect claim, in the form CLAIM=VALUE. Anyone who signs in with that
+	// claim through the identity provider Issuer becomes a member. SignedIn lists these additional
+	// members.
 	Issuer   string   `json:"issuer,omitempty"`
 	Claim    string   `json:"claim,omitempty"`
 	SignedIn []string `json:"signed_in,omitempty"`
@@ -48,8 +50,8 @@ type ForeignJob struct {
 	Service   string `json:"service,omitempty"` // the name of the service that has submitted it
 	// Preemptible is set if the job will be stopped when a member's job needs its devices.
 	Preemptible bool `json:"preemptible,omitempty"`
-	// YieldAfterSeconds is how long the job's service must go without a request before it sleeps to
-	// free its devices for a member's job.
+	// YieldAfterSeconds is how long the job's service must go without a request before rc stops it
+	// to free its devices for a group member's job.
 	YieldAfterSeconds int64 `json:"yield_after_seconds,omitempty"`
 	// EndsBy is when the job reaches its time limit, which cannot be extended. It is omitted if the
 	// job has no limit, and is an estimate if the job has not started.

@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// Host is a device host, an element of the response to GET /v1/hosts.
+// Host is a machine that runs jobs, an element of the response to GET /v1/hosts.
 type Host struct {
 	Name          string    `json:"name"`
 	Rack          string    `json:"rack,omitempty"`  // the rack label of its devices
@@ -17,9 +17,9 @@ type Host struct {
 	// the difference is below 0.1 s or unknown.
 	ClockMS int64    `json:"clock_offset_ms,omitempty"`
 	Devices []string `json:"devices"`         // IDs of the devices that it declares
-	Jobs    []string `json:"jobs"`            // IDs of the jobs and holds that have a lease on it
-	Drain   *Drain   `json:"drain,omitempty"` // only while it is drained
-	// Shares lists the resources for which the host enforces per-job shares, such as
+	Jobs    []string `json:"jobs"`            // IDs of the jobs and holds that occupy its devices
+	Drain   *Drain   `json:"drain,omitempty"` // only while it is closed to new jobs for maintenance
+	// Shares lists the resources of which the host limits each job to its portion, such as
 	// "cpu+memory+pids", or is "none". It is omitted if the host has no devices or runs an older
 	// agent.
 	Shares string `json:"shares,omitempty"`
@@ -28,17 +28,17 @@ type Host struct {
 	// can read each other's variables and files. It is omitted if the host has no devices or runs
 	// an older agent.
 	Accounts []string `json:"accounts,omitempty"`
-	// UsedOutside lists the host's devices that are in use by processes without a lease.
+	// UsedOutside lists the host's devices that are in use by processes outside rc.
 	UsedOutside []OutsideUse `json:"used_outside,omitempty"`
-	// Cannot lists the capabilities that the host currently lacks.
+	// Cannot lists what the host currently cannot do, such as run containers.
 	Cannot []Inability `json:"cannot,omitempty"`
 }
 
-// OutsideUse is the use of a GPU by a process without a lease.
+// OutsideUse is the use of a GPU by a process outside rc.
 type OutsideUse struct {
 	DeviceID string `json:"device_id"`
 	Process  string `json:"process"`        // such as "python (pid 4711)"
-	Full     bool   `json:"full,omitempty"` // as in DeviceView
+	Full     bool   `json:"full,omitempty"` // such processes use most of the GPU's memory
 }
 
 // HostState is the state of a device host.

@@ -2,8 +2,8 @@ package wire
 
 import "strings"
 
-// HeldLevel returns a message that names the controllers whose max_feature_level keeps the feature
-// level from rising, and says what to do. It returns "" if there are none.
+// HeldLevel returns a message that names the controllers whose max_feature_level setting keeps the
+// cluster from enabling newer features, and says what to do. It returns "" if there are none.
 func HeldLevel(peers []RaftPeer) string {
 	var ids []string
 	for _, p := range peers {
