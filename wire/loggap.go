@@ -15,7 +15,7 @@ type LogGap struct {
 	// The entries are between From and Until. Each is omitted if it is not known.
 	From  *time.Time `json:"from,omitempty"`
 	Until *time.Time `json:"until,omitempty"`
-	// OnlyEffects is set if the commands are known, but their effects are not.
+	// OnlyEffects is set if the commands in the range are known, but not what they changed.
 	OnlyEffects bool `json:"only_effects,omitempty"`
 }
 

@@ -15,8 +15,8 @@ const (
 	KindDecision    = "decision"     // commands that were rejected or repeated
 )
 
-// KindNeedsEffects reports whether kind filters commands by their effects, which the Raft log does
-// not record. See RaftLog.EffectsFrom.
+// KindNeedsEffects reports whether kind filters commands by what they changed, which the Raft log
+// does not record. See RaftLog.EffectsFrom.
 func KindNeedsEffects(kind string) bool {
 	return slices.Contains([]string{KindSchedule, KindAllocate, KindAutoRecover, KindEffect, KindDecision}, strings.ToLower(kind))
 }

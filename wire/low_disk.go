@@ -15,8 +15,9 @@ type LowDisk struct {
 	// Stalled is set if a deletion freed no space, so the host has stopped deleting unstored
 	// results.
 	Stalled bool `cbor:"540,keyasint,omitempty"`
-	// Protected describes the results that the host will not delete yet (see model.ProtectedFor),
-	// or is nil if there are none. They are not included in AtRisk.
+	// Protected describes the only copies of recent unsuccessful jobs' results, which the host
+	// keeps however full its disk is (see model.ProtectedFor). It is nil if there are none. They
+	// are not included in AtRisk.
 	Protected *ProtectedJobs `cbor:"840,keyasint,omitempty"`
 	// Dir is a directory on the disk, and ID identifies the disk for a controller on the same machine.
 	Dir string `cbor:"860,keyasint,omitempty"`
@@ -27,11 +28,13 @@ type LowDisk struct {
 	// Outside is set if Largest includes files that the job has open for writing outside its
 	// directory.
 	Outside bool `cbor:"863,keyasint,omitempty"`
-	// Endangered lists the jobs behind AtRisk. It is nil if there are none, or if the agent is older.
+	// Endangered lists the jobs whose results AtRisk counts, and which the host may therefore
+	// delete. It is nil if there are none, or if the agent is older.
 	Endangered *ProtectedJobs `cbor:"864,keyasint,omitempty"`
 }
 
-// ProtectedJobs are the jobs with protected results on a disk, or those in LowDisk.Endangered.
+// ProtectedJobs summarizes a set of jobs with results on a nearly full disk: either those whose
+// results the host must keep (LowDisk.Protected) or those that may lose them (LowDisk.Endangered).
 type ProtectedJobs struct {
 	Jobs    int        `cbor:"1,keyasint"`
 	Bytes   int64      `cbor:"2,keyasint"`

@@ -1,13 +1,13 @@
 package wire
 
-// QuotaRequest has the soft quota and the hard limit of a user.
+// QuotaRequest contains a user's two limits on devices: a soft quota and a hard limit.
 type QuotaRequest struct {
 	User string `json:"user"` // submitter of the jobs, or "*" for all users without a quota of their own
 	// Devices is the soft quota: how many devices the user can lease before other users' jobs take
 	// precedence. A request that sets only User removes the soft quota.
 	Devices *int64 `json:"devices,omitempty"`
-	// Max is the hard limit: the most devices that the user can occupy on unowned hosts. It
-	// requires feature level 5.
+	// Max is the hard limit: the most devices that the user can occupy on hosts that no group owns.
+	// It requires feature level 5.
 	Max *int64 `json:"max,omitempty"`
 }
 

@@ -13,7 +13,8 @@ func (p RaftPeer) LinkedWith(other RaftPeer) bool {
 	return !slices.Contains(p.Unreachable, other.ID) && !slices.Contains(other.Unreachable, p.ID)
 }
 
-// FailedLinks returns the pairs of working voters that are not linked, in the order of the peers.
+// FailedLinks returns the pairs of working voters in which at least one cannot reach the other, in
+// the order of the peers.
 func FailedLinks(peers []RaftPeer) (pairs [][2]RaftPeer) {
 	working := slices.DeleteFunc(slices.Clone(peers), func(p RaftPeer) bool { return !p.Voter || !p.Working() })
 	for i, a := range working {
@@ -26,13 +27,13 @@ func FailedLinks(peers []RaftPeer) (pairs [][2]RaftPeer) {
 	return pairs
 }
 
-// LinksKnown reports whether the state of every link has been reported by at least one of its two
-// ends. If not, another controller may know more.
+// LinksKnown reports whether, for every pair of controllers, at least one has reported whether it
+// can reach the other. If not, another controller may know more.
 func LinksKnown(peers []RaftPeer) bool {
 	return len(slices.DeleteFunc(slices.Clone(peers), func(p RaftPeer) bool { return p.Through == "" })) < 2
 }
 
-// ReachesMajority reports whether the member is linked with enough working voters to lead.
+// ReachesMajority reports whether the member can communicate with enough working voters to lead.
 func (p RaftPeer) ReachesMajority(peers []RaftPeer) bool {
 	working := slices.DeleteFunc(slices.Clone(peers), func(other RaftPeer) bool { return !other.canVote(peers) })
 	return p.votesAmong(working) >= QuorumOf(peers, "").Needed
@@ -45,7 +46,7 @@ func SurvivesLoss(peers []RaftPeer, lost []string) bool {
 }
 
 // votesAmong returns how many votes p can get from voters: its own, plus one from each voter that
-// it is known to be linked with.
+// it is known to be able to communicate with.
 func (p RaftPeer) votesAmong(voters []RaftPeer) (votes int) {
 	for _, other := range voters {
 		unknown := p.Through != "" && other.Through != "" // neither has reported its links

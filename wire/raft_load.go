@@ -49,7 +49,8 @@ type RejectedUser struct {
 // IsStarved reports whether the member has recently been short of CPU time.
 func (p RaftPeer) IsStarved() bool { return p.Overload != nil && p.Overload.Starved }
 
-// IsSlowLink reports whether a pair from FailedLinks is explained by a CPU-starved controller
-// rather than by the network. It ignores whether connections are accepted, because a tunnel or a
-// wrong MTU can accept a connection and then drop its data.
+// IsSlowLink reports whether two controllers that cannot reach each other (see FailedLinks) are cut
+// off by a shortage of CPU time on one of them, rather than by the network. It ignores whether
+// connections are accepted, because a tunnel or a wrong MTU can accept a connection and then drop
+// its data.
 func IsSlowLink(a, b RaftPeer) bool { return a.IsStarved() || b.IsStarved() }

@@ -31,7 +31,8 @@ func (n Inability) Text() string {
 	return n.Detail + "; " + n.Remedy
 }
 
-// ProblemHostUnable is the problem code for a host that has an Inability.
+// ProblemHostUnable is the problem code for a host that currently cannot run some jobs, because it
+// lacks disk space or its container engine is failing.
 const ProblemHostUnable = "host_unable"
 
 // Codes of problems that block a host only for jobs that need a particular directory.
@@ -43,7 +44,7 @@ const (
 
 // Reason codes for a job that stays queued even though a matching host is in service.
 const (
-	WaitRefused     = "refused"      // the host has refused the job
-	WaitHostUnable  = "host_unable"  // the host has an Inability
+	WaitRefused     = "refused"      // a local problem kept the host from starting the job
+	WaitHostUnable  = "host_unable"  // the host lacks disk space or a working container engine
 	WaitHostAvoided = "host_avoided" // other jobs of the array have not found their program, directory or account there
 )

@@ -7,8 +7,8 @@ import (
 	"rcd/model"
 )
 
-// Work is the state of a job's results across all of its hosts. File names appear only in Notes,
-// and only for the job's owner.
+// Work describes a job's results (the files that it created or changed) and where they are stored.
+// File names appear only in Notes, and only for the job's owner.
 type Work struct {
 	// Hosts lists the hosts on which the program most recently started, ordered by rank.
 	Hosts []string `json:"hosts,omitempty"`
@@ -28,14 +28,15 @@ type Work struct {
 	BoundSince *time.Time `json:"bound_since,omitempty"`
 	Notes      []WorkNote `json:"notes,omitempty"`
 
-	// Served is set if hosts send unstored results directly to the jobs that need them. Unsaved
-	// then does not pin any job to a host.
+	// Served is set if hosts send results that the controllers lack directly to the jobs that need
+	// them. A failed upload (Unsaved) then does not force those jobs to run on the same host.
 	Served bool `json:"served,omitempty"`
 	// Sizes were measured at the end of the last attempt, or at its last rc save. Here and below,
-	// "the rest" means the files that the job wrote outside its result paths.
+	// "the rest" means the files that the job wrote outside its result paths
+	// (SubmitRequest.Results).
 	Sizes *model.ResultSizes `json:"sizes,omitempty"`
 	// Rest, RestUploading and RestUnsaved correspond to Stored, Uploading and Unsaved, for the
-	// files outside the result paths.
+	// files that the job wrote outside the paths in SubmitRequest.Results.
 	Rest          *StoredResults `json:"rest,omitempty"`
 	RestUploading bool           `json:"rest_uploading,omitempty"`
 	RestUnsaved   string         `json:"rest_unsaved,omitempty"`
@@ -49,7 +50,7 @@ type Work struct {
 }
 
 // LacksRest reports whether the controllers lack the latest version of the files that the job wrote
-// outside its result paths. w may be nil.
+// outside the paths in SubmitRequest.Results. w may be nil.
 func (w *Work) LacksRest() bool {
 	if w == nil {
 		return false
@@ -74,7 +75,8 @@ func (w *Work) StoredVersion() *StoredResults {
 	return &rest
 }
 
-// StoredResults describes results on the controllers. On several hosts, Files and Bytes are sums over the ranks.
+// StoredResults describes a job's result files on the controllers. For a multi-node job, Files and
+// Bytes are totals over its hosts.
 type StoredResults struct {
 	Files   int64     `json:"files"`
 	Bytes   int64     `json:"bytes"`
@@ -85,8 +87,8 @@ type StoredResults struct {
 	// Until is when the controllers will delete the results, unless they run out of space earlier.
 	// It is omitted while a job needs the results.
 	Until *time.Time `json:"until,omitempty"`
-	// RestFiles and RestBytes are set in a Save. They count the files outside the result paths that
-	// were not saved.
+	// RestFiles and RestBytes are set only in the response to rc save. They count the unsaved files
+	// that the job wrote outside the paths in SubmitRequest.Results.
 	RestFiles int64 `json:"rest_files,omitempty"`
 	RestBytes int64 `json:"rest_bytes,omitempty"`
 	// RestUnsaved is the reason code for not saving those files, as in Work. It is omitted below
@@ -94,7 +96,8 @@ type StoredResults struct {
 	RestUnsaved string `json:"rest_unsaved,omitempty"`
 }
 
-// HostResults describes the results in the directory of a job. On several hosts, Files and Bytes are sums over the ranks.
+// HostResults describes the result files in a job's directory on its host. For a multi-node job,
+// Files and Bytes are totals over its hosts.
 type HostResults struct {
 	// State is counted, deleted or unknown.
 	State string `cbor:"1,keyasint" json:"state"`
@@ -111,13 +114,13 @@ type HostResults struct {
 	// Protected is set while the hosts will keep an unsuccessful job's results even if their disks
 	// fill up.
 	Protected *ProtectedResults `cbor:"840,keyasint,omitempty" json:"protected,omitempty"`
-	// Unchanged is set if the job has finished without writing a result or, with a mirror, deleting a
-	// file. Older hosts never set it.
+	// Unchanged is set if the job has finished without writing a result or, if it ran with
+	// --mirror, deleting a file. Older hosts never set it.
 	Unchanged bool `cbor:"841,keyasint,omitempty" json:"unchanged,omitempty"`
 }
 
-// ProtectedResults is the size of everything that a job has written, including files outside its
-// result paths.
+// ProtectedResults is the size of the files that a host keeps for an unsuccessful job even if its
+// disk fills up. They include everything that the job has written, not only its result paths.
 type ProtectedResults struct {
 	Files int64 `cbor:"1,keyasint" json:"files"`
 	Bytes int64 `cbor:"2,keyasint" json:"bytes"`
@@ -147,8 +150,8 @@ type WorkNote struct {
 	Message string    `json:"message"`
 }
 
-// Layers lists the results that are written on top of a job's project snapshot, in the order in
-// which they are written.
+// Layers lists the earlier results that a job starts with. The host writes them on top of the job's
+// uploaded project, in this order.
 type Layers struct {
 	Layers []model.Layer `json:"layers"`
 	// Members is the content of MembersFile, or "" if the job gets no such file.
@@ -159,16 +162,17 @@ type Layers struct {
 // with the results of arrays.
 const MembersFile = "from/members.csv"
 
-// ResultsReport is a host's report of the outcome of an Upload.
+// ResultsReport tells the leader whether a host has stored a job's result files on the controllers,
+// as an Upload requested.
 type ResultsReport struct {
 	Lease   uint64 `json:"lease"`
 	Request uint32 `json:"request,omitempty"`
-	// Bundle contains the results. If they could not be stored, Unsaved is the code of a
-	// model.Unsaved instead. If neither is set, the job has no results.
+	// Bundle identifies the stored files. If they could not be stored, Unsaved is the reason code
+	// (see model.Unsaved) instead. If neither is set, the job has no results.
 	Bundle  *Bundle `json:"bundle,omitempty"`
 	Unsaved string  `json:"unsaved,omitempty"`
 	// Part is copied from the Upload. Sizes is set if Upload.Served is set and the host could list
-	// both parts completely.
+	// all files, both inside and outside the job's result paths.
 	Part  model.Part         `json:"part,omitempty"`
 	Sizes *model.ResultSizes `json:"sizes,omitempty"`
 }
@@ -177,7 +181,8 @@ type ResultsReport struct {
 // uploaded.
 type ResultsRelease struct {
 	Lease uint64 `json:"lease"` // as in the Upload
-	// Rest is set if the host also relies on the controllers having model.PartRest.
+	// Rest is set if the host also relies on the controllers having the files that the job wrote
+	// outside its result paths (model.PartRest).
 	Rest bool `json:"rest,omitempty"`
 }
 
@@ -192,7 +197,7 @@ type Save struct {
 // Codes of errors about results.
 const (
 	CodeNoResults       = "no_results"        // 409: the job has no directory, or was submitted with no_results
-	CodeSourceGone      = "source_gone"       // 409: the results of a source no longer exist, or cannot be used
+	CodeSourceGone      = "source_gone"       // 409: the earlier job's results no longer exist, or cannot be used
 	CodeUploadNotWanted = "upload_not_wanted" // 409: the attempt is not the last one, or its results are not needed
 	CodeResultsChanged  = "results_changed"   // 409: the job has stored a newer version; read its parts again
 	CodeSaveFailed      = "save_failed"       // 409: the host could not store the results; the previous version stays
@@ -204,15 +209,15 @@ type UnstoredResults struct {
 	Submitter string `json:"submitter"`
 	// Bytes is omitted if the host has not reported the size.
 	Bytes *int64 `json:"bytes,omitempty"`
-	// OnlyRest is set if the result paths are stored, so that only the files outside them are
-	// unstored.
+	// OnlyRest is set if the controllers have the paths in SubmitRequest.Results, and lack only the
+	// other files that the job wrote.
 	OnlyRest bool `json:"only_rest,omitempty"`
 	// Needed is set if the job is unfinished, or if an unfinished job needs its results.
 	Needed bool `json:"needed,omitempty"`
 }
 
-// NamedSources returns the job's SubmitRequest.From, including the paths if the caller may see
-// them.
+// NamedSources returns the jobs and arrays whose results the job starts with, as given in
+// SubmitRequest.From. It includes their :PATH suffixes if the caller may see them.
 func (j *Job) NamedSources() []string {
 	if len(j.FromPaths) > 0 {
 		return j.FromPaths
@@ -220,14 +225,15 @@ func (j *Job) NamedSources() []string {
 	return j.From
 }
 
-// DrainResults lists the first few jobs whose results exist only on a drained host. Drain holds it
-// by pointer, so that Drain remains comparable.
+// DrainResults lists the first few jobs whose results exist only on a host that is drained for
+// maintenance. Drain holds it by pointer, so that Drain remains comparable.
 type DrainResults struct {
 	Uploading []string `json:"uploading,omitempty"` // the host is uploading their results
 	Unsaved   []string `json:"unsaved,omitempty"`   // their upload has failed
 }
 
-// Pending returns Results, or its zero value.
+// Pending returns the jobs whose results exist only on the drained host: d.Results, or the zero
+// value if that is nil.
 func (d *Drain) Pending() DrainResults {
 	if d.Results == nil {
 		return DrainResults{}

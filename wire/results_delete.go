@@ -1,9 +1,11 @@
 package wire
 
-// DeleteProtocol is the first version of the agent protocol that supports StreamOpen.Delete.
+// DeleteProtocol is the first version of the agent protocol in which a host can be asked to delete
+// a job's directories (StreamOpen.Delete).
 const DeleteProtocol = 8
 
-// PurgeProtocol is the first version of the agent protocol that supports DeleteOrder.Bundle.
+// PurgeProtocol is the first version of the agent protocol in which a host can be asked to delete
+// an uploaded project from its cache (DeleteOrder.Bundle).
 const PurgeProtocol = 9
 
 // CodeResultsInUse (409) means that the job is unfinished, or that an unfinished job needs its

@@ -1,6 +1,7 @@
 package wire
 
-// FetchedProtocol is the first version of the agent protocol that supports StreamOpen.Fetched.
+// FetchedProtocol is the first version of the agent protocol in which a host can be told that a
+// job's owner has downloaded its results (StreamOpen.Fetched).
 const FetchedProtocol = 10
 
 // FetchedRequest reports which results of a finished job its owner has downloaded. The format of
@@ -14,7 +15,8 @@ type FetchedRequest struct {
 	Hosts map[string]string `json:"hosts,omitempty"`
 }
 
-// FetchedOrder passes a FetchedRequest on to one host, which responds by closing the stream.
+// FetchedOrder tells one host which results of a job its owner has downloaded (see FetchedRequest).
+// The host responds by closing the stream.
 type FetchedOrder struct {
 	Directory uint64 `cbor:"1,keyasint"` // the number in the directory's name
 	Owner     string `cbor:"2,keyasint"` // as in StartJob

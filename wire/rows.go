@@ -21,8 +21,8 @@ type JobRow struct {
 	Submitter string   `json:"submitter"`
 	Command   []string `json:"command,omitempty"`
 	// QueuePlace is the position, starting at 1, among all queued jobs with the same DeviceID. It
-	// is omitted if the job is not queued, or is blocked by one of its Gates, such as an unfinished
-	// dependency.
+	// is omitted if the job is not queued, or if a condition in Gates blocks it, such as an
+	// unfinished dependency.
 	QueuePlace int `json:"queue_place,omitempty"`
 	// ExpectedStart is only set for the first 1,000 jobs of the queue. Without RowsFull, it is also omitted if no
 	// time is known.
@@ -44,8 +44,8 @@ type JobRow struct {
 	Gates     []string   `json:"gates,omitempty"`
 	After     []string   `json:"after,omitempty"` // After and AfterAny, if Gates is not empty
 
-	// AtMax is set if the job is waiting because its submitter has reached the hard limit. In a
-	// long queue, this may show only in the job's wait reasons.
+	// AtMax is set if the job is waiting because its submitter has reached their hard limit on
+	// devices. In a long queue, this may show only in the job's wait reasons.
 	AtMax bool `json:"at_max,omitempty"`
 
 	// NoContact is set if the host of the job, or of an array member, is unreachable. The job may
@@ -58,9 +58,9 @@ type JobRow struct {
 	Requeue     bool        `json:"requeue,omitempty"`
 	Requeues    int         `json:"requeues,omitempty"`
 	Claim       []string    `json:"claim,omitempty"`
-	BoundTo     string      `json:"bound_to,omitempty"`   // as in Work
-	FetchFrom   string      `json:"fetch_from,omitempty"` // as in Work
-	AwaySince   *time.Time  `json:"away_since,omitempty"` // as in Work
+	BoundTo     string      `json:"bound_to,omitempty"`   // the only host on which it can start; see Work
+	FetchFrom   string      `json:"fetch_from,omitempty"` // the host with most of the files it needs; see Work
+	AwaySince   *time.Time  `json:"away_since,omitempty"` // when it began waiting for an unreachable host's files; see Work
 
 	// Array is set if the row represents an array. The row then has the queue position of the first
 	// member, the devices of all members, and their earliest start time.
@@ -158,7 +158,8 @@ func (j *Job) Row(detail RowDetail) JobRow {
 }
 
 // Row returns the row that represents an array. first is the row of its first listed member, and
-// started contains the rows of the members that have devices or have a Claim on devices.
+// started contains the rows of the members that have devices, or have been promised devices that
+// other jobs are vacating.
 func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
 	row := JobRow{
 		ID: a.ID, Submitter: a.Submitter, Command: a.Command, Name: a.Name, Array: a,

@@ -5,10 +5,11 @@ import (
 	"rcd/model"
 )
 
-// ServedRead requests results directly from the host that has them. The response is either the
-// index of the files or a range of their data.
+// ServedRead requests a job's result files directly from the host that has them. The response is
+// either the list of the files (the index) or a range of their data.
 type ServedRead struct {
-	// Part and Only are copied from a layer of the job that needs the results.
+	// Part identifies the results that an earlier job left on one host, and Only restricts them to
+	// certain paths. Both are copied from a model.Layer of the job that needs the files.
 	Part model.LayerPart `cbor:"1,keyasint"`
 	Only []string        `cbor:"2,keyasint,omitempty"`
 	// Version identifies the index that the range refers to. If it is empty, the index itself is
