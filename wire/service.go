@@ -15,8 +15,9 @@ type ServiceRequest struct {
 	Job SubmitRequest `json:"job"`
 	// Ready is a path that must return 2xx before the program gets requests. Without it, the port must be open.
 	Ready string `json:"ready,omitempty"`
-	// YieldAfterSeconds is how long the service must go without a request before it sleeps to free
-	// its devices for a queued job. Zero means that it never sleeps.
+	// YieldAfterSeconds is how long the service must go without a request before it sleeps: rc
+	// stops it to free its devices for a queued job, until the next request. Zero means that it
+	// never sleeps.
 	YieldAfterSeconds int64 `json:"yield_after_seconds,omitempty"`
 	// Share lists the names of the tokens that may call the service besides its owner, or contains
 	// the single entry "all".
@@ -55,7 +56,8 @@ type Service struct {
 	// HostLimitSeconds is the time limit that the job's devices impose, if the service sets none
 	// itself.
 	HostLimitSeconds int64 `json:"host_limit_seconds,omitempty"`
-	// KeptBy is the hold that keeps the devices after a failed start, until KeptUntil.
+	// KeptBy is the hold (interactive GPU reservation) that keeps the devices after a failed start,
+	// until KeptUntil.
 	KeptBy    string     `json:"kept_by,omitempty"`
 	KeptUntil *time.Time `json:"kept_until,omitempty"`
 	// Listener is the address and port on which the program listens on its host. It is returned
@@ -64,8 +66,8 @@ type Service struct {
 	// Loading explains why the running job is not ready yet. It is returned only to the owner and
 	// administrators.
 	Loading string `json:"loading,omitempty"`
-	// Unready explains why a program that was ready has been failing its probes for a minute or
-	// more.
+	// Unready explains why a program that was ready has been failing its readiness checks for a
+	// minute or more.
 	Unready string `json:"unready,omitempty"`
 	// LastRequest is the latest request that counted as activity or woke the service. It is
 	// returned only to the owner. A new leader does not know about requests from before its
@@ -79,8 +81,8 @@ type Service struct {
 	// RestartAt is when the next job will be submitted, if State is restarting.
 	RestartAt *time.Time `json:"restart_at,omitempty"`
 	Warnings  []string   `json:"warnings,omitempty"`
-	// SharedHosts is as in Job. It is set only in the response to a request that starts the
-	// service.
+	// SharedHosts lists hosts on which other users' jobs could read the service's secrets (see
+	// Job). It is set only in the response to a request that starts the service.
 	SharedHosts []string `json:"shared_hosts,omitempty"`
 }
 

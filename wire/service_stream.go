@@ -24,7 +24,7 @@ type ServiceCall struct {
 
 // ServiceCaller identifies the token of a request for a service.
 type ServiceCaller struct {
-	Scope string `cbor:"1,keyasint"` // as model.Job.Identity
+	Scope string `cbor:"1,keyasint"` // identifies the token's user, as in model.Job.Identity
 	// Name is the token's name or, for a job token, the name of the job's owner. It is empty if the
 	// caller's name is unverified.
 	Name string `cbor:"2,keyasint,omitempty"`

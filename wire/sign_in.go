@@ -2,7 +2,8 @@ package wire
 
 import "time"
 
-// CodeIssuerUnavailable means that the leader has no valid response from an issuer.
+// CodeIssuerUnavailable means that the leader has no valid response from the OpenID Connect
+// provider.
 const CodeIssuerUnavailable = "issuer_unavailable"
 
 // CodeAccessTokenNeeded means that the ID token lacks a claim. Repeat the sign-in with the access token.
@@ -25,7 +26,8 @@ type IssuerRequest struct {
 	// Require lists conditions of the form CLAIM=VALUE. For each claim that is listed, a user must
 	// have one of the listed values.
 	Require []string `json:"require"`
-	// FixedNames declares that people cannot edit NameClaim.
+	// FixedNames declares that people cannot edit the claim from which rc takes their user name
+	// (NameClaim).
 	FixedNames bool `json:"fixed_names,omitempty"`
 }
 
@@ -65,12 +67,13 @@ const (
 	AccessBlocked Access = "blocked"
 )
 
-// Person is a name that is bound to an account at an issuer.
+// Person is an rc user name that is bound to an account at an OpenID Connect provider.
 type Person struct {
 	Name   string `json:"name"`
 	Issuer string `json:"issuer"`
 	Access Access `json:"access"`
-	// Confirmed is set if hosts with "run_as: submitter" accept the name.
+	// Confirmed is set if hosts with "run_as: submitter" may run this person's jobs in the Unix
+	// account of the same name.
 	Confirmed bool       `json:"confirmed"`
 	SeenAt    *time.Time `json:"seen_at,omitempty"` // the last sign-in or refresh
 	Jobs      []string   `json:"jobs"`              // unfinished jobs

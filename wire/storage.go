@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// StorageProtocol is the first version of the agent protocol that reports Heartbeat.Storage.
+// StorageProtocol is the first version of the agent protocol in which hosts report their disk usage
+// (Heartbeat.Storage).
 const StorageProtocol = 11
 
 // The limits of a StorageReport, which keep the heartbeats of a large cluster small.
@@ -88,9 +89,10 @@ type DiskSpace struct {
 
 // StorageUse is the space that the data of one user takes.
 type StorageUse struct {
-	// User is empty for the total of small users and of data whose owner is unknown.
+	// User is empty in the entry that totals the users who store little, and data whose owner is
+	// unknown.
 	User string `json:"user" cbor:"1,keyasint,omitempty"`
-	// VolumeBytes covers the volumes that rc has created.
+	// VolumeBytes covers the volumes (persistent directories for jobs) that rc has created.
 	VolumeBytes int64 `json:"volume_bytes" cbor:"2,keyasint,omitempty"`
 	// ResultBytes covers the directories of running and finished jobs, including their inputs.
 	ResultBytes      int64 `json:"result_bytes" cbor:"3,keyasint,omitempty"`

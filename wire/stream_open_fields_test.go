@@ -7,8 +7,8 @@ import (
 	"rcd/model"
 )
 
-// A host rejects a StreamOpen that has an unknown field, even if the field is in a nested type that
-// other messages also use.
+// A host rejects a request to open a stream (StreamOpen) that has an unknown field, even if the
+// field is in a nested type that other messages also use. Older hosts must not be sent new fields.
 func TestANewFieldOfStreamOpenIsKeptFromOlderHosts(t *testing.T) {
 	for of, known := range map[reflect.Type]int{
 		reflect.TypeFor[StreamOpen]():      18,

@@ -52,10 +52,11 @@ type SubmitRequest struct {
 	// Preemptible restricts the job to devices that no regular job can use right now. The job
 	// returns to the queue when a regular job needs them.
 	Preemptible bool `json:"preemptible,omitempty"`
-	// KeepSeconds is how long the submitter keeps the devices, as a hold, if the program fails.
-	// Zero releases them immediately.
+	// KeepSeconds is how long the devices stay reserved for the submitter, as a hold, if the
+	// program fails. Zero releases them immediately.
 	KeepSeconds int64 `json:"keep_seconds,omitempty"`
-	// Hold is a running hold of the submitter in which the job runs. It replaces the selector.
+	// Hold names one of the submitter's active holds (interactive GPU reservations). The job runs
+	// on its devices, so Hold replaces the selector.
 	Hold string `json:"hold,omitempty"`
 	// Job names one of the submitter's running jobs to run inside. The new job starts immediately
 	// with the same devices, environment, directory and user, and ends no later than the outer job.
@@ -131,8 +132,8 @@ type SubmitRequest struct {
 	Entrypoint *string `json:"entrypoint,omitempty"`
 	// Pull is when the host downloads the image: always, missing or never. The default is missing.
 	Pull string `json:"pull,omitempty"`
-	// NoGPU runs the job in a CPU slot, where it sees no GPU. Selector is then optional, and
-	// chooses the host by its labels.
+	// NoGPU runs the job in a CPU slot (a host's capacity for one CPU-only job), where it sees no
+	// GPU. Selector is then optional, and chooses the host by its labels.
 	NoGPU bool `json:"no_gpu,omitempty"`
 	// MemoryBytes and CPUs choose hosts that have this much in total. MemoryBytes is also a hard limit for
 	// the job.
@@ -242,7 +243,8 @@ func (in SubmitRequest) Spec() (model.JobSpec, error) {
 	}, nil
 }
 
-// pinned returns the device IDs of a request sorted and without duplicates, as in model.JobSpec.
+// pinned sorts a comma-separated list of device IDs and removes duplicates, as model.JobSpec
+// requires.
 func pinned(text string) string {
 	if !strings.Contains(text, ",") {
 		return text

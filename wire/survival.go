@@ -31,7 +31,8 @@ const (
 	SurvivalUnknown Survival = "unknown" // it depends on where the controllers without a rack are
 )
 
-// RackMove is a controller that should be in another rack.
+// RackMove suggests moving a controller to another rack, so that no rack's failure costs the
+// quorum.
 type RackMove struct {
 	Controller string `json:"controller"`
 	To         string `json:"to,omitempty"` // omitted: a rack that no controller or host names yet

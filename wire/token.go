@@ -2,7 +2,8 @@ package wire
 
 import "time"
 
-// Token is a token or a join code. Its secret is not stored.
+// Token describes a credential: a token, or a short-lived join code that is exchanged for one. Its
+// secret is not stored.
 type Token struct {
 	ID        string     `json:"id"`
 	Name      string     `json:"name"` // owner of the jobs, or the host of an agent
@@ -13,7 +14,7 @@ type Token struct {
 	Uses      int        `json:"uses,omitempty"`       // remaining uses of a join code
 
 	LastUsed string `json:"last_used,omitempty"` // a day in UTC, such as 2026-03-01
-	Issuer   string `json:"issuer,omitempty"`    // set if a sign-in through this issuer created the token
+	Issuer   string `json:"issuer,omitempty"`    // the OpenID Connect provider, if a sign-in created the token
 	// BesideSignIn is set if the token was not created by a sign-in, but has the name of a person
 	// who signs in. The token remains valid after that person loses their account at the issuer.
 	BesideSignIn bool `json:"beside_sign_in,omitempty"`
@@ -34,7 +35,7 @@ type TokenRequest struct {
 // form an invitation to the cluster.
 type TokenCreated struct {
 	Token
-	Pin       string   `json:"pin"` // of the CA
+	Pin       string   `json:"pin"` // SHA-256 of the CA's public key
 	Addresses []string `json:"addresses"`
 }
 
@@ -52,8 +53,8 @@ type Joined struct {
 	Name      string   `json:"name"`
 	ClusterID string   `json:"cluster_id"`
 	Addresses []string `json:"addresses"`
-	Secret    string   `json:"secret,omitempty"` // the cluster key; only for a controller
-	// Links connect the cluster's current CA to the CAs that it has replaced. They are sent only to
-	// a controller.
+	Secret    string   `json:"secret,omitempty"` // the controllers' shared secret; only for a controller
+	// Links are cross-signed certificates that chain the cluster's current CA to the CAs that it
+	// has replaced. They are sent only to a controller.
 	Links [][]byte `json:"links,omitempty"`
 }

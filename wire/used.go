@@ -16,7 +16,7 @@ type Used struct {
 	PeakGPUBytes uint64 `cbor:"2,keyasint,omitempty" json:"peak_gpu_bytes,omitempty"`
 	// PeakHostBytes is the job's peak host memory usage.
 	PeakHostBytes uint64 `cbor:"3,keyasint,omitempty" json:"peak_host_bytes,omitempty"`
-	// GPUs has the conditions of each of its NVIDIA GPUs.
+	// GPUs has the clock speeds, throttling and outside use of each of the job's NVIDIA GPUs.
 	GPUs *[]GPUConditions `cbor:"290,keyasint,omitempty" json:"gpus,omitempty"`
 }
 

@@ -7,7 +7,8 @@ import (
 	"rcd/internal/codec"
 )
 
-// VolumesProtocol is the first version of the agent protocol that supports StreamOpen.Volumes.
+// VolumesProtocol is the first version of the agent protocol in which a host can be asked to list
+// or delete volumes (StreamOpen.Volumes).
 const VolumesProtocol = 11
 
 // MaxHostVolumes limits HostVolumes.Volumes.
@@ -16,7 +17,8 @@ const MaxHostVolumes = 10_000
 // CodeVolumeInUse (409) means that an unfinished job or a service refers to the volume.
 const CodeVolumeInUse = "volume_in_use"
 
-// VolumesRequest requests the volumes that rc has created on the hosts.
+// VolumesRequest requests a list of the volumes that rc has created on the hosts. A volume is a
+// persistent host directory that is mounted into jobs.
 type VolumesRequest struct {
 	// Submitter is the caller's name. Tokens with a name ignore it.
 	Submitter string `json:"submitter,omitempty"`
@@ -65,7 +67,7 @@ const (
 	InventoryPartial  = "partial" // a directory is unreadable or hangs, or there are too many volumes
 	InventoryHostAway = "host_away"
 	InventoryOldAgent = "old_agent"
-	InventoryDenied   = "denied" // the host's group admits no guests, and the caller's name is unverified
+	InventoryDenied   = "denied" // only the host's group may use it, and the caller's name is unverified
 )
 
 // StoredVolume is a directory that rc has created for a volume on one host.
