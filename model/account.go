@@ -1,6 +1,7 @@
 package model
 
-// AccountLabel is the label that holds the AccountKind of a device or CPU slot. The agent sets it.
+// AccountLabel is the device label that says how the host chooses the Unix account in which a job
+// runs. The agent sets it to an AccountKind on each device and CPU slot.
 const AccountLabel = "rcd_account"
 
 // AccountKind is how a host chooses the Unix account for the jobs of a device.

@@ -11,8 +11,8 @@ const MaxAfter = 100
 
 // Dependency is a job or array (the parent) that must end before another job can start.
 type Dependency struct {
-	// Job is the parent's number. For a multi-node job, the lease table stores the number of rank
-	// 0.
+	// Job is the parent's number. A multi-node job is stored as one job per host, and this is the
+	// number of the first (rank 0).
 	Job   uint64 `cbor:"1,keyasint,omitempty"`
 	Array bool   `cbor:"2,keyasint,omitempty"` // the parent is the array with this number
 	Any   bool   `cbor:"3,keyasint,omitempty"` // the parent need not succeed, but must have started

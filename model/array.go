@@ -8,14 +8,14 @@ func ArrayID(n uint64) string { return "a-" + strconv.FormatUint(n, 10) }
 // ParseArrayID returns the number in an array ID. It accepts only the canonical form.
 func ParseArrayID(id string) (uint64, bool) { return parseID(id, "a-") }
 
-// Array is the lease table's record of a job array. It is deleted with its last member. A batch (an
-// array whose jobs have separate specifications) gets a record only when it is killed or one of its
-// members is deleted.
+// Array is the stored record of a job array: a set of jobs (its members) that were submitted
+// together. It is deleted with its last member. A batch (an array whose jobs have separate
+// specifications) gets a record only when it is killed or one of its members is deleted.
 type Array struct {
 	Number uint64 `cbor:"1,keyasint"` // the first job's number; the others are consecutive
 	Size   int    `cbor:"2,keyasint"` // number of members, including deleted ones
 	// Template is the specification that the members share, or nil for a batch. If it is set,
-	// Identity is the scope of the token that submitted them.
+	// Identity identifies the token that submitted them, as in Job.Identity.
 	Template *Template `cbor:"3,keyasint,omitempty"`
 	Identity string    `cbor:"4,keyasint,omitempty"`
 	AtOnce   int       `cbor:"5,keyasint,omitempty"` // maximum members running at once; 0: no limit
@@ -30,8 +30,8 @@ type Array struct {
 	Announced bool `cbor:"9,keyasint,omitempty"`
 	// Missing is nil unless a member has failed because its host lacked its program or directory.
 	Missing *Missing `cbor:"245,keyasint,omitempty"`
-	// AtOnceChanged is set if AtOnce was changed after submission. In that case, more than AtOnce
-	// members may already have passed GateAtOnce.
+	// AtOnceChanged is set if AtOnce was changed after submission. In that case, more members may
+	// already have been allowed to start than the new limit permits.
 	AtOnceChanged bool `cbor:"332,keyasint,omitempty"`
 }
 
@@ -47,7 +47,8 @@ type ArrayCounts struct {
 	Failed    int `cbor:"4,keyasint,omitempty"` // includes lost jobs and those ended by a limit
 	Cancelled int `cbor:"5,keyasint,omitempty"` // ended in the queue, or killed by a user
 	Started   int `cbor:"6,keyasint,omitempty"` // were assigned devices, unless CancelledUnstarted
-	// CutShort counts the succeeded members that have Job.CutShort set.
+	// CutShort counts the members that succeeded only after being signaled that their time limit
+	// was near, so their work may be incomplete (see Job.CutShort).
 	CutShort int `cbor:"271,keyasint,omitempty"`
 }
 
@@ -78,12 +79,12 @@ type ArraySummary struct {
 // AllSucceeded reports whether every member has succeeded.
 func (s *ArraySummary) AllSucceeded() bool { return s.Succeeded == s.Size }
 
-// InArray reports whether the job is a member of the array j.Array. The ranks of a multi-node job
-// are not array members.
+// InArray reports whether the job is a member of the array j.Array. The per-host jobs (ranks) of a
+// multi-node job also have j.Array set, but are not array members.
 func (j *Job) InArray() bool { return j.Array != 0 && j.Hosts <= 1 }
 
-// Index returns a member's zero-based index: the number of its combination of values, or its
-// position in a batch.
+// Index returns an array member's zero-based index: the number of its combination of parameter
+// values, or its position in a batch of separately specified jobs.
 func (j *Job) Index() int {
 	if j.Template != nil || !j.InArray() {
 		return int(j.Combination)

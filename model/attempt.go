@@ -10,7 +10,7 @@ const MaxAttempts = 5
 
 // Attempt records how one run of a job ended before the job returned to the queue. Its fields are
 // copied from the job at that time. It stores no formatted message, so rewording a message does not
-// change the state digest.
+// change the hash by which controllers compare their state.
 type Attempt struct {
 	Number       uint32   `cbor:"1,keyasint"` // from 1, as in RC_ATTEMPT
 	Devices      []string `cbor:"2,keyasint"`
@@ -23,7 +23,8 @@ type Attempt struct {
 	Kill         Kill     `cbor:"9,keyasint"` // KillBy and KillCause
 
 	StartedAtMS int64 `cbor:"215,keyasint,omitempty"` // 0 if the process never started
-	// Refused is set if the job's host, or the host of another rank, refused to start it.
+	// Refused is set if a local problem, such as a full disk, kept one of the job's hosts from
+	// starting it.
 	Refused bool `cbor:"246,keyasint,omitempty"`
 }
 
@@ -36,8 +37,9 @@ func (j *Job) AsAttempt() Attempt {
 	}
 }
 
-// LostAttempt returns the number of the most recent earlier attempt if that attempt was lost, and
-// otherwise 0. It skips attempts whose program never ran.
+// LostAttempt returns the number of the job's previous attempt if that attempt ended because its
+// host was lost or its supervising process died, and otherwise 0. It skips attempts whose program
+// never ran.
 func (j *Job) LostAttempt() uint32 {
 	for _, a := range slices.Backward(j.Earlier) {
 		if a.End == EndHostLost || a.End == EndSupervisorDied {

@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Bundle identifies the files that a job starts with. The controllers store them outside the Raft
-// log, separately for each owner. Files, Commit and Modified are reported by the submitter and are
-// only for display.
+// Bundle identifies a stored set of files: an uploaded project or a job's results. The controllers
+// store the files outside the Raft log, separately for each owner. For a project, Files, Commit and
+// Modified are reported by the submitter and are only for display.
 type Bundle struct {
 	ID    string `cbor:"1,keyasint"` // SHA-256 of the manifest, in lower-case hex
 	Files int64  `cbor:"2,keyasint,omitempty"`
@@ -22,14 +22,15 @@ type Bundle struct {
 	Modified bool   `cbor:"5,keyasint,omitempty"`
 }
 
-// OwnerKey returns the name under which controllers and hosts store the bundles of an owner: 32 hex digits.
-// The arguments are those of Job.OwnedBy. The name is stored on disks, so it must never change.
+// OwnerKey returns the name (32 hex digits) under which controllers and hosts store a user's
+// uploaded projects and results. The arguments are those of Job.OwnedBy. The name is stored on
+// disks, so it must never change.
 func OwnerKey(identity, submitter string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(identity), identity, submitter))
 	return hex.EncodeToString(sum[:16])
 }
 
-// OwnerKey returns the storage key of the job's owner.
+// OwnerKey returns the name under which the files of the job's owner are stored.
 func (j *Job) OwnerKey() string { return OwnerKey(j.Identity, j.Submitter) }
 
 // HasDirectory reports whether the job has a directory of its own on its host.
@@ -37,7 +38,7 @@ func (s *JobSpec) HasDirectory() bool { return s.Files || s.Bundle != nil || s.U
 
 func isHex(text string) bool { return strings.Trim(text, "0123456789abcdef") == "" }
 
-// Check returns an error if the bundle is not valid for the lease table. A nil bundle is valid.
+// Check returns an error if the bundle's fields are invalid. A nil bundle is valid.
 func (b *Bundle) Check() error { return (&JobSpec{Bundle: b}).checkBundle() }
 
 func (s *JobSpec) checkBundle() error {
@@ -55,9 +56,9 @@ func (s *JobSpec) checkBundle() error {
 	return nil
 }
 
-// checkCwd accepts a relative working directory only if the job has a bundle or starts with other
-// jobs' results, and the path stays inside those files. It also accepts one for a file transfer of
-// such a job, which has the job's Cwd and has Files set.
+// checkCwd accepts a relative working directory only if the job starts with an uploaded project or
+// other jobs' results, and the path stays inside those files. It also accepts one for a file
+// transfer of such a job, which has the job's Cwd and has Files set.
 func (s *JobSpec) checkCwd() error {
 	switch clean := path.Clean(s.Cwd); {
 	case s.Cwd == "" || path.IsAbs(s.Cwd) || InImage(s.Cwd):

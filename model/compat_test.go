@@ -8,8 +8,8 @@ import (
 	"rcd/internal/testing/nonzero"
 )
 
-// fieldProtocols maps each field of JobSpec to the agent protocol that it requires. 0 means that
-// every agent supports the field, or that only controllers use it.
+// fieldProtocols lists the fields of JobSpec by the oldest agent protocol version that supports
+// them. 0 means that every agent supports the field, or that only controllers use it.
 var fieldProtocols = map[int][]string{
 	0: {"Kind", "Pinned", "Selector", "Command", "Cwd", "Env", "Submitter", "ClientKey", "Priority", "MaxRuntimeS",
 		"IdleTimeoutS", "Stdio", "Note", "NoWait", "Hold", "SessionS", "StartWithinMS", "SessionQueue", "ClientCwd",

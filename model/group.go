@@ -25,7 +25,7 @@ type Group struct {
 	SignedIn []string `cbor:"995,keyasint,omitempty"`
 }
 
-// Has reports whether an account, as Job.Account returns it, is a member. g can be nil.
+// Has reports whether the user with this verified name (see Job.Account) is a member. g can be nil.
 func (g *Group) Has(account string) bool {
 	if g == nil {
 		return false
@@ -46,7 +46,7 @@ const (
 	AccessNone                   // the job cannot use it
 )
 
-// AccessOf returns how a job can use the hosts of the group, or a common host if g is nil.
+// AccessOf returns how a job can use the group's hosts or, if g is nil, hosts that no group owns.
 func (g *Group) AccessOf(j *Job) Access {
 	switch {
 	case g == nil:
@@ -59,5 +59,6 @@ func (g *Group) AccessOf(j *Job) Access {
 	return AccessNone
 }
 
-// MayBorrow reports whether a job can be a guest on the hosts of a group.
+// MayBorrow reports whether a job can run on the hosts of a group that its owner does not belong
+// to. Only preemptible jobs that are not services can.
 func (s *JobSpec) MayBorrow() bool { return s.Preemptible && s.Serves == nil }

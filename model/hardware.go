@@ -12,25 +12,26 @@ const (
 	CheckLeftovers Check = 1 // no process or memory of an ended job is on the GPU
 	CheckDriver    Check = 2 // the driver lists the GPU, and programs can use it
 	// CheckProcesses passes when no process of an ended job remains on the host. The host reports
-	// that with a Proof instead of a PassedCheck.
+	// that for the whole machine, in a Proof, instead of in a PassedCheck.
 	CheckProcesses Check = 3
 	// CheckRecovery passes when the driver requests no recovery action for the GPU.
 	CheckRecovery Check = 4
 )
 
-// PassedCheck is a check that passes on a device.
+// PassedCheck is a host's report that one of its devices has passed a Check.
 type PassedCheck struct {
 	Device string `cbor:"1,keyasint"` // its name on the host
 	Check  Check  `cbor:"2,keyasint"`
 }
 
-// AwaitsChecks reports whether the device is quarantined only for faults that its host's checks can
-// clear.
+// AwaitsChecks reports whether the device is out of service only for faults that its host can
+// retest, so that it can return without an operator.
 func (d *Device) AwaitsChecks() bool {
 	return d.Reason == ReasonFault && !slices.ContainsFunc(d.Faults, func(f Fault) bool { return f.Check == CheckNone })
 }
 
-// AnsweredBy reports whether the passed checks clear all faults of a quarantined device.
+// AnsweredBy reports whether every fault that keeps the device out of service is ruled out by one
+// of the passed checks.
 func (d *Device) AnsweredBy(passed []PassedCheck) bool {
 	open := func(f Fault) bool { return !slices.Contains(passed, PassedCheck{Device: d.Name, Check: f.Check}) }
 	return d.AwaitsChecks() && !slices.ContainsFunc(d.Faults, open)
@@ -65,21 +66,21 @@ const (
 	// MIGLabel is "on" for a slice of a GPU, whose size is in ProfileLabel.
 	MIGLabel     = "mig"
 	ProfileLabel = "profile"
-	// UsedOutsideLabel names the process that uses a GPU without a lease, such as "python (pid 4711)".
-	// Other GPUs lack it.
+	// UsedOutsideLabel names a process that uses the GPU but does not belong to an rc job, such as
+	// "python (pid 4711)". Other GPUs lack it.
 	UsedOutsideLabel = "used_outside"
 	// FullLabel is like UsedOutsideLabel, but is present only while processes outside rc use more
 	// than half of the GPU's memory.
 	FullLabel = "rcd_full"
-	// SharesLabel lists the resources whose shares the host enforces, such as "cpu+memory+pids", or is
-	// SharesNone.
+	// SharesLabel lists the resources for which the host limits each job to its portion, such as
+	// "cpu+memory+pids", or is SharesNone.
 	SharesLabel = "shares"
 	SharesNone  = "none"
 )
 
 // Full reports whether processes outside rc leave too little GPU memory for the next job. It
-// returns false while a non-preemptible job or a hold leases the device, because the lease's owner
-// may have started those processes.
+// returns false while a non-preemptible job or a hold (an interactive reservation) has the device,
+// because its owner may have started those processes.
 func (d *Device) Full() bool {
 	if d.Lease != 0 && d.Victim == nil {
 		return false

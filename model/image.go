@@ -70,8 +70,9 @@ func (s *JobSpec) HasImageOptions() bool {
 // ErrNoImage means that a job has a container option but no image.
 var ErrNoImage = errors.New("an entrypoint, a pull policy and a working directory of the image require an image; add one, or omit them")
 
-// checkImageOptions validates the options that HasImageOptions covers. For a job inside a hold or
-// another job, the lease table checks that there is an image to inherit.
+// checkImageOptions validates the options that HasImageOptions covers. A job that runs inside a
+// hold (an interactive reservation) or another job can inherit its image, which the state machine
+// checks.
 func (s *JobSpec) checkImageOptions() error {
 	dir, inImage := strings.CutPrefix(s.Cwd, ImageDirPrefix)
 	switch {

@@ -7,8 +7,9 @@ import (
 	"rcd/internal/jobtoken"
 )
 
-// checkJobTokenEnv rejects a submission that sets the job token variable. This is not part of
-// ValidateProcess, which must accept the variable because the host adds it.
+// checkJobTokenEnv rejects a submission that sets the variable in which a job receives its own API
+// token. This is not part of ValidateProcess, which must accept the variable because the host adds
+// it.
 func (s *JobSpec) checkJobTokenEnv() error {
 	if _, set := s.Env[jobtoken.Env]; set {
 		return fmt.Errorf("environment sets the reserved variable %s; submit the job without it, and it gets a token of its own", jobtoken.Env)
@@ -20,7 +21,8 @@ func (s *JobSpec) checkJobTokenEnv() error {
 // an allowlist, so new options are excluded by default.
 const commandOptions = optsOfAll | optName | optsOfProcess | optStdio | optMerge | optScreen | optMaxRuntime | optImage | optMounts | optsOfHost | optHold | optOf
 
-// CheckCommandOfJob returns an error if s cannot be submitted with a job token.
+// CheckCommandOfJob returns an error if s cannot be submitted with a job token, the credential with
+// which a running job starts further commands on its own GPUs.
 func (s *JobSpec) CheckCommandOfJob() error {
 	inside := JobSpec{Hold: max(s.Hold, s.Of), Command: s.Command}
 	switch {
@@ -36,5 +38,6 @@ func (s *JobSpec) CheckCommandOfJob() error {
 	return nil
 }
 
-// FirstRank returns the job number of rank 0. For a single-host job, that is its own number.
+// FirstRank returns the number of the first of a multi-node job's per-host jobs (rank 0). For a
+// single-host job, that is its own number.
 func (j *Job) FirstRank() uint64 { return j.Number - uint64(j.Rank) }

@@ -6,8 +6,8 @@ import (
 	"unicode"
 )
 
-// Mirror describes the project that a job's bundle came from, so that the job can see the project
-// as its submitter does. It is immutable.
+// Mirror describes the local project that a job's files were uploaded from, so that with --mirror
+// the job can see the project as its submitter does. It is immutable.
 type Mirror struct {
 	// Path is the project's absolute path, in the notation of the submitter's system.
 	Path string `json:"path" cbor:"1,keyasint"`
@@ -15,10 +15,10 @@ type Mirror struct {
 	Zone string `json:"zone,omitempty" cbor:"2,keyasint,omitempty"`
 	// OffsetS is the zone's UTC offset in seconds, for hosts that do not recognize its name.
 	OffsetS int32 `json:"utc_offset_seconds,omitempty" cbor:"3,keyasint,omitempty"`
-	// Sources identifies the contents of the bundle's C, C++ and CUDA files, or is "" if it has
+	// Sources identifies the contents of the uploaded C, C++ and CUDA files, or is "" if there are
 	// none.
 	Sources string `json:"sources,omitempty" cbor:"4,keyasint,omitempty"`
-	// Outputs is set if the bundle has results of earlier jobs.
+	// Outputs is set if the uploaded files include results of earlier jobs.
 	Outputs bool `json:"outputs,omitempty" cbor:"5,keyasint,omitempty"`
 	// Project identifies the project directory across all work trees of a repository. If it is "",
 	// Path identifies the project.

@@ -9,7 +9,7 @@ import (
 	"unicode"
 )
 
-// The detected labels with which a host reports MountFaults.
+// The device labels with which an agent reports MountFaults.
 const (
 	unresponsiveLabel = "rcd_mounts_unresponsive"
 	unmountedLabel    = "rcd_mounts_missing"
@@ -28,7 +28,8 @@ type JobVolume struct {
 }
 
 // MountFaults lists the file systems and volumes that jobs needed on a host and that are still
-// unavailable there. Unlike an Inability, they do not keep other jobs off the host.
+// unavailable there. Unlike a full disk or a broken container engine (see Inability), they do not
+// keep other jobs off the host.
 type MountFaults struct {
 	Unresponsive []string // mount points
 	Unmounted    []string // mount points
@@ -37,7 +38,7 @@ type MountFaults struct {
 	Volumes []JobVolume
 }
 
-// Labels returns the detected labels that report the faults. Each value is a sorted list, and omits
+// Labels returns the device labels that report the faults. Each value is a sorted list, and omits
 // entries that would make it longer than maxFaultsLabel.
 func (f MountFaults) Labels() map[string]string {
 	var volumes []string
