@@ -161,13 +161,14 @@ const filesNeedOneHost = "only a job on one host and outside of holds can start 
 
 const notAService = "only a job with devices of its own can be a service"
 
-// What each kind of job allows.
+// The options that each kind of job accepts, and the error messages for the others.
 var (
 	jobOptions = kindOptions{
-		// Setting Hold or Of makes it a job inside another, which selects insideOptions.
+		// Setting Hold or Of runs the job inside a reservation or another job, and then
+		// insideOptions applies instead.
 		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optScreen | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
 			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optsOfBundle | optHold | optOf | optsOfResults | optsOfSources | optsOfSetup |
-			optServes, // which selects serviceOptions
+			optServes, // if it is set, serviceOptions applies instead
 	}
 	serviceOptions = kindOptions{
 		allows: optsOfAll&^optKind | optName | optsOfProcess | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optSelector | optCount |

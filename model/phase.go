@@ -7,9 +7,9 @@ type Step uint8
 // The steps, in the order in which an attempt can go through them.
 const (
 	StepAwaitingRanks Step = iota + 1 // queued until its previous attempt has ended on its other hosts
-	StepAtGate                        // queued and blocked by Phase.Gates
+	StepAtGate                        // queued and blocked, for example by a dependency; see Phase.Gates
 	StepCompeting                     // queued and competing for devices
-	StepClaiming                      // queued until the leases on its claimed devices end
+	StepClaiming                      // queued until other jobs leave the devices set aside for it
 	StepAwaitingFiles                 // assigned; its client copies files to the host
 	StepStarting                      // assigned
 	StepRunning

@@ -21,10 +21,11 @@ type Victim struct {
 	Fetching bool `cbor:"6,keyasint,omitempty"`
 }
 
-// YieldsToMembers reports whether a preemptible job of the group that owns the device can claim it.
+// YieldsToMembers reports whether even a preemptible job of the group that owns the host can take
+// the device from this job: it belongs to a non-member, or is already stopping.
 func (v *Victim) YieldsToMembers() bool { return v.Guest || v.Stopping }
 
-// Claimant returns the queued job that has the device in its Claim, or 0.
+// Claimant returns the number of the queued job for which the device is set aside, or 0.
 func (d *Device) Claimant() uint64 { return cmp.Or(d.ClaimedBy, d.AwaitedBy) }
 
 // Stoppable reports whether the lease's job can be stopped when another job needs its devices.
@@ -38,12 +39,15 @@ func (v *Victim) DueMS(afterMS int64) int64 {
 	return v.StartMS + afterMS
 }
 
-// Preemption describes the Claim of a queued job that is preempting other jobs.
+// Preemption describes a queued job's claim: the devices are set aside for it (Job.Claim) while the
+// preemptible jobs on them are stopped.
 type Preemption struct {
 	AtMS int64 `cbor:"1,keyasint,omitempty"` // uptime of the claim
-	// SinceMS is the owner's previous Turn.SinceMS, which is restored if the claim fails.
+	// SinceMS is when the owner last got devices before this claim (Turn.SinceMS). It is restored
+	// if the claim fails, so that the owner keeps their place in the queue.
 	SinceMS int64 `cbor:"2,keyasint,omitempty"`
 	// RuntimeS is the job's time limit when it made the claim, or 0 for none. Extending the limit
-	// cancels the claim, because the job could then delay the reservation.
+	// cancels the claim, because the job could then delay a larger job for which the devices are
+	// reserved.
 	RuntimeS int64 `cbor:"3,keyasint,omitempty"`
 }

@@ -22,7 +22,8 @@ const (
 	protocolMemory = 5
 	// protocolImageOptions adds the options in JobSpec.HasImageOptions.
 	protocolImageOptions = 5
-	// ProtocolRequeue adds grace signals, Outcome.Warned and the options in JobSpec.HasEndOptions.
+	// ProtocolRequeue adds the signal that warns a job before it is stopped, Outcome.Warned, and
+	// the options --requeue, --preemptible and --keep.
 	ProtocolRequeue = 5
 
 	// Protocol 6 (0.4.0).
@@ -38,23 +39,26 @@ const (
 
 	// ProtocolServed lets hosts download results from each other.
 	ProtocolServed = 7
-	// ProtocolConfined enforces Job.ConfinedBy.
+	// ProtocolConfined restricts a non-member's file transfer on a group's host to downloading
+	// their own job's files (Job.ConfinedBy).
 	ProtocolConfined = 7
 
 	// Protocol 8 (0.6.0) deletes job directories on request (wire.DeleteProtocol).
 
-	// ProtocolSetup builds environments.
+	// ProtocolSetup builds a job's software environment with its --setup command.
 	ProtocolSetup = 8
 
 	// Protocol 9 (0.7.0) purges uploaded project files (wire.PurgeProtocol), shares a deadline
 	// among ranks, and can begin a kill with SIGINT.
 
-	// ProtocolMirror applies JobSpec.Mirror. Older agents run the job without it.
+	// ProtocolMirror shows a job its project at the submitter's path (JobSpec.Mirror). Older agents
+	// run the job without it.
 	ProtocolMirror = 9
 
 	// Protocol 10 (0.8.0) tells hosts which results were downloaded (wire.FetchedProtocol).
 
-	// ProtocolMirrorHome applies Mirror.Home. Older agents run the job without it.
+	// ProtocolMirrorHome gives a job the submitter's home path (Mirror.Home). Older agents run the
+	// job without it.
 	ProtocolMirrorHome = 10
 	// ProtocolVolumes mounts volumes.
 	ProtocolVolumes = 10

@@ -46,7 +46,7 @@ func (r Refusal) String() string {
 // pinned to a host or is waiting for a file server does not fail at this limit.
 const MaxRefusals = 10
 
-// HostRefusal is the refusal of a job by one host.
+// HostRefusal records that one host could not start a job, and why.
 type HostRefusal struct {
 	Host   string  `cbor:"1,keyasint"`
 	Cause  Refusal `cbor:"2,keyasint"`
@@ -68,8 +68,8 @@ const (
 	AbilityContainers                     // an engine that starts containers
 )
 
-// abilities lists each ability's name, and the detected labels that a host sets when it lacks the
-// ability.
+// abilities lists each ability's name, and the device labels that an agent sets when its host lacks
+// the ability.
 var abilities = [...]struct {
 	ability             Ability
 	name, label, remedy string
@@ -102,16 +102,16 @@ func (s *JobSpec) Needs() (needed Ability) {
 	return needed
 }
 
-// Inability is an ability that a host currently lacks. The host reports it through detected labels,
-// so every change to Detail or Remedy costs a Raft log entry. They must therefore not contain
-// measurements. Each is at most 1,024 bytes long.
+// Inability describes something that a host currently cannot do, such as start containers. The host
+// reports it through device labels, so every change to Detail or Remedy costs a Raft log entry.
+// They must therefore not contain measurements. Each is at most 1,024 bytes long.
 type Inability struct {
 	Ability Ability
 	Detail  string // what is wrong, such as "no space left in /var/lib/rcd/jobs"
 	Remedy  string // what the operator can do, such as "free some space there"
 }
 
-// Labels returns the detected labels that every device and slot of the host has while the inability lasts.
+// Labels returns the labels that report the problem on every device and CPU slot of the host.
 func (n Inability) Labels() map[string]string {
 	for _, row := range abilities {
 		if row.ability == n.Ability {
@@ -152,7 +152,8 @@ type Missing struct {
 	Hosts []MissingOn `cbor:"1,keyasint"` // sorted by host
 }
 
-// MissingOn counts the array members that failed on one host for a reason that Missing covers.
+// MissingOn counts the array members that failed on one host because their program, directory or
+// account was missing there.
 type MissingOn struct {
 	Host   string `cbor:"1,keyasint"`
 	Failed int    `cbor:"2,keyasint"` // at most MaxMissing
@@ -177,7 +178,8 @@ func (a *Array) AvoidedHosts() (hosts []string) {
 	return hosts
 }
 
-// AwaitsFileServer reports whether a host in RefusedBy has a file system that does not respond.
+// AwaitsFileServer reports whether a host could not start the job because a file system that the
+// job needs did not respond.
 func (j *Job) AwaitsFileServer() bool {
 	return slices.ContainsFunc(j.RefusedBy, func(r HostRefusal) bool { return r.Cause == RefusalNoResponse })
 }
@@ -188,7 +190,7 @@ func (j *Job) PausedForFileServer() bool {
 	return len(j.RefusedBy) >= MaxRefusals && j.AwaitsFileServer()
 }
 
-// RefusalOf returns the element of RefusedBy for a host, or nil.
+// RefusalOf returns the record of why a host could not start the job, or nil if there is none.
 func (j *Job) RefusalOf(host string) *HostRefusal {
 	if i := slices.IndexFunc(j.RefusedBy, func(r HostRefusal) bool { return r.Host == host }); i >= 0 {
 		return &j.RefusedBy[i]

@@ -16,8 +16,8 @@ func (r *Repeat) ID() string {
 	return Dependency{Job: r.Number, Array: r.Array}.ID()
 }
 
-// SubmitID returns the ID that was returned when the job was submitted: the ID of its array or of
-// its rank 0.
+// SubmitID returns the ID that was returned when the job was submitted: that of its array, that of
+// the first job (rank 0) of a multi-node job, or its own.
 func (j *Job) SubmitID() string {
 	if j.InArray() {
 		return ArrayID(j.Array)

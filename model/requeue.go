@@ -14,17 +14,18 @@ const (
 	MaxStopGrace = 5 * time.Minute
 )
 
-// HasEndOptions reports whether the job has Requeue, Preemptible or KeepS.
+// HasEndOptions reports whether the job uses --requeue, --preemptible or --keep.
 func (s *JobSpec) HasEndOptions() bool { return s.options()&optsOfEnd != 0 }
 
-// Returns reports whether a job that is killed for this cause returns to the queue. Its host sends the
-// grace signal first, and waits for JobSpec.StopGrace.
+// Returns reports whether a job that is killed for this cause returns to the queue. Its host first
+// sends the grace signal, which tells the program to save a checkpoint, and waits for
+// JobSpec.StopGrace.
 func (c KillCause) Returns() bool {
 	return c == KillRequeue || c == KillRequeueInPlace || c == KillPreempted
 }
 
-// StopGrace returns how long the job can keep running after its grace signal when it is requeued or
-// preempted. It is 0 if the job requested no grace signal.
+// StopGrace returns how long a job that is being requeued or preempted can keep running after the
+// signal to save a checkpoint (the grace signal). It is 0 if the job requested no such signal.
 func (s *JobSpec) StopGrace() time.Duration {
 	g, err := ParseGraceSignal(s.Env[GraceSignalEnv])
 	if err != nil {

@@ -20,8 +20,8 @@ const (
 // HasSources reports whether the job starts with the results of other jobs.
 func (s *JobSpec) HasSources() bool { return len(s.From) > 0 || s.Resume != 0 }
 
-// Sources returns From, followed by the resumed job if there is one. The caller must not modify the
-// slice.
+// Sources returns the jobs and arrays whose results the job starts with: those in From, followed by
+// the resumed job if there is one. The caller must not modify the slice.
 func (s *JobSpec) Sources() []Dependency {
 	if s.Resume == 0 {
 		return s.From
@@ -29,10 +29,12 @@ func (s *JobSpec) Sources() []Dependency {
 	return append(slices.Clip(s.From), Dependency{Job: s.Resume, Any: true})
 }
 
-// UsesResults reports whether the job has an option that needs a host with ProtocolResults.
+// UsesResults reports whether the job names result paths or starts with other jobs' results. Such a
+// job needs a host with ProtocolResults.
 func (s *JobSpec) UsesResults() bool { return len(s.Results) > 0 || s.HasSources() }
 
-// ParseSources returns JobSpec.From for the IDs of jobs and arrays. The error is a message for the submitter.
+// ParseSources converts the job and array IDs given with --from to JobSpec.From. The error is a
+// message for the submitter.
 func ParseSources(ids []string) ([]Dependency, error) {
 	for _, id := range ids {
 		if _, err := ParseDependencies([]string{id}, nil); err != nil {
@@ -88,20 +90,22 @@ type Layer struct {
 	Path   string `json:"path,omitempty"` // the destination subdirectory; "" keeps the original paths
 	// Own is set if the files count as results of the new job, even if it does not change them.
 	Own bool `json:"own,omitempty"`
-	// From is the entry of JobSpec.From that requested the layer: the ID of Source or of its array.
-	// It is empty if Own is set. For a layer with other ranks' files, it is the job's own ID.
+	// From is the --from argument that requested these files: the ID of Source or of its array. It
+	// is empty if Own is set. For files from a multi-node job's other hosts, it is the job's own
+	// ID.
 	From string `json:"from,omitempty"`
-	// Only restricts the layer to these paths of its source. If it is empty, all paths are
-	// included.
+	// Only restricts the layer to these paths of the earlier job's results. If it is empty, all
+	// paths are included.
 	Only []string `json:"only,omitempty"`
-	// Parts has one element for each rank with results, with later attempts first. If several parts
-	// contain the same file, the first part that changed it wins, unless a later attempt received a
-	// newer version.
+	// Parts has one element for each of the earlier job's ranks (per-host jobs) that has results,
+	// with later attempts first. If several parts contain the same file, the first part that
+	// changed it wins, unless a later attempt received a newer version.
 	Parts []LayerPart `json:"parts"`
 }
 
-// LayerPart is the results of one rank. They are in a bundle, in a directory on the host that reads
-// them, or in both. If both exist, the directory is newer.
+// LayerPart locates the result files that an earlier job wrote on one of its hosts. They are stored
+// on the controllers (Bundle), in a job directory on a host (Directory), or both. If both exist,
+// the directory is newer.
 type LayerPart struct {
 	Job    string `json:"job"`              // the ID of the rank
 	Bundle string `json:"bundle,omitempty"` // the bundle's ID
@@ -109,14 +113,15 @@ type LayerPart struct {
 	// JobSpec.Results.
 	Directory uint64   `json:"directory,omitempty"`
 	Results   []string `json:"results,omitempty"`
-	// Lease is the lease of the last attempt that ran in Directory. A directory that was created
-	// after that lease does not contain the attempt's files.
+	// Lease identifies the last attempt that ran in Directory, by its lease number. A directory
+	// that was created after that lease does not contain the attempt's files.
 	Lease uint64 `json:"lease,omitempty"`
-	// Part selects which files to take from Directory, and says which files Bundle contains.
+	// Part says whether this covers the files inside the job's --results paths, the other files, or
+	// both. It applies to Directory and to Bundle.
 	Part Part `json:"part,omitempty"`
-	// Host is set if Directory belongs to an attempt with Run.Served. If Host is not the reading
-	// host, it serves the files. A part with Host has no Bundle. If the directory cannot be read,
-	// the new attempt ends with a FetchFault.
+	// Host is the host that has Directory, if it can send the files to other hosts (Run.Served).
+	// Any other host downloads them from it. A part with Host has no Bundle. If the directory
+	// cannot be read, the new attempt ends with a FetchFault.
 	Host string `json:"host,omitempty"`
 	// Attempt is the attempt that wrote the files, starting at 1, or 0 if it was not reported.
 	Attempt uint32 `json:"attempt,omitempty"`
@@ -131,6 +136,6 @@ type Prepared struct {
 	Lost bool `cbor:"2,keyasint,omitempty"`
 	// Replaced is the number of submitted files that other jobs' results overwrote.
 	Replaced uint32 `cbor:"3,keyasint,omitempty"`
-	// Missing is set if a source or a requested path provided no files.
+	// Missing is set if a job or path requested with --from provided no files.
 	Missing *MissingPaths `cbor:"870,keyasint,omitempty"`
 }

@@ -45,7 +45,8 @@ func (s *JobSpec) PlainEnv() map[string]string {
 	return env
 }
 
-// checkSecretNames is the part of CheckSecrets that the lease table applies.
+// checkSecretNames checks that Secrets is a sorted list of names in Env, within the limit. It is
+// the part of CheckSecrets that the state machine also applies.
 func (s *JobSpec) checkSecretNames() error {
 	if len(s.Secrets) > MaxSecrets {
 		return fmt.Errorf("the job has %d secrets and the limit is %d; pass the others in a file", len(s.Secrets), MaxSecrets)
@@ -127,7 +128,8 @@ func (s *JobSpec) CheckNoSecretIn(what string, texts ...string) error {
 	return nil
 }
 
-// CheckNoSecretInAxes is CheckNoSecretIn for the names and values of an array.
+// CheckNoSecretInAxes returns an error if a name or value of an array's --each parameters contains
+// the value of a secret.
 func (s *JobSpec) CheckNoSecretInAxes(each []Axis) error {
 	for _, axis := range each {
 		if err := cmp.Or(s.CheckNoSecretIn("--each", axis.Name), s.CheckNoSecretIn("--each", axis.Values...)); err != nil {

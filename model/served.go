@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// With Job.KeepsAll, every file that a job writes is available to its later attempts. The files
-// form two parts: those inside the result paths, and the rest. The controllers store a part if it
-// fits. Otherwise other hosts download it from the host that ran the attempt.
+// A job's later attempts receive every file that it wrote, if it has Job.KeepsAll. The files form
+// two parts: those inside its --results paths (PartPaths), and the rest (PartRest). The controllers
+// store a part if it fits. Otherwise the host that ran the attempt "serves" it: other hosts
+// download it from there.
 
 // DefaultKeepResults is how long controllers and hosts keep results after their job ends.
 const DefaultKeepResults = 30 * 24 * time.Hour
@@ -17,7 +18,7 @@ const DefaultKeepResults = 30 * 24 * time.Hour
 // how full its disk is.
 const ProtectedFor = 24 * time.Hour
 
-// KeepResults returns KeepResultsMS or its default, in milliseconds.
+// KeepResults returns how long results are kept after their job ends, in milliseconds.
 func (s *Settings) KeepResults() int64 {
 	return cmp.Or(s.KeepResultsMS, DefaultKeepResults.Milliseconds())
 }
@@ -32,7 +33,8 @@ const (
 	PartAll   Part = 2 // both; the lease table does not use it
 )
 
-// ResultSizes holds the sizes of PartPaths and PartRest. Links count as files.
+// ResultSizes holds the number and size of the files that a job wrote, inside its --results paths
+// and (Rest*) outside them. Links count as files.
 type ResultSizes struct {
 	Files     int64 `cbor:"1,keyasint,omitempty" json:"files"`
 	Bytes     int64 `cbor:"2,keyasint,omitempty" json:"bytes"`
@@ -40,14 +42,16 @@ type ResultSizes struct {
 	RestBytes int64 `cbor:"4,keyasint,omitempty" json:"rest_bytes"`
 }
 
-// SourcePath is a path that a job requests from the results of one of its sources.
+// SourcePath is a path that a job requests from the results of an earlier job or array, as in
+// --from j-12:out.
 type SourcePath struct {
 	Job   uint64 `cbor:"1,keyasint"` // Job and Array identify the source, as in Dependency
 	Array bool   `cbor:"2,keyasint,omitempty"`
 	Path  string `cbor:"3,keyasint"` // see CleanResultPath
 }
 
-// PathsOf returns the paths that the job requests from a source in From, or nil for all files.
+// PathsOf returns the paths that the job requests from the results of a job or array in From, or
+// nil for all files.
 func (s *JobSpec) PathsOf(source Dependency) (paths []string) {
 	for _, p := range s.FromPaths {
 		if p.Job == source.Job && p.Array == source.Array {
@@ -65,7 +69,8 @@ type OldDirectory struct {
 	Lease  uint64 `cbor:"3,keyasint"` // the lease of the last attempt that ran there
 }
 
-// FetchFault identifies the LayerPart that a host could not download or read.
+// FetchFault identifies the earlier results (a LayerPart) that a host could not download or read
+// while it prepared a job's directory.
 type FetchFault struct {
 	Job   uint64 `cbor:"1,keyasint"`
 	Lease uint64 `cbor:"2,keyasint"`
@@ -74,15 +79,17 @@ type FetchFault struct {
 	Cause Unsaved `cbor:"4,keyasint"`
 }
 
-// HasRest reports whether the job can write files outside its result paths.
+// HasRest reports whether the job can write files outside its --results paths.
 func (s *JobSpec) HasRest() bool { return len(s.Results) > 0 && !slices.Contains(s.Results, ".") }
 
-// RestCurrent reports whether the controllers store the final PartRest of the latest attempt.
+// RestCurrent reports whether the controllers store the files outside the --results paths as they
+// were when the latest attempt ended.
 func (w *Work) RestCurrent() bool {
 	return w.Rest != nil && w.Rest.Final && w.Rest.Lease == w.Run.Lease
 }
 
-// SavedRest returns Rest if rc save stored it, and otherwise nil.
+// SavedRest returns the stored copy of the files outside the --results paths if rc save made it,
+// and otherwise nil.
 func (w *Work) SavedRest() *Version {
 	if w.Rest == nil || w.Rest.Final {
 		return nil
@@ -90,12 +97,14 @@ func (w *Work) SavedRest() *Version {
 	return w.Rest
 }
 
-// WantsSavedRest reports whether rc save has stored PartPaths and still awaits PartRest.
+// WantsSavedRest reports whether rc save has stored the files in the job's --results paths, and is
+// still waiting for the host to upload the other files.
 func (j *Job) WantsSavedRest() bool {
 	return j.State == JobRunning && j.Work != nil && j.Work.RestRequest != 0 && j.Work.Run.Served
 }
 
-// Bundles returns the bundles of Stored, Rest and Saved, each once. w can be nil.
+// Bundles returns the distinct sets of result files that the controllers store for the job: those
+// of Stored, Rest and Saved. w can be nil.
 func (w *Work) Bundles() (all []*Bundle) {
 	if w == nil {
 		return nil
@@ -108,7 +117,8 @@ func (w *Work) Bundles() (all []*Bundle) {
 	return all
 }
 
-// FetchFrom returns Work.FetchFrom.
+// FetchFrom returns the host from which the job must download most of its input files, or "". See
+// Work.FetchFrom.
 func (j *Job) FetchFrom() string {
 	if j.Work == nil {
 		return ""
@@ -116,8 +126,8 @@ func (j *Job) FetchFrom() string {
 	return j.Work.FetchFrom
 }
 
-// WantsRest reports whether the host must upload PartRest of the finished attempt. It is false
-// while PartPaths is uploading.
+// WantsRest reports whether the host must upload the files that the finished attempt wrote outside
+// its --results paths. It is false while the files inside those paths are uploading.
 func (j *Job) WantsRest() bool {
 	w := j.Work
 	if w == nil || !w.Run.Served || w.Run.EndedAtMS == 0 {
@@ -136,5 +146,6 @@ func (j *Job) WantsRest() bool {
 	return j.State == JobQueued || restartsOnSameHost
 }
 
-// Storing reports whether an upload of PartPaths or PartRest is pending and has not failed.
+// Storing reports whether an upload of any of the finished attempt's files is pending and has not
+// failed.
 func (j *Job) Storing() bool { return j.Uploading() || (j.WantsRest() && j.Work.RestUnsaved == 0) }

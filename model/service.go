@@ -16,7 +16,8 @@ const (
 	MaxServicesOfUser = 20
 	MaxShare          = 100 // names in Service.Share
 	// MaxFailedStarts is how many consecutive starts can end without becoming ready before a
-	// service is marked failed. It does not apply to a Proven service.
+	// service is marked failed. It does not apply if the same specification has been ready before
+	// (Service.Proven).
 	MaxFailedStarts = 5
 
 	maxReadyPath = 1024 // bytes
@@ -27,7 +28,7 @@ type Service struct {
 	Name string `cbor:"1,keyasint"`
 	// Spec is the specification of each of its jobs. Spec.Serves is never nil.
 	Spec     JobSpec `cbor:"2,keyasint"`
-	Identity string  `cbor:"3,keyasint"` // scope of the owner's token
+	Identity string  `cbor:"3,keyasint"` // identifies the owner's token, as in Job.Identity
 	// Share lists the sorted names of the tokens that can call the service besides its owner, or
 	// contains only ShareAll.
 	Share []string     `cbor:"4,keyasint,omitempty"`
@@ -47,34 +48,36 @@ type Service struct {
 	// Exits counts the most recent consecutive jobs that ended soon after starting. The restart
 	// delay grows with this count.
 	Exits uint32 `cbor:"12,keyasint,omitempty"`
-	// RestartAtMS is the cluster time at which the restart delay ends, and RestartUptimeMS is the
-	// same moment as an uptime.
+	// RestartAtMS is when the restart delay ends, as a time for display. RestartUptimeMS is the
+	// same moment on the cluster's uptime clock, which drives timeouts.
 	RestartAtMS     int64 `cbor:"13,keyasint,omitempty"`
 	RestartUptimeMS int64 `cbor:"14,keyasint,omitempty"`
-	// SleptFor is the queued job for which the service went to sleep, or 0. It is cleared at the
-	// next start. If a request wakes the service before that job has its devices, the service waits
-	// in the restarting state, at most until RestartUptimeMS.
+	// SleptFor is the queued job for which the idle service was stopped (put to sleep), or 0. It is
+	// cleared at the next start. If a request wakes the service before that job has its devices,
+	// the service waits in the restarting state, at most until RestartUptimeMS.
 	SleptFor uint64 `cbor:"15,keyasint,omitempty"`
-	// Restored is set if the service comes from a restored lease table and no host has since
-	// reported its job as ready. The owner may have stopped it in the meantime, so it does not
-	// restart automatically.
+	// Restored is set if the service was restored from a backup and no host has since reported its
+	// job as ready. The owner may have stopped it in the meantime, so it does not restart
+	// automatically.
 	Restored bool `cbor:"16,keyasint,omitempty"`
-	// AdminPriority is passed on to each of the service's jobs.
+	// AdminPriority is set if an administrator chose the priority, so Settings.MaxPriority does not
+	// apply. It is passed on to each of the service's jobs.
 	AdminPriority bool `cbor:"17,keyasint,omitempty"`
 
 	// The following fields are set only from feature level 5 on.
 
 	// Proven is set if an earlier job with this specification became ready.
 	Proven bool `cbor:"650,keyasint,omitempty"`
-	// FailingSinceMS is the uptime at which a Proven service's current series of FailedStarts
-	// began, that is, when the first of those jobs ended.
+	// FailingSinceMS is the cluster uptime at which a service that had been ready began to fail,
+	// that is, when the first of the jobs counted in FailedStarts ended.
 	FailingSinceMS int64 `cbor:"651,keyasint,omitempty"`
 	// Correctable is set if this specification replaced one that was ready. After a failed start,
 	// the service then keeps its devices until the uptime CorrectByMS, so that the owner can
 	// correct the specification. CorrectByMS is 0 until the first failed start.
 	Correctable bool  `cbor:"652,keyasint,omitempty"`
 	CorrectByMS int64 `cbor:"653,keyasint,omitempty"`
-	// Leaving is set while the service's job still runs on a drained host.
+	// Leaving is set while the service's job still runs on a host that is being emptied for
+	// maintenance (drained).
 	Leaving bool `cbor:"654,keyasint,omitempty"`
 
 	// StoppedBy is the user who stopped the service, and StopReason is the reason they gave. Both
@@ -88,7 +91,7 @@ func (s *Service) OwnedBy(identity, submitter string) bool {
 	return identity == s.Identity && (submitter == "" || submitter == s.Spec.Submitter)
 }
 
-// OwnerKey returns the storage key of the service's owner. See the function OwnerKey.
+// OwnerKey returns the name under which the files of the service's owner are stored.
 func (s *Service) OwnerKey() string { return OwnerKey(s.Identity, s.Spec.Submitter) }
 
 // ShareAll in Service.Share admits every token that can call services.

@@ -42,8 +42,8 @@ func (s *JobSpec) checkSetup() error {
 	return CheckSetup(s.Setup)
 }
 
-// CheckSetupOfArray rejects a setup command that contains the {NAME} placeholder of an axis,
-// because it would not be substituted. ${NAME} is a shell variable, and is allowed.
+// CheckSetupOfArray rejects a setup command that contains the {NAME} placeholder of an --each
+// parameter, because it would not be substituted. ${NAME} is a shell variable, and is allowed.
 func CheckSetupOfArray(setup string, each []Axis) error {
 	for _, axis := range each {
 		placeholder := "{" + axis.Name + "}"

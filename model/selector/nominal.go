@@ -27,8 +27,8 @@ const leastPercent = 92
 // isCardMemory reports whether a label holds a GPU's total memory.
 func isCardMemory(key string) bool { return key == "vram" || strings.HasSuffix(key, ".vram") }
 
-// nominalBytes returns the nominal size of a card that reports this much memory. The result is
-// never less than reported.
+// nominalBytes returns the advertised memory size of a GPU that reports this many bytes. The result
+// is never less than reported.
 func nominalBytes(reported int64) int64 {
 	whole := (reported + gibibyte - 1) / gibibyte
 	fits := func(gib int64) bool { return gib >= whole && reported*100 >= gib*gibibyte*leastPercent }
@@ -54,10 +54,9 @@ func (o operand) bytes() (int64, bool) {
 // inGiB reports whether a size is written with the unit G.
 func (o operand) inGiB() bool { return strings.ContainsAny(o.text, "Gg") }
 
-// named returns the value of label to compare with want: the card's nominal size where that
-// applies, and otherwise label itself. It applies only if want is a whole number of GiB, so 81000M
-// is compared with the reported memory. A label such as 45G is already nominal, because drivers
-// report MiB.
+// named returns the value of a GPU memory label to compare with want: the advertised size if want
+// is a whole number of GiB, and otherwise label itself. So 81000M is compared with the reported
+// memory. A label such as 45G is already an advertised size, because drivers report MiB.
 func (t *Term) named(label, want operand) operand {
 	if !t.nominal {
 		return label
@@ -76,9 +75,9 @@ func (t *Term) named(label, want operand) operand {
 	return label
 }
 
-// Exact returns the selector with the comparison rules of feature level 3, for replaying old log
-// entries. GPU memory is compared as the driver reports it, and racks are compared like any other
-// label.
+// Exact returns the selector with the comparison rules of feature level 3, for replaying old Raft
+// log entries. GPU memory is compared as the driver reports it, instead of by advertised size, and
+// racks are compared like any other label.
 func (s Selector) Exact() Selector {
 	s.terms = slices.Clone(s.terms)
 	for i := range s.terms {
@@ -88,7 +87,7 @@ func (s Selector) Exact() Selector {
 	return s
 }
 
-// CardGiB returns the nominal size, in whole GiB, of a card that reports v as its memory. It
+// CardGiB returns the advertised size, in whole GiB, of a GPU that reports v as its memory. It
 // returns 0 if v is nil or is not a size.
 func (v *Value) CardGiB() int64 { return v.CardBytes() / gibibyte }
 

@@ -58,7 +58,8 @@ func parseBoolean(text string) string {
 	return strconv.FormatBool(value)
 }
 
-// rules determine how a term compares values. They follow from its key.
+// rules say whether a selector term compares values as sizes, as versions or in the usual way. They
+// depend on the name of the label.
 type rules uint8
 
 const (
