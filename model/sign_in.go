@@ -37,14 +37,15 @@ type Issuer struct {
 // files that belong to the name.
 type Person struct {
 	Name string `cbor:"1,keyasint"`
-	// Subject is the result of SubjectAt, or "" if the name is reserved but not bound to an
-	// account.
+	// Subject is a hash that identifies the account (see SubjectAt), or "" if the name is reserved
+	// but not bound to an account.
 	Subject string `cbor:"2,keyasint"`
 	Issuer  string `cbor:"3,keyasint"` // the issuer's name
 	// Vouched is set if an administrator assigned the name, either by binding it or by issuing an
 	// earlier token for it.
 	Vouched bool `cbor:"4,keyasint"`
-	// Fixed is set if the issuer supplied the name while it had FixedNames set.
+	// Fixed is set if the name came from a provider at which users could not edit their names
+	// (Issuer.FixedNames).
 	Fixed   bool `cbor:"5,keyasint"`
 	Blocked bool `cbor:"6,keyasint"`
 	// SeenMS is the cluster time of the last sign-in or refresh, or 0.

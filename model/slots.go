@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// A CPU slot is a device without hardware that runs one CPU-only job. Like any other device, it has
-// leases and a fencing token and can be quarantined, but it is visible only to requests that ask
-// for slots.
+// A CPU slot is a device without hardware that runs one CPU-only job. It is allocated, and can be
+// taken out of service, like any other device, but it is visible only to requests that ask for
+// slots.
 
 // MaxSlots limits the slots of a host. They do not count towards Settings.MaxDevicesInHost.
 const MaxSlots = 64
@@ -20,7 +20,7 @@ const MinMemoryBytes = 16 << 20
 
 // Labels for the requirements of a job.
 const (
-	// SlotLabel is the label that the lease table gives to slots. A selector matches a slot only if
+	// SlotLabel is the label that marks a device as a CPU slot. A selector matches a slot only if
 	// it mentions this key.
 	SlotLabel = "rcd_slot"
 	// MemoryLabel is the memory of the host in bytes, and CPUsLabel the number of its CPUs.
@@ -34,12 +34,12 @@ const slotPrefix = "cpu/"
 // SlotName returns the name of a host's slot n, counting from 0.
 func SlotName(n int) string { return slotPrefix + strconv.Itoa(n) }
 
-// IsSlot reports whether a text is the name or the ID of a slot.
+// IsSlot reports whether a text is the name or the ID of a CPU slot, such as cpu/0 or box:cpu/0.
 func IsSlot(device string) bool {
 	return strings.HasPrefix(device[strings.LastIndexByte(device, ':')+1:], slotPrefix)
 }
 
-// IsSlot reports whether the device is a slot.
+// IsSlot reports whether the device is a CPU slot: capacity for one job that uses no GPU.
 func (d *Device) IsSlot() bool { return IsSlot(d.Name) }
 
 // CountDevices returns how many of the device IDs are not CPU slots.
@@ -52,7 +52,7 @@ func CountDevices(ids []string) (n int) {
 	return n
 }
 
-// HasRequirements reports whether the job asks for a slot, for memory or for CPUs.
+// HasRequirements reports whether the job asks to run without a GPU, or for memory or CPUs.
 func (s *JobSpec) HasRequirements() bool { return s.NoGPU || s.MemoryBytes != 0 || s.CPUs != 0 }
 
 // requirementTerms returns the selector terms that SelectHosts adds for the job's slot, memory and

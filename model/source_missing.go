@@ -5,8 +5,9 @@ import (
 	"unicode/utf8"
 )
 
-// A job starts even if a source provides no files, because the first step of a workflow may not
-// have a checkpoint yet. The host reports the missing paths, and the job gets a note.
+// A job starts even if a job that it names with --from (a source) provides no files, because the
+// first step of a workflow may not have a checkpoint yet. The host reports the missing paths, and
+// the job gets a note.
 
 const (
 	// MaxMissingPaths limits MissingPaths.First, so that half of MaxWorkNotes remains for other
@@ -16,7 +17,7 @@ const (
 	maxNearest = 255
 )
 
-// MissingPaths lists the elements of JobSpec.WantedPaths for which a job received no files.
+// MissingPaths lists the paths requested with --from for which a job received no files.
 type MissingPaths struct {
 	First []MissingPath `cbor:"1,keyasint,omitempty"`
 	More  uint32        `cbor:"2,keyasint,omitempty"` // how many more did not fit in First
@@ -25,14 +26,15 @@ type MissingPaths struct {
 // MissingPath is a requested path for which a job received no files.
 type MissingPath struct {
 	Index   uint32 `cbor:"1,keyasint,omitempty"` // in JobSpec.WantedPaths
-	Nearest string `cbor:"2,keyasint,omitempty"` // the most similar path of the source; "": none is known
+	Nearest string `cbor:"2,keyasint,omitempty"` // the most similar existing path; "": none is known
 }
 
-// ValidNearest reports whether a path can be MissingPath.Nearest.
+// ValidNearest reports whether a path is valid UTF-8 and short enough to be stored as a suggestion
+// for a missing one (MissingPath.Nearest).
 func ValidNearest(path string) bool { return len(path) <= maxNearest && utf8.ValidString(path) }
 
-// WantedPaths returns the paths that the job requests from all sources in From, with "." for a
-// source whose results it requests in full.
+// WantedPaths returns the paths that the job requests from earlier jobs' results with --from. The
+// path is "." if it requests all results of a job or array.
 func (s *JobSpec) WantedPaths() (wanted []SourcePath) {
 	for _, d := range s.From {
 		paths := s.PathsOf(d)
@@ -46,8 +48,8 @@ func (s *JobSpec) WantedPaths() (wanted []SourcePath) {
 	return wanted
 }
 
-// missingText returns the part of a NoteMissing's text that follows "attempt N". It includes paths
-// only for the job's owner.
+// missingText describes requested files that an earlier job did not provide, in words that follow
+// "attempt N". It includes paths only for the job's owner.
 func (n *WorkNote) missingText(owner bool) string {
 	id, path := n.Missing.ID(), n.Missing.Path
 	if path == "." {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// A submission names each source as ID, or as ID:PATH if the job needs only that path from the
-// source's results.
+// A source is an earlier job or array whose results a new job starts with. A submission names each
+// source as ID, or as ID:PATH if the job needs only that path from its results.
 
 // MaxSourcePaths limits JobSpec.FromPaths.
 const MaxSourcePaths = 64
@@ -15,7 +15,8 @@ const MaxSourcePaths = 64
 // ID returns the ID of the job or the array.
 func (p SourcePath) ID() string { return Dependency{Job: p.Job, Array: p.Array}.ID() }
 
-// SourceIDs returns the distinct IDs in sources, without paths, in order of first appearance.
+// SourceIDs returns the distinct IDs in a list of ID or ID:PATH arguments, in order of first
+// appearance.
 func SourceIDs(sources []string) (ids []string) {
 	seen := map[string]bool{}
 	for _, source := range sources {
@@ -27,9 +28,9 @@ func SourceIDs(sources []string) (ids []string) {
 	return ids
 }
 
-// ParseSourcePaths parses sources into JobSpec.From and FromPaths. If a source is also named
-// without a path, or with ".", the job gets all its results. The error is a message for the
-// submitter.
+// ParseSourcePaths parses --from arguments (ID or ID:PATH) into JobSpec.From and FromPaths. If an
+// ID is also named without a path, or with ".", the job gets all its results. The error is a
+// message for the submitter.
 func ParseSourcePaths(sources []string) (from []Dependency, paths []SourcePath, err error) {
 	if len(sources) == 0 {
 		return nil, nil, nil
@@ -58,7 +59,7 @@ func ParseSourcePaths(sources []string) (from []Dependency, paths []SourcePath, 
 	return from, slices.DeleteFunc(paths, func(p SourcePath) bool { return whole[p.ID()] }), err
 }
 
-// NamedSources is the reverse of ParseSourcePaths.
+// NamedSources returns the job's --from arguments as ID or ID:PATH. It reverses ParseSourcePaths.
 func (s *JobSpec) NamedSources() (sources []string) {
 	for _, d := range s.From {
 		paths := s.PathsOf(d)

@@ -1,7 +1,7 @@
 package model
 
-// Environment variables that rc ssh sends with a session. They carry the values that rc exec would
-// put in JobSpec.ClientCwd and ClientVenv.
+// Environment variables in which rc ssh sends the client's working directory and Python virtual
+// environment. rc exec puts the same values in JobSpec.ClientCwd and ClientVenv.
 const (
 	SSHCwdEnv  = "RC_SSH_CWD"
 	SSHVenvEnv = "RC_SSH_VENV"

@@ -3,11 +3,12 @@ package model
 import "time"
 
 // StopFileEnv is the environment variable with the path of a file in which the host records why it
-// sent the grace signal. The file contains the name of EndPreempted, EndRequeued or EndTimedOut.
+// signaled the job to save a checkpoint. The file contains the name of EndPreempted, EndRequeued or
+// EndTimedOut.
 const StopFileEnv = "RC_STOP_FILE"
 
-// SavesForDrain reports whether a drain is ending the job, and the job first gets its grace signal
-// and time to exit. The host treats this as a preemption.
+// SavesForDrain reports whether the job is being stopped for host maintenance (a drain), and first
+// gets a signal and time to save a checkpoint. The host treats this as a preemption.
 func (j *Job) SavesForDrain() bool {
 	return j.KillRequested && j.KillCause == KillDrained && j.StopGrace() > 0
 }
@@ -15,7 +16,8 @@ func (j *Job) SavesForDrain() bool {
 // minInterruptGrace is enough to write a checkpoint of several gigabytes.
 const minInterruptGrace = time.Minute
 
-// InterruptGrace returns how long a job with this JobSpec.StopGrace can run after the SIGINT of KillInterrupt.
+// InterruptGrace returns how long an interrupted job can keep running after SIGINT: its own time to
+// save a checkpoint (JobSpec.StopGrace), but at least a minute.
 func InterruptGrace(stopGrace time.Duration) time.Duration { return max(stopGrace, minInterruptGrace) }
 
 // Graceful reports whether a job killed for this cause gets time to save its work before SIGTERM.

@@ -2,12 +2,15 @@ package model
 
 import "slices"
 
+// A device is suspect if jobs keep failing on it soon after they start. It can then be paused, so
+// that jobs wait for other devices.
+
 // SuspectUsers is how many users' jobs must fail on a device before it is paused for everyone. With
 // fewer users, their programs are the more likely cause.
 const SuspectUsers = 3
 
-// PausedFor reports whether the device is paused for a submitter, whose jobs then wait for other
-// devices if they have a choice.
+// PausedFor reports whether a submitter's jobs avoid the device because jobs have recently failed
+// on it. They then wait for other devices if they have a choice.
 func (d *Device) PausedFor(submitter string) bool {
 	if d.PauseEndUptimeMS == 0 || slices.Contains(d.SparedUsers, submitter) {
 		return false
@@ -16,8 +19,9 @@ func (d *Device) PausedFor(submitter string) bool {
 	return forAll || slices.Contains(d.FailedUsers, submitter)
 }
 
-// SuspectWithoutAlarm reports whether the device is suspect but not paused for any user. Its
-// failures then look like bugs in a program, so they are not reported as a cluster problem.
+// SuspectWithoutAlarm reports whether jobs have failed quickly on the device, but no user's jobs
+// are kept off it. The failures then look like bugs in a program, so they are not reported as a
+// cluster problem.
 func (d *Device) SuspectWithoutAlarm() bool {
 	return len(d.SparedUsers) > 0 && len(d.SparedUsers) == len(d.FailedUsers)
 }

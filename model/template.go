@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// Limits of an array with axes.
+// Limits of a job array that is defined by parameters (axes), as with --each.
 const (
 	MaxMembers = 10_000
 	MaxAxes    = 32
-	// MaxAxisName limits the name of an axis, in bytes.
+	// MaxAxisName limits the name of a parameter, in bytes.
 	MaxAxisName = 64
 	// MaxValuesBytes limits the total size of all values. Together with their length prefixes and a
 	// typical job, they fit in one 1 MiB Raft log entry.
@@ -24,17 +24,18 @@ const (
 	MaxExpandedBytes = 1 << 20
 )
 
-// Variables of a member of an array with axes.
+// Environment variables that tell an array member its index and its parameter values.
 const (
 	ArrayIndexEnv = "RC_ARRAY_INDEX"
 	eachPrefix    = "RC_EACH_"
 )
 
 // ArrayIDEnv is the variable with the ID that was returned when the job was submitted. The host
-// sets it, unless the leader's start order already sets it to an array ID.
+// sets it, unless the leader has already set it to an array ID in its request to start the job.
 const ArrayIDEnv = "RC_ARRAY_ID"
 
-// EachEnv returns the variable with the value of an axis.
+// EachEnv returns the name of the environment variable that holds an array parameter's value, such
+// as RC_EACH_LR for lr.
 func EachEnv(name string) string { return eachPrefix + strings.ToUpper(name) }
 
 // IsMemberEnv reports whether a variable is one of those that the members of an array get.
@@ -45,7 +46,8 @@ func IsMemberEnv(name string) bool {
 // ErrArraySize means that an array has too many combinations, or that its values are too large.
 var ErrArraySize = errors.New("the array is too large")
 
-// Axis is a parameter of an array and its values. Values can be empty, and can repeat.
+// Axis is one parameter of a job array (--each) and the values that it takes. Values can be empty,
+// and can repeat.
 type Axis struct {
 	Name   string   `cbor:"1,keyasint"`
 	Values []string `cbor:"2,keyasint"`
@@ -61,8 +63,8 @@ func continuesTable(each []Axis, i int) bool {
 	return i > 0 && each[i].Table != 0 && each[i].Table == each[i-1].Table
 }
 
-// Dimensions groups the axes that vary together: the columns of a table, or a single axis. The
-// results are subslices of the argument.
+// Dimensions groups an array's parameters by which of them vary together: the columns of one table
+// form a group, and any other parameter is alone. The results are subslices of the argument.
 func Dimensions(each []Axis) (dimensions [][]Axis) {
 	start := 0
 	for end := 1; end <= len(each); end++ {
@@ -81,8 +83,8 @@ type Template struct {
 	Each []Axis  `cbor:"2,keyasint"`
 }
 
-// CheckAxes returns the number of combinations, or an error for the submitter. It wraps ErrArraySize if
-// there are too many.
+// CheckAxes validates an array's parameters and returns the number of combinations of their values.
+// The error is a message for the submitter, and wraps ErrArraySize if there are too many.
 func CheckAxes(each []Axis) (size int, err error) {
 	switch {
 	case len(each) == 0:
@@ -191,8 +193,9 @@ func (t *Template) Validate() error {
 	return nil
 }
 
-// ValidateOptions returns the number of combinations, or why the job cannot be an array with these axes.
-// The lease table applies it to each log entry, besides JobSpec.ValidateOptions.
+// ValidateOptions returns the number of jobs in the array, or why the job cannot be an array with
+// these parameters. The state machine applies it to each Raft log entry, besides
+// JobSpec.ValidateOptions.
 func (t *Template) ValidateOptions() (size int, err error) {
 	if size, err = CheckAxes(t.Each); err != nil {
 		return 0, err
@@ -223,8 +226,8 @@ func (s *JobSpec) checkMember() error {
 	return nil
 }
 
-// checkPinned limits the size of an array that names specific devices, because the index has an
-// entry for every pair of member and device.
+// checkPinned limits the size of an array that names specific devices, because the controllers
+// index queued jobs by device, with an entry for every pair of member and device.
 func (t *Template) checkPinned(size int) error {
 	if devices := len(t.Spec.PinnedDevices()); size*devices > MaxMembers {
 		return fmt.Errorf("%w: with %d named devices it can have %d jobs, and it has %d; use a selector, or split it", ErrArraySize, devices, MaxMembers/devices, size)
@@ -320,8 +323,8 @@ func expand(text string, values []KV) string {
 	return out.String()
 }
 
-// Values returns the value of each axis for a member, or nil for a job without a template. The caller
-// owns the slice.
+// Values returns an array member's parameter names and values, or nil for a job without a template.
+// The caller owns the slice.
 func (j *Job) Values() []KV {
 	if j.Template == nil {
 		return nil

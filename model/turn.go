@@ -1,7 +1,8 @@
 package model
 
-// Turn is the fair scheduling state of a user who has queued jobs or holds devices. Jobs in CPU
-// slots are tracked in a separate row.
+// Turn records how many devices a user occupies and when they last got any, which determines whose
+// queued job goes next. It exists while the user has queued jobs or holds devices. A user's
+// CPU-only jobs have a separate record.
 type Turn struct {
 	User string `cbor:"1,keyasint"` // see scheduler.PartyOf
 	// SinceMS is the uptime at which one of the user's jobs last got devices. Until that happens,

@@ -107,7 +107,7 @@ func (s *JobSpec) checkLimits() error {
 	return nil
 }
 
-// checkKind checks the options that depend on the kind.
+// checkKind checks the options that depend on whether s is a job, a hold or a file transfer.
 func (s *JobSpec) checkKind() error {
 	switch {
 	case s.Serves != nil:
@@ -169,7 +169,8 @@ func (s *JobSpec) checkCopy() error {
 	return nil
 }
 
-// checkQueued checks a job or a hold that waits for devices of its own.
+// checkQueued checks a job or a hold (an interactive reservation) that waits for devices of its
+// own.
 func (s *JobSpec) checkQueued() error {
 	switch {
 	case s.Pinned == "" && s.Selector == "" && !s.NoGPU:

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// Limits on the volumes of one job. They bound the size of its row and of its selector.
+// Limits on the volumes of one job. They bound the size of its stored record and of its selector.
 const (
 	MaxVolumes     = 16
 	MaxVolumeHosts = 64
@@ -162,7 +162,7 @@ func isVolumeHost(name string) bool {
 	return name != "" && len(name) <= MaxNameBytes && !strings.ContainsFunc(name, special)
 }
 
-// Volumes are the volumes of one job. Rows share the slice, so it is never modified.
+// Volumes are the volumes of one job. Job records share the slice, so it is never modified.
 type Volumes []Volume
 
 // Hosts returns the sorted hosts that have all the volumes. If no volume lists any hosts,
@@ -187,7 +187,8 @@ func (all Volumes) At(name string) (Volume, bool) {
 	return Volume{}, false
 }
 
-// HasOutputs reports whether any of the volumes is an output volume.
+// HasOutputs reports whether any volume has the mode VolumeOutputs, whose small files clients
+// download.
 func (all Volumes) HasOutputs() bool {
 	return slices.ContainsFunc(all, func(v Volume) bool { return v.Mode == VolumeOutputs })
 }
@@ -228,7 +229,8 @@ func (all Volumes) Validate() error {
 	return nil
 }
 
-// MemberSubdir returns the JobSpec.VolumeSubdir of a new array member, such as "a-12/j-13".
+// MemberSubdir returns the subdirectory of an output volume that a new array member writes to
+// (JobSpec.VolumeSubdir), such as "a-12/j-13".
 func MemberSubdir(array, job uint64) string { return ArrayID(array) + "/" + JobID(job) }
 
 func isMemberSubdir(dir string) bool {

@@ -2,14 +2,16 @@ package model
 
 import "path"
 
-// Work tracks where a job's results are and which uploads are pending. Each rank of a multi-node
-// job has its own. It contains no file names, because all users can read the lease table. Like a
-// row, it is immutable.
+// Work tracks where a job's results (the files that it wrote) are, and which uploads to the
+// controllers are pending. A multi-node job has one for each host. It contains no file names,
+// because all users can read the cluster state. Like the job record that points to it, it is
+// immutable.
 type Work struct {
 	Run Run `cbor:"1,keyasint,omitzero"`
-	// Stored is the newest version that the cluster has; nil: none.
+	// Stored is the newest copy of the results that the controllers have; nil: none.
 	Stored *Version `cbor:"2,keyasint,omitempty"`
-	// Unsaved is why the final results of Run could not be stored, or 0 if nothing has failed.
+	// Unsaved is why the latest attempt's final results could not be stored, or 0 if nothing has
+	// failed.
 	Unsaved Unsaved `cbor:"3,keyasint,omitempty"`
 
 	// Requested counts rc save requests, and Answered is the last request that the host answered.
@@ -21,23 +23,24 @@ type Work struct {
 	// BoundTo is the only host on which the queued job can start, because results that it needs are only there.
 	BoundTo   string `cbor:"7,keyasint,omitempty"`
 	BoundAtMS int64  `cbor:"8,keyasint,omitempty"`
-	// BarredAtMS is when the BoundTo host began to refuse the job or to lack a required capability,
-	// or 0.
+	// BarredAtMS is when the BoundTo host became unable to start the job, for example because its
+	// disk is full, or 0.
 	BarredAtMS int64 `cbor:"325,keyasint,omitempty"`
-	// Released is set if the job has stopped waiting for results. It lasts until the job's next
-	// start.
+	// Released is set if the queued job has stopped waiting for result files that it should start
+	// with. It lasts until the job's next start.
 	Released bool `cbor:"9,keyasint,omitempty"`
-	// Restored is set if the job was unfinished in a restored lease table, so it may have run
-	// since.
+	// Restored is set if the job was unfinished in the backup that the cluster was restored from,
+	// so it may have run since.
 	Restored bool `cbor:"10,keyasint,omitempty"`
 	// Read is set while an unfinished job takes input files from this job.
 	Read bool `cbor:"11,keyasint,omitempty"`
 	// Reuses is set if the current attempt must start in the existing directory on its host.
 	Reuses bool `cbor:"13,keyasint,omitempty"`
-	// Lacks is the note about sources whose results were not stored when the current attempt was
-	// placed on a host.
+	// Lacks is the note about earlier jobs whose results this job needs, but which were not stored
+	// when the current attempt was placed on a host.
 	Lacks *WorkNote `cbor:"14,keyasint,omitempty"`
-	// Notes describes the most recent starts, oldest first. It has at most MaxWorkNotes elements.
+	// Notes tells the owner about recent attempts that started with different files than expected,
+	// oldest first. It has at most MaxWorkNotes elements.
 	Notes []WorkNote `cbor:"12,keyasint,omitempty"`
 
 	// The following fields are set only from feature level 5 on; see served.go.
@@ -45,33 +48,35 @@ type Work struct {
 	// Sizes holds the result sizes at the end of Run or at its last rc save, or is nil if the host
 	// has not reported them.
 	Sizes *ResultSizes `cbor:"500,keyasint,omitempty"`
-	// Rest and RestUnsaved are Stored and Unsaved for PartRest.
+	// Rest and RestUnsaved are like Stored and Unsaved, but for the files that the job wrote
+	// outside its --results paths.
 	Rest        *Version `cbor:"501,keyasint,omitempty"`
 	RestUnsaved Unsaved  `cbor:"502,keyasint,omitempty"`
-	// RestRequest is the rc save request that has stored PartPaths and still has to store PartRest,
-	// or 0. RestSaveFailed is why the last save omitted PartRest, or 0 if it did not. Both are set
-	// from feature level 6 on.
+	// RestRequest is the rc save request that has stored the files in the --results paths and still
+	// has to store the other files, or 0. RestSaveFailed is why the last save omitted those other
+	// files, or 0 if it did not. Both are set from feature level 6 on.
 	RestRequest    uint32  `cbor:"850,keyasint,omitempty"`
 	RestSaveFailed Unsaved `cbor:"851,keyasint,omitempty"`
 	// Saved is the version that the last rc save stored, in any attempt, or nil. It is kept for as
 	// long as Stored.
 	Saved *Version `cbor:"503,keyasint,omitempty"`
-	// Fallback is the latest attempt on another host from which Run received its files. Its
-	// directory is used if the host of Run is lost.
+	// Fallback is the latest earlier attempt on another host whose files the attempt in Run started
+	// with. If the host of Run is lost, the job resumes from that attempt's directory.
 	Fallback *Run `cbor:"504,keyasint,omitempty"`
 	// Superseded lists the directories of attempts older than Fallback, oldest first. Their hosts
 	// delete them.
 	Superseded []OldDirectory `cbor:"505,keyasint,omitempty"`
 	// FetchFrom is set while a job that has not started needs files that exist only on hosts. It
 	// names the host with the most of those files. The job prefers that host, and can only run on a
-	// host that supports ProtocolServed.
+	// host that can download from other hosts (ProtocolServed).
 	FetchFrom string `cbor:"506,keyasint,omitempty"`
 	// AwaySinceMS is when the queued job began to wait for files on an unreachable host, or 0.
 	AwaySinceMS int64 `cbor:"507,keyasint,omitempty"`
 	// LastCopy is set if the host of Run may have deleted the results, which makes the controllers'
 	// copy the last one.
 	LastCopy bool `cbor:"509,keyasint,omitempty"`
-	// EvictedAtMS is when the controllers evicted that last copy, or 0 if they have not.
+	// EvictedAtMS is when the controllers deleted the last copy of the results to free space, or 0
+	// if they have not.
 	EvictedAtMS int64 `cbor:"510,keyasint,omitempty"`
 	// LastResort is set if no host had disk space for the job. Its next host may then delete old
 	// results even if no other copy exists.
@@ -79,18 +84,18 @@ type Work struct {
 
 	// The following fields are set only from feature level 6 on.
 
-	// StoredProgressMS is the latest Run.ProgressMS for which the controllers had both PartPaths
-	// and PartRest.
+	// StoredProgressMS is how much of the job's runtime is safe on the controllers: the latest
+	// Run.ProgressMS for which they had all files, inside and outside the --results paths.
 	StoredProgressMS int64 `cbor:"840,keyasint,omitempty"`
 	// WaitStoppedUptimeMS is when the owner last told the job to stop waiting for the unreachable
 	// host of Run, or 0.
 	WaitStoppedUptimeMS int64 `cbor:"841,keyasint,omitempty"`
 
-	// Purged is set if the job's stored files were purged, including its project snapshot. It is
-	// set only from feature level 7 on.
+	// Purged is set if the job's stored files, including its uploaded project, were deleted with
+	// --purge. It is set only from feature level 7 on.
 	Purged bool `cbor:"989,keyasint,omitempty"`
-	// PurgedResults lists the bundle IDs of the purged results, each preceded by a space, so that a
-	// purge can be repeated.
+	// PurgedResults lists the storage IDs (Bundle.ID) of the purged results, each preceded by a
+	// space, so that a purge can be repeated.
 	PurgedResults string `cbor:"990,keyasint,omitempty"`
 }
 
@@ -102,8 +107,9 @@ type Run struct {
 	Attempt   uint32   `cbor:"4,keyasint,omitempty"` // from 1
 	Directory string   `cbor:"5,keyasint,omitempty"` // as in Job
 	EndedAtMS int64    `cbor:"6,keyasint,omitempty"` // 0 while it is running
-	// Served is set if the job has Job.KeepsAll and the host supports ProtocolServed. Later
-	// attempts then receive PartRest too, and the host serves what the controllers do not store.
+	// Served is set if later attempts receive every file that this attempt wrote, even outside the
+	// --results paths, and its host sends them any files that the controllers do not store. This
+	// requires Job.KeepsAll and an agent that supports ProtocolServed.
 	Served bool `cbor:"7,keyasint,omitempty"`
 	// ProgressMS is the total runtime that went into the attempt's files, including earlier
 	// attempts and resumed jobs. While the attempt runs, it keeps the value from the attempt's
@@ -160,7 +166,8 @@ func (j *Job) AsRun() Run {
 	return Run{Host: j.Host, Devices: j.Devices, Lease: j.Lease, Attempt: j.Attempt + 1, Directory: j.Directory, EndedAtMS: j.FinishedAtMS}
 }
 
-// BoundTo returns Work.BoundTo.
+// BoundTo returns the only host on which the queued job can start because it needs results that are
+// only there, or "".
 func (j *Job) BoundTo() string {
 	if j.Work == nil {
 		return ""
@@ -190,7 +197,8 @@ func (j *Job) WantsUpload() bool {
 	return j.State == JobQueued || restartsOnSameHost
 }
 
-// Uploading reports whether an upload is wanted and has not failed.
+// Uploading reports whether an upload of the finished attempt's results is pending and has not
+// failed.
 func (j *Job) Uploading() bool { return j.WantsUpload() && j.Work.Unsaved == 0 }
 
 // WantsSave reports whether an rc save request is waiting for the host's answer.
@@ -198,8 +206,9 @@ func (j *Job) WantsSave() bool {
 	return j.State == JobRunning && j.Work != nil && j.Work.Requested > j.Work.Answered
 }
 
-// DirectoryJob returns the number of the job whose directory j uses. j is a job, a hold created by
-// --keep, or a file transfer, and must satisfy HasDirectory.
+// DirectoryJob returns the number of the job whose directory j uses. A file transfer uses that of
+// the job whose files it copies, and a reservation created by --keep uses that of the failed job. j
+// must satisfy HasDirectory.
 func (j *Job) DirectoryJob() uint64 {
 	switch {
 	case j.Kind == KindCopy:
@@ -210,8 +219,8 @@ func (j *Job) DirectoryJob() uint64 {
 	return j.Number
 }
 
-// DirectoryNumber returns the job number in the name of the job's directory on a host. All ranks
-// use the number of rank 0, unless an older agent created the directory.
+// DirectoryNumber returns the job number in the name of the job's directory on a host. A multi-node
+// job uses its first number (rank 0) on every host, unless an older agent created the directory.
 func (j *Job) DirectoryNumber(host string) uint64 {
 	if run := j.WorkState().Run; run.Host == host {
 		if number, ok := ParseJobID(path.Base(run.Directory)); ok && number == j.Number {

@@ -7,7 +7,7 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// Unsaved is why results are not stored.
+// Unsaved is the reason why the controllers do not have a copy of a job's result files.
 type Unsaved uint8
 
 // The causes are persisted: append only. Hosts report those up to UnsavedDeleted.
@@ -21,7 +21,7 @@ const (
 	UnsavedDeleted    Unsaved = 7 // the host no longer has the directory
 	UnsavedHostLost   Unsaved = 8
 	UnsavedOldHost    Unsaved = 9
-	UnsavedEvicted    Unsaved = 10 // see Work.EvictedAtMS
+	UnsavedEvicted    Unsaved = 10 // the controllers deleted the last copy to free space
 	UnsavedHostAway   Unsaved = 11 // only in a WorkNote and a FetchFault
 )
 
@@ -81,19 +81,20 @@ const (
 	NoteUnsaved  NoteKind = 1 // the attempt started without the latest results of this job or of Source
 	NoteLost     NoteKind = 2 // no controller had the stored results
 	NoteOldHost  NoteKind = 3 // Host started the attempt, but is too old to fetch results
-	NoteRestored NoteKind = 4 // see Work.Restored
-	NoteReplaced NoteKind = 5 // Count is Prepared.Replaced
+	NoteRestored NoteKind = 4 // a backup was restored, so files written since may be missing
+	NoteReplaced NoteKind = 5 // other jobs' results overwrote Count submitted files
 	// NoteUnreported means that an attempt on Host was lost at WrittenAtMS before its start was
 	// reported, so its program may have run.
 	NoteUnreported NoteKind = 6
-	NoteRest       NoteKind = 7 // like NoteUnsaved, but only PartRest is missing
-	// NoteMissing means that a source provided no files. Count is the number of other such paths
-	// that have no note of their own.
+	NoteRest       NoteKind = 7 // like NoteUnsaved, but only for files outside the --results paths
+	// NoteMissing means that a job or path requested with --from provided no files. Count is the
+	// number of other such paths that have no note of their own.
 	NoteMissing NoteKind = 8
 )
 
 // WorkNote tells the owner that an attempt started with different files than expected. It stores no
-// formatted message, so rewording a message does not change the state digest.
+// formatted message, so rewording a message does not change the hash by which controllers compare
+// their state.
 type WorkNote struct {
 	Kind    NoteKind `cbor:"1,keyasint"`
 	Attempt uint32   `cbor:"2,keyasint"` // from 1
@@ -111,10 +112,12 @@ type WorkNote struct {
 	// is none.
 	VersionAtMS int64 `cbor:"9,keyasint,omitempty"`
 	// LostMS is how much runtime was lost with the missing files, up to the last contact with Host,
-	// or 0 if that is unknown. RestLostMS is the same for PartRest, if it lost more.
+	// or 0 if that is unknown. RestLostMS is the same for the files outside the --results paths, if
+	// more was lost there.
 	LostMS     int64 `cbor:"845,keyasint,omitempty"`
 	RestLostMS int64 `cbor:"846,keyasint,omitempty"`
-	// Missing and Nearest are as in MissingPath. Only the job's owner may see these paths.
+	// Missing is the requested path that provided no files, and Nearest is the most similar path
+	// that exists. Only the job's owner may see these paths.
 	Missing *SourcePath `cbor:"870,keyasint,omitempty"`
 	Nearest string      `cbor:"871,keyasint,omitempty"`
 }
