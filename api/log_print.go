@@ -79,9 +79,9 @@ func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eve
 	return out
 }
 
-// onlyTransfers reports whether a command's events are only the normal progress of jobs that rc
-// creates to move files, as for rc cp. It ignores events that concern no job and add nothing to the
-// command's description.
+// onlyTransfers reports whether a command's events are only the normal progress of jobs that carry
+// a client's data, as for rc cp, rc ssh and rc forward. It ignores events that concern no job and add
+// nothing to the command's description.
 func onlyTransfers(records []*eventlog.Record) bool {
 	isStep := func(r *eventlog.Record) bool {
 		return r.Transfer && r.State != model.JobFailed.String() && r.State != model.JobLost.String()

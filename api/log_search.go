@@ -33,9 +33,9 @@ func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFi
 }
 
 // addPage adds to out the lines of n entries starting at index since, or of the last n entries if
-// since is 0. Entries that the filter hides as file transfers or label updates do not count toward
-// n. If any other filter is set, addPage ignores n and searches up to maxEntries entries, and a
-// since of 0 means the start of the log.
+// since is 0. Entries that filter.NoTransfers or filter.NoLabels hides do not count toward n. If
+// any other filter is set, addPage ignores n and searches up to maxEntries entries, and a since of 0
+// means the start of the log.
 func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilter, since uint64, n int) {
 	filtered := filter != LogFilter{NoTransfers: filter.NoTransfers, NoLabels: filter.NoLabels}
 	switch {

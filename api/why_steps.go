@@ -172,8 +172,9 @@ func (f LogFilter) stepText(entry *journal.Entry) string {
 	return strings.Join(texts, "; ")
 }
 
-// ofTransfer reports whether an event belongs to a file transfer job. These events are omitted from
-// a device's history, which they would otherwise flood.
+// ofTransfer reports whether an event is a routine step of a file transfer job, or of a connection
+// for rc ssh or rc forward. Such events are omitted from a device's history, which the connections
+// would otherwise flood.
 func ofTransfer(entry *journal.Entry, e journal.Event) bool {
 	position := min(e.Command, len(entry.Lines)-1)
 	return position >= 0 && entry.Lines[position].Transfer

@@ -23,7 +23,8 @@ type ArrayOptions struct {
 	Each []wire.Axis
 	// AtOnce is how many members may run at the same time; 0: no limit.
 	AtOnce int
-	// MaxFails is how many members may fail before the rest are cancelled; 0 means no limit.
+	// MaxFails cancels the queued members as soon as this many members have failed; 0 means no
+	// limit. Running members continue.
 	MaxFails int
 }
 

@@ -146,8 +146,8 @@ func (k *Keeper) plan(ctx context.Context, key store.Key, manifest []byte, share
 	return slices.Concat(plans[:majority(len(voters))]...), true
 }
 
-// giveUp records in the cluster state that the given results are lost, although no host has them.
-// Only then can the controllers delete them.
+// giveUp removes the given bundles (last copies, and those marked need.optional) from the cluster
+// state. Only then can the controllers delete them.
 func (k *Keeper) giveUp(ctx context.Context, victims []store.Key) error {
 	byOwner := map[store.Owner][]string{}
 	for _, key := range victims {
