@@ -79,8 +79,8 @@ const (
 )
 
 // Full reports whether processes outside rc leave too little GPU memory for the next job. It
-// returns false while a non-preemptible job or a hold (an interactive reservation) has the device,
-// because its owner may have started those processes.
+// returns false while the device has a job or hold (an interactive reservation) that cannot be
+// stopped for another job (see Lease.Stoppable), because its owner may have started the processes.
 func (d *Device) Full() bool {
 	if d.Lease != 0 && d.Victim == nil {
 		return false

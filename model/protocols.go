@@ -39,8 +39,8 @@ const (
 
 	// ProtocolServed lets hosts download results from each other.
 	ProtocolServed = 7
-	// ProtocolConfined restricts a non-member's file transfer on a group's host to downloading
-	// their own job's files (Job.ConfinedBy).
+	// ProtocolConfined enforces Job.ConfinedBy: on the host of a group that allows no guests, a
+	// non-member's file transfer can only download the files of its job.
 	ProtocolConfined = 7
 
 	// Protocol 8 (0.6.0) deletes job directories on request (wire.DeleteProtocol).

@@ -42,8 +42,9 @@ func (r Refusal) String() string {
 	return "other"
 }
 
-// MaxRefusals is how many hosts can refuse a job (Job.RefusedBy) before it fails. A job that is
-// pinned to a host or is waiting for a file server does not fail at this limit.
+// MaxRefusals is how many hosts can refuse a job (Job.RefusedBy) before it fails. A job does not
+// fail at this limit if it needs results that only one host has (Work.BoundTo), or if it is waiting
+// for a file server.
 const MaxRefusals = 10
 
 // HostRefusal records that one host could not start a job, and why.

@@ -83,8 +83,9 @@ func (s *JobSpec) checkResults() error {
 	return s.checkSourcePaths()
 }
 
-// Layer is an earlier job's results, written into a new job's directory before it starts. Each
-// layer overwrites the submitted files and those of earlier layers.
+// Layer is a set of results that is written into a job's directory before it starts. They come from
+// another job, or from the job's own earlier attempts. Each layer overwrites the submitted files
+// and those of earlier layers.
 type Layer struct {
 	Source string `json:"source"`         // the ID of the job that produced the results
 	Path   string `json:"path,omitempty"` // the destination subdirectory; "" keeps the original paths

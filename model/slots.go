@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// A CPU slot is a device without hardware that runs one CPU-only job. It is allocated, and can be
-// taken out of service, like any other device, but it is visible only to requests that ask for
-// slots.
+// A CPU slot is a device without hardware that runs one CPU-only job. Like any other device, it has
+// leases and a fencing token, and can be taken out of service. However, it is visible only to
+// requests that ask for slots.
 
 // MaxSlots limits the slots of a host. They do not count towards Settings.MaxDevicesInHost.
 const MaxSlots = 64

@@ -233,7 +233,7 @@ func CheckText(text string) error {
 func plainText(text string) bool { return !strings.ContainsRune(text, 0) && utf8.ValidString(text) }
 
 // checkVariable checks one environment variable. Values can be secret, so errors quote only the
-// values of variables that rc defines.
+// values of variables that rc itself interprets.
 func (s *JobSpec) checkVariable(name, value string) error {
 	var err error
 	switch {

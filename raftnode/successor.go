@@ -137,7 +137,9 @@ func (n *Node) finishReplay(ctx context.Context) {
 		_ = r.backlog.awaitReplay(ctx) // fails only if ctx ends
 	})
 	if r.transport.last.transferredTo(r.raft.CurrentTerm()) {
-		return // the previous leader chose this node, so avoid handing leadership back to it
+		// The previous leader chose this node. Another transfer could return leadership to it,
+		// although it had to give leadership up.
+		return
 	}
 	for clock.Sleep(replaying, replayGrace) == nil {
 		progress := r.backlog.replay()

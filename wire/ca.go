@@ -5,9 +5,9 @@ package wire
 type CA struct {
 	Pin         string `json:"pin"`         // SHA-256 of the public key, in hexadecimal digits
 	Certificate string `json:"certificate"` // PEM
-	// KeyStale is set if the CA has been replaced, but the leader's configuration does not have the
-	// cluster key (the controllers' shared secret) that belongs to the new CA. The leader then
-	// cannot add controllers.
+	// KeyStale is set if the CA has been replaced, and the leader's configuration has a cluster key
+	// (the controllers' shared secret) that does not belong to the new CA. That key can no longer
+	// be used to add a controller. KeyStale is not set if no key is configured.
 	KeyStale bool `json:"key_stale,omitempty"`
 }
 

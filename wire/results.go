@@ -8,7 +8,7 @@ import (
 )
 
 // Work describes a job's results (the files that it created or changed) and where they are stored.
-// File names appear only in Notes, and only for the job's owner.
+// It covers all of the job's hosts. File names appear only in Notes, and only for the job's owner.
 type Work struct {
 	// Hosts lists the hosts on which the program most recently started, ordered by rank.
 	Hosts []string `json:"hosts,omitempty"`
