@@ -74,8 +74,9 @@ type LastCopyBackend interface {
 	// that loss in the cluster state.
 	BeginNeededBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, err error)
 
-	// CheckBundle returns nil if a quorum has the bundle's files on disk. Those controllers will
-	// not delete the files to free space without first rereading the cluster state.
+	// CheckBundle returns nil if a quorum has the bundle's files on disk. Before those
+	// controllers delete the files to free space, they reread the cluster state, so they notice a
+	// job that has come to need the files since this call.
 	CheckBundle(ctx context.Context, owner string, id bundle.Sum) error
 }
 

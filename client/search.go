@@ -68,8 +68,9 @@ type search[T any] struct {
 	// connections can stall for seconds.
 	object bool
 
-	// try sends the request to one node, and calls connected when it is connected. That call blocks
-	// while another attempt makes progress. try returns soon after its context ends.
+	// try connects to one node, calls connected, and then sends the request. connected blocks as
+	// long as an attempt on another node is sending or receiving data. try returns soon after its
+	// context ends.
 	try func(ctx context.Context, n *node, connected func()) (T, error)
 	// discard, if not nil, closes an unused second response.
 	discard func(T)

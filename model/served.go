@@ -82,8 +82,8 @@ type FetchFault struct {
 // HasRest reports whether the job can write files outside its --results paths.
 func (s *JobSpec) HasRest() bool { return len(s.Results) > 0 && !slices.Contains(s.Results, ".") }
 
-// RestCurrent reports whether the controllers store the files outside the --results paths as they
-// were when the latest attempt ended.
+// RestCurrent reports whether the controllers have a final copy, from the latest attempt, of the
+// "rest": the files that the job wrote outside its --results paths.
 func (w *Work) RestCurrent() bool {
 	return w.Rest != nil && w.Rest.Final && w.Rest.Lease == w.Run.Lease
 }

@@ -8,7 +8,8 @@ import (
 
 // Limits on single sign-on.
 const (
-	// SignInLifetime is how long a token stays valid after its latest ID token was issued.
+	// SignInLifetime is how long an rc token from single sign-on stays valid. It counts from when
+	// the identity provider last vouched for the user, by issuing an OpenID Connect ID token.
 	SignInLifetime = 12 * time.Hour
 	MaxIssuers     = 16
 	MaxPeople      = 10_000

@@ -59,8 +59,9 @@ type recipient struct {
 	next    int // index in forwarder.arrived of the next object to send
 	senders int // number of running sender goroutines
 	failed  bool
-	// direct makes this controller send the objects itself, bypassing the chain. It is set if a
-	// copy fails or the predecessor falls below half the upload speed.
+	// direct makes this controller send the objects to the recipient, which otherwise fetches them
+	// from the previous recipient (see forwarder). It is set if such a fetch fails, or if the
+	// previous recipient falls below half the upload speed.
 	direct bool
 }
 
