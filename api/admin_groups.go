@@ -52,7 +52,8 @@ func (s *server) viewAtLevel(ctx context.Context, level uint32, feature string) 
 	return v, nil
 }
 
-// setGroup creates or changes a group, and responds with its current state.
+// setGroup creates or changes a group (a team that owns hosts), and responds with the updated
+// group.
 func (s *server) setGroup(ctx context.Context, c *call, in wire.GroupRequest) (any, error) {
 	if !slices.Contains([]wire.Guests{"", wire.GuestsPreemptible, wire.GuestsNone}, in.Guests) {
 		return nil, badRequest("guests is %q; use %s or %s", oneLine(string(in.Guests), maxShownText), wire.GuestsPreemptible, wire.GuestsNone)
@@ -80,7 +81,7 @@ func (s *server) setGroup(ctx context.Context, c *call, in wire.GroupRequest) (a
 	if _, err := s.propose(ctx, c, body); err != nil {
 		return nil, err
 	}
-	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // this controller has applied the change
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // propose waited for the local apply
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +118,7 @@ func (v *view) submitters(who Identity) map[string]bool {
 	if who.Role != model.RoleAdmin {
 		return nil
 	}
-	names := map[string]bool{who.Name: true} // the administrator of a controller's machine needs no token
+	names := map[string]bool{who.Name: true} // an administrator on a controller's own machine has no token
 	for _, t := range v.Tokens() {
 		if t.Role == model.RoleClient || t.Role == model.RoleAdmin {
 			names[t.Name] = true
@@ -129,8 +130,8 @@ func (v *view) submitters(who Identity) map[string]bool {
 	return names
 }
 
-// groupView converts a group to its API form. If submitters is nil, the result does not reveal
-// which members have a token.
+// groupView converts a group to its API form. submitters is the set of users who can submit jobs.
+// Members outside that set are listed in WithoutToken, unless the set is nil.
 func (v *view) groupView(g *model.Group, submitters map[string]bool) wire.Group {
 	out := wire.Group{Name: g.Name, Members: append([]string{}, g.Members...), Hosts: append([]string{}, g.Hosts...), Guests: guestsOf(g.NoGuests)}
 	out.Issuer, out.Claim, out.SignedIn = g.Issuer, g.Claim, g.SignedIn
@@ -158,8 +159,9 @@ func (v *view) groupName(host string) string {
 	return ""
 }
 
-// accountOf returns the name that identifies the caller in a group's member list, or "" if the
-// caller cannot be a member.
+// accountOf returns the user name under which the caller would appear in a group's member list. It
+// returns "" if the caller's token does not identify a user, since such a caller cannot be a
+// member.
 func accountOf(who Identity) string {
 	return (&model.Job{Identity: who.Scope, JobSpec: model.JobSpec{Submitter: who.Name}}).Account()
 }

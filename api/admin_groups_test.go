@@ -195,9 +195,10 @@ func TestDevicesOfAGroupAreForeignToOtherUsers(t *testing.T) {
 	})
 }
 
-// TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid adds a host named far, which is drained for
-// maintenance and limits jobs to one minute. The user ann may use far but not the host named box,
-// so any job of hers that needs longer must be refused.
+// TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid checks that every route that submits or
+// changes a job rejects one that could never run. There are two hosts, box and far, and far limits
+// jobs to one minute. The user ann is then barred from box, either because another group owns it or
+// by a hard limit of zero GPUs, so no host can run a longer job of hers.
 func TestEveryRouteRefusesAJobThatGroupsOrTheLimitForbid(t *testing.T) {
 	for code, changes := range map[command.Code][]any{
 		command.HostOfGroup: {&command.GroupSet{Name: "speech", SetHosts: true, Hosts: []string{"box"}}},

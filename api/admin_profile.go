@@ -43,7 +43,8 @@ func (s *server) profile(w http.ResponseWriter, r *http.Request, _ Identity) err
 	if err != nil {
 		return fmt.Errorf("record a profile: %w", err)
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(readerTimeout)) // recorders in tests do not support it
+	// httptest.ResponseRecorder has no deadlines.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(readerTimeout))
 	w.Header().Set("Content-Type", "application/octet-stream")
 	_, _ = w.Write(data) // the client may be gone
 	return nil
@@ -63,7 +64,8 @@ func goroutines() ([]byte, error) {
 	return regexp.MustCompile(`(?m)\([^()\n]*\)$`).ReplaceAll(stacks, []byte("(...)")), err
 }
 
-// cpuProfile waits for other CPU profiles to end, and records one.
+// cpuProfile records a CPU profile for the given duration, after waiting for any profile that is
+// already being recorded.
 func cpuProfile(ctx context.Context, length time.Duration) ([]byte, error) {
 	select {
 	case profiling <- struct{}{}:

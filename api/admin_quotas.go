@@ -62,7 +62,7 @@ func (v *view) listQuotas(*http.Request, Identity) (any, error) {
 		rows[l.Holder] = row
 	}
 	counted := v.Counted()
-	for user := range counted { // includes users whose only GPUs are set aside for a queued job
+	for user := range counted { // adds users who run nothing, but have GPUs set aside for a queued job
 		if _, listed := rows[user]; !listed {
 			rows[user] = wire.Quota{}
 		}

@@ -9,7 +9,8 @@ import (
 	"rcd/wire"
 )
 
-// Removals is an optional interface for a Backend that can report on the removal of controllers.
+// Removals is an optional interface for a Backend. It reports whether this controller was removed
+// from the cluster, and what removing a controller would do to stored files.
 type Removals interface {
 	// Removed reports whether this controller has halted because it was removed from the cluster.
 	Removed() bool
@@ -18,9 +19,9 @@ type Removals interface {
 	BundleWarnings(ctx context.Context, id string) []string
 }
 
-// peersOfMember returns the cluster's controllers. It returns a refusal if this controller is not a
-// member, because the others would reject its requests and so appear unreachable. lacks is passed
-// to notInCluster, and says what a controller outside a cluster does not have.
+// peersOfMember returns the cluster's controllers. It returns an API error if this controller is
+// not one of them, because the others would reject its requests and so appear unreachable. lacks
+// completes the error message "... is not in a cluster and has <lacks>".
 func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPeer, error) {
 	if r, ok := s.backend.(Removals); ok && r.Removed() {
 		return nil, refuse(wire.CodeNotInCluster,
@@ -29,8 +30,9 @@ func (s *server) peersOfMember(ctx context.Context, lacks string) ([]wire.RaftPe
 	ctx, cancel := context.WithTimeout(ctx, peersWithin)
 	defer cancel()
 	query := s.backend.RaftPeers
-	// Concurrent client requests share one query of the other controllers. This controller's own
-	// checks do not, because they must stop when their contexts end.
+	// turnOf is non-nil for a client's read request. Concurrent reads share one query of the other
+	// controllers. Calls that this controller makes for itself get their own query, because they
+	// must stop when their contexts end.
 	if turnOf(ctx) != nil {
 		query = s.sharedPeers
 	}
@@ -58,7 +60,9 @@ func (s *server) previewRemoval(w http.ResponseWriter, r *http.Request, _ Identi
 	id := r.PathValue("id")
 	before, after := wire.QuorumOf(peers, ""), wire.QuorumOf(peers, id)
 	switch {
-	case !before.Kept(), !after.Kept() && !wire.LinksKnown(peers) && !slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Self && p.Leader }): // this controller may be cut off
+	// A quorum seems to be missing, but the cause may be that this controller is cut off from the
+	// others. Report "no leader" rather than blame the removal.
+	case !before.Kept(), !after.Kept() && !wire.LinksKnown(peers) && !slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Self && p.Leader }):
 		return s.noLeader(r.Context())
 	case !slices.Contains(peerIDs(peers), id):
 		return refuse(wire.CodeNotFound, "there is no controller %q; list the controllers with rc raft peers", id)

@@ -22,7 +22,7 @@ type tokenUse struct {
 }
 
 // RecordTokenUse keeps each token's last-used day up to date. Once a minute until ctx ends, it
-// reports the tokens that this controller has accepted to the leader.
+// tells the leader which tokens have authenticated requests on this controller.
 func RecordTokenUse(ctx context.Context, config Config, backend Backend) {
 	s := newServer(config, backend)
 	for clock.Sleep(ctx, time.Minute) == nil {
@@ -47,8 +47,9 @@ func (s *server) reportUse(ctx context.Context, in tokenUse) bool {
 	return err == nil && rep.status == http.StatusOK
 }
 
-// recordUse marks tokens as used today. It skips tokens that are already marked, so each is written
-// at most once a day even if several controllers report it.
+// recordUse records in the cluster state that the given tokens were used today. It skips tokens
+// that already have today's date, so each token is written at most once a day even if several
+// controllers report it.
 func (s *server) recordUse(ctx context.Context, _ *call, in tokenUse) (any, error) {
 	done, err := auth.UseOf(s.Access).Turn(ctx)
 	if err != nil {

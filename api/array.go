@@ -46,15 +46,16 @@ func (s *server) arrayRoutes() []route {
 	}
 }
 
-// submitArray queues the members of an array. If the request ID was already used, it returns the
-// current state of the array that was submitted then.
+// submitArray queues the jobs of a job array. If the request is a retry (it has the same request
+// ID), it returns the current state of the array that the first try created.
 func (s *server) submitArray(ctx context.Context, c *call, in wire.ArrayRequest) (any, error) {
 	return s.submitCombinations(ctx, c, in, nil, nil)
 }
 
 // submitCombinations submits a job array, which has one job (a member) per combination of parameter
-// values. only lists the indexes of the combinations to submit, in ascending order, or is nil for
-// all. resumes lists, for each member, the earlier job whose result files it starts with.
+// values. The argument only restricts the array to the combinations with these indexes, in
+// ascending order; nil means all. resumes lists, for each member, the earlier job whose result
+// files the member starts with.
 func (s *server) submitCombinations(ctx context.Context, c *call, in wire.ArrayRequest, only []uint32, resumes []uint64) (any, error) {
 	body, err := c.arraySpec(in)
 	if err != nil {
@@ -133,7 +134,8 @@ func invalidArray(err error) error {
 	return badRequest("%v", err)
 }
 
-// arrayAnswer returns the response to an accepted change of an array.
+// arrayAnswer builds the API response after a command has submitted, changed or killed a job array.
+// The response is the array's updated summary.
 func (s *server) arrayAnswer(ctx context.Context, _ *call, result command.Result) (any, error) {
 	if result.Array == nil {
 		return nil, refuse(wire.CodeNotFound, "the array for this request ID has been deleted; submit again with a new ID")
@@ -156,9 +158,9 @@ func (s *server) killArray(ctx context.Context, c *call, in wire.KillRequest) (a
 	if !ok {
 		return nil, v.noArray(c.target)
 	}
-	// JobKill.Detached tells the state machine that the leader cannot reach the job's host. It
-	// affects only jobs on hosts that are marked lost, so it is safe to set for the whole array
-	// unless one of those hosts has just reconnected.
+	// JobKill.Detached tells the state machine that the leader cannot reach the job's host. The
+	// flag affects only jobs on hosts that were marked lost after being unreachable (WrittenOff).
+	// It is therefore safe to set for the whole array, unless such a host has just reconnected.
 	returned := slices.ContainsFunc(v.Active(), func(j *model.Job) bool {
 		agent := v.Agent(j.Host)
 		return j.Array == number && agent != nil && agent.WrittenOff && s.backend.Attached(j.Host)
@@ -183,8 +185,9 @@ func (v *view) exactArray(id string) (*model.ArraySummary, error) {
 	return nil, v.noArray(id)
 }
 
-// noArray returns the refusal for an ID that matches no array. If a job has the same number, the
-// message says which array, if any, that job belongs to.
+// noArray returns the not-found error for an ID that matches no job array. Jobs and arrays are
+// numbered from one sequence, so if a job has that number, the message says which array, if any,
+// the job belongs to.
 func (v *view) noArray(id string) error {
 	if text := v.GoneText(id); text != "" {
 		return refuse(wire.CodeNotFound, "%s", text)
@@ -203,8 +206,8 @@ func (v *view) noArray(id string) error {
 	}
 }
 
-// arrayForJob returns a refusal if a request for a single job was given an array ID. It returns nil
-// for any other ID.
+// arrayForJob returns an API error if id, which should name a single job, is the ID of a job array.
+// It returns nil for any other ID.
 func (v *view) arrayForJob(id string) error {
 	if _, ok := model.ParseArrayID(id); !ok {
 		return nil
@@ -225,7 +228,8 @@ func (v *view) showArray(r *http.Request, _ Identity) (any, error) {
 	return v.wireArray(a), nil
 }
 
-// arrayInterest selects the events that can change an array, which are the events of its members.
+// arrayInterest says which events wake a blocking read (long poll) of a job array: those about any
+// job in the array.
 func arrayInterest(v *view, r *http.Request) (interest, error) {
 	a, err := v.exactArray(r.PathValue("id"))
 	if err != nil {
@@ -235,13 +239,14 @@ func arrayInterest(v *view, r *http.Request) (interest, error) {
 	return interest{settle: listSettle, related: func(r *eventlog.Record) bool { return r.Job >= first && r.Job < end }}, nil
 }
 
-// maxMembersBytes limits the total size of the values and messages in one page of members. A single
-// value can be hundreds of kilobytes long and be repeated in thousands of members.
+// maxMembersBytes limits the total size of the parameter values and status messages in one page of
+// an array's jobs. A single value can be hundreds of kilobytes long and be repeated in thousands of
+// jobs.
 const maxMembersBytes = 8 << 20
 
 // membersQuery selects one page of the jobs in an array.
 type membersQuery struct {
-	result    wire.ArrayState // "": all
+	result    wire.ArrayState // list only jobs with this result; "" lists all
 	from      uint64          // the lowest job number
 	limit     int
 	lastLines bool

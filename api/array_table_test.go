@@ -32,11 +32,12 @@ func TestATableArrayHasOneMemberPerRowEvenWhenResubmitted(t *testing.T) {
 		want(n.againArray("a-1", `"failed":true`), "1[train a -x 1]2[train b 0]")
 		for each, members := range map[string]string{
 			`{"name":"s","values":["7"]}`: "0[train a -x 7]1[train b 7]",
-			// A table is a set of parameters (columns) that vary together. This one replaces the
-			// original table, with its columns in a different case and order.
+			// A table is a set of parameters (columns) that vary together. Here a new table
+			// replaces the original table, although its column names differ in case and order.
 			`{"name":"F","values":["-y"],"table":1},{"name":"m","values":["c"],"table":1}`: "0[train c -y 0]1[train c -y 1]",
 			`{"name":"m","values":["c"]},{"name":"f","values":["-y"]}`:                     "0[train c -y 0]1[train c -y 1]",
-			// A second table that reuses the first table's number.
+			// A new table must stay separate from the original table, even though both have the ID
+			// 5.
 			`{"name":"s","values":["7","8"],"table":5},{"name":"t","values":["7","8"],"table":5}`: "0[train a -x 7]1[train a -x 8]2[train b 7]3[train b 8]",
 		} {
 			want(n.againArray("a-1", `"each":[`+each+`]`), members)

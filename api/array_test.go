@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// submitMember is a job template that requires the GPU box:gpu1, so an array's jobs run one at
-	// a time.
+	// submitMember is the JSON job from which the tests create arrays. It requires the GPU
+	// box:gpu1, so an array's jobs run one at a time.
 	submitMember = `{"submitter":"ann@box","name":"lr","device_id":"box:gpu1","command":["train","--seed={seed}","{lr}"],"env":{"KEY":"` + secret + `-{seed}"}}`
 	sampleAxes   = `[{"name":"seed","values":["1","2"]},{"name":"lr","values":["a","b"]}]`
 )
@@ -58,7 +58,8 @@ func (n *node) members(id, query string) wire.ArrayMembers {
 	return fetchAs[wire.ArrayMembers](n, viewerToken, "GET", "/v1/arrays/"+id+"/members?"+query, "")
 }
 
-// runMember starts an assigned job, which prints a text and exits after two seconds.
+// runMember simulates the whole run of a job that has been assigned a GPU: the job starts, prints
+// text, and exits with code after two seconds.
 func (c *cluster) runMember(number uint64, text string, code int32) {
 	c.t.Helper()
 	c.start(number)
@@ -299,8 +300,8 @@ func TestResponsesDoNotRepeatLargeTextForEachMember(t *testing.T) {
 	})
 }
 
-// lastLines returns the last log line of each member on the first page, or "missing" where that
-// line is unavailable.
+// lastLines returns the last log line of each job in array id, or "missing" where that line is
+// unavailable. It reads only the first page of jobs.
 func (n *node) lastLines(id string) (lines []string) {
 	n.cluster.t.Helper()
 	for _, m := range n.members(id, "last_line=true").Members {

@@ -6,7 +6,8 @@ import (
 	"rcd/wire"
 )
 
-// wireArray converts an array to its API form, without FinishedAt and RepeatedBy.
+// wireArray converts a job array to its API form. It leaves FinishedAt and RepeatedBy unset,
+// because they depend on other jobs; view.wireArray sets them.
 func wireArray(a *model.ArraySummary) wire.Array {
 	out := wire.Array{
 		ID: a.ID(), Name: a.First.Name, Submitter: a.First.Submitter, State: arrayState(a), Command: append([]string{}, a.First.Command...),
@@ -22,7 +23,8 @@ func wireArray(a *model.ArraySummary) wire.Array {
 	return out
 }
 
-// wireArray converts an array to its API form, including the fields that need the lease table.
+// wireArray converts a job array to its API form, including its finish time and its reruns, which
+// must be looked up in the cluster state.
 func (v *view) wireArray(a *model.ArraySummary) wire.Array {
 	out := wireArray(a)
 	out.RepeatedBy = v.repeatedBy(model.Dependency{Job: a.Number, Array: true})
@@ -98,8 +100,9 @@ func (v *view) wireMember(who Identity, j *model.Job) wire.ArrayMember {
 	return out
 }
 
-// addArray sets the fields of out that are specific to array members. The lease table stores only
-// the command and environment that all members share, so addArray substitutes this member's values.
+// addArray sets the fields of out that apply only to a job in an array. The cluster state stores
+// the array's command and environment once, with placeholders such as {seed}, so addArray fills in
+// job j's parameter values.
 func addArray(out *wire.Job, who Identity, j *model.Job) {
 	out.Array, out.ArrayIndex = model.ArrayID(j.Array), new(j.Index())
 	if j.Template == nil {
@@ -119,8 +122,9 @@ func addArray(out *wire.Job, who Identity, j *model.Job) {
 // environment would produce a 640 MiB response.
 const maxRepeatedBytes = 4 << 20
 
-// abridger converts queued jobs to their API form. Once array members have used maxRepeatedBytes,
-// it omits or shortens the large fields of the remaining members.
+// abridger converts queued jobs to their API form, while bounding the size of the response. Once
+// the jobs of arrays have added up to maxRepeatedBytes, it omits or shortens the large fields of
+// any further array jobs.
 type abridger struct {
 	who   Identity
 	bytes int
@@ -147,7 +151,8 @@ func (a *abridger) wireJob(j *model.Job) wire.Job {
 	return out
 }
 
-// The JSON size of a dependency, and the JSON overhead of a string (two quotes and a separator).
+// Sizes for estimating the length of a job's JSON: one job ID in its list of dependencies, and the
+// overhead of a string (two quotes and a separator).
 const (
 	dependencyBytes = 12
 	stringBytes     = 3
