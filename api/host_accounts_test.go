@@ -29,7 +29,7 @@ func TestHostsDevicesAndJobsShowASharedAccount(t *testing.T) {
 			{"box:gpu0", "", false},
 			{"far:gpu0", "submitter", false},
 			{"far:gpu1", "shared", true},
-			{"far:gpu3", "per-user", true}, // the test uses a static token (RC_TOKENS)
+			{"far:gpu3", "per-user", true}, // all users of the test's token share an account
 		} {
 			n.submit(`{"command":["true"],"submitter":"ann","device_id":"` + test.device + `"}`)
 			job := decode[wire.JobView](t, n.ask("GET", "/v1/jobs/"+model.JobID(uint64(i+1)), "", 200))

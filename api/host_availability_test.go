@@ -21,7 +21,7 @@ func TestAllRoutesAgreeOnDeviceAvailability(t *testing.T) {
 		c.request("drain", "root", &command.HostDrain{Host: "right"})
 		n.submit(ofAnn(`"device_id":"left:gpu0","command":["true"]`))
 		n.submit(ofAnn(`"selector":"pool=pair","command":["true"],"count":2`))
-		for _, name := range []string{"old", "new"} { // the host replaces its device
+		for _, name := range []string{"old", "new"} { // registering "new" leaves "old" undeclared
 			c.must(&command.AgentRegister{Host: "changed", Instance: name, MachineID: "changed", Devices: []model.DeviceSpec{{Name: name}}})
 		}
 		want := map[string]wire.Availability{
@@ -35,7 +35,7 @@ func TestAllRoutesAgreeOnDeviceAvailability(t *testing.T) {
 		for _, d := range fetchAs[[]wire.DeviceView](n, viewerToken, "GET", "/v1/devices", "") {
 			id, sent := d.Device.ID, d.Availability
 			listed.Add(sent)
-			d.Availability = "" // as from an older controller
+			d.Availability = "" // older controllers omit this field, so clients must be able to derive it
 			if derived := wire.AvailabilityOf(&d); sent != derived || (want[id] != "" && sent != want[id]) {
 				t.Errorf("%s is listed as %s, and is %s by its other fields; want %s", id, sent, derived, want[id])
 			}

@@ -27,7 +27,7 @@ func (s *server) gpuHistory(ctx context.Context, c *call) (any, error) {
 	switch {
 	case job.StartedAtMS == 0 || len(job.Devices) == 0 || job.NoGPU || job.Kind == model.KindCopy:
 		history.Missing = wire.HistoryNotMeasured
-	case v.Agent(job.Host) == nil: // the host was retired
+	case v.Agent(job.Host) == nil: // the host was removed from the cluster
 		history.Missing = wire.HistoryNotKept
 	case hasAgentBelow(v.DevicesOn(job.Host), wire.GPUHistoryProtocol):
 		history.Missing = wire.HistoryOldAgent
@@ -44,9 +44,9 @@ func (s *server) gpuHistory(ctx context.Context, c *call) (any, error) {
 	return history, nil
 }
 
-// hasAgentBelow reports whether the agent that owns these devices is older than the given protocol
-// version. Callers check first because such an agent just closes a stream that it does not support,
-// which looks the same as an agent shutting down.
+// hasAgentBelow reports whether the agent on these devices' host speaks a protocol version older
+// than protocol. Call it before opening a stream to the agent: an old agent just closes a stream
+// that it does not support, which looks the same as an agent shutting down.
 func hasAgentBelow(devices []*model.Device, protocol int) bool {
 	for _, d := range devices {
 		text, _ := d.Label(model.ProtocolLabel)
@@ -65,7 +65,8 @@ func (s *server) historyOnHost(ctx context.Context, job *model.Job) (wire.GPUHis
 	return frame.GPUHistory()
 }
 
-// frameOfHost opens a stream to the host of a job, and returns its first frame.
+// frameOfHost sends the request open to the agent on a job's host, and returns the first frame of
+// the agent's response.
 func (s *server) frameOfHost(ctx context.Context, job *model.Job, open wire.StreamOpen) (wire.Frame, error) {
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()

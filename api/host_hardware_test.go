@@ -11,8 +11,8 @@ import (
 
 const xid79 = "gpu1 reported XID 79 (the GPU has fallen off the bus)"
 
-// withHardware raises the feature level to 3, at which hosts report health checks and resource
-// usage. It returns a follower that can serve /v1/status.
+// withHardware enables the cluster features with which hosts report GPU faults and resource usage
+// (feature level 3). It returns a follower that can serve /v1/status.
 func withHardware(c *cluster) *node {
 	for id, n := range c.nodes {
 		n.peer = &wire.RaftPeer{ID: id, Voter: true}

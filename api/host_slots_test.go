@@ -42,15 +42,15 @@ func slotCluster(t *testing.T, slots int) *cluster {
 }
 
 // writeOff simulates the leader finding that a host has been unreachable long enough to be marked
-// lost.
+// lost. instance is the ID of the host's agent process.
 func (c *cluster) writeOff(host, instance string) {
 	c.advance(10 * time.Minute)
 	c.must(&command.Sweep{EpochMS: time.Hour.Milliseconds(), Silent: []command.AgentSilence{{Host: host, Instance: instance, SilenceMS: 400_000, DetachedMS: 400_000}}})
 }
 
-// seenWithSlots runs a fixed scenario on hosts with unused CPU slots (capacity for CPU-only jobs).
-// It returns the API responses, webhooks and events that clients see, keyed by scenario step and by
-// where they were seen.
+// seenWithSlots runs a fixed scenario of GPU jobs, on hosts that also offer CPU slots (capacity for
+// CPU-only jobs) unless slots is 0. It returns every API response, webhook and event that clients
+// see, keyed by step and source, so that a test can check that unused slots change none of them.
 func seenWithSlots(t *testing.T, slots int) map[string]string {
 	seen := map[string]string{}
 	paths := []string{
@@ -177,7 +177,7 @@ func TestAJobWithoutAGPURunsInASlot(t *testing.T) {
 func TestASlotInQuarantineIsFoundAndCleared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := slotCluster(t, 2)
-		n := c.nodes["c2"] // a follower, which must forward the slash in the name
+		n := c.nodes["c2"] // a follower, to check that the slash in "box:cpu/0" survives forwarding
 		n.submit(`{"no_gpu":true,"command":["true"],"submitter":"ann"}`)
 		c.start(1)
 		again := slotHost("box", "agent-2", 2)

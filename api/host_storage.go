@@ -12,16 +12,16 @@ import (
 
 // StorageBackend is a Backend that knows the disk usage of hosts.
 type StorageBackend interface {
-	// Storage returns the latest report that each of the given hosts sent to the leader, keyed by
-	// host. It omits disconnected hosts and reports that it cannot get quickly. The caller must not
-	// modify the reports.
+	// Storage returns the latest disk usage report that each of the given hosts sent to the leader,
+	// keyed by host. It omits disconnected hosts, and any report that is not available quickly. The
+	// caller must not modify the reports.
 	Storage(ctx context.Context, hosts []string) map[string]*wire.StorageReport
 }
 
 func (s *server) storageRoutes() []route {
 	return []route{{
-		// Viewers may see each user's totals, just as they see each user's GPU time. Reports
-		// contain no paths of users' files.
+		// The read-only viewer role is enough: viewers already see each user's GPU time, and this
+		// route adds only each user's total disk usage, never file paths.
 		pattern: "GET /v1/storage", role: model.RoleViewer, show: s.listStorage, contacts: true,
 		summary: "List the disks that jobs write to, with their free space and the usage by user. Unless a host's state is reported, its disks are unknown.",
 		query:   []parameter{{"host", "list only this host", ""}}, response: wire.Storage{},
@@ -88,8 +88,8 @@ type DiskWarningBackend interface {
 	DiskWarning(user string) string
 }
 
-// diskWarning returns the warning, if any, that the submitter of j is filling a disk. File transfer
-// jobs get no warning, because they are how users save and move their data.
+// diskWarning returns a warning if the submitter of j is filling a disk, or "". Jobs that only
+// transfer files (rc cp) get no warning, because they are how users save and move their data.
 func (s *server) diskWarning(j *model.Job) string {
 	backend, knows := s.backend.(DiskWarningBackend)
 	if !knows || j.Kind == model.KindCopy {

@@ -99,8 +99,8 @@ func (s *server) listVolumes(ctx context.Context, c *call, in wire.VolumesReques
 	return out, nil
 }
 
-// volumesOnHost lists the volumes on one host. If it returns an error, it also returns a listing
-// that marks the host as unreachable.
+// volumesOnHost lists the volumes on one host. The listing is usable even if the error is not nil:
+// its state then says that the host is unreachable.
 func (s *server) volumesOnHost(ctx context.Context, v *view, who Identity, host string, order wire.VolumesOrder) (wire.HostVolumes, error) {
 	if v.barsClaimedName(who, host) {
 		return wire.HostVolumes{State: wire.InventoryDenied, Message: msgClaimedName}, nil
@@ -152,8 +152,9 @@ func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolume
 		return wire.VolumeDeletion{State: wire.DeletionOldAgent, Message: msgVolumesOldAgent}, nil
 	}
 	s.Logger.Info("deleting a volume on request", "host", host, "dir", in.Dir, "by", order.Submitter, "role", c.who.Role)
-	// Clients repeat the request until the host has finished deleting. Including the minute in the
-	// ID limits the audit records to one per minute.
+	// Clients repeat the request until the host has finished deleting. The audit record is
+	// deduplicated by this ID, so including the current minute limits the records to one per
+	// minute.
 	id := fmt.Sprint(host, " ", in.Account, " ", in.Dir, " ", v.UptimeMS()/time.Minute.Milliseconds())
 	record := &command.VolumeDelete{Host: host, Dir: in.Dir, Account: in.Account, By: order.Submitter}
 	if err := s.recordAction(ctx, c, fmt.Sprintf("%.8x", sha256.Sum256([]byte(id))), record); errors.Is(err, raftnode.ErrNotLeader) {
@@ -172,16 +173,18 @@ func noSuchVolumeHost(host string) error {
 	return refuse(wire.CodeNotFound, "the cluster has no host %q. See: rc hosts", oneLine(host, maxShownText))
 }
 
-// barsClaimedName reports whether to deny access to a host's volumes because the caller's token has
-// no name, which lets the caller claim to be anyone. This matters only on hosts whose group allows
-// no guests. On other hosts, the caller could reach the same files by running a job.
+// barsClaimedName reports whether to deny a caller access to a host's volumes because the caller's
+// token has no user name, so the caller could claim to be anyone. This matters only on a host that
+// a group has closed to non-members. On any other host, the caller could reach the same files by
+// running a job.
 func (v *view) barsClaimedName(who Identity, host string) bool {
 	group := v.GroupOf(host)
 	return group != nil && group.NoGuests && who.Name == "" && who.Role != model.RoleAdmin
 }
 
-// volumesOrder builds the message that asks a host to list or delete volumes. It identifies the
-// caller in the same way as a request to start a job does.
+// volumesOrder builds the message that asks a host to list or delete volumes. The message names the
+// user in the same way as a request to start a job does. claimed is the submitter name from the
+// request, which is used if the caller's token has no name.
 func (v *view) volumesOrder(who Identity, claimed string, allUsers bool) (wire.VolumesOrder, error) {
 	order := wire.VolumesOrder{Submitter: submitterOf(who, claimed), Identity: who.Scope, AllUsers: allUsers}
 	switch {
@@ -212,7 +215,7 @@ func (v *view) userNames() []string {
 	}
 	names, bytes := slices.Sorted(maps.Keys(known)), 0
 	for i, name := range names {
-		if bytes += len(name) + 2; bytes > maxUserBytes { // CBOR adds a header
+		if bytes += len(name) + 2; bytes > maxUserBytes { // 2 bytes for the CBOR string header
 			return names[:i]
 		}
 	}
@@ -228,8 +231,8 @@ func (s *server) orderVolumes(ctx context.Context, v *view, host string, order w
 	}
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
-	// There is no real job. Attach needs only the host and the submitter, because the stream counts
-	// toward that user's share of the host's streams.
+	// Attach expects a job, so pass a placeholder. It uses only the host to connect to and the
+	// submitter, because each user may open only a share of a host's streams.
 	conn, err := s.backend.Attach(ctx, &model.Job{Host: host, JobSpec: model.JobSpec{Submitter: order.Submitter}}, 0, wire.StreamOpen{Volumes: &order})
 	if err != nil {
 		return wire.VolumesReply{}, err
@@ -260,8 +263,8 @@ type volumeReference struct {
 	user   wire.VolumeUser
 }
 
-// volumeReferences collects all references to volumes. It includes stopped services, because they
-// can start again.
+// volumeReferences finds every service and unfinished job that mounts a volume. It includes stopped
+// services, because they can start again.
 func (v *view) volumeReferences() volumeReferences {
 	all, seen := volumeReferences{}, map[wire.VolumeUser]bool{}
 	add := func(user wire.VolumeUser, volumes model.Volumes) {
@@ -287,8 +290,9 @@ func (v *view) volumeReferences() volumeReferences {
 	return all
 }
 
-// usersOf returns the services and then the jobs that prevent deleting a volume from a host. A
-// reference to the same directory on any host counts, because hosts can share a home directory.
+// usersOf returns the services, followed by the jobs, that use the volume directory s and so
+// prevent its deletion from host. A job or service that uses the same directory on another host
+// also counts, because hosts can share a home directory.
 func (all volumeReferences) usersOf(s volumedir.Stored, host string) (users []wire.VolumeUser) {
 	var jobs []wire.VolumeUser
 	for dir, references := range all {
@@ -297,7 +301,7 @@ func (all volumeReferences) usersOf(s volumedir.Stored, host string) (users []wi
 			continue
 		}
 		for _, r := range references {
-			mayBeMounted := direct || r.volume.IsOn(host) // a running job keeps its mount after a rename
+			mayBeMounted := direct || r.volume.IsOn(host) // a running job still has a renamed directory mounted
 			if mayBeMounted && r.user.Service != "" {
 				users = append(users, r.user)
 			} else if mayBeMounted && len(jobs) < maxVolumeUsers {

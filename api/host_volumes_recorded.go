@@ -10,9 +10,9 @@ import (
 	"rcd/wire"
 )
 
-// A host must be disconnected before it can be retired (removed from the cluster), so it cannot
-// list its volumes just when an administrator most needs the list. The jobs and services that refer
-// to those volumes are then the only record of them.
+// An administrator who is about to remove a host from the cluster needs to know which volumes it
+// stores. The host cannot be asked, because it must be disconnected before removal. This file
+// therefore infers a host's volumes from the jobs and services that mount them.
 
 // recordedVolumes returns the volumes that services and the job history refer to, keyed by host.
 // Each volume's UsedBy is a service if one uses it, otherwise an unfinished job, and otherwise the
@@ -48,8 +48,9 @@ func (v *view) recordedVolumes() map[string][]wire.RecordedVolume {
 	return byHost
 }
 
-// unlisted returns the volumes that jobs or services refer to (recorded), and that the host did not
-// list but may still have. The result is sorted by directory. It modifies recorded.
+// unlisted returns the volumes that a host may have although its listing omits them. recorded holds
+// the candidates: the volumes that jobs or services refer to. The result is sorted by directory,
+// and reuses the memory of recorded.
 func unlisted(recorded []wire.RecordedVolume, listing *wire.HostVolumes) []wire.RecordedVolume {
 	listed := make(map[string]bool, len(listing.Volumes))
 	for _, volume := range listing.Volumes {

@@ -107,7 +107,7 @@ func TestAVolumeInUseIsNotDeleted(t *testing.T) {
 			n.refuses(wire.CodeVolumeInUse, "POST", deleteVolumePath, "rc_ann", deletionOf(annsVolume))
 			n.refuses(wire.CodeVolumeInUse, "POST", deleteVolumePath, adminToken, deletionOf(annsVolume))
 		}
-		n.submit(job) // the job belongs to another user
+		n.submit(job) // another user's job must also prevent the deletion
 		inUse(wire.VolumeUser{Job: "j-1"})
 		c.runMember(1, "", 0)
 		n.wants(200, "POST", deleteVolumePath, "rc_ann", deletionOf(annsVolume))
@@ -124,7 +124,7 @@ func TestWhichReferencesPreventADeletion(t *testing.T) {
 		deleted, host, dir string
 		used               bool
 	}{
-		{annsVolume, "far", annsVolume, true}, // the hosts may share a home
+		{annsVolume, "far", annsVolume, true}, // the hosts may share a home directory
 		{annsVolume, "box", annsVolume + "/run7", true},
 		{annsVolume, "box", "/large/ann/yolo/out", true},
 		{annsVolume, "box", "rc-volumes/ann/yolo", true},
