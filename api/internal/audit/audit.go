@@ -1,8 +1,8 @@
 // Package audit records whether the replicated state machine accepted or rejected recent commands.
 // An audit needs these decisions because the Raft log contains only the commands.
 //
-// The package never guesses. A decision that was evicted or predates a snapshot is reported as
-// unknown.
+// If a decision was dropped to save memory, or predates the Raft snapshot that the controller
+// started from, the package reports it as unknown rather than guessing.
 //
 // Start with Decisions. That type is exported as api.Decisions, so internal operations are
 // functions rather than methods, to keep them out of the public API.
@@ -17,14 +17,14 @@ import (
 	"rcd/wire"
 )
 
-// maxDecisions limits how many decisions other than "accepted" are stored. Each takes about 50
-// bytes.
+// maxDecisions limits how many rejected or duplicate commands are remembered. Each takes about 50
+// bytes. Accepted commands are not stored.
 const maxDecisions = 16384
 
-// Decisions records whether the lease table accepted or rejected recent commands. Audits need it
-// because the Raft log contains only the commands. Each controller records decisions as it applies
-// entries, so it has none from before the snapshot that it started from. Its methods may be called
-// concurrently.
+// Decisions records whether the replicated state machine accepted or rejected recent commands. The
+// audit log needs this because the Raft log contains only the commands, not their outcomes. Each
+// controller records outcomes as it applies entries, so it has none from before the snapshot that
+// it started from. All methods may be called concurrently.
 type Decisions struct {
 	mu    sync.Mutex // guards the fields below
 	known uint64     // first index from which all decisions are known
@@ -32,7 +32,8 @@ type Decisions struct {
 	other []decision // all decisions except wire.DecisionAccepted, in log order
 }
 
-// decision is the outcome of one command, identified by its entry's index and its position there.
+// decision is the outcome of one command. index is the Raft log entry that contains the command,
+// and position is the command's place within that entry.
 type decision struct {
 	index    uint64
 	position int
@@ -43,7 +44,7 @@ func (d decision) compare(other decision) int {
 	return cmp.Or(cmp.Compare(d.index, other.index), cmp.Compare(d.position, other.position))
 }
 
-// Applied records the results of an entry.
+// Applied records the outcome of each command in the Raft log entry at index.
 func (d *Decisions) Applied(index uint64, results []command.Result) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -85,7 +86,7 @@ func About(d *Decisions, index uint64, position int) string {
 	return wire.DecisionAccepted
 }
 
-// LastApplied returns the index of the last applied entry with commands.
+// LastApplied returns the index of the last applied Raft log entry that contained commands.
 func LastApplied(d *Decisions) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 	"rcd/fsm"
 )
 
-// TestReplacedTokensLoseAccess checks that replacing the static tokens cancels the open requests of
-// any token that was removed or given a different role.
+// TestReplacedTokensLoseAccess checks that reloading the configured tokens (RC_TOKENS) cancels the
+// open requests of any token that was removed or given a different role.
 func TestReplacedTokensLoseAccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		parsed := func(text string) Tokens {
@@ -55,8 +55,9 @@ func TestReplacedTokensLoseAccess(t *testing.T) {
 	})
 }
 
-// TestRefusedCredentialsAreSlow checks that repeated failures from one address are delayed, while
-// the first few failures and those from other addresses are not.
+// TestRefusedCredentialsAreSlow checks that repeated authentication failures from one IP address
+// are answered after a delay, while the first few failures, and failures from other addresses, are
+// answered at once.
 func TestRefusedCredentialsAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var text strings.Builder

@@ -12,16 +12,16 @@ import (
 	"rcd/model"
 )
 
-// Use collects the tokens that have authenticated a request, but whose last-used day in the cluster
-// state is not yet today.
+// Use tracks the tokens whose last-used day needs updating: they have authenticated a request on
+// this controller, but the cluster state does not yet say that they were used today.
 type Use struct {
-	turn chan struct{} // see Turn
+	turn chan struct{} // a lock that can be abandoned when a context ends; see Turn
 
 	mu      sync.Mutex // guards pending
 	pending map[uint64]bool
 }
 
-// UseOf returns the set of recently accepted tokens that a keeps.
+// UseOf returns the tracker in which the given Access notes the tokens that it accepts.
 func UseOf(a *Access) *Use { return a.use }
 
 // Day converts a time to days since the Unix epoch, the unit of model.Token.UsedDay.
@@ -35,7 +35,8 @@ func (u *Use) note(view *fsm.View, t *model.Token) {
 	}
 }
 
-// Pending returns the sorted numbers of the tokens whose use still has to be recorded.
+// Pending returns the tokens whose last-used day still has to be written to the cluster state, as a
+// sorted list of model.Token.Number.
 func (u *Use) Pending() []uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -51,7 +52,8 @@ func (u *Use) Forget(tokens []uint64) {
 	}
 }
 
-// Turn waits until no other caller is recording token use. Call done to let the next one proceed.
+// Turn acquires a lock that lets only one goroutine at a time write last-used days to the cluster
+// state. Call done to release the lock. Turn fails only if ctx ends first.
 func (u *Use) Turn(ctx context.Context) (done func(), err error) {
 	select {
 	case u.turn <- struct{}{}:

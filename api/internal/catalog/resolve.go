@@ -15,8 +15,8 @@ import (
 // Key is the name of the label that holds a device's GPU model.
 const Key = "model"
 
-// keys are the labels that gpumodel.Labels reads, in the order in which termsFor adds them to a
-// selector.
+// keys are the device labels that tell GPU models apart, and that gpumodel.Labels reads. When
+// termsFor builds a selector, it adds conditions on these labels in this order.
 var keys = [...]string{Key, model.ProfileLabel, "vram", "vendor"}
 
 // kind is one type of device. It maps each label in keys to the value that those devices share.
@@ -31,7 +31,7 @@ type Catalog struct {
 	seen  map[[len(keys)]string]bool
 }
 
-// New returns the catalog of the devices that their hosts still declare.
+// New builds a catalog of the given devices, ignoring those that their hosts no longer report.
 func New(devices []*model.Device) *Catalog {
 	c := &Catalog{}
 	for _, d := range devices {
@@ -62,15 +62,17 @@ func (c *Catalog) add(label func(key string) (string, bool)) {
 	c.kinds = append(c.kinds, k)
 }
 
-// termPattern matches each term of a valid selector.
+// termPattern matches each comma-separated condition (term) of a valid selector, such as
+// "vram>=40G" or "model in (A10,T4)".
 var termPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`\s*[^\s,(]+\s+in\s*\([^)]*\)\s*|[^,]+`)
 })
 
 // Resolve expands the short GPU model names in a selector's "model=", "model!=" and "model in"
-// terms. A name that exactly matches a model is not expanded. Other terms and invalid selectors are
-// returned unchanged. Resolve fails if no selector can match exactly the devices that a term refers
-// to.
+// conditions. A name that exactly matches a model is not expanded. Other conditions and invalid
+// selectors are returned unchanged. Resolve fails if the selector syntax cannot express the set of
+// devices that a condition refers to, for example because a model name in a list would contain
+// parentheses.
 func (c *Catalog) Resolve(text string) (string, error) {
 	if _, err := selector.Parse(text); err != nil {
 		return text, nil
@@ -90,9 +92,10 @@ func (c *Catalog) Resolve(text string) (string, error) {
 	return strings.Join(terms, ","), nil
 }
 
-// namesIn returns the models that a term requires or, if negated, excludes.
+// namesIn returns the GPU model names in one condition of a selector, or nil if the condition does
+// not name models. negated is true for "model!=".
 func namesIn(term string) (names []string, negated bool) {
-	parsed, _ := selector.Parse(term) // an invalid term has an empty text
+	parsed, _ := selector.Parse(term) // if term is invalid, parsed.String() is "" and matches no case below
 	if name, ok := strings.CutPrefix(parsed.String(), Key+"="); ok {
 		return []string{name}, false
 	}
@@ -147,14 +150,15 @@ func (c *Catalog) values(key string, chosen []bool) (values []string) {
 	return slices.Compact(values)
 }
 
-// termsFor returns selector conditions that match exactly the kinds of devices for which named is
-// true or, if negated, exactly the other kinds. It returns "" if there are no such conditions.
+// termsFor builds selector conditions that match a set of device kinds and no others. The set
+// contains c.kinds[i] if named[i] is true; negated inverts the set. termsFor returns "" if no
+// conditions can express the set.
 func (c *Catalog) termsFor(named []bool, negated bool) string {
 	wanted := make([]bool, len(named))
 	for i := range named {
 		wanted[i] = named[i] != negated
 	}
-	if negated { // this form also matches models that join later
+	if negated { // prefer "model!=", which also matches GPU models that are added to the cluster later
 		text := Key + "!=" + strings.Join(c.values(Key, named), ","+Key+"!=")
 		if slices.Equal(c.matches(text), wanted) {
 			return text

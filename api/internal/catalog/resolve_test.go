@@ -27,7 +27,7 @@ func TestShortNamesBecomeTheModelsOfTheCluster(t *testing.T) {
 		"rack in (a,b) , model = a10,ecc": "rack in (a,b) ,model=NVIDIA A10,ecc",
 		"model=rtx3060-12gb":              "model=NVIDIA GeForce RTX 3060,vram=12288M",
 		"model=a770":                      "model=Arc(TM) A770",
-		"model=arc":                       "", // a list cannot contain parentheses
+		"model=arc":                       "", // an error: "in (...)" cannot list names with parentheses
 	} {
 		if got, err := c.Resolve(text); got != want || (err != nil) != (want == "") {
 			t.Errorf("%s: %q, error %v; want %q", text, got, err, want)

@@ -2,8 +2,9 @@ package eventlog
 
 import "strings"
 
-// Text is a sentence split into a headline and details. The archive that rc debug writes includes
-// only the headline, to keep users' free text out of it.
+// Text is a sentence that describes an event, split into a headline and details. The diagnostic
+// archive that rc debug writes includes only the headline, so that the archive contains no text
+// that users wrote.
 type Text struct {
 	// Headline says who did what. It contains names and numbers, but no free text such as a reason,
 	// a note or a job name.
@@ -26,18 +27,20 @@ func (t Text) And(clause string) Text {
 // plain returns a sentence without details.
 func plain(headline string) Text { return Text{Headline: headline} }
 
-// because returns a sentence with a reason, which can be "".
+// because returns the sentence "headline: reason", with the reason as its details. An empty reason
+// is omitted.
 func because(headline, reason string) Text { return Text{headline, WithReason("", reason)} }
 
-// UpToRemarkIn keeps free text out of the headline. If name appears in the headline and contains a
-// remark, as in "ann (for bob)", everything from the remark onward moves to the details. This is
-// needed because user and rack names are free-form, and a rejected command can contain any name.
+// UpToRemarkIn shortens the headline so that it contains no free text from name. A remark is free
+// text that follows punctuation in a name, such as "(for bob)" in "ann (for bob)". If the headline
+// contains such a name, everything from the remark onward moves to the details. This is needed
+// because user and rack names are free-form, and a rejected command can contain any name.
 func (t Text) UpToRemarkIn(name string) Text {
 	remark := remarkIn(name)
 	if remark < 0 {
 		return t
 	}
-	at := strings.Index(t.Headline, name[:remark+1]) // the rest may have been shortened
+	at := strings.Index(t.Headline, name[:remark+1]) // the headline may contain only a truncated name
 	if at < 0 {
 		return t
 	}
@@ -49,8 +52,8 @@ func (t Text) UpToRemarkIn(name string) Text {
 // (for bob)". UpToRemarkIn moves such text to the details.
 func (t Text) HasRemark() bool { return remarkIn(t.Headline) >= 0 }
 
-// remarkIn returns the index of the punctuation that begins a remark, or -1. The colon in the ID of a
-// device does not count.
+// remarkIn returns the index of the punctuation that begins free text in name, such as the "(" in
+// "ann (for bob)", or -1. A colon inside a word, as in the device ID "box:gpu0", does not count.
 func remarkIn(name string) int {
 	for i, c := range name {
 		inWord := i+1 < len(name) && name[i+1] > ' ' && name[i+1] <= '~'

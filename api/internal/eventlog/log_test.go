@@ -8,8 +8,8 @@ import (
 	"rcd/wire"
 )
 
-// TestEveryEventOfTheStateMachineHasAName checks that each kind of event has a name or is
-// explicitly excluded.
+// TestEveryEventOfTheStateMachineHasAName checks that the eventKinds table has an entry for every
+// command.EventKind, so that a new kind cannot be forgotten.
 func TestEveryEventOfTheStateMachineHasAName(t *testing.T) {
 	for kind := command.EventEpoch; kind <= command.EventHoldEnding; kind++ {
 		if _, known := eventKinds[kind]; !known {
@@ -21,7 +21,8 @@ func TestEveryEventOfTheStateMachineHasAName(t *testing.T) {
 	}
 }
 
-// TestTheEventLogIsBounded exceeds both limits, by number and by size.
+// TestTheEventLogIsBounded checks that the log drops its oldest events when it exceeds MaxEvents or
+// MaxBytes, and that Read reports the dropped events as missing.
 func TestTheEventLogIsBounded(t *testing.T) {
 	fill := func(bytes, n int) *Log {
 		log := New(nil)
@@ -56,8 +57,9 @@ func TestTheEventLogIsBounded(t *testing.T) {
 	}
 }
 
-// TestEveryEventHasASentence guards against events that are left out of the history because
-// Record.Sentence returns "" for them.
+// TestEveryEventHasASentence checks that Record.Sentence describes every kind of event, apart from
+// those that other events already describe. An event without a sentence is left out of the history
+// that users see.
 func TestEveryEventHasASentence(t *testing.T) {
 	explained := []command.EventKind{command.EventLeaseEnded, command.EventCheckpoint} // other events describe these
 	for kind := range eventKinds {

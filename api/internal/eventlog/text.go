@@ -17,14 +17,16 @@ func (r *Record) Text() Text { return r.upToRemarks(r.sentence(textfmt.DeviceRan
 // Sentence returns the same description as Text, as a single string.
 func (r *Record) Sentence() string { return r.sentence(textfmt.DeviceRanges).String() }
 
-// Effect is like Text, but lists each device's full ID instead of ranges, because programs search
-// the Raft log for those IDs.
+// Effect describes the event for listings of the Raft log. It is like Text, but spells out each
+// device's ID instead of using a range such as "box:gpu0-2", because programs search those listings
+// for the IDs.
 func (r *Record) Effect() Text {
 	return r.upToRemarks(r.sentence(func(ids []string) string { return strings.Join(ids, " and ") }))
 }
 
-// upToRemarks keeps free text in the event's user-chosen names, such as "ann (for bob)", out of t's
-// headline. These names include Reason, which can hold a rack name.
+// upToRemarks moves any free text in user-chosen names, such as "(for bob)" in "ann (for bob)",
+// from t's headline to its details. It checks the job's owner, and also Reason, because some events
+// store a rack name there.
 func (r *Record) upToRemarks(t Text) Text { return t.UpToRemarkIn(r.Owner).UpToRemarkIn(r.Reason) }
 
 func (r *Record) sentence(list func(ids []string) string) Text {
@@ -51,7 +53,7 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	case command.EventJobStarted:
 		return plain(job + " started on " + r.Host)
 	case command.EventJobEnded:
-		return Ended(job, cmp.Or(r.Words, r.Reason)) // Words (the outcome) is "" if the same Raft entry deleted the job
+		return Ended(job, cmp.Or(r.Words, r.Reason)) // Words is "" if the job was deleted as soon as it ended
 	case command.EventJobLateResult:
 		return plain(r.Host + " reported the result of " + job + " after it had ended")
 	case command.EventKillRequested:
@@ -113,8 +115,8 @@ func (r *Record) sentence(list func(ids []string) string) Text {
 	return r.change()
 }
 
-// deviceText describes the device's state after the event's Raft log entry. If the device was out
-// of service or unknown before, the text also says that it is back.
+// deviceText describes a change in a device's state. If the device was previously out of service or
+// on an unreachable host, the text also says that this is no longer so.
 func (r *Record) deviceText() Text {
 	text := r.stateText()
 	switch {
@@ -128,13 +130,13 @@ func (r *Record) deviceText() Text {
 	return text
 }
 
-// cleared reports whether the device is no longer out of service, and no other event describes
-// that.
+// cleared reports whether this event took the device out of the unhealthy (out of service) state.
+// It is false for an automatic recovery, which has its own event.
 func (r *Record) cleared() bool {
 	return r.Shown != nil && r.before == model.DeviceUnhealthy && r.Shown.Device.State != model.DeviceUnhealthy.String()
 }
 
-// stateText describes the device's state after the event's Raft log entry. It is empty for a device
+// stateText describes the state that the device is in after the event. It is empty for a device
 // that is busy or drained for maintenance, because another event describes the cause.
 func (r *Record) stateText() Text {
 	if r.Shown == nil {
@@ -169,8 +171,8 @@ func (r *Record) StatusChange() wire.StatusChange {
 	return c
 }
 
-// DeviceChange returns the code that rc status reports for the event's device, or "" if there is
-// nothing to report.
+// DeviceChange classifies what the event did to its device, such as taking it out of service, for
+// the list of recent changes in rc status. It returns "" if there is nothing to report.
 func (r *Record) DeviceChange() wire.DeviceChange {
 	switch {
 	case r.Kind == command.EventDeviceRecovered:
@@ -218,9 +220,9 @@ func (r *Record) change() Text {
 	return Text{}
 }
 
-// glossaryTerms rewords the reasons of events to use the manual's terms. Package fsm, which writes
-// the reasons, cannot change them: some are part of the replicated state, and replaying a release's
-// Raft log must produce the same events.
+// glossaryTerms replaces outdated wording in events' Reason strings with the terms that the manual
+// uses. The strings cannot be fixed in package fsm, which writes them: some are part of the
+// replicated state, and replaying a Raft log from an earlier release must produce the same events.
 var glossaryTerms = strings.NewReplacer(
 	"was recovered without a majority", "was recovered without a quorum",
 	" went silent", " became unreachable",
@@ -230,7 +232,8 @@ var glossaryTerms = strings.NewReplacer(
 	"no GPU use for", "no GPU utilization for",
 )
 
-// InGlossaryTerms rewords a reason from package fsm. It is not for text that users have written.
+// InGlossaryTerms rewords a Reason string from package fsm to use the manual's terms. Do not apply
+// it to text that users wrote.
 func InGlossaryTerms(reason string) string { return glossaryTerms.Replace(reason) }
 
 // WithReason returns text, followed by the reason if there is one.
@@ -241,6 +244,6 @@ func WithReason(text, reason string) string {
 	return text + ": " + reason
 }
 
-// Ended returns the sentence for a job that has ended. how describes the outcome in the style of
-// model.Job.EndText, and may be empty.
+// Ended returns the sentence that says that job has ended. The argument how is the outcome, such as
+// "failed with exit code 1" (see model.Job.EndText), and may be empty.
 func Ended(job, how string) Text { return Text{job + " ended", textfmt.AfterVerb("ended", how)} }
