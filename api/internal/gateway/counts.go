@@ -24,13 +24,13 @@ type Count struct {
 	Ended [Cut + 1]int64 // by Result
 }
 
-// maxCounts bounds memory use: once this many services are tracked, the counters of those without
-// open requests are discarded. It is reached only if nothing calls Counts, which prunes removed
-// services.
+// maxCounts bounds memory use: once this many services are tracked, the counters of services
+// without open requests are discarded. Counts normally deletes the counters of removed services, so
+// this limit is reached only if nothing calls Counts.
 const maxCounts = 4096
 
 type counts struct {
-	mu sync.Mutex // guards of and its values
+	mu sync.Mutex // guards the map and the counters in it
 	of map[string]*Count
 }
 

@@ -1,7 +1,8 @@
 // Package gateway is the reverse proxy for services, the HTTP servers that rc keeps running as
-// jobs. The controller that receives a request strips its credentials and encodes it. The leader
-// restarts (wakes) the service if it was stopped for being idle, waits for its job and selects the
-// host. Both controllers then relay bytes (session.CallSession).
+// jobs. The controller that receives a request strips rc's credentials, serializes the request and
+// passes it to the leader. The leader restarts (wakes) the service if it was stopped for being
+// idle, waits until the service's job is running, and connects to that job's host. Both controllers
+// then just relay bytes (session.CallSession).
 //
 // It must never retry a request that a service may have received, or pass rc credentials to a
 // service.

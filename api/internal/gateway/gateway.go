@@ -19,10 +19,11 @@ import (
 )
 
 const (
-	// maxOpen limits a cluster's open requests, including those that are waiting. Each takes about
-	// 150 KB on a controller, and up to 256 KB more while its caller is not reading.
+	// maxOpen limits how many requests to services can be open in a cluster, including those that
+	// are waiting for a service to start. Each takes about 150 KB on a controller, and up to 256 KB
+	// more while its client is not reading the response.
 	maxOpen = 4096
-	// maxWait is how long a request waits for the service's job to accept it.
+	// maxWait is how long a request waits for its service to become ready before it fails.
 	maxWait = 2 * time.Minute
 	// leaderWait is how long a request waits for a leader. API requests wait equally long.
 	leaderWait = 5 * time.Second
@@ -43,7 +44,8 @@ type Cluster interface {
 	// Wake proposes the Raft command that restarts a service that was stopped for being idle, and
 	// returns once Table reflects the result. It is called only on the leader.
 	Wake(ctx context.Context, service string) error
-	// Outlook returns why a queued job waits, and the time until its expected start, or 0 if that is unknown.
+	// Outlook explains why a job is still queued, and estimates how long until the job starts.
+	// start is 0 if there is no estimate.
 	Outlook(job *model.Job) (why string, start time.Duration)
 }
 
@@ -52,18 +54,18 @@ type Gateway struct {
 	cluster  Cluster
 	log      *slog.Logger
 	proxyLog *log.Logger
-	received *fair.Slots // one slot per request that this controller received
-	routed   *fair.Slots // on the leader, one slot per request in the whole cluster
+	received *fair.Slots // limits the open requests that clients sent to this controller
+	routed   *fair.Slots // on the leader, limits the open requests of the whole cluster
 	wakes    singleflight.Group
 	counts   counts
 	uses     uses
 
-	open     atomic.Int64 // total slots in use in received and routed
+	open     atomic.Int64 // requests counted by received, plus those counted by routed
 	stopping atomic.Bool  // see Finish
 }
 
-// New returns a gateway. connections limits how many connections its clients can use, and 0 means
-// no limit.
+// New returns a gateway. connections limits how many connections the gateway's HTTP clients can
+// use, and 0 means no limit.
 func New(cluster Cluster, connections int, logger *slog.Logger) *Gateway {
 	return &Gateway{
 		cluster: cluster, log: logger, proxyLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
@@ -72,7 +74,8 @@ func New(cluster Cluster, connections int, logger *slog.Logger) *Gateway {
 	}
 }
 
-// Permitted returns a service if it exists and the caller may call it.
+// Permitted looks up the named service, and checks that the caller owns it or that it is shared
+// with the caller. Otherwise it returns the error to send to the client.
 func Permitted(table *fsm.View, name string, caller wire.ServiceCaller) (*model.Service, *wire.ServiceRefusal) {
 	s := table.Service(name)
 	switch {

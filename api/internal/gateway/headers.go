@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// programHost is the host name in the Host header that a service's program receives. Ollama and
-	// Jupyter refuse other names on loopback.
+	// programHost is the host name in the Host header that a service's HTTP server receives. Ollama
+	// and Jupyter reject other names when they listen on a loopback address.
 	programHost = "localhost"
 	// dashboardCookie is the prefix of the cookie in which the dashboard stores its token.
 	dashboardCookie = "rc_token="
 )
 
-// originHeaders are the response headers that would affect the controller's whole origin rather
-// than just one service.
+// originHeaders are the response headers that a service may not set. All services share the
+// controller's web origin, so in a browser these headers would affect the other services and the
+// controller too.
 var originHeaders = []string{
 	"Set-Cookie", "Set-Cookie2", "Clear-Site-Data", "Service-Worker-Allowed", "Strict-Transport-Security", "Alt-Svc", "Nel", "Report-To",
 }
@@ -35,7 +36,7 @@ func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 	out.Host, out.Trailer = x.host(), nil
 	out.Header.Del("Expect") // this controller handles Expect: 100-continue itself
 	for name, values := range out.Header {
-		if isOwn(name) || slices.ContainsFunc(values, x.isToken) { // some clients send their key twice
+		if isOwn(name) || slices.ContainsFunc(values, x.isToken) { // the token may be in several headers
 			delete(out.Header, name)
 		}
 	}
@@ -46,8 +47,9 @@ func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 		out.Header.Del("Connection")
 	}
 	out.Header.Set(wire.CallerHeader, cmp.Or(x.Caller.Name, x.Caller.Scope))
-	// Close the connection after an unexpected body. A program that ignores the body would parse it
-	// as the next request, which would let the client forge the caller header.
+	// If the method normally has no body but this request has one, do not reuse the connection to
+	// the service. A server that ignores the body would parse it as the next request, which would
+	// let the client forge wire.CallerHeader.
 	expectsBody := out.Method == http.MethodPost || out.Method == http.MethodPut || out.Method == http.MethodPatch
 	out.Close = out.ContentLength != 0 && !expectsBody
 	if x.Forwarded {
@@ -56,7 +58,7 @@ func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 		return
 	}
 	out.Header.Del("Authorization")
-	out.Header.Del("Cookie") // services cannot set cookies, so these belong to the controller's host
+	out.Header.Del("Cookie") // services cannot set cookies, so none of these is the service's
 	x.keyed = slices.ContainsFunc(p.In.Header[wire.APIKeyHeader], x.isToken)
 	if isSameOrigin(p.In) { // Tornado and others compare Origin with Host
 		out.Header.Set("Origin", "http://"+out.Host)
@@ -68,8 +70,9 @@ func (x *exchange) rewriteRequest(p *httputil.ProxyRequest) {
 	out.Header.Set("X-Forwarded-Prefix", wire.ServicePrefix+x.Service.Name)
 }
 
-// host returns the Host header to send to the program. It always includes a port, because the MCP
-// SDK for Python requires one. Port 80 stands in until the program is ready and its port is known.
+// host returns the Host header to send to the service's HTTP server. It always includes a port,
+// because the MCP SDK for Python requires one. The port is 80 until the server is ready and its
+// real port is known.
 func (x *exchange) host() string {
 	_, port, _ := net.SplitHostPort(x.Service.Listener)
 	return programHost + ":" + cmp.Or(port, "80")
@@ -115,18 +118,20 @@ func removeDashboardCookie(h http.Header) {
 	}
 }
 
-// rewriteResponse filters the response headers so that a program cannot impersonate the controller,
-// whose origin it shares.
+// rewriteResponse filters the headers of a service's response. Browsers see the service and the
+// controller as the same origin, so the service could otherwise impersonate the controller.
 func (x *exchange) rewriteResponse(response *http.Response) error {
 	h := response.Header
 	for name := range h {
-		if isOwn(name) || strings.HasPrefix(name, "X-Accel-") { // nginx would follow a redirect with the caller's token
+		// Also drop X-Accel-* headers: an nginx in front of the controller would follow
+		// X-Accel-Redirect with the caller's token.
+		if isOwn(name) || strings.HasPrefix(name, "X-Accel-") {
 			delete(h, name)
 		}
 	}
-	h.Set("X-Accel-Buffering", "no") // nginx would delay streams
+	h.Set("X-Accel-Buffering", "no") // otherwise an nginx in front would buffer streamed responses
 	if _, typed := h["Content-Type"]; !typed && response.StatusCode != http.StatusSwitchingProtocols {
-		x.client.Header()["Content-Type"] = nil // net/http would guess one
+		x.client.Header()["Content-Type"] = nil // nil stops net/http from guessing a Content-Type
 	}
 	if x.Forwarded {
 		h.Add("Vary", wire.ForwardTokenHeader) // a caching proxy must not serve this response to a browser
@@ -153,9 +158,11 @@ func (x *exchange) rewriteResponse(response *http.Response) error {
 
 var escapedDots = strings.NewReplacer("%2e", ".", "%2E", ".")
 
-// belowPrefix rewrites a redirect to the program or the controller as a path under prefix. Clients
-// send their token when they follow a redirect, so it must not lead to the API or to another
-// service. Redirects to other hosts are returned unchanged, and invalid ones as "".
+// belowPrefix rewrites the Location of a service's redirect. If the location points at the
+// service's own server or at the controller, the result is a path under prefix, the service's URL
+// prefix. Clients send their token when they follow a redirect, so the redirect must not lead to
+// the API or to another service. A location on another host is returned unchanged, and an invalid
+// one as "".
 func belowPrefix(location string, sent *http.Request, prefix string) string {
 	u, err := url.Parse(location)
 	if err != nil {
@@ -174,7 +181,8 @@ func belowPrefix(location string, sent *http.Request, prefix string) string {
 	}
 	u.Scheme, u.Host, u.User, u.RawPath = "", "", nil, escapedDots.Replace(u.RawPath)
 	u = sent.URL.ResolveReference(u)
-	if path := u.EscapedPath(); path == prefix || strings.HasPrefix(path, prefix+"/") { // the program has used X-Forwarded-Prefix
+	// Do not add the prefix if the service has already taken it from X-Forwarded-Prefix.
+	if path := u.EscapedPath(); path == prefix || strings.HasPrefix(path, prefix+"/") {
 		return u.String()
 	}
 	return prefix + u.String()

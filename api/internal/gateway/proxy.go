@@ -30,20 +30,22 @@ const (
 	lingerTime = time.Second
 )
 
-// Request describes an authorized request for a path under wire.ServicePrefix.
+// Request describes an authorized HTTP request to a service, whose URL is /s/NAME/PATH (see
+// wire.ServicePrefix).
 type Request struct {
 	Service *model.Service
 	Caller  wire.ServiceCaller
 	Path    string // the escaped path that follows the service name
-	// Forwarded is true if the token arrived in wire.ForwardTokenHeader rather than in a standard
-	// authentication header.
+	// Forwarded is true if the token arrived in wire.ForwardTokenHeader, which means that a proxy
+	// is serving the service to a browser at a separate origin. The service then receives the
+	// Authorization header and cookies, and may set cookies.
 	Forwarded bool
 	Token     string
 }
 
-// Serve proxies a request to the service's program and writes the response. If it returns a
-// refusal, it has written nothing. If the response is interrupted, it aborts the handler with a
-// panic, as httputil.ReverseProxy does.
+// Serve proxies a request to the service's HTTP server and writes the response. If it returns an
+// error, it has written nothing, and the caller must report the error to the client. If the
+// response is interrupted, Serve aborts the handler with a panic, as httputil.ReverseProxy does.
 func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wire.ServiceRefusal {
 	count := g.counts.begin(to.Service.Name)
 	result := Unavailable
@@ -85,8 +87,9 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, to Request) *wir
 	return refusal(wire.CodeRequestCut, 0, "service %q did not send a valid response (%v); it may have received the request, so repeat it only if that is safe", to.Service.Name, err)
 }
 
-// exchange is one request and its response. It also acts as its proxy's http.RoundTripper, because
-// http.Transport can retry a request that the program has already received.
+// exchange holds the state of one proxied request and its response. It also serves as the
+// ReverseProxy's http.RoundTripper. http.Transport is unsuitable, because it can retry a request
+// that the service has already received.
 type exchange struct {
 	Request
 	gateway *Gateway
@@ -108,7 +111,7 @@ var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 // RoundTrip implements http.RoundTripper.
 func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	control := http.NewResponseController(x.client)
-	_ = control.SetReadDeadline(time.Time{}) // recorders in tests do not support these
+	_ = control.SetReadDeadline(time.Time{}) // httptest.ResponseRecorder has no deadlines
 	_ = control.SetWriteDeadline(time.Time{})
 	room := copyBuffers{}.Get()
 	defer copyBuffers{}.Put(room)
@@ -161,7 +164,7 @@ func encodeWhole(r *http.Request, room []byte) ([]byte, error) {
 	return whole.Bytes(), nil
 }
 
-// write streams a request to the program. On failure it closes the stream, so that the program does
+// write streams a request to the service. On failure it closes the stream, so that the service does
 // not wait for the rest of the body.
 func (x *exchange) write(r *http.Request) {
 	buffered := bufio.NewWriterSize(x.stream, len(copyBuffer{})) // Write flushes it after the headers and each chunk
@@ -197,8 +200,9 @@ func (x *exchange) readResponse(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// linger discards the rest of a streamed request body after the response. Closing a connection with
-// unread data resets it, and the client would then never see why the program refused its upload.
+// linger discards the rest of a streamed request body after the response. Closing a TCP connection
+// with unread data resets it, and the client would then never see the response in which the service
+// rejected its upload.
 func (x *exchange) linger(body io.Reader) {
 	if x.written == nil {
 		return
@@ -263,8 +267,9 @@ func (l *headLimit) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// responseBody releases the connection to the program as soon as the body has been read, so that
-// the client's next request can reuse it.
+// responseBody wraps the body of a service's response. As soon as the body has been read, it
+// releases the connection to the service, so that the client's next request can reuse that
+// connection.
 type responseBody struct {
 	io.Reader
 	of   *exchange
@@ -283,7 +288,7 @@ func (b *responseBody) Read(p []byte) (int, error) {
 // Close closes the stream without draining the body, unlike the Close of a net/http body.
 func (b *responseBody) Close() error { return b.of.stream.Close() }
 
-// upgraded is the connection to the program after a 101 Switching Protocols response.
+// upgraded is the connection to the service after a 101 Switching Protocols response.
 type upgraded struct {
 	io.Reader
 	io.WriteCloser

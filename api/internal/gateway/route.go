@@ -15,9 +15,10 @@ import (
 	"rcd/wire"
 )
 
-// The pause between attempts is 1/pauseShare of the time that the request has already waited,
-// clamped to minPause and maxPause. A leader change therefore adds little delay, while thousands of
-// requests waiting for a model to load use little CPU.
+// A request that cannot be delivered yet is retried. The pause between tries is 1/pauseShare of the
+// time that the request has already waited, clamped to minPause and maxPause. A leader change
+// therefore adds little delay, while thousands of requests waiting for a service to start use
+// little CPU.
 const (
 	pauseShare = 16
 	minPause   = 5 * time.Millisecond
@@ -27,22 +28,25 @@ const (
 // failedConnect is an upper bound on the duration of a failed attempt to connect to the leader.
 const failedConnect = 1500 * time.Millisecond
 
-// minRetry and maxRetry bound the Retry-After header. The cap exists because a job's expected start
+// minRetry and maxRetry bound the Retry-After header that is sent when a service is not ready. The
+// header is based on the predicted start of the service's job. It is capped because the prediction
 // is a worst case, and the job often starts earlier.
 const (
 	minRetry = 5 * time.Second
 	maxRetry = 5 * time.Minute
 )
 
-// pause waits before the next attempt of a request.
+// pause sleeps before a request is retried. The longer the request has waited since began, the
+// longer the sleep.
 func pause(ctx context.Context, began time.Time) error {
 	return clock.Sleep(ctx, min(max(time.Since(began)/pauseShare, minPause), maxPause))
 }
 
-// early returns whole, the encoded request, if it should be sent without waiting for the service's
-// host to agree to take it, and nil otherwise. Sending early saves a round trip, but the request
-// cannot be retried if the connection fails. A request for a service that is not ready will
-// probably wait, so it is held back and can be retried with the next leader.
+// early decides whether to send a serialized request (whole) immediately, without first waiting for
+// the service's host to accept it. It returns whole if so, and nil otherwise. Sending immediately
+// saves a round trip, but the request cannot be retried if the connection fails. It is therefore
+// done only for a service that is ready. A request for any other service will probably have to
+// wait, and must remain retryable in case the leader changes.
 func early(s *model.Service, whole []byte) []byte {
 	if s == nil || s.State != model.ServiceReady {
 		return nil
@@ -50,9 +54,10 @@ func early(s *model.Service, whole []byte) []byte {
 	return whole
 }
 
-// connect waits until a host accepts the request, and returns the stream to the program. It works
-// on any controller. whole is the encoded request, or nil if the request must be streamed. The
-// error is a *wire.ServiceRefusal, an error that wraps session.ErrCallCut, or the error of ctx.
+// connect waits until the service's host accepts the request, and returns the stream to the
+// service's HTTP server. It works on any controller. whole is the serialized request, or nil if the
+// request must be streamed. The error is a *wire.ServiceRefusal, an error that wraps
+// session.ErrCallCut, or the error of ctx.
 func (g *Gateway) connect(ctx context.Context, call wire.ServiceCall, whole []byte) (stream *session.CallStream, done func(), err error) {
 	began, patience := time.Now(), leaderWait
 	for lost := began; ; {
@@ -77,9 +82,11 @@ func (g *Gateway) connect(ctx context.Context, call wire.ServiceCall, whole []by
 		}
 		if isRefusal && refused.Stopping {
 			patience = stopTimeout + leaderWait
-			whole = nil // stop sending early: the connection to that leader is about to end
+			whole = nil // that leader is shutting down, so keep the request retryable (see early)
 		}
-		if time.Since(attempt) > failedConnect { // the attempt was waiting on the previous leader
+		// A try that took this long was waiting at the previous leader, so the timeout for finding
+		// a new leader starts only now.
+		if time.Since(attempt) > failedConnect {
 			lost = time.Now()
 		}
 		if time.Since(lost) >= patience || time.Since(began) >= maxWait {
@@ -125,8 +132,9 @@ func (g *Gateway) route(ctx context.Context, call wire.ServiceCall, whole []byte
 	return g.routeAs(ctx, call, func(s *model.Service) []byte { return early(s, whole) })
 }
 
-// routeAs runs on the leader, and waits until the service's job accepts a request. whole returns
-// the encoded request to send with the first attempt, or nil. On success, the caller must call done
+// routeAs runs on the leader. It waits until the service's host accepts a request, and returns the
+// stream to the service. The function whole returns the serialized request if it should be sent
+// along with the first try, and otherwise nil (see early). On success, the caller must call done
 // when the request ends.
 func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func(*model.Service) []byte) (_ *session.CallStream, done func(), err error) {
 	if !g.routed.Acquire(call.Caller.Scope) {
@@ -158,7 +166,7 @@ func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func
 			return nil, nil, refused
 		}
 		g.uses.record(table, s, call, began)
-		var why error // if nil, notReady derives the reason from the lease table
+		var why error // why the request cannot be sent; if nil, notReady infers it from the cluster state
 		if s.State == model.ServiceSleeping {
 			why = g.wake(ctx, s.Name)
 		} else if job := runningJob(table, s); job != nil {
@@ -166,7 +174,7 @@ func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func
 			if stream, why = g.send(ctx, job, call, whole(s)); why == nil {
 				return stream, release, nil
 			}
-			whole = func(*model.Service) []byte { return nil } // stop sending early: the host's agent may be stopping
+			whole = func(*model.Service) []byte { return nil } // the agent may be stopping, so stay retryable
 		}
 		if errors.Is(why, session.ErrCallCut) {
 			return nil, nil, why
@@ -180,8 +188,8 @@ func (g *Gateway) routeAs(ctx context.Context, call wire.ServiceCall, whole func
 	}
 }
 
-// outOfService returns a refusal if a service is stopped or has failed, in which case only its
-// owner can start it.
+// outOfService returns the error for a request to a service that is stopped or has failed, and nil
+// for any other state. Waiting would not help, because only the service's owner can start it again.
 func outOfService(s *model.Service) *wire.ServiceRefusal {
 	what := "is stopped"
 	if s.State == model.ServiceFailed {
@@ -212,8 +220,8 @@ func (g *Gateway) send(ctx context.Context, job *model.Job, call wire.ServiceCal
 	return calls.Call(ctx, call, whole)
 }
 
-// wakePause is the minimum interval between Raft log entries that try to wake a service that stays
-// asleep.
+// wakePause is the minimum interval between tries to restart a service that was stopped for being
+// idle. Each try costs a Raft log entry.
 const wakePause = 5 * time.Second
 
 // wake restarts a service that was stopped for being idle. Concurrent requests share one Raft log
@@ -239,8 +247,8 @@ func (g *Gateway) wake(ctx context.Context, name string) error {
 	return err
 }
 
-// notReady returns the refusal for a request that timed out waiting for the service. why is the
-// error from the last attempt, or nil.
+// notReady builds the error for a request that timed out waiting for the service. why is the error
+// from the last try, or nil.
 func (g *Gateway) notReady(table *fsm.View, s *model.Service, why error) *wire.ServiceRefusal {
 	reason, retry := "it is "+s.State.String(), time.Duration(0)
 	switch job := table.Job(s.Job); {

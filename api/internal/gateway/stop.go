@@ -19,10 +19,10 @@ var errStopping = &wire.ServiceRefusal{
 	Message: "this controller is stopping, so the request was not sent; use another controller, or try again in a few seconds",
 }
 
-// Finish begins a graceful shutdown. It refuses all requests that no host has accepted yet, and
-// waits a few seconds for the others to complete.
+// Finish begins a graceful shutdown. It rejects all requests that have not yet been delivered to a
+// service's host, and waits up to stopTimeout for the delivered ones to complete.
 func (g *Gateway) Finish() {
-	g.stopping.Store(true) // requests increment open before checking this, so none is missed
+	g.stopping.Store(true) // a request increments g.open before it reads this flag, so none is missed
 	if g.open.Load() == 0 {
 		return
 	}

@@ -26,8 +26,9 @@ func refuseScrape(s *model.Service, call wire.ServiceCall) *wire.ServiceRefusal 
 	return refusal(wire.CodeServiceUnavailable, 0, "service %q is sleeping, and a request for /metrics does not wake it; request another path first", s.Name)
 }
 
-// uses records, on the leader, the last request that restarted each idle service or kept it from
-// counting as idle.
+// uses records the last request that counted as activity for each service. Such a request restarts
+// a service that was stopped for being idle, or keeps a running one from being stopped. Only the
+// leader records requests.
 type uses struct {
 	mu   sync.Mutex // guards last
 	last map[string]use
@@ -53,8 +54,9 @@ func (u *uses) record(table *fsm.View, s *model.Service, call wire.ServiceCall, 
 	}
 }
 
-// LastUse returns the last request that counted as use of a service, or nil if it is unknown. Only
-// the leader knows it. now is the cluster time.
+// LastUse returns the last request that counted as activity for a service, or nil if it is unknown.
+// Only the leader knows it. now is the current time by the cluster's clock, to which the request's
+// timestamp is converted.
 func (g *Gateway) LastUse(s *model.Service, now time.Time) *wire.ServiceUse {
 	g.uses.mu.Lock()
 	last, known := g.uses.last[s.Name]

@@ -13,11 +13,11 @@ import (
 // added but never changed or removed.
 type Entry struct {
 	Index      uint64 `json:"-"`
-	AppendedMS int64  `json:"-"` // by the clock of the leader; 0: unknown
+	AppendedMS int64  `json:"-"` // when the leader appended the entry, by its clock; 0 if unknown
 
 	Term   uint64  `json:"term"`
-	Time   string  `json:"time,omitempty"`  // see wire.RaftEntry
-	AtMS   int64   `json:"at_ms,omitempty"` // cluster time of the events
+	Time   string  `json:"time,omitempty"`  // RFC 3339, as in wire.RaftEntry
+	AtMS   int64   `json:"at_ms,omitempty"` // when the events happened, by the cluster's clock
 	Lines  []Line  `json:"lines"`           // in command order
 	Events []Event `json:"events,omitempty"`
 
@@ -26,8 +26,9 @@ type Entry struct {
 	EffectsUnknown bool `json:"-"`
 }
 
-// Line describes one command, or a whole entry that has no commands. Its first fields mirror those
-// of wire.RaftEntry.
+// Line describes one of the state machine commands in a Raft log entry. An entry without commands,
+// such as a Raft configuration change, has a single Line. The first fields mirror those of
+// wire.RaftEntry.
 type Line struct {
 	Kind     string `json:"kind"`
 	Summary  string `json:"summary,omitempty"`
@@ -36,8 +37,8 @@ type Line struct {
 	Headline Prefix `json:"headline,omitempty"` // the start of Text that has no user-written text
 	Routine  bool   `json:"routine,omitempty"`
 
-	// Transfer is true if the command is a routine step of a job that only carries a client's data,
-	// such as a file copy; see model.JobSpec.IsTransfer.
+	// Transfer is true if the command is an uneventful step, such as the start or successful end,
+	// of a job that rc created only to move data, as for rc cp; see model.JobSpec.IsTransfer.
 	Transfer bool `json:"transfer,omitempty"`
 
 	// The jobs, devices and hosts that the command refers to.
@@ -46,7 +47,7 @@ type Line struct {
 	Hosts   []string `json:"hosts,omitempty"`
 
 	Requester string  `json:"requester,omitempty"` // for rc why, such as "cleared by ann"
-	Change    *Change `json:"change,omitempty"`    // only for administrators
+	Change    *Change `json:"change,omitempty"`    // audit record; shown only to administrators
 }
 
 // Change records a command that a client requested, for auditing. It is the stored form of
@@ -72,7 +73,7 @@ type Change struct {
 // Event is one effect of applying a Raft log entry, such as a job ending.
 type Event struct {
 	Kind     EventKind `json:"event,omitempty"`
-	Host     string    `json:"host,omitempty"` // must directly follow Kind; see HostEvent
+	Host     string    `json:"host,omitempty"` // HostEvent relies on this following Kind in the JSON
 	Job      string    `json:"job,omitempty"`
 	Devices  []string  `json:"devices,omitempty"`
 	Command  int       `json:"command,omitempty"` // position in the entry of the command that caused the event
@@ -83,8 +84,8 @@ type Event struct {
 	End      *End      `json:"end,omitempty"`
 }
 
-// Prefix is the length in bytes of a prefix of another field's text, which avoids storing that
-// prefix twice. It is 0 in entries written by version 0.6.0 or earlier.
+// Prefix marks the start of another field's text by its length in bytes, which avoids storing that
+// part of the text twice. It is 0 in entries written by version 0.6.0 or earlier.
 type Prefix uint
 
 // Of returns the first p bytes of text, or "" if the prefix is unknown or too long.
@@ -115,14 +116,14 @@ const (
 	Placed        EventKind = "placed"
 	Ended         EventKind = "ended"
 	Recovered     EventKind = "recovered"
-	DeviceChanged EventKind = "device"  // any other step in the history of its devices
-	HostChanged   EventKind = "host"    // a step in the history of all devices of the host
-	Results       EventKind = "results" // a step in storing the results of a job
+	DeviceChanged EventKind = "device"  // any other event that concerns particular devices
+	HostChanged   EventKind = "host"    // an event that concerns a whole host, such as a drain
+	Results       EventKind = "results" // progress in storing a job's result files
 	Generation    EventKind = "generation"
 )
 
-// Word is a fragment of a stored entry's JSON. Searching for words is much faster than decoding
-// every entry.
+// Word is a search string: a fragment of the JSON in which entries are stored. Searching the raw
+// JSON for such fragments is much faster than decoding every entry.
 type Word string
 
 // AnyChange is a search string that appears in every stored entry with a client-requested command
@@ -148,7 +149,8 @@ func EventOf(kind EventKind) Word { return `"event":` + Value(string(kind)) }
 // host.
 func HostEvent(host string) Word { return EventOf(HostChanged) + `,"host":` + Value(host) }
 
-// record is a line of a file: "CHECKSUM INDEX APPENDED_MS JSON\n". The checksum covers all that follows it.
+// record is one line of a journal file, in the format "CHECKSUM INDEX APPENDED_MS JSON\n". The
+// checksum covers the rest of the line.
 type record struct {
 	index      uint64
 	appendedMS int64
@@ -164,7 +166,7 @@ func checksum(data []byte) (digits [checksumDigits]byte) {
 	return digits
 }
 
-// encode appends the record of an entry.
+// encode appends e to the buffer as one line of a journal file.
 func encode(to *bytes.Buffer, e *Entry) {
 	start := to.Len()
 	head := append(to.AvailableBuffer(), "00000000 "...)

@@ -66,7 +66,7 @@ func TestTheOldestFilesAreDeletedAtTheSizeLimit(t *testing.T) {
 }
 
 func TestReopeningRecoversFromATornWrite(t *testing.T) {
-	for _, cut := range []int64{1, 30, 100} { // the newline, half an entry, and more than an entry
+	for _, cut := range []int64{1, 30, 100} { // truncate the last newline, half an entry, or more than one entry
 		dir := Dir{t.TempDir(), "a"}
 		f := write(t, dir, 1, 2).files[0]
 		must(t, os.Truncate(f.path, f.size-cut))

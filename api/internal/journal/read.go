@@ -24,10 +24,10 @@ type Query struct {
 	First, Last uint64 // indexes, both included
 	Backward    bool
 	SinceMS     int64             // only entries appended at or after this time
-	Words       []Word            // only entries that contain one of these words; nil: all
+	Words       []Word            // only entries whose JSON contains one of these; nil: all
 	Match       func(*Entry) bool // only these entries; nil: all
-	// Name is a cache key, which must be shared only by queries with equivalent filters. A query
-	// skips the files in which an earlier one with the same name found nothing, which helps because
+	// Name is a cache key, so queries with the same Name must have equivalent filters. A query
+	// skips the files in which an earlier query with that Name found nothing, which helps because
 	// the dashboard repeats its queries. If Name is empty, all files are read.
 	Name string
 }
@@ -43,7 +43,9 @@ func (q Query) Split(first, last uint64) (before, after Query) {
 	return lower, upper
 }
 
-// Span is a range of consecutive entries that are all present in the journal.
+// Span is a range of consecutive Raft log indexes whose entries are all present in the journal.
+// Read yields spans even where nothing matches, so that callers can tell missing entries from
+// non-matching ones.
 type Span struct {
 	First, Last     uint64
 	FirstMS, LastMS int64  // when First and Last were appended; 0: unknown
@@ -118,7 +120,7 @@ func (r *Reader) readFile(f file, q Query, yield func(Span) bool) bool {
 	if missed && q.First <= whole.First && whole.Last <= q.Last {
 		return yield(whole)
 	}
-	data, _ := os.ReadFile(f.path) // the part before an error is valid
+	data, _ := os.ReadFile(f.path) // after an error, use whatever was read
 	records := parse(data)
 	if len(records) == 0 {
 		return true

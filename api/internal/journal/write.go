@@ -34,7 +34,7 @@ type Dir struct {
 // file is a file of a journal. Its name is "FIRST-LOG.log".
 type file struct {
 	path  string
-	first uint64 // index of its first entry; 0: it belongs to another log
+	first uint64 // index of its first entry, or 0 if it was written for a different Raft log
 	size  int64
 }
 
@@ -51,7 +51,7 @@ func (d Dir) list() ([]file, error) {
 		if rest != d.Log+suffix {
 			first = 0
 		}
-		if info, err := entry.Info(); err == nil { // otherwise it was deleted meanwhile
+		if info, err := entry.Info(); err == nil { // an error means that the file has just been deleted
 			files = append(files, file{filepath.Join(d.Path, entry.Name()), first, info.Size()})
 		}
 	}
@@ -96,7 +96,7 @@ func OpenWriter(dir Dir, freeBytes func() (int64, error)) (*Writer, error) {
 		}
 		if records := parse(data); len(records) > 0 {
 			w.last = records[len(records)-1].index
-			w.sealed = data[len(data)-1] != '\n' // a torn line would damage the next one
+			w.sealed = data[len(data)-1] != '\n' // appending to a half-written line would corrupt the next entry
 			break
 		}
 		if err := os.Remove(f.path); err != nil {

@@ -36,7 +36,8 @@ type CopyRequest struct {
 	Offset     int64
 	// Follow keeps the stream open for new data while the copy is still being written.
 	Follow bool
-	// Whole rejects a copy that is incomplete or has gaps.
+	// Whole makes the request fail if the controller's copy is incomplete or has missing byte
+	// ranges.
 	Whole bool
 	// InBody lets the controller stream the logs in the response body instead of upgrading the
 	// connection, so that the connection can be reused. The reader must not pause for long (see
@@ -44,8 +45,8 @@ type CopyRequest struct {
 	InBody bool
 }
 
-// CopySource reads a controller's local copy of a job's logs. Its final relay.End record has
-// Complete set if the copy is complete.
+// CopySource reads a controller's local copy of a job's logs as a sequence of records. The last
+// record is a relay.End, whose Complete field says whether the copy has all of the logs.
 type CopySource interface {
 	relay.Source
 	// Close releases the source. Call it after the last call to Next.
@@ -108,8 +109,8 @@ func copyStream(s Server, internal Internal, nodeID string, logger *slog.Logger)
 	}
 }
 
-// unflushed is a ResponseWriter that ignores flushes, for sources that never wait for more data.
-// Short logs then take only one write.
+// unflushed is a ResponseWriter that ignores flushes. It is used when the logs are sent without
+// waiting for new output, so that short logs go out in a single write.
 type unflushed struct{ http.ResponseWriter }
 
 // Flush implements http.Flusher.
@@ -120,7 +121,8 @@ func (u unflushed) Unwrap() http.ResponseWriter { return u.ResponseWriter }
 
 // Copy opens a stream of another controller's copy of a job's logs, to be read with relay.Receive.
 // ctx applies only to opening the stream. Copy returns an error if that controller has no copy.
-// With InBody, the connection is reused after a refusal or the final relay.End.
+// With want.InBody, the connection returns to the pool after an error response or the final
+// relay.End.
 func (c *Client) Copy(ctx context.Context, nodeID string, want CopyRequest) (relay.Conn, error) {
 	if !want.InBody {
 		return c.dialCopy(ctx, nodeID, want)
@@ -140,8 +142,8 @@ func (c *Client) Copy(ctx context.Context, nodeID string, want CopyRequest) (rel
 	return conn, nil
 }
 
-// dialCopy implements Copy on a new connection. An idle connection may have died silently, which
-// would cause a gap in the logs that the reader sees.
+// dialCopy implements Copy on a new connection instead of a pooled one. A pooled connection may
+// have died silently while idle, which would cause a gap in the logs that the caller sees.
 func (c *Client) dialCopy(ctx context.Context, nodeID string, want CopyRequest) (relay.Conn, error) {
 	r, err := http.NewRequest(http.MethodGet, want.url(), nil)
 	if err != nil {
@@ -177,7 +179,7 @@ func (p *peer) openCopy(ctx context.Context, cancel context.CancelCauseFunc, wan
 	resp, err := p.copies.RoundTrip(r)
 	if err != nil {
 		if !errors.Is(err, context.Canceled) {
-			p.copies.CloseIdleConnections() // they may be dead, too, and each would cost a timeout
+			p.copies.CloseIdleConnections() // the idle ones may be dead too, and each would cost a timeout
 		}
 		return nil, err
 	}
@@ -230,8 +232,8 @@ type upgraded struct {
 
 func (u upgraded) Read(p []byte) (int, error) { return u.in.Read(p) }
 
-// bodyConn adapts a response body to relay.Conn. It discards writes, which are only the reader's
-// acknowledgments. A read deadline applies to a single Read.
+// bodyConn adapts an HTTP response body to relay.Conn. It discards writes, because the receiver of
+// a log stream writes nothing but acknowledgments. A read deadline applies to a single Read.
 type bodyConn struct {
 	body     io.ReadCloser
 	cancel   context.CancelCauseFunc // ends the request
