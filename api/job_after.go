@@ -8,9 +8,9 @@ import (
 	"rcd/wire"
 )
 
-// dependencies returns the jobs that a hypothetical job would wait for, in a request to explain how
-// it would be scheduled. If they are invalid, it returns the error that submitting the job would
-// cause.
+// dependencies parses the after and after_any parameters of GET /v1/explain, which predicts how a
+// job would be scheduled. They name the jobs that this job would wait for. If they are invalid, it
+// returns the error that a real submission would get.
 func (v *view) dependencies(query *query) ([]model.Dependency, error) {
 	ids := func(name string) []string {
 		return strings.FieldsFunc(query.Get(name), func(r rune) bool { return r == ',' })

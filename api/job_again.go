@@ -59,7 +59,7 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 		return nil, err
 	}
 	if job.Serves != nil {
-		if c.queueSessionS > 0 { // an older rc, which would kill the job at Ctrl-C
+		if c.queueSessionS > 0 { // an older client, which would kill the service's job on Ctrl-C
 			return nil, badRequest("%s is a job of the service %s, which continues without its client; add --detach to roll the service back", job.ID(), job.Serves.Service)
 		}
 		if by.Priority == nil {
@@ -86,17 +86,19 @@ func (s *server) again(ctx context.Context, c *call, by wire.AgainRequest) (any,
 	return answer, explainGone(err, c.target, &by)
 }
 
-// withoutFiles normalizes a request so that it can be compared with a retry of itself. It ignores
-// which project files were uploaded, because they may have changed between the two tries.
+// withoutFiles returns a request without the details of its uploaded project files. Retries are
+// recognized by comparing requests in this form, because the user's files may change between two
+// tries.
 func withoutFiles(by wire.AgainRequest) wire.AgainRequest {
 	by.Bundle, by.Files = nil, by.Files || by.Bundle != nil
 	by.Mirror = nil
 	return by
 }
 
-// viewForAgain returns the current cluster state, and arranges for retries to be recognized by the
-// request as the client sent it. The submission derived from that request would not do, because the
-// original job may change before a retry.
+// viewForAgain returns the current cluster state for a resubmission. It also stores request, as the
+// client sent it, in c.origin, which is compared to recognize a retry. Comparing the resulting job
+// specification would not work, because that is copied from the original job, which may change
+// between tries.
 func (s *server) viewForAgain(ctx context.Context, c *call, request any) (v *view, err error) {
 	if c.origin, err = json.Marshal(request); err != nil {
 		return nil, err
@@ -107,8 +109,9 @@ func (s *server) viewForAgain(ctx context.Context, c *call, request any) (v *vie
 	return v, err
 }
 
-// submittedBy returns the number of the first job that an earlier try of this request submitted, or
-// 0. A retry must return that job even if the job that it repeats has since been deleted.
+// submittedBy returns the number of the first job that an earlier try of request c created, or 0 if
+// c is not a retry. A retry must return that job even if the original job, which c asks to rerun,
+// has since been deleted.
 func (v *view) submittedBy(c *call) uint64 {
 	r := c.request()
 	switch known := v.RequestFor(r.Scope, r.ID); {
@@ -123,8 +126,9 @@ func (v *view) submittedBy(c *call) uint64 {
 
 const savedNeedsResume = "resume_saved chooses the version of the job that is resumed; add resume"
 
-// resubmit builds the request that repeats job with the changes in by, or returns the reason why
-// the caller cannot repeat it. what names the job or its array in error messages.
+// resubmit builds the request that reruns job, applying the changes in the argument by. It returns
+// an error if the caller may not rerun the job. The argument what names the job or its array in
+// error messages, as in "job j-12".
 func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, what string) (wire.SubmitRequest, error) {
 	if err := checkRepeater(who, job, by.Submitter, what); err != nil {
 		return wire.SubmitRequest{}, err
@@ -148,8 +152,9 @@ func (v *view) resubmit(who Identity, job *model.Job, by *wire.AgainRequest, wha
 	return in, err
 }
 
-// checkRepeater refuses all but the owner of a job. Unlike checkOwner, it makes no exception for
-// administrators: the new job would have the owner's secrets and files.
+// checkRepeater returns an error unless the caller owns the job that it wants to rerun. Unlike
+// checkOwner, it makes no exception for administrators, because the new job would have the owner's
+// secrets and files.
 func checkRepeater(who Identity, job *model.Job, submitter, what string) error {
 	next := "submit a job of your own with rc run"
 	switch submitter = submitterOf(who, submitter); {
@@ -163,8 +168,9 @@ func checkRepeater(who Identity, job *model.Job, submitter, what string) error {
 	return refuse(string(command.NotJobOwner), "%s belongs to %s, and only its owner can submit it again; %s", what, job.Submitter, next)
 }
 
-// checkRepeatable refuses to repeat a job that depended on something that is no longer available,
-// such as its client, input, files or the GPU reservation (hold) that it ran in.
+// checkRepeatable returns an error if a job cannot be rerun because it depended on something that
+// is no longer available, such as its client, its stdin, its files or the GPU reservation (hold)
+// that it ran in.
 func (v *view) checkRepeatable(job *model.Job, by *wire.AgainRequest) error {
 	switch hold := v.Job(job.Hold); {
 	case job.Kind == model.KindHold:
@@ -232,8 +238,8 @@ func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.Ar
 	}
 	c.again = v.recorded(model.Repeat{Number: a.Number, Array: true, Failed: in.Failed})
 	answer, err := submit(ctx, c, v, a, in)
-	// Tell the user if the array's failed jobs were already rerun. Skip this for a retried request,
-	// for which lastRepair would find the request's own submission.
+	// Tell the user if someone has already rerun the array's failed jobs. Skip this for a retried
+	// request, because lastRepair would then find the rerun that the first try created.
 	if out, ok := answer.(wire.Resubmitted); ok && err == nil && in.Failed && v.submittedBy(c) == 0 {
 		out.RepairedBy = v.lastRepair(a.Number)
 		return out, nil
@@ -241,7 +247,8 @@ func (s *server) againMembers(ctx context.Context, c *call, v *view, in *wire.Ar
 	return answer, err
 }
 
-// resubmitted builds the response for the new array or job with the given number.
+// resubmitted builds the response to a request to rerun an array. number identifies what the
+// request created, which is either an array or a single job.
 func (v *view) resubmitted(who Identity, number uint64) (any, error) {
 	if a := v.Array(number); a != nil {
 		out := v.wireArray(a)
@@ -256,12 +263,14 @@ func (v *view) resubmitted(who Identity, number uint64) (any, error) {
 	return nil, refuse(wire.CodeNotFound, "the jobs for this request ID have been deleted; submit again with a new ID")
 }
 
-// selected returns an array's members, or only the unsuccessful ones if failed is set. deleted
-// counts the matching members that are no longer in the history.
+// selected returns the jobs of an array that are to be rerun: all of them or, if failed is set,
+// those that did not succeed. deleted counts further jobs that would qualify, but have been deleted
+// from the job history.
 func (v *view) selected(a *model.ArraySummary, failed bool) (members []*model.Job, deleted int) {
 	members = v.ArrayMembers(a.Number)
-	// If some jobs of a batch were deleted from the history before feature level 3, only the gaps
-	// in its job numbers reveal that it had more.
+	// a.Size can be too small for a batch that lost jobs from the history before the cluster
+	// reached feature level 3. An array's jobs have consecutive numbers, so the highest remaining
+	// number gives a lower bound on the true size.
 	size := max(a.Size, int(members[len(members)-1].Number-a.Number)+1)
 	if !failed {
 		return members, size - len(members)
@@ -270,8 +279,8 @@ func (v *view) selected(a *model.ArraySummary, failed bool) (members []*model.Jo
 	return members, size - a.Succeeded - len(members)
 }
 
-// errDeleted returns the refusal for a request that needs array members that were deleted from the
-// history.
+// errDeleted returns the API error for a rerun of an array, some of whose jobs have been deleted
+// from the job history.
 func errDeleted(a *model.ArraySummary, deleted int, failed, canRepeatAll bool) error {
 	which, next := "", fmt.Sprintf("resubmit individual members (rc jobs %s lists them), or use rc run", a.ID())
 	if failed {
@@ -295,7 +304,7 @@ func (s *server) againTemplate(ctx context.Context, c *call, v *view, a *model.A
 	if err != nil {
 		return nil, err
 	}
-	job.Resume = "" // each new job continues from a different earlier job, listed in resumes
+	job.Resume = "" // replaced by resumes, which names a different earlier job for each new one
 	each, err := changedAxes(a.Template.Each, modelAxes(in.Each))
 	if err != nil {
 		return nil, err
@@ -335,11 +344,11 @@ func (v *view) resumedMembers(a *model.ArraySummary, in *wire.ArrayAgainRequest)
 	return numbers, nil
 }
 
-// combinations returns the indexes of the array's combinations of parameter values to rerun, in
-// ascending order. nil means all of them.
+// combinations returns which of an array's combinations of parameter values to rerun, as ascending
+// indexes. nil means all combinations. If failed is set, it omits those whose jobs succeeded.
 func (v *view) combinations(a *model.ArraySummary, failed bool) (indexes []uint32, err error) {
 	size, err := model.CheckAxes(a.Template.Each)
-	complete := a.Size == size // false for a rerun of another array's failed members
+	complete := a.Size == size // false if a is itself a rerun of only some combinations
 	repeatsAll := complete && !failed
 	if err != nil || repeatsAll {
 		return nil, err
@@ -354,7 +363,7 @@ func (v *view) combinations(a *model.ArraySummary, failed bool) (indexes []uint3
 	if !complete || a.Pruned.Succeeded > 0 {
 		return nil, errDeleted(a, deleted, failed, complete)
 	}
-	for i := range uint32(size) { // none of the deleted members has succeeded
+	for i := range uint32(size) { // no deleted job succeeded, so rerun those too
 		if j := v.Job(a.Number + uint64(i)); j == nil || j.State != model.JobSucceeded {
 			indexes = append(indexes, i)
 		}
@@ -374,7 +383,7 @@ func (s *server) againBatch(ctx context.Context, c *call, v *view, a *model.Arra
 	case deleted > 0:
 		return nil, errDeleted(a, deleted, in.Failed, false)
 	}
-	// A batch request repeats the changes for every job, which multiplies their size.
+	// The changes are copied into every job of the new batch, so limit their total size.
 	if changes, err := json.Marshal(in.Job); err != nil || len(changes)*len(members) > wire.MaxBody {
 		return nil, badRequest("the changes are too large to repeat them for the %d jobs of array %s; pass large values in a file", len(members), a.ID())
 	}
@@ -389,7 +398,7 @@ func (s *server) againBatch(ctx context.Context, c *call, v *view, a *model.Arra
 	if _, err := s.submitBatch(ctx, c, batch); err != nil {
 		return nil, err
 	}
-	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // this controller has applied the entry
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // the new jobs are already in the local state
 	if err != nil {
 		return nil, err
 	}

@@ -8,10 +8,10 @@ import (
 	"rcd/wire"
 )
 
-// changedAxes merges changes into a job array's earlier axes, each of which is a parameter and its
-// values. A change replaces the axis of the same name, or else adds an axis. A new table (axes that
-// vary together) takes the position of the first axis that it replaces. changedAxes modifies
-// changes.
+// changedAxes returns the axes for the rerun of a job array. An axis is a parameter and its list of
+// values. Each axis in changes replaces the axis of the same name in earlier, or else is added. A
+// new table (a group of axes that vary together) takes the position of the first axis that it
+// replaces. The function modifies the slice changes.
 func changedAxes(earlier, changes []model.Axis) ([]wire.Axis, error) {
 	if len(changes) > 0 {
 		if _, err := model.CheckAxes(changes); err != nil {
@@ -20,7 +20,7 @@ func changedAxes(earlier, changes []model.Axis) ([]wire.Axis, error) {
 	}
 	for i, axis := range changes {
 		if at := indexOfAxis(earlier, axis.Name); at >= 0 {
-			changes[i].Name = earlier[at].Name // as the command spells it
+			changes[i].Name = earlier[at].Name // keep the spelling of the command's {placeholder}
 		}
 	}
 	var all [][]model.Axis
@@ -52,7 +52,8 @@ func indexOfAxis(axes []model.Axis, name string) int {
 }
 
 // joinDimensions flattens groups of array parameters that vary together into one list, reversing
-// model.Dimensions. It renumbers the groups (Axis.Table), because they come from two requests.
+// model.Dimensions. It gives each group a new ID (Axis.Table), because the groups come from the
+// original request and the rerun request, whose IDs may collide.
 func joinDimensions(dimensions [][]model.Axis) (each []wire.Axis) {
 	for i, axes := range dimensions {
 		for _, axis := range axes {

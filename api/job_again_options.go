@@ -10,9 +10,10 @@ import (
 	"rcd/wire"
 )
 
-// requestOf reconstructs the request that submitted a job. It omits the options that applied only
-// to that one submission: dependencies, deadline, session, no_wait, rebuild and idempotency key.
-// Anything that a submission modifies is copied, so the stored job stays intact.
+// requestOf reconstructs the request that submitted job j, so that the job can be rerun. It omits
+// the options that applied only to the original submission: dependencies, deadline, session,
+// no_wait, rebuild and idempotency key. It copies any data that submitting the request would
+// modify, so the stored job stays intact.
 func requestOf(j *model.Job) wire.SubmitRequest {
 	in := wire.SubmitRequest{
 		Kind: j.Kind.String(), Name: j.Name, Reason: j.Note, Submitter: j.Submitter, Notify: j.Notify,
@@ -26,7 +27,7 @@ func requestOf(j *model.Job) wire.SubmitRequest {
 		Volumes: j.Volumes, VolumeSubdir: j.VolumeSubdir,
 	}
 	_, in.AfterAny = model.DependencyIDs(j.From)
-	if j.RuntimeRequested { // otherwise the limit came from the job's devices
+	if j.RuntimeRequested { // otherwise the time limit was the default of the job's devices
 		in.MaxRuntimeSeconds = j.UncutSpec().MaxRuntimeS
 	}
 	if j.Bundle != nil {
@@ -48,7 +49,8 @@ func override[T any](value, with *T) {
 	}
 }
 
-// changed returns the original request in with the changes in by applied. It modifies in.Env.
+// changed returns the request for a rerun. The argument in is the original job's request, and by
+// holds the user's changes to it. It modifies the map in.Env.
 func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, error) {
 	if err := place(&in, by); err != nil {
 		return in, err
@@ -108,9 +110,10 @@ func changed(in wire.SubmitRequest, by *wire.AgainRequest) (wire.SubmitRequest, 
 	return in, nil
 }
 
-// changeResults applies a resubmission's changes to the options for result files. in.From names the
-// earlier jobs whose result files the job starts with, and in.AfterAny allows them to have failed.
-// A job stays in AfterAny only if it is still in From, and by does not list it as a dependency.
+// changeResults applies a rerun's changes (by) to the options for result files. in.From names the
+// earlier jobs whose result files the new job starts with, and in.AfterAny lists which of those are
+// allowed to have failed. An ID is dropped from in.AfterAny if it is no longer in in.From, or if
+// the changes list it as a dependency themselves.
 func changeResults(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	if by.Results != nil && len(*by.Results) > 0 {
 		in.NoResults = false
@@ -134,7 +137,8 @@ func moves(by *wire.AgainRequest) bool {
 	return by.DeviceID != "" || by.Selector != "" || by.GPUs != nil || by.Count != 0 || by.Hosts > 1
 }
 
-// place applies the changes that affect where the job runs.
+// place applies the changes of a rerun that affect where the job runs: on named devices, on devices
+// that match a selector, or inside another job or GPU reservation (hold).
 func place(in *wire.SubmitRequest, by *wire.AgainRequest) error {
 	selects := by.Selector != "" || by.GPUs != nil || by.Count != 0 || by.Hosts > 1
 	switch inside := by.Hold+by.Job != ""; {
@@ -164,7 +168,8 @@ func place(in *wire.SubmitRequest, by *wire.AgainRequest) error {
 	return nil
 }
 
-// reselect applies the changes of a request that chooses devices by a selector or by their number.
+// reselect updates the request for a rerun whose changes give a new selector (device filter) or a
+// new number of GPUs, devices or hosts.
 func reselect(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	if named := strings.Split(in.DeviceID, ","); in.DeviceID != "" {
 		if in.NoGPU = model.IsSlot(named[0]); len(named) > 1 {
@@ -175,13 +180,13 @@ func reselect(in *wire.SubmitRequest, by *wire.AgainRequest) {
 		}
 	}
 	in.DeviceID, in.Hold, in.Job = "", "", ""
-	gpus := in.Count > 0 && by.Count == 0 && hasTerm(in.Selector, anyGPU) // it was submitted with a number of GPUs
+	gpus := in.Count > 0 && by.Count == 0 && hasTerm(in.Selector, anyGPU) // the original job asked for a number of GPUs
 	switch {
 	case by.Count != 0:
 		in.Count = by.Count
 	case by.GPUs != nil && *by.GPUs > 0:
 		in.Count, in.NoGPU, gpus = *by.GPUs, false, true
-		if hasTerm(in.Selector, "!"+anyGPU) { // the cluster had no GPU
+		if hasTerm(in.Selector, "!"+anyGPU) { // the original job excluded GPUs, because the cluster had none
 			in.Selector = without(in.Selector, anyGPU)
 		}
 	case by.GPUs != nil:
@@ -196,8 +201,9 @@ func reselect(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	}
 }
 
-// forImage adjusts a selector to require a container engine if the job has an image, as rc run
-// does. It drops that requirement if the request removes the image.
+// forImage returns the selector (device filter) for a rerun. If the job has a container image, it
+// adds to text the requirement for a container engine, as rc run does. If the rerun removes the
+// image, it drops that requirement.
 func forImage(text, image string, by *wire.AgainRequest) string {
 	if image != "" {
 		return withKey(text, model.ContainerLabel)
@@ -210,8 +216,9 @@ func forImage(text, image string, by *wire.AgainRequest) string {
 
 func hasTerm(text, term string) bool { return slices.Contains(strings.Split(text, ","), term) }
 
-// withKey adds a term that requires the label key, unless the selector already mentions that label.
-// An invalid selector is left for the lease table to reject.
+// withKey extends the selector text to require that devices have the label key, unless the selector
+// already mentions that label. It does not report an invalid selector, which the state machine
+// rejects later.
 func withKey(text, key string) string {
 	if parsed, err := selector.Parse(text); err == nil && slices.Contains(parsed.Keys(), key) {
 		return text
@@ -219,7 +226,7 @@ func withKey(text, key string) string {
 	return strings.TrimPrefix(text+","+key, ",")
 }
 
-// without removes the terms for the given labels from a selector.
+// without returns the selector text without its conditions on the given labels.
 func without(text string, keys ...string) string {
 	parsed, err := selector.Parse(text)
 	if err != nil {

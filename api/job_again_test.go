@@ -18,7 +18,7 @@ func TestAgainKeepsEachOptionOrDropsItOnPurpose(t *testing.T) {
 	dropped := []string{"ClientKey", "NoWait", "SessionS", "SessionQueue", "StartWithinMS", "After", "Resume", "ResumeSaved", "Serves", "Merge", "Screen", "Rebuild"}
 	for field := range reflect.TypeFor[model.JobSpec]().Fields() {
 		job := model.Job{RuntimeRequested: true, JobSpec: nonzero.Only[model.JobSpec](field.Name)}
-		if field.Name == "From" { // with Any set, the job that From names would also appear in After
+		if field.Name == "From" { // leave Dependency.Any unset, or the job would also be copied to After
 			job.From = []model.Dependency{{Job: 2}}
 		}
 		if field.Name == "Mirror" { // Mirror requires uploaded project files
@@ -57,7 +57,7 @@ func TestAgainCanChangeEachOption(t *testing.T) {
 }
 
 func TestAgainReplacesOnlyThePartOfThePlacementThatIsGiven(t *testing.T) {
-	for _, c := range [][3]string{ // the earlier submit, the changes, the result
+	for _, c := range [][3]string{ // the original request, the changes, and the expected new request
 		{`"selector":"rack=r3,vram","count":2`, `"gpus":4`, `"selector":"rack=r3,vram","count":4`},
 		{`"selector":"rack=r3"`, `"gpus":1`, `"selector":"rack=r3,vram","count":1`},
 		{`"selector":"!vram"`, `"gpus":1`, `"selector":"vram","count":1`},
@@ -87,12 +87,13 @@ func TestAgainReplacesOnlyThePartOfThePlacementThatIsGiven(t *testing.T) {
 	}
 }
 
-// ofAnn returns a JSON object with ann@box as the submitter and more fields.
+// ofAnn returns a JSON request body that has the given fields and the submitter ann@box.
 func ofAnn(fields string) string {
 	return `{"submitter":"ann@box"` + strings.TrimSuffix(","+fields, ",") + "}"
 }
 
-// again resubmits a job as ann@box, and returns the new job from the lease table.
+// again resubmits a job as the user ann@box, and returns the new job as the cluster state stores
+// it.
 func (n *node) again(id, changes string, headers ...string) *model.Job {
 	t := n.cluster.t
 	t.Helper()
@@ -104,7 +105,8 @@ func (n *node) again(id, changes string, headers ...string) *model.Job {
 	return n.cluster.job(number)
 }
 
-// againArray submits an array of ann@box again.
+// againArray resubmits a job array as the user ann@box. fields holds additional JSON fields for the
+// request.
 func (n *node) againArray(id, fields string, headers ...string) wire.Resubmitted {
 	t := n.cluster.t
 	t.Helper()
@@ -246,7 +248,7 @@ func TestAgainFailedRunsWhatHasNotSucceededWithItsValues(t *testing.T) {
 	})
 }
 
-// keepFinished deletes all but the newest count finished jobs.
+// keepFinished trims the job history to the count most recently finished jobs.
 func (n *node) keepFinished(count int) {
 	n.ask("PATCH", "/v1/settings", fmt.Sprintf(`{"max_finished":%d}`, count), 200)
 	n.cluster.must(&command.JobPrune{Limit: 100})

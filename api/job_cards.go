@@ -10,8 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// cardsOf summarizes a job's GPUs by model, for wire.Job.Cards. It omits devices whose model and
-// memory size are both unknown, such as retired ones.
+// cardsOf counts a job's GPUs (cards) by model, for wire.Job.Cards. It omits devices whose model
+// and memory size are both unknown, and devices that have been removed from the cluster.
 func (v *view) cardsOf(job *model.Job) (cards []wire.Card) {
 	ranks := []*model.Job{job}
 	if job.Hosts > 1 && job.Rank == 0 {

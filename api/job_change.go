@@ -59,14 +59,15 @@ func (s *server) changeArray(ctx context.Context, c *call, in wire.ChangeRequest
 	return s.arrayAnswer(ctx, c, result)
 }
 
-// jobChange converts a request to a command. The caller must set the command's Job.
+// jobChange converts a request to change a queued job or array to a Raft command. The caller must
+// set the command's Job field.
 func jobChange(c *call, in wire.ChangeRequest) (*command.JobChange, error) {
 	body := &command.JobChange{
 		By: submitterOf(c.who, in.Submitter), Identity: c.who.Scope, Admin: c.who.Role == model.RoleAdmin,
 		MaxRuntimeS: in.MaxRuntimeSeconds, Name: in.Name, NoResults: in.NoResults, StopWaiting: in.StopWaiting,
 	}
 	if in.Priority != nil {
-		if err := model.CheckPriority(*in.Priority); err != nil { // before the conversion can overflow
+		if err := model.CheckPriority(*in.Priority); err != nil { // check first, because int8 could overflow
 			return nil, refuse(string(command.PriorityOutOfRange), "%v", err)
 		}
 		body.Priority = new(int8(*in.Priority))

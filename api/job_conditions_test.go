@@ -10,7 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// exitWith starts a job on the host box, and ends it with exit code 0 and the other fields of o.
+// exitWith starts a job on the host box, and reports that it exited with code 0. The rest of the
+// report, such as resource usage, comes from o.
 func (c *cluster) exitWith(number uint64, o model.Outcome) {
 	c.t.Helper()
 	c.start(number)

@@ -9,8 +9,9 @@ import (
 	"rcd/wire"
 )
 
-// submitHints holds the headers that request optional behavior for a submission. Older controllers
-// ignore them, and they do not affect whether a request is a duplicate.
+// submitHints holds the HTTP headers with which a client asks for optional features for the jobs
+// that it submits, such as a terminal or merged stdout and stderr. Older controllers ignore these
+// headers, and they do not affect whether a request counts as a retry of an earlier one.
 type submitHints map[string]string
 
 // submitHintsIn validates and returns a request's optional submission headers.
@@ -34,10 +35,11 @@ func submitHintsIn(r *http.Request) (submitHints, error) {
 	return found, nil
 }
 
-// applySubmitHints applies the optional headers to the jobs that support them.
+// applySubmitHints enables the optional features that the client's headers asked for, on each job
+// in submit that can use them. Other jobs are left unchanged, without an error.
 func (s *server) applySubmitHints(ctx context.Context, requested submitHints, submit *command.JobEnqueue) error {
-	// The feature level never decreases, so a stale read is enough and does not delay the
-	// submission.
+	// Only the cluster's feature level (which features all controllers support) is needed. It never
+	// decreases, so a possibly stale local read is safe, and avoids delaying the submission.
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || v.FeatureLevel() < command.LevelMerge {
 		return err
@@ -49,7 +51,8 @@ func (s *server) applySubmitHints(ctx context.Context, requested submitHints, su
 	merge, survive := requested[wire.HeaderMerge] != "", requested[wire.HeaderSurvive] != ""
 	for i := range jobs {
 		j := &jobs[i]
-		// rc's own programs speak a protocol on stdout, so their stderr must not be merged into it.
+		// The programs behind rc ssh and rc forward (OwnProgram) speak a protocol on stdout, which
+		// merging in stderr would corrupt.
 		j.Merge = merge && j.Kind == model.KindJob && !j.OwnProgram()
 		canResume := (j.Preemptible || j.Requeue) && j.HasDirectory() && !j.NoResults
 		if survive && j.Retries == 0 && canResume {

@@ -13,7 +13,7 @@ import (
 
 func TestADeletedJobIDNeverResolvesToAnotherJob(t *testing.T) {
 	const gone = "has left the history"
-	for _, jobs := range []int{10, 11} { // one or two IDs begin with j-1
+	for _, jobs := range []int{10, 11} { // once j-1 is deleted, it is a prefix of one job ID (j-10) or of two
 		inBubble(t, func(t *testing.T, c *cluster) {
 			n := c.nodes["c2"]
 			c.must(&command.MemberPut{ID: "c1", Supports: command.LevelMerge})
@@ -110,7 +110,8 @@ func TestTheRaftLogShowsHowEachJobEnded(t *testing.T) {
 		c.finish(1, model.EndExited, 0, "")
 		c.finish(2, model.EndKilled, 143, "")
 		n.submit(submitTrue)
-		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["eval"],"after":["j-4"]}`) // one Raft command ends j-4 and this job
+		// This job depends on j-4, so the Raft command that reports j-4's failure ends both jobs.
+		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["eval"],"after":["j-4"]}`)
 		c.start(4)
 		c.must(&command.JobFinish{Host: "box", Instance: "agent-1", Outcome: model.Outcome{JobRef: c.ref(4), ExitCode: new(int32(139)), Signal: 11}})
 		n.submit(`{"submitter":"ann@box","device_id":"box:gpu1","command":["train"],"retries":1}`)

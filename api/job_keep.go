@@ -16,9 +16,10 @@ func addKept(out *wire.Job, j *model.Job) {
 }
 
 // endBy returns the wall-clock time at which j must give up GPUs that --keep retained from a failed
-// job, or nil if there is no such limit. Job.EndByMS stores it as cluster uptime. A job with
-// EndByMS has been queued only once, so its SubmittedAtMS and QueuedUptimeMS refer to the same
-// instant.
+// job, or nil if there is no such deadline. Job.EndByMS measures the deadline in cluster uptime
+// rather than wall-clock time. SubmittedAtMS and QueuedUptimeMS give the offset between the two
+// clocks: they refer to the same instant, because a job with this deadline has been queued only
+// once.
 func endBy(j *model.Job) *time.Time {
 	if j.EndByMS == 0 {
 		return nil
@@ -26,8 +27,8 @@ func endBy(j *model.Job) *time.Time {
 	return optionalTime(j.SubmittedAtMS + j.EndByMS - j.QueuedUptimeMS)
 }
 
-// failedJobOf returns the failed job whose GPUs j retains, if j is the reservation (hold) that
-// --keep creates after a failure. Otherwise it returns j.
+// failedJobOf maps a GPU reservation (hold) that --keep created after a failure back to the job
+// that failed. For any other j, it returns j.
 func (v *view) failedJobOf(j *model.Job) *model.Job {
 	if failed := v.Job(j.HeldAfter); failed != nil && failed.KeptBy == j.Number {
 		return failed
@@ -35,9 +36,9 @@ func (v *view) failedJobOf(j *model.Job) *model.Job {
 	return j
 }
 
-// inheritedKeep returns how many seconds a resubmitted job retains its GPUs after a failure, if the
-// request does not say. This is the original job's value, reduced to what the new options and the
-// cluster's current limit allow.
+// inheritedKeep returns the --keep value for a rerun that does not set one: how many seconds the
+// job retains its GPUs after a failure. This is the original job's value, capped at the cluster's
+// current limit. It is 0 for preemptible and multi-node jobs, which cannot retain GPUs.
 func (v *view) inheritedKeep(in *wire.SubmitRequest) int64 {
 	if in.Preemptible || in.Hosts > 1 {
 		return 0

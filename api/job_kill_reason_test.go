@@ -11,7 +11,7 @@ import (
 
 func TestTheReasonOfAKillReachesTheOwner(t *testing.T) {
 	withServices(t, func(t *testing.T, c *cluster, n *node) {
-		const reason = "full disk; filled by ann@box" // ends like the message for a kill by the owner
+		const reason = "full disk; filled by ann@box" // "by ann@box" must not be mistaken for a kill by the owner
 		stop := func(path, reason string, status int) {
 			t.Helper()
 			if resp, body := n.do("POST", path, adminToken, `{"submitter":"root","reason":"`+reason+`"}`); resp.StatusCode != status {

@@ -10,8 +10,9 @@ import (
 	"rcd/model"
 )
 
-// resolveModels expands short GPU model names in the selectors of a command's jobs. The Raft log
-// then contains only selectors that every version of rc evaluates in the same way.
+// resolveModels expands short GPU model names, as in "model=A10", in the selectors of the jobs that
+// the Raft command body submits. The Raft log then contains only full names, which every version of
+// rc matches in the same way.
 func (s *server) resolveModels(ctx context.Context, body any, requests ...command.Request) error {
 	var specs []*model.JobSpec
 	switch b := body.(type) {
@@ -22,7 +23,7 @@ func (s *server) resolveModels(ctx context.Context, body any, requests ...comman
 	case *command.ServiceSet:
 		specs = append(specs, &b.Spec)
 	}
-	if !slices.ContainsFunc(specs, mayNameModel) { // most submissions need not wait for a read
+	if !slices.ContainsFunc(specs, mayNameModel) { // usually avoids reading the cluster state
 		return nil
 	}
 	v, err := s.viewOnce(ctx, ReadOptions{})

@@ -25,8 +25,8 @@ func (v *view) shownJobs(who Identity, rows []*model.Job) []wire.Job {
 	return out
 }
 
-// preemption reports which job j is being preempted for, and when j will be signaled. It returns
-// nil if j is not being preempted.
+// preemption describes a pending preemption of job j: the queued job that will get j's GPUs, and
+// when j will be signaled to stop. It returns nil if j is not being preempted.
 func (v *view) preemption(j *model.Job) *wire.Preemption {
 	if !j.Preemptible || !j.State.Active() {
 		return nil
@@ -44,8 +44,8 @@ func (v *view) preemption(j *model.Job) *wire.Preemption {
 	return out
 }
 
-// preemptionText returns the clause about preemption to append to the description of a job that has
-// devices, or "".
+// preemptionText returns a clause such as "; it is preemptible" to append to the description of a
+// job that has been assigned devices. It returns "" if the job cannot be preempted.
 func (v *view) preemptionText(j *model.Job) string {
 	switch p := v.preemption(j); {
 	case v.lentText(j) != "":
@@ -72,8 +72,9 @@ func (v *view) lentText(j *model.Job) string {
 	return "its devices are reserved for " + other.ID() + ", so it is preemptible: it sleeps when they are needed, even with requests"
 }
 
-// endAtPreemption shortens p, job j's period on the GPU timeline, to end when the scheduler's
-// forecast expects j to be stopped for another job. j can be running or queued.
+// endAtPreemption shortens the bar p that represents job j on the GPU timeline, if the scheduler
+// predicts that j will be stopped to free its GPUs for another job. The bar then ends at that time.
+// j can be running or queued.
 func (v *view) endAtPreemption(p *wire.Period, j *model.Job) {
 	if !j.Preemptible && j.Serves == nil {
 		return
@@ -83,8 +84,8 @@ func (v *view) endAtPreemption(p *wire.Period, j *model.Job) {
 	}
 }
 
-// addAttempts calls add with a period on the GPU timeline for each earlier run of a job that
-// returned to the queue, if that run ended at or after from.
+// addAttempts adds the earlier runs (attempts) of requeued jobs to the GPU timeline. It calls add
+// with the devices and time span of each such run that ended at or after the time from.
 func (v *view) addAttempts(from time.Time, add func(devices []string, p wire.Period)) {
 	for j := range v.ReturnedSince(from.UnixMilli()) {
 		for _, a := range j.Earlier {
@@ -99,8 +100,9 @@ func (v *view) addAttempts(from time.Time, add func(devices []string, p wire.Per
 	}
 }
 
-// claimText returns the clauses to append to the description of a queued job that preempts others,
-// or "".
+// claimText returns the text to append to the description of a queued job that is preempting
+// running jobs. The text says when those jobs will be signaled, and when j will start. It is "" if
+// j preempts nothing.
 func (v *view) claimText(j *model.Job) (text string) {
 	if j.Preempts == nil {
 		return ""

@@ -11,8 +11,9 @@ import (
 	"rcd/wire"
 )
 
-// In TestAPreemptionIsShownFromTheClaimToTheHistory, j-1 runs on one of two GPUs and is preempted
-// for j-2, which needs both.
+// TestAPreemptionIsShownFromTheClaimToTheHistory checks that the API reports a preemption at every
+// stage: when it is planned, after the stop signal, and in the history. Job j-1 runs on one of two
+// GPUs, and is preempted for j-2, which needs both.
 func TestAPreemptionIsShownFromTheClaimToTheHistory(t *testing.T) {
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
 		get := func(path string) string { return n.ask("GET", path, "", 200) }
@@ -100,7 +101,8 @@ func TestAPreemptionIsShownFromTheClaimToTheHistory(t *testing.T) {
 			t.Errorf("%+v", total)
 		}
 
-		// Queued jobs are converted by a separate fast path (queuedRow), so check them too.
+		// GET /v1/ps builds the rows of queued jobs in a separate fast path (queuedRow). Check that
+		// those rows also count preemptions and requeues.
 		c.start(2)
 		fetchAs[wire.Job](n, clientToken, "POST", "/v1/jobs/j-2/requeue", `{"submitter":"ann"}`)
 		c.finish(2, model.EndRequeued, 143, "")

@@ -55,7 +55,8 @@ func parsePs(r *http.Request) (q wire.RowQuery, f fsm.UnfinishedFilter, err erro
 	return q, f, query.err
 }
 
-// ps responds with the jobs that have not ended. wire.State.Rows computes the same from GET /v1/state.
+// ps serves GET /v1/ps, which lists the jobs that have not ended. wire.State.Rows must produce the
+// same rows from the response of GET /v1/state.
 func (v *view) ps(r *http.Request, who Identity) (any, error) {
 	q, filter, err := parsePs(r)
 	if err != nil {
@@ -109,8 +110,9 @@ func (v *view) listed(f fsm.UnfinishedFilter, within time.Duration) iter.Seq[fsm
 		if within == 0 {
 			return
 		}
-		// Cluster uptime pauses while there is no leader, so this range can include older jobs but
-		// never misses one. The wall-clock check below removes the older ones.
+		// EndedAfter searches by cluster uptime, a clock that stops while there is no leader. It
+		// can therefore return jobs that are too old, but never misses a recent one. Comparing
+		// wall-clock times removes the old jobs.
 		for j := range v.EndedAfter(v.UptimeMS() - within.Milliseconds()) {
 			recent := j.FinishedAtMS >= v.now.Add(-within).UnixMilli()
 			if recent && f.Selects(j) && !yield(fsm.Listed{Job: j}) {
@@ -120,14 +122,14 @@ func (v *view) listed(f fsm.UnfinishedFilter, within time.Duration) iter.Seq[fsm
 	}
 }
 
-// psBody is a wire.JobRows that is converted and encoded in parts, to avoid the large allocations
-// described at stateBody.
+// psBody is the response of GET /v1/ps. It encodes to the JSON of a wire.JobRows, but a few rows at
+// a time, because encoding a long queue at once would stall other requests (see stateBody).
 type psBody struct {
 	v        *view
 	query    wire.RowQuery
 	listed   []fsm.Listed
 	more     int
-	started  map[uint64][]*model.Job // by array, its jobs that have devices assigned or set aside
+	started  map[uint64][]*model.Job // by array number, the jobs that have GPUs assigned or set aside
 	queue    abridger
 	forecast *fsm.Forecast // nil until a row needs it
 	limits   limitWaits
@@ -137,7 +139,7 @@ type psBody struct {
 // has about 100 bytes.
 const rowsInPart = 256
 
-// encode returns the JSON in parts.
+// encode returns the response's JSON as a list of chunks, to be written in order.
 func (b *psBody) encode() (parts [][]byte, err error) {
 	parts = append(parts, []byte(`{"rows":[`))
 	rows := make([]wire.JobRow, 0, min(len(b.listed), rowsInPart))
@@ -205,9 +207,9 @@ func (b *psBody) forecasted() *fsm.Forecast {
 	return b.forecast
 }
 
-// queuedRow is a fast path for a queued job without an array template. It returns the same row as
-// going through wireJob, but skips the unused fields, which would dominate the cost of listing a
-// long queue.
+// queuedRow builds the row for a queued job that was not generated from an array's template. The
+// result is the same as that of wireJob(...).Row, but queuedRow skips the fields that a row does
+// not show, which would dominate the cost of listing a long queue.
 func queuedRow(j *model.Job, detail wire.RowDetail) wire.JobRow {
 	row := wire.JobRow{
 		ID: j.ID(), Submitter: j.Submitter, Command: j.Command, Name: j.Name, Reason: j.Note, Image: j.Image, DeviceID: j.Pinned, Service: serviceOf(j),

@@ -5,7 +5,8 @@ import (
 	"rcd/wire"
 )
 
-// addRefusals records in out how often hosts have refused to start the job, and which hosts did.
+// addRefusals records in out how often a host could not start job j because of a local problem,
+// such as a missing Unix account, and which hosts those were.
 func addRefusals(out *wire.Job, j *model.Job) {
 	out.Refusals = int(j.Refusals)
 	for _, r := range j.RefusedBy {

@@ -17,8 +17,9 @@ func (c *cluster) notStarted(number uint64, o model.Outcome) {
 	c.must(&command.JobFinish{Host: "shelf", Instance: "agent-2", Outcome: o})
 }
 
-// preferShelf adds a host named shelf. The scheduler tries it first, because it has the fewest
-// labels of the hosts with a cpus label.
+// preferShelf adds a host named shelf, and makes it the scheduler's first choice for jobs that
+// select the label cpus. Of the matching devices, the scheduler prefers the one with the fewest
+// labels.
 func (c *cluster) preferShelf() {
 	c.t.Helper()
 	c.registerShelf()

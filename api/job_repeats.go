@@ -7,8 +7,8 @@ import (
 	"rcd/model"
 )
 
-// recorded returns r, which says what job or array a submission reruns, for storing in the Raft
-// command. It returns nil if the cluster's feature level is too low to store it.
+// recorded returns the link from a rerun to the job or array that it repeats, for storing in the
+// Raft command. That is r, or nil if the controllers do not all support such links yet.
 func (v *view) recorded(r model.Repeat) *model.Repeat {
 	if v.FeatureLevel() < command.LevelRepeats {
 		return nil
@@ -24,15 +24,15 @@ func (v *view) repeatedBy(of model.Dependency) (ids []string) {
 	return ids
 }
 
-// lastRepair returns the ID of the newest rerun of an array's failed jobs, following reruns of
-// those reruns. It skips reruns that ended without any job succeeding, and returns "" if none
-// remains.
+// lastRepair returns the ID of the newest rerun of an array's failed jobs (rc again --failed). If
+// that rerun's failures were rerun in turn, it returns the last rerun in the chain. It skips reruns
+// that ended without any job succeeding, and returns "" if there is no other.
 func (v *view) lastRepair(array uint64) string {
 	for _, j := range slices.Backward(v.RepeatsOf(model.Dependency{Job: array, Array: true})) {
 		if !j.Repeats.Failed || j.Number <= array {
 			continue
 		}
-		counts := j.Tally() // a batch's only failed job is rerun as a standalone job
+		counts := j.Tally() // the rerun is a standalone job if only one job of a batch had failed
 		if j.InArray() {
 			if later := v.lastRepair(j.Array); later != "" {
 				return later

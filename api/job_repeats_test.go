@@ -27,7 +27,7 @@ func TestRerunsLinkToTheirOriginalAndReportEarlierRerunsOfFailures(t *testing.T)
 		repair("a-1", "a-5 ", "Idempotency-Key", "k")
 		repair("a-1", "a-5 ", "Idempotency-Key", "k")
 		c.runAll(5, 1, 1)
-		repair("a-1", "a-7 ") // a-5 does not count, because none of its members succeeded
+		repair("a-1", "a-7 ") // a-5 is not reported as an earlier rerun, because all its jobs failed
 		c.runAll(7, 0, 1)
 		repair("a-7", "a-9 ")
 		c.runAll(9, 0)
@@ -37,7 +37,7 @@ func TestRerunsLinkToTheirOriginalAndReportEarlierRerunsOfFailures(t *testing.T)
 		if got := links("a-1") + links("a-7"); got != "[a-5 a-7 j-10 a-11]a-1[a-9]" {
 			t.Error(got)
 		}
-		repair("a-1", "a-13 a-11") // a-11 counts, because it has not ended
+		repair("a-1", "a-13 a-11") // a-11 is reported as an earlier rerun, because it has not ended
 		if raw := n.ask("GET", "/v1/jobs/j-2", "", 200) + n.ask("GET", "/v1/jobs/j-10", "", 200); !strings.Contains(raw, `"repeated_by":["j-10"]`) || !strings.Contains(raw, `"repeats":"j-2"`) {
 			t.Error(raw)
 		}

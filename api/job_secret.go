@@ -21,8 +21,9 @@ func addEnv(out *wire.Job, who Identity, j *model.Job, spec *model.JobSpec) {
 	}
 }
 
-// checkOuterSecrets refuses a job that runs inside an outer job or GPU reservation (hold) if its
-// specification would expose the value of one of the outer job's secret environment variables.
+// checkOuterSecrets checks new jobs that are to run inside an existing job or GPU reservation (the
+// outer job). It returns an error if a new job would reveal the value of one of the outer job's
+// secret environment variables, for example in its command line.
 func (s *server) checkOuterSecrets(ctx context.Context, who Identity, specs ...model.JobSpec) error {
 	for i := range specs {
 		spec := &specs[i]
@@ -30,7 +31,8 @@ func (s *server) checkOuterSecrets(ctx context.Context, who Identity, specs ...m
 		if number == 0 || spec.Kind != model.KindJob {
 			continue
 		}
-		// The secrets of a job do not change, so the local state is enough if it has the job.
+		// A job's secrets never change, so a possibly stale local read is enough, provided that it
+		// finds the outer job.
 		v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 		if err != nil || v.Job(number) == nil {
 			v, err = s.viewOnce(ctx, ReadOptions{})
@@ -38,8 +40,9 @@ func (s *server) checkOuterSecrets(ctx context.Context, who Identity, specs ...m
 		if err != nil {
 			return err
 		}
-		// Check only callers who may run commands inside the outer job. For anyone else, a refusal
-		// would confirm a guess at the secret, and the state machine rejects their jobs anyway.
+		// Check only callers who may run commands inside the outer job. For anyone else, the error
+		// would confirm a correct guess of the secret, and the state machine rejects their jobs
+		// anyway.
 		if outer := v.Job(number); outer != nil && v.mayEnter(who, outer, spec.Submitter) {
 			if err := outer.CheckNotShownBy(spec); err != nil {
 				return badRequest("%v", err)
@@ -59,9 +62,10 @@ func (v *view) mayEnter(who Identity, outer *model.Job, submitter string) bool {
 	return runs && (c.Is(outer) || outer.Number == c.For.Hold)
 }
 
-// changeSecrets applies a resubmission's changes to the list of secrets. It always removes the old
-// values from in.Env, even if the original job is still running and has them, so that the result
-// does not depend on timing.
+// changeSecrets applies a rerun's changes to the list of secret environment variables. It always
+// removes the original job's secret values from in.Env, so the user must send them again. The
+// values would still be available while that job runs, but reusing them would make the result
+// depend on timing.
 func changeSecrets(in *wire.SubmitRequest, by *wire.AgainRequest) {
 	var remaining []string
 	for _, name := range in.Secrets {
@@ -92,7 +96,7 @@ func (s *server) sharedHosts(ctx context.Context, j *model.Job) []string {
 	}
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil {
-		return nil // the submit was accepted, and its response must not be lost
+		return nil // the job was submitted, so omit the warning rather than fail the request
 	}
 	return v.SharedHosts(j)
 }

@@ -37,7 +37,8 @@ func TestAgainNeedsEachSecretFromItsCaller(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		n.submit(ofAnn(secretJob))
 		n.submitArray(`{"job":` + ofAnn(secretJob) + `,"each":[{"name":"x","values":["1"]}]}`)
-		n.notAgain("j-1", ofAnn(""), 400, wire.CodeBadRequest, "secret TOKEN") // although the cluster state still has the value
+		// A rerun without the secret is refused, even though the cluster state still has its value.
+		n.notAgain("j-1", ofAnn(""), 400, wire.CodeBadRequest, "secret TOKEN")
 		n.notAgain("a-2", arrayChanges("", ""), 400, wire.CodeBadRequest, "secret TOKEN")
 		n.notAgain("j-1", ofAnn(`"env":{"TOKEN":"short"}`), 400, wire.CodeBadRequest, "8 bytes")
 		n.notAgain("j-1", ofAnn(`"env":{"TOKEN":"another-value"},"command":["echo","another-value"]`), 400, wire.CodeBadRequest, "the command")
@@ -108,7 +109,9 @@ func TestASubmitWithASecretNamesTheHostsWithASharedAccount(t *testing.T) {
 			want       []string
 		}{
 			{"rc_bob", anywhere + secretEnv, []string{"shared"}},
-			{clientToken, anywhere + secretEnv, []string{"per-user", "shared"}}, // a static token's users share one identity
+			// All users of clientToken count as one user, so they share an account even on a
+			// per-user host.
+			{clientToken, anywhere + secretEnv, []string{"per-user", "shared"}},
 			{"rc_bob", anywhere + `"env":{"SEED":"1"}`, nil},
 			{"rc_bob", `"selector":"rcd_account!=shared","command":["train"],` + secretEnv, nil},
 			{"rc_bob", `"device_id":"shared:gpu0","command":["train"],` + secretEnv, []string{"shared"}},

@@ -8,19 +8,20 @@ import (
 	"rcd/wire"
 )
 
-// stateBody is a wire.State whose queue is converted and encoded one job at a time. Encoding a long
-// queue as one value requires memory copies of many megabytes. The garbage collector cannot
-// interrupt those copies, so they would stall all other requests.
+// stateBody is the response of GET /v1/state. It encodes to the JSON of a wire.State, but one
+// queued job at a time. Encoding a long queue as one value requires memory copies of many
+// megabytes. The garbage collector cannot interrupt those copies, so they would stall all other
+// requests.
 type stateBody struct {
-	rest   wire.State // with an empty Queued
+	rest   wire.State // everything except the queued jobs; rest.Queued is empty
 	queued []*model.Job
 	who    Identity
 }
 
-// partBytes is the size at which encode finishes one part and starts the next.
+// partBytes is the size at which encode finishes one chunk of JSON and starts the next.
 const partBytes = 64 << 10
 
-// encode returns the JSON in parts.
+// encode returns the response's JSON as a list of chunks, to be written in order.
 func (s *stateBody) encode() (parts [][]byte, err error) {
 	rest, err := json.Marshal(&s.rest)
 	if err != nil {
@@ -40,7 +41,7 @@ func (s *stateBody) encode() (parts [][]byte, err error) {
 		if err := out.Encode(&job); err != nil {
 			return nil, err
 		}
-		part.Truncate(part.Len() - 1) // the newline
+		part.Truncate(part.Len() - 1) // remove the newline that Encode adds
 		if part.Len() >= partBytes {
 			parts = append(parts, bytes.Clone(part.Bytes()))
 			part.Reset()
@@ -51,7 +52,7 @@ func (s *stateBody) encode() (parts [][]byte, err error) {
 	return append(parts, part.Bytes()), nil
 }
 
-// encode returns a reply's body in parts, and its content type.
+// encode returns a reply's body as a list of chunks to be written in order, and its content type.
 func (rep *reply) encode() (parts [][]byte, contentType string, err error) {
 	switch body := rep.body.(type) {
 	case nil:

@@ -13,13 +13,13 @@ import (
 	"rcd/wire"
 )
 
-// jobAccess specifies which jobs may be named in a route's path by a job token, the credential with
-// which a running job calls the API.
+// jobAccess says which jobs a job token can access on a route, that is, which IDs may appear as
+// {id} in the path. A job token is the credential with which a running job calls the API.
 type jobAccess uint8
 
 const (
-	ownJob      jobAccess = 1 << iota // the job itself, on each of its hosts
-	ownCommands                       // the commands that the job has started on its own GPUs
+	ownJob      jobAccess = 1 << iota // the job that owns the token, including its parts on other hosts
+	ownCommands                       // the jobs that it has started on its own GPUs, as with rc exec
 	noJob                             // the path names no job
 )
 
@@ -31,7 +31,7 @@ var jobTokenRoutes = map[string]jobAccess{
 	"POST /v1/jobs/{id}/requeue": ownJob,
 	"POST /v1/jobs/{id}/save":    ownJob,
 	"GET /v1/jobs/{id}/save":     ownJob,
-	"POST /v1/jobs":              noJob, // the lease table accepts only a command inside the job
+	"POST /v1/jobs":              noJob, // only to run a command inside the job, which the state machine enforces
 	"POST /v1/jobs/{id}/kill":    ownCommands,
 	"GET /v1/jobs/{id}/logs":     ownCommands,
 	"GET /v1/jobs/{id}/stream":   ownCommands,
@@ -40,7 +40,7 @@ var jobTokenRoutes = map[string]jobAccess{
 	"POST /v1/jobs/{id}/tty/in":  ownCommands,
 	"POST /v1/streams/{id}":      noJob, // only the job's own streams; see auth.OwnScope
 	"GET /v1/whoami":             noJob,
-	"GET /v1/leader":             noJob, // lets the job's streams move off a failed controller
+	"GET /v1/leader":             noJob, // lets the job reconnect its streams after a controller fails
 }
 
 // admitJob verifies a job token and its access to the requested route, and returns the caller's
@@ -51,9 +51,9 @@ func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 	if err == nil {
 		return who, nil
 	}
-	// Retry with current state, because this controller may not yet have applied the start of the
-	// job or of the command in the path. A program can also call the API before its host has
-	// reported the start.
+	// The local state may be stale: this controller may not yet have applied the start of the
+	// calling job, or of the job in the path. Retry with up-to-date state. A job's program can also
+	// call the API before its host has reported the start, so wait for that report if necessary.
 	ctx, cancel := context.WithTimeout(r.Context(), requestDeadline)
 	defer cancel()
 	for {
@@ -73,15 +73,16 @@ func (s *server) admitJob(r *http.Request, claimed Identity) (Identity, error) {
 	}
 }
 
-// errNotRestored is returned for a job token by a cluster that has never had a job. Such a cluster
-// is probably an empty replacement for the one that issued the token. The error has the code of an
-// outage, so that clients keep retrying until the backup is restored.
+// errNotRestored is the response to a job token if the cluster has never had a job. Such a cluster
+// is probably a fresh replacement for the cluster that issued the token, and is waiting for its
+// backup. The error uses CodeNoLeader so that clients keep retrying until the backup is restored.
 var errNotRestored = refuse(wire.CodeNoLeader, "this cluster is new, so it cannot verify job tokens; try again after its backup is restored")
 
 var errJobToken = refuse(wire.CodeUnauthorized, "the job token is not valid: its attempt has ended, "+
 	"or it started before all controllers were upgraded; use the %s of a running job, or a login", jobtoken.Env)
 
-// admitJobIn performs the checks of admitJob against a single view of the lease table.
+// admitJobIn verifies a job token and its access to the requested route against one snapshot of the
+// cluster state. Unlike admitJob, it never waits or retries.
 func admitJobIn(table *fsm.View, r *http.Request, claimed Identity) (Identity, error) {
 	who, c, valid := auth.OfJob(table, *auth.Job(claimed), auth.Hash(claimed))
 	if !valid {
@@ -89,7 +90,7 @@ func admitJobIn(table *fsm.View, r *http.Request, claimed Identity) (Identity, e
 	}
 	who.Address = claimed.Address
 	access := jobTokenRoutes[r.Pattern]
-	number, _ := model.ParseJobID(r.PathValue("id")) // prefix matching would reveal which other jobs exist
+	number, _ := model.ParseJobID(r.PathValue("id")) // no abbreviated IDs: they would reveal other jobs
 	switch j := table.Job(number); {
 	case access == noJob:
 	case r.Pattern == wire.ServicePrefix: // a job calls services with its owner's access
@@ -102,8 +103,8 @@ func admitJobIn(table *fsm.View, r *http.Request, claimed Identity) (Identity, e
 	return who, nil
 }
 
-// actingFor returns the ID of the job on whose behalf the caller acts, or "" if the caller has no
-// valid job token.
+// actingFor returns the ID of the job whose permissions the caller's job token carries. It returns
+// "" if the caller has no valid job token.
 func (s *server) actingFor(who Identity) string {
 	if ref := auth.Job(who); ref != nil {
 		if c, runs := auth.Table(s.Access).JobCaller(*ref); runs {
@@ -113,8 +114,9 @@ func (s *server) actingFor(who Identity) string {
 	return ""
 }
 
-// checkSubmitOfJob refuses a submission that no job token is allowed to make. The lease table would
-// reject it too, but this check runs before the submission can read anything.
+// checkSubmitOfJob returns an error if the caller uses a job token to submit anything but a plain
+// command inside a running job. The state machine would reject such a submission too, but this
+// check runs first, before the request's options can cause any data to be read.
 func checkSubmitOfJob(who Identity, spec *model.JobSpec) error {
 	if who.Role != model.RoleJob {
 		return nil
@@ -125,8 +127,9 @@ func checkSubmitOfJob(who Identity, spec *model.JobSpec) error {
 	return nil
 }
 
-// checkNoJobToken refuses an encoded command that would store a job token in the Raft log. Backups
-// are exempt, because they must be restored unchanged.
+// checkNoJobToken returns an error if an encoded Raft command contains a job token, a credential
+// that must not be stored in the Raft log. Commands that restore a backup are exempt, because a
+// backup must be restored unchanged.
 func checkNoJobToken(cmd []byte) error {
 	if jobtoken.Contains(cmd) && command.KindOf(cmd) != command.KindBackupPart {
 		return badRequest("the request contains the value of %s, which must not be stored; remove it, because each job gets a token of its own", jobtoken.Env)
