@@ -17,9 +17,9 @@ var _ api.OfferBackend = (*Keeper)(nil)
 // results in advance, in case the user's next submission contains the same files.
 func (k *Keeper) Offers() api.BundleBackend { return bundleCache{k} }
 
-// bundleCache stores job results that a host uploads in case a later submission contains the same
-// files. It replicates them in the background, so that submission need not wait for replication.
-// Nothing protects these cache-only bundles, and they are evicted first.
+// bundleCache stores job results that a host uploads in case the user's next submission contains
+// the same files. It replicates them in the background, so that the submission need not wait for
+// replication. No job refers to these bundles, so they are evicted before all others.
 type bundleCache struct{ *Keeper }
 
 func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, _ error) {
@@ -28,9 +28,9 @@ func (o bundleCache) BeginBundle(ctx context.Context, owner string, manifest []b
 		return nil, err
 	}
 	key := keyOf(owner, bundle.SumOf(manifest))
-	// Requesting no objects makes the host call StoreBundle next, so a host can end its upload by
-	// sending the manifest again.
-	if s.Has(key, key.ID) { // a job may use the bundle, so do not mark it as disposable
+	// If the manifest is already stored, request no objects. The host then calls StoreBundle, which
+	// ends the upload, so a host can cancel an upload by sending the manifest again.
+	if s.Has(key, key.ID) { // a job may use the bundle, so do not mark it as cache-only
 		return nil, nil
 	}
 	_, share := o.c.Table().Settings().BundleLimits()
@@ -63,7 +63,7 @@ func (o bundleCache) PutBundleObject(ctx context.Context, owner string, id, sum 
 
 func (o bundleCache) StoreBundle(_ context.Context, owner string, id bundle.Sum) (api.BundleProgress, error) {
 	if awaited := o.endCacheUpload(keyOf(owner, id)); awaited {
-		return api.BundleProgress{Stored: true}, nil // the submission replicates the objects
+		return api.BundleProgress{Stored: true}, nil // the waiting submission replicates the objects
 	}
 	if s := o.store.Load(); s == nil || !s.Complete(keyOf(owner, id)) {
 		return api.BundleProgress{Stored: true}, nil // the host abandoned the upload
@@ -80,7 +80,8 @@ func (o bundleCache) StoreBundle(_ context.Context, owner string, id bundle.Sum)
 	return api.BundleProgress{Stored: true}, nil
 }
 
-// cacheWait limits how long a cache request waits for earlier ones before a slow follower drops it.
+// cacheWait is how long a follower's download into its cache may wait for earlier downloads, which
+// run one at a time. After that, the follower skips the download.
 const cacheWait = time.Minute
 
 func (l local) cache(ctx context.Context, key store.Key, from string) error {

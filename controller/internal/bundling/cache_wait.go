@@ -18,8 +18,9 @@ import (
 // still stored only when a quorum has every object.
 
 const (
-	// hostTimeout is how long a submission waits for its next object from a host. A host sends four
-	// 1 MiB objects concurrently, so this is enough for a 3 Mbit/s link.
+	// hostTimeout is how long a job submission waits for a host to upload the next piece of its
+	// files (an object). A host sends four 1 MiB objects concurrently, so this is enough for a 3
+	// Mbit/s link.
 	hostTimeout = 15 * time.Second
 	// hostPoll is the interval at which a waiting submission checks the store.
 	hostPoll = 10 * time.Millisecond
@@ -32,7 +33,8 @@ type hostWait struct {
 	deadline time.Time // when to give up waiting for the next object
 }
 
-// addCacheUpload records that a host will send a bundle's objects, and forgets evicted uploads.
+// addCacheUpload records that a host has announced the upload of a bundle to the cache. It also
+// stops expecting earlier uploads whose manifests have since been evicted.
 func (k *Keeper) addCacheUpload(s *store.Store, key store.Key) {
 	k.mu.Lock()
 	k.cacheUploads[key] = true
@@ -59,8 +61,9 @@ func (k *Keeper) endCacheUpload(key store.Key) (awaited bool) {
 	return false
 }
 
-// leaveToHosts splits a job submission's missing objects between the client and the hosts. It
-// returns those that the client must send, and the pending host uploads that supply the others.
+// leaveToHosts decides who uploads the objects that a job submission lacks. Objects that a host has
+// already announced for the cache are left to that host, and wait lists those uploads. fromClient
+// lists the remaining objects, which the client must send.
 func (k *Keeper) leaveToHosts(key store.Key, missing []bundle.Sum) (fromClient []bundle.Sum, wait hostWait) {
 	k.mu.Lock()
 	uploads := slices.Collect(maps.Keys(k.cacheUploads))
@@ -103,8 +106,9 @@ func (k *Keeper) forwardCached(upload store.Key, sum bundle.Sum) {
 	}
 }
 
-// awaitHosts waits briefly for the objects that hosts supply to a submission. pending reports
-// whether the client should ask again. Otherwise, the client must upload whatever is still missing.
+// awaitHosts waits briefly for hosts to upload their part of a job submission's files. pending is
+// true if the hosts may still deliver, so that the client should poll again. If pending is false,
+// the client must upload whatever is still missing.
 func (k *Keeper) awaitHosts(ctx context.Context, key store.Key) (state store.State, pending bool) {
 	s := k.store.Load()
 	if s == nil {
@@ -133,7 +137,7 @@ func (k *Keeper) updateHostWait(key store.Key, have int64) bool {
 	if !slices.ContainsFunc(l.hosts.uploads, func(upload store.Key) bool { return k.cacheUploads[upload] }) {
 		return false
 	}
-	if have > l.hosts.have { // true at the first check, because the manifest counts
+	if have > l.hosts.have { // true on the first call, because have includes the manifest's size
 		l.hosts.have = have
 		l.hosts.deadline = time.Now().Add(hostTimeout)
 		k.leases[key] = l

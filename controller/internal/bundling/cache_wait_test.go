@@ -25,7 +25,8 @@ func (c *cluster) wantRequested(b tree, want int) {
 	}
 }
 
-// wantStored calls StoreBundle once.
+// wantStored calls StoreBundle once, and checks whether it reports b as stored on a quorum. If want
+// is false, ConfirmBundle must fail too.
 func (c *cluster) wantStored(b tree, want bool) {
 	c.t.Helper()
 	progress, err := c.leader().StoreBundle(c.t.Context(), b.owner, b.id)
@@ -47,7 +48,7 @@ func TestASubmissionWaitsForASlowHostInsteadOfUploading(t *testing.T) {
 			c.wantStored(next, false)
 			c.must(c.leader().Offers().PutBundleObject(t.Context(), results.owner, results.id, sum, object))
 		}
-		c.on(next, "c1", "c2") // forwarded as the objects arrived
+		c.on(next, "c1", "c2") // the leader must have forwarded each object to c2 on arrival
 		c.wantStored(next, true)
 	})
 }

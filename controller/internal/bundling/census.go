@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// countEvery is how often the leader counts replicas. The interval grows by countEvery for
-	// every countStep bundles.
+	// countEvery is how often the leader asks the controllers which bundles they store. The
+	// interval grows by countEvery for every countStep bundles.
 	countEvery = 2 * time.Second
 	countStep  = 1000
 	// countWithin is the timeout for a controller's response to a count request.
@@ -56,7 +56,8 @@ func keysOf(needed []need) []store.Key {
 	return keys
 }
 
-// anyReports reports whether any controller reported state h for c.needed[i].
+// anyReports reports whether any controller answered h when asked how much of the bundle
+// c.needed[i] it stores.
 func (c census) anyReports(i int, h holding) bool {
 	for _, held := range c.counts {
 		if held[i] == h {
@@ -66,10 +67,11 @@ func (c census) anyReports(i int, h holding) bool {
 	return false
 }
 
-// beyondRepair returns the results of finished jobs that have too few replicas but are not worth a
-// warning. gone lists results of which no controller has a complete copy. declined lists results
-// that a host also stores and a controller had no space for. Results that no host has count as gone
-// only if all controllers responded.
+// beyondRepair returns the finished jobs' results that are not worth a warning even if they have
+// too few replicas. gone lists results of which no controller has a complete copy. declined lists
+// results that a controller had no space for, but that a host still stores. If no host stores the
+// results either, they count as gone only if all controllers responded. members is the number of
+// controllers.
 func (c census) beyondRepair(members int) (gone, declined []need) {
 	for i, n := range c.needed {
 		switch {
@@ -138,8 +140,9 @@ type watcher struct {
 	needed, retained shortage
 }
 
-// shortage lists the bundles that had too few replicas at the last count. The field few lists those
-// that were not on a quorum, and none lists those that no responding controller had.
+// shortage lists the bundles that had too few replicas when the leader last asked the controllers.
+// few holds the bundles that were not on a quorum, and none holds the bundles of which no
+// responding controller had a complete copy.
 type shortage struct {
 	counted   time.Time
 	few, none []need

@@ -53,7 +53,7 @@ func treeWith(m bundle.Manifest, user, letters string) tree {
 	return b
 }
 
-// table is an immutable fake of the lease table.
+// table is an immutable fake of the replicated cluster state. It implements Table.
 type table struct {
 	jobs     []model.Job
 	settings model.Settings
@@ -101,7 +101,7 @@ type cluster struct {
 type condition struct {
 	down     bool // refuses connections
 	frozen   bool // never responds
-	behind   bool // has an empty lease table, and no leader
+	behind   bool // has an empty cluster state, and cannot reach a leader
 	full     bool // has no free space
 	old      bool // runs an old version that cannot copy objects from a peer on request
 	nonVoter bool
@@ -217,7 +217,7 @@ func (c *cluster) wantError(err, want error) {
 	}
 }
 
-// send begins a bundle and puts its missing objects.
+// send uploads b's manifest and missing objects to the leader, without waiting for replication.
 func (c *cluster) send(b tree) error {
 	missing, err := c.leader().BeginBundle(c.t.Context(), b.owner, b.manifest)
 	for _, sum := range missing {
@@ -252,7 +252,7 @@ func (c *cluster) submit(b tree) (job uint64) {
 	return c.enqueue(b)
 }
 
-// enqueue creates a job with a bundle that is stored.
+// enqueue creates a queued job that uses b, which a quorum must already store.
 func (c *cluster) enqueue(b tree) (job uint64) {
 	c.t.Helper()
 	c.must(c.confirm(b))
@@ -367,7 +367,7 @@ func (l link) RoundTrip(r *http.Request) (*http.Response, error) {
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
-	r.Header.Del("Connection") // a recorder would mistake a progress signal for the response
+	r.Header.Del("Connection") // disables progress signals, which the recorder would take for the response
 	w := httptest.NewRecorder()
 	switch path.Base(r.URL.Path) {
 	case "put":

@@ -5,9 +5,10 @@
 // The leader receives an upload, or redirects it to another voter if it lacks disk space. A large
 // upload is forwarded to a quorum while it is in progress, and voters fetch any missing objects at
 // the end. Before the leader proposes a job, a quorum confirms that the bundle is on disk and
-// reserves it for leaseTime. After that, the job's entry in the lease table (the replicated cluster
-// state) protects the bundle: a controller must never evict without a read that the leader has
-// confirmed. The Raft log never records which controller stores a bundle.
+// protects it from eviction for leaseTime. After that, the job's entry in the replicated cluster
+// state (the lease table) protects the bundle. A controller must therefore never evict based on its
+// own, possibly stale, copy of that state: it needs a read that the leader has confirmed. The Raft
+// log never records which controller stores a bundle.
 //
 // Results that no longer exist on a host (last copies) are protected in the same way. To evict
 // them, the leader first proposes results.evict, the only command that this package proposes. Other

@@ -38,7 +38,7 @@ type forwarder struct {
 	awaited    sums       // objects in upload that have not arrived yet
 	arrived    []bundle.Sum
 	recipients []*recipient
-	standby    []response[[]bundle.Sum] // voters that replace a failed recipient
+	standby    []response[[]bundle.Sum] // spare voters, each with the objects that it lacks
 	stopped    bool
 }
 
@@ -67,7 +67,8 @@ type recipient struct {
 
 // newForwarder returns a forwarder for an upload. begun holds the objects that each voter reported
 // missing, in the order of the responses. The fastest voters become the recipients, because they
-// are probably nearby and healthy. Tie-breakers (controllers that avoid leading) are chosen last.
+// are probably nearby and healthy. Tie-breakers (controllers that vote but avoid leading) are
+// chosen last. Voters that had no space are left out.
 func (k *Keeper) newForwarder(key store.Key, upload []bundle.Sum, begun []response[[]bundle.Sum]) *forwarder {
 	f := &forwarder{k: k, key: key, upload: upload, awaited: sumsOf(upload), begun: time.Now(), delivered: make(chan struct{}, 1)}
 	f.aborted, f.abort = context.WithCancel(context.Background())
@@ -88,7 +89,8 @@ func (k *Keeper) newForwarder(key store.Key, upload []bundle.Sum, begun []respon
 	return f
 }
 
-// nextRecipient removes the first voter from standby and returns it as a recipient.
+// nextRecipient takes the next spare voter from f.standby, which must not be empty, and returns it
+// as a recipient of the upload.
 func (f *forwarder) nextRecipient() *recipient {
 	begun := f.standby[0]
 	f.standby = f.standby[1:]
@@ -110,15 +112,16 @@ func (f *forwarder) add(sum bundle.Sum) {
 	f.wake()
 }
 
-// wake starts senders for all recipients with queued objects; mu is held.
+// wake starts goroutines that send the queued objects to each recipient. The caller must hold f.mu.
 func (f *forwarder) wake() {
 	for _, r := range f.recipients {
 		f.startSenders(r)
 	}
 }
 
-// behind estimates how many received objects the slowest recipient still lacks. It returns 0 if the
-// forwarder has stopped or has too few recipients to form a chain.
+// behind estimates how many of the objects uploaded so far have not reached the slowest recipient.
+// It returns 0 if the forwarder has stopped, or if there are fewer than two recipients, so that
+// none copies from another.
 func (f *forwarder) behind() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,13 +135,15 @@ func (f *forwarder) behind() int {
 	return most
 }
 
-// await briefly lets the recipients finish passing objects to each other after the upload, because
-// otherwise all voters would fetch over the leader's link. It returns the number of outstanding
-// objects, or 0 if forwarding runs at less than half the upload speed and is not worth waiting for.
+// await waits briefly, after the client has finished uploading, for the recipients to pass the
+// remaining objects to each other. Otherwise every voter would fetch those objects from the leader
+// and compete for its bandwidth. await returns the number of objects still to be forwarded, or 0 if
+// forwarding runs at less than half the upload speed and is not worth waiting for.
 func (f *forwarder) await(ctx context.Context) (left int) {
 	before := f.behind()
-	// Wait as long as the upload took for 2*pullWorkers objects, and expect half as many to be
-	// delivered in that time.
+	// Wait for the time that the client needed to upload 2*pullWorkers objects. If fewer than
+	// pullWorkers objects are forwarded in that time, forwarding runs at less than half the upload
+	// speed.
 	ctx, cancel := context.WithTimeout(ctx, min(time.Since(f.begun)*2*pullWorkers/time.Duration(len(f.upload)), storeWait))
 	defer cancel()
 	for left = before; left > 0 && left <= len(f.upload)/2 && ctx.Err() == nil; left = f.behind() {
@@ -155,7 +160,7 @@ func (f *forwarder) await(ctx context.Context) (left int) {
 
 // stop prevents new transfers. The first call reports whether the recipients have nearly the whole
 // bundle; later calls return false. When it returns false, stop also aborts running transfers,
-// which the voters' own fetches would duplicate.
+// because the voters are about to fetch the same objects themselves.
 func (f *forwarder) stop() (nearlyDone bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -168,8 +173,8 @@ func (f *forwarder) stop() (nearlyDone bool) {
 	return nearlyDone
 }
 
-// startSenders starts goroutines that deliver r's queued objects, up to pullWorkers in total; mu is
-// held.
+// startSenders starts goroutines that deliver r's queued objects, so that at most pullWorkers run
+// at once. The caller must hold f.mu.
 func (f *forwarder) startSenders(r *recipient) {
 	for range min(pullWorkers-r.senders, len(f.arrived)-r.next) {
 		r.senders++
@@ -190,7 +195,8 @@ func (f *forwarder) take(r *recipient) (sum bundle.Sum, from string, ok bool) {
 	isCurrent := f.k.forwarderOf(f.key) == f
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// Copy from the predecessor in the chain, unless it has fallen too far behind.
+	// Let r copy from the previous recipient, unless that recipient has fallen too far behind the
+	// upload.
 	source := &recipient{}
 	if i := slices.Index(f.recipients, r); i > 0 && !r.direct {
 		before := f.recipients[i-1]
@@ -213,8 +219,9 @@ func (f *forwarder) take(r *recipient) (sum bundle.Sum, from string, ok bool) {
 	return sum, "", false
 }
 
-// deliver asks r to copy an object from the given voter, and falls back to sending it directly. The
-// copy fails if r is older than 0.7.0 or cannot reach that voter.
+// deliver gets one object to r. If from is set, it first asks r to copy the object from that
+// controller, which fails if r runs a version before 0.7.0 or cannot reach the controller. If from
+// is empty or the copy fails, deliver sends the object itself.
 func (f *forwarder) deliver(ctx context.Context, r *recipient, sum bundle.Sum, from string) error {
 	if from != "" {
 		ctx, cancel := progress.WithTimeout(ctx, forwardWithin)
@@ -249,7 +256,8 @@ func (f *forwarder) send(ctx context.Context, node string, sum bundle.Sum) error
 	return f.k.member(node).put(ctx, f.key, sum, object)
 }
 
-// record records a transfer's outcome. After an error, it replaces r with a standby voter, if any.
+// record notes whether an object was delivered to r. After an error, it stops forwarding to r and
+// continues with a spare voter from f.standby, if there is one.
 func (f *forwarder) record(r *recipient, sum bundle.Sum, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -28,12 +28,13 @@ const (
 	// bundlesDir holds the bundles (uploaded projects and job results), inside the data directory.
 	bundlesDir = "bundles"
 
-	// agesFile records the bundles' ages. It is also in the data directory.
+	// agesFile records each bundle's age, which decides when the bundle expires. The file is in the
+	// data directory.
 	agesFile = "bundle-ages.json"
 	// leaseTime is how long each upload or submission request protects a bundle from eviction, even
 	// if no job uses the bundle yet.
 	leaseTime = 5 * time.Minute
-	// readWithin is the timeout for a consistent read of the lease table.
+	// readWithin is the timeout for reading the up-to-date cluster state (Controller.CurrentTable).
 	readWithin = 5 * time.Second
 )
 
@@ -49,8 +50,8 @@ type Table interface {
 // Controller is what a Keeper needs from its controller. Its methods may be called concurrently.
 // Only methods that take a context may block.
 type Controller interface {
-	// Table returns the local lease table, which may be stale. CurrentTable returns a table that
-	// includes every acknowledged change.
+	// Table returns this controller's copy of the cluster state, which may be stale. CurrentTable
+	// returns a copy that includes every acknowledged change.
 	Table() Table
 	CurrentTable(ctx context.Context) (Table, error)
 	// Propose commits a command. It fails unless this controller is the leader.
@@ -100,17 +101,18 @@ type Keeper struct {
 	transfers *semaphore.Weighted    // limits the objects that downloads hold in memory
 	forwards  *semaphore.Weighted    // limits the objects that forwarders hold in memory
 	source    atomic.Pointer[string] // the last controller to deliver an object; never nil
-	changed   atomic.Bool            // needed may be out of date
-	needed    atomic.Pointer[[]need] // bundles in use at the last tick; never nil
+	changed   atomic.Bool            // set when the needed field must be recomputed
+	needed    atomic.Pointer[[]need] // bundles of unfinished jobs and services; never nil
 	retained  atomic.Pointer[[]need] // finished jobs' results; refreshed less often; never nil
 	evicting  *semaphore.Weighted    // a lock, held from planning an eviction to using the space
 	caching   *semaphore.Weighted    // a lock, held while a cache-only bundle is fetched
-	atRisk    atomic.Int64           // bundles not on a quorum at this leader's last count
+	atRisk    atomic.Int64           // number of bundles that were not on a quorum when last checked
 
 	mu     sync.Mutex // guards the fields below
 	leases map[store.Key]lease
 	pulls  map[store.Key]*pull
-	// declined records the results that a host also stores and that did not fit here, and why.
+	// declined holds the finished jobs' results that this controller had no space to fetch, with
+	// the error for each. It lists only results that a host also stores.
 	declined map[store.Key]error
 	received map[string]*progress.Mark // see receivedFrom
 	// cacheUploads are the results that hosts have announced to this leader's cache, but not sent.
@@ -120,29 +122,33 @@ type Keeper struct {
 // lease protects a bundle from eviction between its upload and the job's submission.
 type lease struct {
 	until time.Time
-	// after is the latest job number at the last renewal. The lease is dropped when a newer job
-	// that uses the bundle finishes.
+	// after is the cluster's highest job number when the protection was last extended. If a job
+	// with a higher number uses the bundle and finishes, the expected submission has happened, so
+	// the protection ends early.
 	after uint64
 	// target is the controller that receives the upload. It is set only on the leader.
 	target string
-	// forwarder is set only on the leader, when it is itself the target of a large upload.
+	// forwarder replicates a large upload while it arrives. It is set only on the leader, and only
+	// if the leader receives the upload itself.
 	forwarder *forwarder
-	// hosts is set only on the leader, when hosts supply some of the objects.
+	// hosts tracks the objects that GPU hosts upload in place of the client. It is set only on the
+	// leader.
 	hosts hostWait
 }
 
-// need describes a bundle that this controller should store, because a job or service uses it or it
-// holds a finished job's unexpired results. It also names one job that refers to the bundle.
+// need describes a bundle that this controller should store, because a job or service uses the
+// bundle or because it contains a finished job's unexpired results. job is one of the jobs that
+// refer to the bundle.
 type need struct {
 	key       store.Key
 	job       uint64
 	results   bool          // the bundle contains the job's results
 	serves    *model.Serves // the job's service, which can outlive the job
-	outputs   bool          // the bundle includes generated files that the owner also stores
+	outputs   bool          // the bundle includes earlier results that its owner has downloaded
 	cacheOnly bool          // stored only to speed up a later upload; see bundleCache
 	value     value
 	optional  bool      // can be evicted although a job uses it; see fsm.NeededBundle.Spare
-	since     time.Time // when the results began to age; unset if value is inUse
+	since     time.Time // start of the results' retention period; unset if value is inUse
 }
 
 // New returns a Keeper. It serves requests immediately, but background repair and eviction require
@@ -208,13 +214,16 @@ func (k *Keeper) protected(ctx context.Context) (map[store.Key]bool, error) {
 	return keys, err
 }
 
-// readProtected returns, as keys, the bundles that jobs use or that a recent upload has reserved.
-// last lists the bundles that can be deleted only after a results.evict command: those marked
-// need.optional, then results that no host has, least valuable first. It uses a consistent read,
-// because the local table of a restarted or lagging controller lacks jobs.
+// readProtected returns the bundles that must not simply be deleted. keys is true for bundles that
+// jobs use or that a recent upload has reserved. last lists the bundles that can be deleted only
+// after a results.evict command, in eviction order: first those marked need.optional, then results
+// that no host has. readProtected reads the up-to-date cluster state, because the local copy on a
+// restarted or lagging controller lacks jobs.
 func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, last []store.Key, err error) {
 	keys = map[store.Key]bool{}
-	k.mu.Lock() // read k.leases first: if one has ended, its job is then in the table
+	// Read the temporary protections (k.leases) before the cluster state. If one of them ends
+	// because a job now refers to the bundle, the later read is certain to include that job.
+	k.mu.Lock()
 	for key, l := range k.leases {
 		keys[key] = time.Now().Before(l.until)
 	}
@@ -242,9 +251,9 @@ func (k *Keeper) readProtected(ctx context.Context) (keys map[store.Key]bool, la
 	return keys, append(optional, last...), nil
 }
 
-// renew extends a bundle's temporary protection from eviction (its lease). The caller must then
-// call the store's Touch or Begin, to protect the bundle from a concurrent eviction that has
-// already read the leases.
+// renew protects a bundle from eviction for another leaseTime. after is the cluster's highest job
+// number, or 0 if unknown. The caller must then call the store's Touch or Begin, to stop a
+// concurrent eviction that has already decided that the bundle is unprotected.
 func (k *Keeper) renew(key store.Key, after uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -268,7 +277,7 @@ func (k *Keeper) Applied(events []command.Event) {
 		if e.Kind == command.EventResults {
 			k.recorded(k.c.Table().Job(e.Job))
 		}
-		if e.Kind == command.EventService { // the service may have been a bundle's last user
+		if e.Kind == command.EventService { // a changed or deleted service may no longer need its bundle
 			k.changed.Store(true)
 		}
 		if e.Kind != command.EventJobQueued && e.Kind != command.EventJobPlaced && e.Kind != command.EventJobEnded {
@@ -281,7 +290,8 @@ func (k *Keeper) Applied(events []command.Event) {
 		if k.changed.Store(true); j.Bundle == nil {
 			continue
 		}
-		// Array members share a bundle, so only the highest job number needs checking.
+		// The jobs of an array share one bundle, so it is enough to check the finished job with the
+		// highest number against the bundle's temporary protection (see lease.after).
 		superseded := done != nil && done.Bundle == j.Bundle && done.Number > j.Number
 		if !j.State.Terminal() || superseded {
 			continue

@@ -66,7 +66,7 @@ func TestAFrozenControllerDelaysNoSubmit(t *testing.T) {
 func TestASlowCopyReportsItsProgress(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		b := treeOf("ann", "abcdefghijklmnopqrst")
-		c.set("c1", condition{down: true}) // unreachable for its peers, so that it forwards nothing
+		c.set("c1", condition{down: true}) // cut the leader off, so that it forwards nothing during the upload
 		c.must(c.send(b))
 		synctest.Wait()
 		c.set("c1", condition{delay: 900 * time.Millisecond})
@@ -192,7 +192,8 @@ func TestDamagedObjectsAreFetchedAgainWithoutAReader(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		b := treeOf("ann", "abc")
 		c.submit(b)
-		// No controller has a complete copy.
+		// Damage each controller's copy in a different way, so that the repair must combine partial
+		// copies.
 		c.must(os.WriteFile(c.path("c1", b, sumOf('a').String()), contents('x'), 0))
 		c.must(os.Chtimes(c.path("c1", b, sumOf('a').String()), time.Time{}, time.Unix(1, 0)))
 		c.must(os.Truncate(c.path("c2", b, sumOf('b').String()), 1))
@@ -242,7 +243,7 @@ func TestAConfirmedBundleIsNotEvictedUntilItsLeaseExpires(t *testing.T) {
 	})
 }
 
-// addAge makes the bundles of a stopped controller older.
+// addAge adds age to every bundle's saved age in the agesFile of a stopped controller.
 func (c *cluster) addAge(id string, age time.Duration) {
 	var file struct {
 		Ages map[string]map[string]int64 `json:"ages"`
@@ -270,7 +271,7 @@ func TestABundlesRetentionPeriodStartsWhenItsJobEnds(t *testing.T) {
 				c.stop(id)
 				c.addAge(id, after)
 			}
-			time.Sleep(365 * 24 * time.Hour) // simulates a clock that jumps ahead
+			time.Sleep(365 * 24 * time.Hour) // a clock that jumps ahead must not expire the bundle
 			for _, id := range c.ids() {
 				c.start(id, c.node(id).dir, condition{})
 			}
@@ -367,7 +368,7 @@ func TestARemovalWarnsOfBundlesWithoutAMajority(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		want := func(node string, starts ...string) {
 			t.Helper()
-			synctest.Wait() // let a repair tick at the same instant finish first
+			synctest.Wait() // let background repairs that are due now finish first
 			got := c.leader().RemovalWarnings(t.Context(), node)
 			if len(got) != len(starts) {
 				t.Fatalf("removal of %s: %q", node, got)

@@ -52,7 +52,7 @@ type value int8
 
 const (
 	secondCopy value = iota - 3 // a host also stores the files
-	lastSave                    // like lastCopy, but from an rc save that newer results supersede
+	lastSave                    // no host has the files, but they are from rc save and the job has newer ones
 	lastCopy                    // no host has the results any more
 	inUse                       // an unfinished job needs it; the zero value
 )
@@ -61,8 +61,9 @@ const (
 // marks the bundle as used, so that a concurrent eviction based on older cluster state skips it.
 func (k *Keeper) CheckBundle(ctx context.Context, owner string, id bundle.Sum) error {
 	key := keyOf(owner, id)
-	// Check the owner's storage limit here: followers that do not enforce it may still store the
-	// bundle.
+	// Fail if the leader declined the bundle because it exceeds the owner's storage limit. The
+	// quorum check below is not enough, because followers may have stored the bundle without
+	// enforcing that limit.
 	if errors.Is(k.whyDeclined(key), store.ErrShare) {
 		return fmt.Errorf("%w: they are beyond the share of their owner; keep them on the host", api.ErrBundleMissing)
 	}
@@ -82,11 +83,12 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 	_, share := k.c.Table().Settings().BundleLimits()
 	from := reserveFrom
 	if k.hasCandidates() {
-		// Reserve space on the followers even for a small bundle. A follower that is full of such
-		// results must refuse now, while this function can still evict some.
+		// Reserve space on the followers even for a small bundle. If a follower is full of
+		// protected results, it must report that now, while this function can still evict some of
+		// them.
 		from = 1
 	}
-	// First try without evicting any last copies.
+	// First try without evicting any results that exist only on the controllers.
 	missing, err := k.begin(ctx, owner, manifest, terms{share: share}, from)
 	if !errors.Is(err, api.ErrBundleShare) && !errors.Is(err, api.ErrBundleNoRoom) {
 		return missing, err
@@ -103,16 +105,17 @@ func (k *Keeper) BeginNeededBundle(ctx context.Context, owner string, manifest [
 		return nil, err
 	}
 	missing, err = k.begin(ctx, owner, manifest, terms{share: share}, from)
-	// If the owner's protected results already exceeded the storage limit (share), Plan frees only
-	// as much as the new bundle adds, so retry without that limit.
+	// If the owner's protected results already exceeded the owner's storage limit, for example
+	// because the limit was lowered, the eviction freed only as much as the new bundle adds. The
+	// owner is then still over the limit, so retry without it.
 	if errors.Is(err, api.ErrBundleShare) {
 		return k.begin(ctx, owner, manifest, terms{}, from)
 	}
 	return missing, err
 }
 
-// hasCandidates reports whether any protected bundle can be given up as a last resort to free
-// space.
+// hasCandidates reports whether BeginNeededBundle has anything to evict as a last resort: results
+// that no host has, or bundles marked need.optional.
 func (k *Keeper) hasCandidates() bool {
 	if retained := *k.retained.Load(); len(retained) > 0 && retained[len(retained)-1].value > secondCopy {
 		return true
@@ -128,7 +131,8 @@ func (k *Keeper) plan(ctx context.Context, key store.Key, manifest []byte, share
 	ask := func(ctx context.Context, m member) ([]store.Key, error) {
 		return m.plan(ctx, key, manifest, terms{share: share})
 	}
-	// If a plan requires evictions, wait for slower controllers, which may need fewer.
+	// Stop waiting for responses once a majority has accepted or failed, unless a controller would
+	// have to evict something. In that case, a slower controller may need fewer evictions.
 	enough := func(all []response[[]store.Key]) bool {
 		decided := max(accepted(all), len(all)-accepted(all)) >= majority(len(voters))
 		return decided && !slices.ContainsFunc(all, func(r response[[]store.Key]) bool { return len(r.value) > 0 })
@@ -146,8 +150,8 @@ func (k *Keeper) plan(ctx context.Context, key store.Key, manifest []byte, share
 	return slices.Concat(plans[:majority(len(voters))]...), true
 }
 
-// giveUp removes the given bundles (last copies, and those marked need.optional) from the cluster
-// state. Only then can the controllers delete them.
+// giveUp records in the cluster state that the given bundles are evicted. They are results that no
+// host has, or bundles marked need.optional. The controllers may delete them only after that.
 func (k *Keeper) giveUp(ctx context.Context, victims []store.Key) error {
 	byOwner := map[store.Owner][]string{}
 	for _, key := range victims {
@@ -165,8 +169,8 @@ func (k *Keeper) giveUp(ctx context.Context, victims []store.Key) error {
 	return nil
 }
 
-// whyDeclined returns why this controller declined to fetch results that a host also stores, or
-// nil.
+// whyDeclined returns the error with which this controller failed, for lack of space, to fetch
+// results that a host also stores. It returns nil for any other bundle.
 func (k *Keeper) whyDeclined(key store.Key) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

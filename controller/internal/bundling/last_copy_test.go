@@ -55,8 +55,8 @@ func (c *cluster) finish(user, letters string, retained fsm.KeptBundle) tree {
 	return b
 }
 
-// beginNeeded calls BeginNeededBundle and expects the error want. It then checks that the lease
-// table retains the results of exactly the given jobs.
+// beginNeeded calls BeginNeededBundle and expects the error want. It then checks that exactly the
+// given jobs still have results in the cluster state, so that all others were evicted.
 func (c *cluster) beginNeeded(b tree, want error, jobs ...uint64) {
 	c.t.Helper()
 	_, err := c.leader().BeginNeededBundle(c.t.Context(), b.owner, b.manifest)

@@ -10,8 +10,9 @@ import (
 	"rcd/internal/progress"
 )
 
-// member is the interface to one controller's bundle store, local or remote. Rejections wrap an
-// error from package store or bundle.ErrInvalid. Any other error is treated as no response.
+// member is the interface to one controller's bundle store, local or remote. If the controller
+// declines a request, the error wraps bundle.ErrInvalid or an error from package store. Callers
+// treat any other error as if the controller had not responded.
 type member interface {
 	// begin starts an upload, temporarily protects the bundle from eviction, and returns the
 	// checksums of the missing objects.
@@ -24,7 +25,8 @@ type member interface {
 	get(ctx context.Context, key store.Key, sum bundle.Sum) ([]byte, error)
 	// keep extends a bundle's protection from eviction, and reports how much of it is on disk.
 	keep(ctx context.Context, key store.Key, o terms) (keepState, error)
-	// cache starts fetching a bundle into free disk space in the background.
+	// cache starts fetching a bundle in the background, in case a later submission contains the
+	// same files. To make room, it evicts only other bundles that were fetched for that reason.
 	cache(ctx context.Context, key store.Key, from string) error
 	// count returns how much the controller has of each bundle, without reading its disk.
 	count(ctx context.Context, keys []store.Key) ([]holding, error)
@@ -34,19 +36,22 @@ type member interface {
 	plan(ctx context.Context, key store.Key, manifest []byte, o terms) ([]store.Key, error)
 }
 
-// terms holds the options for begin, keep and plan.
+// terms holds the options for the begin, keep and plan methods of member.
 type terms struct {
 	after uint64 // the leader's latest job number; see lease.after
 	share int64  // the owner's storage limit in bytes, or 0 for none
-	// from, if set, makes keep fetch missing objects, trying this node first, and wait up to
-	// storeWait for them.
+	// from, if set, is a controller's ID. The keep method then fetches missing objects, trying that
+	// controller first, and waits up to storeWait for them.
 	from string
-	// unhurried makes keep fetch slowly, to leave bandwidth for the job's host. It is set when a
-	// quorum already has nearly the whole bundle.
+	// unhurried makes the keep method fetch slowly, to leave bandwidth for the host that downloads
+	// the bundle to run the job. It is set when a quorum already has nearly the whole bundle.
 	unhurried bool
-	// noLease makes keep check the bundle without extending its protection from eviction.
+	// noLease makes the keep method check the bundle without extending its protection from
+	// eviction.
 	noLease bool
-	// optional makes begin evict only bundles that are marked to go first; see store.Store.Demote.
+	// optional marks a best-effort upload. The begin method then makes room only by evicting
+	// bundles that are first in line for eviction, such as superseded results; see
+	// store.Store.Demote.
 	optional bool
 }
 
@@ -69,7 +74,8 @@ const (
 	holdsNoRoom // the controller had no space for results that a host also stores
 )
 
-// storeWait is how long keep waits for a bundle that is being fetched.
+// storeWait is how long member.keep waits for a bundle's download before it reports partial
+// progress.
 const storeWait = 2 * time.Second
 
 func (k *Keeper) member(node string) member {
@@ -168,7 +174,7 @@ func (l local) keep(ctx context.Context, key store.Key, o terms) (keepState, err
 	} else {
 		p := l.k.startPull(s, need{key: key}, o.from, 1)
 		if !o.unhurried {
-			p.workers.Store(pullWorkers) // also speeds up a running low-priority pull
+			p.workers.Store(pullWorkers) // also speeds up a slow download that was already running
 		}
 		wait := time.NewTimer(storeWait)
 		defer wait.Stop()
@@ -177,7 +183,8 @@ func (l local) keep(ctx context.Context, key store.Key, o terms) (keepState, err
 			stored, err = p.err == nil, p.err
 		case <-wait.C:
 			if p.moved.Left(storeWait) > 0 {
-				// Report progress explicitly, because Have counts only complete objects.
+				// Data is still arriving, so tell the caller. The returned keepState.Have may not
+				// show that, because it counts only complete objects.
 				progress.Report(ctx)
 			}
 		case <-ctx.Done():

@@ -261,9 +261,10 @@ type response[T any] struct {
 }
 
 // askAll calls ask concurrently for each node and collects the responses in the order received. It
-// returns when all nodes have responded, when enough (if not nil) returns true, or when there is no
-// progress for the duration within. Nodes that have not responded are listed last, with errSilent.
-// Their requests continue in the background, so slow controllers still do the work.
+// returns when all nodes have responded, when the callback enough (which may be nil) returns true,
+// or when no request has made progress for the timeout given by within. Nodes that have not
+// responded are listed last, with errSilent. Their requests continue in the background, so slow
+// controllers still do the work.
 func askAll[T any](ctx context.Context, k *Keeper, nodes []string, within time.Duration,
 	ask func(context.Context, member) (T, error), enough func([]response[T]) bool,
 ) (all []response[T]) {

@@ -14,7 +14,9 @@ import (
 // Purge implements api.PurgeBackend. It deletes an owner's stored files from all controllers,
 // except those that other jobs and services use.
 func (k *Keeper) Purge(ctx context.Context, owner string, ids []string, users []fsm.BundleUser) (left wire.Purge) {
-	// Preserve the bundles of other jobs and services, and report which of those still hold files.
+	// Preserve the bundles of the jobs and services in users. Report a job or service under
+	// SameFiles if it shares a bundle that was to be deleted, or under OtherFiles if it has other
+	// stored bundles.
 	keep := map[store.Key]bool{}
 	own, s := keysNamed(owner, ids), k.store.Load()
 	for _, user := range users {
@@ -31,8 +33,8 @@ func (k *Keeper) Purge(ctx context.Context, owner string, ids []string, users []
 	own = slices.DeleteFunc(own, func(key store.Key) bool { return keep[key] })
 	ask := func(ctx context.Context, m member) ([]holding, error) {
 		keys := slices.Collect(maps.Keys(keep))
-		// Send only the keys that this controller stores. The job history can refer to more bundles
-		// than fit in one purge request.
+		// Of the bundles to preserve, list only those that the controller m stores. The job history
+		// can refer to more bundles than fit in one purge request.
 		held, err := m.count(ctx, keys)
 		if err != nil {
 			return nil, err
@@ -71,9 +73,10 @@ func (l local) purge(ctx context.Context, owner store.Owner, keep []store.Key) e
 	if err != nil {
 		return err
 	}
-	// A job may have stored results since keep was computed. Collect the unprotected bundles first,
-	// without deleting any, and only then read the cluster state. An upload's temporary protection
-	// ends when its results are recorded, so such results are certain to appear in that read.
+	// A job may have stored results since the leader computed keep, and those must survive. So
+	// first collect the unprotected bundles, without deleting any, and only then read the cluster
+	// state. A new upload stays protected until the cluster state refers to it, so it is either not
+	// collected or found by that read.
 	chosen := map[store.Key]bool{}
 	if err := s.Delete(ctx, func(key store.Key) bool {
 		chosen[key] = key.Owner == owner && !slices.Contains(keep, key)

@@ -16,14 +16,14 @@ import (
 
 const (
 	tick        = time.Second      // how often to check for work
-	rescanEvery = time.Minute      // how often to relist the bundles in use if nothing changed
+	rescanEvery = time.Minute      // how often to reread the bundles in use, even without an event
 	sweepEvery  = 10 * time.Second // how often to look for bundles to evict
 	touchEvery  = time.Hour        // how often to save the last-use time of bundles in use
-	retryLast   = 15 * time.Second // maximum backoff after a failed repair
-	retrySecond = 10 * time.Minute // maximum backoff for results that a host also stores
+	retryLast   = 15 * time.Second // maximum backoff after failing to fetch a missing bundle
+	retrySecond = 10 * time.Minute // replaces retryLast for results that a host also stores
 
-	// scrubBytes is the budget for checksum verification per tick. Each object that is examined
-	// costs lookBytes, even if it is not read.
+	// scrubBytes is how many bytes of stored bundles are checked for corruption per tick. Each
+	// object that is examined also counts as lookBytes, even if its contents are not read.
 	scrubBytes = 16 << 20
 	lookBytes  = 16 << 10
 )
@@ -84,7 +84,9 @@ func (t *tracker) step(ctx context.Context) {
 	if s == nil {
 		return
 	}
-	// A bundle's retention period starts when a job last needed it.
+	// A bundle's retention period starts when a job last needed it, so the loop below updates the
+	// last-use time of each bundle that is no longer needed. Every touchEvery, the map stays empty,
+	// so that bundles that are still needed are updated too.
 	still := map[store.Key]bool{}
 	if !isDue(&t.touched, touchEvery) {
 		for _, n := range now {
@@ -97,7 +99,8 @@ func (t *tracker) step(ctx context.Context) {
 		case k.replaced(n):
 			s.Demote(n.key)
 		case n.outputs:
-			// The owner has a local copy of these generated files, so evict them first.
+			// The bundle includes earlier results that its owner has already downloaded, so evict
+			// it first.
 			s.Touch(n.key)
 			s.Demote(n.key)
 		default:
@@ -203,8 +206,9 @@ func (r *repairer) lacking(s *store.Store) (list []need) {
 	return list
 }
 
-// fetch tries to download the missing bundles listed in due. It limits the time spent on results of
-// finished jobs, so that they cannot hold up bundles that active jobs need.
+// fetch tries to download the missing bundles listed in due. It stops starting downloads of
+// finished jobs' results after sweepEvery, so that they cannot hold up bundles that unfinished jobs
+// need.
 func (r *repairer) fetch(ctx context.Context, s *store.Store, due []need) {
 	k := r.k
 	others := slices.DeleteFunc(k.c.Members(), func(node string) bool { return node == k.config.NodeID })
@@ -236,7 +240,8 @@ func (r *repairer) fetch(ctx context.Context, s *store.Store, due []need) {
 	}
 }
 
-// report raises this controller's storage alarm, or clears it if err is nil.
+// report raises the alarm that this controller cannot store job files. It clears the alarm instead
+// if err is nil, ctx has ended, or the controller's space limit for bundles is zero.
 func (r *repairer) report(ctx context.Context, err error) {
 	k := r.k
 	if err == nil || ctx.Err() != nil || *k.limit.Load() == (copies.Limit{}) {

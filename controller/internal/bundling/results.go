@@ -12,9 +12,9 @@ import (
 
 var errFewResponses = errors.New("too few controllers have responded")
 
-// MissingBundles implements api.ResultsBackend. It returns the IDs of which no responding
-// controller has a complete copy. If there are any, but fewer controllers responded than a quorum
-// needs, it fails instead.
+// MissingBundles implements api.ResultsBackend. It returns the bundles in ids of which no
+// responding controller has a complete copy. If fewer than a quorum responded, it returns an error
+// rather than declare any bundle missing.
 func (k *Keeper) MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) (missing []bundle.Sum, err error) {
 	asked := make([]need, len(ids))
 	for i, id := range ids {

@@ -15,7 +15,8 @@ func resultsOf(user, letters string) tree {
 	return treeWith(bundle.Manifest{Results: true}, user, letters)
 }
 
-// save uploads and records the results of a job, and waits until all controllers have noticed that.
+// save uploads b, records it as the job's results in the cluster state, and waits until all
+// controllers have reread that state.
 func (c *cluster) save(job uint64, b tree) {
 	c.t.Helper()
 	c.must(c.upload(b))
@@ -61,7 +62,8 @@ func TestAJobThatSavesOftenDisplacesOnlyItsOwnVersions(t *testing.T) {
 		}
 		c.on(final, "c1", "c2", "c3")
 
-		// The latest version is not evicted until the next one is recorded.
+		// A save that exceeds the owner's limit must fail rather than evict the running job's
+		// latest results.
 		c.wantError(c.upload(resultsOf("ann", "ijklmn")), api.ErrBundleShare)
 		c.on(resultsOf("ann", "gh"), "c1", "c2", "c3")
 		c.submit(treeOf("ann", "ijklmn"))

@@ -32,16 +32,18 @@ func (k *Keeper) BeginBundle(ctx context.Context, owner string, manifest []byte)
 
 var _ api.SpareBackend = (*Keeper)(nil)
 
-// BeginSpareBundle implements api.SpareBackend. It starts a best-effort upload that must leave room
-// for leave bytes of the owner's results. It reserves space on all voters immediately, because a
-// voter that fetched the bundle later would evict other bundles to fit it.
+// BeginSpareBundle implements api.SpareBackend. It starts a best-effort upload. leave is how many
+// bytes must remain available for the owner's other results afterwards. The voters are asked to
+// reserve space immediately, because a voter that fetched the bundle later would evict other
+// bundles to fit it.
 func (k *Keeper) BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) ([]bundle.Sum, error) {
 	_, share := k.c.Table().Settings().BundleLimits()
 	return k.begin(ctx, owner, manifest, terms{share: max(share-2*leave, 1), optional: true}, 1) // results may use half of the owner's limit
 }
 
-// begin starts an upload using o.share and o.optional, and returns the missing objects. If the
-// number of missing objects is at least from, it also reserves space on the voters.
+// begin starts an upload and returns the missing objects. Of the options in o, it uses only share
+// and optional. from is a threshold: if at least that many objects are missing, begin also reserves
+// space on the voters.
 func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o terms, from int) ([]bundle.Sum, error) {
 	m, err := bundle.DecodeManifest(manifest)
 	if err != nil {
@@ -69,7 +71,7 @@ func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o ter
 		}
 	}
 	var hosts hostWait
-	if target == k.config.NodeID && !m.Results { // saving results must not wait for a user's download
+	if target == k.config.NodeID && !m.Results { // only submissions wait for hosts; saving results must not
 		missing, hosts = k.leaveToHosts(key, missing)
 	}
 	k.renew(key, table.LastJob())
@@ -128,13 +130,14 @@ func accepted[T any](all []response[T]) (n int) {
 	return n
 }
 
-// isRefused reports whether no quorum accepted a bundle and at least one voter lacked space.
+// isRefused reports whether an upload has failed for lack of space: fewer than a quorum accepted
+// it, and at least one voter was full or found the owner's storage limit exceeded.
 func isRefused[T any](all []response[T]) bool {
 	return accepted(all) < majority(len(all)) && slices.ContainsFunc(all, func(r response[T]) bool { return isRefusal(r.err) })
 }
 
-// refuse ends a rejected upload's protection from eviction on this controller, and combines the
-// voters' reasons into an error for the user.
+// refuse handles an upload that no quorum had space for. It ends the bundle's protection from
+// eviction on this controller, and combines the voters' errors into one error for the user.
 func refuse[T any](ctx context.Context, k *Keeper, key store.Key, all []response[T]) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -178,7 +181,7 @@ func (k *Keeper) target(key store.Key) string {
 	return k.config.NodeID
 }
 
-// forwarderOf returns the forwarder of an upload, or nil.
+// forwarderOf returns the forwarder that is replicating a bundle's upload to other voters, or nil.
 func (k *Keeper) forwarderOf(key store.Key) *forwarder {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -187,7 +190,9 @@ func (k *Keeper) forwarderOf(key store.Key) *forwarder {
 
 var errBeginAgain = fmt.Errorf("%w; upload them again", api.ErrBundleMissing)
 
-// PutBundleObject implements api.BundleBackend.
+// PutBundleObject implements api.BundleBackend. It stores one object on the controller that was
+// chosen to receive the upload, and queues the object for replication if the upload has a
+// forwarder.
 func (k *Keeper) PutBundleObject(ctx context.Context, owner string, id, sum bundle.Sum, object []byte) error {
 	key := keyOf(owner, id)
 	switch err := k.member(k.target(key)).put(ctx, key, sum, object); {
@@ -202,7 +207,7 @@ func (k *Keeper) PutBundleObject(ctx context.Context, owner string, id, sum bund
 	case errors.Is(err, bundle.ErrInvalid), ctx.Err() != nil:
 		return err
 	}
-	return errBeginAgain // restarting picks another target if this one is full or down
+	return errBeginAgain // a new upload goes to another controller if this one is full or down
 }
 
 // StoreBundle implements api.BundleBackend. It replicates a finished upload to a quorum, and
@@ -235,7 +240,7 @@ func (k *Keeper) StoreBundle(ctx context.Context, owner string, id bundle.Sum) (
 	if isRefused(all) {
 		return api.BundleProgress{}, refuse(ctx, k, key, all)
 	}
-	// Report the progress that a quorum has reached.
+	// Report the largest number of bytes that a majority of the voters have all stored.
 	have := []int64{0}
 	for _, r := range all {
 		have = append(have, r.value.Have)
@@ -257,8 +262,9 @@ func (k *Keeper) ConfirmBundle(ctx context.Context, owner string, id bundle.Sum)
 	return 0, errBeginAgain
 }
 
-// keepOn asks the given controllers to keep a bundle (see member.keep). It returns as soon as a
-// majority of them have stored it, or else when all have responded or timed out.
+// keepOn asks the given controllers to protect a bundle from eviction and to report how much of it
+// they store (see member.keep). It returns as soon as a majority of them have the whole bundle, or
+// else when all have responded or timed out.
 func (k *Keeper) keepOn(ctx context.Context, nodes []string, key store.Key, o terms) []response[keepState] {
 	return askAll(ctx, k, nodes, askWithin,
 		func(ctx context.Context, m member) (keepState, error) { return m.keep(ctx, key, o) },
