@@ -10,15 +10,16 @@ import (
 
 const (
 	// attemptAwait is the timeout of AwaitAttempt. It is short because another job may be waiting
-	// for the devices. A copy that already streams the logs needs only milliseconds, and one that a
-	// new leader has yet to start needs a copyTick.
+	// for the GPUs. Logs that are already being streamed are complete within milliseconds, and a
+	// newly elected leader starts copying within one copyTick.
 	attemptAwait = 3 * time.Second
 	attemptPoll  = 5 * time.Millisecond
 )
 
-// AwaitAttempt waits briefly for the logs of a job's current run (attempt) to be copied if the job
-// may be requeued after outcome o, and otherwise returns immediately. Call it before proposing the
-// outcome, because afterwards the cluster state no longer names the host that has the last lines.
+// AwaitAttempt waits briefly until the logs of a job's current run (attempt) have been copied from
+// its host. o says how the run ended; if the job cannot be requeued after that, AwaitAttempt
+// returns immediately. Call it before proposing o, because once the job is requeued, the cluster
+// state no longer names the host that has the last lines.
 func (k *Copier) AwaitAttempt(ctx context.Context, o model.Outcome) {
 	store, row := k.store.Load(), k.c.View().Job(o.Job)
 	if store == nil || row == nil {
@@ -35,7 +36,7 @@ func (k *Copier) AwaitAttempt(ctx context.Context, o model.Outcome) {
 	defer cancel()
 	pause := attemptPoll
 	if row.State == model.JobRunning {
-		k.start(o.Job) // wakes the copy if it is backing off
+		k.start(o.Job) // wakes the goroutine that copies the logs, if it is waiting to retry
 	}
 	for store.Stopped() == "" {
 		if state, _ := store.State(o.Job); state.Length >= int64(o.OutputLength) {
@@ -54,8 +55,8 @@ func (k *Copier) AwaitAttempt(ctx context.Context, o model.Outcome) {
 	}
 }
 
-// mayReturn reports whether a job might be requeued after an outcome. This is only a prediction,
-// because the state machine makes the decision.
+// mayReturn reports whether a job might return to the queue after its run ends as o describes. This
+// is only a prediction, because the state machine makes the decision.
 func mayReturn(row *model.Job, o model.Outcome) bool {
 	if row.KillRequested && row.KillCause.Returns() {
 		return true

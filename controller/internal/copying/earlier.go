@@ -19,8 +19,8 @@ import (
 // earlier attempt reads that attempt's logs from the other controllers' partial copies. The leader
 // can also read them from the hosts that ran the last model.MaxAttempts attempts.
 
-// errEnough stops readPart at a missing byte range, at the end of the source's copy of the logs, or
-// at the last requested offset.
+// errEnough makes readPart stop receiving logs. That happens at a missing byte range, at the end of
+// the sender's data, or at the last requested offset.
 var errEnough = errors.New("end of the wanted output in the copy")
 
 // ReadEarlier reads the logs of a job's earlier attempts in the byte range [from, to) from other
@@ -44,8 +44,8 @@ func (k *Copier) ReadEarlier(ctx context.Context, row *model.Job, from, to int64
 		}
 	}
 	for _, a := range row.Earlier {
-		// Skip attempts that reported no exit code. Their hosts' log files can extend past the
-		// offset at which the next attempt continued.
+		// Skip runs that reported no exit code, as when their host was lost. Such a host's log file
+		// can extend past the offset at which the next run continued, so the two would overlap.
 		if a.ExitCode == nil || len(a.Devices) == 0 || next >= to {
 			continue
 		}
@@ -58,15 +58,16 @@ func (k *Copier) ReadEarlier(ctx context.Context, row *model.Job, from, to int64
 	return next
 }
 
-// servesAttempts reports whether a device's host can send the logs of an earlier attempt
-// (wire.StreamOpen.Attempt). That requires the same agent protocol version as job results, so it
-// checks for support of results.
+// servesAttempts reports whether a device's host can send the logs of a job's earlier run
+// (wire.StreamOpen.Attempt). That feature needs the same agent protocol version as job results, so
+// the function asks whether the host could run a job that has results.
 func (k *Copier) servesAttempts(device string) bool {
 	d := k.c.View().Device(device)
 	return d != nil && scheduler.Supports(d, &model.JobSpec{Results: []string{"."}})
 }
 
-// readPart does the work of ReadEarlier for a single source.
+// readPart reads the byte range [from, to) of a job's logs from the one controller or host that
+// open connects to, and passes the data to sink. It returns the first offset that it did not read.
 func readPart(ctx context.Context, from, to int64, sink relay.Sink, open func(context.Context) (relay.Conn, error)) (next int64) {
 	dialing, cancel := progress.WithTimeout(ctx, DialWithin)
 	conn, err := open(dialing)
@@ -90,9 +91,10 @@ func readPart(ctx context.Context, from, to int64, sink relay.Sink, open func(co
 	return next
 }
 
-// EarlierEnd returns the end offset to pass to ReadEarlier if the job's host has not reported where
-// the current attempt's logs begin. For a job without a host there is no limit, because the length
-// of a lost attempt's logs is unknown.
+// EarlierEnd returns the offset at which the logs of a job's earlier runs end. Pass it to
+// ReadEarlier if the job's host has not reported where the current run's logs begin. For a job
+// without a host it returns math.MaxInt64, because a run whose host was lost left logs of unknown
+// length.
 func EarlierEnd(row *model.Job) int64 {
 	if row.Host == "" {
 		return math.MaxInt64
@@ -100,8 +102,8 @@ func EarlierEnd(row *model.Job) int64 {
 	return int64(row.OutputStart)
 }
 
-// needsEarlier reports whether logs of a job's earlier attempts remain to be copied. It replaces
-// needsCopy for a job without a host, which is either queued or ended while it was queued.
+// needsEarlier reports whether logs of a job's earlier runs remain to be copied. It is used instead
+// of needsCopy for a job without a host, which is either queued or ended while it was queued.
 func needsEarlier(store *copies.Store, row *model.Job) bool {
 	if row.Attempt == 0 {
 		return false
@@ -116,8 +118,8 @@ func needsEarlier(store *copies.Store, row *model.Job) bool {
 	return held || !row.State.Terminal() || store.Fits(row.FinishedAtMS, int64(row.OutputStart))
 }
 
-// fetchEarlier copies the logs of a job's earlier attempts. It replaces fetch for a job that
-// currently has no host.
+// fetchEarlier copies the logs of a job's earlier runs, and reports whether it received any data.
+// It is used instead of fetch for a job that currently has no host.
 func (k *Copier) fetchEarlier(ctx context.Context, store *copies.Store, row *model.Job) (progress bool, err error) {
 	// A log copy is tagged with the number of the GPU allocation (lease) that produced it. An
 	// existing copy keeps its number, so that the next attempt appends to it. A new copy gets the
@@ -145,7 +147,8 @@ func (k *Copier) takeGap(ctx context.Context, w *copies.Writing, row *model.Job,
 	return w.Take(ctx, gap)
 }
 
-// paced returns a sink that writes to a copy at up to copyRate.
+// paced returns a sink that writes logs to w. All of the controller's log copies together are
+// limited to copyRate bytes per second.
 func (k *Copier) paced(w *copies.Writing) relay.Sink {
 	return relay.SinkFunc(func(ctx context.Context, record relay.Record) error {
 		data, _ := record.(relay.Data)

@@ -10,17 +10,18 @@ import (
 // separate lanes, because a running job keeps its slot even while it prints nothing, which must not
 // delay the logs of finished jobs.
 type lane struct {
-	slots   chan struct{} // one value for each attempt in progress
+	slots   chan struct{} // semaphore; holds one value for each copy in progress
 	waiting atomic.Int64  // number of copies waiting for a slot
-	retry   chan struct{} // full until the next retry may begin
+	retry   chan struct{} // rate limiter; holds a value until the next retry may begin
 }
 
 func newLane(slots int) *lane {
 	return &lane{slots: make(chan struct{}, slots), retry: make(chan struct{}, 1)}
 }
 
-// acquire waits for a slot. A retry first waits for the lane's rate limit on retries. acquire
-// returns false without a slot if changed is signaled first or ctx is canceled.
+// acquire waits until the caller may start copying a job's logs, and then the caller must call
+// release. If retry is true, acquire also enforces the limit of maxRetries per second. It returns
+// false, with nothing to release, if changed is signaled first or ctx is canceled.
 func (l *lane) acquire(ctx context.Context, changed <-chan struct{}, retry bool) bool {
 	if retry {
 		select {

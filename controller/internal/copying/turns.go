@@ -17,9 +17,9 @@ import (
 // lengths in each heartbeat, and the leader reports the lengths of its copies to each follower.
 
 const (
-	// maxFollowed is the most running jobs whose logs are streamed continuously. Up to this number,
-	// a job waits at most copyTurn for a free connection, which is no longer than it would wait if
-	// the logs were copied in rotation.
+	// maxFollowed is the most running jobs for which a controller streams logs continuously. With
+	// more jobs, it polls their logs in rotation. Up to this number, a job waits at most copyTurn
+	// for one of the maxCopying connections, which is no longer than it would wait in the rotation.
 	maxFollowed = 2 * maxCopying
 	// maxTurns is how many jobs' logs the leader polls per copyTick. It limits the CPU time spent
 	// on copying, while still serving each of 1,000 printing jobs every 10 s.
@@ -32,9 +32,9 @@ type runningJob struct {
 	row *model.Job
 }
 
-// Lengths returns the length of each running job's log copy, which followers pass to
-// SetLeaderLengths. It omits empty copies, and returns nil if logs are streamed continuously rather
-// than copied in rotation.
+// Lengths returns how many bytes of each running job's logs this controller has copied. The leader
+// sends the result to its followers, which pass it to SetLeaderLengths. Lengths omits jobs with
+// nothing copied, and returns nil if logs are streamed continuously rather than polled in rotation.
 func (k *Copier) Lengths() []api.CopyLength {
 	store, jobs := k.store.Load(), k.inTurns.Load()
 	if store == nil || jobs == nil {
@@ -64,14 +64,15 @@ func (k *Copier) SetLeaderLengths(lengths []api.CopyLength) {
 	k.leaderLengths.Store(&byJob)
 }
 
-// takesTurns reports whether a job's logs are copied in turns rather than streamed.
+// takesTurns reports whether a job's logs are polled in rotation with those of other running jobs,
+// rather than streamed continuously.
 func (k *Copier) takesTurns(row *model.Job) bool {
 	return row.State == model.JobRunning && k.inTurns.Load() != nil
 }
 
-// planTurns decides whether running jobs' logs are streamed or copied in rotation, and in the
-// latter case picks the jobs for this copyTick. returned contains the hosts that have just
-// reconnected.
+// planTurns runs once per copyTick. It decides whether running jobs' logs are streamed or polled in
+// rotation, and in the latter case picks the jobs to poll now. returned contains the hosts that
+// have just reconnected.
 func (k *Copier) planTurns(store *copies.Store, returned map[string]bool) {
 	jobs, leads, ofLeader := k.runningJobs(), k.c.Leader().Self, k.leaderLengths.Load()
 	switch {
@@ -79,17 +80,18 @@ func (k *Copier) planTurns(store *copies.Store, returned map[string]bool) {
 		k.setInTurns(nil)
 	case leads && len(jobs) > maxFollowed:
 		k.setInTurns(&jobs)
-		k.leaderLengths.Store(&map[uint64]int64{}) // after losing leadership, keep taking turns until the next leader reports
+		k.leaderLengths.Store(&map[uint64]int64{}) // non-nil, so that polling continues if leadership is lost
 		grantTurns(k.dueOnLeader(store, jobs, returned), maxTurns)
 	case !leads && ofLeader != nil:
 		k.setInTurns(&jobs)
-		grantTurns(dueOnFollower(store, jobs, *ofLeader), 2*maxTurns) // to catch up with the leader
+		grantTurns(dueOnFollower(store, jobs, *ofLeader), 2*maxTurns) // twice the leader's rate, to catch up
 	default:
 		k.setInTurns(nil)
 	}
 }
 
-// grantTurns starts a round of log copying for the n jobs that have waited longest. It sorts due.
+// grantTurns picks the n jobs in due whose logs were polled least recently, and signals each job's
+// goroutine to poll now. It sorts due in place.
 func grantTurns(due []runningJob, n int) {
 	slices.SortFunc(due, func(a, b runningJob) int { return a.lastTurn.Compare(b.lastTurn) })
 	for _, j := range due[:min(len(due), n)] {
@@ -98,8 +100,9 @@ func grantTurns(due []runningJob, n int) {
 	}
 }
 
-// setInTurns stores the jobs whose logs are copied in rotation, or nil to stream all logs.
-// Switching between the two modes wakes the copies that are waiting to run.
+// setInTurns stores the jobs whose logs are polled in rotation, or nil to stream all logs. When the
+// mode changes, it signals the goroutine that copies each running job's logs, so that none keeps
+// waiting under the old mode.
 func (k *Copier) setInTurns(jobs *[]runningJob) {
 	if before := k.inTurns.Swap(jobs); (before == nil) == (jobs == nil) {
 		return
@@ -134,7 +137,7 @@ func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned ma
 		if j.awaitsLength(now, returned[j.row.Host], reported) {
 			continue
 		}
-		first := reported && !j.hadTurn // without a length, wait: the first heartbeat may bring one
+		first := reported && !j.hadTurn // poll a new job at once, but only if its log length is known
 		if !first && now.Sub(j.lastTurn) < copyTurn {
 			continue
 		}
@@ -148,10 +151,11 @@ func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned ma
 	return due
 }
 
-// awaitsLength reports whether to delay a job's turn because its host has just reconnected and may
-// still report the log length. Without the delay, every host would open a session for log data
-// after a failover. Further reconnects do not extend the delay, and the job keeps its place in
-// line, because copies matter most for a host with an unstable connection.
+// awaitsLength reports whether to postpone polling a job's logs because its host has just
+// reconnected (returned) and has not yet sent the log length (reported). Without this delay of up
+// to copyTurn, every host would be asked for logs after a leader change, even if it had nothing
+// new. Further reconnects do not extend the delay, and the job keeps its place in the rotation,
+// because copying logs matters most for a host with an unstable connection.
 func (t *task) awaitsLength(now time.Time, returned, reported bool) bool {
 	switch {
 	case reported:
@@ -172,7 +176,8 @@ func dueOnFollower(store *copies.Store, jobs []runningJob, ofLeader map[uint64]i
 	return due
 }
 
-// isBehind reports whether the copy of a job's current attempt lacks any of the first length bytes.
+// isBehind reports whether this controller still has to copy some of the first length bytes of a
+// job's logs. That includes a local copy that is damaged or dates from an earlier run of the job.
 func isBehind(store *copies.Store, row *model.Job, length int64) bool {
 	if length == 0 {
 		return false
@@ -190,8 +195,8 @@ func (k *Copier) grantTurn(job uint64) {
 	}
 }
 
-// awaitTurn waits until it is this job's turn to have its logs copied. It returns false if the job
-// changes first, or if ctx ends.
+// awaitTurn waits until the job is selected to have its logs polled (see grantTurns). It returns
+// false if the job changes first, or if ctx ends.
 func (t *task) awaitTurn(ctx context.Context) bool {
 	select {
 	case <-t.turn:
@@ -202,7 +207,8 @@ func (t *task) awaitTurn(ctx context.Context) bool {
 	return false
 }
 
-// signal sends to a channel with room for one value, unless it is full.
+// signal notifies the receiver of c without blocking. c has capacity 1, so signals that are not yet
+// received merge into one.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

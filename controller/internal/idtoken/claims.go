@@ -43,7 +43,8 @@ func (c claims) is(name, value string) bool {
 	return slices.Equal(values, []string{value})
 }
 
-// overflows reports whether the issuer has left out a claim because of its size.
+// overflows reports whether the identity provider has left out a claim because it has too many
+// values, as Microsoft Entra does for a user with many groups.
 func (c claims) overflows(name string) bool {
 	if c.object("_claim_names")[name] != nil {
 		return true
@@ -88,9 +89,9 @@ func (s sources) values(name string) (_ []string, err error) {
 	return values, nil
 }
 
-// name returns the user's name. Unless an administrator has declared that users cannot edit their
-// names at this issuer (--fixed-names), a name that contains "@" must equal the user's verified
-// email address.
+// name returns the user's name from the claim that the administrator has configured. A name that
+// contains "@" must equal the user's verified email address, unless an administrator has declared
+// that users cannot edit their names at this identity provider (--fixed-names).
 func (s sources) name(issuer *model.Issuer) (string, error) {
 	names, err := s.values(issuer.NameClaim)
 	if err != nil {

@@ -19,9 +19,11 @@ import (
 )
 
 const (
-	// keysFor is how long a key is still accepted after the issuer has withdrawn it.
+	// keysFor is how long an identity provider's configuration and signing keys are cached. A key
+	// that the provider has withdrawn is therefore accepted for at most this long.
 	keysFor = 10 * time.Minute
-	// clockSkew is how far the clock of an issuer may be ahead.
+	// clockSkew is how far in the future a token's time of issue may be, to allow for an identity
+	// provider whose clock is ahead.
 	clockSkew = 5 * time.Minute
 )
 

@@ -24,5 +24,6 @@ func isChat(address string) bool {
 	return slack || discord || ntfy || mattermostPath.MatchString(u.Path)
 }
 
-// repeatsRack reports whether a device's webhook duplicates one that covers its whole rack.
+// repeatsRack reports whether w is about a single device in a rack for which there is also a
+// rack-wide webhook. Chat services receive only the rack-wide message.
 func repeatsRack(w *model.Webhook) bool { return w.Rack != "" && w.Device != "" }

@@ -13,13 +13,15 @@ import (
 // an earlier chat message about the whole host included them.
 type mergedWebhooks map[uint64]bool
 
-// contains reports whether an earlier message covered w. It also checks the kind, because the
-// webhook that reports dropped events reuses the number of a dropped one.
+// contains reports whether an earlier chat message about a whole host already included w. The
+// sequence number alone is not enough: the webhook that reports dropped events reuses the number of
+// a dropped webhook, and must still be sent.
 func (m mergedWebhooks) contains(w *model.Webhook) bool { return m[w.Number] && isServiceChange(w) }
 
-// byHost merges first with the later webhooks that report the same change, from the same Raft log
-// entry, for other devices of the same host. It records those in m and returns a single webhook for
-// the host. If there are none, it returns first.
+// byHost combines the webhook first with later webhooks that report the same change, from the same
+// Raft log entry, for other devices of the same host. It returns a single webhook for the host, and
+// records the later webhooks in m so that they are not sent again. If there is nothing to combine,
+// it returns first.
 func (m mergedWebhooks) byHost(table *fsm.View, first *model.Webhook) *model.Webhook {
 	if !isServiceChange(first) {
 		return first

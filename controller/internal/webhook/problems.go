@@ -18,8 +18,9 @@ const (
 	// goneAfter is how long a problem must be absent to count as resolved. It exceeds
 	// problemsEvery, so that a single check that misses the problem does not resolve it.
 	goneAfter = 8 * time.Second
-	// rediscovery is how long a new leader may need to detect an existing cluster-wide problem. The
-	// slowest case is a failing webhook receiver, which takes webhookAlarm plus one retry pause.
+	// rediscovery is how long a new leader may need to detect an existing cluster-wide problem.
+	// Until then, the leader does not report such a problem as resolved. The slowest problem to
+	// detect is a failing webhook receiver, which takes webhookAlarm plus one retry pause.
 	rediscovery = 150 * time.Second
 )
 
@@ -60,8 +61,9 @@ type problemWatch struct {
 	seen  map[string]time.Time // when each problem was last found, by its key
 }
 
-// changes returns the commands that bring the stored problems up to date with found. A problem is
-// marked as posted, which triggers its webhook, once it has lasted for afterMS.
+// changes returns the commands that update the problems in the cluster state (stored) to match the
+// current ones (found). Once a problem has lasted for afterMS, its command sets Posted, which
+// triggers a webhook.
 func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowMS, afterMS int64) (out []command.ProblemSet) {
 	rows := map[string]*model.Problem{}
 	for _, p := range stored {
@@ -94,8 +96,8 @@ func (w *problemWatch) changes(stored []*model.Problem, found api.Findings, nowM
 	return out
 }
 
-// machinesOf returns the names of the controllers and hosts that a problem concerns. The list may
-// also contain unrelated words.
+// machinesOf returns the names of the controllers and hosts that a problem concerns. If they appear
+// only in the problem's message, it returns every word of the message.
 func machinesOf(p *model.Problem) []string {
 	if p.Subject == "" && strings.HasPrefix(p.Code, "host_") { // an alarm names its hosts only in the message
 		return strings.FieldsFunc(p.Message, func(r rune) bool { return strings.ContainsRune(" ,;:()", r) })

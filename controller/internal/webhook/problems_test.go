@@ -24,16 +24,16 @@ func TestALastingProblemAndItsEndArePostedOnce(t *testing.T) {
 			minutes   time.Duration
 			want      []string
 		}{
-			{true, backup, 4, nil}, {false, api.Findings{}, 1, nil}, // too brief to be posted
+			{true, backup, 4, nil}, {false, api.Findings{}, 1, nil}, // too brief to trigger a webhook
 			{false, backup, 3, nil}, {true, backup, 3, []string{"c2 has no backup; check it. Next step: rc raft status"}},
 			{true, backup, 10, nil},
 			{true, api.Findings{Silent: map[string]bool{"c2": true}}, 10, nil},
 			{true, api.Findings{}, 1, []string{"resolved: c2 has no backup"}},
 			{false, clocks, 6, []string{"the clocks differ. Set them. Details: rc status"}},
-			{true, api.Findings{}, 1, nil}, {false, clocks, 10, nil}, // a new leader needs time to rediscover the problem
+			{true, api.Findings{}, 1, nil}, {false, clocks, 10, nil}, // a new leader must not resolve it too early
 			{false, faulty, 10, []string{"resolved: the clocks differ"}},
 			{false, api.Findings{}, 1, []string{"resolved: it is faulty"}},
-			{false, returned, 1, nil}, {false, api.Findings{}, 1, nil}, // the device is in service in the lease table
+			{false, returned, 1, nil}, {false, api.Findings{}, 1, nil}, // no webhook: box:gpu0 is back in service
 		} {
 			if step.newLeader {
 				watch = problemWatch{began: time.Now(), seen: map[string]time.Time{}}
