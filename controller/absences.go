@@ -13,7 +13,8 @@ import (
 )
 
 // absences records why the agents of known hosts were refused a connection, so that rc status can
-// show it. A refused agent tries every controller, so the leader learns every reason.
+// show it. A refused agent tries every controller, so the leader always sees the refusal itself and
+// followers need not report theirs.
 type absences struct {
 	mu       sync.Mutex // guards the fields below
 	own      map[string]absence
@@ -32,8 +33,8 @@ func (a agents) Refused(host string, r session.Refusal) {
 	a.c.recordRefusal(host, api.HostRefusal{Code: r.Code, Message: r.Message})
 }
 
-// recordRefusal records why a host's agent was refused. It ignores hosts that are not in the lease
-// table, because an unauthenticated agent can claim any name.
+// recordRefusal records why a host's agent was refused a connection. It ignores hosts that the
+// cluster state does not list, because an unauthenticated agent can claim any name.
 func (c *Controller) recordRefusal(host string, r api.HostRefusal) {
 	if c.machine.View().Agent(host) == nil {
 		return
@@ -46,14 +47,14 @@ func (c *Controller) recordRefusal(host string, r api.HostRefusal) {
 	c.absences.own[host] = absence{r, time.Now()}
 }
 
-// remove forgets the refusal of a host that was admitted.
+// remove forgets why a host was refused a connection. Call it once the host's agent has connected.
 func (a *absences) remove(host string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.own, host)
 }
 
-// setReported stores the refusals that the leader has reported.
+// setReported stores, on a follower, the leader's reasons for refusing connections from agents.
 func (a *absences) setReported(refusals map[string]api.HostRefusal) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -21,8 +21,9 @@ const (
 )
 
 // keepAdminKey keeps the admin key up to date until ctx is canceled. The key is a credentials file
-// with which administrators of this machine connect to the controllers. Even a single controller
-// writes one, because it needs the key when its disk is full, and cannot write it then.
+// with which administrators of this machine connect to the controllers. Even a cluster's only
+// controller writes the file in advance: a full disk can prevent the creation of its Unix socket,
+// and would then also prevent writing the key.
 func (c *Controller) keepAdminKey(ctx context.Context) {
 	key, _ := adminkey.Read(c.config.DataDir) // a missing or corrupt key is replaced below
 	own := localAddress(c.ports.streams.Addr())

@@ -36,7 +36,8 @@ func (c *Controller) loadLastBackup() {
 	}
 }
 
-// RecordBackup implements api.SnapshotBackend.
+// RecordBackup implements api.SnapshotBackend. It records that a client has just downloaded a
+// complete backup.
 func (c *Controller) RecordBackup() { c.recordBackup(time.Now()) }
 
 // recordBackup stores the time of a backup, unless a later one is known.

@@ -33,7 +33,8 @@ type leaderSession struct {
 	id string
 }
 
-// serveCalls accepts the connections that carry requests for services, and returns the gateway that uses them.
+// serveCalls starts accepting the connections from hosts and followers that carry HTTP requests for
+// users' services. It returns the gateway, which routes each request over those connections.
 func (c *Controller) serveCalls(config api.Config) *api.Gateway {
 	gateway := api.NewGateway(config, c.backend(), &callSessions{c: c})
 	hosts, followers := c.ports.streams.Channel(mux.Services), c.identity.Members(c.ports.streams.Channel(mux.Calls))
@@ -78,8 +79,8 @@ func (s *callSessions) current(id string) *session.CallSession {
 	return nil
 }
 
-// dial opens a session with the leader id. The session is closed as soon as another controller
-// becomes leader, because an unreachable former leader would never close it.
+// dial connects to the leader, whose node ID is id. The connection is closed as soon as another
+// controller becomes leader, because an unreachable former leader would never close it.
 func (s *callSessions) dial(id string) (*session.CallSession, error) {
 	if calls := s.current(id); calls != nil {
 		return calls, nil

@@ -13,20 +13,22 @@ const (
 	// agreedWithin is the maximum age of another controller's clock reading that is used to correct
 	// cluster time, the shared clock that timestamps Raft log entries.
 	agreedWithin = 3 * contactEvery
-	// agreedFor is how long the controllers must agree on a correction before it is made. A jump of
-	// the leader's clock invalidates all earlier reports, so this exceeds agreedWithin.
+	// agreedFor is how long a majority of the controllers' clocks must differ from cluster time
+	// before cluster time is corrected. It exceeds agreedWithin, so that readings taken before a
+	// jump of the leader's own clock have expired by then.
 	agreedFor = 2 * agreedWithin
-	// recordEvery is the longest that the Raft log stays idle while there are unfinished jobs. If
-	// all controllers crash, uptime is counted only up to the last entry, so these jobs lose at
-	// most this much of their recorded usage and waiting time.
+	// recordEvery is the longest that the leader goes without writing a Raft log entry while there
+	// are unfinished jobs. If all controllers crash, the cluster counts as running only up to the
+	// last entry, so at most this much is missing from those jobs' recorded run and waiting times.
 	recordEvery = 5 * time.Minute
-	// A leader that shuts down records its uptime if the Raft log has been idle for recordAtStop.
-	// It waits up to recordWithin for the entry to commit.
+	// A leader that shuts down writes a last Raft log entry, to record how long the cluster ran, if
+	// the log has been idle for recordAtStop. It waits up to recordWithin for the entry to commit.
 	recordAtStop = 10 * time.Second
 	recordWithin = time.Second
-	// marksPerAlertDelay is how many entries markAvailable writes to an idle Raft log within the
-	// time that an outage must last to be reported (the alert delay). It bounds the error in an
-	// outage's reported duration, to one minute by default.
+	// An outage triggers a webhook only if it lasts for the alert delay (Settings.WriteOffAfterMS).
+	// marksPerAlertDelay is how many entries markAvailable writes to an idle Raft log per alert
+	// delay. An outage is measured from the last entry, so its reported duration can be too long by
+	// one such interval, which is one minute by default.
 	marksPerAlertDelay = 5
 )
 
@@ -56,8 +58,8 @@ func (c *Controller) recordUptime(ctx context.Context) {
 	}
 }
 
-// markAvailable writes to an idle log, so that the next leader can tell when an outage began even
-// if all controllers crash.
+// markAvailable writes periodic entries to an otherwise idle Raft log. If all controllers crash,
+// the time of the last entry tells the next leader when the outage began.
 func (c *Controller) markAvailable(ctx context.Context) {
 	if view := c.machine.View(); view.ReportsOutages() {
 		alertDelay := time.Duration(view.Settings().WriteOffAfterMS) * time.Millisecond
@@ -76,7 +78,7 @@ func (c *Controller) reportStall(ctx context.Context, gap time.Duration) {
 	stall := model.Problem{
 		Code: "no_leader", Command: "rc status", SeenMS: c.now(view).Add(-gap).UnixMilli(),
 		Message: "the cluster was stalled for about " + model.Seconds(int64(gap.Seconds())) + " and could not start jobs",
-		Posted:  true, // so that only the end of the stall triggers a webhook
+		Posted:  true, // marks the start as already announced, so only the end triggers a webhook
 	}
 	for _, ended := range []bool{false, true} {
 		if _, _, err := c.propose(ctx, &command.ProblemSet{Problem: stall, Ended: ended}); err != nil {
@@ -86,9 +88,9 @@ func (c *Controller) reportStall(ctx context.Context, gap time.Duration) {
 	}
 }
 
-// recordLastUptime writes an entry to an idle Raft log before the leader shuts down. Only time in
-// which the cluster is known to have run counts toward the expiry of job results, so they would
-// otherwise never expire on a controller that is switched off after each idle day.
+// recordLastUptime writes an entry to an idle Raft log before the leader shuts down. Job results
+// age only while the cluster is known to be running, that is, up to its last entry. Without this
+// entry, results would never expire on an idle controller that is switched off every night.
 func (c *Controller) recordLastUptime(ctx context.Context) {
 	if c.Leader().Self {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordWithin)
@@ -97,8 +99,9 @@ func (c *Controller) recordLastUptime(ctx context.Context) {
 	}
 }
 
-// endIdleLog records uptime if the Raft log has been idle for at least the given duration. It
-// proposes a clock.set command that leaves the cluster time unchanged.
+// endIdleLog writes an entry that shows the cluster is still running, if the Raft log has been idle
+// for at least the given duration. The entry is a clock.set command that leaves the cluster time
+// unchanged.
 func (c *Controller) endIdleLog(ctx context.Context, after time.Duration) {
 	view := c.machine.View()
 	if view.FeatureLevel() >= command.LevelClockSet && c.now(view).Sub(time.UnixMilli(view.NowMS())) >= after {

@@ -38,8 +38,9 @@ func (c Config) NewestBackup() (path string, saved time.Time) {
 	for _, path := range slices.Backward(paths) {
 		header, err := verifyBackup(path)
 		// A cluster that was restored from a backup writes the original cluster's ID into its own
-		// backups, so only the cluster secret identifies them. If the secret is unknown, accept any
-		// backup: matching by ID would select the empty backup from before the restore.
+		// backups, so they can be recognized only by the cluster secret. If the secret is unknown,
+		// accept any backup. Matching by ID alone would select the backup that the new, still empty
+		// cluster wrote before the restore.
 		matches := header.Cluster == cluster || header.Secret == credentials.Secret
 		if err == nil && (matches || credentials.Secret == "") {
 			return path, time.UnixMilli(header.SavedMS)

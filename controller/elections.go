@@ -12,9 +12,9 @@ import (
 // elections records the leader changes that this controller has witnessed since it started.
 type elections struct {
 	mu sync.Mutex // guards the fields below
-	// term is the term of the latest leader change, or of the first leader that this process saw.
-	// Entries up to that term are replayed history and are not counted. It is 0 until there is a
-	// leader.
+	// term is the Raft term of the latest leader change, or of the first leader that this process
+	// saw. Leader changes up to that term are not counted, because they are old entries that are
+	// being replayed from the log. term is 0 until there is a leader.
 	term     uint64
 	timeouts []time.Time // when timeouts caused leader changes, oldest first
 }
@@ -59,8 +59,9 @@ func (e *elections) forgetOld() {
 	e.timeouts = slices.DeleteFunc(e.timeouts, func(at time.Time) bool { return time.Since(at) > wire.ElectionWindow })
 }
 
-// decoded passes a Raft log entry to the journal and counts leader changes. It runs on the state
-// machine's goroutine and must not block.
+// decoded is called for each Raft log entry. It passes the entry to the journal (the readable
+// history of the log) and counts leader changes. It runs on the state machine's goroutine and must
+// not block.
 func (c *Controller) decoded(entry command.Entry, commands []command.Command) {
 	c.journal.Decoded(entry, commands)
 	if len(commands) != 1 { // a new leader's first command is never batched with others

@@ -16,8 +16,9 @@ import (
 	"rcd/wire"
 )
 
-// refuseOnFullDisk rejects a command that adds work while the disk is full, without writing a Raft
-// log entry. This saves the log's remaining space for kills, deletions and host reports.
+// refuseOnFullDisk returns a rejection if the disk is full and cmd is a new request that queues a
+// job, or sets or starts a service. Otherwise it returns the zero Result. Rejecting cmd before it
+// reaches the Raft log saves the remaining space for kills, deletions and host reports.
 func (c *Controller) refuseOnFullDisk(cmd []byte) command.Result {
 	if !c.node.DiskFull() {
 		return command.Result{}
@@ -74,8 +75,9 @@ func (c *Controller) fullDiskTextFor(reader string) string {
 	return text + "free space on that disk. Users can still stop jobs and delete their own results and volumes"
 }
 
-// remedyFor returns advice on freeing space, which names who uses the most. reader is the user who
-// will see it. Only a job's owner is shown the commands that delete its files.
+// remedyFor returns a message that says who uses the most disk space and how to free some. reader
+// is the user who will see the message. Only a job's owner is shown the commands that delete the
+// job's files.
 func (c diskCause) remedyFor(reader string) string {
 	j, text := c.job, c.largestText()
 	switch {
@@ -97,8 +99,8 @@ func (c diskCause) remedyFor(reader string) string {
 const socketRetry = time.Second
 
 // listenDespiteFullDisk is like localsock.Listen, but succeeds on a full disk. The listener then
-// creates the socket once there is space. Until then, administrators connect with the admin key
-// (see package adminkey).
+// creates the Unix socket once there is space. Until then, administrators connect over the network
+// with a credentials file that was written in advance (see package adminkey).
 func listenDespiteFullDisk(path string) (net.Listener, error) {
 	l, err := localsock.Listen(path)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {

@@ -10,12 +10,14 @@ import (
 	"rcd/internal/room"
 )
 
-// journalGrace is how long shutdown keeps the Raft log open for the journal's final write, which
-// usually takes a millisecond. Entries that remain unwritten are applied again at the next start,
-// unless a snapshot includes them.
+// journalGrace is how long shutdown keeps the Raft log open so that the journal (the readable
+// history of the log) can finish writing, which usually takes a millisecond. Entries that miss the
+// journal are added when the next start replays them, unless a Raft snapshot already includes them.
 const journalGrace = 200 * time.Millisecond
 
-// newJournal returns the journal in the data directory. disk is Deps.Disk.
+// newJournal returns the journal (the readable history of the Raft log), which is stored in the
+// data directory. disk reports a disk's size and free space. If it is nil, the real file system is
+// used.
 func (c *Controller) newJournal(disk func(dir string) (size, free int64, err error)) *api.Journal {
 	dir := filepath.Join(c.config.DataDir, "journal")
 	if disk == nil {

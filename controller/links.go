@@ -17,24 +17,24 @@ import (
 const (
 	// peersWithin is how long RaftPeers may take to collect the state of all controllers.
 	peersWithin = 2 * time.Second
-	// linkWithin is how long a controller may take to probe the others in LinkedPeers. It is
-	// shorter than peersWithin, so that the result reaches the calling controller in time.
+	// linkWithin is how long LinkedPeers may take to probe the other controllers. It is shorter
+	// than peersWithin, so that the result reaches the controller that runs RaftPeers in time.
 	linkWithin = 1300 * time.Millisecond
 	// connectAfter is how long reach waits for a member's response before it also probes the
 	// member's port.
 	connectAfter = 200 * time.Millisecond
 )
 
-// RaftPeers implements api.Backend. It returns the state of every controller. Each one checks its
-// connections to the others on demand, so the result is never stale and an idle cluster needs no
-// probe traffic.
+// RaftPeers implements api.Backend. It returns the state of every controller. Each call makes every
+// controller test its connections to the others, so the result is never stale and an idle cluster
+// needs no probe traffic.
 func (c *Controller) RaftPeers(ctx context.Context) []wire.RaftPeer {
 	ctx, cancel := context.WithTimeout(ctx, peersWithin)
 	defer cancel()
 	var mu sync.Mutex // guards views
 	views := map[string][]wire.RaftPeer{}
 	peers := c.directPeers(ctx, func(ctx context.Context, id string) {
-		view, _ := c.peerClient.LinkedPeers(ctx, id) // on error, assume that its connections work
+		view, _ := c.peerClient.LinkedPeers(ctx, id) // on error, assume that id can reach all other controllers
 		mu.Lock()
 		defer mu.Unlock()
 		views[id] = view
@@ -48,8 +48,9 @@ func (c *Controller) RaftPeers(ctx context.Context) []wire.RaftPeer {
 	return peers
 }
 
-// addView merges one controller's report about the others (view) into peers. It records the voters
-// that the reporting controller (from) cannot reach, and fills in those that only it can reach.
+// addView merges view, which is what the controller from knows about the other controllers, into
+// peers. It records the voters that from cannot reach. If from can reach a voter that this
+// controller cannot, addView takes that voter's state from view.
 func addView(peers []wire.RaftPeer, from *wire.RaftPeer, view []wire.RaftPeer) {
 	for _, seen := range view {
 		at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.ID == seen.ID })
@@ -75,8 +76,9 @@ func (c *Controller) LinkedPeers(ctx context.Context) []wire.RaftPeer {
 	return c.directPeers(ctx, func(context.Context, string) {})
 }
 
-// directPeers asks each controller for its state. Alongside each request to another controller, it
-// runs the callback beside, and cancels the callback if the request fails.
+// directPeers asks each controller directly for its state. For each other controller, it runs the
+// callback beside concurrently with the request. It cancels the callback's context if the request
+// fails, and always waits for the callback to return.
 func (c *Controller) directPeers(ctx context.Context, beside func(ctx context.Context, id string)) []wire.RaftPeer {
 	members := c.node.Members()
 	peers := make([]wire.RaftPeer, len(members))
@@ -113,9 +115,10 @@ func (c *Controller) directPeers(ctx context.Context, beside func(ctx context.Co
 	return peers
 }
 
-// reach sends a request to a member. If the request fails, slow reports whether CPU starvation is
-// the likely cause. The kernel accepts connections even for a process that gets no CPU time, so a
-// port that accepts them rules out a firewall, a power failure and a process that has exited.
+// reach sends a request to another controller. If the request fails, slow reports whether that
+// controller is probably just short of CPU time. The kernel accepts connections even for a process
+// that gets no CPU time, so a port that still accepts them rules out a firewall, a power failure
+// and a process that has exited.
 func (c *Controller) reach(ctx context.Context, m raftnode.Member, request func(context.Context) error) (slow bool, err error) {
 	checking, cancel := context.WithCancel(ctx)
 	var check sync.WaitGroup
@@ -127,7 +130,8 @@ func (c *Controller) reach(ctx context.Context, m raftnode.Member, request func(
 		if err == nil {
 			_ = conn.Close() // nothing was sent
 		}
-		// If this controller is itself starved, the probe may time out although the port is open.
+		// If this controller is itself short of CPU time, the connection attempt may time out
+		// although the port is open.
 		slow = err == nil || (checking.Err() != nil && c.starvation.isRecent())
 	})
 	err = c.node.Reach(ctx, m.ID, request)
@@ -136,7 +140,8 @@ func (c *Controller) reach(ctx context.Context, m raftnode.Member, request func(
 	return slow && err != nil && !errors.Is(err, mux.ErrOtherCluster), err
 }
 
-// unresponsive returns the members whose last request timed out, as the next probably would.
+// unresponsive returns the controllers to which the last request timed out. Another request to them
+// would probably time out too.
 func (c *Controller) unresponsive() []string {
 	return slices.DeleteFunc(parts{c}.Members(), func(id string) bool { return !c.node.IsSilent(id) })
 }

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// overloadRejections is the minimum number of rejected reads for which a controller reports an
-	// overload. Clients retry, so a few rejections per minute affect nobody.
+	// overloadRejections is how many read requests a controller must have rejected recently before
+	// it reports an overload. Clients retry, so a few rejections per minute affect nobody.
 	overloadRejections = 10
 	// overloadUsers is the most users that an overload report names. The report omits users with
 	// less than 1/overloadShare of the top user's rejections, because they suffer from the overload
@@ -54,7 +54,9 @@ func (c *Controller) replay() *wire.Replay {
 	return &wire.Replay{Applied: r.Applied, Target: r.Target}
 }
 
-// Replaying implements api.ReplayBackend.
+// Replaying implements api.ReplayBackend. It returns the leader's ID and progress if the leader is
+// known to be reapplying its Raft log, and otherwise this controller's. progress is nil if neither
+// is.
 func (c *Controller) Replaying() (id string, progress *wire.Replay) {
 	if l := c.replayingLeader.Load(); l != nil && l.ID == c.node.Leader().ID {
 		return l.ID, l.Replay
@@ -62,8 +64,10 @@ func (c *Controller) Replaying() (id string, progress *wire.Replay) {
 	return c.config.NodeID, c.replay()
 }
 
-// checkLeaderReplay records whether the leader rejected this follower's report because it is still
-// replaying its Raft log. Errors for clients can then name that cause without asking the leader.
+// checkLeaderReplay records whether the leader is still replaying its Raft log, so that errors for
+// clients can name that cause without asking the leader. reportErr is the result of this follower's
+// periodic report to the leader. A replaying leader rejects the report with ErrNotLeader, so the
+// leader is asked for its progress only after that error.
 func (c *Controller) checkLeaderReplay(ctx context.Context, leader string, reportErr error) {
 	var replaying *wire.RaftPeer
 	if errors.Is(reportErr, raftnode.ErrNotLeader) {

@@ -24,7 +24,7 @@ const (
 // lowDisk is a disk that is nearly full, according to the hosts that mount it.
 type lowDisk struct {
 	hosts []string  // more than one for a network share
-	disk  wire.Disk // without Space if the host's agent is too old to report it
+	disk  wire.Disk // Space is nil if the host did not report it, as with an older agent
 	// eviction is the host's warning that it may delete job directories to free space, or nil.
 	eviction *wire.LowDisk
 }
@@ -53,7 +53,8 @@ func lowDisksAlarm(disks []*lowDisk, jobs func(uint64) *model.Job, since time.Ti
 	return alarm
 }
 
-// DiskWarning implements api.DiskWarningBackend.
+// DiskWarning implements api.DiskWarningBackend. It returns a warning if user has the most data on
+// a nearly full disk, and "" otherwise.
 func (c *Controller) DiskWarning(user string) string {
 	if warnings := c.diskWarnings.Load(); warnings != nil {
 		return (*warnings)[user]
@@ -101,8 +102,9 @@ func lowDisks(contacts []session.Contact) (all []*lowDisk) {
 }
 
 // setEviction attaches the host's warning that it may delete job directories. The warning can
-// arrive before the host has measured the disk again. The stale usage is then marked as partial, so
-// that a user with little data is not blamed.
+// arrive while the host's last measurement still shows plenty of free space. That measurement is
+// then marked as incomplete (Partial), so that its largest user is not blamed for data written
+// since.
 func (d *lowDisk) setEviction(e *wire.LowDisk) {
 	d.eviction = e
 	if old := d.disk.Space; old != nil && !old.Low {
@@ -248,22 +250,24 @@ func protectedText(p *wire.ProtectedJobs, jobs func(uint64) *model.Job) string {
 
 // diskCause describes what is using the space on a disk.
 type diskCause struct {
-	// use is the usage of the user with the most data. Its User is empty if that user is unknown or
-	// has too little data to matter.
+	// use is the disk usage of the user with the most data. use.User is empty if that user is
+	// unknown or has too little data to matter.
 	use wire.StorageUse
-	// job, if set, accounts for most of that data. outside means that jobBytes counts files outside
-	// the job's directory; see wire.LowDisk.
+	// job, if set, is the job that accounts for most of that user's data, and jobBytes is the size
+	// of its files. outside is set if those files are outside the job's directory; see
+	// wire.LowDisk.
 	job      *model.Job
 	jobBytes int64
 	outside  bool
-	// other is the used space that cannot be attributed to rc. It is 0 unless it exceeds the size
-	// of rc's data.
+	// other is the used space, in bytes, that rc does not manage or has not measured. It is 0
+	// unless it exceeds the size of rc's measured data.
 	other   int64
 	partial bool
 	// unowned is the size of rc's data whose owner is unknown. It is set only if that data is so
 	// large that no user can be blamed.
 	unowned int64
-	// jobsOnly means that the host measures only job directories, so that something else may be larger.
+	// jobsOnly is set if the host measures only job directories, as older agents do. Volumes or
+	// other files may then take more space than the job that is named.
 	jobsOnly bool
 }
 
@@ -285,9 +289,9 @@ func (d *lowDisk) cause(jobs func(uint64) *model.Job) diskCause {
 		if e.Outside {
 			known += bytes
 		}
-		known = max(known, bytes) // the job was measured at another time
+		known = max(known, bytes) // the per-user totals may be older than the job's measurement
 	}
-	if unowned := d.unownedBytes(); unowned > 2*c.use.Bytes() { // doubled, because unowned can include c.job
+	if unowned := d.unownedBytes(); unowned > 2*c.use.Bytes() { // 2*, because unowned can include c.job's own files
 		c.use, c.job, c.unowned = wire.StorageUse{}, nil, unowned
 	}
 	if space := d.disk.Space; space != nil {
@@ -300,7 +304,7 @@ func (d *lowDisk) cause(jobs func(uint64) *model.Job) diskCause {
 		if known < used/causeShare || mostlyUnmeasured {
 			c.use, c.job = wire.StorageUse{}, nil
 		}
-		if space.LowInodes { // sizes do not show who has the most files
+		if space.LowInodes { // blame nobody: sizes do not show who uses the most inodes
 			return diskCause{}
 		}
 	}
@@ -308,8 +312,9 @@ func (d *lowDisk) cause(jobs func(uint64) *model.Job) diskCause {
 }
 
 // unownedBytes returns the size of the data whose owner the host has not recorded, such as job
-// directories that an older agent created. It returns 0 if the report combines that data with the
-// total for users who are too small to be listed.
+// directories that an older agent created. That data is in the last entry of Usage, which names no
+// user. If the list is longer than wire.MaxDiskUsers, that entry also covers the users who did not
+// fit, so unownedBytes returns 0.
 func (d *lowDisk) unownedBytes() int64 {
 	usage := d.disk.Usage
 	if len(usage) == 0 || len(usage) > wire.MaxDiskUsers || usage[len(usage)-1].User != "" {
@@ -339,7 +344,8 @@ func (c diskCause) largestText() string {
 	return fmt.Sprintf("%s's %s %s uses %s: %s", c.use.User, c.job.Kind, c.job.ID(), most, kindsText(c.use))
 }
 
-// sentences describes the cause for somebody who does not own the data.
+// sentences says what fills the disk and whom to ask to free space. It is addressed to readers who
+// do not own the data.
 func (c diskCause) sentences() (sentences []string) {
 	if text := c.largestText(); text != "" {
 		sentences = append(sentences, text)

@@ -63,7 +63,8 @@ func TestEveryControllerKnowsWhyAHostIsRefused(t *testing.T) {
 	}
 }
 
-// startBare starts controllers without a host, and waits for a leader. The client uses the first one.
+// startBare starts a cluster with no GPU host, and waits for a leader. The cluster's client
+// connects to the first controller.
 func startBare(t *testing.T, config rig.Config) *cluster {
 	t.Helper()
 	c := &cluster{t: t, nodes: rig.Start(t, config)}
@@ -92,7 +93,7 @@ func TestStatusReportsAnotherClusterAtTheAddressOfAController(t *testing.T) {
 		}
 	}})
 	lost := c.nodes[2]
-	for _, key = range []string{"", rig.ClusterKey} { // a new secret, then the first cluster's secret
+	for _, key = range []string{"", rig.ClusterKey} { // c3 forms its own cluster with a new secret, then the old one
 		succeed(t, lost.Stop())
 		c.problem("controller_unreachable")
 		succeed(t, os.RemoveAll(lost.Dir()))
@@ -190,7 +191,7 @@ func TestASnapshotOnRequestReplacesTheScheduledBackup(t *testing.T) {
 		age, _ := backupAge(t, c.nodes[0])
 		return age >= 5*time.Hour
 	})
-	for range 2 { // both backups usually get the same file name, which has a resolution of one second
+	for range 2 { // twice, because a second backup within the same second reuses the file name
 		applied := c.nodes[0].Controller.Peer().Applied
 		written, err := c.rc.Snapshot(t.Context(), "c1")
 		succeed(t, err)

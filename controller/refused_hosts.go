@@ -29,8 +29,9 @@ type refusedHosts struct {
 	last map[string]time.Time // the last attempt of each host
 }
 
-// agentRefused is called for an agent with an invalid token. It records the agent if the agent last
-// connected to this cluster before the lease table was replaced.
+// agentRefused is called for an agent with an invalid token. It records the agent's host if the
+// agent last connected to this same cluster before the cluster state was replaced, as in a restore
+// from a backup.
 func (c *Controller) agentRefused(agent mux.Identity) {
 	if c.machine.View().ReplacedAt().IsZero() {
 		return

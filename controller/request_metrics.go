@@ -9,11 +9,13 @@ import (
 	"rcd/wire"
 )
 
-// measured returns the handler for the API and the dashboard, with request metrics. Forwarded
-// requests use another handler, so only the controller that the client contacted counts a request.
-// Requests to services have their own metrics.
+// measured wraps the API handler with the dashboard and with request metrics. Requests that a
+// follower forwards to the leader use another handler, so only the controller that the client
+// contacted counts a request. Requests to users' services are not counted, because they have their
+// own metrics.
 func (c *Controller) measured(api http.Handler) http.Handler {
-	// The dashboard's internal API requests count too, because the request limits apply to them.
+	// The API calls that the dashboard makes internally are counted too, because they are subject
+	// to the same request limits as a client's.
 	all := c.withDashboard(c.measuredIf(web.IsAPI, api))
 	isPage := func(path string) bool { return !web.IsAPI(path) && !strings.HasPrefix(path, wire.ServicePrefix) }
 	return c.measuredIf(isPage, all)

@@ -7,9 +7,9 @@ import (
 	"rcd/wire"
 )
 
-// serviceActivity returns each service's last request and the reason if it is not ready, for
-// api.ReadInfo.Services. A follower returns the last report that it received from a leader. The
-// caller must not modify the map.
+// serviceActivity returns, by service name, when each service last received a request and, if the
+// service is not ready, why not (api.ReadInfo.Services). A follower returns the last report that it
+// received from a leader. The caller must not modify the map.
 func (c *Controller) serviceActivity(view *fsm.View) map[string]api.ServiceActivity {
 	if !c.Leader().Self {
 		if last := c.activity.Load(); last != nil {

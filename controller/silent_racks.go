@@ -8,8 +8,9 @@ import (
 	"rcd/model"
 )
 
-// Metrics about unreachable racks, which only the leader exports. Alert rules use all but the first
-// to suppress host, device and controller alerts that the rack's alert already covers.
+// Metrics about racks whose hosts are unreachable ("silent"), which only the leader exports. An
+// alert fires on rc_rack_silent. Alert rules use the other metrics to suppress the host, device and
+// controller alerts that the rack's alert already covers.
 var (
 	metricRackSilent     = metrics.Gauge("rc_rack_silent", "1 if several hosts of a rack are silent, and more than half.", "rack")
 	metricRackHost       = metrics.Gauge("rc_rack_silent_host", "1 for each silent host of a silent rack.", "rack", "host")

@@ -10,7 +10,8 @@ import (
 
 var _ api.SnapshotBackend = (*Controller)(nil)
 
-// Snapshot implements api.SnapshotBackend.
+// Snapshot implements api.SnapshotBackend. It writes a Raft snapshot on this controller, and also a
+// backup if a backup directory is configured.
 func (c *Controller) Snapshot(ctx context.Context) (wire.Snapshot, error) {
 	if err := c.node.Snapshot(ctx); err != nil {
 		if replay := c.node.Replay(); replay.Active && ctx.Err() != nil {

@@ -11,10 +11,13 @@ import (
 )
 
 const (
-	// wakeEvery matches the interval of Raft's watchdog, so that the check adds no wake-ups.
+	// wakeEvery is the interval of the timer whose delay is measured. It matches the interval of
+	// Raft's watchdog, so that both timers fire together and an idle process is not woken more
+	// often.
 	wakeEvery = 250 * time.Millisecond
-	// lateWake is the delay at which a wake-up counts as late. It is a quarter of the default Raft
-	// timeout. A process that is busy but gets enough CPU time is not delayed that long.
+	// lateWake is how long after its due time a timer must fire to count as late. It is a quarter
+	// of the default Raft timeout. A process that is busy but gets enough CPU time is not delayed
+	// that long.
 	lateWake = 100 * time.Millisecond
 	// A controller counts as short of CPU time (starved) if lateWakes of its last 32 timer wake-ups
 	// were late. One long pause counts only once.
@@ -49,7 +52,7 @@ func (s *starvation) record(delay time.Duration) {
 	}
 }
 
-// isRecent reports whether the process was starved within wire.OverloadWindow.
+// isRecent reports whether the process was short of CPU time within the last wire.OverloadWindow.
 func (s *starvation) isRecent() bool {
 	last := s.last.Load()
 	return last != nil && time.Since(*last) < wire.OverloadWindow

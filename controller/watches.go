@@ -15,15 +15,16 @@ const (
 	watchShare = 3
 )
 
-// serveWatches announces each new leader to the agents that watch this controller. open is the
-// controller's limit on open connections.
+// serveWatches accepts the connections on which agents wait for news of a leader change, and
+// announces each new leader on them. open is the controller's limit on open connections.
 func (c *Controller) serveWatches(open int) {
 	announcer := session.NewAnnouncer(c.announcement, min(open/watchShare, maxWatches))
 	watches := c.ports.streams.Channel(mux.Watch)
 	c.spawn(func() { c.acceptAgents(watches, announcer.Serve) })
 }
 
-// announcement returns the leader that this controller knows, and a channel that is closed when it changes.
+// announcement returns the message that tells agents which controller leads, as far as this
+// controller knows, and a channel that is closed when that information changes.
 func (c *Controller) announcement() (wire.Announcement, <-chan struct{}) {
 	role, changed := c.role.Get()
 	return wire.Announcement{Generation: c.machine.View().Generation(), Term: role.Term, Leader: role.Leader, Addr: role.Addr}, changed
