@@ -4,12 +4,12 @@ package model
 // runs. The agent sets it to an AccountKind on each device and CPU slot.
 const AccountLabel = "rcd_account"
 
-// AccountKind is how a host chooses the Unix account for the jobs of a device.
+// AccountKind is a host's policy for choosing the Unix account in which a job runs.
 type AccountKind string
 
 // The values of AccountLabel.
 const (
-	AccountPerUser   AccountKind = "per-user"  // the agent creates an account for each identity
+	AccountPerUser   AccountKind = "per-user"  // the agent creates an account for each user (Job.Identity)
 	AccountSubmitter AccountKind = "submitter" // the account named after the submitter
 	AccountShared    AccountKind = "shared"    // one account for all jobs
 )
@@ -21,9 +21,10 @@ func (d *Device) Account() AccountKind {
 	return AccountKind(kind)
 }
 
-// Shared reports whether other users' jobs can run in the same Unix account as a job. verified is
-// true if the job's token proves the submitter's name (see Job.Account). All users of a static
-// token (RC_TOKENS) have the same identity, and so share an account.
+// Shared reports whether, under this policy, a job may share its Unix account with other users'
+// jobs. verified is true if the job was submitted with a personal token, which proves the
+// submitter's name (see Job.Account). Otherwise the token is one from RC_TOKENS, and everyone who
+// uses it gets the same account.
 func (k AccountKind) Shared(verified bool) bool {
 	return k == AccountShared || (k == AccountPerUser && !verified)
 }

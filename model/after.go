@@ -14,7 +14,7 @@ type Dependency struct {
 	// Job is the parent's number. A multi-node job is stored as one job per host, and this is the
 	// number of the first (rank 0).
 	Job   uint64 `cbor:"1,keyasint,omitempty"`
-	Array bool   `cbor:"2,keyasint,omitempty"` // the parent is the array with this number
+	Array bool   `cbor:"2,keyasint,omitempty"` // Job is the number of an array instead of a job
 	Any   bool   `cbor:"3,keyasint,omitempty"` // the parent need not succeed, but must have started
 }
 
@@ -43,7 +43,8 @@ func ParseDependencies(after, afterAny []string) (all []Dependency, err error) {
 	return all, nil
 }
 
-// DependencyIDs is the reverse of ParseDependencies.
+// DependencyIDs reverses ParseDependencies. It returns the IDs of the parents that must succeed
+// (after), and of those that can end with any result (afterAny).
 func DependencyIDs(all []Dependency) (after, afterAny []string) {
 	for _, d := range all {
 		if d.Any {

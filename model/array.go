@@ -9,8 +9,9 @@ func ArrayID(n uint64) string { return "a-" + strconv.FormatUint(n, 10) }
 func ParseArrayID(id string) (uint64, bool) { return parseID(id, "a-") }
 
 // Array is the stored record of a job array: a set of jobs (its members) that were submitted
-// together. It is deleted with its last member. A batch (an array whose jobs have separate
-// specifications) gets a record only when it is killed or one of its members is deleted.
+// together. The record is deleted when its last member is. Members usually share one Template. If
+// each has its own specification instead, the array is called a batch, and gets a record only when
+// it is killed or one of its members is deleted.
 type Array struct {
 	Number uint64 `cbor:"1,keyasint"` // the first job's number; the others are consecutive
 	Size   int    `cbor:"2,keyasint"` // number of members, including deleted ones
@@ -20,15 +21,16 @@ type Array struct {
 	Identity string    `cbor:"4,keyasint,omitempty"`
 	AtOnce   int       `cbor:"5,keyasint,omitempty"` // maximum members running at once; 0: no limit
 	MaxFails int       `cbor:"6,keyasint,omitempty"` // cancel the rest after this many failures; 0: no limit
-	// Stopped is the displayed reason why the queued members were cancelled, or "" if they were
-	// not.
+	// Stopped explains to users why the array's queued members were cancelled. It is "" if they
+	// have not been cancelled.
 	Stopped string `cbor:"7,keyasint,omitempty"`
 	// Pruned counts the deleted members, so that the array's overall result is still known.
 	Pruned ArrayCounts `cbor:"8,keyasint"`
-	// Announced is set once a member with Notify has started. Only the array's first start can
-	// cause a notification.
+	// Announced is set once a member that requests notifications (JobSpec.Notify) has started, so
+	// that later members do not send further notifications that the array has started.
 	Announced bool `cbor:"9,keyasint,omitempty"`
-	// Missing is nil unless a member has failed because its host lacked its program or directory.
+	// Missing lists the hosts on which members failed because their program, directory or account
+	// did not exist there. It is nil if there are none.
 	Missing *Missing `cbor:"245,keyasint,omitempty"`
 	// AtOnceChanged is set if AtOnce was changed after submission. In that case, more members may
 	// already have been allowed to start than the new limit permits.
@@ -46,7 +48,7 @@ type ArrayCounts struct {
 	Succeeded int `cbor:"3,keyasint,omitempty"`
 	Failed    int `cbor:"4,keyasint,omitempty"` // includes lost jobs and those ended by a limit
 	Cancelled int `cbor:"5,keyasint,omitempty"` // ended in the queue, or killed by a user
-	Started   int `cbor:"6,keyasint,omitempty"` // were assigned devices, unless CancelledUnstarted
+	Started   int `cbor:"6,keyasint,omitempty"` // have had devices; excludes Job.CancelledUnstarted
 	// CutShort counts the members that succeeded only after being signaled that their time limit
 	// was near, so their work may be incomplete (see Job.CutShort).
 	CutShort int `cbor:"271,keyasint,omitempty"`
@@ -67,20 +69,21 @@ func (c ArrayCounts) Total() int { return c.Queued + c.Running + c.Succeeded + c
 // Ended reports whether no member is queued or running.
 func (c ArrayCounts) Ended() bool { return c.Queued+c.Running == 0 }
 
-// ArraySummary is an array with its current member counts, including deleted members. The total is
-// less than Size only if members were lost in a restore.
+// ArraySummary is an array with its current member counts, including deleted members. The counts
+// add up to Size, unless members were lost when the cluster was restored from a backup.
 type ArraySummary struct {
 	Array
 	ArrayCounts
-	Limited int  // queued members that wait because of AtOnce
+	Limited int  // queued members held back by the limit on running members (AtOnce)
 	First   *Job // the first member that has not been deleted
 }
 
 // AllSucceeded reports whether every member has succeeded.
 func (s *ArraySummary) AllSucceeded() bool { return s.Succeeded == s.Size }
 
-// InArray reports whether the job is a member of the array j.Array. The per-host jobs (ranks) of a
-// multi-node job also have j.Array set, but are not array members.
+// InArray reports whether the job is a member of the job array numbered j.Array. A non-zero j.Array
+// is not enough: a multi-node job is stored as one job per host, and those jobs also have the field
+// set.
 func (j *Job) InArray() bool { return j.Array != 0 && j.Hosts <= 1 }
 
 // Index returns an array member's zero-based index: the number of its combination of parameter
@@ -92,7 +95,8 @@ func (j *Job) Index() int {
 	return int(j.Number - j.Array)
 }
 
-// Tally returns the job's contribution to its array's counts.
+// Tally returns the ArrayCounts for this job alone. Adding up the tallies of an array's members
+// gives the array's counts.
 func (j *Job) Tally() (c ArrayCounts) {
 	switch {
 	case j.State == JobQueued:
@@ -115,8 +119,9 @@ func (j *Job) Tally() (c ArrayCounts) {
 	return c
 }
 
-// CancelledUnstarted reports whether a job has ended in the queue, or was cancelled before its host
-// reported a start.
+// CancelledUnstarted reports whether the job was killed before its program was ever known to start:
+// it was still queued or waiting for its files, it missed its deadline for starting, or a user
+// cancelled it before its host reported a start.
 func (j *Job) CancelledUnstarted() bool {
 	if j.State != JobKilled || j.Starts() > 0 || j.StartUptimeMS != 0 {
 		return false

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// MaxAttempts is how many of its most recent earlier attempts a job records.
+// MaxAttempts limits a job's history of earlier runs (Job.Earlier). Only the most recent are kept.
 const MaxAttempts = 5
 
 // Attempt records how one run of a job ended before the job returned to the queue. Its fields are
@@ -20,7 +20,7 @@ type Attempt struct {
 	Origin       Origin   `cbor:"6,keyasint"`
 	ExitCode     *int32   `cbor:"7,keyasint"`
 	Signal       uint8    `cbor:"8,keyasint"`
-	Kill         Kill     `cbor:"9,keyasint"` // KillBy and KillCause
+	Kill         Kill     `cbor:"9,keyasint"` // from Job.KillBy and Job.KillCause
 
 	StartedAtMS int64 `cbor:"215,keyasint,omitempty"` // 0 if the process never started
 	// Refused is set if a local problem, such as a full disk, kept one of the job's hosts from

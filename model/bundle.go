@@ -13,7 +13,7 @@ import (
 // store the files outside the Raft log, separately for each owner. For a project, Files, Commit and
 // Modified are reported by the submitter and are only for display.
 type Bundle struct {
-	ID    string `cbor:"1,keyasint"` // SHA-256 of the manifest, in lower-case hex
+	ID    string `cbor:"1,keyasint"` // SHA-256 of the file list (manifest), in lower-case hex
 	Files int64  `cbor:"2,keyasint,omitempty"`
 	Bytes int64  `cbor:"3,keyasint,omitempty"`
 	// Commit is the checked-out git commit in lower-case hex, or "" if there is none. Modified is
@@ -23,8 +23,9 @@ type Bundle struct {
 }
 
 // OwnerKey returns the name (32 hex digits) under which controllers and hosts store a user's
-// uploaded projects and results. The arguments are those of Job.OwnedBy. The name is stored on
-// disks, so it must never change.
+// uploaded projects and results. identity identifies the user's token and submitter is the user's
+// name, as in Job.OwnedBy. The key is part of paths on disk, so the way it is computed must never
+// change.
 func OwnerKey(identity, submitter string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(identity), identity, submitter))
 	return hex.EncodeToString(sum[:16])
@@ -56,9 +57,10 @@ func (s *JobSpec) checkBundle() error {
 	return nil
 }
 
-// checkCwd accepts a relative working directory only if the job starts with an uploaded project or
-// other jobs' results, and the path stays inside those files. It also accepts one for a file
-// transfer of such a job, which has the job's Cwd and has Files set.
+// checkCwd validates the working directory. A relative path must stay inside the job's directory,
+// and is allowed only if the job starts with an uploaded project or other jobs' results. A file
+// transfer job with Files set can also have a relative path, because it inherits Cwd from the job
+// whose files it copies.
 func (s *JobSpec) checkCwd() error {
 	switch clean := path.Clean(s.Cwd); {
 	case s.Cwd == "" || path.IsAbs(s.Cwd) || InImage(s.Cwd):

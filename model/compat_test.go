@@ -34,7 +34,7 @@ func TestAJobNeedsTheHighestProtocolOfItsFields(t *testing.T) {
 		return 0
 	}
 	check := func(names ...string) {
-		s, want := JobSpec{Command: []string{"true"}}, 0 // an image without a command is an option of its own
+		s, want := JobSpec{Command: []string{"true"}}, 0 // without a command, Image would need protocol 5
 		for _, name := range names {
 			nonzero.Set(reflect.ValueOf(&s).Elem().FieldByName(name))
 			want = max(want, protocolOf(name))

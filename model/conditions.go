@@ -8,7 +8,7 @@ type OutsideUse uint8
 
 // The values are persisted: append only.
 const (
-	OutsideNotRead OutsideUse = 0 // no reading listed the GPU's processes
+	OutsideNotRead OutsideUse = 0 // the GPU's process list was never read
 	OutsideNone    OutsideUse = 1
 	OutsideUnsure  OutsideUse = 2 // it is unclear whether a process belongs to the job
 	OutsideSeen    OutsideUse = 3
@@ -32,8 +32,8 @@ type GPUConditions struct {
 	HardwareS  uint32 `cbor:"8,keyasint,omitempty"`
 
 	Outside OutsideUse `cbor:"9,keyasint,omitempty"`
-	// Outsider names the process that set Outside to OutsideSeen or, failing that, a desktop
-	// process on the GPU. An example is "python (pid 4711, 2 GiB)".
+	// Outsider names the first process outside rc that was seen using the GPU, such as "python (pid
+	// 4711, 2 GiB)". If none was seen, it can name a process of the desktop environment instead.
 	Outsider string `cbor:"10,keyasint,omitempty"`
 }
 

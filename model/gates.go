@@ -4,7 +4,7 @@ package model
 // dependency.
 type Gates uint8
 
-// The gates.
+// The conditions that can block a queued job.
 const (
 	GateAfter   Gates = 1 << iota // a job or array in After has not ended
 	GateAtOnce                    // its array already runs the maximum number of jobs
@@ -13,6 +13,7 @@ const (
 	GateRestore                   // after a backup restore, it may be running on a host that has not reconnected
 )
 
-// Gated reports whether the job is queued and blocked by any of the conditions in Gates. For a
-// multi-node job it is true only for the first host's job (rank 0), like InQueue.
+// Gated reports whether the job is queued but cannot be scheduled yet because of a condition in
+// j.Gates, such as an unfinished dependency. A multi-node job is stored as one job per host, and
+// only the first (rank 0) counts as queued, here and in InQueue.
 func (j *Job) Gated() bool { return j.State == JobQueued && j.Rank == 0 && j.Gates != 0 }

@@ -14,18 +14,20 @@ const (
 type Group struct {
 	Name    string   `cbor:"1,keyasint"`
 	Members []string `cbor:"2,keyasint"` // names of tokens, sorted
-	Hosts   []string `cbor:"3,keyasint"` // sorted; they need not have joined
+	Hosts   []string `cbor:"3,keyasint"` // sorted; can include hosts that are not in the cluster yet
 	// NoGuests prevents non-members from running even preemptible jobs on the group's hosts.
 	NoGuests bool `cbor:"4,keyasint"`
 
-	// Claim is an ID token claim, written CLAIM=VALUE. Users who sign in through Issuer with that
-	// claim become members, and SignedIn lists their names in sorted order.
+	// Claim is an OpenID Connect claim and its required value, written CLAIM=VALUE. Users who sign
+	// in through the identity provider Issuer with that claim become members, and SignedIn lists
+	// their names in sorted order.
 	Issuer   string   `cbor:"993,keyasint,omitempty"`
 	Claim    string   `cbor:"994,keyasint,omitempty"`
 	SignedIn []string `cbor:"995,keyasint,omitempty"`
 }
 
-// Has reports whether the user with this verified name (see Job.Account) is a member. g can be nil.
+// Has reports whether a user is a member of the group. account is a user name proven by a token
+// (see Job.Account). g can be nil.
 func (g *Group) Has(account string) bool {
 	if g == nil {
 		return false
@@ -35,15 +37,16 @@ func (g *Group) Has(account string) bool {
 	return found || claimed
 }
 
-// Access is the basis on which a job can use a host. The scheduler prefers lower values.
+// Access says whether a job can use a host, given the group that owns the host. The scheduler
+// prefers hosts with lower values.
 type Access uint8
 
 // The kinds of access.
 const (
 	AccessOwn      Access = iota // the host belongs to a group of the job's owner
-	AccessCommon                 // it belongs to no group
-	AccessBorrowed               // it belongs to another group, which lends it to this job
-	AccessNone                   // the job cannot use it
+	AccessCommon                 // the host belongs to no group
+	AccessBorrowed               // the host belongs to another group, which admits this job as a guest
+	AccessNone                   // the job cannot use the host
 )
 
 // AccessOf returns how a job can use the group's hosts or, if g is nil, hosts that no group owns.

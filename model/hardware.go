@@ -3,16 +3,18 @@ package model
 import "slices"
 
 // Check is a test that a host repeats on a faulty device to see whether the fault has cleared. A
-// device returns to service automatically when the checks for all its faults pass (invariant 7).
+// device returns to service automatically when the checks for all its faults pass (invariant 7 in
+// DESIGN.md).
 type Check uint8
 
-// The checks are persisted: append only.
+// These values are persisted, so only add new ones at the end.
 const (
 	CheckNone      Check = 0 // only an operator can clear the fault
 	CheckLeftovers Check = 1 // no process or memory of an ended job is on the GPU
 	CheckDriver    Check = 2 // the driver lists the GPU, and programs can use it
-	// CheckProcesses passes when no process of an ended job remains on the host. The host reports
-	// that for the whole machine, in a Proof, instead of in a PassedCheck.
+	// CheckProcesses passes when no process of an ended job remains on the host. This concerns the
+	// whole machine, so the host reports it in a separate message (Proof) instead of in a
+	// per-device PassedCheck.
 	CheckProcesses Check = 3
 	// CheckRecovery passes when the driver requests no recovery action for the GPU.
 	CheckRecovery Check = 4
@@ -20,7 +22,7 @@ const (
 
 // PassedCheck is a host's report that one of its devices has passed a Check.
 type PassedCheck struct {
-	Device string `cbor:"1,keyasint"` // its name on the host
+	Device string `cbor:"1,keyasint"` // the device's name on the host
 	Check  Check  `cbor:"2,keyasint"`
 }
 
@@ -30,8 +32,9 @@ func (d *Device) AwaitsChecks() bool {
 	return d.Reason == ReasonFault && !slices.ContainsFunc(d.Faults, func(f Fault) bool { return f.Check == CheckNone })
 }
 
-// AnsweredBy reports whether every fault that keeps the device out of service is ruled out by one
-// of the passed checks.
+// AnsweredBy reports whether the device can return to service after the given host tests have
+// passed: it is out of service only because of faults, and the test (Check) for each fault is in
+// passed.
 func (d *Device) AnsweredBy(passed []PassedCheck) bool {
 	open := func(f Fault) bool { return !slices.Contains(passed, PassedCheck{Device: d.Name, Check: f.Check}) }
 	return d.AwaitsChecks() && !slices.ContainsFunc(d.Faults, open)
@@ -59,11 +62,12 @@ func (r Resources) MeanGPUPercent() (int, bool) {
 	return int(min((r.GPUPercentSum+r.GPUSamples/2)/r.GPUSamples, 100)), true
 }
 
-// Labels that an agent detects, and on which the scheduler or the clients act.
+// Device labels that agents set automatically, and that affect the scheduler or the clients.
 const (
 	// NVLinkLabel has the same value on the GPUs of a host that NVLink connects. Other GPUs lack it.
 	NVLinkLabel = "nvlink"
-	// MIGLabel is "on" for a slice of a GPU, whose size is in ProfileLabel.
+	// MIGLabel is "on" if the device is a partition of an NVIDIA GPU (Multi-Instance GPU).
+	// ProfileLabel then gives the partition's size.
 	MIGLabel     = "mig"
 	ProfileLabel = "profile"
 	// UsedOutsideLabel names a process that uses the GPU but does not belong to an rc job, such as
@@ -72,15 +76,16 @@ const (
 	// FullLabel is like UsedOutsideLabel, but is present only while processes outside rc use more
 	// than half of the GPU's memory.
 	FullLabel = "rcd_full"
-	// SharesLabel lists the resources for which the host limits each job to its portion, such as
-	// "cpu+memory+pids", or is SharesNone.
+	// SharesLabel lists the host resources of which each job can use only a limited share, such as
+	// "cpu+memory+pids". It is SharesNone if the host enforces no such limits.
 	SharesLabel = "shares"
 	SharesNone  = "none"
 )
 
 // Full reports whether processes outside rc leave too little GPU memory for the next job. It
-// returns false while the device has a job or hold (an interactive reservation) that cannot be
-// stopped for another job (see Lease.Stoppable), because its owner may have started the processes.
+// returns false while the device is allocated to a job or interactive reservation that rc cannot
+// preempt (see Lease.Stoppable), because the user who has the device may have started those
+// processes.
 func (d *Device) Full() bool {
 	if d.Lease != 0 && d.Victim == nil {
 		return false

@@ -8,10 +8,11 @@ import (
 	"strings"
 )
 
-// Pull is when a host downloads the image of a job. The empty value means PullMissing.
+// Pull is the policy for when a host downloads a job's container image. The empty value means
+// PullMissing.
 type Pull string
 
-// The values of Pull are those of docker run.
+// The policies match those of docker run --pull.
 const (
 	PullMissing Pull = "missing"
 	PullAlways  Pull = "always"
@@ -29,7 +30,7 @@ func InImage(cwd string) bool { return strings.HasPrefix(cwd, ImageDirPrefix) }
 // ShellCommand is the default command of a job with a terminal. It bypasses the image's entrypoint.
 var ShellCommand = []string{"sh", "-c", "if command -v bash >/dev/null 2>&1; then exec bash -i; fi; exec sh -i"}
 
-// UsedImage is the image in which a job has started, as its host reports it.
+// UsedImage describes the container image that a job actually started in, as reported by its host.
 type UsedImage struct {
 	// Digest is the registry digest, such as sha256:1b0d…, or the image ID if there is no digest.
 	Digest string `cbor:"1,keyasint"`
@@ -40,7 +41,8 @@ type UsedImage struct {
 // maxDigest is the maximum length of a digest in bytes. It is long enough for SHA-512.
 const maxDigest = 160
 
-// Valid reports whether u is non-nil, has a digest, and is small enough for the lease table.
+// Valid reports whether u is non-nil, has a digest, and is small enough to store in the replicated
+// cluster state.
 func (u *UsedImage) Valid() bool {
 	return u != nil && u.Digest != "" && len(u.Digest) <= maxDigest && len(u.Dir) <= maxCwd
 }
@@ -70,9 +72,9 @@ func (s *JobSpec) HasImageOptions() bool {
 // ErrNoImage means that a job has a container option but no image.
 var ErrNoImage = errors.New("an entrypoint, a pull policy and a working directory of the image require an image; add one, or omit them")
 
-// checkImageOptions validates the options that HasImageOptions covers. A job that runs inside a
-// hold (an interactive reservation) or another job can inherit its image, which the state machine
-// checks.
+// checkImageOptions validates the entrypoint, the pull policy and a working directory inside the
+// image. They require an image, except in a job that runs inside an interactive reservation (Hold)
+// or another job (Of). Such a job can inherit an image, so the state machine checks that case.
 func (s *JobSpec) checkImageOptions() error {
 	dir, inImage := strings.CutPrefix(s.Cwd, ImageDirPrefix)
 	switch {

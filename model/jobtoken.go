@@ -17,8 +17,8 @@ func (s *JobSpec) checkJobTokenEnv() error {
 	return nil
 }
 
-// commandOptions are the options allowed for a command that a job starts with its job token. It is
-// an allowlist, so new options are excluded by default.
+// commandOptions are the options allowed when a running job uses its own API token to start another
+// command. It is an allowlist, so new options are excluded by default.
 const commandOptions = optsOfAll | optName | optsOfProcess | optStdio | optMerge | optScreen | optMaxRuntime | optImage | optMounts | optsOfHost | optHold | optOf
 
 // CheckCommandOfJob returns an error if s cannot be submitted with a job token, the credential with
@@ -28,7 +28,7 @@ func (s *JobSpec) CheckCommandOfJob() error {
 	switch {
 	case s.Kind != KindJob || inside.Hold == 0:
 		return errors.New("the token of a job can only start commands inside that job; use rc exec $RC_JOB_ID, or a login")
-	case inside.OwnProgram(): // these programs run outside the job's container
+	case inside.OwnProgram(): // the rc ssh and rc forward helpers run outside the job's container
 		return errors.New("the token of a job cannot be used for rc ssh and rc forward; use a login")
 	case len(s.Command) == 0:
 		return errors.New("the token of a job cannot start the default command of an image; name a command")

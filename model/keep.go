@@ -18,11 +18,11 @@ func (s *JobSpec) checkKeep() error {
 }
 
 // Takeover marks a job that skips the queue to use the devices that stayed reserved after an
-// earlier job failed (--keep). It is cleared when the devices are no longer set aside for the job,
-// or the job returns to the queue.
+// earlier job failed (--keep). Job.Takeover is cleared when the devices are no longer set aside for
+// the new job, or when that job returns to the queue.
 type Takeover struct {
-	// Hold is the job number of the reservation that keeps the devices. For a service's job, it can
-	// also be an earlier job of that service.
+	// Hold is the job number of the reservation that has kept the devices since the failure. When a
+	// service restarts, it can instead be the service's earlier job, which passes its devices on.
 	Hold uint64 `cbor:"1,keyasint"`
 	// NoWait is set if the job must end, instead of queuing, when it cannot have those devices.
 	NoWait bool `cbor:"2,keyasint,omitempty"`
@@ -32,12 +32,13 @@ type Takeover struct {
 	UncutS int64 `cbor:"4,keyasint,omitempty"`
 }
 
-// HasKeptClaim reports whether the job is waiting for a failed job's devices, either as the
-// reservation that --keep creates or as a job that takes that reservation over.
+// HasKeptClaim reports whether the job is waiting for devices that are set aside for it because of
+// --keep. The job is either the reservation that keeps a failed job's devices for their owner, or a
+// rerun that receives the devices from that reservation.
 func (j *Job) HasKeptClaim() bool { return len(j.Claim) > 0 && (j.HeldAfter != 0 || j.Takeover != nil) }
 
-// UncutSpec returns the job's specification with its original time limit, if that was shortened
-// when the job took over a failed job's devices.
+// UncutSpec returns the job's specification with the time limit that was submitted. The limit in
+// JobSpec can be shorter if the job reuses a failed job's devices (see Takeover.Cut).
 func (j *Job) UncutSpec() JobSpec {
 	s := j.JobSpec
 	if j.Takeover != nil && j.Takeover.Cut {

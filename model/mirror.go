@@ -15,16 +15,16 @@ type Mirror struct {
 	Zone string `json:"zone,omitempty" cbor:"2,keyasint,omitempty"`
 	// OffsetS is the zone's UTC offset in seconds, for hosts that do not recognize its name.
 	OffsetS int32 `json:"utc_offset_seconds,omitempty" cbor:"3,keyasint,omitempty"`
-	// Sources identifies the contents of the uploaded C, C++ and CUDA files, or is "" if there are
-	// none.
+	// Sources is a hash of the uploaded C, C++ and CUDA source files, or "" if there are none.
 	Sources string `json:"sources,omitempty" cbor:"4,keyasint,omitempty"`
 	// Outputs is set if the uploaded files include results of earlier jobs.
 	Outputs bool `json:"outputs,omitempty" cbor:"5,keyasint,omitempty"`
-	// Project identifies the project directory across all work trees of a repository. If it is "",
-	// Path identifies the project.
+	// Project is an ID for the project directory that is the same in every git work tree of its
+	// repository. If it is "", Path serves as the ID.
 	Project string `json:"project,omitempty" cbor:"6,keyasint,omitempty"`
-	// Home is the submitter's home directory, in the same notation as Path. If the job's account cannot
-	// enter it, the host mounts the account's home there and sets HOME to match.
+	// Home is the submitter's home directory, in the same notation as Path. If the job's Unix
+	// account cannot enter that path, the host mounts the account's own home directory at the path
+	// and sets HOME to match.
 	Home string `json:"home,omitempty" cbor:"7,keyasint,omitempty"`
 }
 

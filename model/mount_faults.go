@@ -21,15 +21,16 @@ const (
 	maxFaultsLabel = 1024 // bytes
 )
 
-// JobVolume identifies a volume without revealing its directory, which is private.
+// JobVolume identifies a volume by a job that mounts it and its position in that job's list. This
+// avoids revealing the volume's directory, which is private.
 type JobVolume struct {
 	Job   uint64
 	Index int // in JobSpec.Volumes
 }
 
-// MountFaults lists the file systems and volumes that jobs needed on a host and that are still
-// unavailable there. Unlike a full disk or a broken container engine (see Inability), they do not
-// keep other jobs off the host.
+// MountFaults lists the file systems and volumes that jobs have tried to use on a host and that are
+// still unavailable there. Jobs that do not need them can still run on the host, whereas a full
+// disk or a broken container engine (see Inability) keeps whole classes of jobs away.
 type MountFaults struct {
 	Unresponsive []string // mount points
 	Unmounted    []string // mount points

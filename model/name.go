@@ -12,9 +12,9 @@ import (
 // same for every writing system.
 const MaxJobName = 64
 
-// CheckJobName returns an error if name is not a valid job name. An empty name is valid. The lease
-// table calls it and must be deterministic, so it uses only character classes that are the same in
-// every Unicode version.
+// CheckJobName returns an error if name is not a valid job name. An empty name is valid. The
+// replicated state machine calls this function and must get the same result in every build, so it
+// uses only character classes that are the same in every Unicode version.
 func CheckJobName(name string) error {
 	switch n := utf8.RuneCountInString(name); {
 	case !utf8.ValidString(name):
@@ -23,7 +23,7 @@ func CheckJobName(name string) error {
 		return fmt.Errorf("the name has %d characters; use at most %d", n, MaxJobName)
 	case strings.ContainsFunc(name, unicode.IsControl):
 		return fmt.Errorf("the name %q contains a control character; remove it", name)
-	case strings.Trim(name, " ") != name: // invisible in job lists, but it would break filters
+	case strings.Trim(name, " ") != name: // such a space is invisible in job lists, but breaks filters by name
 		return fmt.Errorf("the name %q begins or ends with a space; remove it", name)
 	}
 	return nil

@@ -1,6 +1,6 @@
 package model
 
-// option is a set of fields of JobSpec, with one bit for each.
+// option is a bit set of JobSpec fields, with one bit for each field.
 type option uint64
 
 const (
@@ -68,7 +68,7 @@ func (o option) when(set bool) option {
 	return 0
 }
 
-// options returns the fields that are set.
+// options returns the set of JobSpec fields that have a non-default value.
 func (s *JobSpec) options() option {
 	return optKind.when(s.Kind != KindJob) |
 		optPinned.when(s.Pinned != "") |
@@ -127,8 +127,9 @@ func (s *JobSpec) options() option {
 		optBundle.when(s.Bundle != nil)
 }
 
-// kindOptions lists the options that one kind of job accepts. Each option is either in allows or in
-// exactly one element of refuses.
+// kindOptions lists the options that one kind of job accepts (allows), and the error messages for
+// the options that it does not (refuses). Each option is either in allows or in exactly one element
+// of refuses.
 type kindOptions struct {
 	allows  option
 	refuses []refusal
@@ -140,7 +141,8 @@ type refusal struct {
 	message string
 }
 
-// Groups of options.
+// Sets of related options. Every kind of job accepts optsOfAll, except that a service cannot set
+// Kind.
 const (
 	optsOfAll       = optKind | optPinned | optSubmitter | optClientKey | optNote | optClientCwd | optClientVenv
 	optsOfProcess   = optCommand | optCwd | optEnv | optSecrets | optIdleTimeout
@@ -164,11 +166,11 @@ const notAService = "only a job with devices of its own can be a service"
 // The options that each kind of job accepts, and the error messages for the others.
 var (
 	jobOptions = kindOptions{
-		// Setting Hold or Of runs the job inside a reservation or another job, and then
-		// insideOptions applies instead.
+		// optHold and optOf are listed only for completeness. A job that sets either runs inside an
+		// interactive reservation or another job, and is validated with insideOptions instead.
 		allows: optsOfAll | optName | optsOfProcess | optStdio | optMerge | optScreen | optMaxRuntime | optsOfContainer | optsOfHost | optNotify |
 			optsOfPlacement | optsOfQueue | optsOfSession | optsOfEnd | optFiles | optsOfBundle | optHold | optOf | optsOfResults | optsOfSources | optsOfSetup |
-			optServes, // if it is set, serviceOptions applies instead
+			optServes, // a job that sets Serves is validated with serviceOptions instead
 	}
 	serviceOptions = kindOptions{
 		allows: optsOfAll&^optKind | optName | optsOfProcess | optMaxRuntime | optsOfContainer | optsOfHost | optNotify | optSelector | optCount |
@@ -219,8 +221,9 @@ var (
 		},
 	}
 	copyOptions = kindOptions{
-		// The lease table accepts mounts on a file transfer. ValidateProcess rejects them, because
-		// a file transfer has no image.
+		// optMounts is allowed here because the state machine accepts mounts on a file transfer
+		// job. ValidateProcess still rejects them, because mounts need an image and such a job has
+		// none.
 		allows: optsOfAll | optStdio | optOf | optMounts,
 		refuses: []refusal{
 			{optServes, notAService},
