@@ -1,33 +1,33 @@
 package model
 
-// Step is what a job is doing or waiting for within its state. It is derived from the Job and is
-// never stored.
+// Step refines a job's state by saying what the job is doing or waiting for. It is derived from the
+// Job and is never stored.
 type Step uint8
 
 // The steps, in the order in which an attempt can go through them.
 const (
-	StepAwaitingRanks Step = iota + 1 // queued until its previous attempt has ended on its other hosts
+	StepAwaitingRanks Step = iota + 1 // queued until a multi-node job's last run has ended on all hosts
 	StepAtGate                        // queued and blocked, for example by a dependency; see Phase.Gates
-	StepCompeting                     // queued and competing for devices
+	StepCompeting                     // queued, and can start as soon as the scheduler finds devices
 	StepClaiming                      // queued until other jobs leave the devices set aside for it
-	StepAwaitingFiles                 // assigned; its client copies files to the host
-	StepStarting                      // assigned
+	StepAwaitingFiles                 // has a host, and waits for its client to copy files there
+	StepStarting                      // has a host, which has not yet reported the start
 	StepRunning
-	StepStopping // assigned or running, and ordered to stop for Phase.Cause
+	StepStopping // has a host, and has been told to stop; Phase.Cause says why
 	StepEnded
 )
 
 // Phase is where a job is in its life cycle. fsm/DESIGN.md has the diagram.
 type Phase struct {
 	Step  Step
-	Gates Gates     // the gates that block the job, at StepAtGate and StepClaiming
-	Cause KillCause // at StepStopping
+	Gates Gates     // the conditions that block the job; set at StepAtGate and StepClaiming
+	Cause KillCause // why the job is being stopped; set at StepStopping
 	// RanBefore is set if the job returned to the queue after an attempt whose program may have
 	// started.
 	RanBefore bool
 }
 
-// Phase returns the phase of the job.
+// Phase returns what the job is currently doing or waiting for.
 func (j *Job) Phase() Phase {
 	p := Phase{Step: j.step(), RanBefore: j.Starts() > 0}
 	switch p.Step {

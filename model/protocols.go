@@ -7,7 +7,7 @@ const (
 
 	// Protocol 1 is the oldest that controllers accept (wire.MinAgentProtocol).
 
-	// Protocol 2 adds the Idle field to heartbeats.
+	// Protocol 2 adds reports of jobs with idle GPUs to heartbeats (the Idle field).
 
 	// Protocol 3 (0.1.1, 0.2.0) adds container images (protocolImages).
 
@@ -28,7 +28,8 @@ const (
 
 	// Protocol 6 (0.4.0).
 
-	// ProtocolResults uploads results and starts jobs with earlier results.
+	// ProtocolResults lets a host upload a job's results (the files that it wrote), and start a job
+	// with the results of earlier jobs.
 	ProtocolResults = 6
 	// ProtocolSecrets masks secrets in job logs.
 	ProtocolSecrets = 6
@@ -39,8 +40,8 @@ const (
 
 	// ProtocolServed lets hosts download results from each other.
 	ProtocolServed = 7
-	// ProtocolConfined enforces Job.ConfinedBy: on the host of a group that allows no guests, a
-	// non-member's file transfer can only download the files of its job.
+	// ProtocolConfined restricts file transfers on the hosts of a group that is closed to
+	// non-members: a non-member can only download the files of their job (Job.ConfinedBy).
 	ProtocolConfined = 7
 
 	// Protocol 8 (0.6.0) deletes job directories on request (wire.DeleteProtocol).
@@ -48,21 +49,21 @@ const (
 	// ProtocolSetup builds a job's software environment with its --setup command.
 	ProtocolSetup = 8
 
-	// Protocol 9 (0.7.0) purges uploaded project files (wire.PurgeProtocol), shares a deadline
-	// among ranks, and can begin a kill with SIGINT.
+	// Protocol 9 (0.7.0) deletes uploaded project files on request (wire.PurgeProtocol), gives all
+	// hosts of a multi-node job the same deadline, and can begin a kill with SIGINT.
 
-	// ProtocolMirror shows a job its project at the submitter's path (JobSpec.Mirror). Older agents
-	// run the job without it.
+	// ProtocolMirror lets a job see its project at the same path as on the submitter's machine
+	// (JobSpec.Mirror). Older agents still run the job, but ignore the option.
 	ProtocolMirror = 9
 
 	// Protocol 10 (0.8.0) tells hosts which results were downloaded (wire.FetchedProtocol).
 
-	// ProtocolMirrorHome gives a job the submitter's home path (Mirror.Home). Older agents run the
-	// job without it.
+	// ProtocolMirrorHome gives a job a home directory at the same path as on the submitter's
+	// machine (Mirror.Home). Older agents still run the job, but ignore the option.
 	ProtocolMirrorHome = 10
 	// ProtocolVolumes mounts volumes.
 	ProtocolVolumes = 10
 
-	// Protocol 11 (0.9.0) lists and deletes volumes (wire.VolumesProtocol), and spreads
-	// reconnects (wire.Welcome.SpreadMS).
+	// Protocol 11 (0.9.0) lists and deletes volumes (wire.VolumesProtocol), and staggers the
+	// agents' connections to a new leader (wire.Welcome.SpreadMS).
 )

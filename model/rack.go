@@ -8,12 +8,13 @@ import (
 	"rcd/internal/typed"
 )
 
-// RackLabel is the label with the rack of a device's host. Racks are compared by RackKey.
+// RackLabel is the device label that names the host's rack. Compare its values with RackKey.
 const RackLabel = "rack"
 
-// RackOf returns a host's rack, or "", given its devices in ID order. If they disagree, the first
-// device with a rack wins. Devices that the host no longer declares are ignored, because they keep
-// their old labels when the host moves.
+// RackOf returns a host's rack, or "", given its devices in ID order. If their rack labels differ,
+// the first device with a rack wins. Devices that the host's agent no longer reports
+// (Device.Absent) are ignored, because they keep their old labels when the host moves to another
+// rack.
 func RackOf(devices iter.Seq[*Device]) string {
 	for d := range devices {
 		if rack, _ := d.Label(RackLabel); rack != "" && !d.Absent {
@@ -24,7 +25,8 @@ func RackOf(devices iter.Seq[*Device]) string {
 }
 
 // RackKey normalizes a rack name, so that equivalent names such as 1 and 01 are equal. Selectors
-// compare racks in the same way. Below feature level 4, the lease table compares the raw names.
+// compare racks in the same way. In a cluster below feature level 4, the state machine compares
+// names without normalizing them.
 func RackKey(name string) string { return typed.NameKey(name) }
 
 // SameRack reports whether two names mean one rack.
@@ -61,7 +63,8 @@ func CompareRacks(a, b string) int {
 	return strings.Compare(RackKey(a), RackKey(b))
 }
 
-// RackTitle returns the heading for the hosts of a rack, which may be "".
+// RackTitle returns the heading under which a rack's hosts are listed. rack is "" for hosts without
+// a rack.
 func RackTitle(rack string) string {
 	if rack == "" {
 		return "no rack"

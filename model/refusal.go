@@ -9,7 +9,8 @@ import (
 // the job has not run, and the devices are not at fault.
 type Refusal uint8
 
-// The values are persisted: append only. An unknown value also counts as a refusal.
+// The values are persisted, so only add new ones at the end. An unknown value also means that the
+// host could not start the job.
 const (
 	RefusalNone    Refusal = 0
 	RefusalNoRoom  Refusal = 1 // a disk has no room for the job's files, image or records
@@ -42,9 +43,9 @@ func (r Refusal) String() string {
 	return "other"
 }
 
-// MaxRefusals is how many hosts can refuse a job (Job.RefusedBy) before it fails. A job does not
-// fail at this limit if it needs results that only one host has (Work.BoundTo), or if it is waiting
-// for a file server.
+// MaxRefusals is how many hosts can report that a local problem keeps them from starting a job
+// (Job.RefusedBy) before the job fails. A job does not fail at this limit if it needs results that
+// only one host has (Work.BoundTo), or if it is waiting for an unresponsive file server.
 const MaxRefusals = 10
 
 // HostRefusal records that one host could not start a job, and why.
@@ -52,7 +53,7 @@ type HostRefusal struct {
 	Host   string  `cbor:"1,keyasint"`
 	Cause  Refusal `cbor:"2,keyasint"`
 	Reason string  `cbor:"3,keyasint"` // from the host, for display
-	// UptimeMS is when the host last refused the job.
+	// UptimeMS is when the host last failed to start the job, on the cluster's uptime clock.
 	UptimeMS int64 `cbor:"4,keyasint"`
 }
 
@@ -65,8 +66,8 @@ type Ability uint8
 
 // The abilities.
 const (
-	AbilityFiles      Ability = 1 << iota // room for the directory of a job
-	AbilityContainers                     // an engine that starts containers
+	AbilityFiles      Ability = 1 << iota // the host has disk space for a job's directory
+	AbilityContainers                     // the host's container engine can start containers
 )
 
 // abilities lists each ability's name, and the device labels that an agent sets when its host lacks
@@ -105,14 +106,16 @@ func (s *JobSpec) Needs() (needed Ability) {
 
 // Inability describes something that a host currently cannot do, such as start containers. The host
 // reports it through device labels, so every change to Detail or Remedy costs a Raft log entry.
-// They must therefore not contain measurements. Each is at most 1,024 bytes long.
+// These texts must therefore not contain changing numbers, such as the free space. Each is at most
+// 1,024 bytes long.
 type Inability struct {
 	Ability Ability
 	Detail  string // what is wrong, such as "no space left in /var/lib/rcd/jobs"
 	Remedy  string // what the operator can do, such as "free some space there"
 }
 
-// Labels returns the labels that report the problem on every device and CPU slot of the host.
+// Labels returns the labels that an agent sets on every device and CPU slot of its host to report
+// the problem.
 func (n Inability) Labels() map[string]string {
 	for _, row := range abilities {
 		if row.ability == n.Ability {
@@ -122,7 +125,7 @@ func (n Inability) Labels() map[string]string {
 	return nil
 }
 
-// Lacks returns the abilities that the host of the device lacks.
+// Lacks returns what the device's host currently cannot do, according to the device's labels.
 func (d *Device) Lacks() (lacking Ability) {
 	for i := range abilities {
 		if _, ok := find(d.Detected, abilities[i].label); ok {
@@ -143,8 +146,8 @@ func (d *Device) Inabilities() (all []Inability) {
 	return all
 }
 
-// MaxMissing is how many members of an array can fail on a host because their program or directory
-// is missing before the remaining members avoid that host.
+// MaxMissing is how many members of a job array can fail on a host because their program, directory
+// or account is missing there before the remaining members avoid that host.
 const MaxMissing = 3
 
 // Missing lists the hosts where array members failed because their program, directory or account
@@ -158,15 +161,17 @@ type Missing struct {
 type MissingOn struct {
 	Host   string `cbor:"1,keyasint"`
 	Failed int    `cbor:"2,keyasint"` // at most MaxMissing
-	// Started is set if another member did start on the host. It is recorded only after Failed
-	// reaches MaxMissing.
+	// Started is set if another member did start on the host, in which case the host is not
+	// avoided. It is recorded only after Failed reaches MaxMissing.
 	Started bool `cbor:"3,keyasint,omitempty"`
 }
 
-// Avoided reports whether the other members avoid the host.
+// Avoided reports whether the array's remaining members avoid the host, because MaxMissing members
+// have failed there and none has started.
 func (m MissingOn) Avoided() bool { return m.Failed >= MaxMissing && !m.Started }
 
-// AvoidedHosts returns the sorted hosts that the members of the array avoid while they have another choice.
+// AvoidedHosts returns the sorted hosts on which members of the array keep failing to start (see
+// MissingOn.Avoided). The remaining members use these hosts only if they have no other choice.
 func (a *Array) AvoidedHosts() (hosts []string) {
 	if a.Missing == nil {
 		return nil

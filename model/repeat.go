@@ -3,7 +3,7 @@ package model
 // Repeat identifies the job or array that a submission reruns. It is only for display, and has no
 // effect on the new jobs.
 type Repeat struct {
-	Number uint64 `cbor:"1,keyasint,omitempty"` // the number of the array, or of the job's rank 0
+	Number uint64 `cbor:"1,keyasint,omitempty"` // the array's or job's number (Job.FirstRank)
 	Array  bool   `cbor:"2,keyasint,omitempty"`
 	Failed bool   `cbor:"3,keyasint,omitempty"` // only members that did not succeed are rerun
 }
@@ -16,8 +16,9 @@ func (r *Repeat) ID() string {
 	return Dependency{Job: r.Number, Array: r.Array}.ID()
 }
 
-// SubmitID returns the ID that was returned when the job was submitted: that of its array, that of
-// the first job (rank 0) of a multi-node job, or its own.
+// SubmitID returns the ID that the user received when submitting the job. That is the array's ID
+// for an array member, the first host's job ID for a multi-node job, and otherwise the job's own
+// ID.
 func (j *Job) SubmitID() string {
 	if j.InArray() {
 		return ArrayID(j.Array)

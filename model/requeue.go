@@ -10,15 +10,16 @@ const (
 	// MaxRequeues is how many times a job can be requeued on request or at its time limit.
 	// Preemption does not count.
 	MaxRequeues = 100
-	// MaxStopGrace limits JobSpec.StopGrace, because another job may wait for the devices.
+	// MaxStopGrace limits the time that a job gets to save a checkpoint before it is stopped
+	// (JobSpec.StopGrace), because another job may be waiting for the devices.
 	MaxStopGrace = 5 * time.Minute
 )
 
 // HasEndOptions reports whether the job uses --requeue, --preemptible or --keep.
 func (s *JobSpec) HasEndOptions() bool { return s.options()&optsOfEnd != 0 }
 
-// Returns reports whether a job that is killed for this cause returns to the queue. Its host first
-// sends the grace signal, which tells the program to save a checkpoint, and waits for
+// Returns reports whether a job that is killed for this cause returns to the queue. Before killing
+// such a job, its host sends the signal that tells the program to save a checkpoint, and waits for
 // JobSpec.StopGrace.
 func (c KillCause) Returns() bool {
 	return c == KillRequeue || c == KillRequeueInPlace || c == KillPreempted
@@ -39,7 +40,9 @@ func (j *Job) RetriesUsed() uint32 {
 	return j.Attempt - j.Requeues - j.Preemptions - j.Refusals - j.Unfetched
 }
 
-// Starts returns the number of earlier attempts whose program may have started.
+// Starts returns the number of earlier attempts whose program may have started. It excludes
+// attempts that ended because the host had a local problem or could not fetch the job's input
+// files.
 func (j *Job) Starts() uint32 { return j.Attempt - min(j.Attempt, j.Refusals+j.Unfetched) }
 
 // checkReturns validates the options that can make a job run more than once.

@@ -29,8 +29,8 @@ func (s *JobSpec) Sources() []Dependency {
 	return append(slices.Clip(s.From), Dependency{Job: s.Resume, Any: true})
 }
 
-// UsesResults reports whether the job names result paths or starts with other jobs' results. Such a
-// job needs a host with ProtocolResults.
+// UsesResults reports whether the job lists output paths with --results or starts with other jobs'
+// results. Such a job needs a host whose agent supports ProtocolResults.
 func (s *JobSpec) UsesResults() bool { return len(s.Results) > 0 || s.HasSources() }
 
 // ParseSources converts the job and array IDs given with --from to JobSpec.From. The error is a
@@ -89,18 +89,20 @@ func (s *JobSpec) checkResults() error {
 type Layer struct {
 	Source string `json:"source"`         // the ID of the job that produced the results
 	Path   string `json:"path,omitempty"` // the destination subdirectory; "" keeps the original paths
-	// Own is set if the files count as results of the new job, even if it does not change them.
+	// Own is set if the job that receives the files inherits them as its own results, even if it
+	// does not change them.
 	Own bool `json:"own,omitempty"`
 	// From is the --from argument that requested these files: the ID of Source or of its array. It
-	// is empty if Own is set. For files from a multi-node job's other hosts, it is the job's own
-	// ID.
+	// is empty if Own is set. If the files come from another host of the same multi-node job, it is
+	// the ID of that multi-node job.
 	From string `json:"from,omitempty"`
 	// Only restricts the layer to these paths of the earlier job's results. If it is empty, all
 	// paths are included.
 	Only []string `json:"only,omitempty"`
-	// Parts has one element for each of the earlier job's ranks (per-host jobs) that has results,
-	// with later attempts first. If several parts contain the same file, the first part that
-	// changed it wins, unless a later attempt received a newer version.
+	// Parts says where the files are stored. There is one element for each host on which the
+	// earlier job wrote results, with later attempts first. If several parts contain the same file,
+	// the first part that changed the file wins, unless a later attempt started with a newer
+	// version of it.
 	Parts []LayerPart `json:"parts"`
 }
 
@@ -108,27 +110,28 @@ type Layer struct {
 // on the controllers (Bundle), in a job directory on a host (Directory), or both. If both exist,
 // the directory is newer.
 type LayerPart struct {
-	Job    string `json:"job"`              // the ID of the rank
-	Bundle string `json:"bundle,omitempty"` // the bundle's ID
-	// Directory is the job number in the directory's name, and Results is that job's
-	// JobSpec.Results.
+	Job    string `json:"job"`              // the ID of the job that ran on that host
+	Bundle string `json:"bundle,omitempty"` // the Bundle.ID of the copy on the controllers
+	// Directory identifies a job directory on the host, by the job number in its name. Results is
+	// the list of --results paths of the job that wrote the files.
 	Directory uint64   `json:"directory,omitempty"`
 	Results   []string `json:"results,omitempty"`
-	// Lease identifies the last attempt that ran in Directory, by its lease number. A directory
-	// that was created after that lease does not contain the attempt's files.
+	// Lease identifies the last attempt that ran in Directory, by the number of its device
+	// allocation (lease). If the directory on the host was created after that lease, it is a new
+	// one with the same name, and does not contain the attempt's files.
 	Lease uint64 `json:"lease,omitempty"`
-	// Part says whether this covers the files inside the job's --results paths, the other files, or
-	// both. It applies to Directory and to Bundle.
+	// Part selects the files inside the job's --results paths, the files outside them, or both. It
+	// applies to Directory and to Bundle.
 	Part Part `json:"part,omitempty"`
 	// Host is the host that has Directory, if it can send the files to other hosts (Run.Served).
-	// Any other host downloads them from it. A part with Host has no Bundle. If the directory
-	// cannot be read, the new attempt ends with a FetchFault.
+	// Any other host then downloads the files from Host, and Bundle is empty. If the directory
+	// cannot be read, the attempt that needs the files ends with a FetchFault.
 	Host string `json:"host,omitempty"`
 	// Attempt is the attempt that wrote the files, starting at 1, or 0 if it was not reported.
 	Attempt uint32 `json:"attempt,omitempty"`
 }
 
-// Prepared is what a host reports about the directory in which it has started a program.
+// Prepared is a host's report on how it set up a job's directory before starting the program.
 type Prepared struct {
 	// Reused is set if the previous attempt's directory was used unchanged.
 	Reused bool `cbor:"1,keyasint,omitempty"`

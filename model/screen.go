@@ -9,14 +9,14 @@ import (
 // such as "80x24 xterm-256color". See JobSpec.Screen.
 type Screen string
 
-// InteractiveEnv is the variable that is set to 1 in a job that gets a terminal through
-// JobSpec.Screen.
+// InteractiveEnv is the environment variable that is set to 1 in a job that runs in a
+// pseudo-terminal modeled on the submitter's terminal (JobSpec.Screen).
 const InteractiveEnv = "RC_INTERACTIVE"
 
 // maxScreen limits a Screen, in bytes.
 const maxScreen = 100
 
-// Parts returns the values for TTYSizeEnv and TERM.
+// Parts returns the terminal's size and type, for the environment variables TTYSizeEnv and TERM.
 func (s Screen) Parts() (size, term string) {
 	size, term, _ = strings.Cut(string(s), " ")
 	return size, term
@@ -32,9 +32,9 @@ func (s Screen) Check() error {
 	return nil
 }
 
-// CanUseScreen reports whether a job can get a terminal whose output is stored as logs. Containers
-// are excluded because, when a wrapper shell exits, a program that is still saving its work would
-// receive SIGHUP.
+// CanUseScreen reports whether a job can run in a pseudo-terminal whose output is stored as its
+// logs. Jobs in containers cannot: when a shell that wraps the program exits, the program would
+// receive SIGHUP, even if it is still saving its work.
 func (s *JobSpec) CanUseScreen() bool {
 	return s.Kind == KindJob && s.Stdio == StdioLogs && s.Hosts <= 1 && s.Image == "" && !s.OwnProgram()
 }

@@ -17,10 +17,11 @@ const (
 	MaxSecrets     = 64
 )
 
-// IsSecret reports whether a variable is one of Secrets.
+// IsSecret reports whether the environment variable with this name is marked as secret.
 func (s *JobSpec) IsSecret(name string) bool { return slices.Contains(s.Secrets, name) }
 
-// SecretValues returns the values of the secrets that Env has, in the order of their names.
+// SecretValues returns the values of the job's secret environment variables, ordered by name. It
+// skips secrets that are not set in Env.
 func (s *JobSpec) SecretValues() (values []string) {
 	for _, name := range s.Secrets {
 		if value, set := s.Env[name]; set {
@@ -85,8 +86,9 @@ func isReadByRC(name string) bool {
 	return name == "PATH" || name == "HOME" || name == MasterPortEnv || strings.HasPrefix(name, "RC_")
 }
 
-// CheckNotShownBy returns an error if API responses about job would reveal a secret of s. job is
-// either s itself or a job that runs inside s.
+// CheckNotShownBy returns an error if one of the secret values in s appears in a field of job that
+// API responses show, such as its command or name. job is either s itself or a job that runs inside
+// s.
 func (s *JobSpec) CheckNotShownBy(job *JobSpec) error {
 	if len(s.Secrets) == 0 {
 		return nil
@@ -139,8 +141,9 @@ func (s *JobSpec) CheckNoSecretInAxes(each []Axis) error {
 	return nil
 }
 
-// secretIn returns the name of the first secret whose value appears in text, or "". form normalizes
-// the white space in a value as a shell would.
+// secretIn returns the name of the first secret whose value appears in text, or "". Each value is
+// first passed through form, which trims or collapses white space, because a shell may have done
+// the same to the text.
 func (s *JobSpec) secretIn(text string, form func(string) string) string {
 	for _, name := range s.Secrets {
 		if value := form(s.Env[name]); value != "" && strings.Contains(text, value) {

@@ -29,7 +29,7 @@ func TestASubmitThatWouldRevealASecretIsRefusedWithoutItsValue(t *testing.T) {
 		{func(s *JobSpec) { s.Env["TOKEN"] = "" }, "8 bytes"},
 		{func(s *JobSpec) { s.Command = []string{"curl", "-HAuth: " + secretValue} }, "the command"},
 		{func(s *JobSpec) { s.Command = strings.Fields("echo " + secretValue) }, "the command"},
-		{func(s *JobSpec) { s.Name = " " + secretValue }, "the name"}, // also invalid as a name
+		{func(s *JobSpec) { s.Name = " " + secretValue }, "the name"}, // invalid too, and that error would quote it
 		{func(s *JobSpec) { s.Env["TOKEN"] = "1234567\n" }, "8 bytes"},
 		{func(s *JobSpec) { s.Env["TOKEN"], s.Command = "two\n{x}  words\n", strings.Fields(secretValue) }, "the command"},
 		{func(s *JobSpec) { s.Env["TOKEN"], s.Env["URL"] = secretValue+"\r\n", secretValue+"@host" }, "URL"},

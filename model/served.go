@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// A job's later attempts receive every file that it wrote, if it has Job.KeepsAll. The files form
-// two parts: those inside its --results paths (PartPaths), and the rest (PartRest). The controllers
-// store a part if it fits. Otherwise the host that ran the attempt "serves" it: other hosts
-// download it from there.
+// If Job.KeepsAll is set, every file that a job writes is passed on to its later attempts. The
+// files form two parts: those inside the job's --results paths (PartPaths), and the rest
+// (PartRest). The controllers store each part if it fits their limits. Otherwise it stays on the
+// host that ran the attempt, and other hosts download it from there. Such results are called
+// "served".
 
 // DefaultKeepResults is how long controllers and hosts keep results after their job ends.
 const DefaultKeepResults = 30 * 24 * time.Hour
@@ -30,7 +31,7 @@ type Part uint8
 const (
 	PartPaths Part = 0 // the files in JobSpec.Results, or all files if that is empty
 	PartRest  Part = 1 // all other files
-	PartAll   Part = 2 // both; the lease table does not use it
+	PartAll   Part = 2 // both; never stored in the cluster state
 )
 
 // ResultSizes holds the number and size of the files that a job wrote, inside its --results paths
@@ -45,7 +46,7 @@ type ResultSizes struct {
 // SourcePath is a path that a job requests from the results of an earlier job or array, as in
 // --from j-12:out.
 type SourcePath struct {
-	Job   uint64 `cbor:"1,keyasint"` // Job and Array identify the source, as in Dependency
+	Job   uint64 `cbor:"1,keyasint"` // Job and Array identify the earlier job or array, as in Dependency
 	Array bool   `cbor:"2,keyasint,omitempty"`
 	Path  string `cbor:"3,keyasint"` // see CleanResultPath
 }
@@ -61,8 +62,8 @@ func (s *JobSpec) PathsOf(source Dependency) (paths []string) {
 	return paths
 }
 
-// OldDirectory identifies a directory that an earlier attempt left on a host. Lease distinguishes
-// it from a newer directory with the same number.
+// OldDirectory identifies a job directory that an earlier attempt left on a host. A later attempt
+// can create a directory with the same name, so Lease is needed to tell the two apart.
 type OldDirectory struct {
 	Host   string `cbor:"1,keyasint,omitempty"`
 	Number uint64 `cbor:"2,keyasint"` // the job number in the directory's name
@@ -88,8 +89,8 @@ func (w *Work) RestCurrent() bool {
 	return w.Rest != nil && w.Rest.Final && w.Rest.Lease == w.Run.Lease
 }
 
-// SavedRest returns the stored copy of the files outside the --results paths if rc save made it,
-// and otherwise nil.
+// SavedRest returns the controllers' copy of the files that the job wrote outside its --results
+// paths, if rc save made that copy while the job was running. Otherwise it returns nil.
 func (w *Work) SavedRest() *Version {
 	if w.Rest == nil || w.Rest.Final {
 		return nil
@@ -103,8 +104,8 @@ func (j *Job) WantsSavedRest() bool {
 	return j.State == JobRunning && j.Work != nil && j.Work.RestRequest != 0 && j.Work.Run.Served
 }
 
-// Bundles returns the distinct sets of result files that the controllers store for the job: those
-// of Stored, Rest and Saved. w can be nil.
+// Bundles returns the sets of result files that the controllers store for the job, taken from
+// w.Stored, w.Rest and w.Saved without duplicates. w can be nil.
 func (w *Work) Bundles() (all []*Bundle) {
 	if w == nil {
 		return nil
@@ -117,8 +118,8 @@ func (w *Work) Bundles() (all []*Bundle) {
 	return all
 }
 
-// FetchFrom returns the host from which the job must download most of its input files, or "". See
-// Work.FetchFrom.
+// FetchFrom returns the host that has most of the input files that the job needs and the
+// controllers do not store, or "" if there is none. See Work.FetchFrom.
 func (j *Job) FetchFrom() string {
 	if j.Work == nil {
 		return ""
@@ -146,6 +147,7 @@ func (j *Job) WantsRest() bool {
 	return j.State == JobQueued || restartsOnSameHost
 }
 
-// Storing reports whether an upload of any of the finished attempt's files is pending and has not
-// failed.
+// Storing reports whether the host is still uploading files of the job's finished attempt to the
+// controllers. Unlike Uploading, it also covers the files outside the --results paths. A failed
+// upload does not count.
 func (j *Job) Storing() bool { return j.Uploading() || (j.WantsRest() && j.Work.RestUnsaved == 0) }

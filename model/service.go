@@ -14,7 +14,7 @@ import (
 const (
 	MaxServices       = 1000
 	MaxServicesOfUser = 20
-	MaxShare          = 100 // names in Service.Share
+	MaxShare          = 100 // users who can be listed in Service.Share
 	// MaxFailedStarts is how many consecutive starts can end without becoming ready before a
 	// service is marked failed. It does not apply if the same specification has been ready before
 	// (Service.Proven).
@@ -33,15 +33,16 @@ type Service struct {
 	// contains only ShareAll.
 	Share []string     `cbor:"4,keyasint,omitempty"`
 	State ServiceState `cbor:"5,keyasint"`
-	// Job is the service's newest job, which may have ended or been deleted. No other job receives
-	// requests.
+	// Job is the number of the service's newest job, which may have ended or been deleted. Requests
+	// are never routed to an older job.
 	Job uint64 `cbor:"6,keyasint,omitempty"`
 	// Reason explains the current state, for display.
 	Reason  string `cbor:"7,keyasint,omitempty"`
 	SinceMS int64  `cbor:"8,keyasint"` // cluster time at which it entered its state
 	// FailedStarts counts the most recent consecutive jobs that ended without becoming ready.
 	FailedStarts uint32 `cbor:"9,keyasint,omitempty"`
-	// Listener is where its newest job listens, while the service is ready; otherwise "".
+	// Listener is the address and port on which the service's newest job listens. It is "" unless
+	// the service is ready.
 	Listener string `cbor:"10,keyasint,omitempty"`
 	// WasReady is set once the newest job has become ready.
 	WasReady bool `cbor:"11,keyasint,omitempty"`
@@ -52,13 +53,14 @@ type Service struct {
 	// same moment on the cluster's uptime clock, which drives timeouts.
 	RestartAtMS     int64 `cbor:"13,keyasint,omitempty"`
 	RestartUptimeMS int64 `cbor:"14,keyasint,omitempty"`
-	// SleptFor is the queued job for which the idle service was stopped (put to sleep), or 0. It is
-	// cleared at the next start. If a request wakes the service before that job has its devices,
-	// the service waits in the restarting state, at most until RestartUptimeMS.
+	// SleptFor is the number of the queued job for which the idle service was stopped (put to
+	// sleep) to free its devices, or 0. It is cleared when the service next starts. If a request
+	// wakes the service before the queued job has received the devices, the service waits in the
+	// restarting state, at most until RestartUptimeMS.
 	SleptFor uint64 `cbor:"15,keyasint,omitempty"`
 	// Restored is set if the service was restored from a backup and no host has since reported its
-	// job as ready. The owner may have stopped it in the meantime, so it does not restart
-	// automatically.
+	// job as ready. The owner may have stopped the service after the backup was taken, so it does
+	// not restart automatically.
 	Restored bool `cbor:"16,keyasint,omitempty"`
 	// AdminPriority is set if an administrator chose the priority, so Settings.MaxPriority does not
 	// apply. It is passed on to each of the service's jobs.
@@ -71,9 +73,10 @@ type Service struct {
 	// FailingSinceMS is the cluster uptime at which a service that had been ready began to fail,
 	// that is, when the first of the jobs counted in FailedStarts ended.
 	FailingSinceMS int64 `cbor:"651,keyasint,omitempty"`
-	// Correctable is set if this specification replaced one that was ready. After a failed start,
-	// the service then keeps its devices until the uptime CorrectByMS, so that the owner can
-	// correct the specification. CorrectByMS is 0 until the first failed start.
+	// Correctable is set if this specification replaced one whose job was ready. If the new job
+	// fails to start, the service's devices then stay reserved until CorrectByMS (a cluster
+	// uptime), so that the owner can correct the specification. CorrectByMS is 0 until the first
+	// failed start.
 	Correctable bool  `cbor:"652,keyasint,omitempty"`
 	CorrectByMS int64 `cbor:"653,keyasint,omitempty"`
 	// Leaving is set while the service's job still runs on a host that is being emptied for
@@ -86,7 +89,8 @@ type Service struct {
 	StopReason string `cbor:"972,keyasint,omitempty"`
 }
 
-// OwnedBy reports whether a caller owns the service, by the rule of Job.OwnedBy.
+// OwnedBy reports whether a request comes from the service's owner. identity, which identifies the
+// request's token, must match, and so must the submitter's name unless it is "".
 func (s *Service) OwnedBy(identity, submitter string) bool {
 	return identity == s.Identity && (submitter == "" || submitter == s.Spec.Submitter)
 }
@@ -94,7 +98,8 @@ func (s *Service) OwnedBy(identity, submitter string) bool {
 // OwnerKey returns the name under which the files of the service's owner are stored.
 func (s *Service) OwnerKey() string { return OwnerKey(s.Identity, s.Spec.Submitter) }
 
-// ShareAll in Service.Share admits every token that can call services.
+// ShareAll, as the only element of Service.Share, lets every token that may call services call this
+// one.
 const ShareAll = "all"
 
 // ServiceState is a service's lifecycle state.
@@ -102,12 +107,12 @@ type ServiceState uint8
 
 // The states are persisted: append only.
 const (
-	ServiceStopped    ServiceState = 0 // until its owner starts it
+	ServiceStopped    ServiceState = 0 // stays stopped until its owner starts it
 	ServiceStarting   ServiceState = 1 // its job is queued or not yet ready
 	ServiceReady      ServiceState = 2 // its job serves requests
 	ServiceRestarting ServiceState = 3 // its job has ended, and the next one follows after a pause
-	ServiceSleeping   ServiceState = 4 // until the next request
-	ServiceFailed     ServiceState = 5 // until its owner starts it
+	ServiceSleeping   ServiceState = 4 // stopped while idle to free its devices; the next request starts it
+	ServiceFailed     ServiceState = 5 // is not restarted until its owner starts it
 )
 
 var serviceStates = [...]string{"stopped", "starting", "ready", "restarting", "sleeping", "failed"}
@@ -115,8 +120,8 @@ var serviceStates = [...]string{"stopped", "starting", "ready", "restarting", "s
 // String returns the name in the API.
 func (s ServiceState) String() string { return word(serviceStates[:], uint8(s)) }
 
-// HasJob reports whether, in this state, Service.Job is queued or has a host, and is the job that
-// receives requests.
+// HasJob reports whether a service in this state has a current job. If so, Service.Job is queued,
+// starting or running, and is the job to which requests are routed.
 func (s ServiceState) HasJob() bool { return s == ServiceStarting || s == ServiceReady }
 
 // Serves holds the part of a job's specification that applies only to a service's job.
@@ -125,8 +130,8 @@ type Serves struct {
 	// Ready is the HTTP path that must return 2xx before the job receives requests. If it is "",
 	// the job's port only needs to be open.
 	Ready string `cbor:"2,keyasint,omitempty"`
-	// YieldAfterMS is how long the service must be idle before it sleeps to free its devices for a
-	// queued job, or 0 if it never sleeps.
+	// YieldAfterMS is how long the service must be idle before rc can stop it (put it to sleep) to
+	// free its devices for a queued job. If it is 0, the service never sleeps.
 	YieldAfterMS int64 `cbor:"3,keyasint,omitempty"`
 }
 

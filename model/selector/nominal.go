@@ -11,17 +11,17 @@ import (
 
 const gibibyte = 1 << 30
 
-// soldGiB are the sizes in which cards are sold, in ascending order. The list is needed because an L4 of
-// 24 GB reports 22.5 GiB, which is nearer to 23.
+// soldGiB are the advertised memory sizes of GPUs, in ascending order. Rounding the reported size
+// up would not be enough: a 24 GB L4 reports 22.5 GiB, which would round to 23.
 var soldGiB = []int64{6, 8, 10, 11, 12, 16, 20, 24, 32, 40, 48, 64, 72, 80, 96, 128, 144, 180, 192, 256, 288}
 
 // unusualGiB are the sizes of a few GPU models whose drivers report almost all their memory.
 // Without this list, they would be rounded up to the next size in soldGiB.
 var unusualGiB = []int64{94, 141, 186}
 
-// leastPercent is the smallest percentage of its nominal size that a card reports. ECC takes a
-// 16th, and some drivers subtract the memory they reserve: a 16 GB T4 reports as little as 15,109
-// MiB.
+// leastPercent is the smallest percentage of its advertised memory size that a GPU reports. ECC
+// uses a sixteenth of the memory, and some drivers subtract the memory they reserve: a 16 GB T4
+// reports as little as 15,109 MiB.
 const leastPercent = 92
 
 // isCardMemory reports whether a label holds a GPU's total memory.
@@ -54,9 +54,11 @@ func (o operand) bytes() (int64, bool) {
 // inGiB reports whether a size is written with the unit G.
 func (o operand) inGiB() bool { return strings.ContainsAny(o.text, "Gg") }
 
-// named returns the value of a GPU memory label to compare with want: the advertised size if want
-// is a whole number of GiB, and otherwise label itself. So 81000M is compared with the reported
-// memory. A label such as 45G is already an advertised size, because drivers report MiB.
+// named returns the value to use for a GPU's memory label when comparing it with want, the size in
+// the selector. If want is a whole number of GiB, such as 80G, the result is the GPU's advertised
+// size. Otherwise, as for 81000M, it is label itself: the reported size. A label written in G, such
+// as 45G, is also returned unchanged, because drivers report MiB and so it is already an advertised
+// size.
 func (t *Term) named(label, want operand) operand {
 	if !t.nominal {
 		return label

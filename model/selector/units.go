@@ -58,18 +58,19 @@ func parseBoolean(text string) string {
 	return strconv.FormatBool(value)
 }
 
-// rules say whether a selector term compares values as sizes, as versions or in the usual way. They
-// depend on the name of the label.
+// rules selects how a selector term compares values: as sizes, as versions, or by the default rules
+// for numbers and text. The choice depends on the name of the label.
 type rules uint8
 
 const (
 	usualRules   rules = iota
 	sizeRules          // the label is known to be a size
-	versionRules       // 12.10 is above 12.4
-	legacyRules        // see Selector.Legacy
+	versionRules       // the label is a version, so 12.10 is greater than 12.4
+	legacyRules        // for replaying old Raft log entries; see Selector.Legacy
 )
 
-// rulesFor returns the rules for a key, which may have a prefix, as in gpu0.vram_free.
+// rulesFor returns the comparison rules for a label key. It ignores a prefix such as "gpu0.", and
+// the suffixes _free and _total.
 func rulesFor(key string) rules {
 	name := key[strings.LastIndexByte(key, '.')+1:]
 	switch strings.TrimSuffix(strings.TrimSuffix(name, "_free"), "_total") {
@@ -84,7 +85,8 @@ func rulesFor(key string) rules {
 	return usualRules
 }
 
-// leastBytes is the smallest number without a unit that is more likely a size than a name.
+// leastBytes is the threshold (1 MiB) from which a number without a unit is assumed to be a size in
+// bytes. Smaller numbers are more likely names, or sizes whose unit was forgotten.
 var leastBytes = big.NewRat(1<<20, 1)
 
 // isNumber reports whether o is treated as a number, instead of as text, when compared with other.
@@ -101,13 +103,14 @@ func (r rules) isNumber(o, other operand) bool {
 	case o.unit == sizeUnit || r == sizeRules || !other.digit:
 		return true
 	}
-	// 1B is a size when compared with 4K, but a name when compared with 1 or 1C.
+	// o ends in B, P or Ti, so it can be a size or a name, and the other operand decides. For
+	// example, 1B is one byte when compared with 4K, but a name when compared with 1 or 1C.
 	return other.number != nil && (other.unit != noUnit || other.number.Cmp(leastBytes) >= 0)
 }
 
-// Legacy returns the selector with the comparisons of feature levels 1 and 2, which old log entries
-// need: the only units are K, M, G and T directly after the number, booleans are text, and no key
-// is special.
+// Legacy returns the selector with the comparison rules of feature levels 1 and 2, for replaying
+// old Raft log entries. The only units are K, M, G and T directly after the number, booleans are
+// compared as text, and the rules do not depend on the label's name.
 func (s Selector) Legacy() Selector {
 	s = s.Exact()
 	for i := range s.terms {
@@ -117,10 +120,10 @@ func (s Selector) Legacy() Selector {
 	return s
 }
 
-// CheckUnits returns an *Error if a term that needs a number has a number with an unknown unit. A
-// term needs a number if it uses <, <=, > or >=, or if its label is a size, so model=7900XTX is
-// valid. It also rejects a quoted number in such a term, and a size with a trailing + or a decimal
-// comma. Parse does not check this, because queued jobs can have such selectors.
+// CheckUnits returns an *Error if a numeric term has an unknown unit, as in vram>=40GX. A term is
+// numeric if it uses <, <=, > or >=, or if its label is a size, so model=7900XTX is valid. It also
+// rejects a quoted number in such a term, and a size with a trailing + or a decimal comma. Parse
+// accepts all of these, because jobs that are already queued can have such selectors.
 func (s Selector) CheckUnits() error {
 	for _, t := range s.terms {
 		if hint := s.typo(t); hint != "" {
@@ -148,7 +151,8 @@ func (s Selector) CheckUnits() error {
 // inside a JSON or YAML string.
 const quotes = "\"'`‘’“”"
 
-// typo returns a hint for correcting a term whose number would be compared as text, or "".
+// typo detects a mistyped number in t: one in quotes, or a size with a trailing + or a comma. It
+// returns a hint for correcting the mistake, or "" if there is none.
 func (s Selector) typo(t Term) string {
 	needsNumber := t.rules == sizeRules || t.op.isOrdering()
 	if t.rules == legacyRules || !needsNumber {
@@ -185,9 +189,9 @@ func (s Selector) after(t Term) (next *Term) {
 	return next
 }
 
-// Warning returns a warning about a term such as vram>=40, where the user probably did not mean
-// bytes, or "" if there is none. Such a term is not an error, because vram>=1 selects every GPU and
-// a declared label can also lack a unit.
+// Warning returns a warning about a term such as vram>=40, which means 40 bytes although the user
+// probably meant 40G. It returns "" if there is no such term. This is not an error, because vram>=1
+// is a way to select every GPU, and a label set by an operator can also lack a unit.
 func (s Selector) Warning() string {
 	for _, t := range s.terms {
 		if !t.op.isOrdering() || !strings.Contains(t.key, "vram") || t.rules != sizeRules {
@@ -198,7 +202,7 @@ func (s Selector) Warning() string {
 			continue
 		}
 		if s.typo(t) != "" {
-			continue // CheckUnits names the cause
+			continue // CheckUnits reports this term with a more precise error
 		}
 		unit := "G"
 		if v.number.Cmp(big.NewRat(1000, 1)) >= 0 { // nvidia-smi prints MiB
