@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// Hosts parse the ready path with net/url, and released versions validate it with that package, so
-// validation must accept the same escapes.
+// isRequestPath must accept exactly the percent escapes that net/url accepts. Hosts parse a
+// service's readiness path (--ready) with that package, and released versions of rc validate the
+// path with it.
 func TestAReadyPathHasTheEscapesThatPackageURLAccepts(t *testing.T) {
 	for a := '!'; a <= '~'; a++ {
 		for b := '!'; b <= '~'; b++ {

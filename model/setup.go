@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// MaxSetupBytes limits JobSpec.Setup. Every build prints the setup command, and a longer one
-// belongs in a script.
+// MaxSetupBytes limits the --setup command, which builds a job's software environment. The command
+// is printed in every build, and a longer one belongs in a script.
 const MaxSetupBytes = 16 << 10
 
 // CleanSetup normalizes a setup command for JobSpec.Setup. It converts Windows line endings,
-// because sh would treat the CR as part of a word. It also trims surrounding white space, which
-// must not cause a rebuild.
+// because sh would treat the CR as part of a word. It also trims surrounding white space, so that a
+// difference in white space alone does not cause the job's environment to be rebuilt.
 func CleanSetup(text string) string {
 	return strings.TrimSpace(strings.ReplaceAll(text, "\r\n", "\n"))
 }

@@ -23,27 +23,29 @@ type Issuer struct {
 	URL       string `cbor:"2,keyasint"`
 	Client    string `cbor:"3,keyasint"` // rc's client ID at the provider
 	NameClaim string `cbor:"4,keyasint"`
-	// Require lists conditions as CLAIM=VALUE. For each claim listed, a user must have one of its
-	// values.
+	// Require restricts who can sign in. Each element is CLAIM=VALUE, and for every claim that
+	// appears, the user's ID token must have one of the values listed for it.
 	Require []string `cbor:"5,keyasint"`
-	Scopes  []string `cbor:"6,keyasint"` // beyond the standard ones
+	Scopes  []string `cbor:"6,keyasint"` // OAuth scopes to request besides the standard ones
 	CA      string   `cbor:"7,keyasint"` // PEM certificates; "" uses the system's
-	// FixedNames is set if an administrator has declared that users cannot edit NameClaim.
+	// FixedNames is set if an administrator has declared that users cannot change their own name at
+	// the provider, that is, the value of the ID token claim that NameClaim selects.
 	FixedNames bool `cbor:"8,keyasint"`
-	// ClientSecret is public, because every user's rc sends it to the provider. It requires feature level 8.
+	// ClientSecret is the OAuth client secret. It is not confidential, because every user's rc
+	// client sends it to the provider. It requires feature level 8.
 	ClientSecret string `cbor:"9,keyasint,omitempty"`
 }
 
-// Person binds a user name to an account at an issuer. It is never deleted, because hosts keep the
-// files that belong to the name.
+// Person links an rc user name to an account at an identity provider (Issuer). The record is never
+// deleted, because hosts keep the files that belong to the name.
 type Person struct {
 	Name string `cbor:"1,keyasint"`
 	// Subject is a hash that identifies the account (see SubjectAt), or "" if the name is reserved
 	// but not bound to an account.
 	Subject string `cbor:"2,keyasint"`
 	Issuer  string `cbor:"3,keyasint"` // the issuer's name
-	// Vouched is set if an administrator assigned the name, either by binding it or by issuing an
-	// earlier token for it.
+	// Vouched is set if an administrator has confirmed that the name belongs to this person, either
+	// by linking it to the account or by having issued a token for the name earlier.
 	Vouched bool `cbor:"4,keyasint"`
 	// Fixed is set if the name came from a provider at which users could not edit their names
 	// (Issuer.FixedNames).
@@ -52,7 +54,8 @@ type Person struct {
 	// SeenMS is the cluster time of the last sign-in or refresh, or 0.
 	SeenMS int64 `cbor:"7,keyasint"`
 
-	// History is recorded from feature level 8. It is nil until then.
+	// History tracks which of the person's tokens can be renewed. It is nil until the cluster
+	// reaches feature level 8.
 	History *SignInHistory `cbor:"8,keyasint,omitempty"`
 }
 

@@ -8,17 +8,18 @@ import (
 	"strings"
 )
 
-// A CPU slot is a device without hardware that runs one CPU-only job. Like any other device, it has
-// leases and a fencing token, and can be taken out of service. However, it is visible only to
-// requests that ask for slots.
+// A CPU slot is a device without hardware that runs one CPU-only job. It is allocated to jobs and
+// can be taken out of service like any other device, with the same leases and fencing tokens.
+// However, it is visible only to requests that ask for slots.
 
-// MaxSlots limits the slots of a host. They do not count towards Settings.MaxDevicesInHost.
+// MaxSlots limits the number of CPU slots on a host. Slots do not count towards
+// Settings.MaxDevicesInHost.
 const MaxSlots = 64
 
 // MinMemoryBytes is the minimum JobSpec.MemoryBytes. A smaller value probably lacks its unit.
 const MinMemoryBytes = 16 << 20
 
-// Labels for the requirements of a job.
+// Device labels against which a job's requests for a CPU slot, memory and CPUs are matched.
 const (
 	// SlotLabel is the label that marks a device as a CPU slot. A selector matches a slot only if
 	// it mentions this key.
@@ -28,7 +29,8 @@ const (
 	CPUsLabel   = "cpus"
 )
 
-// slotPrefix begins the names of slots. A host cannot declare a device with a slash in its name.
+// slotPrefix begins the name of every CPU slot. It cannot clash with other devices, because their
+// names cannot contain a slash.
 const slotPrefix = "cpu/"
 
 // SlotName returns the name of a host's slot n, counting from 0.

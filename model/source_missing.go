@@ -5,13 +5,13 @@ import (
 	"unicode/utf8"
 )
 
-// A job starts even if a job that it names with --from (a source) provides no files, because the
+// A job starts even if an earlier job that it names with --from provides no files, because the
 // first step of a workflow may not have a checkpoint yet. The host reports the missing paths, and
-// the job gets a note.
+// the job's owner is told about them in a WorkNote.
 
 const (
-	// MaxMissingPaths limits MissingPaths.First, so that half of MaxWorkNotes remains for other
-	// notes.
+	// MaxMissingPaths limits MissingPaths.First. Each path becomes a note to the job's owner, and
+	// this leaves half of the job's MaxWorkNotes for other notes.
 	MaxMissingPaths = 4
 	// maxNearest limits MissingPath.Nearest, in bytes.
 	maxNearest = 255
@@ -25,7 +25,7 @@ type MissingPaths struct {
 
 // MissingPath is a requested path for which a job received no files.
 type MissingPath struct {
-	Index   uint32 `cbor:"1,keyasint,omitempty"` // in JobSpec.WantedPaths
+	Index   uint32 `cbor:"1,keyasint,omitempty"` // the path's position in JobSpec.WantedPaths
 	Nearest string `cbor:"2,keyasint,omitempty"` // the most similar existing path; "": none is known
 }
 
@@ -48,8 +48,9 @@ func (s *JobSpec) WantedPaths() (wanted []SourcePath) {
 	return wanted
 }
 
-// missingText describes requested files that an earlier job did not provide, in words that follow
-// "attempt N". It includes paths only for the job's owner.
+// missingText describes files that were requested with --from but that the earlier job did not
+// provide. The text continues a sentence that begins with "attempt N". It includes paths only if
+// owner is true, meaning that it will be shown to the job's owner.
 func (n *WorkNote) missingText(owner bool) string {
 	id, path := n.Missing.ID(), n.Missing.Path
 	if path == "." {

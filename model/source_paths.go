@@ -29,8 +29,8 @@ func SourceIDs(sources []string) (ids []string) {
 }
 
 // ParseSourcePaths parses --from arguments (ID or ID:PATH) into JobSpec.From and FromPaths. If an
-// ID is also named without a path, or with ".", the job gets all its results. The error is a
-// message for the submitter.
+// ID appears without a path or with ".", all results of that job or array are requested, and any
+// other paths for it are dropped. The error is a message for the submitter.
 func ParseSourcePaths(sources []string) (from []Dependency, paths []SourcePath, err error) {
 	if len(sources) == 0 {
 		return nil, nil, nil

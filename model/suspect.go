@@ -5,12 +5,12 @@ import "slices"
 // A device is suspect if jobs keep failing on it soon after they start. It can then be paused, so
 // that jobs wait for other devices.
 
-// SuspectUsers is how many users' jobs must fail on a device before it is paused for everyone. With
-// fewer users, their programs are the more likely cause.
+// SuspectUsers is how many different users' jobs must fail on a device before it is paused for
+// everyone. If fewer users are affected, their programs are a more likely cause than the device.
 const SuspectUsers = 3
 
 // PausedFor reports whether a submitter's jobs avoid the device because jobs have recently failed
-// on it. They then wait for other devices if they have a choice.
+// on it. The submitter's jobs then wait for other devices, unless they can run nowhere else.
 func (d *Device) PausedFor(submitter string) bool {
 	if d.PauseEndUptimeMS == 0 || slices.Contains(d.SparedUsers, submitter) {
 		return false

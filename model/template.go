@@ -30,15 +30,17 @@ const (
 	eachPrefix    = "RC_EACH_"
 )
 
-// ArrayIDEnv is the variable with the ID that was returned when the job was submitted. The host
-// sets it, unless the leader has already set it to an array ID in its request to start the job.
+// ArrayIDEnv is the environment variable with the ID that the user received on submission
+// (Job.SubmitID). For an array member, the leader sets it to the array's ID in its request to start
+// the job. For any other job, the host sets it to the job's ID.
 const ArrayIDEnv = "RC_ARRAY_ID"
 
 // EachEnv returns the name of the environment variable that holds an array parameter's value, such
 // as RC_EACH_LR for lr.
 func EachEnv(name string) string { return eachPrefix + strings.ToUpper(name) }
 
-// IsMemberEnv reports whether a variable is one of those that the members of an array get.
+// IsMemberEnv reports whether name is an environment variable that tells an array member its index
+// or a parameter value: RC_ARRAY_INDEX or RC_EACH_*.
 func IsMemberEnv(name string) bool {
 	return name == ArrayIndexEnv || strings.HasPrefix(name, eachPrefix)
 }
@@ -51,10 +53,12 @@ var ErrArraySize = errors.New("the array is too large")
 type Axis struct {
 	Name   string   `cbor:"1,keyasint"`
 	Values []string `cbor:"2,keyasint"`
-	// Table, if not 0, makes the axis a column of the table with this number. A table's columns
-	// must be adjacent, and they vary together: each member gets the values of one row.
+	// Table, if not 0, makes the parameter a column of the table with this number. The columns of a
+	// table vary together instead of being combined in every way: each member gets the values of
+	// one row. They must be adjacent in the list of parameters.
 	Table uint32 `cbor:"395,keyasint,omitempty"`
-	// OmitEmpty drops a command argument that consists only of an empty value of this axis.
+	// OmitEmpty removes a command argument that would be empty because this parameter's value is
+	// empty, instead of passing "" to the program.
 	OmitEmpty bool `cbor:"396,keyasint,omitempty"`
 }
 
@@ -76,8 +80,9 @@ func Dimensions(each []Axis) (dimensions [][]Axis) {
 	return dimensions
 }
 
-// Template is what the members of an array share. There is one member for each combination of values.
-// The combinations are numbered from 0, and the last axis or table varies fastest.
+// Template defines a job array by one job specification and a list of parameters (axes). The array
+// has one member for each combination of parameter values. The combinations are numbered from 0,
+// and the last parameter or table of parameters varies fastest.
 type Template struct {
 	Spec JobSpec `cbor:"1,keyasint"` // {NAME} is substituted in Command and in non-secret values of Env
 	Each []Axis  `cbor:"2,keyasint"`
@@ -114,7 +119,8 @@ func CheckAxes(each []Axis) (size int, err error) {
 	return size, nil
 }
 
-// product returns the number of combinations for a message, such as "200 x 100".
+// product formats the number of combinations as a multiplication, such as "200 x 100", for an error
+// message.
 func product(each []Axis) string {
 	var factors []string
 	for _, axes := range Dimensions(each) {
@@ -203,7 +209,7 @@ func (t *Template) ValidateOptions() (size int, err error) {
 	return size, cmp.Or(t.Spec.checkMember(), CheckSetupOfArray(t.Spec.Setup, t.Each), t.checkPinned(size), t.checkExpansion())
 }
 
-// checkMember refuses the options that the members of an array cannot have.
+// checkMember returns an error if the job uses an option that members of an array cannot have.
 func (s *JobSpec) checkMember() error {
 	switch {
 	case s.Kind != KindJob:
@@ -252,8 +258,8 @@ func (t *Template) checkExpansion() error {
 	return nil
 }
 
-// pick returns the shortest or longest value of each axis, depending on whether choose is
-// slices.MinFunc or slices.MaxFunc.
+// pick returns the shortest or longest value of each array parameter, depending on whether choose
+// is slices.MinFunc or slices.MaxFunc.
 func (t *Template) pick(choose func([]string, func(a, b string) int) string) []KV {
 	values := make([]KV, len(t.Each))
 	for i, axis := range t.Each {
@@ -262,8 +268,9 @@ func (t *Template) pick(choose func([]string, func(a, b string) int) string) []K
 	return values
 }
 
-// LargestBytes returns the sizes of command and environment for the combination of the longest values,
-// without building them. The axes must be valid.
+// LargestBytes returns the size in bytes of the command and of the environment of a member that has
+// the longest value of every parameter. It does not build the strings. t.Each must have passed
+// CheckAxes.
 func (t *Template) LargestBytes() (command, env int64) {
 	longest := t.pick(slices.MaxFunc[[]string])
 	for _, arg := range t.Spec.Command {
@@ -279,8 +286,9 @@ func (t *Template) LargestBytes() (command, env int64) {
 	return command, env
 }
 
-// valuesFor returns the values to substitute in a variable. It returns none for a secret, whose
-// braces are literal.
+// valuesFor returns the parameter values to substitute for {NAME} placeholders in the environment
+// variable name. That is all of values, or none if the variable is a secret, whose braces are
+// literal.
 func (s *JobSpec) valuesFor(name string, values []KV) []KV {
 	if s.IsSecret(name) {
 		return nil

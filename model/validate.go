@@ -40,8 +40,8 @@ const (
 var (
 	// ErrPriority means that the priority is not from MinPriority to MaxPriority.
 	ErrPriority = errors.New("out of range")
-	// ErrReservedEnv means that the environment has a credential or a setting of rc, which must
-	// never reach a job.
+	// ErrReservedEnv means that the job's environment sets RC_TOKEN* or RCD_*. These variables hold
+	// rc's own credentials and settings, which must never reach a job.
 	ErrReservedEnv = errors.New("environment name is reserved")
 )
 
@@ -55,10 +55,10 @@ func (s *JobSpec) Validate() error {
 	return cmp.Or(s.checkSubmittedSelector(), s.checkJobTokenEnv(), s.ValidateProcess())
 }
 
-// ValidateOptions is the part of Validate that the lease table applies to each log entry: which
-// options a kind of job can have, their limits and their combinations. Old entries must replay
-// unchanged, so the result for the existing fields must never change. A stricter rule belongs in
-// ValidateProcess or Validate.
+// ValidateOptions is the part of Validate that the state machine applies to each Raft log entry:
+// which options a kind of job can have, their limits and their combinations. Old entries must
+// replay unchanged, so the result for the existing fields must never change. A stricter rule
+// belongs in ValidateProcess or Validate.
 func (s *JobSpec) ValidateOptions() error {
 	return cmp.Or(s.checkLimits(), s.checkKind(), s.checkBundle(), s.checkSetup(), s.checkMirror(), s.checkVolumes(), s.Screen.Check(), s.checkAfter(), s.checkResults(), s.checkSecretNames(), CheckJobName(s.Name), s.checkRequirements(), CheckPriority(int(s.Priority)))
 }
@@ -80,7 +80,7 @@ func CheckSubmitter(name string) error {
 	return nil
 }
 
-// checkLimits checks the fields that have the same limits for every kind.
+// checkLimits checks the fields whose limits are the same for every kind of job.
 func (s *JobSpec) checkLimits() error {
 	if err := CheckSubmitter(s.Submitter); err != nil {
 		return err
@@ -107,7 +107,9 @@ func (s *JobSpec) checkLimits() error {
 	return nil
 }
 
-// checkKind checks the options that depend on whether s is a job, a hold or a file transfer.
+// checkKind checks the options that depend on what s describes: an ordinary job, a service's job,
+// an interactive reservation (hold), a file transfer (copy), or a job inside a reservation or
+// another job.
 func (s *JobSpec) checkKind() error {
 	switch {
 	case s.Serves != nil:
@@ -124,7 +126,7 @@ func (s *JobSpec) checkKind() error {
 	return cmp.Or(s.checkAllowed(jobOptions), s.checkQueued(), s.checkHosts(), s.checkCommand(), s.checkReturns(), s.checkKeep())
 }
 
-// checkAllowed refuses the options that a kind does not allow.
+// checkAllowed returns an error if s uses an option that this kind of job does not accept.
 func (s *JobSpec) checkAllowed(kind kindOptions) error {
 	extra := s.options() &^ kind.allows
 	for _, r := range kind.refuses {
@@ -169,8 +171,8 @@ func (s *JobSpec) checkCopy() error {
 	return nil
 }
 
-// checkQueued checks a job or a hold (an interactive reservation) that waits for devices of its
-// own.
+// checkQueued checks the device and session options of a job or interactive reservation that queues
+// for devices, as opposed to running on those of another job.
 func (s *JobSpec) checkQueued() error {
 	switch {
 	case s.Pinned == "" && s.Selector == "" && !s.NoGPU:
@@ -198,9 +200,9 @@ func (s *JobSpec) checkCommand() error {
 }
 
 // ValidateProcess is the part of Validate that a host applies before it starts a job. It rejects
-// specifications from which no process could be started. It also accepts a job after placement, and
-// after the host has added its own variables. The lease table must not call it, because old log
-// entries contain jobs that it would reject.
+// specifications from which no process could be started. It must still accept a job after the job
+// has been assigned devices, and after the host has added its own environment variables. The state
+// machine must not call it, because old Raft log entries contain jobs that it would reject.
 func (s *JobSpec) ValidateProcess() error {
 	for _, text := range slices.Concat([]string{s.Cwd, s.ClientCwd, s.ClientVenv}, s.Command, s.Mounts) {
 		if err := CheckText(text); err != nil {

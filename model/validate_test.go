@@ -62,7 +62,7 @@ func TestValidateRefusesWhatNoHostCanStart(t *testing.T) {
 		{JobSpec{Env: env("TEXT", "a\nb"), Image: "ubuntu"}, "TEXT"},
 		{JobSpec{Env: env("A B", "1"), Image: "ubuntu"}, "A B"},
 		{JobSpec{Mounts: []string{"/data"}}, "image"},
-		{JobSpec{MaxRuntimeS: -1, IdleTimeoutS: -1}, ""}, // the single-controller version accepts these too
+		{JobSpec{MaxRuntimeS: -1, IdleTimeoutS: -1}, ""}, // rc's predecessor also accepts negative limits
 	} {
 		s := c.spec
 		s.Submitter, s.Command = "ann", []string{"true"}

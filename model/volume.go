@@ -29,16 +29,16 @@ type VolumeMode string
 const (
 	VolumeReadWrite VolumeMode = ""
 	VolumeReadOnly  VolumeMode = "ro"
-	// VolumeOutputs is writable. Clients fetch its small files, and each member of an array gets
-	// its own subdirectory.
+	// VolumeOutputs is a writable volume for a job's output. Clients download its small files
+	// automatically, and each member of a job array gets its own subdirectory.
 	VolumeOutputs VolumeMode = "outputs"
 )
 
 // Volume is a directory on a host that is mounted into a job's project. rc never syncs or evicts
 // it, and the cluster has no record of it apart from the jobs that use it.
 type Volume struct {
-	// Path is the mount point: a clean, slash-separated path, relative to the project's root.
-	// With a Mirror, it can also be absolute or begin with "../".
+	// Path is the mount point: a clean, slash-separated path, relative to the project's root. In a
+	// job submitted with --mirror, it can also be absolute or begin with "../".
 	Path string `json:"path" cbor:"1,keyasint"`
 	// Hosts are the hosts that have Dir. If the list is empty, every host has it.
 	Hosts []string `json:"hosts,omitempty" cbor:"2,keyasint,omitempty"`
@@ -112,7 +112,8 @@ func (v Volume) ForUser(name string) Volume {
 // InProject reports whether the mount point is below the project's root.
 func (v Volume) InProject() bool { return fs.ValidPath(v.Path) }
 
-// Contains reports whether a clean path in the notation of Path is the mount point or below it.
+// Contains reports whether name is the volume's mount point or a path below it. name must be clean,
+// and written like Path, which is normally relative to the project's root.
 func (v Volume) Contains(name string) bool {
 	rest, found := strings.CutPrefix(name, v.Path)
 	return found && (rest == "" || rest[0] == '/')
@@ -177,7 +178,8 @@ func (all Volumes) Hosts() (hosts []string, restricted bool) {
 	return hosts, restricted
 }
 
-// At returns the volume that contains a clean path, which is in the notation of Volume.Path.
+// At returns the volume that is mounted at or above the path name. name must be clean, and written
+// like Volume.Path, which is normally relative to the project's root.
 func (all Volumes) At(name string) (Volume, bool) {
 	for _, v := range all {
 		if v.Contains(name) {

@@ -3,9 +3,9 @@ package model
 import "path"
 
 // Work tracks where a job's results (the files that it wrote) are, and which uploads to the
-// controllers are pending. A multi-node job has one for each host. It contains no file names,
-// because all users can read the cluster state. Like the job record that points to it, it is
-// immutable.
+// controllers are pending. A multi-node job has a separate Work for each host. Work contains no
+// file names, because all users can read the cluster state. Like the job record that points to it,
+// a Work is immutable.
 type Work struct {
 	Run Run `cbor:"1,keyasint,omitzero"`
 	// Stored is the newest copy of the results that the controllers have; nil: none.
@@ -26,45 +26,49 @@ type Work struct {
 	// BarredAtMS is when the BoundTo host became unable to start the job, for example because its
 	// disk is full, or 0.
 	BarredAtMS int64 `cbor:"325,keyasint,omitempty"`
-	// Released is set if the queued job has stopped waiting for result files that it should start
-	// with. It lasts until the job's next start.
+	// Released is set if the queued job no longer waits for the result files that it should start
+	// with, and may start without them. The flag is cleared when the job next starts.
 	Released bool `cbor:"9,keyasint,omitempty"`
 	// Restored is set if the job was unfinished in the backup that the cluster was restored from,
 	// so it may have run since.
 	Restored bool `cbor:"10,keyasint,omitempty"`
-	// Read is set while an unfinished job takes input files from this job.
+	// Read is set while another unfinished job needs this job's results as its input.
 	Read bool `cbor:"11,keyasint,omitempty"`
-	// Reuses is set if the current attempt must start in the existing directory on its host.
+	// Reuses is set if the current attempt must start in the job directory that already exists on
+	// its host, instead of in a new one.
 	Reuses bool `cbor:"13,keyasint,omitempty"`
-	// Lacks is the note about earlier jobs whose results this job needs, but which were not stored
-	// when the current attempt was placed on a host.
+	// Lacks is a pending note for the owner, or nil. It says that this job needs the results of
+	// earlier jobs, which had not been stored when the current attempt was assigned to a host.
 	Lacks *WorkNote `cbor:"14,keyasint,omitempty"`
 	// Notes tells the owner about recent attempts that started with different files than expected,
 	// oldest first. It has at most MaxWorkNotes elements.
 	Notes []WorkNote `cbor:"12,keyasint,omitempty"`
 
-	// The following fields are set only from feature level 5 on; see served.go.
+	// The following fields are set only from feature level 5 on. served.go explains how files are
+	// passed from one attempt to the next.
 
-	// Sizes holds the result sizes at the end of Run or at its last rc save, or is nil if the host
-	// has not reported them.
+	// Sizes holds the number and size of the result files, as of the end of the attempt in Run or
+	// its last rc save. It is nil if the host has not reported them.
 	Sizes *ResultSizes `cbor:"500,keyasint,omitempty"`
 	// Rest and RestUnsaved are like Stored and Unsaved, but for the files that the job wrote
 	// outside its --results paths.
 	Rest        *Version `cbor:"501,keyasint,omitempty"`
 	RestUnsaved Unsaved  `cbor:"502,keyasint,omitempty"`
-	// RestRequest is the rc save request that has stored the files in the --results paths and still
-	// has to store the other files, or 0. RestSaveFailed is why the last save omitted those other
-	// files, or 0 if it did not. Both are set from feature level 6 on.
+	// RestRequest is the number (see Requested) of a half-finished rc save, which has stored the
+	// files in the --results paths but not yet the other files, or 0. RestSaveFailed is why the
+	// last save omitted those other files, or 0 if it did not. Both are set from feature level 6
+	// on.
 	RestRequest    uint32  `cbor:"850,keyasint,omitempty"`
 	RestSaveFailed Unsaved `cbor:"851,keyasint,omitempty"`
-	// Saved is the version that the last rc save stored, in any attempt, or nil. It is kept for as
-	// long as Stored.
+	// Saved is the copy of the results that the last rc save stored, in any attempt, or nil. It has
+	// the same retention period as Stored.
 	Saved *Version `cbor:"503,keyasint,omitempty"`
-	// Fallback is the latest earlier attempt on another host whose files the attempt in Run started
-	// with. If the host of Run is lost, the job resumes from that attempt's directory.
+	// Fallback is the earlier attempt to resume from if the host of Run is lost. It is the most
+	// recent attempt on another host from which Run received its files, and its directory is kept
+	// on that host.
 	Fallback *Run `cbor:"504,keyasint,omitempty"`
-	// Superseded lists the directories of attempts older than Fallback, oldest first. Their hosts
-	// delete them.
+	// Superseded lists the job directories of attempts older than Fallback, oldest first. They are
+	// no longer needed, so their hosts delete them.
 	Superseded []OldDirectory `cbor:"505,keyasint,omitempty"`
 	// FetchFrom is set while a job that has not started needs files that exist only on hosts. It
 	// names the host with the most of those files. The job prefers that host, and can only run on a
@@ -72,8 +76,8 @@ type Work struct {
 	FetchFrom string `cbor:"506,keyasint,omitempty"`
 	// AwaySinceMS is when the queued job began to wait for files on an unreachable host, or 0.
 	AwaySinceMS int64 `cbor:"507,keyasint,omitempty"`
-	// LastCopy is set if the host of Run may have deleted the results, which makes the controllers'
-	// copy the last one.
+	// LastCopy is set if the host that ran the job may have deleted its own copy of the results, so
+	// that only the controllers still have them.
 	LastCopy bool `cbor:"509,keyasint,omitempty"`
 	// EvictedAtMS is when the controllers deleted the last copy of the results to free space, or 0
 	// if they have not.
@@ -84,11 +88,12 @@ type Work struct {
 
 	// The following fields are set only from feature level 6 on.
 
-	// StoredProgressMS is how much of the job's runtime is safe on the controllers: the latest
-	// Run.ProgressMS for which they had all files, inside and outside the --results paths.
+	// StoredProgressMS is how much of the job's runtime would survive the loss of its host. It is
+	// the latest Run.ProgressMS at which the controllers had a copy of all the job's files, inside
+	// and outside the --results paths.
 	StoredProgressMS int64 `cbor:"840,keyasint,omitempty"`
-	// WaitStoppedUptimeMS is when the owner last told the job to stop waiting for the unreachable
-	// host of Run, or 0.
+	// WaitStoppedUptimeMS is the cluster uptime at which the owner last told the job to stop
+	// waiting for its files on the unreachable host Run.Host, or 0.
 	WaitStoppedUptimeMS int64 `cbor:"841,keyasint,omitempty"`
 
 	// Purged is set if the job's stored files, including its uploaded project, were deleted with
@@ -99,17 +104,18 @@ type Work struct {
 	PurgedResults string `cbor:"990,keyasint,omitempty"`
 }
 
-// Run is a job's latest attempt in which the program started. It is zero if there is none.
+// Run describes the most recent attempt in which a job's program started, and therefore where its
+// newest files are. It is zero if the program has never started.
 type Run struct {
 	Host      string   `cbor:"1,keyasint,omitempty"`
 	Devices   []string `cbor:"2,keyasint,omitempty"`
 	Lease     uint64   `cbor:"3,keyasint,omitempty"` // 0: not known
 	Attempt   uint32   `cbor:"4,keyasint,omitempty"` // from 1
-	Directory string   `cbor:"5,keyasint,omitempty"` // as in Job
+	Directory string   `cbor:"5,keyasint,omitempty"` // the job's directory on Host, as in Job.Directory
 	EndedAtMS int64    `cbor:"6,keyasint,omitempty"` // 0 while it is running
 	// Served is set if later attempts receive every file that this attempt wrote, even outside the
-	// --results paths, and its host sends them any files that the controllers do not store. This
-	// requires Job.KeepsAll and an agent that supports ProtocolServed.
+	// --results paths. Files that the controllers do not store are then downloaded directly from
+	// Host. This requires Job.KeepsAll and an agent that supports ProtocolServed.
 	Served bool `cbor:"7,keyasint,omitempty"`
 	// ProgressMS is the total runtime that went into the attempt's files, including earlier
 	// attempts and resumed jobs. While the attempt runs, it keeps the value from the attempt's
@@ -128,7 +134,7 @@ type Version struct {
 	AtMS    int64   `cbor:"4,keyasint"` // when it was stored
 	// Final is set if the version was stored after the attempt ended, instead of by rc save.
 	Final bool `cbor:"5,keyasint,omitempty"`
-	// ProgressMS is Run.ProgressMS at that time.
+	// ProgressMS is the total runtime that went into these files (see Run.ProgressMS).
 	ProgressMS int64 `cbor:"843,keyasint,omitempty"`
 }
 
@@ -137,8 +143,8 @@ func (w *Work) Current() bool {
 	return w.Stored != nil && w.Stored.Final && w.Stored.Lease == w.Run.Lease
 }
 
-// WorkState returns a copy of Work. For a job that ran below feature level 4, it derives Work.Run
-// from the job's other fields.
+// WorkState returns a copy of j.Work. A job that ran while the cluster was below feature level 4
+// has no Work, so the result's Run is then derived from the job's other fields.
 func (j *Job) WorkState() Work {
 	if j.Work != nil {
 		return *j.Work
@@ -192,7 +198,8 @@ func (j *Job) WantsUpload() bool {
 	if j.Files { // a job with copied files stays on its host
 		return false
 	}
-	// A new attempt on the same host can still fail before its program starts, so keep uploading.
+	// Upload if the job is queued again. Keep uploading even after it is assigned to the same host,
+	// because the new attempt can still fail before its program starts.
 	restartsOnSameHost := j.Host == w.Run.Host && j.Hosts <= 1
 	return j.State == JobQueued || restartsOnSameHost
 }
@@ -206,9 +213,9 @@ func (j *Job) WantsSave() bool {
 	return j.State == JobRunning && j.Work != nil && j.Work.Requested > j.Work.Answered
 }
 
-// DirectoryJob returns the number of the job whose directory j uses. A file transfer uses that of
-// the job whose files it copies, and a reservation created by --keep uses that of the failed job. j
-// must satisfy HasDirectory.
+// DirectoryJob returns the number of the job whose directory j uses, which is normally j itself. A
+// file transfer job uses the directory of the job whose files it copies, and a reservation created
+// by --keep uses the directory of the failed job. j.HasDirectory must be true.
 func (j *Job) DirectoryJob() uint64 {
 	switch {
 	case j.Kind == KindCopy:
@@ -220,7 +227,8 @@ func (j *Job) DirectoryJob() uint64 {
 }
 
 // DirectoryNumber returns the job number in the name of the job's directory on a host. A multi-node
-// job uses its first number (rank 0) on every host, unless an older agent created the directory.
+// job has a different job number on each host, but names all its directories after the first (rank
+// 0). The exception is a directory that an older agent created, which has that host's own number.
 func (j *Job) DirectoryNumber(host string) uint64 {
 	if run := j.WorkState().Run; run.Host == host {
 		if number, ok := ParseJobID(path.Base(run.Directory)); ok && number == j.Number {

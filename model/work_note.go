@@ -10,7 +10,8 @@ import (
 // Unsaved is the reason why the controllers do not have a copy of a job's result files.
 type Unsaved uint8
 
-// The causes are persisted: append only. Hosts report those up to UnsavedDeleted.
+// The values are persisted, so only add new ones at the end. Hosts report the values up to
+// UnsavedDeleted when an upload fails.
 const (
 	UnsavedFailed     Unsaved = 1 // any other error; the agent's log has the details
 	UnsavedTooLarge   Unsaved = 2
@@ -57,7 +58,8 @@ func (u Unsaved) Text() string {
 	return unsavedCauses[u].text
 }
 
-// ParseUnsaved is the reverse of String. An unknown code is UnsavedFailed.
+// ParseUnsaved converts an API code from Unsaved.String back to its value. It returns UnsavedFailed
+// for an unknown code.
 func ParseUnsaved(code string) Unsaved {
 	for u := range unsavedCauses {
 		if unsavedCauses[u].code == code {
@@ -70,10 +72,11 @@ func ParseUnsaved(code string) Unsaved {
 // Final reports whether the failure is permanent, so the upload is not retried.
 func (u Unsaved) Final() bool { return u >= UnsavedDeleted }
 
-// MaxWorkNotes limits Work.Notes.
+// MaxWorkNotes is how many notes about missing or replaced files a job keeps (Work.Notes).
 const MaxWorkNotes = 8
 
-// NoteKind is what a WorkNote reports.
+// NoteKind says how an attempt's starting files differed from what the owner would expect. The
+// comments on its values refer to fields of WorkNote.
 type NoteKind uint8
 
 // The kinds are persisted: append only.
@@ -83,8 +86,8 @@ const (
 	NoteOldHost  NoteKind = 3 // Host started the attempt, but is too old to fetch results
 	NoteRestored NoteKind = 4 // a backup was restored, so files written since may be missing
 	NoteReplaced NoteKind = 5 // other jobs' results overwrote Count submitted files
-	// NoteUnreported means that an attempt on Host was lost at WrittenAtMS before its start was
-	// reported, so its program may have run.
+	// NoteUnreported means that an earlier attempt on Host was lost, at WrittenAtMS, before the
+	// host reported its start. Its program may have run and written files that this attempt lacks.
 	NoteUnreported NoteKind = 6
 	NoteRest       NoteKind = 7 // like NoteUnsaved, but only for files outside the --results paths
 	// NoteMissing means that a job or path requested with --from provided no files. Count is the
@@ -103,17 +106,18 @@ type WorkNote struct {
 	// jobs.
 	Source uint64 `cbor:"4,keyasint,omitempty"`
 	Count  uint32 `cbor:"5,keyasint,omitempty"`
-	// Host is where the missing results were written, until WrittenAtMS. Cause is why they were not
-	// stored, or 0 if the job did not wait for their upload.
+	// Host is where the missing results were written, and WrittenAtMS is when the writing ended.
+	// Cause is why they were not stored on the controllers, or 0 if the job did not wait for their
+	// upload.
 	Host        string  `cbor:"6,keyasint,omitempty"`
 	WrittenAtMS int64   `cbor:"7,keyasint,omitempty"`
 	Cause       Unsaved `cbor:"8,keyasint,omitempty"`
-	// VersionAtMS is when the older version that the attempt started with was stored, or 0 if there
-	// is none.
+	// VersionAtMS is set if the attempt started with an older copy of the results instead. It is
+	// the time at which that copy was stored.
 	VersionAtMS int64 `cbor:"9,keyasint,omitempty"`
-	// LostMS is how much runtime was lost with the missing files, up to the last contact with Host,
-	// or 0 if that is unknown. RestLostMS is the same for the files outside the --results paths, if
-	// more was lost there.
+	// LostMS is how much runtime went into the missing files, up to the last contact with Host, or
+	// 0 if that is unknown. RestLostMS is the same for the files outside the --results paths, and
+	// is set only if those files lost more work than LostMS.
 	LostMS     int64 `cbor:"845,keyasint,omitempty"`
 	RestLostMS int64 `cbor:"846,keyasint,omitempty"`
 	// Missing is the requested path that provided no files, and Nearest is the most similar path
@@ -122,7 +126,8 @@ type WorkNote struct {
 	Nearest string      `cbor:"871,keyasint,omitempty"`
 }
 
-// Text returns the note as a sentence without a period. It names no file.
+// Text returns the note as a sentence without a period. It omits file names, so it can be shown to
+// any user.
 func (n *WorkNote) Text() string { return n.TextFor(false) }
 
 // TextFor is like Text, but includes file names if owner is true.
@@ -155,7 +160,7 @@ func (n *WorkNote) unsavedText() string {
 		writer = JobID(n.Source)
 	}
 	text := fmt.Sprintf("started without the files that %s wrote on host %s", writer, n.Host)
-	if n.LostMS == 0 { // for a lost host, WrittenAtMS is only when the wait for the host ended
+	if n.LostMS == 0 { // for a lost host, WrittenAtMS is when rc gave up on it, not the last write
 		text += " until " + n.age(n.WrittenAtMS)
 	}
 	if n.VersionAtMS != 0 {
