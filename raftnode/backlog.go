@@ -16,7 +16,8 @@ const (
 	taskBytes = 512
 )
 
-// backlog implements raft.FSM. It queues raft's calls, and passes them to the state machine in order.
+// backlog implements raft.FSM. It queues the raft library's calls, such as Apply, and passes them
+// to the state machine in order on a separate goroutine.
 //
 // Raft's own queue holds only 128 batches, which may be single entries. When that queue is full,
 // raft's main loop blocks. A node that replays its log could then not vote, store entries or transfer
@@ -31,8 +32,9 @@ type backlog struct {
 	bytes    int    // total size of tasks
 	received uint64 // index of the last command that raft has delivered
 	// inherited is the index of the last command that was already in the log when the node started
-	// or won an election, or 0 if a snapshot covers that command. The node is replaying its log
-	// until it has applied that command, which raft delivers only once it is known to be committed.
+	// or won an election, or 0 if a snapshot covers that command. The node counts as replaying its
+	// log until it has applied that command. Raft delivers the command only once it is known to be
+	// committed.
 	inherited uint64
 }
 
@@ -85,12 +87,14 @@ func (b *backlog) work() {
 // state machine has applied the entry.
 type queuedEntry struct {
 	done   chan struct{}
-	result any // of machine.Apply; valid when done is closed
+	result any // the return value of machine.Apply; valid once done is closed
 }
 
 // Apply implements raft.FSM. It returns a *queuedEntry.
 func (b *backlog) Apply(entry *raft.Log) any {
-	b.machine.early.wait(entry.Index) // may call runtime.Goexit, so it must run on raft's goroutine
+	// A leader writes entries to its own disk in the background, so wait until this entry is
+	// written. The wait may call runtime.Goexit, so it must run on raft's goroutine.
+	b.machine.early.wait(entry.Index)
 	queued := &queuedEntry{done: make(chan struct{})}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -102,8 +106,8 @@ func (b *backlog) Apply(entry *raft.Log) any {
 	return queued
 }
 
-// appliedFuture wraps raft's future, which completes as soon as the entry is queued. The wrapper
-// completes only when the state machine has applied the entry.
+// appliedFuture wraps raft's ApplyFuture, which completes as soon as the committed entry is queued
+// in the backlog. The wrapper completes only when the state machine has applied the entry.
 type appliedFuture struct{ raft.ApplyFuture }
 
 func (f appliedFuture) Error() error {
@@ -136,11 +140,12 @@ type queuedSnapshot struct {
 	err   error
 }
 
-// Snapshot implements raft.FSM. It does not wait for the queued entries; Persist does.
+// Snapshot implements raft.FSM. It queues the snapshot behind the pending entries and returns
+// without waiting for them. The Persist method of the result does the waiting.
 func (b *backlog) Snapshot() (raft.FSMSnapshot, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.received == 0 && b.machine.current() == 0 { // raft has delivered only configurations
+	if b.received == 0 && b.machine.current() == 0 { // no command has arrived, only membership changes
 		return nil, raft.ErrNothingNewToSnapshot
 	}
 	queued := &queuedSnapshot{done: make(chan struct{})}
@@ -163,7 +168,8 @@ func (s *queuedSnapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot.
 func (*queuedSnapshot) Release() {}
 
-// Restore implements raft.FSM. It waits for the result, because raft discards its log afterward.
+// Restore implements raft.FSM. It waits until the state machine has loaded the snapshot, because
+// raft discards its log once Restore returns.
 func (b *backlog) Restore(r io.ReadCloser) error {
 	done := make(chan error, 1)
 	b.mu.Lock()

@@ -40,11 +40,11 @@ func unopenedLog(path string, err error) error {
 	return damagedf("%w: %s is damaged (%w)", ErrLogStore, path, err)
 }
 
-// CheckLog returns a DamagedError if this node is a cluster member but has lost its log. The log
-// file is always created before a node becomes a member. If the node started with a new log, it
-// would forget its votes and the entries that it has acknowledged. The sole member of a cluster
-// would create an empty cluster under the old ID, or become leader in a term that its snapshot
-// rejects.
+// CheckLog returns a DamagedError if this node is a cluster member but has lost its Raft log. The
+// log file is always created before a node becomes a member, so a missing file means data loss. If
+// the node started with an empty log, it would forget its votes and the entries that it has
+// acknowledged. If it is the only member, it would create an empty cluster under the old cluster
+// ID, or become leader in a term that the state in its snapshot rejects.
 func (id *Identity) CheckLog() error {
 	dir := filepath.Dir(id.path)
 	if id.Self().ClusterID == "" || HasLog(dir) {

@@ -15,8 +15,8 @@ const maxEarlierLeaders = 16
 type observedLeader struct {
 	id      string // "" if this node has seen no leader since it started
 	term    uint64
-	contact time.Time           // the leader's last message, or when this node started
-	end     command.Observation // "" if nothing shows that its term has ended
+	contact time.Time           // when the leader's last message arrived, or when this node started
+	end     command.Observation // the evidence that it stopped leading, or "" if there is none
 	endedAt time.Time
 }
 
@@ -43,8 +43,9 @@ func (l *lastLeader) recordContact(id string, term uint64) {
 		l.earlier = l.earlier[max(0, len(l.earlier)-maxEarlierLeaders):]
 	}
 	l.contact = time.Now()
-	// A leader's last messages can arrive just after it was seen to stop. Messages that arrive more
-	// than a timeout later show that it is still the leader.
+	// A leader's last messages can arrive just after this node saw it stop, so they do not clear
+	// that observation. A new term does, and so does a message that arrives more than a heartbeat
+	// timeout later, which shows that the sender is still the leader.
 	if term > l.term || l.contact.Sub(l.endedAt) > l.timeout {
 		l.end = ""
 	}
@@ -60,8 +61,9 @@ func (l *lastLeader) isFirst(term uint64) bool {
 	return term == l.first
 }
 
-// recordEnd records evidence that id is no longer the leader. Only the first observation is kept,
-// because a leader that shuts down first transfers leadership and then refuses connections.
+// recordEnd records evidence that node id is no longer the leader. Only the first piece of evidence
+// is kept: a leader that shuts down transfers leadership and then refuses connections, and the
+// transfer is the cause to report.
 func (l *lastLeader) recordEnd(id string, sign command.Observation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,7 +72,8 @@ func (l *lastLeader) recordEnd(id string, sign command.Observation) {
 	}
 }
 
-// transferredTo reports whether the previous leader has asked this node to lead a term.
+// transferredTo reports whether this node became the leader of term because the previous leader
+// transferred leadership to it.
 func (l *lastLeader) transferredTo(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,7 +96,8 @@ func (l *lastLeader) explain(epochTerm uint64) command.Failover {
 		observed = command.ObservedStart
 	case previous.end == "":
 		observed = command.ObservedSilence
-	case previous.end == command.ObservedStepDown, previous.endedAt.Sub(previous.contact) < l.timeout: // it led until endedAt
+	// The previous leader was working until endedAt, so the outage began then.
+	case previous.end == command.ObservedStepDown, previous.endedAt.Sub(previous.contact) < l.timeout:
 		since = previous.endedAt
 	}
 	return command.Failover{Previous: previous.id, Observed: observed, LeaderlessMS: time.Since(since).Milliseconds()}

@@ -43,7 +43,7 @@ func TestANewLeaderKnowsWhatEndedThePreviousOne(t *testing.T) {
 						last.Store(&begin{h.node.Failover(), at})
 						return encode(term, at)
 					}
-					ended = time.Now() // a restarted node measures the outage from its start
+					ended = time.Now() // runs at each node start, from which a restarted node measures the outage
 				}
 				r.startAll()
 				r.settled()

@@ -18,8 +18,8 @@ import (
 	"rcd/jepsen/bubble"
 )
 
-// The tests of this file check assumptions about raft that no test of a feature would notice.
-// DESIGN.md lists all assumptions.
+// The tests in this file check behavior of the hashicorp/raft library that this package relies on,
+// and whose change no feature test would notice. DESIGN.md lists all such assumptions.
 
 func TestDocumentedAssumptionsNameThisRaftVersionAndExistingTests(t *testing.T) {
 	read := func(name string) string {
@@ -46,8 +46,9 @@ func TestDocumentedAssumptionsNameThisRaftVersionAndExistingTests(t *testing.T) 
 	}
 }
 
-// A leader that learns of a later term must store it before responding. Otherwise, it could
-// acknowledge entries to the new leader before they are on its disk.
+// A leader writes its entries to disk in the background, and storing a new term waits for those
+// writes. So raft must store a later term before it responds to the new leader. Otherwise, the old
+// leader could acknowledge entries that are not yet on its disk.
 func TestRaftStoresALaterTermBeforeItResponds(t *testing.T) {
 	const write = 100 * time.Millisecond
 	var slow atomic.Value
@@ -122,12 +123,12 @@ type deaf struct{ net.Listener }
 
 func (deaf) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	near, far := net.Pipe()
-	go func() { _, _ = io.Copy(io.Discard, far) }() // until near is closed
+	go func() { _, _ = io.Copy(io.Discard, far) }() // discards requests until near is closed
 	return near, nil
 }
 
-// raftConn, our wrapper for raft's connections, only extends deadlines that raft has set. A request
-// without a deadline could therefore hang forever.
+// Raft must set a deadline for every request. raftConn, our wrapper for raft's connections, only
+// extends existing deadlines, so a request without one could hang forever.
 func TestRaftSetsADeadlineForEachRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener, err := bubble.NewNetwork().Listen("c1:7001")

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// silentAfter is how long a request must have waited before failing for its link to count as
-	// silent (timed out) rather than refused.
+	// silentAfter separates the two kinds of failed requests to another controller. A request that
+	// fails after at least this long has timed out (linkSilent). One that fails sooner was refused.
 	silentAfter = time.Second
-	// silentWait is the timeout for new connections to a controller whose last request timed out.
-	// The periodic status exchange between controllers (gossip) uses a longer timeout, so it marks
-	// the link as working again if it is merely slow.
+	// silentWait is the short timeout for connecting to a controller after the last request to it
+	// timed out. A link that is merely slow still recovers, because the periodic status exchange
+	// between controllers (gossip) uses a longer timeout and marks the link as working again.
 	silentWait = 400 * time.Millisecond
 )
 
@@ -58,10 +58,10 @@ func (l *links) record(ctx context.Context, address string, began time.Time, err
 	}
 }
 
-// Reach runs a request to a member and records whether the link works. If the previous request
-// failed, Reach first checks that it can open a new connection, as an election would have to: a
-// firewall may block new connections but still pass established ones. If the previous request timed
-// out, that check uses a short timeout.
+// Reach calls request, which must contact the member id, and records whether the network link to
+// that member works. If the previous request failed, Reach first checks that it can open a new
+// connection, as an election would have to: a firewall may block new connections but still pass
+// established ones. If the previous request timed out, that check uses a short timeout.
 func (n *Node) Reach(ctx context.Context, id string, request func(context.Context) error) (err error) {
 	address, began := n.Address(id), time.Now()
 	state := n.links.state(address)

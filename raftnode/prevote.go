@@ -8,16 +8,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// rivals breaks the tie between two nodes that request pre-votes at nearly the same time. Without
-// it, an election has no winner in two cases, and the next one begins one or two timeouts later:
+// rivals breaks the tie between two nodes that request pre-votes (Raft's trial round before an
+// election) at nearly the same time. Without it, an election has no winner in two cases, and the
+// next election begins one or two timeouts later:
 //
 //   - Each grants the pre-vote of the other, and then votes for itself.
 //   - The first is rejected because the second still has a leader, and the second because its log is shorter.
 //
-// To avoid this, the node with the more up-to-date log denies its rival's request and resends its
-// own. If the logs are equal, order decides. Pre-votes change no state, so this cannot affect
-// Raft's safety. A node denies each rival only once per term, so a node that cannot win delays the
-// other by at most one election.
+// To avoid this, the node with the more up-to-date log denies the other's request and resends its
+// own. If the logs are equal, the order function picks the node. Pre-votes change no state, so this
+// cannot affect Raft's safety. A node denies each peer only once per term, so a node that cannot
+// win delays the other by at most one election.
 type rivals struct {
 	window time.Duration         // how long a request counts as part of the current election
 	order  func(a, b string) int // compares two node IDs; see candidate.compare
@@ -31,7 +32,7 @@ type ballot struct {
 	request raft.RequestPreVoteRequest
 	until   time.Time
 	denied  bool          // this node has denied the peer's request in this term
-	repeat  chan struct{} // closed on that denial, so that request is sent again
+	repeat  chan struct{} // closed on that denial, to make RequestPreVote resend the request
 }
 
 // open records a pre-vote request that this node is sending to a peer.

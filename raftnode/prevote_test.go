@@ -37,11 +37,13 @@ func TestExactlyOneOfTwoRivalsDeniesAPreVoteOncePerTerm(t *testing.T) {
 	}
 }
 
-// The follower with the smaller ID times out first, while the other follower still has a leader.
+// After the leader is cut off, the follower with the smaller ID and the longer log times out first.
+// The other follower still has a leader then, and rejects the pre-vote. The first follower must
+// still win without waiting for a second timeout.
 func TestOneElectionIsEnoughIfTheLaterCandidateHasTheShorterLog(t *testing.T) {
 	formed(t, 3, nil, func(t *testing.T, r *rig) {
 		for range 3 {
-			time.Sleep(15 * time.Second) // raft resumes its replication to the former leader
+			time.Sleep(15 * time.Second) // lets the previous round's isolated leader catch up
 			old := r.leader()
 			r.mustWrite(old, "for both")
 			time.Sleep(time.Millisecond)

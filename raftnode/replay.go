@@ -7,14 +7,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// replayLag is how long a committed entry can wait for the state machine before the node counts as
-// replaying. A follower of a busy cluster is always a few milliseconds behind.
+// replayLag is how long a committed entry can wait to be applied before the node counts as
+// replaying its log (Replay.Active). It is not zero, because a follower in a busy cluster is always
+// a few milliseconds behind.
 const replayLag = time.Second
 
 // Replay describes how far the state machine of a node is behind its Raft log.
 type Replay struct {
-	// Active reports whether the node is replaying: it has not yet applied the log with which it
-	// started or won an election, or an entry or snapshot has been pending for over a second.
+	// Active reports whether the node is replaying its log. That is the case until it has applied
+	// all entries that it had when it started or won an election, and whenever an entry or snapshot
+	// has been waiting for the state machine for over a second.
 	Active bool
 	// Waiting reports whether an active replay is blocked until a leader confirms that the
 	// remaining entries are committed. The wait lasts for as long as there is no quorum.
@@ -58,8 +60,8 @@ func (b *backlog) awaitReplay(ctx context.Context) error {
 	return nil
 }
 
-// inherit records the index of the last command in the log. It is called when the node starts or
-// wins an election.
+// inherit records the index of the last command in the log, which the node must apply before its
+// replay counts as finished. It is called when the node starts or wins an election.
 func (b *backlog) inherit(log *logStore, snapshotIndex uint64) {
 	b.mu.Lock() // lock before searching, because raft may already be replacing the end of the log
 	defer b.mu.Unlock()
@@ -67,7 +69,7 @@ func (b *backlog) inherit(log *logStore, snapshotIndex uint64) {
 }
 
 // limitInherited records that the commands after index no longer have to be applied before the
-// replay counts as finished, because a leader has overwritten them.
+// replay counts as finished, because a leader's entries or a snapshot have replaced them.
 func (b *backlog) limitInherited(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

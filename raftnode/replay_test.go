@@ -35,8 +35,8 @@ func (a *applyDelays) of(id string) time.Duration {
 	return a.byNode[id]
 }
 
-// epochs returns and clears the recorded failovers. There is one for each attempt by a new leader
-// to begin serving requests.
+// epochs returns and clears the recorded failovers. One is recorded each time a new leader tries to
+// begin its epoch (the period in which it serves requests).
 func (a *applyDelays) epochs() []command.Failover {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -45,8 +45,8 @@ func (a *applyDelays) epochs() []command.Failover {
 	return all
 }
 
-// withApplyDelays runs a test on three nodes, with c3 as the leader. If an election is forced, c1
-// beats c2.
+// withApplyDelays runs a test on three nodes whose state machines can be slowed down. c3 starts as
+// the leader. If c3 fails, c1 wins the election against c2, because it has the lower ID.
 func withApplyDelays(t *testing.T, test func(*testing.T, *rig, *applyDelays)) {
 	virtual(t, nil, three, func(t *testing.T, r *rig) {
 		delays := &applyDelays{byNode: map[string]time.Duration{}}
@@ -98,14 +98,15 @@ func (r *rig) restartSlowly(id string, delays *applyDelays, perEntry time.Durati
 }
 
 func TestAReadyNodeLeadsIfTheLeaderDiesDuringAReplay(t *testing.T) {
-	const raftQueue = 128 // batches of up to maxAppendEntries
-	// With snapshotThreshold entries, a snapshot could replace the replay.
+	const raftQueue = 128 // the capacity of raft's queue for the state machine, in batches of entries
+	// longLog is more entries than raft's queue holds, but fewer than snapshotThreshold, at which a
+	// snapshot could make the replay unnecessary.
 	const longLog = (raftQueue*maxAppendEntries + snapshotThreshold) / 2
 	for name, tt := range map[string]struct {
 		entries  int
 		perEntry time.Duration
-		writes   int  // during the replay, each in its own batch
-		early    bool // the leader dies before c1 has heard from it
+		writes   int  // changes proposed during c1's replay, each in its own batch
+		early    bool // the leader dies before the restarted c1 has heard from it
 		missed   bool // c1 was down while the entries were written
 		silent   bool
 	}{
@@ -167,7 +168,9 @@ func TestAReadyNodeLeadsIfTheLeaderDiesDuringAReplay(t *testing.T) {
 				if why.Previous != "c3" || reported < replayGrace {
 					t.Errorf("the failover is explained as %+v, want the loss of c3 for about %v", why, outage)
 				}
-				if why.Observed != observed && !tt.early { // in the early case, c1 may campaign before c2 notices the failure
+				// If the leader dies early, the test starts c1's election, possibly before c2
+				// notices the failure. The cause that c2 reports can then differ.
+				if why.Observed != observed && !tt.early {
 					t.Errorf("observed %q, want %q", why.Observed, observed)
 				}
 			})
@@ -178,7 +181,8 @@ func TestAReadyNodeLeadsIfTheLeaderDiesDuringAReplay(t *testing.T) {
 func TestAWinnerKeepsLeadershipIfAllVotersAreReplaying(t *testing.T) {
 	withApplyDelays(t, func(t *testing.T, r *rig, delays *applyDelays) {
 		r.hosts["c3"].fill(t, 20)
-		// c2 is far ahead of c1, but is slower and does not finish first.
+		// Both c1 and c2 will be replaying when c3 dies. c2 has a head start, but applies entries
+		// more slowly and finishes later, so c1 has no reason to transfer leadership to it.
 		r.restartSlowly("c2", delays, time.Second)
 		time.Sleep(15 * time.Second)
 		r.restartSlowly("c1", delays, 200*time.Millisecond)
@@ -213,7 +217,8 @@ func TestAReplayingWinnerTriesOnlyOneTransfer(t *testing.T) {
 		r.hosts["c3"].fill(t, 20)
 		slow := r.restartSlowly("c1", delays, time.Second)
 		poll.True(t, "c1 to begin its replay", func() bool { return slow.state.Index() > 0 })
-		// While a transfer to the dead leader is pending, raft refuses the transfer to c2.
+		// Make c1's transfer to c2 fail: once c1 has won, start a transfer to the dead c3. Raft
+		// refuses other transfers while that one is pending.
 		r.kill("c3")
 		poll.True(t, "c1 to win", func() bool { return slow.node.Stats().State == "leader" })
 		slow.node.running().raft.LeadershipTransferToServer("c3", "c3")
@@ -306,7 +311,7 @@ func TestAReplayDoesNotDelayAShutdown(t *testing.T) {
 		if err := h.node.Snapshot(ctx); err != nil && ctx.Err() == nil {
 			t.Fatal(err)
 		}
-		time.Sleep(5 * time.Second) // an automatic snapshot waits for the replay, too
+		time.Sleep(5 * time.Second) // lets an automatic snapshot start, which also waits for the replay
 		began := time.Now()
 		r.stop("c1")
 		if took := time.Since(began); took > 2*time.Second {

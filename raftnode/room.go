@@ -20,24 +20,25 @@ import (
 )
 
 const (
-	// logRoom is the space that is preallocated after the last page of the log, so that the log can
-	// still grow when the disk is full. Killing a job and recording its outcome take less than 4
-	// KiB. On a small disk, the reserve is limited to 1/logRoomShare of the disk's size.
+	// logRoom is the disk space that is preallocated after the last page of the Raft log, so that
+	// the log can still grow when the disk is full. For scale, killing a job and recording its
+	// outcome take less than 4 KiB. On a small disk, at most 1/logRoomShare of the disk's size is
+	// preallocated.
 	logRoom      = 16 << 20
 	logRoomShare = 16
-	// logRoomStep is the extra space added to each allocation, so that few writes have to wait for
-	// one.
+	// logRoomStep is how much is preallocated beyond logRoom each time, so that few writes have to
+	// wait for an allocation.
 	logRoomStep = 1 << 20
-	// While the disk has space, a write refills the reserve once keepEvery has passed or keepBytes
-	// of entries have been stored. Each entry counts as its data plus entryOverhead, which covers
-	// raft's fields and bbolt's key and header.
+	// While the disk has space, a write to the log tops up the preallocated space only if keepEvery
+	// has passed or keepBytes of entries have been stored since the last top-up. Each entry counts
+	// as its data plus entryOverhead, which covers raft's fields and bbolt's key and header.
 	keepEvery     = time.Second
 	keepBytes     = logRoomStep / 4
 	entryOverhead = 128
 	// lowDiskBytes is the free space below which a node checks whether it can still write a new file.
 	lowDiskBytes = 1 << 20
 	// takeoverTime is how long a leader with a full disk keeps accepting new work if there are
-	// other voters. That is enough time for one of them to take over, if any can.
+	// other voters. That is enough time for another voter to become the leader, if any can.
 	takeoverTime = 2*diskTimeout + 4*supportInterval
 )
 
@@ -50,22 +51,22 @@ type reserve struct {
 	// low is set if the disk may be full. halfUsed and usedUp are set when the log has consumed
 	// half or all of the space that was preallocated for it.
 	low, halfUsed, usedUp atomic.Bool
-	// failed is set if the last write of entries failed. On a copy-on-write file system, that can
-	// happen despite the reserve.
+	// failed is set if the last write of log entries failed. On a copy-on-write file system, a
+	// write can fail even though its blocks were preallocated.
 	failed atomic.Bool
-	// writable is set if a new file could be written even though low is set. For example, root can
-	// use the reserved blocks of ext4.
+	// writable is set if a test file could be written even though the disk seems full (low is set).
+	// For example, root can use the blocks that ext4 reserves for it.
 	writable atomic.Bool
 	diskID   atomic.Value // a string; see room.Disk.ID
 
 	mu        sync.Mutex // guards the next fields, and is held during keep
 	end       int64      // offset at which the allocated blocks end
-	refreshed time.Time  // the last call of keep
-	stored    int64      // size of the entries since then
+	refreshed time.Time  // when keep last topped up the preallocated space
+	stored    int64      // bytes of log entries stored since refreshed
 }
 
-// afterWrite records the outcome of a write of entries, and calls keep when it is due. The system
-// calls in keep are too expensive to make after every write.
+// afterWrite records the outcome of a write of log entries, and tops up the preallocated space
+// (keep) if that is due. The system calls in keep are too expensive to make after every write.
 func (r *reserve) afterWrite(logs []*raft.Log, err error) {
 	r.failed.Store(err != nil)
 	r.mu.Lock()
@@ -80,8 +81,8 @@ func (r *reserve) afterWrite(logs []*raft.Log, err error) {
 }
 
 // keep tops up the space that is preallocated for the log. It returns an error only if the disk is
-// too full for that. A file system without fallocate simply has no reserve, and the next write
-// reveals any other failure.
+// too full for that. Other failures are ignored: a file system without fallocate works without
+// preallocated space, and any other problem makes the next write to the log fail.
 func (r *reserve) keep() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,7 +98,7 @@ func (r *reserve) keep() error {
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = file.Close() }() // bbolt's lock is a flock, which this does not release
+	defer func() { _ = file.Close() }() // bbolt locks the file with flock, so closing this descriptor keeps the lock
 	used, err := usedBytes(file)
 	if err != nil {
 		return nil
@@ -127,19 +128,19 @@ func (r *reserve) extend(file *os.File, end int64) error {
 		r.end = end
 		return nil
 	}
-	// Check how much the file really has. The allocation may have partly succeeded, and on a full
-	// disk XFS fails even for blocks that are already allocated.
+	// Find out how many blocks the file really has. The allocation may have partly succeeded, and
+	// on a full disk XFS fails even for blocks that are already allocated.
 	if info, failed := file.Stat(); failed == nil && isFull(err) {
 		r.end = max(r.end, info.Sys().(*syscall.Stat_t).Blocks*512)
 	}
 	return err
 }
 
-// usedBytes returns the offset at which the last page that bbolt has ever used ends. The file can
-// be up to 16 MiB larger, and raft-boltdb does not expose this number. Both of bbolt's meta pages
-// store it, and it never decreases.
+// usedBytes returns the offset in the log file at which the last page that bbolt has ever used
+// ends. The file's size can be up to 16 MiB larger, and raft-boltdb does not expose the offset, so
+// usedBytes reads it from bbolt's two meta pages. The offset never decreases.
 func usedBytes(file *os.File) (int64, error) {
-	const pageSizeAt, pagesAt = 24, 56 // in a meta page of version 2
+	const pageSizeAt, pagesAt = 24, 56 // field offsets in a meta page of bbolt's file format 2
 	var meta [pagesAt + 8]byte
 	var pageSize, pages int64
 	for i := range int64(2) {
@@ -198,8 +199,8 @@ func (n *Node) DiskID() string {
 	return id
 }
 
-// inUse reports whether the log is relying on the reserve: the disk may be full, but the reserve is
-// not used up.
+// inUse reports whether log writes depend on the preallocated space: the disk may be full, but some
+// of that space is left.
 func (r *reserve) inUse() bool { return r.low.Load() && !r.usedUp.Load() }
 
 // checkWithRoom tops up the space preallocated for the Raft log, and then tests the disk by calling
@@ -208,9 +209,9 @@ func (n *Node) checkWithRoom(ctx context.Context, write func(path string) error)
 	return n.disk.try(ctx, func(path string) error { return cmp.Or(n.store.reserve.keep(), write(path)) })
 }
 
-// checkLowDisk starts a background check if the disk may be full. Raft's own writes do not reveal a
-// full disk, because they succeed while the log's preallocated space lasts. The check continues
-// until the disk has room and that space has been allocated again.
+// checkLowDisk starts a test write in the background if the disk may be full. Raft's own writes do
+// not reveal a full disk, because they succeed while the log's preallocated space lasts. The test
+// is repeated until the disk has room and the log's space has been preallocated again.
 func (w *watchdog) checkLowDisk(now time.Time) {
 	n, r := w.node, w.instance
 	if !n.store.reserve.low.Load() || now.Sub(w.checked) < supportInterval || !w.checkingLow.CompareAndSwap(false, true) {

@@ -11,7 +11,7 @@ import (
 type Seed struct {
 	NodeID, Address, ClusterID string
 	Generation                 uint64
-	Index, Term                uint64 // of the snapshot, above 0
+	Index, Term                uint64 // of the snapshot's last entry; both must be above 0
 	Snapshot                   []byte
 }
 
@@ -26,7 +26,7 @@ func (s *Seed) Write(dir string) error {
 		return err
 	}
 	self := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.NodeID), Address: raft.ServerAddress(s.Address)}
-	_, transport := raft.NewInmemTransport("") // only encodes the address
+	_, transport := raft.NewInmemTransport("") // Create needs a transport, but only to encode the address
 	sink, err := snaps.Create(raft.SnapshotVersionMax, s.Index, s.Term, raft.Configuration{Servers: []raft.Server{self}}, s.Index, transport)
 	if err != nil {
 		return err

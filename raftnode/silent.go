@@ -7,8 +7,8 @@ import (
 
 // SilentMembers returns the sorted IDs of the members that have not responded to this leader within
 // its heartbeat timeout. next is the shortest time until another member could time out. The list is
-// empty unless this node is the leader and a quorum responds, because otherwise the fault may lie
-// with this node. The result is only a hint for clients, and no decision depends on it.
+// empty unless this node is the leader and a quorum responds, because otherwise this node may be
+// the one that is cut off. The result is only a hint for clients, and no decision depends on it.
 func (n *Node) SilentMembers() (ids []string, next time.Duration) {
 	timeout := time.Duration(leaderPace * float64(n.config.heartbeat()))
 	epoch, leads := n.Epoch()
@@ -21,7 +21,9 @@ func (n *Node) SilentMembers() (ids []string, next time.Duration) {
 		if id == n.config.NodeID {
 			continue
 		}
-		due := epoch.Started.Add(timeout / 4) // a new leader contacts all members at once
+		// A member that has not responded in this term gets less time, because a new leader
+		// contacts all members immediately.
+		due := epoch.Started.Add(timeout / 4)
 		if at, ok := r.transport.lastResponse(id, epoch.Term); ok {
 			due = at.Add(timeout)
 		}

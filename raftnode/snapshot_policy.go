@@ -16,20 +16,21 @@ import (
 const (
 	// snapshotLogBytes is the size of new log entries after which a snapshot is taken.
 	snapshotLogBytes = 32 << 20
-	// snapshotAge is the time after which a snapshot is taken if there are new entries. A node that
-	// starts without a leader has only the state of its last snapshot.
+	// snapshotAge is the time after which a snapshot is taken if there are new entries. It limits
+	// how stale a node's state is if the node starts without a leader, because it then has only the
+	// state of its last snapshot.
 	snapshotAge = time.Hour
-	// snapshotApplyTime triggers a snapshot once applying the entries since the last one has taken
-	// this long, because a restart would have to spend that time again. Neither the number nor the
-	// size of the entries predicts the time.
+	// snapshotApplyTime triggers a snapshot once applying the entries since the last snapshot has
+	// taken this long, because a restart would have to spend that time again. The time is measured,
+	// because neither the number nor the size of the entries predicts it.
 	snapshotApplyTime = time.Second
 	// snapshotPauseFactor sets the pause before a snapshot triggered by snapshotApplyTime, as a
 	// multiple of the previous snapshot's duration. With 19, snapshots take 5% of the time.
 	snapshotPauseFactor = 19
-	// snapshotReplayFactor ends that pause early once applying the new entries has taken this
-	// multiple of the previous snapshot's duration. Restoring a snapshot takes two to three times
-	// as long as writing it, so a restart takes at most about three times as long as the restore
-	// alone.
+	// snapshotReplayFactor overrides snapshotPauseFactor: the pause ends early once applying the
+	// new entries has taken this multiple of the previous snapshot's duration. Restoring a snapshot
+	// takes two to three times as long as writing it, so a restart (restore plus replay) takes at
+	// most about three times as long as the restore alone.
 	snapshotReplayFactor = 4
 	// snapshotFailurePause is how long snapshotApplyTime is ignored after a snapshot has failed.
 	snapshotFailurePause = time.Minute
@@ -41,10 +42,10 @@ const (
 // that writing a snapshot takes.
 type snapshotCosts struct {
 	mu       sync.Mutex    // guards the next fields
-	applying time.Duration // time spent applying entries since the start
+	applying time.Duration // total time spent applying entries since the node started
 	covered  time.Duration // the value of applying when the newest snapshot was taken
-	// The remaining fields describe the last snapshot. They are zero if this process has not
-	// written one.
+	// The remaining fields are the completion time, duration and size of the last snapshot. They
+	// are zero if this process has not written a snapshot.
 	written time.Time
 	took    time.Duration
 	bytes   int64
@@ -57,7 +58,7 @@ func (c *snapshotCosts) addApply(took time.Duration) {
 	c.applying += took
 }
 
-// applyTime returns the time spent applying entries since the start.
+// applyTime returns the total time spent applying entries since the node started.
 func (c *snapshotCosts) applyTime() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,7 +73,8 @@ func (c *snapshotCosts) recordRestored() {
 	c.covered = c.applying
 }
 
-// recordWritten records a new snapshot. covers is the result of applyTime when it was taken.
+// recordWritten records a new snapshot, how long it took to write, and its size. covers is the
+// value that applyTime returned when the snapshot was taken.
 func (c *snapshotCosts) recordWritten(covers, took time.Duration, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,7 +82,8 @@ func (c *snapshotCosts) recordWritten(covers, took time.Duration, bytes int64) {
 	c.written, c.took, c.bytes = time.Now(), took, bytes
 }
 
-// due reports whether a snapshot would save enough replay time, and estimates its size.
+// due reports whether a snapshot now would shorten a restart enough to be worth its cost. bytes is
+// the size of the previous snapshot, as an estimate for the next.
 func (c *snapshotCosts) due() (due bool, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,8 +92,9 @@ func (c *snapshotCosts) due() (due bool, bytes int64) {
 	return replay >= snapshotApplyTime && affordable, c.bytes
 }
 
-// replayIsCostly reports whether to take a snapshot just to shorten the next replay. It returns
-// false if the snapshot might fill the disk, because a full disk would pause the node.
+// replayIsCostly reports whether to take a snapshot just so that a restart has fewer entries to
+// reapply. It returns false if the snapshot might fill the disk, because a full disk would pause
+// the node.
 func (n *Node) replayIsCostly() bool {
 	due, bytes := n.machine.costs.due()
 	if !due {
@@ -102,10 +106,11 @@ func (n *Node) replayIsCostly() bool {
 	return err == nil && disk.Free.Covers(room.Space{Bytes: 2*bytes + lowDiskBytes, Files: 3})
 }
 
-// keepSnapshots takes a snapshot when the log since the last one exceeds snapshotApplyTime,
-// snapshotLogBytes or snapshotAge. Raft checks the number of entries itself, but not until minutes
-// after it starts. A node that restarted more often than that would replay a longer log each time,
-// so keepSnapshots also takes the first snapshot that snapshotThreshold calls for.
+// keepSnapshots takes a snapshot whenever applying the entries since the last snapshot has taken
+// snapshotApplyTime, their size reaches snapshotLogBytes, or snapshotAge has passed. Raft itself
+// takes a snapshot after snapshotThreshold entries, but does not check that until minutes after it
+// starts. A node that restarted more often would replay a longer log each time, so keepSnapshots
+// also takes the first snapshot that snapshotThreshold calls for.
 func (n *Node) keepSnapshots(ctx context.Context) {
 	r := n.running()
 	last, written := time.Now(), n.store.written.Load()
@@ -133,8 +138,8 @@ func (n *Node) keepSnapshots(ctx context.Context) {
 	}
 }
 
-// takeSnapshot writes a snapshot of all entries that raft has delivered, so it waits for a replay.
-// It returns nil if there is nothing to write, and the error of ctx if that ends first.
+// takeSnapshot writes a snapshot of all entries that raft has delivered, so it waits until they
+// have been applied. It returns nil if there is nothing to write, and ctx.Err() if ctx ends first.
 //
 // Raft refuses to take a snapshot during a leadership transfer, or before it has delivered a
 // committed membership change. Both conditions are brief, so takeSnapshot retries. Raft has no

@@ -18,9 +18,9 @@ type slowState struct {
 }
 
 type stateCosts struct {
-	perEntry, perSnapshot atomic.Int64 // durations
-	full                  atomic.Bool  // snapshots fail
-	snapshots             atomic.Int32 // attempts
+	perEntry, perSnapshot atomic.Int64 // the time.Duration that each takes
+	full                  atomic.Bool  // simulates a full disk, so that snapshots fail
+	snapshots             atomic.Int32 // counts attempts to write a snapshot
 }
 
 func (s slowState) Apply(index, term uint64, data []byte) ([]command.Result, []command.Event, error) {
@@ -47,7 +47,8 @@ func (s slowSnapshot) WriteTo(w io.Writer) (int64, error) {
 	return s.Snapshot.WriteTo(w)
 }
 
-// withSlowState runs a test on a single node.
+// withSlowState runs a test on a single node whose state machine takes as long as the test sets in
+// stateCosts.
 func withSlowState(t *testing.T, test func(*testing.T, *rig, *stateCosts)) {
 	costs := new(stateCosts)
 	virtual(t, func(c *Config, d *Deps) {
@@ -82,8 +83,8 @@ func TestSnapshotByTimeSpentApplying(t *testing.T) {
 func TestSlowSnapshotsUseABoundedShareOfTheTime(t *testing.T) {
 	const perSnapshot, busy = time.Second, 200 * time.Second
 	for name, tt := range map[string]struct {
-		idle        time.Duration // after each entry, which takes a second
-		least, most time.Duration // in percent
+		idle        time.Duration // the pause after each entry; applying an entry takes a second
+		least, most time.Duration // the allowed share of time spent on snapshots, in percent
 	}{
 		"light load": {9 * time.Second, 4, 5},
 		"saturated":  {0, 20, 25},

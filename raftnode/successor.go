@@ -14,29 +14,32 @@ import (
 )
 
 const (
-	// successorTimeout is how long a leader waits for the answer of a voter that may be down.
+	// successorTimeout is how long a leader that is looking for a successor waits for a voter that
+	// may be down to say whether it is ready to lead.
 	successorTimeout = 200 * time.Millisecond
 	// slowSuccessorTimeout replaces successorTimeout for a voter that accepts heartbeats. It allows
 	// for a busy disk, or for opening a connection to a distant site.
 	slowSuccessorTimeout = time.Second
 	// replayBacklog is the number of unapplied entries above which a voter immediately declines to
-	// become the leader. With fewer, the voter is not automatically ready, but tries to catch up
-	// before the probe times out.
+	// become the leader. A voter that is less far behind tries to catch up before the leader's
+	// request times out, and reports that it is ready only if it does.
 	replayBacklog = 256
-	// replayGrace is how long a new leader replays its log before it looks for a successor, and the
-	// pause between two searches. A shorter replay is not worth another election.
+	// replayGrace is how long a new leader replays its log before it looks for a voter that could
+	// lead instead, and the pause between two such searches. A shorter replay is not worth another
+	// election.
 	replayGrace = 200 * time.Millisecond
 
 	// handOverCheck is how often a leader that is a tie-breaker (a controller that votes but avoids
-	// leading) looks for a successor. It also remains the leader for at least this long, so that
-	// requests that were waiting for a leader can complete.
+	// leading) looks for a successor. The tie-breaker also remains the leader for at least this
+	// long, so that requests that were waiting for a leader can complete.
 	handOverCheck = time.Second
 	// handOverPause is the minimum time between two transfers of leadership by a tie-breaker. Each
 	// transfer suspends the detection of lost jobs while agents reconnect, and the successor may
 	// fail again.
 	handOverPause = 5 * time.Minute
-	// handOverRetry is the pause after a failed handover. It doubles up to handOverPause, because
-	// the leader accepts no changes during an attempt.
+	// handOverRetry is the pause after a tie-breaker has failed to transfer leadership. The pause
+	// doubles after each failure, up to handOverPause, because the leader accepts no changes during
+	// an attempt.
 	handOverRetry = 10 * time.Second
 	// takeOverTimeout is how long a successor may need for its election and its first heartbeat.
 	takeOverTimeout = 2 * time.Second
@@ -89,15 +92,16 @@ func (n *Node) compareVoters(a, b string) int {
 	return candidate{a, n.isTieBreaker(a)}.compare(candidate{b, n.isTieBreaker(b)})
 }
 
-// transfer transfers leadership to the best successor, or else to the voter with the longest log. A
-// voter that has not confirmed its readiness may be replaying its log, so it is chosen only if no
-// voter has confirmed.
+// transfer hands leadership to another voter. It prefers a voter that confirms that it is ready,
+// because any other may be replaying its log. Next come voters that are slow to respond, and then a
+// voter that declined. If transfer picks none of these, raft picks the voter with the longest log.
 func (r *instance) transfer(ctx context.Context) error {
 	found := r.findSuccessors(ctx, r.config.scaled(slowSuccessorTimeout), r.successorProbe())
 	if found.ready != "" {
 		return r.transferTo(ctx, found.ready)
 	}
-	if found.readyTieBreaker != "" { // it may have stopped while the others were probed
+	// The tie-breaker may have stopped while the other voters were asked. If so, try the rest.
+	if found.readyTieBreaker != "" {
 		if err := r.transferTo(ctx, found.readyTieBreaker); !errors.Is(err, ErrRefusedMember) {
 			return err
 		}
@@ -112,7 +116,7 @@ func (r *instance) transfer(ctx context.Context) error {
 	if found.slowTieBreaker != "" {
 		return r.transferTo(ctx, found.slowTieBreaker)
 	}
-	if found.declined != "" { // raft might choose a voter that is down
+	if found.declined != "" { // better than letting raft choose, which might pick a voter that is down
 		if err := r.transferTo(ctx, found.declined); !errors.Is(err, ErrRefusedMember) {
 			return err
 		}
@@ -137,8 +141,8 @@ func (n *Node) finishReplay(ctx context.Context) {
 		_ = r.backlog.awaitReplay(ctx) // fails only if ctx ends
 	})
 	if r.transport.last.transferredTo(r.raft.CurrentTerm()) {
-		// The previous leader chose this node. Another transfer could return leadership to it,
-		// although it had to give leadership up.
+		// The previous leader handed leadership to this node. Do not transfer it again, because it
+		// could go back to the previous leader, which had a reason to give it up.
 		return
 	}
 	for clock.Sleep(replaying, replayGrace) == nil {
@@ -157,19 +161,19 @@ func (n *Node) finishReplay(ctx context.Context) {
 	}
 }
 
-// successorProbe returns the request that an established leader sends to find a voter that is ready
-// to take over.
+// successorProbe returns the request with which a leader that has finished replaying its log asks a
+// voter whether it is ready to take over.
 func (r *instance) successorProbe() probeRequest {
 	return probeRequest{Op: opDisk, Index: r.machine.current()}
 }
 
-// awaitCaughtUp returns nil once this node has applied enough entries to take over from the leader
-// that sent the opDisk probe q.
+// awaitCaughtUp returns nil once this node has applied enough entries to take over from the leader.
+// q is the leader's request (opDisk) that asks whether this node is ready to lead.
 //
 // A leader that is still replaying cannot require this node to reach the end of the leader's log,
 // because followers learn of commits only as the leader applies them. In that case, it is enough
-// that this node has finished its own replay and is ahead of the leader. Versions that ignore
-// q.Replayed wait for q.Index, which is stricter.
+// that this node has finished its own replay and is ahead of the leader. Older versions of rc
+// ignore q.Replayed and wait for q.Index, which is stricter.
 func (n *Node) awaitCaughtUp(ctx context.Context, q probeRequest) error {
 	errReplaying := fmt.Errorf("%s is replaying its log", n.config.NodeID)
 	progress := n.Replay()
@@ -184,17 +188,19 @@ func (n *Node) awaitCaughtUp(ctx context.Context, q probeRequest) error {
 	return n.machine.wait(ctx, progress.Target)
 }
 
-// successors classifies the voters that were probed. Each field is the ID of one such voter, or ""
-// if there is none.
+// successors groups the voters by how they responded when asked whether they are ready to lead.
+// Each field is the ID of one voter in that group, or "" if there is none.
 type successors struct {
-	// ready has a working disk and has applied as many entries as this node. That shows that it is
-	// receiving new entries and is not replaying its log, which can take 5 s with 50,000 jobs.
+	// ready is a voter that has a working disk and has applied as many entries as this node. Such a
+	// voter is receiving new entries and is not replaying its log, which can take 5 s with 50,000
+	// jobs.
 	ready string
-	// slow responds to heartbeats, but has not responded to the request in time.
+	// slow is a voter that responds to heartbeats, but did not say in time whether it is ready.
 	slow string
 	// Voters that avoid leading (tie-breakers) are recorded here instead of in ready and slow.
 	readyTieBreaker, slowTieBreaker string
-	// declined is replaying its log or cannot write to its disk.
+	// declined is a voter that refused to lead, because it is replaying its log or cannot write to
+	// its disk.
 	declined string
 }
 
@@ -220,7 +226,7 @@ func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration, re
 				cancel()
 			case errors.Is(err, errRejected):
 				found.declined = id
-			case !timedOut || !r.responds(id, r.config.heartbeat()): // unreachable
+			case !timedOut || !r.responds(id, r.config.heartbeat()): // the voter is unreachable, so skip it
 			case r.isTieBreaker(id):
 				found.slowTieBreaker = id
 			default:
@@ -232,8 +238,9 @@ func (r *instance) findSuccessors(ctx context.Context, timeout time.Duration, re
 	return found
 }
 
-// askSuccessor probes a voter. It gives up after successorTimeout unless the voter has recently
-// accepted a heartbeat, because a stopping leader serves no requests while it waits.
+// askSuccessor asks a voter whether it is ready to lead. It gives up after the short
+// successorTimeout unless the voter has recently accepted a heartbeat, because a leader that is
+// shutting down serves no requests while it waits.
 func (r *instance) askSuccessor(ctx context.Context, id string, request probeRequest) (probeResponse, error) {
 	if !r.responds(id, r.config.scaled(slowSuccessorTimeout)) {
 		var cancel context.CancelFunc
@@ -278,7 +285,9 @@ func (n *Node) handOver(ctx context.Context) {
 		case !r.awaitOtherLeader(ctx):
 			n.logger.Warn("failed to transfer leadership", "to", to, "retry_in", retry, "err", err)
 			notBefore, retry = time.Now().Add(retry), min(2*retry, handOverPause)
-		case !r.transport.last.isFirst(epoch.Term): // no pause for the first leader, which merely started first
+		// The transfer succeeded, so pause before the next. There is no pause if this node was the
+		// first leader that it has seen, because it then led only by starting before the others.
+		case !r.transport.last.isFirst(epoch.Term):
 			notBefore, retry = time.Now().Add(handOverPause), handOverRetry
 		}
 	}

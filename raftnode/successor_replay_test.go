@@ -11,14 +11,15 @@ import (
 )
 
 func TestAReplayingVoterIsAWorseSuccessorThanAnyOther(t *testing.T) {
-	// These are numbers of entries for c2 to replay. With the first, c2 declines to lead. With the
-	// second, it does not answer the leader's readiness probe until it has finished.
+	// declines and misses are numbers of entries for c2 to replay. With declines, c2 refuses to
+	// lead. With misses, it tries to catch up first, and so does not tell the leader in time
+	// whether it is ready.
 	const declines, misses = 2 * replayBacklog, replayBacklog - 50
 	const late, tooLate = successorTimeout + 50*time.Millisecond, slowSuccessorTimeout + 50*time.Millisecond
 	for name, tt := range map[string]struct {
 		entries    int
 		tieBreaker bool          // whether c3 avoids leading
-		delay      time.Duration // of c3's answer
+		delay      time.Duration // how long c3 takes to say that it is ready to lead
 	}{
 		"declined, tie-breaker":             {declines, true, 0},
 		"declined, unconfirmed tie-breaker": {declines, true, tooLate},
@@ -30,7 +31,8 @@ func TestAReplayingVoterIsAWorseSuccessorThanAnyOther(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var replays, slow atomic.Bool
 			virtual(t, func(c *Config, d *Deps) {
-				// Raft alone would choose c2, the first follower with a complete log.
+				// The test expects c3 to lead. Left to itself, raft would choose c2, the first
+				// follower with a complete log.
 				c.TieBreaker = tt.tieBreaker && c.NodeID == "c3"
 				d.Disk = func(op func() error) error {
 					if slow.Load() && c.NodeID == "c3" {
@@ -55,8 +57,9 @@ func TestAReplayingVoterIsAWorseSuccessorThanAnyOther(t *testing.T) {
 	}
 }
 
-// restartWithReplay makes c1 the leader, appends entries and restarts a follower. It sets replays
-// while the follower is down, and returns once the replay has begun.
+// restartWithReplay makes c1 the leader, appends entries and restarts the follower id. While the
+// follower is down, it sets the replays flag, which the test uses to slow down the restarted node.
+// It returns once the follower has begun to replay its log.
 func (r *rig) restartWithReplay(id string, entries int, replays *atomic.Bool) {
 	r.t.Helper()
 	if r.settled().id != "c1" {
@@ -81,7 +84,7 @@ func TestAVoterThatDeclinedIsABetterSuccessorThanOneThatIsDown(t *testing.T) {
 	}, three, func(t *testing.T, r *rig) {
 		r.startAll()
 		r.restartWithReplay("c3", 2*replayBacklog, &replays)
-		r.kill("c2") // raft alone would still choose it
+		r.kill("c2") // left to itself, raft would choose c2 even though it is down
 		if err := r.hosts["c1"].node.TransferLeadership(t.Context()); err != nil {
 			t.Fatal(err)
 		}

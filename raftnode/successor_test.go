@@ -135,7 +135,8 @@ func TestAFailedHandOverIsRepeatedSoon(t *testing.T) {
 		r.settled()
 		r.transferTo("c2")
 		r.settled()
-		// c3 responds to probes, but not to raft.
+		// Make the transfer to c3 fail: with its Raft transport closed, c3 still says that it is
+		// ready to lead, but cannot be elected.
 		_ = r.hosts["c3"].node.running().transport.NetworkTransport.Close()
 		r.hosts["c1"].node.SetTieBreaker(true)
 		r.hosts["c2"].node.SetTieBreaker(true)
