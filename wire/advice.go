@@ -9,8 +9,9 @@ import (
 	"rcd/model/selector"
 )
 
-// Advice suggests changing one option so that a job would start much sooner. Exactly one of the
-// first four fields is set. They have the same meaning as in SubmitRequest.
+// Advice suggests changing one option so that a job would start much sooner. Exactly one of
+// MaxRuntimeSeconds, Count, Hosts and Preemptible is set. It is the suggested value for the
+// SubmitRequest field of the same name.
 type Advice struct {
 	MaxRuntimeSeconds int64 `json:"max_runtime_seconds,omitempty"`
 	Count             int   `json:"count,omitempty"`
@@ -45,7 +46,7 @@ func (e *Explain) AdviceLines(countFlag string) (lines []string) {
 		case a.Preemptible:
 			option = "--preemptible"
 		default:
-			continue // from a newer controller
+			continue // a newer controller suggested an option that this client does not know
 		}
 		line := "with " + option + ": " + a.StartText()
 		if a.KeepsPlace {

@@ -2,11 +2,13 @@ package wire
 
 import "rcd/model"
 
-// AgainRequest is the body of POST /v1/jobs/{id}/again. The new job inherits the files and options
-// of the earlier job, except for the fields that are set here. These have the same meaning as in
-// SubmitRequest. A null or absent field keeps the earlier value, and 0, "" or [] clears it.
+// AgainRequest is the body of POST /v1/jobs/{id}/again, which resubmits a job. The new job inherits
+// the files and options of the earlier job, except for the fields that are set here. These have the
+// same meaning as in SubmitRequest. A null or absent field keeps the earlier value, and 0, "" or []
+// clears it.
 type AgainRequest struct {
-	// Submitter must match the earlier job's submitter. It is ignored if the token has a name.
+	// Submitter must match the earlier job's submitter. It is ignored if the request's token has a
+	// name, because that name identifies the user.
 	Submitter string   `json:"submitter,omitempty"`
 	Name      *string  `json:"name,omitempty"`
 	Command   []string `json:"command,omitempty"`
@@ -29,19 +31,21 @@ type AgainRequest struct {
 	Pull               *string           `json:"pull,omitempty"`
 	Notify             *[]string         `json:"notify,omitempty"`
 	Setup              *string           `json:"setup,omitempty"`
-	// Secrets are added to the earlier job's secrets. The values of those are not inherited, so
-	// each must be set again in Env or listed in UnsetEnv.
+	// Secrets names further secret variables, in addition to those of the earlier job. The values
+	// of the earlier job's secrets are not inherited, so each must be set again in Env or listed in
+	// UnsetEnv.
 	Secrets []string `json:"secrets,omitempty"`
 	// Stdio must be given if the earlier job had a terminal or read its stdin, because input is not stored.
 	Stdio *string `json:"stdio,omitempty"`
-	// Mirror describes the submitter's project that Bundle was made from, such as its path. It is
-	// replaced whenever the files are.
+	// Mirror describes the submitter's local project that Bundle was made from, such as its path.
+	// The earlier job's Mirror is replaced whenever this request replaces the job's files.
 	Mirror *model.Mirror `json:"mirror,omitempty"`
 	// Volumes replaces all volumes of the earlier job.
 	Volumes      *model.Volumes `json:"volumes,omitempty"`
 	VolumeSubdir *string        `json:"volume_subdir,omitempty"`
-	// Bundle (an uploaded project) or Files replaces the job's files. One of them is required if
-	// the earlier job used Files, or if its uploaded project is no longer stored.
+	// Bundle (an uploaded project) or Files (files sent to the host once it is chosen) replaces the
+	// job's files. One of them is required if the earlier job used Files, or if its uploaded
+	// project is no longer stored.
 	Bundle *Bundle `json:"bundle,omitempty"`
 	Files  bool    `json:"files,omitempty"`
 	// Results and NoResults are alternatives: setting one clears the inherited value of the other.
@@ -49,14 +53,14 @@ type AgainRequest struct {
 	NoResults *bool     `json:"no_results,omitempty"`
 	From      *[]string `json:"from,omitempty"`
 
-	// DeviceID replaces the selector and the device and host counts. Selector, GPUs, or Hosts
-	// greater than 1 replaces any explicitly named devices, and keeps the other options. Unless
-	// Hold is set, any of these fields also moves the job out of the hold (interactive GPU
-	// reservation) in which it ran.
+	// DeviceID replaces the earlier job's selector and its device and host counts. Conversely,
+	// setting Selector, GPUs, or Hosts above 1 drops any devices that the earlier job requested by
+	// name, and keeps its other options. If the earlier job ran in a hold (an interactive GPU
+	// reservation), any of these fields makes the new job run outside it, unless Hold is set.
 	DeviceID string `json:"device_id,omitempty"`
 	Selector string `json:"selector,omitempty"`
-	// GPUs is the number of GPUs on each host. If it is 0, the job runs in a CPU slot, and the GPU
-	// terms are removed from its selector.
+	// GPUs is the number of GPUs on each host. If it is 0, the job runs without a GPU, in a CPU
+	// slot, and the conditions on GPUs are removed from its selector.
 	GPUs  *int `json:"gpus,omitempty"`
 	Count int  `json:"count,omitempty"`
 	Hosts int  `json:"hosts,omitempty"`
@@ -84,9 +88,9 @@ type ArrayAgainRequest struct {
 	// Failed resubmits only the members that did not succeed, with their original values and
 	// indexes. The array must have ended.
 	Failed bool `json:"failed,omitempty"`
-	// Each replaces the values of the array's parameters that have the same names, and adds any new
-	// parameters. It cannot be combined with Failed. Of parameters that vary together (see
-	// Axis.Table), it must include either all or none.
+	// Each lists parameters with new values. They replace the array's parameters of the same names,
+	// and any others are added. Each cannot be combined with Failed. If some parameters vary
+	// together (see Axis.Table), Each must include all of them or none.
 	Each     []Axis `json:"each,omitempty"`
 	AtOnce   *int   `json:"at_once,omitempty"`
 	MaxFails *int   `json:"max_fails,omitempty"`
@@ -95,11 +99,12 @@ type ArrayAgainRequest struct {
 // Resubmitted is the response to POST /v1/arrays/{id}/again. It has either Array or Job.
 type Resubmitted struct {
 	Array *Array `json:"array,omitempty"`
-	// Job is set instead of Array if only one job from a POST /v1/jobs:batch was selected, because
-	// a single job does not form an array.
+	// Job is set instead of Array if the array was created by POST /v1/jobs:batch and only one of
+	// its jobs was resubmitted, because a single job does not form an array.
 	Job *Job `json:"job,omitempty"`
-	// RepairedBy is set if an earlier request with Failed already resubmitted the failed members,
-	// and one of the resubmitted jobs has succeeded or is unfinished. It is the ID of the latest
-	// such array or job. It is omitted from the response to a retried request.
+	// RepairedBy is the ID of the latest earlier rerun (an array or a job) of the same failed
+	// members. It is set if an earlier request with Failed already resubmitted them, and one of the
+	// resubmitted jobs has succeeded or is unfinished. It is omitted from the response to a retried
+	// request.
 	RepairedBy string `json:"repaired_by,omitempty"`
 }

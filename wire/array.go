@@ -6,20 +6,21 @@ import "time"
 type Axis struct {
 	Name   string   `json:"name"`
 	Values []string `json:"values"`
-	// Table, if nonzero, makes the axis a column of the table with that number. The columns of a
-	// table must be adjacent and have the same number of values. They vary together, so each member
-	// gets the values from one row.
+	// Table, if nonzero, groups this parameter with the others that have the same Table number,
+	// like the columns of a table. They vary together instead of forming all combinations, so each
+	// job of the array gets the values from one row. The columns of a table must be adjacent and
+	// have the same number of values.
 	Table uint32 `json:"table,omitempty"`
-	// OmitEmpty drops a command argument that consists only of this axis's value if that value is
-	// empty.
+	// OmitEmpty drops a command argument that consists only of this parameter's {NAME} placeholder
+	// if the value is empty.
 	OmitEmpty bool `json:"omit_empty,omitempty"`
 }
 
 // ArrayRequest is the body of POST /v1/arrays. It atomically creates one job for each combination
 // of values. The response is the Array.
 type ArrayRequest struct {
-	// Job is the template for every member. {NAME} in its command and environment values is
-	// replaced by the member's value for the axis NAME.
+	// Job is the template for every job (member) of the array. {NAME} in its command and
+	// environment values is replaced by the member's value for the parameter NAME.
 	Job SubmitRequest `json:"job"`
 	// Each lists the parameters to vary, with their values. The last parameter, or the last table
 	// of parameters that vary together, varies fastest.
@@ -30,10 +31,11 @@ type ArrayRequest struct {
 	MaxFails int `json:"max_fails,omitempty"`
 }
 
-// ArrayState is the state of an array, or the category in which an array counts one of its members.
+// ArrayState is the state of a job array as a whole. It also classifies the array's jobs (members)
+// for the counts in Array.
 type ArrayState string
 
-// The states of arrays and their members.
+// The values of ArrayState. Each comment says what the value means for an array, a member or both.
 const (
 	ArrayQueued    ArrayState = "queued"    // array: no member is running or has ended
 	ArrayRunning   ArrayState = "running"   // member: has devices; array: neither queued nor ended
@@ -54,8 +56,8 @@ type Array struct {
 	Name      string     `json:"name,omitempty"`
 	Submitter string     `json:"submitter"`
 	State     ArrayState `json:"state"`
-	// Command is the command with its {NAME} placeholders. For the jobs of POST /v1/jobs:batch, it is
-	// that of the first job.
+	// Command is the command with its {NAME} placeholders. For an array created by POST
+	// /v1/jobs:batch, it is the first job's command.
 	Command []string `json:"command"`
 	// Axes lists the names of the parameters that vary between the array's jobs, such as "lr" and
 	// "seed". It is omitted for the jobs of POST /v1/jobs:batch.
@@ -74,16 +76,17 @@ type Array struct {
 
 	AtOnce   int `json:"at_once,omitempty"`
 	MaxFails int `json:"max_fails,omitempty"`
-	// AvoidedHosts are hosts on which three members failed to find their program, directory or
-	// account, and no member has started. Further members go there only if no other host can run
-	// them. It is omitted once the array has ended.
+	// AvoidedHosts lists the hosts on which three of the array's jobs failed because their program,
+	// directory or Unix account was missing, and none has started. The remaining jobs go to these
+	// hosts only if no other host can run them. It is omitted once the array has ended.
 	AvoidedHosts []string `json:"avoided_hosts,omitempty"`
 	// SharedHosts lists hosts on which other users' jobs could read the array's secrets. See Job.
 	SharedHosts []string `json:"shared_hosts,omitempty"`
 	// DiskWarning warns the submitter if they are the largest user of a nearly full disk. See Job.
 	DiskWarning string `json:"disk_warning,omitempty"`
-	// Repeats is the job or array that this array reruns. RepeatedBy lists reruns of this array or
-	// of a single member, and is omitted from queue listings and from the response to a change.
+	// Repeats is the ID of the job or array that this array reruns. RepeatedBy lists the reruns of
+	// this array or of one of its jobs. RepeatedBy is omitted from queue listings and from
+	// responses to requests that change something.
 	Repeats    string   `json:"repeats,omitempty"`
 	RepeatedBy []string `json:"repeated_by,omitempty"`
 	// Message is why the rest of the array was cancelled, if it was.
@@ -116,9 +119,10 @@ func (a *Array) Count(state ArrayState) int {
 // ArrayMember summarizes one job of an array. GET /v1/jobs/{id} returns the full job.
 type ArrayMember struct {
 	JobID  string   `json:"job_id"`
-	Index  int      `json:"index"`            // of its combination, from 0, as in RC_ARRAY_INDEX
+	Index  int      `json:"index"`            // numbers its combination of values, from 0, as in RC_ARRAY_INDEX
 	Values []string `json:"values,omitempty"` // its parameter values, in the order of Array.Axes
-	// Result is how the array counts the member. State, ExitCode, Code, Message, Origin and CutShort are those of its Job.
+	// Result is the count of the Array that includes this job, such as failed. State, ExitCode,
+	// Code, Message, Origin and CutShort are copied from the Job.
 	Result   ArrayState `json:"result"`
 	State    string     `json:"state"`
 	ExitCode *int       `json:"exit_code,omitempty"`
@@ -161,6 +165,6 @@ type ArrayMembers struct {
 // QueuedArray is an array that has not ended, in the response to GET /v1/queue?by_array=true.
 type QueuedArray struct {
 	Array Array `json:"array"`
-	// Next is the first of its members in the queue, if it has any.
+	// Next is the array's first job in the queue, or nil if none is queued.
 	Next *JobView `json:"next,omitempty"`
 }

@@ -14,11 +14,11 @@ type Availability string
 // A device's availability is the first of these values that applies.
 const (
 	DeviceQuarantined Availability = "quarantined"
-	DeviceUndeclared  Availability = "undeclared" // its host no longer lists it
+	DeviceUndeclared  Availability = "undeclared" // its host's agent no longer reports it
 	DeviceNoContact   Availability = "no_contact" // its host is unreachable; a job may still be running
 	DeviceBusy        Availability = "busy"
 	DeviceDrained     Availability = "drained"
-	DeviceClaimed     Availability = "claimed"      // promised to a queued job, or its last job is ending on other hosts
+	DeviceClaimed     Availability = "claimed"      // promised to a queued job, or its multi-node job is still ending
 	DeviceDisplay     Availability = "display_card" // a display GPU, which jobs must request by name or model
 	DeviceFull        Availability = "full"         // programs outside rc use most of its memory
 	DeviceUsedOutside Availability = "used_outside" // a program outside rc uses it
@@ -86,7 +86,8 @@ func (a Availability) Text() string {
 	return strings.ReplaceAll(string(a), "_", " ")
 }
 
-// use returns the value of DeviceQuery.Use that selects the availability, or "".
+// use returns the DeviceQuery.Use filter that selects devices with availability a, or "" if no
+// filter does.
 func (a Availability) use() DeviceUse {
 	switch a {
 	case DeviceFree, DeviceReserved, DeviceForeign:
@@ -97,7 +98,7 @@ func (a Availability) use() DeviceUse {
 	return ""
 }
 
-// Add counts a device.
+// Add adds one device with availability a to the counts.
 func (n *DeviceCounts) Add(a Availability) {
 	n.Total++
 	switch a.use() {
@@ -133,8 +134,8 @@ func (n *DeviceCounts) Add(a Availability) {
 }
 
 // Of returns the number of devices with availability a. Unlike the fields of DeviceCounts, these
-// numbers do not overlap. An older controller does not break down OutOfService, so all of those
-// devices count as DeviceQuarantined. Its text, "out of service", is true of each of them.
+// numbers do not overlap. An older controller reports only the total OutOfService, so all of those
+// devices count as DeviceQuarantined, whose label ("out of service") fits every one of them.
 func (n DeviceCounts) Of(a Availability) int {
 	switch a {
 	case DeviceQuarantined:
@@ -172,7 +173,8 @@ func (n DeviceCounts) Unavailable() (parts []string) {
 			continue
 		}
 		part := fmt.Sprintf("%d %s", n.Of(a), a.Text())
-		if a == DeviceNoContact { // Text cannot say this, because scripts parse it in tables
+		// Text keeps the wording "without contact", because scripts parse it in tables.
+		if a == DeviceNoContact {
 			part = fmt.Sprintf("%d unreachable", n.Of(a))
 		}
 		var notes []string

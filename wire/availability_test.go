@@ -2,7 +2,8 @@ package wire
 
 import "testing"
 
-// The steps are cumulative, so at each step the device also meets the lower-priority conditions.
+// Each step adds a condition to the same device without clearing the earlier ones. The new
+// condition must take precedence over all of them.
 func TestADeviceHasTheFirstAvailabilityThatApplies(t *testing.T) {
 	d := DeviceView{Device: Device{State: "ready"}}
 	var counts DeviceCounts

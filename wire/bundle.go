@@ -11,7 +11,8 @@ type Bundle struct {
 	Modified bool   `json:"modified,omitempty"`
 }
 
-// BundleState is the response to POST /v1/bundles and POST /v1/bundles/{id}/store.
+// BundleState is the progress of an upload of files to the controllers. It is the response to POST
+// /v1/bundles and POST /v1/bundles/{id}/store.
 type BundleState struct {
 	ID string `json:"id"`
 	// Missing lists the SHA-256 hashes of the pieces of the upload that the client must still send.
@@ -31,8 +32,8 @@ const ObjectMediaType = "application/octet-stream"
 const (
 	CodeBundleUnsupported = "bundle_unsupported" // 409: a controller, or each host that could run the job, is too old
 	CodeBundleTooLarge    = "bundle_too_large"   // 413: larger than the limit for one bundle
-	CodeBundleShareUsed   = "bundle_share_used"  // 409: the owner's bundles in use leave no room for this one
+	CodeBundleShareUsed   = "bundle_share_used"  // 409: the owner's files in use fill their share of the storage
 	CodeDiskFull          = "disk_full"          // 507: the controllers have no space for the bundle
 	CodeBundleMissing     = "bundle_missing"     // 409: the bundle is not stored for this owner; upload it again
-	CodeBundleLost        = "bundle_lost"        // 410: no controller has the object any more
+	CodeBundleLost        = "bundle_lost"        // 410: no controller has the requested data any more
 )

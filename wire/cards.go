@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Card describes a group of identical GPUs in a job, based on the devices' current labels. A field
-// is omitted if the devices lack the corresponding label.
+// Card describes a set of identical GPUs that a job uses, based on the devices' current labels
+// (properties such as model and vram). A field is omitted if the devices lack that label.
 type Card struct {
 	Count int    `json:"count"`
 	Model string `json:"model,omitempty"`

@@ -8,11 +8,12 @@ type ChangeRequest struct {
 	MaxRuntimeSeconds *int64  `json:"max_runtime_seconds,omitempty"`
 	Priority          *int    `json:"priority,omitempty"`
 	Name              *string `json:"name,omitempty"` // "" removes it
-	// NoResults lets the job start on any host without the results that it is waiting for, and
-	// stops storing its results from now on.
+	// NoResults lets a job that is waiting for earlier result files start without them, on any
+	// host. From then on, the job's own results are not stored either.
 	NoResults bool `json:"no_results,omitempty"`
-	// StopWaiting lets the job start without the results that are currently unavailable. Results
-	// that it writes later still carry over to its next attempts.
+	// StopWaiting lets the job start without the earlier result files that are currently
+	// unavailable. Unlike with NoResults, the files that the job writes later still carry over to
+	// its next attempts.
 	StopWaiting bool `json:"stop_waiting,omitempty"`
 	// AtOnce is how many members of an array may run at the same time; 0: no limit. Running members continue.
 	AtOnce *int `json:"at_once,omitempty"`

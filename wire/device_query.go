@@ -16,9 +16,9 @@ type DeviceQuery struct {
 	Limit  int       // 0: no limit
 }
 
-// DeviceUse filters devices by whether a program outside rc uses them. Its values select only
-// working devices that have no job, are not promised to a queued job, and whose host is not drained
-// for maintenance.
+// DeviceUse filters devices by whether a program outside rc uses them. Either value also excludes
+// devices that are not working, have a job, are promised to a queued job, or are on a host that is
+// drained for maintenance.
 type DeviceUse string
 
 // The values of DeviceUse. They correspond to DeviceCounts.Free and DeviceCounts.UsedOutside.

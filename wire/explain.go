@@ -13,8 +13,9 @@ type Explain struct {
 	MaxRuntimeSeconds int64  `json:"max_runtime_seconds,omitempty"`
 	// Tolerating lists the matching devices whose time limit allows the requested runtime.
 	Tolerating []string `json:"tolerating"`
-	// Full and Foreign list the matching devices that the job cannot get, because processes outside rc have filled
-	// them, or because their hosts belong to another group. They are not in Free.
+	// Full and Foreign list matching devices that the job cannot get. Those in Full have most of
+	// their memory taken by processes outside rc. Those in Foreign are on hosts that belong to
+	// another group (team). Neither kind is in Free.
 	Full    []string `json:"full,omitempty"`
 	Foreign []string `json:"foreign,omitempty"`
 	// Availability maps the ID of each matching device to its availability. DeviceForeign means
@@ -28,11 +29,12 @@ type Explain struct {
 	Reasons       []WaitReason      `json:"reasons,omitempty"` // empty: the job would start at once
 	ExpectedStart ExpectedStart     `json:"expected_start"`
 	// Advice lists up to two option changes that would make the job start much sooner. It is set
-	// only on request.
+	// only if the request asked for advice.
 	Advice []Advice `json:"advice,omitempty"`
 }
 
-// ExplainedDevice is a matching device with its runtime limit.
+// ExplainedDevice is a device that matches the job in an Explain. CeilingSeconds is the device's
+// time limit for jobs, and Tolerates reports whether that limit allows the requested runtime.
 type ExplainedDevice struct {
 	WaitDevice
 	CeilingSeconds int64 `json:"ceiling_seconds,omitempty"`

@@ -8,13 +8,14 @@ const GPUHistoryProtocol = 5
 // GPUHistory is a job's GPU usage over time on one host. If the job was retried, it covers only the
 // last attempt.
 type GPUHistory struct {
-	// StepSeconds is the time that each point covers. It begins at 1, and doubles as the job gets older.
+	// StepSeconds is the time that each GPUPoint covers. It begins at 1, and doubles as the job
+	// gets older.
 	StepSeconds int64 `cbor:"1,keyasint,omitempty" json:"step_seconds,omitempty"`
-	// GPUs are those that were measured; empty if Missing is set.
+	// GPUs has one series for each GPU that was measured. It is empty if Missing is set.
 	GPUs []GPUSeries `cbor:"2,keyasint,omitempty" json:"gpus"`
 	// Missing is why there is no history: not_measured, not_kept, old_agent or host_away.
 	Missing string `cbor:"3,keyasint,omitempty" json:"missing,omitempty"`
-	// Message explains Missing to people.
+	// Message is the reason in Missing as text for display.
 	Message string `cbor:"-" json:"message,omitempty"`
 }
 
@@ -28,7 +29,7 @@ const (
 
 // GPUSeries is the use of one GPU over time. It includes processes of other jobs on the GPU.
 type GPUSeries struct {
-	Device string `cbor:"1,keyasint" json:"device"` // ID
+	Device string `cbor:"1,keyasint" json:"device"` // the device's ID
 	// MemorySize is in bytes; omitted if the driver does not report it.
 	MemorySize uint64 `cbor:"2,keyasint,omitempty" json:"memory_size,omitempty"`
 	// Points are in chronological order. There is no point for a step in which the GPU was not
@@ -36,7 +37,8 @@ type GPUSeries struct {
 	Points []GPUPoint `cbor:"3,keyasint" json:"points"`
 }
 
-// GPUPoint is the use of a GPU in one step. A value that the driver did not report is omitted.
+// GPUPoint is the use of a GPU during one interval of GPUHistory.StepSeconds. A value that the
+// driver did not report is omitted.
 type GPUPoint struct {
 	// Seconds is when the step begins, counted from the start of the job.
 	Seconds int64 `cbor:"1,keyasint" json:"seconds"`

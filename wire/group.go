@@ -12,7 +12,7 @@ const LevelGroups = 5
 // Guests specifies what non-members may run on a group's hosts.
 type Guests string
 
-// The rules for guests.
+// The values of Guests.
 const (
 	GuestsPreemptible Guests = "preemptible" // preemptible jobs; the default
 	GuestsNone        Guests = "none"
@@ -29,8 +29,8 @@ type Group struct {
 	// WithoutToken lists the members who have no token or join code that allows submitting jobs. It
 	// is returned only to administrators.
 	WithoutToken []string `json:"without_token,omitempty"`
-	// Foreign lists the jobs, holds and services on the group's hosts that would no longer be
-	// allowed to start there. They keep running.
+	// Foreign lists the jobs, holds (interactive GPU reservations) and services on the group's
+	// hosts that the group's current rules would not allow to start there. They keep running.
 	Foreign []ForeignJob `json:"foreign,omitempty"`
 
 	// Claim is an OpenID Connect claim, in the form CLAIM=VALUE. Anyone who signs in with that
@@ -41,7 +41,8 @@ type Group struct {
 	SignedIn []string `json:"signed_in,omitempty"`
 }
 
-// ForeignJob is a job that started on a host before a group change made the host off limits to it.
+// ForeignJob is a job that is still on a host although, after a change to the groups, it would no
+// longer be allowed to start there.
 type ForeignJob struct {
 	ID        string `json:"id"`
 	Kind      string `json:"kind"` // as in Job
@@ -62,12 +63,12 @@ type ForeignJob struct {
 // empty list removes all entries.
 type GroupRequest struct {
 	Members *[]string `json:"members,omitempty"` // names of tokens
-	Hosts   *[]string `json:"hosts,omitempty"`   // they need not have joined
+	Hosts   *[]string `json:"hosts,omitempty"`   // may include hosts that are not in the cluster yet
 	Guests  Guests    `json:"guests,omitempty"`
 
 	Add    *[]string `json:"add,omitempty"`    // members to add
 	Remove *[]string `json:"remove,omitempty"` // members to remove
-	Claim  *string   `json:"claim,omitempty"`  // see Group; "" removes it
+	Claim  *string   `json:"claim,omitempty"`  // the sign-in claim of members, as in Group; "" removes it
 	Issuer string    `json:"issuer,omitempty"` // the issuer of Claim; optional if there is only one
 }
 

@@ -10,18 +10,18 @@ type Host struct {
 	State         HostState `json:"state"`
 	Version       string    `json:"version"` // of its agent; "" if the host has no device or an older agent
 	LastContactAt time.Time `json:"last_contact_at"`
-	// Through is the controller that forwards the connections of its agent, because the host cannot
-	// connect to the leader.
+	// Through is set if the host cannot connect to the leader directly. It names the controller
+	// that forwards the agent's connections.
 	Through string `json:"through,omitempty"`
 	// ClockMS is the host's clock minus the controllers' clock, in milliseconds. It is omitted if
 	// the difference is below 0.1 s or unknown.
 	ClockMS int64    `json:"clock_offset_ms,omitempty"`
-	Devices []string `json:"devices"`         // IDs of the devices that it declares
+	Devices []string `json:"devices"`         // IDs of the devices that its agent reports
 	Jobs    []string `json:"jobs"`            // IDs of the jobs and holds that occupy its devices
 	Drain   *Drain   `json:"drain,omitempty"` // only while it is closed to new jobs for maintenance
-	// Shares lists the resources of which the host limits each job to its portion, such as
-	// "cpu+memory+pids", or is "none". It is omitted if the host has no devices or runs an older
-	// agent.
+	// Shares names the resources that the host divides among its jobs, limiting each job to its
+	// portion. It is a value such as "cpu+memory+pids", or "none". It is omitted if the host has no
+	// devices or runs an older agent.
 	Shares string `json:"shares,omitempty"`
 	// Accounts lists, in sorted order, the ways in which jobs on the host's devices and CPU slots
 	// get their Unix account: per-user, submitter or shared. With shared, jobs of different users
@@ -41,7 +41,7 @@ type OutsideUse struct {
 	Full     bool   `json:"full,omitempty"` // such processes use most of the GPU's memory
 }
 
-// HostState is the state of a device host.
+// HostState is the state of a machine that runs jobs.
 type HostState string
 
 // The states of hosts.
@@ -50,6 +50,7 @@ const (
 	HostDraining    HostState = "draining"    // accepts no new jobs; some are still running or storing results
 	HostDrained     HostState = "drained"     // accepts no new jobs, and none are running
 	HostUnreachable HostState = "unreachable" // no contact with any controller
-	// HostUnknown: there is no leader, and the controller that responds has no contact with the host.
+	// HostUnknown means that there is no leader, and that the responding controller has no contact
+	// with the host.
 	HostUnknown HostState = "unknown"
 )

@@ -12,7 +12,8 @@ import (
 type LogGap struct {
 	First uint64 `json:"first_index"`
 	Last  uint64 `json:"last_index"`
-	// The entries are between From and Until. Each is omitted if it is not known.
+	// From and Until bound the time at which the missing entries were written. Each is omitted if
+	// it is not known.
 	From  *time.Time `json:"from,omitempty"`
 	Until *time.Time `json:"until,omitempty"`
 	// OnlyEffects is set if the commands in the range are known, but not what they changed.

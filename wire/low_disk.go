@@ -7,19 +7,21 @@ type LowDisk struct {
 	// Reserve is the free space below which the host deletes results that the controllers have not
 	// stored.
 	Reserve int64 `cbor:"2,keyasint"`
-	// AtRisk is the size of those results, and Jobs is the number of jobs that they belong to.
+	// AtRisk is the size of the results that the host may delete although the controllers have not
+	// stored them. Jobs is the number of jobs that those results belong to.
 	AtRisk int64 `cbor:"3,keyasint,omitempty"`
 	Jobs   int   `cbor:"4,keyasint,omitempty"`
 	// Inodes is set if the disk is short of inodes rather than bytes.
 	Inodes bool `cbor:"5,keyasint,omitempty"`
-	// Stalled is set if a deletion freed no space, so the host has stopped deleting unstored
-	// results.
+	// Stalled is set if a deletion freed no space, so the host has stopped deleting results that
+	// the controllers have not stored.
 	Stalled bool `cbor:"540,keyasint,omitempty"`
-	// Protected describes the only copies of recent unsuccessful jobs' results, which the host
-	// keeps however full its disk is (see model.ProtectedFor). It is nil if there are none. They
-	// are not included in AtRisk.
+	// Protected describes results of recent unsuccessful jobs that exist only on this host, and
+	// that the host keeps however full its disk is (see model.ProtectedFor). It is nil if there are
+	// none. They are not included in AtRisk.
 	Protected *ProtectedJobs `cbor:"840,keyasint,omitempty"`
-	// Dir is a directory on the disk, and ID identifies the disk for a controller on the same machine.
+	// Dir is a directory on the disk. ID identifies the disk, so that a controller on the same
+	// machine can tell whether it uses the same disk.
 	Dir string `cbor:"860,keyasint,omitempty"`
 	ID  string `cbor:"861,keyasint,omitempty"`
 	// Largest is the running or finished job that uses the most disk space, or nil if no job uses
@@ -38,7 +40,7 @@ type LowDisk struct {
 type ProtectedJobs struct {
 	Jobs    int        `cbor:"1,keyasint"`
 	Bytes   int64      `cbor:"2,keyasint"`
-	Largest []JobBytes `cbor:"3,keyasint"` // the first few, by size
+	Largest []JobBytes `cbor:"3,keyasint"` // the few jobs with the largest results
 }
 
 // JobBytes is the disk space used by one job's results.

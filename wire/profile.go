@@ -10,7 +10,7 @@ const (
 	ProfileCPU        Profile = "cpu"        // for go tool pprof
 )
 
-// The length of a CPU profile.
+// The default and maximum duration of a CPU profile, in seconds.
 const (
 	DefaultProfileSeconds = 5
 	MaxProfileSeconds     = 60

@@ -3,15 +3,16 @@ package wire
 // QuotaRequest contains a user's two limits on devices: a soft quota and a hard limit.
 type QuotaRequest struct {
 	User string `json:"user"` // submitter of the jobs, or "*" for all users without a quota of their own
-	// Devices is the soft quota: how many devices the user can lease before other users' jobs take
-	// precedence. A request that sets only User removes the soft quota.
+	// Devices is the soft quota: how many devices the user can occupy before other users' jobs take
+	// precedence in the queue. A request that sets only User removes the soft quota.
 	Devices *int64 `json:"devices,omitempty"`
 	// Max is the hard limit: the most devices that the user can occupy on hosts that no group owns.
 	// It requires feature level 5.
 	Max *int64 `json:"max,omitempty"`
 }
 
-// QuotaChange is the body of POST /v1/quotas. A value that it neither sets nor removes stays as it is.
+// QuotaChange is the body of POST /v1/quotas. A limit that the request neither sets nor removes is
+// left unchanged.
 type QuotaChange struct {
 	QuotaRequest
 	UnsetDevices bool `json:"unset_devices,omitempty"` // remove the soft quota

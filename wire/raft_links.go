@@ -28,7 +28,8 @@ func FailedLinks(peers []RaftPeer) (pairs [][2]RaftPeer) {
 }
 
 // LinksKnown reports whether, for every pair of controllers, at least one has reported whether it
-// can reach the other. If not, another controller may know more.
+// can reach the other. Such reports are missing from controllers that were reached only indirectly
+// (RaftPeer.Through). If LinksKnown returns false, asking another controller may reveal more.
 func LinksKnown(peers []RaftPeer) bool {
 	return len(slices.DeleteFunc(slices.Clone(peers), func(p RaftPeer) bool { return p.Through == "" })) < 2
 }
@@ -39,7 +40,8 @@ func (p RaftPeer) ReachesMajority(peers []RaftPeer) bool {
 	return p.votesAmong(working) >= QuorumOf(peers, "").Needed
 }
 
-// SurvivesLoss reports whether the voters are certain to elect a leader after some of them have failed.
+// SurvivesLoss reports whether the remaining voters are certain to elect a leader if the
+// controllers whose IDs are in lost fail.
 func SurvivesLoss(peers []RaftPeer, lost []string) bool {
 	rest := slices.DeleteFunc(slices.Clone(peers), func(p RaftPeer) bool { return !p.canVote(peers) || slices.Contains(lost, p.ID) })
 	return elects(rest, QuorumOf(peers, "").Needed)
@@ -49,7 +51,7 @@ func SurvivesLoss(peers []RaftPeer, lost []string) bool {
 // it is known to be able to communicate with.
 func (p RaftPeer) votesAmong(voters []RaftPeer) (votes int) {
 	for _, other := range voters {
-		unknown := p.Through != "" && other.Through != "" // neither has reported its links
+		unknown := p.Through != "" && other.Through != "" // neither has reported which controllers it can reach
 		if other.ID == p.ID || (p.LinkedWith(other) && !unknown) {
 			votes++
 		}
@@ -57,8 +59,8 @@ func (p RaftPeer) votesAmong(voters []RaftPeer) (votes int) {
 	return votes
 }
 
-// spareOf computes Quorum.Spare for a set of working voters: how many of them can fail, or -1 if
-// none can reach a quorum.
+// spareOf computes Quorum.Spare for a set of working voters: how many of them can fail while the
+// rest can still elect a leader. It returns -1 if no voter can get the needed votes even now.
 func spareOf(voters []RaftPeer, needed int) int {
 	if !slices.ContainsFunc(voters, func(p RaftPeer) bool { return p.votesAmong(voters) >= needed }) {
 		return -1

@@ -7,7 +7,7 @@ import (
 
 func TestFailureToleranceDependsOnTheLinksBetweenVoters(t *testing.T) {
 	for _, c := range []struct {
-		voters, cut, without string // "ab": a reports that it cannot reach b
+		voters, cut, without string // one letter per voter; "ab" in cut means that a reports that it cannot reach b
 		want                 int
 	}{
 		{"abc", "", "", 1}, {"abc", "bc", "", 0}, {"abc", "ab bc ca", "", -1},

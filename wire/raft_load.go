@@ -40,8 +40,9 @@ type Overload struct {
 
 // RejectedUser is a user whose reads a controller has rejected.
 type RejectedUser struct {
-	// Name is a person's name, or ROLE=NAME for another token. For a token from RC_TOKENS, it is the role, a
-	// colon and the first 12 hexadecimal digits of the token's SHA-256.
+	// Name is the token's name if it belongs to a person, or ROLE=NAME for other named tokens. For
+	// a static token (from RC_TOKENS), it is the role, a colon and the first 12 hexadecimal digits
+	// of the token's SHA-256.
 	Name     string `json:"name"`
 	Rejected int    `json:"rejected_reads"`
 }
@@ -50,7 +51,7 @@ type RejectedUser struct {
 func (p RaftPeer) IsStarved() bool { return p.Overload != nil && p.Overload.Starved }
 
 // IsSlowLink reports whether two controllers that cannot reach each other (see FailedLinks) are cut
-// off by a shortage of CPU time on one of them, rather than by the network. It ignores whether
-// connections are accepted, because a tunnel or a wrong MTU can accept a connection and then drop
-// its data.
+// off by a shortage of CPU time on one of them, rather than by the network. An accepted connection
+// does not count as evidence that the network works, because a tunnel or a wrong MTU can accept a
+// connection and then drop its data.
 func IsSlowLink(a, b RaftPeer) bool { return a.IsStarved() || b.IsStarved() }

@@ -1,6 +1,6 @@
 package wire
 
-// Refusal is why a host could not start a job.
+// Refusal describes a local problem, such as a full disk, that kept a host from starting a job.
 type Refusal struct {
 	Host    string `json:"host"`
 	Cause   string `json:"cause"` // no_room, no_account, engine, no_directory, no_response or other
@@ -46,5 +46,5 @@ const (
 const (
 	WaitRefused     = "refused"      // a local problem kept the host from starting the job
 	WaitHostUnable  = "host_unable"  // the host lacks disk space or a working container engine
-	WaitHostAvoided = "host_avoided" // other jobs of the array have not found their program, directory or account there
+	WaitHostAvoided = "host_avoided" // other jobs of the array lacked their program, directory or account there
 )
