@@ -10,12 +10,14 @@ import (
 // Work describes a job's results (the files that it created or changed) and where they are stored.
 // It covers all of the job's hosts. File names appear only in Notes, and only for the job's owner.
 type Work struct {
-	// Hosts lists the hosts on which the program most recently started, ordered by rank.
+	// Hosts lists the hosts on which the job's program most recently started. For a multi-node job,
+	// they are ordered by rank (the host's index in the job).
 	Hosts []string `json:"hosts,omitempty"`
 	// Stored is the newest version of the results on the controllers. It is omitted if there is
 	// none.
 	Stored *StoredResults `json:"stored,omitempty"`
-	// OnHosts is set by Client.AddResultsSize, and never by a controller.
+	// OnHosts describes the result files that are on the job's hosts. The client fills it in with
+	// Client.AddResultsSize; a controller never sets it.
 	OnHosts *HostResults `json:"on_hosts,omitempty"`
 	// Uploading is set while a host is uploading the results of a finished attempt.
 	Uploading bool `json:"uploading,omitempty"`
@@ -23,17 +25,19 @@ type Work struct {
 	// for display.
 	Unsaved     string `json:"unsaved,omitempty"`
 	UnsavedText string `json:"unsaved_text,omitempty"`
-	// BoundTo is the only host on which the queued job can start.
+	// BoundTo is set if the queued job can start on only one host, because the results that it
+	// needs are stored there. It names that host.
 	BoundTo    string     `json:"bound_to,omitempty"`
 	BoundSince *time.Time `json:"bound_since,omitempty"`
 	Notes      []WorkNote `json:"notes,omitempty"`
 
-	// Served is set if hosts send results that the controllers lack directly to the jobs that need
-	// them. A failed upload (Unsaved) then does not force those jobs to run on the same host.
+	// Served is set if results that the controllers lack are sent directly from the host that has
+	// them to the jobs that need them. A failed upload (Unsaved) then does not force those jobs to
+	// run on that host.
 	Served bool `json:"served,omitempty"`
-	// Sizes were measured at the end of the last attempt, or at its last rc save. Here and below,
-	// "the rest" means the files that the job wrote outside its result paths
-	// (SubmitRequest.Results).
+	// Sizes are the sizes of the files that the job wrote, measured at the end of its last run or
+	// at its last rc save. In Sizes and in the fields below, "rest" means the files outside the
+	// job's result paths (SubmitRequest.Results).
 	Sizes *model.ResultSizes `json:"sizes,omitempty"`
 	// Rest, RestUploading and RestUnsaved correspond to Stored, Uploading and Unsaved, for the
 	// files that the job wrote outside the paths in SubmitRequest.Results.
@@ -42,8 +46,8 @@ type Work struct {
 	RestUnsaved   string         `json:"rest_unsaved,omitempty"`
 	// Saved is the version stored by the last rc save.
 	Saved *StoredResults `json:"saved,omitempty"`
-	// FetchFrom is the host that has most of the files that the job needs in order to start and
-	// that the controllers do not store.
+	// FetchFrom concerns the files that the job needs in order to start and that the controllers do
+	// not store. It names the host that has most of them.
 	FetchFrom string `json:"fetch_from,omitempty"`
 	// AwaySince is when the queued job began waiting for files on an unreachable host.
 	AwaySince *time.Time `json:"away_since,omitempty"`
@@ -61,8 +65,9 @@ func (w *Work) LacksRest() bool {
 	return w.Sizes != nil && w.Sizes.RestFiles > 0
 }
 
-// StoredVersion describes the results on the controllers, which may consist only of files outside
-// the result paths. It returns nil if nothing is stored. w may be nil.
+// StoredVersion describes the results on the controllers. That is w.Stored or, if only files
+// outside the job's result paths are stored, a copy of w.Rest that is marked incomplete. It returns
+// nil if nothing is stored. w may be nil.
 func (w *Work) StoredVersion() *StoredResults {
 	switch {
 	case w == nil:
@@ -80,7 +85,7 @@ func (w *Work) StoredVersion() *StoredResults {
 type StoredResults struct {
 	Files   int64     `json:"files"`
 	Bytes   int64     `json:"bytes"`
-	Attempt uint32    `json:"attempt"` // from 1
+	Attempt uint32    `json:"attempt"` // the run of the job that wrote them, from 1
 	At      time.Time `json:"at"`
 	// Complete is set if the job has written nothing since this version was stored.
 	Complete bool `json:"complete"`
@@ -91,22 +96,24 @@ type StoredResults struct {
 	// that the job wrote outside the paths in SubmitRequest.Results.
 	RestFiles int64 `json:"rest_files,omitempty"`
 	RestBytes int64 `json:"rest_bytes,omitempty"`
-	// RestUnsaved is the reason code for not saving those files, as in Work. It is omitted below
-	// feature level 6, at which they are never saved.
+	// RestUnsaved is the reason code for not saving the files that RestFiles counts, as in Work. It
+	// is omitted if the cluster's feature level is below 6, because such clusters never save those
+	// files.
 	RestUnsaved string `json:"rest_unsaved,omitempty"`
 }
 
 // HostResults describes the result files in a job's directory on its host. For a multi-node job,
 // Files and Bytes are totals over its hosts.
 type HostResults struct {
-	// State is counted, deleted or unknown.
+	// State is counted if Files and Bytes were measured, and otherwise deleted or unknown.
 	State string `cbor:"1,keyasint" json:"state"`
 	Files int64  `cbor:"2,keyasint,omitempty" json:"files"`
 	Bytes int64  `cbor:"3,keyasint,omitempty" json:"bytes"`
 	// AtLeast is set if a host could not finish counting in time, so that Files and Bytes are lower
 	// bounds.
 	AtLeast bool `cbor:"4,keyasint,omitempty" json:"at_least,omitempty"`
-	// KeptMS is the host's keep_directories setting, in milliseconds.
+	// KeptMS is how long the host keeps the directories of finished jobs (its keep_directories
+	// setting), in milliseconds.
 	KeptMS int64 `cbor:"5,keyasint,omitempty" json:"-"`
 	// Until is when the hosts will delete the results, unless they run out of space earlier. It is
 	// omitted until the job has ended.
@@ -114,8 +121,8 @@ type HostResults struct {
 	// Protected is set while the hosts will keep an unsuccessful job's results even if their disks
 	// fill up.
 	Protected *ProtectedResults `cbor:"840,keyasint,omitempty" json:"protected,omitempty"`
-	// Unchanged is set if the job has finished without writing a result or, if it ran with
-	// --mirror, deleting a file. Older hosts never set it.
+	// Unchanged is set if the job has finished without writing any result file. A job that ran with
+	// --mirror must also not have deleted any file. Older hosts never set it.
 	Unchanged bool `cbor:"841,keyasint,omitempty" json:"unchanged,omitempty"`
 }
 
@@ -143,7 +150,8 @@ func (f Frame) HostResults() (HostResults, error) {
 	return decodePayload[HostResults](f, FrameHostResults)
 }
 
-// WorkNote reports that an attempt started with different files than expected.
+// WorkNote tells the user that one run (attempt) of a job started with different files than
+// expected.
 type WorkNote struct {
 	Attempt uint32    `json:"attempt"` // from 1
 	At      time.Time `json:"at"`
@@ -154,12 +162,13 @@ type WorkNote struct {
 // uploaded project, in this order.
 type Layers struct {
 	Layers []model.Layer `json:"layers"`
-	// Members is the content of MembersFile, or "" if the job gets no such file.
+	// Members is the CSV text that the host writes to MembersFile, or "" if the job gets no such
+	// file.
 	Members string `json:"members,omitempty"`
 }
 
-// MembersFile is the file that lists the values and state of each array member when a job starts
-// with the results of arrays.
+// MembersFile is a file in the directory of a job that starts with the results of job arrays
+// (--from). It lists the parameter values and the state of each job in those arrays.
 const MembersFile = "from/members.csv"
 
 // ResultsReport tells the leader whether a host has stored a job's result files on the controllers,
@@ -171,8 +180,9 @@ type ResultsReport struct {
 	// (see model.Unsaved) instead. If neither is set, the job has no results.
 	Bundle  *Bundle `json:"bundle,omitempty"`
 	Unsaved string  `json:"unsaved,omitempty"`
-	// Part is copied from the Upload. Sizes is set if Upload.Served is set and the host could list
-	// all files, both inside and outside the job's result paths.
+	// Part says which files the report covers, and is copied from the Upload. Sizes is set if
+	// Upload.Served is set and the host could list all files, both inside and outside the job's
+	// result paths.
 	Part  model.Part         `json:"part,omitempty"`
 	Sizes *model.ResultSizes `json:"sizes,omitempty"`
 }
@@ -180,9 +190,9 @@ type ResultsReport struct {
 // ResultsRelease is a host's request for permission to delete its own copy of results that it has
 // uploaded.
 type ResultsRelease struct {
-	Lease uint64 `json:"lease"` // as in the Upload
-	// Rest is set if the host also relies on the controllers having the files that the job wrote
-	// outside its result paths (model.PartRest).
+	Lease uint64 `json:"lease"` // identifies the run of the job, as in the Upload
+	// Rest is set if the host also needs the controllers to have the files that the job wrote
+	// outside its result paths (model.PartRest) before it deletes its copy.
 	Rest bool `json:"rest,omitempty"`
 }
 
@@ -198,8 +208,8 @@ type Save struct {
 const (
 	CodeNoResults       = "no_results"        // 409: the job has no directory, or was submitted with no_results
 	CodeSourceGone      = "source_gone"       // 409: the earlier job's results no longer exist, or cannot be used
-	CodeUploadNotWanted = "upload_not_wanted" // 409: the attempt is not the last one, or its results are not needed
-	CodeResultsChanged  = "results_changed"   // 409: the job has stored a newer version; read its parts again
+	CodeUploadNotWanted = "upload_not_wanted" // 409: the upload is not from the job's latest run, or is not needed
+	CodeResultsChanged  = "results_changed"   // 409: the job has stored a newer version; list its results again
 	CodeSaveFailed      = "save_failed"       // 409: the host could not store the results; the previous version stays
 )
 
@@ -226,7 +236,8 @@ func (j *Job) NamedSources() []string {
 }
 
 // DrainResults lists the first few jobs whose results exist only on a host that is drained for
-// maintenance. Drain holds it by pointer, so that Drain remains comparable.
+// maintenance. The Drain struct refers to it by pointer, so that Drain values can be compared with
+// ==.
 type DrainResults struct {
 	Uploading []string `json:"uploading,omitempty"` // the host is uploading their results
 	Unsaved   []string `json:"unsaved,omitempty"`   // their upload has failed

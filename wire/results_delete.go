@@ -24,7 +24,7 @@ type ResultsDeletion struct {
 	JobID string `json:"job_id"`
 	// Hosts lists the hosts on which an attempt ran, sorted by name. Retired hosts are omitted.
 	Hosts []HostDeletion `json:"hosts"`
-	// Purge is set if the request set Purge.
+	// Purge describes what may remain on the controllers. It is set only if the request set Purge.
 	Purge *Purge `json:"purge,omitempty"`
 }
 
@@ -33,8 +33,8 @@ type Purge struct {
 	// Controllers lists the controllers that have not confirmed the deletion. If there are any,
 	// repeat the request later.
 	Controllers []string `json:"controllers,omitempty"`
-	// SameFiles lists the jobs and services that use an identical project snapshot or identical
-	// results, which therefore remain stored.
+	// SameFiles lists the jobs and services that use the same uploaded project or the same results
+	// as the purged job. The files that they use remain stored.
 	SameFiles []string `json:"same_files,omitempty"`
 	// OtherFiles lists the owner's other jobs and services with stored files, which may include
 	// copies of the purged files.
@@ -55,8 +55,8 @@ const (
 	DeletionDone     = "deleted"
 	DeletionNothing  = "nothing" // the host has no directory of the job
 	DeletionRunning  = "deleting"
-	DeletionInUse    = "in_use" // by a job, hold, file transfer or upload
-	DeletionFailed   = "failed" // the log of the agent has the cause
+	DeletionInUse    = "in_use" // a job, hold, file transfer or upload is using the directory
+	DeletionFailed   = "failed" // the agent's log has the cause
 	DeletionHostAway = "host_away"
 	DeletionOldAgent = "old_agent"
 )
@@ -64,8 +64,8 @@ const (
 // DeleteOrder tells a host to delete a job's directories. The host responds with a FrameHostResults
 // whose State and Bytes are as in HostDeletion.
 type DeleteOrder struct {
-	Directory uint64 `cbor:"1,keyasint"` // the number in the directories' names
-	Owner     string `cbor:"2,keyasint"` // as in StartJob
+	Directory uint64 `cbor:"1,keyasint"` // the job number in the directories' names
+	Owner     string `cbor:"2,keyasint"` // identifies the job's owner, as in StartJob
 	// Admin is set if the request comes from an administrator who is not the owner.
 	Admin bool `cbor:"3,keyasint,omitempty"`
 	// Bundle is the ID of a project snapshot that the host must also delete from its cache, or "".

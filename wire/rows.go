@@ -21,11 +21,11 @@ type JobRow struct {
 	Submitter string   `json:"submitter"`
 	Command   []string `json:"command,omitempty"`
 	// QueuePlace is the position, starting at 1, among all queued jobs with the same DeviceID. It
-	// is omitted if the job is not queued, or if a condition in Gates blocks it, such as an
-	// unfinished dependency.
+	// is omitted if the job is not queued, or if something other than a lack of devices blocks it,
+	// such as an unfinished dependency (see Job.Gates).
 	QueuePlace int `json:"queue_place,omitempty"`
-	// ExpectedStart is only set for the first 1,000 jobs of the queue. Without RowsFull, it is also omitted if no
-	// time is known.
+	// ExpectedStart is set only for the first 1,000 jobs in the queue. Unless the detail level is
+	// RowsFull, it is also omitted if no start time is known.
 	ExpectedStart *ExpectedStart `json:"expected_start,omitempty"`
 
 	State     string     `json:"state,omitempty"` // omitted: queued
@@ -42,10 +42,11 @@ type JobRow struct {
 	StartedAt *time.Time `json:"started_at,omitempty"`
 	Idle      *Idle      `json:"idle,omitempty"`
 	Gates     []string   `json:"gates,omitempty"`
-	After     []string   `json:"after,omitempty"` // After and AfterAny, if Gates is not empty
+	After     []string   `json:"after,omitempty"` // a blocked job's dependencies, from Job.After and Job.AfterAny
 
 	// AtMax is set if the job is waiting because its submitter has reached their hard limit on
-	// devices. In a long queue, this may show only in the job's wait reasons.
+	// devices. In a long queue, AtMax may be unset even then, and only the job's wait reasons
+	// mention the limit.
 	AtMax bool `json:"at_max,omitempty"`
 
 	// NoContact is set if the host of the job, or of an array member, is unreachable. The job may
@@ -66,13 +67,13 @@ type JobRow struct {
 	// member, the devices of all members, and their earliest start time.
 	Array *Array `json:"array,omitempty"`
 
-	// Only for a job that has ended, see RowQuery.EndedWithin.
+	// The next four fields are set only for a job that has ended. See RowQuery.EndedWithin.
 	FinishedAt *time.Time `json:"finished_at,omitempty"`
 	ExitCode   *int       `json:"exit_code,omitempty"`
 	Code       string     `json:"code,omitempty"`
 	Origin     string     `json:"origin,omitempty"`
 
-	// Only with RowsWide.
+	// The next three fields are set only if the detail level is RowsWide.
 	Selector    string     `json:"selector,omitempty"`
 	Priority    int        `json:"priority,omitempty"`
 	SubmittedAt *time.Time `json:"submitted_at,omitempty"`
@@ -80,7 +81,7 @@ type JobRow struct {
 	Job *Job `json:"job,omitempty"` // only with RowsFull
 }
 
-// RowDetail selects the fields of rows.
+// RowDetail selects how many fields of each JobRow are filled in.
 type RowDetail string
 
 // The levels of detail. The default is RowsBrief.
@@ -93,8 +94,9 @@ const (
 // MaxRowIDs limits RowQuery.IDs and DeviceQuery.IDs.
 const MaxRowIDs = 200
 
-// RowQuery contains the parameters of GET /v1/ps. They are applied in field order, and do not
-// affect the reported queue positions. The zero value selects all unfinished jobs.
+// RowQuery contains the parameters of GET /v1/ps. The filters are applied in the order of the
+// fields, and do not affect the reported queue positions. The zero value selects all unfinished
+// jobs.
 type RowQuery struct {
 	// EndedWithin adds the jobs that ended within this time. They follow the queue, most recent
 	// first. Older controllers ignore it.
@@ -104,8 +106,9 @@ type RowQuery struct {
 	Name      string
 	IDs       []string // complete IDs of jobs
 	Except    string   // a submitter whose jobs are left out
-	// ForDevice selects the queued jobs that request this device by name, and those that name no
-	// device but need one of the same kind (CPU slot or not). Selectors are not evaluated.
+	// ForDevice is a device ID. It selects the queued jobs that might use that device: jobs that
+	// request it by name, and jobs that name no device but need the same kind (a CPU slot, or any
+	// other device). The jobs' selectors are not evaluated.
 	ForDevice string
 
 	ByArray     bool // one row for each array, in place of its members
@@ -175,7 +178,8 @@ func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
 	devices := make([]string, 0, len(started))
 	for i := range started {
 		if len(started[i].Claim) > 0 {
-			// Such a member is listed after the queue, but usually starts before it.
+			// This member is waiting for devices promised to it. It is listed after the other
+			// queued jobs but usually starts before them, so it may determine the array's start.
 			if first.State == "" && startsBefore(started[i].ExpectedStart, row.ExpectedStart) {
 				row.ExpectedStart = started[i].ExpectedStart
 			}
@@ -191,7 +195,8 @@ func (a *Array) Row(first *JobRow, started []JobRow, detail RowDetail) JobRow {
 	return row
 }
 
-// startsBefore reports whether a is known, and b is later or unknown. Both may be nil.
+// startsBefore reports whether a has a known latest start time, and b's is later or unknown. Both
+// may be nil.
 func startsBefore(a, b *ExpectedStart) bool {
 	if a == nil || a.Latest == nil {
 		return false
@@ -260,7 +265,7 @@ func (s *State) Rows(q RowQuery) *JobRows {
 	return out
 }
 
-// selects reports whether a job matches the filters that precede ByArray in RowQuery.
+// selects reports whether a job matches the Submitter, Name, IDs, Except and ForDevice filters.
 func (q *RowQuery) selects(j *Job, queued bool) bool {
 	switch {
 	case q.Submitter != "" && j.Submitter != q.Submitter, q.Name != "" && j.Name != q.Name:

@@ -9,15 +9,17 @@ import (
 // either the list of the files (the index) or a range of their data.
 type ServedRead struct {
 	// Part identifies the results that an earlier job left on one host, and Only restricts them to
-	// certain paths. Both are copied from a model.Layer of the job that needs the files.
+	// certain paths. Both are copied from the list of earlier results (model.Layer) that the
+	// requesting job starts with.
 	Part model.LayerPart `cbor:"1,keyasint"`
 	Only []string        `cbor:"2,keyasint,omitempty"`
-	// Version identifies the index that the range refers to. If it is empty, the index itself is
-	// requested.
+	// Version identifies the file list that the byte range From to Until refers to. If Version is
+	// empty, the file list itself is requested.
 	Version string `cbor:"3,keyasint,omitempty"`
 	From    int64  `cbor:"4,keyasint,omitempty"`
 	Until   int64  `cbor:"5,keyasint,omitempty"`
-	// Verify asks the host to check, after sending the range, that the files still match Version.
+	// Verify asks the host to check, after sending the data, that the files have not changed since
+	// the file list named by Version was made.
 	Verify bool `cbor:"6,keyasint,omitempty"`
 	// Owner is the key that identifies the owner of the requesting job. The leader sets it.
 	Owner string `cbor:"7,keyasint,omitempty"`

@@ -6,14 +6,17 @@ import "time"
 // /s/NAME/.
 const ServicePrefix = "/s/"
 
-// CallerHeader is the header in which the program of a service receives the name of the caller.
+// CallerHeader is the header that tells a service's program the name of the user who sent the
+// request.
 const CallerHeader = "Rc-Caller"
 
 // ServiceRequest is the body of PUT /v1/services/{name}.
 type ServiceRequest struct {
-	// Job is submitted for each start. The host replaces {port} in its command and variables, and sets PORT.
+	// Job is submitted each time the service starts. The host replaces {port} in the job's command
+	// and environment with the port to listen on, and also sets PORT.
 	Job SubmitRequest `json:"job"`
-	// Ready is a path that must return 2xx before the program gets requests. Without it, the port must be open.
+	// Ready is a URL path that must return 2xx before the program gets requests. If Ready is empty,
+	// the program gets requests as soon as its port is open.
 	Ready string `json:"ready,omitempty"`
 	// YieldAfterSeconds is how long the service must go without a request before it sleeps: rc
 	// stops it to free its devices for a queued job, until the next request. Zero means that it
@@ -45,19 +48,20 @@ type Service struct {
 	YieldAfterSeconds int64    `json:"yield_after_seconds,omitempty"` // see ServiceRequest
 	Share             []string `json:"share,omitempty"`               // see ServiceRequest
 
-	// Job is the ID of its newest job, and JobState the state of that job, or "" if it was deleted.
+	// Job is the ID of the service's newest job. JobState is that job's state, or "" if the job has
+	// been removed from the history.
 	Job      string `json:"job,omitempty"`
 	JobState string `json:"job_state,omitempty"`
-	// Devices are those that this job holds now.
+	// Devices lists the devices that the service's newest job occupies now.
 	Devices []string `json:"devices,omitempty"`
-	// EndBy is when the job's time limit expires, if the job inherited the limit along with an
-	// earlier job's devices.
+	// EndBy is set if the job took over the devices that a failed job had kept (--keep), and so
+	// inherited that job's time limit. It is when the limit expires.
 	EndBy *time.Time `json:"end_by,omitempty"`
-	// HostLimitSeconds is the time limit that the job's devices impose, if the service sets none
-	// itself.
+	// HostLimitSeconds is the time limit that the job's devices impose, if the service has no time
+	// limit of its own.
 	HostLimitSeconds int64 `json:"host_limit_seconds,omitempty"`
-	// KeptBy is the hold (interactive GPU reservation) that keeps the devices after a failed start,
-	// until KeptUntil.
+	// KeptBy is the ID of the hold (interactive GPU reservation) that keeps the service's devices
+	// reserved after a failed start. The hold lasts until KeptUntil.
 	KeptBy    string     `json:"kept_by,omitempty"`
 	KeptUntil *time.Time `json:"kept_until,omitempty"`
 	// Listener is the address and port on which the program listens on its host. It is returned
@@ -69,9 +73,9 @@ type Service struct {
 	// Unready explains why a program that was ready has been failing its readiness checks for a
 	// minute or more.
 	Unready string `json:"unready,omitempty"`
-	// LastRequest is the latest request that counted as activity or woke the service. It is
-	// returned only to the owner. A new leader does not know about requests from before its
-	// election.
+	// LastRequest is the latest request that counted as activity or restarted the service after it
+	// was stopped for being idle. It is returned only to the owner. A new leader does not know
+	// about requests from before its election.
 	LastRequest *ServiceUse `json:"last_request,omitempty"`
 	// Replaces is the job of the previous version of the service, if that job had become ready. It
 	// is set only in the response to a PUT.
@@ -106,7 +110,7 @@ type ServiceChange struct {
 // ServiceChangeRequest is the body of POST /v1/services/{id}/change. An option that is absent stays as it is.
 type ServiceChangeRequest struct {
 	ServiceChange
-	Share             *[]string `json:"share,omitempty"`               // replaces all names; empty: only the owner
+	Share             *[]string `json:"share,omitempty"`               // the new list; empty: only the owner
 	YieldAfterSeconds *int64    `json:"yield_after_seconds,omitempty"` // see ServiceRequest
 }
 

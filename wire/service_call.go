@@ -9,11 +9,11 @@ import (
 // Headers used in requests to paths under ServicePrefix. A service's program can neither receive
 // nor set headers that begin with "Rc-", except that it receives CallerHeader.
 const (
-	// ForwardTokenHeader carries the token instead of Authorization. It is for a client that
-	// proxies the service to a browser at a separate origin. Authorization, cookies and Origin are
-	// then passed through in both directions, and the response is not sandboxed. A web page cannot
-	// make a browser send this header to a controller, because controllers accept no CORS preflight
-	// requests.
+	// ForwardTokenHeader carries the rc token instead of the Authorization header. It is for a
+	// client that proxies the service to a browser at a separate origin. With this header,
+	// Authorization, cookies and Origin pass through in both directions, and the response is not
+	// sandboxed. A web page cannot make a browser send this header to a controller, because
+	// controllers accept no CORS preflight requests.
 	ForwardTokenHeader = "Rc-Service-Token"
 	// ForwardHostHeader sets the Host header that the program receives. It applies only together
 	// with ForwardTokenHeader.
@@ -22,8 +22,8 @@ const (
 	// this way.
 	APIKeyHeader = "X-Api-Key"
 	// ServiceErrorHeader carries the error code if the response comes from rc rather than from the
-	// program. The body is then Error.ServiceBody. Unless the code is CodeRequestCut, the program
-	// has not received the request.
+	// service's program. The body is then the result of Error.ServiceBody. Unless the code is
+	// CodeRequestCut, the program has not received the request.
 	ServiceErrorHeader = "Rc-Error"
 )
 
@@ -31,13 +31,14 @@ const (
 const (
 	// CodeServiceUnavailable (503): the service is stopped or has failed, or was not ready in time.
 	CodeServiceUnavailable = "service_unavailable"
-	// CodeRequestCut (502): there is no valid response, and the program may have received the request.
+	// CodeRequestCut (502) means that rc got no valid response from the service's program. The
+	// program may have received the request.
 	CodeRequestCut = "request_cut"
 )
 
-// ServiceBody returns the JSON body of an error for a service's caller, followed by a newline. It
-// uses the API's error format, except that "error" is an object for OpenAI's Go and Python clients,
-// which would otherwise show no message.
+// ServiceBody returns the JSON body, followed by a newline, with which rc reports e to a client of
+// a service. It uses the API's error format, except that OpenAI's Go and Python SDKs get an object
+// in the "error" field, because they would otherwise show no message.
 func (e Error) ServiceBody(userAgent string) []byte {
 	type details struct {
 		Type    string `json:"type"`

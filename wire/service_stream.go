@@ -10,19 +10,21 @@ type ServiceCall struct {
 	// Probe is set for a readiness check (model.Serves.Ready) or a metrics request. Neither counts
 	// as service activity.
 	Probe bool `cbor:"3,keyasint,omitempty"`
-	// Length is the size of the whole HTTP request if it immediately follows this message. If
-	// Length is 0, the request is sent only after it has been admitted.
+	// Length is the size of the whole HTTP request if the request immediately follows this message.
+	// If Length is 0, the sender waits for the receiver to accept the call before it sends the
+	// request.
 	Length int `cbor:"4,keyasint,omitempty"`
-	// WaitMS is how long the leader may wait for a job that admits the request.
+	// WaitMS is how long the leader may wait for one of the service's jobs to accept the request.
 	WaitMS int64 `cbor:"5,keyasint,omitempty"`
-	// Job is the job that the leader has chosen. It is set only in messages to a host.
+	// Job is the service's job that the leader has chosen to handle the request. It is set only in
+	// messages to a host.
 	Job model.JobRef `cbor:"6,keyasint"`
 	// Path is the beginning of the escaped URL path, without the query. It is set only in messages
 	// to the leader.
 	Path string `cbor:"673,keyasint,omitempty"`
 }
 
-// ServiceCaller identifies the token of a request for a service.
+// ServiceCaller identifies who sent a request to a service, based on the request's token.
 type ServiceCaller struct {
 	Scope string `cbor:"1,keyasint"` // identifies the token's user, as in model.Job.Identity
 	// Name is the token's name or, for a job token, the name of the job's owner. It is empty if the
@@ -34,8 +36,8 @@ type ServiceCaller struct {
 type ServiceRefusal struct {
 	Code    string `cbor:"1,keyasint"` // an API error code
 	Message string `cbor:"2,keyasint"`
-	// RetryAfterS is the number of seconds after which a retry may succeed. Zero means that someone
-	// has to intervene.
+	// RetryAfterS is the number of seconds after which a retry may succeed. Zero means that
+	// retrying will not help until a person fixes the cause.
 	RetryAfterS int64 `cbor:"3,keyasint,omitempty"`
 	// Stopping is set with CodeNoLeader if the controller is finishing its open requests before it
 	// gives up leadership.

@@ -6,13 +6,14 @@ import "time"
 // provider.
 const CodeIssuerUnavailable = "issuer_unavailable"
 
-// CodeAccessTokenNeeded means that the ID token lacks a claim. Repeat the sign-in with the access token.
+// CodeAccessTokenNeeded means that the OpenID Connect ID token lacks a claim that rc needs. Repeat
+// the sign-in with SignInRequest.AccessToken set.
 const CodeAccessTokenNeeded = "access_token_needed"
 
 // Provider is the response to GET /v1/sign-in/{id}: what a client needs to get an ID token.
 type Provider struct {
 	URL    string   `json:"url"`
-	Client string   `json:"client"`           // the ID of a public client
+	Client string   `json:"client"`           // the OAuth client ID, which must be that of a public client
 	Scopes []string `json:"scopes,omitempty"` // in addition to openid, profile, email and offline_access
 	CA     string   `json:"ca,omitempty"`     // PEM certificates; if omitted, the system's are used
 	// ClientSecret is for providers that require one even from public clients. It is not confidential.
@@ -35,7 +36,7 @@ type IssuerRequest struct {
 type Issuer struct {
 	Name string `json:"name"`
 	IssuerRequest
-	Link string `json:"link"` // for rc login; it has no secret
+	Link string `json:"link"` // the link that users pass to rc login; it contains no secret
 }
 
 // SignInRequest is the body of POST /v1/sign-in/{id}.
@@ -46,8 +47,8 @@ type SignInRequest struct {
 	// EarlierToken is an existing rc token, which proves that a name already in use belongs to this
 	// person.
 	EarlierToken string `json:"earlier_token,omitempty"`
-	Refresh      bool   `json:"refresh,omitempty"` // set when extending a token; the audit list omits it
-	Name         string `json:"name,omitempty"`    // the token's previous name; a different person is rejected
+	Refresh      bool   `json:"refresh,omitempty"` // set when extending a token; rc audit omits such requests
+	Name         string `json:"name,omitempty"`    // if set, the sign-in is rejected unless it yields this user name
 }
 
 // SignedIn is the response to POST /v1/sign-in/{id}.
@@ -82,11 +83,12 @@ type Person struct {
 
 // PersonRequest is the body of PATCH /v1/people/{id}.
 type PersonRequest struct {
-	// Issuer and Subject (the sub claim) identify the account to bind the name to. Replace allows
-	// this even if the name or the account is already bound to another.
+	// Issuer and Subject (the sub claim) identify the account at the OpenID Connect provider to
+	// link the rc user name to. Replace allows this even if the name is already linked to another
+	// account, or the account to another name.
 	Issuer  string `json:"issuer,omitempty"`
 	Subject string `json:"subject,omitempty"`
 	Replace bool   `json:"replace,omitempty"`
-	Confirm bool   `json:"confirm,omitempty"` // see Person
+	Confirm bool   `json:"confirm,omitempty"` // sets Person.Confirmed
 	Unblock bool   `json:"unblock,omitempty"`
 }

@@ -61,14 +61,15 @@ type Disk struct {
 	Usage []StorageUse `json:"usage,omitempty" cbor:"5,keyasint,omitempty"`
 	// Partial is set if some of rc's data has not been measured, so that Usage contains lower bounds.
 	Partial bool `json:"partial,omitempty" cbor:"6,keyasint,omitempty"`
-	// ID identifies the disk for a controller on the same machine, like LowDisk.ID.
+	// ID identifies the disk, so that a controller on the same machine can tell whether it uses the
+	// same disk. It is the same kind of value as LowDisk.ID.
 	ID string `json:"-" cbor:"7,keyasint,omitempty"`
 }
 
 // IsLow reports whether the disk is known to be nearly full.
 func (d Disk) IsLow() bool { return d.Space != nil && d.Space.Low }
 
-// The values of Disk.Holds. StorageUse omits logs and containers.
+// The values of Disk.Holds. StorageUse does not count the space that logs and containers take.
 const (
 	HoldsResults      = "results"
 	HoldsEnvironments = "environments"
@@ -89,8 +90,8 @@ type DiskSpace struct {
 
 // StorageUse is the space that the data of one user takes.
 type StorageUse struct {
-	// User is empty in the entry that totals the users who store little, and data whose owner is
-	// unknown.
+	// User is empty in one catch-all entry, which totals the data of users who store little and
+	// data whose owner is unknown.
 	User string `json:"user" cbor:"1,keyasint,omitempty"`
 	// VolumeBytes covers the volumes (persistent directories for jobs) that rc has created.
 	VolumeBytes int64 `json:"volume_bytes" cbor:"2,keyasint,omitempty"`
@@ -101,7 +102,7 @@ type StorageUse struct {
 	MeasuredAt time.Time `json:"measured_at" cbor:"5,keyasint"`
 }
 
-// Bytes returns the total of all kinds.
+// Bytes returns the total size of the user's volumes, results and environments.
 func (u StorageUse) Bytes() int64 { return u.VolumeBytes + u.ResultBytes + u.EnvironmentBytes }
 
 // Plus returns the sum of two entries, with the user of v.

@@ -16,8 +16,9 @@ type StorageTotals struct {
 	Partial bool
 }
 
-// sharedVolumes is keyed by file server rather than by share, because hosts can mount different
-// directories of one export, as an automounter does. All of a user's volumes are in one home
+// sharedVolumes identifies one user's volumes on network storage. It uses the file server rather
+// than the mounted share, because hosts can mount different directories of one export, as an
+// automounter does. The server is enough, because all of a user's volumes are in one home
 // directory.
 type sharedVolumes struct{ server, user string }
 
@@ -29,7 +30,9 @@ func (t *StorageTotals) Add(d Disk) {
 	t.Partial = t.Partial || d.Partial
 	server, _, _ := strings.Cut(d.Share, ":/")
 	for _, u := range d.Usage {
-		if d.Share != "" && u.VolumeBytes > 0 { // job directories belong to one host, even on a share
+		// Only volumes are counted once across hosts. Job directories belong to one host, even on a
+		// network share.
+		if d.Share != "" && u.VolumeBytes > 0 {
 			key := sharedVolumes{server, u.User}
 			if last, known := t.shared[key]; !known || u.MeasuredAt.After(last.MeasuredAt) {
 				t.shared[key] = StorageUse{User: u.User, VolumeBytes: u.VolumeBytes, MeasuredAt: u.MeasuredAt}

@@ -8,7 +8,8 @@ import (
 )
 
 // A host rejects a request to open a stream (StreamOpen) that has an unknown field, even if the
-// field is in a nested type that other messages also use. Older hosts must not be sent new fields.
+// field is in a nested type that other messages also use. This test fails when such a type gains a
+// field, as a reminder that the leader must not send the field to older hosts.
 func TestANewFieldOfStreamOpenIsKeptFromOlderHosts(t *testing.T) {
 	for of, known := range map[reflect.Type]int{
 		reflect.TypeFor[StreamOpen]():      18,

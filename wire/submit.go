@@ -10,8 +10,8 @@ import (
 
 // SubmitRequest is the body of POST /v1/jobs.
 type SubmitRequest struct {
-	// DeviceID contains one device ID, or several of one host separated by commas. With Hold, the job
-	// uses only these devices of the hold.
+	// DeviceID contains one device ID, or several IDs on one host separated by commas. If Hold is
+	// set, DeviceID selects which of that reservation's devices the job uses.
 	DeviceID           string            `json:"device_id,omitempty"`
 	Selector           string            `json:"selector,omitempty"`
 	Command            []string          `json:"command,omitempty"`
@@ -42,18 +42,19 @@ type SubmitRequest struct {
 	// Count is the number of devices on each host, for use with a selector. Zero means one.
 	Count int `json:"count,omitempty"`
 	// Hosts is the number of hosts on which the command runs, for use with a selector. Zero means
-	// one. The response describes the job with rank 0.
+	// one. The response describes the part of the job on the first host (rank 0).
 	Hosts int `json:"hosts,omitempty"`
 	// Retries is how many times the job may return to the queue after its host or device fails.
 	Retries int `json:"retries,omitempty"`
 	// Requeue returns the job to the end of the queue when it reaches its time limit, up to 100
 	// times.
 	Requeue bool `json:"requeue,omitempty"`
-	// Preemptible restricts the job to devices that no regular job can use right now. The job
-	// returns to the queue when a regular job needs them.
+	// Preemptible restricts the job to devices that no regular (non-preemptible) job can use right
+	// now. The job is stopped and returns to the queue when a regular job needs them.
 	Preemptible bool `json:"preemptible,omitempty"`
-	// KeepSeconds is how long the devices stay reserved for the submitter, as a hold, if the
-	// program fails. Zero releases them immediately.
+	// KeepSeconds is how long the devices stay reserved for the submitter if the program fails, for
+	// example for debugging. The reservation appears as a hold. Zero releases the devices
+	// immediately.
 	KeepSeconds int64 `json:"keep_seconds,omitempty"`
 	// Hold names one of the submitter's active holds (interactive GPU reservations). The job runs
 	// on its devices, so Hold replaces the selector.
@@ -76,14 +77,15 @@ type SubmitRequest struct {
 	// hosts, the job starts in its own directory with these files, and Cwd can be relative to that
 	// directory. Bundle cannot be combined with Files.
 	Bundle *Bundle `json:"bundle,omitempty"`
-	// Mirror gives the job the same project path and time zone as on the submitter's machine, if
-	// its host supports that.
+	// Mirror describes the submitter's local project. The job gets the same project path and time
+	// zone as on the submitter's machine, if its host supports that.
 	Mirror *model.Mirror `json:"mirror,omitempty"`
 	// Volumes are host directories that are mounted into the job's project. They require Bundle or
 	// Files. The job runs only on hosts that have all of them.
 	Volumes model.Volumes `json:"volumes,omitempty"`
-	// VolumeSubdir selects an array member's subdirectory of the output volumes, such as a-12/j-13.
-	// The members of a new array get their own instead.
+	// VolumeSubdir is the subdirectory of an array member, such as a-12/j-13. It is mounted in
+	// place of the root of each output volume (a volume whose small files rc downloads
+	// automatically). The members of a new array each get their own subdirectory instead.
 	VolumeSubdir string `json:"volume_subdir,omitempty"`
 	// Setup is a script for sh -e that builds the job's environment. It runs in a copy of the files
 	// in Bundle. A host reuses the environment until the script, or a file that the build read,
@@ -93,30 +95,32 @@ type SubmitRequest struct {
 	// Rebuild runs Setup even if the host already has a matching environment. It is not allowed for
 	// services.
 	Rebuild bool `json:"rebuild,omitempty"`
-	// Results limits the job's results to these paths in its directory, and also stores them when
-	// the job finally ends. With NoResults, results are never stored, even when the job returns to
-	// the queue.
+	// Results limits the job's results (the files that it creates or changes) to these paths in its
+	// directory. Setting it also makes the controllers store the results when the job ends for
+	// good. With NoResults, results are never stored, even when the job returns to the queue.
 	Results   []string `json:"results,omitempty"`
 	NoResults bool     `json:"no_results,omitempty"` // see Results
-	// From lists the full IDs of jobs and arrays whose results this job starts with. They must have
-	// the same owner. Each is implicitly added to After, unless it is in AfterAny. ID:PATH selects
-	// only that path of the results, unless the ID is also listed without a path. If Results or
-	// From is set, a job without files gets an empty directory.
+	// From lists the full IDs of jobs and arrays whose result files this job starts with. They must
+	// have the same owner as this job. Each is implicitly added to After, unless it is in AfterAny.
+	// An entry ID:PATH selects only that path of the results, unless the ID is also listed without
+	// a path. If Results or From is set, a job without Files or Bundle gets an empty directory.
 	From []string `json:"from,omitempty"`
-	// Resume is the complete ID of a job that has ended. Its results become those of this job.
+	// Resume is the full ID of a job that has ended. The new job starts with that job's result
+	// files, which then count as its own results.
 	Resume string `json:"resume,omitempty"`
 	// ResumeSaved uses the version from the resumed job's last rc save instead of its latest
 	// results. It requires Resume.
 	ResumeSaved bool `json:"resume_saved,omitempty"`
-	// SessionSeconds ends the job after this time without a heartbeat.
+	// SessionSeconds ends the job if its client sends no heartbeat for this long.
 	SessionSeconds int64 `json:"session_seconds,omitempty"`
 	// Notify lists up to 10 people to notify when the job starts after waiting in the queue, when
 	// it ends, and before a hold or an idle job ends. The job_started, job_ended, hold_ending and
 	// job_idle webhooks mention these people.
 	Notify []string `json:"notify,omitempty"`
 	// ClientCwd is the client's working directory, and ClientVenv is its active virtual
-	// environment. A host that runs jobs as their submitter uses them if they exist there, unless
-	// Cwd or PATH, respectively, is set. They may differ when a request is retried.
+	// environment. A host that runs jobs under the submitter's own Unix account uses each path if
+	// it exists there, unless the request sets Cwd or PATH, respectively. A retry of the request
+	// may have different values.
 	ClientCwd  string `json:"client_cwd,omitempty"`
 	ClientVenv string `json:"client_venv,omitempty"`
 	// Image is the container image in which the command runs. Select a device that has the
@@ -135,14 +139,14 @@ type SubmitRequest struct {
 	// NoGPU runs the job in a CPU slot (a host's capacity for one CPU-only job), where it sees no
 	// GPU. Selector is then optional, and chooses the host by its labels.
 	NoGPU bool `json:"no_gpu,omitempty"`
-	// MemoryBytes and CPUs choose hosts that have this much in total. MemoryBytes is also a hard limit for
-	// the job.
+	// MemoryBytes and CPUs restrict the job to hosts that have at least this much memory and this
+	// many CPUs in total. MemoryBytes is also a hard limit on the job's memory use.
 	MemoryBytes int64 `json:"memory_bytes,omitempty"`
 	CPUs        int   `json:"cpus,omitempty"`
 }
 
-// MaxAmount limits counts in requests, so that a model.JobSpec can represent them. The lease table
-// checks the real limits.
+// MaxAmount limits counts in requests, such as Count and Retries, so that a model.JobSpec can
+// represent them. The replicated state machine enforces the real limits.
 const MaxAmount = 10_000
 
 // Spec converts the request to a model.JobSpec, which shares the request's slices and maps. It

@@ -10,14 +10,16 @@ import (
 // one rack were lost.
 type RackSurvival struct {
 	Verdict Survival `json:"verdict"`
-	Message string   `json:"message"` // the verdict as a sentence
-	// Decisive are the named racks whose loss would stop the cluster, sorted.
+	Message string   `json:"message"` // Verdict as a sentence for display
+	// Decisive lists, in sorted order, the racks whose loss would leave too few controllers for a
+	// quorum.
 	Decisive []string `json:"decisive,omitempty"`
 	// Down are the voters that are unreachable, have halted or cannot use their disk.
 	Down []string `json:"down,omitempty"`
-	// WithoutRack are the voters that name no rack.
+	// WithoutRack lists the voting controllers that have no rack configured.
 	WithoutRack []string `json:"without_rack,omitempty"`
-	// Moves is the smallest set of controller moves that leaves no named rack with too many voters.
+	// Moves is the smallest set of controller moves after which no configured rack holds so many
+	// voters that its loss would cost the quorum.
 	Moves []RackMove `json:"moves,omitempty"`
 }
 
@@ -35,14 +37,16 @@ const (
 // quorum.
 type RackMove struct {
 	Controller string `json:"controller"`
-	To         string `json:"to,omitempty"` // omitted: a rack that no controller or host names yet
+	To         string `json:"to,omitempty"` // the target rack; omitted if a new rack is needed
 }
 
-// RemovalPreview is the response to GET /v1/members/{id}/removal.
+// RemovalPreview describes what would happen if a controller were removed from the cluster. It is
+// the response to GET /v1/members/{id}/removal.
 type RemovalPreview struct {
 	Controller string `json:"controller"`
 	Quorum     Quorum `json:"quorum"` // of the remaining controllers
-	// Warnings are about racks, lost redundancy and the files of jobs, each with the next step.
+	// Warnings describe how the removal would affect racks, redundancy and jobs' stored files. Each
+	// also says what to do.
 	Warnings []string `json:"warnings"`
 }
 

@@ -6,7 +6,7 @@ import "time"
 // secret is not stored.
 type Token struct {
 	ID        string     `json:"id"`
-	Name      string     `json:"name"` // owner of the jobs, or the host of an agent
+	Name      string     `json:"name"` // the user who owns its jobs or, for an agent, the host
 	Role      string     `json:"role"`
 	CreatedAt time.Time  `json:"created_at"`
 	ExpiresAt *time.Time `json:"expires_at,omitempty"` // omitted: never
@@ -15,8 +15,9 @@ type Token struct {
 
 	LastUsed string `json:"last_used,omitempty"` // a day in UTC, such as 2026-03-01
 	Issuer   string `json:"issuer,omitempty"`    // the OpenID Connect provider, if a sign-in created the token
-	// BesideSignIn is set if the token was not created by a sign-in, but has the name of a person
-	// who signs in. The token remains valid after that person loses their account at the issuer.
+	// BesideSignIn is set if the token has the name of a person who signs in through OpenID
+	// Connect, but was not created by a sign-in. Such a token remains valid after the person loses
+	// their account at the identity provider.
 	BesideSignIn bool `json:"beside_sign_in,omitempty"`
 }
 
@@ -26,7 +27,7 @@ type TokenRequest struct {
 	Name       string `json:"name"`
 	Role       string `json:"role"`
 	TTLSeconds int64  `json:"ttl_seconds,omitempty"` // lifetime of the token; 0: unlimited
-	Join       bool   `json:"join,omitempty"`        // create a join code for such a token
+	Join       bool   `json:"join,omitempty"`        // create a join code to exchange for the token instead
 
 	ValidSeconds int64 `json:"valid_seconds,omitempty"` // lifetime of the join code, up to a week; 0: an hour
 }

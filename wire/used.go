@@ -12,7 +12,7 @@ type Used struct {
 	// MeanGPUPercent is the mean utilization of the job's GPUs, from 0 to 100, including idle
 	// periods.
 	MeanGPUPercent *int `cbor:"1,keyasint,omitempty" json:"mean_gpu_percent,omitempty"`
-	// PeakGPUBytes is the most memory that was in use on one of its GPUs.
+	// PeakGPUBytes is the most memory that was in use on any one of the job's GPUs.
 	PeakGPUBytes uint64 `cbor:"2,keyasint,omitempty" json:"peak_gpu_bytes,omitempty"`
 	// PeakHostBytes is the job's peak host memory usage.
 	PeakHostBytes uint64 `cbor:"3,keyasint,omitempty" json:"peak_host_bytes,omitempty"`
@@ -20,7 +20,7 @@ type Used struct {
 	GPUs *[]GPUConditions `cbor:"290,keyasint,omitempty" json:"gpus,omitempty"`
 }
 
-// UsedOf returns the public form of r, or nil if r is nil or nothing in it was measured.
+// UsedOf converts r to its API form. It returns nil if r is nil or contains no measurements.
 func UsedOf(r *model.Resources) *Used {
 	if r == nil {
 		return nil

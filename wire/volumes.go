@@ -11,7 +11,7 @@ import (
 // or delete volumes (StreamOpen.Volumes).
 const VolumesProtocol = 11
 
-// MaxHostVolumes limits HostVolumes.Volumes.
+// MaxHostVolumes is the most volumes that one host lists in HostVolumes.Volumes.
 const MaxHostVolumes = 10_000
 
 // CodeVolumeInUse (409) means that an unfinished job or a service refers to the volume.
@@ -20,7 +20,7 @@ const CodeVolumeInUse = "volume_in_use"
 // VolumesRequest requests a list of the volumes that rc has created on the hosts. A volume is a
 // persistent host directory that is mounted into jobs.
 type VolumesRequest struct {
-	// Submitter is the caller's name. Tokens with a name ignore it.
+	// Submitter is the caller's name. It is ignored if the request's token has a name.
 	Submitter string `json:"submitter,omitempty"`
 	// AllUsers also requests the volumes of other users. It requires the admin role.
 	AllUsers bool `json:"all_users,omitempty"`
@@ -44,9 +44,9 @@ type HostVolumes struct {
 	Volumes []StoredVolume `json:"volumes" cbor:"4,keyasint,omitempty"`
 	// Disks are the file systems that contain Volumes.
 	Disks []VolumeDisk `json:"disks,omitempty" cbor:"5,keyasint,omitempty"`
-	// Recorded lists other volumes that the host may have, sorted by directory. These are volumes
-	// outside rc-volumes and, unless State is complete, volumes that the host could not list. It is
-	// set only if AllUsers was requested.
+	// Recorded lists further volumes that the host may have according to the job history and the
+	// services, sorted by directory. These are volumes outside ~/rc-volumes and, unless State is
+	// complete, volumes that the host could not list. It is set only if AllUsers was requested.
 	Recorded []RecordedVolume `json:"recorded,omitempty" cbor:"-"`
 }
 
@@ -67,7 +67,7 @@ const (
 	InventoryPartial  = "partial" // a directory is unreadable or hangs, or there are too many volumes
 	InventoryHostAway = "host_away"
 	InventoryOldAgent = "old_agent"
-	InventoryDenied   = "denied" // only the host's group may use it, and the caller's name is unverified
+	InventoryDenied   = "denied" // the host is restricted to its group, and the caller's name is unverified
 )
 
 // StoredVolume is a directory that rc has created for a volume on one host.
@@ -87,9 +87,10 @@ type StoredVolume struct {
 	LastUsedAt time.Time `json:"last_used_at" cbor:"8,keyasint"`
 	// UsedBy lists some of the unfinished jobs and services that prevent deletion.
 	UsedBy []VolumeUser `json:"used_by,omitempty" cbor:"-"`
-	// Chosen is set if the owner has added the directory with --dir, so rc never deletes it.
+	// Chosen is set if the owner picked this directory with rc volume add --dir. rc never deletes
+	// such a directory.
 	Chosen bool `json:"chosen,omitempty" cbor:"9,keyasint,omitempty"`
-	// Disk is the ID of an element of HostVolumes.Disks.
+	// Disk is the ID of the entry in HostVolumes.Disks that contains the volume.
 	Disk string `json:"disk,omitempty" cbor:"10,keyasint,omitempty"`
 	// Inode is the inode number, which is the same on all hosts that share the directory, as over NFS.
 	Inode string `json:"inode" cbor:"11,keyasint"`
@@ -136,13 +137,14 @@ type VolumeDisk struct {
 	ID        string `json:"id" cbor:"1,keyasint"` // the device number, as MAJOR:MINOR
 	Bytes     int64  `json:"bytes" cbor:"2,keyasint"`
 	FreeBytes int64  `json:"free_bytes" cbor:"3,keyasint"`
-	// Low is set if less than a tenth of the bytes or inodes is free, or up to a fifth of a small disk.
+	// Low is set if the free bytes or inodes are below the warning threshold. The threshold is a
+	// tenth of the disk, or up to a fifth for a small disk.
 	Low bool `json:"low,omitempty" cbor:"4,keyasint,omitempty"`
 }
 
 // DeleteVolumeRequest requests that a host delete a StoredVolume.
 type DeleteVolumeRequest struct {
-	// Submitter is the caller's name. Tokens with a name ignore it.
+	// Submitter is the caller's name. It is ignored if the request's token has a name.
 	Submitter string `json:"submitter,omitempty"`
 	// Dir and Account are as in StoredVolume.
 	Dir     string `json:"dir"`
@@ -154,20 +156,22 @@ type VolumeDeletion struct {
 	// State is deleted, nothing, deleting, failed, host_away or old_agent. If it is deleting,
 	// repeat the request.
 	State string `json:"state" cbor:"1,keyasint"`
-	// Message explains failed, host_away and old_agent.
+	// Message is the reason, for display, if State is failed, host_away or old_agent.
 	Message string `json:"message,omitempty" cbor:"2,keyasint,omitempty"`
 }
 
-// VolumesOrder asks a host to list volumes, or to delete one. The leader has authorized it.
+// VolumesOrder tells a host to list volumes, or to delete one. The leader sends it only after
+// checking that the caller is allowed to do so.
 type VolumesOrder struct {
 	// Submitter, Identity and Account describe the caller, as in StartJob.
 	Submitter string `cbor:"1,keyasint,omitempty"`
 	Identity  string `cbor:"2,keyasint,omitempty"`
 	Account   string `cbor:"3,keyasint,omitempty"`
-	// AllUsers extends the order to every user's volumes.
+	// AllUsers makes the request apply to every user's volumes, and not only the caller's.
 	AllUsers bool `cbor:"4,keyasint,omitempty"`
-	// Users are the cluster's users, for AllUsers with run_as: submitter. A host cannot enumerate
-	// the accounts of a directory service.
+	// Users lists the cluster's users if AllUsers is set. A host that runs jobs under their
+	// submitters' own accounts (run_as: submitter) needs the list, because it cannot enumerate the
+	// accounts of a directory service such as LDAP.
 	Users []string `cbor:"5,keyasint,omitempty"`
 	// DeleteDir, if set, is the directory to delete in the account DeleteAccount.
 	DeleteDir     string `cbor:"6,keyasint,omitempty"`
