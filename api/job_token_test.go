@@ -19,14 +19,15 @@ import (
 	"rcd/wire"
 )
 
-// tokenOf returns the token for a job's current attempt.
+// tokenOf returns the job token (the credential with which a running job calls the API) for the
+// current run of the job with the given number.
 func (c *cluster) tokenOf(number uint64) jobtoken.Token {
 	ref := c.ref(number)
 	return jobtoken.Token{Job: ref.Job, Lease: ref.Lease, Secret: strings.Repeat(string(rune('A'+ref.Job)), 13) + strings.Repeat(string(rune('A'+ref.Lease)), 13), Addresses: []string{"c1:7400"}}
 }
 
-// startWithToken reports that an assigned job has started, as an up-to-date agent would, and
-// returns the token with which the job calls the API.
+// startWithToken simulates a host's report that an assigned job has started. The report registers
+// the hash of the job's API token, and startWithToken returns that token.
 func (c *cluster) startWithToken(number uint64) string {
 	c.t.Helper()
 	token := c.tokenOf(number)
@@ -42,8 +43,9 @@ func (c *cluster) placeJobOfAnn() {
 	c.nodes["c2"].submitAs("rc_ann", `{"device_id":"box:gpu0","command":["train"]}`)
 }
 
-// TestTheTokenOfAJobOnEveryRoute calls every route through a follower with a job token, once for
-// each kind of target job. Routes that are not listed here must reject the token.
+// TestTheTokenOfAJobOnEveryRoute checks what the running job j-1 may do with its own API token. It
+// calls every route for each kind of target job, and expects a rejection unless the permitted map
+// lists that route and target.
 func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 	const (
 		self, other, ofBob  = "j-1", "j-2", "j-3"
@@ -129,8 +131,9 @@ func TestTheTokenOfAJobOnEveryRoute(t *testing.T) {
 		}
 		for _, r := range routes {
 			for _, id := range permitted[r.pattern] {
-				// A 400 is allowed: a piped command has no stored logs, and the other command takes
-				// no input.
+				// The request must pass authorization without revealing the token's secret. Status
+				// 400 is acceptable, because one target job has no stored logs and the other
+				// accepts no input.
 				if resp, raw := send(r, id); resp.StatusCode > http.StatusBadRequest || strings.Contains(raw, c.tokenOf(1).Secret) {
 					t.Errorf("%s for %s: %d %s, want a permitted request", r.pattern, id, resp.StatusCode, raw)
 				}
@@ -151,7 +154,7 @@ func TestTheTokenOfAJobEndsWithItsAttempt(t *testing.T) {
 		forged.Secret = strings.Repeat("Z", len(forged.Secret))
 		resp, raw := n.do("GET", "/v1/jobs/j-1", forged.Text(), "")
 		wantError(t, resp, raw, 401, wire.CodeUnauthorized)
-		c.must(&command.TokenRevoke{Target: "ann"}) // her jobs continue
+		c.must(&command.TokenRevoke{Target: "ann"}) // revoking ann's own token must not invalidate her job's token
 		n.submitAs(first, `{"job":"j-1","command":["sleep"]}`, "Idempotency-Key", "same")
 		ofCommand := c.startWithToken(2)
 		if who := fetchAs[wire.Whoami](n, ofCommand, "GET", "/v1/whoami", ""); who != (wire.Whoami{Role: "job", Name: "ann", Job: "j-1"}) {
@@ -165,7 +168,8 @@ func TestTheTokenOfAJobEndsWithItsAttempt(t *testing.T) {
 		defer func() { _ = stream.Body.Close() }()
 
 		fetchAs[wire.Job](n, ofCommand, "POST", "/v1/jobs/j-1/requeue", "{}")
-		fetchAs[wire.JobView](n, first, "GET", "/v1/jobs/j-1", "") // still valid during the grace period
+		// j-1 has been told to stop, but its token must remain valid until it has exited.
+		fetchAs[wire.JobView](n, first, "GET", "/v1/jobs/j-1", "")
 		c.finish(1, model.EndKilled, 143, "")
 		ended := time.AfterFunc(5*time.Second, func() {
 			t.Error("the stream is still open")
@@ -173,7 +177,9 @@ func TestTheTokenOfAJobEndsWithItsAttempt(t *testing.T) {
 		})
 		_, _ = io.Copy(io.Discard, stream.Body)
 		ended.Stop()
-		resp, raw = n.do("GET", "/v1/jobs/j-2", ofCommand, "") // its process may still run
+		// j-2 is a command that runs inside j-1. Its token must become invalid when j-1 stops, even
+		// though j-2 itself has not finished yet.
+		resp, raw = n.do("GET", "/v1/jobs/j-2", ofCommand, "")
 		wantError(t, resp, raw, 401, wire.CodeUnauthorized)
 		c.finish(2, model.EndKilled, 143, "")
 
@@ -196,7 +202,9 @@ func TestAJobCanCallBeforeItsStartIsRecorded(t *testing.T) {
 		c.placeJobOfAnn()
 		token := c.tokenOf(1).Text()
 		resp, raw := n.do("GET", "/v1/jobs/j-1", token, "")
-		wantError(t, resp, raw, 503, wire.CodeOverloaded) // clients retry after this error
+		// The host has not reported the job's start, so the token cannot be verified yet. The error
+		// must be one that clients retry.
+		wantError(t, resp, raw, 503, wire.CodeOverloaded)
 		status := make(chan int)
 		go func() {
 			resp, _ := n.do("GET", "/v1/jobs/j-1", token, "")

@@ -10,8 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// requestWith returns a submission in which only the named field is set, to a value that Spec
-// accepts.
+// requestWith returns a job submission in which only the named field is set, to a value that
+// wire.SubmitRequest.Spec can parse.
 func requestWith(field string) wire.SubmitRequest {
 	parsed := map[string]wire.SubmitRequest{
 		"Kind":     {Kind: "hold"},
@@ -30,7 +30,8 @@ func requestWith(field string) wire.SubmitRequest {
 }
 
 func TestAJobShowsEachFieldOfItsSubmit(t *testing.T) {
-	notShown := []string{"NoWait", "ClientCwd", "ClientVenv"} // they matter only until the job starts
+	// The API omits these submission fields from a job, because they matter only until it starts.
+	notShown := []string{"NoWait", "ClientCwd", "ClientVenv"}
 	for field := range reflect.TypeFor[wire.SubmitRequest]().Fields() {
 		in := requestWith(field.Name)
 		spec, err := in.Spec()
@@ -38,7 +39,9 @@ func TestAJobShowsEachFieldOfItsSubmit(t *testing.T) {
 			t.Errorf("SubmitRequest.%s does not reach model.JobSpec (error: %v); copy it in Spec", field.Name, err)
 			continue
 		}
-		if field.Name == "Job" { // for other kinds of job, the lease table converts Job to Hold
+		// wire.Job.Job is shown only for file transfer jobs. For other jobs, the state machine
+		// stores the referenced job in the Hold field.
+		if field.Name == "Job" {
 			spec.Kind = model.KindCopy
 		}
 		shown := reflect.ValueOf(wireJob(Identity{}, &model.Job{JobSpec: spec})).FieldByName(field.Name)
@@ -56,9 +59,11 @@ func TestAJobShowsEachFieldOfItsSubmit(t *testing.T) {
 }
 
 func TestEachFieldOfAShownJobComesFromItsRow(t *testing.T) {
-	elsewhere := []string{"Preemption", "NoContact", "Abridged", "SharedHosts", "RepeatedBy", "HeldFor", "Cards", "LimitOfDevice", "DiskWarning"} // see shownJob, abridger, sharedHosts, showJob and submit.go
+	// These wire.Job fields are not set by wireJob, but by shownJob, abridger, sharedHosts, showJob
+	// or the code in submit.go.
+	elsewhere := []string{"Preemption", "NoContact", "Abridged", "SharedHosts", "RepeatedBy", "HeldFor", "Cards", "LimitOfDevice", "DiskWarning"}
 
-	// Some fields exclude each other, so one row is not enough.
+	// No single job can have every wire.Job field set, so use a failed job and a queued one.
 	failed := nonzero.All[model.Job]()
 	failed.State = model.JobFailed
 	failed.Env["plain"] = "x"
@@ -67,7 +72,7 @@ func TestEachFieldOfAShownJobComesFromItsRow(t *testing.T) {
 	member := nonzero.All[model.Job]()
 	member.State = model.JobQueued
 	member.Hosts = 0
-	member.Secrets = nil // it would hide the only variable
+	member.Secrets = nil // a variable listed in Secrets is hidden, which would leave Env empty
 	member.Kind = model.KindCopy
 	var err error
 	if member.After, err = model.ParseDependencies([]string{"j-1"}, []string{"j-2"}); err != nil {

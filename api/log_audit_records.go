@@ -14,10 +14,11 @@ import (
 	"rcd/wire"
 )
 
-// recordAction writes an audit record for an action that does not change the replicated state, such
-// as deleting files on a host. It writes at most one per caller and id. The action must proceed
-// even if this fails, because a full disk can delay the Raft log entry and older controllers cannot
-// decode it. A failure is logged as a warning.
+// recordAction adds an action to the audit log (rc audit) even though the action does not change
+// the replicated state, such as deleting files on a host. body is the command that describes the
+// action. Repeated calls with the same caller and id write only one record. Callers must perform
+// the action even after an error, because a full disk can delay the Raft log entry and older
+// controllers cannot decode it. Errors are also logged as warnings.
 func (s *server) recordAction(ctx context.Context, c *call, id string, body any) error {
 	table := auth.Table(s.Access)
 	request := command.Request{Scope: c.request().Scope, ID: storedRequestID("a:", id)}
@@ -38,16 +39,17 @@ func (s *server) recordAction(ctx context.Context, c *call, id string, body any)
 
 var errOldControllers = errors.New("the cluster's feature level is too low; upgrade all controllers")
 
-// recordFilter selects the audit records of one page.
+// recordFilter selects the audit records that belong on one page of the rc audit output.
 type recordFilter struct {
 	index, next uint64 // the page covers Raft log indexes in [index, next)
 	since       time.Time
 	who         string // "" matches all users
 }
 
-// withRecords merges the lease table's audit records into the changes that were read from the log.
-// If a command appears in both, the audit record wins, so that all controllers give the same
-// response no matter how much of the log each has retained.
+// withRecords merges two sources of audit data: logged, which was read from this controller's log
+// history, and the audit records kept in the replicated state (view). If a command appears in both,
+// the audit record wins, so that all controllers give the same response no matter how much of the
+// log each has retained.
 func withRecords(logged []wire.Change, view *fsm.View, f recordFilter) []wire.Change {
 	type place struct {
 		index    uint64
@@ -60,7 +62,7 @@ func withRecords(logged []wire.Change, view *fsm.View, f recordFilter) []wire.Ch
 		}
 		cmd, err := command.Decode(row.Command)
 		if err != nil {
-			continue // cannot happen: the lease table encoded this command
+			continue // cannot happen: the state machine itself encoded row.Command
 		}
 		recorded[place{row.Index, row.Position}] = true
 		cmd.Caller.Role = cmp.Or(cmd.Caller.Role, model.RoleController)
@@ -75,7 +77,8 @@ func withRecords(logged []wire.Change, view *fsm.View, f recordFilter) []wire.Ch
 			changes = append(changes, change)
 		}
 	}
-	// Sort stably, because records restored from a lost cluster all have index 0.
+	// The sort must be stable: records restored from another cluster's backup all have index 0, and
+	// must keep their order.
 	slices.SortStableFunc(changes, func(a, b wire.Change) int {
 		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Position, b.Position))
 	})

@@ -52,7 +52,9 @@ func TestAuditListsChangesOfAccessAfterTheLogWasCompacted(t *testing.T) {
 			t.Fatalf("got %q, want %q", got, want)
 		}
 
-		// This controller has started from a snapshot, and its log has only the last two entries.
+		// Simulate a controller that restarted from a snapshot and has only the last two Raft log
+		// entries. It must still list the older changes that have audit records in the replicated
+		// state.
 		n := c.nodes["c2"]
 		n.decisions.Restored(c.index)
 		n.log = LogPage{First: c.index - 1, Last: c.index, Commit: c.index, Entries: c.entries[len(c.entries)-2:]}
@@ -67,7 +69,8 @@ func TestAuditListsChangesOfAccessAfterTheLogWasCompacted(t *testing.T) {
 			}
 		}
 
-		// The controller has received a snapshot, but no entries after it.
+		// Simulate a controller that has received a snapshot but no Raft log entries. It must still
+		// list the changes that have audit records in the replicated state.
 		n.log, n.waiting = LogPage{}, "an entry"
 		if got, want := n.allAudits(""), []wire.Change{whole[0], whole[2], whole[3]}; !slices.Equal(got, want) {
 			t.Errorf("without a log: got %+v, want %+v", got, want)

@@ -12,10 +12,10 @@ import (
 	"rcd/model"
 )
 
-// changeText returns the value of wire.Change.Text, or "" for a command that clients cannot
-// request. The text is imperative ("kill j-1"), so it also fits a rejected request. jobs lists the
-// jobs that a submission created, or is "". The text omits secrets, even though only administrators
-// can read it.
+// changeText describes the command body for rc audit (wire.Change.Text), or returns "" for a
+// command that clients cannot request. The text is imperative ("kill j-1"), so it also fits a
+// rejected request. jobs lists the IDs of the jobs that a submission created, or is "". The text
+// omits secrets, even though only administrators can read it.
 func changeText(body any, jobs string) string {
 	if b, ok := body.(*command.JobEnqueue); ok && len(b.Jobs) > 0 {
 		return oneLine(submissionText(b, jobs), maxSummary)
@@ -254,7 +254,7 @@ func nonEmpty(parts ...string) []string {
 	return slices.DeleteFunc(parts, func(part string) bool { return part == "" })
 }
 
-// clauses joins the parts that are not empty.
+// clauses joins the nonempty parts with commas.
 func clauses(parts ...string) string { return strings.Join(nonEmpty(parts...), ", ") }
 
 func namesOr(names []string, none string) string { return cmp.Or(strings.Join(names, ", "), none) }

@@ -32,7 +32,7 @@ func TestAuditLinesSayWhatWasRequested(t *testing.T) {
 	}
 }
 
-// auditedAs returns "WHO: TEXT" for each change with an action.
+// auditedAs returns the audit log's entries for the given action, one "WHO: TEXT" line each.
 func (n *node) auditedAs(action string) string {
 	var lines []string
 	for _, c := range n.allAudits("") {
@@ -59,7 +59,9 @@ func TestALeadershipTransferIsAudited(t *testing.T) {
 			}
 		}
 		transfer("before")
-		wantSame(t, n.auditedAs("leader.transfer"), "") // older controllers would halt on this command
+		// The transfer must not be recorded before the cluster enables the feature, because older
+		// controllers would halt on the unknown command.
+		wantSame(t, n.auditedAs("leader.transfer"), "")
 		c.auditActions()
 		transfer("after")
 		transfer("after")
@@ -75,10 +77,12 @@ func TestAVolumeDeletionIsAudited(t *testing.T) {
 			wantSame(t, fetchAs[wire.VolumeDeletion](n, token, "POST", deleteVolumePath, deletionOf(annsVolume)).State, wire.DeletionDone)
 		}
 		remove("rc_olga")
-		wantSame(t, n.auditedAs("volume.delete"), "") // older controllers would halt on this command
+		// The deletion must not be recorded before the cluster enables the feature, because older
+		// controllers would halt on the unknown command.
+		wantSame(t, n.auditedAs("volume.delete"), "")
 		c.auditActions()
 		remove("rc_olga")
-		remove("rc_olga") // clients repeat the request until the host is done
+		remove("rc_olga") // a client polls by repeating the request, which must not add a second record
 		c.advance(time.Hour)
 		c.must(&command.JobPrune{Limit: 1})
 		remove("rc_olga")

@@ -20,9 +20,10 @@ import (
 // field as private unless it is listed here, so they also cover commands, events and fields that
 // are added later.
 
-// markTexts sets each string in a value to <Type.Field>, and each boolean to on.
+// markTexts fills v recursively: it sets each string to a marker of the form <Type.Field>, and each
+// boolean to the value of on. The markers reveal which fields end up in a log message.
 func markTexts(v reflect.Value, name string, on bool, depth int) {
-	const deepest = 8 // some types contain themselves
+	const deepest = 8 // stops the recursion in self-referential types
 	if !v.CanSet() || depth > deepest {
 		return
 	}
@@ -46,9 +47,10 @@ func markTexts(v reflect.Value, name string, on bool, depth int) {
 
 var markedText = regexp.MustCompile(`<(\w+\.(\w+))>`)
 
-// checkDetails fails the test if the headline (the public first part of a log message) contains any
-// field other than a name. rc 0.6.0 uses punctuation to find where the headline ends, so
-// checkDetails checks that version's headline too, and that text.Headline is a prefix of it.
+// checkDetails fails the test if the headline (the public first part of a log message) contains the
+// marker from markTexts of any field that is neither listed in names nor a plain name such as Host.
+// rc 0.6.0 finds the end of the headline by its punctuation, so checkDetails inspects the headline
+// as that version computes it, and checks that text.Headline is a prefix of it.
 func checkDetails(t *testing.T, text eventlog.Text, names ...string) {
 	t.Helper()
 	sentence := text.String()
@@ -78,7 +80,8 @@ func TestTheSentenceOfACommandHasFreeTextOnlyInItsDetails(t *testing.T) {
 }
 
 func TestTheSentenceOfAnEventHasFreeTextOnlyInItsDetails(t *testing.T) {
-	// The controllers generate these texts from names and numbers, so they are not private.
+	// For the event kinds listed in names, these fields may appear in the public headline: the
+	// controllers generate them from names and numbers, so they contain no private text.
 	reason, words := "Record.Reason", "Record.Words"
 	const headline = "Text.Headline"
 	names := map[command.EventKind][]string{

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// journalPause is the delay between writes, which lets a busy controller batch them.
+	// journalPause is the delay between writes to the journal files, which lets a busy controller
+	// write many entries at once.
 	journalPause = 250 * time.Millisecond
 	// journalRetry is the pause after a failed write.
 	journalRetry = 5 * time.Second
@@ -26,9 +27,10 @@ const (
 	maxJournalBacklog = 64 << 20
 	// backlogEntryBytes is the approximate size of one backlog entry, excluding its events.
 	backlogEntryBytes = 64
-	// Decoded copies commands only while the backlog is smaller than copiesBelow bytes, so that
-	// most of the backlog remains available for events when the disk is slow. A copy uses about
-	// copyBytes more memory than the encoded command.
+	// Journal.Decoded keeps copies of decoded commands, as an optimization, only while the queue of
+	// unwritten entries is smaller than copiesBelow bytes. This leaves most of maxJournalBacklog
+	// for the entries' events when the disk is slow. Each copy uses about copyBytes more memory
+	// than the encoded command.
 	copiesBelow = maxJournalBacklog / 8
 	copyBytes   = 1 << 10
 )
@@ -37,17 +39,18 @@ const (
 type JournalConfig struct {
 	Dir   string
 	LogID string                // changes whenever the controller starts with an empty Raft log
-	Spare func() (int64, error) // returns the free disk space in bytes, less the reserve
+	Spare func() (int64, error) // returns how many bytes of disk space the journal may still use
 
-	RaftLog   func(since uint64, n int) (LogPage, error) // see Backend
+	RaftLog   func(since uint64, n int) (LogPage, error) // reads the Raft log, like Backend.RaftLog
 	Table     func() *fsm.View
 	Events    *EventLog
 	Decisions *Decisions
 	Logger    *slog.Logger
 }
 
-// Journal writes the Raft log entries that a controller applies to files, in readable form and with
-// their effects. Entries that it cannot write leave a gap, which API responses report.
+// Journal keeps a controller's history on disk for rc raft log, rc why and rc audit. It writes each
+// applied Raft log entry to files in readable form, along with the events that the entry caused.
+// Entries that it cannot write leave a gap in the history, which API responses report.
 type Journal struct {
 	config  JournalConfig
 	dir     journal.Dir
@@ -62,10 +65,10 @@ type Journal struct {
 	decoded *decodedEntry // the entry that is being applied, or nil
 }
 
-// backlogEntry is an applied entry that is not written yet.
+// backlogEntry is an applied Raft log entry that is waiting to be written to the journal.
 type backlogEntry struct {
 	eventlog.Batch
-	known *decodedEntry // nil if Decoded did not save the entry
+	known *decodedEntry // the decoded entry, or nil if Journal.Decoded did not keep it
 }
 
 // NewJournal returns a journal. It does not access the disk.
@@ -74,9 +77,10 @@ func NewJournal(config JournalConfig) *Journal {
 	return &Journal{config: config, dir: dir, reader: journal.NewReader(dir), wake: make(chan struct{}, 1)}
 }
 
-// Decoded is the callback for fsm.Machine.OnDecode. It saves the Raft log entry for the next call
-// to Applied, and copies the entry's single-job submissions (see isSimpleSubmit), because decoding
-// them again would be almost half of the journal's work. It never blocks.
+// Decoded is the callback for fsm.Machine.OnDecode. It keeps the Raft log entry that is about to be
+// applied, for the next call to Applied. It also copies the commands that submit a single job (see
+// isSimpleSubmit), because decoding them again would be almost half of the journal's work. It never
+// blocks.
 func (j *Journal) Decoded(entry command.Entry, commands []command.Command) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -128,7 +132,7 @@ func decodeEntry(data []byte) (*decodedEntry, error) {
 	return &decodedEntry{entry, make([]*submitCopy, len(entry.Commands))}, err
 }
 
-// command returns the command at a position.
+// command returns the entry's command at the given position, decoding it unless a copy exists.
 func (e *decodedEntry) command(position int) (command.Command, error) {
 	if c := e.submits[position]; c != nil {
 		return c.cmd, nil
@@ -151,15 +155,15 @@ func recycle(backlog []backlogEntry) {
 	}
 }
 
-// isSimpleSubmit reports whether a submission has a single job that refers to no other jobs. A
-// shallow copy of such a job is safe: the lease table replaces some of its fields, but does not
-// modify the data that they point to.
+// isSimpleSubmit reports whether b submits a single job that refers to no other jobs. A shallow
+// copy of such a job stays intact when the command is applied: the state machine replaces some of
+// the job's fields, but does not modify the data that they point to.
 func isSimpleSubmit(b *command.JobEnqueue) bool {
 	return len(b.Jobs) == 1 && !b.HasTemplate() && len(b.Jobs[0].After) == 0 && !b.Jobs[0].HasSources()
 }
 
-// Applied queues the Raft log entry that was just applied, to be written to the journal. Events and
-// Decisions must already have recorded the entry. It never blocks.
+// Applied queues the Raft log entry that was just applied, to be written to the journal. Call it
+// after config.Events and config.Decisions have recorded the entry. It never blocks.
 func (j *Journal) Applied() {
 	batch := eventlog.Latest(j.config.Events)
 	j.mu.Lock()
@@ -202,7 +206,8 @@ func (j *Journal) Run(ctx context.Context) {
 	}
 }
 
-// writeBacklog writes the backlog to the journal. It empties the backlog even if the write fails.
+// writeBacklog writes the queued entries to the journal. It empties the queue even if the write
+// fails.
 func (j *Journal) writeBacklog() (err error) {
 	j.mu.Lock()
 	backlog := j.backlog
@@ -234,9 +239,10 @@ func (j *Journal) writeBacklog() (err error) {
 	return j.writer.Flush()
 }
 
-// appendEntries appends the backlog to the journal, along with any Raft-internal entries in
-// between. It skips entries that a snapshot replaced, because their effects are unknown and they
-// may never have been committed.
+// appendEntries appends the queued entries to the journal, along with the entries in between that
+// Raft itself wrote, such as membership changes. It skips entries that this controller never
+// applied because it installed a snapshot: their effects are unknown, and they may never have been
+// committed.
 func (j *Journal) appendEntries(backlog []backlogEntry) error {
 	if len(backlog) == 0 {
 		return nil

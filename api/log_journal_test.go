@@ -21,7 +21,8 @@ import (
 	"rcd/wire"
 )
 
-// newJournal returns a journal that writes no files until runJournal is called.
+// newJournal returns a Journal (the on-disk history of Raft log entries) for the test controller n.
+// It writes no files until runJournal is called.
 func (n *node) newJournal() *Journal {
 	return NewJournal(JournalConfig{
 		Dir: filepath.Join(n.cluster.t.TempDir(), "journal"), LogID: n.id, RaftLog: n.RaftLog, Table: n.cluster.machine.View,
@@ -66,7 +67,7 @@ func TestTheJournalGivesTheSameResponsesAfterARestart(t *testing.T) {
 		n.submit(submitLimited)
 		c.start(1)
 		c.advance(time.Hour)
-		c.request("k1", "bob", &command.JobKill{Job: 1, By: "bob"}) // rejected
+		c.request("k1", "bob", &command.JobKill{Job: 1, By: "bob"}) // rejected, because bob does not own j-1
 		c.request("k2", "root", &command.JobKill{Job: 1, By: "root", Admin: true})
 		c.finish(1, model.EndKilled, 143, "")
 		c.request("f", "box", &command.DeviceFault{Device: "box:gpu1", Detail: "fan <stopped>"})
@@ -109,8 +110,8 @@ func TestTheJournalHasASubmitAsItWasBeforeTheTableChangedIt(t *testing.T) {
 		parent := []model.Dependency{{Job: 1}, {Job: 1}}
 		for i, spec := range []model.JobSpec{
 			{Pinned: "box:gpu1"},
-			{Selector: "vram>=1G", MemoryBytes: 1 << 30}, // the lease table rewrites the selector
-			{Of: 1}, // the lease table sets Hold
+			{Selector: "vram>=1G", MemoryBytes: 1 << 30}, // applying the command rewrites Selector
+			{Of: 1}, // applying the command sets Hold
 			{Pinned: "box:gpu1", After: parent},
 			{Pinned: "box:gpu1", From: parent},
 		} {

@@ -12,8 +12,9 @@ import (
 	"rcd/wire"
 )
 
-// logKinds returns the sorted values that the kind filter accepts: each kind of log line, its
-// prefix (such as "job" for "job.kill"), and the additional kinds that package wire defines.
+// logKinds returns, sorted, the valid values of LogFilter.Kind (rc raft log --kind): every kind of
+// command or Raft entry, each command's prefix (such as "job" for "job.kill"), and the aliases and
+// categories that package wire defines.
 func logKinds() []string {
 	kinds := []string{
 		wire.KindEnqueue, wire.KindSchedule, wire.KindAllocate, wire.KindAutoRecover, wire.KindEffect, wire.KindDecision,
@@ -41,7 +42,8 @@ func (f *LogFilter) ParseKind(text string) error {
 	return badRequest("unknown kind %q%s; use one of: %s", oneLine(text, maxShownText), hint, strings.Join(kinds, ", "))
 }
 
-// selectsCommand reports whether f.Kind matches a line's command, without considering its effects.
+// selectsCommand reports whether the command on a line of rc raft log matches f.Kind. It ignores
+// the events that the command caused; see selectsEffect.
 func (f LogFilter) selectsCommand(line wire.RaftEntry) bool {
 	switch f.Kind {
 	case wire.KindEnqueue:
@@ -54,9 +56,9 @@ func (f LogFilter) selectsCommand(line wire.RaftEntry) bool {
 	return f.Kind == "" || f.Kind == line.Kind || strings.HasPrefix(line.Kind, f.Kind+".")
 }
 
-// selectsEffect reports whether f.Kind matches a log line because of e, an event that the line's
-// command caused. If f also filters by job, device or host, then e itself must match that filter,
-// because the command that ends one job can also assign another.
+// selectsEffect reports whether e, an event that a command caused, makes that command match f.Kind.
+// If f also filters by job, device or host, then e itself must match that filter, because the
+// command that ends one job can also start another.
 func (f LogFilter) selectsEffect(e journal.Event) bool {
 	if f.about() && !f.event(e) {
 		return false
@@ -70,9 +72,9 @@ func (f LogFilter) selectsEffect(e journal.Event) bool {
 	return f.Kind == wire.KindEffect && e.Text != ""
 }
 
-// kindWords returns substrings to search the journal files for, which is faster than decoding them.
-// Every entry that matches f.Kind contains at least one. It returns nil if no substring can narrow
-// the search.
+// kindWords returns substrings for prefiltering the on-disk log history, because searching the
+// files is faster than decoding them. Every entry that matches f.Kind contains at least one of the
+// substrings. It returns nil if no substring can narrow the search.
 func (f LogFilter) kindWords() []journal.Word {
 	switch f.Kind {
 	case "", wire.KindEffect, wire.KindDecision:

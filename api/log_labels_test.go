@@ -10,7 +10,7 @@ import (
 
 func TestOmittedLabelUpdatesDoNotFillTheLog(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		c.allowBundles() // raises the feature level
+		c.allowBundles() // called only to enable newer cluster features
 		c.request("d1", "root", &command.HostDrain{Host: "box"})
 		for range 30 {
 			c.must(&command.LabelsReplace{Host: "box", Instance: "agent-1", Source: model.Detected, Sets: []model.DeviceLabels{{Name: "gpu0"}}})

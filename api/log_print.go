@@ -19,15 +19,15 @@ import (
 )
 
 // printEntry formats everything that rc raft log, rc why and rc audit show for a Raft log entry,
-// omitting secrets. decisions tells which commands were accepted, and must be nil unless the entry
-// contains commands and has been applied. If table is nil, the lines' Change fields (the data for
-// rc audit) are not set.
+// omitting secrets. records are the events that the entry caused. decisions tells which commands
+// were accepted, and must be nil unless the entry contains commands and has been applied. table is
+// the cluster state; if it is nil, the data for rc audit (each line's Change field) is not set.
 func printEntry(entry inspect.Entry, records []*eventlog.Record, decisions *Decisions, table *fsm.View) *journal.Entry {
 	return new(printer).print(entry, nil, records, decisions, table)
 }
 
-// printer formats entries. It reuses its buffers, because every controller formats every command
-// for its journal.
+// printer converts Raft log entries to readable journal entries. It reuses its buffers, because
+// every controller formats every command that it applies.
 type printer struct {
 	lines []logLine
 	own   [][]*eventlog.Record // the events that each line's command caused
@@ -79,9 +79,9 @@ func (p *printer) print(entry inspect.Entry, known *decodedEntry, records []*eve
 	return out
 }
 
-// onlyTransfers reports whether a command's events are only the normal progress of jobs that carry
-// a client's data, as for rc cp, rc ssh and rc forward. It ignores events that concern no job and add
-// nothing to the command's description.
+// onlyTransfers reports whether records, the events that a command caused, describe only the normal
+// progress of file transfer jobs (the helper jobs behind rc cp, rc ssh and rc forward). It ignores
+// events that concern no job and add nothing to the command's description.
 func onlyTransfers(records []*eventlog.Record) bool {
 	isStep := func(r *eventlog.Record) bool {
 		return r.Transfer && r.State != model.JobFailed.String() && r.State != model.JobLost.String()
@@ -102,9 +102,10 @@ func printRecent(entry inspect.Entry, events *EventLog, decisions *Decisions, ta
 	return printEntry(entry, eventlog.OfEntry(eventlog.All(events), entry.Index), decisions, table)
 }
 
-// lastApplied returns the highest Raft log index for which both the decisions (whether each command
-// was accepted) and the resulting events have been recorded. The two are not recorded atomically,
-// and with only one of them a job's start would look like a repeated report that had no effect.
+// lastApplied returns the highest Raft log index that has been recorded in both events and
+// decisions (which says whether each command was accepted). The two are not updated atomically. An
+// entry that is in only one of them would be shown wrongly: for example, an accepted job start
+// without its event looks like a duplicate report that had no effect.
 func lastApplied(events *EventLog, decisions *Decisions) uint64 {
 	return min(audit.LastApplied(decisions), eventlog.LastApplied(events))
 }
@@ -112,7 +113,8 @@ func lastApplied(events *EventLog, decisions *Decisions) uint64 {
 // unixMS returns at as Unix milliseconds, or 0 for the zero time.
 func unixMS(at time.Time) int64 { return max(at.UnixMilli(), 0) }
 
-// printedKinds maps the event kinds that log filters and rc why distinguish to their journal kinds.
+// printedKinds maps the state machine's event kinds to the coarser kinds that are stored in the
+// journal. It lists only the kinds that log filters and rc why need to recognize.
 var printedKinds = map[command.EventKind]journal.EventKind{
 	command.EventJobQueued:        journal.Queued,
 	command.EventJobPlaced:        journal.Placed,
@@ -206,12 +208,12 @@ func withName(names []string, name string) []string {
 	return append(names, name)
 }
 
-// printedField describes a field of a command, or of a struct nested in a command.
+// printedField holds what the log formatter needs to know about one struct field of a command.
 type printedField struct {
 	Name      string
 	Anonymous bool
 	label     string // Name in snake case, such as max_runtime_s for MaxRuntimeS
-	public    bool   // see publicFields
+	public    bool   // all users may see the value; see publicFields
 	mayName   bool   // may contain a job, device or host, so addNames must inspect it
 }
 

@@ -119,11 +119,12 @@ func isPublic(t reflect.Type, field string) bool {
 	return slices.Contains(strings.Fields(publicFields[t]), field)
 }
 
-// journalPaths matches the --from paths in a journal line written by version 0.5.0. The line may
-// have been truncated in the middle of the paths.
+// journalPaths matches the private file paths (from rc run --from) that version 0.5.0 wrote to the
+// on-disk log history. The line may have been truncated in the middle of the paths.
 var journalPaths = regexp.MustCompile(`from_paths=\[\{.*?(\}\]|$)`)
 
-// publicSummary returns the summary of a journal line without private values.
+// publicSummary removes the private paths that journalPaths matches from a command's stored
+// summary.
 func publicSummary(summary string) string {
 	if !strings.Contains(summary, "from_paths=[") {
 		return summary

@@ -10,8 +10,9 @@ import (
 // maxSearchedBack is the most entries that one log search decodes.
 const maxSearchedBack = 10_000
 
-// addNewest adds to out the last n matching lines before the given index, or before the end of the
-// log if before is 0. It never splits an entry, so it can add more than n lines.
+// addNewest adds to out the last n log lines that match filter and precede the Raft log index
+// before, or the end of the log if before is 0. A Raft log entry has one line per command and is
+// never split, so addNewest can add more than n lines.
 func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFilter, before uint64, n int) {
 	if before == 0 || before > out.Last {
 		before = out.Last + 1
@@ -32,10 +33,11 @@ func (w *logWalk) addNewest(ctx context.Context, out *wire.RaftLog, filter LogFi
 	out.Next = max(w.rest.Last+1, min(out.First, before))
 }
 
-// addPage adds to out the lines of n entries starting at index since, or of the last n entries if
-// since is 0. Entries that filter.NoTransfers or filter.NoLabels hides do not count toward n. If
-// any other filter is set, addPage ignores n and searches up to maxEntries entries, and a since of 0
-// means the start of the log.
+// addPage adds one page of the log to out, reading forward. Normally, a page has n Raft log entries
+// starting at index since, or the last n entries if since is 0. Entries hidden by
+// filter.NoTransfers or filter.NoLabels do not count toward n. If filter has any other field set,
+// addPage ignores n and searches up to maxEntries entries, and a since of 0 means the start of the
+// log.
 func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilter, since uint64, n int) {
 	filtered := filter != LogFilter{NoTransfers: filter.NoTransfers, NoLabels: filter.NoLabels}
 	switch {
@@ -70,9 +72,9 @@ func (w *logWalk) addPage(ctx context.Context, out *wire.RaftLog, filter LogFilt
 	out.More = continues && out.Next > since && out.Next <= w.applied
 }
 
-// firstOfLast returns the index of the nth-last entry that has matching lines. If there are fewer
-// than n, it returns the lowest index that it searched. It takes w by value so that the caller's
-// position in the log does not change.
+// firstOfLast returns the Raft log index at which the last n entries that match filter begin,
+// searching backward from index last. If it finds fewer than n, it returns the lowest index that it
+// searched. It takes w by value so that the caller's position in the log does not change.
 func firstOfLast(ctx context.Context, w logWalk, filter LogFilter, last uint64, n int) uint64 {
 	q := filter.query(last-min(maxSearchedBack, last)+1, last)
 	q.Backward = true

@@ -16,18 +16,20 @@ import (
 	"rcd/wire"
 )
 
-// maxClauses is the most effects that a command's text describes. Any others are only counted.
+// maxClauses is the maximum number of events that one log line describes. Further events are
+// summarized as "and 3 more changes".
 const maxClauses = 4
 
-// routineKinds are the commands that hosts and controllers send constantly. Such a command is worth
-// showing only if it caused a notable event.
+// routineKinds are the background commands that hosts and controllers send constantly. Such a
+// command is worth showing in the log only if it caused an event for which notable returns true.
 var routineKinds = []command.Kind{
 	command.KindLabelsReplace, command.KindSheetPut, command.KindSweep, command.KindRecover, command.KindCheckpoint,
 	command.KindJobPrune, command.KindWebhooksSent, command.KindMemberPut, command.KindBackupPart, command.KindProblemSet,
 	command.KindSignIn, command.KindTokenUse,
 }
 
-// notable reports whether an event adds information to the description of its command.
+// notable reports whether an event is worth mentioning in the log, in addition to the description
+// of the command that caused it.
 func notable(r *eventlog.Record) bool {
 	switch r.Kind {
 	case command.EventLabels, command.EventSheets, command.EventMembers, command.EventSettings, command.EventJobQueued:
@@ -36,8 +38,8 @@ func notable(r *eventlog.Record) bool {
 	return r.Sentence() != ""
 }
 
-// onlyRoutine reports whether a Raft log entry has only commands that are sent constantly (see
-// routineKinds), without the cost of decoding them.
+// onlyRoutine reports whether a Raft log entry has only background commands (see routineKinds) and
+// caused no notable event. It avoids the cost of decoding the commands' bodies.
 func onlyRoutine(entry inspect.Entry, records []*eventlog.Record) bool {
 	decoded, err := command.DecodeEntry(entry.Data)
 	other := func(raw []byte) bool { return !slices.Contains(routineKinds, command.KindOf(raw)) }
@@ -75,7 +77,7 @@ func (line logLine) inWords(records []*eventlog.Record) (text eventlog.Text, rou
 func effectWords(kind command.Kind, records []*eventlog.Record) (text eventlog.Text) {
 	type clause struct {
 		first   *eventlog.Record
-		text    eventlog.Text // without the devices
+		text    eventlog.Text // the event's text without device IDs, used to group similar events
 		devices []string
 	}
 	var clauses []clause
@@ -128,7 +130,8 @@ func textInOneLine(t eventlog.Text) eventlog.Text {
 	return eventlog.Text{Headline: headline, Details: strings.TrimPrefix(whole, headline)}
 }
 
-// implied reports whether an event only repeats the text for a command of this kind.
+// implied reports whether the event r merely restates the command that caused it, such as "kill
+// requested" after a kill command. kind is the kind of that command.
 func implied(kind command.Kind, r *eventlog.Record) bool {
 	switch r.Kind {
 	case command.EventKillRequested:
@@ -156,14 +159,16 @@ func commandWords(cmd command.Command, records []*eventlog.Record) (text eventlo
 	} else {
 		text.Headline = cmp.Or(reportWords(cmd.Body), "a command of the kind "+cmd.Kind.String())
 	}
-	if text.HasRemark() { // check first, because searching every submission would be too slow
+	if text.HasRemark() { // avoids the slow reflection in upToRemarks for most commands
 		text = upToRemarks(text.UpToRemarkIn(cmd.Caller.Name), reflect.ValueOf(cmd.Body))
 	}
 	return textInOneLine(text), request != ""
 }
 
-// upToRemarks keeps free text out of a message's headline, which rc debug exports. If a string
-// anywhere in v, such as "ann (for bob)", appears in the headline, its remark moves to the details.
+// upToRemarks keeps free text out of a message's headline, the public first part that rc debug
+// exports. It looks for strings in v that appear in the headline and contain a remark, such as the
+// "(for bob)" in the user name "ann (for bob)". The headline is cut before the remark, and the rest
+// moves to the private details.
 func upToRemarks(text eventlog.Text, v reflect.Value) eventlog.Text {
 	switch v.Kind() {
 	case reflect.String:
@@ -270,7 +275,7 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		return quotaText(b, "removed"), ""
 	case *command.GroupSet:
 		names := *b
-		names.SetClaim = false // a claim is free-form text, so omit it from the headline
+		names.SetClaim = false // an OIDC claim is free-form text, so keep it out of this public text
 		return "set group " + groupTarget(&names), ""
 	case *command.GroupRemove:
 		return "removed group " + b.Name, ""
@@ -338,7 +343,8 @@ func submitWords(b *command.JobEnqueue, records []*eventlog.Record) string {
 	return "requested " + what
 }
 
-// reportWords describes a command that a host or the leader sent.
+// reportWords describes a command that a host or the leader sent, as a sentence for rc raft log. It
+// returns "" for the client requests that requestedBy describes.
 func reportWords(body any) string {
 	switch b := body.(type) {
 	case *command.EpochBegin:
@@ -429,7 +435,8 @@ func entryWords(entry inspect.Entry) (text eventlog.Text, routine bool) {
 	return eventlog.Text{Headline: "an entry without readable commands"}, false
 }
 
-// quotaText describes a quota change. remove is "remove" or "removed", to suit the caller's tense.
+// quotaText describes a change to a user's GPU quota or hard limit. remove is the verb to use for a
+// removal: "remove" in rc audit, or "removed" in rc raft log.
 func quotaText(b *command.QuotaSet, remove string) string {
 	whose := b.User + "'s"
 	if b.User == model.EveryUser {
@@ -469,8 +476,8 @@ func limitTarget(b *command.QuotaSet) string {
 	return text + fmt.Sprintf(" max=%d", b.Max)
 }
 
-// groupTarget returns the group's name and the values that the command sets. The lists come last,
-// because long lines are truncated.
+// groupTarget describes a change to a user group as the group's name followed by key=value pairs.
+// The lists of users and hosts come last, because long lines are truncated.
 func groupTarget(b *command.GroupSet) string {
 	text := b.Name
 	if b.SetGuests {

@@ -12,7 +12,8 @@ import (
 	"rcd/wire"
 )
 
-// newestTexts returns the texts of the last lines of the log, and the page.
+// newestTexts fetches the newest lines of the Raft log with the given query parameters. It returns
+// each line's text, with " [routine]" appended for background activity, and the whole response.
 func (n *node) newestTexts(query string) (texts []string, page wire.RaftLog) {
 	n.cluster.t.Helper()
 	page = decode[wire.RaftLog](n.cluster.t, n.ask("GET", "/v1/raft/log?newest=true&"+query, "", 200))
@@ -28,7 +29,7 @@ func (n *node) newestTexts(query string) (texts []string, page wire.RaftLog) {
 func TestTheNewestEntriesOfTheLogAreSentencesWithoutRoutine(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c2"]
-		c.allowBundles() // raises the feature level
+		c.allowBundles() // called only to enable newer cluster features
 		n.submit(`{"submitter":"ann","kind":"hold","device_id":"box:gpu0,box:gpu1","reason":"profiling","max_runtime_seconds":3600}`)
 		c.start(1)
 		c.request("k1", "eve", &command.JobKill{Job: 1, By: "eve"})
@@ -76,7 +77,7 @@ func TestTheTextOfACommandStaysShort(t *testing.T) {
 	}
 }
 
-// everyCommand returns a new body of each kind.
+// everyCommand returns a minimal command body for every command.Kind, in order.
 func everyCommand() []any {
 	return []any{
 		&command.EpochBegin{}, &command.AgentRegister{}, &command.JobEnqueue{Jobs: []model.JobSpec{{}}}, &command.JobStart{}, &command.JobFinish{},
@@ -112,7 +113,7 @@ func TestEveryKindOfCommandHasADescription(t *testing.T) {
 func TestPeriodsHaveTheNameAndTheResultOfTheirJob(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c2"]
-		c.allowBundles() // raises the feature level
+		c.allowBundles() // called only to enable newer cluster features
 		n.submit(`{"submitter":"ann","name":"warm-up","device_id":"box:gpu0","command":["true"]}`)
 		c.start(1)
 		period := func() wire.Period {

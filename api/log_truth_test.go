@@ -20,7 +20,9 @@ func TestTheLogIsFilteredByOperation(t *testing.T) {
 		c.request("k1", "eve", &command.JobKill{Job: 1, By: "eve"})
 		c.finish(1, model.EndExited, 0, "")
 		c.start(2)
-		for _, proof := range []bool{false, true} { // j-2 is lost; its device recovers once the agent has checked for survivors
+		// Restart the agent twice. The first restart loses j-2. After the second, the agent reports
+		// that j-2 left no processes behind, so its device returns to service automatically.
+		for _, proof := range []bool{false, true} {
 			c.must(&command.AgentRegister{
 				Host: "box", MachineID: "machine", BootID: "boot", Instance: fmt.Sprint("agent-", proof),
 				Devices: []model.DeviceSpec{{Name: "gpu0"}}, Proof: model.Proof{SurvivorsChecked: proof},
@@ -116,7 +118,7 @@ func TestALaterFailureOfARankIsMarked(t *testing.T) {
 				c.must(&command.JobFinish{Host: c.job(job).Host, Instance: "agent-1", Outcome: outcome})
 			}
 			finish(2, end)
-			finish(1, model.EndExited) // at the same time
+			finish(1, model.EndExited) // j-1 fails at the same cluster time, but is reported after j-2
 			if ranks := decode[wire.JobView](t, n.ask("GET", "/v1/jobs/j-1", "", 200)).Ranks; !ranks[0].AfterOtherRank || ranks[1].AfterOtherRank {
 				t.Errorf("%+v", ranks)
 			}
@@ -142,7 +144,8 @@ func TestTheAuditHasOneSubmitForAnyDeviceWithoutGPUs(t *testing.T) {
 		post("gpu", `"selector":"vram"`, 201)
 		c.finish(1, model.EndExited, 0, "")
 		c.must(&command.DeviceRetire{Device: "box:gpu0"})
-		post("gpu", `"selector":"vram"`, 201) // a retry gets its job
+		// A retry of an accepted request must succeed, even though the cluster no longer has a GPU.
+		post("gpu", `"selector":"vram"`, 201)
 		for range 2 {
 			post("plain", `"selector":"vram"`, 0)
 			post("plain", `"selector":"!vram"`, 201)

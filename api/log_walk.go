@@ -55,11 +55,11 @@ func raftEntries(read func(since uint64, n int) (LogPage, error), q journal.Quer
 // has a gap, it falls back to the Raft log and memory.
 type logWalk struct {
 	s       *server
-	raft    LogPage // used only for the log's first and last indexes
+	raft    LogPage // used only for the Raft log's first and last indexes
 	applied uint64
 
 	rest     journal.Query // the range that remains to be read
-	passedMS int64         // time of the last entry passed, or 0 if unknown
+	passedMS int64         // Unix time of the last entry visited, or 0 if unknown
 	gaps     []wire.LogGap // gaps found so far, oldest first
 	err      error
 }
@@ -74,8 +74,8 @@ func (s *server) newLogWalk() (*logWalk, error) {
 	return &logWalk{s: s, raft: page, applied: applied}, err
 }
 
-// earliest returns the lower of index and the journal's first index. For both, 0 means that there
-// are no entries.
+// earliest returns index or the first Raft log index in the on-disk journal, whichever is lower. An
+// index of 0 means "no entries", and is returned only if both are 0.
 func (w *logWalk) earliest(index uint64) uint64 {
 	if w.s.Journal == nil {
 		return index
@@ -84,8 +84,9 @@ func (w *logWalk) earliest(index uint64) uint64 {
 	return min(cmp.Or(first, index), cmp.Or(index, first))
 }
 
-// entries iterates over the entries that may match q. If the caller stops early, w.rest starts at
-// the entry where it stopped. Check w.err afterward.
+// entries iterates over the log entries that may match q. It reads the on-disk journal for old
+// entries, and calls recent for newer ones and for those that the journal lacks. If the caller
+// stops early, w.rest starts at the entry where it stopped. Check w.err afterward.
 func (w *logWalk) entries(ctx context.Context, q journal.Query, recent spanSource) iter.Seq[*journal.Entry] {
 	return func(yield func(*journal.Entry) bool) {
 		w.rest = q
@@ -113,7 +114,9 @@ func (w *logWalk) entries(ctx context.Context, q journal.Query, recent spanSourc
 			return
 		}
 		if w.s.Journal != nil && old.First <= old.Last {
-			releaseSlot(ctx, logWalkBytes) // avoid a deadlock: Read waits for other searches, which need slots
+			// Give up this request's permit to run (see takeSlot), to avoid a deadlock: Read can
+			// wait for other searches, and those need a permit to finish.
+			releaseSlot(ctx, logWalkBytes)
 			for span := range w.s.Journal.reader.Read(ctx, old) {
 				if before, _ := w.rest.Split(span.First, span.Last); !fill(before) || !pass(span) {
 					return
@@ -127,14 +130,16 @@ func (w *logWalk) entries(ctx context.Context, q journal.Query, recent spanSourc
 	}
 }
 
-// wholeFrom returns the first index for which the Raft log and memory hold complete information, so
-// that the journal is not needed.
+// wholeFrom returns the first Raft log index from which the entries, their events and their
+// outcomes are all still in the Raft log or in memory. Only earlier entries must be read from the
+// on-disk journal.
 func (w *logWalk) wholeFrom() uint64 {
 	return max(w.raft.First, eventlog.Known(w.s.backend.Events()), audit.Known(w.s.backend.Decisions()))
 }
 
-// pass advances the walk over a run of consecutive entries, yields the one that matches the query,
-// if any, and reports whether to continue.
+// pass advances the walk over span, a run of consecutive log entries, and records any missing
+// entries before it as a gap. It yields the span's matching entry, if there is one, and reports
+// whether the walk should continue.
 func (w *logWalk) pass(span journal.Span, yield func(*journal.Entry) bool) bool {
 	nearMS, farMS := span.FirstMS, span.LastMS
 	if w.rest.Backward {
@@ -165,7 +170,7 @@ func (w *logWalk) skip(missing journal.Query, nextMS int64) {
 	if missing.Backward {
 		fromMS, untilMS = untilMS, fromMS
 	}
-	last := min(missing.Last, w.applied) // later entries can still be replaced
+	last := min(missing.Last, w.applied) // unapplied entries are not a gap: Raft may still replace them
 	if missing.First <= last && (untilMS == 0 || untilMS >= missing.SinceMS) {
 		w.gaps = wire.AddGap(w.gaps, wire.LogGap{First: missing.First, Last: last, From: gapTime(fromMS), Until: gapTime(untilMS)})
 	}
@@ -178,8 +183,8 @@ func gapTime(ms int64) *time.Time {
 	return new(time.UnixMilli(ms).UTC())
 }
 
-// fromRaft returns a spanSource that reads the Raft log. If f hides routine background entries,
-// they are returned without their formatted text.
+// fromRaft returns a function that reads ranges of entries from the Raft log. If f hides routine
+// background entries, the function saves the work of formatting them and yields them without text.
 func (w *logWalk) fromRaft(f LogFilter) spanSource {
 	backend := w.s.backend
 	return func(q journal.Query) iter.Seq[journal.Span] {
