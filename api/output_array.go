@@ -15,15 +15,16 @@ import (
 	"rcd/wire"
 )
 
-// Limits on reading the last log line of each member in a page of a job array.
+// Limits on reading the last log line of each job when the jobs of a job array are listed.
 const (
 	// lastLineBytes is how much of the end of a job's logs is searched for the last line.
 	lastLineBytes = 8 << 10
-	// resultLineBytes is how far back to search for a line that precedes a progress bar. tqdm
-	// writes this much in about an hour.
+	// resultLineBytes is how far back to search a job's logs for the last ordinary line when they
+	// end in a progress bar. Python's tqdm writes this much in about an hour.
 	resultLineBytes = 4 << 20
-	// lastLinesWithin is the deadline for starting to read another job's logs. It is short because
-	// clients retry on another controller after 1 s. Reads in progress end at searchTimeout.
+	// lastLinesWithin is how long a request keeps starting new log reads; the remaining jobs go on
+	// the next page. It is short because clients retry on another controller after 1 s. Reads that
+	// have already started may continue until searchTimeout.
 	lastLinesWithin = 400 * time.Millisecond
 	// lastLineReaders is the number of jobs whose logs are read concurrently.
 	lastLineReaders = 8
@@ -90,13 +91,15 @@ func (s *server) lastLine(r *http.Request, who Identity, job *model.Job) (string
 		}
 		end, complete = s.readEnd(r, who, job, lastLineBytes, search.near, search.end)
 	}
-	// Empty logs prove nothing for a finished job: its host may have been lost.
+	// If nothing was read, conclude that the logs are empty only for an unfinished job. A finished
+	// job's logs may have been lost with its host.
 	seenAll := complete && !job.State.Terminal()
 	return end.line(), len(end.bytes) > 0 || seenAll
 }
 
-// beforeBars returns the end of a finished job's logs with trailing progress bars removed. last is
-// the untrimmed end, which it returns if it finds no ordinary line before the bars.
+// beforeBars returns the tail of a finished job's logs with trailing progress bars removed, reading
+// further back if necessary. last is the tail that the caller has already read. It is returned
+// unchanged if no ordinary line is found before the progress bars.
 func (s *server) beforeBars(r *http.Request, who Identity, job *model.Job, last *outputEnd) *outputEnd {
 	for end := last; end.next == last.next; {
 		text := string(end.bytes)
@@ -122,7 +125,8 @@ func (s *server) readEnd(r *http.Request, who Identity, job *model.Job, size int
 	end := &outputEnd{size: size, next: from, cut: from > 0}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	// Read directly if possible, to avoid allocating a stream and its buffers.
+	// Try to read the logs on this controller, which avoids allocating a network stream and its
+	// buffers. If only the leader can read them, ask the leader.
 	source, err := s.source(ctx, output{job: job, offset: from, until: limit})
 	if errors.Is(err, raftnode.ErrNotLeader) {
 		remote := &search{server: s, request: r, who: who, want: output{job: job}, end: math.MaxInt64}
@@ -145,7 +149,7 @@ func (s *server) readEnd(r *http.Request, who Identity, job *model.Job, size int
 	return end, false
 }
 
-// outputEnd keeps the most recent bytes of the log data that is passed to add.
+// outputEnd is a buffer for the tail of a job's logs. It keeps the last size bytes passed to add.
 type outputEnd struct {
 	size   int // maximum length of bytes
 	bytes  []byte
@@ -158,9 +162,9 @@ func (e *outputEnd) add(data relay.Data) {
 	switch {
 	case len(data.Bytes) == 0:
 		return
-	case data.Offset != e.next: // after a gap
+	case data.Offset != e.next: // part of the logs is missing, so discard what came before
 		e.bytes, e.cut = e.bytes[:0], true
-	case len(e.bytes) > 0 && data.Stream != e.stream: // a result on stdout does not continue a progress bar on stderr
+	case len(e.bytes) > 0 && data.Stream != e.stream: // do not join stdout text to a progress bar on stderr
 		e.bytes = append(e.bytes, '\n')
 	}
 	e.bytes, e.next, e.stream = append(e.bytes, data.Bytes...), data.Offset+int64(len(data.Bytes)), data.Stream

@@ -10,9 +10,9 @@ import (
 	"rcd/wire"
 )
 
-// A terminal echoes keyboard input into the job's stored logs. The leader therefore makes the logs
-// private before it forwards the first keystroke, and rechecks other users' access after reading
-// each log record.
+// A terminal echoes keyboard input, which may include passwords, into the job's stored logs. The
+// leader therefore restricts the logs to the job's owner before it forwards the first keystroke. If
+// other users are already streaming the logs, their access is rechecked after each record is read.
 
 // keyboardConn is a stream to the host of a job that runs in a terminal. Writes go through
 // passKeys, which makes the job's logs private before it forwards a keystroke.
@@ -37,7 +37,7 @@ func (s *server) privateAtFirstKey(ctx context.Context, who Identity, job *model
 	from, to := io.Pipe()
 	go func() {
 		_ = from.CloseWithError(s.passKeys(ctx, who, job, from, host))
-		_ = host.Close() // the stream has failed already
+		_ = host.Close() // the stream has already failed, so this error adds nothing
 	}()
 	return keyboardConn{host, to}
 }
@@ -59,16 +59,16 @@ func (s *server) passKeys(ctx context.Context, who Identity, job *model.Job, cli
 	}
 }
 
-// untilTyped streams the logs of a job that runs in a terminal to a user other than its owner. The
-// stream fails once the owner types into the terminal, which makes the logs private.
+// untilTyped is a log stream for a user who is watching another user's terminal job. The stream
+// fails once the job's owner types into the terminal, because that makes the logs private.
 type untilTyped struct {
 	relay.Source
 	server *server
 	job    *model.Job
 }
 
-// sourceFor opens a job's logs like source, but the stream fails if the logs become private while
-// the caller, who, is reading.
+// sourceFor opens a job's logs for the caller who. Unlike the stream from s.source, the returned
+// stream fails if the job's owner makes the logs private, by typing, while another user is reading.
 func (s *server) sourceFor(ctx context.Context, who Identity, want output) (relay.Source, error) {
 	source, err := s.source(ctx, want)
 	if err != nil || want.job.Screen == "" || want.job.State.Terminal() || want.job.OwnedBy(who.Scope, submitterOf(who, "")) {

@@ -5,10 +5,11 @@ import (
 	"rcd/model"
 )
 
-// private reports whether only a job's owner may read its logs. Terminals, pipes and file transfers
-// carry typed secrets and file contents. A command inside another job or a hold (an interactive GPU
-// reservation) runs with its owner's access, and the cluster does not record whether it came from
-// rc exec or rc run --in. A service's logs can contain its callers' requests.
+// private reports whether only a job's owner may read its logs. That is the case for:
+//   - terminals, pipes and file transfers, which carry typed secrets and file contents;
+//   - commands run inside another job or an interactive GPU reservation (job.Hold), because they run
+//     with the owner's access, and the cluster cannot tell rc exec from rc run --in;
+//   - services, whose logs can contain their callers' requests.
 func private(job *model.Job) bool {
 	return job.Stdio.Attached() || job.Typed || job.Kind == model.KindCopy || job.Hold != 0 || job.Serves != nil
 }
@@ -21,15 +22,16 @@ func (v *view) mayRead(who Identity, job *model.Job) bool {
 	case !v.Settings().PrivateOutput:
 		return true
 	}
-	// Only a user's own token counts, not a self-declared name or the name of a viewer or host
-	// token.
+	// With the private_output setting, the caller must share a group with the job's owner. Only a
+	// personal token proves the caller's user name: a name that the client declared does not count,
+	// nor does the name of a viewer or host token.
 	return who.Scope == model.UserScope(who.Name) && v.ShareGroup(who.Name, job.Account())
 }
 
 // checkStream returns an error if the caller may not read a job's logs or, if writes is true, send
-// it input. Every route that does either calls it. Unlike checkOwner, it does not exempt
-// administrators, because input runs under the owner's account. If submitter is empty, only the
-// token is checked.
+// input to the job. Every route that does either calls it. Unlike checkOwner, it does not exempt
+// administrators, because input runs under the owner's account. submitter is the user name that the
+// client declared; if it is empty, ownership is decided by the token alone.
 func (v *view) checkStream(who Identity, job *model.Job, submitter string, writes bool) error {
 	if job.OwnedBy(who.Scope, submitterOf(who, submitter)) {
 		return nil

@@ -10,7 +10,8 @@ import (
 	"rcd/wire"
 )
 
-// withTeam runs f in a cluster in which ann and bob share a group, and cat is in another one.
+// withTeam runs f in a cluster where the users ann and bob are in the same group, and the user cat
+// is in a different group.
 func withTeam(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	withArrays(t, func(t *testing.T, c *cluster, n *node) {
 		c.allowGroups()
@@ -29,8 +30,8 @@ func (c *cluster) setPrivateOutput(value int64) {
 	c.must(&command.ConfigSet{Settings: []command.Setting{{Name: "private_output", Value: value}}})
 }
 
-// wantReader checks, on every route, whether token can read the logs of job j-1, which belongs to
-// the job array a-1.
+// wantReader checks that every route that exposes the logs of job j-1, which belongs to the job
+// array a-1, grants token access if allowed is true and denies it otherwise.
 func (c *cluster) wantReader(token string, allowed bool) {
 	c.t.Helper()
 	for _, via := range []string{"c1", "c2"} {

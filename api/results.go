@@ -66,9 +66,9 @@ func (v *view) storedResults(r *http.Request, who Identity) (any, error) {
 	return layer, nil
 }
 
-// partsOf lists the bundles (stored sets of files) that hold a job's results, latest attempt first.
-// ranks has one job per host of a multi-node job, and of selects which stored version of each one's
-// results to list.
+// partsOf lists the stored bundles (sets of files) that hold a job's results, latest attempt first.
+// ranks is the job itself or, for a multi-node job, one job per host. The function of picks which
+// version of each job's results to list, and part is the value for the Part field.
 func partsOf(ranks []*model.Job, of versionOf, part model.Part) (parts []model.LayerPart) {
 	for _, j := range ranks {
 		if version, _ := of(new(j.WorkState())); version != nil && version.Bundle != nil {
@@ -87,18 +87,19 @@ func (v *view) layers(r *http.Request, who Identity) (any, error) {
 	return wire.Layers{Layers: append([]model.Layer{}, v.Layers(job)...), Members: v.membersTable(job)}, nil
 }
 
-// maxMembersTable is the size in bytes above which the CSV table of a job array's jobs
-// (wire.MembersFile) omits the columns for the parameters that the array varies. Their values
-// repeat in every row, so even a small array could otherwise exhaust a controller's memory.
+// maxMembersTable limits the size, in bytes, of the CSV file that lists a job array's jobs
+// (wire.MembersFile). A larger file is regenerated without the columns for the array's parameters.
+// Parameter values repeat in every row, so even a small array could otherwise exhaust a
+// controller's memory.
 const maxMembersTable = 16 << 20
 
 // memberColumns are the first columns of the CSV table that lists a job array's jobs
 // (wire.MembersFile).
 var memberColumns = []string{"job", "array", "state", "exit_code"}
 
-// membersTable returns the contents of wire.MembersFile for reader, a job that starts with the
-// result files of job arrays. The file is a CSV table of the jobs in those arrays. It returns "" if
-// reader uses no array's results.
+// membersTable returns the CSV file (wire.MembersFile) that a job receives if it uses the results
+// of job arrays as input. reader is that job, and the file lists the jobs in those arrays. It
+// returns "" if reader uses no array's results.
 func (v *view) membersTable(reader *model.Job) string {
 	arrays := slices.DeleteFunc(slices.Clone(reader.From), func(d model.Dependency) bool { return !d.Array })
 	if len(arrays) == 0 {
@@ -127,8 +128,9 @@ func (v *view) axisNames(arrays []model.Dependency) (names []string) {
 	return names
 }
 
-// membersCSV formats one row per job in the arrays, with a column for each varied parameter in
-// names. It returns an incomplete table once the text exceeds maxMembersTable.
+// membersCSV formats a CSV table of the jobs in arrays whose results the job reader uses as input.
+// It has one extra column for each array parameter in names. It stops early, and returns an
+// incomplete table, once the text exceeds maxMembersTable.
 func (v *view) membersCSV(reader *model.Job, arrays []model.Dependency, names []string) string {
 	var text strings.Builder
 	w, row := csv.NewWriter(&text), slices.Clone(memberColumns)
@@ -194,9 +196,10 @@ func (v *view) jobWithResults(r *http.Request, who Identity) (*model.Job, error)
 	return source, nil
 }
 
-// mayReadBundle reports whether the caller may download id, a stored version of the result files of
-// the job source. The latest version is always allowed. A host may download an older one only if
-// reader, the job that it runs, starts with those files.
+// mayReadBundle reports whether the caller may download the bundle with the given id, one stored
+// version of the result files that the job source produced. The latest version is always allowed,
+// and the owner may download any version that is still recorded. A host may download another
+// version only if the job that it runs, reader, uses that version as input.
 func (v *view) mayReadBundle(who Identity, reader, source *model.Job, id string) bool {
 	if storedID(source) == id {
 		return true
@@ -217,8 +220,9 @@ func storedID(j *model.Job) string {
 	return j.Work.Stored.Bundle.ID
 }
 
-// findEvicted fills body.Evicted with the result files of earlier jobs that the submitted jobs
-// need, but that the controllers no longer store, so that the hosts upload them again.
+// findEvicted handles submitted jobs that use earlier jobs' results as input. It sets body.Evicted
+// to the IDs of any such results that the controllers no longer store, so that the hosts that
+// produced them upload them again.
 func (s *server) findEvicted(ctx context.Context, who Identity, body *command.JobEnqueue) error {
 	bundles, ok := s.backend.(ResultsBackend)
 	specs := slices.Clip(body.Jobs)
@@ -244,9 +248,9 @@ func (s *server) findEvicted(ctx context.Context, who Identity, body *command.Jo
 	return nil
 }
 
-// storedSources returns the IDs of the stored results of the finished jobs that specs depend on,
-// grouped by owner. It skips other users' jobs, because the state machine rejects such
-// dependencies.
+// storedSources returns the bundle IDs of the stored results that the jobs in specs use as input,
+// grouped by owner. It considers only the results of finished jobs. It skips other users' jobs,
+// because the state machine rejects a submission that uses their results.
 func (v *view) storedSources(who Identity, specs []model.JobSpec) map[string][]bundle.Sum {
 	ids, seen := map[string][]bundle.Sum{}, map[uint64]bool{}
 	for i := range specs {

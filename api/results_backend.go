@@ -9,11 +9,11 @@ import (
 	"rcd/wire"
 )
 
-// A BundleBackend error wraps one of these errors, or bundle.ErrInvalid for a malformed manifest or
-// object. Such errors can be shown to the user as they are. Callers should retry after any other
-// error.
+// Errors from BundleBackend, the controllers' store for uploaded files. An error that wraps one of
+// these, or bundle.ErrInvalid for malformed data, can be shown to the user as it is. Callers should
+// retry after any other error.
 var (
-	// ErrBundleTooLarge means that a bundle exceeds the configured size limit.
+	// ErrBundleTooLarge means that the uploaded files exceed the configured size limit.
 	ErrBundleTooLarge = errors.New("the files are too large")
 	// ErrBundleShare means that an upload would exceed its owner's share of the controllers'
 	// storage.
@@ -22,7 +22,8 @@ var (
 	ErrBundleNoRoom = errors.New("the controllers have no room for the files")
 	// ErrBundleMissing means that a bundle is not stored, so the client must restart the upload.
 	ErrBundleMissing = errors.New("the files are not stored on the controllers")
-	// ErrBundleLost means that every controller has confirmed that it lacks an object.
+	// ErrBundleLost means that a piece of a stored file is permanently lost: every controller has
+	// confirmed that it does not have the piece.
 	ErrBundleLost = errors.New("no controller has the files of the job")
 	// ErrNotInBundle means that a requested object (a piece of file data) is not listed in the
 	// bundle's manifest.
@@ -39,7 +40,8 @@ type BundleBackend interface {
 	// objects that the client must send. The bundle ID is the manifest's checksum.
 	BeginBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, err error)
 
-	// PutBundleObject verifies and stores one object. Call BeginBundle first.
+	// PutBundleObject stores one piece of file data for the upload id, after verifying it against
+	// the checksum sum. Call BeginBundle first.
 	PutBundleObject(ctx context.Context, owner string, id, sum bundle.Sum, object []byte) error
 
 	// StoreBundle tells the other voting controllers to fetch the uploaded files. It returns once a
@@ -50,8 +52,9 @@ type BundleBackend interface {
 	// controllers retain it for a few minutes, so that the caller can submit the job that uses it.
 	ConfirmBundle(ctx context.Context, owner string, id bundle.Sum) (bytes int64, err error)
 
-	// BundleObject returns a verified object, fetching it from another controller if necessary. To
-	// read the manifest, pass id as sum.
+	// BundleObject returns the piece of bundle id that has the checksum sum, fetching it from
+	// another controller if necessary, and verifies it. To read the bundle's manifest, pass id as
+	// sum.
 	BundleObject(ctx context.Context, owner string, id, sum bundle.Sum) ([]byte, error)
 }
 
@@ -59,8 +62,8 @@ type BundleBackend interface {
 type ResultsBackend interface {
 	BundleBackend
 
-	// MissingBundles returns the IDs of which no controller has a complete copy. Only the leader
-	// calls it.
+	// MissingBundles returns those of ids for which no controller has a complete copy of the files.
+	// Only the leader calls it.
 	MissingBundles(ctx context.Context, owner string, ids []bundle.Sum) ([]bundle.Sum, error)
 }
 
@@ -74,9 +77,9 @@ type LastCopyBackend interface {
 	// that loss in the cluster state.
 	BeginNeededBundle(ctx context.Context, owner string, manifest []byte) (missing []bundle.Sum, err error)
 
-	// CheckBundle returns nil if a quorum has the bundle's files on disk. Before those
-	// controllers delete the files to free space, they reread the cluster state, so they notice a
-	// job that has come to need the files since this call.
+	// CheckBundle returns nil if a quorum of controllers has the bundle's files on disk. It also
+	// makes those controllers reread the cluster state before they delete the files to free space,
+	// so that they notice if the files have since become necessary.
 	CheckBundle(ctx context.Context, owner string, id bundle.Sum) error
 }
 
@@ -86,24 +89,25 @@ type SpareBackend interface {
 	BundleBackend
 
 	// BeginSpareBundle starts an upload like BeginBundle, but frees space only by deleting results
-	// that a newer version has replaced. leave is the number of bytes that must remain free for
-	// results in the owner's storage share.
+	// that a newer version has replaced. After the upload, at least leave bytes of the owner's
+	// storage allowance must remain free for later results.
 	BeginSpareBundle(ctx context.Context, owner string, manifest []byte, leave int64) (missing []bundle.Sum, err error)
 }
 
 // OfferBackend is a BundleBackend that caches file data, so that a later job submission need not
 // upload it. Only the leader calls its method.
 type OfferBackend interface {
-	// Offers returns a backend for cache uploads. They never displace stored results, and can be
-	// deleted at any time to free space.
+	// Offers returns a BundleBackend whose uploads go into the cache. Cached files never displace
+	// stored results, and can be deleted at any time to free space.
 	Offers() BundleBackend
 }
 
 // PurgeBackend is a BundleBackend that deletes bundles on request. Only the leader calls its method.
 type PurgeBackend interface {
-	// Purge deletes an owner's stored files on all controllers, including earlier saves and cached
-	// uploads. It skips bundles that are in use, or that a job or service in users refers to. The
-	// result describes only the bundles in ids.
+	// Purge deletes all of an owner's stored files from all controllers, including those from
+	// earlier runs of rc save and cached uploads. It skips bundles that are in use, or that a job
+	// or service listed in users refers to. ids are the bundles of the job being purged, and the
+	// result says what remains of them.
 	Purge(ctx context.Context, owner string, ids []string, users []fsm.BundleUser) wire.Purge
 }
 

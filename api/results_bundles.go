@@ -27,8 +27,9 @@ const (
 	// memory. Uploads have a separate limit so that they never delay job submissions.
 	maxUploads = 128
 
-	// objectDeadline is the timeout for transferring each chunk of an object. It is generous
-	// because a client may send several objects concurrently over a slow link.
+	// objectDeadline is how long each chunk may take when a piece of file data is uploaded or
+	// downloaded. It is generous because a client may send several pieces concurrently over a slow
+	// link.
 	objectDeadline = 2 * time.Minute
 )
 
@@ -64,7 +65,8 @@ func (s *server) bundleRoutes() []route {
 	}
 }
 
-// uploadStep describes one request in an upload. id and sum are zero if the URL path omits them.
+// uploadStep holds the arguments of one HTTP request in a file upload. id identifies the whole
+// upload, and sum one piece of it. Each is zero if the URL path omits it.
 type uploadStep struct {
 	owner   string
 	id, sum bundle.Sum
@@ -85,8 +87,9 @@ func ownUpload(_ context.Context, r *http.Request, who Identity) (string, error)
 	return model.OwnerKey(who.Scope, submitter), nil
 }
 
-// upload returns a handler that runs one upload step on the leader. Steps are idempotent, so they
-// need no request ID.
+// upload returns a handler for one request of a file upload (begin, send a piece, or finish). On
+// the leader, it authorizes the request with ownerOf and then calls execute. These requests are
+// idempotent, so they need no idempotency key.
 func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, BundleBackend, uploadStep) (any, error)) handler {
 	return within(s.uploads, func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		body, err := readObject(w, r)
@@ -126,7 +129,8 @@ func (s *server) upload(ownerOf uploadOwner, execute func(context.Context, Bundl
 			return s.writeForwarded(w, r, c, try)
 		}
 		rep, err := s.retry(w, r, c, try)
-		// An unknown outcome is harmless here, because the client can safely repeat the step.
+		// Even if the leader may have executed the request, tell the client to retry, because
+		// upload requests are idempotent.
 		if errors.Is(err, error(errOutcomeUnknown)) {
 			return refuse(wire.CodeNotReady, "the leader failed during the upload; send the request again")
 		}
@@ -225,7 +229,8 @@ func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 	if !ok {
 		return nil, errBundleUnsupported
 	}
-	// The feature level never decreases, so try the local state before a consistent read.
+	// A feature is never disabled once it is enabled, so possibly stale local state is enough to
+	// confirm support. Make a consistent read only if the local state says no.
 	for _, stale := range []bool{true, false} {
 		v, err := s.viewOnce(ctx, ReadOptions{Stale: stale})
 		if err != nil {
@@ -241,8 +246,8 @@ func (s *server) usableBundles(ctx context.Context) (BundleBackend, error) {
 	return nil, errBundleUnsupported
 }
 
-// bundleError converts a BundleBackend error to an API error. It never reports an unknown outcome,
-// because no job is submitted after such an error.
+// bundleError converts a BundleBackend error to an API error. It never returns errOutcomeUnknown
+// ("the request may have taken effect"), because no job is submitted after a storage error.
 func bundleError(err error) error {
 	code := wire.CodeNotReady
 	switch {
@@ -266,9 +271,9 @@ func bundleError(err error) error {
 	return refuse(code, "%v", err)
 }
 
-// confirmBundles verifies that a quorum has each job's uploaded project (its bundle) on disk under
-// the job's owner, and fills in the sizes. A retry of an accepted request always passes, because it
-// creates no job.
+// confirmBundles verifies, before jobs are submitted, that a quorum of controllers stores each
+// job's uploaded project files (spec.Bundle) for the job's owner, and sets spec.Bundle.Bytes. It
+// skips the check if one of requests was already accepted, because such a retry creates no job.
 func (s *server) confirmBundles(ctx context.Context, c *call, specs []model.JobSpec, requests ...command.Request) error {
 	if !slices.ContainsFunc(specs, func(spec model.JobSpec) bool { return spec.Bundle != nil }) {
 		return nil
@@ -285,8 +290,8 @@ func (s *server) confirmBundles(ctx context.Context, c *call, specs []model.JobS
 		return err
 	}
 	refused := confirmEach(ctx, bundles, c.who, specs)
-	// Check again with a consistent read: a new leader may not have applied the original request
-	// yet.
+	// Before failing, use a consistent read to check again whether this is a retry. A new leader
+	// may not have applied the original request yet.
 	if refused != nil {
 		if known, err := repeated(ReadOptions{}); known || (err != nil && ctx.Err() == nil) {
 			return err
@@ -300,7 +305,7 @@ func confirmEach(ctx context.Context, bundles BundleBackend, who Identity, specs
 	sizes := map[key]int64{}
 	for i := range specs {
 		spec := &specs[i]
-		if spec.Bundle == nil || spec.ValidateOptions() != nil { // the lease table rejects the request
+		if spec.Bundle == nil || spec.ValidateOptions() != nil { // the state machine will reject invalid options
 			continue
 		}
 		k := key{spec.Submitter, spec.Bundle.ID}
@@ -318,9 +323,10 @@ func confirmEach(ctx context.Context, bundles BundleBackend, who Identity, specs
 	return nil
 }
 
-// withoutBundle normalizes a request for comparison with a retry, and reports whether it had a
-// bundle (an uploaded project). The bundle must be ignored: a fresh checkout of the same files has
-// a different bundle ID, and clients send Files instead to an older cluster.
+// withoutBundle normalizes a submission so that it can be compared with a retry, and reports
+// whether it referred to uploaded project files (in.Bundle). That reference must not affect the
+// comparison: a fresh checkout of the same files has a different bundle ID, and on an older cluster
+// the client sets in.Files instead.
 func withoutBundle(in wire.SubmitRequest) (_ wire.SubmitRequest, had bool) {
 	if had = in.Bundle != nil; had {
 		in.Bundle, in.Files = nil, true
@@ -342,8 +348,9 @@ func (s *server) bundleObject(w http.ResponseWriter, r *http.Request, who Identi
 	return s.sendObject(w, r, job, job.Bundle.ID, sum)
 }
 
-// allowedRead runs the authorization check allow and returns its job. It tries the local state
-// first, so that hosts can download files even when there is no leader.
+// allowedRead calls allow to authorize a download, and returns the job that allow returns. It tries
+// this controller's possibly stale state first, so that hosts can download files even when there is
+// no leader. If that fails, it tries again with a consistent read.
 func (s *server) allowedRead(r *http.Request, allow func(*view) (*model.Job, error)) (*model.Job, error) {
 	if v, err := s.viewOnce(r.Context(), ReadOptions{Stale: true}); err == nil {
 		if job, err := allow(v); err == nil {

@@ -34,7 +34,7 @@ type shelf struct {
 	mu      sync.Mutex // guards the fields below
 	objects map[string][]byte
 	err     error         // if not nil, every call returns it
-	behind  bool          // simulates that no other controller has fetched anything
+	behind  bool          // simulates uploads that have not reached a quorum
 	blocked chan struct{} // if not nil, object uploads block on this channel
 }
 
@@ -44,8 +44,8 @@ func (s *shelf) set(change func()) {
 	change()
 }
 
-// use stores put unless it is nil, and then returns the owner's object with the given sum. It
-// returns the error absent if there is no such object.
+// use accesses the fake file store. It stores put under owner and sum unless put is nil, and then
+// returns the data stored there. If there is none, it returns the error given in absent.
 func (n *node) use(owner string, sum bundle.Sum, put []byte, absent error) ([]byte, error) {
 	s := &n.cluster.shelf
 	s.mu.Lock()
@@ -122,7 +122,7 @@ func (c *cluster) allowBundles() {
 	c.register()
 }
 
-// step sends a step of an upload that must succeed.
+// step sends one request of a file upload, and fails the test unless the request succeeds.
 func (n *node) step(method, path, token, submitter, body string) (state wire.BundleState) {
 	n.cluster.t.Helper()
 	resp, raw := n.do(method, path+"?submitter="+submitter, token, body)
@@ -132,8 +132,8 @@ func (n *node) step(method, path, token, submitter, body string) (state wire.Bun
 	return state
 }
 
-// withBundle runs a test through a follower, after the user ann@box has uploaded the sample project
-// with clientToken.
+// withBundle runs f after the user ann@box has uploaded the sample project with clientToken. f's
+// argument n is a follower, so requests are forwarded to the leader.
 func withBundle(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.allowBundles()
@@ -142,8 +142,9 @@ func withBundle(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	})
 }
 
-// bundleRefusal sends a route's sample request, or submits a job with the sample project. It checks
-// that the request fails with the given status and code, and leaves the cluster state unchanged.
+// bundleRefusal sends a valid request to the route with the given pattern; on routes that submit
+// jobs, the job uses the sample project. It checks that the request fails with the given status and
+// code, and leaves the cluster state unchanged.
 func (n *node) bundleRefusal(pattern string, status int, code string) {
 	t := n.cluster.t
 	t.Helper()
@@ -201,7 +202,9 @@ func TestAJobIsAcceptedWhenAMajorityHasItsBundle(t *testing.T) {
 func TestARepeatedSubmitReturnsItsJobWithoutTheBundle(t *testing.T) {
 	withBundle(t, func(t *testing.T, c *cluster, n *node) {
 		submits := map[string]string{"/v1/jobs": submitBundle, "/v1/jobs:batch": `{"jobs":[` + submitBundle + `]}`}
-		for _, id := range []string{sampleID, strings.Repeat("0", 64)} { // the second ID is from another checkout, and is not stored
+		// The retry must return the original job even if it names project files that are not
+		// stored, as it would from a fresh checkout.
+		for _, id := range []string{sampleID, strings.Repeat("0", 64)} {
 			for path, body := range submits {
 				if resp, raw := n.do("POST", path, clientToken, strings.Replace(body, sampleID, id, 1), "Idempotency-Key", path); resp.StatusCode != 201 || !strings.Contains(raw, sampleID) {
 					t.Errorf("%s: %d %s", path, resp.StatusCode, raw)
@@ -246,7 +249,7 @@ func TestAHostReadsABundleOnlyWhileItHasTheJob(t *testing.T) {
 			}
 		}
 		want("j-1", 200, "rc_box", workerToken, clientToken)
-		want("j-2", 403, "rc_box", workerToken) // queued
+		want("j-2", 403, "rc_box", workerToken) // hosts may not read the files of a job that is still queued
 		c.finish(1, model.EndExited, 0, "")
 		want("j-1", 403, "rc_box", workerToken)
 		want("j-1", 200, clientToken)

@@ -25,14 +25,16 @@ func (s *server) deleteResultsRoutes() []route {
 	}}
 }
 
-// recordWithin is the timeout for committing a deletion's audit entry.
+// recordWithin is how long an action, such as a deletion, waits for its audit log entry to commit.
 const recordWithin = 2 * time.Second
 
-// deleteResults tells a finished job's hosts to delete its directories. Unless the request is a
-// purge, which also deletes the controllers' copies, it needs neither a Raft log entry nor a helper
-// job on the host, because both can fail on a full disk. As with any deletion on a host, the
-// cluster state is updated only when the host reports that it is giving up the results or another
-// job needs them.
+// deleteResults tells a finished job's hosts to delete the job's directories. With in.Purge, it
+// also deletes the controllers' copies of the files.
+//
+// Without in.Purge, it must work when a disk is full, so it depends neither on committing a Raft
+// log entry nor on running a helper job on the host. The cluster state therefore learns of the
+// deletion only later, as for any deletion on a host: when the host asks to release its copy of the
+// results, or when another job needs them.
 func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResultsRequest) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {
@@ -48,8 +50,8 @@ func (s *server) deleteResults(ctx context.Context, c *call, in wire.DeleteResul
 	if !owns && c.who.Role != model.RoleAdmin {
 		return nil, refuse(string(command.NotJobOwner), "job %s belongs to %s; only its owner, with the same token, or an administrator can delete its results", job.ID(), job.Submitter)
 	}
-	// A multi-node job has one rank per host, and rank 0 stands for all of them. A purge always
-	// covers all ranks.
+	// A multi-node job consists of one job (rank) per host. Naming rank 0 deletes the files of all
+	// ranks, and so does a purge. Naming any other rank deletes only that rank's files.
 	ranks := []*model.Job{job}
 	if job.Rank == 0 || in.Purge {
 		ranks = v.Ranks(job)
@@ -110,8 +112,8 @@ func (s *server) recordDeletion(ctx context.Context, v *view, c *call, b *comman
 	return err
 }
 
-// purge deletes a job's files from the controllers. It records the purge in the lease table first,
-// because otherwise the controllers would restore the files from each other.
+// purge deletes a job's files from the controllers' disks. It first records the deletion in the
+// replicated state, because otherwise the controllers would restore the files from each other.
 func (s *server) purge(ctx context.Context, c *call, ranks []*model.Job, by string) (*wire.Purge, error) {
 	job := ranks[0]
 	bundles, ok := s.backend.(PurgeBackend)
@@ -152,8 +154,9 @@ func checkDeletable(ranks []*model.Job) error {
 	return nil
 }
 
-// ranksByHost takes a job's ranks (its per-host parts), and maps each registered host that may hold
-// a directory of theirs, even from an earlier attempt, to one such rank.
+// ranksByHost finds the registered hosts that may have a directory of a job, even from an earlier
+// attempt. ranks is the job itself or, for a multi-node job, one job per host. The result maps each
+// host to one of the ranks that ran there.
 func (v *view) ranksByHost(ranks []*model.Job) map[string]*model.Job {
 	rankOn := map[string]*model.Job{}
 	for _, j := range ranks {

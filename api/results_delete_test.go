@@ -49,7 +49,8 @@ func TestADeletionIsAuditedOnceForEachCaller(t *testing.T) {
 		const path = "/v1/jobs/j-1/results/delete"
 		n.submit(submitResults)
 		c.runMember(1, "", 0)
-		n.wants(200, "POST", path, adminToken, `{"submitter":"early"}`) // not audited: the feature level is too low
+		// This deletion must not be audited, because the cluster has not enabled that feature yet.
+		n.wants(200, "POST", path, adminToken, `{"submitter":"early"}`)
 		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelResultsDelete})
 		c.must(&command.FeatureRaise{Level: command.LevelResultsDelete})
 		for range 2 {
@@ -76,12 +77,15 @@ func TestOnlyResultsOfAJobThatHasNotSucceededCountAsProtected(t *testing.T) {
 				c.runMember(job+1, "", code)
 			}
 			wantSame(t, fetchAs[wire.HostResults](n, viewerToken, "GET", "/v1/jobs/j-3/results/size", "").Protected, want)
-			wantSame(t, fetchAs[wire.HostResults](n, viewerToken, "GET", "/v1/jobs/j-1/results/size", "").Protected, nil) // it expires earlier
+			// j-1's host keeps its results for less than model.ProtectedFor, so none count as
+			// protected.
+			wantSame(t, fetchAs[wire.HostResults](n, viewerToken, "GET", "/v1/jobs/j-1/results/size", "").Protected, nil)
 		})
 	}
 }
 
-// protectedSize is the result size that the simulated agent reports for job 3.
+// protectedSize is what the simulated agent reports for j-3's results. It includes files that are
+// protected from early deletion.
 var protectedSize = wire.HostResults{
 	State: wire.ResultsCounted, Files: 1, KeptMS: model.DefaultKeepResults.Milliseconds(), Protected: &wire.ProtectedResults{Files: 3, Bytes: 2500},
 }

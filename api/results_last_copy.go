@@ -18,10 +18,10 @@ func (s *server) releaseRoutes() []route {
 	}}
 }
 
-// releaseResults permits a host to delete its copy of a job's results, because the controllers
-// store them too. It checks the controllers' copies before recording the permission, to avoid a
-// false record, and again afterward, because until the record exists a controller can delete them
-// to free space.
+// releaseResults handles a host's request to delete its copy of a job's results, which leaves the
+// controllers with the only copy. It verifies twice that the controllers have the files. The first
+// check keeps a false record out of the cluster state. The second follows the record, because until
+// the record exists, a controller may delete the files to free space.
 func (s *server) releaseResults(ctx context.Context, c *call, in wire.ResultsRelease) (any, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{})
 	if err != nil {

@@ -29,8 +29,9 @@ func (c *cluster) allowLastCopies() {
 	c.must(&command.FeatureRaise{Level: command.LevelServed})
 }
 
-// wantRelease prepares for host box to ask whether it may delete j-3's results: it runs the job,
-// stores its results, and enables the feature that lets the controllers keep the only copy.
+// wantRelease sets up a cluster in which the host box may ask to delete its copy of j-3's results.
+// It runs the job, stores its results on the controllers, and enables the feature that lets the
+// controllers keep the only copy.
 func (c *cluster) wantRelease(owner string) {
 	c.t.Helper()
 	c.wantUpload(owner)

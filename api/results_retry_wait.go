@@ -15,9 +15,9 @@ func (v *view) retryTime(w fsm.RetryWait) time.Time {
 	return wireTime(v.NowMS() + w.EndUptimeMS - v.UptimeMS())
 }
 
-// lastRetryWait returns a job's wait for an unreachable host, which delays its retry. If a
-// multi-node job waits for several hosts, it returns the wait that ends last. ok is false if the
-// job is not waiting.
+// lastRetryWait reports whether a job's retry is being delayed in case its unreachable host comes
+// back, and returns the details of that delay. If a multi-node job waits for several hosts, it
+// returns the delay that ends last.
 func (v *view) lastRetryWait(job *model.Job) (last fsm.RetryWait, ok bool) {
 	for _, w := range v.RetryWaits(job) {
 		if !ok || w.EndUptimeMS > last.EndUptimeMS {
@@ -67,8 +67,8 @@ func (v *view) retryWaitText(job *model.Job) string {
 	return "; it " + text
 }
 
-// retryWaitProblems reports one problem per job that is waiting for an unreachable host. Jobs after
-// the first maxNamed are combined into a single problem.
+// retryWaitProblems returns an rc status problem for each job whose retry is delayed by an
+// unreachable host. Jobs after the first maxNamed are combined into a single problem.
 func (v *view) retryWaitProblems() (out []wire.Problem) {
 	var others []string
 	seen := map[uint64]bool{}

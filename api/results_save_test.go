@@ -11,7 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// BeginSpareBundle simulates controllers that have room for the manifest of firstResults only.
+// BeginSpareBundle simulates controllers that are almost full: they accept a best-effort upload
+// only if it is the test data firstResults.
 func (n *node) BeginSpareBundle(ctx context.Context, owner string, manifest []byte, _ int64) ([]bundle.Sum, error) {
 	if string(manifest) != firstResults {
 		return nil, ErrBundleShare

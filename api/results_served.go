@@ -47,8 +47,9 @@ func (s *server) served(w http.ResponseWriter, r *http.Request, who Identity) er
 	return s.frames(w, r, who, s.parseServed)
 }
 
-// parseServed parses and authorizes a request for another host's results. The source host and
-// directory come from the lease table, so the caller cannot choose them.
+// parseServed parses and authorizes a host's request to download an earlier job's results from
+// another host. The sending host and its directory are looked up in the cluster state, so the
+// caller cannot choose them.
 func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 	q := queryOf(r)
 	read := &wire.ServedRead{
@@ -73,8 +74,9 @@ func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 		return output{}, refuse(wire.CodeForbidden, "only the host of job %s can fetch these files, before the job runs; use rc cp", job.ID())
 	}
 	layers := v.Layers(job)
-	// As with stored results, the host may list all file names even if its job uses only some
-	// paths, so that it can find the closest match for a path.
+	// A request without a version asks only for the list of file names. Allow it to list all names
+	// even if the job uses only some paths, so that the host can suggest the closest match for a
+	// mistyped path. The same applies to results that the controllers store.
 	if read.Version == "" && len(read.Only) == 0 {
 		for i := range layers {
 			layers[i].Only = nil
@@ -85,14 +87,15 @@ func (s *server) parseServed(r *http.Request, who Identity) (output, error) {
 		return output{}, refuse(wire.CodeResultsChanged, "no host serves these files to job %s; list its layers again", job.ID())
 	}
 	read.Owner = job.OwnerKey()
-	// Only the receiving host needs Attempt, and a source host running 0.6.0 rejects the field.
+	// Clear Attempt before the request goes to the sending host, which does not need it and, in
+	// version 0.6.0, rejects the field.
 	read.Part.Attempt = 0
 	return output{job: job, index: v.Index(), served: read, query: r.URL.Query()}, nil
 }
 
-// servedPart finds wanted among the earlier results that a job starts with (layers), provided that
-// a host can send those files directly. It considers only layers that are restricted to exactly the
-// paths in only.
+// servedPart looks for wanted in layers, the earlier jobs' results that a job uses as input. It
+// matches only files that another host sends directly, not those stored on the controllers, and
+// only layers whose path filter equals only.
 func servedPart(layers []model.Layer, wanted model.LayerPart, only []string) (model.LayerPart, bool) {
 	for _, l := range layers {
 		if !slices.Equal(l.Only, only) {
@@ -107,8 +110,8 @@ func servedPart(layers []model.Layer, wanted model.LayerPart, only []string) (mo
 	return model.LayerPart{}, false
 }
 
-// openServed connects to the host that serves the results. Like openAttach, it returns a function
-// that relays the stream to the caller's connection.
+// openServed connects to the host that has the requested result files. Like openAttach, it returns
+// a function that relays that host's stream to the caller's connection.
 func (s *server) openServed(ctx context.Context, want output) (func(net.Conn), error) {
 	there := *want.job
 	there.Host = want.served.Part.Host
@@ -130,11 +133,11 @@ func (s *server) openServed(ctx context.Context, want output) (func(net.Conn), e
 	return func(conn net.Conn) { splice(ctx, conn, far) }, nil
 }
 
-// notServed returns a stream handler that reports why the source host cannot serve results, in the
-// format that the host itself would use.
+// notServed returns a stream handler that tells the receiving host why the other host cannot send
+// the result files. It uses the error format that the sending host itself would use.
 func notServed(cause model.Unsaved) func(net.Conn) {
 	return func(conn net.Conn) {
-		_ = relay.Refuse(conn, wire.StreamError{Code: cause.String(), Message: cause.Text()}) // the reader may be gone
+		_ = relay.Refuse(conn, wire.StreamError{Code: cause.String(), Message: cause.Text()}) // the peer may be gone
 	}
 }
 

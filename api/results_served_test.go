@@ -44,7 +44,7 @@ func TestAFollowerPassesOnServedResultsUntilTheJobRuns(t *testing.T) {
 		if part.Attempt == 0 {
 			t.Error("the reader does not learn the attempt")
 		}
-		part.Attempt = 0 // the source host may run 0.6.0, which rejects the field
+		part.Attempt = 0 // the controller must clear this field, because a sending host on 0.6.0 rejects it
 		upgrade := []string{"Connection", "Upgrade", "Upgrade", relay.UpgradeProtocol}
 		wantStream := func(text string, headers ...string) {
 			t.Helper()
@@ -85,8 +85,9 @@ func TestAFollowerPassesOnServedResultsUntilTheJobRuns(t *testing.T) {
 
 var sampleFetch = wire.Fetch{From: "far", Bytes: 1, Total: 2}
 
-// serveFetch simulates a host. It responds to a progress request with sampleFetch, and to a request
-// for a part with an error that echoes the request.
+// serveFetch simulates a host in a host-to-host transfer of results. It answers a progress request
+// with sampleFetch. It answers a request for files with an error that echoes the request, so that
+// the test can check what the host received.
 func serveFetch(conn net.Conn, open wire.StreamOpen) {
 	if open.Fetch {
 		_ = wire.WriteFrame(conn, wire.FetchFrame(sampleFetch))

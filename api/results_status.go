@@ -14,9 +14,9 @@ import (
 	"rcd/wire"
 )
 
-// drainOf returns the progress of a host's drain (its preparation for maintenance), including its
-// pending result uploads, or nil if it is not being drained. Uploads on an unreachable host are
-// listed as unsaved, not as in progress.
+// drainOf returns the progress of a host's drain (its preparation for maintenance), or nil if the
+// host is not being drained. The progress lists the jobs whose results the host has yet to upload.
+// If the host is unreachable, they are listed under Unsaved rather than Uploading.
 func (v *view) drainOf(host string, drain *model.Drain) *wire.Drain {
 	out := wireDrain(drain)
 	if out == nil {
@@ -110,8 +110,8 @@ func (v *view) unstoredResults(r *http.Request, _ Identity) (any, error) {
 	return out, nil
 }
 
-// unstoredOf describes the files from a job's last attempt that may exist only on its host. ok is
-// false if there are none.
+// unstoredOf describes the files from a job's last attempt that the controllers do not store, and
+// that may therefore exist only on the job's host. ok is false if there are none.
 func unstoredOf(j *model.Job) (out wire.UnstoredResults, ok bool) {
 	w := j.Work
 	if w.Run.EndedAtMS == 0 || j.NoResults {
@@ -120,7 +120,8 @@ func unstoredOf(j *model.Job) (out wire.UnstoredResults, ok bool) {
 	paths := !w.Current() && w.Unsaved != model.UnsavedDeleted && w.Unsaved != model.UnsavedEvicted
 	stillNeeded := !j.State.Terminal() || (w.Read && paths)
 	out = wire.UnstoredResults{JobID: j.ID(), Submitter: j.Submitter, OnlyRest: !paths, Needed: stillNeeded}
-	// The sizes may date from an earlier rc save.
+	// If no upload has failed, or the failure is permanent, w.Sizes may date from an earlier rc
+	// save, so report no size.
 	maybeStale := paths && (w.Unsaved == 0 || w.Unsaved.Final())
 	if w.Sizes == nil || maybeStale {
 		return out, paths

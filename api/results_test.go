@@ -29,7 +29,9 @@ const (
 	storeResultsRoute = "POST /v1/jobs/{id}/uploads/{bundle}/store"
 	reportRoute       = "POST /v1/jobs/{id}/results"
 
-	// submitResults is a job on box:gpu1. Only the owner may see its result path, "planted".
+	// submitResults is a request body that submits a job on box:gpu1 with the result path
+	// "planted". Tests search responses for that word, because only the job's owner may see the
+	// path.
 	submitResults = `{"submitter":"ann@box","device_id":"box:gpu1","command":["train"],"results":["planted"]}`
 )
 
@@ -64,7 +66,8 @@ func (c *cluster) allowResults() {
 	c.register()
 }
 
-// withResults runs a test through a follower, with the token rc_box of the host.
+// withResults runs f in a cluster that stores job results. f's argument n is a follower, and the
+// token "rc_box" authenticates the agent of the host box.
 func withResults(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.allowResults()
@@ -73,8 +76,10 @@ func withResults(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	})
 }
 
-// wantUpload finishes j-1 and runs j-3 in its place, so that the cluster expects host box to upload
-// j-3's results. j-2 must already have been assigned a device, so that j-3 gets lease number 3.
+// wantUpload finishes j-1, and then runs j-3 to completion on the freed GPU, so that the cluster
+// expects the host box to upload j-3's results. owner is the token that submits j-3. j-2 must
+// already have been assigned a device, so that j-3's lease (its allocation of the GPU) has the
+// number 3.
 func (c *cluster) wantUpload(owner string) {
 	c.t.Helper()
 	c.allowResults()
@@ -105,7 +110,8 @@ func (n *node) storeResults(job uint64, request uint32, manifest string) {
 	n.report(job, request, `"bundle":{"id":"`+state.ID+`","files":1,"bytes":999}`)
 }
 
-// produce runs a job of ann@box to its end, and stores its results.
+// produce submits a job as the user ann@box, runs it to completion, and stores manifest as the list
+// of its result files.
 func (n *node) produce(manifest string) {
 	n.cluster.t.Helper()
 	job, _ := model.ParseJobID(n.submit(submitResults).ID)
@@ -134,7 +140,7 @@ func (n *node) refuses(code command.Code, method, path, token, body string) stri
 	return got.Message
 }
 
-// work returns the state of the results of a job as all users see it.
+// work returns the state of a job's result files, as a read-only user who is not the owner sees it.
 func (n *node) work(id string) wire.Work {
 	n.cluster.t.Helper()
 	return *fetchAs[wire.JobView](n, viewerToken, "GET", "/v1/jobs/"+id, "").Job.Work
@@ -254,7 +260,8 @@ func TestOnlyTheOwnerSeesNamesAndContents(t *testing.T) {
 			}
 		}
 
-		// Another user knows the ID of these stored results, and has a job.
+		// Knowing the ID of ann's stored results must not let another user read them, whether as
+		// the input of a new job or by downloading them on behalf of the user's own job.
 		asFiles := submitAfter(`"bundle":{"id":"` + idOf(firstResults) + `"}`)
 		for _, token := range []string{otherToken, "rc_named", adminToken} {
 			n.refuses(wire.CodeBundleMissing, "POST", "/v1/jobs", token, asFiles)
@@ -346,8 +353,8 @@ func TestAgainWaitsForItsSourcesAsBefore(t *testing.T) {
 	})
 }
 
-// membersOf returns the rows of the CSV file that an assigned job receives, which lists the array
-// jobs whose results it starts with.
+// membersOf returns the parsed CSV file that the host of job id receives when the job uses a job
+// array's results as input. The file has one row for each job in the array.
 func (n *node) membersOf(id string) [][]string {
 	t := n.cluster.t
 	t.Helper()

@@ -107,8 +107,9 @@ func (s *server) awaitSave(w http.ResponseWriter, r *http.Request, who Identity)
 	}
 }
 
-// saved returns the results stored by the numbered save request. It returns nil while the save is
-// in progress, and an error if the save failed.
+// saved returns the results that one run of rc save stored. request is the number that the POST
+// returned for that run. It returns nil while the save is in progress, and an error if the save
+// failed.
 func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error) {
 	switch w := j.WorkState(); {
 	case request > w.Requested:
@@ -125,7 +126,7 @@ func saved(j *model.Job, request uint32) (stored *wire.StoredResults, err error)
 	return stored, err
 }
 
-// addRestOfSave accounts for the files that a job wrote outside its declared result paths. It adds
+// addRestOfSave updates stored for the files that a job wrote outside its --results paths. It adds
 // them to the totals if the last rc save stored them, and otherwise reports them as unsaved.
 func addRestOfSave(stored *wire.StoredResults, w *model.Work) {
 	rest := w.SavedRest()
@@ -157,7 +158,8 @@ func saveAdvice(cause model.Unsaved) string {
 // and report.Host. The caller must be the host that ran the attempt, and the cluster must be
 // waiting for this upload or have recorded it already. Administrators are not exempt.
 func (s *server) wantedUpload(ctx context.Context, who Identity, id string, report *command.ResultsReport) (job *model.Job, err error) {
-	// Try the local state first: each object is a request, and a consistent read for each is slow.
+	// Try this controller's possibly stale state first. Every piece of file data is a separate
+	// request, and a consistent read for each would be slow.
 	for _, stale := range []bool{true, false} {
 		var v *view
 		if v, err = s.viewOnce(ctx, ReadOptions{Stale: stale}); err != nil {
@@ -204,7 +206,8 @@ func hasFailureOf(w *model.Work, report *command.ResultsReport) bool {
 	return report.Unsaved == w.Unsaved
 }
 
-// ownerOfResults is the uploadOwner for results, which a host uploads on behalf of the job's owner.
+// ownerOfResults authorizes a host's upload of job results, and returns the key of the job's owner,
+// on whose behalf the files are stored. It is an uploadOwner.
 func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identity) (string, error) {
 	q := queryOf(r)
 	report := &command.ResultsReport{Request: uint32(q.int("request", 0, math.MaxUint32, 0))}
@@ -225,9 +228,9 @@ func (s *server) ownerOfResults(ctx context.Context, r *http.Request, who Identi
 
 func isCacheUpload(r *http.Request) bool { return r.URL.Query().Get("offer") == "1" }
 
-// ownerOfCached authorizes a host to upload the results of a job run with --mirror to the
-// controllers' cache, and returns the key of the job's owner. The cluster state does not record
-// such uploads.
+// ownerOfCached authorizes a host to upload a job's results to the controllers' cache, so that the
+// owner's next submission need not upload the same files. It allows this only for jobs run with
+// --mirror, and returns the key of the job's owner. The cluster state does not record such uploads.
 func (s *server) ownerOfCached(ctx context.Context, who Identity, id string, lease uint64) (string, error) {
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil {
@@ -259,8 +262,8 @@ func checkResults(manifest []byte) error {
 	return err
 }
 
-// reportResults records the outcome of a results upload. It needs no request ID, because the lease
-// table accepts only one report per upload.
+// reportResults records a host's report of how its upload of a job's results ended. It needs no
+// idempotency key, because the state machine accepts only one report per upload.
 func (s *server) reportResults(ctx context.Context, c *call, in wire.ResultsReport) (any, error) {
 	if in.Part > model.PartRest {
 		return nil, badRequest("results have no part %d; use 0 or 1", in.Part)
@@ -306,9 +309,9 @@ func (s *server) confirmResults(ctx context.Context, owner, bundleID string) (in
 
 // roomClaim specifies which stored files the controllers may delete to make room for an upload.
 type roomClaim struct {
-	needed bool // may delete even results that exist nowhere else
-	// bestEffort uploads delete only results that a newer version has replaced, and must leave the
-	// given number of bytes free in the owner's storage share.
+	needed bool // an unfinished job needs the upload, so even results that exist nowhere else may go
+	// If bestEffort is set, only results that a newer version has replaced may be deleted, and at
+	// least leave bytes of the owner's storage allowance must remain free.
 	bestEffort bool
 	leave      int64
 }
@@ -332,15 +335,17 @@ func (s *server) claimOf(ctx context.Context, r *http.Request) roomClaim {
 	// allows.
 	claim := roomClaim{bestEffort: true}
 	if j != nil && j.Work != nil && j.Work.Sizes != nil {
-		// Leave space for the next save, which must coexist with the current one.
+		// Leave space for the next rc save, which is uploaded while the current one is still
+		// stored.
 		claim.leave = j.Work.Sizes.Bytes
 	}
 	return claim
 }
 
-// needsUpload reports whether an unfinished job depends on the pending upload of j's results. j can
-// be nil. Files outside j's declared result paths never count, nor do results that dependent jobs
-// can download from j's host.
+// needsUpload reports whether an unfinished job, either j itself or one that uses j's results as
+// input, depends on the pending upload of those results. j can be nil. An upload of files outside
+// j's --results paths never counts, nor does one that the dependent jobs can bypass by downloading
+// from j's host.
 func needsUpload(j *model.Job) bool {
 	if j == nil || j.Work == nil || j.WantsRest() {
 		return false

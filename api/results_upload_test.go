@@ -17,7 +17,8 @@ import (
 	"rcd/wire"
 )
 
-// uploadSteps returns the requests of an upload of firstResults for j-1, by route: method, path and body.
+// uploadSteps returns the HTTP requests with which a host uploads firstResults as j-1's results. It
+// maps each route pattern to the request's method, path and body.
 func uploadSteps(lease uint64, request uint32) map[string][3]string {
 	path, query, id := "/v1/jobs/j-1/uploads", fmt.Sprintf("?lease=%d&request=%d", lease, request), idOf(firstResults)
 	return map[string][3]string{
@@ -28,8 +29,8 @@ func uploadSteps(lease uint64, request uint32) map[string][3]string {
 	}
 }
 
-// notWanted checks that every step of an upload for j-1 is rejected without adding a Raft log
-// entry.
+// notWanted checks that the cluster rejects every request of an upload of j-1's results, for the
+// given lease and rc save request numbers, without adding a Raft log entry.
 func (n *node) notWanted(lease uint64, request uint32) {
 	n.cluster.t.Helper()
 	before := n.cluster.machine.Index()
@@ -48,7 +49,7 @@ func (n *node) requeueFirst() {
 
 func TestAHostUploadsOnlyWhileTheTableWantsIt(t *testing.T) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
-		n.notWanted(1, 0) // no job
+		n.notWanted(1, 0) // rejected: j-1 does not exist yet
 		n.submit(submitResults)
 		n.notWanted(1, 0)
 		c.start(1)
@@ -58,7 +59,7 @@ func TestAHostUploadsOnlyWhileTheTableWantsIt(t *testing.T) {
 		n.requeueFirst()
 		begin := uploadSteps(1, 0)[beginResultsRoute]
 		n.wants(200, begin[0], begin[1], "rc_box", begin[2])
-		n.notWanted(2, 0) // the program of the next attempt has not started
+		n.notWanted(2, 0) // rejected: the second attempt (lease 2) has not started yet
 		c.start(1)
 		n.notWanted(1, 0)
 		c.finish(1, model.EndExited, 0, "")
@@ -93,8 +94,8 @@ func TestAReportIsAcceptedOnlyForResultsThatAQuorumStores(t *testing.T) {
 		n.refuses(wire.CodeBundleMissing, report[0], report[1], "rc_box", report[2])
 		c.shelf.set(func() { c.shelf.behind = false })
 
-		// Project files must not pass as results, or the host could read any of the owner's
-		// uploads.
+		// The cluster must reject an uploaded project that a host presents as job results.
+		// Otherwise the host could download any of the owner's uploads.
 		n.refuses(wire.CodeBadRequest, "POST", steps[beginResultsRoute][1], "rc_box", sampleManifest)
 		for _, id := range []string{sampleID, "out"} {
 			n.refuses(wire.CodeBadRequest, report[0], report[1], "rc_box", strings.Replace(report[2], idOf(firstResults), id, 1))
@@ -333,7 +334,9 @@ func TestFilesOutsideTheResultPathsAreReportedSeparately(t *testing.T) {
 		n.requeueFirst()
 		steps := uploadSteps(1, 0)
 		begin := steps[beginResultsRoute]
-		n.refuses(command.UploadNotWanted, begin[0], begin[1]+"&part=1", "rc_box", begin[2]) // the result paths must be uploaded first
+		// Part 1, the files outside the --results paths, must be rejected until the host has
+		// reported on part 0, the files inside them.
+		n.refuses(command.UploadNotWanted, begin[0], begin[1]+"&part=1", "rc_box", begin[2])
 		n.refuses(wire.CodeBadRequest, begin[0], begin[1]+"&part=2", "rc_box", begin[2])
 		n.refuses(wire.CodeBadRequest, "POST", steps[reportRoute][1], "rc_box", `{"lease":1,"part":2}`)
 		n.report(1, 0, `"unsaved":"no_room","sizes":{"files":1,"rest_files":2}`)

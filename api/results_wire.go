@@ -10,8 +10,9 @@ import (
 	"rcd/wire"
 )
 
-// addResults copies to out the job's options for result files, and the state of those files. For a
-// multi-node job it covers one host's part. Only the owner sees the paths in the options.
+// addResults copies j's options for result files, and the state of those files, to its API
+// representation out. For a multi-node job, it covers only j's own host. The paths in the options
+// are hidden unless who is the job's owner.
 func addResults(out *wire.Job, who Identity, j *model.Job) {
 	out.Results, out.NoResults, out.From = j.Results, j.NoResults, sourceIDs(j.From)
 	if len(j.Results) > 0 && !j.OwnedBy(who.Scope, "") {
@@ -31,7 +32,8 @@ func addResults(out *wire.Job, who Identity, j *model.Job) {
 	if j.Work != nil || j.HasDirectory() {
 		out.Work = wireWork(who, []*model.Job{j})
 	}
-	// The job was requeued, and may have finished in the queue. Show its last directory.
+	// A job that returned to the queue has no host, even if it was then killed there. Show the
+	// directory of its last run.
 	if out.Directory == "" && j.Host == "" {
 		out.Directory = j.WorkState().Run.Directory
 	}
@@ -82,8 +84,9 @@ func wireWork(who Identity, ranks []*model.Job) *wire.Work {
 	return &out
 }
 
-// addServed fills in the state of host-to-host transfers, the upload state of files outside the
-// result paths, and the total sizes.
+// addServed fills in the fields of out that say whether a job's hosts can send its results directly
+// to other hosts, and whether the job is waiting for such a transfer. It also sets the upload state
+// of the files outside the --results paths, and the total sizes.
 func addServed(out *wire.Work, ranks []*model.Job) {
 	out.Served = len(out.Hosts) > 0
 	for _, j := range ranks {
@@ -108,8 +111,8 @@ func addServed(out *wire.Work, ranks []*model.Job) {
 	}
 }
 
-// serves reports whether an attempt's host can send the results to other hosts, as far as the lease
-// table knows.
+// serves reports whether the host that last ran a job can send the job's results directly to other
+// hosts, as far as the cluster state shows.
 func serves(w *model.Work) bool {
 	return w.Run.Served && !w.Unsaved.Final() && w.Unsaved != model.UnsavedUnreadable
 }
@@ -118,8 +121,9 @@ func serves(w *model.Work) bool {
 // are none.
 func wireStored(ranks []*model.Job) *wire.StoredResults { return wireVersion(ranks, storedVersion) }
 
-// A versionOf selects one stored version of a job's results, which can be nil. current reports
-// whether that version is up to date with the files that the job wrote.
+// A versionOf function picks one of the stored versions of a job's results, such as the latest
+// upload or the one from rc save. version is nil if there is no such upload. current reports
+// whether it holds the final files of the job's last run.
 type versionOf func(*model.Work) (version *model.Version, current bool)
 
 func storedVersion(w *model.Work) (*model.Version, bool) { return w.Stored, w.Current() }
@@ -128,8 +132,8 @@ func restVersion(w *model.Work) (*model.Version, bool)   { return w.Rest, w.Rest
 
 func savedRestVersion(w *model.Work) (*model.Version, bool) { return w.SavedRest(), false }
 
-// wireVersion totals a job's stored results over all of its hosts, like wireStored, for the version
-// that the function of selects.
+// wireVersion totals the files and bytes in one stored version of a job's results over all of the
+// job's hosts (ranks). The argument of picks the version. It returns nil if no host has stored it.
 func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 	out, needed := wire.StoredResults{Complete: true}, false
 	var until time.Time
@@ -162,8 +166,9 @@ func wireVersion(ranks []*model.Job, of versionOf) *wire.StoredResults {
 	return &out
 }
 
-// notesOf returns the notes to show about a job's result files. The note that the controllers
-// deleted them to free space is not stored, so it is generated from EvictedAtMS.
+// notesOf returns the user-facing notes about what happened to a job's result files. It adds a note
+// if the controllers deleted the files to free space, because that event is recorded only in
+// w.EvictedAtMS. Private paths are included only if owner is true.
 func notesOf(w *model.Work, owner bool) (notes []wire.WorkNote) {
 	for _, n := range w.Notes {
 		notes = append(notes, wire.WorkNote{Attempt: n.Attempt, At: wireTime(n.AtMS), Message: n.TextFor(owner)})

@@ -11,8 +11,8 @@ import (
 	"rcd/wire"
 )
 
-// withSavedJob runs a test in a cluster whose hosts can send results to each other. j-1 is running,
-// and has stored firstResults with rc save.
+// withSavedJob runs f in a cluster whose hosts can send results to each other. The job j-1 is
+// running, and has used rc save to store the test data firstResults on the controllers.
 func withSavedJob(t *testing.T, f func(c *cluster, n *node)) {
 	withResults(t, func(t *testing.T, c *cluster, n *node) {
 		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelServed})
