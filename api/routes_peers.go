@@ -6,7 +6,8 @@ import (
 	"rcd/relay"
 )
 
-// peerServer implements peer.Server.
+// peerServer implements peer.Server, so that package peer can register the routes for requests
+// between controllers on this server.
 type peerServer struct{ s *server }
 
 func (p peerServer) Handle(pattern string, h func(http.ResponseWriter, *http.Request) (any, error)) {

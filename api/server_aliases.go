@@ -12,8 +12,9 @@ import (
 	"rcd/fsm"
 )
 
-// Decisions records whether the lease table accepted or rejected each recent command, for auditing.
-// Its zero value is ready for use, and its methods may be called concurrently.
+// Decisions records whether the state machine accepted or rejected each recent command, for rc
+// audit and rc raft log. Its zero value is ready for use, and its methods may be called
+// concurrently.
 type Decisions = audit.Decisions
 
 // EventLog is the replicated event log. It holds the events from recent Raft log entries, with the
@@ -21,10 +22,12 @@ type Decisions = audit.Decisions
 // never block.
 type EventLog = eventlog.Log
 
-// NewEventLog returns an empty log for a controller that has applied no entry.
+// NewEventLog returns an empty event log, for a controller that has not applied any Raft log entry.
 func NewEventLog() *EventLog { return eventlog.New(eventDevice) }
 
-// EventID returns the ID of the event at a position of the entry at index.
+// EventID returns the ID that clients see for an event. index is the Raft log entry that caused the
+// event, and position is the event's place among that entry's events. generation is a counter that
+// increases when the cluster is restored from a backup or recovered.
 func EventID(generation, index uint64, position int) string {
 	return eventlog.ID{Index: index, Position: position}.Text(generation)
 }
@@ -36,31 +39,34 @@ type (
 	// Tokens contains the credentials of the HTTP API and of agents, with their roles. It is
 	// immutable and safe for concurrent use.
 	Tokens = auth.Tokens
-	// Identity identifies a caller.
+	// Identity describes the authenticated sender of a request, including its name and role.
 	Identity = auth.Identity
 )
 
-// ErrBadTokens means that the text for ParseTokens is invalid. The message never contains a token.
+// ErrBadTokens means that the text passed to ParseTokens is invalid. The error message never
+// contains a token.
 var ErrBadTokens = auth.ErrBadTokens
 
 // ParseTokens parses "token:role,token:role". Errors wrap ErrBadTokens.
 func ParseTokens(text string) (Tokens, error) { return auth.ParseTokens(text) }
 
-// NewAccess returns an Access that accepts the static tokens from RC_TOKENS and the tokens in the
-// lease table. table returns this controller's current view; it must not block.
+// NewAccess returns an Access that accepts both tokens, the static tokens from RC_TOKENS, and the
+// tokens stored in the cluster state. table returns this controller's copy of that state, and must
+// not block.
 func NewAccess(tokens Tokens, table func() *fsm.View, logger *slog.Logger) *Access {
 	return auth.NewAccess(tokens, table, logger)
 }
 
-// The protocol between controllers.
+// Types used in requests between controllers. Package peer defines them.
 type (
 	// PeerClient sends requests to other controllers. Its methods may be called concurrently.
 	PeerClient = peer.Client
-	// Internal is the interface that requests between controllers need in addition to Backend. See
-	// NewInternal.
+	// Internal is what a controller must implement, in addition to Backend, to serve requests from
+	// other controllers. See NewInternal.
 	Internal = peer.Internal
 
-	// ContactReport is a report that a follower sends to the leader about once a second.
+	// ContactReport tells the leader which agents a follower has heard from. Each follower sends
+	// one about once a second.
 	ContactReport = peer.ContactReport
 	// Contact identifies an agent that a follower has heard from.
 	Contact = peer.Contact
@@ -71,7 +77,8 @@ type (
 	// DigestAt is a hash of a controller's replicated state at a given Raft log index. Controllers
 	// compare these hashes to detect that their states have diverged.
 	DigestAt = peer.DigestAt
-	// SetCA requests one step of a cluster CA rotation. It is idempotent.
+	// SetCA asks a controller to perform one step in replacing the cluster's certificate authority.
+	// It is idempotent.
 	SetCA = peer.SetCA
 	// CAStep identifies a step in replacing the cluster's certificate authority; see SetCA.
 	CAStep = peer.CAStep
@@ -80,8 +87,8 @@ type (
 
 	// CopyRequest asks a controller for its local copy of a job's logs.
 	CopyRequest = peer.CopyRequest
-	// CopySource reads a copy of a job's logs. Its End record has Complete set if the copy is
-	// complete.
+	// CopySource streams a controller's copy of a job's logs. The stream's final record, a
+	// relay.End, has Complete set if the copy contains all of the logs.
 	CopySource = peer.CopySource
 )
 
@@ -93,8 +100,9 @@ const (
 )
 
 var (
-	// ErrNotSent means that a request to another controller was not sent, so it had no effect there.
-	// After any other error of a round tripper of PeerClient, the outcome is unknown.
+	// ErrNotSent means that a request to another controller was not sent, so it had no effect
+	// there. After any other error from a PeerClient's http.RoundTripper, the request may or may
+	// not have taken effect.
 	ErrNotSent = peer.ErrNotSent
 	// ErrPeerFailed means that another controller responded with an error.
 	ErrPeerFailed = peer.ErrPeerFailed

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// maxWarnings is the most unknown fields that a response reports.
+	// maxWarnings is the maximum number of unknown JSON fields that one response warns about.
 	maxWarnings = 20
 	// maxFieldName limits the name of an unknown field in a message, in characters.
 	maxFieldName = 64
@@ -32,7 +32,7 @@ const (
 // to c.warnings for anything that it ignores. If the request has wire.HeaderStrict, an unknown
 // field is an error.
 func (c *call) decode(into any) error {
-	c.warnings = nil // discard the warnings of an earlier attempt
+	c.warnings = nil // decode runs again if the request is retried
 	if decodeExact(c.body, into) {
 		return nil
 	}
@@ -79,8 +79,8 @@ func (c *call) warnOfBody() {
 	c.warnings = lenient.warnings
 }
 
-// decodeBody decodes the first JSON value in body. It ignores unknown fields, as the
-// single-controller version of rc does.
+// decodeBody decodes the first JSON value in body. It ignores unknown fields, for compatibility
+// with the single-controller version of rc that this one replaces.
 func decodeBody(body []byte, into any) error {
 	if err := textfile.CheckUTF8(body); err != nil { // package json would silently replace invalid bytes
 		return badRequest("the request body is not valid UTF-8: %v", err)
@@ -226,8 +226,8 @@ func fieldTypes(t reflect.Type) map[string]reflect.Type {
 	return types
 }
 
-// otherNames maps a field to the names that rc's flags, rc's MCP tools and other schedulers use for
-// the same thing.
+// otherNames maps a JSON field of the API to its synonyms in rc's flags, rc's MCP tools and other
+// schedulers. It is used to suggest the right field when a request contains an unknown one.
 var otherNames = map[string][]string{
 	"command":             {"cmd", "args", "argv", "script"},
 	"count":               {"gpus", "gpu", "num_gpus", "gpu_count", "gres", "devices"},

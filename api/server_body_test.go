@@ -51,11 +51,12 @@ func TestWarningsAreLimitedAndIncludeTheFieldPath(t *testing.T) {
 	}
 }
 
-// Requests go through a follower. If a route's sample request fails, the warning must appear in the
-// error message.
+// Every route that takes a body must warn about an unknown field, even if the request is forwarded
+// by a follower. If the request fails, the warning must appear in the error message.
 func TestEveryRouteWithABodyWarnsOfUnknownFields(t *testing.T) {
 	for _, r := range newServer(Config{Logger: slog.New(slog.DiscardHandler)}, nil).routes() {
-		if r.write == nil || strings.HasPrefix(r.pattern, "GET") || r.pattern == "PATCH /v1/settings" { // it refuses unknown settings
+		// Skip PATCH /v1/settings too, because it treats an unknown field as an error.
+		if r.write == nil || strings.HasPrefix(r.pattern, "GET") || r.pattern == "PATCH /v1/settings" {
 			continue
 		}
 		t.Run(r.pattern, func(t *testing.T) {

@@ -18,17 +18,17 @@ import (
 	"rcd/wire"
 )
 
-// Trusted is implemented by connections that need no token, because the peer is an administrator of
-// the controller's machine.
+// Trusted is implemented by connections whose requests need no token, because the client is known
+// to be an administrator of the controller's machine. Administrator returns that client's name.
 type Trusted interface{ Administrator() string }
 
 // Exposed is implemented by connections that others could eavesdrop on. Requests with the admin or
 // controller role are rejected on them.
 type Exposed interface{ Exposed() }
 
-// identify authenticates the caller. If role is 0, the credential must be a join code, the
-// short-lived code that a new user or machine exchanges for credentials. It also rejects a running
-// job's token on a route that jobs may not use.
+// identify authenticates the caller. role is the role that the route requires. If it is 0, the
+// credential must be a join code, the short-lived code that a new user or machine exchanges for a
+// token. identify also rejects a running job's token on a route that jobs may not use.
 func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 	if s.internal {
 		who, ok := peer.Caller(r.Header)
@@ -67,12 +67,14 @@ func (s *server) identify(r *http.Request, role model.Role) (Identity, error) {
 	}
 	who, ok := find(secret)
 	if !ok && strings.HasPrefix(textfile.Pasted(secret), wire.TokenPrefix) {
-		// This controller may not have applied a new token yet.
+		// The token may be so new that this controller has not applied its Raft log entry yet.
+		// Catch up with the leader, and look again.
 		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		_, err := s.viewOnce(ctx, ReadOptions{})
 		cancel()
 		if err != nil {
-			// After a restart, the lease table is incomplete until there is a leader.
+			// Do not call the token invalid: after a restart, this controller's state is incomplete
+			// until there is a leader.
 			return Identity{}, s.cannotVerify(r)
 		}
 		who, ok = find(secret)
@@ -125,7 +127,7 @@ func submitterOf(who Identity, claimed string) string { return cmp.Or(who.Name, 
 
 func callerOf(who Identity) command.Caller {
 	if who.Role == model.RoleJob && who.Scope != model.UserScope(who.Name) {
-		who.Name = "" // the name is self-declared by the job's owner, not verified
+		who.Name = "" // the job was submitted with a shared token, so its owner's name is unverified
 	}
 	return command.Caller{Name: who.Name, Role: who.Role, Address: who.Address}
 }

@@ -11,11 +11,12 @@ import (
 	"rcd/wire"
 )
 
-// maxLeaderWaiters limits the requests that are waiting for a new leader. They have a separate
-// limit, because clients send them in addition to their streams and long polls.
+// maxLeaderWaiters limits the concurrent long polls of GET /v1/leader, which wait for a change of
+// leader. They have a separate limit, because clients send them in addition to their streams and
+// other long polls.
 const maxLeaderWaiters = 4096
 
-// leaderWaiterShare limits requests that are waiting for a new leader to 1/16 of the connections.
+// leaderWaiterShare further limits those long polls to 1/16 of the controller's connection limit.
 const leaderWaiterShare = 16
 
 // SilenceBackend is a Backend that, while it is the leader, knows which controllers are
@@ -27,8 +28,9 @@ type SilenceBackend interface {
 }
 
 // leader responds with the current leader, as far as this controller knows. If the request has a
-// term, it long-polls until there is something new to report (see awaitLeader). This lets a client
-// detect that its controller has failed without waiting for a connection to time out.
+// Raft term as its "term" parameter, leader long-polls until there is something new to report (see
+// awaitLeader). This lets a client detect that the controller it is using has failed, without
+// waiting for a connection to time out.
 func (s *server) leader(w http.ResponseWriter, r *http.Request, who Identity) error {
 	q := queryOf(r)
 	term := uint64(q.int("term", 0, math.MaxInt64, 0))

@@ -15,13 +15,13 @@ import (
 	"rcd/internal/fair"
 )
 
-// SilentMembers reports that c3 does not respond.
+// SilentMembers implements SilenceBackend. It always reports the controller c3 as unreachable.
 func (n *node) SilentMembers() ([]string, time.Duration) {
 	n.mayPanic()
 	return []string{"c3"}, time.Second
 }
 
-// leaderBackend is the part of a controller that GET /v1/leader uses.
+// leaderBackend is a fake Backend that implements only the methods that GET /v1/leader uses.
 type leaderBackend struct {
 	Backend
 	leader  atomic.Pointer[Leader]
@@ -57,7 +57,7 @@ func TestARequestForTheLeaderWaitsForNews(t *testing.T) {
 	for name, c := range map[string]struct {
 		query  string
 		before Leader
-		change func(*leaderBackend) // after one second
+		change func(*leaderBackend) // if not nil, runs one second after the request begins
 		want   string
 		after  time.Duration
 	}{

@@ -13,13 +13,14 @@ const (
 	// the size of one TLS record. If every byte extended the deadline, a slow client could occupy
 	// part of the limit on concurrent requests for months.
 	bodyPiece = 16 << 10
-	// answerPiece is the equivalent of bodyPiece for responses. TLS writes this much in one system
-	// call.
+	// answerPiece is how many bytes of a response the client must accept to extend the write
+	// deadline. TLS writes this much in one system call.
 	answerPiece = 256 << 10
 )
 
-// arrivingBody wraps the body of an authenticated request so that each bodyPiece bytes must arrive
-// within idle. It reports progress to the client. The handler must call stop before it uses w; see
+// arrivingBody wraps the body of an authenticated request so that reading fails unless another
+// bodyPiece bytes arrive within each idle period. While the body is read, it sends the client
+// interim responses that show progress. The handler must call stop before it uses w; see
 // progress.Signal.
 func arrivingBody(w http.ResponseWriter, r *http.Request, idle time.Duration) (body io.Reader, stop func()) {
 	control := http.NewResponseController(w)

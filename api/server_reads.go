@@ -23,19 +23,22 @@ const readQueueWait = 500 * time.Millisecond
 // Estimates of the memory that a read holds while it waits for another machine or for its client.
 // They count toward turns.MaxUserBytes, which limits how many such reads a user can have.
 const (
-	// rowBytes is charged for each device or array member in a response that is not encoded yet.
+	// rowBytes is the estimate for each device or array job in a response that is not encoded yet.
 	rowBytes = 1 << 10
 	// hostRequestBytes covers the goroutine, stream and response of one request to a host.
 	hostRequestBytes = 16 << 10
-	// peerRequestBytes allows each user 64 concurrent requests that query all controllers.
+	// peerRequestBytes is charged for a request that queries all controllers. It is chosen so that
+	// each user can have 64 such requests at once.
 	peerRequestBytes = turns.MaxUserBytes / 64
-	// scrapeBytes allows each user 4 concurrent metrics scrapes, which do not count toward the
-	// limit on concurrently computed responses.
+	// scrapeBytes is charged for a metrics scrape, so that each user can have 4 at once. Scrapes
+	// need this limit because they do not count toward the limit on concurrently computed
+	// responses.
 	scrapeBytes = turns.MaxUserBytes / 4
-	// logWalkBytes allows each user 4 concurrent searches of the Raft log and the journal.
+	// logWalkBytes is charged for a search of the log history, so that each user can have 4 at
+	// once.
 	logWalkBytes = turns.MaxUserBytes / 4
-	// backupBytes allows each user one backup at a time, because a backup holds a snapshot of the
-	// entire cluster state.
+	// backupBytes is charged for a backup, so that each user can have only one at a time. A backup
+	// holds a snapshot of the entire cluster state in memory.
 	backupBytes = turns.MaxUserBytes
 )
 
@@ -47,9 +50,8 @@ const (
 	byMethod readClass = iota
 	// bulk is for reads whose cost grows with the queue, the history or the cluster.
 	bulk
-	// quick is for the reads that commands need to follow and stop a job, and that operators need
-	// to diagnose an overload. They have a separate limit, so they never wait for an expensive
-	// read.
+	// quick is for the cheap reads that rc needs to follow and stop a job, and that operators need
+	// to diagnose an overload. They have a separate limit, so they never wait behind a bulk read.
 	quick
 	// exempt is for routes that take constant time or have another limit.
 	exempt
@@ -66,13 +68,14 @@ func (r route) readClass() readClass {
 	return exempt
 }
 
-// Reads limits the concurrent reads of a controller. It is safe for concurrent use.
+// Reads limits how many read requests a controller processes at once, and shares that capacity
+// among users. It is safe for concurrent use.
 type Reads struct {
 	limiters map[readClass]*turns.Limiter
 	history  turns.History
 }
 
-// NewReads returns limits that suit the CPU cores of this machine.
+// NewReads returns a Reads whose limits are derived from this machine's number of CPU cores.
 func NewReads() *Reads { return newReads(turns.Slots()) }
 
 func newReads(slots int) *Reads {
@@ -86,8 +89,8 @@ func newReads(slots int) *Reads {
 
 // UserReads contains the number of recent reads of one user.
 type UserReads struct {
-	// User is a person's name or, for other tokens, the token's scope: the key that identifies who
-	// owns the token's jobs. See Identity.
+	// User is a person's name. For a token that does not belong to a person, it is Identity.Scope,
+	// an opaque key for the token.
 	User     string
 	Requests int // including the rejected ones
 	Rejected int
@@ -107,7 +110,8 @@ var errTooManyReads = refuse(wire.CodeOverloaded,
 	"the controller is receiving more reads than it can serve; try again in a few seconds, "+
 		"and if a script polls in a loop, add a pause or use rc wait")
 
-// turnKey is the context key of a request's *turns.Request.
+// turnKey is the context key for an HTTP request's handle in the limiter for concurrent reads, a
+// *turns.Request.
 type turnKey struct{}
 
 // waitingKey is the context key of a function that tells the client that its request is queued
@@ -122,12 +126,12 @@ func turnOf(ctx context.Context) *turns.Request {
 	return turn
 }
 
-// limitReads applies the route's limit on concurrent reads to h. The request does not count toward
+// limitReads wraps h with the route's limit on concurrent reads. The request does not count toward
 // the limit until h calls takeSlot, either directly or through send.
 //
-// Users are identified by their token's scope, the key that says who owns a job. All of a person's
-// tokens and jobs therefore count as one user, as does a shared token, whatever names its clients
-// give.
+// The limit is shared fairly among users, who are told apart by Identity.Scope. All of a person's
+// tokens and jobs therefore count as one user. So do all clients of a shared token, whatever names
+// they declare.
 func (s *server) limitReads(route route, h handler) handler {
 	limiter := s.Reads.limiters[route.readClass()]
 	if limiter == nil {
@@ -136,7 +140,7 @@ func (s *server) limitReads(route route, h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		source := who.Address
 		if r.Header.Get(overload.Header) == overload.HeaderUrgent {
-			source += " urgent" // a separate queue within the user's share
+			source += " urgent" // so that it does not queue behind the user's other reads
 		}
 		turn := limiter.Request(who.Scope, route.pattern, source)
 		defer turn.Release(0)
@@ -156,8 +160,8 @@ func (s *server) limitReads(route route, h handler) handler {
 }
 
 // takeSlot waits for a slot, one of the limited permits to compute a response, or returns an API
-// error. The request must not block until it calls send or releaseSlot, because other users are
-// waiting for the slot.
+// error. After it succeeds, the handler must call send or releaseSlot before doing anything that
+// can block, because other users are waiting for the slot.
 func takeSlot(ctx context.Context) error {
 	stop := func() {}
 	if signal, ok := ctx.Value(waitingKey{}).(func() (stop func())); ok {
@@ -166,7 +170,9 @@ func takeSlot(ctx context.Context) error {
 	err := turnOf(ctx).Wait(ctx)
 	stop()
 	if err == nil {
-		err = turnOf(ctx).Wait(ctx) // stop releases the slot if it has to wait for the client
+		// stop gives up the slot if it blocks on writing to a slow client. Take it again in that
+		// case.
+		err = turnOf(ctx).Wait(ctx)
 	}
 	if err == nil {
 		return nil
@@ -177,12 +183,13 @@ func takeSlot(ctx context.Context) error {
 	return errTooManyReads // even if ctx is canceled, since a client that is still connected should retry
 }
 
-// releaseSlot lets another read run while this request blocks. kept is the memory, in bytes, that
-// the request holds in the meantime.
+// releaseSlot returns the permit from takeSlot, so that another read can run while this request
+// blocks. kept is the memory, in bytes, that the request holds in the meantime.
 func releaseSlot(ctx context.Context, kept int) { turnOf(ctx).Release(int64(kept)) }
 
-// admit waits for the request's turn among the concurrent reads, and gives it up immediately. Use
-// it for a request that is about to block while holding kept bytes of memory.
+// admit applies the limit on concurrent reads to a request that is about to block: it waits for a
+// permit (see takeSlot) and returns it immediately. kept is the memory, in bytes, that the request
+// holds while it blocks, which counts toward its user's limit.
 func admit(ctx context.Context, kept int) error {
 	if err := takeSlot(ctx); err != nil {
 		return err
@@ -191,8 +198,8 @@ func admit(ctx context.Context, kept int) error {
 	return nil
 }
 
-// admitted wraps a handler that blocks while holding kept bytes of memory, so that each request
-// first waits for its turn among the concurrent reads.
+// admitted wraps h, a handler that blocks while holding kept bytes of memory, so that each request
+// must first pass the limit on concurrent reads. See admit.
 func admitted(kept int, h handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, who Identity) error {
 		if err := admit(r.Context(), kept); err != nil {
@@ -213,7 +220,8 @@ func inSlot(h handler) handler {
 	}
 }
 
-// limitedContext returns the context of the request that w responds to, for takeSlot and releaseSlot.
+// limitedContext returns the context to pass to takeSlot and releaseSlot, for code that has only
+// the request's ResponseWriter.
 func limitedContext(w http.ResponseWriter) context.Context {
 	if tracked, ok := w.(*trackedWriter); ok && tracked.limited != nil {
 		return tracked.limited

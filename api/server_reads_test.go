@@ -22,8 +22,8 @@ import (
 	"rcd/wire"
 )
 
-// occupy makes another user fill each of the given limits on concurrent reads, which have room for
-// one request, until release is called.
+// occupy simulates an overloaded controller. For each given class of reads, another user takes the
+// only permit that the test's limiter has, and holds it until release is called.
 func (n *node) occupy(classes ...readClass) (release func()) {
 	n.cluster.t.Helper()
 	var releases []func(int64)
@@ -83,7 +83,7 @@ func TestEveryReadWaitsForASlotAndIsThenRejected(t *testing.T) {
 	}
 }
 
-// wantAtOnce sends a request that must succeed without a wait.
+// wantAtOnce sends a request, and checks that it succeeds without any simulated time passing.
 func (n *node) wantAtOnce(method, path, token, body string) {
 	n.cluster.t.Helper()
 	begun := time.Now()
@@ -182,7 +182,7 @@ func TestAStreamWaitsForASlotWithoutLosingEvents(t *testing.T) {
 		n := c.nodes["c1"]
 		resp := n.stall(pathEvents, clientToken)
 		part := make([]byte, 64<<10)
-		if _, err := resp.Body.Read(part); err != nil { // the initial position
+		if _, err := resp.Body.Read(part); err != nil { // consume the stream's first message, which gives its position
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -196,7 +196,7 @@ func TestAStreamWaitsForASlotWithoutLosingEvents(t *testing.T) {
 	})
 }
 
-// submitLarge is a job that adds 100 KB to responses.
+// submitLarge is a request body that submits a job with a 100 KB command, to make responses large.
 var submitLarge = fmt.Sprintf(`{"selector":"rack=r3","command":["echo",%q],"submitter":"ann@box"}`, strings.Repeat("x", 100_000))
 
 func TestStalledReadersHaveLimitedMemoryAndAreCutOff(t *testing.T) {
@@ -266,7 +266,7 @@ func TestAClientThatAcceptsNoProgressSignalKeepsNoSlot(t *testing.T) {
 	})
 }
 
-// slowPeers is a backend whose queries of the other controllers take a second.
+// slowPeers is a backend that counts its queries to the other controllers. Each takes one second.
 type slowPeers struct {
 	*node
 	queries atomic.Int64
@@ -314,7 +314,7 @@ func TestAHostIsNotAskedForARejectedRead(t *testing.T) {
 	})
 }
 
-// countedAttach is a backend that counts its streams to hosts.
+// countedAttach is a backend that counts how many streams it opens to hosts.
 type countedAttach struct {
 	*node
 	streams atomic.Int64
@@ -362,7 +362,7 @@ func TestASearchThatWaitsForTheJournalHasNoSlot(t *testing.T) {
 		n.restartWith(1)
 		ctx, finish := context.WithCancel(t.Context())
 		defer finish()
-		for range 16 { // more than the journal serves at once
+		for range 16 { // exceed the journal's limit on concurrent searches, so that the next one must wait
 			go n.journal.reader.Read(ctx, journal.Query{First: 1, Last: c.index})(func(journal.Span) bool {
 				<-ctx.Done()
 				return false

@@ -13,7 +13,8 @@ import (
 	"rcd/internal/overload"
 )
 
-// If a controller shows no progress for 350 ms, clients ask the other controllers about it.
+// A request that is queued behind other reads must get regular 1xx responses. After 350 ms without
+// any, the client would suspect a failure and contact the other controllers.
 func TestAQueuedReadReportsProgress(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := c.nodes["c1"]

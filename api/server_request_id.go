@@ -9,10 +9,10 @@ import (
 	"rcd/internal/textfmt"
 )
 
-// storedRequestID converts a client's request ID to the form that the lease table stores. The
-// prefix, such as "h:", distinguishes IDs that come from different parts of a request. If the
-// result would be too long, the ID is truncated and its hash is appended. The prefix is then
-// uppercased, so that the result cannot collide with an untruncated ID.
+// storedRequestID converts a client's request ID (an idempotency key) to the form that the cluster
+// state stores. The prefix, such as "h:" for an HTTP header, keeps IDs from different origins
+// apart. If the result would be too long, the ID is truncated and its hash is appended. The prefix
+// is then uppercased, so that the result cannot collide with an untruncated ID.
 func storedRequestID(prefix, id string) string {
 	if len(prefix)+len(id) <= command.MaxRequestID {
 		return prefix + id

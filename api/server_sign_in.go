@@ -19,9 +19,9 @@ import (
 	"rcd/wire"
 )
 
-// Issuers contacts OpenID Connect providers.
+// Issuers is a client for the OpenID Connect providers (issuers) through which users sign in.
 type Issuers interface {
-	// Check returns an error unless the provider identifies itself as the given issuer.
+	// Check contacts the provider, and returns an error unless it identifies itself as issuer.
 	Check(ctx context.Context, issuer *model.Issuer) error
 	// Verify validates an ID token and returns its claims, including those listed in names. Any
 	// error other than ErrIssuerUnavailable or ErrAccessTokenNeeded explains why the token was
@@ -36,14 +36,16 @@ type Claims struct {
 	Values        []string // as CLAIM=VALUE
 }
 
-// ErrIssuerUnavailable means that an issuer did not respond, or that its response was invalid.
+// ErrIssuerUnavailable means that an OpenID Connect provider did not respond, or that its response
+// was invalid.
 var ErrIssuerUnavailable = errors.New("the controller cannot use the issuer")
 
-// ErrAccessTokenNeeded means that a valid ID token lacks a claim, and that UserInfo cannot be
-// queried because the request contains no access token.
+// ErrAccessTokenNeeded means that a valid OpenID Connect ID token lacks a claim that rc needs. The
+// provider's UserInfo endpoint could supply it, but the request contains no access token for that.
 var ErrAccessTokenNeeded = errors.New("the ID token lacks a claim")
 
-// issuerWithin is how long the requests to an issuer can extend the deadline of a call.
+// issuerWithin is how much longer than usual an API request may take while it waits for an OpenID
+// Connect provider.
 const issuerWithin = 20 * time.Second
 
 func (s *server) signInRoutes() []route {
@@ -109,14 +111,15 @@ func (s *server) signIn(ctx context.Context, c *call, in wire.SignInRequest) (an
 		return nil, err
 	}
 	b, name, err := s.admitSignIn(ctx, v, c.target, in)
-	if errors.Is(err, ErrAccessTokenNeeded) { // a normal step, so it is neither logged nor throttled
+	if errors.Is(err, ErrAccessTokenNeeded) { // part of a normal sign-in, so neither logged nor throttled
 		return nil, refuse(wire.CodeAccessTokenNeeded, "%s; repeat the request with access_token", err)
 	}
 	if err != nil {
 		auth.RefusedFor(ctx, s.Access, c.who.Address, err.Error())
 		return nil, err
 	}
-	by := call{} // rc audit omits commands without a caller, which hides routine refreshes
+	// Leave the caller empty for a routine token refresh, so that rc audit omits the command.
+	by := call{}
 	if !in.Refresh || v.PersonWith(b.Subject) == nil {
 		by.who = Identity{Role: model.RoleClient, Name: name, Address: c.who.Address}
 	}
@@ -172,8 +175,9 @@ func (s *server) admitSignIn(ctx context.Context, v *view, issuerName string, in
 	return b, name, nil
 }
 
-// verify validates an ID token, checks the issuer's required claims, and returns the token's
-// claims. ofGroups lists the additional claims that determine group membership.
+// verify validates the OpenID Connect ID token in the request, checks that it has the claims that
+// the issuer's configuration requires, and returns its claims. ofGroups lists additional
+// CLAIM=VALUE conditions to look up, which determine the user's groups.
 func (s *server) verify(ctx context.Context, issuer *model.Issuer, in wire.SignInRequest, ofGroups []string) (Claims, error) {
 	defer progress.Busy(ctx, issuerWithin)()
 	var names []string

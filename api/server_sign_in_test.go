@@ -19,7 +19,8 @@ const (
 	signInPath  = "/v1/sign-in/staff"
 )
 
-// plainIssuers accepts the words "SUBJECT NAME CLAIM=VALUE…" as an ID token.
+// plainIssuers is a fake OpenID Connect client. It accepts unsigned ID tokens of the form "SUBJECT
+// NAME CLAIM=VALUE…".
 type plainIssuers struct{}
 
 func (plainIssuers) Check(_ context.Context, issuer *model.Issuer) error {
@@ -63,8 +64,9 @@ func signInBody(token, idToken, more string) string {
 	return fmt.Sprintf(`{"hash":%q,"id_token":%q,"access_token":"a"%s}`, hashOf(token), idToken, more)
 }
 
-// signIn signs in a person who is in the required group, and returns the user name that the cluster
-// gives them.
+// signIn signs in with the claim that the test's issuer requires, and returns the user name that
+// the cluster assigns. token is the rc token to register, person is "SUBJECT NAME", and more holds
+// additional JSON fields, each preceded by a comma.
 func (n *node) signIn(token, person, more string) string {
 	n.cluster.t.Helper()
 	return fetchAs[wire.SignedIn](n, "", "POST", signInPath, signInBody(token, person+" groups=gpu", more)).Name
@@ -148,13 +150,15 @@ func TestOnlyAFixedClaimConfirmsAName(t *testing.T) {
 
 func TestARevocationBlocksTheSignIn(t *testing.T) {
 	withIssuer(t, func(t *testing.T, c *cluster, n *node) {
-		c.protocol = wire.PurgeProtocol // for the service
+		c.protocol = wire.PurgeProtocol // the service created below needs a recent agent
 		c.register()
 		for i := range 2 * model.MaxSignIns {
 			n.signIn("rc_"+strconv.Itoa(i), "1 zoe", "")
 		}
 		wantSame(t, len(c.machine.View().Tokens()), model.MaxSignIns)
-		for _, target := range []string{"t-20", "zoe"} { // zoe has no tokens left by the second revocation
+		// Revoke by token ID, and then by user name. Both must block zoe, even though she has no
+		// tokens left by the second revocation.
+		for _, target := range []string{"t-20", "zoe"} {
 			n.ask("DELETE", "/v1/tokens/"+target, "", 200)
 			wantSame(t, len(c.machine.View().Tokens()), 0)
 			wantSame(t, n.firstPerson().Access, wire.AccessBlocked)

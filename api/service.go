@@ -17,8 +17,8 @@ import (
 )
 
 func (s *server) serviceRoutes() []route {
-	// Every start revalidates the job against the current cluster, so it can fail like a
-	// submission.
+	// Starting a service validates its job against the current cluster again, so these routes can
+	// return the same error codes as a job submission.
 	startCodes := func(more ...command.Code) []command.Code {
 		return ownedCodes(append(more, command.UnknownDevice, command.NoMatchingDevice, command.RuntimeAboveLimit, command.EnvTooLarge,
 			command.QueueFull, command.TooManySelectors, command.SourceGone, command.FeatureRefused, command.HostOfGroup, command.AboveMax, wire.CodeDiskFull)...)
@@ -77,8 +77,9 @@ func (s *server) setService(ctx context.Context, c *call, in wire.ServiceRequest
 }
 
 // setBack rolls a service back to the configuration of one of its earlier jobs, and returns the new
-// job. serves and in describe the earlier job. The list of callers is not rolled back, because the
-// owner may have removed a caller since then.
+// job. The arguments serves and in are the earlier job's service options and submission. The list
+// of users who may call the service is not rolled back, because the owner may have removed someone
+// since then.
 func (s *server) setBack(ctx context.Context, c *call, v *view, serves *model.Serves, in wire.SubmitRequest) (any, error) {
 	request := wire.ServiceRequest{Job: in, Ready: serves.Ready, YieldAfterSeconds: serves.YieldAfterMS / 1000}
 	if current := v.Service(serves.Service); current != nil {
@@ -91,7 +92,7 @@ func (s *server) setBack(ctx context.Context, c *call, v *view, serves *model.Se
 	if _, err := s.propose(ctx, c, body); err != nil {
 		return nil, err
 	}
-	if v, err = s.viewOnce(ctx, ReadOptions{Stale: true}); err != nil { // this controller has applied the change
+	if v, err = s.viewOnce(ctx, ReadOptions{Stale: true}); err != nil { // a local read already sees the change
 		return nil, err
 	}
 	job, err := v.exactJob(model.JobID(v.submittedBy(c)))
@@ -103,8 +104,8 @@ func (s *server) setBack(ctx context.Context, c *call, v *view, serves *model.Se
 	return out, nil
 }
 
-// serviceSet validates a request, confirms that its files are stored, and returns the command to
-// propose.
+// serviceSet builds the Raft command that creates or replaces the named service. It first validates
+// the request and confirms that the controllers store the job's files.
 func (s *server) serviceSet(ctx context.Context, c *call, name string, in wire.ServiceRequest) (*command.ServiceSet, error) {
 	spec, err := c.serviceSpec(name, in)
 	if err != nil {
@@ -115,7 +116,8 @@ func (s *server) serviceSet(ctx context.Context, c *call, name string, in wire.S
 		return nil, badRequest("%v", err)
 	}
 	in.Job, _ = withoutBundle(in.Job)
-	in.Job.ClientCwd, in.Job.ClientVenv = "", "" // ignored when comparing retries, as for jobs
+	// As for ordinary jobs, a retry may differ from the original request in these fields.
+	in.Job.ClientCwd, in.Job.ClientVenv = "", ""
 	if c.compared, err = json.Marshal(in); err != nil {
 		return nil, err
 	}
@@ -204,7 +206,7 @@ func (s *server) changeService(ctx context.Context, c *call, body any) (wire.Ser
 	if _, err := s.propose(ctx, c, body); err != nil {
 		return wire.Service{}, err
 	}
-	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // this controller has applied the change
+	v, err := s.viewOnce(ctx, ReadOptions{Stale: true}) // a local read already sees the change
 	if err != nil {
 		return wire.Service{}, err
 	}
@@ -295,7 +297,7 @@ func (v *view) wireService(who Identity, s *model.Service) wire.Service {
 	return out
 }
 
-// serviceOf returns the name of the service of a job, or "".
+// serviceOf returns the name of the service that j runs, or "" for an ordinary job.
 func serviceOf(j *model.Job) string {
 	if j.Serves == nil {
 		return ""
@@ -328,8 +330,9 @@ func serviceInterest(v *view, r *http.Request) (interest, error) {
 	return interest{job: s.Job, related: ofService}, nil
 }
 
-// addKeptOfService sets the fields that say how long a service can keep its devices. j is the
-// service's newest job.
+// addKeptOfService sets the fields of out that say how long a service can keep its GPUs: the time
+// limit of its newest job j, and any reservation that holds the GPUs after a failed start. It also
+// adds a warning if the service must leave a host that is being prepared for maintenance.
 func (v *view) addKeptOfService(out *wire.Service, s *model.Service, j *model.Job) {
 	if s.State.HasJob() {
 		out.EndBy = endBy(j)

@@ -13,14 +13,15 @@ import (
 // its health probe is failing.
 type ServiceActivity = peer.ServiceActivity
 
-// LastUse returns the latest request that woke a service or counted as activity, or nil if the
+// LastUse returns the latest request that woke the service s or reset its idle timer, or nil if the
 // leader knows of none. now is the cluster time.
 func (g *Gateway) LastUse(s *model.Service, now time.Time) *wire.ServiceUse {
 	return g.inner.LastUse(s, now)
 }
 
-// activityOf returns the leader's unreplicated information about a service, or the zero value if it
-// was recorded for a different job.
+// activityOf returns what the leader knows about a service only in memory, such as why its health
+// probe is failing. It returns the zero value if that information is about a job other than the
+// service's newest.
 func (v *view) activityOf(s *model.Service) ServiceActivity {
 	if a := v.info.Services[s.Name]; a.Job == s.Job {
 		return a
@@ -35,7 +36,7 @@ func (v *view) addActivity(out *wire.Service, who Identity, s *model.Service) {
 	if a.FailingMS > 0 {
 		out.Unready = a.Cause
 		out.Warnings = append(out.Warnings, "the program "+unreadyText(a))
-	} else if who.Role == model.RoleAdmin || s.OwnedBy(who.Scope, "") { // the cause mentions ports
+	} else if who.Role == model.RoleAdmin || s.OwnedBy(who.Scope, "") { // the text can reveal the program's ports
 		out.Loading = a.Cause
 	}
 	if s.OwnedBy(who.Scope, "") {

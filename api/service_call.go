@@ -24,9 +24,10 @@ import (
 // CallSessions provides a controller's connections for relaying requests to services. Its methods
 // may be called concurrently, and a retry may succeed after any error.
 type CallSessions interface {
-	// ToLeader returns the session to another controller.
+	// ToLeader returns the connection to the controller id, over which a follower relays requests
+	// to the leader.
 	ToLeader(ctx context.Context, id string) (*session.CallSession, error)
-	// ToHost returns the session to a host. Only the leader calls it.
+	// ToHost returns the connection to a host's agent. Only the leader calls it.
 	ToHost(ctx context.Context, host string) (*session.CallSession, error)
 }
 
@@ -34,12 +35,13 @@ type CallSessions interface {
 // called concurrently.
 type Gateway struct{ inner *gateway.Gateway }
 
-// callShare reserves 1/32 of the connection limit for requests to services. Another quarter of the
-// limit is meant for job submissions, and services also get whatever part of it maxSubmits leaves
-// unused.
+// callShare sets how many of a controller's connections requests to services may use: 1/32 of the
+// connection limit. They also get the unused part of the quarter that is meant for job submissions,
+// if that quarter is more than maxSubmits allows.
 const callShare = 32
 
-// NewGateway returns the value for Config.Gateway. It needs no cleanup.
+// NewGateway returns a proxy for requests to services, to be stored in Config.Gateway. It needs no
+// cleanup.
 func NewGateway(config Config, backend Backend, sessions CallSessions) *Gateway {
 	connections := config.MaxConnections
 	if connections > 0 {
@@ -48,8 +50,8 @@ func NewGateway(config Config, backend Backend, sessions CallSessions) *Gateway 
 	return &Gateway{gateway.New(gatewayCluster{sessions, newServer(config, backend)}, connections, config.Logger)}
 }
 
-// ServeFollower serves the requests that a follower sends on conn until conn fails or ctx is
-// canceled. It then closes conn.
+// ServeFollower runs on the leader. It serves the requests to services that a follower relays over
+// conn, until conn fails or ctx is canceled. It then closes conn.
 func (g *Gateway) ServeFollower(ctx context.Context, conn net.Conn) error {
 	return g.inner.ServeFollower(ctx, conn)
 }
@@ -75,7 +77,8 @@ func (s *server) isCall(r *http.Request) bool {
 	return s.Gateway != nil && !s.internal && strings.HasPrefix(r.URL.Path, wire.ServicePrefix)
 }
 
-// serveCall serves a request below wire.ServicePrefix.
+// serveCall authenticates a request to a service (a path under wire.ServicePrefix), and proxies it
+// to the service's program.
 func (s *server) serveCall(w http.ResponseWriter, r *http.Request) {
 	r.Pattern = wire.ServicePrefix
 	var to gateway.Request
@@ -113,7 +116,8 @@ func (s *server) call(w http.ResponseWriter, r *http.Request, who Identity, to g
 	to.Path, to.Caller = "/"+path, wire.ServiceCaller{Scope: who.Scope, Name: callerOf(who).Name}
 	var refused *wire.ServiceRefusal
 	if to.Service, refused = gateway.Permitted(auth.Table(s.Access), name, to.Caller); refused != nil {
-		// This controller may not have applied the last change of the service yet.
+		// This controller may not have applied the latest change to the service yet, so check again
+		// with a consistent read before denying access.
 		ctx, cancel := context.WithTimeout(r.Context(), requestDeadline)
 		defer cancel()
 		v, err := s.viewAt(ctx, r, ReadOptions{})
@@ -136,8 +140,8 @@ func (s *server) call(w http.ResponseWriter, r *http.Request, who Identity, to g
 	return refused, nil
 }
 
-// heldByCaller returns a device that the calling job occupies and the service's queued job is
-// waiting for, or "" if there is none.
+// heldByCaller detects a job that blocks the service that it is calling. It returns a device that
+// the job caller occupies and that the named service is queued for, or "" if there is none.
 func (s *server) heldByCaller(ctx context.Context, name string, caller model.JobRef) string {
 	v, err := s.viewOnce(ctx, ReadOptions{Stale: true})
 	if err != nil || v.Service(name) == nil {
@@ -164,7 +168,8 @@ var callStatuses = map[string]int{
 	wire.CodeRequestCut:         http.StatusBadGateway,
 }
 
-// refuseCall sends a gateway error. It sets Retry-After only if waiting can help.
+// refuseCall sends the error for a request that could not be proxied to a service. It sets
+// Retry-After only if waiting can help.
 func (s *server) refuseCall(w http.ResponseWriter, r *http.Request, refused *wire.ServiceRefusal) error {
 	w.Header()["Retry-After"] = nil
 	if refused.RetryAfterS > 0 {
@@ -173,13 +178,15 @@ func (s *server) refuseCall(w http.ResponseWriter, r *http.Request, refused *wir
 	return s.sendCallError(w, r, cmp.Or(callStatuses[refused.Code], statusOf(refused.Code)), wire.Error{Code: refused.Code, Message: refused.Message})
 }
 
-// sendCallError sends an error from rc itself in place of the program's response.
+// sendCallError responds to a request for a service with an error from rc. A header marks the
+// error, so that clients can tell it from a response of the service's program.
 func (s *server) sendCallError(w http.ResponseWriter, r *http.Request, status int, e wire.Error) error {
 	w.Header().Set(wire.ServiceErrorHeader, e.Code)
 	return s.send(w, reply{status: status, raw: e.ServiceBody(r.UserAgent()), contentType: "application/json"})
 }
 
-// gatewayCluster implements gateway.Cluster.
+// gatewayCluster implements gateway.Cluster, through which the proxy for services reads the cluster
+// state, finds the leader and wakes services.
 type gatewayCluster struct {
 	CallSessions
 	s *server

@@ -34,7 +34,7 @@ func (c *cluster) allowServiceChanges() {
 	c.must(&command.FeatureRaise{Level: command.LevelServed})
 }
 
-// withServices runs a test through a follower.
+// withServices runs f in a cluster that supports services. f's argument n is a follower.
 func withServices(t *testing.T, f func(t *testing.T, c *cluster, n *node)) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.allowServices()
@@ -56,7 +56,8 @@ func (n *node) shownService() wire.Service {
 	return fetchAs[wire.Service](n, clientToken, "GET", qwenPath, "")
 }
 
-// reportReady reports that a running job of a service listens on an address.
+// reportReady marks a service's running job as ready, by recording that it listens on the address
+// listener.
 func (c *cluster) reportReady(number uint64, listener string) {
 	c.t.Helper()
 	c.must(&command.Sweep{EpochMS: 60_000, Services: []model.ServiceReport{{JobRef: c.ref(number), Listener: listener}}})
@@ -212,7 +213,8 @@ func selecting(selector string) string {
 	return strings.Replace(submitTrue, `"device_id":"box:gpu1"`, `"selector":"`+selector+`"`, 1)
 }
 
-// The cluster changes while a service is stopped, so that the service's job can no longer run.
+// Starting or replacing a service must validate its job again. Each case changes the cluster while
+// the service is stopped so that the job can no longer run, and expects the matching error code.
 func TestSetAndStartCheckTheJobAgainstTheCluster(t *testing.T) {
 	setting := func(body string) func(*cluster, *node) {
 		return func(_ *cluster, n *node) { n.ask("PATCH", "/v1/settings", body, 200) }
