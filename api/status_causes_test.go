@@ -8,7 +8,8 @@ import (
 	"rcd/wire"
 )
 
-// allowCauses raises the feature level to the one that stores the causes of faults and stops.
+// allowCauses enables the cluster feature that stores the cause of a device fault, and who stopped
+// a service and why, in fields of their own.
 func (c *cluster) allowCauses() {
 	c.t.Helper()
 	c.must(&command.MemberPut{ID: "c1", Supports: 7})

@@ -12,9 +12,9 @@ import (
 // repairGuide is the page of the manual about controllers that have failed.
 const repairGuide = "docs/operate/repair-controller.md"
 
-// leaderWithoutSelf returns the leader's ID if a quorum is still working without this controller,
-// whose disk or link to the leader has failed or which has fallen too far behind. Otherwise it
-// returns "".
+// leaderWithoutSelf detects that only this controller is broken while the cluster still works. It
+// returns the leader's ID if the cluster has a quorum, but this controller has a failed disk,
+// cannot reach the leader or is too far behind. Otherwise it returns "".
 func leaderWithoutSelf(peers []wire.RaftPeer) string {
 	at := slices.IndexFunc(peers, func(p wire.RaftPeer) bool { return p.Leader && p.Working() && p.Replay == nil })
 	failed := func(p wire.RaftPeer) bool {
@@ -27,7 +27,8 @@ func leaderWithoutSelf(peers []wire.RaftPeer) string {
 	return peers[at].ID
 }
 
-// noDecisions describes why the cluster accepts no changes.
+// noDecisions returns the rc status problem for a cluster that has no working leader, with a
+// message that gives the likely cause.
 func (s *server) noDecisions(q wire.Quorum, peers []wire.RaftPeer) wire.Problem {
 	p := wire.Problem{Code: "no_leader", Command: "rc raft peers", Message: "the controllers have no leader, so no jobs can start and no requests are accepted. Running jobs continue"}
 	if q.Reachable < q.Needed {
@@ -82,13 +83,14 @@ func failedController(p wire.RaftPeer, q wire.Quorum) wire.Problem {
 		problem.Message = fmt.Sprintf("controller %s is unreachable. Check its machine (%s) and network. "+
 			"On that machine, check the service, and restart it if it has stopped", p.ID, cmp.Or(p.Address, "address unknown"))
 	}
-	if q.Kept() { // otherwise no controller can be removed
+	if q.Kept() { // removing a controller requires a quorum
 		problem.Alternatives = []wire.Alternative{{When: removeWhen, Command: "rc raft remove " + p.ID}}
 	}
 	return problem
 }
 
-// controllerProblems lists what is wrong with controllers.
+// controllerProblems returns an rc status problem for each halted or unreachable controller, and
+// for each distinct alarm that the controllers report.
 func controllerProblems(peers []wire.RaftPeer, q wire.Quorum) (out []wire.Problem) {
 	alarms := map[string]bool{}
 	for _, p := range peers {
@@ -174,7 +176,7 @@ func (s *server) followerProblems(ctx context.Context, peers []wire.RaftPeer) (o
 	for _, p := range peers {
 		switch {
 		case !p.Reachable || p.Halted != "":
-		case p.LacksSnapshot(peers): // the leader's alarm already explains the cause
+		case p.LacksSnapshot(peers): // skip: the leader already raises an alarm for this
 		case !p.Voter:
 			text, waiting := "", s.backend.RaftStatus(ctx).NonVoters
 			if i := slices.IndexFunc(waiting, func(n wire.NonVoter) bool { return n.ID == p.ID }); i >= 0 && waiting[i].Waiting != "" {

@@ -22,7 +22,8 @@ func TestAFailedLinkAndASlowLeaderAreProblemsWithANextStep(t *testing.T) {
 	})
 }
 
-// A controller that has just crashed is indistinguishable from one that is permanently lost.
+// The main advice for a failed controller must never be to remove it, because a controller that has
+// just crashed is indistinguishable from one that is permanently lost.
 func TestRemovingAControllerIsOnlyAnAlternative(t *testing.T) {
 	for want, failed := range map[string]wire.RaftPeer{
 		"systemctl status rcd-serve": {},

@@ -17,7 +17,7 @@ import (
 // HostRefusal is the reason why a controller last rejected a host's agent.
 type HostRefusal = peer.HostRefusal
 
-// RefusedToken is the HostRefusal code for a token that is not valid for the host.
+// RefusedToken is the HostRefusal code for an agent whose token is not valid for its host.
 const RefusedToken = "invalid_token"
 
 func (s *server) isOwnMachine(a *model.Agent) bool { return s.OwnMachine != nil && s.OwnMachine(a) }
@@ -50,8 +50,9 @@ func (v *view) hostProblems(own func(*model.Agent) bool, peers []wire.RaftPeer) 
 	return out
 }
 
-// refusalAdvice returns the advice for a host whose agent the controllers reject. The caller adds
-// the start of the message.
+// refusalAdvice returns the advice in rc status for a host whose agent the controllers reject. own
+// is true if the host also runs this controller. The caller prepends "host X is unreachable" to the
+// message.
 func (v *view) refusalAdvice(host string, r HostRefusal, own bool) wire.Problem {
 	const refused = "the controllers reject its agent: "
 	switch r.Code {
@@ -74,10 +75,11 @@ func (v *view) refusalAdvice(host string, r HostRefusal, own bool) wire.Problem 
 	return wire.Problem{Message: refused + r.Message, Command: "rc hosts"}
 }
 
-// silenceAdvice returns the advice for a host whose agent is not connecting. The caller adds the
-// start of the message.
+// silenceAdvice returns the advice in rc status for a host whose agent is not connecting. own is
+// true if the host also runs this controller. The caller prepends "host X is unreachable" to the
+// message.
 func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) wire.Problem {
-	if a.Drain != nil && !a.Drain.Shutdown { // an operator is working on it
+	if a.Drain != nil && !a.Drain.Shutdown { // an operator has taken the host down for maintenance
 		return wire.Problem{Message: eventlog.WithReason("it is drained", a.Drain.Reason), Command: "rc hosts"}
 	}
 	if own {
@@ -87,8 +89,9 @@ func (v *view) silenceAdvice(a *model.Agent, own bool, peers []wire.RaftPeer) wi
 	if a.Drain != nil {
 		text = "it was shut down, so start it and check its network"
 	}
-	// Only a lone controller with an IP address needs this hint. With several controllers, an agent
-	// learns a new address from the others, and a host name does not change.
+	// Mention a changed controller address only if the cluster has a single controller that is
+	// addressed by IP. With several controllers, agents learn a new address from the others, and a
+	// DNS name stays valid when the IP address changes.
 	if at, err := netip.ParseAddrPort(peers[0].Address); len(peers) == 1 && err == nil && !at.Addr().IsLoopback() {
 		text += fmt.Sprintf(`. If the controller's address has changed, set "controllers: [%s]" in the host's agent.yaml and restart its agent`, at)
 	}

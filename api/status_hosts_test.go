@@ -14,7 +14,8 @@ import (
 func TestStatusNamesTheCauseOfAnAbsentHostAndRetiresLast(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		n := withHardware(c)
-		withRack(c, "r1", "a", n.id, "b", "c", "d", "e") // a host named after a controller is that controller's machine
+		// The tests treat the host named n.id as the machine that runs the controller n.
+		withRack(c, "r1", "a", n.id, "b", "c", "d", "e")
 		silence(c, time.Minute, "a", n.id)
 		for _, want := range []struct {
 			refusal HostRefusal

@@ -19,9 +19,9 @@ const (
 	overloadGuide = "docs/operate/overload.md"
 )
 
-// advisedMultipliers are the values of --raft-multiplier, which scales Raft's timeouts, that rc
-// status suggests, in order. With a higher value, a failover would take longer than
-// requestDeadline.
+// advisedMultipliers are the values that rc status suggests, lowest first, for --raft-multiplier,
+// the flag that scales Raft's timeouts. With a value above the last one, electing a new leader
+// would take longer than requestDeadline.
 var advisedMultipliers = []float64{5, 10}
 
 // ReplayBackend is a Backend that can report when a Raft log replay is blocking requests.
@@ -31,7 +31,8 @@ type ReplayBackend interface {
 	Replaying() (id string, progress *wire.Replay)
 }
 
-// replayError is an API error caused by a Raft log replay; see wire.Error.
+// replayError marks an API error that occurred because a controller is still replaying its Raft
+// log. The response then has wire.Error.Replaying set.
 type replayError struct{ *refusal }
 
 func (e replayError) Unwrap() error { return e.refusal }
@@ -98,7 +99,8 @@ func overloadText(p wire.RaftPeer, users []wire.RejectedUser) string {
 // seesUsers reports whether the caller may see which users are overloading a controller.
 func seesUsers(who Identity) bool { return who.Role == model.RoleAdmin }
 
-// nameUsers adds the responsible users to the problems about overloaded controllers.
+// nameUsers rewrites each problem about an overloaded controller so that it names the users whose
+// reads the controller rejected.
 func nameUsers(problems []wire.Problem, peers []wire.RaftPeer) {
 	for i := range problems {
 		problem := &problems[i]
@@ -118,8 +120,10 @@ func hideUsers(peers []wire.RaftPeer) {
 	}
 }
 
-// electionProblem reports repeated elections. It uses the lowest count among the responding voters,
-// so restarting any of them, whether to upgrade or to follow the advice, resets the count.
+// electionProblem returns an rc status problem if timeouts keep causing leader elections. Each
+// controller counts the elections since it started, and the lowest count among the responding
+// voters is used. Restarting any voter, whether to upgrade it or to apply the suggested setting,
+// therefore clears the problem.
 func electionProblem(peers []wire.RaftPeer) []wire.Problem {
 	var counts []int
 	var multipliers []float64

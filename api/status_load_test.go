@@ -33,7 +33,8 @@ func TestOnlyAdministratorsLearnWhoOverloadsAController(t *testing.T) {
 		p := s.Problems[0]
 		wantSame(t, []string{string(s.Health), p.Code, p.Controller, p.User}, []string{"degraded", wire.ProblemOverloaded, "c3", "mallory"})
 
-		// Findings are the problems as they are passed to the Raft log, webhooks and metrics.
+		// NewFinder supplies the problems for the Raft log, webhooks and metrics. These are not
+		// restricted to administrators, so they must not name the user.
 		leader := c.nodes["c1"]
 		found, err := NewFinder(*leader.config, leader)(t.Context())
 		if text := fmt.Sprintf("%+v", found); err != nil || len(found.Problems) != 1 || strings.Contains(text, "mallory") {

@@ -34,9 +34,10 @@ func (v *view) mountProblems() (out []wire.Problem) {
 	return out
 }
 
-// unusableVolumes describes the volumes that host lacks, and returns a job that needed one. It
-// includes a volume only if its job started on another host, since otherwise the path may just be
-// mistyped.
+// unusableVolumes describes the volumes (host directories mounted into jobs) that host has reported
+// as unusable, and returns the number of a job that needed one. It includes a volume only if the
+// job then started on another host, since otherwise the user may just have mistyped the path. text
+// is "" if there are none.
 func (v *view) unusableVolumes(host string, reported []model.JobVolume) (text string, job uint64) {
 	paths := map[string]bool{}
 	var example *model.Job

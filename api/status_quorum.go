@@ -14,15 +14,16 @@ import (
 // diagnosticPaths are the routes that people use to find the cause of an outage.
 var diagnosticPaths = []string{"/v1/status", "/v1/raft/status", "/v1/raft/peers"}
 
-// cannotVerify returns the error for a token that cannot be verified without a leader. After a
-// power outage that can apply to every token, so on the diagnostic routes the error lists the
-// missing controllers.
+// cannotVerify returns the error for a request whose token cannot be verified because there is no
+// leader. After a power outage, this can happen to every token, so that nobody can run rc status.
+// On the routes in diagnosticPaths, the error therefore lists the missing controllers.
 func (s *server) cannotVerify(r *http.Request) error {
 	err := cmp.Or(s.ifHalted(), s.noLeader(r.Context()))
 	if !errors.Is(err, errNoLeader) || !slices.Contains(diagnosticPaths, r.URL.Path) {
 		return err
 	}
-	// Unauthenticated callers share one probe, so they cannot flood the other controllers.
+	// Concurrent requests share one query of the other controllers, so that unauthenticated callers
+	// cannot flood them.
 	_, err, _ = s.peerProbes.Do("", func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), peersWithin)
 		defer cancel()

@@ -15,9 +15,9 @@ import (
 	"rcd/wire"
 )
 
-// groupByRack prepends one problem for each unreachable rack, and sets PartOf on the problems that
-// the rack's outage caused. A rack with a single host counts as unreachable only if a controller in
-// it is unreachable too.
+// groupByRack adds one problem for each unreachable rack to the front of problems, and sets PartOf
+// to the rack's name on the existing problems that its outage explains. A rack with a single host
+// counts as unreachable only if a controller in that rack is unreachable too.
 func (v *view) groupByRack(problems []wire.Problem, peers []wire.RaftPeer) []wire.Problem {
 	if !slices.ContainsFunc(problems, func(p wire.Problem) bool { return p.Code == wire.ProblemHostSilent }) {
 		return problems
@@ -45,7 +45,9 @@ func (v *view) groupByRack(problems []wire.Problem, peers []wire.RaftPeer) []wir
 			case wire.ProblemUnreachable:
 				isPart = slices.Contains(controllers, p.Controller)
 			case wire.AlarmWriteOffWithheld:
-				isPart = v.OneRackIsSilent() && r.Silent() // otherwise the network is the likely cause
+				// This alarm says that many hosts are unreachable. Blame the rack only if it is the
+				// only one affected. Otherwise the network is the likely cause.
+				isPart = v.OneRackIsSilent() && r.Silent()
 			}
 			if isPart {
 				problems[i].PartOf, withheld = r.Name, withheld || p.Code == wire.AlarmWriteOffWithheld
@@ -60,7 +62,9 @@ func (v *view) groupByRack(problems []wire.Problem, peers []wire.RaftPeer) []wir
 // many hosts are unreachable that rc is not treating them as failed.
 func (v *view) rackProblem(r fsm.Rack, controllers []string, withheld bool) wire.Problem {
 	hosts := r.SilentHosts()
-	var since time.Time // the latest contact, because one host may have failed long before the rack
+	// Date the outage from the latest contact with any host, because one host may have failed long
+	// before the rest of the rack.
+	var since time.Time
 	jobs, drained := 0, true
 	for _, host := range hosts {
 		if contact := v.lastContactOf(host); contact.After(since) {
@@ -113,8 +117,9 @@ func (v *view) offerMassPermit(problems []wire.Problem) {
 	}
 }
 
-// repeatsRack reports whether an event is redundant: it takes a device out of service or returns
-// it, and the events for the device's unreachable rack already say so.
+// repeatsRack reports whether rc status can omit an event because it already reports the outage of
+// a whole rack. That is the case if the event takes a device in that rack out of service, or
+// returns it, because of lost contact with its host.
 func (v *view) repeatsRack(r *eventlog.Record) bool {
 	a := v.Agent(r.Host)
 	return a != nil && a.SilentRack != "" && r.Device != "" && r.Reason == model.ReasonWorkerLost.String()

@@ -15,8 +15,8 @@ import (
 // minRedundant is the smallest number of voters that can tolerate one failure.
 const minRedundant = 3
 
-// RackSurvival returns whether the cluster survives the loss of any one rack, or nil if no controller
-// and no host names a rack.
+// RackSurvival reports whether the controllers would keep a quorum after the loss of any one rack.
+// It returns nil if no controller or host is configured with a rack.
 func RackSurvival(peers []wire.RaftPeer, table *fsm.View) *wire.RackSurvival {
 	verdict, _ := survival(peers, hostRacks(table))
 	return verdict
@@ -55,7 +55,7 @@ func survival(peers []wire.RaftPeer, otherRacks []string) (*wire.RackSurvival, [
 	return s, nil
 }
 
-// layout describes how the voters are distributed over racks.
+// layout describes how the voting controllers are distributed over racks.
 type layout struct {
 	peers    []wire.RaftPeer
 	quorum   wire.Quorum
@@ -66,7 +66,7 @@ type layout struct {
 
 func layoutOf(peers []wire.RaftPeer, otherRacks []string) layout {
 	l := layout{peers: peers, quorum: wire.QuorumOf(peers, ""), racks: map[string][]wire.RaftPeer{}}
-	names := map[string]string{} // the first spelling, by model.RackKey
+	names := map[string]string{} // maps model.RackKey to the first spelling seen of that rack's name
 	add := func(rack string) string {
 		key := model.RackKey(rack)
 		if _, known := names[key]; !known && key != "" {
@@ -121,7 +121,8 @@ func (l layout) verdict() (_ wire.Survival, decisive []string) {
 	return wire.Survives, nil
 }
 
-// sentence says in English whether the cluster survives the loss of any one rack.
+// sentence returns the message for users that explains s.Verdict, that is, whether the cluster
+// survives the loss of any one rack.
 func (l layout) sentence(s *wire.RackSurvival) string {
 	switch {
 	case s.Verdict == wire.Survives:
@@ -146,9 +147,10 @@ func (l layout) sentence(s *wire.RackSurvival) string {
 	return text
 }
 
-// moves suggests moving the excess voters of each overfull rack to the rack with the fewest. It
-// always picks a rack's last voters, regardless of which is the leader or is down, so that the
-// advice is stable.
+// moves suggests which voting controllers to move so that no single rack's failure breaks the
+// quorum. Each excess controller goes to the rack with the fewest, or has an empty To if a new rack
+// is needed. It always picks the controllers listed last in a rack, regardless of which is the
+// leader or is down, so that the advice does not change between calls.
 func (l layout) moves() (moves []wire.RackMove) {
 	limit, names := l.perRack(), l.names()
 	if limit <= 0 {

@@ -63,8 +63,9 @@ func TestSurvivalOfTheLossOfARack(t *testing.T) {
 	}
 }
 
-// For every placement of 3 to 6 voters in four racks, the verdict must match a simulated failure of
-// each rack, and the cluster must survive once the suggested moves are made.
+// For every placement of 3 to 6 voting controllers in four racks, the result of survival must agree
+// with a simulated failure of each rack. After the suggested moves, the cluster must survive the
+// loss of any rack.
 func TestTheMovesMakeEachPlacementSurvive(t *testing.T) {
 	survives := func(peers []wire.RaftPeer) bool {
 		return !slices.ContainsFunc(peers, func(lost wire.RaftPeer) bool {
@@ -111,7 +112,8 @@ func TestOnlyACrowdedRackOfControllersDegradesTheCluster(t *testing.T) {
 		if s := status("x x y", wire.Degraded, wire.ProblemRackDecisive); !slices.Equal(s.Moves, []wire.RackMove{{Controller: "c2", To: "r3"}}) {
 			t.Errorf("in two racks: %+v", s)
 		}
-		if s := status("R03 a b", wire.Healthy, wire.ProblemRackNames); s.Verdict != wire.Survives { // the host is in r3
+		// The test's host is in rack "r3", so the similar name "R03" must be reported as a problem.
+		if s := status("R03 a b", wire.Healthy, wire.ProblemRackNames); s.Verdict != wire.Survives {
 			t.Errorf("with nearly equal names: %+v", s)
 		}
 		if s := status("a c b", wire.Healthy); s.Verdict != wire.Survives {

@@ -11,13 +11,15 @@ import (
 	"rcd/wire"
 )
 
-// Findings are the problems that make rc status fail, except those that have their own webhooks.
+// Findings is a snapshot of the cluster's problems, from which the leader sends webhooks when a
+// problem starts or ends.
 type Findings struct {
-	// Problems has Posted set on each problem whose start another webhook has reported, but whose
-	// end no other webhook would report.
+	// Problems lists the problems that make rc status fail, except those that have their own kind
+	// of webhook. If another webhook reports only a problem's start, the problem is listed with
+	// Posted set, so that its end is reported too.
 	Problems []model.Problem
-	// Silent is true for the names of failed controllers and unreachable hosts. Their other
-	// problems cannot be observed, but may persist.
+	// Silent is true for the names of failed controllers and unreachable hosts. Any other problem
+	// on such a machine cannot be observed, so its absence does not mean that it has ended.
 	Silent map[string]bool
 	// All contains every problem of rc status, including those that Problems omits.
 	All []wire.Problem
@@ -69,14 +71,17 @@ func subjectOf(p wire.Problem) string {
 // isCovered reports whether a problem needs no webhook of its own, because another webhook or
 // problem already reports it.
 func (v *view) isCovered(p wire.Problem) bool {
-	if p.PartOf != "" && p.Code != wire.ProblemUnreachable { // rack_silent names only hosts
+	// The rack_silent webhook covers the hosts in an unreachable rack, but not its controllers.
+	if p.PartOf != "" && p.Code != wire.ProblemUnreachable {
 		for _, rack := range v.SilentRacks() {
 			if rack.Name == p.PartOf {
 				return true
 			}
 		}
 	}
-	if p.Code == wire.ProblemHostSilent { // worker_lost is sent only if a device was in service
+	// The worker_lost webhook covers an unreachable host, but is sent only if the host had a device
+	// in service.
+	if p.Code == wire.ProblemHostSilent {
 		return slices.ContainsFunc(v.DevicesOn(p.Host), func(d *model.Device) bool {
 			return !d.IsSlot() && (d.State != model.DeviceUnhealthy || d.Reason == model.ReasonWorkerLost)
 		})
@@ -84,8 +89,9 @@ func (v *view) isCovered(p wire.Problem) bool {
 	return p.Code == wire.ProblemRackSilent || p.Code == wire.ProblemQuarantined || p.Code == wire.ProblemHostUnable
 }
 
-// quarantineFindings returns one problem per out-of-service device. It does not group devices as
-// deviceProblems does, because a group's membership can change while the problem lasts.
+// quarantineFindings returns one problem per out-of-service device, for webhooks. Unlike
+// deviceProblems, it does not group similar devices, because a group can change while the problem
+// lasts and would then look like a new problem. silent is the set of unreachable hosts.
 func (v *view) quarantineFindings(silent map[string]bool) (out []model.Problem) {
 	for _, d := range slices.Concat(v.Devices(), v.Slots()) {
 		hostUnreachable := d.Reason == model.ReasonWorkerLost && silent[d.Host]
@@ -94,7 +100,7 @@ func (v *view) quarantineFindings(silent map[string]bool) (out []model.Problem) 
 		}
 		posted := !d.IsSlot() && (d.Reason == model.ReasonFault || d.Reason == model.ReasonLeaseExpired || d.Reason == model.ReasonWorkerLost)
 		if posted && d.Reason == model.ReasonFault && v.returnsByItself(d) {
-			continue // device_recovered reports the end
+			continue // the device_recovered webhook will report the end of this problem
 		}
 		out = append(out, model.Problem{
 			Code: wire.ProblemQuarantined, Subject: d.ID, Command: "rc describe " + d.ID, Posted: posted,
@@ -104,8 +110,8 @@ func (v *view) quarantineFindings(silent map[string]bool) (out []model.Problem) 
 	return out
 }
 
-// unableFindings returns one problem per host that cannot run some jobs. Like quarantineFindings,
-// it avoids grouping so that each problem's subject is stable.
+// unableFindings returns one problem per host that cannot run some kinds of jobs, for webhooks. It
+// does not group hosts, so that a problem's Subject stays the same while the problem lasts.
 func (v *view) unableFindings() (out []model.Problem) {
 	for _, h := range v.UnableHosts() {
 		var causes []string

@@ -27,10 +27,11 @@ var adviceParams = []parameter{
 // start thousands of waiting clients.
 type adviceBudget struct {
 	mu    sync.Mutex // guards until, and is held while advice is computed
-	until time.Time  // when the budget will be fully replenished
+	until time.Time  // when the budget will be full again if no more advice is computed
 }
 
-// spend returns the result of compute, or nil if the budget is used up.
+// spend calls compute and charges its running time to the budget. If the budget is already used up,
+// it returns nil without calling compute.
 func (b *adviceBudget) spend(compute func() []fsm.Advice) []fsm.Advice {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -58,8 +59,9 @@ func adviceOf(q *query) adviceRequest {
 	}}
 }
 
-// addAdvice adds the result of compute to a queued job's explanation, if the client asked for
-// advice.
+// addAdvice adds suggestions for starting sooner, such as a shorter time limit, to e, the
+// explanation of why a job is queued. It calls compute to find them, but only if the client asked
+// for advice and the CPU budget allows it.
 func (v *view) addAdvice(e *wire.Explain, r adviceRequest, compute func() []fsm.Advice) {
 	if !r.wanted || len(e.Reasons) == 0 {
 		return

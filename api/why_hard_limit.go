@@ -7,15 +7,15 @@ import (
 	"rcd/model"
 )
 
-// maxLimitWaits is the most jobs in one list for which wait reasons are computed, because each
-// computation scans all devices.
+// maxLimitWaits is the maximum number of times that one job listing computes why a job is waiting,
+// because each computation scans all devices.
 const maxLimitWaits = 100
 
 // limitWaits finds the jobs in a list that are blocked by a hard limit, the cap on how many GPUs
 // their owner can occupy. The zero value is ready for use.
 type limitWaits struct {
 	counted map[string]int64
-	reached map[string]bool // by user: the limit blocks an earlier job, which can hold back later ones
+	reached map[string]bool // users with an earlier job that the limit blocks, which can hold back later jobs
 	known   map[limitShape]bool
 }
 

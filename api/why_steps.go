@@ -14,10 +14,10 @@ import (
 	"rcd/wire"
 )
 
-// addSteps fills out with the last n steps in the history of a job or device, as far as this
-// controller knows it, and with any gaps in that history.
+// addSteps fills out with the history that rc why shows for the job or device that about selects.
+// It adds the last n changes (steps) that this controller knows of, and any gaps in that history.
 func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about LogFilter, n int) error {
-	walk, _ := s.newLogWalk() // the steps do not need the Raft log
+	walk, _ := s.newLogWalk() // ignore Raft log errors: the history is built from events
 	end, _ := eventlog.End(s.backend.Events())
 	out.Steps, out.From = []wire.WhyStep{}, nil
 	for entry := range walk.entries(ctx, about.historyQuery(end.Index), s.fromEvents(about)) {
@@ -32,7 +32,7 @@ func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about Log
 			break
 		}
 		if out.From == nil && slices.ContainsFunc(entry.Events, beginsGeneration) {
-			out.From = new(wireTime(entry.AtMS)) // earlier steps may have been lost with the old Raft log
+			out.From = new(wireTime(entry.AtMS)) // the cluster was restored here, so earlier history may be lost
 		}
 	}
 	slices.Reverse(out.Steps)
@@ -50,8 +50,9 @@ func (s *server) addSteps(ctx context.Context, v *view, out *wire.Why, about Log
 	return walk.err
 }
 
-// repeatsSave reports whether a step only stores the job's results and has the same text as a later
-// step. Such steps are omitted, or a training job that saves regularly would fill the list.
+// repeatsSave reports whether a log entry only records that the job's results were stored, with the
+// same text as a later step in the job's history. rc why omits such entries, because a training job
+// that saves regularly would otherwise fill the list.
 func (f LogFilter) repeatsSave(entry *journal.Entry, text string, later []wire.WhyStep) bool {
 	isOther := func(e journal.Event) bool { return f.explains(e) && e.Kind != journal.Results }
 	if slices.ContainsFunc(entry.Events, isOther) {
@@ -60,7 +61,8 @@ func (f LogFilter) repeatsSave(entry *journal.Entry, text string, later []wire.W
 	return slices.ContainsFunc(later, func(step wire.WhyStep) bool { return step.Text == text })
 }
 
-// historyQuery selects the history of the job or the device up to an index, newest first.
+// historyQuery returns a journal query for the history of f's job or device, newest first, starting
+// at the Raft log index last.
 func (f LogFilter) historyQuery(last uint64) journal.Query {
 	q := f.query(1, last)
 	q.Backward, q.Name = true, "history "+q.Name
@@ -135,14 +137,15 @@ func (f LogFilter) explains(e journal.Event) bool {
 	return false
 }
 
-// requestWords maps commands whose events do not name the requester to the phrase that precedes the
-// requester's name.
+// requestWords lists the commands whose events do not say who requested them. rc why appends the
+// phrase and the requester's name to the event's text, as in "(cleared by ann)".
 var requestWords = map[command.Kind]string{
 	command.KindJobChange:   "changed by ",
 	command.KindDeviceClear: "cleared by ", command.KindDeviceFault: "reported by ", command.KindHostDrain: "requested by ", command.KindLeaseExtend: "extended by ",
 }
 
-// stepText describes what an entry changed about the job or the device, and who requested it.
+// stepText returns one line of rc why's history: what a log entry changed about f's job or device,
+// and who requested the change. It returns "" if the entry is irrelevant.
 func (f LogFilter) stepText(entry *journal.Entry) string {
 	var texts, by []string
 	commands := map[int]bool{}
@@ -180,8 +183,8 @@ func ofTransfer(entry *journal.Entry, e journal.Event) bool {
 	return position >= 0 && entry.Lines[position].Transfer
 }
 
-// freedBy reports whether e is the end of another job whose device was assigned to the filter's job
-// in the same entry.
+// freedBy reports whether e is the end of another job that freed a device for f's job. events are
+// all events of the same log entry, which must include that assignment.
 func (f LogFilter) freedBy(e journal.Event, events []journal.Event) bool {
 	return f.Job != 0 && e.Kind == journal.Ended && e.Host != "" && slices.ContainsFunc(events, func(placed journal.Event) bool {
 		return placed.Kind == journal.Placed && f.isJob(placed.Job) &&
