@@ -8,9 +8,10 @@ import (
 	"rcd/wire"
 )
 
-// checkWaits kills a newly submitted job and returns an error if the controller ignored its
-// dependencies (After and AfterAny), as the oldest controllers do. It skips the check if an
-// IdempotencyKey is set, because an earlier request may have created the job.
+// checkWaits kills a newly submitted job and returns an error if the controller ignored the job's
+// dependencies (After and AfterAny), as the oldest controllers do. It does nothing if
+// o.IdempotencyKey is set, because job may then come from an earlier request that had other
+// options.
 func (c *Client) checkWaits(ctx context.Context, o SubmitOptions, job *wire.Job) error {
 	if len(o.After)+len(o.AfterAny) == 0 || len(job.After)+len(job.AfterAny) > 0 || o.IdempotencyKey != "" {
 		return nil

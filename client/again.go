@@ -29,25 +29,28 @@ type AgainOptions struct {
 	Image, Pull, Setup      *string
 	Entrypoint              *string // "" means no entrypoint, not the image's default
 	Mounts, Notify          *[]string
-	// Secrets are added to the earlier job's secrets. The values of the earlier secrets are not
-	// kept, so each must be supplied again in Env or removed with UnsetEnv.
+	// Secrets names more variables to treat as secret, in addition to those of the earlier job. The
+	// cluster does not keep the values of the earlier job's secrets, so each must be supplied again
+	// in Env or removed with UnsetEnv.
 	Secrets []string
 	// Stdio must be set if the earlier job had a terminal or read its stdin.
 	Stdio *string
-	// Bundle (a project uploaded with StoreBundle) or Files replaces the job's files. If neither is
-	// set, ErrBundleMissing means that the earlier job's files are no longer stored.
+	// To replace the earlier job's files, set either Bundle (a project uploaded with StoreBundle)
+	// or Files (see SubmitOptions.Files). If neither is set, the new job reuses the earlier files,
+	// and Again returns ErrBundleMissing if they are no longer stored.
 	Bundle *wire.Bundle
 	Mirror *model.Mirror // the --mirror settings for Bundle
 	// Volumes replaces all volumes of the earlier job.
 	Volumes      *model.Volumes
 	VolumeSubdir *string
 	Files        bool
-	// Setting Results overrides the earlier job's NoResults, and vice versa.
+	// Setting Results cancels the earlier job's NoResults, and setting NoResults cancels its
+	// Results.
 	Results, From *[]string
 	NoResults     *bool
 
-	// Setting any of these fields selects different devices. GPUs is the number of GPUs per host; 0
-	// runs the job in a CPU slot.
+	// Setting any of these fields changes which devices the job requests. GPUs is the number of
+	// GPUs per host; 0 makes it a CPU-only job.
 	DeviceID, Selector string
 	GPUs               *int
 	Count, Hosts       int
@@ -64,13 +67,15 @@ type AgainOptions struct {
 	RequestID             string
 	// Resume starts the new job with the files that the earlier job created or changed.
 	Resume bool
-	// ResumeSaved lets Resume use the files that the earlier job stored with its last rc save.
+	// ResumeSaved lets Resume use the snapshot of files that the earlier job stored when it last
+	// ran the command "rc save".
 	ResumeSaved bool
 }
 
 // AgainArrayOptions select which members of an array to resubmit, and change the array's limits.
 type AgainArrayOptions struct {
-	// Failed selects the members that have not succeeded. They keep their values and their index.
+	// Failed resubmits only the members that have not succeeded. Each keeps its parameter values
+	// and its index in the array.
 	Failed bool
 	// Each gives new values to the array's parameters with the same names, and adds any new
 	// parameters. It cannot be combined with Failed.
@@ -106,7 +111,7 @@ func (c *Client) againCall(path string, o AgainOptions, in any) *call {
 	}
 }
 
-// check applies SubmitOptions.check to the corresponding fields of o.
+// check returns an error if any text in o is not valid UTF-8, which JSON would silently change.
 func (o AgainOptions) check() error {
 	texts := slices.Concat(o.Command, o.UnsetEnv, valueOf(o.Mounts), valueOf(o.Notify), valueOf(o.Results), valueOf(o.From), []string{valueOf(o.Name), valueOf(o.Cwd), valueOf(o.Image)})
 	return SubmitOptions{Submitter: o.Submitter, DeviceID: o.DeviceID, Selector: o.Selector, Env: o.Env, Secrets: o.Secrets, Entrypoint: o.Entrypoint, Setup: valueOf(o.Setup), Screen: o.Screen, Command: texts,
@@ -122,7 +127,8 @@ func valueOf[T any](p *T) (value T) {
 
 // request builds the request body. submitter is the default for o.Submitter.
 func (o AgainOptions) request(submitter string) wire.AgainRequest {
-	if o.Volumes != nil && *o.Volumes == nil { // null would keep the earlier volumes
+	// A nil list would be sent as JSON null, which would keep the earlier job's volumes.
+	if o.Volumes != nil && *o.Volumes == nil {
 		o.Volumes = &model.Volumes{}
 	}
 	inSeconds := func(d *time.Duration) *int64 {
@@ -131,7 +137,9 @@ func (o AgainOptions) request(submitter string) wire.AgainRequest {
 		}
 		return new(seconds(*d))
 	}
-	list := func(p *[]string) *[]string { // a nil slice would be null, which keeps the earlier value
+	// list turns a pointer to a nil slice into a pointer to an empty one. A nil slice would be sent
+	// as JSON null, which would keep the earlier job's value.
+	list := func(p *[]string) *[]string {
 		if p == nil {
 			return nil
 		}

@@ -28,9 +28,9 @@ type ArrayOptions struct {
 	MaxFails int
 }
 
-// SubmitArray atomically submits one job for each combination of values. {NAME} in the command and
-// in environment values is replaced by the member's value. It retries and fails in the same way as
-// Submit.
+// SubmitArray atomically submits one job for each combination of the parameter values in a.Each. In
+// the command and in environment values, {NAME} is replaced by that job's value of the parameter
+// NAME. SubmitArray retries and fails in the same way as Submit.
 func (c *Client) SubmitArray(ctx context.Context, o SubmitOptions, a ArrayOptions) (*wire.Array, error) {
 	o.Submitter = cmp.Or(o.Submitter, c.submitter)
 	if err := cmp.Or(o.check(), a.check()); err != nil {
@@ -75,14 +75,16 @@ func (c *Client) ArraySince(ctx context.Context, id string, s Since) (*wire.Arra
 // anyone could read the progress updates.
 const arrayPace = 100 * time.Millisecond
 
-// WaitArray waits until all members of an array have ended, and returns it; check its State. It calls
-// onProgress, if not nil, at the start, after changes, every few seconds and at the end.
+// WaitArray waits until all members of an array have ended, and returns the array, whose State says
+// whether they succeeded. It calls onProgress, if not nil, at the start, after changes, every few
+// seconds and at the end.
 //
 // It retries for up to LongRetryTimeout during an outage, and indefinitely while the controllers
-// are overloaded. An error does not mean that the array has failed. See WatchQueued for how to
-// detect that ctx has expired.
+// are overloaded. An error does not mean that the array has failed. To tell whether your own
+// deadline has passed, check ctx.Err, because the error may wrap the timeout of a single request.
 func (c *Client) WaitArray(ctx context.Context, id string, onProgress func(*wire.Array)) (*wire.Array, error) {
-	defer c.monitor.use()() // keep the monitor's connections open between requests
+	// Keep the connections that detect unreachable controllers open between the requests below.
+	defer c.monitor.use()()
 	since := Since{Wait: lookWait}
 	for {
 		begun := time.Now()
@@ -108,9 +110,9 @@ func (c *Client) WaitArray(ctx context.Context, id string, onProgress func(*wire
 
 // MembersOptions select the members of an array.
 type MembersOptions struct {
-	Result    wire.ArrayState // "": all
+	Result    wire.ArrayState // only the members in this state; "" selects all
 	LastLines bool            // add the last line of each member's output
-	Limit     int             // 0: all
+	Limit     int             // the most members to return; 0 means no limit
 	Cursor    string          // the NextCursor of an earlier call, or the ID of the first job to return
 }
 

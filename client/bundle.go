@@ -37,7 +37,8 @@ var (
 // manifest, which lists the files, and objects: pieces of file data named by their SHA-256.
 type BundleSource struct {
 	Manifest []byte
-	// Object returns the object with this SHA-256. It is called concurrently. StoreBundle wraps its error.
+	// Object returns the piece of file data that has this SHA-256. It is called concurrently. If it
+	// fails, StoreBundle returns an error that wraps the failure.
 	Object func(sum [32]byte) ([]byte, error)
 }
 
@@ -46,7 +47,8 @@ type BundleOptions struct {
 	// Submitter must match the submitter of the jobs that will use the bundle. It defaults to the
 	// client's submitter.
 	Submitter string
-	// Progress, if not nil, is called after each step, never concurrently.
+	// Progress, if not nil, is called as the upload and its replication advance, never
+	// concurrently.
 	Progress func(BundleProgress)
 }
 
@@ -62,29 +64,30 @@ type BundleProgress struct {
 // StoredBundle is the result of StoreBundle.
 type StoredBundle struct {
 	ID   string // for SubmitOptions.Bundle
-	Sent int64  // bytes
+	Sent int64  // bytes uploaded, excluding data that the cluster already had
 }
 
 const (
 	// objectsAtOnce limits both an upload's concurrent requests and the idle connections per
 	// controller.
 	objectsAtOnce = 4
-	// leaderFrom is the object count at which an upload connects directly to the leader. A follower
-	// that forwards the upload could receive each object twice: once from the client, and again
-	// through replication.
+	// leaderFrom is the number of objects (pieces of file data) from which an upload goes directly
+	// to the leader. A follower that forwards the upload could receive each object twice: once from
+	// the client, and again through replication.
 	leaderFrom = 8
 	// objectTimeout is how long an object upload may stall. Controllers apply the same limit.
 	objectTimeout = 2 * time.Minute
 	// storeWait is how long a controller may wait for replication before it responds with the
 	// progress so far.
 	storeWait = 3 * time.Second
-	// maxUploadRounds limits the attempts at one upload. An upload must restart if a new leader
-	// lacks its objects.
+	// maxUploadRounds limits how often one upload is started. It has to start again if the leader
+	// changes and the new leader lacks the data sent so far.
 	maxUploadRounds = 10
 )
 
-// StoreBundle uploads the objects that the cluster lacks, and returns once a quorum of controllers
-// has the bundle on disk. Submit the jobs that use the bundle within a few minutes.
+// StoreBundle uploads a directory snapshot (a bundle), skipping the data that the cluster already
+// has. It returns once a majority of the controllers has the bundle on disk. Submit the jobs that
+// use the bundle within a few minutes.
 //
 // StoreBundle retries each request for up to LongRetryTimeout, and survives leader changes. It
 // never creates a job. After an error, the next call uploads only what is still missing.
@@ -122,8 +125,8 @@ func (c *Client) storeBundle(ctx context.Context, path, query string, source Bun
 // report progress.
 type pace struct{ took atomic.Int64 }
 
-// record updates the estimate after a transfer. The estimate drops by at most half, because a fast
-// transfer may just have been a small object.
+// record updates the estimated transfer time after a transfer that started at begun. The estimate
+// drops by at most half, because a transfer may have been fast only because it was small.
 func (p *pace) record(begun time.Time) { p.took.Store(max(int64(time.Since(begun)), p.took.Load()/2)) }
 
 // allowance returns the time to add to the timeouts of the next transfer.
@@ -134,7 +137,7 @@ type bundleUpload struct {
 	c               *Client
 	source          BundleSource
 	id, path, query string
-	objects         map[string]bundle.Ref // by sum
+	objects         map[string]bundle.Ref // the bundle's pieces of file data, by SHA-256 in hex
 
 	mu       sync.Mutex // guards the fields below, and calls of report
 	report   func(BundleProgress)
@@ -180,8 +183,9 @@ func (u *bundleUpload) round(ctx context.Context) error {
 	return nil
 }
 
-// isLarge reports whether the objects are numerous or large enough to justify connecting directly
-// to the leader. A slow follower can add a second per megabyte.
+// isLarge reports whether the pieces of file data with these hashes are numerous or large enough to
+// justify uploading directly to the leader. Going through a slow follower can add a second per
+// megabyte.
 func (u *bundleUpload) isLarge(sums []string) bool {
 	var bytes int64
 	for _, sum := range sums {
@@ -267,9 +271,10 @@ func (u *bundleUpload) send(ctx context.Context, ref bundle.Ref) error {
 	return nil
 }
 
-// BundleObject downloads the object with the given SHA-256 from a job's bundle, and verifies its
-// hash. To read the manifest, pass the bundle ID as sum. jobID must be a full ID. Only the job's
-// owner may call it, or the job's host until the job finishes. It retries for up to RetryTimeout.
+// BundleObject downloads one piece of a job's uploaded project files, and verifies that its SHA-256
+// is sum. To read the manifest (the list of files), pass the bundle ID as sum. jobID must be a full
+// ID. Only the job's owner may call it, or the job's host until the job finishes. It retries for up
+// to RetryTimeout.
 func (c *Client) BundleObject(ctx context.Context, jobID, sum string) ([]byte, error) {
 	return c.object(ctx, jobPath(jobID, "/bundle/"+sum+"?submitter="+url.QueryEscape(c.submitter)), sum)
 }

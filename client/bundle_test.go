@@ -16,7 +16,7 @@ import (
 	"rcd/wire"
 )
 
-// bundleOf returns a bundle of count one-byte objects.
+// bundleOf returns a directory snapshot to upload that has count pieces of data, of one byte each.
 func bundleOf(count int) BundleSource {
 	var m bundle.Manifest
 	objects := map[[32]byte][]byte{}
@@ -28,8 +28,8 @@ func bundleOf(count int) BundleSource {
 	return BundleSource{Manifest: m.Encode(), Object: func(sum [32]byte) ([]byte, error) { return objects[sum], nil }}
 }
 
-// bundleLeader is a fake leader that takes delay to receive each object, and needs one more request
-// to report that the bundle is replicated.
+// bundleLeader is a fake leader that accepts uploads, and takes delay to receive each piece of
+// data. Once it has all pieces, it reports the upload as replicated on the client's second poll.
 type bundleLeader struct {
 	delay    time.Duration
 	requests atomic.Int64
@@ -92,8 +92,9 @@ func TestAnUploadSendsSeveralObjectsAtOnceAndAnUnchangedTreeNeedsOneRequest(t *t
 
 func TestAnUploadContinuesWithANewLeader(t *testing.T) {
 	for name, failure := range map[string]http.HandlerFunc{"killed": drop, "stopped": hang} {
-		// The leader fails before the manifest, the first object, a later object, or replication to
-		// a quorum.
+		// The upload must complete wherever the first leader fails. after is how many requests that
+		// leader serves: it fails at the manifest (0), the first piece of data (1), a later piece
+		// (5), or the poll for replication (9).
 		for _, after := range []int64{0, 1, 5, 9} {
 			bubble(t, func(t *testing.T, n *network) {
 				var served atomic.Int64

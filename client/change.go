@@ -15,11 +15,12 @@ type ChangeOptions struct {
 	MaxRuntime *time.Duration // rounded up to seconds; 0 uses the time limit of the job's devices
 	Priority   *int
 	Name       *string // "" removes it
-	// NoResults lets the job start without the result files that it is waiting for, and stops
-	// storing the files that it produces from now on.
+	// NoResults lets a job that is waiting for earlier result files start without them. It also
+	// stops the cluster from storing the job's own result files from now on.
 	NoResults bool
-	// StopWaiting also lets the job start without those files, but the files that it produces are
-	// still passed on if it is requeued or retried.
+	// StopWaiting lets the job start without the earlier result files that are currently
+	// unavailable. Unlike with NoResults, the files that the job writes still carry over if it is
+	// requeued or retried.
 	StopWaiting bool
 	// AtOnce is how many members of an array may run at the same time; 0: no limit. Running members continue.
 	AtOnce *int

@@ -28,10 +28,11 @@ func ParsePin(text string) (Pin, error) { return pki.ParsePin(text) }
 
 // Connect returns a client for the cluster that the rc command would use. The cluster is selected
 // by RC_CONTROLLER, RC_TOKEN and RC_CA_PIN, or by the context chosen with RC_CONTEXT, the
-// configuration file or rc login. Job changes that specify no submitter use the same submitter name
-// as rc. Inside a job whose submitter has no login there, Connect is equivalent to ConnectAsJob.
-// Like New, it sends no request, with one exception: if the job runs in a shared account that has a
-// login stored by an earlier version, one request finds out who owns that login.
+// configuration file or rc login. Calls that specify no submitter use the same submitter name as
+// rc. If the program runs inside a job, and the job's submitter has not logged in on that host,
+// Connect is equivalent to ConnectAsJob. Connect normally sends no request. The exception is a job
+// in a shared Unix account where an earlier version of rc stored a login without its owner's name:
+// one request then finds out who the owner is.
 func Connect() (*Client, error) {
 	o, err := LoadOptions("")
 	if err != nil {
@@ -59,7 +60,8 @@ func LoadOptions(context string) (Options, error) {
 	}, nil
 }
 
-// identify asks the cluster whose token conf contains. It implements login.Identify.
+// identify returns the name of the user who owns the token in conf, or "" if the cluster answers
+// with ErrForbidden. It implements login.Identify.
 func identify(conf login.Config) (string, error) {
 	c, err := New(Options{Controllers: conf.Controllers, Token: conf.Token, Pin: conf.Pin})
 	if err != nil {

@@ -15,7 +15,7 @@ type OpenedCopy struct {
 
 // OpenCopy starts a file transfer job and connects to it without transferring anything, so that a
 // caller can download from several hosts at once. It uses the options that select the host, and
-// ignores the paths. If package filecopy then returns an error, call Explain.
+// ignores the paths. Run the transfer with package filecopy, and pass any error from it to Explain.
 func (c *Client) OpenCopy(ctx context.Context, o CopyOptions) (*OpenedCopy, error) {
 	if o.Note != nil {
 		o.Options.Note = o.Note

@@ -27,7 +27,8 @@ type CopyProgress = filecopy.Progress
 // CopyStep is the current step of a copy.
 type CopyStep = filecopy.Step
 
-// The steps of a copy, in their order. Only CopyTo and CopyFrom report the first and the last.
+// The steps of a copy, in order. CopyStarting and CopyEnding are reported only by CopyTo and
+// CopyFrom.
 const (
 	CopyStarting CopyStep = "starting"
 	CopyChecking          = filecopy.StepChecking
@@ -38,7 +39,7 @@ const (
 // CopyResult describes a successful copy.
 type CopyResult struct {
 	JobID string // the file transfer job
-	Hold  string // always empty: a copy needs no hold
+	Hold  string // always empty, because a copy does not reserve a GPU
 	Path  string // the final destination
 	// Bytes is the total size of the files. ResumedFrom is how much of that was already at the
 	// destination.
@@ -66,10 +67,10 @@ func (c *Client) CopyTo(ctx context.Context, o CopyOptions) (CopyResult, error) 
 	return c.copyPaths(ctx, o)
 }
 
-// CopyFrom copies Remote on a host to Local, following the rules of CopyTo. If Local is a
+// CopyFrom copies o.Remote on a host to o.Local, following the rules of CopyTo. If o.Local is a
 // directory, the source is copied into it. A symlink that points outside a copied directory causes
-// filecopy.ErrOutsideLink, unless OutsideLinks is set. A directory never changes an existing local
-// .git; see filecopy.Pull.
+// filecopy.ErrOutsideLink, unless o.OutsideLinks is set. Downloading a directory never modifies an
+// existing local .git; see filecopy.Pull.
 func (c *Client) CopyFrom(ctx context.Context, o CopyOptions) (CopyResult, error) {
 	o.Push, o.From, o.To, o.ConfineLinks = false, withoutFinalSlash(o.Remote), o.Local, !o.OutsideLinks
 	if !namesEntry(o.From) && isDirectory(o.Local) {

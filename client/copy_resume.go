@@ -8,14 +8,14 @@ import (
 	"rcd/filecopy"
 )
 
-// maxCopyTries limits the attempts, in case another client really does keep taking over the
-// transfer job's stdin.
+// maxCopyTries limits how often ResumeCopy runs a transfer. Transfers send their data through a
+// job's stdin, which only one client can hold, and another client might keep taking it over.
 const maxCopyTries = 4
 
-// ResumeCopy calls try, which must run the file transfer that o describes in a new job. It retries
-// if the client loses the job's stdin (ErrInputLost), unless a retry could duplicate data. It
-// returns the last call's results, with Sent summed over all calls. Copy already does this; callers
-// of OpenCopy can use it too.
+// ResumeCopy calls try, which must run the file transfer that o describes in a new job. It calls
+// try again if the host stops accepting this client's input to that job (ErrInputLost), unless a
+// retry could duplicate data. It returns the last call's results, with Sent summed over all calls.
+// Copy already does this; callers of OpenCopy can use it too.
 //
 // ErrInputLost does not always mean that a second client took over stdin. If a controller is slow,
 // the client also attaches through the next one, and the abandoned request can reach the host last.
@@ -49,7 +49,8 @@ func retryCouldDuplicate(o CopyOptions, sofar filecopy.Result) bool {
 	if o.Push && !isDirectory(o.From) {
 		return false
 	}
-	// If the host has completed a new directory, a retry would create a second one inside it.
+	// The last attempt may have sent everything and created the destination directory. A retry
+	// would then find that directory, and put a second copy inside it.
 	mayCreateDestination := namesEntry(filepath.ToSlash(o.From)) && namesEntry(o.To)
 	return mayCreateDestination && sofar.Sent >= sofar.Bytes
 }

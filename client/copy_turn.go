@@ -13,7 +13,8 @@ import (
 const (
 	codeTooManyCopies = "too_many_copies"
 
-	// Retries back off exponentially, because each attempt adds an entry to the Raft log.
+	// The pause between attempts to submit a file transfer job doubles from firstCopyPause to
+	// lastCopyPause, because each attempt adds an entry to the Raft log.
 	firstCopyPause = 250 * time.Millisecond
 	lastCopyPause  = 4 * time.Second
 )

@@ -20,9 +20,10 @@ import (
 // addresses. Four covers the other members of a five-controller cluster.
 const maxDiscovered = 4
 
-// discoverLeader asks from for the leader's address. It returns a node for the leader if from is
-// cut off from the leader and the address is not already configured, or nil otherwise. The token is
-// safe to send, because connections to both nodes use TLS with the client's certificate check.
+// discoverLeader asks the controller from for the leader's address, so that the client can bypass a
+// controller that is cut off from the leader. It returns nil if from is in contact with the leader,
+// or if the client already has that address. Sending the client's token to the new address is safe,
+// because both connections use TLS and verify the controller's certificate.
 func (c *Client) discoverLeader(ctx context.Context, from *node) *node {
 	if from.url.Scheme != "https" || c.dialController != nil {
 		return nil
@@ -56,7 +57,8 @@ func containsAddress(nodes []*node, n *node) bool {
 	return slices.ContainsFunc(nodes, func(m *node) bool { return m.base == n.base })
 }
 
-// dueForDiscovery returns the nodes that accept connections and were not recently asked for the leader.
+// dueForDiscovery returns the controllers to ask for the leader's address: those that accept
+// connections, are not overloaded, and have not been asked recently according to askedAt.
 func (c *search[T]) dueForDiscovery(state []nodeState, askedAt map[*node]time.Time) (due []*node) {
 	if c.discover == nil {
 		return nil
@@ -69,7 +71,8 @@ func (c *search[T]) dueForDiscovery(state []nodeState, askedAt map[*node]time.Ti
 	return due
 }
 
-// bypass makes the next request go to the leader first, if the controller n is cut off from it.
+// bypass makes the next request go directly to the leader if the controller n has lost contact with
+// the leader but knows its address.
 func (c *Client) bypass(ctx context.Context, n *node) {
 	if leader := c.discoverLeader(ctx, n); leader != nil {
 		c.prefer(leader)
@@ -79,9 +82,10 @@ func (c *Client) bypass(ctx context.Context, n *node) {
 // led reports whether the responding controller has a leader.
 func (a answer) led() bool { return a.header.Get(wire.HeaderLeader) != "" }
 
-// readFromLed retries a read concurrently at every other node and at the discovered leader. It
-// returns the first response from a controller that has a leader. If there is none, it returns the
-// original response and node.
+// readFromLed looks for a fresher response than original, which came from a controller without a
+// leader. It repeats the read concurrently at every other controller, including the leader if from
+// knows its address. It returns the first response from a controller that has a leader, or else
+// original and from.
 func (c *Client) readFromLed(ctx context.Context, r *call, original answer, from *node) (answer, *node) {
 	ctx, cancel := context.WithTimeout(ctx, peersTimeout)
 	defer cancel()

@@ -28,7 +28,7 @@ var ErrDeviceHeldByAnother = errors.New("the device is held by another job")
 type HeldError struct {
 	DeviceID, JobID, Kind, Holder string
 	Mine                          bool   // the job belongs to the caller
-	State                         string // of a device without a job
+	State                         string // the device's state, if no job occupies it
 }
 
 // Error names the holder, or the state of the device.

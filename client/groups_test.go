@@ -9,8 +9,8 @@ import (
 	"rcd/wire"
 )
 
-// The oldest controllers ignore max, the hard limit on a user's GPUs, and would interpret the rest
-// of the request as removing the user's quota.
+// The client must not send a hard limit on a user's GPUs (the field max) to the oldest controllers.
+// They ignore that field, and would interpret the rest of the request as removing the user's quota.
 func TestNoHardLimitIsSentToAnOlderCluster(t *testing.T) {
 	ann := wire.QuotaRequest{User: "ann"}
 	for _, row := range []struct {
