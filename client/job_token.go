@@ -33,10 +33,11 @@ func JobOptions() (Options, error) {
 	return Options{Controllers: conf.Controllers, Token: conf.Token, Pin: conf.Pin, Submitter: conf.Submitter}, nil
 }
 
-// awaitsRestore reports whether to treat another cluster's certificate as an outage rather than a
-// configuration error. A cluster that is rebuilt after a total loss presents a new certificate
-// until its backup is restored. It is therefore worth waiting if the client's addresses and CA
-// fingerprint came from an agent or have worked before.
+// awaitsRestore reports whether the client should keep retrying when a controller presents a
+// certificate from an unexpected CA, instead of reporting a configuration error. This happens when
+// a cluster is rebuilt after a total loss, until its backup is restored. Retrying is worthwhile if
+// the client's settings are known to be right: a GPU host supplied them to a job, or they have
+// worked before.
 func (c *Client) awaitsRestore() bool {
 	_, ofJob := jobtoken.Parse(c.token)
 	return c.pinned != nil && (ofJob || c.everReached())

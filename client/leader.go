@@ -46,8 +46,8 @@ func (c *Client) preferLeader(ctx context.Context) {
 	probes.Wait()
 }
 
-// Prepare opens connections to the leader, so that the next n streams or copies need no handshake. They stay
-// open for half a minute.
+// Prepare opens n connections to the leader (at most four) ahead of time, so that the next streams
+// or file transfers need no handshake. Unused connections stay open for half a minute.
 func (c *Client) Prepare(ctx context.Context, n int) {
 	c.preferLeader(ctx)
 	for range min(n, objectsAtOnce) {

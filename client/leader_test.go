@@ -15,7 +15,7 @@ import (
 func TestACopyUsesTheLeaderIfItCanReachIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		leader string
-		third  dialFunc // replaces c3
+		third  dialFunc // if not nil, handles connections to c3 in place of the controller
 		want   string
 	}{
 		"the first address":    {"c1", nil, "c1"},

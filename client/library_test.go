@@ -151,11 +151,12 @@ func TestStreamLogsAndAttachTTYLastUntilTheEndOfTheJob(t *testing.T) {
 		t.Fatalf("the output is %q, %v", &out, err)
 	}
 
-	// The test rig's host forwards stdin only to jobs that use a pipe.
+	// The job stands in for a terminal job, because the fake host forwards stdin only through
+	// pipes.
 	o.Stdio, o.Command = model.StdioPipe.String(), []string{"sh", "-c", `read name; echo "hello $name"`}
 	job, err = c.Submit(ctx, o)
 	noError(t, err)
-	keyboard, keys := io.Pipe() // it stays open, like a terminal
+	keyboard, keys := io.Pipe() // the input never reaches EOF, like a terminal
 	defer func() { noError(t, keys.Close()) }()
 	out.Reset()
 	err = c.AttachTTY(ctx, job.ID, client.TTY{In: io.MultiReader(strings.NewReader("ann\n"), keyboard), Out: &out})
@@ -182,7 +183,8 @@ func TestCopyToAndCopyFromWorkWhileAnotherUserHoldsTheDevice(t *testing.T) {
 	noError(t, os.Symlink("../model", here+"/src/sub/inside"))
 
 	noError(t, os.Mkdir(home+"/work", 0o700))
-	_, err = c.CopyTo(ctx, paths("src", "work")) // work is the destination itself, even though it exists
+	// Without a trailing slash, "work" is the new name of "src", even though that directory exists.
+	_, err = c.CopyTo(ctx, paths("src", "work"))
 	noError(t, err)
 	exists(home + "/work/model")
 	_, err = c.CopyTo(ctx, paths("src/", "work/"))
@@ -225,8 +227,8 @@ func TestCopyToAndCopyFromWorkWhileAnotherUserHoldsTheDevice(t *testing.T) {
 	exists(here + "/links/sub/outside")
 }
 
-// The examples have no Output comment, because go test would then run them against the developer's
-// own cluster.
+// This test runs the examples against a test cluster. They have no Output comment, because go test
+// would then run them against the developer's own cluster.
 func TestTheExamplesRun(t *testing.T) {
 	nodes := rig.Start(t, rig.Config{Controllers: 1})
 	rig.StartBox(t, nodes, withHolds(t, t.TempDir()))

@@ -13,17 +13,19 @@ import (
 // therefore falls back to loopback addresses if no configured address accepts a connection.
 
 // fallbackAfter is how long to wait for a configured address to accept a connection before trying
-// the fallbacks. It exceeds any round-trip time, because loopback might reach a copy of the cluster
-// that was restored on this machine and has the same certificate.
+// loopback addresses. It exceeds any round-trip time, so that a distant cluster always wins:
+// loopback might reach a backup of the cluster that was restored on this machine and has the same
+// certificate.
 const fallbackAfter = time.Second
 
 // errNotNeeded is recorded for a loopback address that was skipped because a configured address
 // responded.
 var errNotNeeded = errors.New("not needed")
 
-// fallbacksOf returns the loopback addresses to try if none of nodes can be reached. It is for
-// clients that know the fingerprint of the cluster's CA. These addresses always use TLS, so only
-// one of the cluster's controllers can receive the token.
+// fallbacksOf returns the loopback addresses to try if none of the configured addresses in nodes
+// can be reached. Use it only for clients that know the fingerprint of the cluster's CA. The
+// returned addresses always use TLS, so the client's token cannot reach some other program that
+// listens on the same port.
 func fallbacksOf(nodes []*node) (fallbacks []*node) {
 	var addresses []string
 	for _, n := range nodes {
@@ -46,8 +48,9 @@ func (n *node) address() string {
 	return n.url.Host
 }
 
-// withFallbacks adds the loopback addresses to the configured ones. A loopback address that the
-// client currently prefers goes first, and the others go last.
+// withFallbacks adds the addresses that are not configured to nodes. If the client's current first
+// choice is a loopback address or a leader address learned from another controller, that address
+// goes first. The remaining loopback addresses go last.
 func (c *Client) withFallbacks(nodes []*node) []*node {
 	preferred := c.preferred()
 	if preferred.discovered {
@@ -63,8 +66,8 @@ func (c *Client) withFallbacks(nodes []*node) []*node {
 	return nodes
 }
 
-// postponeFallback delays the attempt at a loopback address while a configured address may still
-// serve the request. It reports whether it has done so.
+// postponeFallback delays the attempt at state[at] if that is a loopback address, and a configured
+// address may still serve the request. It reports whether it delayed the attempt.
 func postponeFallback(state []nodeState, at int, now time.Time) bool {
 	s := &state[at]
 	if !s.fallback || at == 0 {
@@ -93,6 +96,7 @@ func (s nodeState) mayRespond(now time.Time) bool {
 	return s.inFlight && (s.connected || now.Sub(s.begun) < fallbackAfter)
 }
 
-// irrelevant reports whether the node is a loopback fallback at which no controller has responded,
-// which is normal on most machines. Error messages omit such nodes.
+// irrelevant reports whether error messages should omit this address. That is so if the user did
+// not configure it (it is a loopback address or a discovered leader) and no controller has
+// responded there, which is normal on most machines.
 func (s nodeState) irrelevant() bool { return s.fallback && !s.responded() }

@@ -59,7 +59,9 @@ func usableAddresses(announced []string, from string) []string {
 	switch {
 	case slices.Contains(usable, from):
 		return usable
-	case dial.IsLoopback(from): // last, so that it is dropped again when an announced address works
+	case dial.IsLoopback(from):
+		// Put a loopback address last, so that the announced addresses are tried first. Once one of
+		// them responds, the next call drops the loopback address.
 		return append(usable, from)
 	}
 	return slices.Insert(usable, 0, from)

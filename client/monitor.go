@@ -26,20 +26,21 @@ const (
 	// An election starts no sooner than 400 ms after a failure.
 	monitorAfter = 350 * time.Millisecond
 
-	// confirmWithin is how long the other controllers have to report a new Raft term after the
-	// first one does. It can be short, because a new leader contacts all followers at once.
+	// confirmWithin is how long after one controller reports a new Raft term the others must report
+	// it too, or else be considered unreachable. It can be short, because a new leader contacts all
+	// followers at once.
 	confirmWithin = 100 * time.Millisecond
 
 	// leaderWait is the longest time that a controller holds a long poll for a leader change.
 	leaderWait = 32 * time.Second
 
-	// After a failure, or a response that reports no change, the interval between requests to a
-	// node doubles from monitorPauseMin up to monitorPauseMax.
+	// If a controller fails to answer the long poll for a leader change, or reports no change, the
+	// interval between polls to it doubles from monitorPauseMin up to monitorPauseMax.
 	monitorPauseMin = time.Second
 	monitorPauseMax = 8 * time.Second
 
-	// monitorRefused is the pause after a controller rejects the request, for example because it is
-	// too old.
+	// monitorRefused is the pause after a controller rejects the long poll for a leader change, for
+	// example because it is too old to support it.
 	monitorRefused = time.Minute
 )
 
@@ -49,9 +50,9 @@ var errNodeSilent = errors.New("the controller does not respond to the leader")
 
 // monitor detects unreachable ("silent") controllers before their connections time out. While long
 // calls are in progress, it keeps one long poll open to each node (controller address), waiting for
-// a leader change. A node counts as silent if the leader reports it as unreachable, or if it does
-// not confirm a new Raft term within confirmWithin of another node. A replaced leader gets no such
-// grace period.
+// a leader change. A node counts as silent if the leader reports it as unreachable, or if another
+// node has reported a new Raft term and this one does not follow within confirmWithin. The previous
+// term's leader counts as silent at once, until it reports the new term.
 //
 // The result is only a hint: calls move to other nodes, but still use a silent node if no other
 // responds. A nil monitor detects nothing.
@@ -60,8 +61,8 @@ type monitor struct {
 
 	mu     sync.Mutex // guards the fields below, and those of round
 	users  int
-	round  *round          // nil without users
-	alerts map[*node]alert // each fires the next time that its node becomes silent
+	round  *round          // the current run of the monitor; nil while no call uses it
+	alerts map[*node]alert // each fires the next time that its controller becomes unreachable
 }
 
 // alert is a context that is canceled when a controller becomes unreachable. Its cause says why.
@@ -70,7 +71,8 @@ type alert struct {
 	fire context.CancelCauseFunc
 }
 
-// round is the state of one run of the monitor, which lasts as long as any call is using it.
+// round holds what the monitor has learned about the controllers during one run. A run lasts as
+// long as any client call is using the monitor.
 type round struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
@@ -82,8 +84,9 @@ type round struct {
 	silent map[*node]bool
 }
 
-// use keeps the monitor running from monitorAfter after the call until release is called. The last
-// user's release waits for the monitor's goroutines to exit.
+// use starts watching for unreachable controllers after the delay monitorAfter, and continues until
+// release is called. Concurrent callers share one run, and the last one's release waits for the
+// monitor's goroutines to exit.
 func (m *monitor) use() (release func()) {
 	if m == nil {
 		return func() {}
@@ -101,7 +104,7 @@ func (m *monitor) use() (release func()) {
 	}
 }
 
-// useNow is use without the delay.
+// useNow is like use, but starts watching for unreachable controllers immediately.
 func (m *monitor) useNow() (release func()) {
 	if m == nil {
 		return func() {}
@@ -137,7 +140,8 @@ func (m *monitor) leave() {
 	r.work.Wait()
 }
 
-// poll receives the reports of one node until ctx ends.
+// poll repeatedly asks the controller n who the leader is, and records each change in r, until ctx
+// ends.
 func (m *monitor) poll(ctx context.Context, r *round, n *node) {
 	var known *wire.Leader // nil before the first response
 	pause := monitorPauseMin
@@ -147,8 +151,9 @@ func (m *monitor) poll(ctx context.Context, r *round, n *node) {
 		switch {
 		case err == nil && isNews(report, known):
 			m.update(r, n, func() { r.record(n, report) })
-			// The first response does not indicate a leader change, and other nodes may still be
-			// connecting, so it sets no deadline for them.
+			// After a change, give the other controllers confirmWithin to report the same term.
+			// Skip this for n's first response, which indicates no change, and may arrive while the
+			// client is still connecting to the others.
 			if known != nil && clock.Sleep(ctx, confirmWithin) == nil {
 				m.update(r, n, func() { r.due = max(r.due, report.Term) })
 			}
@@ -186,8 +191,9 @@ func (c *Client) awaitLeader(ctx context.Context, n *node, known *wire.Leader) (
 	return report, err
 }
 
-// record stores a node's report. Within a term, only the leader's report replaces latest, because
-// only the leader knows which controllers are unreachable.
+// record stores what the controller n has reported about the leader. Within a Raft term, only the
+// leader's own report replaces r.latest, because only the leader knows which controllers are
+// unreachable.
 func (r *round) record(n *node, report wire.Leader) {
 	r.terms[n] = report.Term
 	if report.Term > r.latest.Term {
@@ -207,18 +213,23 @@ func (r *round) whySilent(n *node) error {
 	switch {
 	case r.terms[n] < r.due:
 		return &relay.MovedError{}
-	case id != "" && id == r.former && r.terms[n] < r.latest.Term: // a healthy former leader would end its streams anyway
+	case id != "" && id == r.former && r.terms[n] < r.latest.Term:
+		// n is the former leader and has not reported the new term. Leaving it at once costs
+		// nothing: if it is healthy, it ends its streams anyway when it learns that it has been
+		// replaced.
 		return &relay.MovedError{}
 	case slices.Contains(r.latest.Silent, id):
 		return errNodeSilent
-	case id == "" && len(r.latest.Silent) > 0: // n has never responded, so it may be one of the silent nodes
+	case id == "" && len(r.latest.Silent) > 0:
+		// n has never responded, so its ID is unknown. It may be one of those reported as
+		// unreachable.
 		return errNodeSilent
 	}
 	return nil
 }
 
-// replacement returns the controller to use instead of an unreachable one: the leader if it has
-// answered during this run of the monitor, or else the node passed as responded. The leader is
+// replacement returns the controller to use instead of an unreachable one. That is the leader if it
+// has answered the monitor, or else responded, the controller that has just answered. The leader is
 // better because a follower needs an extra connection to forward each stream.
 func (r *round) replacement(nodes []*node, responded *node) *node {
 	for _, n := range nodes {
@@ -229,10 +240,10 @@ func (r *round) replacement(nodes []*node, responded *node) *node {
 	return responded
 }
 
-// update calls change after a response from the controller by, and alerts the calls that use any
-// controller that is now unreachable. If that includes the client's first choice, update first
-// replaces it with one known to respond, because the next in the list may be in the same failed
-// rack.
+// update runs change, which modifies r after a response from the controller by. It then notifies
+// the client calls that are using a controller that has just become unreachable. If the client's
+// first choice of controller is unreachable, update first switches to one that is known to respond,
+// because the next address in the list may be in the same failed rack.
 func (m *monitor) update(r *round, by *node, change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -254,8 +265,8 @@ func (m *monitor) update(r *round, by *node, change func()) {
 }
 
 // onSilent calls f in its own goroutine when the controller n becomes unreachable, unless stop is
-// called first. It does not call f if n is already unreachable, because the caller has found no
-// better controller and would reconnect forever.
+// called first. If n is already considered unreachable, f is not called for that: the caller chose
+// n for lack of a better controller, and would otherwise reconnect forever.
 func (m *monitor) onSilent(n *node, f func(why error)) (stop func() bool) {
 	if m == nil {
 		return func() bool { return true }

@@ -134,7 +134,7 @@ func (c *cluster) serveLeader(id string, w http.ResponseWriter, r *http.Request)
 	}
 }
 
-// failures are the ways in which a client loses c1, its first controller.
+// failures lists scenarios in which c1, the client's first controller, stops responding.
 var failures = map[string]struct {
 	leader string // the leader before the failure
 	frozen []string
@@ -147,8 +147,8 @@ var failures = map[string]struct {
 	"the rack of followers": {"c5", []string{"c1", "c2"}, wire.Leader{ID: "c5", Term: 1, Silent: []string{"c1", "c2"}}},
 }
 
-// longCalls are long-running calls against serveLong. Each returns nil once a controller other than
-// c1 responds.
+// longCalls are the client calls that can block for a long time. Against the handler serveLong,
+// each blocks at controller c1, and returns nil once it has moved to another controller.
 var longCalls = map[string]func(ctx context.Context, c *Client) error{
 	"stream": func(ctx context.Context, c *Client) error {
 		_, _, err := c.Stream(ctx, "j-1", StreamOptions{})
@@ -183,7 +183,8 @@ var longCalls = map[string]func(ctx context.Context, c *Client) error{
 	},
 }
 
-// serveLong keeps every call waiting at c1, and completes it at the others.
+// serveLong is a handler that never completes a call at controller c1, but completes it immediately
+// at any other.
 func serveLong(id string, w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.URL.Path == pathHealth:
@@ -232,7 +233,7 @@ func TestLongCallsLeaveASilentControllerAsSoonAsTheClusterKnows(t *testing.T) {
 					if _, err := c.Job(t.Context(), "j-1"); err != nil {
 						t.Fatal(err)
 					}
-					within(t, begun, 0) // no delay, so the call did not start at a silent controller
+					within(t, begun, 0) // no delay proves that the next call skipped the unreachable controllers
 				})
 			})
 		}
@@ -309,7 +310,7 @@ func TestTheMonitorSendsFewRequests(t *testing.T) {
 		addresses   int
 		stale       bool
 		leader      func(string, http.ResponseWriter, *http.Request) // nil uses the cluster's handler
-		least, most int32                                            // bounds on the requests per address
+		least, most int32                                            // expected range of leader polls per address
 	}{
 		"short call":            {lasts: 300 * time.Millisecond, addresses: 5},
 		"one address":           {lasts: 100 * time.Second, addresses: 1},
@@ -331,7 +332,7 @@ func TestTheMonitorSendsFewRequests(t *testing.T) {
 				}
 				client, seen := n.client(t, Options{Controllers: cluster.addresses[:c.addresses], Stale: c.stale})
 				var streams sync.WaitGroup
-				for range 3 { // the streams share one monitor
+				for range 3 { // concurrent streams must not multiply the leader polls
 					streams.Go(func() { read(client) })
 				}
 				streams.Wait()

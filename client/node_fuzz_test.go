@@ -2,7 +2,8 @@ package client
 
 import "testing"
 
-// Messages show the address of a node, so it must not contain a password or a token.
+// parseNode must reject a controller address that contains a password or a query string, because
+// addresses appear in messages and would leak the secret.
 func FuzzParseNode(f *testing.F) {
 	for _, text := range []string{"c1:7400", " http://[::1]:7400/rc/ ", "unix:/run/rc.sock", "https://ann:secret@c1", "c1?token=x", "ftp://c1", ":7400"} {
 		f.Add(text)

@@ -33,7 +33,9 @@ func received[Body any](t *testing.T, send func(*Client) error) (body Body, head
 				t.Error(err)
 			}
 			header = r.Header
-			answerJSON(w, http.StatusCreated, wire.Job{After: []string{"j-1"}}) // see checkWaits
+			// Without After in the response, Submit would conclude that the controller ignores
+			// dependencies, and kill the job.
+			answerJSON(w, http.StatusCreated, wire.Job{After: []string{"j-1"}})
 		})
 		c, _ := n.client(t, Options{Controllers: []string{"a:1"}})
 		c.submitter = ""
@@ -46,7 +48,7 @@ func received[Body any](t *testing.T, send func(*Client) error) (body Body, head
 
 // checkEachOption sends one request for each field of Opts, with only that field set. The value
 // must arrive in the matching Body field or header, and nowhere else. Every field of Body must have
-// an option. The options in refused are not sent.
+// an option. refused names the options to skip, because the call under test does not accept them.
 func checkEachOption[Opts, Body any](t *testing.T, send func(Opts) (Body, http.Header), refused ...string) {
 	t.Helper()
 	reached := map[string]bool{}
@@ -70,7 +72,8 @@ func checkEachOption[Opts, Body any](t *testing.T, send func(Opts) (Body, http.H
 		for option, key := range headerOf {
 			value := header.Get(key)
 			arrived := value != ""
-			if option == "RequestID" { // each request has one
+			// Every request has a request ID, so look for the value that nonzero.Only sets.
+			if option == "RequestID" {
 				arrived = value == "x"
 			}
 			if arrived != (option == field.Name) {
@@ -169,7 +172,7 @@ func checkEachText[Opts interface{ check() error }](t *testing.T) {
 	t.Helper()
 	unchecked := []string{
 		"Kind", "Stdio", "Pull", "Hold", "Job", "After", "AfterAny", // the controller rejects unknown values
-		"RequestID", "IdempotencyKey", // opaque keys, which JSON alters identically on a retry
+		"RequestID", "IdempotencyKey", // opaque keys, which only need to be the same on every retry
 	}
 	for field := range reflect.TypeFor[Opts]().Fields() {
 		o := nonzero.Only[Opts](field.Name)

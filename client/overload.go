@@ -22,12 +22,13 @@ const (
 	// call indefinitely.
 	maxRetryAfter = time.Minute
 
-	// triesPerNode is the number of rejections after which a call tries another node. Some limits apply
-	// to one controller, so the others may be idle.
+	// triesPerNode is how many "overloaded" responses a call accepts from one controller before it
+	// tries another. Some limits apply per controller, so the others may be idle.
 	triesPerNode = 3
 
-	// NoticeOverloaded is sent before a pause that brings a call's total wait to
-	// overloadNoticeAfter. It is repeated at most once per overloadNoticeEvery.
+	// The client tells its user about an overload (NoticeOverloaded) before a pause that brings a
+	// call's total wait to overloadNoticeAfter. It repeats the notice at most once per
+	// overloadNoticeEvery.
 	overloadNoticeAfter = 5 * time.Second
 	overloadNoticeEvery = time.Minute
 )
@@ -36,7 +37,7 @@ const (
 type backoff struct {
 	begun   time.Time
 	timeout time.Duration // measured from begun
-	urgent  bool          // the pauses do not grow, and ignore Retry-After
+	urgent  bool          // if set, the pauses do not grow, and ignore Retry-After
 	// pausing is called before each pause, with the time from begun to the end of the pause.
 	pausing func(waited time.Duration)
 
@@ -47,7 +48,8 @@ func newBackoff(timeout time.Duration, pausing func(waited time.Duration)) backo
 	return backoff{begun: time.Now(), timeout: timeout, pausing: pausing}
 }
 
-// backoffOf returns the backoff of a request that begins now.
+// backoffOf returns the retry schedule to use if controllers reject r, which starts now, as
+// overloaded.
 func (c *Client) backoffOf(ctx context.Context, r *call) backoff {
 	timeout := r.retryTimeout + r.waits
 	switch {
@@ -55,7 +57,9 @@ func (c *Client) backoffOf(ctx context.Context, r *call) backoff {
 		timeout = 0
 	case r.follows:
 		timeout = noLimit
-	case r.retryTimeout >= c.retryTimeout: // a request with a shorter timeout is meant to fail early
+	case r.retryTimeout >= c.retryTimeout:
+		// Allow more time for an overload than for an outage, except for a request whose retry
+		// timeout is below the client's: such a request is meant to fail early.
 		timeout = max(timeout, c.overloadTimeout)
 	}
 	b := newBackoff(timeout, func(waited time.Duration) { c.noticeOverload(waited, timeout) })
@@ -63,8 +67,8 @@ func (c *Client) backoffOf(ctx context.Context, r *call) backoff {
 	return b
 }
 
-// next records a rejection. It returns the pause before the next attempt, and the time left until
-// the call's timeout. The caller must give up unless pause is less than left.
+// next records an "overloaded" response. It returns the pause before the next attempt, and the time
+// left until the call's timeout. The caller must give up unless pause is less than left.
 func (b *backoff) next(rejection error) (pause, left time.Duration) {
 	least := overloadPauseMin
 	if refusal, ok := errors.AsType[*APIError](rejection); ok && !b.urgent {

@@ -21,7 +21,8 @@ import (
 // queueFor is how long a busy controller keeps a read in its queue.
 const queueFor = 900 * time.Millisecond
 
-// queued waits for d while reporting progress, as a busy controller does.
+// queued makes a handler wait for d while it sends the client signs of progress, as a busy
+// controller does for a request in its queue.
 func queued(w http.ResponseWriter, r *http.Request, d time.Duration) {
 	ctx, stop := progress.Signal(w, r)
 	defer stop()
@@ -280,7 +281,7 @@ func TestStreamsAndWaitsOutlastAnyOverload(t *testing.T) {
 						answerOverloaded(w, r)
 					case name == "array":
 						answerJSON(w, http.StatusOK, wire.Array{ID: "a-1", State: wire.ArraySucceeded})
-					case name == "events" && !dropped.Swap(true): // a connection that ends before it is established
+					case name == "events" && !dropped.Swap(true): // end the first stream before it has sent anything
 					default:
 						serveLong("c2", w, r)
 					}
@@ -336,7 +337,8 @@ func TestCallersChooseHowToBackOff(t *testing.T) {
 	}
 }
 
-// A controller that is replaying its Raft log can say who the leader is, but cannot serve reads.
+// The client must move on even if the controller still answers polls for the leader. A controller
+// that is replaying its Raft log behaves like that: it can name the leader, but cannot serve reads.
 func TestACallMovesOnFromAControllerThatCannotServeIt(t *testing.T) {
 	for name, tc := range map[string]struct {
 		serve http.HandlerFunc
@@ -359,7 +361,9 @@ func TestACallMovesOnFromAControllerThatCannotServeIt(t *testing.T) {
 				defer time.Sleep(time.Minute) // let the handler finish
 				cluster.leader.ID = "c3"
 				c, _ := n.client(t, Options{Controllers: cluster.addresses})
-				for _, most := range []time.Duration{tc.most, 0} { // the second call begins with the ready controller
+				// The second call must not be delayed, because it starts at the controller that
+				// served the first.
+				for _, most := range []time.Duration{tc.most, 0} {
 					begun := time.Now()
 					if _, err := c.Whoami(t.Context()); err != nil {
 						t.Fatal(err)
