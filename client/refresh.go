@@ -18,25 +18,27 @@ const (
 	// refreshPause is how long later requests reuse the result of a token refresh instead of
 	// starting another.
 	refreshPause = 3 * time.Second
-	// refreshWithin is the timeout of a refresh that a request needs. earlyRefreshWithin applies
-	// instead while the token is still usable.
+	// refreshWithin is the timeout for refreshing a token that has expired or been rejected. The
+	// shorter earlyRefreshWithin applies while the token is still usable.
 	refreshWithin      = 30 * time.Second
 	earlyRefreshWithin = 5 * time.Second
 )
 
-// refreshers maps the path of each sign-in record to its *refresher, which all clients in the
-// process share.
+// refreshers maps the path of each file that stores an OpenID Connect sign-in to its *refresher.
+// All clients in the process share it.
 var refreshers sync.Map
 
 // refresher renews a token from an OpenID Connect sign-in before it expires. A nil refresher does
 // nothing.
 type refresher struct {
-	path    string
-	client  *Client // has no refresher; only discoverLeader needs its token
+	path string
+	// client sends the refresh requests, and has no refresher itself. It carries the token only
+	// because discoverLeader needs one.
+	client  *Client
 	keep    sync.Once
 	expires atomic.Int64 // record.Expires in Unix seconds
 
-	turn   chan struct{} // guards the fields below, and is held during a refresh
+	turn   chan struct{} // a lock that guards the fields below, and is held during a refresh
 	record signin.Record
 	tried  time.Time
 	err    error // the result of the latest refresh
@@ -73,7 +75,9 @@ func (r *refresher) ensure(ctx context.Context, refused bool) error {
 	r.keep.Do(func() { go r.run() })
 	needed := func() bool { return refused || time.Now().Unix() >= r.expires.Load() }
 	if len(r.turn) > 0 && !needed() {
-		return nil // a slow issuer must not delay heartbeats
+		// Another refresh is in progress and the token still works. Do not wait, because a slow
+		// identity provider must not delay requests such as heartbeats.
+		return nil
 	}
 	select {
 	case r.turn <- struct{}{}:
@@ -119,7 +123,9 @@ func (r *refresher) renew(ctx context.Context, within time.Duration) error {
 		return &APIError{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Message: fmt.Sprintf("your sign-in has ended (%v); sign in again with: rc login", err)}
 	case ok && refused.Code == wire.CodeIssuerUnavailable:
 		err = errors.New(refused.Message)
-	case ok && refused.Status < http.StatusInternalServerError: // a 404 must not look like a missing job
+	case ok && refused.Status < http.StatusInternalServerError:
+		// Report the controller's rejection of the refresh as a 401. If it were passed on as a 404,
+		// the caller would think that the job it asked for does not exist.
 		return &APIError{Status: http.StatusUnauthorized, Code: wire.CodeUnauthorized, Message: "your sign-in has ended: " + refused.Message}
 	}
 	return fmt.Errorf("refresh your sign-in: %w", err)
@@ -141,10 +147,12 @@ func (r *refresher) Extend(ctx context.Context, of *signin.Record, tokens signin
 	return in.TTLSeconds, nil
 }
 
-// answer sends a request to any node, with retries. It refreshes the sign-in if necessary.
+// answer sends a request to any controller, with retries, and returns the response. If the client's
+// token comes from an OpenID Connect sign-in, answer refreshes the token when necessary.
 func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
-	// Once the cluster has been reached, a failed refresh is left to the call's retry logic,
-	// because a laptop can wake up before its network does.
+	// Fail early on a refresh error only if this client has never reached the cluster. Otherwise
+	// carry on and let the request retry, because the error may be temporary: a laptop can wake up
+	// before its network does.
 	if err := c.refresher.ensure(ctx, false); err != nil && !c.everReached() {
 		return answer{}, err
 	}
@@ -152,8 +160,8 @@ func (c *Client) answer(ctx context.Context, r *call) (answer, error) {
 	return withRefresh(ctx, c, func() (answer, error) { return c.search(ctx, r) })
 }
 
-// withRefresh calls request. If the cluster rejects a signed-in token with a 401, it refreshes the
-// token and calls request once more.
+// withRefresh calls request. If that fails with a 401 and the client's token comes from an OpenID
+// Connect sign-in, it refreshes the token and calls request once more.
 func withRefresh[T any](ctx context.Context, c *Client, request func() (T, error)) (T, error) {
 	result, err := request()
 	if refused, ok := errors.AsType[*APIError](err); !ok || refused.Status != http.StatusUnauthorized || c.refresher == nil {
@@ -165,8 +173,10 @@ func withRefresh[T any](ctx context.Context, c *Client, request func() (T, error
 	return request()
 }
 
-// sendWithRefresh is withRefresh for requests whose response is passed on unchanged. If the request
-// is not repeatable, the caller gets the 401, and the refresh benefits its next request.
+// sendWithRefresh is like withRefresh, but for proxied requests, which yield a raw HTTP response.
+// If tokenRefused reports that the response rejects the token, it refreshes the token and calls
+// send again. If the request is not repeatable, the caller gets the 401, and the refresh only helps
+// later requests.
 func (c *Client) sendWithRefresh(ctx context.Context, repeatable bool, tokenRefused func(*http.Response) bool, send func() (*http.Response, error)) (*http.Response, error) {
 	resp, err := send()
 	if err != nil || c.refresher == nil || !tokenRefused(resp) {
@@ -182,7 +192,8 @@ func (c *Client) sendWithRefresh(ctx context.Context, repeatable bool, tokenRefu
 
 func isUnauthorized(resp *http.Response) bool { return resp.StatusCode == http.StatusUnauthorized }
 
-// controllerRefusedToken distinguishes a controller's 401 from one that the service itself sent.
+// controllerRefusedToken reports whether the response to a service request is a 401 from a
+// controller, as opposed to a 401 from the service's own program.
 func controllerRefusedToken(resp *http.Response) bool {
 	return isUnauthorized(resp) && resp.Header.Get(wire.ServiceErrorHeader) != ""
 }

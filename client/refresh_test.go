@@ -29,8 +29,8 @@ func TestARefusedStreamOfEventsTriesToRefreshTheSignIn(t *testing.T) {
 	}
 }
 
-// clientWithLostToken returns a client whose requests get a 401 until it refreshes, and the
-// number of refreshes. The 401 has serviceError in wire.ServiceErrorHeader.
+// clientWithLostToken returns a client whose requests get a 401 until it refreshes its token, and a
+// counter of the refreshes. serviceError is the value of wire.ServiceErrorHeader in the 401.
 func clientWithLostToken(t *testing.T, serviceError string) (*Client, *atomic.Int32) {
 	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")

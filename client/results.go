@@ -15,11 +15,11 @@ import (
 
 // Errors about results (the files that a job created or changed), for use with errors.Is.
 var (
-	// ErrUploadNotWanted means that the job has a newer attempt, or that its results are no longer
-	// needed.
+	// ErrUploadNotWanted means that the controllers declined a host's upload of a job's results,
+	// because the job has been restarted since, or because the results are no longer needed.
 	ErrUploadNotWanted = errors.New("the results are not wanted")
-	// ErrResultsChanged means that the job stored newer results while they were being read. Request
-	// the list of parts again.
+	// ErrResultsChanged means that the job stored newer results while the caller was downloading
+	// the previous ones. List the results again, for example with StoredResults.
 	ErrResultsChanged = errors.New("the job has stored newer results")
 )
 
@@ -27,9 +27,9 @@ var (
 // it responds that the upload is not done yet.
 const saveWait = 5 * time.Second
 
-// SaveResults stores a running job's results, and returns once a quorum of controllers has them.
-// The client must use that job's token; see ConnectAsJob. After an error, the previous version
-// remains stored.
+// SaveResults copies the files that a running job has created or changed (its results) to the
+// controllers, and returns once a majority of them has the files. The client must use that job's
+// token; see ConnectAsJob. After an error, the previously saved version remains stored.
 func (c *Client) SaveResults(ctx context.Context, jobID string) (wire.StoredResults, error) {
 	save, _, err := fetch[wire.Save](ctx, c, &call{
 		method: http.MethodPost, path: jobPath(jobID, "/save"), requestID: NewRequestID(), retryTimeout: c.longRetryTimeout,
@@ -51,14 +51,14 @@ func (c *Client) StoredResults(ctx context.Context, jobID string) (model.Layer, 
 	return c.storedVersion(ctx, jobID, url.Values{})
 }
 
-// AllStoredResults is like StoredResults, but also lists the parts with the files that the job
-// wrote outside the paths declared as its results (wire.Work.Rest).
+// AllStoredResults is like StoredResults, but also includes the files that the job wrote outside
+// its --results paths (wire.Work.Rest).
 func (c *Client) AllStoredResults(ctx context.Context, jobID string) (model.Layer, error) {
 	return c.storedVersion(ctx, jobID, url.Values{"version": {"all"}})
 }
 
-// SavedResults is like StoredResults, but returns the snapshot from the last rc save. The job's
-// wire.Work.Saved must be set.
+// SavedResults is like StoredResults, but lists the files as of the last time that the job ran "rc
+// save". Call it only for a job whose wire.Work.Saved is set.
 func (c *Client) SavedResults(ctx context.Context, jobID string) (model.Layer, error) {
 	return c.storedVersion(ctx, jobID, url.Values{"version": {"saved"}})
 }
@@ -81,8 +81,8 @@ func (c *Client) UnstoredResults(ctx context.Context, host string) ([]wire.Unsto
 	return *list, nil
 }
 
-// JobLayers returns the earlier results that a job's host must unpack on top of the submitted
-// files. Only that host may call it.
+// JobLayers lists the result files, from other jobs or from this job's earlier runs, that the job's
+// host must unpack over the submitted project before the job starts. Only that host may call it.
 func (c *Client) JobLayers(ctx context.Context, jobID string) (wire.Layers, error) {
 	layers, _, err := fetch[wire.Layers](ctx, c, c.readResults(jobID, "/layers"))
 	if err != nil {
@@ -103,9 +103,9 @@ func (c *Client) ResultsObject(ctx context.Context, readerID string, part model.
 	return c.object(ctx, jobPath(readerID, "/results/"+url.PathEscape(part.Bundle)+"/"+sum+"?"+query.Encode()), sum)
 }
 
-// UploadResults is like StoreBundle, but is called by a host that was asked to store a job's
-// results. It marks the manifest as results, which changes the bundle ID, so pass the returned ID
-// to ReportResults.
+// UploadResults is like StoreBundle, but uploads a job's result files. A host calls it when the
+// leader has requested the upload u. It sets the Results flag in the manifest, which changes the
+// manifest's hash and therefore the bundle ID, so pass the returned ID to ReportResults.
 func (c *Client) UploadResults(ctx context.Context, u wire.Upload, source BundleSource) (StoredBundle, error) {
 	query := fmt.Sprintf("?lease=%d&request=%d", u.Lease, u.Request)
 	if u.Part != model.PartPaths {
@@ -131,8 +131,8 @@ func (c *Client) uploadResults(ctx context.Context, job uint64, query string, so
 	return c.storeBundle(ctx, jobPath(model.JobID(job), "/uploads"), query, source, nil)
 }
 
-// ReportResults reports the outcome of a results upload. After ErrBundleMissing, upload the bundle
-// again.
+// ReportResults tells the leader how a host's upload of a job's result files ended. If it returns
+// ErrBundleMissing, call UploadResults again.
 func (c *Client) ReportResults(ctx context.Context, jobID string, report wire.ResultsReport) error {
 	_, err := c.answer(ctx, &call{
 		method: http.MethodPost, path: jobPath(jobID, "/results"), in: report, requestID: NewRequestID(), retryTimeout: c.longRetryTimeout,
@@ -140,8 +140,9 @@ func (c *Client) ReportResults(ctx context.Context, jobID string, report wire.Re
 	return err
 }
 
-// UnsavedOf converts an UploadResults error into the reason that the host reports. It returns 0 if
-// the controllers did not reject the results, in which case a retry may succeed.
+// UnsavedOf converts an UploadResults error into the reason why a job's results were not stored,
+// which the host passes to ReportResults. It returns 0 if the controllers did not reject the
+// results, in which case a retry may succeed.
 func UnsavedOf(err error) model.Unsaved {
 	refusal, ok := errors.AsType[*APIError](err)
 	if !ok {
@@ -165,8 +166,8 @@ func (c *Client) ResultsSize(ctx context.Context, jobID string) (*wire.HostResul
 	return get[wire.HostResults](ctx, c, jobPath(jobID, "/results/size"))
 }
 
-// AddResultsSize sets job.Work.OnHosts if some of the job's results exist only on its hosts.
-// Otherwise, it leaves the job unchanged.
+// AddResultsSize asks a job's hosts for the size of its result files, and stores the answer in
+// job.Work.OnHosts. It does nothing unless some of those files exist only on the hosts.
 func (c *Client) AddResultsSize(ctx context.Context, job *wire.Job) (err error) {
 	w := job.Work
 	if w == nil || len(w.Hosts) == 0 || w.Gone() {

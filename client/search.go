@@ -17,18 +17,21 @@ import (
 // After these delays without a response, a request is also sent to the next controller ("hedging").
 // This is safe for writes, because their request IDs prevent duplicates.
 const (
-	// connectHedge applies while connecting. An address that drops packets must delay a call by
-	// less than 300 ms, and most networks connect in a tenth of this time.
+	// connectHedge is how long to wait for a connection before also trying the next controller. An
+	// address that drops packets must delay a call by less than 300 ms, and most networks connect
+	// in a tenth of this time.
 	connectHedge = 200 * time.Millisecond
-	// readHedge applies to a read that has connected but makes no progress. A stopped process still
-	// accepts connections.
+	// readHedge is how long a read may go without progress after connecting, before the next
+	// controller is also tried. Connecting proves little, because a suspended process still accepts
+	// connections.
 	readHedge = time.Second
-	// writeHedge is longer, because changes wait for a leader, and more requests would add load
-	// during an election.
+	// writeHedge is like readHedge, but for writes. It is longer because a write has to wait for a
+	// leader, and extra requests would add load during an election.
 	writeHedge = 2 * time.Second
 )
 
-// These timeouts apply to one attempt at one node, and are measured from its latest progress.
+// These timeouts apply to one attempt to send a request to one controller. Each is measured from
+// the attempt's most recent progress.
 const (
 	connectTimeout = 3 * time.Second
 	// answerTimeout allows for the 5 s that a node may wait for a leader before it responds.
@@ -56,23 +59,23 @@ const (
 // attempts have ended when run returns.
 type search[T any] struct {
 	nodes        []*node
-	monitor      *monitor      // starts the next attempt at once if a node goes silent; may be nil
+	monitor      *monitor      // reports unreachable nodes, so that the next is tried at once; may be nil
 	hedge        time.Duration // how long a connected attempt may stall before the next one starts
 	retryTimeout time.Duration
 	spent        time.Duration // the part of retryTimeout that has passed before the search
 	// backoff paces the retries after overloaded responses. Each such response restarts
 	// retryTimeout.
 	backoff backoff
-	// object is set when transferring a piece of a project or of a job's results. Progress on any
-	// other piece at the same node then counts as progress, because on a slow link, one of several
-	// connections can stall for seconds.
+	// object is set if the request transfers one piece of a project or of a job's results. Progress
+	// on any other such piece at the same controller then counts as progress of this request,
+	// because on a slow network, one of several parallel connections can stall for seconds.
 	object bool
 
-	// try connects to one node, calls connected, and then sends the request. connected blocks as
-	// long as an attempt on another node is sending or receiving data. try returns soon after its
-	// context ends.
+	// try makes one attempt: it connects to the controller n, calls connected, and then sends the
+	// request. connected blocks while an attempt at another controller is making progress, so that
+	// the request is not sent twice needlessly. try must return soon after its context ends.
 	try func(ctx context.Context, n *node, connected func()) (T, error)
-	// discard, if not nil, closes an unused second response.
+	// discard, if not nil, releases a successful response that lost the race to another attempt.
 	discard func(T)
 	// waiting, if not nil, is called once if no node has responded after waitAfter.
 	waiting   func(failures []Failure)
@@ -84,11 +87,13 @@ type search[T any] struct {
 	// enough, if not nil, reports whether to stop retrying. It is called after each failure once
 	// all nodes have failed.
 	enough func(failures []Failure) bool
-	// awaitRestore makes the search keep retrying nodes that present another cluster's certificate,
-	// as a rebuilt cluster does until its backup is restored.
+	// awaitRestore makes the search keep retrying controllers whose certificate is from an
+	// unexpected CA. A cluster that was rebuilt after a total loss has such a certificate until its
+	// backup is restored.
 	awaitRestore bool
-	// discover, if not nil, asks a node for another one to try, and returns nil if there is none. It runs
-	// in the background once all nodes have failed or stalled.
+	// discover, if not nil, asks the controller from for the leader's address, and returns it as
+	// one more node to try, or nil. It runs in the background once all nodes have failed or
+	// stalled.
 	discover func(ctx context.Context, from *node) *node
 }
 
@@ -107,9 +112,9 @@ type nodeState struct {
 	retryAt  time.Time
 	attempt  *attempt // the latest attempt
 	held     bool     // the attempt has connected, but may not send its request yet
-	silent   bool     // the monitor reported the node as silent during the attempt
+	silent   bool     // the node was reported as unreachable during the attempt
 
-	fallback  bool      // see node.fallback
+	fallback  bool      // the address is not configured: it is loopback or a discovered leader
 	begun     time.Time // when the latest attempt started
 	connected bool      // the latest attempt got a connection
 }
@@ -121,12 +126,13 @@ type attempt struct {
 	moved progress.Mark // the latest progress since the request was sent
 }
 
-// tryOnce runs an attempt, and calls connected when it has a connection.
+// tryOnce makes one attempt at the controller n, and records its progress in a. Once it has a
+// connection, it calls connected, and waits for permission on a.turn before sending the request.
 func (c *search[T]) tryOnce(ctx context.Context, n *node, a *attempt, connected func()) (T, error) {
 	var sent atomic.Bool
 	observed := progress.Observe(progress.Unobserved(ctx), func() {
 		if !sent.Load() {
-			return // connecting is not progress: a stopped process accepts connections too
+			return // connecting is not progress: a suspended process accepts connections too
 		}
 		a.moved.Touch()
 		if c.object {
@@ -144,9 +150,10 @@ func (c *search[T]) tryOnce(ctx context.Context, n *node, a *attempt, connected 
 	})
 }
 
-// untilIdle returns how long it will take until every active attempt is idle. An attempt is idle
-// once the duration fresh has passed since it was sent, and the duration idle since it last made
-// progress.
+// untilIdle returns how much longer at least one attempt counts as active, or 0 if none does. An
+// attempt is active for the duration fresh after sending its request, and for the duration idle
+// after each sign of progress. Attempts that are waiting for permission to send, or whose
+// controller was reported as unreachable, are ignored.
 func (c *search[T]) untilIdle(state []nodeState, fresh, idle time.Duration) (left time.Duration) {
 	for i, s := range state {
 		if !s.inFlight || s.held || s.silent {
@@ -163,7 +170,8 @@ func (c *search[T]) untilIdle(state []nodeState, fresh, idle time.Duration) (lef
 // awaitsResponse reports whether a request was sent to the node, and has not ended.
 func (s nodeState) awaitsResponse() bool { return s.inFlight && s.connected && !s.held }
 
-// available reports whether an attempt can begin.
+// available reports whether a new attempt at this node can begin: none is in flight, and the pause
+// after the last failure is over.
 func (s nodeState) available(now time.Time) bool { return !s.inFlight && !now.Before(s.retryAt) }
 
 // run returns the first response or final error, along with the node that it came from. If
@@ -198,7 +206,8 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 	defer notice.Stop()
 	next := time.NewTimer(0) // when to try another node
 	defer next.Stop()
-	// The monitor needs a connection to every node, so start it only when a request stalls.
+	// Detecting unreachable controllers (c.monitor) needs a connection to each of them, so start
+	// doing that only when a request stalls.
 	stalled := time.NewTimer(noLimit)
 	defer stalled.Stop()
 	leaveMonitor := func() {}
@@ -230,7 +239,9 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 			return answer, nil, c.failures(state), context.Cause(ctx)
 		case <-giveUp.C:
 			left := c.untilIdle(state, 0, bodyTimeout)
-			if left > 0 && !everyFailed(state) { // allow time to repeat a long transfer at another node
+			// An attempt is still making progress, and not every node has failed. Extend the
+			// deadline, so that a long transfer can be repeated at another node if it breaks.
+			if left > 0 && !everyFailed(state) {
 				giveUp.Reset(max(left, c.retryTimeout))
 				continue
 			}
@@ -243,7 +254,9 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 		case <-notice.C:
 			if left := c.untilIdle(state, 0, c.waitAfter); left > 0 {
 				notice.Reset(left)
-			} else if discovering > 0 && !noticeDelayed { // the leader may be about to respond
+			} else if discovering > 0 && !noticeDelayed {
+				// The client is still asking for the leader's address, and the leader may respond
+				// soon. Postpone the "waiting" notice once.
 				noticeDelayed = true
 				notice.Reset(c.hedge)
 			} else if c.waiting != nil && !noticed {
@@ -324,7 +337,8 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				send(at)
 			}
 		case at := <-silent:
-			// The attempt continues, because the node may still respond.
+			// The node was reported as unreachable. Try another one, but do not cancel this
+			// attempt, because the report may be wrong.
 			awaited := at == newest || c.untilIdle(state, c.hedge, c.hedge) > 0
 			state[at].silent = true
 			if awaited {
@@ -348,7 +362,7 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				return answer, c.nodes[r.at], c.failures(state), r.err
 			case overloaded:
 				pause, left := c.backoff.next(r.err)
-				if pause >= left { // the other attempts may still succeed
+				if pause >= left { // no time for a retry, but attempts in flight may still succeed
 					ending = true
 					next.Reset(0)
 					continue
@@ -362,7 +376,9 @@ func (c *search[T]) run(ctx context.Context) (answer T, by *node, failures []Fai
 				giveUp.Reset(min(pause+c.retryTimeout, left))
 				notice.Reset(pause + c.waitAfter)
 			default:
-				if len(c.nodes) == 1 && errors.Is(r.err, errors.ErrUnsupported) { // see Options.DialController
+				// Options.DialController reports that it cannot use the only controller, so
+				// retrying is pointless.
+				if len(c.nodes) == 1 && errors.Is(r.err, errors.ErrUnsupported) {
 					return answer, c.nodes[0], c.failures(state), fmt.Errorf("cannot use the controller at %s", listed(c.failures(state)))
 				}
 				callerGivesUp := func() bool { return c.enough != nil && c.enough(c.failures(state)) }
@@ -400,7 +416,8 @@ func everyFailed(state []nodeState) bool {
 	return !slices.ContainsFunc(state, func(s nodeState) bool { return s.last == nil })
 }
 
-// noneCanWork reports whether a retry would fail at every node.
+// noneCanWork reports whether every node has failed in a way that retrying cannot fix, such as an
+// untrusted certificate.
 func (c *search[T]) noneCanWork(state []nodeState) bool {
 	return !c.awaitRestore && !slices.ContainsFunc(state, func(s nodeState) bool { return !s.irrelevant() && remedyFor(s.last) == "" })
 }

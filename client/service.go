@@ -15,15 +15,15 @@ import (
 // ServiceOptions are the options of a service (a named HTTP server that rc keeps running), apart
 // from those of the job that runs it.
 type ServiceOptions struct {
-	// Ready is a path that must return 2xx before the program receives requests. If it is empty,
-	// the program is ready once its port is open.
+	// Ready is the URL path of a readiness check, which must return 2xx before the service's
+	// program receives requests. If it is empty, the program is ready once its port is open.
 	Ready string
 	// YieldAfter is how long the service must be idle before rc may stop it to free its GPUs for a
 	// queued job. The next request restarts it. The duration is rounded up to whole seconds; 0
 	// means never.
 	YieldAfter time.Duration
-	// Share lists the token names that may call the service in addition to its owner, or contains
-	// the single entry "all".
+	// Share lists the users (by token name) who may call the service in addition to its owner, or
+	// contains the single entry "all".
 	Share []string
 }
 
@@ -70,8 +70,9 @@ func (c *Client) ServiceSince(ctx context.Context, name string, s Since) (*wire.
 	return service, index, serviceError(err)
 }
 
-// StartService starts a stopped, failed or sleeping service, without waiting for it to become
-// ready. Only its owner may call it. An empty submitter defaults to the client's.
+// StartService starts a service that was stopped, has failed, or is sleeping (rc stopped it while
+// idle to free its GPUs). It does not wait for the service to become ready. Only the owner may call
+// it. An empty submitter defaults to the client's.
 func (c *Client) StartService(ctx context.Context, name, submitter string) (*wire.Service, error) {
 	return c.changeService(ctx, http.MethodPost, servicePath(name, "/start"), submitter)
 }
@@ -79,7 +80,7 @@ func (c *Client) StartService(ctx context.Context, name, submitter string) (*wir
 // ServiceChanges are the ServiceOptions that can change without a restart. Nil fields are left
 // unchanged.
 type ServiceChanges struct {
-	Share      *[]string // replaces all names
+	Share      *[]string // replaces the whole list of users who may call the service
 	YieldAfter *time.Duration
 	Submitter  string // defaults to the client's submitter
 }
@@ -88,7 +89,7 @@ type ServiceChanges struct {
 func (c *Client) ChangeService(ctx context.Context, name string, o ServiceChanges) (*wire.Service, error) {
 	in := wire.ServiceChangeRequest{ServiceChange: wire.ServiceChange{Submitter: cmp.Or(o.Submitter, c.submitter)}}
 	if o.Share != nil {
-		in.Share = new(append([]string{}, *o.Share...)) // null would change nothing
+		in.Share = new(append([]string{}, *o.Share...)) // a nil slice would be sent as null, which changes nothing
 	}
 	if o.YieldAfter != nil {
 		in.YieldAfterSeconds = new(seconds(*o.YieldAfter))

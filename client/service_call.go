@@ -27,15 +27,16 @@ const (
 	idleServiceConns = 64
 )
 
-// ErrRequestCut means that a service request got no response, although the program may have
-// received it.
+// ErrRequestCut means that the connection was lost after a request to a service was sent. The
+// service may have received the request, so it is not safe to repeat.
 var ErrRequestCut = errors.New("the connection to the controller was lost; the service may have received the request")
 
 // ServiceTransport is an http.RoundTripper that sends requests to one service, through any controller.
 //
-// The program receives the request's path unchanged. The request's host is only passed on as the
-// Host header. The client's token identifies the caller, while the request's Authorization header
-// and cookies go to the program. Streams and WebSockets have no time limit.
+// The service's program receives the request's path unchanged. The host name in the request does
+// not affect routing, and is only passed on as the Host header. The client's token identifies the
+// caller to rc, while the request's Authorization header and cookies go to the program. Streams and
+// WebSockets have no time limit.
 //
 // The transport retries at another controller only if the program cannot have received the request,
 // and otherwise returns ErrRequestCut. A response with wire.ServiceErrorHeader comes from a
@@ -55,8 +56,9 @@ func (c *Client) ServiceTransport(name string) *ServiceTransport {
 	transport := c.transport.Clone()
 	transport.MaxIdleConnsPerHost = idleServiceConns
 	transport.DisableCompression = true
-	// net/http retries a GET if a reused connection is lost. It calls Proxy before each try, so
-	// returning an error here is the only way to prevent a second delivery.
+	// net/http retries a GET if a reused connection is lost, so the service could receive it twice.
+	// The Proxy hook runs before each try, and failing there once the request has been sent is the
+	// only way to prevent that retry.
 	transport.Proxy = func(r *http.Request) (*url.URL, error) {
 		if sent, ok := r.Context().Value(sentKey{}).(*atomic.Bool); ok && sent.Load() {
 			return nil, io.ErrUnexpectedEOF
@@ -92,7 +94,7 @@ func (t *ServiceTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 			t.trust(n)
 			return resp, nil
 		}
-		if r.Context().Err() != nil { // the node has not failed
+		if r.Context().Err() != nil { // the caller gave up, so do not blame the controller
 			return resp, err
 		}
 		t.trust(nil)
@@ -127,8 +129,9 @@ func worthAnotherNode(resp *http.Response) bool {
 	return code == wire.CodeNoLeader || code == wire.CodeOverloaded
 }
 
-// choose returns a controller that has recently responded. The check is needed because a stopped
-// process still accepts connections, and a request sent to it would be lost.
+// choose returns a controller that has recently responded, and sends a health check to find one if
+// necessary. Connecting is not enough: a suspended process still accepts connections, and a request
+// sent to it would be lost.
 func (t *ServiceTransport) choose(ctx context.Context, repeatable bool) (*node, error) {
 	if err := model.CheckServiceName(t.name); err != nil {
 		return nil, err

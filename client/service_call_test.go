@@ -13,7 +13,8 @@ import (
 	"rcd/wire"
 )
 
-// serviceNode returns a controller that passes requests for services to serve.
+// serviceNode starts a fake controller that handles requests for services with serve, and answers
+// all other requests with an empty 200.
 func serviceNode(t *testing.T, serve http.HandlerFunc) *httptest.Server {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -84,7 +85,7 @@ func TestARequestThatAServiceMayHaveReceivedIsNotRepeated(t *testing.T) {
 	transport := transportTo(t, serviceNode(t, serve), serviceNode(t, serve))
 	for _, method := range []string{"GET", "POST"} {
 		received.Store(0)
-		if _, err := callService(t, transport, "GET", "/", nil); err != nil { // the next request reuses this connection
+		if _, err := callService(t, transport, "GET", "/", nil); err != nil { // opens a connection to reuse
 			t.Fatal(err)
 		}
 		if _, err := callService(t, transport, method, "/cut", nil); !errors.Is(err, ErrRequestCut) || received.Load() != 1 {

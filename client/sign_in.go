@@ -31,7 +31,7 @@ func (c *Client) RemoveIssuer(ctx context.Context, name string) error {
 	return c.change(ctx, http.MethodDelete, "/v1/issuers/"+url.PathEscape(name), nil)
 }
 
-// People lists the rc user names that are bound to accounts at an OpenID Connect provider. Only
+// People lists the rc user names that are linked to accounts at an OpenID Connect provider. Only
 // admins may call it.
 func (c *Client) People(ctx context.Context) ([]wire.Person, error) {
 	list, err := get[[]wire.Person](ctx, c, "/v1/people")
@@ -41,8 +41,8 @@ func (c *Client) People(ctx context.Context) ([]wire.Person, error) {
 	return *list, nil
 }
 
-// SetPerson binds an rc user name to an account at an OpenID Connect provider, confirms that
-// binding, or unblocks the name. Only admins may call it.
+// SetPerson links an rc user name to an account at an OpenID Connect provider, confirms such a
+// link, or unblocks the name. Only admins may call it.
 func (c *Client) SetPerson(ctx context.Context, name string, in wire.PersonRequest) error {
 	return c.change(ctx, http.MethodPatch, "/v1/people/"+url.PathEscape(name), in)
 }
@@ -62,10 +62,10 @@ func (c *Client) Provider(ctx context.Context, issuer string) (*wire.Provider, e
 	return get[wire.Provider](ctx, c, "/v1/sign-in/"+url.PathEscape(issuer))
 }
 
-// SignIn exchanges an ID token for an rc token, or extends such a token. in.Hash is the token's
-// hash, from NewSecret. The call itself requires no rc token. An access token may grant access to
-// other services, so SignIn sends in.AccessToken only if the controller reports that the ID token
-// lacks a claim.
+// SignIn exchanges an OpenID Connect ID token for an rc token, or extends the lifetime of an rc
+// token obtained that way. in.Hash is the hash of the rc token, which the caller generates with
+// NewSecret. The client needs no token of its own for this call. in.AccessToken may grant access to
+// other systems, so SignIn sends it only if the controller reports that the ID token lacks a claim.
 func (c *Client) SignIn(ctx context.Context, issuer string, in wire.SignInRequest) (*wire.SignedIn, error) {
 	path := "/v1/sign-in/" + url.PathEscape(issuer)
 	withoutAccessToken := in

@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// A tie-breaker is a controller that votes but avoids leading, and that clients use only as a last
-// resort. lastResortFor is how long a client keeps using one after all other controllers have
-// failed. Without it, every request would first wait for those controllers to fail again.
+// lastResortFor is how long a client keeps using a tie-breaker after all other controllers have
+// failed. A tie-breaker is a controller that votes but avoids leading, and that clients normally
+// try last. Without this period, every request would first wait for the other controllers to fail
+// again.
 const lastResortFor = 10 * time.Second
 
 // isTieBreaker reports whether the controller said in its last response that it is a tie-breaker,
@@ -20,7 +21,8 @@ func (n *node) isTieBreaker() bool {
 	return n.tieBreaker
 }
 
-// avoids reports whether a node is used only if the others fail.
+// avoids reports whether the client should try the controller n last. That is so if n is a
+// tie-breaker (a controller of last resort), unless all regular controllers have recently failed.
 func (c *Client) avoids(n *node) bool {
 	c.mu.Lock()
 	needed := time.Now().Before(c.lastResortUntil)
@@ -57,12 +59,13 @@ func (c *Client) preferResponder(by *node, failures []Failure) {
 	}
 }
 
-// hasBetter reports whether n is a tie-breaker (a controller of last resort) to avoid, and the next
-// request would go to a regular controller first. A request can end up at a tie-breaker, because
-// the client only recognizes one from its first response.
+// hasBetter reports whether the client should switch away from n, because n is a tie-breaker (a
+// controller of last resort) and a regular controller is first in line for the next request. The
+// client may be using a tie-breaker by accident, because it only recognizes one from its response.
 func (c *Client) hasBetter(n *node) bool { return c.avoids(n) && !c.inOrder()[0].isTieBreaker() }
 
-// findRunning returns a node that has just responded.
+// findRunning sends health checks until a controller responds, and returns that controller. It
+// returns a tie-breaker (a controller of last resort) only if it finds no better one.
 func (c *Client) findRunning(ctx context.Context) (*node, error) {
 	for range c.nodes {
 		if _, err := c.answer(ctx, &call{method: http.MethodGet, path: pathHealth, retryTimeout: c.retryTimeout}); err != nil {

@@ -60,7 +60,7 @@ func TestATieBreakerIsUsedOnlyWhileNoOtherNodeResponds(t *testing.T) {
 					if got.id() != want {
 						t.Fatalf("%s, the client uses %s, want %s", when, got.id(), want)
 					}
-					time.Sleep(time.Millisecond) // until the connection is idle
+					time.Sleep(time.Millisecond) // let the connection become idle, so that Close drops it
 					c.Close()
 				}
 				uses("at first", "c2")

@@ -17,8 +17,9 @@ type TTY struct {
 	In io.Reader
 	// Out receives the output of the job.
 	Out io.Writer
-	// Size, if not nil, returns the size of the terminal: rows first, unlike AttachOptions.Size. It is
-	// called at the start and after each value from Resized. Without In, neither is used.
+	// Size, if not nil, returns the size of the terminal. Note that rows come first, unlike in
+	// AttachOptions.Size. It is called at the start and after each value from Resized. If In is
+	// nil, Size and Resized are ignored.
 	Size    func() (rows, cols uint16, err error)
 	Resized <-chan struct{}
 }
@@ -50,7 +51,8 @@ func (c *Client) AttachTTY(ctx context.Context, jobID string, term TTY) error {
 	return err
 }
 
-// forwardResizes sends a value for each one that it receives, until from is closed or ctx ends.
+// forwardResizes turns each terminal resize notification on from into a value on to, the channel
+// type that Attach expects. It returns when from is closed or ctx ends.
 func forwardResizes(ctx context.Context, from <-chan struct{}, to chan<- os.Signal) {
 	for {
 		select {
@@ -69,8 +71,9 @@ func forwardResizes(ctx context.Context, from <-chan struct{}, to chan<- os.Sign
 	}
 }
 
-// cancellable adapts r for AttachOptions.In. An io.Reader cannot be interrupted, so the last read
-// may outlive the call. It therefore reads into a separate buffer instead of the caller's.
+// cancellable wraps r in a read function that returns when its context ends, for AttachOptions.In.
+// The underlying Read cannot be interrupted and may finish later, so it reads into a separate
+// buffer instead of the caller's.
 func cancellable(r io.Reader) func(context.Context, []byte) (int, error) {
 	buffered := bufio.NewReader(r)
 	return func(ctx context.Context, p []byte) (int, error) {
