@@ -16,17 +16,18 @@ const (
 	// sides notice a dead connection. A new leader is announced immediately, so this does not delay
 	// failover.
 	announceEvery = 10 * time.Second
-	// announceDeadline is how long an agent waits for the next announcement. It tolerates one late
-	// announcement.
+	// announceDeadline is how long an agent waits for the next leader announcement before it
+	// considers the connection dead. It allows for one missed announcement.
 	announceDeadline = 2*announceEvery + readDeadline
 )
 
 // errWatchClosed means that the agent has closed its connection for leader announcements.
 var errWatchClosed = errors.New("the agent has closed its watch")
 
-// Announcer is the controller's side of watches. A watch is an otherwise idle connection on which a
-// controller announces each new leader to an agent. It does not count as contact with the host,
-// because it does not prove that the host's session works. All methods may be called concurrently.
+// Announcer runs on a controller and tells agents about new leaders. Each agent opens an otherwise
+// idle connection, called a watch, for this purpose. A watch does not count as a sign of life from
+// the host, because it does not prove that the agent's main session with the leader works. All
+// methods may be called concurrently.
 type Announcer struct {
 	current func() (wire.Announcement, <-chan struct{})
 	limit   int
@@ -54,7 +55,7 @@ func (a *Announcer) Serve(ctx context.Context, conn net.Conn, host string) error
 	defer cancel(nil)
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	reading.Go(func() {
-		_, _ = conn.Read(make([]byte, 1)) // an agent sends nothing
+		_, _ = conn.Read(make([]byte, 1)) // agents never send here, so this returns when the connection ends
 		cancel(errWatchClosed)
 	})
 	w := &servedWatch{cancel}
@@ -71,8 +72,9 @@ func (a *Announcer) announce(ctx context.Context, out *messages) error {
 	defer repeat.Stop()
 	for due := true; ; {
 		now, changed := a.current()
-		// Do not announce the start of an election: agents cannot act on it, and the election needs
-		// the CPU time.
+		// An empty Addr means that an election is under way. Send that only with the periodic
+		// announcement, not as a change: agents cannot act on it, and the election needs the CPU
+		// time.
 		if due || now.Addr != "" {
 			if err := out.send(wire.AgentMessage{Announcement: &now}); err != nil {
 				return err

@@ -15,36 +15,37 @@ import (
 	"rcd/wire"
 )
 
-// Each service request has its own stream. Towards the program, the stream has one of two forms:
+// Each HTTP request for a service has its own stream. The side that opens the stream sends one of:
 //
-//	wire.ServiceCall, the whole request, and after the response perhaps keepConnection; or
-//	wire.ServiceCall, and after the admission the bytes for the program
+//   - A wire.ServiceCall followed at once by the whole request. After reading the response, it may
+//     also send keepConnection.
+//   - A wire.ServiceCall alone. It sends the request only after the other side has accepted it.
 //
-// The caller closes the stream when it is done. The opposite direction carries frames, each with a
-// kind byte, a two-byte length and a payload. If the first frame is not frameRefused, the request
-// was admitted.
+// The opening side closes the stream when it is done. The other side replies with frames, each with
+// a kind byte, a two-byte length and a payload. Unless the first frame is frameRefused, the request
+// was accepted ("admitted").
 
 // frameKind values are part of the protocol, so only add new ones.
 type frameKind byte
 
 const (
 	frameRefused  frameKind = 1 // the payload is a wire.ServiceRefusal
-	frameAdmitted frameKind = 2 // sent only if the caller waits for admission before sending
+	frameAdmitted frameKind = 2 // the request is accepted; sent only if the caller has yet to send it
 	frameData     frameKind = 3 // the payload is part of the program's response
-	// frameEnd means that the program closed the connection. A stream that ends without this frame
-	// was interrupted.
+	// frameEnd means that the service's program closed its connection. A stream that ends without
+	// this frame was interrupted.
 	frameEnd frameKind = 4
 )
 
 const (
-	// keepConnection tells the host that the response is complete, and that it may reuse its
-	// connection to the program.
+	// keepConnection is a byte sent to the host after a complete response. It tells the host that
+	// it may reuse its connection to the service's program for another request.
 	keepConnection = 'K'
 
 	frameHeader = 3
-	// MaxWholeRequest is the size limit, in bytes, of a request that is sent without first waiting
-	// for the host to accept it. Such a request fits in a stream's flow control window, so sending
-	// it never delays a refusal.
+	// MaxWholeRequest is the size limit, in bytes, of a service request that is sent without first
+	// waiting for the host to accept it. Such a request fits in a stream's flow control window, so
+	// the sender never blocks on the write, and sees at once if the host declines the request.
 	MaxWholeRequest = 192 << 10
 	// maxCallMessage limits an encoded wire.ServiceCall or wire.ServiceRefusal, in bytes.
 	maxCallMessage = 16 << 10
@@ -53,7 +54,8 @@ const (
 // ErrCallCut means that a request was sent and no response has arrived, so the program may have received it.
 var ErrCallCut = errors.New("the connection was lost after the request was sent")
 
-// callBuffer holds a frame. With its headers, it fits into two TLS records.
+// callBuffer is a buffer for one frame of a service request or response. Its size lets the frame
+// fit into two 16 KiB TLS records even after protocol headers are added.
 type callBuffer [32<<10 - 64]byte
 
 var callBuffers = sync.Pool{New: func() any { return new(callBuffer) }}
@@ -158,14 +160,15 @@ func (c *CallStream) Read(p []byte) (int, error) {
 	return n, unexpected(err)
 }
 
-// Whole reports whether Call sent the entire request. If so, Write must not be called.
+// Whole reports whether CallSession.Call has already sent the entire HTTP request. If so, Write
+// must not be called.
 func (c *CallStream) Whole() bool { return c.whole }
 
-// Write sends bytes to the program.
+// Write sends part of the HTTP request to the service's program.
 func (c *CallStream) Write(p []byte) (int, error) { return c.stream.Write(p) }
 
-// Keep is like Close, but lets the host reuse its connection to the program. Call it only after
-// reading a complete response that permits reuse.
+// Keep is like Close, but lets the host reuse its connection to the service's program. Call it only
+// after reading a complete HTTP response that permits keep-alive.
 func (c *CallStream) Keep() {
 	if c.whole && c.left == 0 {
 		_, _ = c.stream.Write([]byte{keepConnection}) // on failure, the host just closes the connection
@@ -182,7 +185,7 @@ func (c *CallStream) Close() error {
 // IncomingCall is a service request from the peer that has not yet been accepted or refused.
 type IncomingCall struct {
 	wire.ServiceCall
-	Whole  []byte // the entire request, or nil if it is sent after admission
+	Whole  []byte // the entire HTTP request, or nil if the peer sends it only after acceptance
 	stream *yamux.Stream
 }
 
@@ -217,10 +220,11 @@ func (in *IncomingCall) refuse(r wire.ServiceRefusal) {
 	}
 }
 
-// Relay runs on the leader, and relays a follower's request to a host until the request ends.
-// connect must return the stream that the host admitted, or an error like those of
-// CallSession.Call. Its context is canceled when the follower closes the stream. Relay sends
-// in.Whole to the host unless connect has already done so.
+// Relay runs on the leader. It passes a service request that a follower has forwarded on to the
+// service's host, and copies data both ways until the request ends. connect must return a stream on
+// which the host has accepted the request, or an error like those of CallSession.Call. The context
+// passed to connect is canceled when the follower closes its stream. Relay sends in.Whole to the
+// host unless connect has already done so.
 func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context) (*CallStream, error)) {
 	ctx, cancel := context.WithCancel(ctx)
 	connected := make(chan *CallStream, 1)
@@ -233,8 +237,8 @@ func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context)
 	}()
 	upstream.Go(func() {
 		defer cancel()
-		// A follower sends nothing more until the request is admitted, so until then this read only
-		// detects that the follower has gone.
+		// The follower sends nothing more until the host has accepted the request. Until then, this
+		// read serves only to detect that the follower has closed the stream.
 		var first [1]byte
 		if _, err := io.ReadFull(in.stream, first[:]); err != nil {
 			return
@@ -255,13 +259,17 @@ func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context)
 	defer abort(host.stream)
 	defer context.AfterFunc(ctx, func() { abort(host.stream); abort(in.stream) })()
 	if in.Whole != nil && !host.whole {
-		connected <- nil            // do not relay keepConnection: the host would pass it to the program
+		// The host treats everything on this stream as request data. Forward nothing else from the
+		// follower, or its keepConnection byte would reach the service's program.
+		connected <- nil
 		_, _ = host.Write(in.Whole) // the next read reports any error
 	} else {
 		connected <- host
 	}
 	head := host.header[:]
-	if host.left == 0 { // no payload follows, and the follower waits for this frame
+	// head is the header of the host's first frame, which Call has already read. If the frame has
+	// no payload, forward it now, because the follower waits for it before sending the request.
+	if host.left == 0 {
 		if _, err := in.stream.Write(head); err != nil {
 			return
 		}
@@ -270,7 +278,7 @@ func (in *IncomingCall) Relay(ctx context.Context, connect func(context.Context)
 	pipe(in.stream, host.stream, head)
 }
 
-// pipe copies until one side fails or ends. It writes head together with the first bytes.
+// pipe copies data until either side fails or from ends. It prepends head to the first write.
 func pipe(to io.Writer, from io.Reader, head []byte) {
 	buffer := callBuffers.Get().(*callBuffer)
 	defer callBuffers.Put(buffer)

@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	// callPing is the interval between pings. callSilence is how long after that the peer may
-	// neither send nor accept bytes before the session ends. It is longer than a control session's
-	// timeout, because interrupted requests cannot resume.
+	// callPing is the interval between pings on a connection for service requests. The connection
+	// is closed if the peer neither sends nor accepts bytes for callPing plus callSilence. That is
+	// longer than the timeout of an agent's main session, because interrupted requests cannot
+	// resume.
 	callPing    = 2 * time.Second
 	callSilence = 10 * time.Second
 	// callQueue is how long a ping or frame may wait behind other frames on a connection that is
@@ -29,7 +30,7 @@ const (
 	callWindow = 256 << 10
 	// callBacklog is how many streams may wait to be accepted.
 	callBacklog = 1024
-	// maxIdleWorkers is how many goroutines of a session may wait for a request.
+	// maxIdleWorkers is how many idle goroutines a session keeps for handling future requests.
 	maxIdleWorkers = 64
 )
 
@@ -128,7 +129,7 @@ const maxBatch = 256 << 10
 // a system call. yamux writes each header and each body on its own. A failed write closes the connection.
 type batchConn struct {
 	net.Conn
-	flushed chan struct{} // closed when the goroutine has returned
+	flushed chan struct{} // closed when the writing goroutine (flush) has returned
 
 	mu      sync.Mutex // guards the fields below
 	changed sync.Cond
@@ -190,7 +191,9 @@ func (c *batchConn) flush() {
 		begun := time.Now()
 		if _, err := out.Write(batch); err != nil {
 			_ = c.Close() // yamux notices when its next read fails
-		} else if time.Since(begun) >= slowWrite { // a slow write waited for the peer to read, so it is alive
+		} else if time.Since(begun) >= slowWrite {
+			// The write was slow because it waited for the peer to read. That shows that the peer
+			// is alive, so extend the read deadline.
 			c.renewRead()
 		}
 	}

@@ -22,12 +22,14 @@ const (
 	maxLag = 100 * time.Millisecond
 	// reportTransit is the longest that a heartbeat is assumed to spend in transit.
 	reportTransit = time.Second
-	// warningWait is how long to wait for a multi-node job's other hosts to report whether they
-	// warned the job that it would be stopped. It leaves them ample time to find a new leader.
+	// warningWait is how long the leader waits, after a multi-node job has ended on one host, for
+	// the other hosts to report whether they sent the job its warning signal. It leaves them ample
+	// time to reconnect if the leader has changed.
 	warningWait = 10 * time.Second
 )
 
-// noteStarts records when each job's time limit started counting. The caller holds Hub.mu.
+// noteStarts records when each job's time limit started counting, on this controller's clock, from
+// the elapsed times that the host reported. The caller holds Hub.mu.
 func (e *hostEntry) noteStarts(jobs ...wire.ReportedJob) {
 	for _, j := range jobs {
 		if j.RanMS == 0 {
@@ -56,9 +58,10 @@ func (h *Hub) ran(host string, job jobKey) time.Duration {
 	return 0
 }
 
-// aligned synchronizes the time limits of multi-node jobs. It returns the jobs that should be on
-// host, with ran set to the longest time that each has run on any of its other hosts, and lags set
-// if this host is behind. It does not modify desired.
+// aligned keeps the time limit of each multi-node job in step across its hosts. desired lists the
+// jobs that should be on host, and is not modified. In the returned list, a job's ran field is the
+// longest time that it has run on any of its other hosts, and its lags field is set if host has
+// counted noticeably less.
 func (h *Hub) aligned(desired []Desired, host string) []Desired {
 	if !slices.ContainsFunc(desired, func(d Desired) bool { return len(d.others) > 0 }) {
 		return desired
@@ -75,9 +78,9 @@ func (h *Hub) aligned(desired []Desired, host string) []Desired {
 	return desired
 }
 
-// graceOf returns the state of a job's grace signal (the warning to save a checkpoint before it is
-// stopped), as last reported by its host. current is true if the report is recent enough to cover
-// the time at, or if the job has ended.
+// graceOf returns whether a job has been sent its grace signal (the warning to save a checkpoint
+// before it is stopped), as last reported by its host. current is true if the host sent that report
+// after the time at, or if the job has ended there.
 func (h *Hub) graceOf(host string, job jobKey, at time.Time) (step wire.GraceStep, current bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -94,11 +97,11 @@ func (h *Hub) graceOf(host string, job jobKey, at time.Time) (step wire.GraceSte
 	return wire.GraceNotDue, current
 }
 
-// awaitWarning is for a multi-node job that ended on this host without receiving the grace signal,
-// the warning to save a checkpoint. It reports whether the job received that signal on another
-// host. The job's processes coordinate their exit, so in that case the exit code here does not show
-// whether the work is complete. Hosts report in any order, so awaitWarning waits up to warningWait
-// for their reports. It fails only if ctx ends.
+// awaitWarning reports whether a multi-node job received the grace signal (the warning to save a
+// checkpoint) on another host, after it ended on this host without receiving it. If so, its exit
+// code here does not show whether the work is complete, because the job's processes tell each other
+// to exit. Hosts report in any order, so awaitWarning waits up to warningWait for their reports. It
+// fails only if ctx ends.
 func (s *controlSession) awaitWarning(ctx context.Context, job jobKey) (bool, error) {
 	ended := time.Now()
 	own, _ := s.hub.graceOf(s.hello.Host, job, ended)

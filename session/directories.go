@@ -8,23 +8,24 @@ import (
 	"rcd/wire"
 )
 
-// These constants limit how many result uploads the leader requests from a host in one message.
-// Uploads that do not fit are requested after the host reports on the earlier ones.
+// These constants limit the number and total encoded size of the requests to upload job results
+// that the leader sends to a host in one message. The remaining uploads are requested after the
+// host has reported on the earlier ones.
 const (
-	maxUploads     = 32 // does not restrict rc save requests or retries of failed uploads
+	maxUploads     = 32 // uploads for "rc save" and retries of failed uploads may exceed this
 	maxUploadBytes = wire.MaxAgentMessage / 2
 )
 
 // DirectoryBackend is an optional Backend interface that lists the job directories that a host must
 // retain and the results that it must upload.
 type DirectoryBackend interface {
-	// Directories returns false, like Backend.Desired, if this controller's cluster state belongs
-	// to a different leader's term.
+	// Directories returns the list for host. known is false if this controller's cluster state is
+	// not from the given Raft term, in which case the list must not be sent.
 	Directories(host string, term uint64) (list wire.Directories, known bool)
 }
 
-// DirectoryHandler is an optional Handler interface that receives the leader's directory lists. It
-// must not block.
+// DirectoryHandler is an optional Handler interface through which the leader tells an agent which
+// job directories to retain and which results to upload. It must not block.
 type DirectoryHandler interface {
 	Directories(wire.Directories)
 }
@@ -37,8 +38,9 @@ type DirectoryTable interface {
 	UploadsOn(host string) []*model.Job
 }
 
-// oldDirectoryTable is an optional DirectoryTable interface that lists the directories left by
-// earlier job attempts.
+// oldDirectoryTable is an optional DirectoryTable interface that lists the directories that
+// restarted jobs have left on a host where they ran earlier. A job may still resume from one of the
+// fallbacks if its current host is lost.
 type oldDirectoryTable interface {
 	OldDirectories(host string) (fallbacks, superseded []model.OldDirectory)
 }
@@ -58,7 +60,9 @@ func DirectoriesOf(view DirectoryTable, host string) wire.Directories {
 			list.Uploads = append(list.Uploads, u)
 		}
 	}
-	// Uploads are added in priority order, starting with rc save requests.
+	// Add uploads in priority order. First come running jobs that are waiting in "rc save".
+	// PartPaths is the files in a job's --results paths, and PartRest is the other files that it
+	// wrote.
 	for _, j := range jobs {
 		if j.WantsSave() {
 			add(j, model.PartPaths)
@@ -66,7 +70,8 @@ func DirectoriesOf(view DirectoryTable, host string) wire.Directories {
 			add(j, model.PartRest)
 		}
 	}
-	// Next come finished attempts. Requeued jobs take priority over jobs that have ended.
+	// Next come the results of runs that have ended, first for jobs that will run again, and then
+	// for jobs that are finished for good.
 	for _, ended := range []bool{false, true} {
 		for _, j := range jobs {
 			switch {
@@ -111,8 +116,8 @@ func uploadOf(j *model.Job, part model.Part) wire.Upload {
 	return u
 }
 
-// workdirOf returns the job directory instructions for wire.StartJob.Workdir, or nil if j uses no
-// job directory.
+// workdirOf returns the part of a start instruction that tells the host which directory to run j in
+// and how to fill it (wire.StartJob.Workdir), or nil if j uses no job directory.
 func workdirOf(view JobTable, j *model.Job) *wire.DirectoryOrder {
 	of := view.Job(j.DirectoryJob())
 	if !j.HasDirectory() || of == nil || of.Work == nil {
@@ -127,10 +132,10 @@ func workdirOf(view JobTable, j *model.Job) *wire.DirectoryOrder {
 	return order
 }
 
-// isLastResort reports whether a host may make room for j by deleting result files that have no
-// other copy (model.Work.LastResort). It checks the flag of every rank (one host's part of a
-// multi-node job), because a rank's flag is cleared when it starts and is not set again while
-// another rank is still flagged.
+// isLastResort reports whether a host may free disk space for j by deleting other jobs' result
+// files that have no other copy (model.Work.LastResort). A multi-node job has one such flag per
+// host, and any of them counts, because a host's flag is cleared when the job starts there and is
+// not set again while another host's flag remains set.
 func isLastResort(view JobTable, j *model.Job) bool {
 	for rank := range uint64(max(j.Hosts, 1)) {
 		if each := view.Job(j.FirstRank() + rank); each != nil && each.Work != nil && each.Work.LastResort {
@@ -148,7 +153,9 @@ func (s *controlSession) sendDirectories(role Role) error {
 	if !ok || s.hello.Protocol < model.ProtocolResults {
 		return nil
 	}
-	due := s.listDue.Swap(false) // before reading the list, so that the list reflects the outcome
+	// Clear the flag before reading the list, so that the list reflects every job exit that was
+	// acknowledged so far.
+	due := s.listDue.Swap(false)
 	list, known := backend.Directories(s.hello.Host, role.Term)
 	if !known {
 		return nil
@@ -161,14 +168,15 @@ func (s *controlSession) sendDirectories(role Role) error {
 	return s.out.send(wire.AgentMessage{Directories: &list})
 }
 
-// sameOrders reports whether two lists are equal apart from Generation and Index.
+// sameOrders reports whether two lists give a host the same instructions. It ignores Generation and
+// Index, which only identify the version of the cluster state.
 func sameOrders(a, b wire.Directories) bool {
 	a.Generation, a.Index = b.Generation, b.Index
 	return reflect.DeepEqual(a, b)
 }
 
-// handleDirectories passes a directory list to the agent's handler. It rejects lists from a former
-// leader.
+// handleDirectories passes the leader's list of directories to retain and results to upload on to
+// the agent's handler. It returns an error for a list from a former leader.
 func (s *linkSession) handleDirectories(list wire.Directories) error {
 	handler, ok := s.link.handler.(DirectoryHandler)
 	if !ok || !s.welcomed {

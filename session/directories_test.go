@@ -19,8 +19,8 @@ func (directoryTable) Settings() model.Settings        { return model.DefaultSet
 func (directoryTable) KeptDirectories(string) []uint64 { return []uint64{1, 2} }
 func (t directoryTable) UploadsOn(string) []*model.Job { return slices.Clone(t) }
 
-// add adds a job that has results. Either its last attempt has ended, or it is running and has
-// called rc save twice.
+// add adds a job that has result files to upload. If state is JobRunning, the job has run "rc save"
+// twice. Otherwise its last run has ended, and a nonzero unsaved means that the upload has failed.
 func (t *directoryTable) add(state model.JobState, unsaved model.Unsaved) *model.Job {
 	n := uint64(len(*t) + 1)
 	w := &model.Work{Run: model.Run{Host: "a", Devices: []string{"a:gpu0"}, Lease: 100 + n, EndedAtMS: 1}, Unsaved: unsaved}

@@ -12,11 +12,13 @@ import (
 )
 
 const (
-	// duplicateTimeout is how long an agent counts as running after its last message. A refused
-	// agent tries again within refusedPause, and may need a few more seconds to find the leader.
+	// duplicateTimeout is how long after its last message an agent still counts as running, when
+	// checking whether two agents claim the same host name. A refused agent reconnects within
+	// refusedPause, and may need a few more seconds to find the leader.
 	duplicateTimeout = 3 * refusedPause
-	// minOverlap is how long two agents must overlap to count as duplicates. It is needed because
-	// the last message from before a reboot can arrive after the new agent's first message.
+	// minOverlap is how long two agents with the same host name must both be heard from to count as
+	// running at the same time. A plain reboot can cause a brief overlap, because the old agent's
+	// last message can arrive after the new agent's first.
 	minOverlap = time.Second
 )
 
@@ -31,8 +33,8 @@ type HostTable interface {
 	EpochUptimeMS() int64
 }
 
-// Duplicate describes the agents that were refused because another agent is registered for their
-// host.
+// Duplicate describes a host name that a second agent has tried to use. The leader refused that
+// agent's connections, because another agent is registered under the name.
 type Duplicate struct {
 	Host    string
 	Address string // where the most recently refused agent connected from, or ""
@@ -40,13 +42,15 @@ type Duplicate struct {
 	first, last time.Time // times of the first and latest refusals
 }
 
-// Register returns the command that registers a connecting agent, like Registration. It also
-// refuses an agent that must not replace the host's registered one, and records refusals for
-// Duplicates. attached is true if the host has a session with this leader.
+// Register returns the state change that registers a connecting agent, or nil if the agent is
+// already registered. It returns a Refusal instead if the agent must not replace the one that is
+// registered for its host, and records that for Duplicates. attached is true if the host already
+// has a session with this leader.
 //
 // A cloned machine looks like the original after a reboot, and registering it would end the
 // original's jobs. The only difference is whether the original still sends messages, which the
-// lease table does not know. The leader therefore decides, and a refusal needs no Raft log entry.
+// replicated cluster state does not record. The leader therefore decides on its own, and refusing
+// an agent needs no Raft log entry.
 func (l *Liveness) Register(now time.Time, view HostTable, hello wire.Hello, attached bool) (*command.AgentRegister, *Refusal) {
 	known := view.Agent(hello.Host)
 	registration, refusal := Registration(hello, known)
@@ -61,7 +65,7 @@ func (l *Liveness) Register(now time.Time, view HostTable, hello wire.Hello, att
 		refusal = &Refusal{string(command.StaleInstance), fmt.Sprintf(
 			"a newer agent process of %q has registered; stop this one. If the other machine is a clone of this one, %s; then restart this agent", hello.Host, cloneAdvice)}
 	case hello.BootID != "" && hello.BootID == known.BootID:
-		return registration, nil // the agent has restarted
+		return registration, nil // same boot, so only the agent process has restarted
 	default:
 		refusal = l.inUse(now, view, known, hello, attached)
 	}
@@ -102,9 +106,10 @@ func (l *Liveness) inUse(now time.Time, view HostTable, known *model.Agent, hell
 		known.Host, model.FormatDuration(max(wait.Round(time.Second), time.Second)), cloneAdvice)}
 }
 
-// untilSilent returns the time until an agent counts as unreachable. That requires both that the
-// grace period after the leader's election is over, and that nothing has been heard from the agent
-// for the unknown_silence_ms setting. The caller holds mu.
+// untilSilent returns how much longer the agent a must stay quiet to count as unreachable; zero or
+// less means that it already does. Two conditions must hold: the grace period after the leader's
+// election is over, and nothing has been heard from the agent for the duration of the
+// unknown_silence_ms setting. The caller holds mu.
 func (l *Liveness) untilSilent(view HostTable, a *model.Agent) time.Duration {
 	// An agent that has just registered may have no recorded contact yet.
 	registered := l.started.Add(time.Duration(a.RegisteredUptime-view.EpochUptimeMS()) * time.Millisecond)
@@ -115,8 +120,9 @@ func (l *Liveness) untilSilent(view HostTable, a *model.Agent) time.Duration {
 	return later(silent, holdoffOver).Sub(l.observed)
 }
 
-// bothRun reports whether the registered agent of a host and a refused one have both sent messages
-// recently, and since the first refusal. The caller holds mu.
+// bothRun reports whether two agents are running under a's host name: the registered agent a, and
+// one whose connections were refused. Both must have sent a message recently, and at least
+// minOverlap after the first refused connection. The caller holds mu.
 func (l *Liveness) bothRun(now time.Time, a *model.Agent) bool {
 	d, refused := l.duplicates[a.Host]
 	running := func(last time.Time) bool { return last.Sub(d.first) >= minOverlap && now.Sub(last) < duplicateTimeout }

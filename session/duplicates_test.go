@@ -43,10 +43,12 @@ func epochSecond(n int) time.Time { return time.Unix(1_000_000+int64(n), 0) }
 
 func TestANewBootIDReplacesABusyHostsAgentOnlyOnceItIsUnreachable(t *testing.T) {
 	for name, c := range map[string]struct {
-		boot                          string
-		idle, attached                bool
-		registered, contact, observed int // seconds since the epoch began
-		paused                        int // seconds since then
+		boot           string
+		idle, attached bool
+		// When the first agent registered, when it was last heard from, and when the leader last
+		// checked for unreachable hosts, in seconds since the leader was elected.
+		registered, contact, observed int
+		paused                        int // seconds from observed until the new agent connects
 		refused                       bool
 	}{
 		"restart":                     {boot: "b1", attached: true},

@@ -5,9 +5,10 @@ import (
 	"rcd/wire"
 )
 
-// startForHost returns the start order as it is sent to the host. To save allocations, a job in
-// desired may still have its specification as stored, such as without an array member's parameter
-// values. The result is then a copy of start with the complete specification.
+// startForHost completes the instruction to start a job just before it is sent to the host. To save
+// allocations, the entries in desired may hold a job's specification as it is stored, for example
+// without an array member's parameter values filled in. In that case startForHost returns a copy of
+// start with the full specification, and otherwise start itself.
 func startForHost(start *wire.StartJob, desired []Desired) *wire.StartJob {
 	for i := range desired {
 		if d := &desired[i]; d.Job == start.Job && d.outlineOf != nil {
@@ -23,11 +24,14 @@ func startForHost(start *wire.StartJob, desired []Desired) *wire.StartJob {
 // result shares slices and maps with j.
 func specForHost(j *model.Job) model.JobSpec {
 	spec := j.Expanded()
-	spec.After = nil       // hosts store the order on disk, and older agents could not read this field
+	// Hosts store the specification on disk, where an older agent could not decode this field.
+	spec.After = nil
 	if j.Template != nil { // Expanded has copied Env, so it is safe to modify
 		spec.Env[model.ArrayIDEnv] = model.ArrayID(j.Array)
 	}
-	if j.Retries > 0 { // hosts compare Retries with Attempt, which also counts requeues that use no retry
+	// A host expects another run if Retries exceeds Attempt. Attempt also counts restarts that use
+	// no retry, such as preemptions, so add those to Retries.
+	if j.Retries > 0 {
 		spec.Retries += j.Attempt - j.RetriesUsed()
 	}
 	return spec

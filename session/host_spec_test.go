@@ -24,7 +24,8 @@ func TestEachFieldOfASpecIsSentChangedOrWithheld(t *testing.T) {
 	}
 	withheld := []string{"After"}
 
-	// The job is an array member that has been requeued three times without using a retry.
+	// The job exercises every field that is changed for the host: it is an array member, and three
+	// of its four restarts (a requeue and two preemptions) did not count against its retries.
 	newRow := func() *model.Job {
 		spec := nonzero.All[model.JobSpec]()
 		spec.Command = []string{"train", "{lr}"}

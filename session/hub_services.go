@@ -10,24 +10,24 @@ import (
 	"rcd/wire"
 )
 
-// errNoServices means that the agent did not open a service session in time.
+// errNoServices means that the agent did not open a connection for service requests in time.
 var errNoServices = errors.New("the agent of the host has not opened a connection for requests")
 
-// hostServices tracks a host's service session, which carries the requests for its services. It is
-// guarded by Hub.mu.
+// hostServices tracks the connection on which the leader sends a host the HTTP requests for its
+// services. It is guarded by Hub.mu.
 type hostServices struct {
 	current   *CallSession  // carries new requests; may be nil
-	instance  string        // the agent process that opened current
-	through   string        // follower that forwards current, or ""
-	arrived   chan struct{} // closed when the next session attaches; nil if nobody is waiting
+	instance  string        // ID of the agent process that opened current
+	through   string        // the follower through which current is routed, or "" if direct
+	arrived   chan struct{} // closed when the agent next connects; nil if nobody is waiting
 	requested time.Time
-	asked     uint64 // serial number of the control session that carried the latest request
+	asked     uint64 // serial number of the main session on which the agent was last asked to connect
 }
 
 // ServeServices serves the connection on which an agent receives service requests, and closes conn
-// when it ends. See ServeControl for peerHost. The session ends when this controller's term as
-// leader does, or once a newer session from the host has replaced it and its last request has
-// finished.
+// when it ends. peerHost is the host that conn was authenticated for, or "" for any host. The
+// connection ends when this controller's term as leader does, or once the host has opened a newer
+// one and the last request on this one has finished.
 func (h *Hub) ServeServices(ctx context.Context, conn net.Conn, peerHost string) error {
 	role, _ := h.backend.Role()
 	hello, err := readServicesHello(conn, peerHost, role)
@@ -95,8 +95,9 @@ func (h *Hub) isCurrent(host string, calls *CallSession) bool {
 	return e != nil && e.calls.current == calls
 }
 
-// Services returns the session that carries requests to the services of a host. If there is none, it requests
-// one and waits for up to a second. A retry may succeed after any error.
+// Services returns the connection that carries requests to a host's services. If there is none, it
+// asks the host's agent to open one, and waits for up to a second. A retry may succeed after any
+// error.
 func (h *Hub) Services(ctx context.Context, host string) (*CallSession, error) {
 	calls, arrived, err := h.requestServices(host)
 	if calls != nil || err != nil {
@@ -116,8 +117,9 @@ func (h *Hub) Services(ctx context.Context, host string) (*CallSession, error) {
 	return calls, err
 }
 
-// requestServices returns the host's service session, or else a channel that is closed when one
-// attaches. It asks the agent to open a session, unless another caller has just done so.
+// requestServices returns the connection for a host's service requests. If there is no usable one,
+// it returns a channel that is closed when one arrives, and asks the agent to connect unless
+// another caller has just done so.
 func (h *Hub) requestServices(host string) (*CallSession, <-chan struct{}, error) {
 	h.mu.Lock()
 	e := h.hosts[host]
@@ -126,8 +128,9 @@ func (h *Hub) requestServices(host string) (*CallSession, <-chan struct{}, error
 		return nil, nil, ErrNotAttached
 	}
 	s, control := &e.calls, e.control
-	// If the host's route has changed, a session on the old route may be dead without having
-	// reported an error.
+	// Reuse the connection only if it comes from the same agent process, through the same follower
+	// (if any), as the agent's main session. A connection on an old route may be dead without
+	// having reported an error.
 	if calls := s.current; calls != nil && !calls.Ended() && s.instance == e.instance && s.through == control.through {
 		h.mu.Unlock()
 		return calls, nil, nil
