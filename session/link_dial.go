@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// lateDialTimeout is how long a background dial may go without progress. It matches the
-	// dialer's handshake timeout.
+	// lateDialTimeout is how long a dial may go without progress before it is canceled, even if its
+	// caller has already stopped waiting. It matches the dialer's handshake timeout.
 	lateDialTimeout = 5 * time.Second
 	// keepFor is how long an unused connection is kept for the agent's next attempt to connect. It
 	// is below helloTimeout, after which the controller stops waiting for the agent's first
@@ -25,16 +25,16 @@ const (
 
 // dials opens an agent's connections to controllers, both for its session with the leader and for
 // leader announcements ("watches"). The agent must give up quickly on a dead controller, but a
-// distant or busy one looks the same at first. A dial that times out therefore continues in the
-// background, and its connection is kept for the next attempt on that route. The next dial's
-// timeout is also raised to 1.5 times the duration of the last one. All methods may be called
-// concurrently, but only one caller at a time may wait for a given target.
+// distant or busy one looks the same at first. When the caller times out, the dial therefore
+// continues in the background, and its connection is kept for the next attempt on that route. That
+// attempt also waits at least 1.5 times as long as the last dial took, if that dial succeeded. All
+// methods may be called concurrently, but only one caller at a time may wait for a given target.
 type dials struct {
 	life context.Context
 	end  context.CancelFunc
 	wait sync.WaitGroup
 
-	mu    sync.Mutex              // guards the fields below, and those of each line and each dialing
+	mu    sync.Mutex              // guards the fields below, and those of all line and dialing values
 	took  map[Route]time.Duration // duration of each route's last dial, if it succeeded
 	lines map[target]*line
 }
@@ -42,10 +42,11 @@ type dials struct {
 // target is the route to a controller, together with the kind of connection to open on it.
 type target struct {
 	Route
-	watch bool // false for a control connection
+	watch bool // true for leader announcements, false for the agent's main session
 }
 
-// line is the state of the dials to one target.
+// line tracks the dials in progress to one controller for one kind of connection, and any
+// connection that they have opened but that nobody has used yet.
 type line struct {
 	running []*dialing
 	kept    net.Conn      // open and unused; may be nil
@@ -74,8 +75,8 @@ func (d *dials) shut() {
 	d.wait.Wait()
 }
 
-// open returns a connection to a target. It fails if the dial makes no progress for the duration
-// idle.
+// open returns a connection to the controller to, either a new one or one left over from an earlier
+// dial. It fails if the dial makes no progress for the duration idle.
 func (d *dials) open(ctx context.Context, to target, idle time.Duration, dial dialFunc) (net.Conn, error) {
 	if err := d.prepare(ctx, to, idle, dial); err != nil {
 		return nil, err
@@ -85,12 +86,13 @@ func (d *dials) open(ctx context.Context, to target, idle time.Duration, dial di
 	if conn := d.line(to).take(); conn != nil {
 		return conn, nil
 	}
-	return nil, fmt.Errorf("the connection to %s was not used in time", to) // this process was paused
+	// The connection expired between prepare and here, which happens if this process was suspended.
+	return nil, fmt.Errorf("the connection to %s was not used in time", to)
 }
 
-// prepare is like open, but keeps the connection for the next call to open. If the controller has
-// accepted an earlier dial, prepare waits for that dial, because another handshake would only add
-// to the controller's load.
+// prepare makes sure that a connection to the controller is ready, and keeps it for the next call
+// to open. If the controller has already responded to a dial that is still in progress, prepare
+// waits for that dial, because another handshake would only add to the controller's load.
 func (d *dials) prepare(ctx context.Context, to target, idle time.Duration, dial dialFunc) error {
 	d.mu.Lock()
 	l := d.line(to)
@@ -127,7 +129,8 @@ func (d *dials) prepare(ctx context.Context, to target, idle time.Duration, dial
 	return fmt.Errorf("no response from %s within %v", to, idle.Round(time.Millisecond))
 }
 
-// abandon ends a dial, and removes it at once so that the next attempt does not wait for it.
+// abandon cancels the dial r, and removes it from the dials in progress at once, so that the next
+// attempt to connect does not wait for it.
 func (d *dials) abandon(l *line, r *dialing) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -192,7 +195,9 @@ func (d *dials) start(to target, dial dialFunc) *dialing {
 		}))
 		cancel()
 		if d.finish(to, r, time.Since(begun), conn, err) {
-			_ = clock.Sleep(d.life, keepFor) // discard the connection on timeout or shutdown
+			// Keep the connection for keepFor or until shutdown, and then close it if it is still
+			// unused.
+			_ = clock.Sleep(d.life, keepFor)
 			d.discard(l, conn)
 		} else if err == nil {
 			_ = conn.Close()

@@ -18,15 +18,16 @@ import (
 
 const (
 	// admitWait is how long a host holds a request for a service that is still loading. After that,
-	// the leader looks up the service in the cluster state again.
+	// the host declines the request, and the leader checks again which job runs the service.
 	admitWait = time.Second
-	// programIdle is how long an idle connection to a program is kept open. It is shorter than
-	// servers' own idle timeouts (2 s for gunicorn, and longer for others), because a request sent
-	// just as the server closes the connection could not be retried.
+	// programIdle is how long an idle connection to a service's program is kept open. It is shorter
+	// than HTTP servers' own idle timeouts (2 s for gunicorn, and longer for others), because a
+	// request sent just as the server closes the connection could not be retried.
 	programIdle = time.Second
 )
 
-// programs forwards one session's requests to the service programs on this host.
+// programs forwards the service requests from one connection with the leader to the HTTP servers
+// ("programs") that run those services on this host.
 type programs struct {
 	handler ServiceHandler
 	readers sync.WaitGroup
@@ -35,28 +36,30 @@ type programs struct {
 	idle map[programKey][]*programConn
 }
 
-// programKey identifies the requests that can share a connection. Callers never share one, so that a
-// program that miscounts the bytes of a message cannot send a response to another caller.
+// programKey identifies the requests that may reuse each other's connection to a service's program.
+// Different callers never share a connection, so a program that gets a message's length wrong
+// cannot leak one caller's response to another.
 type programKey struct {
 	job    model.JobRef
 	caller string
 }
 
-// programConn is a connection to a program.
+// programConn is a connection to the HTTP server of a service on this host.
 type programConn struct {
 	net.Conn
 	key  programKey
-	call *programCall // nil while it is idle
+	call *programCall // the request that is using the connection; nil while it is idle
 }
 
 // programCall is a service request that this host has accepted.
 type programCall struct {
 	*IncomingCall
 	AdmittedRequest
-	responding bool // used only by programs.read
+	responding bool // the response has begun; used only by programs.read
 }
 
-// serve serves one request until the leader closes its stream.
+// serve forwards one service request to the service's program, and returns when the leader closes
+// the request's stream.
 func (p *programs) serve(ctx context.Context, in *IncomingCall) {
 	call, conn, err := p.admit(ctx, in)
 	if err != nil {
@@ -67,7 +70,7 @@ func (p *programs) serve(ctx context.Context, in *IncomingCall) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // unblocks a write if the program is not reading
 	keep := call.send(conn)
 	if !stop() || !keep || !p.release(conn) {
-		_ = conn.Close() // nothing is buffered
+		_ = conn.Close() // no data is buffered, so the error does not matter
 	}
 }
 
@@ -103,7 +106,7 @@ func (c *programCall) send(conn net.Conn) (keep bool) {
 	if c.Whole == nil {
 		if c.writeFrame(frameAdmitted, make([]byte, frameHeader)) == nil {
 			pipe(usedWriter{conn, c}, c.stream, nil)
-			_, _ = io.Copy(io.Discard, c.stream) // any end of the stream ends the request
+			_, _ = io.Copy(io.Discard, c.stream) // wait for the stream to end, with or without an error
 		}
 		return false
 	}
@@ -114,7 +117,8 @@ func (c *programCall) send(conn net.Conn) (keep bool) {
 	return failed == nil && err == nil && last[0] == keepConnection
 }
 
-// usedWriter reports each write as activity of the service, by calling request.Used.
+// usedWriter writes request data to a service's program, and calls request.Used for each write so
+// that the service does not count as idle.
 type usedWriter struct {
 	to      io.Writer
 	request AdmittedRequest
@@ -125,26 +129,29 @@ func (w usedWriter) Write(p []byte) (int, error) {
 	return w.to.Write(p)
 }
 
-// read forwards the program's bytes to the connection's current request, until the connection ends.
-// It closes an idle connection if it expires or if the program sends anything on it.
+// read forwards what a service's program sends on conn to the request that is using conn, until the
+// connection ends. It closes an idle connection after programIdle, or if the program sends anything
+// on it.
 func (p *programs) read(conn *programConn) {
 	buffer := callBuffers.Get().(*callBuffer)
 	defer callBuffers.Put(buffer)
 	for {
 		n, err := conn.Read(buffer[frameHeader:])
 		if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) {
-			err = nil // the deadline applies only while the connection is idle
+			err = nil // only idle connections expire, and those are handled below
 		}
 		call := p.receiver(conn, err != nil)
 		if call == nil {
-			_ = conn.Close() // nothing is buffered
+			_ = conn.Close() // no data is buffered, so the error does not matter
 			return
 		}
 		if n > 0 {
 			if call.Used(); !call.responding {
 				call.responding = true
 				call.Responding()
-				if buffer[frameHeader+n-1] == '\n' { // this may be just the response headers
+				// A final newline suggests that only the response headers have arrived. The program
+				// may be waiting for a TCP ACK before it sends the body.
+				if buffer[frameHeader+n-1] == '\n' {
 					acknowledge(conn.Conn)
 				}
 			}
@@ -161,7 +168,7 @@ func (p *programs) read(conn *programConn) {
 		}
 		switch {
 		case errors.Is(err, io.EOF):
-			_ = call.writeFrame(frameEnd, buffer[:frameHeader]) // the request may have ended
+			_ = call.writeFrame(frameEnd, buffer[:frameHeader]) // fails only if the request has already ended
 			return
 		case err != nil:
 			abort(call.stream)
@@ -179,12 +186,14 @@ func acknowledge(conn net.Conn) {
 		return
 	}
 	if raw, err := socket.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_QUICKACK, 1) }) // it only saves time
+		// Ignore errors, because the early ACK is only an optimization.
+		_ = raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_QUICKACK, 1) })
 	}
 }
 
-// receiver returns the connection's current request, or nil if the connection is idle. It also
-// prevents reuse of the connection if it is idle or if ended is true.
+// receiver returns the request that should receive the data just read from conn. If conn is idle,
+// it returns nil and removes conn from the pool. If ended is true, it detaches conn from its
+// request, so that conn is not reused.
 func (p *programs) receiver(conn *programConn, ended bool) *programCall {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -210,11 +219,12 @@ func (p *programs) acquire(key programKey, call *programCall) *programConn {
 	conn := idle[len(idle)-1]
 	p.setIdle(key, slices.Delete(idle, len(idle)-1, len(idle)))
 	conn.call = call
-	_ = conn.SetReadDeadline(time.Time{}) // the reader reports any error
+	_ = conn.SetReadDeadline(time.Time{}) // on a broken connection, programs.read gets the error
 	return conn
 }
 
-// release makes a connection idle. It returns false if the connection has ended.
+// release returns a connection to the pool of idle connections after a request. It returns false if
+// the connection has ended.
 func (p *programs) release(conn *programConn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -235,12 +245,13 @@ func (p *programs) setIdle(key programKey, idle []*programConn) {
 	p.idle[key] = idle
 }
 
-// close closes the idle connections and waits for all readers. No request may be open.
+// close closes the idle connections and waits for the goroutines that read from them. All requests
+// must have ended.
 func (p *programs) close() {
 	p.mu.Lock()
 	for _, idle := range p.idle {
 		for _, conn := range idle {
-			_ = conn.Close() // nothing is buffered
+			_ = conn.Close() // no data is buffered, so the error does not matter
 		}
 	}
 	p.mu.Unlock()

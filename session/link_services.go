@@ -12,11 +12,12 @@ import (
 	"rcd/wire"
 )
 
-// serviceLink owns the connections on which an agent receives requests for services. They outlive
-// the agent's main session with the leader, because a request cannot resume on a new connection.
+// serviceLink owns the connections on which an agent receives requests for services. They stay open
+// when the agent's main session with the leader breaks, because closing one would abort its
+// requests, which cannot resume on a new connection.
 type serviceLink struct {
 	wait    sync.WaitGroup
-	dialing atomic.Uint64 // term of the session being opened, or 0
+	dialing atomic.Uint64 // Raft term for which a connection is being opened, or 0
 
 	// These are used only by the goroutine of Link.Run.
 	term   uint64
@@ -24,7 +25,8 @@ type serviceLink struct {
 	cancel context.CancelFunc // nil before the first session
 }
 
-// dial opens a session to the leader in the background, and ends any sessions from other terms.
+// dial opens a connection for service requests to the leader of the given Raft term, in the
+// background, unless one is already being opened. It closes any connections from other terms.
 func (s *serviceLink) dial(l *Link, to Route, term uint64) {
 	if s.cancel == nil || s.term != term {
 		s.drop()

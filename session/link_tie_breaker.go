@@ -6,10 +6,11 @@ import (
 	"rcd/wire"
 )
 
-// avoidTieBreaker changes a route that reaches the leader through a tie-breaker (a controller that
-// votes but should carry little traffic) to use another follower, because the route carries all of
-// the host's logs. It proposes each follower at most once until a leader next accepts the agent,
-// and skips those for which down returns true.
+// avoidTieBreaker returns the route to use in place of r. If r reaches the leader through a
+// tie-breaker (a controller that votes but should carry little traffic), it substitutes another
+// follower, because the route will carry all of the host's logs. It skips followers for which down
+// returns true, and those that it has already proposed since a leader last accepted the agent. If
+// none is left, it returns r.
 func (b *addressBook) avoidTieBreaker(r Route, down func(addr string) bool) Route {
 	if r.Through == "" || !slices.ContainsFunc(b.known, func(c wire.Controller) bool { return c.TieBreaker && c.Addr == r.Through }) {
 		return r
@@ -26,8 +27,8 @@ func (b *addressBook) avoidTieBreaker(r Route, down func(addr string) bool) Rout
 	return r
 }
 
-// down reports whether the agent wants leader announcements from the controller at addr, but is not
-// connected to it.
+// down reports whether the controller at addr appears to be down, because the agent is trying to
+// keep a connection to it for leader announcements and currently has none.
 func (ws *watches) down(addr string) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()

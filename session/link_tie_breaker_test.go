@@ -16,6 +16,8 @@ func TestATieBreakerForwardsOnlyAfterTheOtherFollowers(t *testing.T) {
 				t.Fatalf("the route is %s, want %s", got, want)
 			}
 		}
-		_ = b.welcomed(named) // the result only explains why the route is not direct
+		// Once a leader accepts the agent, the same followers must be proposed again. The returned
+		// error only explains why the route is not direct.
+		_ = b.welcomed(named)
 	}
 }

@@ -19,12 +19,12 @@ const (
 	// controller announces new leaders. It is short so that a restarted controller is watched again
 	// before the next leader failure.
 	watchPauseMax = 2 * time.Second
-	// watchRejectedPause is the pause after a controller rejects a watch. It is long because an
-	// older controller logs every attempt.
+	// watchRejectedPause is how long an agent waits after a controller rejects its connection for
+	// leader announcements. It is long because an older controller logs every attempt.
 	watchRejectedPause = time.Minute
-	// maxUnconfirmed is how many leader announcements from one controller an agent acts on before
-	// some leader accepts its session. Several are allowed because elections can occur back to
-	// back, but a stream of announcements must not interrupt every connection attempt.
+	// maxUnconfirmed is how many leader announcements from one controller an agent acts on without
+	// any leader accepting its session in between. Several are allowed because elections can occur
+	// back to back. The limit stops a faulty controller from interrupting every connection attempt.
 	maxUnconfirmed = 3
 	// distrustFor is how long an agent ignores a controller whose announced Raft term turned out to
 	// be higher than the term of the leader that then accepted the agent.
@@ -34,35 +34,35 @@ const (
 // errNewLeader ends an agent's connection attempt or session when it learns of a new leader.
 var errNewLeader = errors.New("another controller has announced a new leader")
 
-// watches maintains a watch (an idle connection for leader announcements) to every controller
-// except the leader, and decides which announcements the agent follows. An announcement only
-// determines where the agent connects next: the agent never stores a term until a leader has sent
-// it. All methods may be called concurrently.
+// watches keeps an idle connection (a watch) to every controller except the leader, on which those
+// controllers announce new leaders. It decides which announcements the agent acts on. An
+// announcement only determines where the agent connects next: the agent stores a Raft term only
+// when the leader itself has sent it. All methods may be called concurrently.
 type watches struct {
 	dials  *dials
 	spread *spread
-	dial   func(ctx context.Context, addr string) (net.Conn, error) // nil: no watches
+	dial   func(ctx context.Context, addr string) (net.Conn, error) // if nil, no connections are opened
 	log    *slog.Logger
 	wait   sync.WaitGroup
 
 	mu        sync.Mutex // guards the fields below, and those of each watch
 	all       []*watch
-	welcome   wire.Announcement       // the leader that last welcomed the agent
-	target    string                  // address to which the link connects, or ""
-	interrupt context.CancelCauseFunc // cancels the link's current attempt or session; may be nil
+	welcome   wire.Announcement       // the leader that last accepted the agent's session
+	target    string                  // address that the agent is connecting or connected to, or ""
+	interrupt context.CancelCauseFunc // cancels that connection attempt or session; may be nil
 }
 
 // watch is the state of the connection on which one controller announces new leaders.
 type watch struct {
 	addr      string
-	stop      context.CancelFunc // nil while it is not watched
+	stop      context.CancelFunc // nil while the agent does not listen to this controller
 	retry     chan struct{}      // capacity 1; skips the pause before the next dial
 	connected bool
 
 	latest      wire.Announcement
-	since       time.Time         // when latest arrived or, for a newly opened watch, its last failure
-	followed    wire.Announcement // the last announcement followed, which is not followed again
-	unconfirmed int               // announcements followed since the last welcome
+	since       time.Time         // when latest arrived or, just after reconnecting, when the connection last failed
+	followed    wire.Announcement // the last announcement acted on, which is not acted on again
+	unconfirmed int               // announcements acted on since a leader last accepted the agent
 	ignoreUntil time.Time
 }
 
@@ -75,9 +75,10 @@ func newer(a, b wire.Announcement) bool {
 	return a.Term > b.Term
 }
 
-// welcomed records the leader that has just accepted the agent's session. Broken connections to the
-// other controllers are retried immediately, because those may be back and may have elected that
-// leader.
+// welcomed records the leader that has just accepted the agent's session. Any controller that
+// announced a newer leader than this one is ignored for distrustFor. Broken connections to other
+// controllers are retried immediately, because a successful election suggests that they are running
+// again.
 func (ws *watches) welcomed(leader wire.Announcement) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -134,13 +135,13 @@ func (ws *watches) update(controllers []wire.Controller) {
 	ws.all = next
 }
 
-// shut ends all watches and waits for their goroutines.
+// shut closes all connections for leader announcements, and waits for their goroutines.
 func (ws *watches) shut() {
 	ws.update(nil)
 	ws.wait.Wait()
 }
 
-// close stops watching. The caller holds watches.mu.
+// close stops listening to this controller's leader announcements. The caller holds watches.mu.
 func (w *watch) close() {
 	if w.stop != nil {
 		w.stop()
@@ -148,7 +149,8 @@ func (w *watch) close() {
 	w.stop, w.connected, w.latest = nil, false, wire.Announcement{}
 }
 
-// find returns the watch of an address, or nil. The caller holds mu.
+// find returns the state of the announcement connection to the controller at addr, or nil. The
+// caller holds mu.
 func (ws *watches) find(addr string) *watch {
 	for _, w := range ws.all {
 		if w.addr == addr {
@@ -166,9 +168,9 @@ func (ws *watches) reaches(addr string) bool {
 	return w != nil && w.connected
 }
 
-// until returns a context that is canceled with errNewLeader when the agent should follow an
-// announcement of a leader other than target. Only the context from the latest call is canceled in
-// this way.
+// until returns a context for the agent's connection attempt or session with the controller at the
+// address target. The context is canceled with errNewLeader when a different leader is announced
+// that the agent should switch to. Only the context from the latest call is canceled in this way.
 func (ws *watches) until(ctx context.Context, target string) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	ws.mu.Lock()
@@ -193,8 +195,9 @@ func (ws *watches) take() (leader wire.Announcement, from string, since time.Tim
 	return w.latest, w.addr, w.since, true
 }
 
-// news returns the watch with the newest announcement that the agent may follow, or nil. The caller
-// holds mu.
+// news returns the connection that has announced the newest leader, or nil if there is nothing to
+// act on. It skips announcements that the agent has already acted on, those that are no newer than
+// the agent's last leader, and those from controllers that it does not trust. The caller holds mu.
 func (ws *watches) news() *watch {
 	var best *watch
 	for _, w := range ws.all {
@@ -207,15 +210,16 @@ func (ws *watches) news() *watch {
 	return best
 }
 
-// interruptForNews cancels the context returned by until if a leader other than target has been
-// announced. The caller holds mu.
+// interruptForNews cancels the agent's current connection attempt or session if a new leader has
+// been announced at an address other than ws.target. The caller holds mu.
 func (ws *watches) interruptForNews() {
 	if w := ws.news(); w != nil && w.latest.Addr != ws.target && ws.interrupt != nil {
 		ws.interrupt(errNewLeader)
 	}
 }
 
-// keep keeps a watch connected, redialing with backoff, until ctx ends.
+// keep maintains the connection for one controller's leader announcements, redialing with backoff,
+// until ctx ends.
 func (ws *watches) keep(ctx context.Context, w *watch) {
 	for pause := backoffMin; ctx.Err() == nil; pause = min(2*pause, watchPauseMax) {
 		began := time.Now()
@@ -244,8 +248,8 @@ func (ws *watches) keep(ctx context.Context, w *watch) {
 
 func (w *watch) target() target { return target{Route: Route{Addr: w.addr}, watch: true} }
 
-// receive opens one connection and records its announcements until it ends. rejected is true if the
-// controller is running but refused the watch.
+// receive opens one connection to a controller, and records its leader announcements until the
+// connection ends. rejected is true if the controller is running but refused the connection.
 func (ws *watches) receive(ctx context.Context, w *watch) (rejected bool, err error) {
 	conn, err := ws.dials.open(ctx, w.target(), dialTimeout, func(ctx context.Context) (net.Conn, error) { return ws.dial(ctx, w.addr) })
 	if err != nil {
@@ -258,7 +262,9 @@ func (ws *watches) receive(ctx context.Context, w *watch) (rejected bool, err er
 	for first := true; ; first = false {
 		msg, err := in.receive(announceDeadline)
 		if err != nil {
-			return first && errors.Is(err, io.EOF), err // a controller with too many watches closes immediately
+			// A controller that has reached its limit on these connections closes a new one without
+			// sending anything.
+			return first && errors.Is(err, io.EOF), err
 		}
 		if msg.Announcement != nil { // ignore other messages, which newer controllers may send
 			ws.set(ctx, w, true, *msg.Announcement)
@@ -266,13 +272,15 @@ func (ws *watches) receive(ctx context.Context, w *watch) (rejected bool, err er
 	}
 }
 
-// set records the state of a watch, unless ctx shows that the watch has been stopped.
+// set records whether w is connected and which leader it last announced, and interrupts the agent
+// if it should switch leaders. It does nothing once ctx has ended, because w has then been stopped.
 func (ws *watches) set(ctx context.Context, w *watch, connected bool, latest wire.Announcement) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ctx.Err() == nil {
-		// A newly opened connection keeps its earlier since, because the pause before its dial
-		// already counts towards the period over which hosts stagger their reconnections.
+		// Hosts spread their connections to a new leader over a period that starts at w.since. Do
+		// not restart that period when this connection has just been reopened, because the host has
+		// already waited before redialing.
 		if opened := connected && !w.connected; !opened {
 			w.since = time.Now()
 		}

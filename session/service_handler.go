@@ -7,8 +7,9 @@ import (
 	"rcd/model"
 )
 
-// ServiceHandler is an optional Handler interface for hosts that run services. The link forwards
-// the requests, and keeps idle connections to a program open for up to a second.
+// ServiceHandler is an optional Handler interface for hosts that run services. The handler only
+// accepts requests and opens connections to a service's program. Link forwards the data, and keeps
+// idle connections to the program open for up to a second.
 type ServiceHandler interface {
 	// AdmitRequest decides whether to accept one request for the service that job runs. While the
 	// service is loading, it may block until ctx ends, which takes at most a second. After an
@@ -24,9 +25,9 @@ type ServiceHandler interface {
 // AdmittedRequest is a service request that the host has accepted and that is still in progress.
 // Its methods may be called concurrently.
 type AdmittedRequest interface {
-	// Dial opens a connection to the program, which later requests for the same job may reuse. It
-	// is not called if the link has an idle connection. Its errors are handled like those of
-	// AdmitRequest.
+	// Dial opens a connection to the service's program, which later requests for the same job may
+	// reuse. It is not called if an idle connection is available. After an error, the leader
+	// retries the request, as it does when AdmitRequest fails.
 	Dial(ctx context.Context) (net.Conn, error)
 	// Used is called whenever request or response bytes are forwarded. It may be called after End.
 	Used()

@@ -20,11 +20,13 @@ type ServiceWatcher interface {
 	// from wire.HeartbeatAck.Level.
 	SetFeatureLevel(level uint32)
 	// Unready returns the service jobs that have been loading or failing their health checks for
-	// some time, for wire.Heartbeat.Unready.
+	// some time. The agent reports them to the leader in wire.Heartbeat.Unready.
 	Unready() []wire.UnreadyJob
 }
 
-// LevelBackend is a Backend that reports the feature level of the cluster to hosts. It must not block.
+// LevelBackend is an optional Backend interface that supplies the cluster's feature level, the
+// number that determines which features are enabled. The leader passes it on to hosts. It must not
+// block.
 type LevelBackend interface {
 	FeatureLevel() uint32
 }
@@ -44,7 +46,8 @@ func (s *linkSession) serviceReports() []model.ServiceReport {
 	return nil
 }
 
-// reportReady sends a heartbeat at once if a job has become ready since the last one.
+// reportReady sends a heartbeat at once if a service has become ready for requests since the last
+// heartbeat.
 func (s *linkSession) reportReady() error {
 	for _, now := range s.serviceReports() {
 		if !slices.ContainsFunc(s.ready, func(sent model.ServiceReport) bool { return sent.JobRef == now.JobRef }) {

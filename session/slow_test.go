@@ -11,7 +11,7 @@ import (
 	"rcd/wire"
 )
 
-// slowReader receives 100 KiB/s.
+// slowReader is a connection whose reads are limited to 100 KiB/s.
 type slowReader struct{ net.Conn }
 
 func (c slowReader) Read(p []byte) (int, error) {
@@ -20,8 +20,9 @@ func (c slowReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// The sender receives nothing while the message is in transit, because its heartbeats are queued
-// behind the message.
+// Neither side may time out while a large message crosses a slow network. That includes the sender,
+// which receives nothing meanwhile: its heartbeats are queued behind the message, so they get no
+// replies.
 func TestALargeMessageOutlastsTheDeadlinesOfBothSides(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *world) {
 		near, far := net.Pipe()

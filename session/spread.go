@@ -9,14 +9,15 @@ import (
 )
 
 const (
-	// hostsAtOnce is how many hosts may reconnect to a new leader simultaneously. Admitting that
-	// many takes less CPU time than one Raft heartbeat interval.
+	// hostsAtOnce is the largest cluster whose hosts all reconnect to a new leader at the same
+	// time. Accepting that many hosts takes less CPU time than one Raft heartbeat interval.
 	hostsAtOnce = 32
-	// spreadPerHost is how much each additional host lengthens the period over which hosts
+	// spreadPerHost is how much each host beyond hostsAtOnce lengthens the period over which hosts
 	// reconnect to a new leader. Accepting a host, including the handshake, takes about 1 ms of CPU
 	// time, so reconnections use a tenth of a core.
 	spreadPerHost = 10 * time.Millisecond
-	// maxSpread caps the period over which hosts reconnect, however long the settings allow for it.
+	// maxSpread caps the period over which hosts reconnect to a new leader, whatever the cluster's
+	// size and settings.
 	maxSpread = time.Minute
 )
 
@@ -49,7 +50,8 @@ func (s *spread) set(ms int64) { s.ms.Store(min(max(ms, 0), maxSpread.Millisecon
 
 func (s *spread) period() time.Duration { return time.Duration(s.ms.Load()) * time.Millisecond }
 
-// delay returns a random delay within the remainder of the spread period that began at since.
+// delay returns how long this host should wait before reconnecting: a random part of what remains
+// of the period for staggered reconnections, which began at since.
 func (s *spread) delay(since time.Time) time.Duration {
 	return rand.N(max(s.period()-time.Since(since), 0) + 1)
 }

@@ -32,7 +32,8 @@ func TestTheSpreadGrowsWithTheClusterUpToHalfTheHoldoff(t *testing.T) {
 	}
 }
 
-// fleet is a set of agents, with a record of their control connections.
+// fleet is a set of agents and fake controllers. It records when the agents connect, so that tests
+// can check how their reconnections are spread out.
 type fleet struct {
 	size  int
 	nodes []*node
@@ -128,7 +129,7 @@ func TestHostsOfALargeClusterReconnectEvenlyAndAboutOnce(t *testing.T) {
 		name       string
 		fail       func(old *node)
 		watches    bool
-		handshakes int // at most
+		handshakes int // the most that all hosts together may make
 	}{
 		{"transfer", func(*node) {}, true, hosts},
 		{"transfer without watches", func(*node) {}, false, hosts * 2},
@@ -163,7 +164,7 @@ func TestHostsOfALargeClusterRarelyDialDuringAnElection(t *testing.T) {
 			n.roles.Set(Role{Term: 6})
 		}
 		time.Sleep(3 * spread)
-		if n := len(f.take()); n > 6*hosts { // one per host in each half of the spread
+		if n := len(f.take()); n > 6*hosts { // at most one per host every spread/2
 			t.Errorf("%d handshakes of %d hosts while there was no leader", n, hosts)
 		}
 		w.lead(f.nodes[2], 7)
@@ -197,7 +198,7 @@ func TestAHostUsesTheConnectionThatABusyLeaderAcceptsLate(t *testing.T) {
 		name         string
 		spread, busy time.Duration
 		watches      bool
-		handshakes   int // with the leader and any followers that the host tries
+		handshakes   int // the most allowed, with the leader and any followers together
 	}{
 		{"announced", 0, 1500 * time.Millisecond, true, 2},
 		{"named by a follower", 0, 1500 * time.Millisecond, false, 2},
@@ -209,7 +210,7 @@ func TestAHostUsesTheConnectionThatABusyLeaderAcceptsLate(t *testing.T) {
 				f.setBusy(map[string]time.Duration{"c2": tc.busy})
 				if tc.watches {
 					f.nodes[0].freeze()
-				} else { // the former leader names its successor
+				} else { // the host learns of c2 from the former leader
 					f.nodes[0].roles.Set(Role{Term: 6, Leader: "c2", Addr: "c2"})
 				}
 				w.lead(f.nodes[1], 6)

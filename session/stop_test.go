@@ -53,7 +53,9 @@ func TestAStopIsOrderedOnceAndAKillOverridesIt(t *testing.T) {
 		reported[i].Killing, reported[i].Yielding = true, true
 	}
 	book.SetReported(reported)
-	wantKills(NewOrderBook(reported)) // a new leader starts with a new order book
+	// A new leader has no record of the kills already sent. It must not repeat them, because the
+	// host reports that both jobs are stopping.
+	wantKills(NewOrderBook(reported))
 
 	outer.KillBy, outer.KillCause = "killed by ann", model.KillByUser
 	wantKills(book, model.KillByUser, model.KillWithHold)

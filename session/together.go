@@ -8,12 +8,13 @@ import (
 )
 
 // A job's files can take hours to arrive, but a multi-node program waits only minutes for its
-// peers. The leader therefore first orders all of the job's hosts to fetch the files, and starts
-// the job on the first host (rank 0) once they all have them. Hosts report this in every heartbeat,
-// so a new leader needs no stored record of it.
+// peers. The leader therefore first tells all of the job's hosts to fetch the files, and starts the
+// job on the first host (rank 0) once they all have them. Every heartbeat says whether the host has
+// the files, so a new leader needs no stored record of that.
 
 // fetchesFiles reports whether a job's host may still have to fetch files into the job's directory.
-// That excludes jobs with Files set, whose files are copied to the host before the start order.
+// It is false for jobs with Files set, whose files are copied to the host before the host is told
+// to start the job.
 func fetchesFiles(j *model.Job) bool {
 	return j.State == model.JobAssigned && j.HasDirectory() && !j.Files
 }
@@ -31,9 +32,9 @@ func otherRanks(view JobTable, j *model.Job) (others []*model.Job) {
 	return others
 }
 
-// together returns the jobs that should be on a host. It sets PrepareOnly on multi-node jobs that
-// must not start yet, because their other hosts are still fetching files. It does not modify
-// desired.
+// together delays multi-node jobs until all of their hosts have the job's files. desired lists the
+// jobs that should be on one host, and is not modified. In the returned list, the jobs that must
+// not start yet have PrepareOnly set, which tells the host only to fetch their files.
 func (h *Hub) together(desired []Desired, protocol int) []Desired {
 	fetches := func(d Desired) bool { return len(d.FetchesWith) > 0 }
 	if protocol < model.ProtocolServed || !slices.ContainsFunc(desired, fetches) {
@@ -48,7 +49,7 @@ func (h *Hub) together(desired []Desired, protocol int) []Desired {
 		case d.Waiting:
 			d.Waiting, d.Start.PrepareOnly = false, true
 			if first := d.FetchesWith[0]; first.Rank == 0 && first.State == model.JobAssigned {
-				h.Nudge(first.Host) // rank 0 may be waiting only for this rank
+				h.Nudge(first.Host) // the job's first host may be waiting only for this host's files
 			}
 		}
 	}
@@ -64,7 +65,8 @@ func (h *Hub) isPreparing(rank *model.Job) bool {
 	if e == nil || e.control == nil {
 		return true
 	}
-	// An older agent, installed after the job was placed, would never send that report.
+	// An older agent never reports that it has the files, so do not wait for it. This can happen if
+	// the agent was downgraded after the job was assigned to the host.
 	if e.control.hello.Protocol < model.ProtocolServed {
 		return false
 	}

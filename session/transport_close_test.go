@@ -8,9 +8,10 @@ import (
 	"testing"
 )
 
-// This test relies on the race detector to catch a call to open that close does not wait for.
+// Opening a stream while its transport closes must be safe. The test relies on the race detector to
+// notice if close returns without waiting for a concurrent open.
 func TestAStreamMayBeOpenedWhileItsTransportCloses(t *testing.T) {
-	bubble(t, func(t *testing.T, _ *world) { openWhileClosing(t) }) // the bubble fakes yamux's timers
+	bubble(t, func(t *testing.T, _ *world) { openWhileClosing(t) }) // synctest makes yamux's timers use a fake clock
 }
 
 func openWhileClosing(t *testing.T) {

@@ -1,6 +1,7 @@
 package session
 
-// UptimeBackend is a Backend that reports the uptime of the cluster to hosts. It must not block.
+// UptimeBackend is an optional Backend interface that supplies the cluster's uptime. The leader
+// passes it on to hosts, which use it to expire job directories. It must not block.
 type UptimeBackend interface {
 	UptimeMS() int64
 }

@@ -14,7 +14,8 @@ import (
 	"rcd/wire"
 )
 
-// announcement returns the leader that the node knows, or the false announcement set by lie.
+// announcement returns what this fake controller tells agents about the leader: the truth, unless
+// lie has set a false announcement.
 func (n *node) announcement() (wire.Announcement, <-chan struct{}) {
 	role, changed := n.roles.Get()
 	n.mu.Lock()
@@ -162,7 +163,7 @@ func TestStaleAnnouncementsChangeNothing(t *testing.T) {
 			{Generation: 1, Term: 4, Leader: "c3", Addr: "c3"},
 			{Generation: 1, Term: 5, Leader: "c3", Addr: "c3"},
 			{Generation: 0, Term: 99, Leader: "c3", Addr: "c3"},
-			{Generation: 1, Term: 99}, // a candidate
+			{Generation: 1, Term: 99}, // an election is under way, so there is no leader
 			{Generation: 1, Term: 99, Leader: "c1", Addr: "c1"},
 		} {
 			c[1].lie(a)
@@ -186,9 +187,9 @@ func TestAFalseAnnouncementCostsOneShortInterruption(t *testing.T) {
 				c, _ := watching(t, w, 3, nil)
 				c[1].lie(a)
 				within(t, directHeadStart+soon, "attached again", func() bool { return c[0].hellos() == 2 && c[0].contact().Attached })
-				time.Sleep(time.Minute) // after that, the session is direct again
+				time.Sleep(time.Minute) // let the agent return to a direct connection to the leader
 				hellos := c[0].hellos()
-				c[1].cut() // the next watch begins with the same announcement
+				c[1].cut() // the agent reconnects to c2, and must ignore the repeated announcement
 				time.Sleep(10 * time.Minute)
 				if now := c[0].contact(); c[0].hellos() != hellos || !now.Attached || now.Through != "" {
 					t.Errorf("%d more hellos; %+v", c[0].hellos()-hellos, now)
@@ -204,7 +205,9 @@ func TestAFalseAnnouncementCostsOneShortInterruption(t *testing.T) {
 func TestAControllerThatAnnouncesEverHigherTermsIsIgnored(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		c, _ := watching(t, w, 3, func(c []*node) {
-			c[0].admit = func(ctx context.Context, _ wire.Hello) error { // slower than the announcements
+			// The leader takes longer to accept the agent than the interval between the false
+			// announcements below, so each of them could interrupt an attempt to connect.
+			c[0].admit = func(ctx context.Context, _ wire.Hello) error {
 				select {
 				case <-time.After(150 * time.Millisecond):
 				case <-ctx.Done():
@@ -295,7 +298,7 @@ func TestAWatchThatIsSilentIsOpenedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		c, _ := watching(t, w, 2, nil)
 		c[1].freeze()
-		c[1].change(func() { c[1].hang = false }) // its machine has restarted
+		c[1].change(func() { c[1].hang = false }) // c2 has restarted: new connections work, but the old one is dead
 		time.Sleep(announceDeadline)
 		c[0].freeze()
 		w.lead(c[1], 6)
