@@ -262,6 +262,11 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, deleted deletion) error {
 	l := newLink(conn)
 	ctx, stop := l.guard(ctx, 0)
+	return stop(serveRequest(ctx, l, files, deleted))
+}
+
+// serveRequest receives a request, executes it and closes the link.
+func serveRequest(ctx context.Context, l *link, files fileSystem, deleted deletion) error {
 	o := Options{Note: func(line string) { _ = l.send(kindNote, []byte(line[:min(len(line), maxNote)])) }}
 	o.normalize()
 	confined, isConfined := files.(*confinedFiles)
@@ -282,16 +287,19 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		var parts *source
 		if parts, err = openVolumeParts(files, string(r.Path), r.Parts, o); err == nil {
 			defer parts.close()
-			return stop((&sender{link: l, source: parts, report: o.Progress}).run(ctx))
+			return (&sender{link: l, source: parts, report: o.Progress}).run(ctx)
 		}
 	case deleted.refuses(&r):
 		err = deleted.refusal()
 	case r.Operation == opEdits:
-		return stop(relayEdits(l))
+		return relayEdits(l)
 	case r.Operation == opResults:
-		err = sendResults(l)
+		if err = sendResults(l); err == nil && l.keepOpen && l.hasMore() {
+			l.keepOpen = false
+			return serveRequest(ctx, l, files, deleted)
+		}
 	case r.Operation == opVolume && r.Volume != nil:
-		return stop(serveVolume(ctx, l, string(r.Path), *r.Volume, o))
+		return serveVolume(ctx, l, string(r.Path), *r.Volume, o)
 	case r.Operation == opPull:
 		names := []string{string(r.Path)}
 		for _, more := range r.More {
@@ -301,7 +309,7 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		source, openErr := openSources(files, names, r.Patterns, o)
 		if err = deleted.explain(&r, source, openErr); err == nil {
 			defer source.close()
-			return stop((&sender{link: l, source: source, report: o.Progress}).run(ctx))
+			return (&sender{link: l, source: source, report: o.Progress}).run(ctx)
 		}
 	case r.Operation == opPush:
 		l.acceptPacked()
@@ -309,7 +317,7 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		if r.Cached {
 			receiver.cache = openCache()
 		}
-		err = stop(receiver.run(ctx))
+		err = receiver.run(ctx)
 		if receiver.cache != nil {
 			receiver.cache.clean(time.Now())
 		}
@@ -318,5 +326,5 @@ func serve(ctx context.Context, conn io.ReadWriteCloser, files fileSystem, delet
 		err = errMessage
 	}
 	l.close(err)
-	return stop(err)
+	return err
 }

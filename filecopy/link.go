@@ -90,6 +90,8 @@ type link struct {
 	// alive, if set, is called by receive when the other side reports that it is busy.
 	alive func()
 
+	keepOpen bool // the other side has sent keepOpen
+
 	mayPack  atomic.Bool // the other side accepts kindPacked
 	speed    compress.Link
 	unpacked []byte // the unread messages of the last kindPacked
@@ -215,6 +217,8 @@ func (l *link) receive(note func(string)) (kind, []byte, error) {
 			return 0, nil, err
 		case k == kindAlive && string(body) == acceptsPacked:
 			l.mayPack.Store(true)
+		case k == kindAlive && string(body) == keepOpen:
+			l.keepOpen = true
 		case k == kindAlive:
 			if l.alive != nil {
 				l.alive()
@@ -258,6 +262,12 @@ func (l *link) read() (kind, []byte, error) {
 	l.last = len(message)
 	l.active.Store(time.Now().UnixNano())
 	return kind(message[0]), message[headerSize:], nil
+}
+
+// hasMore waits for the start of another message, and reports false if the connection ends instead.
+func (l *link) hasMore() bool {
+	_, err := l.in.Peek(l.last + 1)
+	return err == nil
 }
 
 // expect receives a message of one kind.

@@ -185,6 +185,8 @@ type done struct {
 	// destination, minus the listed size of all.
 	Absent int   `cbor:"6,keyasint,omitempty"`
 	Growth int64 `cbor:"7,keyasint,omitempty"`
+	// StaysOpen follows a list of results, and confirms keepOpen. Only a client that sent keepOpen gets it.
+	StaysOpen bool `cbor:"8,keyasint,omitempty"`
 
 	Plan *SyncPlan `cbor:"30,keyasint,omitempty"` // for volumeSync
 }

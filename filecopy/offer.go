@@ -40,12 +40,12 @@ type Offer struct {
 // Request starts a pull and returns the sender's file list without downloading any files. It
 // returns the same errors as Pull, and closes conn on failure.
 func Request(ctx context.Context, conn io.ReadWriteCloser, from string, o Options) (*Offer, error) {
-	return requestOffer(ctx, conn, pullRequest(from, o), o)
+	return requestOffer(ctx, newLink(conn), pullRequest(from, o), o)
 }
 
-func requestOffer(ctx context.Context, conn io.ReadWriteCloser, ask *request, o Options) (*Offer, error) {
+func requestOffer(ctx context.Context, l *link, ask *request, o Options) (*Offer, error) {
 	o.normalize()
-	offer := &Offer{link: newLink(conn), note: o.Note}
+	offer := &Offer{link: l, note: o.Note}
 	_, stop := offer.link.guard(ctx, o.Silence)
 	offer.link.acceptPacked()
 	err := offer.link.sendValue(kindRequest, ask)

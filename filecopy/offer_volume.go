@@ -35,7 +35,7 @@ type volumeTop struct {
 
 // RequestVolume is like Request, but lists parts of a volume. dir is the volume's model.Volume.Dir.
 func RequestVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, q VolumeParts, o Options) (*Offer, error) {
-	return requestOffer(ctx, conn, &request{Version: version, Operation: opPull, Path: []byte(dir), Parts: &q}, o)
+	return requestOffer(ctx, newLink(conn), &request{Version: version, Operation: opPull, Path: []byte(dir), Parts: &q}, o)
 }
 
 // OfferedFile is a file, link or directory in an offer.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"rcd/internal/room"
 )
@@ -13,36 +14,71 @@ import (
 // revisionResults is the first protocol revision that supports opResults.
 const revisionResults = 2
 
+// keepOpen is the kindAlive payload with which a client asks for another request after the list of results.
+// Older hosts ignore this payload, but would reject a new request field.
+const keepOpen = "keep-open"
+
 // ListResults writes the agent's listing of a job's results to list. The peer on conn must run
 // Serve. ListResults ignores all options except o.Silence, and closes conn. The error can be a
 // *RemoteError, or match ErrDeleted, ErrOldHost or ErrSilent.
 func ListResults(ctx context.Context, conn io.ReadWriteCloser, list io.Writer, o Options) error {
+	_, err := listResults(ctx, newLink(conn), list, o)
+	return err
+}
+
+// Listing is a connection that has delivered a list of results and accepts one more request. The caller must
+// call either Request or Close.
+type Listing struct{ link *link }
+
+// OpenResults is like ListResults, but leaves conn open so that it can also download the results. If the host is
+// too old for that, OpenResults closes conn and returns a nil Listing without an error.
+func OpenResults(ctx context.Context, conn io.ReadWriteCloser, list io.Writer, o Options) (*Listing, error) {
 	l := newLink(conn)
+	_ = l.send(kindAlive, []byte(keepOpen)) // a failure recurs on the next send
+	return listResults(ctx, l, list, o)
+}
+
+// Request is like the function Request, on the connection that listed the results.
+func (l *Listing) Request(ctx context.Context, from string, o Options) (*Offer, error) {
+	l.link.active.Store(time.Now().UnixNano()) // the time since the listing does not count toward o.Silence
+	return requestOffer(ctx, l.link, pullRequest(from, o), o)
+}
+
+// Close closes the connection without downloading anything.
+func (l *Listing) Close() { l.link.close(nil) }
+
+// listResults closes the link unless it returns a Listing.
+func listResults(ctx context.Context, l *link, list io.Writer, o Options) (*Listing, error) {
 	_, stop := l.guard(ctx, o.Silence)
+	var end done
 	err := l.sendValue(kindRequest, request{Version: version, Operation: opResults})
 	if err == nil {
-		err = receiveResults(l, list)
+		end, err = receiveResults(l, list)
+	}
+	if err == nil && end.StaysOpen {
+		return &Listing{l}, stop(nil)
 	}
 	l.close(nil)
 	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision < revisionResults {
 		err = ErrOldHost
 	}
-	return stop(err)
+	return nil, stop(err)
 }
 
-func receiveResults(l *link, list io.Writer) error {
+func receiveResults(l *link, list io.Writer) (end done, err error) {
 	for {
 		k, body, err := l.receive(func(string) {})
 		switch {
 		case err != nil:
-			return err
+			return end, err
 		case k == kindDone:
-			return nil
+			err = decode(body, &end)
+			return end, err
 		case k != kindData:
-			return fmt.Errorf("%w: type %d in a list of results", errMessage, k)
+			return end, fmt.Errorf("%w: type %d in a list of results", errMessage, k)
 		}
 		if _, err := list.Write(body); err != nil {
-			return err
+			return end, err
 		}
 	}
 }
@@ -61,7 +97,7 @@ func sendResults(l *link) error {
 	for buffer := make([]byte, batchSize); ; {
 		n, err := pipe.Read(buffer)
 		if errors.Is(err, io.EOF) {
-			return l.sendValue(kindDone, done{Revision: revision})
+			return l.sendValue(kindDone, done{Revision: revision, StaysOpen: l.keepOpen})
 		}
 		if err == nil {
 			err = l.send(kindData, buffer[:n])

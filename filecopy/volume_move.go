@@ -135,7 +135,7 @@ var ErrInexact = errors.New("the volume contains unreadable or special files")
 
 // ListVolumePart lists a part of a volume. If the error is ErrInexact, the tree has all other entries.
 func ListVolumePart(ctx context.Context, conn io.ReadWriteCloser, dir string, part VolumePart, o Options) (VolumeTree, error) {
-	offer, err := requestOffer(ctx, conn, moveRequestFor(dir, volumeOffer, moveRequest{Part: part}), o)
+	offer, err := requestOffer(ctx, newLink(conn), moveRequestFor(dir, volumeOffer, moveRequest{Part: part}), o)
 	if err != nil {
 		return nil, explainOldMoveHost(err)
 	}
@@ -153,7 +153,7 @@ func ListVolumePart(ctx context.Context, conn io.ReadWriteCloser, dir string, pa
 // it is complete. If the volume exists there, only PartSide can be written, and the error otherwise
 // matches ErrTarget. The error can also be ErrInexact.
 func RelayVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, from, to VolumePart, o Options) (Result, error) {
-	offer, err := requestOffer(ctx, conn, moveRequestFor(dir, volumeOffer, moveRequest{Part: from}), o)
+	offer, err := requestOffer(ctx, newLink(conn), moveRequestFor(dir, volumeOffer, moveRequest{Part: from}), o)
 	if err != nil {
 		return Result{}, explainOldMoveHost(err)
 	}

@@ -119,6 +119,19 @@ func TestFetchKeepsTheEditsOfTheAfternoon(t *testing.T) {
 	}
 }
 
+func TestAFetchListsAndDownloadsInOneTransferJob(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d := c.desk(t)
+	d.write(".rc.yaml", "defaults: {mirror: true}")
+	d.rc(0, "from job j-1", "run", "--", "sh", "-c", "echo 1 > plot")
+	d.rc(0, "", "run", "--", "true")
+	d.rc(0, "from job j-5", "run", "--", "sh", "-c", "echo 2 > plot")
+	for _, transfer := range []string{"j-2", "j-4", "j-6"} { // j-4 had nothing to download
+		c.waitJob(transfer, "succeeded")
+	}
+}
+
 // A write through a memory map can leave a file's size and time unchanged. touch imitates that.
 func TestTheLastFetchFindsChangesThatKeepSizeAndTime(t *testing.T) {
 	t.Parallel()

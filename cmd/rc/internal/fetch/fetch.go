@@ -190,6 +190,10 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 	t := &transfer{Fetcher: f}
 	t.copy = t.pull
+	if !f.isArray() {
+		t.hosts = &files.Transfers{}
+		defer t.hosts.Close()
+	}
 	if err := t.list(ctx); err != nil {
 		return nil, err
 	}
@@ -301,7 +305,7 @@ func (t *transfer) list(ctx context.Context) error {
 }
 
 func (t *transfer) listCluster(ctx context.Context) error {
-	q := files.Query{Path: ".", Saved: t.Saved, Only: slices.Concat(t.job.Results, t.alsoWanted), Directories: true, AwaitsQueued: t.Repeats}
+	q := files.Query{Path: ".", Saved: t.Saved, Only: slices.Concat(t.job.Results, t.alsoWanted), Directories: true, AwaitsQueued: t.Repeats, Transfers: t.hosts}
 	meanings := make([][]string, len(t.Paths))
 	for i, typed := range t.Paths {
 		var err error

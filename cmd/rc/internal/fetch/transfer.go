@@ -53,6 +53,7 @@ type transfer struct {
 	absent     []string           // requested paths that matched no results
 	to         *destination
 	stage      *stage
+	hosts      *files.Transfers                 // open from the listing to the download; may be nil
 	copy       func(context.Context, []*result) // pull, except in tests
 
 	endedMembers map[string]bool // the array members that finished before they were listed
@@ -95,6 +96,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 		waited := false
 		t.stage, err = openStage(ctx, t.to.root, t.id, func() {
 			waited = true
+			t.hosts.Close() // the other fetch may need the host's last free transfer
 			t.Note("waiting for another fetch of " + t.id)
 		})
 		if err != nil {

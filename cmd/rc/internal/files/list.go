@@ -47,6 +47,7 @@ type List struct {
 	volumes    model.Volumes // the job's volumes, or one array member's
 
 	locateVolume stored.VolumeLocator
+	transfers    *Transfers
 	// shared parallels Warnings, but omits job IDs from the text so that identical warnings from
 	// array members can be grouped.
 	shared []sharedWarning
@@ -89,9 +90,10 @@ type Place struct {
 	// while a job needs the file.
 	Until time.Time `json:"until,omitzero"`
 
-	stored  *stored.Results // set if Host is empty
-	rank    *wire.Job       // set if Host is not empty
-	attempt uint32          // the job attempt that the file comes from
+	stored    *stored.Results // set if Host is empty
+	rank      *wire.Job       // set if Host is not empty
+	transfers *Transfers      // see Query.Transfers
+	attempt   uint32          // the job attempt that the file comes from
 }
 
 // add appends an entry unless it is outside the requested paths.
@@ -144,6 +146,8 @@ type Query struct {
 	Deleted      bool // fill List.Deleted, even if that requires contacting the hosts
 	// LocateVolume is required if Path can be in a volume. Of sets it.
 	LocateVolume stored.VolumeLocator
+	// Transfers, if not nil, keeps the hosts' transfer jobs open for Pull. The caller must close it.
+	Transfers *Transfers
 }
 
 // Of lists the results for a user-supplied job ID or array ID.
@@ -195,7 +199,7 @@ func ofJob(ctx context.Context, c *client.Client, view *wire.JobView, q Query) (
 	if err := checkJob(job); err != nil {
 		return nil, err
 	}
-	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job, needsHosts: q.Deleted, volumes: job.Volumes, locateVolume: q.LocateVolume}
+	l := &List{ID: job.ID, path: q.Path, only: q.Only, job: job, needsHosts: q.Deleted, volumes: job.Volumes, locateVolume: q.LocateVolume, transfers: q.Transfers}
 	add := l.addJob
 	_, inVolume := job.Volumes.At(q.Path)
 	switch {

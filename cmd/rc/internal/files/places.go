@@ -35,7 +35,7 @@ func (l *List) addJob(ctx context.Context, c *client.Client, view *wire.JobView)
 	}
 	ranks := stored.Ranks(view)
 	err := l.addEach(ctx, len(ranks), func(ctx context.Context, i int) (*List, error) {
-		part := &List{ID: l.ID, path: l.path, only: l.only}
+		part := &List{ID: l.ID, path: l.path, only: l.only, transfers: l.transfers}
 		return part, part.addRank(ctx, c, &ranks[i])
 	})
 	if len(ranks) > 1 {
@@ -204,12 +204,12 @@ func (l *List) addHost(ctx context.Context, c *client.Client, rank *wire.Job) er
 	var list bytes.Buffer
 	_, _, err := client.ResumeCopy(ctx, client.CopyOptions{}, func() (string, filecopy.Result, error) {
 		list.Reset()
-		return "", filecopy.Result{}, c.HostResults(ctx, rank.ID, &list)
+		return "", filecopy.Result{}, l.transfers.list(ctx, c, rank, &list)
 	})
 	if err != nil {
 		return err
 	}
-	at := Place{Host: stored.Host(rank), rank: rank, attempt: stored.HostAttempt(rank)}
+	at := Place{Host: stored.Host(rank), rank: rank, transfers: l.transfers, attempt: stored.HostAttempt(rank)}
 	retention, err := resultlist.ReadAll(&list, func(e bundle.Entry) { l.add(e, at) }, func(name string) { l.Deleted = append(l.Deleted, name) })
 	if end := lastEnd(rank); client.Terminal(rank) && !end.IsZero() {
 		for i := range l.Files {

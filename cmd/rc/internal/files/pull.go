@@ -14,10 +14,11 @@ import (
 	"rcd/wire"
 )
 
-// source is a download location: the controllers or one rank's host. Exactly one field is set.
+// source is a download location: the controllers or one rank's host. Either stored or rank is set.
 type source struct {
-	stored *stored.Results
-	rank   *wire.Job
+	stored    *stored.Results
+	rank      *wire.Job
+	transfers *Transfers // may be nil
 }
 
 // Pull downloads one job's regular files into the directory to, preserving their relative paths.
@@ -27,7 +28,7 @@ type source struct {
 func Pull(ctx context.Context, c *client.Client, submitter string, wanted []File, to string, o filecopy.Options) (sent int64, err error) {
 	bySource := map[source]map[string]bool{}
 	for _, f := range wanted {
-		from := source{f.stored, f.rank}
+		from := source{f.stored, f.rank, f.transfers}
 		if bySource[from] == nil {
 			bySource[from] = map[string]bool{}
 		}
@@ -57,23 +58,24 @@ func (s source) pull(ctx context.Context, c *client.Client, submitter string, pa
 	if err := os.MkdirAll(to, 0o700); err != nil {
 		return filecopy.Result{}, err
 	}
-	pull := func(offer *filecopy.Offer, err error) (filecopy.Result, error) {
-		if err != nil {
-			return filecopy.Result{}, err
-		}
+	pull := func(offer *filecopy.Offer) (filecopy.Result, error) {
 		offer.Select(func(name string) bool { return paths[path.Join(dir, name)] })
 		return filecopy.PullOffers(ctx, []*filecopy.Offer{offer}, ".", to, o)
 	}
 	if s.stored != nil {
-		return pull(filecopy.RequestFS(ctx, s.stored.WithContext(ctx), "./"+dir+"/", o))
+		offer, err := filecopy.RequestFS(ctx, s.stored.WithContext(ctx), "./"+dir+"/", o)
+		if err != nil {
+			return filecopy.Result{}, err
+		}
+		return pull(offer)
 	}
-	opened, err := c.OpenCopy(ctx, client.CopyOptions{JobID: s.rank.ID, Submitter: submitter, Note: o.Note})
+	job, offer, err := s.transfers.request(ctx, c, submitter, s.rank, pathOnHost(s.rank, dir)+"/", o)
 	if err != nil {
 		return filecopy.Result{}, err
 	}
-	result, err := pull(filecopy.Request(ctx, opened, pathOnHost(s.rank, dir)+"/", o))
+	result, err := pull(offer)
 	if err != nil {
-		err = opened.Explain(ctx, err)
+		err = job.Explain(ctx, err)
 	}
 	return result, err
 }
