@@ -11,6 +11,12 @@ import (
 // syncFileSystem flushes the file system that contains f.
 func syncFileSystem(f *os.File) error { return unix.Syncfs(int(f.Fd())) }
 
+// startWriteback starts to write the first n bytes of f to the disk, and does not wait for them. A later flush
+// reports any error.
+func startWriteback(f *os.File, n int64) {
+	_ = unix.SyncFileRange(int(f.Fd()), 0, n, unix.SYNC_FILE_RANGE_WRITE)
+}
+
 // checkHostReserve returns an error if the new files would use the host's reserved disk space. The
 // agent would then start evicting results that have no other copy.
 func checkHostReserve(dir string, bytes, files int64) error {

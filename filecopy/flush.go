@@ -13,11 +13,23 @@ import (
 // jobs.
 const maxSyncedEntries = 64
 
+// writebackStep is how many bytes of a file arrive between two requests to start writing it to the disk.
+const writebackStep = 8 << 20
+
 // Tests replace these, because a flush has no visible effect.
 var (
-	syncFile = (*os.File).Sync
-	syncDisk = syncFileSystem
+	syncFile  = (*os.File).Sync
+	syncDisk  = syncFileSystem
+	writeback = startWriteback
 )
+
+// writeEarly lets the disk work while a large file is still arriving, so that flush has little left to wait
+// for. Its last n bytes are new.
+func (r *receiver) writeEarly(in *incoming, n int64) {
+	if r.durable && in.part != nil && in.at/writebackStep > (in.at-n)/writebackStep {
+		writeback(in.part.File, in.at/writebackStep*writebackStep)
+	}
+}
 
 // flush writes the received files to the disk, because the user may delete the source next.
 func (r *receiver) flush(ctx context.Context) error {

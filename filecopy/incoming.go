@@ -141,6 +141,7 @@ func (r *receiver) write(data []byte) error {
 	}
 	in.at += int64(len(data))
 	in.arrived.Store(in.at)
+	r.writeEarly(in, int64(len(data)))
 	r.settle(int64(len(data)), int64(len(data)))
 	return nil
 }

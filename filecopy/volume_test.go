@@ -9,6 +9,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -223,6 +225,19 @@ func TestPushesAreFlushedBeforeTheySucceed(t *testing.T) {
 	fault = &fs.PathError{Op: "sync", Err: syscall.EIO}
 	if _, err := seedUntil(t, false, local, treeOf(t, local), Options{}); err == nil || statusOf(t).Exists {
 		t.Errorf("a volume was completed despite a failed flush: %v", err)
+	}
+}
+
+func TestALargePushReachesTheDiskWhileItArrives(t *testing.T) {
+	volumeHome(t)
+	var started []int64
+	writeback = func(_ *os.File, n int64) { started = append(started, n) }
+	t.Cleanup(func() { writeback = startWriteback })
+	from := t.TempDir() + "/large"
+	write(t, from, strings.Repeat("x", 2*writebackStep+1), 0o644)
+	_, err := Push(t.Context(), volumeHost(t), from, t.TempDir()+"/new", Options{})
+	if want := []int64{writebackStep, 2 * writebackStep}; err != nil || !slices.Equal(started, want) {
+		t.Errorf("started to write the first %v bytes, want %v; error %v", started, want, err)
 	}
 }
 
