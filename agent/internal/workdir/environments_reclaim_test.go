@@ -1,10 +1,13 @@
 package workdir
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"rcd/internal/setupenv"
 )
 
 func TestOnlyTheOwnersEndedCloneLeavesAJobDirectory(t *testing.T) {
@@ -37,5 +40,28 @@ func TestOnlyTheOwnersEndedCloneLeavesAJobDirectory(t *testing.T) {
 		if (inJob == nil) != c.stays || (inSpare == nil) == c.stays {
 			t.Errorf("%s: in the job: %v; in the spare: %v; want it to stay: %v", name, inJob, inSpare, c.stays)
 		}
+	}
+}
+
+func TestStrippingAJobDirectoryKeepsItsCloneForTheNextJob(t *testing.T) {
+	h := newHost(t, 100<<30/unit)
+	h.finish(1, "ann", 1, 1)
+	store := h.environment(1, "torch", time.Hour)
+	h.updateOrigin(1, func(o *origin) { o.Outputs = true }) // so that the next sweep strips it
+	venv := filepath.Join(h.dir(1), ".venv")
+	h.must(os.Mkdir(venv, 0o700))
+	h.must(os.WriteFile(venv+"/pyvenv.cfg", nil, 0o600))
+	h.must(os.Mkdir(store+"/j-1-x", 0o700))
+	use := setupenv.Use{Environment: "torch", Clone: "j-1-x", Moved: true, Given: []setupenv.Stamp{{Path: []byte(".venv")}}}
+	record, err := json.Marshal(use)
+	h.must(err)
+	h.must(os.WriteFile(store+"/jobs/j-1", record, 0o600))
+
+	h.Sweep(t.Context(), time.Time{})
+	if readOrigin(h.dir(1)).Stripped.IsZero() {
+		t.Fatal("the directory was not stripped")
+	}
+	if _, err := os.Stat(store + "/spare-torch/pyvenv.cfg"); err != nil {
+		t.Errorf("the next job has no clone to reuse: %v", err)
 	}
 }

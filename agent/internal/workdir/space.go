@@ -236,6 +236,7 @@ func (d *Dirs) Sweep(ctx context.Context, before time.Time) {
 	d.removeDrafts((*draft).isExpired)
 	r := &relief{Dirs: d}
 	for _, root := range d.Roots() {
+		eachStore([]string{root}, d.recycleClones) // first, because stripping a directory deletes its clone
 		d.removeLeftovers(ctx, root)
 		d.removeStaged(root, func(stopped time.Time) bool { return time.Since(stopped) > stageRetention })
 		for _, e := range d.list(root) {
