@@ -40,9 +40,9 @@ func (s *server) checkOuterSecrets(ctx context.Context, who Identity, specs ...m
 		if err != nil {
 			return err
 		}
-		// Check only callers who may run commands inside the outer job. For anyone else, the error
-		// would confirm a correct guess of the secret, and the state machine rejects their jobs
-		// anyway.
+		// Look for secret values only if the caller may run commands inside the existing job. Anyone
+		// else could put a guess into a command line, and learn from the error that it is one of
+		// that job's secrets. The state machine rejects their jobs anyway.
 		if outer := v.Job(number); outer != nil && v.mayEnter(who, outer, spec.Submitter) {
 			if err := outer.CheckNotShownBy(spec); err != nil {
 				return badRequest("%v", err)

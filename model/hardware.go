@@ -71,7 +71,7 @@ const (
 	MIGLabel     = "mig"
 	ProfileLabel = "profile"
 	// UsedOutsideLabel names a process that uses the GPU but does not belong to an rc job, such as
-	// "python (pid 4711)". Other GPUs lack it.
+	// "python (pid 4711)". A GPU without such a process does not have this label.
 	UsedOutsideLabel = "used_outside"
 	// FullLabel is like UsedOutsideLabel, but is present only while processes outside rc use more
 	// than half of the GPU's memory.

@@ -16,9 +16,9 @@ type LowDisk struct {
 	// Stalled is set if a deletion freed no space, so the host has stopped deleting results that
 	// the controllers have not stored.
 	Stalled bool `cbor:"540,keyasint,omitempty"`
-	// Protected describes results of recent unsuccessful jobs that exist only on this host, and
-	// that the host keeps however full its disk is (see model.ProtectedFor). It is nil if there are
-	// none. They are not included in AtRisk.
+	// Protected describes the results that the host keeps even if its disk is full, because they
+	// have no other copy and their jobs failed or were stopped recently (see model.ProtectedFor). It
+	// is nil if there are none. AtRisk does not include these results.
 	Protected *ProtectedJobs `cbor:"840,keyasint,omitempty"`
 	// Dir is a directory on the disk. ID identifies the disk, so that a controller on the same
 	// machine can tell whether it uses the same disk.

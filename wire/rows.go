@@ -98,8 +98,8 @@ const MaxRowIDs = 200
 // fields, and do not affect the reported queue positions. The zero value selects all unfinished
 // jobs.
 type RowQuery struct {
-	// EndedWithin adds the jobs that ended within this time. They follow the queue, most recent
-	// first. Older controllers ignore it.
+	// EndedWithin adds the jobs that ended within this time. They are listed after the queued jobs,
+	// most recent first. Older controllers ignore this field.
 	EndedWithin time.Duration
 
 	Submitter string
