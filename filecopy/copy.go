@@ -252,8 +252,9 @@ func nameOf(from string) string {
 	return name
 }
 
-// Serve handles one Push, Pull or ListResults of the other side, with all permissions of this process. Relative
-// paths start in the working directory. It closes conn.
+// Serve handles one Push, Pull or ListResults of the other side, with all permissions of this
+// process. After OpenResults, it handles one more request. Relative paths start in the working
+// directory. It closes conn.
 func Serve(ctx context.Context, conn io.ReadWriteCloser) error {
 	return serve(ctx, conn, hostFiles(), deletion(room.DeletedFromEnv()))
 }

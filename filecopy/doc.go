@@ -15,6 +15,9 @@
 // Each side can send fail, note and alive at any time. The receiver limits the number of files
 // that it has requested, so that the sender never waits to write while it has to read.
 //
+// A connection carries one request, except that a download can follow a listing of a job's results
+// (results.go).
+//
 // On a slow link, the sender compresses its messages if the receiver has permitted that (packed.go).
 //
 // To pull from several sides into one destination, or from an fs.FS, see offer.go.

@@ -14,6 +14,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"rcd/internal/filelock"
+	"rcd/internal/worktree"
+	"rcd/wire"
 )
 
 // treeOf describes the files and links below a directory, as in "out/score=1 out/latest->score".
@@ -130,6 +134,70 @@ func TestAFetchListsAndDownloadsInOneTransferJob(t *testing.T) {
 	for _, transfer := range []string{"j-2", "j-4", "j-6"} { // j-4 had nothing to download
 		c.waitJob(transfer, "succeeded")
 	}
+}
+
+// startFetch starts rc fetch, and returns a function that waits for it to succeed.
+func (d *desk) startFetch(id string) (wait func()) {
+	d.t.Helper()
+	cmd, _, stderr := d.RC(d.t.Context(), "fetch", id)
+	cmd.Dir = d.dir
+	if err := cmd.Start(); err != nil {
+		d.t.Fatal(err)
+	}
+	return func() {
+		d.t.Helper()
+		if err := cmd.Wait(); err != nil {
+			d.t.Fatalf("rc fetch %s: %v\n%s", id, err, stderr)
+		}
+	}
+}
+
+// An idle transfer job counts against its host's limit, and prevents the deletion of the job's directory.
+func TestAFetchHoldsNoTransferWhileItWaitsForTheProject(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	d := c.desk(t)
+	d.write(".rc.yaml", "defaults: {mirror: true}")
+	d.rc(0, "", "run", "--detach", "--", "true")
+	c.waitJob("j-1", "succeeded")
+	lock, err := os.OpenFile(filepath.Join(d.dir, worktree.RecordLock), os.O_RDWR, 0)
+	if err != nil || !filelock.Try(lock) {
+		t.Fatalf("cannot lock the project: %v", err)
+	}
+	wait := d.startFetch("j-1")
+	c.waitJob("j-2", "succeeded")
+	if err := lock.Close(); err != nil {
+		t.Fatal(err)
+	}
+	wait()
+}
+
+// Fetches that each held a transfer on one host while they waited for another could block each other forever.
+func TestAFetchHoldsNoTransferWhileItWaitsForAnotherHost(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	c.AddHost("far", 1)
+	d := c.desk(t)
+	d.rc(0, "", "run", "--sync", ".", "--detach", "--hosts", "2", "--", "sh", "-c", "echo 1 > rank$NODE_RANK")
+	d.rc(0, "", "wait", "j-1")
+	if err := c.Hosts[1].Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	wait := d.startFetch("j-1")
+	c.Eventually("the end of the transfer that listed the other host", func() error {
+		for _, transfer := range []string{"j-3", "j-4"} {
+			var view wire.JobView
+			if err := c.read(c.Nodes[0], "/v1/jobs/"+transfer, &view); err == nil && view.Job.State == "succeeded" {
+				return nil
+			}
+		}
+		return errors.New("neither j-3 nor j-4 has succeeded")
+	})
+	if err := c.Hosts[1].Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	wait()
+	wantTree(t, d.dir, "rank0=1 rank1=1")
 }
 
 // A write through a memory map can leave a file's size and time unchanged. touch imitates that.

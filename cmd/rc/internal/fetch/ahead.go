@@ -11,8 +11,8 @@ import (
 const (
 	// aheadFor is the maximum age of a prepared Fetcher, because idle connections eventually close.
 	aheadFor = 25 * time.Second
-	// copiesOfAFetch is the number of connections that a fetch needs: one for the job's results and one
-	// for an output volume.
+	// copiesOfAFetch is the number of connections that a fetch needs: one for the job's results,
+	// and one for an output volume or a separate download.
 	copiesOfAFetch = 2
 )
 

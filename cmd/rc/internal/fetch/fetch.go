@@ -190,7 +190,7 @@ func (f *Fetcher) Run(ctx context.Context) (*Report, error) {
 func (f *Fetcher) runResults(ctx context.Context) (*Report, error) {
 	t := &transfer{Fetcher: f}
 	t.copy = t.pull
-	if !f.isArray() {
+	if !f.isArray() && f.job.Hosts <= 1 {
 		t.hosts = &files.Transfers{}
 		defer t.hosts.Close()
 	}

@@ -113,6 +113,7 @@ func (t *transfer) bring(ctx context.Context) (err error) {
 	}
 	// Download and hash before locking the mirror record, so that submissions are not blocked.
 	t.fillStage(ctx, wanted)
+	t.hosts.Close() // an unused transfer must not stay open during the wait for that lock
 	defer t.count()
 	if t.mirrors() {
 		err := mirror.Update(ctx, t.origin.Dir, t.Note, func(record *mirror.Record) error { return t.deliverMirrored(ctx, record) })

@@ -10,9 +10,10 @@ import (
 	"rcd/wire"
 )
 
-// Transfers keeps open the file transfer jobs that have listed a job's results, so that Pull need not start new
-// ones. Each counts against its host's limit, so do not use Transfers for an array. The zero value is ready for
-// concurrent use, and a nil *Transfers keeps nothing open.
+// Transfers keeps open the file transfer jobs that have listed a job's results, so that Pull need
+// not start new ones. Each counts against its host's limit, so do not use Transfers for an array or
+// a multi-node job: fetches that hold one transfer while they wait for another can deadlock. The
+// zero value is ready for concurrent use, and a nil *Transfers keeps nothing open.
 type Transfers struct {
 	mu     sync.Mutex
 	byRank map[string]openListing
