@@ -28,7 +28,7 @@ const (
 )
 
 // ErrRequestCut means that the connection was lost after a request to a service was sent. The
-// service may have received the request, so it is not safe to repeat.
+// service may have received the request, so repeat it only if it is idempotent.
 var ErrRequestCut = errors.New("the connection to the controller was lost; the service may have received the request")
 
 // ServiceTransport is an http.RoundTripper that sends requests to one service, through any controller.

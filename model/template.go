@@ -32,7 +32,8 @@ const (
 
 // ArrayIDEnv is the environment variable with the ID that the user received on submission
 // (Job.SubmitID). For an array member, the leader sets it to the array's ID in its request to start
-// the job. For any other job, the host sets it to the job's ID.
+// the job. For any other job, the host sets it to the job's ID, which for a multi-node job is that
+// of rank 0.
 const ArrayIDEnv = "RC_ARRAY_ID"
 
 // EachEnv returns the name of the environment variable that holds an array parameter's value, such

@@ -79,8 +79,8 @@ func (h *Hub) aligned(desired []Desired, host string) []Desired {
 }
 
 // graceOf returns whether a job has been sent its grace signal (the warning to save a checkpoint
-// before it is stopped), as last reported by its host. current is true if the host sent that report
-// after the time at, or if the job has ended there.
+// before it is stopped), as last reported by its host. current is true if the host was last heard
+// from more than reportTransit after the time at, or if the job has ended there.
 func (h *Hub) graceOf(host string, job jobKey, at time.Time) (step wire.GraceStep, current bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

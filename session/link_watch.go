@@ -75,10 +75,10 @@ func newer(a, b wire.Announcement) bool {
 	return a.Term > b.Term
 }
 
-// welcomed records the leader that has just accepted the agent's session. Any controller that
-// announced a newer leader than this one is ignored for distrustFor. Broken connections to other
-// controllers are retried immediately, because a successful election suggests that they are running
-// again.
+// welcomed records the leader that has just accepted the agent's session. If the agent acted on a
+// controller's announcement of a newer leader than this one, that controller is ignored for
+// distrustFor. Broken connections to other controllers are retried immediately, because a
+// successful election suggests that they are running again.
 func (ws *watches) welcomed(leader wire.Announcement) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()

@@ -54,8 +54,8 @@ type Service struct {
 	JobState string `json:"job_state,omitempty"`
 	// Devices lists the devices that the service's newest job occupies now.
 	Devices []string `json:"devices,omitempty"`
-	// EndBy is set if the job took over the devices that a failed job had kept (--keep), and so
-	// inherited that job's time limit. It is when the limit expires.
+	// EndBy is set if the job took over the devices of an earlier job, such as the service's
+	// previous one, and so inherited that job's time limit. It is when the limit expires.
 	EndBy *time.Time `json:"end_by,omitempty"`
 	// HostLimitSeconds is the time limit that the job's devices impose, if the service has no time
 	// limit of its own.

@@ -71,7 +71,9 @@ func (k *Keeper) begin(ctx context.Context, owner string, manifest []byte, o ter
 		}
 	}
 	var hosts hostWait
-	if target == k.config.NodeID && !m.Results { // only submissions wait for hosts; saving results must not
+	// Only submissions wait for hosts. A host holds back its objects while the user downloads them,
+	// and saving results must not wait for that.
+	if target == k.config.NodeID && !m.Results {
 		missing, hosts = k.leaveToHosts(key, missing)
 	}
 	k.renew(key, table.LastJob())

@@ -137,7 +137,9 @@ func (k *Copier) dueOnLeader(store *copies.Store, jobs []runningJob, returned ma
 		if j.awaitsLength(now, returned[j.row.Host], reported) {
 			continue
 		}
-		first := reported && !j.hadTurn // poll a new job at once, but only if its log length is known
+		// Poll a new job at once if its log length is known. Otherwise wait, because the first
+		// heartbeat may bring the length.
+		first := reported && !j.hadTurn
 		if !first && now.Sub(j.lastTurn) < copyTurn {
 			continue
 		}
