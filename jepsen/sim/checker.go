@@ -57,6 +57,8 @@ type checker struct {
 	listedAt   map[string]uint64     // the index of the last keep list of a host that was checked
 	lastOldJob uint64                // the last one submitted below the level of results
 
+	presumed map[uint64]*presumedRun // by job
+
 	rules        rules
 	commonLeases map[uint64]uint64 // the first job of each lease that began on no host of its holder
 }
@@ -71,6 +73,7 @@ func newChecker(w *World) *checker {
 		retries: map[uint64]uint32{}, endBy: map[uint64]int64{}, correctBy: map[string]int64{},
 		programs: map[model.JobRef]*run{}, histories: map[uint64]*history{}, oldAgents: map[string]bool{}, listedAt: map[string]uint64{},
 		protocols: map[string]int{}, rules: rules{teams: map[string]team{}, max: map[string]int64{}}, commonLeases: map[uint64]uint64{},
+		presumed: map[uint64]*presumedRun{},
 	}
 }
 

@@ -160,6 +160,7 @@ func (s *step) work() {
 		}
 	}
 	s.recordEnds()
+	s.recordPresumedRuns()
 	if s.w.options.served {
 		s.recordHosts()
 		s.waits()
@@ -436,6 +437,9 @@ func (x *checker) mayBeBound(j *model.Job) bool { return j.HasSources() || x.las
 
 // lacksSource reports whether the results of a source are a reason to cancel a job.
 func (s *step) lacksSource(j *model.Job) bool {
+	if s.lacksPresumedRun(j) {
+		return true
+	}
 	return slices.ContainsFunc(s.sourcesOf(j), func(from source) bool {
 		r, newest := s.lastRun(from.job), s.historyOf(from.job).newest
 		if row := s.rows[from.job]; row == nil || s.mayHaveRun(row) {
