@@ -85,7 +85,8 @@ func TestUpdatesOutputAndButtonsWorkThroughRcUI(t *testing.T) {
 
 	b.do(chromedp.Navigate(b.origin))
 	fault(t, c, c.Leader().URL, "box:gpu1")
-	b.waits("the cause in the summary", "#summary", "XID 79")
+	b.waits("the alert in the summary", "#summary", "1 alert")
+	b.waits("the cause in the alert", "#needs", "XID 79")
 	b.confirm(`#needs details`)
 	b.waits("the device in the pool", "#device .state", "free")
 	b.do(chromedp.Navigate("about:blank")) // before rc ui ends
