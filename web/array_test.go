@@ -62,6 +62,30 @@ func TestAnArrayHasAPageToWhichItsLineAndItsMembersLink(t *testing.T) {
 	}
 }
 
+func TestTheOverviewShowsFewArraysAndThoseThatWaitFirst(t *testing.T) {
+	api := labWithArray()
+	queue := api.bodies["/v1/queue"].(wire.Queue)
+	var running []wire.QueuedArray
+	for i := range 8 {
+		running = append(running, wire.QueuedArray{Array: wire.Array{ID: fmt.Sprintf("a-%d", 20+i), Submitter: "bob", Size: 1, Running: 1}})
+	}
+	queue.Arrays, queue.MoreArrays = append(running, queue.Arrays...), 2
+	api.bodies["/v1/queue"] = queue
+	_, page := open(t, api, false).get("/")
+	_, panel, _ := strings.Cut(page, `id="arrays"`)
+	panel, _, _ = strings.Cut(panel, "</section>")
+	var got []string
+	for _, link := range regexp.MustCompile(`href="/arrays/([^"]+)"`).FindAllStringSubmatch(panel, -1) {
+		got = append(got, link[1])
+	}
+	if want := []string{"a-1", "a-20", "a-21", "a-22", "a-23"}; !slices.Equal(got, want) {
+		t.Errorf("the arrays are %q, want %q", got, want)
+	}
+	if want := `href="/jobs">and 6 more arrays`; !strings.Contains(panel, want) {
+		t.Errorf("the panel lacks %q:\n%s", want, panel)
+	}
+}
+
 func TestOnlyItsOwnerGetsTheButtonThatStopsAnArray(t *testing.T) {
 	api := labWithArray()
 	b := open(t, api, false)

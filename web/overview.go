@@ -14,6 +14,7 @@ import (
 
 const (
 	queueOnOverview = 12
+	arraysShown     = 5 // more would push the timeline far down
 	eventsShown     = 12
 	alertsShown     = 8
 	mineShown       = 5 // in each state
@@ -99,6 +100,7 @@ func (v *visit) overview() (any, error) {
 			p.Longest = at
 		}
 	}
+	limitArrays(p.Queue)
 	p.MayHold = v.me.Role != "viewer" && !v.stale
 	alerts := append(v.alerts(p.Status), idleAlerts(timeline)...)
 	p.Alerts, p.MoreAlerts = alerts[:min(len(alerts), alertsShown)], max(len(alerts)-alertsShown, 0)
@@ -117,6 +119,21 @@ func (v *visit) overview() (any, error) {
 		p.Lanes = lanes(timeline, v.name, alerted...)
 	}
 	return p, nil
+}
+
+// limitArrays shortens the list of arrays. Those with waiting jobs come first, because the queue omits their jobs.
+func limitArrays(q *wire.Queue) {
+	var waiting, others []wire.QueuedArray
+	for _, a := range q.Arrays {
+		if a.Next != nil {
+			waiting = append(waiting, a)
+		} else {
+			others = append(others, a)
+		}
+	}
+	shown := min(len(q.Arrays), arraysShown)
+	q.MoreArrays += len(q.Arrays) - shown
+	q.Arrays = slices.Concat(waiting, others)[:shown]
 }
 
 // myJobs returns the running and queued jobs of this person, and then the latest others.
