@@ -48,12 +48,33 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// downloadKeycloak returns the path of Keycloak's archive, which Maven downloads once.
+func downloadKeycloak(t *testing.T) string {
+	home, err := os.UserHomeDir()
+	must(t, err)
+	repository := filepath.Join(home, ".m2/repository")
+	archive := filepath.Join(repository, "org/keycloak/keycloak-quarkus-dist", keycloakVersion, "keycloak-quarkus-dist-"+keycloakVersion+".tar.gz")
+	if _, err := os.Stat(archive); err == nil {
+		return archive
+	}
+	get := exec.CommandContext(t.Context(), "mvn", "--batch-mode", "--quiet", "dependency:get", "-Dmaven.repo.local="+repository,
+		"-Dartifact=org.keycloak:keycloak-quarkus-dist:"+keycloakVersion+":tar.gz", "-Dtransitive=false")
+	if out, err := get.CombinedOutput(); err != nil {
+		t.Fatalf("download Keycloak: %v; outside scripts/with-engine, run: go test ./jepsen/browser -run TestDownloadsAreCached\n%s", err, out)
+	}
+	return archive
+}
+
+// .ci/run runs this test before it enters a private network.
+func TestDownloadsAreCached(t *testing.T) {
+	_, err := os.Stat(downloadKeycloak(t))
+	must(t, err)
+}
+
 // startKeycloak returns the origin of a Keycloak with staffRealm.
 func startKeycloak(t *testing.T, c *e2e.Cluster) string {
 	dir := t.TempDir()
-	unpack := exec.Command("sh", "-ec", `archive=~/.m2/repository/org/keycloak/keycloak-quarkus-dist/$0/keycloak-quarkus-dist-$0.tar.gz
-test -f $archive || mvn -q dependency:get -Dartifact=org.keycloak:keycloak-quarkus-dist:$0:tar.gz -Dtransitive=false
-tar xzf $archive --strip-components 1; mkdir -p data/import; cat >data/import/staff-realm.json`, keycloakVersion)
+	unpack := exec.Command("sh", "-ec", `tar xzf "$0" --strip-components 1; mkdir -p data/import; cat >data/import/staff-realm.json`, downloadKeycloak(t))
 	unpack.Dir, unpack.Stdin, unpack.Stdout, unpack.Stderr = dir, strings.NewReader(staffRealm), t.Output(), t.Output()
 	must(t, unpack.Run())
 	free, err := net.Listen("tcp", "127.0.0.1:0")

@@ -13,6 +13,11 @@ import (
 	"rcd/jepsen/standin"
 )
 
+var freshPackages = []string{
+	"sudo", "passwd", "python3-venv", "dpkg", "diffutils", "init-system-helpers", "bsdutils",
+	"systemd-container", "iproute2", "kmod",
+}
+
 // freshImage is a system on which rc was never installed, with a release in /release.
 var freshImage = sync.OnceValues(func() (Image, error) {
 	dir, err := os.MkdirTemp("", "rc-vm-")
@@ -33,10 +38,7 @@ var freshImage = sync.OnceValues(func() (Image, error) {
 		return Image{}, err
 	}
 	fresh := Image{
-		Packages: []string{
-			"sudo", "passwd", "python3-venv", "dpkg", "diffutils", "init-system-helpers", "bsdutils",
-			"systemd-container", "iproute2", "kmod",
-		},
+		Packages: freshPackages,
 		Copies: map[string]string{
 			"/release/bin":           filepath.Join(dir, "bin"),
 			"/release/rc-client.deb": filepath.Join(release, "rc-client_"+version+"_amd64.deb"),

@@ -102,6 +102,16 @@ func needGuest(t *testing.T) {
 	}
 }
 
+// .ci/run runs this test before it enters a private network, so it must list the packages of every guest.
+func TestDownloadsAreCached(t *testing.T) {
+	needGuest(t)
+	for _, packages := range [][]string{image.Packages, freshPackages, labPackages} {
+		if _, err := debian(packages); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // useHost returns the shared guest: the host "box", whose jobs run as rc-job, and its controller. The
 // devices gpu0 to gpu3 are ready. Tests that use it are not parallel. After the test, its jobs are
 // killed, and these are reset: agent.yaml, the files in /tmp and /home/rc-job, and the units and

@@ -13,15 +13,17 @@ import (
 	"rcd/wire"
 )
 
+var labPackages = slices.Concat(freshPackages, []string{
+	kernelPackage, "netbase", "nfs-kernel-server", "autofs", "slapd", "libnss-ldapd", "nslcd", "podman", "crun", "catatonit", "tar",
+})
+
 // labImage is freshImage with the servers of a lab, Podman, and the kernel's modules. See testdata/lab.sh.
 func labImage() (Image, error) {
 	lab, err := freshImage()
 	if err != nil {
 		return Image{}, err
 	}
-	lab.Packages = slices.Concat(lab.Packages, []string{
-		kernelPackage, "netbase", "nfs-kernel-server", "autofs", "slapd", "libnss-ldapd", "nslcd", "podman", "crun", "catatonit", "tar",
-	})
+	lab.Packages = labPackages
 	lab.Copies = maps.Clone(lab.Copies)
 	lab.Copies["/root/lab.sh"] = "testdata/lab.sh"
 	lab.Copies["/root/train.py"] = "testdata/train.py"
