@@ -208,17 +208,23 @@ func TestAVolumeOfRelease08IsSyncedAfterTheUpgrade(t *testing.T) {
 		if !c.Separate() {
 			t.Skip("the host needs its own home: run the tests as root")
 		}
+		c.AddHost("far", 2)
 		u := c.inProject("ann")
-		u.must("mkdir data/train data/val; echo b >data/train/b; " + old.RC + " volume add data --ro; mv data/train/b data/val")
+		u.must("mkdir data/train data/val; echo b >data/train/b; " + old.RC + " volume add data --on box,far --ro; mv data/train/b data/val")
 		u.says(0, "rc run true", "cannot tell whether")
-		u.says(125, "rc volume sync", `too old for rc volume sync.*/data/\n`)
+		byHand := u.says(125, "rc volume sync", `too old for rc volume sync.*: (rc cp .*)`)
 		u.wants("rc run ls data/train", "b")
+		u.must("echo c >data/train/c; " + strings.ReplaceAll(byHand, "FILE", "train/c"))
+		u.wants("rc run -d box:gpu0 cat data/train/c; rc run -d far:gpu0 cat data/train/c", "c\nc")
 
-		c.Agent.End(syscall.SIGTERM)
-		c.Agent.argv[0] = bin.RCD
-		c.Agent.Start(t)
+		for _, host := range c.Hosts {
+			host.End(syscall.SIGTERM)
+			host.argv[0] = bin.RCD
+			host.Start(t)
+		}
 		c.WaitHosts()
 		u.must(u.says(125, "rc volume sync --yes", `no record(?s:.*?): (rc volume sync data --force)`) + " --yes")
 		u.wants(old.RC+" run find data -name b", "data/val/b")
+		u.wants("rc run sh step; cat out/step", "1\n1") // from a new host, through the old controller
 	}, lastOfLevel8)
 }

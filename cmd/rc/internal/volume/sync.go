@@ -180,10 +180,20 @@ func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.Syn
 		return err
 	})
 	if tooOld {
-		return plan, 0, refuse("rcd on %s is too old for rc volume sync; ask an operator to upgrade it. "+textfmt.Step+"Until then, copy changed files with: rc cp FILE %s",
-			host, textfmt.ShellWord(host+":"+y.volume.Dir+"/"))
+		return plan, 0, y.refuseOldHost(host)
 	}
 	return plan, sent, err
+}
+
+// refuseOldHost explains how to update the volume by hand. One old host stops the whole sync, so the
+// command covers every copy. FILE is on both sides so that a nested file keeps its directory.
+func (y *syncer) refuseOldHost(old string) error {
+	var copies []string
+	for _, host := range y.hostsOf(y.volume.Volume) {
+		copies = append(copies, command("cp", y.shown(y.volume.Path)+"/FILE", host+":"+y.volume.Dir+"/FILE"))
+	}
+	return refuse("rcd on %s is too old for rc volume sync; ask an operator to upgrade it. "+textfmt.Step+"Until then, copy each changed file: %s",
+		old, strings.Join(copies, " && "))
 }
 
 // apply syncs all reachable copies. New jobs avoid the others, and those on which it fails.
