@@ -93,7 +93,7 @@ func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from V
 	}
 	current := slices.DeleteFunc(slices.Clone(v.Hosts), func(host string) bool { return slices.Contains(copies.Outdated, host) })
 	if len(current) == 0 {
-		return v, refuseVolume("the last sync of volume %q did not finish, so jobs would read outdated files. "+textfmt.Step+"Complete it: %s", v.Path, r.SlotCommand(from.Slot, "sync"))
+		return v, refuseVolume("the last sync of volume %q is still running or did not finish, so jobs would read outdated files. "+textfmt.Step+"Complete it: %s", v.Path, r.SlotCommand(from.Slot, "sync"))
 	}
 	if from.Declared && IsOwnDir(v.Dir) && len(v.Hosts) > 1 && v.Mode != model.VolumeReadOnly {
 		return v, refuseVolume("volume %q is writable, and its copies on %s would diverge. "+textfmt.Step+"Keep one: %s",
