@@ -22,14 +22,12 @@ func needPython(t *testing.T, modules ...string) {
 	}
 }
 
-// addPublicCA adds the CA of the public site to the list whose path python3 prints.
-const addPublicCA = `python3() { cat "$(command python3 "$@")" public.pem > list.pem && echo list.pem; }
-`
+// systemCAs is the trust store that the manual names. The test replaces it with the CA of its public site.
+const systemCAs = "/etc/ssl/certs/ca-certificates.crt"
 
 // callWithEachClient prints the status of the service and of a public site, for each client. The public CAs of
 // Node.js are built in, so a flag replaces them.
 const callWithEachClient = `
-unset -f python3
 for url in "$SERVICE" "$PUBLIC"; do
 	for library in requests httpx; do
 		python3 -c "import $library; print($library.get('$url', headers={'X-Api-Key': '$RC_TOKEN'}).status_code)"
@@ -46,8 +44,8 @@ func TestTheLinesOfTheManualMakeClientsTrustTheClusterAndPublicSites(t *testing.
 	t.Parallel()
 	_, section, _ := strings.Cut(page(t, "docs/reference/services.md"), "### Certificates")
 	blocks := docs.Blocks(section)
-	if len(blocks) == 0 {
-		t.Fatal("the page has no lines for certificates")
+	if len(blocks) == 0 || !strings.Contains(blocks[0].Text, systemCAs) {
+		t.Fatalf("the page has no commands that extend %s", systemCAs)
 	}
 	public := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer public.Close()
@@ -56,7 +54,7 @@ func TestTheLinesOfTheManualMakeClientsTrustTheClusterAndPublicSites(t *testing.
 	})
 	s := newModelServer(Start(t, bin, Options{Controllers: 1, Devices: 1}))
 	s.set()
-	cmd, stdout, stderr := s.shell(t, dir, AdminToken, addPublicCA+blocks[0].Text+callWithEachClient)
+	cmd, stdout, stderr := s.shell(t, dir, AdminToken, strings.ReplaceAll(blocks[0].Text, systemCAs, "public.pem")+callWithEachClient)
 	cmd.Env = append(cmd.Env, "SERVICE=https://"+s.Nodes[0].Addr+"/s/model/", "PUBLIC="+public.URL,
 		"PATH="+filepath.Dir(bin.RC)+":"+filepath.Dir(systemPython)+":"+os.Getenv("PATH"))
 	if err := cmd.Run(); err != nil || stdout.String() != strings.Repeat("200\n", 6) {

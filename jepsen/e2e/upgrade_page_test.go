@@ -350,7 +350,7 @@ func (u *upgrade) sharedWorkContinues() {
 		}
 	}
 	for _, c := range []*Cluster{u.before, u.Cluster} {
-		c.outputMatches("hard limit", "why", u.limited)
+		c.outputMatches(`hard\s+limit`, "why", u.limited)
 		c.says(u.t, 77, nil, "run", "--detach", "-d", "spare:gpu2", "--", "true")
 	}
 	device := "box:gpu9"
