@@ -68,6 +68,23 @@ func (t *transfer) recordAside(gone []string, complete bool) {
 	t.removeEmptyAside()
 }
 
+// recordedDeletions returns the job's deletions from the mirror record, because the host may since have
+// evicted its own list. If this fetch only moves set-aside files into place, it returns only the deletions in
+// their folders. Any other folder may now contain another job's files, which a deletion would leave incomplete.
+func (t *transfer) recordedDeletions() []string {
+	deleted := t.record.Aside[mirror.JobOf(t.job)].Deleted
+	if !t.fromRecord {
+		return deleted
+	}
+	arriving := map[string]bool{}
+	for _, r := range t.results {
+		if !r.Mode.IsDir() {
+			arriving[r.planned().Folder()] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(deleted), func(name string) bool { return !arriving[mirror.FolderOf(name, false)] })
+}
+
 // removeEmptyAside removes the directories in j-12/ from which all files were moved into place.
 func (t *transfer) removeEmptyAside() {
 	if len(t.vacated) == 0 {

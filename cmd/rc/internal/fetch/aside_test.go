@@ -87,6 +87,20 @@ func TestForceDisplacesEveryJobOfACompetingRun(t *testing.T) {
 	p.shell("test ! -e out/at-9; cat .rc/displaced/*/out/at-8/w")
 }
 
+func TestForceRepeatsNoDeletionOutsideTheFoldersThatItPutsInPlace(t *testing.T) {
+	p := newMirror(t)
+	first := p.start(1, "out/shard", "1", "out/weights", "1")
+	first.fetch()
+	second := p.start(2, "logs/loss", "2", "out/weights", "2")
+	second.deleted = []string{"out/shard"}
+	p.write("logs/loss", "mine")
+	second.fetch()
+	p.has("j-2/logs/loss:2 logs/loss:mine out/weights:2")
+	first.fetch(forced)
+	second.fetch(forced)
+	p.has("logs/loss:2 out/shard:1 out/weights:1")
+}
+
 func TestAWatchedDirectoryKeepsUpdatingBesideACheckpoint(t *testing.T) {
 	p := newMirror(t)
 	r := p.start(1, "out/runs/events", "1")

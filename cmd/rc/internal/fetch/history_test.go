@@ -35,8 +35,9 @@ var streams = flag.Uint64("fetch.streams", 40, "number of random histories")
 
 func TestNothingIsLostOrMixed(t *testing.T) {
 	seen := map[string]int{}
+	first := seed.Of(t)
 	for stream := range *streams {
-		h := &history{project: newMirror(t), Rand: seed.Rand(t, stream), settled: map[*run]map[string]bool{}, seen: seen}
+		h := &history{project: newMirror(t), Rand: rand.New(rand.NewPCG(first, stream)), settled: map[*run]map[string]bool{}, seen: seen}
 		if stream%3 == 0 { // git makes a history several times slower
 			h.tracked = map[string]bool{}
 			h.shell("git init -q --template=")

@@ -87,9 +87,7 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	in := &t.input
 	if t.record != nil {
 		in.Outputs, in.Unfetched, in.Predecessors = t.record.Outputs, t.record.Unfetched, t.record.Predecessors
-		// Include deletions that an earlier conflict postponed, because the host may since have
-		// evicted its own list.
-		in.Deleted = slices.Concat(in.Deleted, t.record.Aside[in.Job.Job].Deleted)
+		in.Deleted = slices.Concat(in.Deleted, t.recordedDeletions())
 		in.Job.Final = t.ended && !t.Saved && !t.record.Jobs[in.Job.Job].Fetched
 	}
 	for _, r := range slices.Concat(t.results, t.unchosen) {
