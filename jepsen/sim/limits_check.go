@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"rcd/fsm"
@@ -292,6 +293,33 @@ func (s *step) hasEndedReservation(got *model.Job) bool {
 		}
 		return s.exceedsLimit(s.now, j, sizeOf(j)) && !s.exceedsLimit(s.old, j, sizeOf(j))
 	})
+}
+
+// passesAsBackfill reports whether a job may get a device before a longer one, because the device was reserved for a
+// set of its owner that fitted the limit until this placement. If the same entry has made room for the set, neither
+// the state before it nor the one after it shows the reservation.
+func (s *step) passesAsBackfill(got, other *model.Job, d *model.Device, turns *turns) bool {
+	if !backfillsSooner(got, other, d) {
+		return false
+	}
+	return slices.ContainsFunc(slices.Collect(s.now.Queued()), func(set *model.Job) bool {
+		if set.Submitter != got.Submitter || sizeOf(set) == 1 || !s.canHave(s.now, set, d) || !turns.ahead(set, other) {
+			return false
+		}
+		before := s.shares(s.now, got.Submitter)
+		delete(before, got.FirstRank())
+		return !s.rules.exceeded(before, set, sizeOf(set)) && s.exceedsLimit(s.now, set, sizeOf(set))
+	})
+}
+
+// backfillsSooner reports whether a can be short enough to backfill on a device when b is not, by their rounded limits.
+func backfillsSooner(a, b *model.Job, d *model.Device) bool {
+	limitA, limitB := cmp.Or(a.MaxRuntimeS, d.MaxRuntimeS), cmp.Or(b.MaxRuntimeS, d.MaxRuntimeS)
+	tooShortForB := int64(math.MaxInt64)
+	if limitB != 0 {
+		tooShortForB = scheduler.OccupationMS(limitB) - 1
+	}
+	return a.FetchFrom() == "" && limitA != 0 && limitA <= scheduler.LongestLimit(tooShortForB)
 }
 
 // fitsAlone reports whether a job could run on some of these hosts if its owner had no other job.

@@ -721,7 +721,8 @@ func (s *step) placement(got *model.Job, d *model.Device, turns *turns) {
 		if s.queuedAfterPass(j) || s.passesAsMember(got, j, d) {
 			continue
 		}
-		if j.PerHost()*int(max(j.Hosts, 1)) == 1 && s.canHave(s.now, j, d) && turns.ahead(j, got) && !s.mayWaitForLimit(j, d) {
+		if j.PerHost()*int(max(j.Hosts, 1)) == 1 && s.canHave(s.now, j, d) && turns.ahead(j, got) && !s.mayWaitForLimit(j, d) &&
+			!s.passesAsBackfill(got, j, d, turns) {
 			s.fail("job %d got %s, but job %d is ahead of it and could use it", got.Number, d.ID, j.Number)
 		}
 	}

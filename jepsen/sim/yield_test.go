@@ -2,20 +2,31 @@ package sim
 
 import (
 	"flag"
+	"os"
 	"testing"
 )
 
 var yieldRuns = flag.Int("sim.yielding", 24, "number of runs in which stoppable work is in the way")
 
 func TestLawsHoldWhenWorkYields(t *testing.T) {
+	o := withGroups
+	o.Steps, o.yielding, o.latest = 60, true, true
+	if *seedFlag != 0 {
+		o.Seed = *seedFlag
+		if *verbose {
+			o.Out = os.Stdout
+		}
+		if _, err := Run(o); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
 	total := Counts{}
 	for run := range uint64(*yieldRuns) {
-		o := withGroups
-		o.Seed, o.Steps = 15*(run+1), 60 // a new cluster
-		o.yielding, o.latest = true, true
+		o.Seed = 15 * (run + 1) // a new cluster
 		counts, err := Run(o)
 		if err != nil {
-			t.Errorf("seed %d: %v", o.Seed, err)
+			t.Errorf("seed %d: %v\nreplay: go test ./jepsen/sim -run %s -sim.seed=%[1]d -sim.v", o.Seed, err, t.Name())
 		}
 		for name, n := range counts {
 			total[name] += n
