@@ -148,7 +148,7 @@ func (s *step) hardLimits() {
 func (s *step) gained(was, is share, has, limit int) {
 	j := is.job
 	old := cmp.Or(s.old.Job(j.Number), j) // a lease can last longer than the row of its first job
-	if was.job != nil && old.Attempt == j.Attempt && len(is.devices) <= len(was.devices) {
+	if was.job != nil && (old.Attempt == j.Attempt || s.hasOnlyOldLeases(is)) && len(is.devices) <= len(was.devices) {
 		if has > limit && old.State == model.JobQueued && j.State.Active() {
 			s.w.count("claim or promise started above a lowered limit")
 		}
@@ -176,6 +176,19 @@ func (s *step) gained(was, is share, has, limit int) {
 			s.w.count("limit reached by a claim or a promise")
 		}
 	}
+}
+
+// hasOnlyOldLeases reports whether a share consists of leases that began before the entry. A job that returns to the
+// queue leaves its lease to the jobs inside it until they have ended, which gives its next attempt nothing.
+func (s *step) hasOnlyOldLeases(is share) bool {
+	devices := 0
+	for _, l := range s.now.Leases() {
+		job, counts := s.commonLeases[l.Number]
+		if counts && s.rows[job].FirstRank() == is.job.FirstRank() && s.old.Lease(l.Number) != nil {
+			devices += len(l.Devices)
+		}
+	}
+	return devices == len(is.devices)
 }
 
 // inherits reports whether a job has only the devices of its predecessor, for which they have counted.
