@@ -104,7 +104,9 @@ func TestOneConnectionListsAndDownloadsResults(t *testing.T) {
 			offer.Close()
 			t.Error("the host listed a directory outside the permitted ones")
 		}
-		<-served
+		if err := <-served; err == nil {
+			t.Error("the transfer succeeded on the host")
+		}
 	})
 	run("an older host", func(t *testing.T) {
 		listing, served := open(t, func(_ context.Context, conn io.ReadWriteCloser) error {
