@@ -28,33 +28,34 @@ git -c gc.auto=0 -c user.name=ann -c user.email=ann@example.com commit -qm first
 git repack -dq
 `
 
-// TestALargeRepository times rc run --mirror after one edit, alternating between this build and
-// another one. Each build has its own cluster and project.
+// TestALargeRepository times rc run --mirror after one edit. With -bench.against, it alternates between
+// this build and another one, each with its own cluster and project.
 func TestALargeRepository(t *testing.T) {
-	if *largeRuns == 0 || *against == "" {
-		t.Skip("measures only with -bench.large N and -bench.against COMMIT")
+	if *largeRuns == 0 {
+		t.Skip("measures only with -bench.large N")
 	}
 	bin, err := e2e.Build(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, err := base.Programs(*against)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var builds [2]func(round int) time.Duration
-	for i, bin := range []e2e.Binaries{bin, {RC: filepath.Join(other, "rc"), RCD: filepath.Join(other, "rcd")}} {
-		builds[i] = startLargeProject(t, bin)
+	builds := []func(round int) time.Duration{startLargeProject(t, bin)}
+	if *against != "" {
+		other, err := base.Programs(*against)
+		if err != nil {
+			t.Fatal(err)
+		}
+		builds = append(builds, startLargeProject(t, e2e.Binaries{RC: filepath.Join(other, "rc"), RCD: filepath.Join(other, "rcd")}))
 	}
 	// A host starts deleting a job's inputs after 10 s, and ext4 is slow to create files until 5 s after it ends.
 	// Without this pause, one build would pay for the other's background work.
 	const pause = 25 * time.Second
 	const warmUps = 2 // the first upload, and the first run with generated files
 	for edit := range warmUps {
-		builds[0](edit)
-		builds[1](edit)
+		for _, run := range builds {
+			run(edit)
+		}
 	}
-	var afterPause, backToBack [len(builds)]figures
+	afterPause, backToBack := make([]figures, len(builds)), make([]figures, len(builds))
 	for round := range *largeRuns {
 		for i, run := range builds {
 			time.Sleep(pause)
@@ -63,17 +64,20 @@ func TestALargeRepository(t *testing.T) {
 			backToBack[i] = append(backToBack[i], run(warmUps+2*round+1))
 		}
 	}
-	compareMedians(t, "back to back", backToBack[0], backToBack[1])
-	compareMedians(t, "after a pause", afterPause[0], afterPause[1])
+	logTimes(t, "back to back", backToBack)
+	logTimes(t, "after a pause", afterPause)
 	t.Logf("machine: %s", machine(t))
 }
 
-// compareMedians logs two builds' times and the ratio of their medians.
-func compareMedians(t *testing.T, what string, ours, theirs figures) {
+// logTimes logs the times of this build, which come first, and compares them with those of the other one.
+func logTimes(t *testing.T, what string, byBuild []figures) {
+	ours := byBuild[0]
 	slices.Sort(ours)
-	slices.Sort(theirs)
-	ratio := ours[len(ours)/2].Seconds() / theirs[len(theirs)/2].Seconds()
-	t.Logf("%s: this build: %v; the other build: %v; ratio %.2f", what, ours, theirs, ratio)
+	t.Logf("%s: %v", what, ours)
+	for _, theirs := range byBuild[1:] {
+		slices.Sort(theirs)
+		t.Logf("%s, the other build: %v; ratio %.2f", what, theirs, ours[len(ours)/2].Seconds()/theirs[len(theirs)/2].Seconds())
+	}
 }
 
 // startLargeProject returns a function that edits a different file in each round, and times a job that
