@@ -80,7 +80,7 @@ func (h *host) wantLastingCluster(command string) {
 	h.want("sudo stat -c '%U %a' /var/backups/rc", "rcd 700")
 	h.want("sudo rc raft snapshot inspect " + h.printed(out, `/var/backups/rc/\S+\.backup`))
 	h.reboot()
-	h.want("cd project; "+h.printed(out, `rc run .*`), "trained on box as rc-ann with 0")
+	h.want("cd project; "+h.printed(out, `rc init\s+rc run .*`), "trained on box as rc-ann with 0")
 	h.want("rc logs j-1", "trained on box")
 }
 
