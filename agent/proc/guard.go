@@ -150,8 +150,8 @@ func StartGuard(cgroup string, log *slog.Logger, beforeKill func(owner string, u
 		return g.step()
 	}
 	// The job must not allocate under a memory.high that is missing, or from before a change of a bound.
-	if state, growth := assess(poolsOf(g.jobs)); state == plenty {
-		g.stallAfter(growth)
+	if state, high := g.measure(poolsOf); state == plenty {
+		g.stallAt(high)
 	}
 	done := make(chan struct{})
 	go func() {
@@ -186,21 +186,21 @@ func (g *guard) step() time.Duration {
 	if unix.Access(filepath.Join(g.leases, "memory.high"), unix.F_OK) != nil {
 		return guardPause
 	}
-	state, growth := assess(poolsOf(g.jobs))
+	state, high := g.measure(poolsOf)
 	if state == plenty {
-		g.stallAfter(growth)
+		g.stallAt(high)
 		return plentyPause
 	}
 	victim, found := chooseVictim(g.uses())
 	switch {
 	case g.awaitsVictim():
-		g.stallAfter(growth)
+		g.stallAt(high)
 	case !found: // the memory is used outside of the jobs, which must not stall for that
 		_ = writeTo(g.leases, "memory.high", "max")
 	case state == exhausted:
 		g.kill(victim)
 	default:
-		g.stallAfter(growth)
+		g.stallAt(high)
 	}
 	return tightPause
 }
@@ -218,11 +218,25 @@ func (g *guard) limit() {
 	setNumber(g.leases, "cpu.weight", min(max(weight, weightPerDevice), maxWeight))
 }
 
-// stallAfter lets the leases grow by a number of bytes, in which their page cache counts.
-func (g *guard) stallAfter(growth int64) {
-	if growth != math.MaxInt64 {
-		stat := readMemoryStat(g.leases)
-		setNumber(g.leases, "memory.high", uint64(max(int64(stat.resident+stat.huge)+growth, 1<<20))>>20<<20)
+// measure returns how short memory is, and the bytes at which the leases must stall, including their page
+// cache. high is 0 if there is no pool. Only tests pass anything other than poolsOf.
+func (g *guard) measure(readPools func(cgroup string) ([]pool, uint64)) (state pressure, high uint64) {
+	before := readMemoryStat(g.leases)
+	state, growth := assess(readPools(g.jobs))
+	if growth == math.MaxInt64 {
+		return state, 0
+	}
+	after := readMemoryStat(g.leases)
+	// Jobs allocate and free memory between the reads. With the larger figure, the same bytes could count
+	// as both used and free, and the jobs would stall too late for the guard to act before the kernel.
+	used := min(before.resident+before.huge, after.resident+after.huge)
+	return state, uint64(max(int64(used)+growth, 1<<20)) >> 20 << 20
+}
+
+// stallAt sets memory.high of the leases to a result of measure.
+func (g *guard) stallAt(high uint64) {
+	if high != 0 {
+		setNumber(g.leases, "memory.high", high)
 	}
 }
 
