@@ -85,6 +85,18 @@ func (t *transfer) recordedDeletions() []string {
 	return slices.DeleteFunc(slices.Clone(deleted), func(name string) bool { return !arriving[mirror.FolderOf(name, false)] })
 }
 
+// omitsDeletion reports whether recordedDeletions left out a file that is still here. A later fetch of all
+// results must then apply the deletions.
+func (t *transfer) omitsDeletion() bool {
+	applied := map[string]bool{}
+	for _, name := range t.input.Deleted {
+		applied[name] = true
+	}
+	return slices.ContainsFunc(t.record.Aside[t.input.Job.Job].Deleted, func(name string) bool {
+		return !applied[name] && t.record.Outputs[name].Contents != ""
+	})
+}
+
 // removeEmptyAside removes the directories in j-12/ from which all files were moved into place.
 func (t *transfer) removeEmptyAside() {
 	if len(t.vacated) == 0 {

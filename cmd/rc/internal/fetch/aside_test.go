@@ -99,6 +99,23 @@ func TestForceRepeatsNoDeletionOutsideTheFoldersThatItPutsInPlace(t *testing.T) 
 	first.fetch(forced)
 	second.fetch(forced)
 	p.has("logs/loss:2 out/shard:1 out/weights:1")
+	second.fetch(forced) // nothing is waiting, so this fetches everything
+	p.has("logs/loss:2 out/weights:2")
+}
+
+func TestADeletionThatForceOmitsIsLeftForTheNextFetch(t *testing.T) {
+	p := newMirror(t)
+	p.start(1, "out/at-1/w", "1").fetch()
+	r := p.start(2, "logs/loss", "2", "out/at-2/w", "2")
+	r.deleted = []string{"out/at-1", "out/at-1/w"}
+	p.write("logs/loss", "mine")
+	p.write("out/at-2/w", "mine")
+	r.fetch()
+	p.shell("rm out/at-2/w")
+	r.fetch(only("out/at-2"))
+	r.fetch(forced)
+	r.fetch()
+	p.has("logs/loss:2 out/at-2/w:2")
 }
 
 func TestAWatchedDirectoryKeepsUpdatingBesideACheckpoint(t *testing.T) {

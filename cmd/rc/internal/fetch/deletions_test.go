@@ -43,6 +43,31 @@ func TestNothingIsDeletedOutsideTheRequestedPaths(t *testing.T) {
 	p.has("out/a:1")
 }
 
+func TestARepeatedFetchDeletesOnlyWhereItReplacesAnotherJobsFiles(t *testing.T) {
+	for name, fetchAgain := range map[string]func(*project, *run){
+		"directly": func(_ *project, r *run) { r.fetch() },
+		"after a conflict": func(p *project, r *run) {
+			p.write("out/config", "mine")
+			r.fetch()
+			p.has("j-2/out/config:2 j-2/out/weights:2 logs/new:2 logs/old:1 out/config:mine out/shard:1 out/weights:1")
+			r.fetch(forced)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newMirror(t)
+			first := p.start(1, "logs/old", "1", "out/shard", "1", "out/weights", "1")
+			first.fetch()
+			second := p.start(2, "logs/new", "2", "out/config", "2", "out/weights", "2")
+			second.deleted = []string{"logs/old", "out/shard"}
+			second.fetch()
+			first.fetch(forced)
+			p.shell("rm logs/new")
+			fetchAgain(p, second)
+			p.has("logs/new:2 logs/old:1 out/config:2 out/weights:2")
+		})
+	}
+}
+
 func TestAJobDeletesNeitherCodeNorTrackedOutputs(t *testing.T) {
 	p := newMirror(t)
 	p.write("train.py", "mine")

@@ -88,7 +88,11 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	if t.record != nil {
 		in.Outputs, in.Unfetched, in.Predecessors = t.record.Outputs, t.record.Unfetched, t.record.Predecessors
 		in.Deleted = slices.Concat(in.Deleted, t.recordedDeletions())
-		in.Job.Final = t.ended && !t.Saved && !t.record.Jobs[in.Job.Job].Fetched
+		if t.ended && !t.Saved {
+			if in.Job.Final = !t.record.Jobs[in.Job.Job].Fetched; !in.Job.Final {
+				in.Retaken = t.retakenFolders()
+			}
+		}
 	}
 	for _, r := range slices.Concat(t.results, t.unchosen) {
 		planned := r.planned()
@@ -115,6 +119,19 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 		in.Untracked[e.Path] = !e.Tracked && !inVolume
 	}
 	return nil
+}
+
+// retakenFolders returns the folders in which a downloaded result differs from another job's output.
+func (t *transfer) retakenFolders() map[string]bool {
+	folders := map[string]bool{}
+	for _, r := range t.results {
+		output := t.record.Outputs[r.name]
+		differs := r.contents != "" && output.Contents != "" && r.contents != output.Contents
+		if planned := r.planned(); differs && planned.IsData() && output.By != t.input.Job.Job {
+			folders[planned.Folder()] = true
+		}
+	}
+	return folders
 }
 
 // makePlan runs the planner repeatedly, observing the local paths that it requests, until the plan

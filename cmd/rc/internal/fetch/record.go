@@ -141,6 +141,7 @@ func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 	everything := requestedAll && !t.incomplete && t.failed == nil
 	behind := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Behind })
 	diverted := slices.ContainsFunc(plan.Folders, func(f fetchplan.Folder) bool { return f.Diverted != "" })
+	omitsDeletion := t.omitsDeletion() // before recordAside replaces the list
 	t.recordAside(gone, everything && !behind)
 
 	progress := t.record.Jobs[t.input.Job.Job]
@@ -152,7 +153,7 @@ func (t *transfer) recordOutcome(plan fetchplan.Plan, gone []string) {
 		progress.Tried, progress.TracksAside = true, true
 		progress.Outdated = ""
 	}
-	if everything && !diverted && len(t.report.Warnings) == 0 {
+	if everything && !diverted && !omitsDeletion && len(t.report.Warnings) == 0 {
 		progress.Fetched = true
 	}
 	t.record.Jobs[t.input.Job.Job] = progress

@@ -5,22 +5,27 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"rcd/cmd/rc/internal/mirror"
 )
 
 // Gone returns the paths that no longer exist in the job's directory, children before parents. It
-// returns nil until the job's final results have been listed and downloaded.
+// returns nil until the job's final results have been listed and downloaded. Once they have been
+// installed, it returns only paths in in.Retaken, so that a file that the user restored stays.
 func (in Input) Gone() []string {
-	if !in.Job.Final || in.Job.Incomplete || in.Job.Interrupted {
+	if (!in.Job.Final && len(in.Retaken) == 0) || in.Job.Incomplete || in.Job.Interrupted {
 		return nil
 	}
 	gone := map[string]bool{}
 	for _, name := range in.Deleted {
-		gone[name] = true
+		if in.Job.Final || in.Retaken[mirror.FolderOf(name, false)] {
+			gone[name] = true
+		}
 	}
 	// The host reports deletions only for files that the job started with. The job may also have
 	// deleted files of its own after --watch downloaded them.
 	for name, output := range in.Outputs {
-		if output.By == in.Job.Job && in.Job.ListsAll {
+		if output.By == in.Job.Job && in.Job.Final && in.Job.ListsAll {
 			gone[name] = true
 		}
 	}

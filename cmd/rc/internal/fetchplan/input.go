@@ -42,6 +42,9 @@ type Input struct {
 
 	// Started contains the folders that an earlier plan of this fetch has begun to write in place.
 	Started map[string]bool
+	// Retaken contains the folders in which a repeated fetch of a finished job replaces another job's
+	// files. The job's deletions apply there again, or the folder would mix the two jobs.
+	Retaken map[string]bool
 }
 
 // Job describes the job, and how it is being fetched.
