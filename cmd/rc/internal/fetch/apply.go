@@ -273,7 +273,7 @@ func (t *transfer) forget(name string) {
 		// Otherwise, the user would seem to have deleted the file, and it would not be restored.
 		t.ledger.put(t.to.absolute(name), record{})
 	} else {
-		delete(t.record.Outputs, name)
+		t.record.Remove(name)
 	}
 	delete(t.input.Local, name)
 	delete(t.to.dirs, name)

@@ -68,6 +68,22 @@ func TestARepeatedFetchDeletesOnlyWhereItReplacesAnotherJobsFiles(t *testing.T) 
 	}
 }
 
+func TestAnOutputThatReturnsDoesNotBecomeCode(t *testing.T) {
+	p := newMirror(t) // git does not ignore ckpt/
+	p.write("train.py", "mine")
+	first := p.start(1, "ckpt/shard", "1", "ckpt/weights", "1", "train.py", "1")
+	first.fetch()
+	second := p.start(2, "ckpt/weights", "2", "train.py", "2")
+	second.deleted = []string{"ckpt/shard"}
+	second.fetch()
+	first.fetch(forced)
+	p.has("ckpt/shard:1 ckpt/weights:1 train.py:1")
+	third := p.start(3)
+	third.deleted = []string{"ckpt/shard", "ckpt/weights", "train.py"}
+	third.fetch()
+	p.has("train.py:1")
+}
+
 func TestAJobDeletesNeitherCodeNorTrackedOutputs(t *testing.T) {
 	p := newMirror(t)
 	p.write("train.py", "mine")
