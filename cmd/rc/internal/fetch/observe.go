@@ -88,10 +88,10 @@ func (t *transfer) prepareInput(ctx context.Context) error {
 	if t.record != nil {
 		in.Outputs, in.Unfetched, in.Predecessors = t.record.Outputs, t.record.Unfetched, t.record.Predecessors
 		in.Deleted = slices.Concat(in.Deleted, t.recordedDeletions())
-		if t.ended && !t.Saved {
-			if in.Job.Final = !t.record.Jobs[in.Job.Job].Fetched; !in.Job.Final {
-				in.Retaken = t.retakenFolders()
-			}
+		finished, repeated := t.ended && !t.Saved, t.record.Jobs[in.Job.Job].Fetched
+		in.Job.Final = finished && !repeated
+		if finished && repeated {
+			in.Retaken = t.retakenFolders()
 		}
 	}
 	for _, r := range slices.Concat(t.results, t.unchosen) {
