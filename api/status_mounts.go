@@ -21,11 +21,11 @@ func (v *view) mountProblems() (out []wire.Problem) {
 		faults := v.MountFaults(a.Host)
 		if points := faults.Unresponsive; len(points) > 0 {
 			add(wire.ProblemMountUnresponsive, "rc ps", fmt.Sprintf(
-				"%s not responding on host %s, so jobs that need it cannot start there. Check the file server and the network", areNamed(points), a.Host))
+				"%s not responding on host %s, so jobs with files there cannot start on that host. Check the file server and the network", areNamed(points), a.Host))
 		}
 		if points := faults.Unmounted; len(points) > 0 {
 			add(wire.ProblemMountMissing, "", fmt.Sprintf(
-				"%s not mounted on host %s, so jobs that need it cannot start there. Mount it, or if it is no longer used, remove it from /etc/fstab and restart the agent", areNamed(points), a.Host))
+				"%s not mounted on host %s, so jobs with files there cannot start on that host. Mount the file system, or if it is no longer used, remove it from /etc/fstab and restart the agent", areNamed(points), a.Host))
 		}
 		if text, job := v.unusableVolumes(a.Host, faults.Volumes); text != "" {
 			add(wire.ProblemVolumeUnusable, "rc describe "+model.JobID(job), text)
