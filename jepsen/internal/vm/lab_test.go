@@ -204,7 +204,7 @@ func (l lab) surviveAnOutage() {
 		eve.run("rc kill " + id)
 	}
 	l.wantState("killed", unwanted, reader) // the kernel keeps the writer until its data is on the server
-	root.want("set +e\n"+labGuide(t, "When a file server is down"), "no response", "/nfs/lab", needsShare)
+	root.want("set +e\n"+labGuide(t, "When a file server is down"), "not responding", "/nfs/lab", needsShare)
 	root.run(fmt.Sprint("sleep ", model.DefaultSettings().UnknownSilenceMS/1000)) // long enough to notice a silent host
 	root.wantRunning(training)
 	if step := l.lastStep(training); step != blockedAt {
