@@ -100,7 +100,7 @@ func poolsOf(cgroup string) (pools []pool, swap uint64) {
 	swap = info["SwapFree"]
 	for _, dir := range withAncestors(cgroup) {
 		if bound := memoryBound(dir); bound != math.MaxUint64 {
-			pools = append(pools, pool{size: bound, free: less(bound, readMemoryStat(dir).resident)})
+			pools = append(pools, pool{size: bound, free: less(bound, readMemoryStat(dir).charged())})
 		}
 		if swap > 0 {
 			swap = min(swap, less(limitIn(filepath.Join(dir, "memory.swap.max")), bytesIn(filepath.Join(dir, "memory.swap.current"))))
@@ -114,6 +114,7 @@ type guard struct {
 	jobs, leases string // cgroups
 	log          *slog.Logger
 	beforeKill   func(owner string, use Use)
+	readPools    func(cgroup string) ([]pool, uint64) // poolsOf, except in tests
 
 	limited  time.Time // when the limits were last set
 	victim   string    // the cgroup that was killed last
@@ -129,7 +130,7 @@ func StartGuard(cgroup string, log *slog.Logger, beforeKill func(owner string, u
 	if !ok {
 		return func() {}
 	}
-	g := &guard{jobs: l.unit(), leases: filepath.Dir(l.path), log: log, beforeKill: beforeKill}
+	g := &guard{jobs: l.unit(), leases: filepath.Dir(l.path), log: log, beforeKill: beforeKill, readPools: poolsOf}
 	// Only its owner can open cgroup.kill (kernel 5.14), so no job can hold the lock.
 	lock, err := unix.Open(filepath.Join(g.leases, "cgroup.kill"), unix.O_WRONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -150,7 +151,7 @@ func StartGuard(cgroup string, log *slog.Logger, beforeKill func(owner string, u
 		return g.step()
 	}
 	// The job must not allocate under a memory.high that is missing, or from before a change of a bound.
-	if state, high := g.measure(poolsOf); state == plenty {
+	if state, high := g.measure(); state == plenty {
 		g.stallAt(high)
 	}
 	done := make(chan struct{})
@@ -186,14 +187,18 @@ func (g *guard) step() time.Duration {
 	if unix.Access(filepath.Join(g.leases, "memory.high"), unix.F_OK) != nil {
 		return guardPause
 	}
-	state, high := g.measure(poolsOf)
+	state, high := g.measure()
 	if state == plenty {
 		g.stallAt(high)
 		return plentyPause
 	}
+	waiting := g.awaitsVictim()
 	victim, found := chooseVictim(g.uses())
+	// A job that has ended since the measurement is no longer listed. Without a new measurement, the
+	// guard would kill another job for its memory, or lift the stall.
+	state, high = g.measure()
 	switch {
-	case g.awaitsVictim():
+	case state == plenty, waiting:
 		g.stallAt(high)
 	case !found: // the memory is used outside of the jobs, which must not stall for that
 		_ = writeTo(g.leases, "memory.high", "max")
@@ -219,17 +224,17 @@ func (g *guard) limit() {
 }
 
 // measure returns how short memory is, and the bytes at which the leases must stall, including their page
-// cache. high is 0 if there is no pool. Only tests pass anything other than poolsOf.
-func (g *guard) measure(readPools func(cgroup string) ([]pool, uint64)) (state pressure, high uint64) {
+// cache. high is 0 if there is no pool.
+func (g *guard) measure() (state pressure, high uint64) {
 	before := readMemoryStat(g.leases)
-	state, growth := assess(readPools(g.jobs))
+	state, growth := assess(g.readPools(g.jobs))
 	if growth == math.MaxInt64 {
 		return state, 0
 	}
 	after := readMemoryStat(g.leases)
 	// Jobs allocate and free memory between the reads. With the larger figure, the same bytes could count
 	// as both used and free, and the jobs would stall too late for the guard to act before the kernel.
-	used := min(before.resident+before.huge, after.resident+after.huge)
+	used := min(before.charged(), after.charged())
 	return state, uint64(max(int64(used)+growth, 1<<20)) >> 20 << 20
 }
 

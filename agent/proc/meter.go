@@ -17,14 +17,20 @@ type memoryStat struct {
 	resident uint64 // what the kernel cannot drop: that of programs, tmpfs, locked files and the kernel
 	swapped  uint64
 	cache    uint64 // what it can drop
-	huge     uint64 // reserved huge pages, which are in no pool; 0 unless they count for memory.high
+	huge     uint64 // reserved huge pages; 0 unless they count for memory.high and memory.max
 }
 
 // needed returns the memory without caches, which grow as long as the host has room.
 func (m memoryStat) needed() uint64 { return m.resident + m.swapped }
 
+// charged returns the memory without caches that counts for memory.high and memory.max.
+func (m memoryStat) charged() uint64 { return m.resident + m.huge }
+
 // readMemoryStat adds up the lines of memory.stat.
 func readMemoryStat(cgroup string) memoryStat {
+	// With only one reading of the swap, pages that move between the two files could count twice.
+	swap := filepath.Join(cgroup, "memory.swap.current")
+	swapBefore := bytesIn(swap)
 	s := numbersIn(filepath.Join(cgroup, "memory.stat"))
 	if _, listed := s["kernel"]; !listed { // before kernel 5.18
 		s = statWithKernel(cgroup)
@@ -32,7 +38,7 @@ func readMemoryStat(cgroup string) memoryStat {
 	kernel := max(less(s["kernel"], s["slab_reclaimable"]), s["kernel_stack"]+s["pagetables"]+s["slab_unreclaimable"])
 	return memoryStat{
 		resident: s["active_anon"] + s["inactive_anon"] + s["unevictable"] + s["sock"] + kernel,
-		swapped:  less(bytesIn(filepath.Join(cgroup, "memory.swap.current")), s["swapcached"]),
+		swapped:  less(min(swapBefore, bytesIn(swap)), s["swapcached"]),
 		cache:    s["active_file"] + s["inactive_file"] + s["slab_reclaimable"],
 		huge:     s["hugetlb"],
 	}

@@ -1,10 +1,13 @@
 package proc
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // The kernel compares memory.high with memory.current. Memory that the guard misses stalls the jobs early.
@@ -27,8 +30,8 @@ func TestJobsStallOnlyAfterTheirGrowthWhateverTheKernelLists(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		g := &guard{leases: dir}
-		_, limit := g.measure(func(string) ([]pool, uint64) { return []pool{{free: 20 * gib}}, 0 })
+		g := &guard{leases: dir, readPools: func(string) ([]pool, uint64) { return []pool{{free: 20 * gib}}, 0 }}
+		_, limit := g.measure()
 		g.stallAt(limit)
 		if high, needed := bytesIn(filepath.Join(dir, "memory.high")), readMemoryStat(dir).needed(); high != 61*gib || needed != c.needed {
 			t.Errorf("%s: stall at %d GiB, %d GiB needed; want 61 and %d", name, high/gib, needed/gib, c.needed/gib)
@@ -36,23 +39,23 @@ func TestJobsStallOnlyAfterTheirGrowthWhateverTheKernelLists(t *testing.T) {
 	}
 }
 
-func TestMemoryThatChangesDuringAMeasurementDoesNotDelayTheStall(t *testing.T) {
-	const size = 256 * mib
-	stat := func(used uint64) string { return fmt.Sprintf("active_anon %d\nkernel 0\n", used) }
-	for name, c := range map[string]struct{ before, atPools, after uint64 }{
-		"constant":           {100 * mib, 100 * mib, 100 * mib},
-		"grows afterwards":   {100 * mib, 100 * mib, 200 * mib},
-		"shrinks beforehand": {200 * mib, 100 * mib, 100 * mib},
-	} {
-		dir := tree(t, map[string]string{"memory.stat": stat(c.before)})
-		_, high := (&guard{leases: dir}).measure(func(string) ([]pool, uint64) {
-			if err := os.WriteFile(filepath.Join(dir, "memory.stat"), []byte(stat(c.after)), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			return []pool{{size: size, free: size - c.atPools}}, 0
-		})
-		if want := size - memoryReserve(size)*3/8; high != want {
-			t.Errorf("%s: stall at %d MiB, want %d", name, high/mib, want/mib)
+func TestMemoryThatIsSwappedOutDuringAReadingCountsOnce(t *testing.T) {
+	dir := tree(t, map[string]string{"memory.swap.current": "0"})
+	stat := filepath.Join(dir, "memory.stat")
+	if err := unix.Mkfifo(stat, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	swapped := make(chan error)
+	go func() { // swaps everything out before the reader reaches the end of memory.stat
+		f, err := os.OpenFile(stat, os.O_WRONLY, 0)
+		if err == nil {
+			_, err = f.WriteString("active_anon 100\nkernel 0\n")
+			err = errors.Join(err, writeTo(dir, "memory.swap.current", "100"), f.Close())
 		}
+		swapped <- err
+	}()
+	needed := readMemoryStat(dir).needed()
+	if err := <-swapped; err != nil || needed != 100 {
+		t.Errorf("%d bytes needed, want 100: %v", needed, err)
 	}
 }
