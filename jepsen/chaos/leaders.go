@@ -16,8 +16,8 @@ import (
 // way. Two clients measure the waits, because the others mostly wait for jobs, or know only one controller.
 
 const (
-	// probePause is the time between two requests of a probe. It is below the quickest failover of
-	// docs/performance.md, so that a request meets each one.
+	// probePause is the time between two requests of a probe. It is below the medians under
+	// "Failover time" in docs/performance.md, so that a request meets nearly every failover.
 	probePause = 50 * time.Millisecond
 	// successorTime is how long the next leader works before the former one returns.
 	successorTime = time.Second
