@@ -29,8 +29,8 @@ const (
 	snapshotPauseFactor = 19
 	// snapshotReplayFactor overrides snapshotPauseFactor: the pause ends early once applying the
 	// new entries has taken this multiple of the previous snapshot's duration. Restoring a snapshot
-	// takes two to three times as long as writing it, so a restart (restore plus replay) takes at
-	// most about three times as long as the restore alone.
+	// takes two to three times as long as writing it, so the replay takes up to about twice as long
+	// as the restore. It can take longer if the previous snapshot had to wait for the CPU or disk.
 	snapshotReplayFactor = 4
 	// snapshotFailurePause is how long snapshotApplyTime is ignored after a snapshot has failed.
 	snapshotFailurePause = time.Minute
