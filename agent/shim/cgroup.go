@@ -40,6 +40,17 @@ func (s *supervisor) recordCgroup() error {
 	return err
 }
 
+// errCgroupRemoved is the error of a job whose cgroup disappeared before the fork. systemd removes the
+// empty cgroups of a unit each time it fails to restart the unit. The error does not wrap ENOENT,
+// which would be reported as a missing program.
+var errCgroupRemoved = errors.New("the job's cgroup was removed before the job started; submit it again, and check the host with: systemctl status rcd-jobs")
+
+// cgroupRemoved reports whether the cgroup at path no longer exists.
+func cgroupRemoved(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, os.ErrNotExist)
+}
+
 // createCgroup creates the cgroup of the job, records its path, and denies the job access to closed
 // devices. If the host has no cgroup v2 or the agent may not create one, the job runs without it,
 // unless the spec has closed devices. An error means that the job must not start.
@@ -49,7 +60,9 @@ func (s *supervisor) createCgroup() error {
 	if err == nil {
 		s.process.Cgroup = path
 		if err = s.recordCgroup(); err == nil && len(closed) > 0 {
-			err = proc.CloseDevices(path, closed)
+			if err = proc.CloseDevices(path, closed); err != nil && cgroupRemoved(path) {
+				err = errCgroupRemoved
+			}
 		}
 		if err != nil {
 			s.process.Cgroup, err = "", errors.Join(err, proc.RemoveCgroup(path))
@@ -57,6 +70,8 @@ func (s *supervisor) createCgroup() error {
 	}
 	switch {
 	case err == nil:
+	case errors.Is(err, errCgroupRemoved):
+		return hostError{errCgroupRemoved}
 	case len(closed) > 0:
 		return hostError{fmt.Errorf("cannot deny the job access to the GPUs of other devices, although that worked when the agent started: %w; restart the agent and check its log", err)}
 	default:
@@ -92,6 +107,9 @@ func (s *supervisor) fork(path string, argv []string, attr *syscall.ProcAttr) (i
 		return 0, errLeaseFull
 	}
 	if len(s.order.Spec.Closed) > 0 {
+		if cgroupRemoved(s.process.Cgroup) {
+			return 0, hostError{errCgroupRemoved}
+		}
 		return 0, err
 	}
 	pid, plainErr := syscall.ForkExec(path, argv, attr)

@@ -69,6 +69,25 @@ func TestJobDoesNotStartIfDevicesCannotBeClosedToIt(t *testing.T) {
 	}
 }
 
+func TestARemovedCgroupIsReportedAsAFaultOfTheHost(t *testing.T) {
+	gone := filepath.Join(t.TempDir(), "rc-j-1-"+proc.MarkID(rand.Text()))
+	makeCgroup = func(string, string, string) (string, error) { return gone, nil }
+	defer func() { makeCgroup = proc.MakeCgroup }()
+	s := &supervisor{dir: t.TempDir(), log: slog.New(slog.DiscardHandler), order: order{Spec: specOf("true")}}
+	s.order.Spec.Closed = []proc.DeviceNode{{Major: 195, Minor: 1}}
+	beforeFilter := s.createCgroup()
+
+	s.process.Cgroup = gone
+	_, err := s.fork("/bin/true", []string{"true"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{Setsid: true}})
+	beforeFork := runFailed("true", false, err)
+
+	for _, err := range []error{beforeFilter, beforeFork} {
+		if !errors.Is(err, errCgroupRemoved) || OriginOf(err) != model.OriginHost || strings.Contains(err.Error(), "lacks this file") {
+			t.Errorf("origin %s: %v", OriginOf(err), err)
+		}
+	}
+}
+
 func TestJobRunsOutsideACgroupThatCannotTakeIt(t *testing.T) {
 	var log bytes.Buffer
 	for _, c := range []struct {
