@@ -135,7 +135,7 @@ func (h *host) reset() {
 	}
 	h.run(`systemctl start rcd-serve rcd-agent
 		for job in $(rc ps -o name); do rc kill $job || true; rc wait $job || true; done
-		rm -rf /home/rc-job/* /run/systemd/system/* /run/systemd/system.control /run/systemd/logind.conf.d
+		rm -rf /home/rc-job/* /dev/shm/* /run/systemd/system/* /run/systemd/system.control /run/systemd/logind.conf.d
 		find /tmp -mindepth 1 -maxdepth 1 ! -name 'systemd-private-*' -exec rm -r {} +
 		cp /root/agent.yaml /etc/rc/agent.yaml
 		systemctl daemon-reload
