@@ -223,11 +223,29 @@ func TestSharesOutliveTheProcessOfTheirUnit(t *testing.T) {
 		h.until("systemctl start rcd-jobs; grep . /sys/fs/cgroup/system.slice/rcd-jobs.service/main/cgroup.procs")
 	})
 	large := h.fill("-d box:gpu0,box:gpu1", 100)
-	h.run(`mkdir /run/systemd/system/rcd-jobs.service.d; printf '[Service]\nRestartSec=1\n' >/run/systemd/system/rcd-jobs.service.d/soon.conf
-		systemctl daemon-reload; kill $(systemctl show --value -p MainPID rcd-jobs)`)
-	h.until("[ $(systemctl show --value -p NRestarts rcd-jobs) -gt 0 ]")
-	// systemd now logs each process of the unit every second. An emulated CPU would leave the guard no time for 30 at once.
-	h.wantVictim(h.submit("-d box:gpu2", "for i in $(seq 30); do load memory 8 & sleep 0.3; done; wait"), "56 MiB")
+	restartEvery := func(interval string) {
+		h.run(`mkdir -p /run/systemd/system/rcd-jobs.service.d
+			printf '[Service]\nRestartSec=` + interval + `\n' >/run/systemd/system/rcd-jobs.service.d/interval.conf
+			systemctl daemon-reload`)
+	}
+	awaitRestart := func() {
+		h.until("[ $(systemctl show --value -p NRestarts rcd-jobs) -gt " + h.stdout("systemctl show --value -p NRestarts rcd-jobs") + " ]")
+	}
+	restartEvery("1")
+	h.run("kill $(systemctl show --value -p MainPID rcd-jobs)")
+	awaitRestart()
+
+	// Each failed restart removes empty cgroups, so none may happen while the job starts.
+	restartEvery("1h")
+	h.until("[ $(systemctl show --value -p SubState rcd-jobs) = auto-restart ]")
+	// systemd logs each process of the unit at every restart. An emulated CPU would leave the guard no time for 30 at once.
+	victim := h.submit("-d box:gpu2", `echo running; until [ -e /tmp/go ]; do sleep 0.5; done
+		for i in $(seq 30); do load memory 8 & sleep 0.3; done; wait`)
+	h.awaitOutput(victim, "running")
+	restartEvery("1")
+	awaitRestart()
+	h.run("touch /tmp/go")
+	h.wantVictim(victim, "56 MiB")
 	h.wantRunning(large)
 }
 
