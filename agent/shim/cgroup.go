@@ -43,7 +43,7 @@ func (s *supervisor) recordCgroup() error {
 // errCgroupRemoved is the error of a job whose cgroup disappeared before the fork. systemd removes the
 // empty cgroups of a unit each time it fails to restart the unit. The error does not wrap ENOENT,
 // which would be reported as a missing program.
-var errCgroupRemoved = errors.New("the job's cgroup was removed before the job started; submit it again, and check the host with: systemctl status rcd-jobs")
+var errCgroupRemoved = errors.New("the job's cgroup was removed before the job started; submit the job again, and check the host with: systemctl status rcd-jobs")
 
 // cgroupRemoved reports whether the cgroup at path no longer exists.
 func cgroupRemoved(path string) bool {

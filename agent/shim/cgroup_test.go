@@ -69,6 +69,27 @@ func TestJobDoesNotStartIfDevicesCannotBeClosedToIt(t *testing.T) {
 	}
 }
 
+func TestAJobThatNeedsItsCgroupDoesNotStartAfterItWasRemoved(t *testing.T) {
+	for name, need := range map[string]func(*supervisor){
+		"a share":        func(s *supervisor) { s.usage.inLease = true },
+		"closed devices": func(s *supervisor) { s.order.Spec.Closed = []proc.DeviceNode{{Major: 195, Minor: 1}} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := &supervisor{dir: t.TempDir(), log: slog.New(slog.DiscardHandler), order: order{Spec: specOf("true")}}
+			s.process.Cgroup = filepath.Join(t.TempDir(), "gone")
+			need(s)
+			job, r := s.launchJob(nil)
+			if r == nil {
+				t.Fatalf("it runs outside its cgroup: %v", endChild(job.id.PID))
+			}
+			wantEnd(t, *r, model.EndStartFailed, -1, "start: "+errCgroupRemoved.Error())
+			if r.Origin != model.OriginHost || !r.OnlyThisJob {
+				t.Errorf("result %+v", r)
+			}
+		})
+	}
+}
+
 func TestARemovedCgroupIsReportedAsAFaultOfTheHost(t *testing.T) {
 	gone := filepath.Join(t.TempDir(), "rc-j-1-"+proc.MarkID(rand.Text()))
 	makeCgroup = func(string, string, string) (string, error) { return gone, nil }
