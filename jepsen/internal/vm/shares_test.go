@@ -218,11 +218,6 @@ func TestAForkStormLeavesRoomForOthers(t *testing.T) {
 func TestSharesOutliveTheProcessOfTheirUnit(t *testing.T) {
 	h := useHost(t)
 	h.boundMemory()
-	t.Cleanup(func() {
-		h.run("for job in $(rc ps -o name); do rc kill $job; rc wait $job || true; done")
-		h.until("systemctl start rcd-jobs; grep . /sys/fs/cgroup/system.slice/rcd-jobs.service/main/cgroup.procs")
-	})
-	large := h.fill("-d box:gpu0,box:gpu1", 100)
 	restartEvery := func(interval string) {
 		h.run(`mkdir -p /run/systemd/system/rcd-jobs.service.d
 			printf '[Service]\nRestartSec=` + interval + `\n' >/run/systemd/system/rcd-jobs.service.d/interval.conf
@@ -231,6 +226,12 @@ func TestSharesOutliveTheProcessOfTheirUnit(t *testing.T) {
 	awaitRestart := func() {
 		h.until("[ $(systemctl show --value -p NRestarts rcd-jobs) -gt " + h.stdout("systemctl show --value -p NRestarts rcd-jobs") + " ]")
 	}
+	t.Cleanup(func() {
+		restartEvery("1")
+		h.run("for job in $(rc ps -o name); do rc kill $job; rc wait $job || true; done")
+		h.until("systemctl start rcd-jobs; grep . /sys/fs/cgroup/system.slice/rcd-jobs.service/main/cgroup.procs")
+	})
+	large := h.fill("-d box:gpu0,box:gpu1", 100)
 	restartEvery("1")
 	h.run("kill $(systemctl show --value -p MainPID rcd-jobs)")
 	awaitRestart()
