@@ -171,6 +171,7 @@ func (c *controller) devices(w http.ResponseWriter, r *http.Request) {
 	defer c.mu.Unlock()
 	if !r.URL.Query().Has("slots") { // like an older controller, it responds with its devices
 		c.shown++
+		c.polls++
 	}
 	for i := range all {
 		d := &all[i]

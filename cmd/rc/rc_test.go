@@ -56,8 +56,8 @@ func TestMain(m *testing.M) {
 //	follow N rc ARGS…     SIGINT after N lines; the output is in the files out and err
 //	await WHAT N          waits until the controller has received N requests: looks (reads
 //	                      of queued jobs), views (of running jobs), hanging (streams), beats
-//	                      (heartbeats) or shown (reads of lists)
-//	forget                the next await does not count earlier looks and views
+//	                      (heartbeats) or polls (reads of the device list)
+//	forget                the next await does not count earlier looks, views and polls
 //	host                  starts a real controller, and a host that runs jobs and copies in the
 //	                      directory home
 //	bundlehost            the same, with a host that also runs jobs with a bundle
@@ -145,7 +145,7 @@ func awaitRequests(ts *testscript.TestScript, neg bool, args []string) {
 	await.True(ts, args[1]+" "+args[0], func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return map[string]int{"looks": c.looks, "views": c.views, "hanging": c.hanging, "beats": c.beats, "shown": c.shown}[args[0]] >= want
+		return map[string]int{"looks": c.looks, "views": c.views, "hanging": c.hanging, "beats": c.beats, "polls": c.polls}[args[0]] >= want
 	})
 }
 
@@ -155,7 +155,7 @@ func forget(ts *testscript.TestScript, _ bool, _ []string) {
 	c := ts.Value(controllerKey{}).(*controller)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.looks, c.views = 0, 0
+	c.looks, c.views, c.polls = 0, 0, 0
 }
 
 // With cgo, rc would depend on the C library of the host.
