@@ -51,6 +51,13 @@ func cgroupRemoved(path string) bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
+// lostCgroup reports whether the job needs its cgroup for a share or for closed devices, and the cgroup
+// no longer exists. This can happen at any time while the cgroup is empty.
+func (s *supervisor) lostCgroup() bool {
+	needsCgroup := s.usage.inLease || len(s.order.Spec.Closed) > 0
+	return needsCgroup && cgroupRemoved(s.process.Cgroup)
+}
+
 // createCgroup creates the cgroup of the job, records its path, and denies the job access to closed
 // devices. If the host has no cgroup v2 or the agent may not create one, the job runs without it,
 // unless the spec has closed devices. An error means that the job must not start.
@@ -85,8 +92,8 @@ func (s *supervisor) createCgroup() error {
 var errLeaseFull = errors.New("the lease has reached its limit of processes and threads; stop some of them")
 
 // fork starts the main process inside the job's cgroup, so that all its children are inside, too.
-// If this fails, it starts the process outside the cgroup, unless the spec has closed devices or the
-// lease is at its limit.
+// If this fails, it starts the process outside the cgroup, unless the spec has closed devices, or the
+// job's share has been removed or has reached its process limit.
 func (s *supervisor) fork(path string, argv []string, attr *syscall.ProcAttr) (int, error) {
 	// In a lease, the cgroup is for the container. Its client would keep the engine from using it.
 	if s.process.Cgroup == "" || s.usage.inLease && s.order.Spec.Container != nil {
@@ -106,10 +113,10 @@ func (s *supervisor) fork(path string, argv []string, attr *syscall.ProcAttr) (i
 	if errors.Is(err, syscall.EAGAIN) && proc.LeaseIsFull(s.process.Cgroup) {
 		return 0, errLeaseFull
 	}
+	if s.lostCgroup() {
+		return 0, hostError{errCgroupRemoved}
+	}
 	if len(s.order.Spec.Closed) > 0 {
-		if cgroupRemoved(s.process.Cgroup) {
-			return 0, hostError{errCgroupRemoved}
-		}
 		return 0, err
 	}
 	pid, plainErr := syscall.ForkExec(path, argv, attr)

@@ -90,6 +90,29 @@ func TestAJobThatNeedsItsCgroupDoesNotStartAfterItWasRemoved(t *testing.T) {
 	}
 }
 
+func TestAJobWithAShareDoesNotStartIfItsCgroupIsRemovedJustBeforeTheFork(t *testing.T) {
+	s := &supervisor{log: slog.New(slog.DiscardHandler)}
+	s.usage.inLease, s.process.Cgroup = true, filepath.Join(t.TempDir(), "gone")
+	pid, err := s.fork("/bin/true", []string{"true"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{Setsid: true}})
+	if err == nil {
+		t.Fatalf("it runs outside its cgroup: %v", endChild(pid))
+	}
+	if !errors.Is(err, errCgroupRemoved) {
+		t.Error(err)
+	}
+}
+
+func TestARemovedCgroupIsNotBlamedOnAVolume(t *testing.T) {
+	s := &supervisor{log: slog.New(slog.DiscardHandler), order: order{Spec: specOf("true")}}
+	s.usage.inLease, s.process.Cgroup = true, filepath.Join(t.TempDir(), "gone")
+	s.order.Spec.Directory = t.TempDir()
+	s.order.Spec.Volumes = model.Volumes{{Path: "data", Hosts: []string{"box"}, Dir: t.TempDir(), Mode: model.VolumeReadOnly}}
+	_, err := s.forkInDirectory("/bin/true", []string{"true"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{Setsid: true}})
+	if err = s.explainVolume(nil, err); !errors.Is(err, errCgroupRemoved) {
+		t.Errorf("the job fails with: %v", err)
+	}
+}
+
 func TestARemovedCgroupIsReportedAsAFaultOfTheHost(t *testing.T) {
 	gone := filepath.Join(t.TempDir(), "rc-j-1-"+proc.MarkID(rand.Text()))
 	makeCgroup = func(string, string, string) (string, error) { return gone, nil }
@@ -105,6 +128,9 @@ func TestARemovedCgroupIsReportedAsAFaultOfTheHost(t *testing.T) {
 	for _, err := range []error{beforeFilter, beforeFork} {
 		if !errors.Is(err, errCgroupRemoved) || OriginOf(err) != model.OriginHost || strings.Contains(err.Error(), "lacks this file") {
 			t.Errorf("origin %s: %v", OriginOf(err), err)
+		}
+		if !startFailed(s.dir, 0, err).OnlyThisJob {
+			t.Errorf("counts against the host's devices: %v", err)
 		}
 	}
 }

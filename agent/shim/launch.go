@@ -47,12 +47,8 @@ func (s *supervisor) launchJob(writer *spool.Writer) (launched, *Result) {
 	if readRecord(s.dir, killName, kindKill, &early) == nil {
 		return launched{}, s.killedEarly(early)
 	}
-	// The cgroup has been empty, and so removable, during any wait for an image or a volume.
-	confined := s.usage.inLease || len(s.order.Spec.Closed) > 0
-	if confined && cgroupRemoved(s.process.Cgroup) {
-		result := startFailed(s.dir, s.order.Spec.OutputStart, hostError{errCgroupRemoved})
-		result.OnlyThisJob = true
-		return launched{}, &result
+	if s.lostCgroup() { // fork does not check this for a container with a share
+		return launched{}, new(startFailed(s.dir, s.order.Spec.OutputStart, hostError{errCgroupRemoved}))
 	}
 	var job launched
 	var err error

@@ -230,6 +230,7 @@ func startFailed(dir string, outputStart uint64, err error) Result {
 	result := Result{Outcome: model.Outcome{End: model.EndStartFailed, Reason: clip("start: " + advised(err)), Origin: originOf(err, model.OriginJob)}}
 	result.setExitCode(exitNotStarted)
 	result.ProgramMissing = errors.As(err, new(programMissing))
+	result.OnlyThisJob = errors.Is(err, errCgroupRemoved)
 	result.setCause(err)
 	_, emptyDigest, _ := spool.Recover(filepath.Join(dir, outputName))
 	result.setOutput(dir, outputStart, 0, emptyDigest)

@@ -95,6 +95,9 @@ func (s *supervisor) explainVolume(writer *spool.Writer, err error) error {
 	if !ok {
 		return err
 	}
+	if s.lostCgroup() { // the helper that mounts the volumes could not start
+		return hostError{errCgroupRemoved}
+	}
 	output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
 	_, _ = io.WriteString(output, "rc: "+oneLine(failure.Error())+" (on "+s.order.Spec.Site.Host+")\n") // never fails
 	if err := s.order.Spec.movedError(failure); err != nil {
