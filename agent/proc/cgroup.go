@@ -339,6 +339,10 @@ func trusted(d fs.DirEntry) bool {
 // within reports whether a cgroup is dir or below it.
 func within(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
+// IsJobCgroup reports whether the cgroup at path exists and was created for a job, rather than by
+// another program after the job's cgroup was removed.
+func IsJobCgroup(path string) bool { return ownerOf(path) != "" }
+
 func ownerOf(path string) string {
 	raw := make([]byte, unix.PathMax)
 	n, err := unix.Getxattr(path, ownerAttr, raw)

@@ -66,6 +66,7 @@ func (s *supervisor) startContainer(writer *spool.Writer) (job launched, failed 
 		}
 	}
 	if failed == nil {
+		s.checkContainerShare(writer)
 		return job, nil
 	}
 	if err := c.Remove(context.Background()); err != nil && mayRun {

@@ -3,11 +3,13 @@ package shim
 import (
 	"context"
 	"fmt"
+	"io"
 	"sync/atomic"
 	"time"
 
 	"rcd/agent/container"
 	"rcd/agent/proc"
+	"rcd/agent/spool"
 	"rcd/model"
 )
 
@@ -168,6 +170,20 @@ func (s *supervisor) placeContainer(ctx context.Context, c container.Container) 
 	options, placed := c.Engine.Placement(ctx, proc.HierarchyPath(s.process.Cgroup), s.order.Spec.Share.Of(proc.HostCapacity()).Tasks)
 	s.usage.misplaced = !placed
 	return options
+}
+
+// checkContainerShare handles a cgroup that was removed while the engine was starting the container.
+// The engine may have recreated it without limits. The program has already started, so the job
+// continues with a warning, and watchMemory enforces its memory limit.
+func (s *supervisor) checkContainerShare(writer *spool.Writer) {
+	if !s.usage.inLease || proc.IsJobCgroup(s.process.Cgroup) {
+		return
+	}
+	s.usage.limited = false
+	const warning = "the job's share is not enforced, because its cgroup was removed while the container was starting"
+	s.log.Warn(warning, "cgroup", s.process.Cgroup)
+	output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
+	_, _ = io.WriteString(output, "rc: warning: "+warning+"; check the host with: systemctl status rcd-jobs\n") // never fails
 }
 
 // gatherContainer moves a misplaced container into the cgroup of the job as soon as its program runs,

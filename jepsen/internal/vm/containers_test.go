@@ -41,7 +41,9 @@ func TestAContainerCountsForItsLease(t *testing.T) {
 			const flags = "--image localhost/load -d box:cpu"
 			large := h.fill("-d box:gpu0,box:gpu1", 80)
 			h.until("rc run --no-wait --select container -- true")
-			h.run("rc run " + flags + " -- bash -c :")
+			if out := h.run("rc run " + flags + " -- bash -c : 2>&1"); strings.Contains(out, "not enforced") {
+				t.Errorf("a healthy job prints: %s", out)
+			}
 
 			// A program that allocates from its start, in one process after the other. The kernel stalls each process
 			// separately, so many at once can use up the 12 MiB above the stall before an emulated guard has run. A few
@@ -61,6 +63,19 @@ func TestAContainerCountsForItsLease(t *testing.T) {
 				t.Errorf("%s, exit code %v, used %+v", job.Message, job.ExitCode, job.Used)
 			}
 			h.until(`[ $(find /sys/fs/cgroup/system.slice/rcd-jobs.service/leases -mindepth 1 -type d | wc -l) = 2 ]`)
+
+			// systemd can remove the empty cgroup while the engine starts the container.
+			h.run(`rm /usr/bin/` + engine.program + `; cat >/usr/bin/` + engine.program + ` <<'END'
+#!/bin/sh
+[ "$1" != start ] || rmdir /sys/fs/cgroup/system.slice/rcd-jobs.service/leases/*/rc-* 2>/dev/null
+exec /opt/engines/` + engine.program + ` "$@"
+END
+				chmod +x /usr/bin/` + engine.program)
+			unconfined := h.submit(flags+" --mem 16M --max-runtime 2m", "exec load memory 32")
+			if job := h.wait(unconfined); job.Code != "out_of_memory" || !strings.Contains(job.Message, "limit of 16 MiB") {
+				t.Errorf("without its cgroup, the job ended with %s: %s", job.Code, job.Message)
+			}
+			h.run("rc logs " + unconfined + " 2>&1 | grep 'share is not enforced'")
 		})
 	}
 }
