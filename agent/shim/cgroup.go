@@ -92,8 +92,8 @@ func (s *supervisor) createCgroup() error {
 var errLeaseFull = errors.New("the lease has reached its limit of processes and threads; stop some of them")
 
 // fork starts the main process inside the job's cgroup, so that all its children are inside, too.
-// If this fails, it starts the process outside the cgroup, unless the spec has closed devices, or the
-// job's share has been removed or has reached its process limit.
+// If this fails, it starts the process outside the cgroup, unless the spec has closed devices, the
+// lease is at its process limit, or the job has a share and its cgroup was removed.
 func (s *supervisor) fork(path string, argv []string, attr *syscall.ProcAttr) (int, error) {
 	// In a lease, the cgroup is for the container. Its client would keep the engine from using it.
 	if s.process.Cgroup == "" || s.usage.inLease && s.order.Spec.Container != nil {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"rcd/agent/proc"
+	"rcd/agent/spool"
 	"rcd/model"
 )
 
@@ -103,12 +104,17 @@ func TestAJobWithAShareDoesNotStartIfItsCgroupIsRemovedJustBeforeTheFork(t *test
 }
 
 func TestARemovedCgroupIsNotBlamedOnAVolume(t *testing.T) {
-	s := &supervisor{log: slog.New(slog.DiscardHandler), order: order{Spec: specOf("true")}}
+	writer, err := spool.Create(t.TempDir(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = writer.Close() }()
+	s := &supervisor{board: newBoard(), log: slog.New(slog.DiscardHandler), order: order{Spec: specOf("true")}}
 	s.usage.inLease, s.process.Cgroup = true, filepath.Join(t.TempDir(), "gone")
 	s.order.Spec.Directory = t.TempDir()
 	s.order.Spec.Volumes = model.Volumes{{Path: "data", Hosts: []string{"box"}, Dir: t.TempDir(), Mode: model.VolumeReadOnly}}
-	_, err := s.forkInDirectory("/bin/true", []string{"true"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{Setsid: true}})
-	if err = s.explainVolume(nil, err); !errors.Is(err, errCgroupRemoved) {
+	_, err = s.forkInDirectory("/bin/true", []string{"true"}, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{Setsid: true}})
+	if err = s.explainVolume(writer, err); !errors.Is(err, errCgroupRemoved) {
 		t.Errorf("the job fails with: %v", err)
 	}
 }

@@ -174,13 +174,14 @@ func (s *supervisor) placeContainer(ctx context.Context, c container.Container) 
 
 // checkContainerShare handles a cgroup that was removed while the engine was starting the container.
 // The engine may have recreated it without limits. The program has already started, so the job
-// continues with a warning, and watchMemory enforces its memory limit.
+// continues with a warning. watchMemory enforces its memory limit, and the engine still restricts it
+// to its own devices.
 func (s *supervisor) checkContainerShare(writer *spool.Writer) {
 	if !s.usage.inLease || proc.IsJobCgroup(s.process.Cgroup) {
 		return
 	}
 	s.usage.limited = false
-	const warning = "the job's share is not enforced, because its cgroup was removed while the container was starting"
+	const warning = "the job's share may not be enforced, because its cgroup was removed while the container was starting"
 	s.log.Warn(warning, "cgroup", s.process.Cgroup)
 	output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}
 	_, _ = io.WriteString(output, "rc: warning: "+warning+"; check the host with: systemctl status rcd-jobs\n") // never fails

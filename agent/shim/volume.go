@@ -95,7 +95,7 @@ func (s *supervisor) explainVolume(writer *spool.Writer, err error) error {
 	if !ok {
 		return err
 	}
-	if s.lostCgroup() { // the helper that mounts the volumes could not start
+	if s.lostCgroup() { // which also keeps the mount helper from starting
 		return hostError{errCgroupRemoved}
 	}
 	output := &earlyOutput{writer: writer, board: s.board, terminal: s.order.Spec.Stdio == model.StdioTTY}

@@ -41,7 +41,7 @@ func TestAContainerCountsForItsLease(t *testing.T) {
 			const flags = "--image localhost/load -d box:cpu"
 			large := h.fill("-d box:gpu0,box:gpu1", 80)
 			h.until("rc run --no-wait --select container -- true")
-			if out := h.run("rc run " + flags + " -- bash -c : 2>&1"); strings.Contains(out, "not enforced") {
+			if out := h.run("rc run " + flags + " -- bash -c : 2>&1"); strings.Contains(out, "may not be enforced") {
 				t.Errorf("a healthy job prints: %s", out)
 			}
 
@@ -64,10 +64,11 @@ func TestAContainerCountsForItsLease(t *testing.T) {
 			}
 			h.until(`[ $(find /sys/fs/cgroup/system.slice/rcd-jobs.service/leases -mindepth 1 -type d | wc -l) = 2 ]`)
 
-			// systemd can remove the empty cgroup while the engine starts the container.
+			// systemd can remove the empty cgroups while the engine starts the container.
 			h.run(`rm /usr/bin/` + engine.program + `; cat >/usr/bin/` + engine.program + ` <<'END'
 #!/bin/sh
-[ "$1" != start ] || rmdir /sys/fs/cgroup/system.slice/rcd-jobs.service/leases/*/rc-* 2>/dev/null
+leases=/sys/fs/cgroup/system.slice/rcd-jobs.service/leases
+[ "$1" != start ] || rmdir $leases/*/rc-* $leases/*/ 2>/dev/null
 exec /opt/engines/` + engine.program + ` "$@"
 END
 				chmod +x /usr/bin/` + engine.program)
@@ -75,7 +76,7 @@ END
 			if job := h.wait(unconfined); job.Code != "out_of_memory" || !strings.Contains(job.Message, "limit of 16 MiB") {
 				t.Errorf("without its cgroup, the job ended with %s: %s", job.Code, job.Message)
 			}
-			h.run("rc logs " + unconfined + " 2>&1 | grep 'share is not enforced'")
+			h.run("rc logs " + unconfined + " 2>&1 | grep 'may not be enforced'")
 		})
 	}
 }
