@@ -45,7 +45,8 @@ func limitsOf(t tier) limits {
 	case full:
 		return limits{test: 4 * time.Minute, run: 40 * time.Minute, niceRun: 15 * time.Minute}
 	}
-	return limits{test: 15 * time.Minute, run: time.Hour, niceRun: time.Hour}
+	// Without KVM, the tests of jepsen/internal/vm take more than an hour and a half.
+	return limits{test: 15 * time.Minute, run: 3 * time.Hour, niceRun: time.Hour}
 }
 
 // spread divides each run that only computes among up to cpus processes, because a process runs most of
