@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"rcd/agent/container"
 	"rcd/agent/proc"
 	"rcd/agent/spool"
 	"rcd/model"
@@ -74,6 +75,10 @@ func TestAJobThatNeedsItsCgroupDoesNotStartAfterItWasRemoved(t *testing.T) {
 	for name, need := range map[string]func(*supervisor){
 		"a share":        func(s *supervisor) { s.usage.inLease = true },
 		"closed devices": func(s *supervisor) { s.order.Spec.Closed = []proc.DeviceNode{{Major: 195, Minor: 1}} },
+		"a container with a share": func(s *supervisor) {
+			s.usage.inLease = true
+			s.order.Spec.Container = &container.Container{Engine: container.Engine{Program: "/bin/true"}}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &supervisor{dir: t.TempDir(), log: slog.New(slog.DiscardHandler), order: order{Spec: specOf("true")}}
