@@ -13,6 +13,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"rcd/internal/clock"
+	"rcd/internal/defect/slowdisk"
 )
 
 const (
@@ -100,6 +101,7 @@ func (d *disk) start(write func(path string) error) *diskWrite {
 	w := &diskWrite{began: time.Now(), done: make(chan struct{})}
 	d.running = w
 	go func() {
+		slowdisk.Wait(d.dir, 1)
 		w.err = d.access(func() error { return write(filepath.Join(d.dir, "disk-check")) })
 		d.mu.Lock()
 		defer d.mu.Unlock()

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"rcd/internal/defect/slowdisk"
 )
 
 // raftStore is the log store as raft uses it while it runs. If an access fails, raft panics (a term, a committed
@@ -61,6 +63,9 @@ func (s *raftStore) doNow(kind accessKind, op func() error) error {
 // finish repeats op until it succeeds or raft ends.
 func (s *raftStore) finish(kind accessKind, op func() error) error {
 	return s.disk.finish(s.ending, kind, func() error {
+		if kind == writeAccess {
+			slowdisk.Wait(s.disk.dir, 2) // bbolt syncs the data, and then its meta page
+		}
 		return s.disk.access(func() error { return withoutPanic(op) })
 	})
 }
