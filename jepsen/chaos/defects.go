@@ -118,7 +118,8 @@ func (l *load) until(done func() bool) {
 	}
 }
 
-// begin begins a fault and returns the function that ends it.
+// begin begins a fault and returns the function that ends it. If the fault has a limit for a write,
+// begin first waits for that write.
 func (l *load) begin(t *faults.Target, fault faults.Fault) (end func()) {
 	f := history.Fault{Name: fault.Name, Start: l.now()}
 	effect := fault.Begin(t)
@@ -127,6 +128,12 @@ func (l *load) begin(t *faults.Target, fault faults.Fault) (end func()) {
 	l.log("%6.1f s  %s %s", f.Start.Seconds(), f.Name, f.Target)
 	var i int // the history needs the fault also if the run fails before its end
 	l.record(func(h *history.History) { i, h.Faults = len(h.Faults), append(h.Faults, f) })
+	if effect.WriteLimit > 0 {
+		write := l.timeWrite(effect.WriteLimit)
+		if l.ctx.Err() == nil {
+			l.record(func(h *history.History) { h.Faults[i].WriteLimit, h.Faults[i].Write = effect.WriteLimit, write })
+		}
+	}
 	return func() {
 		l.record(func(h *history.History) { h.Faults[i].End = l.now() })
 		effect.Heal()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,7 +65,7 @@ func (o options) lacks(h *history.History) (texts []string) {
 	for _, n := range o.needs(h.ExercisedByKind()) {
 		texts = append(texts, n.String())
 	}
-	return append(texts, o.missedOverloads(h)...)
+	return slices.Concat(texts, o.missedOverloads(h), o.missedSlowdowns(h))
 }
 
 // continues reports whether another fault follows, when faults have been injected for elapsed. Only

@@ -156,7 +156,7 @@ func printWaits(h *history.History, log func(string, ...any)) {
 	log("")
 	log("longest wait of clients, each time the leader was lost:")
 	for _, r := range slices.Insert(rows, 0, waitRow{"at", "fault", "write", "read"}) {
-		log("%8s  %-16s %12s %12s", r.At, r.Fault, r.Write, r.Read)
+		log("%8s  %-30s %12s %12s", r.At, r.Fault, r.Write, r.Read)
 	}
 	log("")
 }

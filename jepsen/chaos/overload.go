@@ -26,12 +26,13 @@ func (o options) overloads() []faults.Fault {
 	return o.chosen(faults.FloodLeader, faults.StarveLeader, faults.KillInReplay)
 }
 
-// round returns each chosen fault once, in a random order. The overloads come last, because a short
-// run injects them anyway, and should spend its time on other faults.
+// round returns each chosen fault once, in a random order. The slowdowns and overloads come last,
+// because a short run should spend its time on other faults. It injects the overloads anyway, and
+// the slowdowns have their own test.
 func (o options) round(r *rand.Rand) []faults.Fault {
-	last := o.overloads()
+	last := slices.Concat(o.slowdowns(), o.overloads())
 	others := slices.DeleteFunc(slices.Clone(o.Faults), func(f faults.Fault) bool {
-		return slices.ContainsFunc(last, func(overload faults.Fault) bool { return overload.Name == f.Name })
+		return slices.ContainsFunc(last, func(late faults.Fault) bool { return late.Name == f.Name })
 	})
 	var round []faults.Fault
 	for _, i := range r.Perm(len(others)) {
@@ -73,7 +74,7 @@ func (o options) missedOverloads(h *history.History) (texts []string) {
 	return texts
 }
 
-// overloadRow is a row of the table of overloads, in the summary and in the report.
+// overloadRow is a row of the table of overloads and slowdowns, in the summary and in the report.
 type overloadRow struct {
 	waitRow
 	Evidence string
@@ -88,6 +89,9 @@ func overloadRows(h *history.History) (rows []overloadRow) {
 		if f.Missed {
 			row.Evidence = fmt.Sprintf("MISSED (%s)", f.Evidence)
 		}
+		if f.WriteLimit > 0 {
+			row.Evidence += fmt.Sprintf("; first write: %s (limit %v)", describeWait(f.Write, true), f.WriteLimit)
+		}
 		rows = append(rows, row)
 	}
 	return rows
@@ -99,9 +103,9 @@ func printOverloads(h *history.History, log func(string, ...any)) {
 	if rows == nil {
 		return
 	}
-	log("longest wait of clients during each overload:")
+	log("longest wait of clients during each overload or slowdown:")
 	for _, r := range slices.Insert(rows, 0, overloadRow{waitRow{"at", "fault", "write", "read"}, "evidence"}) {
-		log("%8s  %-16s %12s %12s  %s", r.At, r.Fault, r.Write, r.Read, r.Evidence)
+		log("%8s  %-30s %12s %12s  %s", r.At, r.Fault, r.Write, r.Read, r.Evidence)
 	}
 	log("")
 }

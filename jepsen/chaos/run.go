@@ -34,7 +34,7 @@ type options struct {
 	Rate        float64 // operations per second before the first fault below which the run is void, or 0
 	Faults      []faults.Fault
 	Evidence    string // directory for the Raft data of a cluster that does not recover, or ""
-	// Scenario replaces the random faults for a build with a defect, unless nil.
+	// Scenario replaces the random faults, such as for a build with a defect, unless nil.
 	Scenario *scenario
 	Log      func(format string, args ...any)
 }
@@ -89,8 +89,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	if disks != nil {
 		hostDisks["box"] = size
 	}
+	distant := o.Distant && o.Scenario == nil && o.Controllers > 1
 	c := e2e.Start(t, bin, e2e.Options{Controllers: o.Controllers, Devices: 2, Slots: 1, Disks: hostDisks, Racks: racks, Proxied: true, Data: prepare,
-		Distant: o.Distant && o.Scenario == nil && o.Controllers > 1})
+		Distant: distant})
 	t.Cleanup(func() { // before the processes end
 		for _, disk := range disks {
 			disk.Thaw()
@@ -152,6 +153,9 @@ func run(t *program, bin e2e.Binaries, o options) (h *history.History, err error
 	}()
 
 	target := &faults.Target{Cluster: c, T: t, Rand: rand.New(rand.NewPCG(o.Seed, 1)), Disks: disks}
+	if distant {
+		target.RoundTrip = e2e.DistantRoundTrip
+	}
 	if disks != nil {
 		target.SmallHost = c.Agent
 	}

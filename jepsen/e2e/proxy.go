@@ -46,6 +46,8 @@ type Condition struct {
 	Drop  bool
 	Delay time.Duration // of each part of the data
 	Rate  *Rate         // nil: no limit
+	// Latency is like Delay, but the next part does not wait for it, as on a long link.
+	Latency time.Duration
 }
 
 // link is one proxied connection.
@@ -205,6 +207,7 @@ func (p *Proxy) serve(near net.Conn) {
 			return
 		}
 	}
+	time.Sleep(3 * p.conditionNow(c, false).Latency) // TCP's handshake, and then the first data
 	far, err := net.DialTimeout("tcp", p.target, 3*time.Second)
 	if err != nil {
 		return
@@ -245,6 +248,7 @@ func (p *Proxy) copy(c *link, from, to net.Conn, back bool) {
 		p.sent = append(p.sent, sent)
 		p.mu.Unlock()
 	}
+	line := delayLine{to: to}
 	for {
 		n, err := from.Read(buffer)
 		if p.captures {
@@ -255,7 +259,7 @@ func (p *Proxy) copy(c *link, from, to net.Conn, back bool) {
 		now := p.conditionNow(c, back)
 		time.Sleep(p.transit(c, back, now, n))
 		if n > 0 && !now.Drop {
-			if _, err := to.Write(buffer[:n]); err != nil {
+			if err := line.write(buffer[:n], now.Latency); err != nil {
 				p.mu.Lock()
 				c.close()
 				p.mu.Unlock()
@@ -263,6 +267,7 @@ func (p *Proxy) copy(c *link, from, to net.Conn, back bool) {
 			}
 		}
 		if err != nil {
+			line.flush()
 			if now.Drop { // a FIN is dropped like other packets
 				return
 			}

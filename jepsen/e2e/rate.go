@@ -31,6 +31,9 @@ const (
 	distantDelay = 10 * time.Millisecond
 )
 
+// DistantRoundTrip is the round trip to the controller of Options.Distant.
+const DistantRoundTrip = 2 * distantDelay
+
 // moveAway puts a controller behind a slow link for the life of the cluster.
 func (c *Cluster) moveAway(far *Node) {
 	in := Condition{Delay: distantDelay, Rate: &Rate{BitsPerSecond: distantRate}}

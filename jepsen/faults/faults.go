@@ -30,6 +30,10 @@ type Target struct {
 	Disks map[string]*loopfs.FS
 	// SmallHost is the agent of a host whose disk can be filled, or nil.
 	SmallHost *e2e.Proc
+	// RoundTrip is the longest round trip between two controllers without a fault.
+	RoundTrip time.Duration
+	// Severe gives the Slowdowns their longest delays instead of random ones.
+	Severe bool
 
 	// HostCalls and FollowerCalls count how often a fault has dropped or delayed data of services: between a host and
 	// the leader, and between a follower and the leader.
@@ -49,6 +53,9 @@ type Effect struct {
 	Heal     func() // ends the fault; the cluster may need time to recover
 	// Prepared is how long the fault prepared before it killed the leader.
 	Prepared time.Duration
+	// WriteLimit, unless 0, is the time after the return of Begin within which a write must succeed,
+	// without a call of Heal.
+	WriteLimit time.Duration
 	// Evidence, unless nil, describes what the fault did, and reports whether it took effect. Call
 	// it after Heal.
 	Evidence func() (text string, ok bool)
@@ -75,7 +82,7 @@ var (
 
 // All are all faults. Those of disks need Target.Disks, and those of racks Options.Racks. Only a build with the
 // tag "defect" can have a wrong clock, or another boot ID after a loss of power.
-var All = []Fault{
+var All = slices.Concat([]Fault{
 	KillLeader,
 	{"kill-follower", func(t *Target) Effect { return t.Kill(t.Follower()) }},
 	StopLeader,
@@ -112,7 +119,7 @@ var All = []Fault{
 	FloodLeader,
 	StarveLeader,
 	KillInReplay,
-}
+}, Slowdowns)
 
 const fullHost = "disk-full-host"
 
@@ -413,6 +420,9 @@ func (f Fault) Possible(t *Target) bool {
 	}
 	if f.Name == KillInReplay.Name {
 		return len(t.Nodes) >= 3 // it writes while a follower is down
+	}
+	if slices.ContainsFunc(Slowdowns, func(s Fault) bool { return s.Name == f.Name }) {
+		return len(t.Nodes) >= 3 // a write must succeed without the leader
 	}
 	if f.Name == fullHost {
 		return t.SmallHost != nil

@@ -89,7 +89,11 @@ type Fault struct {
 	Drain    bool `json:"drain,omitempty"`
 	// Prepared is how long after Start the leader was killed.
 	Prepared time.Duration `json:"prepared,omitempty"`
-	// Evidence describes what an overload did. Missed: it did not take effect.
+	// WriteLimit, unless 0, is the time within which Write had to succeed. Write was sent once the
+	// fault was in place, or after the end of a stall.
+	WriteLimit time.Duration `json:"write_limit,omitempty"`
+	Write      Probe         `json:"write,omitzero"`
+	// Evidence describes what an overload or a slowdown did. Missed: it did not take effect.
 	Evidence string `json:"evidence,omitempty"`
 	Missed   bool   `json:"missed,omitempty"`
 }
@@ -356,6 +360,7 @@ var Checkers = []struct {
 	{"silent hosts", checkSilence},
 	{"holdoff", checkHoldoff},
 	{"outages", checkOutages},
+	{"progress during slowdowns", checkProgress},
 }
 
 // Check returns the violations of all laws.

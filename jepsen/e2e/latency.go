@@ -1,0 +1,41 @@
+package e2e
+
+import (
+	"bytes"
+	"net"
+	"time"
+)
+
+// delayLine writes one direction of a connection in order, each part after its Condition.Latency.
+type delayLine struct {
+	to   net.Conn
+	last chan struct{} // closed when the latest delayed part has been written; nil if there is none
+}
+
+// write returns at once if there is a latency. It then reports no error, but the other direction of
+// the connection fails, too.
+func (l *delayLine) write(data []byte, latency time.Duration) error {
+	if latency == 0 {
+		l.flush()
+		_, err := l.to.Write(data)
+		return err
+	}
+	data = bytes.Clone(data)
+	previous, done := l.last, make(chan struct{})
+	l.last = done
+	time.AfterFunc(latency, func() {
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
+		_, _ = l.to.Write(data)
+	})
+	return nil
+}
+
+// flush waits until all parts have been written.
+func (l *delayLine) flush() {
+	if l.last != nil {
+		<-l.last
+	}
+}
