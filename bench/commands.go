@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"rcd/bench/internal/elections"
 	"rcd/bench/internal/growth"
 	"rcd/bench/internal/links"
 	"rcd/bench/internal/overload"
@@ -27,6 +28,7 @@ const programsHelp = "directory with the programs rc and rcd to measure, instead
 // commands are the measurements that print a Markdown table. Each returns the exit code.
 var commands = map[string]func(args []string) int{
 	"peers": peersCommand, "growth": growthCommand, "overload": overloadCommand, "links": linksCommand, "mirror": mirrorCommand,
+	"elections": electionsCommand,
 }
 
 // newFlags returns the flags of a command, with -programs.
@@ -109,6 +111,28 @@ func overloadCommand(args []string) int {
 	return execute(flags, args, &o.Programs, func(ctx context.Context) error { return overload.Run(ctx, o, os.Stdout, os.Stderr) })
 }
 
+func electionsCommand(args []string) int {
+	var o elections.Options
+	flags := newFlags("elections", "Measure the time to the next write on slow disks, beside etcd if it is installed. It needs strace.", &o.Programs)
+	flags.Func("against", "compare with the rc and rcd in this `directory` instead", func(dir string) (err error) {
+		o.Against, err = filepath.Abs(dir)
+		return err
+	})
+	flags.Func("syncs", "`durations` to add to each disk sync, separated by commas (default 1ms,30ms,70ms,100ms,200ms; with -against, 0)",
+		func(text string) (err error) {
+			o.Syncs, err = elections.ParseSyncs(text)
+			return err
+		})
+	flags.Func("only", "measure only these `faults`, separated by commas: "+strings.Join(elections.Faults(), ", "), func(text string) error {
+		o.Faults = strings.Split(text, ",")
+		return elections.CheckFaults(o.Faults)
+	})
+	flags.Func("samples", "`number` of samples for each row and system (default 5; with -against, 21)", atLeastOne(&o.Samples))
+	flags.Func("parallel", "`number` of clusters with syncs above 1ms that may run concurrently (default 8)", atLeastOne(&o.Parallel))
+	flags.StringVar(&o.Logs, "logs", "", "`directory` in which to keep the logs of the servers")
+	return execute(flags, args, &o.Programs, func(ctx context.Context) error { return elections.Run(ctx, o, os.Stdout, os.Stderr) })
+}
+
 func linksCommand(args []string) int {
 	var o links.Options
 	flags := newFlags("links", "Measure --sync beside rc cp, between machines with equal links. It needs root and iproute2.", &o.Programs)
@@ -137,6 +161,17 @@ func atLeastASecond(into *time.Duration) func(string) error {
 			err = errors.New("it must be at least 1s")
 		}
 		return err
+	}
+}
+
+func atLeastOne(into *int) func(string) error {
+	return func(text string) error {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 {
+			return errors.New("it must be a whole number, at least 1")
+		}
+		*into = n
+		return nil
 	}
 }
 

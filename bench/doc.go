@@ -3,17 +3,18 @@
 //
 //	go run ./bench
 //
-// Five commands compare rc with Slurm and etcd, clusters of several sizes with each other, overloaded clusters
-// with idle ones, --sync with rc cp, and --mirror with --sync . --fetch:
+// Six commands compare rc with Slurm and etcd, clusters of several sizes with each other, overloaded clusters
+// with idle ones, elections on slow disks with etcd's, --sync with rc cp, and --mirror with --sync . --fetch:
 //
 //	go run ./bench peers
 //	go run ./bench growth
 //	go run ./bench overload
+//	go run ./bench elections
 //	go run ./bench links
 //	go run ./bench mirror
 //
 // No figure has a bound, because they depend on the machine. docs/performance.md explains
-// them. Start with main.go, and for the five commands with commands.go.
+// them. Start with main.go, and for the six commands with commands.go.
 // The times of failovers with many hosts are measured by jepsen/chaos.
 //
 // The tests of this package print further figures:

@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"rcd/bench/internal/fleet"
@@ -136,15 +134,7 @@ func (t *trial) keepLogs(c *cluster) error {
 		return nil
 	}
 	dir := filepath.Join(t.options.Logs, time.Now().Format("150405-")+strings.ReplaceAll(t.column, " ", "-"))
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	logs, err := filepath.Glob(c.Site().Path("data/*.log"))
-	for _, path := range append(logs, c.Site().Path("log")) {
-		text, readErr := os.ReadFile(path)
-		err = errors.Join(err, readErr, os.WriteFile(filepath.Join(dir, filepath.Base(path)), text, 0o600))
-	}
-	return err
+	return system.KeepLogs(c, dir)
 }
 
 func (c *cluster) close() (err error) {
@@ -154,30 +144,10 @@ func (c *cluster) close() (err error) {
 	return errors.Join(err, c.Close())
 }
 
-// kill ends a controller with SIGKILL, and waits until it has released its port and its directory.
-func (c *cluster) kill(ctx context.Context, member int) error {
-	if err := syscall.Kill(c.PID(member), syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
-		return err
-	}
-	return sandbox.Until(ctx, "the end of "+c.ID(member), func(context.Context) error {
-		if syscall.Kill(c.PID(member), 0) == nil {
-			return errors.New("it still exists")
-		}
-		return nil
-	})
-}
-
 // restartAll kills all controllers and starts them again. It does not wait until they are ready.
 func (c *cluster) restartAll(ctx context.Context) error {
-	for member := range system.Members {
-		if err := syscall.Kill(c.PID(member), syscall.SIGKILL); err != nil {
-			return err
-		}
-	}
-	for member := range system.Members {
-		if err := c.kill(ctx, member); err != nil {
-			return err
-		}
+	if err := system.KillAll(ctx, c); err != nil {
+		return err
 	}
 	for member := range system.Members {
 		if err := c.Restart(member); err != nil {

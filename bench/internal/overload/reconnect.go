@@ -144,7 +144,7 @@ func (t *trial) smallFailover(ctx context.Context) error {
 				writes = append(writes, report.MS(took))
 				return err
 			})
-			if err := errors.Join(err, c.kill(ctx, leader), c.Restart(leader)); err != nil {
+			if err := errors.Join(err, system.Kill(ctx, c, leader), c.Restart(leader)); err != nil {
 				return err
 			}
 			hosts = append(hosts, report.MS(r.took))

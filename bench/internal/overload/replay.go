@@ -126,7 +126,7 @@ func (t *trial) failoverDuringReplay(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := c.kill(ctx, replaying); err != nil {
+		if err := system.Kill(ctx, c, replaying); err != nil {
 			return err
 		}
 		for i := range t.sizes.changes {

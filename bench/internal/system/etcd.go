@@ -13,6 +13,8 @@ import (
 	"net/http"
 	"os/exec"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"rcd/internal/testing/sandbox"
 )
@@ -33,6 +35,7 @@ type Etcd struct {
 	site           *sandbox.Site
 	clients, peers []string // URLs
 	pids           [Members]int
+	syncDelay      time.Duration
 	rest, grpc     *http.Client
 	readers        *http.Client // has its own connection, so that writes do not queue behind large responses
 }
@@ -63,9 +66,15 @@ func StartEtcd(ctx context.Context) (*Etcd, error) {
 	return e, nil
 }
 
+// portsTried makes freeURLs continue after the last port that it tried. Otherwise, a new cluster
+// could take the ports of a member that is down, or that does not listen yet.
+var portsTried atomic.Int64
+
 // freeURLs returns unused ports below those of outgoing connections, so that they stay free while a member is down.
 func freeURLs(n int) (urls []string, err error) {
-	for port := 12_000; port < 13_000 && len(urls) < n; port++ {
+	const firstPort, ports = 12_000, 1000
+	for i := 0; i < ports && len(urls) < n; i++ {
+		port := firstPort + portsTried.Add(1)%ports
 		var l net.Listener
 		if l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
 			urls, err = append(urls, "http://"+l.Addr().String()), l.Close()
@@ -103,6 +112,9 @@ func (e *Etcd) Close() error {
 // PID implements Store.
 func (e *Etcd) PID(member int) int { return e.pids[member] }
 
+// DelaySyncs implements Store.
+func (e *Etcd) DelaySyncs(delay time.Duration) { e.syncDelay = delay }
+
 // Restart implements Store.
 func (e *Etcd) Restart(member int) error {
 	var all []string
@@ -110,10 +122,11 @@ func (e *Etcd) Restart(member int) error {
 		all = append(all, fmt.Sprintf("e%d=%s", i, url))
 	}
 	name := fmt.Sprint("e", member)
-	server, err := e.site.Start(e.site.Env, "etcd", "--name", name, "--data-dir", e.site.Path(name),
+	argv := withSlowSyncs(e.syncDelay, "etcd", "--name", name, "--data-dir", e.site.Path(name),
 		"--listen-client-urls", e.clients[member], "--advertise-client-urls", e.clients[member],
 		"--listen-peer-urls", e.peers[member], "--initial-advertise-peer-urls", e.peers[member],
 		"--initial-cluster", strings.Join(all, ","))
+	server, err := e.site.Start(e.site.Env, argv...)
 	if err == nil {
 		e.pids[member] = server.Pid
 	}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"rcd/bench/internal/fleet"
 	"rcd/client"
@@ -41,6 +42,7 @@ type RC struct {
 	token       string
 	controllers []process
 	http        *http.Client
+	syncDelay   time.Duration
 }
 
 // process is a process in the output of rcd dev.
@@ -265,10 +267,13 @@ func (r *RC) Get(ctx context.Context, member int, token, path string, body io.Wr
 	return err
 }
 
+// DelaySyncs implements Store.
+func (r *RC) DelaySyncs(delay time.Duration) { r.syncDelay = delay }
+
 // Restart implements Store.
 func (r *RC) Restart(member int) error {
 	c := &r.controllers[member]
-	server, err := r.site.Start(environ(c.Env), c.Argv...)
+	server, err := r.site.Start(environ(c.Env), withSlowSyncs(r.syncDelay, c.Argv...)...)
 	if err == nil {
 		c.PID = server.Pid
 	}

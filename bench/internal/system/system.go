@@ -3,10 +3,12 @@ package system
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -66,8 +68,23 @@ type Store interface {
 	PID(member int) int
 	// Restart starts a member that was killed.
 	Restart(member int) error
+	// DelaySyncs lengthens each disk sync of a member, from its next restart on. See CheckStrace.
+	DelaySyncs(delay time.Duration)
 	// Write sends one write to a member, without retries, and returns nil if it was accepted. It can be called concurrently.
 	Write(ctx context.Context, member int) error
+}
+
+// KeepLogs copies the logs of a system's servers to a directory, which it creates.
+func KeepLogs(s System, dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	logs, err := filepath.Glob(s.Site().Path("data/*.log"))
+	for _, path := range append(logs, s.Site().Path("log")) {
+		text, readErr := os.ReadFile(path)
+		err = errors.Join(err, readErr, os.WriteFile(filepath.Join(dir, filepath.Base(path)), text, 0o600))
+	}
+	return err
 }
 
 // newHTTP returns a client that keeps a connection for each concurrent request.
