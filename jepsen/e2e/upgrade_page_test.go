@@ -37,6 +37,9 @@ const lastOfLevel7 = "6a4482d3ffdb5dfc9815548a7a7c653978c8d8c5"
 // lastOfLevel8 is the last released commit below feature level 9.
 const lastOfLevel8 = "f9aad4d800323a5d49ae03a745a8122aa9ee4f15"
 
+// lastOfLevel9 is the last released commit below feature level 10.
+const lastOfLevel9 = "416bb32e19079a7ac7c2bb60cb6fcbb92cf1ff78"
+
 // upgrade is a cluster of one of these commits, whose operator follows docs/operate/maintenance.md.
 type upgrade struct {
 	*versions
@@ -109,7 +112,7 @@ func TestAClusterWithWorkIsUpgradedAsTheManualSays(t *testing.T) {
 		u.sameTables("at the end")
 		u.checkNoCrash()
 		u.returnByBackup(backup)
-	}, lastWithoutResults, lastWithoutServing, lastWithoutSetup, lastOfLevel6, lastOfLevel7, lastOfLevel8)
+	}, lastWithoutResults, lastWithoutServing, lastWithoutSetup, lastOfLevel6, lastOfLevel7, lastOfLevel8, lastOfLevel9)
 }
 
 func startUpgrade(t *testing.T, old Binaries) *upgrade {

@@ -1,5 +1,5 @@
 // Package stored checks that the current binaries can open data written by earlier versions: the
-// data directories of three controllers and an agent, a backup, and a saved login.
+// data directories of three controllers and an agent, a backup, and a user's home directory.
 //
 // testdata contains an archive for each commit in scripts/released and scripts/compat-base. Each
 // archive holds the files that version wrote, and shown.json records what it reported about them.
@@ -18,5 +18,7 @@
 // the groups, hard limits, served results and journal of level 5, and project_test.go the environments
 // and records of fetches of level 6. For level 7, sign_in_test.go adds issuers, people and their saved
 // logins, and mirror_test.go a project's .rc directory. For level 8, volume_test.go adds volumes and
-// their records, and mirror_test.go the second format of .rc/mirror.
+// their records, and mirror_test.go the second format of .rc/mirror. For level 9, checkout_test.go
+// adds the volume records and fetch records on the user's machine. relocate_test.go adapts all
+// records to the path at which a test has unpacked them.
 package stored

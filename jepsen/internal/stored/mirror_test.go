@@ -60,14 +60,20 @@ func (s *site) commandIn(p mirrorProject, program string, args ...string) *exec.
 // inProject runs such a command, which must succeed, and returns its stdout.
 func (s *site) inProject(p mirrorProject, program string, args ...string) string {
 	s.t.Helper()
-	cmd := s.commandIn(p, program, args...)
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
+	out, _ := s.outputOf(s.commandIn(p, program, args...))
+	return out
+}
+
+// outputOf runs a command that must succeed, and returns its stdout and stderr.
+func (s *site) outputOf(cmd *exec.Cmd) (stdout, stderr string) {
+	s.t.Helper()
+	var messages strings.Builder
+	cmd.Stderr = &messages
 	out, err := cmd.Output()
 	if err != nil {
-		s.t.Fatalf("%s %q: %v\n%s%s", program, args, err, out, &stderr)
+		s.t.Fatalf("%q: %v\n%s%s", cmd.Args, err, out, &messages)
 	}
-	return string(out)
+	return string(out), messages.String()
 }
 
 // initProject runs rc init and commits the project's files.

@@ -1,7 +1,6 @@
 package stored
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"io/fs"
 	"os"
@@ -72,7 +71,6 @@ func (o *opened) useProjects() {
 	}
 	for _, p := range o.old.Projects {
 		o.expectEnd(p.Queued, "succeeded", p.output(p.Builder))
-		o.moveRecords(p.path("."), ".")
 		o.write(p.path("notes"), "edited\n")
 		o.ann("fetch", p.Queued)
 		o.expectFile(p.path("plot"), p.Queued+"\n")
@@ -102,26 +100,5 @@ func (o *opened) makeRemovable() {
 			}
 			return os.Chmod(path, 0o700)
 		}))
-	}
-}
-
-// moveRecords points rc's records to the present path of a project, because only root could unpack it
-// at the old one. It repeats how 0.6.0 names a record of fetches, so a change of that fails the test.
-// fetched lists the project's directories that have such a record.
-func (o *opened) moveRecords(root string, fetched ...string) {
-	old := filepath.Join(storedDir, root)
-	current, err := filepath.EvalSymlinks(o.path(root))
-	must(o.t, err)
-	cache := filepath.Join(loginDir, ".cache", "rc")
-	fetches := func(dir string) string {
-		return o.path(cache, "fetched", fmt.Sprintf("%.16x", sha256.Sum256([]byte(dir+"/"))))
-	}
-	for _, dir := range fetched {
-		must(o.t, os.Rename(fetches(filepath.Join(old, dir)), fetches(filepath.Join(current, dir))))
-	}
-	for _, f := range readFiles(o.t, o.dir, filepath.Join(cache, "origins")) {
-		if f.mode.IsRegular() {
-			o.write(f.name, strings.ReplaceAll(string(f.data), old, current))
-		}
 	}
 }

@@ -51,6 +51,7 @@ type shown struct {
 	Issuers    []issuer     `json:"issuers,omitempty"`    // from feature level 7 on
 	Mirrors    []mirrored   `json:"mirrors,omitempty"`    // from feature level 7 on
 	Volumes    *volumes     `json:"volumes,omitempty"`    // from feature level 8 on
+	Checkout   *checkout    `json:"checkout,omitempty"`   // from feature level 9 on
 }
 
 type exchange struct {

@@ -246,6 +246,7 @@ func (o *opened) expectEnd(id, state, output string) wire.Job {
 // and files.
 func (o *opened) testAgent() {
 	o.checkFence()
+	o.relocate()
 	for _, id := range controllers { // so that only the agent has the output
 		must(o.t, os.Rename(o.path(id, "output"), o.path(id+"-output")))
 	}
@@ -288,6 +289,7 @@ func (o *opened) testAgent() {
 	o.useProjects()
 	o.useMirrors()
 	o.useVolumes()
+	o.useFetchRecords()
 	o.runNewJob("box:gpu0")
 	defer func() {
 		if log := o.log(agentDir); strings.Contains(log, "level=ERROR") {

@@ -1,15 +1,13 @@
 package stored
 
 import (
-	"crypto/sha256"
-	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"rcd/agent"
 	"rcd/fsm/command"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -26,11 +24,36 @@ const volumeProject = mirrorProject("volumes")
 
 // volumes describes the volumes of volumeProject, which exist from feature level 8 on.
 type volumes struct {
-	List    string            `json:"list"`    // output of rc volume list
-	Dirs    map[string]string `json:"dirs"`    // by mount point, relative to the site's directory
-	Trained string            `json:"trained"` // has written to both output volumes, and is fetched
-	Queued  string            `json:"queued"`  // is in the snapshot
-	Member  string            `json:"member"`  // of a queued array that is only in the log
+	List    string `json:"list"` // output of rc volume list
+	Dirs    mounts `json:"dirs"`
+	Trained string `json:"trained"` // has written to both output volumes, and is fetched
+	Queued  string `json:"queued"`  // is in the snapshot
+	Member  string `json:"member"`  // of a queued array that is only in the log
+}
+
+// mounts maps the mount points of a project to directories, relative to the site's directory.
+type mounts map[string]string
+
+// onHost returns where the host stores a path of the project.
+func (m mounts) onHost(name string) string {
+	mountPoint, rest, _ := strings.Cut(name, "/")
+	return filepath.Join(m[mountPoint], rest)
+}
+
+// mountsOf waits until a job of ann has succeeded, and returns its volumes.
+func (s *site) mountsOf(id string) mounts {
+	m := mounts{}
+	for _, v := range s.waitForVolumes(id) {
+		m[v.Path] = v.Dir
+	}
+	return m
+}
+
+// waitForVolumes uses ann's token, because only the owner sees a job's volumes.
+func (s *site) waitForVolumes(id string) model.Volumes {
+	defer func(admin string) { s.token = admin }(s.token)
+	s.token = s.annsToken()
+	return s.waitJob(id, "succeeded").Volumes
 }
 
 // volumeScript fails unless data is read-only, and resumes from the step in out.
@@ -67,13 +90,9 @@ func (w *writer) leaveVolumes() {
 	for _, args := range [][]string{{"data", "--ro"}, {"out", "--outputs"}, {"plots", "--outputs", "--dir", existingVolume}} {
 		w.inProject(p, w.bin.RC, slices.Concat([]string{"volume", "add", "--on", agentDir}, args)...)
 	}
-	v := &volumes{Dirs: map[string]string{}}
+	v := &volumes{}
 	v.Trained = w.submitWithVolumes("-d", "box:gpu0", "--", "sh", "train.sh")
-	w.token = w.annsToken() // only the owner sees a job's volumes
-	for _, volume := range w.waitJob(v.Trained, "succeeded").Volumes {
-		v.Dirs[volume.Path] = volume.Dir
-	}
-	w.token = w.AdminToken
+	v.Dirs = w.mountsOf(v.Trained)
 	w.inProject(p, w.bin.RC, "fetch", v.Trained)
 	w.expectFile(p.path("out/step"), "1\n")
 	w.expectFile(p.path("plots/loss"), "samples 1\n")
@@ -92,20 +111,6 @@ func (w *writer) leaveVolumeArray() {
 	w.Volumes.Member = jobs[slices.IndexFunc(jobs, func(j wire.Job) bool { return j.Array == array })].ID
 }
 
-// moveVolumes points the host's and rc's records to the present paths of the volumes. It repeats how
-// 0.8.0 names a host record, so a change of that fails the test.
-func (o *opened) moveVolumes() {
-	home, err := filepath.EvalSymlinks(o.dir)
-	must(o.t, err)
-	for _, dir := range o.old.Volumes.Dirs {
-		record := func(home string) string {
-			return o.path(volumeRecords, fmt.Sprintf("%.16x.json", sha256.Sum256([]byte("ann\x00"+filepath.Join(home, dir)))))
-		}
-		must(o.t, os.Rename(record(storedDir), record(home)))
-	}
-	o.moveRecords(volumeProject.path("."), "out", "plots")
-}
-
 // useVolumes requires that rc finds the volumes in .rc.yaml, and that the stored records still decide
 // which files it may download, replace and delete. None of this needs a mount.
 func (o *opened) useVolumes() {
@@ -116,13 +121,12 @@ func (o *opened) useVolumes() {
 	if v == nil || len(v.Dirs) != 3 {
 		o.t.Fatalf("the archive has the volumes %+v, want 3", v)
 	}
-	o.moveVolumes()
 	// The queued array may have added a file.
 	compare(o.t, "rc volume list", strings.ReplaceAll(v.List, storedDir+"/", o.dir+"/"), o.inProject(p, o.bin.RC, "volume", "list", "-o", "json"), "files", "bytes")
 
 	o.write(p.path("out/edited"), "mine\n")
 	for name, text := range map[string]string{"out/uploaded": "newer\n", "out/edited": "newer\n", "plots/loss": "newer\n"} {
-		o.write(v.onHost(name), text)
+		o.write(v.Dirs.onHost(name), text)
 	}
 	o.inProject(p, o.bin.RC, "fetch", v.Trained)
 	for name, want := range map[string]string{"out/uploaded": "newer\n", "out/edited": "mine\n", "out/edited.volume": "newer\n", "plots/loss": "newer\n"} {
@@ -130,17 +134,11 @@ func (o *opened) useVolumes() {
 	}
 
 	o.inProject(p, o.bin.RC, "volume", "clear", "out/uploaded", "--yes")
-	o.expectDeleted(v.onHost("out/uploaded"))
+	o.expectDeleted(v.Dirs.onHost("out/uploaded"))
 	if out, err := o.commandIn(p, o.bin.RC, "volume", "clear", "plots/earlier", "--yes").CombinedOutput(); err == nil {
 		o.t.Errorf("rc clears a volume that was added with --dir:\n%s", out)
 	}
-	o.expectFile(v.onHost("plots/earlier"), "not from rc\n")
-}
-
-// onHost returns where the host stores a path of the project.
-func (v *volumes) onHost(name string) string {
-	mountPoint, rest, _ := strings.Cut(name, "/")
-	return filepath.Join(v.Dirs[mountPoint], rest)
+	o.expectFile(v.Dirs.onHost("plots/earlier"), "not from rc\n")
 }
 
 // runWithVolumes requires that queued and new jobs mount the stored volumes. It can skip the test,
@@ -155,10 +153,11 @@ func (o *opened) runWithVolumes() {
 	}
 	o.expectEnd(v.Queued, "succeeded", "samples\n")
 	member := o.waitJob(v.Member, "succeeded")
-	o.expectFile(v.onHost("out/"+member.Array+"/"+member.ID+"/score"), "4\n")
+	o.expectFile(v.Dirs.onHost("out/"+member.Array+"/"+member.ID+"/score"), "4\n")
 
 	o.inProject(p, o.bin.RC, "run", "-d", "box:gpu0", "--", "sh", "train.sh")
-	o.expectFile(v.onHost("out/step"), "2\n")
+	o.expectFile(v.Dirs.onHost("out/step"), "2\n")
 	o.expectFile(p.path("out/step"), "2\n")
 	o.expectFile(p.path("plots/loss"), "samples 2\n")
+	o.useVolumeState()
 }

@@ -26,6 +26,8 @@ const boxDevices = `{name: gpu0, kind: simulated, max_runtime: 48h, labels: {vra
   {name: gpu1, kind: simulated, labels: {vram: 80G}}, {name: gpu2, kind: simulated, labels: {vram: 40G}},
   {name: gpu3, kind: simulated}, {name: gpu4, kind: simulated}`
 
+const spareDevices = "[{name: gpu0, kind: simulated, labels: {vram: 80G}}, {name: gpu1, kind: simulated}]"
+
 // storedDir is where the programs of a commit have written their files.
 const storedDir = "/srv"
 
@@ -54,6 +56,7 @@ func writeArchive(t *testing.T, commit, programs string) {
 	w.leaveProject("snapshot")
 	w.leaveMirror("snapshot", smallFormat)
 	w.leaveVolumes()
+	w.leaveCheckout()
 	w.leaveIssuer(provider, "snapshot")
 	w.admin("drain", "spare", "--reason", "new fans", "--deadline", "1h", "--detach")
 	// A controller writes a snapshot after 8,192 entries. Those that join afterwards have no earlier ones.
@@ -91,6 +94,9 @@ func writeArchive(t *testing.T, commit, programs string) {
 	}
 	if w.Volumes != nil {
 		files = append(files, readFiles(t, w.dir, managedVolumes, volumeRecords, existingVolume)...)
+	}
+	if w.Checkout != nil {
+		files = append(files, readFiles(t, w.dir, sharedVolume)...)
 	}
 	w.showWebhooks()
 
@@ -139,7 +145,7 @@ func (w *writer) found() {
 	}
 	w.Devices = "[" + devices + "]"
 	w.addHost(agentDir, w.Devices)
-	w.addHost("spare", "[{name: gpu0, kind: simulated, labels: {vram: 80G}}, {name: gpu1, kind: simulated}]")
+	w.addHost("spare", spareDevices)
 	must(w.t, os.Mkdir(w.path(loginDir), 0o700))
 	w.ann("login", w.createToken("client", "ann").JoinCode, "--name", "lab")
 }

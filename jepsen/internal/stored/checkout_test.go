@@ -1,0 +1,192 @@
+package stored
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"rcd/fsm/command"
+)
+
+// checkoutProject is a repository in ann's home, with the records that rc keeps on her machine from
+// feature level 9 on. Each volume depends on other records:
+//
+//   - data is read-only, and its copy on the host spare has missed a sync.
+//   - notes is read-only, and ann has turned off the warning about its local changes.
+//   - out is an output volume that has moved from spare to box. It contains outputFiles.
+//   - logs is a shared entry for the directory sharedVolume, which ann has confirmed.
+const checkoutProject = mirrorProject("checkout")
+
+// sharedVolume is in the home of the jobs' account.
+const sharedVolume = "nfs-logs"
+
+// checkout describes checkoutProject.
+type checkout struct {
+	Dirs  mounts               `json:"dirs"`
+	Job   string               `json:"job"`   // has written to out and logs, and is fetched
+	Times map[string]time.Time `json:"times"` // of the files on both sides, because archives have no times
+}
+
+// outputFiles are named after what happens to them, before or after the upgrade.
+const outputFiles = "updated edited conflict removed deleted named cleared original"
+
+// outputScript also writes a file that counts as a backup once it is fetched by name, and one that
+// is too large for an automatic fetch.
+const outputScript = `set -e
+for name in ` + outputFiles + `; do echo first > out/$name; done
+/usr/bin/head -c 1100000 /dev/zero > out/backup
+/usr/bin/head -c 11000000 /dev/zero > out/large
+echo started > logs/run
+`
+
+// leaveCheckout adds checkoutProject. The host "spare" must accept jobs.
+func (w *writer) leaveCheckout() {
+	if !w.supports(command.LevelAuditedActions) { // the same release added the records
+		return
+	}
+	p := checkoutProject
+	rc := func(args string) { w.inProject(p, w.bin.RC, strings.Fields(args)...) }
+	w.write(p.path("train.sh"), outputScript)
+	w.write(p.path(".gitignore"), "data/\nnotes/\nout/\nlogs/\n")
+	for _, name := range []string{"data/input", "notes/edited", "notes/obsolete", "notes/unchanged"} {
+		w.write(p.path(name), "first\n")
+	}
+	must(w.t, os.Mkdir(w.path(sharedVolume), 0o700))
+	w.initProject(p)
+	rc("volume add out --outputs --on spare")
+	rc("volume move box out --yes")
+	rc("volume add data --ro --on box,spare")
+	rc("volume add notes --ro --on box")
+	rc("volume sync notes --ignore-changes")
+	rc("volume add logs --outputs --shared --on box --dir " + sharedVolume)
+
+	c := &checkout{Times: map[string]time.Time{}}
+	c.Job = strings.TrimSpace(w.inProject(p, w.bin.RC, "run", "--detach", "--no-mirror", "-d", "box:gpu0", "--", "sh", "train.sh"))
+	c.Dirs = w.mountsOf(c.Job)
+	w.write(p.path("out/conflict"), "mine\n")
+	w.write(p.path("out/original"), "first\n")
+	rc("wait --fetch " + c.Job)
+	rc("fetch " + c.Job + " out/named out/backup")
+	rc("volume clear out/cleared --yes")
+	w.expectFile(p.path("out/conflict.volume"), "first\n")
+	w.missSync()
+
+	for mountPoint, dir := range c.Dirs {
+		for _, f := range readFiles(w.t, w.dir, p.path(mountPoint), dir) {
+			info, err := os.Stat(w.path(f.name))
+			must(w.t, err)
+			c.Times[f.name] = info.ModTime()
+		}
+	}
+	w.Checkout = c
+}
+
+// missSync syncs data while the host spare is down. rc waits for that host for about five minutes.
+func (w *writer) missSync() {
+	w.stop("spare", syscall.SIGTERM)
+	w.write(checkoutProject.path("data/added"), "first\n")
+	out, _ := w.commandIn(checkoutProject, w.bin.RC, "volume", "sync", "data", "--yes").CombinedOutput()
+	if !strings.Contains(string(out), "could not reach spare") {
+		w.t.Fatalf("the sync has not missed spare:\n%s", out)
+	}
+	w.startAgent("spare", spareDevices)
+	w.waitJob(w.submit("run", "-d", "spare:gpu0", "--", "sh", "-c", ":"), "succeeded")
+}
+
+// useFetchRecords requires that the stored records decide what an automatic fetch does with each file.
+func (o *opened) useFetchRecords() {
+	if o.oldLevel() < command.LevelAuditedActions {
+		return
+	}
+	p, c := checkoutProject, o.old.Checkout
+	if c == nil || len(c.Dirs) != 4 {
+		o.t.Fatalf("the archive has the checkout %+v, want one with 4 volumes", c)
+	}
+	for _, name := range []string{"updated", "edited", "conflict", "backup"} {
+		o.write(c.Dirs.onHost("out/"+name), "second\n")
+	}
+	for _, name := range []string{"deleted", "named", "original"} {
+		must(o.t, os.Remove(o.path(c.Dirs.onHost("out/"+name))))
+	}
+	o.write(p.path("out/edited"), "mine\n")
+	must(o.t, os.Remove(o.path(p.path("out/removed"))))
+	must(o.t, os.RemoveAll(o.path(p.path("logs"))))
+
+	fetch := o.commandIn(p, o.bin.RC, "wait", "--fetch", c.Job)
+	fetch.Dir = o.dir // only the job's origin leads to the project
+	_, messages := o.outputOf(fetch)
+
+	want := map[string]string{
+		"updated": "second\n",
+		"edited":  "mine\n", "edited.volume": "second\n",
+		"conflict": "mine\n", "conflict.volume": "second\n",
+		"named": "first\n", "cleared": "first\n", "original": "first\n",
+		"backup": strings.Repeat("\x00", 1_100_000),
+	}
+	for _, f := range readFiles(o.t, o.path(p.path("out")), ".")[1:] {
+		if text, wanted := want[f.name]; !wanted {
+			o.t.Errorf("out/%s exists after the fetch", f.name)
+		} else if string(f.data) != text {
+			o.t.Errorf("out/%s contains %.20q after the fetch, want %.20q", f.name, f.data, text)
+		}
+		delete(want, f.name)
+	}
+	for name := range want {
+		o.t.Errorf("out/%s is missing after the fetch", name)
+	}
+	if trashed, err := filepath.Glob(o.path(p.path(".rc/trash/*/out/*"))); len(trashed) != 1 || filepath.Base(trashed[0]) != "deleted" {
+		o.t.Errorf("the trash contains %q, want only out/deleted: %v", trashed, err)
+	}
+	if strings.Contains(messages, "out/large") {
+		o.t.Errorf("the fetch reports a large file again:\n%s", messages)
+	}
+	if !strings.Contains(messages, "you deleted the local files") {
+		o.t.Errorf("the fetch does not report that jobs still see the files in logs:\n%s", messages)
+	}
+}
+
+// useVolumeState requires that new jobs get the checkout's volumes at their last locations, and that
+// the stored manifests decide what counts as a change.
+func (o *opened) useVolumeState() {
+	p, c := checkoutProject, o.old.Checkout
+	if c == nil {
+		return
+	}
+	submit := func() (id, messages string) {
+		id, messages = o.outputOf(o.commandIn(p, o.bin.RC, "run", "--detach", "--no-mirror", "-d", "box:gpu0", "--", "sh", "-c", "read a < data/added; read b < out/updated; echo $a $b"))
+		return strings.TrimSpace(id), messages
+	}
+	o.write(p.path("notes/edited"), "second\n")
+	id, messages := submit()
+	if strings.Contains(messages, "rc volume") {
+		o.t.Errorf("rc warns about the stored volumes:\n%s", messages)
+	}
+	o.expectEnd(id, "succeeded", "first second\n")
+	volumes := o.waitForVolumes(id)
+	if len(volumes) != len(c.Dirs) {
+		o.t.Errorf("%s has the volumes %v, want %v", id, volumes, c.Dirs)
+	}
+	for _, v := range volumes {
+		if v.Dir != c.Dirs[v.Path] || !slices.Equal(v.Hosts, []string{agentDir}) {
+			o.t.Errorf("%s has the volume %+v, want %s on %s only", id, v, c.Dirs[v.Path], agentDir)
+		}
+	}
+
+	o.write(p.path("data/input"), "second\n")
+	id, messages = submit()
+	if !strings.Contains(messages, `"data/input"`) {
+		o.t.Errorf("rc does not warn about the changed data/input:\n%s", messages)
+	}
+	o.waitJob(id, "succeeded")
+
+	// Only the host's manifest tells uploaded files from others. The project's new path requires --force.
+	o.write(c.Dirs.onHost("notes/foreign"), "not from rc\n")
+	must(o.t, os.Remove(o.path(p.path("notes/obsolete"))))
+	o.inProject(p, o.bin.RC, "volume", "sync", "notes", "--force", "--yes")
+	o.expectDeleted(c.Dirs.onHost("notes/obsolete"))
+	o.expectFile(c.Dirs.onHost("notes/edited"), "second\n")
+	o.expectFile(c.Dirs.onHost("notes/foreign"), "not from rc\n")
+}

@@ -1,0 +1,129 @@
+package stored
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// Only root could unpack an archive at storedDir, so this file adapts the records to the test's
+// directory. It repeats how the releases name and encode them, and shares no code with rc. The
+// result is what the old programs would have written there.
+
+var (
+	cacheDir       = filepath.Join(loginDir, ".cache", "rc")
+	volumeStateDir = filepath.Join(loginDir, ".local", "state", "rc", "volumes")
+)
+
+// recordName returns the file name that the releases derive from a key.
+func recordName(key ...string) string {
+	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(key, "\x00"))))
+}
+
+// relocate must precede the first rc command of ann, which may migrate her records. It omits the
+// mirrored projects, whose .rc directories must suffice.
+func (o *opened) relocate() {
+	for _, p := range o.old.Projects {
+		o.relocateProject(p.path("."))
+	}
+	if v := o.old.Volumes; v != nil {
+		o.relocateProject(volumeProject.path("."))
+		o.relocateHostRecords(v.Dirs)
+	}
+	if c := o.old.Checkout; c != nil {
+		o.relocateProject(checkoutProject.path("."))
+		o.relocateHostRecords(c.Dirs)
+		o.relocateVolumeState(c)
+		for name, modified := range c.Times {
+			must(o.t, os.Chtimes(o.path(name), time.Time{}, modified))
+		}
+	}
+}
+
+// paths returns the stored and the present absolute path of a name in the archive.
+func (o *opened) paths(name string) (old, current string) {
+	dir, err := filepath.EvalSymlinks(o.dir)
+	must(o.t, err)
+	return filepath.Join(storedDir, name), filepath.Join(dir, name)
+}
+
+func (o *opened) relocateHostRecords(dirs mounts) {
+	for _, dir := range dirs {
+		old, current := o.paths(dir)
+		must(o.t, os.Rename(o.path(volumeRecords, recordName("ann", old)+".json"), o.path(volumeRecords, recordName("ann", current)+".json")))
+	}
+}
+
+// relocateProject adapts the fetch records of a project's directories, and the origins of its jobs.
+func (o *opened) relocateProject(root string) {
+	moved := 0
+	for _, f := range readFiles(o.t, o.dir, root) {
+		if !f.mode.IsDir() {
+			continue
+		}
+		old, current := o.paths(f.name)
+		for _, kind := range []string{"", "mentioned ", "contents "} {
+			from := filepath.Join(cacheDir, "fetched", recordName(kind+old+"/"))
+			text, err := os.ReadFile(o.path(from))
+			if os.IsNotExist(err) {
+				continue
+			}
+			must(o.t, err)
+			must(o.t, os.Remove(o.path(from)))
+			o.write(filepath.Join(cacheDir, "fetched", recordName(kind+current+"/")), o.withPresentInodes(string(text)))
+			moved++
+		}
+	}
+	if moved == 0 {
+		o.t.Fatalf("the archive has no fetch records for %s in %s", root, cacheDir)
+	}
+	old, current := o.paths(root)
+	for _, f := range readFiles(o.t, o.dir, filepath.Join(cacheDir, "origins")) {
+		if f.mode.IsRegular() {
+			o.write(f.name, strings.ReplaceAll(string(f.data), old, current))
+		}
+	}
+}
+
+// volumeInode matches how a fetch record identifies the directory of a volume.
+var volumeInode = regexp.MustCompile(`("dir":"([^"]+)","host":"[^"]+","inode":)\d+`)
+
+func (o *opened) withPresentInodes(records string) string {
+	return volumeInode.ReplaceAllStringFunc(records, func(source string) string {
+		parts := volumeInode.FindStringSubmatch(source)
+		info, err := os.Stat(o.path(parts[2]))
+		must(o.t, err)
+		return fmt.Sprint(parts[1], info.Sys().(*syscall.Stat_t).Ino)
+	})
+}
+
+// relocateVolumeState adapts the records of all checkouts, and the choice to ignore the changes in notes.
+func (o *opened) relocateVolumeState(c *checkout) {
+	machines, err := fs.Glob(os.DirFS(o.dir), filepath.Join(volumeStateDir, "*", "machine"))
+	if err != nil || len(machines) != 1 {
+		o.t.Fatalf("the archive has the machine IDs %q, want one: %v", machines, err)
+	}
+	store := filepath.Dir(machines[0])
+	for _, f := range readFiles(o.t, o.dir, store) {
+		if filepath.Ext(f.name) != ".checkout" {
+			continue
+		}
+		record := decode[struct{ Dir, ID string }](o.t, string(f.data))
+		old, current := o.paths(strings.TrimPrefix(record.Dir, storedDir))
+		must(o.t, os.Remove(o.path(f.name)))
+		o.write(filepath.Join(store, recordName(current, record.ID)+".checkout"), strings.ReplaceAll(string(f.data), old, current))
+	}
+
+	machine := decode[string](o.t, string(readFiles(o.t, o.dir, machines[0])[0].data))
+	ignored := func(local string) string {
+		return o.path(store, recordName(c.Dirs["notes"], recordName(machine, local))+".ignored")
+	}
+	old, current := o.paths(checkoutProject.path("notes"))
+	must(o.t, os.Rename(ignored(old), ignored(current)))
+}
