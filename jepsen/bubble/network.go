@@ -23,7 +23,8 @@ type Network struct {
 	isolated  map[string]bool
 	killed    map[string]bool
 	cut       map[[2]string]bool
-	slow      map[string]*uplink // by host
+	slow      map[string]*uplink       // by host
+	distant   map[string]time.Duration // round trip by host
 	conns     map[*conn]struct{}
 }
 
@@ -32,6 +33,7 @@ func NewNetwork() *Network {
 	return &Network{
 		listeners: map[string]*listener{}, isolated: map[string]bool{},
 		killed: map[string]bool{}, cut: map[[2]string]bool{}, slow: map[string]*uplink{}, conns: map[*conn]struct{}{},
+		distant: map[string]time.Duration{},
 	}
 }
 
@@ -57,8 +59,9 @@ func (n *Network) dial(ctx context.Context, from, addr string) (net.Conn, error)
 	fail := func(err error) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "mem", Addr: address(addr), Err: err}
 	}
+	roundTrip := n.roundTrip(from, host(addr))
 	select {
-	case <-time.After(connectTime):
+	case <-time.After(connectTime + roundTrip):
 	case <-ctx.Done():
 		return fail(ctx.Err())
 	}
@@ -76,7 +79,7 @@ func (n *Network) dial(ctx context.Context, from, addr string) (net.Conn, error)
 	if target == nil {
 		return fail(syscall.ECONNREFUSED)
 	}
-	a, b := net.Pipe()
+	a, b := delayedPipe(roundTrip / 2)
 	near, far := n.join(a, b, from, addr)
 	select {
 	case target.accept <- far:
