@@ -9,30 +9,6 @@ import (
 	"rcd/internal/clock"
 )
 
-// leaderPace multiplies the heartbeat timeout of a leader. Raft sends heartbeats at intervals of 10 to 20 % of this
-// timeout, and followers need only three or four in theirs. After a failure, the interval is up to 50 %, which must be
-// shorter than the timeout of a follower: otherwise one that has restarted begins an election.
-const leaderPace = 1.5
-
-// signalled is called when raft has gained or lost leadership.
-func (r *instance) signalled(leads bool) {
-	timeout := r.config.heartbeat()
-	if leads {
-		timeout = time.Duration(leaderPace * float64(timeout))
-	} else {
-		r.transport.appended.wake()
-	}
-	r.setHeartbeatTimeout(timeout)
-}
-
-func (r *instance) setHeartbeatTimeout(d time.Duration) {
-	config := r.raft.ReloadableConfig()
-	config.HeartbeatTimeout, config.ElectionTimeout = d, d
-	if err := r.raft.ReloadConfig(config); err != nil {
-		r.logger.Error("failed to change the heartbeat timeout", "err", err)
-	}
-}
-
 // contactGrace is how long a follower processes the heartbeats that have arrived, before it considers a leader silent:
 // the follower itself may have been suspended.
 const contactGrace = 10 * time.Millisecond
@@ -58,9 +34,7 @@ func (r *instance) watchContact(ctx context.Context) {
 		case pause <= 0 && !silent:
 			silent, pause = true, contactGrace+time.Duration(r.rank())*contactPause
 		case pause <= 0:
-			// A shorter timeout makes raft check at once.
-			r.setHeartbeatTimeout(timeout + time.Millisecond)
-			r.setHeartbeatTimeout(timeout)
+			r.checkContactNow()
 			last, silent, pause = time.Now(), false, timeout
 		}
 		if clock.Sleep(ctx, pause) != nil {

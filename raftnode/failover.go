@@ -108,3 +108,10 @@ func (n *Node) Failover() command.Failover {
 	r := n.running()
 	return r.transport.last.explain(max(n.store.lastCommand(0).Term, r.counter("last_snapshot_term")))
 }
+
+// latestTerm returns the latest term in which this node has seen a leader, or 0.
+func (l *lastLeader) latestTerm() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.term
+}

@@ -108,10 +108,30 @@ func (f *forcer) consider(ctx context.Context, peer string) {
 	f.forcedTerm = term
 	f.forcedAt = append(f.forcedAt, time.Now())
 	f.node.logger.Warn("the leader process has ended, starting an election", "leader", peer, "term", term, "rank", position)
+	f.announce(term + 1)
 	ctx, cancel := context.WithTimeout(ctx, r.config.heartbeat())
 	defer cancel()
 	if err := r.transport.timeoutNow(ctx); err != nil {
 		f.node.logger.Warn("election not started", "err", err)
+	}
+}
+
+// announce tells the other voters that this node is about to run for term, so that they force no
+// election of their own. Raft requests votes only after three writes, which can take longer than
+// rankPause. The notice is a pre-vote request, which changes no state.
+func (f *forcer) announce(term uint64) {
+	r := f.instance
+	self, last := []byte(r.config.NodeID), r.position()
+	request := &raft.RequestPreVoteRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self},
+		Term:      term, LastLogIndex: last.LastIndex, LastLogTerm: last.LastTerm,
+	}
+	others, _ := r.otherVoters()
+	for _, id := range others {
+		f.node.life.wait.Go(func() {
+			// A lost notice only risks a split vote.
+			_ = r.transport.NetworkTransport.RequestPreVote(raft.ServerID(id), raft.ServerAddress(id), request, &raft.RequestPreVoteResponse{})
+		})
 	}
 }
 

@@ -28,6 +28,7 @@ type instance struct {
 	logger    *slog.Logger
 	resolve   func(id string) (string, error)
 	gaveUp    atomic.Pointer[GivenUp] // nil: never
+	timeouts  timeouts
 
 	isTieBreaker func(id string) bool
 
@@ -100,7 +101,7 @@ func (n *Node) start() error {
 	dog := &watchdog{node: n, instance: r}
 	for _, run := range []func(context.Context){
 		r.lead.watchSignals, r.lead.run, lost.run, dog.run, r.watchContact, n.keepSnapshots, n.repairSnapshots, n.watchLeader, n.watchMembership,
-		n.gossip, n.keepReports, n.handOver,
+		n.gossip, n.keepReports, n.handOver, r.watchElections,
 	} {
 		n.life.wait.Go(func() { run(n.life.ctx) })
 	}

@@ -42,6 +42,9 @@ type Deps struct {
 
 	// Disk runs each access to the disk that raft waits for. Tests use it for disks that fail. nil: it calls op.
 	Disk func(op func() error) error
+	// BeforeWrite is called before each write that raft waits for. Tests use it to simulate a slow
+	// disk. It can be nil.
+	BeforeWrite func()
 
 	Clock  clock.Clock  // nil: the system clock
 	Logger *slog.Logger // nil: no log

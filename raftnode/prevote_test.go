@@ -3,6 +3,7 @@ package raftnode
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,8 +16,8 @@ func TestExactlyOneOfTwoRivalsDeniesAPreVoteOncePerTerm(t *testing.T) {
 		return &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term, LastLogTerm: lastTerm, LastLogIndex: lastIndex}
 	}
 	after := func(ours *raft.RequestPreVoteRequest, peer []byte, window time.Duration) *rivals {
-		r := &rivals{window: window, order: strings.Compare, ballots: map[string]*ballot{}}
-		r.open(string(peer), ours)
+		r := newRivals(strings.Compare)
+		r.open(string(peer), ours, window)
 		return r
 	}
 	for name, c := range map[string]struct{ winner, loser *raft.RequestPreVoteRequest }{
@@ -25,16 +26,35 @@ func TestExactlyOneOfTwoRivalsDeniesAPreVoteOncePerTerm(t *testing.T) {
 		"a later term": {request("c2", 5, 4, 8), request("c1", 5, 3, 9)},
 	} {
 		winner := after(c.winner, c.loser.ID, time.Hour)
-		if !winner.deny(c.loser) || after(c.loser, c.winner.ID, time.Hour).deny(c.winner) {
+		if !winner.deny(c.loser, false) || after(c.loser, c.winner.ID, time.Hour).deny(c.winner, false) {
 			t.Errorf("%s: %s is not the only one that denies", name, c.winner.ID)
 		}
-		if winner.open(string(c.loser.ID), c.winner); winner.deny(c.loser) {
+		if winner.open(string(c.loser.ID), c.winner, time.Hour); winner.deny(c.loser, false) {
 			t.Errorf("%s: denied again in the same term", name)
 		}
-		if after(c.winner, c.loser.ID, 0).deny(c.loser) {
+		if after(c.winner, c.loser.ID, 0).deny(c.loser, false) {
 			t.Errorf("%s: denied after the election", name)
 		}
+		running := after(c.loser, c.winner.ID, 0)
+		if !running.deny(c.winner, true) || running.deny(c.winner, true) {
+			t.Errorf("%s: a candidate did not deny a late request exactly once", name)
+		}
 	}
+}
+
+func TestANodeYieldsOncePerTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRivals(strings.Compare)
+		r.recordGrant(5, time.Second)
+		if got := []time.Duration{r.yieldTime(5), r.yieldTime(6)}; got[0] != time.Second || got[1] != 0 {
+			t.Errorf("yields for %v in terms 5 and 6, want 1s and 0s", got)
+		}
+		time.Sleep(time.Second)
+		r.recordGrant(5, time.Second)
+		if got := r.yieldTime(5); got != 0 {
+			t.Errorf("yields for another %v in the same term", got)
+		}
+	})
 }
 
 // After the leader is cut off, the follower with the smaller ID and the longer log times out first.

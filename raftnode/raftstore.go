@@ -29,10 +29,12 @@ type raftStore struct {
 	// stored is called with the index of the last entry after each write of entries.
 	stored  func(last uint64)
 	backlog *backlog
+	// beforeWrite is Deps.BeforeWrite.
+	beforeWrite func()
 }
 
 func newRaftStore(n *Node, ending context.Context, stored func(last uint64)) *raftStore {
-	s := &raftStore{logStore: n.store, disk: n.disk, ending: ending, stored: stored, backlog: n.backlog}
+	s := &raftStore{logStore: n.store, disk: n.disk, ending: ending, stored: stored, backlog: n.backlog, beforeWrite: n.deps.BeforeWrite}
 	s.early = newEarly(func(logs []*raft.Log) error {
 		return s.finish(writeAccess, func() error { return s.logStore.StoreLogs(logs) })
 	})
@@ -65,6 +67,9 @@ func (s *raftStore) finish(kind accessKind, op func() error) error {
 	return s.disk.finish(s.ending, kind, func() error {
 		if kind == writeAccess {
 			slowdisk.Wait(s.disk.dir, 2) // bbolt syncs the data, and then its meta page
+		}
+		if kind == writeAccess && s.beforeWrite != nil {
+			s.beforeWrite()
 		}
 		return s.disk.access(func() error { return withoutPanic(op) })
 	})

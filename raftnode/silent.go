@@ -6,11 +6,11 @@ import (
 )
 
 // SilentMembers returns the sorted IDs of the members that have not responded to this leader within
-// its heartbeat timeout. next is the shortest time until another member could time out. The list is
-// empty unless this node is the leader and a quorum responds, because otherwise this node may be
+// 1.5 heartbeat timeouts. next is the shortest time until another member could time out. The list
+// is empty unless this node is the leader and a quorum responds, because otherwise this node may be
 // the one that is cut off. The result is only a hint for clients, and no decision depends on it.
 func (n *Node) SilentMembers() (ids []string, next time.Duration) {
-	timeout := time.Duration(leaderPace * float64(n.config.heartbeat()))
+	timeout := n.config.heartbeat() * 3 / 2
 	epoch, leads := n.Epoch()
 	r := n.running()
 	if !leads || r == nil {

@@ -26,7 +26,7 @@ type transport struct {
 	done     chan struct{}
 	wait     sync.WaitGroup
 	appended *appended
-	rivals   rivals
+	rivals   *rivals
 	last     lastLeader
 	early    *early // set before raft starts
 	machine  *machine
@@ -68,7 +68,7 @@ func newTransport(self string, joinedAt uint64, s *streams, timeout, election ti
 	t := &transport{
 		NetworkTransport: inner, self: raft.ServerID(self), joinedAt: joinedAt, streams: s,
 		rpcs: make(chan raft.RPC), done: make(chan struct{}), acks: map[string]ack{}, appended: newAppended(),
-		rivals: rivals{window: election, ballots: map[string]*ballot{}, order: order},
+		rivals: newRivals(order),
 		last:   lastLeader{timeout: election, observedLeader: observedLeader{contact: time.Now()}},
 	}
 	t.wait.Go(t.forward)
@@ -93,10 +93,8 @@ func (t *transport) forward() {
 				t.recordVote(r.Term)
 			case *raft.RequestPreVoteRequest:
 				t.recordVote(r.Term)
-				if t.rivals.deny(r) {
-					rpc.Respond(&raft.RequestPreVoteResponse{Term: r.Term}, nil)
-					continue
-				}
+				t.answerPreVote(rpc, r)
+				continue
 			case *raft.TimeoutNowRequest:
 				t.last.recordEnd(string(r.ID), command.ObservedTransfer)
 			case *raft.AppendEntriesRequest:

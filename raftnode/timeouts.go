@@ -1,0 +1,150 @@
+package raftnode
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"rcd/internal/clock"
+)
+
+// leaderPace multiplies the heartbeat timeout of a leader, from which raft derives the pause
+// between a heartbeat's response and the next heartbeat: 10 to 20% of the timeout, or 48 to 96 ms.
+// The pause plus a round trip of 300 ms must fit into the leader's lease of 400 ms.
+const leaderPace = 1.2
+
+// backoffFactors multiply the election timeout, and are indexed by the number of terms that have
+// ended without a leader. An election waits for up to 12 consecutive disk syncs. The first step is
+// large because every failed term costs that long as well: it fits syncs of 200 ms, and the last
+// step fits 500 ms.
+var backoffFactors = []time.Duration{1, 6, 12, 16}
+
+// settledHeartbeats is how many heartbeat timeouts a leader must last before its election counts as
+// successful in Elections. A winner that cannot reach a quorum in time steps down sooner.
+const settledHeartbeats = 5
+
+// timeouts is the state from which raft's heartbeat and election timeouts are derived.
+type timeouts struct {
+	mu    sync.Mutex // guards the next fields, and serializes changes of raft's configuration
+	leads bool
+	// leaderless is the number of terms, including the current one, since this node saw a leader.
+	leaderless uint64
+	elections  Elections
+}
+
+// Elections describes the progress of leader elections, as one node sees it.
+type Elections struct {
+	// Settled reports whether the node has had the same leader for two seconds, scaled by
+	// Config.Multiplier.
+	Settled bool
+	// Failed is the number of terms that have ended since the node started or last had a settled
+	// leader. They had no winner, or one that soon lost its leadership. Terms do not advance without
+	// a quorum, so a missing quorum does not count.
+	Failed int
+}
+
+// Elections returns the progress of leader elections. It does not wait for the disk or for raft.
+func (n *Node) Elections() Elections {
+	r := n.running()
+	if r == nil {
+		return Elections{}
+	}
+	r.timeouts.mu.Lock()
+	defer r.timeouts.mu.Unlock()
+	return r.timeouts.elections
+}
+
+// signalled is called when raft has gained or lost leadership.
+func (r *instance) signalled(leads bool) {
+	if !leads {
+		r.transport.appended.wake()
+	}
+	r.timeouts.mu.Lock()
+	defer r.timeouts.mu.Unlock()
+	r.timeouts.leads = leads
+	r.timeouts.leaderless = 0
+	r.reload(r.currentTimeouts())
+}
+
+// watchElections lengthens the timeouts while terms pass without a leader, and resets them once
+// there is one. It also keeps Node.Elections up to date. It runs until ctx ends.
+func (r *instance) watchElections(ctx context.Context) {
+	ledTerm := max(r.raft.CurrentTerm(), 1) // a new cluster's first election is for term 2
+	settledTerm := ledTerm
+	var leader Leader
+	var leaderSince time.Time
+	for clock.Tick(ctx, watchInterval) == nil {
+		_, id := r.raft.LeaderWithID()
+		term := r.raft.CurrentTerm()
+		if current := (Leader{ID: string(id), Term: term}); current != leader {
+			leader, leaderSince = current, time.Now()
+		}
+		ledTerm = max(ledTerm, r.transport.last.latestTerm()) // includes leaders between two ticks
+		if leader.ID != "" {
+			ledTerm = max(ledTerm, term)
+		}
+		var elections Elections
+		if leader.ID != "" && time.Since(leaderSince) >= settledHeartbeats*r.config.heartbeat() {
+			settledTerm = term
+			elections.Settled = true
+		} else if term > settledTerm {
+			elections.Failed = int(term - settledTerm - 1)
+		}
+		r.recordElections(elections, max(term, ledTerm)-ledTerm)
+	}
+}
+
+func (r *instance) recordElections(elections Elections, leaderless uint64) {
+	r.timeouts.mu.Lock()
+	defer r.timeouts.mu.Unlock()
+	r.timeouts.elections = elections
+	if leaderless != r.timeouts.leaderless {
+		r.timeouts.leaderless = leaderless
+		r.reload(r.currentTimeouts())
+	}
+}
+
+// currentTimeouts returns raft's configuration with the timeouts that apply now. It requires
+// r.timeouts.mu.
+func (r *instance) currentTimeouts() raft.ReloadableConfig {
+	config, base := r.raft.ReloadableConfig(), r.config.heartbeat()
+	backedOff := func(failedTerms uint64) time.Duration {
+		return base * backoffFactors[min(failedTerms, uint64(len(backoffFactors)-1))]
+	}
+	switch {
+	case r.timeouts.leads:
+		paced := time.Duration(leaderPace * float64(base))
+		config.HeartbeatTimeout, config.ElectionTimeout = paced, paced
+	case r.timeouts.leaderless == 0:
+		config.HeartbeatTimeout, config.ElectionTimeout = base, base
+	default:
+		// A voter waits for the outcome of the current term with its heartbeat timeout. If that stayed
+		// short, a voter with a fast disk would interrupt every election that waits for a slow one.
+		config.HeartbeatTimeout = backedOff(r.timeouts.leaderless - 1)
+		// Raft reads the election timeout when it next stands, by which time this term has failed too.
+		config.ElectionTimeout = backedOff(r.timeouts.leaderless)
+	}
+	return config
+}
+
+// checkContactNow makes raft check for missing heartbeats immediately, which it does whenever its
+// heartbeat timeout is shortened.
+func (r *instance) checkContactNow() {
+	r.timeouts.mu.Lock()
+	defer r.timeouts.mu.Unlock()
+	config := r.currentTimeouts()
+	longer := config
+	longer.HeartbeatTimeout += time.Millisecond
+	longer.ElectionTimeout += time.Millisecond
+	r.reload(longer)
+	r.reload(config)
+}
+
+// reload requires r.timeouts.mu.
+func (r *instance) reload(config raft.ReloadableConfig) {
+	if err := r.raft.ReloadConfig(config); err != nil {
+		r.logger.Error("failed to change the timeouts", "err", err)
+	}
+}
