@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"iter"
 	"math"
@@ -139,11 +140,17 @@ type psBody struct {
 // has about 100 bytes.
 const rowsInPart = 256
 
-// encode returns the response's JSON as a list of chunks, to be written in order.
-func (b *psBody) encode() (parts [][]byte, err error) {
+// encode returns the response's JSON as a list of chunks, to be written in order. It lets other
+// reads run between the chunks.
+func (b *psBody) encode(ctx context.Context) (parts [][]byte, err error) {
+	defer signalWaiting(ctx)()
+	kept := len(b.listed) * listedBytes
 	parts = append(parts, []byte(`{"rows":[`))
 	rows := make([]wire.JobRow, 0, min(len(b.listed), rowsInPart))
 	for chunk := range slices.Chunk(b.listed, rowsInPart) {
+		if err := yieldSlot(ctx, kept); err != nil {
+			return nil, err
+		}
 		rows = rows[:0]
 		for _, at := range chunk {
 			rows = append(rows, b.row(at))
@@ -158,6 +165,7 @@ func (b *psBody) encode() (parts [][]byte, err error) {
 			part[0] = ','
 		}
 		parts = append(parts, part)
+		kept += len(part)
 	}
 	end := "]}\n"
 	if b.more > 0 {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 
 	"rcd/model"
@@ -21,8 +22,14 @@ type stateBody struct {
 // partBytes is the size at which encode finishes one chunk of JSON and starts the next.
 const partBytes = 64 << 10
 
-// encode returns the response's JSON as a list of chunks, to be written in order.
-func (s *stateBody) encode() (parts [][]byte, err error) {
+// encode returns the response's JSON as a list of chunks, to be written in order. It lets other
+// reads run between the chunks.
+func (s *stateBody) encode(ctx context.Context) (parts [][]byte, err error) {
+	defer signalWaiting(ctx)()
+	kept := len(s.queued)*listedBytes + (len(s.rest.Devices)+len(s.rest.Jobs)+1)*rowBytes
+	if err := yieldSlot(ctx, kept); err != nil {
+		return nil, err
+	}
 	rest, err := json.Marshal(&s.rest)
 	if err != nil {
 		return nil, err
@@ -44,7 +51,11 @@ func (s *stateBody) encode() (parts [][]byte, err error) {
 		part.Truncate(part.Len() - 1) // remove the newline that Encode adds
 		if part.Len() >= partBytes {
 			parts = append(parts, bytes.Clone(part.Bytes()))
+			kept += part.Len()
 			part.Reset()
+			if err := yieldSlot(ctx, kept); err != nil {
+				return nil, err
+			}
 		}
 	}
 	part.Write(rest[at:])
@@ -53,14 +64,14 @@ func (s *stateBody) encode() (parts [][]byte, err error) {
 }
 
 // encode returns a reply's body as a list of chunks to be written in order, and its content type.
-func (rep *reply) encode() (parts [][]byte, contentType string, err error) {
+func (rep *reply) encode(ctx context.Context) (parts [][]byte, contentType string, err error) {
 	switch body := rep.body.(type) {
 	case nil:
 		return [][]byte{rep.raw}, rep.contentType, nil
 	case *stateBody:
-		parts, err = body.encode()
+		parts, err = body.encode(ctx)
 	case *psBody:
-		parts, err = body.encode()
+		parts, err = body.encode(ctx)
 	default:
 		var raw []byte
 		raw, err = json.Marshal(body)

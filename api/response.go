@@ -68,7 +68,7 @@ func (s *server) send(w http.ResponseWriter, rep reply) error {
 			return err
 		}
 	}
-	parts, contentType, err := rep.encode()
+	parts, contentType, err := rep.encode(ctx)
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,8 @@ const readQueueWait = 500 * time.Millisecond
 const (
 	// rowBytes is the estimate for each device or array job in a response that is not encoded yet.
 	rowBytes = 1 << 10
+	// listedBytes is the estimate for each job that a list refers to, apart from its encoding.
+	listedBytes = 64
 	// hostRequestBytes covers the goroutine, stream and response of one request to a host.
 	hostRequestBytes = 16 << 10
 	// peerRequestBytes is charged for a request that queries all controllers. It is chosen so that
@@ -94,14 +96,15 @@ type UserReads struct {
 	User     string
 	Requests int // including the rejected ones
 	Rejected int
+	Used     time.Duration // time spent computing responses
 }
 
 // Overload returns how many reads were rejected in about the last minute, and the users who sent
-// reads in that time. Those with the most rejections come first, then those with the most requests.
+// reads in that time. Those whose reads took the most time come first.
 func (r *Reads) Overload() (rejected int, users []UserReads) {
 	for _, c := range r.history.Recent() {
 		rejected += c.Rejected
-		users = append(users, UserReads{strings.TrimPrefix(c.User, model.UserScope("")), c.Requests, c.Rejected})
+		users = append(users, UserReads{strings.TrimPrefix(c.User, model.UserScope("")), c.Requests, c.Rejected, c.Used})
 	}
 	return rejected, users
 }
@@ -163,10 +166,7 @@ func (s *server) limitReads(route route, h handler) handler {
 // error. After it succeeds, the handler must call send or releaseSlot before doing anything that
 // can block, because other users are waiting for the slot.
 func takeSlot(ctx context.Context) error {
-	stop := func() {}
-	if signal, ok := ctx.Value(waitingKey{}).(func() (stop func())); ok {
-		stop = signal()
-	}
+	stop := signalWaiting(ctx)
 	err := turnOf(ctx).Wait(ctx)
 	stop()
 	if err == nil {
@@ -174,6 +174,26 @@ func takeSlot(ctx context.Context) error {
 		// case.
 		err = turnOf(ctx).Wait(ctx)
 	}
+	return slotError(err)
+}
+
+// yieldSlot lets other reads run if the request has had its slot for a time slice. A long
+// computation calls it between its steps. kept is the memory, in bytes, that the request holds.
+func yieldSlot(ctx context.Context, kept int) error {
+	return slotError(turnOf(ctx).Yield(ctx, int64(kept)))
+}
+
+// signalWaiting tells the client that its request is still in progress, until stop is called. See
+// waitingKey.
+func signalWaiting(ctx context.Context) (stop func()) {
+	if signal, ok := ctx.Value(waitingKey{}).(func() (stop func())); ok {
+		return signal()
+	}
+	return func() {}
+}
+
+// slotError converts the result of a wait for a slot to an API error, or nil.
+func slotError(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -239,7 +240,7 @@ func TestTheOverloadReportNamesTheUserOfTheTokens(t *testing.T) {
 		n.do("GET", "/v1/state", "rc_laptop", "")
 		n.do("GET", "/v1/ps", "rc_desktop", "")
 		shared, _ := n.config.Access.Identify(clientToken)
-		want := []UserReads{{"ann", 2, 2}, {shared.Scope, 3, 0}, {"occupant", 1, 0}}
+		want := []UserReads{{"ann", 2, 2, 0}, {shared.Scope, 3, 0, 0}, {"occupant", 1, 0, 0}}
 		if rejected, users := n.config.Reads.Overload(); rejected != 2 || !slices.Equal(users, want) {
 			t.Errorf("%d rejected, %+v; want 2, %+v", rejected, users, want)
 		}
@@ -351,6 +352,52 @@ func TestALongSearchOfTheLogSharesItsSlot(t *testing.T) {
 			t.Errorf("the search: %d %s", w.Code, w.Body)
 		}
 	})
+}
+
+func TestALongListSharesItsSlotAndSignalsProgress(t *testing.T) {
+	for path, show := range map[string]func(*view, *http.Request, Identity) (any, error){"/v1/state": (*view).state, "/v1/ps": (*view).ps} {
+		t.Run(path, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, c *cluster) {
+				n := c.nodes["c1"]
+				n.submit(submitTrue)
+				s := newServer(*n.config, n)
+				list := route{pattern: "GET " + path, show: func(v *view, r *http.Request, who Identity) (any, error) {
+					time.Sleep(readQueueWait / 2) // uses up the time slice
+					return show(v, r, who)
+				}}
+				r, w := httptest.NewRequest("GET", path, nil), &signalRecorder{ResponseRecorder: httptest.NewRecorder()}
+				r.Header.Set("Connection", "Rc-Progress")
+				who, _ := n.config.Access.Identify(clientToken)
+				ended := make(chan error, 1)
+				go func() { ended <- s.limitReads(list, s.show(list))(&trackedWriter{ResponseWriter: w}, r, who) }()
+				synctest.Wait()
+
+				release := n.occupy(bulk)
+				time.Sleep(readQueueWait + time.Millisecond)
+				if len(ended) > 0 {
+					t.Error("another user had to wait for the whole list")
+				}
+				release()
+				if err := <-ended; err != nil || w.signals == 0 || !json.Valid(w.Body.Bytes()) {
+					t.Errorf("%v after %d signals: %.100s; want a complete list after some signals", err, w.signals, w.Body)
+				}
+			})
+		})
+	}
+}
+
+// signalRecorder records a response, and counts the progress signals before it.
+type signalRecorder struct {
+	*httptest.ResponseRecorder
+	signals int
+}
+
+func (s *signalRecorder) WriteHeader(status int) {
+	if status == http.StatusProcessing {
+		s.signals++
+		return
+	}
+	s.ResponseRecorder.WriteHeader(status)
 }
 
 func TestASearchThatWaitsForTheJournalHasNoSlot(t *testing.T) {

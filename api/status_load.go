@@ -84,23 +84,31 @@ func overloadText(p wire.RaftPeer, users []wire.RejectedUser) string {
 	}
 	if p.Overload.Rejected > 0 {
 		symptoms = append(symptoms, "rejected "+textfmt.Count(p.Overload.Rejected, "read"))
-		next = "An administrator can run rc status to see who sent them"
+		next = "An administrator can run rc status to see who caused the load"
 	}
 	if len(users) > 0 {
 		var senders []string
 		for _, u := range users {
-			senders = append(senders, fmt.Sprintf("%s sent %d", u.Name, u.Rejected))
+			senders = append(senders, readerText(u))
 		}
-		next = "Of those reads, " + series(senders, "and") + ". Look for a script that polls in a loop"
+		next = "The load came from " + series(senders, "and") + ". Look for a script that polls in a loop"
 	}
 	return fmt.Sprintf("controller %s is overloaded: it %s in the last minute, so commands may be slow. %s (see %s)", p.ID, strings.Join(symptoms, " and "), next, overloadGuide)
+}
+
+// readerText describes a user's part in an overload.
+func readerText(u wire.RejectedUser) string {
+	if u.ReadMS == 0 { // older controllers do not report the time
+		return fmt.Sprintf("%s (%d rejected)", u.Name, u.Rejected)
+	}
+	return fmt.Sprintf("%s (%.1f s of reads, %d rejected)", u.Name, float64(u.ReadMS)/1000, u.Rejected)
 }
 
 // seesUsers reports whether the caller may see which users are overloading a controller.
 func seesUsers(who Identity) bool { return who.Role == model.RoleAdmin }
 
-// nameUsers rewrites each problem about an overloaded controller so that it names the users whose
-// reads the controller rejected.
+// nameUsers rewrites each problem about an overloaded controller so that it names the users who
+// caused the load.
 func nameUsers(problems []wire.Problem, peers []wire.RaftPeer) {
 	for i := range problems {
 		problem := &problems[i]

@@ -18,7 +18,7 @@ func (c *cluster) asVoters() {
 func TestOnlyAdministratorsLearnWhoOverloadsAController(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.asVoters()
-		c.nodes["c3"].peer.Overload = &wire.Overload{Rejected: 900, Users: []wire.RejectedUser{{Name: "mallory", Rejected: 890}}}
+		c.nodes["c3"].peer.Overload = &wire.Overload{Rejected: 900, Users: []wire.RejectedUser{{Name: "mallory", Rejected: 890, ReadMS: 52_000}}}
 		n := c.nodes["c2"]
 		for _, token := range []string{adminToken, clientToken, viewerToken} {
 			for _, path := range []string{"/v1/status", "/v1/raft/peers"} {
@@ -32,6 +32,9 @@ func TestOnlyAdministratorsLearnWhoOverloadsAController(t *testing.T) {
 		s := decode[wire.Status](t, body)
 		p := s.Problems[0]
 		wantSame(t, []string{string(s.Health), p.Code, p.Controller, p.User}, []string{"degraded", wire.ProblemOverloaded, "c3", "mallory"})
+		if !strings.Contains(p.Message, "52.0 s") {
+			t.Errorf("the message omits the user's read time: %s", p.Message)
+		}
 
 		// NewFinder supplies the problems for the Raft log, webhooks and metrics. These are not
 		// restricted to administrators, so they must not name the user.

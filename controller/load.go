@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"rcd/api"
 	"rcd/raftnode"
@@ -10,14 +11,19 @@ import (
 )
 
 const (
-	// overloadRejections is how many read requests a controller must have rejected recently before
-	// it reports an overload. Clients retry, so a few rejections per minute affect nobody.
+	// overloadRejections is how many of one user's reads a controller must have rejected in the last
+	// minute before it reports an overload, if it also rejected most of that user's reads. Clients
+	// retry, so a rejection among reads that mostly succeed only causes a short delay.
 	overloadRejections = 10
-	// overloadUsers is the most users that an overload report names. The report omits users with
-	// less than 1/overloadShare of the top user's rejections, because they suffer from the overload
-	// rather than cause it.
+	// floodRejections is how many rejections of one user are an overload even if most of the user's
+	// reads succeed. A request that backs off is rejected at most 40 times a minute, and a dashboard
+	// page sends about four at once.
+	floodRejections = 300
+	// overloadUsers is the most users that an overload report names. Unless they flood, the report
+	// omits users with less than 1/overloadShare of the top user's read time, because they suffer
+	// from the overload rather than cause it.
 	overloadUsers = 3
-	overloadShare = 10
+	overloadShare = 2
 )
 
 // overload describes this controller's recent shortage of CPU time and the read requests that it
@@ -29,11 +35,12 @@ func (c *Controller) overload() *wire.Overload {
 
 func overloadOf(starved bool, rejected int, users []api.UserReads) *wire.Overload {
 	out := &wire.Overload{Starved: starved}
-	if rejected >= overloadRejections {
+	if slices.ContainsFunc(users, floods) || slices.ContainsFunc(users, isMostlyRejected) {
 		out.Rejected = rejected
-		for _, u := range users[:min(len(users), overloadUsers)] {
-			if u.Rejected*overloadShare >= users[0].Rejected {
-				out.Users = append(out.Users, wire.RejectedUser{Name: u.User, Rejected: u.Rejected})
+		for _, u := range users {
+			isCause := floods(u) || u.Used*overloadShare >= users[0].Used
+			if isCause && len(out.Users) < overloadUsers {
+				out.Users = append(out.Users, wire.RejectedUser{Name: u.User, Rejected: u.Rejected, ReadMS: u.Used.Milliseconds()})
 			}
 		}
 	}
@@ -41,6 +48,12 @@ func overloadOf(starved bool, rejected int, users []api.UserReads) *wire.Overloa
 		return nil
 	}
 	return out
+}
+
+func floods(u api.UserReads) bool { return u.Rejected >= floodRejections }
+
+func isMostlyRejected(u api.UserReads) bool {
+	return u.Rejected >= overloadRejections && 2*u.Rejected > u.Requests
 }
 
 // replay returns this controller's progress in reapplying its Raft log, or nil if it is not doing

@@ -33,18 +33,21 @@ type Overload struct {
 	// Starved is set if the controller's process repeatedly had to wait for CPU time.
 	Starved  bool `json:"cpu_starved,omitempty"`
 	Rejected int  `json:"rejected_reads,omitempty"`
-	// Users lists the users with the most rejected reads, highest first. It is returned only to
-	// administrators.
+	// Users lists the users who caused the load, starting with the one whose reads took the most
+	// time. It is returned only to administrators.
 	Users []RejectedUser `json:"users,omitempty"`
 }
 
-// RejectedUser is a user whose reads a controller has rejected.
+// RejectedUser is a user whose reads contributed to an overload.
 type RejectedUser struct {
 	// Name is the token's name if it belongs to a person, or ROLE=NAME for other named tokens. For
 	// a static token (from RC_TOKENS), it is the role, a colon and the first 12 hexadecimal digits
 	// of the token's SHA-256.
 	Name     string `json:"name"`
 	Rejected int    `json:"rejected_reads"`
+	// ReadMS is the time that the controller spent computing the user's reads. Controllers before
+	// 0.10 omit it.
+	ReadMS int64 `json:"read_ms,omitempty"`
 }
 
 // IsStarved reports whether the member has recently been short of CPU time.

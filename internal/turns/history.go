@@ -31,9 +31,14 @@ type Count struct {
 	User     string
 	Requests int // including the rejected ones
 	Rejected int
+	Used     time.Duration // time in slots
 }
 
-func (h *History) count(user string, rejected bool) {
+func (c Count) plus(other Count) Count {
+	return Count{c.User, c.Requests + other.Requests, c.Rejected + other.Rejected, c.Used + other.Used}
+}
+
+func (h *History) add(c Count) {
 	if h == nil {
 		return
 	}
@@ -45,20 +50,15 @@ func (h *History) count(user string, rejected bool) {
 		h.periods = append(h.periods, period{now, map[string]Count{}})
 	}
 	users := h.periods[len(h.periods)-1].users
-	c := users[user]
-	c.Requests++
-	if rejected {
-		c.Rejected++
-	}
-	users[user] = c
+	users[c.User] = c.plus(users[c.User])
 }
 
 func (h *History) expire(now time.Time) {
 	h.periods = slices.DeleteFunc(h.periods, func(p period) bool { return now.Sub(p.begun) >= periods*periodLength })
 }
 
-// Recent returns the counts of all users. Those with the most rejections come first, then those with
-// the most requests: many cheap requests that are all served do not cause an overload.
+// Recent returns the counts of all users. Those with the most time in slots come first, because
+// users with many rejections may only be waiting behind them.
 func (h *History) Recent() []Count {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -66,11 +66,10 @@ func (h *History) Recent() []Count {
 	sums := map[string]Count{}
 	for _, p := range h.periods {
 		for user, c := range p.users {
-			sum := sums[user]
-			sums[user] = Count{user, sum.Requests + c.Requests, sum.Rejected + c.Rejected}
+			sums[user] = c.plus(sums[user])
 		}
 	}
 	return slices.SortedFunc(maps.Values(sums), func(a, b Count) int {
-		return cmp.Or(cmp.Compare(b.Rejected, a.Rejected), cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.User, b.User))
+		return cmp.Or(cmp.Compare(b.Used, a.Used), cmp.Compare(b.Rejected, a.Rejected), cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.User, b.User))
 	})
 }

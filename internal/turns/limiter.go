@@ -17,6 +17,11 @@ const (
 	MaxUserBytes = 16 << 20
 	maxBytes     = 64 << 20
 
+	// While all requests keep at least growthBytes, only one unfinished response of at least largeBytes
+	// continues. Short lists stay below largeBytes, and one list of 50,000 jobs below growthBytes.
+	growthBytes = maxBytes / 2
+	largeBytes  = 1 << 20
+
 	// coreShare is the fraction (1/3) of the CPU cores for which a limiter has slots.
 	coreShare = 3
 
@@ -24,7 +29,8 @@ const (
 	// equally again after a few seconds.
 	halfLife = 2 * time.Second
 
-	// timeSlice is how long a request that calls Yield keeps its slot: about the time for a long list.
+	// timeSlice is how long a request that calls Yield keeps its slot. Users do not notice a wait
+	// of this length.
 	timeSlice = 20 * time.Millisecond
 
 	// forgetAfter is how long the use of an idle user is remembered. By then it is negligible.
@@ -49,6 +55,9 @@ type Limiter struct {
 	users   map[string]*user
 	waiting map[*user]struct{} // the users with waiting requests
 	swept   time.Time
+	// finishing is the only large response that may grow beyond growthBytes, or nil. Otherwise
+	// the responses of many users would all approach their full size together.
+	finishing *Request
 }
 
 type user struct {
@@ -102,6 +111,7 @@ type Request struct {
 	running bool
 	since   time.Time // when it got its slot
 	kept    int64
+	growing bool // it has yielded with at least largeBytes, and has not called Release since
 }
 
 // Request returns a request without a slot. Call Release(0) when it has ended. address identifies
@@ -119,6 +129,12 @@ func (r *Request) Wait(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	r.limiter.enqueue(r, r.kept)
+	return r.await(ctx)
+}
+
+// await waits until a request in a queue has a slot. It returns the same errors as Wait.
+func (r *Request) await(ctx context.Context) error {
 	l := r.limiter
 	var expired <-chan time.Time
 	if !r.admitted {
@@ -126,7 +142,6 @@ func (r *Request) Wait(ctx context.Context) error {
 		defer timer.Stop()
 		expired = timer.C
 	}
-	l.enqueue(r)
 	select {
 	case <-r.granted:
 	case <-expired:
@@ -135,7 +150,11 @@ func (r *Request) Wait(ctx context.Context) error {
 	granted := l.leaveQueue(r)
 	gone := ctx.Err() != nil
 	if !r.admitted {
-		l.history.count(r.user, !granted && !gone)
+		count := Count{User: r.user, Requests: 1}
+		if !granted && !gone {
+			count.Rejected = 1
+		}
+		l.history.add(count)
 	}
 	switch {
 	case gone:
@@ -154,27 +173,38 @@ func (r *Request) Release(kept int64) {
 	if r == nil {
 		return
 	}
-	if !r.running && kept == r.kept {
+	if !r.running && !r.growing && kept == r.kept {
 		return
 	}
 	l := r.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
+	r.growing = false
+	if l.finishing == r {
+		l.finishing = nil
+	}
+	l.vacate(r, kept, now)
+	l.assign(now)
+}
+
+// vacate frees the slot of a request, if it has one, and records the memory that the request keeps.
+func (l *Limiter) vacate(r *Request, kept int64, now time.Time) {
 	u, q := l.queueOf(r, now)
 	if r.running {
 		r.running = false
 		l.running--
 		u.running--
-		u.used.add(now, now.Sub(r.since))
-		q.used.add(now, now.Sub(r.since))
+		used := now.Sub(r.since)
+		u.used.add(now, used)
+		q.used.add(now, used)
+		l.history.add(Count{User: r.user, Used: used})
 	}
 	more := kept - r.kept
 	r.kept = kept
 	l.kept += more
 	u.kept += more
 	u.keptByRoute[r.source.route] += more
-	l.assign(now)
 }
 
 // Pause returns the slot of the request, if it has one. The request keeps the same memory as before.
@@ -187,10 +217,11 @@ func (r *Request) Pause() {
 // Yield is Wait for a long computation, which calls it between its steps. After a time slice, the
 // request gives up its slot and waits for its next turn. Meanwhile, it keeps some bytes of memory.
 func (r *Request) Yield(ctx context.Context, kept int64) error {
-	if r != nil && r.running && time.Since(r.since) >= timeSlice {
-		r.Release(kept)
+	if r == nil || !r.running || time.Since(r.since) < timeSlice {
+		return r.Wait(ctx)
 	}
-	return r.Wait(ctx)
+	r.limiter.enqueue(r, kept)
+	return r.await(ctx)
 }
 
 // queueOf returns the user and the queue of a request, and creates them if necessary.
@@ -208,11 +239,17 @@ func (l *Limiter) queueOf(r *Request, now time.Time) (*user, *queue) {
 	return u, q
 }
 
-func (l *Limiter) enqueue(r *Request) {
+// enqueue adds a request to its queue, where it keeps some bytes of memory. A request that yields
+// gives up its slot in the same step, so that its user's next request does not start in its place.
+func (l *Limiter) enqueue(r *Request, kept int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	l.forgetIdle(now)
+	if r.running {
+		r.growing = kept >= largeBytes
+		l.vacate(r, kept, now)
+	}
 	u, q := l.queueOf(r, now)
 	r.granted = make(chan struct{})
 	if r.kept > 0 { // the requests in the queue may be waiting for its memory
@@ -248,12 +285,15 @@ func (l *Limiter) dequeue(u *user, q *queue, r *Request) {
 // assign gives the free slots to waiting requests.
 func (l *Limiter) assign(now time.Time) {
 	for l.running < l.slots {
-		u, q := l.next(now)
-		if u == nil {
+		r := l.next(now)
+		if r == nil {
 			return
 		}
-		r := q.waiting.Front().Value.(*Request)
+		u, q := l.queueOf(r, now)
 		l.dequeue(u, q, r)
+		if r.growing && l.kept >= growthBytes {
+			l.finishing = r
+		}
 		r.running, r.since = true, now
 		l.running++
 		u.running++
@@ -261,37 +301,54 @@ func (l *Limiter) assign(now time.Time) {
 	}
 }
 
-// next returns the user and the queue whose turn it is, or nil if no request can run.
-func (l *Limiter) next(now time.Time) (next *user, from *queue) {
+// next returns the request whose turn it is, or nil if no request can run.
+func (l *Limiter) next(now time.Time) (next *Request) {
 	least := math.Inf(1)
 	for u := range l.waiting {
 		used := u.used.at(now)
 		if used >= least || u.running == l.userSlots {
 			continue
 		}
-		if q := l.nextOf(u, now); q != nil {
-			next, from, least = u, q, used
-		}
-	}
-	return next, from
-}
-
-// nextOf returns the queue of a user whose turn it is, or nil if all wait for memory.
-func (l *Limiter) nextOf(u *user, now time.Time) (next *queue) {
-	least := math.Inf(1)
-	for _, q := range u.queues {
-		first := q.waiting.Front()
-		if first == nil || !l.hasMemoryFor(u, first.Value.(*Request)) {
-			continue
-		}
-		if used := q.used.at(now); used < least {
-			next, least = q, used
+		if r := l.nextOf(u, now); r != nil {
+			next, least = r, used
 		}
 	}
 	return next
 }
 
+// nextOf returns the request of a user whose turn it is, or nil if all wait for memory.
+func (l *Limiter) nextOf(u *user, now time.Time) (next *Request) {
+	least := math.Inf(1)
+	for _, q := range u.queues {
+		r := l.firstOf(u, q)
+		if r == nil {
+			continue
+		}
+		if used := q.used.at(now); used < least {
+			next, least = r, used
+		}
+	}
+	return next
+}
+
+// firstOf returns the first request in a queue that does not wait for memory, or nil.
+func (l *Limiter) firstOf(u *user, q *queue) *Request {
+	for place := q.waiting.Front(); place != nil; place = place.Next() {
+		r := place.Value.(*Request)
+		if r.kept == 0 && place != q.waiting.Front() {
+			break // starting another request would only add to the memory that the earlier ones wait for
+		}
+		if l.hasMemoryFor(u, r) {
+			return r
+		}
+	}
+	return nil
+}
+
 func (l *Limiter) hasMemoryFor(u *user, r *Request) bool {
+	if r.growing {
+		return l.kept < growthBytes || l.finishing == nil || l.finishing == r
+	}
 	if r.kept > 0 || u.keptByRoute[r.source.route] == 0 {
 		return true
 	}

@@ -92,6 +92,73 @@ func TestAnOccasionalReadWaitsForOneResponseOfAFlood(t *testing.T) {
 	}
 }
 
+// A long list takes a second to compute and has 32 MiB, like the state with 50,000 queued jobs.
+const (
+	listSteps     = 512
+	listStep      = 2 * time.Millisecond
+	listStepBytes = 64 << 10
+)
+
+// compute computes a list in steps, and reports whether it got a slot.
+func compute(ctx context.Context, r *Request, steps int64) bool {
+	defer r.Release(0)
+	for step := range steps {
+		if r.Yield(ctx, step*listStepBytes) != nil {
+			return false
+		}
+		time.Sleep(listStep)
+	}
+	return true
+}
+
+func TestLongListsDelayAShortOneByTimeSlicesAndHaveBoundedMemory(t *testing.T) {
+	for _, test := range []struct{ slots, users, loops int }{{1, 1, 1}, {1, 2, 1}, {1, 3, 1}, {1, 3, 10}, {1, 20, 2}, {4, 3, 10}} {
+		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := New(test.slots, patience, nil)
+				ctx, cancel := context.WithCancel(t.Context())
+				var loops sync.WaitGroup
+				served := make([]atomic.Int64, test.users)
+				for i := range test.users * test.loops {
+					loops.Go(func() {
+						for user := i % test.users; ctx.Err() == nil; {
+							if compute(ctx, l.Request(fmt.Sprint("user", user), "state", ""), listSteps) {
+								served[user].Add(1)
+							}
+						}
+					})
+				}
+				defer loops.Wait()
+				defer cancel()
+				const slice = timeSlice + listStep
+				// Beyond growthBytes, one list finishes, and the others stop after reaching largeBytes.
+				limit := growthBytes + listSteps*listStepBytes + int64(test.users*test.slots)*2*largeBytes
+				for range 100 {
+					time.Sleep(1333 * time.Millisecond)
+					begun := time.Now()
+					const steps = 15 // longer than a time slice
+					ok := compute(ctx, l.Request("bob", "ps", ""), steps)
+					// Among many users, those who have waited for memory have used less time than bob.
+					if waited := time.Since(begun) - steps*listStep; !ok || waited > time.Duration(test.users+1)*slice {
+						t.Fatalf("the short list: served %t, after waiting for %v", ok, waited)
+					}
+					l.mu.Lock()
+					kept := l.kept
+					l.mu.Unlock()
+					if kept > limit {
+						t.Fatalf("the lists keep %d MiB, want at most %d", kept>>20, limit>>20)
+					}
+				}
+				for user := range served {
+					if served[user].Load() == 0 {
+						t.Errorf("user%d received no list", user)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestMoreLoopsOrAddressesDoNotIncreaseAUsersShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(1, patience, nil)
@@ -204,12 +271,15 @@ func TestTheHistoryCoversTheLastMinute(t *testing.T) {
 		var history History
 		l := New(1, patience, &history)
 		for range 3 {
-			running(t, l, "bob", "job").Release(0)
-			time.Sleep(periodLength)
+			r := running(t, l, "bob", "job")
+			time.Sleep(time.Second)
+			r.Release(0)
+			time.Sleep(periodLength - time.Second)
 		}
 		running(t, l, "ann", "state")
 		wantBusy(t, l, "ann", "state")
-		for _, want := range [][]Count{{{"ann", 2, 1}, {"bob", 3, 0}}, {{"ann", 2, 1}, {"bob", 2, 0}}, nil} {
+		ann := Count{"ann", 2, 1, 0} // she comes second despite her rejection, because she used less time
+		for _, want := range [][]Count{{{"bob", 3, 0, 3 * time.Second}, ann}, {{"bob", 2, 0, 2 * time.Second}, ann}, nil} {
 			if got := history.Recent(); !slices.Equal(got, want) {
 				t.Errorf("%+v, want %+v", got, want)
 			}
