@@ -18,6 +18,7 @@ import (
 	"rcd/fsm/command"
 	"rcd/internal/textfmt"
 	"rcd/model"
+	"rcd/raftnode"
 	"rcd/raftnode/inspect"
 	"rcd/wire"
 )
@@ -92,6 +93,9 @@ func (s *server) notInCluster(ctx context.Context, lacks string) error {
 		why = ": " + status.Waiting
 	} else if status.Halted != "" {
 		why = ": " + status.Halted
+	} else if status.State != string(raftnode.Forming) {
+		return refuse(wire.CodeNotInCluster,
+			"%s has %s yet, because no leader has sent it the Raft log; wait for the election, or run rc status on another controller to see what delays it", s.NodeID, lacks)
 	}
 	return refuse(wire.CodeNotInCluster,
 		"%s is not in a cluster and has %s%s; use another controller, or start the missing controllers", s.NodeID, lacks, why)

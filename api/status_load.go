@@ -147,9 +147,9 @@ func electionProblem(peers []wire.RaftPeer) []wire.Problem {
 	}
 	current := slices.Min(multipliers)
 	next := fmt.Sprintf("Since --raft-multiplier is already %g, check the CPU load, disks and network of the controllers", current)
-	if at := slices.IndexFunc(advisedMultipliers, func(m float64) bool { return m > current }); at >= 0 {
+	if advised, ok := advisedMultiplier(current); ok {
 		next = fmt.Sprintf("If the controllers are busy or their network is slow, raise --raft-multiplier from %g to %g: "+
-			`set "raft_multiplier: %[2]g" in each controller.yaml, and restart the controllers one at a time, the leader last`, current, advisedMultipliers[at])
+			`set "raft_multiplier: %[2]g" in each controller.yaml, and restart the controllers one at a time, the leader last`, current, advised)
 	}
 	return []wire.Problem{{
 		Code: wire.ProblemElections, Command: "rc raft log --kind epoch",

@@ -33,7 +33,7 @@ func (s *server) cannotVerify(r *http.Request) error {
 }
 
 // missingQuorum returns a no_leader error for an action that requires a leader. Unauthenticated
-// callers see the message, so it reveals only controller IDs, and only if there is no quorum.
+// callers see the message, so it reveals only which controllers are missing or have slow disks.
 func (s *server) missingQuorum(peers []wire.RaftPeer, action string) error {
 	var missing []string
 	for _, p := range peers {
@@ -41,7 +41,10 @@ func (s *server) missingQuorum(peers []wire.RaftPeer, action string) error {
 			missing = append(missing, p.ID)
 		}
 	}
-	if len(missing) == 0 || wire.QuorumOf(peers, "").Kept() {
+	if len(missing) == 0 || wire.QuorumOf(peers, "").Kept() || slices.ContainsFunc(peers, isElecting) {
+		if stalled := stalledElections(peers); stalled != "" && !waitsForReplay(peers) {
+			return refuse(wire.CodeNoLeader, "%s cannot %s, because %s", s.NodeID, action, stalled)
+		}
 		return errNoLeader
 	}
 	return refuse(wire.CodeNoLeader, "%s is waiting for a quorum to %s; start or reconnect the missing controllers: %s",

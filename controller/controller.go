@@ -221,6 +221,7 @@ func New(config Config, deps Deps) (_ *Controller, err error) {
 	}, raftnode.Deps{
 		Identity: identity, Streams: c.ports.streams, Dialer: dialer,
 		StateMachine: table, EpochBegin: c.epochBegin, Clock: deps.Clock, OnApply: c.applied, OnLeader: c.leaderChanged, Logger: deps.Logger,
+		BeforeWrite: deps.BeforeRaftWrite,
 	})
 	if err != nil {
 		return nil, err

@@ -58,10 +58,11 @@ func isMostlyRejected(u api.UserReads) bool {
 
 // replay returns this controller's progress in reapplying its Raft log, or nil if it is not doing
 // so. A replay that waits for an election is not reported, because the cause is then the missing
-// leader.
+// leader. That includes a winner that may lose its leadership before it commits anything.
 func (c *Controller) replay() *wire.Replay {
 	r := c.node.Replay()
-	if !r.Active || (r.Waiting && c.node.Leader().ID == "") {
+	hasLeader := c.node.Leader().ID != "" && c.node.Elections().Settled
+	if !r.Active || (r.Waiting && !hasLeader) {
 		return nil
 	}
 	return &wire.Replay{Applied: r.Applied, Target: r.Target}

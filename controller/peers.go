@@ -173,6 +173,7 @@ func (c *Controller) Peer() wire.RaftPeer {
 		Build: c.config.Version, Reachable: true, LastLog: stats.LastIndex, Applied: c.machine.Index(), Term: stats.Term,
 		Rack: c.node.Rack(), TieBreaker: c.node.TieBreaker(), HeldLevel: c.heldLevel(), Alarms: c.allAlarms(),
 		Replay: c.replay(), Overload: c.overload(), Elections: c.elections.recentTimeouts(), RaftMultiplier: cmp.Or(c.config.RaftMultiplier, 1),
+		FailedElections: c.node.Elections().Failed, LogWriteMS: c.node.Health().LogWrite.Milliseconds(),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -66,13 +67,24 @@ func (s *raftStore) doNow(kind accessKind, op func() error) error {
 func (s *raftStore) finish(kind accessKind, op func() error) error {
 	return s.disk.finish(s.ending, kind, func() error {
 		if kind == writeAccess {
-			slowdisk.Wait(s.disk.dir, 2) // bbolt syncs the data, and then its meta page
-		}
-		if kind == writeAccess && s.beforeWrite != nil {
-			s.beforeWrite()
+			return s.write(op)
 		}
 		return s.disk.access(func() error { return withoutPanic(op) })
 	})
+}
+
+// write makes one attempt at a write, and records how long it took if it succeeds.
+func (s *raftStore) write(op func() error) error {
+	began := time.Now()
+	slowdisk.Wait(s.disk.dir, 2) // bbolt syncs the data, and then its meta page
+	if s.beforeWrite != nil {
+		s.beforeWrite()
+	}
+	err := s.disk.access(func() error { return withoutPanic(op) })
+	if err == nil {
+		s.disk.update(func() { s.disk.logWrite = time.Since(began) })
+	}
+	return err
 }
 
 // withoutPanic converts a panic of bbolt into an error. Reading a page of a broken disk is one.

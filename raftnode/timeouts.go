@@ -25,6 +25,10 @@ var backoffFactors = []time.Duration{1, 6, 12, 16}
 // successful in Elections. A winner that cannot reach a quorum in time steps down sooner.
 const settledHeartbeats = 5
 
+// electingHeartbeats is how many heartbeat timeouts a term can last while elections continue: twice
+// the longest election timeout, because raft randomizes it, and some time for the next pre-vote.
+const electingHeartbeats = 40
+
 // timeouts is the state from which raft's heartbeat and election timeouts are derived.
 type timeouts struct {
 	mu    sync.Mutex // guards the next fields, and serializes changes of raft's configuration
@@ -40,8 +44,8 @@ type Elections struct {
 	// Config.Multiplier.
 	Settled bool
 	// Failed is the number of terms that have ended since the node started or last had a settled
-	// leader. They had no winner, or one that soon lost its leadership. Terms do not advance without
-	// a quorum, so a missing quorum does not count.
+	// leader. They had no winner, or one that soon lost its leadership. Failed returns to 0 when
+	// terms stop advancing, so a positive value shows that a quorum has recently granted pre-votes.
 	Failed int
 }
 
@@ -74,10 +78,13 @@ func (r *instance) watchElections(ctx context.Context) {
 	ledTerm := max(r.raft.CurrentTerm(), 1) // a new cluster's first election is for term 2
 	settledTerm := ledTerm
 	var leader Leader
-	var leaderSince time.Time
+	var leaderSince, termSince time.Time
 	for clock.Tick(ctx, watchInterval) == nil {
 		_, id := r.raft.LeaderWithID()
 		term := r.raft.CurrentTerm()
+		if term != leader.Term {
+			termSince = time.Now()
+		}
 		if current := (Leader{ID: string(id), Term: term}); current != leader {
 			leader, leaderSince = current, time.Now()
 		}
@@ -89,7 +96,7 @@ func (r *instance) watchElections(ctx context.Context) {
 		if leader.ID != "" && time.Since(leaderSince) >= settledHeartbeats*r.config.heartbeat() {
 			settledTerm = term
 			elections.Settled = true
-		} else if term > settledTerm {
+		} else if term > settledTerm && time.Since(termSince) < electingHeartbeats*r.config.heartbeat() {
 			elections.Failed = int(term - settledTerm - 1)
 		}
 		r.recordElections(elections, max(term, ledTerm)-ledTerm)

@@ -59,6 +59,8 @@ type Health struct {
 	SnapshotSince time.Time
 	// SlowWrite is the least time that a write takes, if the disk is slow; otherwise 0.
 	SlowWrite time.Duration
+	// LogWrite is how long the latest write of an entry, term or vote took, or 0 if there was none.
+	LogWrite time.Duration
 	// Paused: the others continue without this node.
 	Paused bool
 	GivenUp
@@ -69,7 +71,7 @@ func (n *Node) Health() Health {
 	var h Health
 	h.DiskSince, h.Disk = n.disk.failure(time.Now(), diskTimeout)
 	h.OnReserve = isFull(h.Disk) && n.store.reserve.inUse() && !n.store.reserve.failed.Load()
-	n.disk.update(func() { h.SlowWrite = n.disk.slow.delay() })
+	n.disk.update(func() { h.SlowWrite, h.LogWrite = n.disk.slow.delay(), n.disk.logWrite })
 	if r := n.running(); r != nil {
 		h.Paused = r.transport.streams.pausing() != nil
 		if r.raft.State() == raft.Leader {

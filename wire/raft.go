@@ -125,6 +125,12 @@ type RaftPeer struct {
 	Overload *Overload `json:"overload,omitempty"`
 	// Elections is how many elections after a timeout it has witnessed in the last 10 minutes.
 	Elections int `json:"recent_elections,omitempty"`
+	// FailedElections is how many elections in a row it has seen end without a lasting leader.
+	// Versions up to 0.9.0 report none.
+	FailedElections int `json:"failed_elections,omitempty"`
+	// LogWriteMS is how long its latest write to the Raft log took. Versions up to 0.9.0
+	// report none.
+	LogWriteMS int64 `json:"log_write_ms,omitempty"`
 	// RaftMultiplier is its --raft-multiplier. Versions up to 0.8.0 report none.
 	RaftMultiplier float64 `json:"raft_multiplier,omitempty"`
 }

@@ -60,7 +60,7 @@ func printClusterStatus(w io.Writer, s *wire.Status, now time.Time, wide bool) e
 	if s.AgeMS > 0 {
 		topic("", staleLine(s))
 	}
-	topic("quorum", describe.QuorumLine(s.Controllers))
+	topic("quorum", describe.QuorumLine(s))
 	for _, id := range s.TieBreakers {
 		if id == s.Leader {
 			topic("", id+" is a tie-breaker, and leads until it can transfer leadership")

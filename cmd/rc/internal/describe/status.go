@@ -25,7 +25,8 @@ func ClusterLine(s *wire.Status) string {
 }
 
 // QuorumLine returns how many controllers are reachable, and how many more may fail.
-func QuorumLine(q wire.Quorum) string {
+func QuorumLine(s *wire.Status) string {
+	q := s.Controllers
 	if q.Voters == 1 && q.Reachable == 1 {
 		return "the only controller is reachable"
 	}
@@ -38,6 +39,8 @@ func QuorumLine(q wire.Quorum) string {
 	}
 	text := fmt.Sprintf("%d of %d controllers %s reachable", q.Reachable, q.Voters, verb)
 	switch spare := q.Spare(); {
+	case spare >= 0 && s.Health == wire.Unavailable: // a cluster that is down tolerates nothing
+		return text
 	case spare > 0:
 		return text + "; the cluster tolerates " + textfmt.Count(spare, "failure")
 	case spare == 0 && q.LostToLinks > 0:
