@@ -9,8 +9,8 @@ import (
 	"rcd/wire"
 )
 
-// electionWriteBudget is the longest Raft log write with which an election fits into its first
-// timeout at multiplier 1: the timeout is 400 ms, and an election waits for six consecutive writes.
+// electionWriteBudget is how long a Raft log write may take for an election to finish within its
+// first timeout. At multiplier 1, that timeout is 400 ms, and an election waits for six writes.
 const electionWriteBudget = 400 * time.Millisecond / 6
 
 // stalledElections explains why controllers that are running have no leader: their elections fail,
@@ -21,7 +21,7 @@ func stalledElections(peers []wire.RaftPeer) string {
 	var slowDisks []string
 	var multipliers []float64
 	for _, p := range peers {
-		if !p.Voter || p.RaftMultiplier == 0 { // older versions and unreachable controllers report nothing
+		if !p.Voter || p.RaftMultiplier == 0 { // unreachable, or version 0.8.0 or older
 			continue
 		}
 		failed = max(failed, p.FailedElections)

@@ -15,13 +15,13 @@ const (
 	// minute before it reports an overload, if it also rejected most of that user's reads. Clients
 	// retry, so a rejection among reads that mostly succeed only causes a short delay.
 	overloadRejections = 10
-	// floodRejections is how many rejections of one user are an overload even if most of the user's
-	// reads succeed. A request that backs off is rejected at most 40 times a minute, and a dashboard
-	// page sends about four at once.
+	// floodRejections is how many of one user's reads must be rejected in a minute to count as an
+	// overload even if most succeed. An open dashboard stays below it: a page sends about four
+	// concurrent requests, and backoff limits each to 40 rejections a minute.
 	floodRejections = 300
-	// overloadUsers is the most users that an overload report names. Unless they flood, the report
-	// omits users with less than 1/overloadShare of the top user's read time, because they suffer
-	// from the overload rather than cause it.
+	// overloadUsers is the most users that an overload report names. The report omits users with
+	// less than 1/overloadShare of the top user's read time, because they suffer from the overload
+	// rather than cause it. Users who reach floodRejections are exempt from that rule.
 	overloadUsers = 3
 	overloadShare = 2
 )

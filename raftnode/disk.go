@@ -46,7 +46,7 @@ type disk struct {
 	pending map[*diskAccess]struct{} // accesses of raft that have not succeeded yet
 	written time.Time                // end of the last write that succeeded
 	slow    slowSeries
-	// logWrite is how long raft's latest successful write took. Checks of the disk do not count,
+	// logWrite is how long raft's latest successful write took. Disk health checks do not count,
 	// because they need fewer syncs.
 	logWrite time.Duration
 }

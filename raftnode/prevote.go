@@ -118,8 +118,9 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	return err
 }
 
-// sendPreVote sends one request, and reports it as denied if another node has taken the term
-// meanwhile. It also yields after the response, because a rival's request may have crossed this one.
+// sendPreVote sends one request, after yielding to any peer that has this node's pre-vote. It yields
+// again after a grant, because a rival's request may have arrived while this one was in flight. If
+// the term has begun or a leader has appeared while it yielded, it reports the request as denied.
 func (t *transport) sendPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if !t.yield(args.Term) {
 		return nil

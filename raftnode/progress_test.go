@@ -17,8 +17,8 @@ type conditions struct {
 	controllers int
 	roundTrip   time.Duration
 	sync        time.Duration
-	// minority leaves a bare quorum of the controllers fast and near. Once their leader is lost, the
-	// quorum needs one of the others.
+	// minority applies the delays to only a minority of the controllers. If a fast leader is lost,
+	// the next quorum must include a slow controller.
 	minority bool
 }
 

@@ -16,17 +16,18 @@ import (
 const leaderPace = 1.2
 
 // backoffFactors multiply the election timeout, and are indexed by the number of terms that have
-// ended without a leader. An election waits for up to 12 consecutive disk syncs. The first step is
-// large because every failed term costs that long as well: it fits syncs of 200 ms, and the last
-// step fits 500 ms.
+// ended without a leader. An election waits for up to 12 consecutive disk syncs. Smaller steps would
+// waste that time on each attempt that is still too short, so the first step already allows for
+// syncs of 200 ms. The last step allows for 500 ms.
 var backoffFactors = []time.Duration{1, 6, 12, 16}
 
 // settledHeartbeats is how many heartbeat timeouts a leader must last before its election counts as
 // successful in Elections. A winner that cannot reach a quorum in time steps down sooner.
 const settledHeartbeats = 5
 
-// electingHeartbeats is how many heartbeat timeouts a term can last while elections continue: twice
-// the longest election timeout, because raft randomizes it, and some time for the next pre-vote.
+// electingHeartbeats is how many heartbeat timeouts can pass without a new term before
+// Elections.Failed is reset. It covers twice the longest election timeout, because raft randomizes
+// that timeout, plus the next pre-vote.
 const electingHeartbeats = 40
 
 // timeouts is the state from which raft's heartbeat and election timeouts are derived.
@@ -44,8 +45,8 @@ type Elections struct {
 	// Config.Multiplier.
 	Settled bool
 	// Failed is the number of terms that have ended since the node started or last had a settled
-	// leader. They had no winner, or one that soon lost its leadership. Failed returns to 0 when
-	// terms stop advancing, so a positive value shows that a quorum has recently granted pre-votes.
+	// leader. They had no winner, or one that soon lost its leadership, or the node missed them while
+	// it was down or cut off. Failed returns to 0 when the node's term stops advancing.
 	Failed int
 }
 
@@ -130,7 +131,7 @@ func (r *instance) currentTimeouts() raft.ReloadableConfig {
 		// A voter waits for the outcome of the current term with its heartbeat timeout. If that stayed
 		// short, a voter with a fast disk would interrupt every election that waits for a slow one.
 		config.HeartbeatTimeout = backedOff(r.timeouts.leaderless - 1)
-		// Raft reads the election timeout when it next stands, by which time this term has failed too.
+		// Raft reads the election timeout at its next candidacy, when this term has failed too.
 		config.ElectionTimeout = backedOff(r.timeouts.leaderless)
 	}
 	return config
@@ -149,7 +150,7 @@ func (r *instance) checkContactNow() {
 	r.reload(config)
 }
 
-// reload requires r.timeouts.mu.
+// reload applies config to raft. It requires r.timeouts.mu.
 func (r *instance) reload(config raft.ReloadableConfig) {
 	if err := r.raft.ReloadConfig(config); err != nil {
 		r.logger.Error("failed to change the timeouts", "err", err)

@@ -17,8 +17,8 @@ const (
 	MaxUserBytes = 16 << 20
 	maxBytes     = 64 << 20
 
-	// While all requests keep at least growthBytes, only one unfinished response of at least largeBytes
-	// continues. Short lists stay below largeBytes, and one list of 50,000 jobs below growthBytes.
+	// Once the requests together hold growthBytes of memory, unfinished responses of at least
+	// largeBytes are computed one at a time. Smaller responses are not affected.
 	growthBytes = maxBytes / 2
 	largeBytes  = 1 << 20
 
@@ -215,7 +215,8 @@ func (r *Request) Pause() {
 }
 
 // Yield is Wait for a long computation, which calls it between its steps. After a time slice, the
-// request gives up its slot and waits for its next turn. Meanwhile, it keeps some bytes of memory.
+// request gives up its slot and waits for its next turn. kept is the memory, in bytes, that the
+// request holds while it waits.
 func (r *Request) Yield(ctx context.Context, kept int64) error {
 	if r == nil || !r.running || time.Since(r.since) < timeSlice {
 		return r.Wait(ctx)
@@ -239,8 +240,8 @@ func (l *Limiter) queueOf(r *Request, now time.Time) (*user, *queue) {
 	return u, q
 }
 
-// enqueue adds a request to its queue, where it keeps some bytes of memory. A request that yields
-// gives up its slot in the same step, so that its user's next request does not start in its place.
+// enqueue adds a request to its queue. A request that yields also gives up its slot and records kept
+// as its memory. Doing that in one step prevents its user's next request from starting in its place.
 func (l *Limiter) enqueue(r *Request, kept int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -331,7 +332,7 @@ func (l *Limiter) nextOf(u *user, now time.Time) (next *Request) {
 	return next
 }
 
-// firstOf returns the first request in a queue that does not wait for memory, or nil.
+// firstOf returns the first request in a queue that the memory limits allow to run, or nil.
 func (l *Limiter) firstOf(u *user, q *queue) *Request {
 	for place := q.waiting.Front(); place != nil; place = place.Next() {
 		r := place.Value.(*Request)

@@ -40,8 +40,8 @@ func (l *load) timeWrite(limit time.Duration) history.Probe {
 	return p
 }
 
-// missedSlowdowns returns the part of History.Lacks for the slowdowns that were injected, but never
-// took effect.
+// missedSlowdowns returns an entry for History.Lacks for each kind of slowdown that was injected but
+// never took effect.
 func (o options) missedSlowdowns(h *history.History) (texts []string) {
 	for _, kind := range o.slowdowns() {
 		if faultsByKind(h)[kind.Name] > 0 && !tookEffect(h, kind) {

@@ -12,8 +12,8 @@ type delayLine struct {
 	last chan struct{} // closed when the latest delayed part has been written; nil if there is none
 }
 
-// write returns at once if there is a latency. It then reports no error, but the other direction of
-// the connection fails, too.
+// write sends data after latency. A delayed write returns immediately and drops any error, because
+// the opposite direction of a broken connection fails too.
 func (l *delayLine) write(data []byte, latency time.Duration) error {
 	if latency == 0 {
 		l.flush()

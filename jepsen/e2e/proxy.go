@@ -46,7 +46,7 @@ type Condition struct {
 	Drop  bool
 	Delay time.Duration // of each part of the data
 	Rate  *Rate         // nil: no limit
-	// Latency is like Delay, but the next part does not wait for it, as on a long link.
+	// Latency is like Delay, but the delays of consecutive parts overlap, as on a long-distance link.
 	Latency time.Duration
 }
 

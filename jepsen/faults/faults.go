@@ -53,8 +53,8 @@ type Effect struct {
 	Heal     func() // ends the fault; the cluster may need time to recover
 	// Prepared is how long the fault prepared before it killed the leader.
 	Prepared time.Duration
-	// WriteLimit, unless 0, is the time after the return of Begin within which a write must succeed,
-	// without a call of Heal.
+	// WriteLimit, unless 0, is how soon a write must succeed after Begin returns, while the fault is
+	// still in place.
 	WriteLimit time.Duration
 	// Evidence, unless nil, describes what the fault did, and reports whether it took effect. Call
 	// it after Heal.

@@ -30,7 +30,7 @@ var Slowdowns = []Fault{
 const killsLeader = "-kill-leader"
 
 const (
-	// The upper bounds are those for which rc promises writeLimit. From about 70 ms per sync, an
+	// rc promises to meet writeLimit up to these maximums. From about 70 ms per sync, an
 	// election takes longer than Raft's initial timeout.
 	minSync, maxSync           = 70 * time.Millisecond, 250 * time.Millisecond
 	minRoundTrip, maxRoundTrip = 100 * time.Millisecond, 300 * time.Millisecond
@@ -50,7 +50,7 @@ func writeLimit(roundTrip, sync time.Duration) time.Duration {
 // A slowdown is a slow disk or link that has begun.
 type slowdown struct {
 	Effect
-	// stalledUntil is when writes become possible again, or zero if they still are.
+	// stalledUntil is when a disk stall ends. It is zero for other slowdowns.
 	stalledUntil time.Time
 }
 

@@ -16,7 +16,7 @@ import (
 // fault is one way to lose the leader.
 type fault struct {
 	name, title string
-	// likeEtcd says whether rc aims for etcdFactor times etcd's time.
+	// likeEtcd is set if the goal of at most etcdFactor times etcd's time applies to this fault.
 	likeEtcd bool
 	// inject returns the time to the next write. Afterward, all members are running again.
 	inject func(t *trial, ctx context.Context, leader int) (time.Duration, error)

@@ -13,7 +13,8 @@ import (
 // poll is how soon a waiting sync notices that File is gone.
 const poll = 10 * time.Millisecond
 
-// Wait sleeps for as long as File in dir delays that many syncs, or until the file is removed.
+// Wait simulates a number of slow syncs, each with the delay that File in dir specifies. It returns
+// early if the file is missing or is removed.
 func Wait(dir string, syncs int) {
 	path := filepath.Join(dir, File)
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND, 0)

@@ -12,7 +12,7 @@ import (
 )
 
 // checkoutProject is a repository in ann's home, with the records that rc keeps on her machine from
-// feature level 9 on. Each volume depends on other records:
+// feature level 9 on. Each volume exercises different records:
 //
 //   - data is read-only, and its copy on the host spare has missed a sync.
 //   - notes is read-only, and ann has turned off the warning about its local changes.

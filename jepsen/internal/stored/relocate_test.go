@@ -26,8 +26,8 @@ func recordName(key ...string) string {
 	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(key, "\x00"))))
 }
 
-// relocate must precede the first rc command of ann, which may migrate her records. It omits the
-// mirrored projects, whose .rc directories must suffice.
+// relocate adapts the records to the test's directory. Call it before ann's first rc command, which
+// may migrate her records. It skips mirrored projects, which must work from their .rc directories.
 func (o *opened) relocate() {
 	for _, p := range o.old.Projects {
 		o.relocateProject(p.path("."))
