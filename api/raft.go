@@ -88,17 +88,16 @@ func (s *server) raftLog(w http.ResponseWriter, r *http.Request, _ Identity) err
 
 // notInCluster returns a refusal with the reason why this controller is not in a cluster.
 func (s *server) notInCluster(ctx context.Context, lacks string) error {
-	why := ""
-	if status := s.backend.RaftStatus(ctx); status.Waiting != "" {
-		why = ": " + status.Waiting
-	} else if status.Halted != "" {
-		why = ": " + status.Halted
-	} else if status.State != string(raftnode.Forming) {
+	status := s.backend.RaftStatus(ctx)
+	if why := cmp.Or(status.Waiting, status.Halted); why != "" {
 		return refuse(wire.CodeNotInCluster,
-			"%s has %s yet, because no leader has sent it the Raft log; wait for the election, or run rc status on another controller to see what delays it", s.NodeID, lacks)
+			"%s is not in a cluster and has %s: %s; use another controller, or start the missing controllers", s.NodeID, lacks, why)
+	}
+	if status.State == string(raftnode.Forming) {
+		return refuse(wire.CodeNotInCluster, "%s has %s yet, because it is still forming or joining its cluster; try again in a few seconds", s.NodeID, lacks)
 	}
 	return refuse(wire.CodeNotInCluster,
-		"%s is not in a cluster and has %s%s; use another controller, or start the missing controllers", s.NodeID, lacks, why)
+		"%s has %s yet, because no leader has sent it the Raft log; wait for the election, or run rc status on another controller to see what delays it", s.NodeID, lacks)
 }
 
 // Limits of one line of the log listing, in bytes.

@@ -35,7 +35,7 @@ func stalledElections(peers []wire.RaftPeer) string {
 	}
 	text := "the controllers have not elected a leader yet: a quorum is running"
 	if failed > 0 {
-		text = fmt.Sprintf("elections are failing: a quorum is running, but %s in a row produced no lasting leader", textfmt.Count(failed, "election"))
+		text = fmt.Sprintf("elections are failing: a quorum is running, but %s produced no lasting leader", textfmt.Count(failed, "election"))
 	}
 	if slowDisks != nil {
 		return fmt.Sprintf("%s. Disk writes are slow on %s. The controllers keep trying with longer timeouts; if this continues, move their data to faster disks",
