@@ -52,7 +52,7 @@ func (s *server) noDecisions(q wire.Quorum, peers []wire.RaftPeer) wire.Problem 
 	case running < q.Needed && !slices.ContainsFunc(peers, isElecting):
 	case replays:
 		p.Message, p.Command = fmt.Sprintf("the leader %s is not ready yet, so no jobs can start until it has replayed its log. Running jobs continue", leader.ID), ""
-	case stalled != "" && !slices.ContainsFunc(peers, wire.RaftPeer.IsStarved):
+	case stalled != "":
 		p.Message = stalled + ". Running jobs continue, but no new jobs can start"
 	case slices.ContainsFunc(peers, isSlow):
 		p.Message = "the controllers are responding too slowly to confirm a leader, so requests may time out and new jobs must wait. Running jobs continue"

@@ -30,24 +30,29 @@ func stalledElections(peers []wire.RaftPeer) string {
 			slowDisks = append(slowDisks, fmt.Sprintf("%s (%d ms)", p.ID, p.LogWriteMS))
 		}
 	}
-	if wire.QuorumOf(peers, "").Voters == 1 || (failed == 0 && slowDisks == nil) {
+	hasLeader := slices.ContainsFunc(peers, func(p wire.RaftPeer) bool { return p.Leader })
+	var text string
+	switch {
+	case wire.QuorumOf(peers, "").Voters == 1, slices.ContainsFunc(peers, wire.RaftPeer.IsStarved):
+		return "" // a shortage of CPU time has its own message, and makes disks look slow
+	case failed > 0:
+		text = fmt.Sprintf("elections are failing: a quorum is running, but %s produced no stable leader", textfmt.Count(failed, "election"))
+	case slowDisks != nil && !hasLeader:
+		text = "the controllers are running, but have not elected a leader yet"
+	default:
 		return ""
 	}
-	text := "the controllers have not elected a leader yet: a quorum is running"
-	if failed > 0 {
-		text = fmt.Sprintf("elections are failing: a quorum is running, but %s produced no lasting leader", textfmt.Count(failed, "election"))
-	}
+	next := "move the data directories to faster disks"
 	if slowDisks != nil {
-		return fmt.Sprintf("%s. Disk writes are slow on %s. The controllers keep trying with longer timeouts; if this continues, move their data to faster disks",
-			text, series(slowDisks, "and"))
+		text += ". Disk writes are slow on " + series(slowDisks, "and")
+	} else {
+		text += ". The round trip between controllers may be too long"
+		next = "check their network"
 	}
-	current := slices.Min(multipliers)
-	advised, ok := advisedMultiplier(current)
-	if !ok {
-		return fmt.Sprintf("%s. Since raft_multiplier is already %g, check the CPU load and network of the controllers", text, current)
+	if advised, ok := advisedMultiplier(slices.Min(multipliers)); ok {
+		next += fmt.Sprintf(`, or set "raft_multiplier: %g" in each controller.yaml and restart the controllers`, advised)
 	}
-	return fmt.Sprintf(`%s. The round trip between controllers may be too long: set "raft_multiplier: %g" in each controller.yaml, and restart the controllers`,
-		text, advised)
+	return text + ". If this continues, " + next
 }
 
 // isElecting reports whether p is the responding controller and has recently taken part in a failed

@@ -102,7 +102,9 @@ func (r *rivals) yieldTime(term uint64) time.Duration {
 // RequestPreVote implements raft.WithPreVote. If the pre-vote is not granted, it waits in case the
 // peer also becomes a candidate, and may then resend the request. See rivals.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	b := t.rivals.open(string(id), args, t.electionTimeout())
+	// Raft randomizes the length of a round up to twice its timeout. The ballot must last that long, or
+	// a peer that returns with a shorter log would have to wait for this node's next round.
+	b := t.rivals.open(string(id), args, 2*t.electionTimeout())
 	err := t.sendPreVote(id, target, args, resp)
 	if err == nil && (resp.Granted || resp.Term > args.Term) {
 		return nil

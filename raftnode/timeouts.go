@@ -35,7 +35,7 @@ type timeouts struct {
 	mu    sync.Mutex // guards the next fields, and serializes changes of raft's configuration
 	leads bool
 	// leaderless is the number of terms, including the current one, since this node saw a leader.
-	leaderless uint64
+	leaderless int
 	elections  Elections
 }
 
@@ -44,9 +44,9 @@ type Elections struct {
 	// Settled reports whether the node has had the same leader for two seconds, scaled by
 	// Config.Multiplier.
 	Settled bool
-	// Failed is the number of terms that have ended since the node started or last had a settled
-	// leader. They had no winner, or one that soon lost its leadership, or the node missed them while
-	// it was down or cut off. Failed returns to 0 when the node's term stops advancing.
+	// Failed is the number of consecutive terms that the node has seen begin and end without a settled
+	// leader. They had no winner, or one that soon lost its leadership. Failed returns to 0 when the
+	// node's term stops advancing, as it does without a quorum.
 	Failed int
 }
 
@@ -76,35 +76,34 @@ func (r *instance) signalled(leads bool) {
 // watchElections lengthens the timeouts while terms pass without a leader, and resets them once
 // there is one. It also keeps Node.Elections up to date. It runs until ctx ends.
 func (r *instance) watchElections(ctx context.Context) {
-	ledTerm := max(r.raft.CurrentTerm(), 1) // a new cluster's first election is for term 2
-	settledTerm := ledTerm
-	var leader Leader
+	last := Leader{Term: max(r.raft.CurrentTerm(), 1)} // a new cluster's first election is for term 2
 	var leaderSince, termSince time.Time
+	// These count changes of the term, so terms that this node missed while it was down count as one.
+	var leaderless, unsettled int
 	for clock.Tick(ctx, watchInterval) == nil {
 		_, id := r.raft.LeaderWithID()
-		term := r.raft.CurrentTerm()
-		if term != leader.Term {
+		current := Leader{ID: string(id), Term: max(r.raft.CurrentTerm(), last.Term)}
+		if current.Term != last.Term {
+			leaderless++
+			unsettled++
 			termSince = time.Now()
 		}
-		if current := (Leader{ID: string(id), Term: term}); current != leader {
-			leader, leaderSince = current, time.Now()
+		if current != last {
+			last, leaderSince = current, time.Now()
 		}
-		ledTerm = max(ledTerm, r.transport.last.latestTerm()) // includes leaders between two ticks
-		if leader.ID != "" {
-			ledTerm = max(ledTerm, term)
+		// A leader can come and go between two ticks.
+		if current.ID != "" || r.transport.last.latestTerm() >= current.Term {
+			leaderless = 0
 		}
-		var elections Elections
-		if leader.ID != "" && time.Since(leaderSince) >= settledHeartbeats*r.config.heartbeat() {
-			settledTerm = term
-			elections.Settled = true
-		} else if term > settledTerm && time.Since(termSince) < electingHeartbeats*r.config.heartbeat() {
-			elections.Failed = int(term - settledTerm - 1)
+		settled := current.ID != "" && time.Since(leaderSince) >= settledHeartbeats*r.config.heartbeat()
+		if settled || time.Since(termSince) >= electingHeartbeats*r.config.heartbeat() {
+			unsettled = 0
 		}
-		r.recordElections(elections, max(term, ledTerm)-ledTerm)
+		r.recordElections(Elections{Settled: settled, Failed: max(unsettled-1, 0)}, leaderless)
 	}
 }
 
-func (r *instance) recordElections(elections Elections, leaderless uint64) {
+func (r *instance) recordElections(elections Elections, leaderless int) {
 	r.timeouts.mu.Lock()
 	defer r.timeouts.mu.Unlock()
 	r.timeouts.elections = elections
@@ -118,8 +117,8 @@ func (r *instance) recordElections(elections Elections, leaderless uint64) {
 // r.timeouts.mu.
 func (r *instance) currentTimeouts() raft.ReloadableConfig {
 	config, base := r.raft.ReloadableConfig(), r.config.heartbeat()
-	backedOff := func(failedTerms uint64) time.Duration {
-		return base * backoffFactors[min(failedTerms, uint64(len(backoffFactors)-1))]
+	backedOff := func(failedTerms int) time.Duration {
+		return base * backoffFactors[min(failedTerms, len(backoffFactors)-1)]
 	}
 	switch {
 	case r.timeouts.leads:

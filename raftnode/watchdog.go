@@ -59,7 +59,8 @@ type Health struct {
 	SnapshotSince time.Time
 	// SlowWrite is the least time that a write takes, if the disk is slow; otherwise 0.
 	SlowWrite time.Duration
-	// LogWrite is how long the latest write of an entry, term or vote took, or 0 if there was none.
+	// LogWrite is how long the latest write of an entry, term or vote took, or how long a disk access
+	// has been waiting, if that is longer.
 	LogWrite time.Duration
 	// Paused: the others continue without this node.
 	Paused bool
@@ -72,6 +73,7 @@ func (n *Node) Health() Health {
 	h.DiskSince, h.Disk = n.disk.failure(time.Now(), diskTimeout)
 	h.OnReserve = isFull(h.Disk) && n.store.reserve.inUse() && !n.store.reserve.failed.Load()
 	n.disk.update(func() { h.SlowWrite, h.LogWrite = n.disk.slow.delay(), n.disk.logWrite })
+	h.LogWrite = max(h.LogWrite, time.Since(h.DiskSince))
 	if r := n.running(); r != nil {
 		h.Paused = r.transport.streams.pausing() != nil
 		if r.raft.State() == raft.Leader {

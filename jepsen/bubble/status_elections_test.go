@@ -113,3 +113,25 @@ func TestStatusAdvisesTheMultiplierIfEveryWinnerLosesItsLease(t *testing.T) {
 		}
 	})
 }
+
+func TestTermsThatAControllerMissedAreNoFailedElections(t *testing.T) {
+	inFleetFrom(t, 5, nil, func(t *testing.T, f *fleet) {
+		nodes := f.leaderFirst()
+		returning := nodes[4]
+		f.stop(returning)
+		for range 4 {
+			if _, err := f.rc.TransferLeadership(t.Context(), ""); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(3 * time.Second)
+		}
+		for _, n := range nodes[:3] {
+			f.net.Isolate(n.ID)
+		}
+		f.restart(returning)
+		time.Sleep(3 * time.Second)
+		if _, body := f.get(returning, "/v1/status"); !strings.Contains(string(body), "missing controllers") {
+			t.Errorf("with two of five controllers: %s", body)
+		}
+	})
+}
