@@ -1,0 +1,73 @@
+// Package checkpoint classifies the files of an output volume by name and size. Weights are useless
+// without the small files beside them, such as config.json, so rc keeps those files together.
+// Reports, such as logs and plots, are independent of any checkpoint. All names are slash-separated
+// paths, of which only the last element matters.
+package checkpoint
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// SmallFile is the maximum size of a small file in bytes. It admits plots, logs and metrics, but
+// few models.
+const SmallFile = 10 << 20
+
+var modelExtensions = []string{
+	".bin", ".ckpt", ".distcp", ".gguf", ".h5", ".joblib", ".keras", ".msgpack", ".onnx", ".pkl",
+	".pt", ".pth", ".safetensors",
+}
+
+// Keep the lists of reports short. A report that they miss only becomes outdated, whereas a false
+// match damages a checkpoint.
+var (
+	reportExtensions = []string{
+		".csv", ".tsv", ".jsonl", ".log", ".out", ".err", ".db", ".sqlite", ".sqlite3",
+		".png", ".jpg", ".jpeg", ".gif", ".svg", ".pdf", ".html", ".mp4", ".wav",
+	}
+	// reportWords identify a report only among the files with textExtensions.
+	reportWords    = []string{"eval", "history", "log", "loss", "metric", "result", "score", "summary"}
+	textExtensions = []string{"", ".json", ".txt"}
+	// modelWords identify files such as vocab.tsv and eval_config.json, which a model needs.
+	modelWords = []string{"config", "label", "tokenizer", "vocab"}
+)
+
+// HasModelExtension reports whether a name has the extension of a model, such as .pt.
+func HasModelExtension(name string) bool {
+	return slices.Contains(modelExtensions, strings.ToLower(path.Ext(name)))
+}
+
+// IsWeights reports whether a file has a model's extension, or is large without being a report.
+func IsWeights(name string, size int64) bool {
+	return HasModelExtension(name) || (size > SmallFile && !IsReport(name))
+}
+
+// IsReport reports whether a name suggests a log, a table, a plot or metrics.
+func IsReport(name string) bool {
+	base := strings.ToLower(path.Base(name))
+	for _, journal := range []string{"-journal", "-wal", "-shm"} { // they belong to their database
+		base = strings.TrimSuffix(base, journal)
+	}
+	switch extension := path.Ext(base); {
+	case HasModelExtension(base), hasWord(base, modelWords):
+		return false
+	case slices.Contains(reportExtensions, extension), strings.Contains(base, ".tfevents."):
+		return true
+	default:
+		return slices.Contains(textExtensions, extension) && hasWord(base, reportWords)
+	}
+}
+
+// hasWord reports whether a name contains one of the words, or its plural.
+func hasWord(name string, words []string) bool {
+	for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return !unicode.IsLetter(r) }) {
+		for _, plural := range []string{"", "s", "es"} {
+			if slices.Contains(words, strings.TrimSuffix(word, plural)) {
+				return true
+			}
+		}
+	}
+	return false
+}
