@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/cp"
 
 	"github.com/alecthomas/kong"
 )
@@ -35,10 +35,10 @@ func FuzzParseRemote(f *testing.F) {
 	}
 	isDevice := func(id string) bool { return len(id)%2 == 0 }
 	f.Fuzz(func(t *testing.T, text string) {
-		if r, ok := job.ParseRemote(text, isDevice); ok && r.Job+r.Device+":"+r.Path != text {
+		if r, ok := cp.ParseRemote(text, isDevice); ok && r.Job+r.Device+":"+r.Path != text {
 			t.Errorf("%q is %+v", text, r)
 		}
-		if r, ok := job.ParseRemote("./"+text, isDevice); ok {
+		if r, ok := cp.ParseRemote("./"+text, isDevice); ok {
 			t.Errorf("./%s is not local: %+v", text, r)
 		}
 	})

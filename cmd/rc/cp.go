@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/cp"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
-	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
 	"rcd/cmd/rc/internal/term"
 	"rcd/filecopy"
@@ -40,7 +40,7 @@ func (v *cpCmd) Run(a *app) error {
 	if v.Timeout < 0 || v.Timeout > 0 && v.Timeout < time.Second {
 		return &failure.Usage{Text: "--timeout must be at least 1s", Verb: "cp"}
 	}
-	prints := job.IsStdout(v.Paths[len(v.Paths)-1])
+	prints := cp.IsStdout(v.Paths[len(v.Paths)-1])
 	switch {
 	case prints && a.outcome != nil:
 		a.outcome.onStderr = true
@@ -58,7 +58,7 @@ func (v *cpCmd) Run(a *app) error {
 		}
 		return c.Devices(a.ctx)
 	})
-	paths, err := job.NameDevices(v.Paths, devices)
+	paths, err := cp.NameDevices(v.Paths, devices)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (v *cpCmd) Run(a *app) error {
 		all, _ := devices() // the copy reports the same error
 		return slices.ContainsFunc(all, func(d wire.DeviceView) bool { return d.Device.ID == id })
 	}
-	copies, err := job.PlanCopies(paths, base, isDevice)
+	copies, err := cp.PlanCopies(paths, base, isDevice)
 	if err != nil {
 		return err
 	}
@@ -93,21 +93,22 @@ func (v *cpCmd) Run(a *app) error {
 	for i := range copies {
 		copies[i].Submitter = submitter
 	}
-	run := a.cluster(c).Copy
+	copier := cp.Copier{Cluster: a.cluster(c)}
+	run := copier.Copy
 	if v.Saved {
-		run = a.cluster(c).CopySaved
+		run = copier.CopySaved
 	}
-	to, toHost := job.ParseRemote(paths[len(paths)-1], isDevice)
+	to, toHost := cp.ParseRemote(paths[len(paths)-1], isDevice)
 	relayed := toHost && !copies[0].Push
 	own := ""
 	if relayed {
-		run = a.cluster(c).Relaying(run, to)
+		run = copier.Relaying(run, to)
 	} else {
-		run = a.cluster(c).KeepingEdits(run)
-		own = job.NewDirectoryOfJob(copies)
+		run = copier.KeepingEdits(run)
+		own = cp.NewDirectoryOfJob(copies)
 	}
 	begun := time.Now()
-	id, result, err := job.RunCopies(a.ctx, run, copies)
+	id, result, err := cp.RunCopies(a.ctx, run, copies)
 	took := time.Since(begun)
 	show.close()
 	// Also after an error, because the command that continues the copy finds the directory.
@@ -149,7 +150,7 @@ func (v *cpCmd) Run(a *app) error {
 		}
 		a.logf("copied to %s: %s", human.Clean(shown), describe.CopiedText(result, took))
 	}
-	warning, err := job.CheckCopy(result, v.Paths, v.OutsideLinks)
+	warning, err := cp.CheckCopy(result, v.Paths, v.OutsideLinks)
 	if warning != "" {
 		a.logf("warning: %s", warning)
 	}

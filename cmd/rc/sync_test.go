@@ -21,6 +21,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/cp"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mcp"
@@ -52,7 +53,7 @@ func startBundleHost(t testing.TB, home string) (string, *rig.Host) {
 		if cmd.Dir = start.Cwd; !filepath.IsAbs(start.Cwd) {
 			cmd.Dir = filepath.Join(dir, start.Cwd)
 		}
-		_, err = job.Cluster{Client: admin.Load()}.FetchSynced(t.Context(), model.JobID(start.Job), dir, nil)
+		_, err = cp.Copier{Cluster: job.Cluster{Client: admin.Load()}}.FetchSynced(t.Context(), model.JobID(start.Job), dir, nil)
 		return cmd, err
 	})
 	admin.Store(c)

@@ -209,3 +209,16 @@ func (r *Tracker) sendAgain(ctx context.Context, o client.SubmitOptions) (job *w
 	}
 	return job, err
 }
+
+// checkSaved rejects --saved for a job or array that has no rc save snapshot. An older controller
+// would ignore the option and resume from the latest results.
+func (r *Tracker) checkSaved(id string, earlier *wire.Job) error {
+	if !describe.IsArrayID(id) {
+		return failure.CheckSaved(earlier)
+	}
+	list, err := r.Client.ArrayMembers(r.ctx, id, client.MembersOptions{})
+	if err == nil && slices.ContainsFunc(list.Members, func(m wire.ArrayMember) bool { return m.Work != nil && m.Work.Saved != nil }) {
+		return nil
+	}
+	return cmp.Or(err, error(failure.NotFound(fmt.Sprintf("no job of array %s has an rc save snapshot; omit --saved for their last results", id))))
+}

@@ -23,15 +23,3 @@ func TestAnArrayIsStoppedOnceAfterQueuedJobsAndBeforeRunningOnes(t *testing.T) {
 		t.Errorf("steps %q, %v", steps, err)
 	}
 }
-
-func TestADeviceOfAHostWithTheNameOfAnArrayStaysADevice(t *testing.T) {
-	isDevice := func(id string) bool { return id == "a-1:gpu0" }
-	for arg, want := range map[string]Remote{
-		"a-1:gpu0:data": {Device: "a-1:gpu0", Path: "data"},
-		"a-1:12:30.log": {Job: "a-1", Path: "12:30.log"},
-	} {
-		if got, _ := ParseRemote(arg, isDevice); got != want {
-			t.Errorf("%s: %+v", arg, got)
-		}
-	}
-}

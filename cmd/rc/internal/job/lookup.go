@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -217,4 +218,20 @@ func (c Cluster) DescribeDevice(ctx context.Context, id string) (*wire.Describe,
 		return nil, err
 	}
 	return c.Client.Describe(ctx, id)
+}
+
+// SubmittedAs returns the originally submitted job for the ID of a job, a rank or a protected hold.
+func (c Cluster) SubmittedAs(ctx context.Context, id string) (*wire.Job, error) {
+	view, err := c.Client.JobView(ctx, id)
+	switch {
+	case err != nil:
+		return nil, err
+	case view.Job.HeldAfter != "":
+		if failed, err := c.Client.Job(ctx, view.Job.HeldAfter); !errors.Is(err, client.ErrNotFound) { // it may have left the history
+			return failed, err
+		}
+	case len(view.Ranks) > 0:
+		return &view.Ranks[0], nil
+	}
+	return &view.Job, nil
 }

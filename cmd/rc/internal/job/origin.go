@@ -3,7 +3,9 @@ package job
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -99,6 +101,10 @@ func originOf(j *wire.Job) origin {
 	}
 	return readOrigin(path)
 }
+
+// SyncedDir returns the local directory that was uploaded for a job, or "" if this machine does not
+// know of one.
+func SyncedDir(j *wire.Job) string { return originOf(j).Sync }
 
 func ownOriginPath(j *wire.Job) string { return originPath(cmp.Or(j.Array, j.ID), j.SubmittedAt) }
 
@@ -256,4 +262,9 @@ func AddedBySubmission(j *wire.Job, mountPoint string) bool {
 		}
 	}
 	return o.Sync != "" && !o.Sources[mountPoint].Declared
+}
+
+func exists(name string) bool {
+	_, err := os.Lstat(name)
+	return !errors.Is(err, fs.ErrNotExist)
 }

@@ -135,7 +135,7 @@ func TestChecksOfFilesFailAfterALongOverload(t *testing.T) {
 	for name, check := range map[string]func(*Tracker) error{
 		"--from":       func(r *Tracker) error { return r.checkSourceVolumes([]string{"j-1"}, client.SubmitOptions{}) },
 		"--resume":     func(r *Tracker) error { return r.checkSourceVolumes(nil, client.SubmitOptions{Resume: "j-1"}) },
-		"edited files": func(r *Tracker) error { _, err := r.submittedAs(r.ctx, "j-2"); return err },
+		"edited files": func(r *Tracker) error { _, err := r.SubmittedAs(r.ctx, "j-2"); return err },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

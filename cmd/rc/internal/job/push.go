@@ -119,11 +119,12 @@ func containsDir(parent, dir string) bool {
 // pushLog returns the file that lists the names and sizes of the files that this machine pushed to a job.
 func pushLog(j *wire.Job) string { return originPath(j.ID+".pushed", j.SubmittedAt) }
 
-func pushLogLine(name string, size int64) string {
+// PushLogLine returns the line that RecordPushed writes for a file.
+func PushLogLine(name string, size int64) string {
 	return fmt.Sprintf("%q %d\n", path.Base(name), size)
 }
 
-// RecordPushed remembers the sizes of pushed files by path, so that KeepingEdits protects later edits.
+// RecordPushed remembers the sizes of pushed files by path, so that rc cp protects later edits.
 func RecordPushed(j *wire.Job, sizes map[string]int64) error {
 	if pushLog(j) == "" || len(sizes) == 0 {
 		return nil
@@ -137,14 +138,14 @@ func RecordPushed(j *wire.Job, sizes map[string]int64) error {
 	}
 	var lines []byte
 	for name, size := range sizes {
-		lines = append(lines, pushLogLine(name, size)...)
+		lines = append(lines, PushLogLine(name, size)...)
 	}
 	_, err = log.Write(lines)
 	return cmp.Or(err, log.Close())
 }
 
-// readPushLog returns the set of lines in pushLog.
-func readPushLog(j *wire.Job) map[string]bool {
+// ReadPushLog returns the set of lines that RecordPushed has written for a job.
+func ReadPushLog(j *wire.Job) map[string]bool {
 	data, _ := os.ReadFile(pushLog(j)) // most jobs have no push log
 	lines := map[string]bool{}
 	for line := range strings.Lines(string(data)) {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"rcd/client"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/textfmt"
@@ -69,12 +68,4 @@ func (f *volumeFinder) loadDevices(ctx context.Context) error {
 		}
 	}
 	return err
-}
-
-// copyAt returns the options of a copy from or to a job, redirected to the host of a moved volume.
-func copyAt(at stored.VolumeLocation, o client.CopyOptions) client.CopyOptions {
-	if at.DeviceID != "" {
-		o.JobID, o.DeviceID = "", at.DeviceID
-	}
-	return o
 }

@@ -1,11 +1,13 @@
 package job
 
 import (
+	"path"
 	"path/filepath"
 	"strings"
 
 	"rcd/internal/textfmt"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // This file formats volumes as arguments of suggested commands.
@@ -33,4 +35,15 @@ func (c Cluster) VolumeFlag(root string, v model.Volume) string {
 		v.Path = "./" + v.Path
 	}
 	return "--volume " + textfmt.ShellWord(v.String())
+}
+
+// CopyArgument returns the JOB:PATH argument of rc cp, as a shell word, for a path in the
+// notation of model.Volume.Path.
+func CopyArgument(job *wire.Job, name string) string {
+	if short, err := filepath.Rel(path.Clean(job.Cwd), name); err == nil {
+		name = filepath.ToSlash(short)
+	} else if !path.IsAbs(name) {
+		name = path.Join(job.Directory, name)
+	}
+	return textfmt.ShellWord(job.ID + ":" + name)
 }

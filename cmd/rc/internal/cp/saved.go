@@ -1,14 +1,11 @@
-package job
+package cp
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"rcd/client"
-	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/stored"
@@ -17,7 +14,7 @@ import (
 )
 
 // CopySaved is like Copy, but reads the last rc save snapshot of a job, or of each array member.
-func (c Cluster) CopySaved(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+func (c Copier) CopySaved(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	if o.Push || o.JobID == "" || IsSyncPath(o.From) {
 		return "", filecopy.Result{}, &failure.Usage{Text: "--saved copies only results of a job or an array, as in: rc cp --saved j-12:out .", Verb: "cp"}
 	}
@@ -46,17 +43,4 @@ func (f *fetcher) openSaved(ctx context.Context, rank *wire.Job, o client.CopyOp
 	version := rank.Work.Saved
 	note := fmt.Sprintf("copying what rc save stored %s, in attempt %d", human.Ago(&version.At, f.Now()), version.Attempt)
 	return side{offer: offer, err: err, attempt: version.Attempt, note: note, version: version}
-}
-
-// checkSaved rejects --saved for a job or array that has no rc save snapshot. An older controller
-// would ignore the option and resume from the latest results.
-func (r *Tracker) checkSaved(id string, earlier *wire.Job) error {
-	if !describe.IsArrayID(id) {
-		return failure.CheckSaved(earlier)
-	}
-	list, err := r.Client.ArrayMembers(r.ctx, id, client.MembersOptions{})
-	if err == nil && slices.ContainsFunc(list.Members, func(m wire.ArrayMember) bool { return m.Work != nil && m.Work.Saved != nil }) {
-		return nil
-	}
-	return cmp.Or(err, error(failure.NotFound(fmt.Sprintf("no job of array %s has an rc save snapshot; omit --saved for their last results", id))))
 }

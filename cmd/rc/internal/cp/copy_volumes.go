@@ -1,4 +1,4 @@
-package job
+package cp
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	jobs "rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -25,16 +26,6 @@ import (
 func projectPath(job *wire.Job, typed string) string {
 	names, _ := storedNames(job, client.CopyOptions{From: typed})
 	return path.Clean(names[0])
-}
-
-// CopyArgument is the inverse of projectPath. It returns JOB:PATH as a shell word.
-func CopyArgument(job *wire.Job, name string) string {
-	if short, err := filepath.Rel(path.Clean(job.Cwd), name); err == nil {
-		name = filepath.ToSlash(short)
-	} else if !path.IsAbs(name) {
-		name = path.Join(job.Directory, name)
-	}
-	return textfmt.ShellWord(job.ID + ":" + name)
 }
 
 // namesContents reports whether a path of rc cp stands for a directory's contents.
@@ -95,7 +86,7 @@ func noteOmittedVolumes(job *wire.Job, o client.CopyOptions, note func(string)) 
 			return !v.Contains(name) && slices.EqualFunc(patterns[:n], parts[:n], mayMatch)
 		}
 		if v.InProject() && slices.ContainsFunc(sourcesOf(o), passesOver) {
-			advice := ". " + textfmt.Step + "Copy it: rc cp --no-clobber " + CopyArgument(job, v.Path) + " ."
+			advice := ". " + textfmt.Step + "Copy it: rc cp --no-clobber " + jobs.CopyArgument(job, v.Path) + " ."
 			if job.Array != "" { // omit the job ID, so that the members' notes can be merged
 				advice = "; name it as the source to copy it"
 			}
@@ -123,7 +114,7 @@ func redirectUpload(job *wire.Job, host string, o client.CopyOptions) (string, e
 		for _, source := range sourcesOf(o) {
 			if hidden := partAt(source, below); hidden != "" && (!o.Push || exists(hidden)) {
 				return "", &failure.State{Exit: failure.ExitUsage, Code: "usage", Text: fmt.Sprintf("volume %q of job %s would hide the copy of %q; name the other files individually. "+textfmt.Step+"Copy into the volume, overwriting its files: rc cp %s %s",
-					v.Path, job.ID, hidden, sourceWords(o, hidden+"/"), CopyArgument(job, v.Path))}
+					v.Path, job.ID, hidden, sourceWords(o, hidden+"/"), jobs.CopyArgument(job, v.Path))}
 			}
 		}
 	}
@@ -132,7 +123,7 @@ func redirectUpload(job *wire.Job, host string, o client.CopyOptions) (string, e
 
 // checkVolumeExists returns an error if a volume does not exist on its host. Otherwise, the
 // upload would create the directory, and jobs would treat it as a complete volume.
-func (c Cluster) checkVolumeExists(ctx context.Context, job *wire.Job, v model.Volume, at stored.VolumeLocation, submitter string) error {
+func (c Copier) checkVolumeExists(ctx context.Context, job *wire.Job, v model.Volume, at stored.VolumeLocation, submitter string) error {
 	_, err := c.listOnHost(ctx, copyAt(at, client.CopyOptions{JobID: job.ID, Submitter: submitter}), v.Dir, filecopy.VolumeParts{})
 	if errors.Is(err, filecopy.ErrNotFound) {
 		return failure.NotFound(fmt.Sprintf("volume %q does not exist on %s; create it with rc volume add first", v.Path, at.Host))
@@ -141,7 +132,7 @@ func (c Cluster) checkVolumeExists(ctx context.Context, job *wire.Job, v model.V
 }
 
 // listOnHost lists parts of a directory on the host of a copy, with their parents.
-func (c Cluster) listOnHost(ctx context.Context, o client.CopyOptions, dir string, parts filecopy.VolumeParts) ([]filecopy.OfferedFile, error) {
+func (c Copier) listOnHost(ctx context.Context, o client.CopyOptions, dir string, parts filecopy.VolumeParts) ([]filecopy.OfferedFile, error) {
 	opened, err := c.Client.OpenCopy(ctx, o)
 	if err != nil {
 		return nil, err
@@ -159,7 +150,7 @@ func (c Cluster) listOnHost(ctx context.Context, o client.CopyOptions, dir strin
 
 // checkNoLinkToVolume rejects an upload whose destination resolves through a symlink to a volume's
 // mount point. The mount would hide the uploaded files from the job.
-func (c Cluster) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o client.CopyOptions) error {
+func (c Copier) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o client.CopyOptions) error {
 	if len(job.Volumes) == 0 || job.Directory == "" {
 		return nil
 	}
@@ -182,7 +173,7 @@ func (c Cluster) checkNoLinkToVolume(ctx context.Context, job *wire.Job, o clien
 		}
 		name = path.Join(target, strings.TrimPrefix(name, link.Path))
 		if v, found := job.Volumes.At(name); found {
-			destination := CopyArgument(job, name)
+			destination := jobs.CopyArgument(job, name)
 			if namesContents(o.To) {
 				destination += "/"
 			}
@@ -216,4 +207,12 @@ func sourceWords(o client.CopyOptions, sources ...string) string {
 		words = append(words, textfmt.ShellWord(source))
 	}
 	return strings.Join(words, " ")
+}
+
+// copyAt returns the options of a copy from or to a job, redirected to the host of a moved volume.
+func copyAt(at stored.VolumeLocation, o client.CopyOptions) client.CopyOptions {
+	if at.DeviceID != "" {
+		o.JobID, o.DeviceID = "", at.DeviceID
+	}
+	return o
 }

@@ -1,4 +1,4 @@
-package job
+package cp
 
 import (
 	"context"
@@ -20,7 +20,7 @@ const largeRelay = 750e6
 
 // Relaying wraps run so that downloads are streamed through this machine to a destination on
 // another host.
-func (c Cluster) Relaying(run CopyFunc, to Remote) CopyFunc {
+func (c Copier) Relaying(run CopyFunc, to Remote) CopyFunc {
 	var hint sync.Once
 	return func(ctx context.Context, o client.CopyOptions) (_ string, _ filecopy.Result, err error) {
 		to := to
@@ -56,7 +56,7 @@ func (c Cluster) Relaying(run CopyFunc, to Remote) CopyFunc {
 
 // destinationInJob checks the destination of a copy to a job, and returns its path on the host. The
 // result names a device instead of the job if the path is in a volume that has moved.
-func (c Cluster) destinationInJob(ctx context.Context, id string, o client.CopyOptions) (Remote, error) {
+func (c Copier) destinationInJob(ctx context.Context, id string, o client.CopyOptions) (Remote, error) {
 	if describe.IsArrayID(id) {
 		return Remote{}, &failure.Usage{Text: fmt.Sprintf("files cannot be copied to array %s; name one of its jobs, or submit it with --sync", id), Verb: "cp"}
 	}

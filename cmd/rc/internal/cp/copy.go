@@ -1,4 +1,4 @@
-package job
+package cp
 
 import (
 	"cmp"

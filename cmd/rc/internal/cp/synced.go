@@ -1,4 +1,4 @@
-package job
+package cp
 
 import (
 	"bytes"
@@ -14,11 +14,15 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/job"
 	"rcd/filecopy"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/unpack"
 	"rcd/internal/gitdir"
 )
+
+// Copier copies files through a cluster.
+type Copier struct{ job.Cluster }
 
 // SyncPath is the special PATH in JOB:PATH that refers to the files uploaded with the job.
 const SyncPath = "@sync"
@@ -30,7 +34,7 @@ func IsSyncPath(path string) bool {
 
 // Copy extends Client.Copy to read all ranks of a job and all members of an array. It reads
 // SyncPath, and results that no host can provide, from the controllers. o.Note must be set.
-func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
+func (c Copier) Copy(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 	switch {
 	case o.Push && o.JobID != "":
 		to, err := c.destinationInJob(ctx, o.JobID, o)
@@ -45,7 +49,7 @@ func (c Cluster) Copy(ctx context.Context, o client.CopyOptions) (string, fileco
 	return c.copyFromJob(ctx, o, false)
 }
 
-func (c Cluster) copyFromJob(ctx context.Context, o client.CopyOptions, saved bool) (string, filecopy.Result, error) {
+func (c Copier) copyFromJob(ctx context.Context, o client.CopyOptions, saved bool) (string, filecopy.Result, error) {
 	f, err := c.newFetcher(ctx, o.Submitter)
 	if err != nil {
 		return "", filecopy.Result{}, err
@@ -63,7 +67,7 @@ func (c Cluster) copyFromJob(ctx context.Context, o client.CopyOptions, saved bo
 
 // fetchSync downloads JOB:@sync from the controllers.
 func (f *fetcher) fetchSync(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
-	c := f.Cluster
+	c := f.Copier
 	c.Client = f.owner
 	result, err := c.FetchSynced(ctx, o.JobID, o.To, o.Progress)
 	return o.JobID, result, err
@@ -71,7 +75,7 @@ func (f *fetcher) fetchSync(ctx context.Context, o client.CopyOptions) (string, 
 
 // FetchSynced downloads the files that were uploaded with a job into dir, which must be new or
 // empty. A new directory appears only once it is complete. progress may be nil.
-func (c Cluster) FetchSynced(ctx context.Context, id, dir string, progress func(filecopy.Progress)) (filecopy.Result, error) {
+func (c Copier) FetchSynced(ctx context.Context, id, dir string, progress func(filecopy.Progress)) (filecopy.Result, error) {
 	job, err := c.Client.Job(ctx, id)
 	switch {
 	case err != nil:

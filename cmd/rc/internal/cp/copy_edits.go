@@ -1,8 +1,7 @@
-package job
+package cp
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -14,6 +13,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
+	jobs "rcd/cmd/rc/internal/job"
 	"rcd/filecopy"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/resultfs"
@@ -29,14 +29,14 @@ const maxProtectedNames = 20
 
 // KeepingEdits wraps run so that a download into the job's original project directory does not
 // overwrite local edits with the submitted versions. It lists the protected files in a note.
-func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
+func (c Copier) KeepingEdits(run CopyFunc) CopyFunc {
 	return func(ctx context.Context, o client.CopyOptions) (string, filecopy.Result, error) {
 		downloadsToDisk := !o.Push && o.Out == nil
 		fromOneJob := o.JobID != "" && !describe.IsArrayID(o.JobID)
 		if !downloadsToDisk || !fromOneJob || IsSyncPath(o.From) || !exists(o.To) {
 			return run(ctx, o)
 		}
-		job, err := c.submittedAs(ctx, o.JobID)
+		job, err := c.SubmittedAs(ctx, o.JobID)
 		if err != nil {
 			return "", filecopy.Result{}, err
 		}
@@ -44,9 +44,9 @@ func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
 			return run(ctx, o)
 		}
 		edits := &editGuard{job: job, submitted: sync.OnceValue(func() map[submittedFile]bool { return c.submittedFiles(ctx, job, o.Submitter) })}
-		edits.pushed = readPushLog(job)
+		edits.pushed = jobs.ReadPushLog(job)
 		o.Guard = edits
-		id, result, err := keepingRules(run, originOf(job).Sync)(ctx, o)
+		id, result, err := keepingRules(run, jobs.SyncedDir(job))(ctx, o)
 		if note := edits.note(); note != "" {
 			o.Note(note)
 		}
@@ -54,27 +54,11 @@ func (c Cluster) KeepingEdits(run CopyFunc) CopyFunc {
 	}
 }
 
-// submittedAs returns the originally submitted job for the ID of a job, a rank or a protected hold.
-func (c Cluster) submittedAs(ctx context.Context, id string) (*wire.Job, error) {
-	view, err := c.Client.JobView(ctx, id)
-	switch {
-	case err != nil:
-		return nil, err
-	case view.Job.HeldAfter != "":
-		if failed, err := c.Client.Job(ctx, view.Job.HeldAfter); !errors.Is(err, client.ErrNotFound) { // it may have left the history
-			return failed, err
-		}
-	case len(view.Ranks) > 0:
-		return &view.Ranks[0], nil
-	}
-	return &view.Job, nil
-}
-
 // returnsToOrigin reports whether a download could overwrite the user's original files. That is the
 // case if the destination is the submitted directory, or a subdirectory along a source's path.
 // Other subdirectories hold only copies, such as downloads from an earlier job.
 func returnsToOrigin(job *wire.Job, o client.CopyOptions) bool {
-	top := originOf(job).Sync
+	top := jobs.SyncedDir(job)
 	destination, err := os.Stat(o.To)
 	if top == "" || err != nil {
 		return false
@@ -102,7 +86,7 @@ type submittedFile struct {
 }
 
 // submittedFiles returns the files that were uploaded with a job, or nil if they are unavailable.
-func (c Cluster) submittedFiles(ctx context.Context, job *wire.Job, submitter string) map[submittedFile]bool {
+func (c Copier) submittedFiles(ctx context.Context, job *wire.Job, submitter string) map[submittedFile]bool {
 	if job.Bundle == nil {
 		return nil
 	}
@@ -136,7 +120,7 @@ func (c Cluster) submittedFiles(ctx context.Context, job *wire.Job, submitter st
 type editGuard struct {
 	job       *wire.Job
 	submitted func() map[submittedFile]bool
-	pushed    map[string]bool // see readPushLog
+	pushed    map[string]bool // see jobs.ReadPushLog
 
 	mu        sync.Mutex // guards protected
 	protected []string
@@ -148,7 +132,7 @@ type editGuard struct {
 func (g *editGuard) Protects(a filecopy.Arrival) bool {
 	files := g.submitted()
 	switch {
-	case g.pushed[pushLogLine(a.Name, a.Size)]: // the host assigns a pushed file's time
+	case g.pushed[jobs.PushLogLine(a.Name, a.Size)]: // the host assigns a pushed file's time
 		return true
 	case files == nil:
 		predatesJob := a.Target == "" && a.Modified.Before(g.job.SubmittedAt)

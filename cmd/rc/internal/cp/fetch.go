@@ -1,4 +1,4 @@
-package job
+package cp
 
 import (
 	"cmp"
@@ -43,7 +43,7 @@ const codeHostSilent = "host_silent"
 // fetcher copies from jobs. It is safe for concurrent use, so that the members of an array share what it
 // knows about their hosts.
 type fetcher struct {
-	Cluster
+	Copier
 	// owner is a client that sends the copy's submitter, which is needed to access stored files.
 	owner *client.Client
 	hosts func() ([]wire.Host, error)
@@ -54,10 +54,10 @@ type fetcher struct {
 }
 
 // newFetcher returns a fetcher for a submitter. The caller must close the fetcher's owner client.
-func (c Cluster) newFetcher(ctx context.Context, submitter string) (*fetcher, error) {
+func (c Copier) newFetcher(ctx context.Context, submitter string) (*fetcher, error) {
 	owner, err := c.Config.NewClient(client.Options{Submitter: submitter})
 	hosts := sync.OnceValues(func() ([]wire.Host, error) { return c.Client.Hosts(ctx) })
-	return &fetcher{Cluster: c, owner: owner, hosts: hosts, locateVolume: c.VolumeLocator()}, err
+	return &fetcher{Copier: c, owner: owner, hosts: hosts, locateVolume: c.VolumeLocator()}, err
 }
 
 // fetch downloads from all ranks of a job. fromStored receives notes about omitted volumes, and

@@ -1,4 +1,4 @@
-package job
+package cp
 
 import (
 	"context"
@@ -92,6 +92,18 @@ func TestALinkNamedAfterTheJobIsNoDestination(t *testing.T) {
 		}
 		if _, err := PlanCopies([]string{"j-12:.", link + "/"}, client.CopyOptions{}, known); (err != nil) != refused {
 			t.Errorf("%s: got %v, want refused = %v", link, err, refused)
+		}
+	}
+}
+
+func TestADeviceOfAHostWithTheNameOfAnArrayStaysADevice(t *testing.T) {
+	isDevice := func(id string) bool { return id == "a-1:gpu0" }
+	for arg, want := range map[string]Remote{
+		"a-1:gpu0:data": {Device: "a-1:gpu0", Path: "data"},
+		"a-1:12:30.log": {Job: "a-1", Path: "12:30.log"},
+	} {
+		if got, _ := ParseRemote(arg, isDevice); got != want {
+			t.Errorf("%s: %+v", arg, got)
 		}
 	}
 }
