@@ -6,9 +6,9 @@ import (
 	"os"
 	"slices"
 
-	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/term"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/model"
 )
 
@@ -23,9 +23,9 @@ type projectFlags struct {
 	Without []string `placeholder:"KEY" help:"Ignore these .rc.yaml keys, e.g. image,secret."`
 	volumeFlag
 
-	volumes model.Volumes     // set by useProject
-	sources job.VolumeSources // of volumes
-	project *project.Report   // set by useProject; nil if no file applies
+	volumes model.Volumes       // set by useProject
+	sources volumeentry.Sources // of volumes
+	project *project.Report     // set by useProject; nil if no file applies
 	// defaultImage: only the defaults of the file can name a program. A bare rc run must not start what a
 	// repository chooses.
 	defaultImage bool

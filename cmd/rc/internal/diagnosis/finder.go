@@ -13,6 +13,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/textfile"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -243,7 +244,7 @@ func listProject(ctx context.Context, j *wire.Job, place job.Place) (tree *workt
 		if !place.Mirror || j.Array != "" {
 			clear(record.Outputs)
 		}
-		record.MountPoints = job.MountPoints(j.Volumes)
+		record.MountPoints = volumeentry.MountPoints(j.Volumes)
 		tree, err = record.List(ctx)
 		return err
 	})

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/pack"
@@ -215,7 +216,7 @@ func (c *comparison) local(ctx context.Context) (*subject, error) {
 	options := pack.Options{
 		IndexDir: pack.UserIndexDir(),
 		List: func(ctx context.Context, dir string) (*worktree.Tree, error) {
-			return worktree.ListExcept(ctx, dir, nil, job.MountPoints(c.old.job.Volumes))
+			return worktree.ListExcept(ctx, dir, nil, volumeentry.MountPoints(c.old.job.Volumes))
 		},
 		Check: func(_, bytes int64) error { return c.checkSize(ctx, dir, bytes) },
 		Progress: func(done, total int64) {

@@ -19,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/stored"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/bundle/resultfs"
 	"rcd/internal/worktree"
@@ -172,7 +173,7 @@ func (f *Fetcher) submitID() string { return fmt.Sprint(f.id, ".", f.job.Submitt
 func (f *Fetcher) isArray() bool { return describe.IsArrayID(f.id) }
 
 // mountPoints returns the job's volume paths inside the project, which project listings skip.
-func (f *Fetcher) mountPoints() []string { return job.MountPoints(f.job.Volumes) }
+func (f *Fetcher) mountPoints() []string { return volumeentry.MountPoints(f.job.Volumes) }
 
 // mirrors reports whether the rules of --mirror apply.
 func (f *Fetcher) mirrors() bool { return f.origin.Mirror && f.origin.Dir != "" && !f.isArray() }

@@ -17,6 +17,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/bundle"
 	"rcd/internal/bundle/pack"
@@ -336,7 +337,7 @@ func (r *Tracker) fallBack(o client.SubmitOptions, reason error) error {
 		needs = "in a service"
 	case r.outgoing != nil && r.outgoing.Mirror.Outputs:
 		needs = "with generated files"
-	case len(MountPoints(r.Volumes)) < len(r.Volumes):
+	case len(volumeentry.MountPoints(r.Volumes)) < len(r.Volumes):
 		needs = "with a volume outside the project"
 	case o.Setup != "":
 		needs = "with setup commands"

@@ -9,6 +9,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/realpath"
 	"rcd/internal/overload"
 	"rcd/internal/textfmt"
 	"rcd/wire"
@@ -105,7 +106,7 @@ func (c Cluster) reportKept(ctx context.Context, job *wire.Job, sync string) {
 	}
 	if hold := c.liveHold(ctx, job.KeptBy); hold != nil {
 		c.emit(Kept{Hold: hold, At: c.Now()})
-		c.emit(AfterKept{Failed: job, Sync: realPath(cmp.Or(sync, originOf(job).Sync))})
+		c.emit(AfterKept{Failed: job, Sync: realpath.Of(cmp.Or(sync, originOf(job).Sync))})
 	}
 }
 

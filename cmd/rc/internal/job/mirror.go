@@ -15,6 +15,8 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/bundle/pack"
 	"rcd/internal/mask"
 	"rcd/internal/textfmt"
@@ -41,7 +43,7 @@ func (e Routine) String() string { return e.Text }
 
 // newOutgoing returns the file selector for a job that inherits results from sources.
 func (r *Tracker) newOutgoing(sources []string) *mirror.Outgoing {
-	return &mirror.Outgoing{Array: r.Members != nil, Sources: sources, MountPoints: MountPoints(r.Volumes), Limit: func() int64 {
+	return &mirror.Outgoing{Array: r.Members != nil, Sources: sources, MountPoints: volumeentry.MountPoints(r.Volumes), Limit: func() int64 {
 		usual, _ := model.Settings{}.BundleLimits()
 		return cmp.Or(r.sizeLimit(), usual)
 	}}
@@ -91,7 +93,7 @@ func (r *Tracker) snapshot(o client.SubmitOptions, options pack.Options) (tree *
 			if strings.HasPrefix(line, mirror.WithOutputs) {
 				r.emit(Routine{Text: line})
 			} else if withheld := r.outgoing.Withheld; withheld != nil {
-				r.emit(Tip{Event: CopyNote{Text: line}, Topic: append([]string{"array inputs", realPath(r.Files)}, withheld...)})
+				r.emit(Tip{Event: CopyNote{Text: line}, Topic: append([]string{"array inputs", realpath.Of(r.Files)}, withheld...)})
 			} else {
 				r.note(line)
 			}
@@ -157,7 +159,7 @@ func HomeFor(project string) string {
 	if err != nil || !filepath.IsAbs(home) {
 		return ""
 	}
-	if resolved := realPath(home); isBelow(project, resolved) {
+	if resolved := realpath.Of(home); isBelow(project, resolved) {
 		return resolved
 	}
 	return filepath.Clean(home)
@@ -210,7 +212,7 @@ func (c Cluster) OldHostText(ctx context.Context, j *wire.Job) string {
 // projectOf searches the working directory and its parents for the project that recorded a job, in
 // case the project has moved. It returns "" if there is none.
 func projectOf(j *wire.Job) (found string) {
-	for dir := realPath("."); found == "" && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+	for dir := realpath.Of("."); found == "" && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if mirror.Exists(dir) {
 			_ = mirror.View(dir, func(record *mirror.Record) error { // the next submission reports a damaged record
 				if _, known := record.Jobs[mirror.JobOf(j)]; known {

@@ -11,6 +11,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/overload"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -95,7 +96,7 @@ func (r *Tracker) mayHaveResults(ctx context.Context, j *wire.Job) bool {
 // changes was already fetched, is excluded by .rcignore, or lies under one of the new job's volumes.
 func (r *Tracker) missesChanges(ctx context.Context, j *wire.Job, fetchedBefore bool) bool {
 	// A job's results are never in its own volumes.
-	sameVolumes := slices.Equal(MountPoints(r.Volumes), MountPoints(j.Volumes))
+	sameVolumes := slices.Equal(volumeentry.MountPoints(r.Volumes), volumeentry.MountPoints(j.Volumes))
 	worthListing := fetchedBefore || !sameVolumes
 	if !worthListing || r.ChangedPaths == nil {
 		return true

@@ -15,6 +15,8 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/envfile"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/textfmt"
 	"rcd/wire"
 )
@@ -34,7 +36,7 @@ type origin struct {
 	// Volumes were the defaults in .rc.yaml when Sync was sent, whether or not the job used them.
 	Volumes []string `json:"volumes,omitempty"`
 	// Sources are those of the job's declared volumes.
-	Sources VolumeSources `json:"sources,omitempty"`
+	Sources volumeentry.Sources `json:"sources,omitempty"`
 }
 
 // Place is where and when a job was submitted. It is the zero value if that was on another machine.
@@ -150,19 +152,19 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 		r.origin.Volumes = r.again.origin.Volumes
 		maps.Copy(r.origin.Secrets, r.again.reread)
 	} else if r.Files == "" && usesResults(o) && !r.Elsewhere {
-		r.origin.Dir = realPath(".")
+		r.origin.Dir = realpath.Of(".")
 	}
 	if r.Files != "" {
-		r.origin.Sync = realPath(r.Files)
+		r.origin.Sync = realpath.Of(r.Files)
 		defaults, _, _ := r.projectVolumes() // the job may have ignored an invalid file
-		r.origin.Volumes = volumeTexts(defaults)
+		r.origin.Volumes = volumeentry.Texts(defaults)
 	}
 	r.origin.Sources = maps.Clone(r.VolumeSources)
-	maps.DeleteFunc(r.origin.Sources, func(_ string, from VolumeSource) bool { return !from.Declared })
+	maps.DeleteFunc(r.origin.Sources, func(_ string, from volumeentry.Source) bool { return !from.Declared })
 	for _, name := range secrets {
 		if path := r.VariableFiles[name]; path != "" {
 			_, exported := os.LookupEnv(name)
-			r.origin.Secrets[name] = secretFile{Path: realPath(path), Overrides: exported}
+			r.origin.Secrets[name] = secretFile{Path: realpath.Of(path), Overrides: exported}
 		}
 	}
 	if r.Service != nil && r.bundle != nil {
@@ -176,25 +178,9 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 	}
 }
 
-// realPath returns the absolute path without links of something that exists, else "".
-func realPath(name string) string {
-	path, err := filepath.EvalSymlinks(name)
-	if err != nil || name == "" {
-		return ""
-	}
-	if filepath.IsAbs(path) {
-		return path
-	}
-	dir, err := os.Getwd() // it can have links, which .. does not follow back
-	if err != nil {
-		return ""
-	}
-	return filepath.Join(realPath(dir), path)
-}
-
-// pathWord returns a result of realPath as a word for the user's shell: relative, if that is shorter.
+// pathWord returns a result of realpath.Of as a word for the user's shell: relative, if that is shorter.
 func pathWord(path string) string {
-	if short, err := filepath.Rel(realPath("."), path); err == nil && len(short) < len(path) {
+	if short, err := filepath.Rel(realpath.Of("."), path); err == nil && len(short) < len(path) {
 		path = short
 	}
 	if strings.HasPrefix(path, "-") {
@@ -238,7 +224,7 @@ func (r *Tracker) rereadSecret(a *Again, name string) string {
 // checkSameTree handles an rc again whose --sync is a subdirectory of the earlier one. It returns an error if
 // the job would not find its files.
 func (r *Tracker) checkSameTree(a *Again, earlier *wire.Job) error {
-	dir := realPath(r.Files)
+	dir := realpath.Of(r.Files)
 	if dir == "" || dir == a.origin.Sync || a.Changes.Cwd != nil || earlier.Bundle == nil {
 		return nil
 	}

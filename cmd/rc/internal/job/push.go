@@ -11,6 +11,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/realpath"
 	"rcd/cmd/rc/internal/stored"
 	"rcd/model"
 	"rcd/wire"
@@ -96,12 +97,12 @@ func ProjectAdvice(j *wire.Job) string {
 
 // pushSource returns the directory to push. It refuses to mix two projects or checkouts.
 func pushSource(j *wire.Job, typed string) (string, error) {
-	submitted, here := PlaceOf(j).Dir, realPath(".")
+	submitted, here := PlaceOf(j).Dir, realpath.Of(".")
 	text := fmt.Sprintf("%s was submitted from a different directory; to push that one: rc push %[1]s %s", j.ID, pathWord(submitted))
 	switch {
 	case typed != "":
-		if submitted == "" || submitted == realPath(typed) {
-			return realPath(typed), nil
+		if submitted == "" || submitted == realpath.Of(typed) {
+			return realpath.Of(typed), nil
 		}
 	case submitted == "":
 		text = fmt.Sprintf("%s was not submitted from a directory on this machine; name the project's root: rc push %[1]s DIR", j.ID)

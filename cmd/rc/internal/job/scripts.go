@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/realpath"
 	"rcd/internal/script"
 	"rcd/internal/textfmt"
 )
@@ -45,7 +46,7 @@ func (r *Tracker) warnOfScripts(o client.SubmitOptions) {
 	}
 	check(command, dir, stdin)
 	if r.Mirror && o.Image == "" {
-		if text := containerWarning(command, dir, realPath(r.Files)); text != "" {
+		if text := containerWarning(command, dir, realpath.Of(r.Files)); text != "" {
 			r.emit(Warning{Text: text})
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/realpath"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -40,7 +41,7 @@ func (r *Tracker) Complete(o client.SubmitOptions) client.SubmitOptions {
 		o.ClientCwd, o.ClientVenv = clientPlace()
 	}
 	if r.Mirror && r.Files != "" && filepath.IsAbs(o.Cwd) {
-		if below, err := filepath.Rel(realPath(r.Files), realPath(o.Cwd)); err == nil && filepath.IsLocal(below) {
+		if below, err := filepath.Rel(realpath.Of(r.Files), realpath.Of(o.Cwd)); err == nil && filepath.IsLocal(below) {
 			o.Cwd = below
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
@@ -35,7 +36,7 @@ func CheckSync(dir string) error {
 
 // listProject lists a directory without the job's volumes.
 func (r *Tracker) listProject(ctx context.Context, dir string) (*worktree.Tree, error) {
-	return worktree.ListExcept(ctx, dir, nil, MountPoints(r.Volumes))
+	return worktree.ListExcept(ctx, dir, nil, volumeentry.MountPoints(r.Volumes))
 }
 
 // ListFiles lists the files that a submission would upload. It returns nil if there is no --sync
@@ -118,7 +119,7 @@ func (r *Tracker) SendFiles() error {
 func (r *Tracker) sync() error {
 	o := client.CopyOptions{JobID: r.Job.ID, Submitter: r.Submitter, Push: true, From: r.Files}
 	o.Sync, o.Progress, o.Note = true, r.Progress, func(line string) { r.emit(CopyNote{Text: line}) }
-	o.MountPoints = MountPoints(r.Volumes)
+	o.MountPoints = volumeentry.MountPoints(r.Volumes)
 	begun := time.Now()
 	_, result, err := r.Client.Copy(r.ctx, o)
 	if err == nil && result.Unread > 0 {

@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
@@ -57,7 +58,7 @@ type Cluster struct {
 	// UnknownDirectory means that suggested commands will not run in the directory of this process.
 	UnknownDirectory bool
 	// ProjectVolumes returns the default volumes in .rc.yaml for a synced directory; it may be nil.
-	ProjectVolumes func(conf config.Config, root string) (model.Volumes, VolumeSources, error)
+	ProjectVolumes func(conf config.Config, root string) (model.Volumes, volumeentry.Sources, error)
 	// StateCache saves requests for commands with volumes; it may be nil.
 	StateCache *StateCache
 	// ChangedPaths is files.ChangedPaths; it may be nil.
@@ -88,19 +89,19 @@ type Tracker struct {
 	Timeout   time.Duration // maximum time in the queue; 0: no limit
 	// After and AfterAny are the IDs of the jobs and arrays that the job waits for.
 	After, AfterAny []string
-	Stdio           string        // as in wire.Job
-	Screen          model.Screen  // of rc, if an interactive job is to get its keys
-	Files           string        // directory of --sync, or ""
-	Mirror          bool          // Files are sent as with --mirror
-	MirrorHome      bool          // applies only with Mirror
-	Volumes         model.Volumes // mounted into Files; Submit locates and expands them
-	VolumeSources   VolumeSources // of Volumes
-	Here            string        // the current directory in Files, if the relative paths of the user begin there; or ""
-	Exec            bool          // the job ends with its client
-	Session         time.Duration // how long the job continues without contact with rc; 0: it does not depend on rc
-	Watching        bool          // another client has submitted the job, so an interruption never stops it
-	ForSSH          bool          // the hold is for rc ssh, which can reserve a device itself
-	FirstRank       bool          // Stream prints only the output of rank 0, without a label
+	Stdio           string              // as in wire.Job
+	Screen          model.Screen        // of rc, if an interactive job is to get its keys
+	Files           string              // directory of --sync, or ""
+	Mirror          bool                // Files are sent as with --mirror
+	MirrorHome      bool                // applies only with Mirror
+	Volumes         model.Volumes       // mounted into Files; Submit locates and expands them
+	VolumeSources   volumeentry.Sources // of Volumes
+	Here            string              // the current directory in Files, if the relative paths of the user begin there; or ""
+	Exec            bool                // the job ends with its client
+	Session         time.Duration       // how long the job continues without contact with rc; 0: it does not depend on rc
+	Watching        bool                // another client has submitted the job, so an interruption never stops it
+	ForSSH          bool                // the hold is for rc ssh, which can reserve a device itself
+	FirstRank       bool                // Stream prints only the output of rank 0, without a label
 	// VariableFiles has the file from which each variable was read, so that rc again finds the secrets.
 	VariableFiles map[string]string
 	// Members, if not nil, makes Submit submit an array, and set Array in place of Job.

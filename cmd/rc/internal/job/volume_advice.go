@@ -12,6 +12,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/worktree"
 	"rcd/model"
 	"rcd/wire"
@@ -39,7 +40,7 @@ func (c Cluster) defaultMountPoints(root string) []string {
 		return nil
 	}
 	all, _, _ := c.ProjectVolumes(c.Config, root) // rc volume add reports an invalid file
-	return MountPoints(all)
+	return volumeentry.MountPoints(all)
 }
 
 // AdvisorFor returns an Advisor for future jobs that use the same device and volumes as j.
@@ -140,7 +141,7 @@ func (c Cluster) ResultsAdvice(ctx context.Context, j *wire.Job, names []string)
 	if !hasProject || len(names) == 0 {
 		return ""
 	}
-	tree, err := worktree.ListExcept(ctx, dir, nil, MountPoints(j.Volumes))
+	tree, err := worktree.ListExcept(ctx, dir, nil, volumeentry.MountPoints(j.Volumes))
 	if err != nil {
 		return ""
 	}

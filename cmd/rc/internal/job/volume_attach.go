@@ -15,6 +15,8 @@ import (
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/overload"
 	"rcd/internal/textfmt"
@@ -60,7 +62,7 @@ func findAttachable(ctx context.Context, store *volumestate.Store, slot volumest
 	_, repository := worktree.Identity(ctx, slot.Checkout)
 	found := slices.DeleteFunc(recordedVolumes(ctx, store, slot, repository), func(a Attachable) bool { return wasDeleted(a.Volume, stored) })
 	recorded := len(found)
-	ofSlot := regexp.MustCompile(HashSuffix(repository) + `(-\w+)?/` + regexp.QuoteMeta(VolumeName(PortablePath(slot.Path))) + "$")
+	ofSlot := regexp.MustCompile(volumeentry.HashSuffix(repository) + `(-\w+)?/` + regexp.QuoteMeta(volumeentry.VolumeName(volumeentry.PortablePath(slot.Path))) + "$")
 	for _, host := range stored {
 		for _, v := range host.Volumes {
 			if v.State != wire.VolumeLive || !ofSlot.MatchString(v.Dir) {
@@ -111,7 +113,7 @@ func recordedVolumes(ctx context.Context, store *volumestate.Store, slot volumes
 			continue
 		}
 		for _, l := range uses {
-			v, _, err := Locate(store, l.Fill(model.Volume{}), VolumeSource{Declared: true})
+			v, _, err := Locate(store, l.Fill(model.Volume{}), volumeentry.Source{Declared: true})
 			v = store.Expand(v)
 			isNew := !slices.ContainsFunc(found, func(a Attachable) bool { return a.Dir == v.Dir })
 			if err == nil && isNew {
@@ -181,7 +183,7 @@ func (c Cluster) SlotCommand(slot volumestate.Slot, verb string, flags ...string
 // Otherwise, it returns the checkout and false.
 func (c Cluster) directoryIn(checkout string) (dir string, isCurrent bool) {
 	here, _ := os.Getwd() // a deleted directory is in no checkout
-	here = realPath(here)
+	here = realpath.Of(here)
 	for dir := here; !c.UnknownDirectory && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if dir == checkout && (dir == here || worktree.InRepository(dir)) {
 			return here, true

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/localchanges"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/manifest"
 	"rcd/internal/textfmt"
@@ -64,7 +65,7 @@ func (r *Tracker) localSlot(v model.Volume) (slot volumestate.Slot, ok bool) {
 // startChangeCheck starts the check of the volume in dir. It returns a function that waits for the
 // result and reports it, or nil if there is nothing to check.
 func (r *Tracker) startChangeCheck(ctx context.Context, dir string, slot volumestate.Slot) func(context.Context) {
-	local := LocalPath(slot.Checkout, slot.Path)
+	local := volumeentry.LocalPath(slot.Checkout, slot.Path)
 	if _, err := os.Stat(local); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -34,8 +35,8 @@ func IsOwnDir(dir string) bool {
 
 // Locate returns a volume on its current hosts, including those whose copy is outdated. It does not
 // expand {user}. If the checkout has no location for a declaration, Locate returns it unchanged.
-func Locate(store *volumestate.Store, v model.Volume, from VolumeSource) (model.Volume, volumestate.Copies, error) {
-	if IsDeclaration(v) {
+func Locate(store *volumestate.Store, v model.Volume, from volumeentry.Source) (model.Volume, volumestate.Copies, error) {
+	if volumeentry.IsDeclaration(v) {
 		checkout, err := store.Checkout(from.Checkout)
 		location, found := checkout.Location(from.Slot)
 		if err != nil || !found {
@@ -68,7 +69,7 @@ func (r *Tracker) locateVolumes(ctx context.Context) (model.Volumes, error) {
 				return nil, err
 			}
 		}
-		if IsDeclaration(v) {
+		if volumeentry.IsDeclaration(v) {
 			missing = append(missing, from.Slot)
 		}
 		all = append(all, store.Expand(v))
@@ -83,7 +84,7 @@ func (r *Tracker) locateVolumes(ctx context.Context) (model.Volumes, error) {
 }
 
 // locateCurrent is Locate without the hosts whose copy is outdated.
-func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from VolumeSource) (model.Volume, error) {
+func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from volumeentry.Source) (model.Volume, error) {
 	v, copies, err := Locate(store, v, from)
 	if err != nil || len(v.Hosts) == 0 {
 		return v, err
@@ -97,7 +98,7 @@ func (r *Tracker) locateCurrent(store *volumestate.Store, v model.Volume, from V
 	}
 	if from.Declared && IsOwnDir(v.Dir) && len(v.Hosts) > 1 && v.Mode != model.VolumeReadOnly {
 		return v, refuseVolume("volume %q is writable, and its copies on %s would diverge. "+textfmt.Step+"Keep one: %s",
-			v.Path, strings.Join(v.Hosts, " and "), r.SlotCommand(from.Slot, "add", "--"+ModeName(v.Mode), "--on", current[0]))
+			v.Path, strings.Join(v.Hosts, " and "), r.SlotCommand(from.Slot, "add", "--"+volumeentry.ModeName(v.Mode), "--on", current[0]))
 	}
 	if at := slices.IndexFunc(current, copies.WasOverlooked); at >= 0 {
 		r.emit(Warning{Text: fmt.Sprintf("the last sync of volume %q did not include %s, so the job can read outdated files there. "+textfmt.Step+"Update the volume: %s",
@@ -155,7 +156,7 @@ func (r *Tracker) checkNamedEntry(ctx context.Context, store *volumestate.Store,
 
 // checkConfirmed returns an error unless a host has recorded that the user added the volume.
 func (r *Tracker) checkConfirmed(ctx context.Context, store *volumestate.Store, entry model.Volume, slot volumestate.Slot) error {
-	v, _, err := Locate(store, entry, VolumeSource{Slot: slot})
+	v, _, err := Locate(store, entry, volumeentry.Source{Slot: slot})
 	if err != nil {
 		return err
 	}

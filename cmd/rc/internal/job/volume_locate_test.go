@@ -14,6 +14,8 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
+	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/pki"
 	"rcd/internal/worktree"
@@ -37,7 +39,7 @@ func newVolumeProject(t *testing.T, entries ...string) *volumeProject {
 	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "XDG_STATE_HOME"} {
 		t.Setenv(name, t.TempDir())
 	}
-	p := &volumeProject{t: t, root: realPath(t.TempDir()), entries: entries, stableID: "first"}
+	p := &volumeProject{t: t, root: realpath.Of(t.TempDir()), entries: entries, stableID: "first"}
 	p.cluster.Client = clientOf(t, 0, func(w http.ResponseWriter, r *http.Request) {
 		p.requests.Add(1)
 		w.Header().Set("Content-Type", "application/json")
@@ -45,7 +47,7 @@ func newVolumeProject(t *testing.T, entries ...string) *volumeProject {
 		_, _ = fmt.Fprintf(w, `{"name": "ann", "leader": "c1", "cluster_id": %q}`, id)
 	})
 	p.cluster.Events = func(e Event) { p.warnings = append(p.warnings, fmt.Sprint(e)) }
-	p.cluster.ProjectVolumes = func(config.Config, string) (model.Volumes, VolumeSources, error) {
+	p.cluster.ProjectVolumes = func(config.Config, string) (model.Volumes, volumeentry.Sources, error) {
 		all, sources := p.list(p.entries...)
 		return all, sources, nil
 	}
@@ -54,7 +56,7 @@ func newVolumeProject(t *testing.T, entries ...string) *volumeProject {
 
 func parseEntry(t *testing.T, text string) model.Volume {
 	t.Helper()
-	if v, ok := ParseDeclaration(text); ok {
+	if v, ok := volumeentry.ParseDeclaration(text); ok {
 		return v
 	}
 	v, err := model.ParseVolume(text)
@@ -64,12 +66,12 @@ func parseEntry(t *testing.T, text string) model.Volume {
 	return v
 }
 
-func (p *volumeProject) list(entries ...string) (all model.Volumes, sources VolumeSources) {
-	sources = VolumeSources{}
+func (p *volumeProject) list(entries ...string) (all model.Volumes, sources volumeentry.Sources) {
+	sources = volumeentry.Sources{}
 	for _, text := range entries {
 		v := parseEntry(p.t, text)
 		all = append(all, v)
-		sources[v.Path] = VolumeSource{Slot: volumestate.Slot{Checkout: p.root, Path: v.Path}, Declared: IsDeclaration(v)}
+		sources[v.Path] = volumeentry.Source{Slot: volumestate.Slot{Checkout: p.root, Path: v.Path}, Declared: volumeentry.IsDeclaration(v)}
 	}
 	return all, sources
 }
@@ -111,10 +113,10 @@ func (p *volumeProject) submits(want string, again *Again, flags ...string) {
 		}
 		r.again, err = again, r.inheritVolumes(again, again.job)
 	} else if err = r.UseProjectVolumes(); err == nil {
-		r.Volumes, err = ApplyVolumeFlags(r.Volumes, r.VolumeSources, flags, p.root, p.root)
+		r.Volumes, err = volumeentry.ApplyFlags(r.Volumes, r.VolumeSources, flags, p.root, p.root)
 	}
 	o, refusal := r.withVolumes(client.SubmitOptions{})
-	got := volumeList(o.Volumes)
+	got := volumeentry.List(o.Volumes)
 	if err = cmp.Or(err, refusal); err != nil {
 		got = err.Error()
 	}
@@ -150,7 +152,7 @@ func TestADeclaredVolumeNeedsALocationInItsCheckout(t *testing.T) {
 
 	// A renamed checkout is offered its own volume.
 	p.stableID = "first"
-	renamed := filepath.Join(realPath(t.TempDir()), "renamed")
+	renamed := filepath.Join(realpath.Of(t.TempDir()), "renamed")
 	if err := os.Rename(p.root, renamed); err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +212,7 @@ func TestARepeatUsesTheVolumesOfTheUploadedCheckout(t *testing.T) {
 
 	again.Mirror = new(true)
 	p.submits("data=box:/new", again)
-	p.root = realPath(t.TempDir())
+	p.root = realpath.Of(t.TempDir())
 	p.submits(`no volume for "data"`, again)
 }
 
@@ -220,7 +222,7 @@ func TestARepeatWarnsOfAVolumeThatIsNotThisCheckouts(t *testing.T) {
 	_, sources := p.list(p.entries...)
 	again := &Again{origin: origin{Sync: p.root, Volumes: p.entries, Sources: sources}, job: &wire.Job{Volumes: model.Volumes{parseEntry(t, "data=box:"+expandedDir)}}}
 	original := p.root
-	p.root = realPath(t.TempDir())
+	p.root = realpath.Of(t.TempDir())
 	p.submits("data=box:"+expandedDir, again)
 	p.warned("was submitted from " + original)
 
@@ -261,22 +263,11 @@ func TestLocationsSurviveARestoreIntoNewControllers(t *testing.T) {
 	p.submits("data=box:", nil)
 }
 
-func TestAWindowsMountPointLeadsBackToItsDrive(t *testing.T) {
-	for mountPoint, want := range map[string]string{"/Users/ann/data": "C:", "/users/Ann/data": "C:", "/Users/anna": "D:", "/sets": "D:"} {
-		if got := driveOf(mountPoint, `D:\work\yolo`, `C:\Users\ann`); got != want {
-			t.Errorf("%s is on %q, want %q", mountPoint, got, want)
-		}
-	}
-	if got := driveOf("/home/ann/data", "/home/ann/yolo", "/home/ann"); got != "" {
-		t.Errorf("a Unix path has the drive %q", got)
-	}
-}
-
 func TestOnlyLiveVolumesOfTheSameRepositoryAndPathAreOffered(t *testing.T) {
 	p := newVolumeProject(t)
 	p.place("data=a:" + ownDir) // host a no longer has it
 	_, repository := worktree.Identity(t.Context(), p.root)
-	parent := "rc-volumes/ann/p" + HashSuffix(repository)
+	parent := "rc-volumes/ann/p" + volumeentry.HashSuffix(repository)
 	live := func(dir string, used int64) wire.StoredVolume {
 		return wire.StoredVolume{Dir: dir, State: wire.VolumeLive, LastUsedAt: time.Unix(used, 0)}
 	}

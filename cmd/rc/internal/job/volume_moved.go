@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/model"
 	"rcd/wire"
 )
@@ -22,7 +23,7 @@ func (c Cluster) VolumeMoved(ctx context.Context, j *wire.Job, v model.Volume) (
 	entry, _ := entries.At(v.Path)
 	switch {
 	case from.Declared:
-		entry = Declare(v)
+		entry = volumeentry.Declare(v)
 	case entry.Path == v.Path && wasDefault(v, j.Submitter, o.Volumes):
 		from = sources[v.Path]
 	default:

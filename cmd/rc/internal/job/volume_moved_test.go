@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/wire"
 )
 
@@ -31,7 +32,7 @@ func TestOnlyARelocatedVolumeHasMoved(t *testing.T) {
 		p := newVolumeProject(t)
 		j := &wire.Job{ID: "j-1", Submitter: "ann"}
 		_, sources := p.list(c.submitted)
-		maps.DeleteFunc(sources, func(_ string, from VolumeSource) bool { return !from.Declared })
+		maps.DeleteFunc(sources, func(_ string, from volumeentry.Source) bool { return !from.Declared })
 		origin{Sync: p.root, Volumes: []string{c.submitted}, Sources: sources}.write(j.ID, j.SubmittedAt)
 		p.entries = []string{c.current}
 		if c.location != "" {

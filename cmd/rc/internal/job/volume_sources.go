@@ -10,6 +10,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/realpath"
 	"rcd/internal/bundle"
 	"rcd/internal/overload"
 	"rcd/internal/textfmt"
@@ -108,7 +109,7 @@ func (r *Tracker) omitFlag(v model.Volume) string {
 	if root == "" && r.again != nil {
 		root = r.again.origin.Sync
 	}
-	if here, err := filepath.Rel(realPath(root), realPath(".")); err == nil && filepath.IsLocal(here) && !r.Elsewhere {
+	if here, err := filepath.Rel(realpath.Of(root), realpath.Of(".")); err == nil && filepath.IsLocal(here) && !r.Elsewhere {
 		name, _ = filepath.Rel(here, name) // both are relative to the project
 	}
 	return "--volume " + textfmt.ShellWord(filepath.ToSlash(name)+"=")

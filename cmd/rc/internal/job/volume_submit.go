@@ -12,6 +12,8 @@ import (
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/realpath"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/fsm/command"
 	"rcd/internal/bundle"
 	"rcd/internal/overload"
@@ -48,27 +50,27 @@ func (c Cluster) ExpandVolumes(ctx context.Context, submitter string, all model.
 
 // CheckTracked returns an error if a volume would hide files that git tracks in the project at root.
 func CheckTracked(ctx context.Context, root string, volumes model.Volumes) error {
-	hidden := worktree.HiddenBy(ctx, root, MountPoints(volumes)...)
+	hidden := worktree.HiddenBy(ctx, root, volumeentry.MountPoints(volumes)...)
 	if len(hidden) == 0 {
 		return nil
 	}
 	v, _ := volumes.At(hidden[0])
 	return &failure.Usage{Text: fmt.Sprintf("a volume at %q would hide %q, which git tracks; use a subdirectory without tracked files, or untrack them: git rm -r --cached %s",
-		v.Path, hidden[0], pathWord(filepath.Join(realPath(root), v.Path)))}
+		v.Path, hidden[0], pathWord(filepath.Join(realpath.Of(root), v.Path)))}
 }
 
 // projectVolumes returns the default volumes of the synced directory.
-func (r *Tracker) projectVolumes() (model.Volumes, VolumeSources, error) {
+func (r *Tracker) projectVolumes() (model.Volumes, volumeentry.Sources, error) {
 	if r.ProjectVolumes == nil || r.Files == "" {
 		return nil, nil, nil
 	}
-	return r.ProjectVolumes(r.Config, realPath(r.Files))
+	return r.ProjectVolumes(r.Config, realpath.Of(r.Files))
 }
 
 // UseProjectVolumes sets Volumes for a command that supports neither --volume nor --mirror.
 func (r *Tracker) UseProjectVolumes() error {
 	all, sources, err := r.projectVolumes()
-	r.VolumeSources = VolumeSources{}
+	r.VolumeSources = volumeentry.Sources{}
 	for _, v := range all {
 		if v.InProject() {
 			r.Volumes, r.VolumeSources[v.Path] = append(r.Volumes, v), sources[v.Path]
@@ -88,27 +90,27 @@ func (r *Tracker) inheritVolumes(a *Again, earlier *wire.Job) error {
 	if err != nil {
 		return err
 	}
-	a.job, r.Volumes, r.VolumeSources = earlier, slices.Clone(earlier.Volumes), VolumeSources{}
+	a.job, r.Volumes, r.VolumeSources = earlier, slices.Clone(earlier.Volumes), volumeentry.Sources{}
 	for i, v := range r.Volumes {
 		from := a.origin.Sources[v.Path]
 		if from.Declared && r.Files != "" {
-			r.Volumes[i] = Declare(v)
+			r.Volumes[i] = volumeentry.Declare(v)
 			if toFile, err := filepath.Rel(a.origin.Sync, from.Checkout); err == nil {
-				from.Checkout = filepath.Join(realPath(r.Files), toFile)
+				from.Checkout = filepath.Join(realpath.Of(r.Files), toFile)
 			}
 		}
 		r.VolumeSources[v.Path] = from
 	}
 	for _, v := range current {
-		if !slices.Contains(a.origin.Volumes, EntryText(v)) {
-			r.Volumes, r.VolumeSources[v.Path] = SetVolume(r.Volumes, v), sources[v.Path]
+		if !slices.Contains(a.origin.Volumes, volumeentry.Text(v)) {
+			r.Volumes, r.VolumeSources[v.Path] = volumeentry.Set(r.Volumes, v), sources[v.Path]
 		}
 	}
 	root, here := cmp.Or(r.Files, PlaceOf(earlier).Dir), "."
 	if r.Elsewhere {
 		here = root
 	}
-	if r.Volumes, err = ApplyVolumeFlags(r.Volumes, r.VolumeSources, a.Volumes, root, here); err != nil {
+	if r.Volumes, err = volumeentry.ApplyFlags(r.Volumes, r.VolumeSources, a.Volumes, root, here); err != nil {
 		return err
 	}
 	r.warnOfNewerVolumes(a)
@@ -132,10 +134,10 @@ func (r *Tracker) warnOfNewerVolumes(a *Again) {
 	current, sources, _ := r.ProjectVolumes(r.Config, a.origin.Sync) // an error only suppresses the warning
 	changed := map[string]bool{}
 	for _, v := range current {
-		changed[v.Path] = !slices.Contains(a.origin.Volumes, EntryText(v)) && !r.inherits(v, sources[v.Path])
+		changed[v.Path] = !slices.Contains(a.origin.Volumes, volumeentry.Text(v)) && !r.inherits(v, sources[v.Path])
 	}
 	for _, v := range r.Volumes {
-		if from := a.origin.Sources[v.Path]; from.Declared && !r.inherits(Declare(v), from) {
+		if from := a.origin.Sources[v.Path]; from.Declared && !r.inherits(volumeentry.Declare(v), from) {
 			changed[v.Path] = true
 		}
 	}
@@ -156,7 +158,7 @@ func (r *Tracker) warnOfOtherCheckout(a *Again) {
 	if r.Files != "" || r.ProjectVolumes == nil || r.UnknownDirectory {
 		return
 	}
-	_, here, _ := r.ProjectVolumes(r.Config, realPath(".")) // an error only suppresses the warning
+	_, here, _ := r.ProjectVolumes(r.Config, realpath.Of(".")) // an error only suppresses the warning
 	for _, v := range r.Volumes {
 		from := r.VolumeSources[v.Path]
 		if !from.Declared || v.Mode == model.VolumeReadOnly {
@@ -175,7 +177,7 @@ func (r *Tracker) warnOfOtherCheckout(a *Again) {
 }
 
 // inherits reports whether a rerun mounts the directory that an entry stands for now, in its mode.
-func (r *Tracker) inherits(entry model.Volume, from VolumeSource) bool {
+func (r *Tracker) inherits(entry model.Volume, from volumeentry.Source) bool {
 	inherited, found := r.Volumes.At(entry.Path)
 	if !found {
 		return false
@@ -184,7 +186,7 @@ func (r *Tracker) inherits(entry model.Volume, from VolumeSource) bool {
 	if err != nil {
 		return false
 	}
-	inherited, _, _ = Locate(store, inherited, VolumeSource{}) // the submission reports errors
+	inherited, _, _ = Locate(store, inherited, volumeentry.Source{}) // the submission reports errors
 	entry, _, _ = Locate(store, entry, from)
 	return inherited.Mode == entry.Mode && isSameCopy(inherited, store.Expand(entry))
 }
@@ -211,7 +213,7 @@ func (r *Tracker) withVolumes(o client.SubmitOptions) (client.SubmitOptions, err
 	}
 	changes, earlier := &r.again.Changes, r.again.job
 	// Set the field only if it changed, because an older leader rejects it.
-	if volumeList(o.Volumes) != volumeList(earlier.Volumes) {
+	if volumeentry.List(o.Volumes) != volumeentry.List(earlier.Volumes) {
 		changes.Volumes = new(o.Volumes)
 	}
 	results := *cmp.Or(changes.Results, &earlier.Results)
@@ -369,13 +371,13 @@ func (r *Tracker) reportVolumes(o client.SubmitOptions, unfinished []wire.Job) {
 	}
 	r.emit(VolumeNote{Text: textfmt.Line(line)})
 	outputs := slices.DeleteFunc(slices.Clone(o.Volumes), func(v model.Volume) bool { return v.Mode != model.VolumeOutputs })
-	dirs := textfmt.Line(strings.Join(MountPoints(outputs), "/ and ") + "/")
+	dirs := textfmt.Line(strings.Join(volumeentry.MountPoints(outputs), "/ and ") + "/")
 	if r.Array != nil && len(outputs) > 0 && o.Resume == "" {
 		line = fmt.Sprintf("each member starts with an empty %s, stored in the volume's %s/JOB/", dirs, r.Array.ID)
 		if r.again != nil {
 			r.emit(VolumeNote{Text: line + "; to continue from the earlier files, add --resume"})
 		} else {
-			r.emit(Tip{Event: VolumeNote{Text: line}, Topic: []string{"array volumes", realPath(r.Files), dirs}})
+			r.emit(Tip{Event: VolumeNote{Text: line}, Topic: []string{"array volumes", realpath.Of(r.Files), dirs}})
 		}
 	}
 	if r.Job == nil {

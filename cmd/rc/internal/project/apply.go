@@ -13,7 +13,7 @@ import (
 
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/jobtoken"
 	"rcd/internal/nearest"
 	"rcd/model"
@@ -37,7 +37,7 @@ type Request struct {
 	// paths are relative to Sync.
 	VolumeFlags   []string
 	Volumes       model.Volumes
-	VolumeSources job.VolumeSources
+	VolumeSources volumeentry.Sources
 
 	// In, Device, TTY, Each and NoResults are set if the job has this flag, and Stdin if it reads stdin.
 	In, Device, TTY, Each, NoResults, Stdin bool

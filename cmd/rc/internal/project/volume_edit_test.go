@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/model"
 )
 
@@ -105,7 +105,7 @@ func TestADeclarationCanBeWrittenAndChangedInEveryStyle(t *testing.T) {
 				t.Fatalf("%q: %v", list, err)
 			}
 			for _, e := range f.Entries {
-				texts = append(texts, job.EntryText(e.Volume))
+				texts = append(texts, volumeentry.Text(e.Volume))
 			}
 			return texts
 		}
@@ -115,7 +115,7 @@ func TestADeclarationCanBeWrittenAndChangedInEveryStyle(t *testing.T) {
 		f, _ := OpenVolumeFile(dir, "")
 		inHome := os.Getenv("HOME") + "/data"
 		for _, v := range []model.Volume{{Path: "out"}, {Path: inHome, Mode: model.VolumeReadOnly}} {
-			if _, err := f.Set(t.Context(), VolumeEntry{Volume: job.Declare(v)}); err != nil {
+			if _, err := f.Set(t.Context(), VolumeEntry{Volume: volumeentry.Declare(v)}); err != nil {
 				t.Fatalf("%q: %v", list, err)
 			}
 		}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/clock"
 	"rcd/internal/durable"
@@ -39,7 +39,7 @@ type VolumeFile struct {
 }
 
 // VolumeEntry is a volume in the file. Its path is relative to VolumeFile.Root, and {user} is not expanded.
-// It can be a declaration; see job.IsDeclaration.
+// It can be a declaration; see volumeentry.IsDeclaration.
 type VolumeEntry struct {
 	model.Volume
 	Profile string // "" for the defaults
@@ -77,7 +77,7 @@ func OpenVolumeFile(here, profile string) (*VolumeFile, error) {
 	for _, name := range append([]string{profile, ""}, slices.Sorted(maps.Keys(f.profiles))...) {
 		for _, item := range f.section(name).volumes {
 			if item.Dir != "" && !seen[name] {
-				item.Path = job.MountPoint(v.Root, v.baseOf(f, name), item.Path)
+				item.Path = volumeentry.MountPoint(v.Root, v.baseOf(f, name), item.Path)
 				v.Entries = append(v.Entries, VolumeEntry{item.Volume, name})
 			}
 		}
@@ -87,9 +87,9 @@ func OpenVolumeFile(here, profile string) (*VolumeFile, error) {
 }
 
 // SourceOf identifies an entry, which does not have to be in the file yet.
-func (v *VolumeFile) SourceOf(entry VolumeEntry) job.VolumeSource {
-	slot := volumestate.Slot{Checkout: v.Checkout, Profile: entry.Profile, Path: job.MountPoint(v.Checkout, v.Root, entry.Path)}
-	return job.VolumeSource{Slot: slot, Declared: job.IsDeclaration(entry.Volume)}
+func (v *VolumeFile) SourceOf(entry VolumeEntry) volumeentry.Source {
+	slot := volumestate.Slot{Checkout: v.Checkout, Profile: entry.Profile, Path: volumeentry.MountPoint(v.Checkout, v.Root, entry.Path)}
+	return volumeentry.Source{Slot: slot, Declared: volumeentry.IsDeclaration(entry.Volume)}
 }
 
 // rootWithoutFile returns the nearest directory that was used with --mirror, or else the current one.
@@ -146,13 +146,13 @@ func (v *VolumeFile) edited(entry VolumeEntry) ([]byte, error) {
 		return nil, fmt.Errorf("%s no longer has the profile %.40q; run the command again", v.Name, entry.Profile)
 	}
 	base := v.baseOf(f, entry.Profile)
-	at := slices.IndexFunc(s.volumes, func(item volumeItem) bool { return job.MountPoint(v.Root, base, item.Path) == entry.Path })
+	at := slices.IndexFunc(s.volumes, func(item volumeItem) bool { return volumeentry.MountPoint(v.Root, base, item.Path) == entry.Path })
 	if at < 0 {
-		entry.Path = job.PortablePath(job.MountPoint(base, v.Root, entry.Path))
+		entry.Path = volumeentry.PortablePath(volumeentry.MountPoint(base, v.Root, entry.Path))
 	} else if entry.Path = s.volumes[at].Path; entry.String() == s.volumes[at].String() {
 		return nil, nil
 	}
-	text := job.EntryText(entry.Volume)
+	text := volumeentry.Text(entry.Volume)
 	if err := newSection(Defaults).readVolume(text, 0); err != nil {
 		return nil, &failure.Usage{Text: fmt.Sprintf("%s cannot store this volume: %v", v.Name, err)}
 	}

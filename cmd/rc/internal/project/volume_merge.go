@@ -12,7 +12,7 @@ import (
 
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/yamlconf"
 	"rcd/model"
@@ -50,32 +50,32 @@ func volumeText(item yamlconf.Value) string {
 	if len(pairs) != 1 {
 		return ""
 	}
-	if _, declared := job.ParseDeclaration(pairs[0]); !declared {
+	if _, declared := volumeentry.ParseDeclaration(pairs[0]); !declared {
 		return ""
 	}
 	return pairs[0]
 }
 
 func parseVolumeItem(text string) (model.Volume, error) {
-	if v, declared := job.ParseDeclaration(text); declared {
+	if v, declared := volumeentry.ParseDeclaration(text); declared {
 		return v, nil
 	}
 	if !strings.Contains(text, "=") {
 		return model.Volume{}, fmt.Errorf("invalid volume %.100q; use PATH:ro, PATH:rw or PATH:outputs, or name a directory with PATH=[HOST,...:]DIR[:ro|:outputs]", text)
 	}
-	return job.ParseVolumeEntry(text)
+	return volumeentry.Parse(text)
 }
 
 // sourceOf identifies an item of a profile in the file. The item's path is relative to base.
-func (at *location) sourceOf(profile, base string, item model.Volume) job.VolumeSource {
+func (at *location) sourceOf(profile, base string, item model.Volume) volumeentry.Source {
 	checkout := filepath.Dir(at.path)
-	slot := volumestate.Slot{Checkout: checkout, Profile: profile, Path: job.MountPoint(checkout, base, item.Path)}
-	return job.VolumeSource{Slot: slot, Declared: job.IsDeclaration(item)}
+	slot := volumestate.Slot{Checkout: checkout, Profile: profile, Path: volumeentry.MountPoint(checkout, base, item.Path)}
+	return volumeentry.Source{Slot: slot, Declared: volumeentry.IsDeclaration(item)}
 }
 
 // volumesOfFile merges the sections' volumes by path, for a job that syncs the directory root.
-func (m *merger) volumesOfFile(root string) (all model.Volumes, sources job.VolumeSources, origins map[string]Origin) {
-	sources, origins = job.VolumeSources{}, map[string]Origin{}
+func (m *merger) volumesOfFile(root string) (all model.Volumes, sources volumeentry.Sources, origins map[string]Origin) {
+	sources, origins = volumeentry.Sources{}, map[string]Origin{}
 	for _, s := range slices.Backward(m.sections) {
 		if s.has(keyVolume) && len(s.volumes) == 0 {
 			all = nil
@@ -83,12 +83,12 @@ func (m *merger) volumesOfFile(root string) (all model.Volumes, sources job.Volu
 		base := resolved(filepath.Join(filepath.Dir(m.path), cmp.Or(s.Sync, m.file.defaults.Sync)))
 		for _, item := range s.volumes {
 			source := m.sourceOf(valueIf(s.source == Profile, m.Profile), base, item.Volume)
-			item.Path = job.MountPoint(cmp.Or(root, base), base, item.Path)
-			all, sources[item.Path] = job.SetVolume(all, item.Volume), source
+			item.Path = volumeentry.MountPoint(cmp.Or(root, base), base, item.Path)
+			all, sources[item.Path] = volumeentry.Set(all, item.Volume), source
 			origins[item.String()] = Origin{From: s.source, Line: item.line}
 		}
 	}
-	maps.DeleteFunc(sources, func(name string, _ job.VolumeSource) bool {
+	maps.DeleteFunc(sources, func(name string, _ volumeentry.Source) bool {
 		return !slices.ContainsFunc(all, func(v model.Volume) bool { return v.Path == name })
 	})
 	return all, sources, origins
@@ -120,14 +120,14 @@ func (m *merger) mergeVolumes(conf config.Config) (err error) {
 		}
 	}
 	m.VolumeSources = sources
-	if m.Volumes, err = job.ApplyVolumeFlags(all, sources, m.VolumeFlags, root, m.Dir); err != nil {
+	if m.Volumes, err = volumeentry.ApplyFlags(all, sources, m.VolumeFlags, root, m.Dir); err != nil {
 		return err
 	}
 	if root == "" && len(m.Volumes) > 0 {
 		return fmt.Errorf("volumes are mounted into a project; add %s", m.flag(keySync))
 	}
 	m.reportVolumes(m.Volumes, origins, "")
-	if err = job.ValidateEntries(m.Volumes); err != nil && len(all) > 0 {
+	if err = volumeentry.Validate(m.Volumes); err != nil && len(all) > 0 {
 		return fmt.Errorf("%w; to ignore the volumes in %s, use %s %s", err, FileName, m.flag("without"), keyVolume)
 	}
 	return err
@@ -144,13 +144,13 @@ func (m *merger) reportVolumes(all model.Volumes, origins map[string]Origin, lef
 		if leftOut != "" {
 			at = 0
 		}
-		m.report.Options = slices.Insert(m.report.Options, at, Option{Key: keyVolume, Value: job.EntryText(v), Origin: origin})
+		m.report.Options = slices.Insert(m.report.Options, at, Option{Key: keyVolume, Value: volumeentry.Text(v), Origin: origin})
 	}
 }
 
 // DefaultVolumes returns the volumes that the project's defaults give to a job that syncs root,
 // which is absolute and has no symlinks. An invalid file is an error only if it may list volumes.
-func DefaultVolumes(conf config.Config, root string) (model.Volumes, job.VolumeSources, error) {
+func DefaultVolumes(conf config.Config, root string) (model.Volumes, volumeentry.Sources, error) {
 	starts := []string{root}
 	here, _ := os.Getwd() // a deleted directory has no file
 	if _, inside := below(root, resolved(here)); inside {

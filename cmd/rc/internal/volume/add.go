@@ -16,6 +16,7 @@ import (
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -116,7 +117,7 @@ func (a *adder) commandWith(change func(*AddOptions)) string {
 		}
 	}
 	if o.Mode != model.VolumeReadWrite || o.Writable {
-		flags = append(flags, "--"+job.ModeName(o.Mode))
+		flags = append(flags, "--"+volumeentry.ModeName(o.Mode))
 	}
 	if o.Shared {
 		flags = append(flags, "--shared")

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -21,7 +21,7 @@ func (s *Session) Clear(ctx context.Context, typed, oldHost string) (string, err
 	if typed == "" { // probably an unset shell variable
 		return "", &failure.Usage{Text: "the path is empty"}
 	}
-	name := job.MountPoint(s.File.Root, s.File.Here, typed)
+	name := volumeentry.MountPoint(s.File.Root, s.File.Here, typed)
 	at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return isWithin(s.localPath(name), s.localPath(e.Path)) })
 	if at < 0 {
 		return "", failure.NotFound(fmt.Sprintf("%q is not in a volume of this project. "+textfmt.Step+"See: rc volume list", typed))

@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -62,8 +63,8 @@ func (a *adder) isComplete() bool {
 
 // readEntry starts from what .rc.yaml and the checkout's state say about the mount point.
 func (a *adder) readEntry(ctx context.Context) error {
-	entry := project.VolumeEntry{Profile: a.Profile, Volume: job.Declare(model.Volume{})}
-	entry.Path = path.Clean(job.MountPoint(a.File.Root, a.File.Here, a.Path))
+	entry := project.VolumeEntry{Profile: a.Profile, Volume: volumeentry.Declare(model.Volume{})}
+	entry.Path = path.Clean(volumeentry.MountPoint(a.File.Root, a.File.Here, a.Path))
 	a.local = a.localPath(entry.Path)
 	if drive := filepath.VolumeName(a.Path); drive != "" && !strings.EqualFold(drive, filepath.VolumeName(a.local)) {
 		return refuse("%q is on another drive than the project; link it into the project, and add that path", a.Path)
@@ -171,13 +172,13 @@ func (a *adder) namesSomeListedHosts() bool {
 // The hash keeps unrelated projects with the same name apart, including for a colleague who clones
 // both and runs a job without rc volume add.
 func sharedDir(projectName, identity, mountPoint string) string {
-	return path.Join(volumedir.Parent, model.VolumeUser, job.DirName(projectName)+job.HashSuffix(identity), job.VolumeName(mountPoint))
+	return path.Join(volumedir.Parent, model.VolumeUser, volumeentry.DirName(projectName)+volumeentry.HashSuffix(identity), volumeentry.VolumeName(mountPoint))
 }
 
 // newDir returns a directory that no other volume has. It begins like sharedDir, so that the volumes
 // of one repository can be recognized by name.
 func newDir(projectName, identity, mountPoint string) string {
-	parent, name := path.Split(sharedDir(projectName, identity, job.PortablePath(mountPoint)))
+	parent, name := path.Split(sharedDir(projectName, identity, volumeentry.PortablePath(mountPoint)))
 	const randomLetters = 6 // 30 bits
 	return path.Join(path.Clean(parent)+"-"+strings.ToLower(rand.Text()[:randomLetters]), name)
 }
@@ -285,7 +286,7 @@ func (a *adder) checkEntry() error {
 		}
 		return refuse("writable copies on several hosts would diverge; choose one host with --on, add --ro, or use shared storage with --dir")
 	}
-	if err := job.ValidateEntries(slices.Concat(a.others, model.Volumes{a.entry.Volume})); err != nil {
+	if err := volumeentry.Validate(slices.Concat(a.others, model.Volumes{a.entry.Volume})); err != nil {
 		if a.listed == nil {
 			return refuse("%v", err)
 		}
@@ -293,7 +294,7 @@ func (a *adder) checkEntry() error {
 	}
 	written := a.entry
 	if a.declared {
-		written.Volume = job.Declare(written.Volume)
+		written.Volume = volumeentry.Declare(written.Volume)
 	}
 	return a.File.Check(written)
 }

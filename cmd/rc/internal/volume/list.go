@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"rcd/cmd/rc/internal/failure"
-	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/table"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/internal/volumedir"
@@ -56,7 +56,7 @@ func (s *Session) List(ctx context.Context) (rows []Row, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		row := Row{Path: s.shown(entry.Path), Profile: entry.Profile, Mode: job.ModeName(entry.Mode)}
+		row := Row{Path: s.shown(entry.Path), Profile: entry.Profile, Mode: volumeentry.ModeName(entry.Mode)}
 		if !v.isPlaced() {
 			row.State, row.Message = Missing, textfmt.Message(s.notAddedError(ctx, v).Error())
 			rows = append(rows, row)

@@ -9,6 +9,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -24,7 +25,7 @@ type located struct {
 }
 
 // isPlaced reports whether the checkout has a location for the volume.
-func (v located) isPlaced() bool { return !job.IsDeclaration(v.Volume) }
+func (v located) isPlaced() bool { return !volumeentry.IsDeclaration(v.Volume) }
 
 // current returns the volume on its current hosts, but with {user} not expanded.
 func (v located) current() model.Volume {
@@ -56,7 +57,7 @@ func (s *Session) locate(ctx context.Context, typed ...string) (all []located, _
 		if name == "" { // probably an unset shell variable
 			return nil, &failure.Usage{Text: "the path is empty"}
 		}
-		point := path.Clean(job.MountPoint(s.File.Root, s.File.Here, name))
+		point := path.Clean(volumeentry.MountPoint(s.File.Root, s.File.Here, name))
 		at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return s.localPath(e.Path) == s.localPath(point) })
 		if at < 0 {
 			return nil, failure.NotFound(fmt.Sprintf("%q is not a volume of this project. "+textfmt.Step+"See: rc volume list", name))

@@ -8,6 +8,7 @@ import (
 
 	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -104,7 +105,7 @@ func (a *adder) record(ctx context.Context) (changed bool, _ error) {
 	}
 	written := a.entry
 	if a.declared {
-		written.Volume = job.Declare(written.Volume)
+		written.Volume = volumeentry.Declare(written.Volume)
 		if err := a.place(ctx); err != nil {
 			return false, err
 		}
@@ -163,9 +164,9 @@ func (a *adder) attachAdvice(ctx context.Context, host string) []string {
 // explainLocation reports the consequences of a new location or mode.
 func (a *adder) explainLocation(ctx context.Context) {
 	if old := a.inFile; old != nil && old.Mode != a.entry.Mode {
-		a.Note(fmt.Sprintf("changed the mode from %s to %s; jobs that were already submitted keep the old one", job.ModeName(old.Mode), job.ModeName(a.entry.Mode)))
+		a.Note(fmt.Sprintf("changed the mode from %s to %s; jobs that were already submitted keep the old one", volumeentry.ModeName(old.Mode), volumeentry.ModeName(a.entry.Mode)))
 	}
-	if a.Convert && a.inFile != nil && !job.IsDeclaration(*a.inFile) {
+	if a.Convert && a.inFile != nil && !volumeentry.IsDeclaration(*a.inFile) {
 		a.Note("the volume now belongs to this checkout. Other checkouts that get this change need rc 0.9 or later, and rc volume add")
 	}
 	if a.declared && a.Dir != "" && a.inFile == nil {
@@ -215,7 +216,7 @@ func (s *Session) Forget(ctx context.Context, typed string) (string, error) {
 		return "", err
 	}
 	declaration := v.entry
-	declaration.Volume = job.Declare(declaration.Volume)
+	declaration.Volume = volumeentry.Declare(declaration.Volume)
 	if _, err := s.File.Set(ctx, declaration); err != nil {
 		return "", err
 	}

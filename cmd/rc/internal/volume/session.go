@@ -14,6 +14,7 @@ import (
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -114,7 +115,7 @@ func (s *Session) inspect(ctx context.Context, host, dir string, q filecopy.Volu
 }
 
 // localPath returns the absolute path on this machine for a path in the notation of model.Volume.
-func (s *Session) localPath(name string) string { return job.LocalPath(s.File.Root, name) }
+func (s *Session) localPath(name string) string { return volumeentry.LocalPath(s.File.Root, name) }
 
 // shown returns such a path as the user would type it in the current directory.
 func (s *Session) shown(name string) string {

@@ -1,4 +1,4 @@
-package job
+package volumeentry
 
 import (
 	"os"
@@ -8,12 +8,13 @@ import (
 	"strings"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/realpath"
 	"rcd/model"
 )
 
-// ParseVolumeEntry parses a value of --volume or of the volume key. "PATH=" removes a volume, and
+// Parse parses a value of --volume or of the volume key. "PATH=" removes a volume, and
 // returns one without a Dir. The path is validated later, when it is relative to the project.
-func ParseVolumeEntry(text string) (model.Volume, error) {
+func Parse(text string) (model.Volume, error) {
 	name, source, found := strings.Cut(text, "=")
 	if found && name != "" && source == "" {
 		return model.Volume{Path: path.Clean(filepath.ToSlash(name))}, nil
@@ -38,7 +39,7 @@ func MountPoint(root, base, name string) string {
 		}
 	}
 	for dir := filepath.Clean(name); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if relative, err := filepath.Rel(dir, name); err == nil && root != "" && realPath(dir) == root {
+		if relative, err := filepath.Rel(dir, name); err == nil && root != "" && realpath.Of(dir) == root {
 			return filepath.ToSlash(relative)
 		}
 	}
@@ -74,8 +75,8 @@ func PortablePath(mountPoint string) string {
 	return mountPoint
 }
 
-// SetVolume returns a copy of all in which entry replaces or removes the volume at its path.
-func SetVolume(all model.Volumes, entry model.Volume) model.Volumes {
+// Set returns a copy of all in which entry replaces or removes the volume at its path.
+func Set(all model.Volumes, entry model.Volume) model.Volumes {
 	all = slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool { return v.Path == entry.Path })
 	if entry.Dir == "" {
 		return all
@@ -83,16 +84,16 @@ func SetVolume(all model.Volumes, entry model.Volume) model.Volumes {
 	return append(all, entry)
 }
 
-// ApplyVolumeFlags merges values of --volume into the volumes of the project at root. Their paths
+// ApplyFlags merges values of --volume into the volumes of the project at root. Their paths
 // are relative to here if that is inside the project, and otherwise to root. It deletes the sources of
 // the volumes that the flags replace.
-func ApplyVolumeFlags(all model.Volumes, sources VolumeSources, flags []string, root, here string) (model.Volumes, error) {
-	root, here = realPath(root), realPath(here)
+func ApplyFlags(all model.Volumes, sources Sources, flags []string, root, here string) (model.Volumes, error) {
+	root, here = realpath.Of(root), realpath.Of(here)
 	if relative, err := filepath.Rel(root, here); err != nil || !filepath.IsLocal(relative) {
 		here = root
 	}
 	for _, text := range flags {
-		entry, err := ParseVolumeEntry(text)
+		entry, err := Parse(text)
 		if err != nil {
 			return nil, &failure.Usage{Text: err.Error()}
 		}
@@ -100,9 +101,9 @@ func ApplyVolumeFlags(all model.Volumes, sources VolumeSources, flags []string, 
 		// Reject the removal of an unknown volume. Otherwise, a typo would let the job write to the
 		// volume that the user meant to omit.
 		if v, _ := all.At(entry.Path); entry.Dir == "" && len(all) > 0 && v.Path != entry.Path {
-			return nil, &failure.Usage{Text: "there is no volume at " + entry.Path + " to omit; the path is relative to the current directory, and the job has " + volumeList(all)}
+			return nil, &failure.Usage{Text: "there is no volume at " + entry.Path + " to omit; the path is relative to the current directory, and the job has " + List(all)}
 		}
-		all = SetVolume(all, entry)
+		all = Set(all, entry)
 		delete(sources, entry.Path)
 	}
 	return all, nil
@@ -118,11 +119,13 @@ func MountPoints(all model.Volumes) (paths []string) {
 	return paths
 }
 
-func volumeTexts(all model.Volumes) (texts []string) {
+// Texts returns the Text of each volume.
+func Texts(all model.Volumes) (texts []string) {
 	for _, v := range all {
-		texts = append(texts, EntryText(v))
+		texts = append(texts, Text(v))
 	}
 	return texts
 }
 
-func volumeList(all model.Volumes) string { return strings.Join(volumeTexts(all), ", ") }
+// List returns the volumes for a message, separated by commas.
+func List(all model.Volumes) string { return strings.Join(Texts(all), ", ") }

@@ -1,4 +1,4 @@
-package job
+package volumeentry
 
 import (
 	"cmp"
@@ -14,22 +14,19 @@ import (
 	"rcd/model"
 )
 
-// This file describes the entries of .rc.yaml. An entry either names a directory, as --volume does,
-// or only declares a path and a mode, for which each checkout has its own location.
-
 // declaredDir is the Dir of a declared volume before it is located. It is invalid, so such a volume
 // cannot be submitted by mistake.
 const declaredDir = ":"
 
-// VolumeSource says where a job's volume comes from. The zero value stands for a volume that the job
+// Source says where a job's volume comes from. The zero value stands for a volume that the job
 // inherits from an earlier one. A volume of --volume has no source, and is taken literally.
-type VolumeSource struct {
+type Source struct {
 	volumestate.Slot
 	Declared bool `json:"declared,omitempty"`
 }
 
-// VolumeSources maps a job's mount points to their sources.
-type VolumeSources map[string]VolumeSource
+// Sources maps a job's mount points to their sources.
+type Sources map[string]Source
 
 // Declare returns the declaration of a volume, without its location.
 func Declare(v model.Volume) model.Volume {
@@ -59,16 +56,16 @@ func ParseDeclaration(text string) (_ model.Volume, ok bool) {
 	return model.Volume{}, false
 }
 
-// EntryText returns a volume as .rc.yaml lists it.
-func EntryText(v model.Volume) string {
+// Text returns a volume as .rc.yaml lists it.
+func Text(v model.Volume) string {
 	if IsDeclaration(v) {
 		return v.Path + ":" + ModeName(v.Mode)
 	}
 	return v.String()
 }
 
-// ValidateEntries is model.Volumes.Validate for a list that can contain declarations.
-func ValidateEntries(all model.Volumes) error {
+// Validate is model.Volumes.Validate for a list that can contain declarations.
+func Validate(all model.Volumes) error {
 	all = slices.Clone(all)
 	for i, v := range all {
 		if IsDeclaration(v) {

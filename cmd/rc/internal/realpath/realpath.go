@@ -1,0 +1,23 @@
+package realpath
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// Of returns the absolute path of a file with all symlinks resolved, or "" if the file does
+// not exist. Projects are identified by this path.
+func Of(name string) string {
+	path, err := filepath.EvalSymlinks(name)
+	if err != nil || name == "" {
+		return ""
+	}
+	if filepath.IsAbs(path) {
+		return path
+	}
+	dir, err := os.Getwd() // it can have links, which .. does not follow back
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(Of(dir), path)
+}
