@@ -104,6 +104,66 @@ type SyncPlan struct {
 	NoManifest bool `cbor:"12,keyasint,omitempty"`
 	// Interrupted means that an earlier sync has left the copy unusable.
 	Interrupted bool `cbor:"13,keyasint,omitempty"`
+
+	// Hosts of 0.9.0 do not set the remaining fields, and reject an approved plan that has them. See
+	// VolumeSource.EstimatePlan.
+
+	Loss *SyncLoss `cbor:"14,keyasint,omitempty"`
+	// Linked are the source's links to outside paths, in whose place the host keeps files that rc did
+	// not upload.
+	Linked SyncFiles `cbor:"15,keyasint,omitzero"`
+}
+
+// SyncLoss measures the data that a sync removes from a volume. The sizes are in bytes.
+type SyncLoss struct {
+	// Total is the size of the volume before the sync, without the files that only jobs have.
+	Total int64 `cbor:"1,keyasint,omitempty"`
+	// Deleted is the size of the deleted files that were not renamed.
+	Deleted int64 `cbor:"2,keyasint,omitempty"`
+	// Shrunk is by how much the replaced files get smaller. Files that grow do not offset it.
+	Shrunk int64 `cbor:"3,keyasint,omitempty"`
+	// Truncated are the replaced files that lose more than half of their size, and TruncatedBy is their
+	// part of Shrunk.
+	Truncated   SyncFiles `cbor:"4,keyasint"`
+	TruncatedBy int64     `cbor:"5,keyasint,omitempty"`
+}
+
+// EstimatePlan repeats the planning of a host that has reported a plan without a Loss. there lists
+// the volume, and manifestFile is the client's copy of the manifest. If that copy is missing or
+// does not explain the host's plan, every file on the host counts as uploaded.
+func (s *VolumeSource) EstimatePlan(reported SyncPlan, there VolumeTree, manifestFile string, how SyncOptions) (SyncPlan, error) {
+	local, err := seedSource(s.Dir, s.Tree, nil)
+	if err != nil {
+		return SyncPlan{}, err
+	}
+	s.stamp(local)
+	versions := make(map[string]manifest.Version, len(there))
+	for name, v := range there {
+		e := entry{Type: typeFile, Size: v.Size, Modified: v.Modified, Target: []byte(v.Target)}
+		if v.Mode.IsDir() {
+			e.Type = typeDir
+		} else if v.Target != "" {
+			e.Type = typeLink
+		}
+		versions[name] = versionOf(&e)
+	}
+	old, err := readVolumeManifest(manifestFile)
+	if err != nil {
+		old = nil
+	}
+	p, err := planSync(local.list, old, versions, false, how)
+	if err != nil {
+		return SyncPlan{}, err
+	}
+	isExplained := p.Deleted.Count == reported.Deleted.Count && p.Replaced.Count == reported.Replaced.Count
+	if isExplained || p.Linked.Count > 0 {
+		return p.SyncPlan, nil
+	}
+	how.NoDelete = reported.Deleted.Count == 0
+	if p, err = planSync(local.list, nil, versions, false, how); err != nil {
+		return SyncPlan{}, err
+	}
+	return p.SyncPlan, nil
 }
 
 // Changes returns the number of files and directories that the sync changes.

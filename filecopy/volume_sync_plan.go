@@ -88,15 +88,17 @@ type syncPlanner struct {
 
 	next   *volumeManifest // its records are Pending for the paths in send and remove
 	send   map[string]bool
-	remove []string // each directory follows its contents
+	linked map[string]bool // see SyncPlan.Linked
+	remove []string        // each directory follows its contents
 	// growth is the net change in size, and overlap the largest file that briefly exists twice.
 	growth, overlap int64
 }
 
 // planSync plans a sync from the client's list. old is nil if the volume has no manifest.
 func planSync(list []entry, old *volumeManifest, there map[string]manifest.Version, interrupted bool, how SyncOptions) (*syncPlanner, error) {
-	p := &syncPlanner{SyncOptions: how, old: old, there: there, local: make(map[string]*entry, len(list)), send: map[string]bool{}}
+	p := &syncPlanner{SyncOptions: how, old: old, there: there, local: make(map[string]*entry, len(list)), send: map[string]bool{}, linked: map[string]bool{}}
 	p.NoManifest, p.Interrupted = old == nil, interrupted
+	p.Loss = &SyncLoss{}
 	if old == nil {
 		p.old = &volumeManifest{}
 	}
@@ -133,8 +135,14 @@ func (p *syncPlanner) planListed(e *entry) {
 	notArrived := old.Pending && old.Stored != nil && old.Stored.Equal(there)
 	unfinished := notArrived || (old.Pending && !uploaded)
 	edited := !sameAsRecorded || rewritten || unfinished
+	hasLinkTarget := exists && e.isOutside() && there.Kind != manifest.Link && !uploaded
 
 	switch {
+	case hasLinkTarget: // rc volume add advises copying it there with rc cp -L
+		p.Linked.add(name)
+		p.linked[name] = true
+		next.Stored = &manifest.Version{}
+		p.next.records[name] = next
 	case !exists, there.Kind != next.Local.Kind: // planRemovals clears the way
 		p.planUpload(e, &p.Added)
 	case e.Type == typeDir:
@@ -157,6 +165,16 @@ func (p *syncPlanner) planListed(e *entry) {
 		p.planUpload(e, &p.Replaced)
 		p.growth -= there.Size
 		p.overlap = max(p.overlap, min(there.Size, e.Size))
+		p.Loss.addReplaced(name, there.Size, next.Local.Size)
+	}
+}
+
+func (l *SyncLoss) addReplaced(name string, oldSize, newSize int64) {
+	lost := max(oldSize-newSize, 0)
+	l.Shrunk += lost
+	if lost > newSize {
+		l.Truncated.add(name)
+		l.TruncatedBy += lost
 	}
 }
 
@@ -198,10 +216,14 @@ func (p *syncPlanner) planRemovals() error {
 		there, e := p.there[name], p.local[name]
 		old, known := p.recorded(name)
 		isDir := there.Kind == manifest.Dir
+		if p.isLinked(name) {
+			continue
+		}
 		if known && !isDir {
 			p.Uploaded++
 		}
 		if e != nil && versionOf(e).Kind == there.Kind {
+			p.Loss.Total += there.Size
 			continue
 		}
 		inTheWay := p.isInTheWay(name)
@@ -213,6 +235,7 @@ func (p *syncPlanner) planRemovals() error {
 			occupied[path.Dir(name)] = true
 			if known && isUploaded(old, there) {
 				p.next.records[name] = old
+				p.Loss.Total += there.Size
 			}
 			if unwanted && !isDir {
 				p.Spared.add(name)
@@ -228,6 +251,7 @@ func (p *syncPlanner) planRemovals() error {
 			continue
 		}
 		p.Deleted.add(name)
+		p.Loss.Total += there.Size
 		p.growth -= there.Size
 		if !p.NoManifest && p.isForeign(name, 0) {
 			p.Foreign.add(name)
@@ -235,9 +259,21 @@ func (p *syncPlanner) planRemovals() error {
 		if same := (contents{there.Size, there.Modified}); added[same] > 0 {
 			added[same]--
 			p.Renamed++
+		} else {
+			p.Loss.Deleted += there.Size
 		}
 	}
 	return nil
+}
+
+// isLinked reports whether name is at or below one of the paths in SyncPlan.Linked.
+func (p *syncPlanner) isLinked(name string) bool {
+	for above := name; above != "." && len(p.linked) > 0; above = path.Dir(above) {
+		if p.linked[above] {
+			return true
+		}
+	}
+	return false
 }
 
 // retyped returns the path at or above name that the client has with another type, or "". The client

@@ -118,7 +118,7 @@ func planText(p SyncPlan) string {
 		name  string
 		count int
 	}{{"add", p.Added.Count}, {"replace", p.Replaced.Count}, {"delete", p.Deleted.Count}, {"renamed", p.Renamed},
-		{"foreign", p.Foreign.Count}, {"kept", p.Kept.Count}, {"spared", p.Spared.Count}} {
+		{"foreign", p.Foreign.Count}, {"kept", p.Kept.Count}, {"spared", p.Spared.Count}, {"linked", p.Linked.Count}} {
 		if part.count > 0 {
 			parts = append(parts, fmt.Sprint(part.name, " ", part.count))
 		}
@@ -162,6 +162,10 @@ func TestASyncAppliesLocalChangesAndKnowsWhatJobsWrote(t *testing.T) {
 		"both add":            {local: "printf x >x", job: "printf job >x", plan: "replace 1, foreign 1", want: top + train + val + " x=x"},
 		"deleting job's edit": {local: "rm val/c", job: "printf job >val/c", plan: "delete 1, foreign 1", want: top + train + "val/"},
 		"no deletion":         {local: "rm -r train; printf dog >labels", how: SyncOptions{NoDelete: true}, plan: "replace 1, spared 2", want: dog},
+		"a link's directory":  {local: "ln -s /disk far; printf dog >labels", job: "mkdir far; printf j >far/x", how: SyncOptions{Restore: true}, plan: "replace 1, linked 1", want: "far/ far/x=j " + dog},
+		"a link's file":       {local: "ln -s ../disk far", job: "printf j >far", how: SyncOptions{NoDelete: true}, plan: "linked 1", want: "far=j " + top + train + val},
+		"a link, no manifest": {noManifest: true, local: "ln -s /disk far", job: "mkdir far; printf j >far/x", plan: "linked 1", want: "far/ far/x=j " + top + train + val},
+		"directory to link":   {local: "rm -r val; ln -s /disk val", plan: "add 1, delete 1", want: top + train + "val>/disk"},
 		"no manifest":         {noManifest: true, local: "printf dog >labels", job: "printf j >cache", plan: "replace 1, delete 1", want: dog},
 		"no manifest, newer":  {noManifest: true, job: "printf job >labels", plan: "replace 1, foreign 1", want: top + train + val},
 	} {
@@ -175,6 +179,47 @@ func TestASyncAppliesLocalChangesAndKnowsWhatJobsWrote(t *testing.T) {
 			}
 			if again := v.preview("first", c.how); again.Changes() > 0 || again.NoManifest {
 				t.Errorf("a second sync would do %+v", again)
+			}
+		})
+	}
+}
+
+func TestASyncMeasuresTheDataThatItDiscards(t *testing.T) {
+	for name, c := range map[string]struct {
+		local, job                 string
+		how                        SyncOptions
+		deleted, shrunk, truncated int64
+	}{
+		"a sample":              {local: "truncate -s 100 big", shrunk: 8900, truncated: 8900},
+		"a small cut":           {local: "truncate -s 8000 big", shrunk: 1000},
+		"another file grows":    {local: "truncate -s 100 big; truncate -s 50000 labels new", shrunk: 8900, truncated: 8900},
+		"a deletion":            {local: "rm big", deleted: 9000},
+		"a link instead":        {local: "ln -sf labels big", deleted: 9000},
+		"a rename":              {local: "mv big val"},
+		"no deletion":           {local: "rm big", how: SyncOptions{NoDelete: true}},
+		"beside a job's cache":  {local: "rm val/c; truncate -s 100 big", job: "truncate -s 99999 cache", deleted: 1, shrunk: 8900, truncated: 8900},
+		"no deletion, a sample": {local: "rm val/c; truncate -s 100 big", how: SyncOptions{NoDelete: true}, shrunk: 8900, truncated: 8900},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := seedForSync(t, true)
+			v.script(v.local, "truncate -s 9000 big")
+			v.sync("first", SyncOptions{})
+			ours := filepath.Join(t.TempDir(), "manifest")
+			must(t, v.source("first").WriteManifest(ours))
+			v.script(v.local, c.local)
+			v.script(v.host, c.job)
+			plan := v.preview("first", c.how)
+			estimate, err := v.source("first").EstimatePlan(plan, treeOf(t, v.host), ours, c.how)
+			must(t, err)
+			for _, got := range []*SyncLoss{plan.Loss, estimate.Loss} {
+				if got.Total != 9006 || got.Deleted != c.deleted || got.Shrunk != c.shrunk || got.TruncatedBy != c.truncated {
+					t.Errorf("got %+v, want %+v of 9006 bytes", got, c)
+				}
+			}
+			blind, err := v.source("first").EstimatePlan(plan, treeOf(t, v.host), ours+".lost", c.how)
+			must(t, err)
+			if blind.Loss.Deleted < c.deleted || blind.Loss.Shrunk < c.shrunk {
+				t.Errorf("without the client's manifest, got %+v, want at least %+v", blind.Loss, c)
 			}
 		})
 	}

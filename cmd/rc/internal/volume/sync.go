@@ -40,6 +40,7 @@ type syncer struct {
 type hostPlan struct {
 	host string
 	filecopy.SyncPlan
+	loss filecopy.SyncLoss // from the plan, or else estimated
 }
 
 // Sync applies local changes to every copy of the volumes. It returns a summary, and the copies that
@@ -48,6 +49,14 @@ func (s *Session) Sync(ctx context.Context, o SyncOptions) (summary string, sync
 	volumes, err := s.dataVolumes(ctx, o.Paths)
 	if err != nil {
 		return "", nil, err
+	}
+	if len(o.Paths) == 0 && !o.IgnoreChanges {
+		if volumes, err = s.withoutIgnored(ctx, volumes); err != nil {
+			return "", nil, err
+		}
+		if len(volumes) == 0 {
+			return "nothing to sync", nil, nil
+		}
 	}
 	var names []string
 	for _, v := range volumes {
@@ -142,7 +151,7 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 	}
 	var unreachable error
 	for _, host := range y.hostsOf(v.Volume) {
-		plan, _, err := y.syncOn(ctx, host, nil)
+		plan, err := y.planOn(ctx, host)
 		switch {
 		case isOutOfReach(err) && ctx.Err() == nil:
 			y.missed, unreachable = append(y.missed, host), err
@@ -151,13 +160,47 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 		case err != nil:
 			return err
 		default:
-			y.plans = append(y.plans, hostPlan{host, plan})
+			y.plans = append(y.plans, plan)
 		}
 	}
 	if len(y.plans) == 0 {
 		return cmp.Or(unreachable, refuse("the cluster has no hosts. "+textfmt.Step+"See: rc hosts"))
 	}
 	return y.checkForce()
+}
+
+// planOn asks a host what a sync would change. A host of 0.9.0 neither measures the loss nor keeps the
+// files that replace a link, so the client works both out from a listing.
+func (y *syncer) planOn(ctx context.Context, host string) (p hostPlan, err error) {
+	p.host = host
+	if p.SyncPlan, _, err = y.syncOn(ctx, host, nil); err != nil {
+		return p, err
+	}
+	if p.Loss != nil {
+		p.loss = *p.Loss
+		return p, nil
+	}
+	if p.Changes() == 0 {
+		return p, nil
+	}
+	store, err := y.state(ctx)
+	if err != nil {
+		return p, err
+	}
+	there := filecopy.VolumeTree{}
+	if _, err := y.inspect(ctx, host, y.volume.Dir, filecopy.VolumeQuery{Tree: there}); err != nil {
+		return p, err
+	}
+	how := filecopy.SyncOptions{Restore: y.Force, NoDelete: y.NoDelete}
+	estimate, err := y.source.EstimatePlan(p.SyncPlan, there, store.ManifestFile(y.volume.Dir), how)
+	if err != nil {
+		return p, err
+	}
+	if estimate.Linked.Count > 0 {
+		return p, y.refuseOldHost(host, fmt.Sprintf("to keep the files that replace the link %q", y.example(estimate.Linked)))
+	}
+	p.loss = *estimate.Loss
+	return p, nil
 }
 
 // isOutOfReach reports whether a host has not answered. For some seconds after a host disconnects, the
@@ -180,20 +223,20 @@ func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.Syn
 		return err
 	})
 	if tooOld {
-		return plan, 0, y.refuseOldHost(host)
+		return plan, 0, y.refuseOldHost(host, "for rc volume sync")
 	}
 	return plan, sent, err
 }
 
 // refuseOldHost explains how to update the volume by hand. One old host stops the whole sync, so the
 // command covers every copy. FILE is on both sides so that a nested file keeps its directory.
-func (y *syncer) refuseOldHost(old string) error {
+func (y *syncer) refuseOldHost(old, purpose string) error {
 	var copies []string
 	for _, host := range y.hostsOf(y.volume.Volume) {
 		copies = append(copies, command("cp", y.shown(y.volume.Path)+"/FILE", host+":"+y.volume.Dir+"/FILE"))
 	}
-	return refuse("rcd on %s is too old for rc volume sync; ask an operator to upgrade it. "+textfmt.Step+"Until then, copy each changed file: %s",
-		old, strings.Join(copies, " && "))
+	return refuse("rcd on %s is too old %s; ask an operator to upgrade it. "+textfmt.Step+"Until then, copy each changed file: %s",
+		old, purpose, strings.Join(copies, " && "))
 }
 
 // apply syncs all reachable copies. New jobs avoid the others, and those on which it fails.

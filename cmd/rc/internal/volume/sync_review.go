@@ -9,6 +9,7 @@ import (
 
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
 	"rcd/model"
 )
 
@@ -22,9 +23,14 @@ func (y *syncer) commandWith(flags ...string) string {
 	return y.volumeCommand("sync", y.volume.Path, flags...)
 }
 
-// describe counts files, and names one as the user would type it.
+// example returns one of the files, as the user would type it.
+func (y *syncer) example(files filecopy.SyncFiles) string {
+	return y.shown(path.Join(y.volume.Path, string(files.Example)))
+}
+
+// describe counts files, and names one.
 func (y *syncer) describe(files filecopy.SyncFiles) string {
-	name := y.shown(path.Join(y.volume.Path, string(files.Example)))
+	name := y.example(files)
 	if files.Count == 1 {
 		return fmt.Sprintf("1 file (%q)", name)
 	}
@@ -37,13 +43,29 @@ func deletesMost(p filecopy.SyncPlan) bool {
 	return !p.NoManifest && 2*(p.Deleted.Count-p.Renamed) > p.Uploaded
 }
 
+const (
+	// maxTrivialLoss is a few lines of text. Without it, ordinary edits in a tiny volume would need
+	// --force.
+	maxTrivialLoss = 1 << 10
+	// maxSilentTruncation is how many bytes truncated files can lose before rc asks, as for a deletion.
+	maxSilentTruncation = 1 << 20
+)
+
+// isMostOf reports whether losing some bytes of a volume requires --force.
+func isMostOf(lost, total int64) bool { return lost > maxTrivialLoss && 2*lost > total }
+
+func (p hostPlan) losesMost() bool { return isMostOf(p.loss.Deleted+p.loss.Shrunk, p.loss.Total) }
+
 // hazards returns the effects of a plan that require --force.
-func (y *syncer) hazards(p filecopy.SyncPlan) (all []string) {
+func (y *syncer) hazards(p hostPlan) (all []string) {
 	if p.NoManifest && p.Deleted.Count > 0 {
 		all = append(all, fmt.Sprintf("delete %s, although this volume has no record of which files you uploaded and which jobs wrote", y.describe(p.Deleted)))
 	}
-	if deletesMost(p) {
+	if deletesMost(p.SyncPlan) {
 		all = append(all, fmt.Sprintf("delete most of the uploaded files, %s", y.describe(p.Deleted)))
+	}
+	if p.losesMost() {
+		all = append(all, fmt.Sprintf("discard most of the data (%s of %s)", textfmt.Size(p.loss.Deleted+p.loss.Shrunk), textfmt.Size(p.loss.Total)))
 	}
 	if p.Foreign.Count > 0 {
 		all = append(all, fmt.Sprintf("overwrite or delete %s that a job or another command changed there", y.describe(p.Foreign)))
@@ -54,19 +76,37 @@ func (y *syncer) hazards(p filecopy.SyncPlan) (all []string) {
 	return all
 }
 
+// losses returns the other effects of a plan that require confirmation.
+func (y *syncer) losses(p hostPlan) (all []string) {
+	if p.Deleted.Count > 0 && !p.NoManifest && !deletesMost(p.SyncPlan) {
+		all = append(all, "delete "+y.describe(p.Deleted))
+	}
+	explainsHazard := p.losesMost() && p.loss.Truncated.Count > 0
+	if explainsHazard || p.loss.TruncatedBy > maxSilentTruncation {
+		all = append(all, fmt.Sprintf("shrink %s by %s", y.describe(p.loss.Truncated), textfmt.Size(p.loss.TruncatedBy)))
+	}
+	return all
+}
+
 // checkForce refuses plans that could destroy an only copy, unless the user has passed --force.
 func (y *syncer) checkForce() error {
 	for _, p := range y.plans {
-		hazards := y.hazards(p.SyncPlan)
+		hazards := y.hazards(p)
 		if len(hazards) == 0 || y.Force {
 			continue
+		}
+		if p.losesMost() {
+			hazards = append(y.losses(p), hazards...)
 		}
 		text := fmt.Sprintf("syncing %q on %s would %s", y.shown(y.volume.Path), p.host, strings.Join(hazards, ", and "))
 		if p.Kept.Count > 0 {
 			text += fmt.Sprintf("; --force also overwrites %s that only the host changed", y.describe(p.Kept))
 		}
 		text += "; nothing was changed. "
-		if p.Deleted.Count > 0 && !y.NoDelete {
+		if p.losesMost() {
+			text += textfmt.Step + "If your files are a sample, keep the volume as it is: " + y.volumeCommand("sync", y.volume.Path, "--ignore-changes")
+		}
+		if p.Deleted.Count > 0 && !y.NoDelete && !isMostOf(p.loss.Shrunk, p.loss.Total) {
 			text += textfmt.Step + "Upload without deleting: " + y.commandWith("--no-delete")
 		}
 		return refuse("%s"+textfmt.Step+"Make the volume match your files: %s", text, y.commandWith("--force"))
@@ -74,8 +114,8 @@ func (y *syncer) checkForce() error {
 	return nil
 }
 
-// confirm shows the plans. It asks if they delete or overwrite anything but earlier uploads of edited
-// files, or if they change the files of a running job.
+// confirm shows the plans. It asks if they delete or truncate files, overwrite anything but earlier
+// uploads, or change the files of a running job.
 func (y *syncer) confirm(ctx context.Context) error {
 	for _, warning := range y.local.warnings {
 		y.Warn(warning)
@@ -87,11 +127,7 @@ func (y *syncer) confirm(ctx context.Context) error {
 		if p.Changes() > 0 {
 			changed = append(changed, p.host)
 		}
-		hazards := y.hazards(p.SyncPlan)
-		if p.Deleted.Count > 0 && !p.NoManifest && !deletesMost(p.SyncPlan) {
-			hazards = slices.Insert(hazards, 0, "delete "+y.describe(p.Deleted))
-		}
-		for _, effect := range hazards {
+		for _, effect := range slices.Concat(y.losses(p), y.hazards(p)) {
 			if !slices.Contains(effects, effect) {
 				effects = append(effects, effect)
 			}
@@ -129,9 +165,26 @@ func (y *syncer) show(p hostPlan) {
 	if p.Kept.Count > 0 {
 		y.Warn(fmt.Sprintf("keeping %s that changed on %s but not locally. "+textfmt.Step+"To overwrite such files: %s", y.describe(p.Kept), p.host, y.commandWith("--force")))
 	}
+	if p.Linked.Count > 0 {
+		y.showLinked(p)
+	}
 	if p.Spared.Count > 0 {
 		y.Note(fmt.Sprintf("keeping %s on %s that you do not have locally", y.describe(p.Spared), p.host))
 	}
+}
+
+func (y *syncer) showLinked(p hostPlan) {
+	link := string(p.Linked.Example)
+	links := fmt.Sprintf("the link %q", y.example(p.Linked))
+	if p.Linked.Count > 1 {
+		links += fmt.Sprintf(" and %d more", p.Linked.Count-1)
+	}
+	text := fmt.Sprintf("keeping the files on %s that replace %s; a sync never follows links, so it does not update these files", p.host, links)
+	if !worktree.LeadsToCredentials(y.localPath(path.Join(y.volume.Path, link))) {
+		parent := p.host + ":" + path.Join(y.volume.Dir, path.Dir(link)) + "/"
+		text += ". " + textfmt.Step + "To update them: " + command("cp", "-L", y.example(p.Linked), parent)
+	}
+	y.Note(text)
 }
 
 // runningJobs returns the user's jobs that have started with the volume on one of these hosts. The

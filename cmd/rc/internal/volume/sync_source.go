@@ -81,3 +81,28 @@ func (s *Session) ignoreChanges(ctx context.Context, volumes []located) error {
 	}
 	return nil
 }
+
+// withoutIgnored omits the volumes whose local changes the user ignores. Their directories probably
+// hold a sample, so they are synced only by name.
+func (s *Session) withoutIgnored(ctx context.Context, volumes []located) (rest []located, _ error) {
+	store, err := s.state(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range volumes {
+		source, err := s.sourceID(ctx, v.Path)
+		if err != nil {
+			return nil, err
+		}
+		ignored, err := store.IgnoresChanges(v.Dir, source)
+		if err != nil {
+			return nil, err
+		}
+		if ignored {
+			s.Note(fmt.Sprintf("skipped %q because of --ignore-changes; name it to sync it", s.shown(v.Path)))
+		} else {
+			rest = append(rest, v)
+		}
+	}
+	return rest, nil
+}

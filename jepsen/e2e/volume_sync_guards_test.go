@@ -1,0 +1,52 @@
+package e2e
+
+import "testing"
+
+// keepsTheFullDataset cuts a local dataset to a sample, and tries to sync it.
+func (u colleague) keepsTheFullDataset() {
+	u.c.t.Helper()
+	const rows = "rc run grep -c . data/train.csv"
+	u.must(`seq 400000 >data/train.csv; mkdir extra; echo 1 >extra/a; rc volume add data; rc volume add extra
+		rc run truncate -s 50M data/cache; seq 100 >data/train.csv; echo 2 >extra/a`)
+	u.must(u.says(125, "rc volume sync --yes", `(?s)train.csv.*most of the data.*: (rc volume sync data --ignore-changes)`))
+	u.says(0, "rc volume sync --yes --force", `skipped "data"`)
+	u.wants("rc run cat extra/a; "+rows, "2\n400000")
+	force := u.says(125, "rc volume sync data --yes", `(?s).*: (rc volume sync data --force)`)
+	u.wants(force+" --yes >&2; "+rows, "100")
+
+	u.must("seq 400000 | tee data/train.csv >data/val.csv; seq 200000 >data/test.csv; rc volume sync data; seq 100 >data/val.csv")
+	u.says(2, "rc volume sync", `shrink 1 file .*val.csv`)
+	u.says(125, "rm data/train.csv; rc volume sync --yes", "most of the data")
+	u.wants("rc volume sync --yes --no-delete >&2; "+rows, "400000")
+}
+
+// copiesALink adds a volume with a link to another disk, and follows rc's advice to copy its target.
+func (u colleague) copiesALink() {
+	u.c.t.Helper()
+	u.must(`mkdir linked disk; echo 1 | tee linked/labels >disk/a; ln -s "$PWD/disk" linked/images`)
+	u.must(u.says(0, "rc volume add linked", `instead: (rc volume clear .*)`))
+	u.must("echo 2 | tee linked/labels >disk/a")
+}
+
+func TestVolumeSyncKeepsOnlyCopies(t *testing.T) {
+	t.Parallel()
+	u := Start(t, bin, Options{Controllers: 1, Devices: 1}).inProject("ann")
+	u.keepsTheFullDataset()
+
+	const read = "rc run cat linked/labels linked/images/a"
+	u.copiesALink()
+	u.says(0, "rc volume sync linked", "does not update")
+	update := u.says(0, "rc volume sync linked --force --yes", `To update them: (.*)`)
+	u.wants(read, "2\n1")
+	u.wants(update+" >&2; "+read, "2\n2")
+}
+
+func TestVolumeSyncKeepsOnlyCopiesOnAHostOfRelease09(t *testing.T) {
+	withCommits(t, func(t *testing.T, old Binaries) {
+		u := Start(t, old, Options{Controllers: 1, Devices: 1}).inProject("ann")
+		u.keepsTheFullDataset()
+		u.copiesALink()
+		u.says(125, "rc volume sync linked --force --yes", "too old to keep")
+		u.wants("rc run cat linked/images/a", "1")
+	}, lastOfLevel9)
+}
