@@ -65,6 +65,8 @@ type VolumeStatus struct {
 	Inode uint64 `cbor:"13,keyasint,omitempty"`
 	// CannotMount is why jobs on the host cannot mount volumes, or empty if they can.
 	CannotMount string `cbor:"20,keyasint,omitempty"`
+	// Sync is set only by InspectVolume.
+	Sync SyncState `cbor:"30,keyasint,omitempty"`
 	// Trace is set only by the functions that move volumes.
 	Trace VolumeTrace `cbor:"40,keyasint,omitzero"`
 }

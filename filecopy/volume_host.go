@@ -46,6 +46,7 @@ func serveVolume(ctx context.Context, l *link, dir string, ask volumeRequest, o 
 		return v.sync(ctx, l, *ask.Sync, o)
 	case ask.Action == volumeInspect:
 		if status, err = v.status(); err == nil && !status.Denied {
+			status.Sync = v.syncState()
 			err = checkNotMoved(v.path)
 		}
 		if hasFiles := status.Exists || status.Incomplete; hasFiles && !status.Denied && err == nil {

@@ -17,6 +17,17 @@ const revisionVolumeSync = 5
 
 const volumeSync volumeAction = 10
 
+// SyncState tells whether a copy of a volume is a mix of two versions.
+type SyncState uint8
+
+// The values are part of the protocol.
+const (
+	SyncUnreported  SyncState = iota // by a host of 0.9.0; see VolumeTrace.Syncing
+	SyncComplete                     // also if the volume was never synced
+	SyncRunning                      // a sync is changing the files, or its client has stopped responding
+	SyncInterrupted                  // no job can use the copy until a sync completes
+)
+
 // VolumeSource is a local directory from which a data volume is filled or updated.
 type VolumeSource struct {
 	// ID distinguishes the directory from those of other checkouts and machines.

@@ -40,6 +40,24 @@ func (v *hostVolume) sync(ctx context.Context, l *link, how SyncOptions, o Optio
 	return stop(r.run(ctx))
 }
 
+func (v *hostVolume) syncState() SyncState {
+	if !volumedir.IsHalfSynced(v.path) {
+		return SyncComplete
+	}
+	lock, err := volumedir.TryLockSync(v.path)
+	if err != nil {
+		return SyncInterrupted // a sync could not take the lock either
+	}
+	if lock == nil {
+		return SyncRunning
+	}
+	defer func() { _ = lock.Close() }()
+	if !volumedir.IsHalfSynced(v.path) { // the sync has just ended
+		return SyncComplete
+	}
+	return SyncInterrupted
+}
+
 func (s *hostSync) unlock() {
 	if s.lock != nil {
 		_ = s.lock.Close() // it has no contents

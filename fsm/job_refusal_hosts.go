@@ -235,7 +235,7 @@ func appendHost(list []hostCause, host, cause string) []hostCause {
 // reasons returns one WaitReason for each nonempty category of hosts.
 func (b *barredHosts) reasons(j *model.Job) (reasons []WaitReason) {
 	if b.awaitsFileServer {
-		const summary = "it waits for a file server, and will try again automatically"
+		const summary = "it waits for a file server or a volume sync, and will try again automatically"
 		var causes []hostCause
 		for _, r := range j.RefusedBy {
 			causes = append(causes, hostCause{r.Host, r.Text()})

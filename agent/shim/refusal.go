@@ -59,7 +59,8 @@ func (r *Result) setCause(err error) {
 	}
 }
 
-// unresponsive returns the result of a job whose program has not run, because a file system hangs.
+// unresponsive returns the result of a job whose program has not run, because a file system hangs
+// or a volume is half synced.
 func (s *supervisor) unresponsive(err error) Result {
 	result := startFailed(s.dir, s.order.Spec.OutputStart, err)
 	result.Origin, result.Refusal, result.OnlyThisJob = model.OriginHost, model.RefusalNoResponse, true

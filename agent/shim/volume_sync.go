@@ -85,8 +85,9 @@ func probeSyncs(user *proc.User, volumes model.Volumes) <-chan syncProbe {
 	return result
 }
 
-// awaitSyncs waits until no volume of the job is being synced. It returns the job's result if a sync
-// was abandoned, or if a kill arrives first. It calls started before a long wait.
+// awaitSyncs waits until no volume of the job is being synced. It returns the job's result if a kill
+// arrives first, or if a sync was abandoned. That is a refusal, as for an unresponsive share, so the
+// job waits in the queue instead of keeping its devices. It calls started before a long wait.
 func (s *supervisor) awaitSyncs(writer *spool.Writer, started func()) *Result {
 	spec := s.order.Spec
 	var managed model.Volumes
@@ -116,7 +117,7 @@ func (s *supervisor) awaitSyncs(writer *spool.Writer, started func()) *Result {
 			case found.state == syncNone:
 				return nil
 			case found.state == syncAbandoned && time.Since(lastLive) > syncGrace:
-				return new(startFailed(s.dir, spec.OutputStart, fmt.Errorf("volume %q is incomplete on %s, because a sync was interrupted; in the checkout that began it, run: rc volume sync %s",
+				return new(s.unresponsive(fmt.Errorf("volume %q is incomplete on %s, because a sync was interrupted; in the checkout that began it, run: rc volume sync %s",
 					found.path, spec.Site.Host, textfmt.ShellWord(spec.typedPath(found.path)))))
 			case found.state == syncLive && lastLive.IsZero():
 				debug.SetGCPercent(gcPercent) // a sync can take hours

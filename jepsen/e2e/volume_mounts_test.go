@@ -74,7 +74,7 @@ func TestOnlyTheJobsThatNeedADeadFileServerWait(t *testing.T) {
 	killed, sweep := u.must(run+"true"), u.must(run+"--each n=1-5 cat data/x")
 	u.wants("rc run echo other", "other")
 	c.awaitProblem(status, "/mnt/nfs is not responding on host box")
-	u.says(0, "rc why "+killed, `(?s)waits for a file server.*does not respond`)
+	u.says(0, "rc why "+killed, `(?s)waits for a file server.*does\s+not\s+respond`)
 	u.says(0, "rc kill "+killed+"; rc describe "+killed, "killed|cancel")
 	repair()
 	u.must("rc wait " + sweep)

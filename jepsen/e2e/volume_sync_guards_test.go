@@ -48,5 +48,8 @@ func TestVolumeSyncKeepsOnlyCopiesOnAHostOfRelease09(t *testing.T) {
 		u.copiesALink()
 		u.says(125, "rc volume sync linked --force --yes", "too old to keep")
 		u.wants("rc run cat linked/images/a", "1")
+		u.says(0, "rc volume list", `linked .* ready`)
+		u.must(`touch syncing; rc cp syncing box:$(dirname $(rc volume list -o wide | grep -o 'rc-volumes/.*/linked'))/.linked.rc/`)
+		u.says(0, "rc volume list", `linked .* incomplete`)
 	}, lastOfLevel9)
 }

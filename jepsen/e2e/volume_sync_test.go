@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -101,7 +102,9 @@ func TestVolumeSyncAppliesLocalChanges(t *testing.T) {
 		t.Errorf("a job read %q from the copy that missed a sync", out)
 	}
 	two.wantsSameData("")
+	two.says(0, "rc volume list", `box +ready.*\n.*far +outdated`)
 	two.must(again)
+	two.says(0, "rc volume list", `far +ready`)
 	two.wantsSameData("-d far:gpu0")
 }
 
@@ -134,6 +137,47 @@ func (u colleague) pausedSync(marker string) *exec.Cmd {
 	return nil
 }
 
+// awaitsSync waits until a job is back in the queue because of an interrupted sync of data.
+func (u colleague) awaitsSync(id string) {
+	u.c.t.Helper()
+	u.says(0, "for i in $(seq 200); do rc why "+id+" | grep -q 'try again auto' && break; sleep 0.1; done; rc why "+id,
+		`(?s)try\s+again\s+automatically.*rc\s+volume\s+sync\s+data`)
+}
+
+// The jobs wait a minute before they try again.
+func TestAnInterruptedSyncFailsNoJob(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 2})
+	u := c.inProject("ann")
+	u.must("echo 1 | tee data/moved-0 data/stays; rc volume add data")
+	dir := c.onHost(c.Agent, "ls -d "+c.Agent.home+"/rc-volumes/*/*/data")
+	logged := func(text string) string {
+		return "; until rc logs $id 2>&1 | grep -q '" + text + "'; do sleep 0.1; done; echo $id"
+	}
+	preempted := u.must(`id=$(rc run --detach --preemptible -d box:gpu0 sh -c 'test -e progress && exec cat data/mine.csv; touch progress; echo started; sleep 600')` + logged("started"))
+	urgent := u.must(`id=$(rc run --detach --priority 5 --volume data= -d box:gpu0 sh -c 'echo started; sleep 600')` + logged("started"))
+	blocker := u.must(`id=$(rc run --detach --volume data= -d box:gpu1 sh -c 'echo started; sleep 600')` + logged("started"))
+	waiting := u.must("rc run --detach -d box:gpu1 cat data/mine.csv")
+	array := u.must("rc run --detach --each n=1,2,3,4,5 -- sh -c 'cat data/mine.csv # {n}'")
+
+	sync := u.pausedSync(c.Agent.Path(path.Dir(dir) + "/.data.rc/syncing"))
+	u.must("rc kill " + blocker + "; id=" + waiting + logged("waiting for the sync"))
+	if err := errors.Join(sync.Process.Signal(syscall.SIGINT), sync.Process.Signal(syscall.SIGCONT)); err != nil || sync.Wait() == nil {
+		t.Fatalf("the sync was not interrupted: %v", err)
+	}
+	u.must("rc kill " + urgent)
+	u.awaitsSync(waiting)
+	u.awaitsSync(preempted)
+	u.says(0, "rc ps; rc volume sync --yes", "up to date")
+	for deadline := time.Now().Add(3 * time.Minute); strings.Contains(u.must("rc ps"), "queued") && time.Now().Before(deadline); {
+		time.Sleep(time.Second)
+	}
+	for _, id := range []string{waiting, preempted} {
+		u.wants("rc wait "+id+" >&2; rc logs "+id+" | tail -1", u.must("cat data/mine.csv"))
+	}
+	u.must("rc wait " + array)
+}
+
 func TestVolumeSyncSurvivesFaults(t *testing.T) {
 	t.Parallel()
 	c := Start(t, bin, Options{Controllers: 3, Devices: 2, Disks: map[string]int64{"box": 300}})
@@ -160,6 +204,8 @@ func TestVolumeSyncSurvivesFaults(t *testing.T) {
 
 	sync := u.pausedSync(marker)
 	patient, killed := waiting(), waiting()
+	u.says(0, "rc volume list", `box +syncing`)
+	u.says(125, "rc volume clear data/stays --yes", "a sync of .* is running")
 	u.must("rc kill " + killed + "; rc wait " + killed + " || true")
 	if err := resume(sync); err != nil {
 		t.Fatal(err)
@@ -172,7 +218,10 @@ func TestVolumeSyncSurvivesFaults(t *testing.T) {
 	}
 	u.says(125, "rc run true", "did not finish.*rc volume sync data")
 	u.must("rc kill --mine") // the host would wait 30 s for the client
-	u.fails("rc run "+literal+" true", "run: rc volume sync data")
+	u.says(0, "rc volume list", `(?s)box +incomplete.*rc volume sync data`)
+	queued := u.must("rc run --detach " + literal + " true")
+	u.awaitsSync(queued)
+	u.must("rc kill " + queued)
 	recovers()
 
 	sync = u.pausedSync(marker)

@@ -98,6 +98,8 @@ func (s *Session) deletableHosts(ctx context.Context, d deletion, dir string) (h
 			continue
 		case !status.Created && !status.Incomplete:
 			return nil, refuse("rc volume add did not create %q on %s for you, so rc does not delete files in it; %s", status.Path, host, useRm)
+		case status.Sync == filecopy.SyncRunning:
+			return nil, refuse("a sync of %q is running on %s; wait for it or stop it, and try again", s.shown(d.entry.Path), host)
 		case !s.owns(ctx, d.entry, host):
 			return nil, refuse("rc volume add did not create %q on %s for %q in this project, so rc does not delete files in it; clear it in the project that created it, or %s",
 				status.Path, host, s.shown(d.entry.Path), useRm)

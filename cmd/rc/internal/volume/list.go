@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sync/errgroup"
@@ -26,7 +28,9 @@ type State string
 const (
 	Ready       State = "ready"
 	Missing     State = "missing"
-	Incomplete  State = "incomplete"
+	Incomplete  State = "incomplete" // an upload or a sync was interrupted
+	Syncing     State = "syncing"
+	Outdated    State = "outdated" // the copy has missed a sync from this machine
 	Denied      State = "denied"
 	Unreachable State = "unreachable"
 	Unknown     State = "unknown" // see Row.Message
@@ -43,6 +47,8 @@ type Row struct {
 	Files   int             `json:"files"`
 	Bytes   int64           `json:"bytes"`
 	Message textfmt.Message `json:"message,omitempty"` // the problem and the next step
+
+	missedSync bool // according to this machine's records
 }
 
 // List returns a row for each volume of the project on each of its hosts. A volume for which the
@@ -64,6 +70,7 @@ func (s *Session) List(ctx context.Context) (rows []Row, _ error) {
 		}
 		for _, host := range s.hostsOf(v.Volume) {
 			row.Host, row.Dir = host, v.Dir
+			row.missedSync = slices.Contains(v.copies.Outdated, host) || v.copies.WasOverlooked(host)
 			rows = append(rows, row)
 		}
 	}
@@ -74,34 +81,63 @@ func (s *Session) List(ctx context.Context) (rows []Row, _ error) {
 			continue
 		}
 		scans.Go(func() error {
-			rows[i].fill(s.inspect(ctx, rows[i].Host, rows[i].Dir, filecopy.VolumeQuery{Count: true}))
+			rows[i].fill(s.measure(ctx, rows[i].Host, rows[i].Dir))
 			return context.Cause(ctx)
 		})
 	}
 	return rows, scans.Wait()
 }
 
+// measure returns the status and size of a copy. A host of 0.9.0 reports a half-synced copy only to a
+// move, and does not say whether the sync is still running.
+func (s *Session) measure(ctx context.Context, host, dir string) (filecopy.VolumeStatus, error) {
+	status, err := s.inspect(ctx, host, dir, filecopy.VolumeQuery{Count: true})
+	if err != nil || !status.Created || status.Sync != filecopy.SyncUnreported {
+		return status, err
+	}
+	err = s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+		traced, err := filecopy.TraceVolume(ctx, conn, dir, "", o)
+		if traced.Trace.Syncing {
+			status.Sync = filecopy.SyncInterrupted
+		}
+		if errors.Is(err, filecopy.ErrOldHost) { // it cannot sync either
+			return nil
+		}
+		return err
+	})
+	return status, err
+}
+
+func (r *Row) command(verb string) string {
+	if r.Profile != "" {
+		return command("volume", verb, r.Path, "--profile", r.Profile)
+	}
+	return command("volume", verb, r.Path)
+}
+
 func (r *Row) fill(status filecopy.VolumeStatus, err error) {
 	r.Files, r.Bytes = status.Files, status.Bytes
-	add := []string{"volume", "add", r.Path}
-	if r.Profile != "" {
-		add = append(add, "--profile", r.Profile)
-	}
 	switch {
 	case errors.Is(err, errUnreachable):
 		r.State, r.Message = Unreachable, textfmt.Message(err.Error())
 	case filecopy.MovedTo(err) != nil:
-		r.State, r.Message = Missing, textfmt.Message(fmt.Sprintf("%s has moved from %s to %s. "+textfmt.Step+"Update its location: %s", r.Path, r.Host, filecopy.MovedTo(err)[0], command(add...)))
+		r.State, r.Message = Missing, textfmt.Message(fmt.Sprintf("%s has moved from %s to %s. "+textfmt.Step+"Update its location: %s", r.Path, r.Host, filecopy.MovedTo(err)[0], r.command("add")))
 	case err != nil:
 		r.State, r.Message = Unknown, textfmt.Message(failure.Text(err))
 	case status.Denied:
 		r.State, r.Message = Denied, textfmt.Message(accessError(r.Host, status, "read").Error())
+	case status.Exists && status.Sync == filecopy.SyncRunning:
+		r.State, r.Message = Syncing, textfmt.Message(fmt.Sprintf("%s is being synced on %s; new jobs wait for the sync", r.Path, r.Host))
+	case status.Exists && status.Sync == filecopy.SyncInterrupted:
+		r.State, r.Message = Incomplete, textfmt.Message(fmt.Sprintf("a sync of %s has not finished on %s, so jobs cannot use that copy. "+textfmt.Step+"Resume: %s", r.Path, r.Host, r.command("sync")))
+	case status.Exists && r.missedSync:
+		r.State, r.Message = Outdated, textfmt.Message(fmt.Sprintf("%s has missed a sync on %s. "+textfmt.Step+"Update it: %s", r.Path, r.Host, r.command("sync")))
 	case status.Exists:
 		r.State = Ready
 	case status.Incomplete:
-		r.State, r.Message = Incomplete, textfmt.Message(fmt.Sprintf("%s is incomplete on %s. "+textfmt.Step+"Resume: %s", r.Path, r.Host, command(add...)))
+		r.State, r.Message = Incomplete, textfmt.Message(fmt.Sprintf("%s is incomplete on %s. "+textfmt.Step+"Resume: %s", r.Path, r.Host, r.command("add")))
 	case volumedir.IsManaged(r.Dir):
-		r.State, r.Message = Missing, textfmt.Message(fmt.Sprintf("%s is missing on %s. "+textfmt.Step+"Create it: %s", r.Path, r.Host, command(add...)))
+		r.State, r.Message = Missing, textfmt.Message(fmt.Sprintf("%s is missing on %s. "+textfmt.Step+"Create it: %s", r.Path, r.Host, r.command("add")))
 	default:
 		r.State, r.Message = Missing, textfmt.Message(fmt.Sprintf("%q does not exist on %s; create or mount it there", status.Path, r.Host))
 	}
@@ -110,7 +146,7 @@ func (r *Row) fill(status filecopy.VolumeStatus, err error) {
 // Listing returns the table of rc volume list.
 func Listing() table.Listing[Row] {
 	measured := func(r Row, text string) string {
-		if r.State == Ready || r.State == Incomplete {
+		if slices.Contains([]State{Ready, Incomplete, Syncing, Outdated}, r.State) {
 			return text
 		}
 		return ""
