@@ -20,6 +20,9 @@ const (
 	CheckoutFile = RecordDir + "/checkout"
 	// gitCheckoutFile stores the ID in a work tree's private git directory.
 	gitCheckoutFile = "rc-checkout"
+	// FetchRecordDir and gitFetchRecordDir store a checkout's fetch records, next to its ID.
+	FetchRecordDir    = RecordDir + "/fetched"
+	gitFetchRecordDir = "rc-fetched"
 )
 
 // CheckoutID returns the ID of the project in the absolute path dir, or "" if it has none yet.
@@ -35,6 +38,47 @@ func CheckoutID(dir string) (string, error) {
 	}
 	project, err := filepath.Rel(top, dir) // a repository can contain several projects
 	return id + "/" + filepath.ToSlash(project), err
+}
+
+// FetchRecords returns the directories that can store the fetch records of the files below the
+// absolute path dir. There is one for each ID that belongs to dir itself, and it need not exist yet.
+//
+// The records decide which files a fetch may replace, so FetchRecords ignores symlinks, which a
+// repository can contain, and another user's ID, which could be in a shared parent such as /tmp.
+func FetchRecords(dir string) (stores []string) {
+	add := func(idFile, store string) {
+		id, err := os.Lstat(idFile)
+		if err != nil || !id.Mode().IsRegular() || !isOwn(id) {
+			return
+		}
+		if info, err := os.Lstat(store); err != nil || info.IsDir() {
+			stores = append(stores, store)
+		}
+	}
+	if info, err := os.Lstat(filepath.Join(dir, RecordDir)); err == nil && info.IsDir() {
+		add(filepath.Join(dir, CheckoutFile), filepath.Join(dir, FetchRecordDir))
+	}
+	if hasGit(dir) {
+		private := privateGitDir(dir)
+		add(filepath.Join(private, gitCheckoutFile), filepath.Join(private, gitFetchRecordDir))
+	}
+	return stores
+}
+
+// WasRenamed reports whether the checkout that was at the path old, with an inode number from Inode,
+// is now at dir. The caller has compared the IDs. A copy has the same ID, but another inode number.
+func WasRenamed(old string, inode uint64, dir string) bool {
+	before, err := os.Stat(old)
+	if err == nil {
+		// The old path can lead to the new one through a symlink, or differ from it only in case.
+		if now, err := os.Stat(dir); err == nil && os.SameFile(before, now) {
+			return true
+		}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	// A snapshot of a file system repeats its inode numbers, so the original must have left.
+	return inode != 0 && Inode(dir) == inode && Inode(old) != inode
 }
 
 func readCheckoutID(file string) (string, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -82,4 +83,20 @@ func uninterrupted(call func() error) error {
 			return err
 		}
 	}
+}
+
+// Inode returns a number that a directory keeps when it is renamed, but not when it is copied. It
+// returns 0 if the number is unknown.
+func Inode(dir string) uint64 {
+	var s unix.Stat_t
+	if uninterrupted(func() error { return unix.Stat(dir, &s) }) != nil {
+		return 0
+	}
+	return s.Ino
+}
+
+// isOwn reports whether a file belongs to the current user.
+func isOwn(info fs.FileInfo) bool {
+	s, ok := info.Sys().(*syscall.Stat_t)
+	return ok && int(s.Uid) == os.Geteuid()
 }

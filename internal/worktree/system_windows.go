@@ -4,8 +4,10 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 func openDir(name string) (*os.File, error) { return os.Open(name) }
@@ -49,3 +51,25 @@ func readAt(name string, buf []byte, offset int64) (Stamp, error) {
 	}
 	return stampOf(info), readErr
 }
+
+// Inode returns a number that a directory keeps when it is renamed, but not when it is copied. It
+// returns 0 if the number is unknown. On Windows, this is the file index, which FAT does not preserve.
+func Inode(dir string) uint64 {
+	f, err := os.Open(dir)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = f.Close() }() // read-only, so no data can be lost
+	var info syscall.ByHandleFileInformation
+	if syscall.GetFileInformationByHandle(syscall.Handle(f.Fd()), &info) != nil {
+		return 0
+	}
+	index := uint64(info.FileIndexHigh)<<32 | uint64(info.FileIndexLow)
+	if index == math.MaxUint64 { // the file system has no 64-bit index
+		return 0
+	}
+	return index
+}
+
+// isOwn reports true, because Windows gives each user a private temporary directory and profile.
+func isOwn(fs.FileInfo) bool { return true }

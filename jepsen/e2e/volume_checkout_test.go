@@ -46,13 +46,10 @@ func TestAVolumeBelongsToOneCheckout(t *testing.T) {
 	ann.says(1, clone+"rc sbatch --sync . --wrap true", "no volume for")
 	dogs.says(0, "rc volume list", `out +outputs +- +missing`)
 
-	// A renamed project gets its volume back, and does not share it.
-	renamed := ann.beside("renamed")
+	// A renamed project keeps its volumes, and does not share them.
 	ann.must("git worktree remove --force ../exp; mv ../project ../renamed")
-	for _, name := range []string{"data", "out"} {
-		renamed.must(renamed.says(125, "rc run true", `/project: (rc volume add `+name+` --attach \S+)`))
-	}
-	ann = renamed
+	ann.beside("copy").says(125, "rc run true", "no volume for")
+	ann = ann.beside("renamed")
 	ann.wants("rc run sh step", "3")
 	ann.says(2, "rc volume clear out", `/out; add --yes`)
 	ann.says(3, "rc volume add out --attach box:rc-volumes/ann/none/out", "no complete volume")

@@ -1,18 +1,11 @@
 package fetch
 
 import (
-	"encoding/json"
 	"maps"
-	"os"
 	"path/filepath"
 	"strconv"
 	"time"
-
-	"rcd/internal/bundle"
 )
-
-// ledgerRetention is how long a directory's records are stored after the last fetch into it.
-const ledgerRetention = 365 * 24 * time.Hour
 
 // record describes the contents that rc has last fetched to a path.
 type record struct {
@@ -38,33 +31,19 @@ type record struct {
 // requires valid UTF-8.
 type records map[string]record
 
-// ledger remembers what rc has fetched, using one file in the user's cache per directory. Losing a
+// ledger remembers what rc has fetched, using one file per directory; see ledger_files.go. Losing a
 // record is safe: the fetched file is then protected as the user's own work. The ledger therefore
 // takes no lock and reports no errors.
+//
+// A key is an absolute path. For other facts about that path, a word and a space precede it.
 type ledger struct {
-	store   string             // cache directory, or "" to keep records only in memory
-	known   map[string]records // by absolute directory
+	ledgerFiles
+	known   map[string]records // by the directory part of the key
 	unsaved map[string]records
 }
 
 func newLedger() *ledger {
-	l := &ledger{known: map[string]records{}, unsaved: map[string]records{}}
-	if cache, err := os.UserCacheDir(); err == nil {
-		l.store = filepath.Join(cache, "rc", "fetched")
-	}
-	return l
-}
-
-func (l *ledger) file(dir string) string {
-	return filepath.Join(l.store, bundle.SumOf([]byte(dir)).String()[:32])
-}
-
-func (l *ledger) read(dir string) records {
-	all := records{}
-	if data, err := os.ReadFile(l.file(dir)); l.store != "" && err == nil && json.Unmarshal(data, &all) != nil {
-		return records{}
-	}
-	return all
+	return &ledger{ledgerFiles: newLedgerFiles(), known: map[string]records{}, unsaved: map[string]records{}}
 }
 
 // get returns the record of an absolute path, or the zero value.
@@ -87,11 +66,10 @@ func (l *ledger) put(path string, r record) {
 	l.unsaved[dir][strconv.Quote(name)] = r
 }
 
-// save merges the unsaved records into the cache files, which other processes may have updated. It
-// also deletes expired cache files.
+// save merges the unsaved records into the files, which other processes may have updated.
 func (l *ledger) save() {
 	clear(l.known)
-	if l.store == "" || len(l.unsaved) == 0 || os.MkdirAll(l.store, 0o700) != nil {
+	if len(l.unsaved) == 0 {
 		return
 	}
 	for dir, added := range l.unsaved {
@@ -102,23 +80,5 @@ func (l *ledger) save() {
 			delete(l.unsaved, dir)
 		}
 	}
-	files, _ := os.ReadDir(l.store)
-	for _, f := range files {
-		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > ledgerRetention {
-			_ = os.Remove(filepath.Join(l.store, f.Name()))
-		}
-	}
-}
-
-func (l *ledger) write(dir string, all records) (written bool) {
-	f, err := os.CreateTemp(l.store, "new-")
-	if err != nil {
-		return false
-	}
-	err = json.NewEncoder(f).Encode(all)
-	if f.Close() != nil || err != nil || os.Rename(f.Name(), l.file(dir)) != nil {
-		_ = os.Remove(f.Name())
-		return false
-	}
-	return true
+	l.expireCache()
 }

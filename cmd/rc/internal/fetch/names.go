@@ -3,6 +3,7 @@ package fetch
 import (
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"rcd/cmd/rc/internal/fetchplan"
@@ -38,5 +39,6 @@ func refusal(name string) string {
 // isRecordName reports whether a name inside the project's .rc directory is reserved for rc.
 func isRecordName(name string) bool {
 	name = path.Join(worktree.RecordDir, name)
-	return strings.HasPrefix(name, worktree.RecordFile) || name == worktree.CheckoutFile || name == trashDir || name == displacedDir
+	reserved := []string{worktree.CheckoutFile, worktree.FetchRecordDir, trashDir, displacedDir}
+	return strings.HasPrefix(name, worktree.RecordFile) || slices.Contains(reserved, name)
 }

@@ -36,6 +36,7 @@ type project struct {
 func newProject(t *testing.T) *project {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	t.Setenv("HOME", t.TempDir())
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
 	return &project{t: t, dir: t.TempDir()}
 }
 

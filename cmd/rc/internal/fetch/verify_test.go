@@ -144,7 +144,7 @@ func TestALedgerWithoutTheFinalFieldStillPermitsReplacement(t *testing.T) {
 	r := p.start(1, "map", "old")
 	r.plain = true
 	r.fetch()
-	file := newLedger().file(p.dir + string(filepath.Separator))
+	file := newLedger().files(p.dir + string(filepath.Separator))[0]
 	data, err := os.ReadFile(file)
 	must(t, err)
 	must(t, os.WriteFile(file, []byte(strings.ReplaceAll(string(data), `,"final":true`, "")), 0o600))

@@ -92,8 +92,11 @@ func (l *ledger) wasClearedAfter(dir, below string, since time.Time) bool {
 	}
 }
 
+// clearedKind begins the ledger keys whose paths are on a host.
+const clearedKind = "cleared"
+
 // clearedKey returns the ledger key for the last time that the user cleared a path in a volume.
-func clearedKey(dir, below string) string { return "cleared " + path.Join(dir, below) }
+func clearedKey(dir, below string) string { return clearedKind + " " + path.Join(dir, below) }
 
 // KeepLocalCopies makes later fetches keep the files that any project on this machine has
 // downloaded so far from a path in a volume. dir is the volume's expanded directory, and below is a
@@ -104,8 +107,9 @@ func clearedKey(dir, below string) string { return "cleared " + path.Join(dir, b
 func KeepLocalCopies(dir, below string) error {
 	l := newLedger()
 	l.put(clearedKey(dir, below), record{At: time.Now()})
-	if l.save(); l.store != "" && len(l.unsaved) > 0 {
-		return fmt.Errorf("cannot write to %q, where rc records that local files must be kept; free some disk space, or correct its permissions", l.store)
+	l.save()
+	if l.cleared != "" && len(l.unsaved) > 0 {
+		return fmt.Errorf("cannot write to %q, where rc records that local files must be kept; free some disk space, or correct its permissions", l.cleared)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"rcd/cmd/rc/internal/realpath"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/textfmt"
+	"rcd/internal/worktree"
 	"rcd/wire"
 )
 
@@ -37,6 +38,9 @@ type origin struct {
 	Volumes []string `json:"volumes,omitempty"`
 	// Sources are those of the job's declared volumes.
 	Sources volumeentry.Sources `json:"sources,omitempty"`
+	// Checkout and Inode identify Sync after a rename, if it has a checkout ID.
+	Checkout string `json:"checkout,omitempty"`
+	Inode    uint64 `json:"inode,omitempty"`
 }
 
 // Place is where and when a job was submitted. It is the zero value if that was on another machine.
@@ -115,7 +119,48 @@ func readOrigin(path string) (o origin) {
 	if err != nil || json.Unmarshal(data, &o) != nil {
 		return origin{}
 	}
+	if dir := o.renamedTo(); dir != "" {
+		o.moveTo(dir)
+	}
 	return o
+}
+
+// renamedTo returns the new path of Sync if it was renamed and contains the user's directory, or "".
+func (o origin) renamedTo() string {
+	if o.Checkout == "" {
+		return ""
+	}
+	if realpath.Of(o.Sync) == o.Sync && worktree.Inode(o.Sync) == o.Inode {
+		return ""
+	}
+	for dir := realpath.Of("."); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if !worktree.WasRenamed(o.Sync, o.Inode, dir) {
+			continue
+		}
+		if id, _ := worktree.CheckoutID(dir); id == o.Checkout {
+			return dir
+		}
+	}
+	return ""
+}
+
+// moveTo replaces Sync with dir in all paths.
+func (o *origin) moveTo(dir string) {
+	moved := func(path string) string {
+		if below, err := filepath.Rel(o.Sync, path); err == nil && filepath.IsLocal(below) {
+			return filepath.Join(dir, below)
+		}
+		return path
+	}
+	for name, from := range o.Sources {
+		from.Checkout = moved(from.Checkout)
+		o.Sources[name] = from
+	}
+	for name, file := range o.Secrets {
+		file.Path = moved(file.Path)
+		o.Secrets[name] = file
+	}
+	o.Sync = dir
 }
 
 // write stores an origin and deletes expired ones. It ignores errors: without an origin, the user
@@ -158,6 +203,10 @@ func (r *Tracker) recordOrigin(o client.SubmitOptions) {
 		r.origin.Sync = realpath.Of(r.Files)
 		defaults, _, _ := r.projectVolumes() // the job may have ignored an invalid file
 		r.origin.Volumes = volumeentry.Texts(defaults)
+	}
+	if r.origin.Sync != "" {
+		r.origin.Checkout, _ = worktree.CheckoutID(r.origin.Sync) // only needed after a rename
+		r.origin.Inode = worktree.Inode(r.origin.Sync)
 	}
 	r.origin.Sources = maps.Clone(r.VolumeSources)
 	maps.DeleteFunc(r.origin.Sources, func(_ string, from volumeentry.Source) bool { return !from.Declared })

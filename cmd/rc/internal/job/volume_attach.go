@@ -93,7 +93,7 @@ func wasDeleted(v model.Volume, stored []wire.HostVolumes) bool {
 }
 
 // recordedVolumes returns the volumes that this machine's checkouts of a repository have at the
-// slot's path. Earlier names and earlier clones of the slot's own checkout come first.
+// slot's path. The original of a copy, and earlier clones at the same path, come first.
 func recordedVolumes(ctx context.Context, store *volumestate.Store, slot volumestate.Slot, repository string) (found []Attachable) {
 	own, _ := store.Checkout(slot.Checkout) // the result is only advice
 	isRelative := func(other volumestate.Checkout) bool { return other.ID == own.ID || other.Dir == own.Dir }

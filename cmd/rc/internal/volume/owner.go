@@ -66,19 +66,8 @@ func (s *Session) owns(ctx context.Context, v model.Volume, host string) bool {
 	}
 	return slices.ContainsFunc(hosts, func(host string) bool {
 		wasCreated := func(l volumestate.Location) bool { return isThis(l) && slices.Contains(l.Hosts, host) }
-		return slices.ContainsFunc(entriesOf(store, own), wasCreated)
+		return slices.ContainsFunc(own.Entries, wasCreated)
 	})
-}
-
-// entriesOf returns the entries that a checkout has recorded, also before it was renamed.
-func entriesOf(store *volumestate.Store, own volumestate.Checkout) []volumestate.Location {
-	entries := slices.Clone(own.Entries)
-	for _, other := range store.Checkouts() {
-		if other.ID == own.ID && other.IsGone() {
-			entries = append(entries, other.Entries...)
-		}
-	}
-	return entries
 }
 
 // sharing describes who else uses a volume, as in "shares with /home/ann/exp". It returns "" if

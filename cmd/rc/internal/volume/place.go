@@ -59,21 +59,10 @@ func (a *adder) chooseRole(ctx context.Context) volumestate.Role {
 		return volumestate.Created
 	case sameDir && slices.ContainsFunc(a.listed.Hosts, func(host string) bool { return a.owns(ctx, *a.listed, host) }):
 		return volumestate.Created
-	case a.Attach != "" && a.createdBeforeRename():
-		return volumestate.Created
 	case a.declared || a.Attach != "":
 		return volumestate.Attached
 	}
 	return volumestate.Chosen
-}
-
-// createdBeforeRename reports whether this checkout created the volume under another name.
-func (a *adder) createdBeforeRename() bool {
-	own, err := a.store.Checkout(a.File.Checkout)
-	created := func(l volumestate.Location) bool { return l.Dir == a.entry.Dir && l.Role == volumestate.Created }
-	return err == nil && slices.ContainsFunc(a.store.Checkouts(), func(other volumestate.Checkout) bool {
-		return other.ID == own.ID && other.IsGone() && slices.ContainsFunc(other.Uses(), created)
-	})
 }
 
 // reserve records the volume before its first upload begins, so that a repeated command resumes in

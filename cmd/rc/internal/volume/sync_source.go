@@ -23,6 +23,8 @@ func (s *Session) sourceID(ctx context.Context, mountPoint string) (string, erro
 	if err != nil {
 		return "", err
 	}
+	// Only a recorded checkout keeps the ID after a rename. A read-only shared entry records nothing.
+	_ = store.UpdateCheckout(ctx, s.File.Checkout, func(*volumestate.Checkout) {})
 	return store.SourceID(ctx, s.localPath(mountPoint))
 }
 

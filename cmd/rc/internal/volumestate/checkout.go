@@ -55,17 +55,26 @@ func (l Location) Fill(v model.Volume) model.Volume {
 }
 
 // Checkout is what is recorded about one checkout, which is identified by its path and its ID. So
-// neither a copy of it nor a new clone at the same path inherits its volumes.
+// neither a copy of it nor a new clone at the same path inherits its volumes. The record follows a
+// checkout that is renamed; see rename.go.
 type Checkout struct {
 	Dir string `json:"dir"`
 	ID  string `json:"id"` // see worktree.CheckoutID
+	// Inode tells the renamed checkout from its copies. It is 0 if unknown, as in records of rc 0.9.
+	Inode uint64 `json:"inode,omitempty"`
+	// Source replaces Dir in the results of SourceID. It is set by the first rename.
+	Source string `json:"source,omitempty"`
 	// Repository is the text of worktree.Identity when a location was last recorded.
 	Repository string `json:"repository,omitempty"`
 	// Locations belong to the declared volumes. There is at most one for each slot.
 	Locations []Location `json:"locations,omitempty"`
 	// Entries are the entries with a directory in .rc.yaml that the checkout has added or used.
 	Entries []Location `json:"entries,omitempty"`
+
+	file string // its name in the store; only set by Checkouts
 }
+
+func checkoutName(dir, id string) string { return fileName(dir, id) + checkoutSuffix }
 
 func (l Location) isIn(slot Slot) bool { return l.Profile == slot.Profile && l.Path == slot.Path }
 
@@ -102,6 +111,9 @@ func (c Checkout) Uses() []Location { return slices.Concat(c.Locations, c.Entrie
 
 // IsGone reports whether the checkout has been deleted, renamed or replaced.
 func (c Checkout) IsGone() bool {
+	if c.isSetAside() {
+		return true
+	}
 	if _, err := os.Stat(c.Dir); err != nil {
 		return errors.Is(err, fs.ErrNotExist)
 	}
@@ -109,13 +121,17 @@ func (c Checkout) IsGone() bool {
 	return err == nil && id != c.ID
 }
 
-// Checkout returns what is recorded about the checkout in dir, which is as in Slot.
+// Checkout returns what is recorded about the checkout in dir, which is as in Slot. It first updates
+// the record if the checkout has been renamed.
 func (s *Store) Checkout(dir string) (Checkout, error) {
 	id, err := worktree.CheckoutID(dir)
 	if id == "" || err != nil {
 		return Checkout{Dir: dir}, err
 	}
-	c, err := read[Checkout](s, fileName(dir, id)+checkoutSuffix)
+	c, err := read[Checkout](s, checkoutName(dir, id))
+	if err == nil && !c.isAt(dir) {
+		c, err = s.refresh(c, dir, id)
+	}
 	c.Dir, c.ID = dir, id
 	return c, err
 }
@@ -127,9 +143,15 @@ func (s *Store) UpdateCheckout(ctx context.Context, dir string, change func(*Che
 		if err != nil {
 			return err
 		}
-		s.deleteAbandoned()
-		return rewrite(s, fileName(dir, id)+checkoutSuffix, func(c *Checkout) {
-			c.Dir, c.ID = dir, id
+		if err := s.followRename(dir, id); err != nil {
+			return err
+		}
+		defer s.deleteAbandoned()
+		return rewrite(s, checkoutName(dir, id), func(c *Checkout) {
+			if c.Dir != "" && c.Dir != dir {
+				c.Source = sourceName(*c, s.Checkouts())
+			}
+			c.Dir, c.ID, c.Inode = dir, id, worktree.Inode(dir)
 			change(c)
 		})
 	})
@@ -143,6 +165,7 @@ func (s *Store) Checkouts() (all []Checkout) {
 			continue
 		}
 		if c, err := read[Checkout](s, f.Name()); err == nil {
+			c.file = f.Name()
 			all = append(all, c)
 		}
 	}
@@ -152,7 +175,7 @@ func (s *Store) Checkouts() (all []Checkout) {
 // deleteAbandoned keeps the store from growing on a machine that makes a new clone for each build.
 func (s *Store) deleteAbandoned() {
 	for _, c := range s.Checkouts() {
-		file := filepath.Join(s.dir, fileName(c.Dir, c.ID)+checkoutSuffix)
+		file := filepath.Join(s.dir, c.file)
 		info, err := os.Stat(file)
 		if err == nil && len(c.Locations) == 0 && time.Since(info.ModTime()) > abandonedAfter && c.IsGone() {
 			_ = os.Remove(file) // the next update tries again

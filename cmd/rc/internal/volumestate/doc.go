@@ -4,6 +4,6 @@
 // state is per cluster and user, and all checkouts on the machine share it. Losing it loses no
 // files, because the hosts can list their volumes.
 //
-// Start with store.go. checkout.go records which volumes each checkout uses, and copies.go tracks
-// which hosts have a current copy of a volume.
+// Start with store.go. checkout.go records which volumes each checkout uses, rename.go follows a
+// renamed checkout, and copies.go tracks which hosts have a current copy of a volume.
 package volumestate

@@ -3,8 +3,10 @@ package volumestate
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"rcd/internal/manifest"
@@ -15,7 +17,8 @@ import (
 const machineName = "machine"
 
 // SourceID identifies a local directory among those of all machines. Checkouts that link to the same
-// directory share its ID. The directory need not exist.
+// directory share its ID. Renaming a checkout does not change the IDs of its directories. The
+// directory need not exist.
 func (s *Store) SourceID(ctx context.Context, local string) (string, error) {
 	machine, err := read[string](s, machineName)
 	if err == nil && machine == "" {
@@ -29,7 +32,30 @@ func (s *Store) SourceID(ctx context.Context, local string) (string, error) {
 	if resolved, err := filepath.EvalSymlinks(local); err == nil {
 		local = resolved
 	}
-	return fileName(machine, local), err
+	return fileName(machine, s.beforeRenames(local)), err
+}
+
+// beforeRenames returns an absolute path with the sourceName of the checkout that contains it.
+func (s *Store) beforeRenames(local string) string {
+	for dir := local; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		// After an error, the directory counts as another source, which makes a sync more cautious.
+		if c, _ := s.Checkout(dir); c.Inode != 0 || c.Source != "" {
+			return sourceName(c, s.Checkouts()) + local[len(dir):]
+		}
+	}
+	return local
+}
+
+// sourceName returns the first path of a checkout. Each new clone at a path is thus the same source,
+// as a build machine requires, unless an earlier checkout still uses that name after a rename.
+func sourceName(c Checkout, all []Checkout) string {
+	if c.Source != "" {
+		return c.Source
+	}
+	if slices.ContainsFunc(all, func(other Checkout) bool { return other.Source == c.Dir && !other.IsGone() }) {
+		return fmt.Sprint(c.Dir, " ", c.ID, " ", c.Inode)
+	}
+	return c.Dir
 }
 
 // IgnoresChanges reports whether the user has silenced the warning that a source differs from the

@@ -56,6 +56,10 @@ func ClusterKey(authority string, ask func() (string, error)) (string, error) {
 	return key, err
 }
 
+// ClearedDir returns the directory in which package fetch records when volumes were cleared, or "" if
+// the user has no home. All stores share it.
+func ClearedDir() string { return inStateDir("cleared") }
+
 // inStateDir returns the path for a name in the directory of all stores, or "" if there is none.
 func inStateDir(name string) string {
 	home, err := stateHome()

@@ -1,0 +1,168 @@
+package fetch
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/volumestate"
+	"rcd/internal/bundle"
+	"rcd/internal/worktree"
+)
+
+// This file decides where the ledger stores a directory's records:
+//
+//   - A checkout with an ID stores them next to the ID, by relative path. They survive a rename and
+//     a cleared cache, and a copy of the checkout inherits them.
+//   - The times of rc volume clear concern every checkout, so they are in the user's volume state.
+//   - All others are in the user's cache, by absolute path. Versions up to 0.9 use only the cache.
+
+// cacheRetention is how long the cache keeps a directory's records after the last fetch into it. The
+// other places keep them indefinitely, because they protect downloaded checkpoints.
+const cacheRetention = 365 * 24 * time.Hour
+
+// ledgerFiles reads and writes the ledger's files. Its methods take the directory part of a key.
+type ledgerFiles struct {
+	cache, cleared string                   // directories; "" if the user has no home
+	checkouts      map[string][]recordStore // results of storesOf
+}
+
+// recordStore is a directory with the records of the files below top.
+type recordStore struct{ dir, top string }
+
+func newLedgerFiles() ledgerFiles {
+	l := ledgerFiles{cleared: volumestate.ClearedDir(), checkouts: map[string][]recordStore{}}
+	if cache, err := os.UserCacheDir(); err == nil {
+		l.cache = filepath.Join(cache, "rc", "fetched")
+	}
+	return l
+}
+
+// storesOf returns the stores of the checkouts that contain an absolute directory, innermost first.
+func (l ledgerFiles) storesOf(dir string) []recordStore {
+	stores, known := l.checkouts[dir]
+	if known {
+		return stores
+	}
+	for _, store := range worktree.FetchRecords(dir) {
+		stores = append(stores, recordStore{dir: store, top: dir})
+	}
+	if parent := filepath.Dir(dir); parent != dir {
+		stores = append(stores, l.storesOf(parent)...)
+	}
+	l.checkouts[dir] = stores
+	return stores
+}
+
+// files returns the files that can contain a directory's records. They belong in the first one. The
+// others are from before the checkout had an ID, from an older rc, or from a failed write.
+func (l ledgerFiles) files(dir string) (files []string) {
+	add := func(store, key string) {
+		if store != "" {
+			files = append(files, filepath.Join(store, bundle.SumOf([]byte(key)).String()[:32]))
+		}
+	}
+	kind, local := "", dir
+	if !filepath.IsAbs(dir) {
+		kind, local, _ = strings.Cut(dir, " ")
+	}
+	if kind == clearedKind {
+		add(l.cleared, dir)
+	} else if filepath.IsAbs(local) {
+		for _, store := range l.storesOf(filepath.Clean(local)) {
+			if relative, err := filepath.Rel(store.top, local); err == nil {
+				add(store.dir, kind+" "+filepath.ToSlash(relative))
+			}
+		}
+	}
+	add(l.cache, dir)
+	return files
+}
+
+// read returns a directory's records, and moves them to the file where they belong.
+func (l ledgerFiles) read(dir string) records {
+	files := l.files(dir)
+	all, misplaced := records{}, false
+	// The first file is read last, so that records that another process is moving are not missed.
+	for i := len(files) - 1; i >= 0; i-- {
+		for name, r := range readRecords(files[i]) {
+			misplaced = misplaced || i > 0
+			// With equal times, the misplaced record is an update that could not be written elsewhere.
+			if other, found := all[name]; !found || r.At.After(other.At) {
+				all[name] = r
+			}
+		}
+	}
+	if misplaced {
+		l.replace(files, all)
+	}
+	return all
+}
+
+// write replaces a directory's records. If the checkout's store is read-only, it uses the cache.
+func (l ledgerFiles) write(dir string, all records) (written bool) {
+	for files := l.files(dir); len(files) > 0; files = files[1:] {
+		if l.replace(files, all) {
+			return true
+		}
+	}
+	return false
+}
+
+// replace writes records to the first of the files, and then deletes the others.
+func (l ledgerFiles) replace(files []string, all records) (written bool) {
+	// Only the user's own directories may lack parents. A checkout may just have been renamed.
+	mkdir := os.Mkdir
+	store := filepath.Dir(files[0])
+	if store == l.cache || store == l.cleared {
+		mkdir = os.MkdirAll
+	}
+	if err := mkdir(store, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return false
+	}
+	if !writeRecords(files[0], all) {
+		return false
+	}
+	for _, file := range files[1:] {
+		_ = os.Remove(file) // most do not exist
+	}
+	return true
+}
+
+// readRecords returns nil for a missing or damaged file.
+func readRecords(file string) (all records) {
+	if data, err := os.ReadFile(file); err != nil || json.Unmarshal(data, &all) != nil {
+		return nil
+	}
+	return all
+}
+
+func writeRecords(file string, all records) (written bool) {
+	if len(all) == 0 {
+		err := os.Remove(file)
+		return err == nil || errors.Is(err, fs.ErrNotExist)
+	}
+	f, err := os.CreateTemp(filepath.Dir(file), "new-")
+	if err != nil {
+		return false
+	}
+	err = json.NewEncoder(f).Encode(all)
+	if f.Close() != nil || err != nil || os.Rename(f.Name(), file) != nil {
+		_ = os.Remove(f.Name())
+		return false
+	}
+	return true
+}
+
+func (l ledgerFiles) expireCache() {
+	files, _ := os.ReadDir(l.cache)
+	for _, f := range files {
+		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > cacheRetention {
+			_ = os.Remove(filepath.Join(l.cache, f.Name()))
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package fetch
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"rcd/internal/worktree"
+)
+
+// mark gives the project a checkout ID.
+func (v *outputVolume) mark() {
+	v.t.Helper()
+	_, err := worktree.MarkCheckout(v.dir)
+	must(v.t, err)
+}
+
+// renameAndClearCache removes everything that depends on the project's path.
+func (v *outputVolume) renameAndClearCache() {
+	v.t.Helper()
+	must(v.t, os.Rename(v.dir, v.dir+"-renamed"))
+	v.dir += "-renamed"
+	must(v.t, os.RemoveAll(newLedger().cache))
+}
+
+func TestFetchRecordsFollowTheCheckout(t *testing.T) {
+	for _, git := range []bool{false, true} {
+		v := newOutputVolume(t)
+		if git {
+			v.write(".git/HEAD", "")
+		}
+		v.set("1", "out/metrics", "out/run/loss")
+		v.fetch() // into the cache, like rc 0.9
+		v.mark()
+		v.fetch()
+		v.renameAndClearCache()
+		v.set("22", "out/metrics", "out/run/loss")
+		v.fetch()
+		v.wantIn("out", "metrics=22 run/loss=22")
+
+		v.write("out/run/.git/HEAD", "") // a repository for publishing the model
+		v.set("333", "out/run/loss")
+		v.fetch()
+		v.wantText("out", "run/loss", "333")
+	}
+}
+
+func TestTheNewerOfTwoRecordsWins(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("1", "out/metrics")
+	v.fetch()
+	cached := newLedger().files(filepath.Join(v.dir, "out") + string(filepath.Separator))[0]
+	stale, err := os.ReadFile(cached)
+	must(t, err)
+	v.mark()
+	v.set("22", "out/metrics")
+	v.fetch()
+	must(t, os.WriteFile(cached, stale, 0o600))
+	v.set("333", "out/metrics")
+	v.fetch()
+	v.wantIn("out", "metrics=333")
+}
+
+func TestClearedFilesStayAfterARenameAndAClearedCache(t *testing.T) {
+	v := newOutputVolume(t)
+	v.mark()
+	v.set("1", "out/cleared", "out/deleted")
+	v.fetch()
+	must(t, KeepLocalCopies(v.volume.Dir, "cleared"))
+	clear(v.listed)
+	v.renameAndClearCache()
+	v.fetch()
+	v.wantIn("out", "cleared=1")
+}
+
+func TestFetchRecordsCannotBeForgedOrRedirected(t *testing.T) {
+	if refusal(worktree.FetchRecordDir+"/record") == "" {
+		t.Error("a job can write fetch records")
+	}
+	v := newOutputVolume(t)
+	v.mark()
+	elsewhere := t.TempDir()
+	v.write(worktree.FetchRecordDir, "->"+elsewhere)
+	for _, text := range []string{"1", "22"} {
+		v.set(text, "out/metrics")
+		v.fetch()
+	}
+	v.wantIn("out", "metrics=22")
+	if written, _ := os.ReadDir(elsewhere); len(written) > 0 {
+		t.Error("records were written through a link")
+	}
+}

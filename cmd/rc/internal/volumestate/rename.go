@@ -1,0 +1,83 @@
+package volumestate
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"rcd/internal/worktree"
+)
+
+// This file moves a checkout's record when the checkout is renamed. A copy has the same ID, so the
+// inode number decides which of them keeps the volumes.
+
+// refreshTimeout limits how long a read waits for another rc, whose updates take milliseconds.
+const refreshTimeout = 10 * time.Second
+
+// isAt reports whether a record describes the directory that is now at dir.
+func (c Checkout) isAt(dir string) bool { return c.Dir == dir && c.Inode == worktree.Inode(dir) }
+
+// isSetAside reports whether another checkout with the same ID has been renamed to this one's path.
+func (c Checkout) isSetAside() bool { return c.file != "" && c.file != checkoutName(c.Dir, c.ID) }
+
+// renamedTo returns the record that the checkout in dir had at an earlier path.
+func (s *Store) renamedTo(dir, id string) (Checkout, bool) {
+	for _, c := range s.Checkouts() {
+		if c.ID != id || c.file == checkoutName(dir, id) {
+			continue
+		}
+		old := c.Dir
+		if c.isSetAside() { // that path belongs to another record now
+			old = ""
+		}
+		if worktree.WasRenamed(old, c.Inode, dir) {
+			return c, true
+		}
+	}
+	return Checkout{}, false
+}
+
+// refresh returns the record of the checkout in dir, after updating its path and inode number.
+// stored is the record at that path, which is empty or outdated.
+func (s *Store) refresh(stored Checkout, dir, id string) (c Checkout, err error) {
+	_, renamed := s.renamedTo(dir, id)
+	if !renamed && stored.ID == "" {
+		return read[Checkout](s, checkoutName(dir, id)) // another rc may just have moved it here
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), refreshTimeout)
+	defer cancel()
+	err = s.UpdateCheckout(ctx, dir, func(updated *Checkout) { c = *updated })
+	if err != nil && !renamed { // only a later rename needs the inode number
+		return stored, nil
+	}
+	return c, err
+}
+
+// followRename gives the record of a renamed checkout the file name for its new path. The caller
+// holds the lock, and then updates the contents.
+func (s *Store) followRename(dir, id string) error {
+	name := checkoutName(dir, id)
+	stored, err := read[Checkout](s, name)
+	// Two paths to one directory, such as bind mounts, can each have a record already.
+	if err != nil || stored.isAt(dir) {
+		return err
+	}
+	earlier, renamed := s.renamedTo(dir, id)
+	if !renamed {
+		return nil
+	}
+	if stored.ID != "" {
+		// A copy was here before. Keep its record, because it may have been renamed too.
+		aside := fileName(dir, id, fmt.Sprint(stored.Inode)) + checkoutSuffix
+		err = os.Rename(filepath.Join(s.dir, name), filepath.Join(s.dir, aside))
+	}
+	if err == nil {
+		err = os.Rename(filepath.Join(s.dir, earlier.file), filepath.Join(s.dir, name))
+	}
+	if err != nil {
+		return fmt.Errorf("record that %q was renamed to %q: %w", earlier.Dir, dir, err)
+	}
+	return nil
+}
