@@ -85,6 +85,7 @@ var audited = map[string]string{
 	putResultsRoute:                "- not in the log",
 	storeResultsRoute:              "- not in the log",
 	listVolumesRoute:               "- it changes nothing",
+	auditClearRoute:                "- it needs feature level 9; see TestClearingAVolumeIsAuditedAsADeletion",
 	deleteVolumeRoute:              "- it needs feature level 9; see TestAVolumeDeletionIsAudited",
 	fetchedRoute:                   "- not in the log",
 	deleteResultsRoute:             "- it needs feature level 6; see TestADeletionIsAuditedOnceForEachCaller",

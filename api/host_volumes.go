@@ -5,12 +5,14 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"net/http"
+	"path"
 	"slices"
 	"sync"
 	"time"
 
-	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/volumedir"
 	"rcd/model"
@@ -23,8 +25,6 @@ import (
 // neither a Raft log entry nor a job, either of which can fail on a full disk.
 
 const (
-	// maxVolumeUsers limits how many jobs and services are listed as using one volume.
-	maxVolumeUsers = 5
 	// maxUserBytes limits the size of the list of user names that is sent to a host
 	// (wire.VolumesOrder.Users), which must fit into one protocol frame.
 	maxUserBytes = wire.MaxFramePayload / 2
@@ -41,6 +41,20 @@ func (s *server) volumeRoutes() []route {
 		summary: "Permanently delete a volume's directory on a host. Only for its owner and for administrators. The request is idempotent.",
 		request: wire.DeleteVolumeRequest{}, response: wire.VolumeDeletion{},
 		codes: []command.Code{wire.CodeNotFound, wire.CodeVolumeInUse},
+	}, {
+		pattern: "POST /v1/hosts/{id}/volumes/audit", role: model.RoleClient, write: change(s.auditClearing), unlogged: true,
+		summary: "Record in the audit log that you delete files in one of your volumes, as rc volume clear does. It deletes nothing.",
+		request: wire.VolumeClearing{}, status: http.StatusNoContent,
+		codes: []command.Code{wire.CodeNotFound},
+	}, {
+		pattern: "GET /v1/volumes:uses", role: model.RoleClient, show: (*view).listVolumeUses,
+		summary: "List the services and unfinished jobs that mount a volume. Those of other users are included only for the volume's owner and for administrators.",
+		query: []parameter{
+			{"dir", "directory of the volume, as in a job's volumes (required)", ""},
+			{"hosts", "comma-separated hosts that have the directory (default: all); ignored for a volume that rc has created, because hosts can share a home", ""},
+			{"submitter", "your name, if your token has none", ""},
+		},
+		response: wire.VolumeUses{},
 	}}
 }
 
@@ -137,12 +151,11 @@ func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolume
 		return nil, err
 	}
 	order.DeleteDir, order.DeleteAccount, order.Users = in.Dir, in.Account, []string{in.Account}
-	ownDir := model.Volume{Dir: model.VolumeUser}.ForUser(order.Submitter).Dir
 	users := v.volumeReferences().usersOf(stored, host)
 	switch {
 	case v.Agent(host) == nil:
 		return nil, noSuchVolumeHost(host)
-	case !order.AllUsers && stored.UserDir() != ownDir:
+	case !order.AllUsers && !ownsVolume(order.Submitter, stored):
 		return nil, refuse(wire.CodeForbidden, "only its owner or an administrator can delete this volume; to list yours, run: rc volume list --all")
 	case v.barsClaimedName(c.who, host):
 		return nil, refuse(wire.CodeForbidden, msgClaimedName)
@@ -152,12 +165,8 @@ func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolume
 		return wire.VolumeDeletion{State: wire.DeletionOldAgent, Message: msgVolumesOldAgent}, nil
 	}
 	s.Logger.Info("deleting a volume on request", "host", host, "dir", in.Dir, "by", order.Submitter, "role", c.who.Role)
-	// Clients repeat the request until the host has finished deleting. The audit record is
-	// deduplicated by this ID, so including the current minute limits the records to one per
-	// minute.
-	id := fmt.Sprint(host, " ", in.Account, " ", in.Dir, " ", v.UptimeMS()/time.Minute.Milliseconds())
 	record := &command.VolumeDelete{Host: host, Dir: in.Dir, Account: in.Account, By: order.Submitter}
-	if err := s.recordAction(ctx, c, fmt.Sprintf("%.8x", sha256.Sum256([]byte(id))), record); errors.Is(err, raftnode.ErrNotLeader) {
+	if err := s.recordVolumeDeletion(ctx, c, v, record); err != nil {
 		return nil, err
 	}
 	reply, err := s.orderVolumes(ctx, v, host, order)
@@ -167,6 +176,46 @@ func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolume
 		return wire.VolumeDeletion{State: wire.DeletionHostAway, Message: msgVolumesHostAway}, nil
 	}
 	return reply.Deletion, nil
+}
+
+// auditClearing records a deletion that the client then makes through a file transfer. The record
+// has no account, which distinguishes it from the deletion of a whole volume.
+func (s *server) auditClearing(ctx context.Context, c *call, in wire.VolumeClearing) (any, error) {
+	const maxPath = 4096 // bytes; PATH_MAX on Linux
+	v, err := s.viewOnce(ctx, ReadOptions{})
+	if err != nil {
+		return nil, err
+	}
+	c.index = v.Index()
+	submitter, name := submitterOf(c.who, in.Submitter), path.Join(in.Dir, in.Path)
+	stored, ok := volumedir.ParseStored(in.Dir)
+	switch {
+	case !ok || !fs.ValidPath(in.Path) || len(name) > maxPath || len(submitter) > model.MaxNameBytes:
+		return nil, badRequest("dir must have the form %s/USER/PROJECT/NAME, and path must be a clean path in that directory", volumedir.Parent)
+	case v.Agent(c.target) == nil:
+		return nil, noSuchVolumeHost(c.target)
+	case c.who.Role != model.RoleAdmin && !ownsVolume(submitter, stored):
+		return nil, refuse(wire.CodeForbidden, "only its owner or an administrator can delete files in this volume")
+	}
+	return nil, s.recordVolumeDeletion(ctx, c, v, &command.VolumeDelete{Host: c.target, Dir: name, By: submitter})
+}
+
+// recordVolumeDeletion adds a deletion to the audit log. It fails only if this controller is not the
+// leader.
+func (s *server) recordVolumeDeletion(ctx context.Context, c *call, v *view, record *command.VolumeDelete) error {
+	// Clients repeat the request until the host has finished deleting. The audit record is
+	// deduplicated by this ID, so including the current minute limits the records to one per
+	// minute.
+	id := fmt.Sprint(record.Host, " ", record.Account, " ", record.Dir, " ", v.UptimeMS()/time.Minute.Milliseconds())
+	if err := s.recordAction(ctx, c, fmt.Sprintf("%.8x", sha256.Sum256([]byte(id))), record); errors.Is(err, raftnode.ErrNotLeader) {
+		return err
+	}
+	return nil
+}
+
+// ownsVolume reports whether s is in a user's directory.
+func ownsVolume(user string, s volumedir.Stored) bool {
+	return s.UserDir() == model.Volume{Dir: model.VolumeUser}.ForUser(user).Dir
 }
 
 func noSuchVolumeHost(host string) error {
@@ -253,62 +302,4 @@ func (s *server) orderVolumes(ctx context.Context, v *view, host string, order w
 		}
 	}
 	return wire.VolumesReply{}, fmt.Errorf("host %q has sent more than %d volumes", host, wire.MaxHostVolumes)
-}
-
-// volumeReferences lists the services and unfinished jobs that use volumes, by the volume's Dir.
-type volumeReferences map[string][]volumeReference
-
-type volumeReference struct {
-	volume model.Volume
-	user   wire.VolumeUser
-}
-
-// volumeReferences finds every service and unfinished job that mounts a volume. It includes stopped
-// services, because they can start again.
-func (v *view) volumeReferences() volumeReferences {
-	all, seen := volumeReferences{}, map[wire.VolumeUser]bool{}
-	add := func(user wire.VolumeUser, volumes model.Volumes) {
-		if !seen[user] {
-			seen[user] = true
-			for _, volume := range volumes {
-				all[volume.Dir] = append(all[volume.Dir], volumeReference{volume, user})
-			}
-		}
-	}
-	for _, service := range v.Services() {
-		add(wire.VolumeUser{Service: service.Name}, service.Spec.Volumes)
-	}
-	for at := range v.Unfinished(fsm.UnfinishedFilter{}) {
-		switch j := at.Job; {
-		case len(j.Volumes) == 0:
-		case j.InArray():
-			add(wire.VolumeUser{Job: model.ArrayID(j.Array)}, j.Volumes)
-		default:
-			add(wire.VolumeUser{Job: j.ID()}, j.Volumes)
-		}
-	}
-	return all
-}
-
-// usersOf returns the services, followed by the jobs, that use the volume directory s and so
-// prevent its deletion from host. A job or service that uses the same directory on another host
-// also counts, because hosts can share a home directory.
-func (all volumeReferences) usersOf(s volumedir.Stored, host string) (users []wire.VolumeUser) {
-	var jobs []wire.VolumeUser
-	for dir, references := range all {
-		direct, original := volumedir.Overlaps(s.Dir, dir), s.Kind == volumedir.Retired && volumedir.Overlaps(s.Volume, dir)
-		if !direct && !original {
-			continue
-		}
-		for _, r := range references {
-			mayBeMounted := direct || r.volume.IsOn(host) // a running job still has a renamed directory mounted
-			if mayBeMounted && r.user.Service != "" {
-				users = append(users, r.user)
-			} else if mayBeMounted && len(jobs) < maxVolumeUsers {
-				jobs = append(jobs, r.user)
-			}
-		}
-	}
-	users = slices.Compact(append(users, jobs...))
-	return users[:min(len(users), maxVolumeUsers)]
 }

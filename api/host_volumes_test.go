@@ -17,11 +17,17 @@ const (
 	listVolumesRoute  = "POST /v1/volumes:list"
 	deleteVolumeRoute = "POST /v1/hosts/{id}/volumes/delete"
 	deleteVolumePath  = "/v1/hosts/box/volumes/delete"
+	auditClearRoute   = "POST /v1/hosts/{id}/volumes/audit"
+	auditClearPath    = "/v1/hosts/box/volumes/audit"
 	annsVolume        = "rc-volumes/ann/yolo/out"
 )
 
 func deletionOf(dir string) string {
 	return `{"submitter":"ann","account":"jobs","dir":"` + dir + `"}`
+}
+
+func clearingOf(path string) string {
+	return `{"submitter":"ann","dir":"` + annsVolume + `","path":"` + path + `"}`
 }
 
 // serveVolumes simulates an agent that is asked to list or delete volumes. It echoes the request in
@@ -81,6 +87,67 @@ func TestOnlyAdministratorsReachTheVolumesOfOthers(t *testing.T) {
 	})
 }
 
+func TestANameChosenAtSignInSelectsNoAccount(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		c.must(&command.IssuerSet{Issuer: model.Issuer{Name: "staff", URL: "https://id.test", Client: "rc", NameClaim: "name", Require: []string{"groups=gpu"}}})
+		n.signIn("rc_zoe", "1 zoe", "")
+		wantSame(t, n.volumes("rc_zoe", "").Message, fmt.Sprint(wire.VolumesOrder{Submitter: "zoe", Identity: "user=zoe"}))
+	})
+}
+
+func TestClearingAVolumeIsAuditedAsADeletion(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelAuditedActions})
+		c.must(&command.FeatureRaise{Level: command.LevelAuditedActions})
+		n.refuses(wire.CodeForbidden, "POST", auditClearPath, "rc_bob", clearingOf("run7"))
+		n.refuses(wire.CodeBadRequest, "POST", auditClearPath, "rc_ann", clearingOf("../data"))
+		n.refuses(wire.CodeNotFound, "POST", "/v1/hosts/far/volumes/audit", "rc_ann", clearingOf("run7"))
+		n.wants(204, "POST", auditClearPath, "rc_ann", clearingOf("run7"))
+		wantSame(t, n.auditedAs("volume.delete"), `ann: delete files in a volume on host box: "`+annsVolume+`/run7"`)
+	})
+}
+
+func TestTheOwnerOfAVolumeLearnsOfEveryJobThatMountsIt(t *testing.T) {
+	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
+		mounting := func(dir string) string {
+			return strings.Replace(submitBundle, "{", `{"volumes":[{"path":"data","hosts":["box"],"dir":"`+dir+`"}],`, 1)
+		}
+		uses := func(token, query string) (all []string) {
+			for _, u := range fetchAs[wire.VolumeUses](n, token, "GET", "/v1/volumes:uses?"+query, "").Uses {
+				all = append(all, fmt.Sprint(u.Job, u.Service, " ", u.Owner, " ", u.State, " ", u.Hosts, u.ForService))
+			}
+			return all
+		}
+		n.submit(mounting("/home/ann/" + annsVolume + "/run7"))
+		n.submit(mounting(annsVolume + "2"))
+		n.submit(mounting("/scratch/runs"))
+		want := []string{"j-1 ann@box queued [box]"}
+		wantSame(t, uses("rc_ann", "dir="+annsVolume+"&hosts=shares-home"), want)
+		wantSame(t, uses(adminToken, "dir="+annsVolume), want)
+
+		// Nobody else can find out which directories a job mounts.
+		wantSame(t, len(uses("rc_bob", "submitter=ann&dir="+annsVolume)), 0)
+		wantSame(t, len(uses("rc_ann", "dir=/scratch")), 0)
+		wantSame(t, uses(clientToken, "dir=/scratch&hosts=far,box"), []string{"j-3 ann@box queued [box]"})
+		wantSame(t, len(uses(clientToken, "dir=/scratch&hosts=far")), 0)
+		n.refuses(wire.CodeBadRequest, "GET", "/v1/volumes:uses", "rc_ann", "")
+
+		n.wants(200, "PUT", "/v1/services/qwen", clientToken, serviceWith(mounting("rc-volumes/ann")))
+		wantSame(t, uses("rc_ann", "dir="+annsVolume), []string{"qwen ann@box starting [box]", want[0], "j-4 ann@box queued [box]qwen"})
+	})
+}
+
+func TestAUseSaysWhetherItsJobHasReadTheVolume(t *testing.T) {
+	for want, j := range map[string]model.Job{
+		"running [box]":      {State: model.JobRunning, Host: "box", Attempt: 1},
+		"requeued [box far]": {State: model.JobQueued, Attempt: 1},
+		"queued [box far]":   {State: model.JobQueued},
+	} {
+		use := useByJob(&j, model.Volume{Hosts: []string{"box", "far"}})
+		wantSame(t, fmt.Sprint(use.State, " ", use.Hosts), want)
+	}
+}
+
 func TestAHostThatCannotListItsVolumesIsNotEmpty(t *testing.T) {
 	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
 		states := func() []string {
@@ -108,13 +175,13 @@ func TestAVolumeInUseIsNotDeleted(t *testing.T) {
 			n.refuses(wire.CodeVolumeInUse, "POST", deleteVolumePath, adminToken, deletionOf(annsVolume))
 		}
 		n.submit(job) // another user's job must also prevent the deletion
-		inUse(wire.VolumeUser{Job: "j-1"})
+		inUse(wire.VolumeUser{Job: "j-1", Owner: "ann@box"})
 		c.runMember(1, "", 0)
 		n.wants(200, "POST", deleteVolumePath, "rc_ann", deletionOf(annsVolume))
 
 		n.wants(200, "PUT", "/v1/services/qwen", clientToken, serviceWith(job))
 		n.wants(200, "POST", "/v1/services/qwen/stop", clientToken, `{"submitter":"ann@box"}`)
-		inUse(wire.VolumeUser{Service: "qwen"})
+		inUse(wire.VolumeUser{Service: "qwen", Owner: "ann@box"})
 	})
 }
 
@@ -136,7 +203,7 @@ func TestWhichReferencesPreventADeletion(t *testing.T) {
 		{retired, "far", retired, true},
 	} {
 		stored, _ := volumedir.ParseStored(c.deleted)
-		references := volumeReferences{c.dir: {{model.Volume{Hosts: []string{c.host}, Dir: c.dir}, wire.VolumeUser{Job: "j-1"}}}}
+		references := volumeReferences{c.dir: {{volume: model.Volume{Hosts: []string{c.host}, Dir: c.dir}}}}
 		if users := references.usersOf(stored, "box"); (len(users) > 0) != c.used {
 			t.Errorf("%+v: got %v", c, users)
 		}

@@ -149,6 +149,9 @@ func hostChangeText(body any) string {
 	case *command.DeviceRetire:
 		return "retire " + cmp.Or(b.Device, "host "+b.Host)
 	case *command.VolumeDelete:
+		if b.Account == "" {
+			return fmt.Sprintf("delete files in a volume on host %s: %q", b.Host, b.Dir)
+		}
 		return "delete volume " + b.Dir + " on host " + b.Host
 	case *command.HostDrain:
 		text := "drain " + drainTarget(b)

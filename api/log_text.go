@@ -302,7 +302,7 @@ func requestedBy(body any, records []*eventlog.Record) (text, who string) {
 		}
 		return "asked to delete the files of " + model.JobID(b.Job) + " from its hosts", b.By
 	case *command.VolumeDelete:
-		return "asked to delete a volume on " + b.Host, b.By
+		return "asked to delete a volume or its files on " + b.Host, b.By
 	case *command.LeaderTransfer:
 		return "transferred leadership to controller " + b.ID, ""
 	case *command.CARotate:

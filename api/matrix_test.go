@@ -112,6 +112,8 @@ POST   /v1/jobs/{id}/results/release   role   role   role   ok     unkept role  
 POST   /v1/jobs/{id}/results/fetched   ok     owner  role   role   role   role   owner
 POST   /v1/jobs/{id}/results/delete    ok     owner  role   role   role   role   ok
 POST   /v1/volumes:list                ok     ok     role   role   role   role   ok
+GET    /v1/volumes:uses                ok     ok     role   role   role   role   ok
+POST   /v1/hosts/{id}/volumes/audit    ok     role   role   role   role   role   ok
 GET    /v1/storage                     ok     ok     ok     role   role   role   ok
 POST   /v1/hosts/{id}/volumes/delete   ok     role   role   role   role   role   ok
 POST   /v1/streams/{id}                ok     none   none   role   role   role   none

@@ -185,6 +185,8 @@ var unseen = map[string]string{
 
 	listVolumesRoute + " 504":                  "see above",
 	listVolumesRoute + " 504 outcome_unknown":  "see above",
+	auditClearRoute + " 504":                   "see above",
+	auditClearRoute + " 504 outcome_unknown":   "see above",
 	deleteVolumeRoute + " 504":                 "see above",
 	deleteVolumeRoute + " 504 outcome_unknown": "see above",
 

@@ -37,6 +37,8 @@ func sample(r route) (method, path, body string, headers []string) {
 		id = "vision"
 	case isSignInRoute(r):
 		id = "staff"
+	case path == "/v1/volumes:uses":
+		path += "?dir=" + annsVolume
 	case path == "/v1/explain":
 		path += "?selector=rack"
 	case strings.HasPrefix(path, "/v1/bundles"):
@@ -61,6 +63,7 @@ func sample(r route) (method, path, body string, headers []string) {
 			"POST /v1/jobs/{id}/change":   `{"submitter":"ann@box","name":"new"}`,
 			"POST /v1/arrays/{id}/change": `{"submitter":"ann@box","name":"new"}`,
 			"POST /v1/devices/{id}/fault": `{"reason":"fan"}`,
+			auditClearRoute:               clearingOf("run7"),
 			deleteVolumeRoute:             deletionOf(annsVolume),
 			reportRoute:                   `{"lease":3}`,
 			releaseResultsRoute:           `{"lease":3}`,

@@ -117,11 +117,40 @@ type VolumeSize struct {
 	MeasuredAt time.Time `json:"measured_at" cbor:"5,keyasint"`
 }
 
-// VolumeUser is a job, an array or a service that refers to a volume. One field is set.
+// VolumeUser is a job, an array or a service that refers to a volume. Either Job or Service is
+// set.
 type VolumeUser struct {
 	Job     string `json:"job,omitempty"` // the ID of a job or an array
 	Service string `json:"service,omitempty"`
+	// Owner is the submitter of the job or service. It is omitted in a RecordedVolume.
+	Owner string `json:"owner,omitempty"`
 }
+
+// VolumeUses is the response of GET /v1/volumes:uses.
+type VolumeUses struct {
+	// Uses lists services, then jobs. An array has one entry for each state and list of hosts.
+	Uses []VolumeUse `json:"uses"`
+}
+
+// VolumeUse is a service or an unfinished job that mounts a volume, a directory in it, or a
+// directory that contains it.
+type VolumeUse struct {
+	VolumeUser
+	// State is running, requeued or queued for a job. For a service, it is the service's state.
+	State string `json:"state"`
+	// Hosts is the host of a running job. Otherwise, it lists the hosts on which the job or service
+	// can mount the volume, and is omitted if that is every host.
+	Hosts []string `json:"hosts,omitempty"`
+	// ForService is the name of the service that has started the job, if any.
+	ForService string `json:"for_service,omitempty"`
+}
+
+// The values of VolumeUse.State for a job.
+const (
+	UseRunning  = "running"
+	UseRequeued = "requeued" // the job has run, and waits for another attempt, as after a preemption
+	UseQueued   = "queued"   // the job has never started
+)
 
 // Advice returns a message that explains that u prevents the deletion of a volume, and what to do
 // about it.
@@ -149,6 +178,17 @@ type DeleteVolumeRequest struct {
 	// Dir and Account are as in StoredVolume.
 	Dir     string `json:"dir"`
 	Account string `json:"account"`
+}
+
+// VolumeClearing announces that the caller is about to delete files in a volume through a file
+// transfer, whose contents the controllers do not see.
+type VolumeClearing struct {
+	// Submitter is the caller's name. It is ignored if the request's token has a name.
+	Submitter string `json:"submitter,omitempty"`
+	// Dir is as in StoredVolume.
+	Dir string `json:"dir"`
+	// Path is a clean path in the volume, or "." for all its files.
+	Path string `json:"path"`
 }
 
 // VolumeDeletion is the response to a DeleteVolumeRequest.

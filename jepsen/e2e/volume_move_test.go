@@ -32,7 +32,7 @@ func TestNoReferenceReachesTheOldCopyOfAMovedVolume(t *testing.T) {
 
 	// Jobs and services keep the volume where it is.
 	u.must("rc service set api --detach -- sleep {port}; rc run --detach sleep 600")
-	stop := u.says(125, "rc volume move far data --yes", `in use by j-\d+, service api(?s:.*?)Stop`+addStep)
+	stop := u.says(125, "rc volume move far data --yes", `in use by service api, j-\d+(?s:.*?)Stop`+addStep)
 	u.says(125, "rc volume add out --on far", "in use by")
 	u.must(stop + "; rc wait --mine || true; rc service rm api")
 

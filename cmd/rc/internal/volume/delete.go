@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"rcd/cmd/rc/internal/failure"
@@ -42,7 +41,7 @@ func (s *Session) deleteFiles(ctx context.Context, d deletion) (what string, err
 	if len(v.Hosts) == 0 {
 		return "", failure.NotFound(fmt.Sprintf("the volume does not exist on %s. "+textfmt.Step+"Create it: %s", strings.Join(s.hostsOf(d.entry), ", "), s.volumeCommand("add", d.entry.Path)))
 	}
-	users, err := s.jobsUsing(ctx, v)
+	uses, err := s.usesOf(ctx, v)
 	if err != nil {
 		return "", err
 	}
@@ -50,10 +49,10 @@ func (s *Session) deleteFiles(ctx context.Context, d deletion) (what string, err
 	if d.below == "." {
 		what = "everything in " + v.Location()
 	}
-	if len(users) > 0 && d.below == "." {
-		return "", refuse("%s uses this volume and has not finished. "+textfmt.Step+"Wait: rc wait %[1]s"+textfmt.Step+"Stop it: rc kill %[1]s", users[0])
-	} else if len(users) > 0 {
-		s.Warn(fmt.Sprintf("%s uses this volume and has not finished; it may still need %q", users[0], d.below))
+	if jobs := uses.jobs(); len(jobs) > 0 && d.below == "." {
+		return "", s.inUseError(jobs)
+	} else if len(jobs) > 0 {
+		s.Warn(fmt.Sprintf("the volume is in use by %s, which may still need %q", s.nameUses(jobs), d.below))
 	}
 	if err := s.Confirm("permanently delete " + what); err != nil {
 		return "", err
@@ -121,21 +120,4 @@ func (s *Session) checkClear(ctx context.Context, host, dir, below string) error
 		return refuse("%s: %s", host, remote.Text)
 	}
 	return err
-}
-
-// jobsUsing returns the user's running and queued jobs that mount a volume, whose Dir is expanded.
-func (s *Session) jobsUsing(ctx context.Context, v model.Volume) (ids []string, _ error) {
-	state, err := s.Cluster.Client.State(ctx)
-	if err != nil {
-		return nil, err
-	}
-	same := func(other model.Volume) bool {
-		return strings.HasPrefix(other.Dir+"/", v.Dir+"/") && slices.ContainsFunc(v.Hosts, other.IsOn)
-	}
-	for _, j := range slices.Concat(state.Jobs, state.Queued) {
-		if slices.ContainsFunc(j.Volumes, same) {
-			ids = append(ids, j.ID)
-		}
-	}
-	return ids, nil
 }

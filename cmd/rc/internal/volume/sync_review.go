@@ -10,7 +10,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
-	"rcd/model"
+	"rcd/wire"
 )
 
 // This file decides whether a planned sync may proceed.
@@ -136,15 +136,12 @@ func (y *syncer) confirm(ctx context.Context) error {
 	if len(changed) == 0 {
 		return context.Cause(ctx)
 	}
-	running, err := y.runningJobs(ctx, changed)
+	uses, err := y.usesOf(ctx, y.volume.Volume)
 	if err != nil {
 		return err
 	}
-	if len(running) > 0 {
-		jobs := strings.Join(running[:min(len(running), maxNamedJobs)], ", ")
-		if len(running) > maxNamedJobs {
-			jobs += fmt.Sprintf(" and %d more", len(running)-maxNamedJobs)
-		}
+	if running := uses.inState(wire.UseRunning).on(changed); len(running) > 0 { // the others wait for the sync
+		jobs := y.nameUses(running)
 		y.Warn(fmt.Sprintf("running jobs can read a mix of old and new files in %q: %s", name, jobs))
 		effects = append(effects, "change the files of "+jobs)
 	}
@@ -153,9 +150,6 @@ func (y *syncer) confirm(ctx context.Context) error {
 	}
 	return y.Confirm(fmt.Sprintf("sync %q on %s, and %s", name, strings.Join(changed, ","), strings.Join(effects, ", and ")))
 }
-
-// maxNamedJobs keeps a job array from filling the screen.
-const maxNamedJobs = 10
 
 func (y *syncer) show(p hostPlan) {
 	name := y.shown(y.volume.Path)
@@ -185,21 +179,4 @@ func (y *syncer) showLinked(p hostPlan) {
 		text += ". " + textfmt.Step + "To update them: " + command("cp", "-L", y.example(p.Linked), parent)
 	}
 	y.Note(text)
-}
-
-// runningJobs returns the user's jobs that have started with the volume on one of these hosts. The
-// others wait for the sync.
-func (y *syncer) runningJobs(ctx context.Context, hosts []string) (ids []string, _ error) {
-	state, err := y.Cluster.Client.State(ctx)
-	if err != nil {
-		return nil, err
-	}
-	mounts := func(v model.Volume) bool { return strings.HasPrefix(v.Dir+"/", y.volume.Dir+"/") }
-	for _, j := range state.Jobs {
-		host, _, _ := strings.Cut(j.DeviceID, ":")
-		if j.StartedAt != nil && slices.ContainsFunc(j.Volumes, mounts) && slices.Contains(hosts, host) {
-			ids = append(ids, j.ID)
-		}
-	}
-	return ids, nil
 }

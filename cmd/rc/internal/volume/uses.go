@@ -1,0 +1,175 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/failure"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file asks the cluster who uses a volume, for every command that changes one. Only the cluster
+// knows the volumes of other users' jobs.
+
+// maxNamedUses limits the jobs and services in one message.
+const maxNamedUses = 10
+
+// uses are services and unfinished jobs. An array can have several entries.
+type uses []wire.VolumeUse
+
+// usesOf returns the uses of a volume, whose Dir is expanded. Those of a volume that rc has created
+// include other users' jobs, and jobs on any host.
+func (s *Session) usesOf(ctx context.Context, v model.Volume) (uses, error) {
+	found, err := s.Cluster.Client.VolumeUses(ctx, v, s.Submitter)
+	if isOldController(err) {
+		return s.listedUses(ctx, v)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("check whether jobs use the volume: %w", err)
+	}
+	return found, nil
+}
+
+func isOldController(err error) bool { return failure.HasCode(err, "http_404", "http_405") }
+
+// listedUses is usesOf for controllers of version 0.9, which report a few uses with each volume that a
+// host lists. They report no states, so every job counts as running on every host.
+func (s *Session) listedUses(ctx context.Context, v model.Volume) (found uses, _ error) {
+	all, err := s.listStored(ctx, false)
+	if err != nil && !isOldController(err) {
+		return nil, err
+	}
+	isListed := false
+	for _, r := range all {
+		if r.StoredVolume == nil || r.VolumeDir != v.Dir || r.State == wire.VolumeRetired {
+			continue
+		}
+		isListed = true
+		for _, user := range r.UsedBy {
+			found = append(found, wire.VolumeUse{VolumeUser: user, State: wire.UseRunning})
+		}
+	}
+	if !isListed {
+		return nil, refuse("the controllers are too old to report which jobs use %s; upgrade them to version 0.10 or later", v.Location())
+	}
+	return found, nil
+}
+
+func (all uses) where(keep func(wire.VolumeUse) bool) uses {
+	return slices.DeleteFunc(slices.Clone(all), func(u wire.VolumeUse) bool { return !keep(u) })
+}
+
+// jobs omits the services, but not their unfinished jobs.
+func (all uses) jobs() uses {
+	return all.where(func(u wire.VolumeUse) bool { return u.Job != "" })
+}
+
+// inState returns the jobs in one of these states, such as wire.UseRunning.
+func (all uses) inState(states ...string) uses {
+	return all.jobs().where(func(u wire.VolumeUse) bool { return slices.Contains(states, u.State) })
+}
+
+// on returns the uses that run on one of these hosts, or may start there.
+func (all uses) on(hosts []string) uses {
+	return all.where(func(u wire.VolumeUse) bool { return slices.ContainsFunc(hosts, model.Volume{Hosts: u.Hosts}.IsOn) })
+}
+
+// users returns each job, array and service once.
+func (all uses) users() (users []wire.VolumeUser) {
+	for _, u := range all {
+		if !slices.Contains(users, u.VolumeUser) {
+			users = append(users, u.VolumeUser)
+		}
+	}
+	return users
+}
+
+// isForeign reports whether a job or service is known to belong to somebody else.
+func (s *Session) isForeign(u wire.VolumeUser) bool {
+	return u.Owner != "" && u.Owner != s.Submitter
+}
+
+// nameUses lists uses for a message, as in "j-1, bob's j-2, service api".
+func (s *Session) nameUses(all uses) string {
+	users := all.users()
+	var names []string
+	for _, u := range users[:min(len(users), maxNamedUses)] {
+		name := u.Job
+		if u.Service != "" {
+			name = "service " + u.Service
+		}
+		if s.isForeign(u) {
+			name = u.Owner + "'s " + name
+		}
+		names = append(names, name)
+	}
+	text := strings.Join(names, ", ")
+	if len(users) > maxNamedUses {
+		text += fmt.Sprintf(" and %d more", len(users)-maxNamedUses)
+	}
+	return text
+}
+
+// stepsToEnd returns the next steps that end uses. It never suggests stopping another user's work.
+// If there are many uses, repeating the refused command covers the next ones.
+func (s *Session) stepsToEnd(all uses) (steps string) {
+	var jobs, ownJobs, stop, owners []string
+	users := all.users()
+	for _, u := range users[:min(len(users), maxNamedUses)] {
+		if u.Job != "" {
+			jobs = append(jobs, u.Job)
+		}
+		switch {
+		case s.isForeign(u):
+			owners = append(owners, u.Owner)
+		case u.Job != "":
+			ownJobs = append(ownJobs, u.Job)
+		default:
+			stop = append(stop, command("service", "stop", u.Service))
+		}
+	}
+	if len(jobs) == min(len(users), maxNamedUses) {
+		steps += textfmt.Step + "Wait: " + command(append([]string{"wait"}, jobs...)...)
+	}
+	if len(ownJobs) > 0 {
+		stop = slices.Insert(stop, 0, command(append([]string{"kill"}, ownJobs...)...))
+	}
+	if len(stop) > 0 {
+		steps += textfmt.Step + "Stop: " + strings.Join(stop, " && ")
+	}
+	if len(owners) > 0 {
+		slices.Sort(owners)
+		steps += textfmt.Step + fmt.Sprintf("Ask %s to stop using the volume", strings.Join(slices.Compact(owners), " and "))
+	}
+	return steps
+}
+
+// withServices replaces the jobs of services with the services, which would otherwise restart them.
+func (all uses) withServices() uses {
+	all = slices.Clone(all)
+	for i, u := range all {
+		if u.ForService != "" {
+			all[i].VolumeUser = wire.VolumeUser{Service: u.ForService, Owner: u.Owner}
+		}
+	}
+	return all
+}
+
+// inUseError refuses to empty a volume that jobs use.
+func (s *Session) inUseError(jobs uses) error {
+	jobs = jobs.withServices()
+	return refuse("the volume is in use by %s. %s", s.nameUses(jobs), s.stepsToEnd(jobs))
+}
+
+// deletionInUseError refuses to delete a volume that a job or service refers to.
+func (s *Session) deletionInUseError(u wire.VolumeUser) error {
+	text := u.Advice()
+	if foreign := (uses{{VolumeUser: u}}); s.isForeign(u) {
+		text = fmt.Sprintf("the volume is in use by %s. %s", s.nameUses(foreign), s.stepsToEnd(foreign))
+	}
+	return &failure.State{Exit: failure.ExitFailed, Code: wire.CodeVolumeInUse, Text: text}
+}
