@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"rcd/cmd/rc/internal/human"
@@ -23,7 +25,46 @@ type StoredRow struct {
 	// State is that of the volume, or Unknown.
 	State string `json:"state"`
 	*wire.StoredVolume
-	Message string `json:"message,omitempty"` // the problem and the next step
+	// SharedWith are the other hosts that list the same directory, as with homes on NFS.
+	SharedWith []string `json:"shared_with,omitempty"`
+	Message    string   `json:"message,omitempty"` // the problem and the next step
+}
+
+// isAmong reports whether rows, which come from the same listing as r, include its directory.
+func (r StoredRow) isAmong(rows []StoredRow) bool {
+	return slices.ContainsFunc(rows, func(other StoredRow) bool { return other.StoredVolume == r.StoredVolume })
+}
+
+// isSameDirectory reports whether two hosts probably list one directory in a shared home.
+func (r StoredRow) isSameDirectory(other StoredRow) bool {
+	return r.Dir == other.Dir && r.Inode == other.Inode
+}
+
+// markShared sets SharedWith.
+func markShared(rows []StoredRow) {
+	type directory struct{ dir, inode string }
+	hosts := map[directory][]string{}
+	for _, r := range rows {
+		if r.StoredVolume != nil {
+			key := directory{r.Dir, r.Inode}
+			hosts[key] = append(hosts[key], r.Host)
+		}
+	}
+	for i, r := range rows {
+		if r.StoredVolume != nil {
+			all := slices.Clone(hosts[directory{r.Dir, r.Inode}])
+			rows[i].SharedWith = slices.DeleteFunc(all, func(host string) bool { return host == r.Host })
+		}
+	}
+}
+
+// hostsText lists the first hosts, because hundreds can share a home.
+func hostsText(hosts []string) string {
+	const maxShown = 3
+	if len(hosts) > maxShown {
+		return fmt.Sprintf("%s and %d more", strings.Join(hosts[:maxShown], ","), len(hosts)-maxShown)
+	}
+	return strings.Join(hosts, ",")
 }
 
 // Location returns HOST:DIR, as rc volume remove accepts it, or "" for an unknown row.
@@ -56,6 +97,7 @@ func (s *Session) listStored(ctx context.Context, allUsers bool) (rows []StoredR
 			rows = append(rows, StoredRow{Host: host.Host, State: string(Unknown), Message: fmt.Sprintf("cannot list all volumes on %s: %s", host.Host, host.Message)})
 		}
 	}
+	markShared(rows)
 	return rows, nil
 }
 
@@ -78,6 +120,7 @@ func StoredListing() table.Listing[StoredRow] {
 		{Heading: "SIZE", Cell: known(sizeText)},
 		{Heading: "LAST USED", Cell: known(lastUseText)},
 		{Heading: "DIRECTORY", Cell: known(func(v *wire.StoredVolume) string { return v.Dir })},
+		{Heading: "SHARED WITH", OmitEmpty: true, Cell: func(r StoredRow) string { return hostsText(r.SharedWith) }},
 	}}
 }
 

@@ -69,6 +69,11 @@ func (s *Session) DeleteLocation(ctx context.Context, v model.Volume, account st
 				return "", err
 			}
 		}
+		if r.isCurrent() {
+			if err := s.checkNotShared(r, v, account, all); err != nil {
+				return "", err
+			}
+		}
 	}
 	if err := s.deleteStored(ctx, doomed, all); err != nil {
 		return "", err
@@ -97,14 +102,15 @@ func (s *Session) checkNotOnlySource(r StoredRow, doomed, all []StoredRow) error
 	}
 	for _, other := range all {
 		switch {
-		case !other.isCurrent(), other.VolumeDir != r.VolumeDir, slices.Contains(doomed, other):
+		case !other.isCurrent(), other.VolumeDir != r.VolumeDir, other.isAmong(doomed):
 		case other.isSameDirectory(r), slices.Contains(copies.Outdated, other.Host):
 		default:
 			return nil
 		}
 	}
+	hosts := strings.Join(append([]string{r.Host}, r.SharedWith...), ",")
 	return refuse("%s may be the only current copy of the volume, because its move has not finished; repeat rc volume move in the volume's checkout. "+textfmt.Step+"To delete the volume itself: %s",
-		r.Location(), command("volume", "remove", r.Host+":"+r.VolumeDir, "--delete"))
+		r.Location(), command("volume", "remove", hosts+":"+r.VolumeDir, "--delete"))
 }
 
 // isCurrent reports whether r is a volume, as opposed to an old or partial copy of one.
@@ -112,9 +118,30 @@ func (r StoredRow) isCurrent() bool {
 	return r.State == wire.VolumeLive || r.State == wire.VolumeMoving
 }
 
-// isSameDirectory reports whether two hosts probably list one directory in a shared home.
-func (r StoredRow) isSameDirectory(other StoredRow) bool {
-	return r.Dir == other.Dir && r.Inode == other.Inode
+// checkNotShared refuses to delete a volume through one host while another host that the user has not
+// named has the same directory, because r then looks like a spare copy. state must have been called.
+func (s *Session) checkNotShared(r StoredRow, named model.Volume, account string, all []StoredRow) error {
+	if others := slices.DeleteFunc(slices.Clone(r.SharedWith), named.IsOn); len(others) > 0 {
+		named.Hosts = slices.Sorted(slices.Values(slices.Concat(named.Hosts, others)))
+		words := []string{"volume", "remove", named.Location(), "--delete"}
+		if account != "" {
+			words = append(words, "--account", account)
+		}
+		return refuse("%s is the same directory as on %s, not a separate copy; nothing was deleted. "+textfmt.Step+"To delete the volume on all these hosts: %s",
+			r.Location(), hostsText(others), command(words...))
+	}
+	// A move retires a separate copy, so a live one on a host that the volume has left is suspect.
+	copies, err := s.store.Copies(r.VolumeDir)
+	if err != nil || r.State != wire.VolumeLive || !slices.Contains(copies.Left, r.Host) {
+		return err
+	}
+	for _, host := range copies.Hosts {
+		rows, err := pick(all, host, "", func(other StoredRow) bool { return other.Dir == r.Dir })
+		if len(rows) == 0 && err != nil {
+			return refuse("the volume has moved to %s, and %s may be the same directory; nothing was deleted. If you are sure that it is not, %s. "+textfmt.Step+"%s", host, r.Location(), useRm, failure.Text(err))
+		}
+	}
+	return nil
 }
 
 // dropCopies keeps new jobs away from the hosts of v, if the volume has other copies.
@@ -197,7 +224,7 @@ func (s *Session) Delete(ctx context.Context, typed, account string) (string, er
 func (s *Session) noteOtherCopies(dir string, deleted, all []StoredRow) {
 	for _, r := range all {
 		switch {
-		case r.StoredVolume == nil, r.VolumeDir != dir, slices.Contains(deleted, r):
+		case r.StoredVolume == nil, r.VolumeDir != dir, slices.ContainsFunc(deleted, r.isSameDirectory):
 		case r.State == wire.VolumeRetired:
 			s.Note(fmt.Sprintf("%s still has a retired copy. "+textfmt.Step+"To delete it: %s", r.Host, command("volume", "remove", r.Location(), "--delete")))
 		default: // another machine may have moved the volume there
@@ -244,14 +271,16 @@ func pick(all []StoredRow, host, account string, matches func(StoredRow) bool) (
 // deleteStored asks for confirmation, and deletes directories. all is the listing that contains them.
 func (s *Session) deleteStored(ctx context.Context, doomed, all []StoredRow) error {
 	var described []string
-	for _, r := range doomed {
+	for i, r := range doomed {
 		if r.Chosen {
 			return refuse("%s was added with --dir, so rc does not delete it; %s", r.Location(), useRm)
 		}
 		if len(r.UsedBy) > 0 {
-			return &failure.State{Exit: failure.ExitFailed, Code: wire.CodeVolumeInUse, Text: r.UsedBy[0].Advice()}
+			return s.deletionInUseError(r.UsedBy[0])
 		}
-		described = append(described, s.describeDoomed(r, doomed, all))
+		if !slices.ContainsFunc(doomed[:i], r.isSameDirectory) {
+			described = append(described, s.describeDoomed(r, doomed, all))
+		}
 	}
 	if err := s.Confirm("permanently delete " + strings.Join(described, " and ")); err != nil {
 		return err
@@ -277,18 +306,24 @@ func (s *Session) describeDoomed(r StoredRow, doomed, all []StoredRow) string {
 	if s.File == nil && r.isCurrent() { // within a project, confirmSharing names the others
 		facts = append(facts, s.checkoutsUsing(r.VolumeDir)...)
 	}
+	if len(r.SharedWith) > 0 {
+		facts = append(facts, "the same directory as on "+hostsText(r.SharedWith))
+	}
 	hasOtherCopy := false
+	var unlisted []string
 	for _, other := range all {
 		switch {
-		case other.StoredVolume == nil, other.VolumeDir != r.VolumeDir, slices.Contains(doomed, other):
-		case other.isSameDirectory(r):
-			facts = append(facts, fmt.Sprintf("probably the same directory as on %s", other.Host))
-		case other.isCurrent():
+		case other.StoredVolume == nil:
+			unlisted = append(unlisted, other.Host)
+		case other.VolumeDir == r.VolumeDir && other.isCurrent() && !slices.ContainsFunc(doomed, other.isSameDirectory):
 			hasOtherCopy = true
 		}
 	}
 	if !hasOtherCopy {
 		facts = append(facts, "no other copy found")
+	}
+	if len(unlisted) > 0 {
+		facts = append(facts, "cannot check "+hostsText(unlisted))
 	}
 	return fmt.Sprintf("%s (%s)", r.Location(), strings.Join(facts, ", "))
 }

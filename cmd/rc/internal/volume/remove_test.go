@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"rcd/cmd/rc/internal/volumestate"
+	"rcd/model"
 	"rcd/wire"
 )
 
@@ -43,6 +44,43 @@ func TestTheSourceOfAnUnfinishedMoveIsKeptWhileItIsTheOnlyCopy(t *testing.T) {
 			doomed = append(doomed, c.other)
 		}
 		err := (&Session{store: store}).checkNotOnlySource(source, doomed, []StoredRow{source, c.other})
+		if (err == nil) != c.allowed {
+			t.Errorf("%s: got %v, want allowed: %v", name, err, c.allowed)
+		}
+	}
+}
+
+func TestAVolumeIsNotDeletedThroughAnotherHostThatSharesIt(t *testing.T) {
+	home := t.TempDir()
+	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME", "XDG_STATE_HOME"} {
+		t.Setenv(name, home)
+	}
+	const dir = "rc-volumes/ann/yolo/out"
+	store, err := volumestate.Open("cluster", "ann")
+	if err == nil {
+		err = store.UpdateCopies(t.Context(), dir, func(c *volumestate.Copies) { c.MoveTo([]string{"box"}, []string{"far"}) })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	row := func(host, inode string) StoredRow {
+		return StoredRow{Host: host, State: wire.VolumeLive, StoredVolume: &wire.StoredVolume{Dir: dir, VolumeDir: dir, Inode: inode}}
+	}
+	away := func(host string) StoredRow { return StoredRow{Host: host, State: string(Unknown), Message: "away"} }
+	for name, c := range map[string]struct {
+		others  []StoredRow
+		named   []string
+		allowed bool
+	}{
+		"shared home":             {others: []StoredRow{row("far", "1")}, named: []string{"box"}},
+		"one host is not named":   {others: []StoredRow{row("far", "1"), row("nfs", "1")}, named: []string{"box", "far"}},
+		"new host is unreachable": {others: []StoredRow{away("far")}, named: []string{"box"}},
+		"all hosts are named":     {others: []StoredRow{row("far", "1")}, named: []string{"box", "far"}, allowed: true},
+		"separate copy":           {others: []StoredRow{row("far", "2"), away("nfs")}, named: []string{"box"}, allowed: true},
+	} {
+		all := append([]StoredRow{row("box", "1")}, c.others...)
+		markShared(all)
+		err := (&Session{store: store}).checkNotShared(all[0], model.Volume{Hosts: c.named, Dir: dir}, "", all)
 		if (err == nil) != c.allowed {
 			t.Errorf("%s: got %v, want allowed: %v", name, err, c.allowed)
 		}

@@ -1,0 +1,52 @@
+package e2e
+
+import (
+	"os"
+	"testing"
+)
+
+func TestAVolumeInASharedHomeIsNotASpareCopy(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "true", "far")
+	c.awaitAccounts("per-user")
+	u := c.inProject("ann")
+	u.must("rc run -d box:gpu0 true; rc run -d far:gpu0 true") // creates the accounts
+	share := t.TempDir()
+	if err := os.Chmod(share, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	c.Share(share)
+	for _, host := range c.Hosts {
+		c.onHost(host, "chown rc-ann "+share+"; mount --bind "+share+" ~rc-ann")
+	}
+	const removeOld = "rc volume remove $(rc volume list --all -o name | grep ^box) --delete --yes"
+	u.must("rc volume add data --on box; rc volume move far --yes")
+	u.says(0, "rc volume list --all", `SHARED WITH\nbox .*/data +far\nfar .*/data +box\n`)
+	everywhere := u.says(125, removeOld, `same directory as on far(?s:.*)(rc volume remove box,far:\S+ --delete)`)
+	u.wants("rc run ls data", "mine.csv")
+	u.wants(everywhere+" --yes >&2; rc volume list --all -o name", "")
+
+	// A path names the volume itself, not one host's copy.
+	u.must("rc volume remove data; rc volume add data --on far")
+	u.says(2, "rc volume remove data --delete", "same directory as on box, no other copy found")
+	u.wants("rc volume remove data --delete --yes 2>&1 | sed -n '/also has/p'; rc volume list --all -o name", "")
+}
+
+func TestAColleaguesJobProtectsTheVolumeThatItMounts(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "true", "far")
+	c.awaitAccounts("per-user")
+	ann, bob := c.inProject("ann"), c.inProject("bob")
+	ann.must("rc volume add data --on box")
+	dir := c.onHost(c.Hosts[0], "cd ~rc-ann; chmod -R a+rX .; echo $PWD/rc-volumes/ann/*/data")
+	id := bob.must("rm -r data; rc volume add data --on box --ro --dir " + dir + " >&2; rc run --detach sh -c 'echo started; sleep 600'")
+	bob.must("until rc logs " + id + " | grep -q started; do sleep 0.1; done")
+
+	for _, command := range []string{"clear data", "move far", "remove data --delete"} {
+		ann.says(125, "rc volume "+command+" --yes", `in use by bob's `+id+`(?s:.*)Wait: rc wait `+id+`\s+Ask bob`)
+	}
+	ann.says(2, "rc volume clear data/mine.csv", "in use by bob's "+id)
+	ann.says(2, "echo more >>data/mine.csv; rc volume sync data", "change the files of bob's "+id)
+	bob.must("rc kill " + id)
+	ann.says(0, "rc wait "+id+"; rc volume clear data --yes", "deleted everything")
+}
