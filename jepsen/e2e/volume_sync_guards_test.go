@@ -1,6 +1,9 @@
 package e2e
 
-import "testing"
+import (
+	"syscall"
+	"testing"
+)
 
 // keepsTheFullDataset cuts a local dataset to a sample, and tries to sync it.
 func (u colleague) keepsTheFullDataset() {
@@ -52,4 +55,20 @@ func TestVolumeSyncKeepsOnlyCopiesOnAHostOfRelease09(t *testing.T) {
 		u.must(`touch syncing; rc cp syncing box:$(dirname $(rc volume list -o wide | grep -o 'rc-volumes/.*/linked'))/.linked.rc/`)
 		u.says(0, "rc volume list", `linked .* incomplete`)
 	}, lastOfLevel9)
+}
+
+func TestVolumeSyncGivesUpOnAFrozenHost(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	if !c.Separate() {
+		t.Skip("the hosts need their own homes: run the tests as root")
+	}
+	far := c.AddHost("far", 2)
+	c.MustRC("settings", "unknown_silence_ms", "9s")
+	u := c.inProject("ann")
+	u.must("rc volume add data --on box,far --ro; echo second >data/mine.csv")
+	far.Signal(syscall.SIGSTOP)
+	defer far.Signal(syscall.SIGCONT)
+	u.says(125, "timeout 120 rc volume sync", "could not reach far") // a transfer would wait for five minutes
+	u.wantsSameData("")
 }

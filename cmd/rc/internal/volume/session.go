@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"rcd/client"
 	"rcd/cmd/rc/internal/failure"
@@ -17,6 +19,7 @@ import (
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
+	"rcd/internal/clock"
 	"rcd/internal/textfmt"
 	"rcd/model"
 	"rcd/wire"
@@ -106,10 +109,37 @@ func (s *Session) onHost(ctx context.Context, host string, operation func(io.Rea
 	return fmt.Errorf("%s: %w", host, err)
 }
 
+// hostPoll is how often a query that takes long checks whether its host is still reachable.
+const hostPoll = 3 * time.Second
+
+// whileReachable runs a query until the cluster reports that its host is unreachable. An upload is
+// worth waiting minutes for a host that has lost power or its network, but a query is not.
+func (s *Session) whileReachable(ctx context.Context, host string, query func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel(nil)
+	isLost := func(h wire.Host) bool { return h.Name == host && h.State == wire.HostUnreachable }
+	watcher.Go(func() {
+		for clock.Sleep(ctx, hostPoll) == nil {
+			if hosts, err := s.Cluster.Client.Hosts(ctx); err == nil && slices.ContainsFunc(hosts, isLost) {
+				cancel(fmt.Errorf("host %q %w", host, errUnreachable))
+			}
+		}
+	})
+	err := query(ctx)
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errUnreachable) {
+		return cause
+	}
+	return err
+}
+
 func (s *Session) inspect(ctx context.Context, host, dir string, q filecopy.VolumeQuery) (status filecopy.VolumeStatus, err error) {
-	err = s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
-		status, err = filecopy.InspectVolume(ctx, conn, dir, q, o)
-		return err
+	err = s.whileReachable(ctx, host, func(ctx context.Context) error {
+		return s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
+			status, err = filecopy.InspectVolume(ctx, conn, dir, q, o)
+			return err
+		})
 	})
 	return status, err
 }

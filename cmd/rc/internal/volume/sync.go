@@ -173,7 +173,11 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 // files that replace a link, so the client works both out from a listing.
 func (y *syncer) planOn(ctx context.Context, host string) (p hostPlan, err error) {
 	p.host = host
-	if p.SyncPlan, _, err = y.syncOn(ctx, host, nil); err != nil {
+	err = y.whileReachable(ctx, host, func(ctx context.Context) (err error) {
+		p.SyncPlan, _, err = y.syncOn(ctx, host, nil)
+		return err
+	})
+	if err != nil {
 		return p, err
 	}
 	if p.Loss != nil {
