@@ -83,7 +83,7 @@ func useByJob(j *model.Job, volume model.Volume) wire.VolumeUse {
 	switch {
 	case j.State == model.JobRunning:
 		use.State, use.Hosts = wire.UseRunning, []string{j.Host}
-	case j.Attempt > 0:
+	case j.Phase().RanBefore: // a refusal also counts as an attempt
 		use.State = wire.UseRequeued
 	}
 	return use

@@ -72,3 +72,27 @@ func TestVolumeSyncGivesUpOnAFrozenHost(t *testing.T) {
 	u.says(125, "timeout 120 rc volume sync", "could not reach far") // a transfer would wait for five minutes
 	u.wantsSameData("")
 }
+
+func TestVolumeSyncNamesTheJobsThatItAffects(t *testing.T) {
+	t.Parallel()
+	c := Start(t, bin, Options{Controllers: 1, Devices: 1})
+	if !c.Separate() {
+		t.Skip("the hosts need their own homes: run the tests as root")
+	}
+	far := c.AddHost("far", 2)
+	u := c.inProject("ann")
+	u.must("rc volume add data --on box,far --ro")
+	start := func(flags string) string {
+		return u.must("id=$(rc run --detach " + flags + " sh -c 'echo started; sleep 600'); until rc logs $id | grep -q started; do sleep 0.1; done; echo $id")
+	}
+	preempted := start("--preemptible -d box:gpu0")
+	start("--priority 5 --volume data= -d box:gpu0")
+	start("--volume data= -d far:gpu0")
+	queued := u.must("rc run --detach -d far:gpu0 cat data/mine.csv")
+	u.says(2, "echo second >data/mine.csv; rc volume sync", `warning: preempted.*: `+preempted+`\n.*change the files of `+preempted+" between attempts;")
+
+	u.must("rc kill " + preempted)
+	far.End(syscall.SIGTERM)
+	u.says(2, "rc volume sync", "old files on unreachable far for "+queued)
+	u.says(125, "rc volume sync --yes", "when far is back: "+queued)
+}

@@ -168,7 +168,8 @@ func TestAnInterruptedSyncFailsNoJob(t *testing.T) {
 	u.must("rc kill " + urgent)
 	u.awaitsSync(waiting)
 	u.awaitsSync(preempted)
-	u.says(0, "rc ps; rc volume sync --yes", "up to date")
+	u.says(2, "rc volume sync", "change the files of "+preempted+" between attempts") // the others have never run
+	u.must("rc volume sync --yes")
 	for deadline := time.Now().Add(3 * time.Minute); strings.Contains(u.must("rc ps"), "queued") && time.Now().Before(deadline); {
 		time.Sleep(time.Second)
 	}

@@ -164,6 +164,7 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 		}
 	}
 	if len(y.plans) == 0 {
+		y.warnOfStaleJobs(ctx)
 		return cmp.Or(unreachable, refuse("the cluster has no hosts. "+textfmt.Step+"See: rc hosts"))
 	}
 	return y.checkForce()
@@ -280,6 +281,7 @@ func (y *syncer) apply(ctx context.Context) (synced []failure.SyncedCopy, failed
 		}
 	}
 	if len(y.missed) > 0 {
+		y.warnOfStaleJobs(ctx)
 		failed = y.firstError(ctx, failed, refuse("could not reach %s, so new jobs will not use volume %q there, but jobs that are already queued or come from another machine can read its old copy. "+textfmt.Step+"When it is back: %s",
 			strings.Join(y.missed, " and "), y.shown(v.Path), y.commandWith()))
 	}

@@ -115,7 +115,7 @@ func (y *syncer) checkForce() error {
 }
 
 // confirm shows the plans. It asks if they delete or truncate files, overwrite anything but earlier
-// uploads, or change the files of a running job.
+// uploads, or affect unfinished jobs.
 func (y *syncer) confirm(ctx context.Context) error {
 	for _, warning := range y.local.warnings {
 		y.Warn(warning)
@@ -140,15 +140,39 @@ func (y *syncer) confirm(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if running := uses.inState(wire.UseRunning).on(changed); len(running) > 0 { // the others wait for the sync
-		jobs := y.nameUses(running)
-		y.Warn(fmt.Sprintf("running jobs can read a mix of old and new files in %q: %s", name, jobs))
-		effects = append(effects, "change the files of "+jobs)
-	}
+	effects = append(effects, y.warnOfJobs(uses, changed)...)
 	if len(effects) == 0 {
 		return nil
 	}
 	return y.Confirm(fmt.Sprintf("sync %q on %s, and %s", name, strings.Join(changed, ","), strings.Join(effects, ", and ")))
+}
+
+// warnOfJobs warns of the jobs that will not read one current version of the volume, and returns these
+// effects. A job that has never started waits for the sync on the changed hosts.
+func (y *syncer) warnOfJobs(all uses, changed []string) (effects []string) {
+	name := y.shown(y.volume.Path)
+	if running := all.inState(wire.UseRunning).on(changed); len(running) > 0 {
+		jobs := y.nameUses(running)
+		y.Warn(fmt.Sprintf("running jobs can read a mix of old and new files in %q: %s", name, jobs))
+		effects = append(effects, "change the files of "+jobs)
+	}
+	if requeued := all.inState(wire.UseRequeued).on(changed); len(requeued) > 0 {
+		jobs := y.nameUses(requeued)
+		y.Warn(fmt.Sprintf("preempted or retried jobs will continue with other files in %q than they started with: %s", name, jobs))
+		effects = append(effects, "change the files of "+jobs+" between attempts")
+	}
+	if stale := all.jobs().on(y.missed); len(stale) > 0 {
+		effects = append(effects, fmt.Sprintf("leave the old files on unreachable %s for %s", strings.Join(y.missed, " and "), y.nameUses(stale)))
+	}
+	return effects
+}
+
+// warnOfStaleJobs names the jobs that can read a copy that the sync has missed.
+func (y *syncer) warnOfStaleJobs(ctx context.Context) {
+	all, _ := y.usesOf(ctx, y.volume.Volume) // the caller fails anyway, with a more useful error
+	if stale := all.jobs().on(y.missed); len(stale) > 0 {
+		y.Warn(fmt.Sprintf("unfinished jobs can read the old files in %q when %s is back: %s", y.shown(y.volume.Path), strings.Join(y.missed, " or "), y.nameUses(stale)))
+	}
 }
 
 func (y *syncer) show(p hostPlan) {
