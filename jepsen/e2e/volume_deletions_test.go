@@ -9,11 +9,11 @@ func TestTheLocalCopyOfAnOutputVolumeMatchesTheVolume(t *testing.T) {
 	u := c.inProject("ann")
 	u.must("rc volume add out --on box --outputs; rc volume add data --ro")
 
-	download := u.says(0, `rc run sh -c 'cd out; mkdir ck; echo 7 >ck/tag; touch p1 p2 p3; truncate -s 11M model.pt'`,
-		`left 1 large file \(.*\) on box: out/model.pt. Download: (.*)`)
+	download := u.says(0, `rc run sh -c 'cd out; mkdir ck; echo 7 >ck/tag; touch p1 p2 p3; mkdir m; truncate -s 11M m/model.pt'`,
+		`left 1 large file \(.*\) on box: out/m/model.pt. Download: (.*)`)
 	u.must(download + "; rc fetch last out/p3")
-	u.says(0, `rc run sh -c 'rm out/p? out/model.pt; echo job >out/p4'`, `(?s)moved out/p1 and 1 more to .rc/trash/.*kept your out/model.pt and 1 more`)
-	u.wants("echo out/*; cd .rc/trash/*; echo out/*", "out/ck out/model.pt out/p3 out/p4\nout/p1 out/p2")
+	u.says(0, `rc run sh -c 'rm out/p? out/m/model.pt; echo job >out/p4'`, `(?s)moved out/p1 and 1 more to .rc/trash/.*kept your out/m/model.pt and 1 more`)
+	u.wants("echo out/*; cd .rc/trash/*; echo out/*", "out/ck out/m out/p3 out/p4\nout/p1 out/p2")
 	u.says(0, "echo own >out/p4; rc run --no-mirror --sync . --fetch sh -c 'echo new >out/p4'", "kept your out/p4")
 	u.wants("rc fetch last --force; cat out/p4* .rc/displaced/*/out/p4", "new\nown")
 

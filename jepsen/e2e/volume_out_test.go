@@ -27,8 +27,10 @@ func TestSmallFilesComeBackFromAnOutputVolume(t *testing.T) {
 	u.wants(u.says(2, "echo own >mine.csv; rc fetch last data/mine.csv", `Copy from it: (.*)`)+"; cat mine.csv copy.*/mine.csv; rm -r mine.csv copy.*", "own\nmine")
 
 	// A job that crashes while it saves a checkpoint does not destroy the local copy.
-	replace := u.says(1, "rm -r .rc/trash; rc run sh -c ': >out/best.pt; exit 1'", `kept your out/best.pt .* differs .*Download: (.*)`)
+	replace := u.says(1, "rm -r .rc/trash; rc run sh -c ': >out/best.pt; exit 1'", `your copy of out/best.pt is outdated.*Download: (.*)`)
 	u.wants("wc -c <out/best.pt; "+replace+"; wc -c <out/best.pt; cat .rc/trash/*/out/best.pt | wc -c", "12582912\n0\n12582912")
+
+	u.must("rm out/best.pt") // otherwise, the other files in out/ would stay as they are
 
 	// The job ends only after --watch has fetched its log, and rc cp has reached the volume.
 	u.says(0, `id=$(rc run --detach sh -c 'echo one >out/log; until test -e out/a; do sleep .1; done; echo two >>out/log')

@@ -33,8 +33,8 @@ type checkout struct {
 // outputFiles are named after what happens to them, before or after the upgrade.
 const outputFiles = "updated edited conflict removed deleted named cleared original"
 
-// outputScript also writes a file that counts as a backup once it is fetched by name, and one that
-// is too large for an automatic fetch.
+// outputScript also writes a file that goes to the trash if it is named and then replaced, and one
+// that is too large for an automatic fetch.
 const outputScript = `set -e
 for name in ` + outputFiles + `; do echo first > out/$name; done
 /usr/bin/head -c 1100000 /dev/zero > out/backup
@@ -124,7 +124,7 @@ func (o *opened) useFetchRecords() {
 		"edited":  "mine\n", "edited.volume": "second\n",
 		"conflict": "mine\n", "conflict.volume": "second\n",
 		"named": "first\n", "cleared": "first\n", "original": "first\n",
-		"backup": strings.Repeat("\x00", 1_100_000),
+		"backup": "second\n",
 	}
 	for _, f := range readFiles(o.t, o.path(p.path("out")), ".")[1:] {
 		if text, wanted := want[f.name]; !wanted {
@@ -137,8 +137,8 @@ func (o *opened) useFetchRecords() {
 	for name := range want {
 		o.t.Errorf("out/%s is missing after the fetch", name)
 	}
-	if trashed, err := filepath.Glob(o.path(p.path(".rc/trash/*/out/*"))); len(trashed) != 1 || filepath.Base(trashed[0]) != "deleted" {
-		o.t.Errorf("the trash contains %q, want only out/deleted: %v", trashed, err)
+	if trashed, err := filepath.Glob(o.path(p.path(".rc/trash/*/out/*"))); len(trashed) != 2 || filepath.Base(trashed[0]) != "backup" || filepath.Base(trashed[1]) != "deleted" {
+		o.t.Errorf("the trash contains %q, want only out/backup and out/deleted: %v", trashed, err)
 	}
 	if strings.Contains(messages, "out/large") {
 		o.t.Errorf("the fetch reports a large file again:\n%s", messages)

@@ -36,7 +36,8 @@ type FetchedVolume struct {
 	Path       string   `json:"path"`
 	Large      int      `json:"large,omitempty"` // files that are downloaded only by name
 	LargeBytes int64    `json:"large_bytes,omitempty"`
-	Outdated   []string `json:"outdated,omitempty"` // those that have a different local copy
+	Outdated   []string `json:"outdated,omitempty"` // backups that differ, and files that would change a downloaded checkpoint
+	Replaced   []string `json:"replaced,omitempty"` // earlier downloads that went to the trash
 }
 
 // Diverted is a folder of the results that is not in its place.

@@ -34,6 +34,8 @@ type result struct {
 	extends  string // see fetchplan.Result.Extends
 	appended bool   // this fetch appended to the local file
 
+	newlyNamed bool // the local copy was downloaded automatically, and this fetch names it
+
 	unverified *unverifiedCopy // set if the result is downloaded only for a comparison
 }
 

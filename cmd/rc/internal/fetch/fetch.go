@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/checkpoint"
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/files"
@@ -32,7 +33,7 @@ const (
 	AutomaticLimit = 1 << 30
 	// smallFile is the maximum size of a small file. It admits plots, logs and metrics, but not
 	// checkpoints.
-	smallFile = 10 << 20
+	smallFile = checkpoint.SmallFile
 )
 
 // Options are the options of a fetch. The zero value is valid.

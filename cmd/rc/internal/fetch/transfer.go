@@ -60,7 +60,8 @@ type transfer struct {
 
 	// Only for a volume:
 	finishedAt time.Time               // of the job's last rank or member; valid if ended
-	isNamed    func(local string) bool // the user requested this path, or a parent in the volume
+	isNamed    func(local string) bool // see fileState.named
+	replaced   []string                // the downloads that went to the trash to make way for a new version
 	sourceOf   func(*result) source    // for a result that has just been delivered
 
 	input    fetchplan.Input        // Results starts with t.results, in the same order

@@ -1,12 +1,14 @@
 package fetch
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +20,7 @@ import (
 // .rc/trash/20270102T150405Z-j-12, in which the file keeps its path.
 
 const (
-	trashDir     = worktree.RecordDir + "/trash"     // outputs that jobs deleted
+	trashDir     = worktree.RecordDir + "/trash"     // outputs that jobs deleted or replaced
 	displacedDir = worktree.RecordDir + "/displaced" // files that --force displaced; they never expire
 
 	trashRetention = 7 * 24 * time.Hour
@@ -29,12 +31,18 @@ const (
 	binTime = "20060102T150405Z"
 )
 
-// moveToBin moves an entry into *bin. If that is "", it first creates a bin in parent.
-func (t *transfer) moveToBin(bin *string, parent, name string) (err error) {
+// makeBin creates a bin in parent, unless *bin is already set.
+func (t *transfer) makeBin(bin *string, parent string) (err error) {
 	if *bin == "" {
-		if *bin, err = newBin(t.to.root, parent, t.id); err != nil {
-			return err
-		}
+		*bin, err = newBin(t.to.root, parent, t.id)
+	}
+	return err
+}
+
+// moveToBin moves an entry into *bin. If that is "", it first creates a bin in parent.
+func (t *transfer) moveToBin(bin *string, parent, name string) error {
+	if err := t.makeBin(bin, parent); err != nil {
+		return err
 	}
 	to := path.Join(*bin, name)
 	if t.to.exists(to) {
@@ -85,6 +93,52 @@ func expireTrash(root *os.Root, now time.Time) {
 			_ = root.RemoveAll(path.Join(trashDir, bin.Name()))
 		}
 	}
+}
+
+// pruneTrash deletes all but two versions of a file that has just gone to the trash, so that
+// repeated downloads of a checkpoint cannot fill the disk. It ignores errors, because bins expire.
+func (t *transfer) pruneTrash(name string) {
+	var older []string // newest first
+	bins, _ := fs.ReadDir(t.to.root.FS(), trashDir)
+	for _, e := range slices.Backward(slices.SortedFunc(slices.Values(bins), compareBins)) {
+		bin := path.Join(trashDir, e.Name())
+		if bin != t.report.Trash && t.to.isRealFile(path.Join(bin, name)) {
+			older = append(older, bin)
+		}
+	}
+	kept := 0
+	if t.Repeats {
+		// The rounds of --watch must not push out the version that preceded the job.
+		isOfJob := func(bin string) bool {
+			_, id, _ := strings.Cut(path.Base(bin), "-")
+			return id == t.id || strings.HasPrefix(id, t.id+".")
+		}
+		for kept+1 < len(older) && isOfJob(older[kept]) && isOfJob(older[kept+1]) {
+			kept++
+		}
+	}
+	for i, bin := range older {
+		for at := path.Join(bin, name); i != kept && at != trashDir && t.to.root.Remove(at) == nil; {
+			at = path.Dir(at)
+		}
+	}
+}
+
+// compareBins orders bins by age. Within a second, longer job IDs and suffixes come later.
+func compareBins(a, b fs.DirEntry) int {
+	stampA, _, _ := strings.Cut(a.Name(), "-")
+	stampB, _, _ := strings.Cut(b.Name(), "-")
+	return cmp.Or(strings.Compare(stampA, stampB), cmp.Compare(len(a.Name()), len(b.Name())), strings.Compare(a.Name(), b.Name()))
+}
+
+// isRealFile reports whether a path is a file or a link, and does not lead through a link.
+func (d *destination) isRealFile(name string) bool {
+	for at := name; at != "."; at = path.Dir(at) {
+		if info, err := d.root.Lstat(at); err != nil || info.IsDir() == (at == name) {
+			return false
+		}
+	}
+	return true
 }
 
 // trashSize returns the total size of the readable files in the trash.

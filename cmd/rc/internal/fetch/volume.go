@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"rcd/client"
+	"rcd/cmd/rc/internal/checkpoint"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetchplan"
 	"rcd/cmd/rc/internal/files"
@@ -128,8 +129,14 @@ type volumeTransfer struct {
 	inodes   map[string]uint64 // of the volume's directory, by host
 	complete bool              // every requested path was listed on every host
 
-	omitted    []*result // changed files that are not downloaded, because either version is large
-	unverified []string  // large copies that were fetched while the job could still write them
+	listed       listing
+	saved        downloads
+	namedWeights map[string]bool // the directories of the weights that were named by their own paths
+	neighbors    map[string]bool // the files that are fetched along with those weights
+
+	omitted        []*result // changed files that only a fetch by name downloads
+	unverified     []string  // backups that were fetched while the job could still write them
+	incompleteDirs []string  // checkpoints that stay unchanged, because some files did not arrive
 }
 
 // newVolumeTransfer prepares the transfer of one volume. written is the number of bytes fetched so
@@ -142,12 +149,11 @@ func (f *Fetcher) newVolumeTransfer(ctx context.Context, root *os.Root, scope vo
 	}
 	t := &transfer{Fetcher: &plain, fromVolume: true, report: &Report{ID: f.id, here: f.Here}}
 	t.report.Directory = root.Name()
-	t.isNamed = func(local string) bool { return len(scope.namesFor(local)) > 0 }
 	t.to = newDestination(ctx, root, f.ledger, f.mountPoints()...)
 	t.to.submit = f.submitID()
 	t.to.sent = func() *resultfs.Results { return nil }
-	v := &volumeTransfer{transfer: t, volume: scope, found: map[string]bool{}, listedAt: time.Now()}
-	t.sourceOf = v.newSource
+	v := &volumeTransfer{transfer: t, volume: scope, found: map[string]bool{}, neighbors: map[string]bool{}, listedAt: time.Now()}
+	t.isNamed, t.sourceOf = v.isRequested, v.newSource
 	return v
 }
 
@@ -155,7 +161,7 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 	local := t.to.absolute(t.volume.Path)
 	before, _ := os.Stat(local)
 	silence := t.watchSilence(slices.Sorted(maps.Keys(t.volume.requests)))
-	v := files.OpenVolume(ctx, t.owner, t.volume.Volume, t.volume.requests, client.CopyOptions{Submitter: t.Submitter, Options: filecopy.Options{Note: t.note}})
+	v, widened := t.open(ctx)
 	defer v.Close()
 	silence.Stop()
 	t.inodes, t.complete = v.Inodes, v.Err == nil && v.Unread == 0 && !v.NotAdded
@@ -184,11 +190,33 @@ func (t *volumeTransfer) run(ctx context.Context) error {
 		t.report.Warnings = append(t.report.Warnings, t.notes...)
 		// Missing files are an error only if the user requested specific paths, because another job
 		// may be rotating its checkpoints.
-		if len(t.volume.named) > 0 {
+		// A widened listing also covers directories that nobody requested.
+		if len(t.volume.named) > 0 && (t.report.Missing > 0 || !widened) {
 			err = &failure.State{Exit: failure.ExitFailed, Code: "incomplete", Text: fmt.Sprintf("some files in volume %q could not be fetched", v.Path)}
 		}
 	}
 	return cmp.Or(err, v.Err)
+}
+
+// open lists the requested paths. widened reports whether it also lists the directories of named
+// weights, in order to find the files beside them.
+func (t *volumeTransfer) open(ctx context.Context) (v *files.Volume, widened bool) {
+	o := client.CopyOptions{Submitter: t.Submitter, Options: filecopy.Options{Note: t.note}}
+	dirs := map[string]bool{}
+	for name := range t.volume.named {
+		if checkpoint.HasModelExtension(name) && name != t.volume.Path {
+			dirs[path.Dir(name)] = true
+		}
+	}
+	v = files.OpenVolume(ctx, t.owner, t.volume.Volume, t.volume.requestsWith(dirs), o)
+	// Only the listing reveals weights with an unknown extension.
+	expected := len(dirs)
+	maps.Copy(dirs, t.volume.findNamedWeights(indexOf(v.Files)))
+	if len(dirs) > expected {
+		v.Close()
+		v = files.OpenVolume(ctx, t.owner, t.volume.Volume, t.volume.requestsWith(dirs), o)
+	}
+	return v, len(dirs) > 0
 }
 
 // update brings the local copy up to date with a listing of the volume.
@@ -206,8 +234,19 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		return nil
 	}
 	clear(t.ledger.known)
+	if t.to.exists(journalFile) {
+		unlock, err := t.lockInstall(ctx)
+		if err != nil {
+			return err
+		}
+		unlock()
+	}
 	expireTrash(t.to.root, time.Now())
 	t.noteLocalDeletion()
+	t.listed = indexOf(listed)
+	t.namedWeights = t.volume.findNamedWeights(t.listed)
+	t.findDownloads()
+	listed = t.addNeighbors(listed)
 	t.selectChanged(listed)
 	leftovers := t.findLeftovers(listed)
 	t.ledger.save() // another fetch must know which files are now backups
@@ -215,7 +254,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	if err == nil {
 		t.noteKept(leftovers.gone)
 	}
-	t.noteLargeFiles()
+	t.noteBackups()
 	t.rememberContents(listed)
 	t.ledger.save()
 	if t.report.Trash != "" {
@@ -246,13 +285,27 @@ func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Left
 	t.dropKnownVersions()
 	t.dropRewritten()
 	defer t.count()
+	unlock, err := t.lockInstall(ctx)
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), t.failed, err)
+	}
+	defer unlock()
+	t.findDownloads()
+	t.dropNewlyHeld()
+	t.dropIncomplete()
 	if err := cmp.Or(context.Cause(ctx), t.prepareInput(ctx)); err != nil {
 		return err
 	}
 	if !t.input.Job.Interrupted { // the old files stay until the new ones have arrived
 		t.input.Leftovers = t.recheck(leftovers)
 	}
-	t.apply(t.makePlan())
+	if err := t.install(t.makePlan()); err != nil {
+		t.failed = t.cannotWrite(t.to.absolute(t.volume.Path), err)
+	}
+	t.ledger.save() // the next holder of the lock must see the new checkpoints
+	for _, name := range t.replaced {
+		t.pruneTrash(name)
+	}
 	slices.Sort(t.report.Deleted)
 	return t.failed
 }
@@ -267,89 +320,6 @@ func (t *volumeTransfer) obstacle() (found string) {
 		}
 	}
 	return found
-}
-
-// selectChanged sets the results to the files that need a download, and their directories.
-func (t *volumeTransfer) selectChanged(listed []files.File) {
-	needed, databases := map[string]bool{}, map[string]bool{}
-	for _, f := range listed {
-		databases[fetchplan.DatabaseOf(f.Path)] = true
-	}
-	for _, f := range slices.Backward(listed) { // contents before their directory
-		f.JobID = volumeMark
-		r := &result{File: f, name: f.Path}
-		if why := refusal(f.Path); why != "" {
-			t.report.refuse(f, why)
-			continue
-		}
-		named := t.isNamed(r.name)
-		state, at := t.locate(r)
-		t.refreshSource(r, cmp.Or(at, r.earlier))
-		r.follows = state != fetchplan.Present && !named && t.mayBeGrowingLog(r)
-		switch {
-		case f.Mode.IsDir() && !needed[r.name]:
-		case state == fetchplan.Present && t.isPartOfDatabase(r, at, databases):
-			t.results = append(t.results, r) // the planner must know that it is current
-		case state == fetchplan.Present:
-			t.report.Unchanged++
-		case r.follows:
-			needed[path.Dir(r.name)] = true
-			t.results = append(t.results, r)
-		case !named && r.unverified != nil && (f.Bytes > smallFile || t.backupSize(r) > 0):
-			t.report.Unchanged++
-			if last := t.ledger.get(t.to.absolute(r.earlier)); t.isFinal(r) && last.Contents != "" && !last.Final {
-				t.unverified = append(t.unverified, r.name)
-			}
-		case t.changedOnlyLocally(r) && !t.mayHaveChangedUnseen(r):
-			t.report.Unchanged++
-		case !named && (f.Bytes > smallFile || t.backupSize(r) > 0):
-			t.omitted = append(t.omitted, r)
-		default:
-			needed[path.Dir(r.name)] = true
-			t.results = append(t.results, r)
-		}
-	}
-	slices.Reverse(t.results)
-	slices.Reverse(t.unverified)
-}
-
-// isPartOfDatabase reports whether a result, whose local copy is at, is a journal or has one on
-// either side. databases contains the names for which the volume has a journal.
-func (t *volumeTransfer) isPartOfDatabase(r *result, at string, databases map[string]bool) bool {
-	wasFetched := func(journal string) bool { return t.ledger.get(t.to.absolute(journal)).Contents != "" }
-	return databases[r.name] || fetchplan.DatabaseOf(r.name) != "" || slices.ContainsFunc(fetchplan.Journals(at), wasFetched)
-}
-
-// changedOnlyLocally reports whether to skip a file that the user has edited or deleted, because
-// the volume still contains the version that rc last transferred. Only an explicit rc fetch
-// restores a deleted file.
-func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
-	if t.isNamed(r.name) || r.unverified != nil || t.Force {
-		return false
-	}
-	edited, automatic := r.earlier != "", t.Limit > 0
-	return (edited || automatic) && t.ledger.get(t.to.absolute(r.name)).isOfVersion(r.Bytes, r.Modified)
-}
-
-// mayHaveChangedUnseen reports whether only a download can confirm changedOnlyLocally for a small
-// file that the user has edited.
-func (t *volumeTransfer) mayHaveChangedUnseen(r *result) bool {
-	editedSmallFile := r.earlier != "" && r.Bytes <= smallFile && t.backupSize(r) == 0
-	return editedSmallFile && !t.trusts(r, r.name)
-}
-
-// dropKnownVersions discards the downloads that have confirmed changedOnlyLocally.
-func (t *volumeTransfer) dropKnownVersions() {
-	t.results = slices.DeleteFunc(t.results, func(r *result) bool {
-		last := t.ledger.get(t.to.absolute(r.name))
-		if r.state != fetchplan.Staged || r.contents != last.Contents || !t.changedOnlyLocally(r) {
-			return false
-		}
-		last.Submit, last.Final = t.to.submit, t.isFinal(r)
-		t.ledger.put(t.to.absolute(r.name), last)
-		t.report.Unchanged++
-		return true
-	})
 }
 
 func (t *volumeTransfer) pullFrom(ctx context.Context, v *files.Volume, wanted []*result) {

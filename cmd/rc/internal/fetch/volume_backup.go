@@ -2,83 +2,85 @@ package fetch
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/checkpoint"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/human"
 	"rcd/internal/textfmt"
 )
 
-// A volume keeps no history, so the local copy of a large file is a backup: it may be all that is
-// left of a checkpoint that a later job has damaged. Only a fetch that names a backup replaces it.
+// A volume keeps no history, so a downloaded checkpoint is a backup: it may be all that is left
+// after a later job has diverged or crashed. This file identifies backups, and reports on them.
 
-// smallNamedFile is the size above which a file that the user has fetched by name is a backup too.
-// It admits most plots and metrics, but not the weights of an adapter or a small model.
-const smallNamedFile = 1 << 20
-
-// isBackup reports whether the local copy of a volume's file, at a project path, is a backup.
+// isBackup reports whether the local copy of a volume's file, at a project path, is replaced only
+// by name. That applies to large files, and to small weights that the user has named.
 func (t *transfer) isBackup(name string, size int64) bool {
-	if !t.fromVolume || size <= smallNamedFile {
+	if !t.fromVolume {
 		return false
 	}
-	return size > smallFile || t.ledger.get(t.to.absolute(name)).Source.Named
+	return size > smallFile || (checkpoint.HasModelExtension(name) && t.ledger.get(t.to.absolute(name)).Source.Named)
 }
 
-// backups lists the backups that a fetch has left unchanged although they may differ from the
-// volume. Paths are relative to the project.
-type backups struct {
-	outdated   []string  // the volume has another version
-	shrunk     []*result // the volume's version looks truncated
-	unverified []string  // fetched while the job could still write them
-}
-
-// looksTruncated reports whether a file has lost more of its size than the 1% by which successive
-// checkpoints may vary.
-func looksTruncated(before, after int64) bool { return after < before-before/100 }
-
-// backupSize returns the size of the backup that a download of r would replace, or 0 if there is none.
-func (t *volumeTransfer) backupSize(r *result) int64 {
+// hasBackup reports whether a download of r would replace a backup that rc has transferred.
+func (t *volumeTransfer) hasBackup(r *result) bool {
 	if r.earlier == "" {
-		return 0
+		return false
 	}
 	info, err := t.to.root.Lstat(r.earlier)
 	transferred := t.ledger.get(t.to.absolute(r.earlier)) != record{}
-	if err != nil || !transferred || !t.isBackup(r.earlier, info.Size()) {
-		return 0
-	}
-	return info.Size()
+	return err == nil && transferred && t.isBackup(r.earlier, info.Size())
 }
 
-// noteBackup adds the local copy of a file that is not downloaded to b.
-func (t *volumeTransfer) noteBackup(b *backups, r *result) {
-	if looksTruncated(t.backupSize(r), r.Bytes) {
-		b.shrunk = append(b.shrunk, r)
-	} else {
-		b.outdated = append(b.outdated, r.name)
-	}
+// wasNamed reports whether an earlier fetch has downloaded the local copy of r by name.
+func (t *transfer) wasNamed(r *result, local string) bool {
+	return local != "" && !r.newlyNamed && t.ledger.get(t.to.absolute(local)).Source.Named
 }
 
-// noteLargeFiles reports the files that were omitted because of their size.
-func (t *volumeTransfer) noteLargeFiles() {
+// isPrecious reports whether an observed local file goes to the trash when r replaces it.
+func (t *transfer) isPrecious(r *result, local string) bool {
+	return t.fromVolume && (t.wasNamed(r, local) || t.input.Local[local].Backup)
+}
+
+// trashBackup moves a precious file to the trash if a step is about to replace it. The files of
+// checkpoints have already left; see install.
+func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
+	losesNothing := r.appended || step.Replaces == fetchplan.New || step.Replaces == fetchplan.Identical
+	if losesNothing || !t.isPrecious(r, step.To) || !t.to.exists(step.To) {
+		return nil
+	}
+	if err := t.moveToBin(&t.report.Trash, trashDir, step.To); err != nil {
+		return err
+	}
+	t.replaced = append(t.replaced, step.To)
+	return nil
+}
+
+// noteBackups reports the files that were replaced, and those that only a fetch by name downloads.
+func (t *volumeTransfer) noteBackups() {
 	slices.SortFunc(t.omitted, func(a, b *result) int { return strings.Compare(a.name, b.name) })
-	summary, kept := failure.FetchedVolume{Path: t.volume.Path}, backups{unverified: t.unverified}
+	slices.Sort(t.replaced)
+	summary := failure.FetchedVolume{Path: t.volume.Path, Replaced: t.replaced}
 	var remote []*result
 	for _, r := range t.omitted {
 		if r.Bytes > smallFile {
 			summary.Large++
 			summary.LargeBytes += r.Bytes
 		}
-		if r.earlier != "" {
+		// New weights in a named directory may be shards, which are useless alone.
+		joinsUnit := t.isHeld(r.name) && t.saved.units[t.holder(path.Dir(r.name))]
+		if r.earlier != "" || r.Bytes <= smallFile || joinsUnit {
 			summary.Outdated = append(summary.Outdated, r.name)
-			t.noteBackup(&kept, r)
 		} else if isNew := t.markMentioned(r); isNew || t.Limit == 0 {
 			remote = append(remote, r)
 		}
 	}
 	t.report.Volumes = []failure.FetchedVolume{summary}
-	t.report.volumeNotes = append(t.report.volumeNotes, t.backupNotes(kept)...)
+	t.report.volumeNotes = append(t.report.volumeNotes, t.backupNotes(summary.Outdated)...)
 	if len(remote) > 0 {
 		t.report.volumeNotes = append(t.report.volumeNotes, t.remoteNote(remote))
 	}
@@ -106,49 +108,56 @@ func (t *volumeTransfer) remoteNote(remote []*result) string {
 		what, newest.Host, andMore(t.report.shown(newest.name), len(remote)), t.id, t.pathWord(newest.name))
 }
 
-// backupNotes returns a line for each kind of difference.
-func (t *volumeTransfer) backupNotes(b backups) (lines []string) {
-	if n := len(b.shrunk); n > 0 {
-		r := b.shrunk[0]
-		line := fmt.Sprintf("kept your %s (%s), which differs from the volume's (%s): either yours is outdated, or that one is damaged",
-			t.report.shown(r.earlier), human.BytesText(t.backupSize(r)), human.BytesText(r.Bytes))
-		if n > 1 {
-			line += fmt.Sprintf(" (likewise %s)", textfmt.Count(n-1, "more file"))
+// backupNotes returns a line for each kind of change or difference.
+func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
+	some := func(names []string) string { return andMore(t.report.shown(names[0]), len(names)) }
+	if len(t.replaced) > 0 {
+		bin := t.report.relative(t.report.Trash)
+		if t.Repeats { // --watch prints each distinct line
+			bin = t.report.trashPath()
 		}
-		lines = append(lines, fmt.Sprintf("%s; downloading moves yours to the trash. "+textfmt.Step+"Download: rc fetch %s %s", line, t.id, t.pathWord(r.name)))
+		lines = append(lines, fmt.Sprintf("moved your previous %s to %s for seven days", some(t.replaced), files.Quoted(bin+"/")))
 	}
-	if n := len(b.outdated); n > 0 {
-		lines = append(lines, fmt.Sprintf("your copy of %s is outdated; rc replaces a large download only when you name it. "+textfmt.Step+"Download: rc fetch %s %s",
-			andMore(t.report.shown(b.outdated[0]), n), t.id, t.pathWord(b.outdated[0])))
+	if len(t.incompleteDirs) > 0 && len(t.volume.named) > 0 {
+		lines = append(lines, fmt.Sprintf("left the checkpoint in %s unchanged, because some of its files did not arrive or were being rewritten; fetch it again",
+			some(t.incompleteDirs)))
 	}
-	if n := len(b.unverified); n > 0 {
-		lines = append(lines, fmt.Sprintf("your copy of %s may be outdated, because you fetched it while a job could write to it. "+textfmt.Step+"Replace it if it differs: rc fetch %s %s",
-			andMore(t.report.shown(b.unverified[0]), n), t.id, t.pathWord(b.unverified[0])))
+	var replaceable, orphaned []string
+	for _, name := range outdated {
+		if t.isHeld(name) && t.hasNoSuccessor(path.Dir(name)) {
+			orphaned = append(orphaned, name)
+		} else {
+			replaceable = append(replaceable, name)
+		}
+	}
+	if len(replaceable) > 0 {
+		lines = append(lines, fmt.Sprintf("your copy of %s is outdated; rc changes a downloaded checkpoint only when you name it. "+textfmt.Step+"Download: %s",
+			some(replaceable), t.updateCommand(replaceable)))
+	}
+	if len(orphaned) > 0 {
+		lines = append(lines, fmt.Sprintf("did not download %s, because the weights that you downloaded there are no longer in the volume; move your checkpoint elsewhere, and fetch again",
+			some(orphaned)))
+	}
+	if len(t.unverified) > 0 {
+		lines = append(lines, fmt.Sprintf("your copy of %s may be outdated, because you fetched it while a job could write to it. "+textfmt.Step+"Replace it if it differs: %s",
+			some(t.unverified), t.updateCommand(t.unverified)))
 	}
 	return lines
 }
 
-// trashBackup moves a backup to the trash if a step is about to replace it with a file that looks
-// truncated. It does the same for any file fetched by name that is about to become empty.
-func (t *transfer) trashBackup(step fetchplan.Step, r *result) error {
-	local := t.input.Local[step.To]
-	isBackup := t.isBackup(step.To, local.Size)
-	wasNamed := t.fromVolume && local.Size > 0 && t.ledger.get(t.to.absolute(step.To)).Source.Named
-	if !isBackup && !wasNamed {
-		return nil
+// updateCommand returns the command that updates local files together with their checkpoints. If
+// there are many checkpoints, it covers the first few.
+func (t *volumeTransfer) updateCommand(names []string) string {
+	var words []string
+	for _, name := range names {
+		if len(words) >= maxNamed {
+			break
+		}
+		for _, argument := range t.namesToUpdate(name) {
+			if word := t.pathWord(argument); !slices.Contains(words, word) {
+				words = append(words, word)
+			}
+		}
 	}
-	staged, err := t.to.root.Lstat(r.at) // the file may have shrunk since it was listed
-	if err != nil {
-		return err
-	}
-	losesBackup := isBackup && looksTruncated(local.Size, staged.Size())
-	if !losesBackup && staged.Size() > 0 {
-		return nil
-	}
-	if err := t.moveToBin(&t.report.Trash, trashDir, step.To); err != nil {
-		return err
-	}
-	t.report.volumeNotes = append(t.report.volumeNotes, fmt.Sprintf("moved your %s to %s for seven days, because the volume's version is smaller",
-		t.report.shown(step.To), t.report.shown(t.report.Trash+"/"+step.To)))
-	return nil
+	return "rc fetch " + t.id + " " + strings.Join(words, " ")
 }

@@ -13,7 +13,7 @@ import (
 	"rcd/wire"
 )
 
-var checkpoint = strings.Repeat("w", 12<<20)
+var largeText = strings.Repeat("w", 12<<20)
 
 func (v *outputVolume) wantNote(r *Report, part string) {
 	v.t.Helper()
@@ -30,68 +30,46 @@ func (v *outputVolume) wantText(dir, name, want string) {
 }
 
 func TestOnlyANamedFetchReplacesABackup(t *testing.T) {
-	for name, damaged := range map[string]string{"empty": "", "half written": checkpoint[:11<<20]} {
+	for name, damaged := range map[string]string{"empty": "", "half written": largeText[:11<<20]} {
 		t.Run(name, func(t *testing.T) {
 			v := newOutputVolume(t)
-			v.set(checkpoint, "out/best.pt")
+			v.set(largeText, "out/best.pt")
 			v.fetch("out/best.pt")
 			v.set(damaged, "out/best.pt")
 			for range 2 {
 				r := v.fetch()
-				v.wantNote(r, "differs")
+				v.wantNote(r, "outdated")
 				if len(r.Written) > 0 || !slices.Equal(r.Volumes[0].Outdated, []string{"out/best.pt"}) {
 					t.Errorf("wrote %q and reported %+v, want only an outdated file", r.Written, r.Volumes)
 				}
 			}
-			v.wantText("out", "best.pt", checkpoint)
+			v.wantText("out", "best.pt", largeText)
 
 			r := v.fetch("out/best.pt")
 			v.wantText("out", "best.pt", damaged)
-			v.wantText(r.Trash, "out/best.pt", checkpoint)
+			v.wantText(r.Trash, "out/best.pt", largeText)
 			v.wantNote(r, trashDir)
 		})
 	}
 }
 
-func TestASmallCheckpointFetchedByNameIsABackup(t *testing.T) {
-	adapter := checkpoint[:2<<20]
-	for next, note := range map[string]string{"": "differs", "x" + adapter[1:]: "outdated"} {
-		v := newOutputVolume(t)
-		v.set(adapter, "out/named.pt", "out/automatic.pt")
-		v.fetch("out/named.pt")
-		v.fetch()
-		v.set(next, "out/named.pt", "out/automatic.pt")
-		v.wantNote(v.fetch(), note)
-		v.wantText("out", "named.pt", adapter)
-		v.wantText("out", "automatic.pt", next)
-	}
-}
-
-func TestATinyFileFetchedByNameGoesToTheTrashBeforeItIsEmptied(t *testing.T) {
-	v := newOutputVolume(t)
-	v.set("weights", "out/tiny.pt")
-	v.fetch("out/tiny.pt")
-	v.set("", "out/tiny.pt")
-	v.wantText(v.fetch().Trash, "out/tiny.pt", "weights")
-}
-
 func TestABackupFetchedThroughAnotherJobIsReportedUntilItIsCompared(t *testing.T) {
 	v := newOutputVolume(t)
 	v.job, v.running = &wire.Job{ID: "j-1"}, true
-	v.set(checkpoint, "out/map")
+	v.set(largeText, "out/map")
 	v.fetch("out/map")
 	v.job, v.running = &wire.Job{ID: "j-2", SubmittedAt: time.Unix(1, 0)}, false
-	v.texts["out/map"] = "x" + checkpoint[1:]
+	v.texts["out/map"] = "x" + largeText[1:]
 	v.wantNote(v.fetch(), "may be outdated")
 }
 
 func TestAnUploadedFileIsABackup(t *testing.T) {
 	v := newOutputVolume(t)
-	v.write("out/best.pt", checkpoint)
+	v.write("out/best.pt", largeText)
 	PrepareUpload(t.Context(), filepath.Join(v.dir, "out"), filecopy.VolumeTree{"best.pt": {}})()
 	v.set("", "out/best.pt")
-	v.wantNote(v.fetch(), "differs")
-	v.wantText("out", "best.pt", checkpoint)
+	v.wantNote(v.fetch(), "outdated")
+	v.wantText("out", "best.pt", largeText)
 }
 
 func TestABackupThatArrivesDuringAnAutomaticFetchStays(t *testing.T) {
@@ -99,33 +77,21 @@ func TestABackupThatArrivesDuringAnAutomaticFetchStays(t *testing.T) {
 	v.set("", "out/best.pt")
 	v.meanwhile = func() {
 		other := outputVolumeOf(v.project)
-		other.set(checkpoint, "out/best.pt")
+		other.set(largeText, "out/best.pt")
 		other.fetch("out/best.pt")
 	}
-	v.wantNote(v.fetch(), "kept your")
-	v.wantText("out", "best.pt", checkpoint)
-}
-
-func TestANewCheckpointReplacesABackupWithoutFillingTheTrash(t *testing.T) {
-	v := newOutputVolume(t)
-	v.write("out/best.pt", "own")
-	for _, text := range []string{checkpoint, checkpoint[100:]} {
-		v.set(text, "out/best.pt")
-		if r := v.fetch("out/best.pt"); r.Trash != "" {
-			t.Errorf("moved a file to %s", r.Trash)
-		}
-		v.wantText("out", "best.volume.pt", text)
-	}
+	v.wantNote(v.fetch(), "outdated")
+	v.wantText("out", "best.pt", largeText)
 }
 
 func TestABackupFromARunningJobIsReportedUntilItIsCompared(t *testing.T) {
 	v := newOutputVolume(t)
 	v.job, v.running = &wire.Job{ID: "j-1"}, true
-	v.set(checkpoint, "out/map")
+	v.set(largeText, "out/map")
 	v.fetch("out/map")
-	v.texts["out/map"], v.running = "x"+checkpoint[1:], false
+	v.texts["out/map"], v.running = "x"+largeText[1:], false
 	v.wantNote(v.fetch(), "may be outdated")
-	v.wantText("out", "map", checkpoint)
+	v.wantText("out", "map", largeText)
 	v.fetch("out/map")
 	v.wantText("out", "map", v.texts["out/map"])
 	if notes := v.fetch().Notes(); notes != nil {

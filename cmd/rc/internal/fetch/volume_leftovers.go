@@ -26,11 +26,11 @@ type leftovers struct {
 type leftoverSearch struct {
 	*volumeTransfer
 	leftovers
-	listed    map[string]fs.FileMode
-	spellings map[string][]string // the listed paths by fetchplan.Spelling; built on demand
-	local     *spellings          // set together with spellings
-	covered   map[string][]string // the hosts that have listed a path with its contents
-	above     map[string]bool     // the parents of those paths
+	modes     map[string]fs.FileMode // of the listed paths
+	spellings map[string][]string    // the listed paths by fetchplan.Spelling; built on demand
+	local     *spellings             // set together with spellings
+	covered   map[string][]string    // the hosts that have listed a path with its contents
+	above     map[string]bool        // the parents of those paths
 }
 
 // findLeftovers compares the local directory with a listing. It finds nothing if the listing is
@@ -39,15 +39,15 @@ func (t *volumeTransfer) findLeftovers(listed []files.File) leftovers {
 	if !t.complete {
 		return leftovers{}
 	}
-	s := &leftoverSearch{volumeTransfer: t, listed: map[string]fs.FileMode{}, covered: map[string][]string{}, above: map[string]bool{}}
+	s := &leftoverSearch{volumeTransfer: t, modes: map[string]fs.FileMode{}, covered: map[string][]string{}, above: map[string]bool{}}
 	for _, f := range listed {
-		s.listed[f.Path] = f.Mode
+		s.modes[f.Path] = f.Mode
 	}
 	for host, request := range t.volume.requests {
 		for _, part := range slices.Concat(request.Scanned, request.Named) {
 			name := path.Join(t.volume.Path, string(part))
 			// Asking for a file that has disappeared must not remove the last copy.
-			if _, exists := s.listed[name]; !exists && name != t.volume.Path && t.volume.named[name] != nil {
+			if _, exists := s.modes[name]; !exists && name != t.volume.Path && t.volume.named[name] != nil {
 				continue
 			}
 			s.covered[name] = append(s.covered[name], host)
@@ -75,7 +75,7 @@ func (s *leftoverSearch) walk(dir string) (hasLarge bool) {
 	if !isCovered && !s.above[dir] {
 		return false
 	}
-	isGone := isCovered && dir != s.volume.Path && !s.listed[dir].IsDir()
+	isGone := isCovered && dir != s.volume.Path && !s.modes[dir].IsDir()
 	entries, _ := os.ReadDir(s.to.absolute(dir)) // unreadable files stay
 	if isGone {                                  // removeDirectory takes care of these
 		entries = s.withoutMetadata(dir, entries)
@@ -129,7 +129,7 @@ func (s *leftoverSearch) visit(local string, e fs.DirEntry) {
 	}
 	if s.ledger.wasClearedAfter(s.volume.Dir, strings.TrimPrefix(l.Source, s.volume.Path+"/"), last.Source.Listed) {
 		if downloaded { // make that permanent, because the ledger's entries expire separately
-			last.Source = source{Named: last.Source.Named}
+			last.Source = last.Source.naming()
 			s.ledger.put(s.to.absolute(local), last)
 		}
 		return
@@ -141,14 +141,14 @@ func (s *leftoverSearch) visit(local string, e fs.DirEntry) {
 		s.gone = append(s.gone, local)
 	}
 	// The planner also rejects backups, but only after it has read them.
-	isBackup := isLarge(e) || (last.Source.Named && fetchplan.DatabaseOf(local) == "")
+	isBackup := isLarge(e) || s.isHeld(l.Source) || (last.Source.Named && fetchplan.DatabaseOf(local) == "")
 	if downloaded && !last.Original && !isBackup {
 		s.candidates = append(s.candidates, l)
 	}
 }
 
 func (s *leftoverSearch) hasFile(name string) bool {
-	mode, found := s.listed[name]
+	mode, found := s.modes[name]
 	return found && !mode.IsDir()
 }
 
@@ -156,7 +156,7 @@ func (s *leftoverSearch) hasFile(name string) bool {
 func (s *leftoverSearch) isOtherSpelling(local string) bool {
 	if s.spellings == nil {
 		s.spellings, s.local = map[string][]string{}, newSpellings(s.to)
-		for name, mode := range s.listed {
+		for name, mode := range s.modes {
 			if spelling := fetchplan.Spelling(name); !mode.IsDir() {
 				s.spellings[spelling] = append(s.spellings[spelling], name)
 			}

@@ -107,7 +107,7 @@ func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 			v.fetch()
 			v.fetch("out/run")
 		}},
-		"named, and updated since": {note: true, after: func(v *outputVolume) {
+		"named, and replaced since": {trashed: true, after: func(v *outputVolume) {
 			v.fetch(name)
 			v.set("2", name)
 			v.fetch()
@@ -120,10 +120,10 @@ func TestAFetchTrashesOnlyItsOwnCopiesFromTheSameVolume(t *testing.T) {
 		}},
 		"a followed log": {note: true, after: func(v *outputVolume) {
 			v.options.Repeats = true
-			v.set("1"+checkpoint, name)
+			v.set("1"+largeText, name)
 			v.fetch()
 		}},
-		"next to downloaded weights": {after: func(v *outputVolume) { v.write("out/run/model/weights", checkpoint) }, note: true},
+		"next to downloaded weights": {after: func(v *outputVolume) { v.write("out/run/model/weights", largeText) }, note: true},
 		"incomplete listing":         {after: func(v *outputVolume) { v.incomplete = true }},
 		"failed download": {after: func(v *outputVolume) {
 			v.set("1", "out/new")
@@ -230,7 +230,7 @@ func TestForcePutsAVolumesFilesInPlace(t *testing.T) {
 	for _, name := range []string{"edited", "mine", "dir", "file/x", "runs.db", "runs.db-wal", "unrelated", ".rcignore"} {
 		v.write("out/"+name, "own")
 	}
-	v.write("out/best.pt", checkpoint)
+	v.write("out/best.pt", largeText)
 	v.set("1", "out/mine", "out/dir/y", "out/file", "out/runs.db", "out/.rcignore", "out/best.pt")
 	v.fetch()
 	v.options = Options{Force: true}
@@ -242,7 +242,7 @@ func TestForcePutsAVolumesFilesInPlace(t *testing.T) {
 	}
 	r = v.fetch("out/best.pt")
 	v.wantText("out", "best.pt", "1")
-	v.wantText(r.DisplacedTo, "out/best.pt", checkpoint)
+	v.wantText(r.DisplacedTo, "out/best.pt", largeText)
 }
 
 func TestANewLargeFileIsMentionedOnce(t *testing.T) {
@@ -258,32 +258,32 @@ func TestANewLargeFileIsMentionedOnce(t *testing.T) {
 func TestWatchFollowsOnlyAFileThatGrows(t *testing.T) {
 	v := newOutputVolume(t)
 	v.job, v.running, v.options = &wire.Job{ID: "j-1"}, true, Options{Repeats: true}
-	v.set(checkpoint, "out/best.pt")
-	v.fetch("out/best.pt")
+	v.set(largeText, "out/a/best.pt")
+	v.fetch("out/a/best.pt")
 	v.set("w", "out/events", "out/huge")
 	v.set("x", "out/rewritten")
 	v.fetch()
 	opened, err := os.Stat(filepath.Join(v.dir, "out/events"))
 	must(t, err)
 	for i, want := range [][]string{{"out/events", "out/rewritten"}, {"out/events"}} {
-		v.set(checkpoint+strings.Repeat("+", i+1), "out/events", "out/rewritten", "out/best.pt", "out/huge")
+		v.set(largeText+strings.Repeat("+", i+1), "out/events", "out/rewritten", "out/a/best.pt", "out/huge")
 		huge := v.listed["out/huge"]
 		huge.Bytes += maxLogGrowth
 		v.listed["out/huge"] = huge
-		v.wantNote(v.fetch(), "out/best.pt and 2 more is outdated")
+		v.wantNote(v.fetch(), "out/a/best.pt and 2 more is outdated")
 		if !slices.Equal(v.downloaded, want) {
 			t.Errorf("round %d downloaded %q, want %q", i, v.downloaded, want)
 		}
 	}
 	v.running = false
-	v.wantNote(v.fetch(), "out/best.pt and 2 more is outdated")
+	v.wantNote(v.fetch(), "out/a/best.pt and 2 more is outdated")
 	if now, err := os.Stat(filepath.Join(v.dir, "out/events")); err != nil || !os.SameFile(opened, now) {
 		t.Errorf("the log was replaced (%v), so readers would miss its updates", err)
 	}
-	v.set("x"+checkpoint+"++", "out/events")
+	v.set("x"+largeText+"++", "out/events")
 	v.fetch()
-	v.wantText("out", "events", checkpoint+"++")
-	v.wantIn("out", "best.pt=wwwww events=wwwww huge=w rewritten=x")
+	v.wantText("out", "events", largeText+"++")
+	v.wantIn("out", "a/best.pt=wwwww events=wwwww huge=w rewritten=x")
 }
 
 func TestDeletingTheLocalDirectoryIsMentionedOnce(t *testing.T) {

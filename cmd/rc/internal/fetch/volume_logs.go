@@ -16,13 +16,16 @@ const maxLogGrowth = 100 << 20
 
 // mayBeGrowingLog reports whether to download a large file that the user has not named.
 func (t *volumeTransfer) mayBeGrowingLog(r *result) bool {
-	if !t.Repeats || r.earlier == "" || (r.Bytes <= smallFile && t.backupSize(r) == 0) {
+	if !t.Repeats || r.earlier == "" || (r.Bytes <= smallFile && !t.hasBackup(r)) {
 		return false
 	}
 	last := t.ledger.get(t.to.absolute(r.earlier))
 	info, err := t.to.root.Lstat(r.earlier)
 	if err != nil || last.Source.Dir != t.volume.Dir || last.Source.Rewritten {
 		return false
+	}
+	if t.isHeld(r.name) && (last.Source.Named || info.Size() <= smallFile) {
+		return false // only a file that is already being followed continues beside weights
 	}
 	if r.unverified != nil { // the last round compares the log
 		return last.Source.Appended

@@ -150,6 +150,7 @@ type volumeScope struct {
 	model.Volume
 	requests map[string]*files.VolumeRequest // by host
 	named    map[string][]string             // maps local paths to selection.named entries
+	roots    map[string]bool                 // the local paths of the directories that the ranks have mounted
 	moves    int                             // how often the volume has moved
 }
 
@@ -164,7 +165,7 @@ func firstOutputVolume(j *wire.Job) (model.Volume, bool) {
 
 // scopeOf returns the parts of a volume that the ranks have used, at the volume's current location.
 func (s selection) scopeOf(ctx context.Context, v model.Volume, ranks []wire.Job, locate stored.VolumeLocator) (volumeScope, error) {
-	scope := volumeScope{Volume: v, requests: map[string]*files.VolumeRequest{}, named: map[string][]string{}}
+	scope := volumeScope{Volume: v, requests: map[string]*files.VolumeRequest{}, named: map[string][]string{}, roots: map[string]bool{}}
 	scanned := files.Covers(s.scanned, v.Path)
 	if v.Mode != model.VolumeOutputs {
 		return scope, nil
@@ -183,6 +184,7 @@ func (s selection) scopeOf(ctx context.Context, v model.Volume, ranks []wire.Job
 			scope.requests[at.Host] = &files.VolumeRequest{Rank: rank, DeviceID: at.DeviceID}
 		}
 		request, top := scope.requests[at.Host], stored.InVolume(rank, v, v.Path)
+		scope.roots[path.Join(v.Path, top)] = true
 		if scanned {
 			request.Scanned = append(request.Scanned, []byte(top))
 		}
@@ -219,4 +221,43 @@ func (s volumeScope) namesFor(local string) (names []string) {
 		names = append(names, s.named[local]...)
 	}
 	return names
+}
+
+// parts returns the local paths of the files and directories to list.
+func (s volumeScope) parts() map[string]bool {
+	parts := map[string]bool{}
+	for _, request := range s.requests {
+		for _, part := range slices.Concat(request.Scanned, request.Named) {
+			parts[path.Join(s.Path, string(part))] = true
+		}
+	}
+	return parts
+}
+
+// requestsWith returns a copy of the requests in which each named file in dirs, which are local
+// paths, also requests its directory.
+func (s volumeScope) requestsWith(dirs map[string]bool) map[string]*files.VolumeRequest {
+	requests := map[string]*files.VolumeRequest{}
+	for host, request := range s.requests {
+		wider := *request
+		wider.Named = slices.Clone(request.Named)
+		for _, part := range request.Named {
+			if dir := path.Dir(string(part)); dirs[path.Join(s.Path, dir)] {
+				wider.Named = append(wider.Named, []byte(dir))
+			}
+		}
+		requests[host] = &wider
+	}
+	return requests
+}
+
+// unitOf returns the outermost named directory that contains a file, or "". The directory that a
+// job mounts does not count, because it contains all of the job's outputs.
+func (s volumeScope) unitOf(local string) (unit string) {
+	for dir := path.Dir(local); len(s.named) > 0 && dir != s.Path && dir != "." && !s.roots[dir]; dir = path.Dir(dir) {
+		if s.named[dir] != nil {
+			unit = dir
+		}
+	}
+	return unit
 }

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"path"
 	"strconv"
+	"strings"
 	"time"
 
+	"rcd/cmd/rc/internal/checkpoint"
 	"rcd/cmd/rc/internal/fetchplan"
 )
 
@@ -24,14 +26,27 @@ type source struct {
 	Name   string    `json:"name,omitempty"`
 	Listed time.Time `json:"listed,omitzero"` // when the download's listing began, on the local clock
 
-	// Named is set if the user has fetched this version or an earlier one by name.
+	// Named is set if the user has fetched this version, or its beginning, by name.
 	Named bool `json:"named,omitempty"`
+	// Part is set if the user last named the file through its directory or the weights beside it.
+	Part bool `json:"part,omitempty"`
+	// Depth locates the outermost directory through which the user has named the file: 1 is its
+	// parent. It is 0 if there is none; see volumeScope.unitOf.
+	Depth int `json:"depth,omitempty"`
+	// Live is set if the user has named this small file of a checkpoint alone, so that it follows
+	// the volume.
+	Live bool `json:"live,omitempty"`
 	// Reported is set once the user has been told that the volume no longer has the file.
 	Reported bool `json:"reported,omitempty"`
 	// Appended is set if the last update only appended data, and Rewritten if a later version has
 	// turned out not to begin with this one.
 	Appended  bool `json:"appended,omitempty"`
 	Rewritten bool `json:"rewritten,omitempty"`
+}
+
+// naming returns only the fields that describe how the user has named the file.
+func (s source) naming() source {
+	return source{Named: s.Named, Part: s.Part, Depth: s.Depth, Live: s.Live}
 }
 
 // newSource returns the source of a result that has just been written to r.at, or compared with it.
@@ -42,9 +57,34 @@ func (t *volumeTransfer) newSource(r *result) source {
 		s.Name = strconv.Quote(r.name)
 	}
 	replacesFile := !r.moved || t.input.Local[r.at].Kind != fetchplan.Absent
-	s.Named = t.isNamed(r.name) || (replacesFile && last.Source.Named)
+	if replacesFile {
+		s.Live = last.Source.Live
+		if t.isNamed(r.name) || r.appended || r.contents == last.Contents {
+			s.Named, s.Part, s.Depth = last.Source.Named, last.Source.Part, last.Source.Depth
+		}
+	}
+	s = t.withNaming(s, r)
 	if s.Appended = r.appended; r.contents == last.Contents {
 		s.Appended = last.Source.Appended
+	}
+	return s
+}
+
+// withNaming adds to s how this fetch names a result.
+func (t *volumeTransfer) withNaming(s source, r *result) source {
+	isWeights := checkpoint.IsWeights(r.name, r.Bytes)
+	s.Live = s.Live && !isWeights
+	if !t.isNamed(r.name) {
+		return s
+	}
+	dir := path.Dir(r.name)
+	s.Named, s.Part = true, t.volume.named[r.name] == nil
+	if unit := t.volume.unitOf(r.name); unit != "" {
+		s.Depth = max(s.Depth, strings.Count(r.name[len(unit):], "/"))
+	}
+	namesCheckpoint := isWeights || t.namedWeights[dir] || len(t.volume.namesFor(dir)) > 0
+	if !namesCheckpoint && (t.holder(dir) != "" || s.Depth > 0) {
+		s.Live = true
 	}
 	return s
 }
@@ -57,7 +97,8 @@ func (t *volumeTransfer) refreshSource(r *result, local string) {
 	}
 	last := t.ledger.get(t.to.absolute(local))
 	next := last
-	next.Source.Named = last.Source.Named || t.isNamed(r.name)
+	next.Source = t.withNaming(last.Source, r)
+	r.newlyNamed = next.Source.Named && !last.Source.Named
 	next.Source.Reported = false
 	if last.Source.Dir == t.volume.Dir && last.Source.Moves < t.volume.moves {
 		next.Source.Host, next.Source.Inode, next.Source.Moves = r.Host, t.inodes[r.Host], t.volume.moves

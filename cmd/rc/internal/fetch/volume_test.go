@@ -38,10 +38,12 @@ type outputVolume struct {
 	at         stored.VolumeLocation
 	inode      uint64
 	options    Options
-	incomplete bool  // part of the volume cannot be listed
-	failure    error // of the download
+	incomplete bool   // part of the volume cannot be listed
+	failure    error  // of the download
+	lost       string // if set, the only file that does not arrive
 
-	afterListing func() // may be nil
+	afterListing func()                // may be nil
+	prepare      func(*volumeTransfer) // may be nil
 }
 
 func newOutputVolume(t *testing.T) *outputVolume {
@@ -63,7 +65,8 @@ func outputVolumeOf(p *project) *outputVolume {
 // list returns what a host would list for a scope.
 func (v *outputVolume) list(scope volumeScope) []files.File {
 	var parts []string
-	for _, part := range slices.Concat(scope.requests[v.at.Host].Named, scope.requests[v.at.Host].Scanned) {
+	request := scope.requestsWith(scope.findNamedWeights(indexOf(slices.Collect(maps.Values(v.listed)))))[v.at.Host]
+	for _, part := range slices.Concat(request.Named, request.Scanned) {
 		parts = append(parts, path.Join("out", string(part)))
 	}
 	all := map[string]files.File{}
@@ -113,6 +116,9 @@ func (v *outputVolume) fetch(named ...string) *Report {
 	must(v.t, err)
 	t := f.newVolumeTransfer(v.t.Context(), root, scope, v.used)
 	t.inodes, t.complete = map[string]uint64{v.at.Host: v.inode}, !v.incomplete
+	if v.prepare != nil {
+		v.prepare(t)
+	}
 	listed := v.list(scope)
 	if v.afterListing != nil {
 		v.afterListing()
@@ -122,14 +128,15 @@ func (v *outputVolume) fetch(named ...string) *Report {
 		if v.meanwhile != nil {
 			v.meanwhile()
 		}
-		if t.failed = v.failure; t.failed != nil {
-			return
-		}
+		t.failed = v.failure
 		for _, r := range wanted {
+			if r.name == v.lost || (v.failure != nil && v.lost == "") {
+				continue
+			}
 			v.downloaded = append(v.downloaded, r.name)
 			staged := t.stage.of(r.JobID, r.Path)
 			v.write(staged, v.texts[r.Path])
-			must(v.t, root.Chtimes(staged, time.Time{}, r.Modified))
+			must(v.t, root.Chtimes(staged, time.Time{}, v.listed[r.Path].Modified))
 		}
 	}
 	if err := t.update(v.t.Context(), listed); !errors.Is(err, v.failure) {
@@ -174,7 +181,7 @@ func TestLargeFilesStayInAVolumeUnlessNamed(t *testing.T) {
 	if r := v.fetch(); r.Postponed != 1 {
 		t.Errorf("%d files were postponed after the results used up the limit, want 1", r.Postponed)
 	}
-	v.want("out/best.pt=large")
+	v.wantIn("out", "best.pt=large")
 }
 
 func TestAVolumeFollowsNoLocalLinkAndChangesNoRules(t *testing.T) {

@@ -63,7 +63,7 @@ func PrepareUpload(ctx context.Context, dir string, tree filecopy.VolumeTree) (c
 		l := newLedger()
 		for name, u := range uploads {
 			r := l.get(name)
-			r.Uploaded, r.Source = u, source{Named: r.Source.Named}
+			r.Uploaded, r.Source = u, r.Source.naming()
 			l.put(name, r)
 		}
 		l.save()

@@ -1,0 +1,321 @@
+package fetch
+
+import (
+	"cmp"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"rcd/cmd/rc/internal/checkpoint"
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/files"
+)
+
+// This file determines which files belong to a downloaded checkpoint. Such files are held: only a
+// fetch that names the checkpoint writes or deletes them. It changes nothing on disk.
+
+// listing is an index of a volume's listed files.
+type listing struct {
+	files   map[string]files.File
+	weights map[string][]files.File // by directory
+}
+
+func indexOf(listed []files.File) listing {
+	l := listing{files: map[string]files.File{}, weights: map[string][]files.File{}}
+	for _, f := range listed {
+		l.files[f.Path] = f
+		if dir := path.Dir(f.Path); !f.Mode.IsDir() && checkpoint.IsWeights(f.Path, f.Bytes) {
+			l.weights[dir] = append(l.weights[dir], f)
+		}
+	}
+	return l
+}
+
+// localCopy is a local file that rc has downloaded or uploaded, and that is not a report.
+type localCopy struct {
+	record
+	path string
+	name string // the file in the volume, which differs for a copy such as best.volume.pt
+	size int64
+}
+
+// unit returns the directory through which the user has named the file, or "".
+func (c localCopy) unit() string {
+	if c.Source.Depth == 0 {
+		return ""
+	}
+	dir := c.name
+	for range min(c.Source.Depth, strings.Count(c.name, "/")) {
+		dir = path.Dir(dir)
+	}
+	return dir
+}
+
+// downloads describes the local copies in the listed parts of a volume.
+type downloads struct {
+	weights  map[string][]localCopy // the downloaded weights, by directory
+	units    map[string]bool        // the named directories that contain downloaded weights
+	unlisted []localCopy            // the copies of files that the listing lacks
+}
+
+// findDownloads sets t.saved from the local directory and the ledger.
+func (t *volumeTransfer) findDownloads() {
+	t.saved = downloads{weights: map[string][]localCopy{}, units: map[string]bool{}}
+	parts, above := t.volume.parts(), map[string]bool{}
+	for part := range parts {
+		for dir := path.Dir(part); dir != "."; dir = path.Dir(dir) {
+			above[dir] = true
+		}
+	}
+	var walk func(dir string, covered bool)
+	walk = func(dir string, covered bool) {
+		entries, _ := os.ReadDir(t.to.absolute(dir)) // a fetch cannot replace unreadable files either
+		for _, e := range entries {
+			name := path.Join(dir, e.Name())
+			if !e.IsDir() {
+				t.addDownload(name, covered || parts[name] || t.namedWeights[dir])
+			} else if covered || parts[name] || above[name] {
+				walk(name, covered || parts[name])
+			}
+		}
+	}
+	walk(t.volume.Path, parts[t.volume.Path])
+}
+
+// addDownload adds a local file to t.saved if rc has transferred it. covered means that the listing
+// would include the file.
+func (t *volumeTransfer) addDownload(local string, covered bool) {
+	c := localCopy{record: t.ledger.get(t.to.absolute(local)), path: local, name: local}
+	if name, err := strconv.Unquote(c.Source.Name); err == nil {
+		c.name = name
+	}
+	if c.record == (record{}) || checkpoint.IsReport(c.name) {
+		return
+	}
+	info, err := os.Lstat(t.to.absolute(local))
+	if err != nil {
+		return
+	}
+	c.size = info.Size()
+	remote, listed := t.listed.files[c.name]
+	if covered && !listed {
+		t.saved.unlisted = append(t.saved.unlisted, c)
+	}
+	// Small weights usually follow the volume, but cannot once the volume's version is large.
+	staysBehind := checkpoint.HasModelExtension(c.name) && remote.Bytes > smallFile
+	if t.isBackup(local, c.size) || staysBehind {
+		dir := path.Dir(c.name)
+		t.saved.weights[dir] = append(t.saved.weights[dir], c)
+		if unit := c.unit(); unit != "" {
+			t.saved.units[unit] = true
+		}
+	}
+}
+
+// holder returns the directory of the downloaded checkpoint that contains dir, or "".
+func (t *volumeTransfer) holder(dir string) (found string) {
+	if len(t.saved.weights[dir]) > 0 {
+		found = dir
+	}
+	for ; len(t.saved.units) > 0 && dir != "."; dir = path.Dir(dir) {
+		isOtherCheckpoint := len(t.listed.weights[dir]) > 0 && len(t.saved.weights[dir]) == 0
+		if t.saved.units[dir] {
+			found = dir
+		} else if isOtherCheckpoint && found == "" {
+			return ""
+		}
+	}
+	return found
+}
+
+// isIndependent reports whether a file follows the volume even beside downloaded weights.
+func (t *volumeTransfer) isIndependent(name string) bool {
+	return checkpoint.IsReport(name) || t.ledger.get(t.to.absolute(name)).Source.Live
+}
+
+// isHeld reports whether a file's path belongs to a downloaded checkpoint.
+func (t *volumeTransfer) isHeld(name string) bool {
+	return t.holder(path.Dir(name)) != "" && !t.isIndependent(name)
+}
+
+// hasNoSuccessor reports whether a directory has downloaded weights, but none in the volume. A run
+// that has only written its configuration so far must not replace such a checkpoint.
+func (t *volumeTransfer) hasNoSuccessor(dir string) bool {
+	isListed := func(c localCopy) bool { return t.listed.files[c.name].Path != "" }
+	saved := t.saved.weights[dir]
+	return len(saved) > 0 && len(t.listed.weights[dir]) == 0 && !slices.ContainsFunc(saved, isListed)
+}
+
+// isRequested implements transfer.isNamed.
+func (t *volumeTransfer) isRequested(name string) bool {
+	if t.volume.named[name] != nil || t.neighbors[name] {
+		return true
+	}
+	if len(t.volume.namesFor(name)) == 0 {
+		return false
+	}
+	return !t.hasNoSuccessor(path.Dir(name)) || t.isIndependent(name)
+}
+
+// findNamedWeights returns the directories of the weights that the user has named by their own paths.
+func (s volumeScope) findNamedWeights(l listing) map[string]bool {
+	dirs := map[string]bool{}
+	for name := range s.named {
+		if f, found := l.files[name]; found && !f.Mode.IsDir() && checkpoint.IsWeights(name, f.Bytes) {
+			dirs[path.Dir(name)] = true
+		}
+	}
+	return dirs
+}
+
+// addNeighbors adds the rest of each checkpoint whose weights the user has named to t.neighbors. It
+// returns the listing without the other files that were listed only to find them.
+func (t *volumeTransfer) addNeighbors(listed []files.File) []files.File {
+	parts := t.volume.parts()
+	return slices.DeleteFunc(slices.Clone(listed), func(f files.File) bool {
+		if f.Mode.IsDir() {
+			return false
+		}
+		if t.namedWeights[path.Dir(f.Path)] && t.isNeighbor(f) {
+			t.neighbors[f.Path] = true
+			return false
+		}
+		for name := f.Path; name != "."; name = path.Dir(name) {
+			if parts[name] {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// isNeighbor reports whether a file is part of the same checkpoint as the named weights beside it.
+func (t *volumeTransfer) isNeighbor(f files.File) bool {
+	saved := t.saved.weights[path.Dir(f.Path)]
+	at := slices.IndexFunc(saved, func(c localCopy) bool { return c.name == f.Path })
+	switch {
+	case checkpoint.IsReport(f.Path):
+		return false
+	case at < 0:
+		return f.Bytes <= smallFile
+	case saved[at].unit() != "": // the shards of a named directory change together
+		return true
+	}
+	return saved[at].Source.Part && max(f.Bytes, saved[at].size) <= smallFile
+}
+
+// groupOf returns the directory whose checkpoint files a fetch replaces together with a file.
+func (t *volumeTransfer) groupOf(name string) string {
+	return cmp.Or(t.volume.unitOf(name), path.Dir(name))
+}
+
+// findCheckpoints returns the results that must be installed together, by groupOf.
+func (t *volumeTransfer) findCheckpoints() map[string][]*result {
+	groups, checkpoints := map[string][]*result{}, map[string]bool{}
+	for _, r := range t.results {
+		if r.Mode.IsDir() || r.follows || t.isIndependent(r.name) {
+			continue
+		}
+		group := t.groupOf(r.name)
+		groups[group] = append(groups[group], r)
+		// A small model with an unknown extension is recognizable only by having been named.
+		if checkpoint.IsWeights(r.name, r.Bytes) || t.isHeld(r.name) || t.wasNamed(r, r.earlier) {
+			checkpoints[group] = true
+		}
+	}
+	for group := range groups {
+		if !checkpoints[group] {
+			delete(groups, group)
+		}
+	}
+	return groups
+}
+
+// dropNewlyHeld discards the downloads that belong to a checkpoint that another fetch has installed
+// since they were selected.
+func (t *volumeTransfer) dropNewlyHeld() {
+	t.results = slices.DeleteFunc(t.results, func(r *result) bool {
+		if r.Mode.IsDir() || r.follows || r.state == fetchplan.Present || t.isNamed(r.name) || !t.isHeld(r.name) {
+			return false
+		}
+		t.omitted = append(t.omitted, r)
+		return true
+	})
+}
+
+// findRemains returns the unedited files of old checkpoints that their replacements lack, such as
+// additional shards. written contains the directories and groups that are about to change.
+func (t *volumeTransfer) findRemains(written map[string]bool) (remains []localCopy) {
+	leaving := map[string]bool{}
+	for _, c := range t.saved.unlisted {
+		dir := path.Dir(c.name)
+		isReplaced := written[dir] && c.Source.Part && len(t.volume.namesFor(dir)) > 0 && !t.hasNoSuccessor(dir)
+		if isReplaced && t.isBackup(c.path, c.size) && t.isRemovable(c) {
+			remains, leaving[c.path] = append(remains, c), true
+		}
+	}
+	stays := func(weights localCopy) bool {
+		_, listed := t.listed.files[weights.name]
+		isUpdated := listed && t.isNamed(weights.name)
+		return !isUpdated && !leaving[weights.path]
+	}
+	for _, c := range t.saved.unlisted {
+		dir := path.Dir(c.name)
+		isListed := dir == t.volume.Path || t.listed.files[dir].Mode.IsDir()
+		if !isListed || !written[t.groupOf(c.name)] || !t.isHeld(c.name) || t.isBackup(c.path, c.size) {
+			continue
+		}
+		// Old weights that stay may need the file.
+		if !slices.ContainsFunc(t.saved.weights[dir], stays) && t.isRemovable(c) {
+			remains = append(remains, c)
+		}
+	}
+	return remains
+}
+
+// isRemovable reports whether an unlisted file is an unedited download that the volume has lost.
+func (t *volumeTransfer) isRemovable(c localCopy) bool {
+	if c.Original || c.At.After(t.listedAt) || fetchplan.IsGitignore(c.path) || t.hasOtherSpelling(c.name) {
+		return false
+	}
+	return c.Contents != "" && t.observe(c.path).Contents == c.Contents
+}
+
+// hasOtherSpelling reports whether a file system could equate an unlisted name with a listed one.
+func (t *volumeTransfer) hasOtherSpelling(name string) bool {
+	spelling := fetchplan.Spelling(name)
+	for listed := range t.listed.files {
+		if strings.Count(listed, "/") == strings.Count(name, "/") && fetchplan.Spelling(listed) == spelling {
+			return true
+		}
+	}
+	return false
+}
+
+// namesToUpdate returns the paths to fetch in order to update a local file together with its
+// checkpoint. It returns nil if the volume has no replacement for that checkpoint's weights.
+func (t *volumeTransfer) namesToUpdate(name string) (names []string) {
+	dir := path.Dir(name)
+	switch holder := t.holder(dir); {
+	case !t.isHeld(name):
+		return []string{name}
+	case t.hasNoSuccessor(dir):
+		return nil
+	case t.saved.units[holder]:
+		return []string{holder}
+	}
+	// Naming the directory could download many other checkpoints, so prefer the weights.
+	for _, c := range t.saved.weights[dir] {
+		if _, listed := t.listed.files[c.name]; listed {
+			names = append(names, c.name)
+		} else if c.Source.Part {
+			return []string{dir}
+		}
+	}
+	if names == nil {
+		return []string{slices.MaxFunc(t.listed.weights[dir], func(a, b files.File) int { return a.Modified.Compare(b.Modified) }).Path}
+	}
+	return slices.Compact(names)
+}

@@ -1,0 +1,371 @@
+package fetch
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/filecopy"
+	"rcd/internal/textfmt"
+	"rcd/wire"
+)
+
+func TestWhatAFetchDoesWithAListedFile(t *testing.T) {
+	for _, c := range []struct {
+		state fileState
+		want  verdict
+	}{
+		{fileState{}, download},
+		{fileState{current: true, named: true}, skip},
+		{fileState{large: true}, omit},
+		{fileState{protected: true}, omit},
+		{fileState{named: true, large: true, protected: true, growingLog: true}, download},
+		{fileState{growingLog: true, large: true, unverified: true}, follow},
+		{fileState{unverified: true}, download},
+		{fileState{unverified: true, named: true, protected: true}, download},
+		{fileState{unverified: true, large: true}, trust},
+		{fileState{unverified: true, protected: true}, trust},
+		{fileState{changedLocally: true}, skip},
+		{fileState{changedLocally: true, mayDifferUnseen: true}, download},
+		{fileState{changedLocally: true, mayDifferUnseen: true, protected: true}, skip},
+	} {
+		if got := decide(c.state); got != c.want {
+			t.Errorf("%+v: got %s, want %s", c.state, got, c.want)
+		}
+	}
+}
+
+// train writes files below out/ for a run. Names that contain "big" are large.
+func (v *outputVolume) train(run string, names ...string) {
+	for _, name := range names {
+		text := run
+		if strings.Contains(name, "big") {
+			text = strings.Repeat(run, smallFile+1)
+		}
+		v.set(text, "out/"+name)
+	}
+}
+
+// paste runs the only command that a report suggests, which must have these paths.
+func (v *outputVolume) paste(r *Report, want string) *Report {
+	v.t.Helper()
+	_, command, _ := strings.Cut(textfmt.Line(strings.Join(r.Notes(), " ")), "rc fetch "+r.ID+" ")
+	if command != want {
+		v.t.Fatalf("got %q, want a command that names %s", r.Notes(), want)
+	}
+	return v.fetch(strings.Fields(command)...)
+}
+
+func TestALaterRunNeverChangesADownloadedCheckpoint(t *testing.T) {
+	for title, o := range map[string]Options{"automatic": {Limit: AutomaticLimit}, "force": {Force: true}, "watch": {Repeats: true}} {
+		t.Run(title, func(t *testing.T) {
+			v := newOutputVolume(t)
+			all := []string{"final/index.json", "final/loss.csv", "final/steps/config.json", "final/unet/model.pt", "other.txt"}
+			v.train("1", all...)
+			v.train("1", "final/extra.json")
+			v.fetch()
+			v.fetch("out/final")
+			v.options = o
+			v.train("11", "final/index.json", "final/steps/config.json", "final/new/vocab.txt") // before the weights
+			v.remove("out/final/extra.json")
+			v.fetch()
+			v.train("12", all...)
+			v.fetch()
+			v.wantIn("out", "final/extra.json=1 final/index.json=1 final/loss.csv=12 final/steps/config.json=1 final/unet/model.pt=1 other.txt=12")
+			v.options = Options{Limit: AutomaticLimit}
+			r := v.paste(v.fetch(), "out/final")
+			v.wantIn("out", "final/index.json=12 final/loss.csv=12 final/new/vocab.txt=11 final/steps/config.json=12 final/unet/model.pt=12 other.txt=12")
+			v.wantIn(r.Trash, "out/final/extra.json=1 out/final/index.json=1 out/final/steps/config.json=1 out/final/unet/model.pt=1")
+			v.wantNoNote(v.fetch())
+		})
+	}
+}
+
+func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
+	for title, run := range map[string]func(*outputVolume){
+		"the root protects only the directories with weights": func(v *outputVolume) {
+			all := []string{"config.json", "metrics.json", "model.pt", "notes/a.txt"}
+			v.train("1", all...)
+			v.fetch("out")
+			v.train("2", all...)
+			r := v.fetch()
+			v.wantIn("out", "config.json=1 metrics.json=2 model.pt=1 notes/a.txt=2")
+			v.wantIn(r.Trash, "out/metrics.json=1 out/notes/a.txt=1")
+			v.train("3", all...)
+			v.paste(v.fetch(), "out/model.pt")
+			v.wantIn("out", "config.json=3 metrics.json=3 model.pt=3 notes/a.txt=3")
+		},
+		"a small file that is named alone follows the volume": func(v *outputVolume) {
+			all := []string{"acc.txt", "config.json", "last.ckpt", "metrics.csv"}
+			v.train("1", all...)
+			v.fetch("out/config.json") // there is no checkpoint yet
+			v.fetch("out/last.ckpt", "out/config.json")
+			v.train("2", all...)
+			v.fetch()
+			v.wantIn("out", "acc.txt=1 config.json=1 last.ckpt=1 metrics.csv=2")
+			v.fetch("out/acc.txt")
+			v.fetch("out/last.ckpt")
+			v.train("3", all...)
+			v.fetch()
+			v.wantIn("out", "acc.txt=3 config.json=2 last.ckpt=2 metrics.csv=3")
+		},
+		"checkpoints rotate": func(v *outputVolume) {
+			v.train("1", "run/c-1/config.json", "run/c-1/model.pt")
+			v.fetch("out/run")
+			v.remove("out/run/c-1/config.json", "out/run/c-1/model.pt")
+			v.train("2", "run/c-2/config.json", "run/c-2/big.pt")
+			v.fetch()
+			v.wantIn("out/run", "c-1/config.json=1 c-1/model.pt=1 c-2/config.json=2")
+			v.fetch("out/run")
+			v.wantIn("out/run", "c-1/config.json=1 c-1/model.pt=1 c-2/big.pt=22222 c-2/config.json=2")
+		},
+		"a small model with an unknown extension is replaced as a whole": func(v *outputVolume) {
+			v.train("1", "m/config.json", "m/params")
+			v.fetch("out/m")
+			v.train("2", "m/config.json", "m/params")
+			v.lost = "out/m/params"
+			v.fetch()
+			v.wantIn("out/m", "config.json=1 params=1")
+			v.lost = ""
+			v.wantIn(v.fetch().Trash, "out/m/config.json=1 out/m/params=1")
+			v.wantIn("out/m", "config.json=2 params=2")
+		},
+		"naming large weights fetches the small files beside them": func(v *outputVolume) {
+			v.train("1", "m/big", "m/big.pt", "m/config.json", "m/rng.pth", "m/deeper/a")
+			v.fetch("out/m/big")
+			v.wantIn("out/m", "big=11111 config.json=1 rng.pth=1")
+		},
+		"other shards": func(v *outputVolume) {
+			v.train("1", "m/1-of-2.bin", "m/2-of-2.bin", "m/edited.bin", "m/alone.pt")
+			v.fetch("out/m")
+			v.fetch("out/m/alone.pt")
+			v.write("out/m/edited.bin", "own")
+			clear(v.listed)
+			v.train("2", "m/1-of-1.bin")
+			v.wantIn(v.fetch("out/m").Trash, "out/m/1-of-2.bin=1 out/m/2-of-2.bin=1")
+			v.wantIn("out/m", "1-of-1.bin=2 alone.pt=1 edited.bin=own")
+		},
+		"naming one shard replaces the others": func(v *outputVolume) {
+			v.train("1", "m/a.bin", "m/big.bin")
+			v.fetch("out/m")
+			v.train("2", "m/a.bin", "m/big.bin")
+			v.fetch("out/m/a.bin")
+			v.wantIn("out/m", "a.bin=2 big.bin=22222")
+		},
+		"naming weights keeps those that were named separately": func(v *outputVolume) {
+			v.train("1", "best.pt", "best.json")
+			v.fetch("out/best.pt")
+			v.remove("out/best.json")
+			v.train("2", "best.pt", "last.pt")
+			v.fetch("out/last.pt")
+			v.wantIn("out", "best.json=1 best.pt=1 last.pt=2")
+		},
+		"a configuration without weights replaces nothing": func(v *outputVolume) {
+			v.train("1", "m/config.json", "m/model.pt")
+			v.fetch("out/m")
+			v.remove("out/m/model.pt")
+			v.train("2", "m/config.json")
+			v.fetch("out/m")
+			v.wantIn("out/m", "config.json=1 model.pt=1")
+		},
+		"uploaded large weights count as downloaded": func(v *outputVolume) {
+			v.write("out/big", largeText)
+			v.write("out/config.json", "1")
+			PrepareUpload(v.t.Context(), filepath.Join(v.dir, "out"), filecopy.VolumeTree{"big": {}, "config.json": {}})()
+			v.train("2", "big", "config.json")
+			r := v.fetch()
+			v.wantIn("out", "big=wwwww config.json=1")
+			v.wantIn(v.paste(r, "out/big").Trash, "out/big=wwwww out/config.json=1")
+		},
+		"without its weights, a directory follows the volume": func(v *outputVolume) {
+			v.train("1", "m/config.json", "m/big.pt")
+			v.fetch("out/m")
+			must(v.t, os.Remove(filepath.Join(v.dir, "out/m/big.pt")))
+			v.train("2", "m/config.json", "m/big.pt")
+			v.fetch()
+			v.wantIn("out/m", "config.json=2")
+		},
+		"an edit is kept": func(v *outputVolume) {
+			v.train("1", "m/config.json", "m/model.pt")
+			v.fetch("out/m")
+			v.write("out/m/config.json", "own")
+			v.train("2", "m/config.json", "m/model.pt")
+			v.fetch("out/m")
+			v.wantIn("out/m", "config.json=own config.volume.json=2 model.pt=2")
+		},
+		"small weights that were never named follow the volume while they can": func(v *outputVolume) {
+			for _, run := range []string{"1", "2"} {
+				v.train(run, "config.json", "model.pt")
+				v.wantNoNote(v.fetch())
+			}
+			v.train("3", "config.json")
+			v.set("large", "out/model.pt")
+			v.fetch()
+			v.wantIn("out", "config.json=2 model.pt=2")
+		},
+		"an array member's directory is a root": func(v *outputVolume) {
+			v.job = &wire.Job{ID: "j-2", VolumeSubdir: "a-1/j-2"}
+			all := []string{"a-1/j-2/config.json", "a-1/j-2/model.pt", "a-1/j-2/notes/a"}
+			v.train("1", all...)
+			v.fetch("out")
+			v.train("2", all...)
+			v.fetch()
+			v.wantIn("out/a-1/j-2", "config.json=1 model.pt=1 notes/a=2")
+		},
+		"a file that has only grown does not go to the trash": func(v *outputVolume) {
+			for _, text := range []string{"1", "12"} {
+				v.set("w", "out/m/model.pt")
+				v.set(text, "out/m/train.log", "out/m/stdout")
+				v.wantNoNote(v.fetch("out/m"))
+			}
+			v.wantIn("out/m", "model.pt=w stdout=12 train.log=12")
+		},
+		"a checkpoint arrives during an automatic fetch": func(v *outputVolume) {
+			v.train("1", "config.json")
+			v.meanwhile = func() {
+				other := outputVolumeOf(v.project)
+				other.train("2", "config.json", "big.pt")
+				other.fetch("out/big.pt")
+			}
+			v.fetch()
+			v.wantIn("out", "big.pt=22222 config.json=2")
+		},
+	} {
+		t.Run(title, func(t *testing.T) { run(newOutputVolume(t)) })
+	}
+}
+
+// retrained returns a volume whose checkpoint out/m was downloaded from run 1, and rewritten by run 2.
+func retrained(t *testing.T) *outputVolume {
+	v := newOutputVolume(t)
+	all := []string{"m/config.json", "m/loss.csv", "m/model.pt", "m/vae/model.pt"}
+	v.train("1", all...)
+	v.fetch("out/m")
+	v.train("2", all...)
+	return v
+}
+
+func TestAnIncompleteDownloadLeavesACheckpointUnchanged(t *testing.T) {
+	for title, disturb := range map[string]func(*outputVolume){
+		"disconnected": func(v *outputVolume) { v.lost, v.failure = "out/m/vae/model.pt", errors.New("disconnected") },
+		"vanished":     func(v *outputVolume) { v.lost = "out/m/config.json" },
+		"unlisted":     func(v *outputVolume) { v.incomplete = true; v.remove("out/m/vae/model.pt") },
+		"rewritten":    func(v *outputVolume) { v.meanwhile = func() { v.train("3", "m/model.pt") } },
+	} {
+		t.Run(title, func(t *testing.T) {
+			v := retrained(t)
+			disturb(v)
+			if notes := v.fetch("out/m").Notes(); !strings.Contains(strings.Join(notes, " "), "out/m unchanged") {
+				t.Errorf("got %q, want a note about the checkpoint", notes)
+			}
+			v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")
+		})
+	}
+}
+
+// interruptAt makes the installation call stop just after it has put a file in place.
+func (v *outputVolume) interruptAt(name string, stop func(*volumeTransfer)) {
+	v.prepare = func(t *volumeTransfer) {
+		t.sourceOf = func(r *result) source {
+			if r.name == name {
+				v.prepare = nil
+				stop(t)
+			}
+			return t.newSource(r)
+		}
+	}
+}
+
+func TestAFailedRenameRestoresTheCheckpoint(t *testing.T) {
+	v := retrained(t)
+	v.interruptAt("out/m/model.pt", func(t *volumeTransfer) {
+		must(v.t, t.to.root.Remove(t.stage.of(volumeMark, "out/m/vae/model.pt")))
+		v.failure = os.ErrNotExist
+	})
+	if r := v.fetch("out/m"); !slices.Equal(r.Written, []string{"out/m/loss.csv"}) {
+		t.Errorf("%q are reported as written, want only the table", r.Written)
+	}
+	v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")
+	v.failure = nil
+	v.fetch("out/m")
+	v.wantIn("out/m", "config.json=2 loss.csv=2 model.pt=2 vae/model.pt=2")
+}
+
+func TestACrashBetweenRenamesNeverMixesRunsAndIsUndone(t *testing.T) {
+	for name, atCrash := range map[string]string{
+		"out/m/config.json":  "config.json=2 loss.csv=1 vae/",
+		"out/m/vae/model.pt": "config.json=2 loss.csv=2 model.pt=2 vae/model.pt=2",
+	} {
+		t.Run(path.Base(name), func(t *testing.T) {
+			v := retrained(t)
+			// Unlike a crash, a panic would run deferred calls. So save the state, and return to it.
+			snapshot, cache := t.TempDir(), os.Getenv("XDG_CACHE_HOME")
+			v.interruptAt(name, func(*volumeTransfer) {
+				must(t, os.CopyFS(filepath.Join(snapshot, "project"), os.DirFS(v.dir)))
+				must(t, os.CopyFS(filepath.Join(snapshot, "cache"), os.DirFS(cache)))
+			})
+			v.fetch("out/m")
+			for saved, dir := range map[string]string{"project": v.dir, "cache": cache} {
+				must(t, os.RemoveAll(dir))
+				must(t, os.CopyFS(dir, os.DirFS(filepath.Join(snapshot, saved))))
+			}
+			v.wantIn("out/m", atCrash)
+			if r := v.fetch(); len(r.Warnings) != 1 {
+				t.Errorf("got %q, want a warning about the interrupted fetch", r.Warnings)
+			}
+			v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")
+			v.fetch("out/m")
+			v.wantIn("out/m", "config.json=2 loss.csv=2 model.pt=2 vae/model.pt=2")
+		})
+	}
+}
+
+func TestAJournalFromARepositoryWritesNothing(t *testing.T) {
+	v := newOutputVolume(t)
+	v.write("out/script", "x")
+	root, err := os.OpenRoot(v.dir)
+	must(t, err)
+	defer func() { must(t, root.Close()) }()
+	contents, err := mirror.ContentsOf(root, "out/script", smallFile)
+	must(t, err)
+	var journal []rename
+	for _, from := range []string{"hooks/run", "." + volumeMark + partSuffix + "/../hooks/run"} {
+		journal = append(journal, rename{[]byte(from), []byte("out/script"), contents})
+	}
+	data, err := json.Marshal(journal)
+	must(t, err)
+	v.write(journalFile, string(data))
+	v.fetch()
+	v.wantIn("out", "script=x")
+}
+
+func TestTheTrashKeepsTwoVersionsOfAPath(t *testing.T) {
+	for watch, want := range map[bool][]string{false: {"c", "d"}, true: {"a", "d"}} {
+		v := newOutputVolume(t)
+		for i, run := range strings.Split("abcde", "") {
+			v.train(run, "model.pt")
+			v.job = &wire.Job{ID: fmt.Sprint("j-", 7+i), SubmittedAt: time.Unix(v.clock, 0)}
+			if watch && i > 0 {
+				v.job.ID, v.options = "j-8", Options{Repeats: true}
+			}
+			v.fetch("out/model.pt")
+		}
+		bins, err := os.ReadDir(filepath.Join(v.dir, trashDir))
+		must(t, err)
+		var got []string
+		for _, bin := range bins {
+			got = append(got, v.read(path.Join(trashDir, bin.Name()), "out/model.pt"))
+		}
+		if slices.Sort(got); !slices.Equal(got, want) {
+			t.Errorf("with watch=%v, the trash has the versions %q, want %q", watch, got, want)
+		}
+	}
+}

@@ -1,0 +1,282 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"rcd/cmd/rc/internal/checkpoint"
+	"rcd/cmd/rc/internal/fetchplan"
+)
+
+// This file replaces checkpoints completely or not at all. Every old file leaves before the first
+// new one arrives, so no moment shows a mixture. A journal lists the renames beforehand, so that
+// this fetch can undo them after an error, and the next one after a crash.
+
+const (
+	// installStage contains the journal. Its lock makes fetches take turns at changing local files.
+	installStage = "volume-install"
+	// journalFile is in a subdirectory, because stage.close ignores the files at the top.
+	journalFile = "." + installStage + partSuffix + "/journal/renames"
+	// discardDir receives the replaced files that do not go to the trash.
+	discardDir = "." + installStage + partSuffix + "/old"
+)
+
+// rename is an entry of the journal. The paths are bytes, because JSON strings must be UTF-8.
+type rename struct {
+	From     []byte `json:"from"`
+	To       []byte `json:"to"`
+	Contents string `json:"contents"`
+}
+
+// lockInstall waits until no other fetch is changing the local copy of a volume, and undoes a
+// replacement that a crash has interrupted.
+func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err error) {
+	lock, err := openStage(ctx, t.to.root, installStage, func() {})
+	if err != nil {
+		return nil, t.cannotWrite(t.to.root.Name(), err)
+	}
+	unlock = func() { lock.close(t.to.exists(journalFile)) }
+	clear(t.ledger.known)
+	if t.to.exists(journalFile) {
+		if err := t.undoRenames(); err != nil {
+			unlock()
+			return nil, err
+		}
+		t.warn("an earlier fetch was interrupted while it replaced a checkpoint, so rc restored the previous files")
+	}
+	return unlock, nil
+}
+
+// dropIncomplete leaves each checkpoint unchanged unless all of its listed files have arrived.
+func (t *volumeTransfer) dropIncomplete() {
+	partlyListed := map[string]bool{}
+	for _, c := range t.saved.unlisted {
+		partlyListed[t.groupOf(c.name)] = !t.complete
+	}
+	for group, members := range t.findCheckpoints() {
+		if !partlyListed[group] && !slices.ContainsFunc(members, t.isLacking) {
+			continue
+		}
+		t.incompleteDirs = append(t.incompleteDirs, group)
+		for _, r := range members {
+			if r.state == fetchplan.Staged {
+				r.state, r.at = fetchplan.Missing, ""
+			}
+		}
+	}
+	slices.Sort(t.incompleteDirs)
+}
+
+// isLacking reports whether the listed version of a file has not arrived. A later version does not
+// count, because it may not match the other files.
+func (t *volumeTransfer) isLacking(r *result) bool {
+	if r.state != fetchplan.Staged || r.Target != "" {
+		return r.state == fetchplan.Missing || r.state == fetchplan.Postponed
+	}
+	staged, err := t.to.root.Lstat(r.at)
+	if err != nil {
+		return true
+	}
+	isSettings := slices.Contains([]string{".json", ".yaml", ".yml"}, path.Ext(r.name))
+	if staged.Size() > r.Bytes && !isSettings && !checkpoint.IsWeights(r.name, staged.Size()) {
+		return false // probably a log, which would otherwise block every fetch from a running job
+	}
+	precision := time.Microsecond
+	if staged.ModTime().Nanosecond()%int(10*time.Millisecond) == 0 { // as on FAT and exFAT
+		precision = 2 * time.Second
+	}
+	return staged.ModTime().Sub(r.Modified).Abs() >= precision
+}
+
+// replacement is the part of a plan that changes checkpoints.
+type replacement struct {
+	steps   []fetchplan.Step // the writes
+	old     []rename         // the files that leave first
+	trashed []string         // the sources of those that go to the trash
+	remains []string         // the sources of those without a successor
+}
+
+// install applies a plan. It requires lockInstall.
+func (t *volumeTransfer) install(plan fetchplan.Plan) error {
+	change, err := t.planReplacement(plan)
+	if err != nil {
+		return err
+	}
+	if len(change.steps)+len(change.old) == 0 {
+		t.apply(plan)
+		return nil
+	}
+	journal, before := slices.Clone(change.old), map[string]record{}
+	for _, step := range change.steps {
+		r := t.results[step.Result]
+		journal = append(journal, rename{[]byte(r.at), []byte(step.To), r.contents})
+		before[step.To] = t.ledger.get(t.to.absolute(step.To))
+	}
+	if err := t.writeJournal(journal); err != nil {
+		return err
+	}
+	if err = t.moveAway(change.old); err == nil {
+		t.apply(plan)
+		if slices.ContainsFunc(change.steps, func(s fetchplan.Step) bool { return !t.results[s.Result].moved }) {
+			err = cmp.Or(t.failed, errors.New("a file of a checkpoint could not be put in place; fetch again"))
+		}
+	}
+	if err != nil {
+		t.retract(change.steps, before)
+		return errors.Join(err, t.undoRenames())
+	}
+	for _, name := range change.remains {
+		t.forget(name)
+	}
+	t.replaced = append(t.replaced, change.trashed...)
+	return t.to.root.Remove(journalFile)
+}
+
+// planReplacement finds the writes of a plan that belong to checkpoints, and the files that must
+// leave before them. It creates the bin if necessary.
+func (t *volumeTransfer) planReplacement(plan fetchplan.Plan) (change replacement, err error) {
+	writes := map[*result]fetchplan.Step{}
+	for _, step := range plan.Steps {
+		isWrite := step.Action == fetchplan.Write || step.Action == fetchplan.SaveAlongside
+		if isWrite && step.Replaces != fetchplan.Identical {
+			writes[t.results[step.Result]] = step
+		}
+	}
+	precious, written := map[string]bool{}, map[string]bool{} // precious has a key for each old file
+	for group, members := range t.findCheckpoints() {
+		members = slices.DeleteFunc(members, func(r *result) bool { return writes[r].To == "" })
+		// Logs can grow in place, and so can weights that change alone.
+		losesNothing := func(r *result) bool {
+			mayGrow := len(members) == 1 || !checkpoint.IsWeights(r.name, r.Bytes)
+			return writes[r].Replaces == fetchplan.New || (mayGrow && t.hasOnlyGrown(r, writes[r].To))
+		}
+		rewrites := slices.ContainsFunc(members, func(r *result) bool { return !losesNothing(r) })
+		for _, r := range members {
+			step := writes[r]
+			written[group], written[path.Dir(r.name)] = true, true
+			switch {
+			case step.Replaces == fetchplan.New:
+				change.steps = append(change.steps, step)
+			case rewrites:
+				change.steps = append(change.steps, step)
+				precious[step.To] = t.isHeld(r.name) || t.isPrecious(r, step.To)
+			}
+		}
+	}
+	for _, c := range t.findRemains(written) {
+		precious[c.path], change.remains = true, append(change.remains, c.path)
+	}
+	for _, name := range slices.Sorted(maps.Keys(precious)) {
+		dir := discardDir
+		if precious[name] {
+			if err := t.makeBin(&t.report.Trash, trashDir); err != nil {
+				return change, err
+			}
+			dir, change.trashed = t.report.Trash, append(change.trashed, name)
+		}
+		change.old = append(change.old, rename{[]byte(name), []byte(path.Join(dir, name)), t.input.Local[name].Contents})
+	}
+	return change, nil
+}
+
+func (t *volumeTransfer) writeJournal(journal []rename) error {
+	if err := t.to.root.MkdirAll(path.Dir(journalFile), 0o700); err != nil {
+		return err
+	}
+	f, err := t.to.root.OpenFile(journalFile, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(json.NewEncoder(f).Encode(journal), f.Sync(), f.Close()); err != nil {
+		_ = t.to.root.Remove(journalFile) // otherwise, the next fetch removes it
+	}
+	return err
+}
+
+// moveAway moves the old files of checkpoints, provided that they are still what the planner saw.
+func (t *volumeTransfer) moveAway(old []rename) error {
+	for _, m := range old {
+		from, to := string(m.From), string(m.To)
+		if err := t.verify(from, true); err != nil {
+			return fmt.Errorf("%w; fetch again", err)
+		}
+		if t.to.exists(to) {
+			return fmt.Errorf("%q already exists; fetch again", to)
+		}
+		if err := t.to.root.MkdirAll(path.Dir(to), 0o777); err != nil {
+			return err
+		}
+		if err := t.to.move(from, to); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retract removes writes that are about to be undone from the ledger and the report.
+func (t *volumeTransfer) retract(steps []fetchplan.Step, before map[string]record) {
+	undone := map[string]bool{}
+	for _, step := range steps {
+		r := t.results[step.Result]
+		if r.moved && r.at == step.To {
+			t.ledger.put(t.to.absolute(r.at), before[r.at])
+			t.report.Bytes -= r.Bytes
+			undone[r.at] = true
+			r.state, r.moved = fetchplan.Missing, false
+		}
+	}
+	t.report.Written = slices.DeleteFunc(t.report.Written, func(name string) bool { return undone[name] })
+}
+
+// undoRenames reverses the renames of the journal that have happened, and then deletes it. It skips
+// files that have changed since.
+func (t *volumeTransfer) undoRenames() error {
+	data, err := t.to.root.ReadFile(journalFile)
+	if err != nil {
+		return err
+	}
+	var journal []rename
+	if json.Unmarshal(data, &journal) != nil {
+		journal = nil // it was never completed, so nothing has moved
+	}
+	clear(t.to.dirs)
+	for _, m := range slices.Backward(journal) {
+		from, to := string(m.From), string(m.To)
+		if !t.mayRestore(from) || t.to.exists(from) {
+			continue
+		}
+		if contents, err := t.to.contentsOf(to); err != nil || contents != m.Contents {
+			continue
+		}
+		err := t.to.makeDirectories(path.Dir(from))
+		if err == nil {
+			err = t.to.move(to, from)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot restore a checkpoint after an unfinished fetch: %w; correct that, and fetch again", err)
+		}
+	}
+	return t.to.root.Remove(journalFile)
+}
+
+// mayRestore reports whether a path in the journal is in a stage, or is a file that rc has
+// transferred. A cloned repository can contain a journal, which must not be able to write elsewhere.
+func (t *volumeTransfer) mayRestore(name string) bool {
+	top, _, _ := strings.Cut(name, "/")
+	isStaged := top == "."+volumeMark+partSuffix || top == "."+largeStage+partSuffix
+	isClean := fs.ValidPath(strings.ToValidUTF8(name, "?")) && !strings.Contains(name, `..\`)
+	if !isClean || isStaged {
+		return isClean
+	}
+	return refusal(name) == "" && t.ledger.get(t.to.absolute(name)) != record{}
+}

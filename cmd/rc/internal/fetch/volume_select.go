@@ -1,0 +1,149 @@
+package fetch
+
+import (
+	"cmp"
+	"path"
+	"slices"
+
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/files"
+)
+
+// This file decides which of a volume's listed files to download.
+
+// fileState is what a fetch knows about a listed file before the download.
+type fileState struct {
+	current    bool // the local copy is known to match
+	unverified bool // the local copy has the same size and time, which may not prove a match
+	named      bool // the user requested the file, its directory, or the weights beside it
+	large      bool // the volume's version is not a small file
+	protected  bool // the local copy is a backup, or the path belongs to a downloaded checkpoint
+	growingLog bool // see mayBeGrowingLog
+	// changedLocally is set if only the user has changed the file since the last transfer, judging
+	// by size and time. mayDifferUnseen is set if that is not enough to judge by.
+	changedLocally, mayDifferUnseen bool
+}
+
+// verdict is what a fetch does with a listed file.
+type verdict string
+
+const (
+	skip     verdict = "skip"     // it counts as unchanged
+	trust    verdict = "trust"    // the same, although only a download could confirm that
+	omit     verdict = "omit"     // it stays on the host, and the user is told
+	follow   verdict = "follow"   // download it, but use it only if it extends the local copy
+	download verdict = "download" // the planner then protects local edits
+)
+
+func decide(f fileState) verdict {
+	needsName := f.large || f.protected
+	switch {
+	case f.current:
+		return skip
+	case f.named:
+		return download
+	case f.growingLog:
+		return follow
+	case f.unverified && needsName:
+		return trust
+	case f.changedLocally && (needsName || !f.mayDifferUnseen):
+		return skip
+	case needsName:
+		return omit
+	}
+	return download
+}
+
+// stateOf describes a result that has been located.
+func (t *volumeTransfer) stateOf(r *result, state fetchplan.State) fileState {
+	changedLocally := t.changedOnlyLocally(r)
+	return fileState{
+		current:         state == fetchplan.Present,
+		unverified:      r.unverified != nil,
+		named:           t.isNamed(r.name),
+		large:           r.Bytes > smallFile,
+		protected:       t.isHeld(r.name) || t.hasBackup(r),
+		growingLog:      t.mayBeGrowingLog(r),
+		changedLocally:  changedLocally,
+		mayDifferUnseen: changedLocally && r.earlier != "" && !t.trusts(r, r.name),
+	}
+}
+
+// selectChanged sets the results to the files that need a download, and their directories.
+func (t *volumeTransfer) selectChanged(listed []files.File) {
+	needed, databases := map[string]bool{}, map[string]bool{}
+	for _, f := range listed {
+		databases[fetchplan.DatabaseOf(f.Path)] = true
+	}
+	for _, f := range slices.Backward(listed) { // contents before their directory
+		f.JobID = volumeMark
+		r := &result{File: f, name: f.Path}
+		if why := refusal(f.Path); why != "" {
+			t.report.refuse(f, why)
+			continue
+		}
+		if f.Mode.IsDir() {
+			if needed[r.name] {
+				needed[path.Dir(r.name)] = true
+				t.results = append(t.results, r)
+			}
+			continue
+		}
+		state, at := t.locate(r)
+		t.refreshSource(r, cmp.Or(at, r.earlier))
+		if state == fetchplan.Present && t.isPartOfDatabase(r, at, databases) {
+			t.results = append(t.results, r) // the planner must know that it is current
+			continue
+		}
+		switch verdict := decide(t.stateOf(r, state)); verdict {
+		case skip:
+			t.report.Unchanged++
+		case trust:
+			t.report.Unchanged++
+			last := t.ledger.get(t.to.absolute(r.earlier))
+			if t.isFinal(r) && last.Contents != "" && !last.Final && t.hasBackup(r) {
+				t.unverified = append(t.unverified, r.name)
+			}
+		case omit:
+			t.omitted = append(t.omitted, r)
+		case follow, download:
+			r.follows = verdict == follow
+			needed[path.Dir(r.name)] = true
+			t.results = append(t.results, r)
+		}
+	}
+	slices.Reverse(t.results)
+	slices.Reverse(t.unverified)
+}
+
+// isPartOfDatabase reports whether a result, whose local copy is at, is a journal or has one on
+// either side. databases contains the names for which the volume has a journal.
+func (t *volumeTransfer) isPartOfDatabase(r *result, at string, databases map[string]bool) bool {
+	wasFetched := func(journal string) bool { return t.ledger.get(t.to.absolute(journal)).Contents != "" }
+	return databases[r.name] || fetchplan.DatabaseOf(r.name) != "" || slices.ContainsFunc(fetchplan.Journals(at), wasFetched)
+}
+
+// changedOnlyLocally reports whether to skip a file that the user has edited or deleted, because
+// the volume still contains the version that rc last transferred. Only an explicit rc fetch
+// restores a deleted file.
+func (t *volumeTransfer) changedOnlyLocally(r *result) bool {
+	if t.isNamed(r.name) || r.unverified != nil || t.Force {
+		return false
+	}
+	edited, automatic := r.earlier != "", t.Limit > 0
+	return (edited || automatic) && t.ledger.get(t.to.absolute(r.name)).isOfVersion(r.Bytes, r.Modified)
+}
+
+// dropKnownVersions discards the downloads that have confirmed changedOnlyLocally.
+func (t *volumeTransfer) dropKnownVersions() {
+	t.results = slices.DeleteFunc(t.results, func(r *result) bool {
+		last := t.ledger.get(t.to.absolute(r.name))
+		if r.state != fetchplan.Staged || r.contents != last.Contents || !t.changedOnlyLocally(r) {
+			return false
+		}
+		last.Submit, last.Final = t.to.submit, t.isFinal(r)
+		t.ledger.put(t.to.absolute(r.name), last)
+		t.report.Unchanged++
+		return true
+	})
+}
