@@ -6,11 +6,15 @@ import (
 	"strings"
 
 	"rcd/fsm/command"
+	"rcd/internal/textfmt"
 	"rcd/model"
 )
 
 // The state machine keeps no registry of volumes. model.JobSpec.SelectHosts restricts a selector
 // to the hosts of a job's volumes, and this file covers the jobs that bypass selectors.
+
+// levelMultiNodeAdvice changes the text of a rejection, which older logs must reproduce exactly.
+const levelMultiNodeAdvice = 10
 
 // checkVolumeHost rejects a job that is tied to a host without one of its volumes.
 func checkVolumeHost(host string, s *model.JobSpec) outcome {
@@ -40,10 +44,32 @@ func (t *txn) blameVolumes(s *model.JobSpec, rejection outcome) outcome {
 	case !restricted:
 	case !slices.ContainsFunc(hosts, isRegistered):
 		rejection.Message = fmt.Sprintf("the job's volumes are on %s, but the cluster has no such host; correct the volumes in .rc.yaml or --volume; see: rc devices", hostList(hosts))
+	case s.Hosts > 1 && t.meta.Feature >= levelMultiNodeAdvice:
+		rejection.Message = multiNodeAdvice(s, hosts)
 	default:
 		rejection.Message = fmt.Sprintf("the job's volumes restrict it to %s, but its requirements need other hosts; request less, or move the volumes with rc volume move", hostList(hosts))
 	}
 	return rejection
+}
+
+// multiNodeAdvice explains the rejection of a multi-node job whose volumes restrict it to hosts. A
+// move cannot help, because it leaves the volumes on one host.
+func multiNodeAdvice(s *model.JobSpec, hosts []string) string {
+	var omit, share []string
+	for _, v := range s.Volumes {
+		if len(v.Hosts) == 0 {
+			continue
+		}
+		name := short(v.Path)
+		omit = append(omit, "--volume "+textfmt.ShellWord(name+"="))
+		add := "rc volume add " + textfmt.ShellWord(name) + " --on HOST,HOST"
+		if v.Mode != model.VolumeReadOnly || strings.HasPrefix(v.Dir, "/") { // rc copies its own read-only volumes
+			add += " --dir DIR"
+		}
+		share = append(share, add)
+	}
+	return fmt.Sprintf("the job needs %d hosts, but its volumes restrict it to %s; omit them with %s, or put them on more hosts, where DIR is on a shared file system: %s",
+		s.Hosts, hostList(hosts), strings.Join(omit, " "), strings.Join(share, " && "))
 }
 
 // withoutVolumes returns a job as it would be if it had been submitted without volumes.

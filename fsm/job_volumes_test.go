@@ -16,8 +16,9 @@ func withVolume(s model.JobSpec, path string, hosts ...string) model.JobSpec {
 }
 
 // volumeLog returns a log with the hosts a, b and c, which have one GPU each.
-func volumeLog(t *testing.T) *log {
-	l := latest(began(t))
+func volumeLog(t *testing.T) *log { return withVolumeHosts(latest(began(t))) }
+
+func withVolumeHosts(l *log) *log {
 	for _, host := range []string{"a", "b", "c"} {
 		r := register(host, "i1", spec("gpu0", 0, "vram", "80G", model.HostLabel, host))
 		r.Protocol = model.ProtocolVolumes
@@ -73,6 +74,21 @@ func TestAJobThatCannotReachItsVolumeIsRejected(t *testing.T) {
 			t.Errorf("%q does not mention the volume", r.Message)
 		}
 		l.ok(submit(withVolume(s, "out", "a", "b")))
+	}
+}
+
+func TestAMultiNodeJobIsToldToShareOrOmitItsVolumes(t *testing.T) {
+	s := withVolume(withVolume(selecting("vram"), "out", "b"), "everywhere")
+	s.Hosts = 2
+	message := volumeLog(t).refused(command.NoMatchingDevice, submit(s)).Message
+	wantWords(t, message, "with --volume out=,", "rc volume add out --on HOST,HOST --dir DIR")
+
+	old := began(t)
+	old.ok(member("c1", featureLevel))
+	old.ok(raise(levelMultiNodeAdvice-1, "c1"))
+	message = withVolumeHosts(old).refused(command.NoMatchingDevice, submit(s)).Message
+	if want := "the job's volumes restrict it to b, but its requirements need other hosts; request less, or move the volumes with rc volume move"; message != want {
+		t.Errorf("an older log replays as %q, want %q", message, want)
 	}
 }
 

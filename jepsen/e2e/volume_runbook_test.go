@@ -16,13 +16,23 @@ const asRootOnHost = `sudo() { account=$2; shift 2; runuser -u "$account" -- "$@
 // volumeStep returns the first code block of a section of the operator's volume guide.
 func volumeStep(t *testing.T, title string) string {
 	t.Helper()
-	for _, section := range docs.Sections(page(t, "docs/operate/volumes.md")) {
-		if section.Title == title {
-			return strings.TrimSpace(section.Steps[0].Text)
+	return codeBlocks(t, "docs/operate/volumes.md", title)[0]
+}
+
+// codeBlocks returns the code blocks of a section of a page. There is at least one.
+func codeBlocks(t *testing.T, name, title string) (blocks []string) {
+	t.Helper()
+	for _, section := range docs.Sections(page(t, name)) {
+		for _, step := range section.Steps {
+			if section.Title == title && !step.Sentence {
+				blocks = append(blocks, strings.TrimSpace(step.Text))
+			}
 		}
 	}
-	t.Fatalf("the guide has no section %q", title)
-	return ""
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no code block in a section %q", name, title)
+	}
+	return blocks
 }
 
 func TestVolumesAreNamedAndSavedBeforeAHostOrUserLeaves(t *testing.T) {

@@ -151,7 +151,8 @@ func moveStep(hosts ...wire.HostVolumes) string {
 
 // saveStep returns, as an example, the command that copies one user's volumes on the first host
 // that has any. It reads as the volumes' account, because root may lack access to an NFS home and
-// must not follow a user's symlinks. It overwrites nothing.
+// must not follow a user's symlinks. It overwrites nothing. tar's default format drops fractions of
+// seconds, so every restored file would count as changed.
 func saveStep(hosts ...wire.HostVolumes) string {
 	for i, h := range hosts {
 		if len(h.Volumes) == 0 {
@@ -168,7 +169,7 @@ func saveStep(hosts ...wire.HostVolumes) string {
 		if slices.ContainsFunc(h.Volumes, isOther) || hasVolumes(hosts[i+1:]) {
 			where += "; repeat for each owner and host"
 		}
-		return fmt.Sprintf("Save %s's (%s): sudo -u %s tar -C ~%[3]s -cf - %s | tar -xkf -", v.Owner, where, account, dir)
+		return fmt.Sprintf("Save %s's (%s): sudo -u %s tar -C ~%[3]s --format=pax -cf - %s | tar -xkf -", v.Owner, where, account, dir)
 	}
 	return ""
 }

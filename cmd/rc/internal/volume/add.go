@@ -74,7 +74,7 @@ func (s *Session) Add(ctx context.Context, o AddOptions) (string, error) {
 			return "", err
 		}
 	}
-	if err := a.checkEntry(); err != nil {
+	if err := a.checkEntry(ctx); err != nil {
 		return "", err
 	}
 	if err := a.checkLeaving(ctx); err != nil {
@@ -91,7 +91,7 @@ func (s *Session) Add(ctx context.Context, o AddOptions) (string, error) {
 	}
 	for _, host := range hosts {
 		if err := a.addOn(ctx, host); err != nil {
-			return "", err
+			return "", a.explainLostHost(ctx, err)
 		}
 	}
 	changed, err := a.record(ctx)
@@ -264,6 +264,9 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	}
 	if hasSource := seed.local.dir != "" || len(seed.tree) > 0; !hasSource && a.entry.Mode == model.VolumeReadOnly {
 		text := fmt.Sprintf("%q does not exist, so the read-only volume would be empty; check the path, put the data there, or name a directory on the host with --dir", a.shown(a.entry.Path))
+		if !a.declared && a.listed != nil {
+			text = fmt.Sprintf("each user has their own copy of volume %q; %s has none, and this checkout lacks the files; run this command as %[2]s in a checkout that has them", a.shown(a.entry.Path), a.store.User())
+		}
 		return refuse("%s", job.WithAdvice(text, textfmt.Steps(a.attachAdvice(ctx, host)...)))
 	}
 	for _, step := range a.attachAdvice(ctx, host) {
@@ -415,6 +418,7 @@ func (a *adder) explainEntry(ctx context.Context, changed bool) {
 	}
 	a.explainLocation(ctx)
 	a.explainOmittedHosts()
+	a.suggestSharingMove(ctx, a.dir)
 	if !changed {
 		return
 	}

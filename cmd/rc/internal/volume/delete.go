@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,7 +97,8 @@ func (s *Session) deletableHosts(ctx context.Context, d deletion, dir string) (h
 		case !status.Exists && !status.Incomplete && !status.Denied:
 			continue
 		case !status.Created && !status.Incomplete:
-			return nil, refuse("rc volume add did not create %q on %s for you, so rc does not delete files in it; %s", status.Path, host, useRm)
+			return nil, cmp.Or(s.checkRegistered(d.entry, host, status),
+				refuse("rc volume add did not create %q on %s for you, so rc does not delete files in it; %s", status.Path, host, useRm))
 		case status.Sync == filecopy.SyncRunning:
 			return nil, refuse("a sync of %q is running on %s; wait for it or stop it, and try again", s.shown(d.entry.Path), host)
 		case !s.owns(ctx, d.entry, host):

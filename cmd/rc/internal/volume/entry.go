@@ -40,6 +40,9 @@ func (a *adder) chooseEntry(ctx context.Context) error {
 		return err
 	}
 	if a.all && a.listed != nil && a.isComplete() {
+		if err := a.checkOnApplies(ctx); err != nil {
+			return err
+		}
 		a.On = nil
 	}
 	if len(a.On) > 0 && !a.namesSomeListedHosts() {
@@ -276,7 +279,7 @@ func (a *adder) chooseHosts(ctx context.Context) error {
 }
 
 // checkEntry rejects an entry that no job could use, before anything is copied.
-func (a *adder) checkEntry() error {
+func (a *adder) checkEntry(ctx context.Context) error {
 	if err := a.checkNotLeft(); err != nil {
 		return err
 	}
@@ -287,10 +290,14 @@ func (a *adder) checkEntry() error {
 		return refuse("writable copies on several hosts would diverge; choose one host with --on, add --ro, or use shared storage with --dir")
 	}
 	if err := volumeentry.Validate(slices.Concat(a.others, model.Volumes{a.entry.Volume})); err != nil {
-		if a.listed == nil {
+		switch {
+		case a.listed == nil && len(a.On) > 0:
+			return a.lostHostError(ctx, refuse("%v", err), a.On[0], a.commandWith(func(*AddOptions) {}))
+		case a.listed == nil:
 			return refuse("%v", err)
+		case !a.isStranded(*a.listed): // otherwise, the error's advice to move volumes cannot work
+			a.Warn("jobs cannot start yet: " + err.Error()) // a project moves one volume at a time
 		}
-		a.Warn("jobs cannot start yet: " + err.Error()) // a project moves one volume at a time
 	}
 	written := a.entry
 	if a.declared {

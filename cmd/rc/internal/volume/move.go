@@ -10,6 +10,7 @@ import (
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/fetch"
+	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -47,10 +48,24 @@ func (s *Session) Move(ctx context.Context, to string, typed []string) ([]failur
 		return nil, failure.NotFound(fmt.Sprintf("host %q %v", to, errUnknownHost))
 	}
 	summary, err := s.mover().move(ctx, volumes, to)
-	if err == nil && len(typed) > 0 {
+	if errors.Is(err, errUnreachable) {
+		return nil, s.lostHostError(ctx, err, to)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var dirs []string
+	for _, v := range volumes {
+		dirs = append(dirs, v.Dir)
+	}
+	s.suggestSharingMove(ctx, dirs...)
+	if len(typed) > 0 {
 		s.warnOfVolumesLeftBehind(ctx, to)
 	}
-	return summary, err
+	if s.isHostDrained(to) {
+		s.Warn(fmt.Sprintf("%s is drained, so jobs with these volumes wait until an operator undrains it. "+textfmt.Step+"See: rc hosts", to))
+	}
+	return summary, nil
 }
 
 func (m *mover) move(ctx context.Context, volumes []located, to string) (summary []failure.Moved, _ error) {
@@ -301,5 +316,20 @@ func (s *Session) warnOfVolumesLeftBehind(ctx context.Context, to string) {
 		if applies := v.entry.Profile == "" || v.entry.Profile == s.Profile; applies && !v.IsOn(to) {
 			s.Warn(fmt.Sprintf("jobs cannot start until volume %q is on %s too. "+textfmt.Step+"Move it: %s", s.shown(v.Path), to, s.moveCommand(to, v.Path)))
 		}
+	}
+}
+
+// suggestSharingMove warns of each shared entry for one of the expanded directories that names a host
+// which the volume has left. Only this machine has recorded the move.
+func (s *Session) suggestSharingMove(ctx context.Context, dirs ...string) {
+	for _, entry := range s.File.Entries {
+		v, err := s.locateEntry(ctx, entry)
+		if err != nil || v.declared || !slices.Contains(dirs, v.Dir) || slices.Equal(v.Hosts, entry.Hosts) {
+			continue
+		}
+		line := v.current()
+		line.Path = volumeentry.PortablePath(line.Path)
+		s.Warn(fmt.Sprintf("%s still lists %s for volume %q, so other machines and CI will not find it until you commit the entry %q. "+textfmt.Step+"Write it: %s",
+			s.File.Name, strings.Join(entry.Hosts, ", "), s.shown(v.Path), line.String(), s.Cluster.SlotCommand(s.File.SourceOf(entry).Slot, "add", "--shared")))
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // This file contains the steps of rc volume add for a volume that is on another host. They keep
@@ -72,6 +73,11 @@ func (a *adder) checkLeaving(ctx context.Context) error {
 	if len(old.Hosts) == 0 {
 		return nil
 	}
+	// Stopping jobs would not help, because an unreachable host cannot hand the volume over.
+	isCutOff := a.isStranded(*a.listed) && a.hostState(old.Hosts[0]) == wire.HostUnreachable
+	if isCutOff && a.isManaged() && len(a.On) > 0 && !a.look(ctx, a.On[0]).Exists {
+		return a.explainLostHost(ctx, fmt.Errorf("host %q %w", old.Hosts[0], errUnreachable))
+	}
 	return a.mover().checkUnused(ctx, old)
 }
 
@@ -100,6 +106,7 @@ func (a *adder) findElsewhere(ctx context.Context, target site) (sites []site, _
 	if a.listed != nil {
 		expected = append(expected, a.hostsOf(*a.listed)...)
 	}
+	var unreachable *site
 	for _, host := range slices.Compact(slices.Sorted(slices.Values(expected))) {
 		if host == target.host {
 			continue
@@ -109,12 +116,19 @@ func (a *adder) findElsewhere(ctx context.Context, target site) (sites []site, _
 		case isLeaving && errors.Is(s.err, errUnknownHost):
 			a.Warn(fmt.Sprintf("%s is not in the cluster, so the new volume lacks any files that were stored there", host))
 		case isLeaving && errors.Is(s.err, errUnreachable):
-			return nil, refuse("%s may have newer files, but is unreachable; wait for it, or start from your local files: %s && %s",
-				host, a.volumeCommand("remove", a.entry.Path), a.commandWith(func(*AddOptions) {}))
+			unreachable = &s
 		case s.err != nil:
 			return nil, s.err
 		}
 		sites = append(sites, s)
+	}
+	if unreachable != nil {
+		// Only a read-only volume has equal copies, so that another host can stand in.
+		isListedCopy := func(s site) bool { return s.Exists && a.listed.IsOn(s.host) }
+		if a.listed == nil || a.listed.Mode != model.VolumeReadOnly || !slices.ContainsFunc(sites, isListedCopy) {
+			return nil, unreachable.err
+		}
+		a.Warn(fmt.Sprintf("%s is unreachable, so rc cannot check its copy of the volume", unreachable.host))
 	}
 	isNew := a.listed == nil && !target.hasMarker()
 	if isNew || slices.ContainsFunc(sites, site.hasCopy) {

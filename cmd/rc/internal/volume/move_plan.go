@@ -88,6 +88,11 @@ func (m *mover) plan(ctx context.Context, v located, to string) (*movePlan, erro
 	if err := m.checkAnswers(p.sites); err != nil {
 		return nil, err
 	}
+	for _, s := range only(p.sites, func(s site) bool { return v.IsOn(s.host) }) {
+		if err := m.checkRegistered(v.entry.Volume, s.host, s.VolumeStatus); err != nil {
+			return nil, err
+		}
+	}
 	copies := only(p.sites, site.hasCopy)
 	if len(copies) == 0 {
 		p.isLost = true

@@ -7,8 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
 	"rcd/cmd/rc/internal/volumestate"
+	"rcd/filecopy"
+	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 	"rcd/model"
 )
@@ -96,4 +99,14 @@ func (s *Session) sharing(ctx context.Context, v model.Volume) (string, error) {
 		return "has attached, and may share with a checkout on another machine", nil
 	}
 	return "", nil
+}
+
+// checkRegistered refuses one of the user's own volumes if its host has no record of it. The host's
+// records are outside rc-volumes and belong to real paths, so a restore or a new disk loses them.
+func (s *Session) checkRegistered(entry model.Volume, host string, status filecopy.VolumeStatus) error {
+	if !status.Exists || status.Added || !job.IsOwnDir(entry.Dir) {
+		return nil
+	}
+	return refuse("%s has no record of volume %q, for example because its directory was restored or moved to another disk. "+textfmt.Step+"Register it again, keeping its files: %s",
+		host, s.shown(entry.Path), s.volumeCommand("add", entry.Path))
 }

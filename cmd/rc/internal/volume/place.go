@@ -19,7 +19,7 @@ import (
 // This file records where rc volume add has put a volume: in the checkout's state, or in .rc.yaml.
 
 // AddAll sets up the volumes that a job with the session's profile would use, and returns a summary.
-// o.On applies only to those that do not exist yet.
+// o.On places those that do not exist yet, and the others must already be on its hosts.
 func (s *Session) AddAll(ctx context.Context, o AddOptions) (string, error) {
 	var summaries []string
 	selected := s.Profile
@@ -100,8 +100,8 @@ func (a *adder) record(ctx context.Context) (changed bool, _ error) {
 		}
 		return a.File.Set(ctx, written)
 	}
-	if named := a.inFile; named != nil && named.Dir == written.Dir && !a.relocates() {
-		written.Hosts = named.Hosts // a move is personal, so it stays out of the file
+	if named := a.inFile; named != nil && named.Dir == written.Dir && !a.relocates() && !a.Shared {
+		written.Hosts = named.Hosts // a move is personal, so only --shared writes it into the file
 	}
 	a.noteEntry(ctx, written.Volume, a.role)
 	return a.File.Set(ctx, written)

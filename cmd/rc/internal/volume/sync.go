@@ -158,7 +158,8 @@ func (y *syncer) plan(ctx context.Context) (err error) {
 		case errors.Is(err, filecopy.ErrNotFound):
 			return refuse("volume %q does not exist on %s. "+textfmt.Step+"Create it: %s", y.shown(v.Path), host, y.volumeCommand("add", v.Path))
 		case err != nil:
-			return err
+			status, _ := y.inspect(ctx, host, v.Dir, filecopy.VolumeQuery{}) // only to explain err
+			return cmp.Or(y.checkRegistered(v.entry.Volume, host, status), err)
 		default:
 			y.plans = append(y.plans, plan)
 		}

@@ -132,7 +132,7 @@ func (s *Session) stepsToEnd(all uses) (steps string) {
 			stop = append(stop, command("service", "stop", u.Service))
 		}
 	}
-	if len(jobs) == min(len(users), maxNamedUses) {
+	if len(jobs) == min(len(users), maxNamedUses) && !slices.ContainsFunc(all, s.isStuck) {
 		steps += textfmt.Step + "Wait: " + command(append([]string{"wait"}, jobs...)...)
 	}
 	if len(ownJobs) > 0 {

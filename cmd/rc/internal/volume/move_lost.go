@@ -1,0 +1,142 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/job"
+	"rcd/internal/textfmt"
+	"rcd/model"
+	"rcd/wire"
+)
+
+// This file tells the user how to continue without a host that stores their volumes. A job needs all
+// volumes on one host, so the advice covers the whole checkout, not just the volume that was named.
+
+// hostState returns "" for a host that is not in the cluster.
+func (s *Session) hostState(name string) wire.HostState {
+	at := slices.IndexFunc(s.hosts, func(h wire.Host) bool { return h.Name == name && len(h.Devices) > 0 })
+	if at < 0 {
+		return ""
+	}
+	return s.hosts[at].State
+}
+
+func (s *Session) isHostLost(name string) bool {
+	state := s.hostState(name)
+	return state == "" || state == wire.HostUnreachable
+}
+
+func (s *Session) isHostDrained(name string) bool {
+	state := s.hostState(name)
+	return state == wire.HostDraining || state == wire.HostDrained
+}
+
+// isStuck reports whether a job waits for hosts that accept no jobs, so that waiting for it cannot help.
+func (s *Session) isStuck(u wire.VolumeUse) bool {
+	acceptsJobs := func(host string) bool { return !s.isHostDrained(host) && s.hostState(host) != wire.HostUnreachable }
+	return u.State != wire.UseRunning && len(u.Hosts) > 0 && !slices.ContainsFunc(u.Hosts, acceptsJobs)
+}
+
+// survivors returns the hosts that are not lost.
+func (s *Session) survivors(hosts []string) []string {
+	return slices.DeleteFunc(slices.Clone(hosts), s.isHostLost)
+}
+
+// isStranded reports whether all hosts of a volume are lost.
+func (s *Session) isStranded(v model.Volume) bool {
+	return len(v.Hosts) > 0 && len(s.survivors(v.Hosts)) == 0
+}
+
+// recovery is the commands that give a checkout its volumes on another host. They delete no files.
+type recovery struct {
+	lost     []string // hosts
+	replaced []string // quoted paths of the volumes that start again from local files
+	absent   []string // those among them that are read-only and have no local files
+
+	// The commands run in this order, because rc refuses a new volume that shares no host with the others.
+	forget, relocate, create []string
+}
+
+// lostHostError replaces err with the commands that continue on the host to, followed by then. It
+// returns err if no lost host keeps the checkout's jobs from running there.
+func (s *Session) lostHostError(ctx context.Context, err error, to string, then ...string) error {
+	volumes, _ := s.locate(ctx) // the caller has its own error to report
+	var r recovery
+	for _, v := range volumes {
+		if !s.isHostLost(to) && !v.IsOn(to) && slices.ContainsFunc(v.Hosts, s.isHostLost) {
+			s.planRecovery(ctx, &r, v, to)
+		}
+	}
+	if len(r.lost) == 0 {
+		return err
+	}
+	lost := strings.Join(slices.Compact(slices.Sorted(slices.Values(r.lost))), " and ")
+	text := fmt.Sprintf("this checkout has volumes on %s, which rc cannot reach; try again when it is back", lost)
+	if len(r.replaced) > 0 {
+		text += fmt.Sprintf(", or create %s again from your local files, which may be older or incomplete", strings.Join(r.replaced, " and "))
+	}
+	if len(r.absent) > 0 {
+		text += fmt.Sprintf("; first restore %s on this machine", strings.Join(r.absent, " and "))
+	}
+	return refuse("%s. "+textfmt.Step+"Continue on %s: %s", text, to, strings.Join(slices.Concat(r.forget, r.relocate, r.create, then), " && "))
+}
+
+// planRecovery adds the commands for one volume.
+func (s *Session) planRecovery(ctx context.Context, r *recovery, v located, to string) {
+	slot := s.File.SourceOf(v.entry).Slot
+	hosts := append(s.survivors(v.Hosts), to)
+	add := func(flags ...string) string { return s.Cluster.SlotCommand(slot, "add", flags...) }
+	on := strings.Join(hosts, ",")
+	r.lost = append(r.lost, slices.DeleteFunc(slices.Clone(v.Hosts), func(host string) bool { return !s.isHostLost(host) })...)
+	switch {
+	case !job.IsOwnDir(v.entry.Dir):
+		r.relocate = append(r.relocate, add("--on", on, "--dir", v.entry.Dir))
+		return
+	case len(hosts) > 1 || s.mover().trace(ctx, to, v.Dir, "").Exists: // a second copy, or a shared home
+		r.relocate = append(r.relocate, add("--on", on))
+		return
+	}
+	name := fmt.Sprintf("%q", s.shown(v.Path))
+	r.replaced = append(r.replaced, name)
+	if v.Mode == model.VolumeReadOnly && !s.hasLocalDir(v.Path) {
+		r.absent = append(r.absent, name)
+	}
+	r.create = append(r.create, add("--on", on, "--no-results"))
+	if v.declared {
+		r.forget = append(r.forget, s.Cluster.SlotCommand(slot, "remove"))
+		return
+	}
+	// Sharing the volume afterward gives it a new directory, to which no record of the old one applies.
+	r.forget = append(r.forget, s.Cluster.SlotCommand(slot, "remove", "--yes"))
+	r.create = append(r.create, add("--shared"))
+}
+
+// explainLostHost adds a way forward to an error of rc volume add about an unreachable host.
+func (a *adder) explainLostHost(ctx context.Context, err error) error {
+	targets := a.survivors(a.On)
+	if !errors.Is(err, errUnreachable) || len(targets) == 0 {
+		return err
+	}
+	return a.lostHostError(ctx, err, targets[0])
+}
+
+// checkOnApplies refuses --on without a path if a volume already exists on other hosts, because the
+// flag only places new volumes.
+func (a *adder) checkOnApplies(ctx context.Context) error {
+	at := slices.IndexFunc(a.On, func(host string) bool { return !a.listed.IsOn(host) })
+	if at < 0 {
+		return nil
+	}
+	to := a.On[at]
+	step := "Name it: " + a.commandWith(func(*AddOptions) {})
+	if len(a.On) == 1 {
+		step = "Move the volumes: " + command("volume", "move", to)
+	}
+	err := refuse("volume %q is already on %s, and without a path, --on only applies to new volumes. "+textfmt.Step+"%s",
+		a.shown(a.entry.Path), strings.Join(a.listed.Hosts, ", "), step)
+	return a.lostHostError(ctx, err, to)
+}
