@@ -2,11 +2,13 @@ package volume
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/failure"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
@@ -137,7 +139,9 @@ func (y *syncer) confirm(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	uses, err := y.usesOf(ctx, y.volume.Volume)
-	if err != nil {
+	if _, isRefusal := errors.AsType[*failure.State](err); isRefusal { // by old controllers
+		effects = append(effects, "change files that jobs may be using, which the controllers are too old to report")
+	} else if err != nil {
 		return err
 	}
 	effects = append(effects, y.warnOfJobs(uses, changed)...)
