@@ -73,7 +73,7 @@ func (a *agent) volumeAccounts(order wire.VolumesOrder) (accounts []inventory.Ac
 	add := func(name string, find func() (config.Account, error)) {
 		if !added[name] {
 			added[name] = true
-			accounts = append(accounts, inventory.Account{Name: name, Find: func() (*inventory.Home, error) { return a.responsiveHome(find()) }})
+			accounts = append(accounts, a.findableAccount(name, find))
 		}
 	}
 	for _, runAs := range slices.Sorted(maps.Keys(a.accounts)) {
@@ -124,7 +124,30 @@ func (a *agent) responsiveHome(as config.Account, err error) (*inventory.Home, e
 }
 
 func (a *agent) inventoryAccount(name string, as config.Account) inventory.Account {
-	return inventory.Account{Name: name, Find: func() (*inventory.Home, error) { return a.responsiveHome(as, nil) }}
+	return a.findableAccount(name, func() (config.Account, error) { return as, nil })
+}
+
+func (a *agent) findableAccount(name string, find func() (config.Account, error)) inventory.Account {
+	return inventory.Account{
+		Name: name, UserOf: volumeUserOf(a.accounts, name),
+		Find: func() (*inventory.Home, error) { return a.responsiveHome(find()) },
+	}
+}
+
+// volumeUserOf implements inventory.Account.UserOf. configured has the accounts by the value of run_as.
+func volumeUserOf(configured map[string]config.Account, account string) func(string) string {
+	perUser := false
+	for runAs, as := range configured {
+		if as.PerUser {
+			perUser = true
+		} else if runAs != config.RunAsSubmitter && accountName(as) == account {
+			return nil
+		}
+	}
+	if perUser && peruser.HasPrefix(account) {
+		return func(name string) string { return peruser.UserOf(account, name) }
+	}
+	return func(string) string { return account } // run_as: submitter
 }
 
 // markVolumesUsed records in the background that a job uses its managed volumes, and watches the

@@ -7,7 +7,10 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 )
@@ -72,8 +75,8 @@ func isAbsent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.
 
 // describe returns false unless a path, whose parent is d, is a Stored directory.
 func (d dir) describe(name string) (Found, bool, error) {
-	s, ok := ParseStored(name) // it rejects names that are not UTF-8, as a job's volume does
-	if !ok {
+	s, ok := ParseStored(name)
+	if !ok || !isText(name) || !isText(s.User()) {
 		return Found{}, false, nil
 	}
 	stat, err := d.lstat(path.Base(name))
@@ -90,6 +93,12 @@ func (d dir) describe(name string) (Found, bool, error) {
 		}
 	}
 	return f, true, nil
+}
+
+// isText reports whether a name is UTF-8 without control characters, like the directory of a job's
+// volume. A job can create any other name, which the agent protocol may be unable to carry.
+func isText(name string) bool {
+	return utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
 }
 
 // Size is the result of Measure.

@@ -44,6 +44,16 @@ type Account struct {
 	Name string
 	// Find returns nil if the host has no such account. It can hang.
 	Find func() (*Home, error)
+	// UserOf returns the user who is responsible for the account's directory rc-volumes/NAME, since a
+	// job can create one with any name. It is nil if users share the account, so that only NAME tells.
+	UserOf func(name string) string
+}
+
+func (a Account) userOf(s volumedir.Stored) string {
+	if a.UserOf == nil {
+		return s.User()
+	}
+	return a.UserOf(s.User())
 }
 
 // Inventory caches the sizes of volumes, and tracks deletions. Its methods can be called
@@ -137,7 +147,7 @@ func (inv *Inventory) list(ctx context.Context, account Account, userDir string)
 		l.found, err = volumedir.Owner{Home: home.Dir}.List(userDir, wire.MaxHostVolumes+1)
 		for _, f := range l.found {
 			v := wire.StoredVolume{
-				Dir: f.Dir, VolumeDir: f.Volume, State: stateWord(home, f.Stored), Owner: f.User(), Project: f.Project(),
+				Dir: f.Dir, VolumeDir: f.Volume, State: stateWord(home, f.Stored), Owner: account.userOf(f.Stored), Project: f.Project(),
 				Account: account.Name, LastUsedAt: f.Used, Inode: strconv.FormatUint(f.Inode, 10),
 			}
 			v.Chosen, _ = ownerOf(home, f.Stored).IsChosen(f.Stored) // Delete reports the error

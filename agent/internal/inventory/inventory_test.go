@@ -84,6 +84,23 @@ func TestNamesAreFreshWhileSizesAreCached(t *testing.T) {
 	})
 }
 
+func TestAJobCannotBlameAnotherUserOrBreakTheListing(t *testing.T) {
+	withHost(t, func(t *testing.T, h host) {
+		for _, odd := range []string{"%ff/p/n", "%1b[2J/p/n", "ann/p/line\nbreak", "\xff/p/n"} {
+			h.create("rc-volumes/" + odd)
+		}
+		h.account.UserOf = func(string) string { return "bob" }
+		got := h.List(t.Context(), []Account{h.account}, "")
+		if got.State != wire.InventoryComplete || len(got.Volumes) != 1 || got.Volumes[0].Owner != "bob" {
+			t.Errorf("got %+v, want only %s, owned by bob", got, out)
+		}
+		uses, _ := h.Usage(t.Context(), nil, func(uint64) bool { return true })
+		if len(uses) != 1 || uses[0].User != "bob" {
+			t.Errorf("got %+v, want one use by bob", uses)
+		}
+	})
+}
+
 func TestAHangingHomeBlocksNothingElse(t *testing.T) {
 	withHost(t, func(t *testing.T, h host) {
 		var hanging atomic.Int64

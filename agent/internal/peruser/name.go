@@ -22,6 +22,8 @@ const (
 const (
 	prefix     = "rc-"
 	markPrefix = "jobs of rc "
+	// tokenStem names the account of a token without a user name.
+	tokenStem = "token"
 	// maxName is the limit of useradd.
 	maxName = 32
 	// maxStem leaves room for the prefix, an underscore and seven digits.
@@ -52,12 +54,28 @@ func accountOf(identity string) account {
 	if a.name = prefix + name; named && len(a.name) <= maxName && !notPlain.MatchString(name) {
 		return a
 	}
-	stem := "token"
+	stem := tokenStem
 	if named {
 		stem = strings.Trim(notPlain.ReplaceAllString(strings.ToLower(name), "-"), "-")
 	}
 	a.name = fmt.Sprintf("%s%.*s_%07x", prefix, maxStem, stem, offset)
 	return a
+}
+
+// HasPrefix reports whether an account's name could be a result of NameOf.
+func HasPrefix(account string) bool { return strings.HasPrefix(account, prefix) }
+
+// UserOf returns the user of an account that NameOf has named. It returns claimed if that user can run
+// jobs in the account, and the account's own name if that does not reveal the user.
+func UserOf(account, claimed string) string {
+	name := strings.TrimPrefix(account, prefix)
+	switch {
+	case NameOf(model.UserScope(claimed)) == account, strings.HasPrefix(name, tokenStem+"_"):
+		return claimed
+	case NameOf(model.UserScope(name)) == account:
+		return name
+	}
+	return account
 }
 
 // slowRounds is the number of rounds that OWASP recommends for passwords. They take about 0.1 s.
