@@ -22,7 +22,7 @@ type volumeCmd struct {
 	Add    volumeAddCmd    `cmd:"" help:"Store a directory on a host and mount it into jobs."`
 	Sync   volumeSyncCmd   `cmd:"" help:"Apply local additions, edits and deletions to a data volume."`
 	Move   volumeMoveCmd   `cmd:"" help:"Move volumes to another host."`
-	Clear  volumeClearCmd  `cmd:"" help:"Delete a path in a volume, or empty the volume."`
+	Clear  volumeClearCmd  `cmd:"" help:"Delete paths in a volume, or empty the volume."`
 	Remove volumeRemoveCmd `cmd:"" help:"Forget where a volume is stored, or delete it."`
 }
 
@@ -199,8 +199,8 @@ func (v *volumeListCmd) Run(a *app) error {
 }
 
 type volumeClearCmd struct {
-	Path string `arg:"" help:"Volume to empty, or a path inside a volume to delete, e.g. out/run7."`
-	On   string `placeholder:"HOST" help:"Delete the old copy on a host that the volume no longer uses."`
+	Paths []string `arg:"" name:"path" sep:"none" help:"Volumes to empty, or paths inside volumes to delete, e.g. out/run7."`
+	On    string   `placeholder:"HOST" help:"Delete the old copy on a host that the volume no longer uses."`
 	volumeFlags
 }
 
@@ -213,8 +213,11 @@ func (v *volumeClearCmd) Run(a *app) error {
 		return err
 	}
 	defer s.Cluster.Client.Close()
-	summary, err := s.Clear(a.ctx, v.Path, v.On)
+	summary, err := s.Clear(a.ctx, v.Paths, v.On)
 	if err != nil {
+		if summary != "" {
+			s.Note(summary)
+		}
 		return err
 	}
 	return a.done("%s", summary)

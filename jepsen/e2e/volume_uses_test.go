@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"os"
+	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -49,4 +51,35 @@ func TestAColleaguesJobProtectsTheVolumeThatItMounts(t *testing.T) {
 	ann.says(2, "echo more >>data/mine.csv; rc volume sync data", "change the files of bob's "+id)
 	bob.must("rc kill " + id)
 	ann.says(0, "rc wait "+id+"; rc volume clear data --yes", "deleted everything")
+}
+
+func TestClearTakesSeveralPathsAndNamesOnlyCopies(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "true")
+	c.awaitAccounts("per-user")
+	u := c.inProject("ann")
+	u.must("rc volume add data; rc volume add out --outputs")
+	u.must(`rc run sh -c 'cd out; mkdir a b,c d; echo 1 >a/log; echo 1 >b,c/log; truncate -s 11M a/best.pt; truncate -s 12M d/best.pt'`)
+	u.says(2, "rc volume clear out/b,c data", `^rc: this would permanently delete "b,c" in box:\S+ and everything in box:`)
+	u.says(2, "rc volume clear out/a", `"out/a/best.pt" \(11.5 MB\) was never downloaded`)
+	u.says(2, "rc volume clear out", `2 files \(24.1 MB\) were never downloaded.*largest is "out/d/best.pt"`)
+	u.says(2, "rc fetch last out/d 2>/dev/null >&2; rc volume clear out/d", `^rc: this would`)
+	u.says(2, "rc run touch -d 2020-01-01 out/d/best.pt; rc volume clear out/d", `"out/d/best.pt" .* never downloaded`)
+
+	u.says(3, "rc volume clear out/a elsewhere --yes", "not in a volume")
+	u.says(3, "rc volume clear out/a/log out/typo out/a out/b,c data/mine.csv --yes", `deleted "a", "b,c" in .* and "mine.csv" in .*\n.*cannot find "typo"`)
+	u.wants("rc run find data out -type f", "out/d/best.pt")
+	if audit := c.MustRC("audit"); !strings.Contains(audit, "delete files in a volume on host box") {
+		t.Errorf("the audit log lacks the deletion:\n%s", audit)
+	}
+}
+
+func TestTheFilesInAPrivateAccountBelongToItsUser(t *testing.T) {
+	t.Parallel()
+	c := startPerUser(t, "true")
+	c.awaitAccounts("per-user")
+	c.inProject("bob").must(`rc run sh -c 'mkdir -p ~/rc-volumes/ann/p/x ~/rc-volumes/%ff/p/n'`)
+	if listing := c.MustRC("volume", "list", "--all"); !regexp.MustCompile(`\nbox +bob +live .*rc-volumes/ann/p/x\s*$`).MatchString(listing) {
+		t.Errorf("want one volume, owned by bob:\n%s", listing)
+	}
 }

@@ -1,11 +1,15 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/project"
@@ -15,67 +19,191 @@ import (
 	"rcd/model"
 )
 
-// Clear deletes a path in a volume on all its hosts, or empties the volume. With oldHost, it
-// deletes the copy that a move has left there instead. It returns a summary.
-func (s *Session) Clear(ctx context.Context, typed, oldHost string) (string, error) {
-	if typed == "" { // probably an unset shell variable
-		return "", &failure.Usage{Text: "the path is empty"}
-	}
-	name := volumeentry.MountPoint(s.File.Root, s.File.Here, typed)
-	at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return isWithin(s.localPath(name), s.localPath(e.Path)) })
-	if at < 0 {
-		return "", failure.NotFound(fmt.Sprintf("%q is not in a volume of this project. "+textfmt.Step+"See: rc volume list", typed))
-	}
-	found, err := s.locateEntry(ctx, s.File.Entries[at])
+// Clear deletes paths in volumes on all their hosts, or empties volumes. With oldHost, it deletes
+// the copies that a move has left there instead. It checks all paths and asks once before it deletes
+// any. The summary describes what was deleted, even if there is an error.
+func (s *Session) Clear(ctx context.Context, typed []string, oldHost string) (summary string, _ error) {
+	all, err := s.deletionsOf(ctx, typed, oldHost)
 	if err != nil {
 		return "", err
-	}
-	if !found.isPlaced() {
-		return "", s.notAddedError(ctx, found)
-	}
-	v := found.current()
-	below, err := filepath.Rel(s.localPath(v.Path), s.localPath(name))
-	if err != nil {
-		return "", err
-	}
-	below = filepath.ToSlash(below)
-	all, err := s.locate(ctx)
-	if err != nil {
-		return "", err
-	}
-	usesOldHost := func(other located) bool { return other.Dir == found.Dir && other.IsOn(oldHost) }
-	if oldHost != "" && (below != "." || slices.ContainsFunc(all, usesOldHost)) {
-		return "", &failure.Usage{Text: "--on deletes a whole volume from a host that it no longer uses; omit --on to delete current files"}
 	}
 	if err := s.loadHosts(ctx); err != nil {
 		return "", err
 	}
-	if oldHost != "" {
-		if err := s.checkOldCopy(ctx, v, oldHost); err != nil {
+	for _, d := range all {
+		if err := s.prepareDeletion(ctx, d); err != nil {
 			return "", err
 		}
-		v.Hosts = []string{oldHost}
 	}
-	restore, err := s.confirmSharing(ctx, v)
-	if err != nil {
+	if err := s.confirmDeletions(ctx, all); err != nil {
 		return "", err
 	}
-	defer restore()
-	what, err := s.deleteFiles(ctx, deletion{entry: v, below: below, removeDir: oldHost != ""})
-	if err != nil {
-		return "", err
+	for _, d := range all { // the question may have been open for a long time
+		if _, err := s.checkDeletion(ctx, d); err != nil {
+			return "", err
+		}
 	}
-	if _, missing := os.Lstat(s.localPath(name)); missing == nil && oldHost == "" {
-		store, err := s.state(ctx)
-		if err == nil {
-			err = store.ForgetManifest(found.Dir)
+	var deleted, missing []string
+	for _, d := range all {
+		gone, err := s.deleteFiles(ctx, d)
+		if len(gone) > 0 {
+			deleted = append(deleted, d.describe(gone))
+			summary = "deleted " + strings.Join(deleted, " and ") + "; local files were kept"
 		}
 		if err != nil {
-			return "", err
+			return summary, err
+		}
+		if rest := slices.DeleteFunc(slices.Clone(d.paths), func(name string) bool { return slices.Contains(gone, name) }); len(rest) > 0 {
+			missing = append(missing, d.describe(rest))
 		}
 	}
-	return "deleted " + what + "; local files were kept", nil
+	if len(missing) > 0 {
+		return summary, failure.NotFound(fmt.Sprintf("cannot find %s; name a file or directory, not a pattern", strings.Join(missing, " and ")))
+	}
+	return summary, nil
 }
+
+// deletionsOf groups the paths that the user typed by volume. It contacts no host.
+func (s *Session) deletionsOf(ctx context.Context, typed []string, oldHost string) (all []*deletion, _ error) {
+	for _, name := range typed {
+		v, below, err := s.locatePath(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if oldHost != "" {
+			if err := s.checkLeft(ctx, v, below, oldHost); err != nil {
+				return nil, err
+			}
+		}
+		at := slices.IndexFunc(all, func(d *deletion) bool { return d.entry.Path == v.Path })
+		if at < 0 {
+			at = len(all)
+			all = append(all, &deletion{entry: v.current(), dir: v.Dir, oldHost: oldHost})
+		}
+		all[at].add(below)
+	}
+	return all, nil
+}
+
+// locatePath returns the volume that contains a path, and the clean path in that volume.
+func (s *Session) locatePath(ctx context.Context, typed string) (v located, below string, err error) {
+	if typed == "" { // probably an unset shell variable
+		return v, "", &failure.Usage{Text: "the path is empty"}
+	}
+	name := s.localPath(volumeentry.MountPoint(s.File.Root, s.File.Here, typed))
+	at := slices.IndexFunc(s.File.Entries, func(e project.VolumeEntry) bool { return isWithin(name, s.localPath(e.Path)) })
+	if at < 0 {
+		return v, "", failure.NotFound(fmt.Sprintf("%q is not in a volume of this project. "+textfmt.Step+"See: rc volume list", typed))
+	}
+	if v, err = s.locateEntry(ctx, s.File.Entries[at]); err != nil {
+		return v, "", err
+	}
+	if !v.isPlaced() {
+		return v, "", s.notAddedError(ctx, v)
+	}
+	below, err = filepath.Rel(s.localPath(v.Path), name)
+	return v, filepath.ToSlash(below), err
+}
+
+// checkLeft rejects --on unless it names a whole volume, and a host that the checkout no longer uses
+// for it.
+func (s *Session) checkLeft(ctx context.Context, v located, below, oldHost string) error {
+	all, err := s.locate(ctx)
+	if err != nil {
+		return err
+	}
+	usesOldHost := func(other located) bool { return other.Dir == v.Dir && other.IsOn(oldHost) }
+	if below != "." || slices.ContainsFunc(all, usesOldHost) {
+		return &failure.Usage{Text: "--on deletes a whole volume from a host that it no longer uses; omit --on to delete current files"}
+	}
+	return nil
+}
+
+// prepareDeletion selects the hosts of a deletion, and warns of its consequences.
+func (s *Session) prepareDeletion(ctx context.Context, d *deletion) error {
+	if d.oldHost != "" {
+		if err := s.checkOldCopy(ctx, d.entry, d.oldHost); err != nil {
+			return err
+		}
+		d.entry.Hosts = []string{d.oldHost}
+	}
+	jobs, err := s.checkDeletion(ctx, d)
+	if err != nil {
+		return err
+	}
+	if len(jobs) > 0 {
+		s.Warn(fmt.Sprintf("volume %q is in use by %s, which may still need these files", s.shown(d.entry.Path), s.nameUses(jobs)))
+	}
+	if d.oldHost == "" { // checkOldCopy has found a current copy
+		s.warnOfOnlyCopies(ctx, d)
+	}
+	return context.Cause(ctx)
+}
+
+// warnOfOnlyCopies says which of the files to delete are not on this machine.
+func (s *Session) warnOfOnlyCopies(ctx context.Context, d *deletion) {
+	sizes := map[string]int64{}
+	for _, host := range d.entry.Hosts {
+		there, err := s.readCopy(ctx, host, d.dir)
+		if err != nil { // deleting must still be possible
+			s.Warn("cannot check which files you have downloaded: " + failure.Text(err))
+			return
+		}
+		for name, e := range there.tree {
+			if e.IsFile() && d.covers(name) && !isLocalCopy(s.localPath(path.Join(d.entry.Path, name)), e) {
+				sizes[name] = e.Size
+			}
+		}
+	}
+	if len(sizes) == 0 {
+		return
+	}
+	names := slices.Sorted(maps.Keys(sizes))
+	var total int64
+	for _, size := range sizes {
+		total += size
+	}
+	largest := slices.MaxFunc(names, func(a, b string) int { return cmp.Compare(sizes[a], sizes[b]) })
+	shown := s.shown(path.Join(d.entry.Path, largest))
+	if len(names) == 1 {
+		s.Warn(fmt.Sprintf("%q (%s) was never downloaded, or your copy is missing or different", shown, textfmt.Size(total)))
+		return
+	}
+	s.Warn(fmt.Sprintf("%s (%s) were never downloaded, or your copies are missing or different; the largest is %q",
+		textfmt.Count(len(names), "file"), textfmt.Size(total), shown))
+}
+
+// isLocalCopy reports whether a local file has the size and time of a volume's file.
+func isLocalCopy(local string, e filecopy.VolumeEntry) bool {
+	info, err := os.Stat(local)
+	return err == nil && info.Mode().IsRegular() && sameVersion(filecopy.VolumeEntry{Size: info.Size(), Modified: info.ModTime().UnixNano()}, e)
+}
+
+// confirmDeletions asks one question for all deletions.
+func (s *Session) confirmDeletions(ctx context.Context, all []*deletion) error {
+	var described, warnings []string
+	for _, d := range all {
+		others, err := s.sharing(ctx, d.entry)
+		if err != nil {
+			return err
+		}
+		what := d.describe(d.paths)
+		if others != "" {
+			what += ", a volume that this checkout " + others
+			warnings = append(warnings, sharingWarning+others)
+		}
+		described = append(described, what)
+	}
+	if err := s.Confirm("permanently delete " + strings.Join(described, " and ")); err != nil {
+		return err
+	}
+	for _, warning := range warnings { // --yes has skipped the question
+		s.Warn(warning)
+	}
+	return nil
+}
+
+const sharingWarning = "deleting files in a volume that this checkout "
 
 // confirmSharing makes Confirm name the other users of a volume, until restore is called.
 func (s *Session) confirmSharing(ctx context.Context, v model.Volume) (restore func(), _ error) {
@@ -86,7 +214,7 @@ func (s *Session) confirmSharing(ctx context.Context, v model.Volume) (restore f
 			if err := confirm(action + ", a volume that this checkout " + others); err != nil {
 				return err
 			}
-			s.Warn("deleting files in a volume that this checkout " + others) // --yes has skipped the question
+			s.Warn(sharingWarning + others) // --yes has skipped the question
 			return nil
 		}
 	}

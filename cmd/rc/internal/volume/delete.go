@@ -6,6 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path"
+	"slices"
+	"strconv"
 	"strings"
 
 	"rcd/cmd/rc/internal/failure"
@@ -13,6 +17,7 @@ import (
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/model"
+	"rcd/wire"
 )
 
 // This file deletes files in a volume, and decides which volumes a project may delete in.
@@ -20,77 +25,122 @@ import (
 // useRm is the next step after a refused deletion.
 const useRm = "use rm in a job or on the host"
 
-// deletion is a request to delete files in a volume.
+// deletion is a request to delete files in one volume.
 type deletion struct {
 	// entry is the volume as .rc.yaml lists it, with the hosts on which to delete.
-	entry     model.Volume
-	below     string // a clean path in the volume, or "." for everything
-	removeDir bool   // also delete the volume's directory; below must be "."
+	entry model.Volume
+	dir   string // entry.Dir, expanded
+	// paths are clean paths in the volume, or "." for everything. None contains another.
+	paths []string
+	// oldHost is set to delete the volume's directory too, on a host that the volume has left.
+	oldHost string
 }
 
-// deleteFiles asks for confirmation, deletes, and returns a description of what it deleted. It
-// deletes nothing unless, on every host, the volume is this project's own, is not reached through a
-// symlink, and has no other mount in the way. loadHosts must have been called.
-func (s *Session) deleteFiles(ctx context.Context, d deletion) (what string, err error) {
-	v := d.entry
-	if v.Dir, err = s.dirOf(ctx, v); err != nil {
-		return "", err
+// covers reports whether the deletion includes a clean path in the volume.
+func (d *deletion) covers(name string) bool {
+	return slices.ContainsFunc(d.paths, func(deleted string) bool { return isAtOrBelow(name, deleted) })
+}
+
+// add includes a clean path in the deletion.
+func (d *deletion) add(below string) {
+	if !d.covers(below) {
+		d.paths = append(slices.DeleteFunc(d.paths, func(name string) bool { return isAtOrBelow(name, below) }), below)
 	}
-	if v.Hosts, err = s.deletableHosts(ctx, d, v.Dir); err != nil {
-		return "", err
+}
+
+func isAtOrBelow(name, dir string) bool { return dir == "." || model.Volume{Path: dir}.Contains(name) }
+
+// volume returns the volume with its Dir expanded.
+func (d *deletion) volume() model.Volume { return model.Volume{Hosts: d.entry.Hosts, Dir: d.dir} }
+
+// describe names some of the deletion's paths. It omits none, because the user confirms them.
+func (d *deletion) describe(paths []string) string {
+	if paths[0] == "." {
+		return "everything in " + d.volume().Location()
 	}
-	if len(v.Hosts) == 0 {
-		return "", failure.NotFound(fmt.Sprintf("the volume does not exist on %s. "+textfmt.Step+"Create it: %s", strings.Join(s.hostsOf(d.entry), ", "), s.volumeCommand("add", d.entry.Path)))
+	quoted := make([]string, len(paths))
+	for i, name := range paths {
+		quoted[i] = strconv.Quote(name)
 	}
-	uses, err := s.usesOf(ctx, v)
+	return strings.Join(quoted, ", ") + " in " + d.volume().Location()
+}
+
+// checkDeletion limits a deletion to the hosts that have the volume, and returns the jobs that use it.
+// It fails unless, on every host, the volume is this project's own, is not reached through a symlink,
+// and has no other mount in the way. It refuses to empty a volume that a job uses. loadHosts must have
+// been called.
+func (s *Session) checkDeletion(ctx context.Context, d *deletion) (jobs uses, _ error) {
+	hosts, err := s.deletableHosts(ctx, d)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	what = fmt.Sprintf("%q in %s", d.below, v.Location())
-	if d.below == "." {
-		what = "everything in " + v.Location()
+	if len(hosts) == 0 {
+		return nil, failure.NotFound(fmt.Sprintf("the volume does not exist on %s. "+textfmt.Step+"Create it: %s", strings.Join(s.hostsOf(d.entry), ", "), s.volumeCommand("add", d.entry.Path)))
 	}
-	if jobs := uses.jobs(); len(jobs) > 0 && d.below == "." {
-		return "", s.inUseError(jobs)
-	} else if len(jobs) > 0 {
-		s.Warn(fmt.Sprintf("the volume is in use by %s, which may still need %q", s.nameUses(jobs), d.below))
+	d.entry.Hosts = hosts
+	all, err := s.usesOf(ctx, d.volume())
+	if err != nil {
+		return nil, err
 	}
-	if err := s.Confirm("permanently delete " + what); err != nil {
-		return "", err
+	jobs = all.jobs()
+	if len(jobs) > 0 && d.covers(".") {
+		jobs = jobs.withServices()
+		return nil, refuse("volume %q is in use by %s. %s", s.shown(d.entry.Path), s.nameUses(jobs), s.stepsToEnd(jobs))
 	}
-	// The question may have been open for a long time.
-	d.entry.Hosts = v.Hosts
-	if v.Hosts, err = s.deletableHosts(ctx, d, v.Dir); err != nil {
-		return "", err
-	}
-	if err := fetch.KeepLocalCopies(v.Dir, d.below); err != nil {
-		return "", err
-	}
-	defer func() { _ = fetch.KeepLocalCopies(v.Dir, d.below) }() // the first call covers all earlier fetches
-	found := false
-	for _, host := range v.Hosts {
-		err := s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
-			if d.removeDir {
-				return filecopy.RemoveVolume(ctx, conn, v.Dir, o)
+	return jobs, nil
+}
+
+// deleteFiles carries out a deletion that has passed checkDeletion. It returns the paths that it has
+// found and deleted, even if there is an error.
+func (s *Session) deleteFiles(ctx context.Context, d *deletion) (deleted []string, _ error) {
+	for _, below := range d.paths {
+		found, err := s.deletePath(ctx, d, below)
+		if err != nil {
+			return deleted, err
+		}
+		if !found {
+			continue
+		}
+		deleted = append(deleted, below)
+		if _, missing := os.Lstat(s.localPath(path.Join(d.entry.Path, below))); missing == nil && d.oldHost == "" {
+			if err := s.store.ForgetManifest(d.dir); err != nil {
+				return deleted, err
 			}
-			return filecopy.ClearVolume(ctx, conn, v.Dir, d.below, o)
+		}
+	}
+	return deleted, nil
+}
+
+// deletePath deletes one path on all hosts, and reports whether any had it.
+func (s *Session) deletePath(ctx context.Context, d *deletion, below string) (found bool, _ error) {
+	if err := fetch.KeepLocalCopies(d.dir, below); err != nil {
+		return false, err
+	}
+	defer func() { _ = fetch.KeepLocalCopies(d.dir, below) }() // the first call covers all earlier fetches
+	for _, host := range d.entry.Hosts {
+		err := s.Cluster.Client.AuditVolumeClearing(ctx, host, wire.VolumeClearing{Submitter: s.Submitter, Dir: d.dir, Path: below})
+		if err != nil && !isOldController(err) && ctx.Err() == nil {
+			s.Warn("cannot record the deletion in the audit log: " + failure.Text(err))
+		}
+		err = s.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) error {
+			if d.oldHost != "" {
+				return filecopy.RemoveVolume(ctx, conn, d.dir, o)
+			}
+			return filecopy.ClearVolume(ctx, conn, d.dir, below, o)
 		})
 		if err != nil && !errors.Is(err, filecopy.ErrNotFound) {
-			return "", err
+			return false, err
 		}
 		found = found || err == nil
 	}
-	if !found {
-		return "", failure.NotFound(fmt.Sprintf("there is no %s; name a file or directory, not a pattern", what))
-	}
-	return what, nil
+	return found, nil
 }
 
-// deletableHosts returns the hosts that have the volume, whose expanded directory is dir. It fails
-// unless the deletion is safe on all of them, so that their copies stay identical.
-func (s *Session) deletableHosts(ctx context.Context, d deletion, dir string) (hosts []string, _ error) {
+// deletableHosts returns the hosts that have the volume. It fails unless the deletion is safe on all
+// of them, so that their copies stay identical.
+func (s *Session) deletableHosts(ctx context.Context, d *deletion) (hosts []string, _ error) {
 	for _, host := range s.hostsOf(d.entry) {
-		status, err := s.inspect(ctx, host, dir, filecopy.VolumeQuery{})
+		status, err := s.inspect(ctx, host, d.dir, filecopy.VolumeQuery{})
 		switch {
 		case err != nil:
 			return nil, err
@@ -105,8 +155,10 @@ func (s *Session) deletableHosts(ctx context.Context, d deletion, dir string) (h
 			return nil, refuse("rc volume add did not create %q on %s for %q in this project, so rc does not delete files in it; clear it in the project that created it, or %s",
 				status.Path, host, s.shown(d.entry.Path), useRm)
 		}
-		if err := s.checkClear(ctx, host, dir, d.below); err != nil {
-			return nil, err
+		for _, below := range d.paths {
+			if err := s.checkClear(ctx, host, d.dir, below); err != nil {
+				return nil, err
+			}
 		}
 		hosts = append(hosts, host)
 	}

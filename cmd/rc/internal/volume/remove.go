@@ -193,7 +193,7 @@ func (s *Session) Delete(ctx context.Context, typed, account string) (string, er
 		doomed = append(doomed, rows...)
 	}
 	// This also finds what the listing omits, such as a link or another user's directory.
-	hosts, err := s.deletableHosts(ctx, deletion{entry: v.current(), below: "."}, v.Dir)
+	hosts, err := s.deletableHosts(ctx, &deletion{entry: v.current(), dir: v.Dir, paths: []string{"."}})
 	if errors.Is(err, errUnknownHost) {
 		return "", fmt.Errorf("%w. %s", err, forget)
 	} else if err != nil {

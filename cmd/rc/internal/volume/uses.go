@@ -159,12 +159,6 @@ func (all uses) withServices() uses {
 	return all
 }
 
-// inUseError refuses to empty a volume that jobs use.
-func (s *Session) inUseError(jobs uses) error {
-	jobs = jobs.withServices()
-	return refuse("the volume is in use by %s. %s", s.nameUses(jobs), s.stepsToEnd(jobs))
-}
-
 // deletionInUseError refuses to delete a volume that a job or service refers to.
 func (s *Session) deletionInUseError(u wire.VolumeUser) error {
 	text := u.Advice()
