@@ -16,7 +16,7 @@ func userGuideSteps(t *testing.T, title string) []string {
 
 func TestUsersContinueAfterLosingTheHostOfTheirVolumes(t *testing.T) {
 	t.Parallel()
-	c := startPerUser(t, "true", "box2", "third")
+	c := startPerUser(t, "install -d /tmp/nfs", "box2", "third")
 	c.awaitAccounts("per-user")
 	const look = "rc run sh -c 'echo $RC_DEVICE; cat data/mine.csv; sh step'"
 	const recipe = "Continue on box2" + addStep
@@ -24,7 +24,9 @@ func TestUsersContinueAfterLosingTheHostOfTheirVolumes(t *testing.T) {
 	const setUp = "rc volume add out --on box --outputs; rc volume add data --ro; rc run sh step; "
 	ann.must(setUp)
 	bob.must(setUp + "rc volume add --shared")
-	eve.must(setUp + "rc volume add data --on box,third; rm -r data")
+	eve.must(setUp + "rc volume add data --on box,third; rm -r data; rc volume add set --on box --dir /tmp/nfs --ro")
+	logs := eve.says(0, "rc volume add logs && rc run touch logs/kept", `is at box:(\S+)`)
+	eve.must("rc cp box:" + logs + "/ box2:" + logs)
 	ann.says(125, "rc volume add --on box2", "Move the volumes: rc volume move box2")
 
 	c.Hosts[0].End(syscall.SIGTERM)
@@ -48,9 +50,9 @@ func TestUsersContinueAfterLosingTheHostOfTheirVolumes(t *testing.T) {
 	bob.must(bob.says(125, "rc volume add out --on box2", recipe))
 	bob.wants(look+"; grep -c =box2: .rc.yaml", "box2:gpu0\nmine\n2\n2")
 
-	t.Log("a surviving copy replaces the lost one")
+	t.Log("surviving copies replace the lost ones")
 	eve.must(eve.says(125, "rc volume add --on box2", recipe))
-	eve.wants(look, "box2:gpu0\nmine\n2")
+	eve.wants(look+"; rc run ls logs", "box2:gpu0\nmine\n2\nkept")
 }
 
 func TestFreshClonesFindASharedVolumeAfterItsMove(t *testing.T) {
