@@ -189,4 +189,23 @@ func (o *opened) useVolumeState() {
 	o.expectDeleted(c.Dirs.onHost("notes/obsolete"))
 	o.expectFile(c.Dirs.onHost("notes/edited"), "second\n")
 	o.expectFile(c.Dirs.onHost("notes/foreign"), "not from rc\n")
+	o.renameCheckout()
+}
+
+// renameCheckout requires that the stored records, once read, survive a rename and a cleared cache.
+func (o *opened) renameCheckout() {
+	p, c := checkoutProject, o.old.Checkout
+	renamed := p + "-renamed"
+	must(o.t, os.Rename(o.path(p.path(".")), o.path(renamed.path("."))))
+	must(o.t, os.RemoveAll(o.path(cacheDir)))
+	for _, name := range []string{"conflict", "named"} { // no fetch has written out/named since the upgrade
+		o.write(c.Dirs.onHost("out/"+name), "third\n")
+	}
+	o.inProject(renamed, o.bin.RC, "run", "-d", "box:gpu0", "--", "sh", "-c", ":")
+	for name, want := range map[string]string{"conflict": "mine\n", "conflict.volume": "third\n", "named": "third\n", "cleared": "first\n"} {
+		o.expectFile(renamed.path("out/"+name), want)
+	}
+	o.write(renamed.path("notes/edited"), "third\n")
+	o.inProject(renamed, o.bin.RC, "volume", "sync", "notes", "--yes")
+	o.expectFile(c.Dirs.onHost("notes/edited"), "third\n")
 }

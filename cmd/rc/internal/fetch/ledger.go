@@ -21,6 +21,8 @@ type record struct {
 	Original bool `json:"original,omitempty"`
 	// Uploaded is set if rc volume add has uploaded the file since the last fetch.
 	Uploaded upload `json:"uploaded,omitzero"`
+	// Size is set only under a weightsKey.
+	Size int64 `json:"size,omitempty"`
 	// Source is set for a file from an output volume.
 	Source source `json:"source,omitzero"`
 	// Volume is set only under a contentsKey.

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -40,6 +41,18 @@ func newLedgerFiles() ledgerFiles {
 		l.cache = filepath.Join(cache, "rc", "fetched")
 	}
 	return l
+}
+
+// markCheckout gives an ID to a project that has none, because its jobs get their output volumes only
+// from --volume. After an error, its records stay in the cache.
+func (f *Fetcher) markCheckout(ctx context.Context) {
+	if id, _ := worktree.CheckoutID(f.origin.Dir); id != "" || !f.job.Volumes.HasOutputs() {
+		return
+	}
+	if store, err := f.cluster.VolumeState(ctx, f.job.Submitter); err == nil {
+		_ = store.UpdateCheckout(ctx, f.origin.Dir, func(*volumestate.Checkout) {})
+		clear(f.ledger.checkouts)
+	}
 }
 
 // storesOf returns the stores of the checkouts that contain an absolute directory, innermost first.

@@ -72,6 +72,7 @@ func (f *Fetcher) fetchVolumes(ctx context.Context, s selection, report *Report)
 	open := f.openDestination
 	if f.origin.Dir != "" { // even an array's volumes go into the project
 		open = func() (*os.Root, error) { return os.OpenRoot(f.origin.Dir) }
+		f.markCheckout(ctx)
 	}
 	root, err := open()
 	if err != nil {
@@ -243,6 +244,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	}
 	expireTrash(t.to.root, time.Now())
 	t.noteLocalDeletion()
+	t.rememberWeights(listed)
 	t.listed = indexOf(listed)
 	t.namedWeights = t.volume.findNamedWeights(t.listed)
 	t.findDownloads()

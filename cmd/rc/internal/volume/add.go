@@ -281,6 +281,7 @@ func (a *adder) create(ctx context.Context, host string, status filecopy.VolumeS
 	a.announce(ctx, seed, host, status)
 	recordUpload := func() {}
 	if a.entry.Mode == model.VolumeOutputs {
+		a.omitIncomplete(seed)
 		recordUpload = fetch.PrepareUpload(ctx, a.local, seed.tree)
 	}
 	source, err := a.seedSource(ctx, seed)

@@ -7,9 +7,13 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/filecopy"
 	"rcd/internal/worktree"
 )
@@ -74,4 +78,35 @@ func (s *Session) confirmUpload(ctx context.Context, mountPoint string, u *uploa
 		return s.Confirm(fmt.Sprintf("upload %q from outside the project", u.dir))
 	}
 	return context.Cause(ctx)
+}
+
+// omitIncomplete removes the checkpoints without weights from the seed of an output volume, and says
+// what the volume will lack.
+func (a *adder) omitIncomplete(planned *seed) {
+	if planned.local.dir == "" {
+		return
+	}
+	found := fetch.OmitIncomplete(planned.local.dir, planned.tree)
+	if len(found.Omitted) > 0 {
+		a.Warn(fmt.Sprintf("the new volume has no checkpoint in %s, because the weights are not on this machine; of the files there, only logs and metrics are uploaded", a.quotedPaths(found.Omitted)))
+	}
+	if len(found.Missing) > 0 {
+		a.Warn(fmt.Sprintf("the new volume lacks %s, which this machine does not have; the weights that you have are uploaded, but may not be a whole checkpoint", a.quotedPaths(found.Missing)))
+	}
+}
+
+// maxNamedPaths keeps the checkpoints of a long training run from filling the screen.
+const maxNamedPaths = 10
+
+// quotedPaths lists paths in the volume as the user would type them.
+func (a *adder) quotedPaths(names []string) string {
+	var quoted []string
+	for _, name := range names[:min(len(names), maxNamedPaths)] {
+		quoted = append(quoted, strconv.Quote(a.shown(path.Join(a.entry.Path, name))))
+	}
+	text := strings.Join(quoted, ", ")
+	if len(names) > maxNamedPaths {
+		text += fmt.Sprintf(" and %d more", len(names)-maxNamedPaths)
+	}
+	return text
 }
