@@ -26,7 +26,7 @@ type uses []wire.VolumeUse
 func (s *Session) usesOf(ctx context.Context, v model.Volume) (uses, error) {
 	found, err := s.Cluster.Client.VolumeUses(ctx, v, s.Submitter)
 	if isOldController(err) {
-		return s.listedUses(ctx, v)
+		found, err = s.usesOnOldCluster(ctx, v)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("check whether jobs use the volume: %w", err)
@@ -35,29 +35,6 @@ func (s *Session) usesOf(ctx context.Context, v model.Volume) (uses, error) {
 }
 
 func isOldController(err error) bool { return failure.HasCode(err, "http_404", "http_405") }
-
-// listedUses is usesOf for controllers of version 0.9, which report a few uses with each volume that a
-// host lists. They report no states, so every job counts as running on every host.
-func (s *Session) listedUses(ctx context.Context, v model.Volume) (found uses, _ error) {
-	all, err := s.listStored(ctx, false)
-	if err != nil && !isOldController(err) {
-		return nil, err
-	}
-	isListed := false
-	for _, r := range all {
-		if r.StoredVolume == nil || r.VolumeDir != v.Dir || r.State == wire.VolumeRetired {
-			continue
-		}
-		isListed = true
-		for _, user := range r.UsedBy {
-			found = append(found, wire.VolumeUse{VolumeUser: user, State: wire.UseRunning})
-		}
-	}
-	if !isListed {
-		return nil, refuse("the controllers are too old to report which jobs use %s; upgrade them to version 0.10 or later", v.Location())
-	}
-	return found, nil
-}
 
 func (all uses) where(keep func(wire.VolumeUse) bool) uses {
 	return slices.DeleteFunc(slices.Clone(all), func(u wire.VolumeUse) bool { return !keep(u) })
