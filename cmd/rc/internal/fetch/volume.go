@@ -301,7 +301,7 @@ func (t *volumeTransfer) deliver(ctx context.Context, leftovers []fetchplan.Left
 	if !t.input.Job.Interrupted { // the old files stay until the new ones have arrived
 		t.input.Leftovers = t.recheck(leftovers)
 	}
-	if err := t.install(t.makePlan()); err != nil {
+	if err := t.install(t.planAroundOwnWeights()); err != nil {
 		t.failed = t.cannotWrite(t.to.absolute(t.volume.Path), err)
 	}
 	t.ledger.save() // the next holder of the lock must see the new checkpoints

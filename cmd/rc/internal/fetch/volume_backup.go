@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -122,6 +123,10 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 		lines = append(lines, fmt.Sprintf("left the checkpoint in %s unchanged, because some of its files did not arrive or were being rewritten; fetch it again",
 			some(t.incompleteDirs)))
 	}
+	if live := t.namedLiveFiles(); len(live) > 0 {
+		lines = append(lines, fmt.Sprintf("%s now follows the volume, unlike the checkpoint beside it, because you named it alone; to undo that, delete it and fetch the checkpoint",
+			some(live)))
+	}
 	var replaceable, orphaned []string
 	for _, name := range outdated {
 		if t.isHeld(name) && t.hasNoSuccessor(path.Dir(name)) {
@@ -143,6 +148,16 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 			some(t.unverified), t.updateCommand(t.unverified)))
 	}
 	return lines
+}
+
+// namedLiveFiles returns the files that this fetch has named alone, and that follow the volume.
+func (t *volumeTransfer) namedLiveFiles() (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(t.volume.named)) {
+		if t.ledger.get(t.to.absolute(name)).Source.Live {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // updateCommand returns the command that updates local files together with their checkpoints. If

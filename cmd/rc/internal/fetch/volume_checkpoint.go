@@ -132,7 +132,7 @@ func (t *volumeTransfer) holder(dir string) (found string) {
 
 // isIndependent reports whether a file follows the volume even beside downloaded weights.
 func (t *volumeTransfer) isIndependent(name string) bool {
-	return checkpoint.IsReport(name) || t.ledger.get(t.to.absolute(name)).Source.Live
+	return checkpoint.IsReport(name) || (t.ledger.get(t.to.absolute(name)).Source.Live && t.to.exists(name))
 }
 
 // isHeld reports whether a file's path belongs to a downloaded checkpoint.
@@ -287,7 +287,7 @@ func (t *volumeTransfer) isRemovable(c localCopy) bool {
 func (t *volumeTransfer) hasOtherSpelling(name string) bool {
 	spelling := fetchplan.Spelling(name)
 	for listed := range t.listed.files {
-		if strings.Count(listed, "/") == strings.Count(name, "/") && fetchplan.Spelling(listed) == spelling {
+		if path.Dir(listed) == path.Dir(name) && fetchplan.Spelling(listed) == spelling {
 			return true
 		}
 	}

@@ -111,11 +111,18 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 			v.train("2", all...)
 			v.fetch()
 			v.wantIn("out", "acc.txt=1 config.json=1 last.ckpt=1 metrics.csv=2")
-			v.fetch("out/acc.txt")
+			if notes := v.fetch("out/acc.txt").Notes(); !strings.Contains(strings.Join(notes, " "), "out/acc.txt now follows") {
+				v.t.Errorf("got %q, want a note about out/acc.txt", notes)
+			}
 			v.fetch("out/last.ckpt")
 			v.train("3", all...)
 			v.fetch()
 			v.wantIn("out", "acc.txt=3 config.json=2 last.ckpt=2 metrics.csv=3")
+			must(v.t, os.Remove(filepath.Join(v.dir, "out/acc.txt")))
+			v.fetch("out/last.ckpt")
+			v.train("4", all...)
+			v.fetch()
+			v.wantIn("out", "acc.txt=3 config.json=3 last.ckpt=3 metrics.csv=4")
 		},
 		"checkpoints rotate": func(v *outputVolume) {
 			v.train("1", "run/c-1/config.json", "run/c-1/model.pt")
@@ -200,6 +207,19 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 			v.train("2", "m/config.json", "m/model.pt")
 			v.fetch("out/m")
 			v.wantIn("out/m", "config.json=own config.volume.json=2 model.pt=2")
+		},
+		"the user's own weights keep their configuration": func(v *outputVolume) {
+			v.train("1", "m/config.json", "m/extra.json", "m/model.pt")
+			v.fetch("out/m")
+			v.write("out/m/model.pt", "own")
+			v.remove("out/m/extra.json")
+			v.train("2", "m/config.json", "m/model.pt")
+			v.fetch("out/m")
+			v.wantIn("out/m", "config.json=1 config.volume.json=2 extra.json=1 model.pt=own model.volume.pt=2")
+			v.options = Options{Force: true}
+			v.fetch("out/m")
+			v.wantText("out/m", "config.json", "2")
+			v.wantText("out/m", "model.pt", "2")
 		},
 		"small weights that were never named follow the volume while they can": func(v *outputVolume) {
 			for _, run := range []string{"1", "2"} {

@@ -98,6 +98,28 @@ func (t *volumeTransfer) isLacking(r *result) bool {
 	return staged.ModTime().Sub(r.Modified).Abs() >= precision
 }
 
+// planAroundOwnWeights returns the plan. Where the user's own weights stay in place of named ones,
+// the files beside them stay too, and the volume's versions are saved under alternative names.
+func (t *volumeTransfer) planAroundOwnWeights() fetchplan.Plan {
+	plan, dirs := t.makePlan(), map[string]bool{}
+	for _, step := range plan.Steps {
+		if step.Action == fetchplan.SaveAlongside && t.isNamed(step.Path) && checkpoint.IsWeights(step.Path, t.results[step.Result].Bytes) {
+			dirs[path.Dir(step.Path)] = true
+		}
+	}
+	if len(dirs) == 0 {
+		return plan
+	}
+	for _, r := range t.results {
+		if dirs[path.Dir(r.name)] && !t.isIndependent(r.name) {
+			delete(t.input.Fetched, r.name) // the planner then takes the file for the user's own
+			t.input.Sent[r.name] = false
+		}
+	}
+	t.saved.unlisted = slices.DeleteFunc(t.saved.unlisted, func(c localCopy) bool { return dirs[path.Dir(c.name)] })
+	return t.makePlan()
+}
+
 // replacement is the part of a plan that changes checkpoints.
 type replacement struct {
 	steps   []fetchplan.Step // the writes

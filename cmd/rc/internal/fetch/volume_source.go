@@ -83,7 +83,7 @@ func (t *volumeTransfer) withNaming(s source, r *result) source {
 		s.Depth = max(s.Depth, strings.Count(r.name[len(unit):], "/"))
 	}
 	namesCheckpoint := isWeights || t.namedWeights[dir] || len(t.volume.namesFor(dir)) > 0
-	if !namesCheckpoint && (t.holder(dir) != "" || s.Depth > 0) {
+	if !namesCheckpoint && !checkpoint.IsReport(r.name) && (t.holder(dir) != "" || s.Depth > 0) {
 		s.Live = true
 	}
 	return s
