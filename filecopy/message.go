@@ -12,7 +12,7 @@ import (
 const version = 1
 
 // revision counts the additions to the protocol that the other side may have to know about.
-const revision = 5
+const revision = 6
 
 // kind is the type of a message.
 type kind byte

@@ -109,6 +109,9 @@ func openVolumeParts(files fileSystem, dir string, q *VolumeParts, o Options) (*
 	if err := checkNotMoved(volumedir.Resolve(owner.Home, dir)); err != nil {
 		return nil, err
 	}
+	if err := checkNotHalfSynced(volumedir.Resolve(owner.Home, dir), q.Named); err != nil {
+		return nil, err
+	}
 	parts := &partialFiles{fileSystem: files, whole: map[string]bool{}, visible: map[string]bool{}}
 	s, err := openSources(parts, []string{volumedir.Resolve(owner.Home, dir) + string(os.PathSeparator)}, false, o)
 	if err != nil {

@@ -75,6 +75,8 @@ type SyncOptions struct {
 	// Approved is the result of an earlier call. If it is nil, SyncVolume changes nothing. Otherwise,
 	// it fails before changing anything if it would now have to do more.
 	Approved *SyncPlan `cbor:"3,keyasint,omitempty"`
+	// Only is set for an output volume. The sync then replaces whatever jobs wrote in these paths.
+	Only *SyncPaths `cbor:"10,keyasint,omitempty"`
 }
 
 // SyncFiles counts files and symlinks, and names one of them.
@@ -115,6 +117,13 @@ type SyncPlan struct {
 	NoManifest bool `cbor:"12,keyasint,omitempty"`
 	// Interrupted means that an earlier sync has left the copy unusable.
 	Interrupted bool `cbor:"13,keyasint,omitempty"`
+
+	// The remaining fields are set only with SyncOptions.Only.
+
+	// Unfinished are the paths of the interrupted sync. An approved sync must cover them.
+	Unfinished [][]byte `cbor:"30,keyasint,omitempty"`
+	// Newest is the latest modification time of the replaced and deleted files, in Unix nanoseconds.
+	Newest int64 `cbor:"31,keyasint,omitempty"`
 
 	// Hosts of 0.9.0 do not set the remaining fields, and reject an approved plan that has them. See
 	// VolumeSource.EstimatePlan.
@@ -188,6 +197,8 @@ func (p SyncPlan) exceeds(approved SyncPlan) bool {
 		return true
 	case p.OtherSource && !approved.OtherSource:
 		return true
+	case p.Newest > approved.Newest: // a job has written since
+		return true
 	}
 	return p.Deleted.Count > approved.Deleted.Count || p.Foreign.Count > approved.Foreign.Count
 }
@@ -219,7 +230,11 @@ func SyncVolume(ctx context.Context, conn io.ReadWriteCloser, dir string, from *
 		}
 	}}
 	err = stop(s.run(ctx))
-	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision < revisionVolumeSync {
+	needed := uint(revisionVolumeSync)
+	if how.Only != nil {
+		needed = revisionPathSync
+	}
+	if remote, ok := errors.AsType[*RemoteError](err); ok && remote.revision < needed {
 		return plan, 0, ErrOldHost
 	}
 	if err == nil && s.done.Plan == nil {

@@ -161,7 +161,11 @@ func (r *receiver) planSync(ctx context.Context) error {
 			return err
 		}
 	}
-	p, err := planSync(r.list, old, there, volumedir.IsHalfSynced(dir), r.sync.how)
+	plan := planSync
+	if r.sync.how.Only != nil {
+		plan = planPathSync
+	}
+	p, err := plan(r.list, old, there, volumedir.IsHalfSynced(dir), r.sync.how)
 	if err != nil {
 		return err
 	}
@@ -284,6 +288,9 @@ func (r *receiver) finishSync(ctx context.Context) error {
 		if err := r.flushSync(); err != nil {
 			return err
 		}
+		if p.Only != nil {
+			return finishPathSync(dir)
+		}
 		for _, name := range p.remove {
 			delete(p.next.records, name)
 		}
@@ -299,6 +306,14 @@ func (r *receiver) finishSync(ctx context.Context) error {
 		}
 		return volumedir.SetHalfSynced(dir, false)
 	})
+}
+
+// finishPathSync lets jobs use an output volume again, and removes its temporary manifest.
+func finishPathSync(dir string) error {
+	if err := os.Remove(volumedir.ManifestFile(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return volumedir.SetHalfSynced(dir, false)
 }
 
 // flushSync writes the changes to the disk, including those of an interrupted sync.

@@ -219,13 +219,6 @@ func (a *app) addFetched(report *fetch.Report) {
 	a.outcome.fetched = &all
 }
 
-// remindOfVolumes says that a new job sees output files whose local copies the user has deleted.
-func (r *runner) remindOfVolumes() {
-	if r.Job != nil {
-		r.app.warnOfFetch(nil, fetch.TakeReminders(r.Job))
-	}
-}
-
 // prepareFetch starts preparing the download while the job runs, so that fetchAtEnd finishes
 // sooner.
 func (r *runner) prepareFetch() (release func()) {

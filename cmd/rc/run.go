@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/describe"
 	"rcd/cmd/rc/internal/envfile"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/foreign"
 	"rcd/cmd/rc/internal/human"
@@ -323,7 +324,6 @@ func (r *runner) run(detach bool, o client.SubmitOptions) error {
 	if err := r.Submit(o); err != nil {
 		return err
 	}
-	r.remindOfVolumes()
 	return r.followJob(detach, o)
 }
 
@@ -466,7 +466,7 @@ type runner struct {
 
 // cluster returns the access to jobs through c, and prints its events.
 func (a *app) cluster(c *client.Client) job.Cluster {
-	return job.Cluster{Client: c, Config: a.conf, Now: a.now, ProjectVolumes: project.DefaultVolumes, StateCache: &a.volumeState, ChangedPaths: files.ChangedPaths, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
+	return job.Cluster{Client: c, Config: a.conf, Now: a.now, ProjectVolumes: project.DefaultVolumes, StateCache: &a.volumeState, ChangedPaths: files.ChangedPaths, CheckOutputs: fetch.CheckOutputs, WaitForNetwork: a.waitsForNetwork(), Events: func(e job.Event) {
 		if _, assigned := e.(job.Assigned); assigned {
 			if m, copying := a.stderr.(*meter); copying {
 				m.restart() // the wait in the queue is not a part of the copy

@@ -20,7 +20,7 @@ import (
 type volumeCmd struct {
 	List   volumeListCmd   `cmd:"" default:"withargs" help:"List this project's volumes, with their hosts and sizes."`
 	Add    volumeAddCmd    `cmd:"" help:"Store a directory on a host and mount it into jobs."`
-	Sync   volumeSyncCmd   `cmd:"" help:"Apply local additions, edits and deletions to a data volume."`
+	Sync   volumeSyncCmd   `cmd:"" help:"Apply local changes to a data volume, or restore a checkpoint."`
 	Move   volumeMoveCmd   `cmd:"" help:"Move volumes to another host."`
 	Clear  volumeClearCmd  `cmd:"" help:"Delete paths in a volume, or empty the volume."`
 	Remove volumeRemoveCmd `cmd:"" help:"Forget where a volume is stored, or delete it."`

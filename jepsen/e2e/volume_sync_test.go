@@ -77,7 +77,6 @@ func TestVolumeSyncAppliesLocalChanges(t *testing.T) {
 	id := u.must(`id=$(rc run --detach sh -c 'echo started; sleep 600'); until rc logs $id | grep -q started; do sleep 0.1; done; echo $id`)
 	u.says(2, "echo elk >data/labels; rc volume sync data", "change the files of "+id)
 	u.must("rc kill " + id + "; rc volume sync data --yes")
-	u.says(125, "rc volume sync out", "output volume")
 
 	// A volume of 0.8.0 has neither manifest.
 	c.onHost(c.Agent, "rm -r "+c.Agent.home+"/rc-volumes/*/*/.data.rc")

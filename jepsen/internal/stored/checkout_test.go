@@ -115,6 +115,7 @@ func (o *opened) useFetchRecords() {
 	must(o.t, os.Remove(o.path(p.path("out/removed"))))
 	must(o.t, os.RemoveAll(o.path(p.path("logs"))))
 
+	_, warnings := o.outputOf(o.commandIn(p, o.bin.RC, "run", "--detach", "--no-mirror", "-d", "box:gpu0", "--", "true"))
 	fetch := o.commandIn(p, o.bin.RC, "wait", "--fetch", c.Job)
 	fetch.Dir = o.dir // only the job's origin leads to the project
 	_, messages := o.outputOf(fetch)
@@ -143,8 +144,8 @@ func (o *opened) useFetchRecords() {
 	if strings.Contains(messages, "out/large") {
 		o.t.Errorf("the fetch reports a large file again:\n%s", messages)
 	}
-	if !strings.Contains(messages, "you deleted the local files") {
-		o.t.Errorf("the fetch does not report that jobs still see the files in logs:\n%s", messages)
+	if !strings.Contains(warnings, "you deleted the local files") {
+		o.t.Errorf("a submission does not report that jobs still see the files in logs:\n%s", warnings)
 	}
 }
 

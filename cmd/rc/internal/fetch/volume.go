@@ -243,7 +243,6 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		unlock()
 	}
 	expireTrash(t.to.root, time.Now())
-	t.noteLocalDeletion()
 	t.rememberWeights(listed)
 	t.listed = indexOf(listed)
 	t.namedWeights = t.volume.findNamedWeights(t.listed)
@@ -258,6 +257,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 	}
 	t.noteBackups()
 	t.rememberContents(listed)
+	t.forgetRemovedWeights(listed)
 	t.ledger.save()
 	if t.report.Trash != "" {
 		t.report.TrashBytes = trashSize(t.to.root)

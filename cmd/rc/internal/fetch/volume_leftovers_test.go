@@ -286,23 +286,6 @@ func TestWatchFollowsOnlyAFileThatGrows(t *testing.T) {
 	v.wantIn("out", "a/best.pt=wwwww events=wwwww huge=w rewritten=x")
 }
 
-func TestDeletingTheLocalDirectoryIsMentionedOnce(t *testing.T) {
-	v := newOutputVolume(t)
-	deleteAndFetch := func() *Report {
-		must(t, os.RemoveAll(filepath.Join(v.dir, "out")))
-		return v.fetch()
-	}
-	v.set("1", "out/log", "out/step")
-	v.fetch()
-	v.wantNote(deleteAndFetch(), "had 2 files (2 B) at the last fetch. Delete them permanently: rc volume clear out")
-	v.wantNoNote(deleteAndFetch())
-	v.set("2", "out/step")
-	v.fetch()
-	must(t, KeepLocalCopies(v.volume.Dir, "."))
-	clear(v.listed)
-	v.wantNoNote(deleteAndFetch())
-}
-
 func TestAnOlderListingDoesNotTrashWhatAnotherFetchHasJustDownloaded(t *testing.T) {
 	v := newOutputVolume(t)
 	v.afterListing = func() {

@@ -18,6 +18,7 @@ import (
 type upload struct {
 	Version  string `json:"version"`            // see versionOf
 	Contents string `json:"contents,omitempty"` // omitted for a large file, to avoid reading it twice
+	Changed  int64  `json:"changed,omitempty"`  // see changeTimeOfWeights
 }
 
 // versionOf encodes a size and modification time. The format must match the start of record.Stamps.
@@ -75,7 +76,7 @@ func describeUpload(root *os.Root, name string) (upload, error) {
 	if err != nil {
 		return upload{}, err
 	}
-	u := upload{Version: versionOf(info.Size(), info.ModTime())}
+	u := upload{Version: versionOf(info.Size(), info.ModTime()), Changed: changeTimeOfWeights(filepath.Join(root.Name(), name))}
 	if info.Size() <= smallFile {
 		u.Contents, err = mirror.ContentsOf(root, name, math.MaxInt64)
 	}

@@ -100,12 +100,14 @@ func (r *Tracker) Submit(o client.SubmitOptions) error {
 	}
 	awaitUnfinished := r.findUnfinished(o)
 	finishChangeCheck := r.checkLocalChanges(o.Volumes)
+	markReported := r.warnOfOutputChanges(o)
 	if r.Files != "" {
 		err = r.submitWithFiles(o)
 	} else {
 		err = r.submitWithFallback(o)
 	}
 	if unfinished, listErr := awaitUnfinished(); err == nil {
+		markReported()
 		r.reportVolumes(o, unfinished)
 		if failure.IsOverload(listErr) {
 			r.warnOfSkippedCheck("another of your jobs writes to the same volumes", "rc ps --mine")

@@ -13,6 +13,7 @@ import (
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
 	"rcd/cmd/rc/internal/human"
+	"rcd/cmd/rc/internal/localchanges"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/filecopy"
@@ -61,6 +62,8 @@ type Cluster struct {
 	ProjectVolumes func(conf config.Config, root string) (model.Volumes, volumeentry.Sources, error)
 	// StateCache saves requests for commands with volumes; it may be nil.
 	StateCache *StateCache
+	// CheckOutputs is fetch.CheckOutputs; it may be nil.
+	CheckOutputs func(ctx context.Context, project, dir, volume string) localchanges.Outputs
 	// ChangedPaths is files.ChangedPaths; it may be nil.
 	ChangedPaths func(ctx context.Context, c *client.Client, id string) (paths map[string]time.Time, complete bool)
 }

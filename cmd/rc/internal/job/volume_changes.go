@@ -7,9 +7,14 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
+	"strings"
 	"time"
 
+	"rcd/client"
+	"rcd/cmd/rc/internal/human"
 	"rcd/cmd/rc/internal/localchanges"
+	"rcd/cmd/rc/internal/realpath"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/manifest"
@@ -18,7 +23,7 @@ import (
 	"rcd/model"
 )
 
-// This file warns if a job will not see the local changes in a data volume.
+// This file warns if a job will not see the local changes in a volume.
 
 // changesBudget limits how long the check can delay a submission, for all volumes together. It
 // suffices for a few hundred thousand files on a local disk.
@@ -107,6 +112,103 @@ func (r *Tracker) startChangeCheck(ctx context.Context, dir string, slot volumes
 			warn("checked only part of %q for local changes, and found none: %v", slot.Path, found.Incomplete)
 		}
 	}
+}
+
+// warnOfOutputChanges warns of the local changes in the output volumes. Each warning appears only once,
+// so it precedes the submission. The caller must call markReported if the job exists.
+func (r *Tracker) warnOfOutputChanges(o client.SubmitOptions) (markReported func()) {
+	ctx, cancel := context.WithTimeoutCause(r.ctx, changesBudget, errTooManyFiles)
+	defer cancel()
+	var marks []func()
+	for _, v := range o.Volumes {
+		slot := r.VolumeSources[v.Path].Slot
+		if slot.Checkout == "" {
+			slot = volumestate.Slot{Checkout: r.projectDir(), Path: v.Path}
+		}
+		startsEmpty := r.Members != nil && o.Resume == ""
+		if v.Mode != model.VolumeOutputs || startsEmpty || slot.Checkout == "" || r.CheckOutputs == nil {
+			continue
+		}
+		local := volumeentry.LocalPath(slot.Checkout, slot.Path)
+		_, hasEntry := r.VolumeSources[v.Path]
+		canSync := hasEntry && volumedir.IsManaged(v.Dir)
+		if canSync && r.ignoresChanges(v.Dir, local) {
+			continue
+		}
+		found := r.CheckOutputs(ctx, slot.Checkout, local, v.Dir)
+		marks = append(marks, found.MarkReported)
+		if text := r.describeOutputChanges(v, slot, found, canSync); text != "" && r.ctx.Err() == nil {
+			r.emit(Warning{Text: text})
+		}
+	}
+	return func() {
+		for _, mark := range marks {
+			mark()
+		}
+	}
+}
+
+// projectDir returns the local directory that the job's mount points are relative to, or "".
+func (r *Tracker) projectDir() string {
+	switch {
+	case r.Files != "":
+		return realpath.Of(r.Files)
+	case r.again != nil:
+		return r.again.origin.Sync
+	}
+	return ""
+}
+
+// ignoresChanges is false after an error, because a warning is safer.
+func (r *Tracker) ignoresChanges(dir, local string) bool {
+	store, err := r.volumeState(r.ctx)
+	if err != nil {
+		return false
+	}
+	source, _ := store.SourceID(r.ctx, local)
+	ignored, _ := store.IgnoresChanges(dir, source)
+	return ignored
+}
+
+// describeOutputChanges returns the warning about an output volume, or "".
+func (r *Tracker) describeOutputChanges(v model.Volume, slot volumestate.Slot, found localchanges.Outputs, canSync bool) string {
+	say := func(format string, args ...any) string { return textfmt.Line(fmt.Sprintf(format, args...)) }
+	switch {
+	case found.DeletedFiles > 0:
+		text := say("you deleted the local files in %s/, but jobs still see the volume, which had %s (%s) at the last fetch",
+			slot.Path, textfmt.Count(found.DeletedFiles, "file"), human.BytesText(found.DeletedBytes))
+		if !canSync {
+			return text + say(". To start from scratch, delete the files in %s", v.Location())
+		}
+		return text + ". " + textfmt.Step + "Delete them permanently: " + r.SlotCommand(slot, "clear")
+	case found.Files > 0:
+		text := say("the job will not see your local changes to %s", describeChanges(slot.Path, found.Summary))
+		if !canSync {
+			return text + say("; to update the volume, copy them to %s with rc cp", v.Location())
+		}
+		return text + ". " + textfmt.Step + "Upload them: " + r.syncCommand(slot, found.Sync)
+	case found.Incomplete != nil && canSync:
+		return say("checked only part of %q for local changes, and found none: %v", slot.Path, found.Incomplete) +
+			". " + textfmt.Step + "Stop checking: " + r.SlotCommand(slot, "sync", "--ignore-changes")
+	}
+	return ""
+}
+
+// syncCommand returns the command that syncs paths, which are relative to a volume.
+func (r *Tracker) syncCommand(slot volumestate.Slot, paths []string) string {
+	here, _ := r.directoryIn(slot.Checkout)
+	var more []string
+	for _, name := range paths[1:] {
+		word, _ := filepath.Rel(here, filepath.Join(slot.Checkout, slot.Path, name)) // both are absolute
+		if word = filepath.ToSlash(word); strings.HasPrefix(word, "-") {
+			word = "./" + word
+		}
+		more = append(more, word)
+	}
+	if slot.Profile != "" { // the flag must not separate the paths
+		more = append(more, "--profile", slot.Profile)
+	}
+	return r.SlotCommand(volumestate.Slot{Checkout: slot.Checkout, Path: path.Join(slot.Path, paths[0])}, "sync", more...)
 }
 
 func describeChanges(mountPoint string, found localchanges.Summary) string {

@@ -16,10 +16,12 @@ import (
 // Check is a comparison that runs in the background. Its caller can stop waiting for it, even if the
 // file system hangs.
 type Check struct {
-	ended chan struct{}
+	ended      chan struct{}
+	listsFiles bool // whether to fill files
 
-	mu    sync.Mutex // guards found
+	mu    sync.Mutex // guards found and files
 	found Summary
+	files []worktree.Entry
 }
 
 // Summary is the result of a Check.
@@ -40,27 +42,32 @@ const screenBatch = 20000
 // the checkout, and source is the manifest.Header.Source of dir.
 func Start(ctx context.Context, m *manifest.Reader, project, dir, source string) *Check {
 	c := &Check{ended: make(chan struct{})}
-	go func() {
-		defer close(c.ended)
+	go c.run(ctx, project, dir, func(report func(change)) error {
 		defer m.Close()
-		var added []worktree.Entry
-		err := compare(ctx, m, dir, source, func(found change) {
-			// Browsing a dataset does not change it. An uploaded file counts, because jobs can read it.
-			isNewFile := found.added && found.Mode.IsRegular()
-			if filename.IsFinderSettings(found.Path) || (isNewFile && filename.IsDesktopMetadata(found.Path)) {
-				return
-			}
-			if !found.added {
-				c.count(found.Entry)
-			} else if added = append(added, found.Entry); len(added) == screenBatch {
-				c.countUploadable(ctx, project, dir, added)
-				added = nil
-			}
-		})
-		c.countUploadable(ctx, project, dir, added)
-		c.fail(err)
-	}()
+		return compare(ctx, m, dir, source, report)
+	})
 	return c
+}
+
+// run counts the changes that search reports.
+func (c *Check) run(ctx context.Context, project, dir string, search func(report func(change)) error) {
+	defer close(c.ended)
+	var added []worktree.Entry
+	err := search(func(found change) {
+		// Browsing a dataset does not change it. An uploaded file counts, because jobs can read it.
+		isNewFile := found.added && found.Mode.IsRegular()
+		if filename.IsFinderSettings(found.Path) || (isNewFile && filename.IsDesktopMetadata(found.Path)) {
+			return
+		}
+		if !found.added {
+			c.count(found.Entry)
+		} else if added = append(added, found.Entry); len(added) == screenBatch {
+			c.countUploadable(ctx, project, dir, added)
+			added = nil
+		}
+	})
+	c.countUploadable(ctx, project, dir, added)
+	c.fail(err)
 }
 
 // Wait returns what the check has found when it ends, or when ctx does.
@@ -92,6 +99,9 @@ func (c *Check) count(e worktree.Entry) {
 	defer c.mu.Unlock()
 	if c.found.Example == "" || (c.found.Files == 0 && !e.Mode.IsDir()) {
 		c.found.Example = e.Path
+	}
+	if c.listsFiles {
+		c.files = append(c.files, e)
 	}
 	if e.Mode.IsDir() {
 		c.found.Dirs++

@@ -12,6 +12,7 @@ import (
 	"rcd/client"
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/fetch"
 	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/job"
 	"rcd/cmd/rc/internal/project"
@@ -142,7 +143,7 @@ func advice(err error) string {
 
 // cluster returns the access to jobs, whose events go to n. n may be nil.
 func (t *Tools) cluster(n *notes) job.Cluster {
-	c := job.Cluster{UnknownDirectory: true, ProjectVolumes: project.DefaultVolumes, ChangedPaths: files.ChangedPaths, Client: t.client, Config: t.conf, Now: t.Now}
+	c := job.Cluster{UnknownDirectory: true, ProjectVolumes: project.DefaultVolumes, ChangedPaths: files.ChangedPaths, CheckOutputs: fetch.CheckOutputs, Client: t.client, Config: t.conf, Now: t.Now}
 	if n != nil {
 		c.Events = n.record
 	}

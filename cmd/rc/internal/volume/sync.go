@@ -46,6 +46,9 @@ type hostPlan struct {
 // Sync applies local changes to every copy of the volumes. It returns a summary, and the copies that
 // it has completed, even after an error. Repeating it after an error resumes the upload.
 func (s *Session) Sync(ctx context.Context, o SyncOptions) (summary string, synced []failure.SyncedCopy, _ error) {
+	if slices.ContainsFunc(o.Paths, s.isOutputPath) {
+		return s.syncOutputs(ctx, o)
+	}
 	volumes, err := s.dataVolumes(ctx, o.Paths)
 	if err != nil {
 		return "", nil, err
@@ -129,10 +132,10 @@ func (s *Session) checkSyncable(v located) error {
 	}
 	instead := fmt.Sprintf("copy the files that you need: rc cp FILE %s", textfmt.ShellWord(host+":"+v.Dir+"/"))
 	switch {
-	case v.Mode == model.VolumeOutputs:
-		return refuse("%q is an output volume, so its files only come down from the host; %s", s.shown(v.Path), instead)
 	case !volumedir.IsManaged(v.Dir):
 		return refuse("%q is a directory that rc did not create, so rc does not sync it; %s", s.shown(v.Path), instead)
+	case v.Mode == model.VolumeOutputs:
+		return refuse("%q is an output volume, so you must name the paths to sync", s.shown(v.Path))
 	}
 	return nil
 }

@@ -1,0 +1,337 @@
+package fetch
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/checkpoint"
+	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/files"
+	"rcd/cmd/rc/internal/localchanges"
+	"rcd/cmd/rc/internal/mirror"
+	"rcd/filecopy"
+	"rcd/internal/bundle"
+	"rcd/internal/volumedir"
+	"rcd/internal/worktree"
+)
+
+// Jobs never see the local directory of an output volume. This file tells the user's changes in it
+// from rc's downloads, so that a submission can warn of them once, and rc volume sync can upload them.
+
+// maxSyncPaths keeps a suggested command short.
+const maxSyncPaths = 8
+
+// outputDir is the local directory of an output volume.
+type outputDir struct {
+	ledger *ledger
+	dir    string // absolute; its parents are not symlinks
+	volume string // model.Volume.Dir
+}
+
+func openOutputDir(dir, volume string) outputDir {
+	if parent, err := filepath.EvalSymlinks(filepath.Dir(dir)); err == nil {
+		dir = filepath.Join(parent, filepath.Base(dir))
+	}
+	return outputDir{ledger: newLedger(), dir: dir, volume: volume}
+}
+
+func (c outputDir) absolute(name string) string {
+	return filepath.Join(c.dir, filepath.FromSlash(name))
+}
+
+// CheckOutputs returns the unreported changes in dir, the absolute local directory of an output volume
+// with the given model.Volume.Dir. It returns when ctx ends, with what it has found by then.
+func CheckOutputs(ctx context.Context, project, dir, volume string) localchanges.Outputs {
+	c := openOutputDir(dir, volume)
+	last := c.ledger.get(contentsKey(c.dir))
+	wasFetched := last.Volume.Dir == volume
+	wasDeleted := wasFetched && isEmptied(c.dir)
+	var found localchanges.Outputs
+	var changed []worktree.Entry
+	if wasDeleted && !c.ledger.wasClearedAfter(volume, ".", last.At) {
+		found.DeletedFiles, found.DeletedBytes = last.Volume.Files, last.Volume.Bytes
+	}
+	// A directory added with --dir can be the local one, into which rc then never fetches.
+	mayBeTheVolume := !volumedir.IsManaged(volume) && !wasFetched
+	if info, err := os.Lstat(c.dir); err == nil && info.IsDir() && !mayBeTheVolume {
+		searched := openOutputDir(dir, volume) // the search can outlive this call
+		found.Summary, changed = localchanges.FindOutputs(ctx, project, c.dir, searched.isUnreportedChange)
+		found.Sync = c.syncPaths(changed)
+	}
+	found.MarkReported = func() {
+		if wasDeleted {
+			c.ledger.put(contentsKey(c.dir), record{})
+		}
+		for _, e := range changed {
+			c.ledger.put(reportedKey(c.absolute(e.Path)), c.report(e))
+		}
+		c.ledger.save()
+	}
+	return found
+}
+
+// reportedKey returns the ledger key for the last reported change of an absolute path.
+func reportedKey(local string) string { return "reported " + local }
+
+// report identifies a change. It includes the last transfer, because restoring the same file after
+// another download is a new change.
+func (c outputDir) report(e worktree.Entry) record {
+	last := c.ledger.get(c.absolute(e.Path))
+	change := fmt.Sprintln(c.volume, e.Size, e.Modified, e.Changed, e.Target, last.Stamps, last.Uploaded.Version)
+	return record{Stamps: bundle.SumOf([]byte(change)).String()[:32]}
+}
+
+func (c outputDir) isUnreportedChange(e worktree.Entry) bool {
+	last := c.ledger.get(c.absolute(e.Path))
+	isWeights := checkpoint.IsWeights(e.Path, e.Size)
+	switch {
+	case last.hasLocalVersion(e.Size, e.Modified) && !last.wasRestored(e.Changed):
+		return false
+	case last == record{} && worktree.IsPlaceholder(e.Path), c.isConflictCopy(e.Path):
+		return false
+	case c.ledger.get(reportedKey(c.absolute(e.Path))) == c.report(e):
+		return false
+	}
+	return isWeights || !c.hasTransferredContents(e, last)
+}
+
+// hasLocalVersion reports whether the last transfer left a local file with this size and time.
+func (r record) hasLocalVersion(size, modified int64) bool {
+	version := fmt.Sprint(size, modified)
+	if r.Uploaded != (upload{}) {
+		return r.Uploaded.Version == version
+	}
+	stamps := strings.Fields(r.Stamps) // see stampsOf
+	return len(stamps) > 3 && stamps[0]+" "+stamps[3] == version
+}
+
+// wasRestored reports whether weights with this ctime were put in place after their last transfer, as
+// by cp -a or mv. They can equal the last download, although a job has replaced it in the volume.
+func (r record) wasRestored(changed int64) bool {
+	transferred := r.Source.Changed
+	if r.Uploaded != (upload{}) {
+		transferred = r.Uploaded.Changed
+	}
+	return transferred != 0 && transferred != changed
+}
+
+// changeTimeOfWeights returns the ctime of the file at an absolute path if it is weights, or else 0.
+func changeTimeOfWeights(local string) int64 {
+	dir, err := os.Open(filepath.Dir(local))
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = dir.Close() }()
+	_, stamp, err := worktree.LstatAt(dir, filepath.Base(local))
+	if err != nil || !checkpoint.IsWeights(filepath.Base(local), stamp.Size) {
+		return 0
+	}
+	return stamp.Changed
+}
+
+// forgetRemovedWeights drops the records of the outdated weights that the user has removed. If they
+// return in a renamed directory, their ctime does not show it.
+func (t *volumeTransfer) forgetRemovedWeights(listed []files.File) {
+	for _, f := range listed {
+		if f.Mode.IsDir() || !checkpoint.IsWeights(f.Path, f.Bytes) {
+			continue
+		}
+		local := t.to.absolute(f.Path)
+		last := t.ledger.get(local)
+		if last == (record{}) || last.isOfVersion(f.Bytes, f.Modified) {
+			continue
+		}
+		if _, err := os.Lstat(local); os.IsNotExist(err) {
+			t.ledger.put(local, record{})
+		}
+	}
+}
+
+// hasTransferredContents reports whether a small file was only touched, for example by cp -r.
+func (c outputDir) hasTransferredContents(e worktree.Entry, last record) bool {
+	transferred := last.Contents
+	if last.Uploaded != (upload{}) {
+		transferred = last.Uploaded.Contents
+	}
+	if transferred == "" || e.Size > checkpoint.SmallFile {
+		return false
+	}
+	root, err := os.OpenRoot(c.dir)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = root.Close() }()
+	contents, err := mirror.ContentsOf(root, e.Path, math.MaxInt64)
+	return err == nil && contents == transferred
+}
+
+// isConflictCopy reports whether a fetch has saved a volume's file under this alternative name, such
+// as loss.volume.png.
+func (c outputDir) isConflictCopy(name string) bool {
+	if last := c.ledger.get(c.absolute(name)); last != (record{}) {
+		return last.Source.Name != ""
+	}
+	// Without a record, the name must be an alternative for an existing file.
+	dir, base := path.Split(name)
+	original := strings.Replace(base, "."+volumeMark, "", 1)
+	if original == base || fetchplan.Candidate(original, volumeMark, 1) != base {
+		return false
+	}
+	_, err := os.Lstat(c.absolute(dir + original))
+	return err == nil
+}
+
+// syncPaths returns a few paths that cover the changes. A file that is part of a checkpoint stands for
+// its directory, because the volume may have another run's version of the other parts.
+func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
+	isCheckpoint := map[string]bool{".": false}
+	for _, e := range changed {
+		dir := path.Dir(e.Path)
+		if _, known := isCheckpoint[dir]; !known {
+			isCheckpoint[dir] = c.isCheckpoint(dir)
+		}
+		if isCheckpoint[dir] && !checkpoint.IsReport(e.Path) {
+			paths = append(paths, dir)
+		} else {
+			paths = append(paths, e.Path)
+		}
+	}
+	depth := func(name string) int { return strings.Count(name, "/") }
+	for paths = outermost(paths); len(paths) > maxSyncPaths; paths = outermost(paths) {
+		deepest := depth(slices.MaxFunc(paths, func(a, b string) int { return depth(a) - depth(b) }))
+		for i, name := range paths {
+			if depth(name) == deepest {
+				paths[i] = path.Dir(name)
+			}
+		}
+	}
+	return paths
+}
+
+// outermost sorts paths, and omits those inside another one.
+func outermost(paths []string) []string {
+	listed := map[string]bool{}
+	for _, name := range paths {
+		listed[name] = true
+	}
+	slices.Sort(paths)
+	return slices.DeleteFunc(slices.Compact(paths), func(name string) bool {
+		for name != "." {
+			if name = path.Dir(name); listed[name] {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// isCheckpoint reports whether a directory has weights, and another file that is not a report.
+func (c outputDir) isCheckpoint(dir string) bool {
+	entries, _ := os.ReadDir(c.absolute(dir)) // an error only changes the advice
+	parts, hasWeights := 0, false
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && !e.IsDir() && !checkpoint.IsReport(e.Name()) {
+			parts++
+			hasWeights = hasWeights || checkpoint.IsWeights(e.Name(), info.Size())
+		}
+	}
+	return hasWeights && parts > 1
+}
+
+// ConflictCopies returns the entries of a volume's local directory that a fetch has saved under an
+// alternative name. dir is absolute.
+func ConflictCopies(dir string, tree filecopy.VolumeTree) (names []string) {
+	c := openOutputDir(dir, "")
+	for name, e := range tree {
+		if !e.Mode.IsDir() && c.isConflictCopy(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// PrepareSync notes the files that rc volume sync will upload from dir, the absolute local directory
+// of an output volume. Call commit once the volume has them all. Except for reports, they then count as
+// downloaded through paths, which are relative to dir.
+func PrepareSync(ctx context.Context, dir string, paths []string, tree filecopy.VolumeTree) (commit func()) {
+	c := openOutputDir(dir, "")
+	uploads := map[string]upload{}
+	if root, err := os.OpenRoot(dir); err == nil { // an unrecorded file only counts as the user's own
+		defer func() { _ = root.Close() }()
+		for name, e := range tree {
+			if e.Mode.IsDir() || ctx.Err() != nil {
+				continue
+			}
+			if u, err := describeUpload(root, name); err == nil {
+				uploads[name] = u
+			}
+		}
+	}
+	return func() {
+		for name, u := range uploads {
+			local := c.absolute(name)
+			naming := c.ledger.get(local).Source.naming()
+			if !checkpoint.IsReport(name) {
+				naming.Named, naming.Part = true, !slices.Contains(paths, name)
+			}
+			for _, dir := range paths {
+				if below, isInside := strings.CutPrefix(name, dir+"/"); isInside {
+					naming.Depth = max(naming.Depth, 1+strings.Count(below, "/"))
+				}
+			}
+			// Nothing of the last download stays, because the volume no longer has that version.
+			c.ledger.put(local, record{Uploaded: u, Source: naming})
+			c.ledger.put(reportedKey(local), record{})
+		}
+		c.ledger.save()
+	}
+}
+
+// contents is what a volume held when a fetch left its local directory with files in it.
+type contents struct {
+	Dir   string `json:"dir"` // model.Volume.Dir
+	Files int    `json:"files"`
+	Bytes int64  `json:"bytes"`
+}
+
+// contentsKey returns the ledger key for the absolute path of a mount point.
+func contentsKey(local string) string { return "contents " + local }
+
+// isEmptied reports whether a local directory is missing, or has only placeholders.
+func isEmptied(local string) bool {
+	const enough = 20 // more placeholders than an emptied directory has
+	dir, err := os.Open(local)
+	if err != nil {
+		return os.IsNotExist(err)
+	}
+	defer func() { _ = dir.Close() }()
+	names, err := dir.Readdirnames(enough)
+	isContent := func(name string) bool { return !worktree.IsPlaceholder(name) }
+	return (err == nil || err == io.EOF) && len(names) < enough && !slices.ContainsFunc(names, isContent)
+}
+
+// rememberContents records the size of the volume, if all of it was listed.
+func (t *volumeTransfer) rememberContents(listed []files.File) {
+	if !t.complete || t.job.VolumeSubdir != "" || len(t.volume.named) > 0 {
+		return
+	}
+	next := record{At: t.listedAt, Volume: contents{Dir: t.volume.Dir}}
+	for _, f := range listed {
+		if !f.Mode.IsDir() {
+			next.Volume.Files++
+			next.Volume.Bytes += f.Bytes
+		}
+	}
+	local := t.to.absolute(t.volume.Path)
+	if next.Volume.Files == 0 || isEmptied(local) {
+		next = record{}
+	}
+	t.ledger.put(contentsKey(local), next)
+}

@@ -1,0 +1,41 @@
+package localchanges
+
+import (
+	"context"
+
+	"rcd/internal/filename"
+	"rcd/internal/worktree"
+)
+
+// FindOutputs searches the local directory of an output volume, until ctx ends. It returns the files
+// and symlinks for which isChanged is true, and calls isChanged from another goroutine. Deletions do
+// not count, because most of the volume's files need not be here.
+func FindOutputs(ctx context.Context, project, dir string, isChanged func(worktree.Entry) bool) (Summary, []worktree.Entry) {
+	c := &Check{ended: make(chan struct{}), listsFiles: true}
+	go c.run(ctx, project, dir, func(report func(change)) error {
+		return walk(ctx, dir, "", func(e worktree.Entry) error {
+			if !e.Mode.IsDir() && !filename.IsDesktopMetadata(e.Path) && isChanged(e) {
+				report(change{Entry: e, added: true})
+			}
+			return nil
+		})
+	})
+	found := c.Wait(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return found, c.files[:found.Files:found.Files]
+}
+
+// Outputs is what a job will not see of an output volume's local directory, or will see although it is
+// gone, and what the user has not yet been told.
+type Outputs struct {
+	Summary
+	// Sync are the paths with which to upload the changes, relative to the volume.
+	Sync []string
+	// DeletedFiles and DeletedBytes are the size of the volume at the last fetch, if the user has
+	// since deleted or emptied the directory.
+	DeletedFiles int
+	DeletedBytes int64
+	// MarkReported keeps later checks from finding the same changes.
+	MarkReported func()
+}
