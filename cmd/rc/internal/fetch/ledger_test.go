@@ -32,7 +32,9 @@ func TestFetchRecordsFollowTheCheckout(t *testing.T) {
 		v.set("1", "out/metrics", "out/run/loss")
 		v.fetch() // into the cache, like rc 0.9
 		v.mark()
-		v.fetch()
+		for _, name := range []string{"out/metrics", "out/run/loss"} {
+			newLedger().get(filepath.Join(v.dir, name))
+		}
 		v.renameAndClearCache()
 		v.set("22", "out/metrics", "out/run/loss")
 		v.fetch()

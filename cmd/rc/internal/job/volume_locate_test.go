@@ -150,13 +150,20 @@ func TestADeclaredVolumeNeedsALocationInItsCheckout(t *testing.T) {
 	p.stableID = "second"
 	p.submits(`no volume for "data"`, nil)
 
-	// A renamed checkout is offered its own volume.
+	// A renamed checkout keeps its volume.
 	p.stableID = "first"
 	renamed := filepath.Join(realpath.Of(t.TempDir()), "renamed")
 	if err := os.Rename(p.root, renamed); err != nil {
 		t.Fatal(err)
 	}
 	p.root = renamed
+	p.submits("data=box:"+expandedDir+":ro", nil)
+
+	// One that moves to another file system has a new inode number, and is offered the volume.
+	p.root = filepath.Join(realpath.Of(t.TempDir()), "moved")
+	if err := cmp.Or(os.CopyFS(p.root, os.DirFS(renamed)), os.RemoveAll(renamed)); err != nil {
+		t.Fatal(err)
+	}
 	p.submits("rc volume add data --attach box:"+expandedDir, nil)
 }
 
