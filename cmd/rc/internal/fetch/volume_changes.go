@@ -189,7 +189,8 @@ func (c outputDir) isConflictCopy(name string) bool {
 }
 
 // syncPaths returns a few paths that cover the changes. A file that is part of a checkpoint stands for
-// its directory, because the volume may have another run's version of the other parts.
+// its directory, because the volume may have another run's version of the other parts. The root holds
+// too much else, so weights there bring only their small files.
 func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
 	isCheckpoint := map[string]bool{".": false}
 	for _, e := range changed {
@@ -203,6 +204,10 @@ func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
 			paths = append(paths, e.Path)
 		}
 	}
+	isWeightsInRoot := func(e worktree.Entry) bool { return path.Dir(e.Path) == "." && checkpoint.IsWeights(e.Path, e.Size) }
+	if slices.ContainsFunc(changed, isWeightsInRoot) {
+		paths = append(paths, c.companionsInRoot()...)
+	}
 	depth := func(name string) int { return strings.Count(name, "/") }
 	for paths = outermost(paths); len(paths) > maxSyncPaths; paths = outermost(paths) {
 		deepest := depth(slices.MaxFunc(paths, func(a, b string) int { return depth(a) - depth(b) }))
@@ -213,6 +218,22 @@ func (c outputDir) syncPaths(changed []worktree.Entry) (paths []string) {
 		}
 	}
 	return paths
+}
+
+// companionsInRoot returns the transferred files in the root that belong with the weights there, such
+// as config.json.
+func (c outputDir) companionsInRoot() (names []string) {
+	entries, _ := os.ReadDir(c.dir) // an error only changes the advice
+	for _, e := range entries {
+		info, err := e.Info()
+		if err != nil || e.IsDir() || checkpoint.IsReport(e.Name()) || checkpoint.IsWeights(e.Name(), info.Size()) {
+			continue
+		}
+		if last := c.ledger.get(c.absolute(e.Name())); last != (record{}) && !last.Source.Live && !c.isConflictCopy(e.Name()) {
+			names = append(names, e.Name())
+		}
+	}
+	return names
 }
 
 // outermost sorts paths, and omits those inside another one.

@@ -55,6 +55,17 @@ func TestLocalChangesAreReportedOnce(t *testing.T) {
 	}
 }
 
+// The local config.json equals the last download, but a later run may have replaced the volume's.
+func TestRestoredWeightsInTheRootAreSyncedWithTheirSmallFiles(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("1", "out/loss.csv", "out/config.json", "out/best.pt", "out/last.pt", "out/final/config.json")
+	v.fetch()
+	must(t, os.WriteFile(filepath.Join(v.dir, "out/last.pt"), []byte("backup"), 0o644))
+	if got, want := strings.Join(v.takeChanges().Sync, " "), "config.json last.pt"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestDeletingTheLocalDirectoryIsMentionedOnce(t *testing.T) {
 	v := newOutputVolume(t)
 	deleteAndWant := func(want string) {
