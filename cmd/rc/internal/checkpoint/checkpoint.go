@@ -6,6 +6,7 @@ package checkpoint
 
 import (
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -42,6 +43,20 @@ func HasModelExtension(name string) bool {
 // IsWeights reports whether a file has a model's extension, or is large without being a report.
 func IsWeights(name string, size int64) bool {
 	return HasModelExtension(name) || (size > SmallFile && !IsReport(name))
+}
+
+// shardNumber matches the numbering of Hugging Face, GGUF and TensorFlow shards, and of PyTorch's
+// distributed checkpoints.
+var shardNumber = regexp.MustCompile(`\d+-of-\d+|^__\d+_\d+\.distcp$`)
+
+// ShardSet returns a key that the shards of one model in one directory have in common, such as
+// model-00001-of-00002.safetensors and its siblings. It returns "" if the name is not a shard's.
+func ShardSet(name string) string {
+	dir, base := path.Split(name)
+	if !shardNumber.MatchString(base) {
+		return ""
+	}
+	return dir + shardNumber.ReplaceAllString(base, "*")
 }
 
 // IsReport reports whether a name suggests a log, a table, a plot or metrics.

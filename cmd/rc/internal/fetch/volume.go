@@ -256,6 +256,7 @@ func (t *volumeTransfer) update(ctx context.Context, listed []files.File) error 
 		t.noteKept(leftovers.gone)
 	}
 	t.noteBackups()
+	t.warnOfMixtures()
 	t.rememberContents(listed)
 	t.forgetRemovedWeights(listed)
 	t.ledger.save()

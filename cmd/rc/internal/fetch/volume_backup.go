@@ -163,16 +163,16 @@ func (t *volumeTransfer) namedLiveFiles() (names []string) {
 // updateCommand returns the command that updates local files together with their checkpoints. If
 // there are many checkpoints, it covers the first few.
 func (t *volumeTransfer) updateCommand(names []string) string {
-	var words []string
+	var paths []string
 	for _, name := range names {
-		if len(words) >= maxNamed {
+		if len(paths) >= maxNamed {
 			break
 		}
 		for _, argument := range t.namesToUpdate(name) {
-			if word := t.pathWord(argument); !slices.Contains(words, word) {
-				words = append(words, word)
+			if !slices.Contains(paths, argument) {
+				paths = append(paths, argument)
 			}
 		}
 	}
-	return "rc fetch " + t.id + " " + strings.Join(words, " ")
+	return t.fetchCommand(paths)
 }

@@ -53,6 +53,12 @@ func (c localCopy) unit() string {
 	return dir
 }
 
+// isPart reports whether weights came with other files, rather than being a model of their own.
+func (c localCopy) isPart() bool {
+	// The name also identifies a shard that was named alone, or downloaded by rc 0.9.
+	return c.Source.Part || (checkpoint.ShardSet(c.name) != "" && checkpoint.IsWeights(c.name, c.size))
+}
+
 // downloads describes the local copies in the listed parts of a volume.
 type downloads struct {
 	weights  map[string][]localCopy // the downloaded weights, by directory
@@ -198,12 +204,28 @@ func (t *volumeTransfer) isNeighbor(f files.File) bool {
 	switch {
 	case checkpoint.IsReport(f.Path):
 		return false
+	case t.isSiblingShard(f.Path):
+		return true
 	case at < 0:
 		return f.Bytes <= smallFile
 	case saved[at].unit() != "": // the shards of a named directory change together
 		return true
 	}
 	return saved[at].Source.Part && max(f.Bytes, saved[at].size) <= smallFile
+}
+
+// isSiblingShard reports whether the user has named a shard of the same model.
+func (t *volumeTransfer) isSiblingShard(name string) bool {
+	set := checkpoint.ShardSet(name)
+	if set == "" {
+		return false
+	}
+	for named := range t.volume.named {
+		if _, listed := t.listed.files[named]; listed && checkpoint.ShardSet(named) == set {
+			return true
+		}
+	}
+	return false
 }
 
 // groupOf returns the directory whose checkpoint files a fetch replaces together with a file.
@@ -251,7 +273,8 @@ func (t *volumeTransfer) findRemains(written map[string]bool) (remains []localCo
 	leaving := map[string]bool{}
 	for _, c := range t.saved.unlisted {
 		dir := path.Dir(c.name)
-		isReplaced := written[dir] && c.Source.Part && len(t.volume.namesFor(dir)) > 0 && !t.hasNoSuccessor(dir)
+		isCovered := len(t.volume.namesFor(dir)) > 0 || t.isSiblingShard(c.name)
+		isReplaced := written[dir] && c.isPart() && isCovered && !t.hasNoSuccessor(dir)
 		if isReplaced && t.isBackup(c.path, c.size) && t.isRemovable(c) {
 			remains, leaving[c.path] = append(remains, c), true
 		}
@@ -310,7 +333,7 @@ func (t *volumeTransfer) namesToUpdate(name string) (names []string) {
 	for _, c := range t.saved.weights[dir] {
 		if _, listed := t.listed.files[c.name]; listed {
 			names = append(names, c.name)
-		} else if c.Source.Part {
+		} else if c.isPart() {
 			return []string{dir}
 		}
 	}

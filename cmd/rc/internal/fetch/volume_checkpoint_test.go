@@ -167,6 +167,36 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 			v.fetch("out/m/a.bin")
 			v.wantIn("out/m", "a.bin=2 big.bin=22222")
 		},
+		"a shard stands for its model, even in the root": func(v *outputVolume) {
+			all := []string{"big-1-of-2.bin", "big-2-of-2.bin", "big-ema-1-of-1.bin", "config.json"}
+			v.train("1", all...)
+			v.fetch("out/big-2-of-2.bin")
+			v.wantIn("out", "big-1-of-2.bin=11111 big-2-of-2.bin=11111 config.json=1")
+			v.train("2", all...)
+			v.fetch("out/big-1-of-2.bin")
+			v.wantIn("out", "big-1-of-2.bin=22222 big-2-of-2.bin=22222 config.json=2")
+			clear(v.listed)
+			v.train("3", "big-1-of-1.bin", "config.json")
+			r := v.fetch("out/big-1-of-1.bin")
+			v.wantIn("out", "big-1-of-1.bin=33333 config.json=3")
+			v.wantIn(r.Trash, "out/big-1-of-2.bin=22222 out/big-2-of-2.bin=22222 out/config.json=2")
+		},
+		"shards that rc 0.9 downloaded leave with their checkpoint": func(v *outputVolume) {
+			old := []string{"m/1-of-2.bin", "m/2-of-2.bin", "m/config.json"}
+			v.train("1", old...)
+			v.fetch("out/m")
+			l := newLedger()
+			for _, name := range old {
+				r := l.get(filepath.Join(v.dir, "out", name))
+				r.Source.Part, r.Source.Depth = false, 0
+				l.put(filepath.Join(v.dir, "out", name), r)
+			}
+			l.save()
+			clear(v.listed)
+			v.train("2", "m/model.pt", "m/config.json")
+			v.paste(v.fetch(), "out/m")
+			v.wantIn("out/m", "config.json=2 model.pt=2")
+		},
 		"naming weights keeps those that were named separately": func(v *outputVolume) {
 			v.train("1", "best.pt", "best.json")
 			v.fetch("out/best.pt")
@@ -260,6 +290,38 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 		},
 	} {
 		t.Run(title, func(t *testing.T) { run(newOutputVolume(t)) })
+	}
+}
+
+func TestReplacingPartOfACheckpointWarnsOfAMixture(t *testing.T) {
+	pipeline := []string{"m/index.json", "m/unet/model.pt", "m/vae/model.pt"}
+	for title, c := range map[string]struct {
+		files         []string
+		first, second string // the named paths
+		dropped       string // by the second run
+		want          string // the end of the warning, or "" for none
+	}{
+		"a subdirectory":              {pipeline, "out/m", "out/m/unet", "", " out/m"},
+		"weights in a subdirectory":   {pipeline, "out/m", "out/m/vae/model.pt", "", " out/m"},
+		"weights above subdirectory":  {[]string{"m/a.pt", "m/pool/config.json"}, "out/m", "out/m/a.pt", "", " out/m"},
+		"unnumbered shards in a root": {[]string{"big-a.pt", "big-b.pt"}, "out", "out/big-a.pt", "", " out/big-b.pt"},
+		"a shared configuration":      {[]string{"a.pt", "b.pt", "config.json"}, "out/a.pt", "out/b.pt", "", " out/a.pt"},
+		"weights without a successor": {[]string{"a.pt", "b.pt", "config.json"}, "out/a.pt", "out/b.pt", "out/a.pt", "to keep using it"},
+		"the whole checkpoint":        {pipeline, "out/m", "out/m", "", ""},
+		"the only weights":            {[]string{"m/a.pt", "m/config.json", "m/logs/a.csv"}, "out/m", "out/m/a.pt", "", ""},
+		"independent weights":         {[]string{"a.ckpt", "b.ckpt", "a.csv"}, "out/a.ckpt", "out/b.ckpt", "", ""},
+	} {
+		t.Run(title, func(t *testing.T) {
+			v := newOutputVolume(t)
+			v.train("1", c.files...)
+			v.fetch(c.first)
+			v.train("2", c.files...)
+			v.remove(c.dropped)
+			got := textfmt.Line(strings.Join(v.fetch(c.second).Warnings, " "))
+			if !strings.HasSuffix(got, c.want) || (c.want == "" && got != "") {
+				t.Errorf("got the warning %q, want one that ends in %q", got, c.want)
+			}
+		})
 	}
 }
 

@@ -1,0 +1,88 @@
+package fetch
+
+import (
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"rcd/cmd/rc/internal/checkpoint"
+	"rcd/internal/textfmt"
+)
+
+// Names do not always reveal where a checkpoint ends: best.pt and last.pt can share a config.json,
+// and a directory can contain one model or many. This file warns if a fetch by name has replaced
+// files that other downloads may depend on.
+
+// warnOfMixtures runs after the installation, while t.saved still describes the earlier downloads.
+func (t *volumeTransfer) warnOfMixtures() {
+	// The keys are the directories in which checkpoint files were replaced.
+	hasNewSettings := map[string]bool{}
+	for _, name := range t.replaced {
+		dir := path.Dir(name)
+		isWeights := slices.ContainsFunc(t.saved.weights[dir], func(c localCopy) bool { return c.path == name })
+		if !t.isIndependent(name) {
+			hasNewSettings[dir] = hasNewSettings[dir] || !isWeights
+		}
+	}
+	var outdated, orphaned []string
+	units := map[string]bool{}
+	for dir, newSettings := range hasNewSettings {
+		if holder := t.holder(dir); t.saved.units[holder] {
+			units[holder] = true
+		}
+		for _, c := range t.saved.weights[dir] {
+			remote, listed := t.listed.files[c.name]
+			isCurrent := listed && (t.isNamed(c.name) || c.isOfVersion(remote.Bytes, remote.Modified))
+			switch {
+			case isCurrent || !t.to.exists(c.path):
+			case listed && (newSettings || c.isPart()):
+				outdated = append(outdated, c.name)
+			case newSettings:
+				orphaned = append(orphaned, c.path)
+			}
+		}
+	}
+	if len(outdated) > 0 {
+		slices.Sort(outdated)
+		t.warn("your copy of %s is outdated, and may not match the new files beside it. "+textfmt.Step+"Update it too: %s",
+			andMore(t.report.shown(outdated[0]), len(outdated)), t.fetchCommand(outdated))
+	}
+	if len(orphaned) > 0 {
+		t.warn("your %s may not match the new files beside it; move it elsewhere, with the previous files from the trash, to keep using it",
+			andMore(t.report.shown(slices.Min(orphaned)), len(orphaned)))
+	}
+	for _, unit := range slices.Sorted(maps.Keys(units)) {
+		if t.hasUnlistedPart(unit) {
+			t.warn("replaced only part of %s, so it may now mix two runs. "+textfmt.Step+"Update the rest: %s",
+				t.report.shown(unit), t.fetchCommand([]string{unit}))
+		}
+	}
+}
+
+// hasUnlistedPart reports whether a local directory has checkpoint files that this fetch has not
+// compared with the volume.
+func (t *volumeTransfer) hasUnlistedPart(unit string) (found bool) {
+	_ = fs.WalkDir(t.to.root.FS(), unit, func(name string, e fs.DirEntry, err error) error {
+		isCovered := len(t.volume.namesFor(name)) > 0 || t.namedWeights[path.Dir(name)]
+		if err != nil || e.IsDir() || isCovered || checkpoint.IsReport(name) {
+			return nil
+		}
+		if from := t.ledger.get(t.to.absolute(name)).Source; from.Depth > 0 && !from.Live {
+			found = true
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return found
+}
+
+// fetchCommand returns the command that fetches project paths by name.
+func (t *volumeTransfer) fetchCommand(names []string) string {
+	words := []string{"rc fetch", t.id}
+	for _, name := range names {
+		words = append(words, t.pathWord(name))
+	}
+	return strings.Join(words, " ")
+}
