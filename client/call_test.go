@@ -227,6 +227,21 @@ func TestOverloadedIsNotRetriedAtOnceOnOtherNodes(t *testing.T) {
 	})
 }
 
+func TestAnAbsentHostIsNotBlamedOnTheControllers(t *testing.T) {
+	failures := []Failure{
+		{Address: "a:1", Err: errnoRefused},
+		{Address: "b:1", Err: &APIError{Code: wire.CodeNotReady, Message: "host far of j-3 is not connected to the leader; try again, the job is not affected"}},
+	}
+	notice := Notice{Kind: NoticeWaiting, Failures: failures, RetryTimeout: time.Minute}
+	if got, want := notice.String(), "host far is not connected; retrying for up to 1m"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	text := (&OutageError{Failures: failures, Waited: time.Minute}).Error()
+	if !strings.Contains(text, "host far is not connected; retried for 1m") || !strings.HasSuffix(text, "rc hosts") {
+		t.Errorf("the error does not name the host, or rc hosts: %s", text)
+	}
+}
+
 func TestOutageErrorAfterTheRetryTimeout(t *testing.T) {
 	t.Run("comes back", func(t *testing.T) {
 		bubble(t, func(t *testing.T, n *network) {

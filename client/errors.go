@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -210,6 +211,9 @@ func (e *OutageError) what() string {
 	if e.Replaying() {
 		return "a controller is still replaying its log; retried for " + short(e.Waited)
 	}
+	if host := absentHost(e.Failures); host != "" {
+		return "host " + host + " is not connected; retried for " + short(e.Waited)
+	}
 	switch e.Code() {
 	case wire.CodeNotInCluster:
 		return "no responding controller belongs to a cluster"
@@ -223,8 +227,26 @@ func (e *OutageError) what() string {
 	return "no controller responded within " + short(e.Waited)
 }
 
+// hostNotConnected matches the refusal to attach to a job whose host is away. It has no code of its own.
+var hostNotConnected = regexp.MustCompile(`^host (\S+) of \S+ is not connected to the leader`)
+
+// absentHost returns the host that keeps a working cluster from serving a request, or "".
+func absentHost(failures []Failure) string {
+	for _, f := range failures {
+		if refusal, ok := errors.AsType[*APIError](f.Err); ok && refusal.Code == wire.CodeNotReady {
+			if match := hostNotConnected.FindStringSubmatch(refusal.Message); match != nil {
+				return match[1]
+			}
+		}
+	}
+	return ""
+}
+
 // Hint returns what to do next, in one line.
 func (e *OutageError) Hint() string {
+	if absentHost(e.Failures) != "" && !e.Unknown {
+		return "Try again when the host is back. Show its state: rc hosts"
+	}
 	if e.Replaying() {
 		return "Running jobs continue. Try again later. Show the progress: rc status"
 	}

@@ -52,6 +52,12 @@ type Notice struct {
 
 // String returns one line without an end of line.
 func (n Notice) String() string {
+	if host := absentHost(n.Failures); n.Kind == NoticeWaiting && host != "" {
+		if n.RetryTimeout == noLimit {
+			return fmt.Sprintf("host %s is not connected; waiting indefinitely", host)
+		}
+		return fmt.Sprintf("host %s is not connected; retrying for up to %s", host, short(n.RetryTimeout))
+	}
 	if n.Kind == NoticeWaiting && n.RetryTimeout == noLimit {
 		return "no controller responds; waiting indefinitely for the network"
 	}

@@ -20,7 +20,7 @@ var (
 		regexp.MustCompile(`^rc: queued at position \d+ for vram>=40G$`),
 		regexp.MustCompile(`^rc: .+; (starts within [\w ]+|no estimated start)(\. Or stop your own job: rc kill j-\d+)?$`),
 		regexp.MustCompile(`^rc: job j-\d+ assigned to box:gpu\d+ \(80G\)$`),
-		regexp.MustCompile(`^rc: no controller responds \(.+\); retrying for up to 5m$`), // on a busy machine
+		regexp.MustCompile(`^rc: (no controller responds \(.+\)|host box is not connected); retrying for up to 5m$`), // on a busy machine
 	}
 	runNotice = []*regexp.Regexp{
 		regexp.MustCompile(`^rc: lost connection to \S+; reconnected (to \S+ )?after \S+$`),

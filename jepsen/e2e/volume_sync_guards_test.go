@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -69,7 +70,10 @@ func TestVolumeSyncGivesUpOnAFrozenHost(t *testing.T) {
 	u.must("rc volume add data --on box,far --ro; echo second >data/mine.csv")
 	far.Signal(syscall.SIGSTOP)
 	defer far.Signal(syscall.SIGCONT)
-	u.says(125, "timeout 120 rc volume sync", "could not reach far") // a transfer would wait for five minutes
+	// A transfer would wait for five minutes.
+	if out := u.says(125, "timeout 120 rc volume sync", "(?s).*could not reach far"); strings.Contains(out, "not connected to the leader") {
+		t.Errorf("the controllers are blamed for the frozen host: %s", out)
+	}
 	u.wantsSameData("")
 }
 
