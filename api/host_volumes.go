@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/volumedir"
 	"rcd/model"
@@ -178,7 +179,7 @@ func (s *server) deleteVolume(ctx context.Context, c *call, in wire.DeleteVolume
 	return reply.Deletion, nil
 }
 
-// auditClearing records a deletion that the client then makes through a file transfer. The record
+// auditClearing records that the client is about to delete files through a file transfer. The record
 // has no account, which distinguishes it from the deletion of a whole volume.
 func (s *server) auditClearing(ctx context.Context, c *call, in wire.VolumeClearing) (any, error) {
 	const maxPath = 4096 // bytes; PATH_MAX on Linux
@@ -196,6 +197,10 @@ func (s *server) auditClearing(ctx context.Context, c *call, in wire.VolumeClear
 		return nil, noSuchVolumeHost(c.target)
 	case c.who.Role != model.RoleAdmin && !ownsVolume(submitter, stored):
 		return nil, refuse(wire.CodeForbidden, "only its owner or an administrator can delete files in this volume")
+	case v.barsClaimedName(c.who, c.target):
+		return nil, refuse(wire.CodeForbidden, msgClaimedName)
+	case v.FeatureLevel() < fsm.LevelClearings: // the audit log still shows the file transfer
+		return nil, nil
 	}
 	return nil, s.recordVolumeDeletion(ctx, c, v, &command.VolumeDelete{Host: c.target, Dir: name, By: submitter})
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"rcd/api/internal/auth"
+	"rcd/fsm"
 	"rcd/fsm/command"
 	"rcd/internal/volumedir"
 	"rcd/model"
@@ -97,13 +99,26 @@ func TestANameChosenAtSignInSelectsNoAccount(t *testing.T) {
 
 func TestClearingAVolumeIsAuditedAsADeletion(t *testing.T) {
 	withVolumes(t, func(t *testing.T, c *cluster, n *node) {
-		c.must(&command.MemberPut{ID: "c1", Supports: command.LevelAuditedActions})
-		c.must(&command.FeatureRaise{Level: command.LevelAuditedActions})
+		c.auditActions()
+		n.wants(204, "POST", auditClearPath, "rc_ann", clearingOf("."))
+		wantSame(t, n.auditedAs("volume.delete"), "") // older controllers would show a deleted volume
+
+		c.must(&command.MemberPut{ID: "c1", Supports: fsm.LevelClearings})
+		c.must(&command.FeatureRaise{Level: fsm.LevelClearings})
 		n.refuses(wire.CodeForbidden, "POST", auditClearPath, "rc_bob", clearingOf("run7"))
 		n.refuses(wire.CodeBadRequest, "POST", auditClearPath, "rc_ann", clearingOf("../data"))
 		n.refuses(wire.CodeNotFound, "POST", "/v1/hosts/far/volumes/audit", "rc_ann", clearingOf("run7"))
 		n.wants(204, "POST", auditClearPath, "rc_ann", clearingOf("run7"))
 		wantSame(t, n.auditedAs("volume.delete"), `ann: delete files in a volume on host box: "`+annsVolume+`/run7"`)
+
+		n.wants(204, "POST", auditClearPath, adminToken, clearingOf("run8"))
+		for _, record := range auth.Table(n.config.Access).AuditRecords() {
+			if command.KindOf(record.Command) == command.KindVolumeDelete {
+				t.Error("clearing many paths can displace the records of tokens and settings")
+			}
+		}
+		c.must(&command.GroupSet{Name: "vision", SetHosts: true, Hosts: []string{"box"}, SetGuests: true, NoGuests: true})
+		n.refuses(wire.CodeForbidden, "POST", auditClearPath, clientToken, clearingOf("run7"))
 	})
 }
 
@@ -134,6 +149,11 @@ func TestTheOwnerOfAVolumeLearnsOfEveryJobThatMountsIt(t *testing.T) {
 
 		n.wants(200, "PUT", "/v1/services/qwen", clientToken, serviceWith(mounting("rc-volumes/ann")))
 		wantSame(t, uses("rc_ann", "dir="+annsVolume), []string{"qwen ann@box starting [box]", want[0], "j-4 ann@box queued [box]qwen"})
+
+		// A token without a name can claim any, which a host that is closed to guests does not accept.
+		wantSame(t, len(uses(otherToken, "submitter=ann&dir="+annsVolume)), 3)
+		c.must(&command.GroupSet{Name: "vision", SetHosts: true, Hosts: []string{"box"}, SetGuests: true, NoGuests: true})
+		wantSame(t, len(uses(otherToken, "submitter=ann&dir="+annsVolume)), 0)
 	})
 }
 

@@ -135,14 +135,15 @@ func (v *view) listVolumeUses(r *http.Request, who Identity) (any, error) {
 	// The directories that a job mounts are private, except to the owner of the directory.
 	stored, isStored := volumedir.ParseStored(dir)
 	isOwner := isStored && ownsVolume(submitterOf(who, query.Get("submitter")), stored)
-	seesAll := isOwner || who.Role == model.RoleAdmin
+	isClosed := func(host string) bool { return v.barsClaimedName(who, host) }
 
 	out := wire.VolumeUses{Uses: []wire.VolumeUse{}}
 	seen, counts := map[useKey]bool{}, map[useKey]int{}
 	for _, reference := range v.volumeReferences().to(dir, hosts) {
 		key := keyOfUse(reference.use)
 		kind := useKey{state: key.state, hosts: key.hosts}
-		isVisible := seesAll || reference.identity == who.Scope
+		ownerSees := isOwner && !slices.ContainsFunc(reference.use.Hosts, isClosed)
+		isVisible := ownerSees || who.Role == model.RoleAdmin || reference.identity == who.Scope
 		if isVisible && !seen[key] && counts[kind] < maxVolumeUses {
 			seen[key] = true
 			counts[kind]++

@@ -16,6 +16,10 @@ const (
 	maxAuditRecords = 10_000
 )
 
+// LevelClearings is the feature level from which a command.VolumeDelete without an account records the
+// deletion of files in a volume. Older controllers would show it as the deletion of a whole volume.
+const LevelClearings = 10
+
 // AuditRecord is an accepted change of tokens, settings, quotas, groups or controllers, or an
 // administrator's deletion of a volume.
 type AuditRecord struct {
@@ -86,6 +90,9 @@ func (v *View) auditedBody(c command.Command) any {
 	case *command.VolumeDelete:
 		if c.Caller.Role != model.RoleAdmin {
 			return nil // any user could displace all records by deleting their own volumes
+		}
+		if b.Account == "" && v.meta.Feature >= LevelClearings {
+			return nil // so could one rc volume clear with thousands of paths
 		}
 		return b
 	case *command.IssuerSet, *command.IssuerRemove, *command.PersonSet, *command.LeaderTransfer:
