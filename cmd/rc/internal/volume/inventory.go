@@ -28,6 +28,10 @@ type StoredRow struct {
 	// SharedWith are the other hosts that list the same directory, as with homes on NFS.
 	SharedWith []string `json:"shared_with,omitempty"`
 	Message    string   `json:"message,omitempty"` // the problem and the next step
+
+	// recorded are the volumes that jobs have used on a host that could not list them. Only
+	// administrators receive them.
+	recorded []wire.RecordedVolume
 }
 
 // isAmong reports whether rows, which come from the same listing as r, include its directory.
@@ -94,7 +98,8 @@ func (s *Session) listStored(ctx context.Context, allUsers bool) (rows []StoredR
 			rows = append(rows, StoredRow{Host: host.Host, State: v.State, StoredVolume: &v})
 		}
 		if host.State != wire.InventoryComplete {
-			rows = append(rows, StoredRow{Host: host.Host, State: string(Unknown), Message: fmt.Sprintf("cannot list all volumes on %s: %s", host.Host, host.Message)})
+			message := fmt.Sprintf("cannot list all volumes on %s: %s", host.Host, host.Message)
+			rows = append(rows, StoredRow{Host: host.Host, State: string(Unknown), Message: message, recorded: host.Recorded})
 		}
 	}
 	markShared(rows)

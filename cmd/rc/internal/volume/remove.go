@@ -118,8 +118,8 @@ func (r StoredRow) isCurrent() bool {
 	return r.State == wire.VolumeLive || r.State == wire.VolumeMoving
 }
 
-// checkNotShared refuses to delete a volume through one host while another host that the user has not
-// named has the same directory, because r then looks like a spare copy. state must have been called.
+// checkNotShared refuses to delete a volume if a host that the user has not named has, or may have, the
+// same directory. r then looks like a spare copy, but is the only one. state must have been called.
 func (s *Session) checkNotShared(r StoredRow, named model.Volume, account string, all []StoredRow) error {
 	if others := slices.DeleteFunc(slices.Clone(r.SharedWith), named.IsOn); len(others) > 0 {
 		named.Hosts = slices.Sorted(slices.Values(slices.Concat(named.Hosts, others)))
@@ -130,18 +130,29 @@ func (s *Session) checkNotShared(r StoredRow, named model.Volume, account string
 		return refuse("%s is the same directory as on %s, not a separate copy; nothing was deleted. "+textfmt.Step+"To delete the volume on all these hosts: %s",
 			r.Location(), hostsText(others), command(words...))
 	}
-	// A move retires a separate copy, so a live one on a host that the volume has left is suspect.
 	copies, err := s.store.Copies(r.VolumeDir)
-	if err != nil || r.State != wire.VolumeLive || !slices.Contains(copies.Left, r.Host) {
+	if err != nil || r.State != wire.VolumeLive {
 		return err
 	}
-	for _, host := range copies.Hosts {
-		rows, err := pick(all, host, "", func(other StoredRow) bool { return other.Dir == r.Dir })
-		if len(rows) == 0 && err != nil {
-			return refuse("the volume has moved to %s, and %s may be the same directory; nothing was deleted. If you are sure that it is not, %s. "+textfmt.Step+"%s", host, r.Location(), useRm, failure.Text(err))
+	for _, other := range all {
+		if other.mayHide(r.Dir, copies.Hosts, all) {
+			return refuse("%s may be the same directory as on %s, whose volumes rc cannot list; nothing was deleted. Try again when that host is back, or %s. %s",
+				r.Location(), other.Host, useRm, seeAll)
 		}
 	}
 	return nil
+}
+
+// mayHide reports whether r stands for an incomplete listing that omits dir, although the host is known
+// to use it. hosts are the volume's hosts according to this machine.
+func (r StoredRow) mayHide(dir string, hosts []string, all []StoredRow) bool {
+	isListed := func(other StoredRow) bool {
+		return other.Host == r.Host && other.StoredVolume != nil && other.Dir == dir
+	}
+	if r.StoredVolume != nil || slices.ContainsFunc(all, isListed) {
+		return false
+	}
+	return slices.Contains(hosts, r.Host) || slices.ContainsFunc(r.recorded, func(v wire.RecordedVolume) bool { return v.Dir == dir })
 }
 
 // dropCopies keeps new jobs away from the hosts of v, if the volume has other copies.

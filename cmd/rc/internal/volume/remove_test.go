@@ -67,6 +67,8 @@ func TestAVolumeIsNotDeletedThroughAnotherHostThatSharesIt(t *testing.T) {
 		return StoredRow{Host: host, State: wire.VolumeLive, StoredVolume: &wire.StoredVolume{Dir: dir, VolumeDir: dir, Inode: inode}}
 	}
 	away := func(host string) StoredRow { return StoredRow{Host: host, State: string(Unknown), Message: "away"} }
+	usedByJobs := away("nfs")
+	usedByJobs.recorded = []wire.RecordedVolume{{Dir: dir}}
 	for name, c := range map[string]struct {
 		others  []StoredRow
 		named   []string
@@ -75,6 +77,8 @@ func TestAVolumeIsNotDeletedThroughAnotherHostThatSharesIt(t *testing.T) {
 		"shared home":             {others: []StoredRow{row("far", "1")}, named: []string{"box"}},
 		"one host is not named":   {others: []StoredRow{row("far", "1"), row("nfs", "1")}, named: []string{"box", "far"}},
 		"new host is unreachable": {others: []StoredRow{away("far")}, named: []string{"box"}},
+		"jobs used a silent host": {others: []StoredRow{usedByJobs}, named: []string{"box"}},
+		"partial listing":         {others: []StoredRow{row("far", "2"), away("far")}, named: []string{"box"}, allowed: true},
 		"all hosts are named":     {others: []StoredRow{row("far", "1")}, named: []string{"box", "far"}, allowed: true},
 		"separate copy":           {others: []StoredRow{row("far", "2"), away("nfs")}, named: []string{"box"}, allowed: true},
 	} {
