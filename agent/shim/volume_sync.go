@@ -117,7 +117,7 @@ func (s *supervisor) awaitSyncs(writer *spool.Writer, started func()) *Result {
 			case found.state == syncNone:
 				return nil
 			case found.state == syncAbandoned && time.Since(lastLive) > syncGrace:
-				return new(s.unresponsive(fmt.Errorf("volume %q is incomplete on %s, because a sync was interrupted; in the checkout that began it, run: rc volume sync %s",
+				return new(s.unresponsive(fmt.Errorf("a sync of volume %q was interrupted on %s; unless you have done so, repeat it in the same checkout: rc volume sync %s",
 					found.path, spec.Site.Host, textfmt.ShellWord(spec.typedPath(found.path)))))
 			case found.state == syncLive && lastLive.IsZero():
 				debug.SetGCPercent(gcPercent) // a sync can take hours

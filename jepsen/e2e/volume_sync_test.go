@@ -168,7 +168,7 @@ func TestAnInterruptedSyncFailsNoJob(t *testing.T) {
 	u.awaitsSync(waiting)
 	u.awaitsSync(preempted)
 	u.says(2, "rc volume sync", "change the files of "+preempted+" between attempts") // the others have never run
-	u.must("rc volume sync --yes")
+	u.says(0, "rc volume sync --yes", "up to 10 minutes to try box again: .*"+waiting)
 	for deadline := time.Now().Add(3 * time.Minute); strings.Contains(u.must("rc ps"), "queued") && time.Now().Before(deadline); {
 		time.Sleep(time.Second)
 	}
@@ -275,5 +275,10 @@ func TestAVolumeOfRelease08IsSyncedAfterTheUpgrade(t *testing.T) {
 		u.must(u.says(125, "rc volume sync --yes", `no record(?s:.*?): (rc volume sync data --force)`) + " --yes")
 		u.wants(old.RC+" run find data -name b", "data/val/b")
 		u.wants("rc run sh step; cat out/step", "1\n1") // from a new host, through the old controller
+
+		// With these controllers, only the last job of a service shows its volumes.
+		u.must("rc service set api --detach -- sleep {port}; rc service stop api; rc wait --mine || true")
+		u.says(0, "rc volume move far --yes", "service api refers to the old location")
+		u.says(0, "rc volume clear data --yes", "^deleted everything")
 	}, lastOfLevel8)
 }

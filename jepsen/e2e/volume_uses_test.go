@@ -4,6 +4,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -26,12 +27,25 @@ func TestAVolumeInASharedHomeIsNotASpareCopy(t *testing.T) {
 	u.says(0, "rc volume list --all", `SHARED WITH\nbox .*/data +far\nfar .*/data +box\n`)
 	everywhere := u.says(125, removeOld, `same directory as on far(?s:.*)(rc volume remove box,far:\S+ --delete)`)
 	u.wants("rc run ls data", "mine.csv")
+	id := u.must(`id=$(rc run --detach --volume data= --volume in=box:$(rc volume list --all -o name | sed -n 's/^box://p'):ro sh -c 'echo started; sleep 600')
+		until rc logs $id | grep -q started; do sleep 0.1; done; echo $id`)
+	u.says(2, "echo more >>data/mine.csv; rc volume sync data", "change the files of "+id)
+	u.must("rc kill " + id + "; rc wait " + id + " || true")
 	u.wants(everywhere+" --yes >&2; rc volume list --all -o name", "")
 
 	// A path names the volume itself, not one host's copy.
 	u.must("rc volume remove data; rc volume add data --on far")
 	u.says(2, "rc volume remove data --delete", "same directory as on box, no other copy found")
 	u.wants("rc volume remove data --delete --yes 2>&1 | sed -n '/also has/p'; rc volume list --all -o name", "")
+
+	// While a host is down, no listing shows that it shares the directory.
+	location := u.must("rc volume add data --on box,far --ro >&2; rc run -d far:gpu0 true; rc volume list --all -o name | grep ^box")
+	c.Hosts[1].End(syscall.SIGTERM)
+	u.says(125, "rc volume remove "+location+" --delete --yes", "may be the same directory as on far")
+	c.exits(t, 125, "volume", "remove", location, "--delete", "--yes") // an administrator has only the job history
+	u.wants("rc run ls data", "mine.csv")
+	c.Hosts[1].Start(t)
+	c.WaitHosts()
 }
 
 func TestAColleaguesJobProtectsTheVolumeThatItMounts(t *testing.T) {
@@ -94,7 +108,7 @@ func TestOlderControllersAlsoReportTheUsesOfAVolume(t *testing.T) {
 		ann, bob := c.inProject("ann"), c.inProject("bob")
 		dir := ann.must("rc volume add data --on box >&2; rc volume list --all -o name")
 		id := bob.must("rm -r data; rc run --detach --volume data=" + dir + ":ro sleep 600")
-		ann.says(125, "rc volume clear data --yes", "in use by "+id)
+		ann.says(125, "rc volume clear data --yes", "in use by bob's "+id+`(?s:.*)Wait: rc wait `+id+`\s+Ask bob`)
 		bob.must("rc kill " + id + "; rc wait " + id + " || true")
 
 		ann.must("rc service set api --detach -- sleep {port}")

@@ -323,7 +323,7 @@ func fewerFiles(a, b filecopy.SyncFiles) int { return a.Count - b.Count }
 // read a mix of two checkpoints, or write one.
 func (y *outputSyncer) checkJobs(ctx context.Context, hosts []string) (uses, error) {
 	all, err := y.usesOf(ctx, y.volume.Volume)
-	running := all.inState(wire.UseRunning).on(hosts)
+	running := y.affected(all, hosts).inState(wire.UseRunning)
 	if err != nil || len(running) == 0 || y.Force {
 		return all, err
 	}
@@ -368,6 +368,9 @@ func (y *outputSyncer) applyPaths(ctx context.Context) (synced []failure.SyncedC
 			return synced, err
 		}
 		synced = append(synced, failure.SyncedCopy{Path: y.volume.Path, Host: p.host, Added: p.Added.Count, Replaced: p.Replaced.Count, Deleted: p.Deleted.Count, SentBytes: sent})
+		if p.Interrupted {
+			y.noteWaitingJobs(ctx, y.volume.Volume, p.host)
+		}
 	}
 	commit()
 	store, err := y.state(ctx)

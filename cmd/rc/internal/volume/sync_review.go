@@ -2,13 +2,11 @@ package volume
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/failure"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
@@ -139,9 +137,7 @@ func (y *syncer) confirm(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	uses, err := y.usesOf(ctx, y.volume.Volume)
-	if _, isRefusal := errors.AsType[*failure.State](err); isRefusal { // by old controllers
-		effects = append(effects, "change files that jobs may be using, which the controllers are too old to report")
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	effects = append(effects, y.warnOfJobs(uses, changed)...)
@@ -151,16 +147,24 @@ func (y *syncer) confirm(ctx context.Context) error {
 	return y.Confirm(fmt.Sprintf("sync %q on %s, and %s", name, strings.Join(changed, ","), strings.Join(effects, ", and ")))
 }
 
-// warnOfJobs warns of the jobs that will not read one current version of the volume, and returns these
-// effects. A job that has never started waits for the sync on the changed hosts.
+// affected returns the uses that can see the copies on the changed hosts. A job that runs on none of the
+// volume's hosts counts too, because it can reach a copy through a shared home.
+func (y *syncer) affected(all uses, changed []string) uses {
+	hosts := y.hostsOf(y.volume.Volume)
+	return all.where(func(u wire.VolumeUse) bool { return isOn(u, changed) || !isOn(u, hosts) })
+}
+
+// warnOfJobs warns of the jobs that can read old or mixed files, and returns these effects for the
+// confirmation. A job that has never started is safe on the changed hosts, where it waits for the sync.
 func (y *syncer) warnOfJobs(all uses, changed []string) (effects []string) {
 	name := y.shown(y.volume.Path)
-	if running := all.inState(wire.UseRunning).on(changed); len(running) > 0 {
+	affected := y.affected(all, changed)
+	if running := affected.inState(wire.UseRunning); len(running) > 0 {
 		jobs := y.nameUses(running)
 		y.Warn(fmt.Sprintf("running jobs can read a mix of old and new files in %q: %s", name, jobs))
 		effects = append(effects, "change the files of "+jobs)
 	}
-	if requeued := all.inState(wire.UseRequeued).on(changed); len(requeued) > 0 {
+	if requeued := affected.inState(wire.UseRequeued); len(requeued) > 0 {
 		jobs := y.nameUses(requeued)
 		y.Warn(fmt.Sprintf("preempted or retried jobs will continue with other files in %q than they started with: %s", name, jobs))
 		effects = append(effects, "change the files of "+jobs+" between attempts")

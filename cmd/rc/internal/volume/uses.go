@@ -52,7 +52,11 @@ func (all uses) inState(states ...string) uses {
 
 // on returns the uses that run on one of these hosts, or may start there.
 func (all uses) on(hosts []string) uses {
-	return all.where(func(u wire.VolumeUse) bool { return slices.ContainsFunc(hosts, model.Volume{Hosts: u.Hosts}.IsOn) })
+	return all.where(func(u wire.VolumeUse) bool { return isOn(u, hosts) })
+}
+
+func isOn(u wire.VolumeUse, hosts []string) bool {
+	return slices.ContainsFunc(hosts, model.Volume{Hosts: u.Hosts}.IsOn)
 }
 
 // users returns each job, array and service once.
@@ -92,7 +96,7 @@ func (s *Session) nameUses(all uses) string {
 }
 
 // stepsToEnd returns the next steps that end uses. It never suggests stopping another user's work.
-// If there are many uses, repeating the refused command covers the next ones.
+// It covers only the first uses; repeating the refused command names the rest.
 func (s *Session) stepsToEnd(all uses) (steps string) {
 	var jobs, ownJobs, stop, owners []string
 	users := all.users()
@@ -134,6 +138,15 @@ func (all uses) withServices() uses {
 		}
 	}
 	return all
+}
+
+// noteWaitingJobs explains why jobs stay queued after an interrupted sync has been completed. The cluster
+// does not learn of the completion, so the jobs that the host has refused wait until their pause ends.
+func (s *Session) noteWaitingJobs(ctx context.Context, v model.Volume, host string) {
+	all, _ := s.usesOf(ctx, v) // the sync has succeeded anyway
+	if waiting := all.inState(wire.UseQueued, wire.UseRequeued).on([]string{host}); len(waiting) > 0 {
+		s.Note(fmt.Sprintf("queued jobs that found the sync interrupted can take up to 10 minutes to try %s again: %s", host, s.nameUses(waiting)))
+	}
 }
 
 // deletionInUseError refuses to delete a volume that a job or service refers to.

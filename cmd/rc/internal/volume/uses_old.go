@@ -3,54 +3,83 @@ package volume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
+	"rcd/client"
 	"rcd/internal/volumedir"
 	"rcd/model"
 	"rcd/wire"
 )
 
 // usesOnOldCluster approximates usesOf for controllers before version 0.10. Their job list shows the
-// volumes of the user's own jobs. Version 0.9 also reports a few uses, without owners or states, for
-// each volume that a host lists.
+// volumes of the user's own jobs. Version 0.9 also names a few uses of each volume that a host lists.
 func (s *Session) usesOnOldCluster(ctx context.Context, v model.Volume) (found uses, _ error) {
 	state, err := s.Cluster.Client.State(ctx)
 	if err != nil {
-		return nil, err
-	}
-	for _, j := range slices.Concat(state.Jobs, state.Queued) {
-		for _, mounted := range j.Volumes {
-			if overlaps(v, mounted) {
-				found = append(found, useByJob(&j, mounted))
-			}
-		}
-	}
-	rows, err := s.listStored(ctx, false)
-	if isOldController(err) {
-		return found, nil
-	} else if err != nil {
 		return nil, err
 	}
 	services, err := s.Cluster.Client.Services(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range rows {
-		if !r.isCurrent() || r.VolumeDir != v.Dir {
-			continue
-		}
-		for _, user := range r.UsedBy {
-			use := wire.VolumeUse{VolumeUser: user, State: wire.UseRunning}
-			if at := slices.IndexFunc(services, func(service wire.Service) bool { return service.Name == user.Service }); at >= 0 {
-				use.State = services[at].State
-			}
-			if !slices.ContainsFunc(found, func(known wire.VolumeUse) bool { return known.VolumeUser == user }) {
-				found = append(found, use)
+	jobs := slices.Concat(state.Jobs, state.Queued)
+	for _, j := range jobs {
+		for _, mounted := range j.Volumes {
+			if overlaps(v, mounted) {
+				found = append(found, useByJob(&j, mounted))
 			}
 		}
 	}
+	listed, isListed, err := s.listedUsers(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	for _, j := range jobs {
+		use := useByJob(&j, model.Volume{})
+		if len(j.Volumes) == 0 && slices.Contains(listed, wire.VolumeUser{Job: use.Job}) { // its volumes are private
+			found = append(found, use)
+		}
+	}
+	for _, service := range services {
+		mounts := slices.Contains(listed, wire.VolumeUser{Service: service.Name})
+		use := wire.VolumeUse{VolumeUser: wire.VolumeUser{Service: service.Name, Owner: service.Owner}, State: service.State}
+		if !mounts && service.Owner == s.Submitter && service.Job != "" { // only its last job shows its volumes
+			j, err := s.Cluster.Client.Job(ctx, service.Job)
+			switch {
+			case errors.Is(err, client.ErrNotFound):
+				mounts = !isListed && !startsOnlyOnRequest(use) // assume the worst
+			case err != nil:
+				return nil, err
+			default:
+				mounts = slices.ContainsFunc(j.Volumes, func(mounted model.Volume) bool { return overlaps(v, mounted) })
+			}
+		}
+		if mounts {
+			found = append(found, use)
+		}
+	}
 	return found, nil
+}
+
+// listedUsers returns the jobs and services that the listing of volumes names for v, without owners.
+// isListed is false if no host lists v, or if the controllers have no such listing.
+func (s *Session) listedUsers(ctx context.Context, v model.Volume) (users []wire.VolumeUser, isListed bool, _ error) {
+	rows, err := s.listStored(ctx, false)
+	if isOldController(err) {
+		return nil, false, nil
+	}
+	for _, r := range rows {
+		if r.isCurrent() && r.VolumeDir == v.Dir {
+			isListed = true
+			for _, user := range r.UsedBy {
+				user.Owner = "" // an upgraded leader sets it
+				users = append(users, user)
+			}
+		}
+	}
+	return users, isListed, err
 }
 
 // overlaps reports whether a job's volume gives access to files of v.
@@ -63,7 +92,7 @@ func overlaps(v, mounted model.Volume) bool {
 }
 
 func useByJob(j *wire.Job, mounted model.Volume) wire.VolumeUse {
-	use := wire.VolumeUse{VolumeUser: wire.VolumeUser{Job: cmp.Or(j.Array, j.ID)}, State: wire.UseQueued, Hosts: mounted.Hosts, ForService: j.Service}
+	use := wire.VolumeUse{VolumeUser: wire.VolumeUser{Job: cmp.Or(j.Array, j.ID), Owner: j.Submitter}, State: wire.UseQueued, Hosts: mounted.Hosts, ForService: j.Service}
 	switch {
 	case j.State == model.JobRunning.String():
 		host, _, _ := strings.Cut(j.DeviceID, ":")
