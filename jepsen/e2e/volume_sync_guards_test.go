@@ -68,8 +68,10 @@ func TestVolumeSyncGivesUpOnAFrozenHost(t *testing.T) {
 	c.MustRC("settings", "unknown_silence_ms", "9s")
 	u := c.inProject("ann")
 	u.must("rc volume add data --on box,far --ro; echo second >data/mine.csv")
-	far.Signal(syscall.SIGSTOP)
-	defer far.Signal(syscall.SIGCONT)
+	if err := far.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = far.Signal(syscall.SIGCONT) }() // fails only if the agent has exited
 	// A transfer would wait for five minutes.
 	if out := u.says(125, "timeout 120 rc volume sync", "(?s).*could not reach far"); strings.Contains(out, "not connected to the leader") {
 		t.Errorf("the controllers are blamed for the frozen host: %s", out)
