@@ -22,6 +22,7 @@ func TestACheckpointIsRolledBack(t *testing.T) {
 	u.wantsNoWarning("rc run true")
 	u.says(3, "rc volume sync --yes", "no data volume")
 	u.says(2, sync, `permanently overwrite 2 files(?s).*add --yes`)
+	u.says(0, "rc volume add out", `discard that work[^\n]*: rc volume sync out`) // rc cp would not ask
 	u.wants("rc run sh show", "bad\nbad")
 	u.must(sync + " --yes")
 	u.wants("rc run sh show", "good\ngood")

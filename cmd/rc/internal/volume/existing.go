@@ -72,7 +72,7 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 		j := seed.results[name].job
 		byJob[j] = append(byJob[j], name)
 	}
-	if local := byJob[nil]; len(local) > 0 && a.canSync() {
+	if local := byJob[nil]; len(local) > 0 && a.isManaged() {
 		a.Warn(fmt.Sprintf("jobs will not see %s, missing or older in the volume, such as %q", textfmt.Count(len(local), "local file"), local[0]))
 	} else if len(local) > 0 {
 		a.Warn(fmt.Sprintf("jobs will not see %s, missing or older in the volume, such as %q. "+textfmt.Step+"Upload that one: %s", textfmt.Count(len(local), "local file"), local[0],
@@ -90,7 +90,7 @@ func (a *adder) warnOfOmissions(ctx context.Context, host string) error {
 	return nil
 }
 
-// canSync reports whether rc volume sync accepts the volume.
+// canSync reports whether rc volume sync keeps the whole volume up to date, as for a dataset.
 func (a *adder) canSync() bool { return a.isManaged() && a.entry.Mode != model.VolumeOutputs }
 
 // suggestOverwrite prints the command that uploads the local directory, if that would change anything.
@@ -109,8 +109,12 @@ func (a *adder) suggestOverwrite(ctx context.Context, seed *seed, there filecopy
 			newer++
 		}
 	}
-	if differs && a.canSync() {
-		a.Note("your local files differ. " + textfmt.Step + "To update the volume: " + a.volumeCommand("sync", a.entry.Path))
+	if differs && a.isManaged() { // unlike rc cp, a sync asks first, and keeps checkpoints whole
+		text := "your local files differ. " + textfmt.Step + "To update the volume: "
+		if newer > 0 && a.entry.Mode == model.VolumeOutputs {
+			text = fmt.Sprintf("the volume has %s. "+textfmt.Step+"To discard that work and use your older files: ", textfmt.Count(newer, "newer file"))
+		}
+		a.Note(text + a.volumeCommand("sync", a.entry.Path))
 		return
 	}
 	if differs && !a.canCopyWhole(ctx, seed.local) {
