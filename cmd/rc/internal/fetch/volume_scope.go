@@ -117,14 +117,15 @@ func (f *Fetcher) startedRanks(ctx context.Context) (ranks []wire.Job, ended boo
 	return slices.DeleteFunc(ranks, func(rank wire.Job) bool { return !stored.HasRun(&rank) }), ended, nil
 }
 
-// lastFinish returns the latest time at which a rank finished, or the zero time.
+// lastFinish returns a time by which all finished ranks had ended.
 func lastFinish(ranks []wire.Job) (last time.Time) {
 	for _, rank := range ranks {
 		if rank.FinishedAt != nil && rank.FinishedAt.After(last) {
 			last = *rank.FinishedAt
 		}
 	}
-	return last
+	// The API truncates times to seconds, and jobs often save their model just before they exit.
+	return last.Add(time.Second)
 }
 
 func (f *Fetcher) memberViews(ctx context.Context) (views []*wire.JobView, ended bool, err error) {
