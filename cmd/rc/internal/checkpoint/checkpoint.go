@@ -46,14 +46,15 @@ func IsWeights(name string, size int64) bool {
 }
 
 // shardNumber matches the numbering of Hugging Face, GGUF and TensorFlow shards, and of PyTorch's
-// distributed checkpoints.
-var shardNumber = regexp.MustCompile(`\d+-of-\d+|^__\d+_\d+\.distcp$`)
+// distributed checkpoints. The five digits exclude separate models such as epoch-3-of-10.pt.
+var shardNumber = regexp.MustCompile(`\d{5}-of-\d{5,}|^__\d+_\d+\.distcp$`)
 
 // ShardSet returns a key that the shards of one model in one directory have in common, such as
 // model-00001-of-00002.safetensors and its siblings. It returns "" if the name is not a shard's.
 func ShardSet(name string) string {
 	dir, base := path.Split(name)
-	if !shardNumber.MatchString(base) {
+	isModel := HasModelExtension(base) || strings.HasPrefix(path.Ext(base), ".data-") // datasets have shards too
+	if !isModel || !shardNumber.MatchString(base) {
 		return ""
 	}
 	return dir + shardNumber.ReplaceAllString(base, "*")

@@ -56,7 +56,7 @@ func (c localCopy) unit() string {
 // isPart reports whether weights came with other files, rather than being a model of their own.
 func (c localCopy) isPart() bool {
 	// The name also identifies a shard that was named alone, or downloaded by rc 0.9.
-	return c.Source.Part || (checkpoint.ShardSet(c.name) != "" && checkpoint.IsWeights(c.name, c.size))
+	return c.Source.Part || checkpoint.ShardSet(c.name) != ""
 }
 
 // downloads describes the local copies in the listed parts of a volume.
