@@ -49,11 +49,15 @@ func (c outputDir) absolute(name string) string {
 // CheckOutputs returns the unreported changes in dir, the absolute local directory of an output volume
 // with the given model.Volume.Dir. It returns when ctx ends, with what it has found by then.
 func CheckOutputs(ctx context.Context, project, dir, volume string) localchanges.Outputs {
+	warning, err := UndoInterruptedFetch(ctx, project)
+	if err != nil {
+		return localchanges.Outputs{Warning: "cannot check for local changes: " + err.Error(), MarkReported: func() {}}
+	}
 	c := openOutputDir(dir, volume)
 	last := c.ledger.get(contentsKey(c.dir))
 	wasFetched := last.Volume.Dir == volume
 	wasDeleted := wasFetched && isEmptied(c.dir)
-	var found localchanges.Outputs
+	found := localchanges.Outputs{Warning: warning}
 	var changed []worktree.Entry
 	if wasDeleted && !c.ledger.wasClearedAfter(volume, ".", last.At) {
 		found.DeletedFiles, found.DeletedBytes = last.Volume.Files, last.Volume.Bytes

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"rcd/cmd/rc/internal/files"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/filecopy"
 	"rcd/internal/textfmt"
@@ -168,21 +170,21 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 			v.wantIn("out/m", "a.bin=2 big.bin=22222")
 		},
 		"a shard stands for its model, even in the root": func(v *outputVolume) {
-			all := []string{"big-1-of-2.bin", "big-2-of-2.bin", "big-ema-1-of-1.bin", "config.json"}
+			all := []string{"big-00001-of-00002.bin", "big-00002-of-00002.bin", "big-ema-00001-of-00001.bin", "config.json"}
 			v.train("1", all...)
-			v.fetch("out/big-2-of-2.bin")
-			v.wantIn("out", "big-1-of-2.bin=11111 big-2-of-2.bin=11111 config.json=1")
+			v.fetch("out/big-00002-of-00002.bin")
+			v.wantIn("out", "big-00001-of-00002.bin=11111 big-00002-of-00002.bin=11111 config.json=1")
 			v.train("2", all...)
-			v.fetch("out/big-1-of-2.bin")
-			v.wantIn("out", "big-1-of-2.bin=22222 big-2-of-2.bin=22222 config.json=2")
+			v.fetch("out/big-00001-of-00002.bin")
+			v.wantIn("out", "big-00001-of-00002.bin=22222 big-00002-of-00002.bin=22222 config.json=2")
 			clear(v.listed)
-			v.train("3", "big-1-of-1.bin", "config.json")
-			r := v.fetch("out/big-1-of-1.bin")
-			v.wantIn("out", "big-1-of-1.bin=33333 config.json=3")
-			v.wantIn(r.Trash, "out/big-1-of-2.bin=22222 out/big-2-of-2.bin=22222 out/config.json=2")
+			v.train("3", "big-00001-of-00001.bin", "config.json")
+			r := v.fetch("out/big-00001-of-00001.bin")
+			v.wantIn("out", "big-00001-of-00001.bin=33333 config.json=3")
+			v.wantIn(r.Trash, "out/big-00001-of-00002.bin=22222 out/big-00002-of-00002.bin=22222 out/config.json=2")
 		},
 		"shards that rc 0.9 downloaded leave with their checkpoint": func(v *outputVolume) {
-			old := []string{"m/1-of-2.bin", "m/2-of-2.bin", "m/config.json"}
+			old := []string{"m/00001-of-00002.bin", "m/00002-of-00002.bin", "m/config.json"}
 			v.train("1", old...)
 			v.fetch("out/m")
 			l := newLedger()
@@ -196,6 +198,15 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 			v.train("2", "m/model.pt", "m/config.json")
 			v.paste(v.fetch(), "out/m")
 			v.wantIn("out/m", "config.json=2 model.pt=2")
+		},
+		"numbered epochs and tables are not shards": func(v *outputVolume) {
+			tables := []string{"big-00000-of-00002.parquet", "big-00001-of-00002.parquet"}
+			v.train("1", "epoch-1-of-9.pt")
+			v.fetch("out/epoch-1-of-9.pt")
+			clear(v.listed)
+			v.train("2", append(tables, "epoch-2-of-9.pt")...)
+			v.fetch("out/epoch-2-of-9.pt", "out/"+tables[0])
+			v.wantIn("out", tables[0]+"=22222 epoch-1-of-9.pt=1 epoch-2-of-9.pt=2")
 		},
 		"naming weights keeps those that were named separately": func(v *outputVolume) {
 			v.train("1", "best.pt", "best.json")
@@ -375,10 +386,52 @@ func TestAFailedRenameRestoresTheCheckpoint(t *testing.T) {
 	if r := v.fetch("out/m"); !slices.Equal(r.Written, []string{"out/m/loss.csv"}) {
 		t.Errorf("%q are reported as written, want only the table", r.Written)
 	}
+	if found := v.takeChanges(); found.Files > 0 {
+		t.Errorf("%q are reported as local changes", found.Sync)
+	}
 	v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")
 	v.failure = nil
 	v.fetch("out/m")
 	v.wantIn("out/m", "config.json=2 loss.csv=2 model.pt=2 vae/model.pt=2")
+}
+
+// crashAt fetches out/m, and leaves what a crash just after the arrival of a file would leave.
+func (v *outputVolume) crashAt(name string) {
+	// Unlike a crash, a panic would run deferred calls. So save the state, and return to it.
+	snapshot, cache := v.t.TempDir(), os.Getenv("XDG_CACHE_HOME")
+	copyTree := func(from, to string) { must(v.t, exec.Command("cp", "-a", from, to).Run()) }
+	v.interruptAt(name, func(*volumeTransfer) {
+		copyTree(v.dir, filepath.Join(snapshot, "project"))
+		copyTree(cache, filepath.Join(snapshot, "cache"))
+	})
+	v.fetch("out/m")
+	for saved, dir := range map[string]string{"project": v.dir, "cache": cache} {
+		must(v.t, os.RemoveAll(dir))
+		copyTree(filepath.Join(snapshot, saved), dir)
+	}
+}
+
+func TestASubmissionUndoesAnInterruptedReplacement(t *testing.T) {
+	v := retrained(t)
+	v.crashAt("out/m/config.json")
+	found := v.takeChanges()
+	if found.Warning == "" {
+		t.Error("got no warning about the interrupted fetch")
+	}
+	if found.Files > 0 {
+		t.Errorf("%q are reported as local changes", found.Sync)
+	}
+	v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")
+}
+
+func TestAFileFromAJobsLastSecondIsFinal(t *testing.T) {
+	finished := time.Unix(100, 0) // as the API reports 100.9
+	f := &transfer{Fetcher: &Fetcher{}, fromVolume: true, ended: true, finishedAt: lastFinish([]wire.Job{{FinishedAt: &finished}})}
+	for after, want := range map[time.Duration]bool{800 * time.Millisecond: true, 1100 * time.Millisecond: false} {
+		if got := f.isFinal(&result{File: files.File{Modified: finished.Add(after)}}); got != want {
+			t.Errorf("written %v after the reported end: got final=%v, want %v", after, got, want)
+		}
+	}
 }
 
 func TestACrashBetweenRenamesNeverMixesRunsAndIsUndone(t *testing.T) {
@@ -388,17 +441,7 @@ func TestACrashBetweenRenamesNeverMixesRunsAndIsUndone(t *testing.T) {
 	} {
 		t.Run(path.Base(name), func(t *testing.T) {
 			v := retrained(t)
-			// Unlike a crash, a panic would run deferred calls. So save the state, and return to it.
-			snapshot, cache := t.TempDir(), os.Getenv("XDG_CACHE_HOME")
-			v.interruptAt(name, func(*volumeTransfer) {
-				must(t, os.CopyFS(filepath.Join(snapshot, "project"), os.DirFS(v.dir)))
-				must(t, os.CopyFS(filepath.Join(snapshot, "cache"), os.DirFS(cache)))
-			})
-			v.fetch("out/m")
-			for saved, dir := range map[string]string{"project": v.dir, "cache": cache} {
-				must(t, os.RemoveAll(dir))
-				must(t, os.CopyFS(dir, os.DirFS(filepath.Join(snapshot, saved))))
-			}
+			v.crashAt(name)
 			v.wantIn("out/m", atCrash)
 			if r := v.fetch(); len(r.Warnings) != 1 {
 				t.Errorf("got %q, want a warning about the interrupted fetch", r.Warnings)

@@ -10,12 +10,14 @@ import (
 	"maps"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"rcd/cmd/rc/internal/checkpoint"
 	"rcd/cmd/rc/internal/fetchplan"
+	"rcd/cmd/rc/internal/realpath"
 )
 
 // This file replaces checkpoints completely or not at all. Every old file leaves before the first
@@ -55,6 +57,28 @@ func (t *volumeTransfer) lockInstall(ctx context.Context) (unlock func(), err er
 		t.warn("an earlier fetch was interrupted while it replaced a checkpoint, so rc restored the previous files")
 	}
 	return unlock, nil
+}
+
+// UndoInterruptedFetch restores the checkpoint that a fetch into a project was replacing when it was
+// killed. Call it before reading the local copy of an output volume, whose partial checkpoint would
+// otherwise look like the user's work. It returns a warning for the user if it has restored files.
+func UndoInterruptedFetch(ctx context.Context, project string) (warning string, err error) {
+	if _, err := os.Lstat(filepath.Join(project, journalFile)); err != nil {
+		return "", nil
+	}
+	root, err := os.OpenRoot(realpath.Of(project))
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = root.Close() }()
+	t := &volumeTransfer{transfer: &transfer{Fetcher: &Fetcher{id: "JOB", ledger: newLedger()}, report: &Report{}}}
+	t.to = newDestination(ctx, root, t.ledger)
+	unlock, err := t.lockInstall(ctx)
+	if err != nil {
+		return "", err
+	}
+	unlock()
+	return strings.Join(t.report.Warnings, "; "), nil
 }
 
 // dropIncomplete leaves each checkpoint unchanged unless all of its listed files have arrived.
@@ -287,8 +311,26 @@ func (t *volumeTransfer) undoRenames() error {
 		if err != nil {
 			return fmt.Errorf("cannot restore a checkpoint after an unfinished fetch: %w; correct that, and fetch again", err)
 		}
+		t.refreshChangeTime(from)
 	}
 	return t.to.root.Remove(journalFile)
+}
+
+// refreshChangeTime records the new ctime of weights that rc has moved back, so that the next
+// submission does not report them as a local change.
+func (t *volumeTransfer) refreshChangeTime(name string) {
+	local := t.to.absolute(name)
+	last := t.ledger.get(local)
+	switch {
+	case last.Uploaded.Changed != 0:
+		last.Uploaded.Changed = changeTimeOfWeights(local)
+	case last.Source.Changed != 0:
+		last.Source.Changed = changeTimeOfWeights(local)
+	default:
+		return
+	}
+	t.ledger.put(local, last)
+	t.ledger.save()
 }
 
 // mayRestore reports whether a path in the journal is in a stage, or is a file that rc has

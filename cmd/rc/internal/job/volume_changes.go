@@ -137,6 +137,9 @@ func (r *Tracker) warnOfOutputChanges(o client.SubmitOptions) (markReported func
 		}
 		found := r.CheckOutputs(ctx, slot.Checkout, local, v.Dir)
 		marks = append(marks, found.MarkReported)
+		if found.Warning != "" {
+			r.emit(Warning{Text: found.Warning})
+		}
 		if text := r.describeOutputChanges(v, slot, found, canSync); text != "" && r.ctx.Err() == nil {
 			r.emit(Warning{Text: text})
 		}

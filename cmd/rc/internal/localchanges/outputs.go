@@ -36,6 +36,8 @@ type Outputs struct {
 	// since deleted or emptied the directory.
 	DeletedFiles int
 	DeletedBytes int64
+	// Warning is set if an earlier fetch was interrupted while it replaced a checkpoint.
+	Warning string
 	// MarkReported keeps later checks from finding the same changes.
 	MarkReported func()
 }

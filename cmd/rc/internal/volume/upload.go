@@ -32,6 +32,11 @@ type upload struct {
 // listUpload lists the local directory at a mount point. It includes ignored files, but skips
 // credentials as a submission does. Call confirmUpload before sending anything.
 func (s *Session) listUpload(ctx context.Context, mountPoint string) (*upload, error) {
+	if warning, err := fetch.UndoInterruptedFetch(ctx, s.File.Root); err != nil {
+		return nil, err
+	} else if warning != "" {
+		s.Warn(warning)
+	}
 	local := s.localPath(mountPoint)
 	if _, err := os.Lstat(local); errors.Is(err, fs.ErrNotExist) {
 		return &upload{}, nil
