@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"cmp"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -63,6 +64,7 @@ func (c localCopy) isPart() bool {
 type downloads struct {
 	weights  map[string][]localCopy // the downloaded weights, by directory
 	units    map[string]bool        // the named directories that contain downloaded weights
+	orphaned map[string]bool        // the units for which the volume has no weights
 	unlisted []localCopy            // the copies of files that the listing lacks
 }
 
@@ -88,7 +90,31 @@ func (t *volumeTransfer) findDownloads() {
 		}
 	}
 	walk(t.volume.Path, parts[t.volume.Path])
+	t.saved.orphaned = t.findOrphanedUnits(slices.Collect(maps.Keys(parts)))
 }
+
+// findOrphanedUnits returns the units within the listed parts that have no weights in the volume,
+// even in a subdirectory.
+func (t *volumeTransfer) findOrphanedUnits(parts []string) map[string]bool {
+	orphaned := map[string]bool{}
+	for unit := range t.saved.units {
+		orphaned[unit] = files.Covers(parts, unit)
+	}
+	hasWeights := slices.Collect(maps.Keys(t.listed.weights))
+	for dir, saved := range t.saved.weights {
+		if slices.ContainsFunc(saved, t.isListed) {
+			hasWeights = append(hasWeights, dir)
+		}
+	}
+	for _, dir := range hasWeights {
+		for ; dir != "."; dir = path.Dir(dir) {
+			delete(orphaned, dir)
+		}
+	}
+	return orphaned
+}
+
+func (t *volumeTransfer) isListed(c localCopy) bool { return t.listed.files[c.name].Path != "" }
 
 // addDownload adds a local file to t.saved if rc has transferred it. covered means that the listing
 // would include the file.
@@ -120,7 +146,8 @@ func (t *volumeTransfer) addDownload(local string, covered bool) {
 	}
 }
 
-// holder returns the directory of the downloaded checkpoint that contains dir, or "".
+// holder returns the directory of the downloaded checkpoint that contains dir, or "". A unit does not
+// hold a subdirectory whose weights are only in the volume, such as a newer checkpoint-500.
 func (t *volumeTransfer) holder(dir string) (found string) {
 	if len(t.saved.weights[dir]) > 0 {
 		found = dir
@@ -146,12 +173,14 @@ func (t *volumeTransfer) isHeld(name string) bool {
 	return t.holder(path.Dir(name)) != "" && !t.isIndependent(name)
 }
 
-// hasNoSuccessor reports whether a directory has downloaded weights, but none in the volume. A run
-// that has only written its configuration so far must not replace such a checkpoint.
+// hasNoSuccessor reports whether a directory belongs to a downloaded checkpoint for which the volume
+// has no weights. A run that has only written its configuration so far must not replace it.
 func (t *volumeTransfer) hasNoSuccessor(dir string) bool {
-	isListed := func(c localCopy) bool { return t.listed.files[c.name].Path != "" }
+	if t.saved.orphaned[t.holder(dir)] {
+		return true
+	}
 	saved := t.saved.weights[dir]
-	return len(saved) > 0 && len(t.listed.weights[dir]) == 0 && !slices.ContainsFunc(saved, isListed)
+	return len(saved) > 0 && len(t.listed.weights[dir]) == 0 && !slices.ContainsFunc(saved, t.isListed)
 }
 
 // isRequested implements transfer.isNamed.

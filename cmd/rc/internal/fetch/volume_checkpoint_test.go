@@ -224,6 +224,14 @@ func TestTheRulesOfDownloadedCheckpoints(t *testing.T) {
 			v.fetch("out/m")
 			v.wantIn("out/m", "config.json=1 model.pt=1")
 		},
+		"that also holds if the weights were in a subdirectory": func(v *outputVolume) {
+			v.train("1", "m/index.json", "m/steps/config.json", "m/unet/model.pt")
+			v.fetch("out/m")
+			v.remove("out/m/unet/model.pt")
+			v.train("2", "m/index.json", "m/steps/config.json")
+			v.fetch("out/m")
+			v.wantIn("out/m", "index.json=1 steps/config.json=1 unet/model.pt=1")
+		},
 		"uploaded large weights count as downloaded": func(v *outputVolume) {
 			v.write("out/big", largeText)
 			v.write("out/config.json", "1")
@@ -318,6 +326,8 @@ func TestReplacingPartOfACheckpointWarnsOfAMixture(t *testing.T) {
 		"unnumbered shards in a root": {[]string{"big-a.pt", "big-b.pt"}, "out", "out/big-a.pt", "", " out/big-b.pt"},
 		"a shared configuration":      {[]string{"a.pt", "b.pt", "config.json"}, "out/a.pt", "out/b.pt", "", " out/a.pt"},
 		"weights without a successor": {[]string{"a.pt", "b.pt", "config.json"}, "out/a.pt", "out/b.pt", "out/a.pt", "to keep using it"},
+		"a subdirectory of settings":  {[]string{"m/unet/a.pt", "m/steps/config.json"}, "out/m", "out/m/steps", "", " out/m"},
+		"a directory without weights": {[]string{"m/a/notes.md", "m/b/notes.md"}, "out/m", "out/m/a", "", ""},
 		"the whole checkpoint":        {pipeline, "out/m", "out/m", "", ""},
 		"the only weights":            {[]string{"m/a.pt", "m/config.json", "m/logs/a.csv"}, "out/m", "out/m/a.pt", "", ""},
 		"independent weights":         {[]string{"a.ckpt", "b.ckpt", "a.csv"}, "out/a.ckpt", "out/b.ckpt", "", ""},
@@ -421,7 +431,21 @@ func TestASubmissionUndoesAnInterruptedReplacement(t *testing.T) {
 	if found.Files > 0 {
 		t.Errorf("%q are reported as local changes", found.Sync)
 	}
-	v.wantIn("out/m", "config.json=1 loss.csv=2 model.pt=1 vae/model.pt=1")
+	v.wantIn("out/m", "config.json=1 loss.csv=1 model.pt=1 vae/model.pt=1")
+}
+
+func TestAnOmittedCheckpointIsNoLocalChangeInACopiedProject(t *testing.T) {
+	v := newOutputVolume(t)
+	v.train("1", "m/big.pt", "m/rng.pth")
+	v.fetch()
+	out := filepath.Join(v.dir, "out")
+	// Like cp -a, this changes only the ctime, whose clock is coarse.
+	time.Sleep(20 * time.Millisecond)
+	must(t, os.Chmod(filepath.Join(out, "m/rng.pth"), 0o644))
+	OmitIncomplete(out, filecopy.VolumeTree{"m": {Mode: os.ModeDir}, "m/rng.pth": {Size: 1}})
+	if found := v.takeChanges(); found.Files > 0 {
+		t.Errorf("rc suggests uploading %q without its weights", found.Sync)
+	}
 }
 
 func TestAFileFromAJobsLastSecondIsFinal(t *testing.T) {

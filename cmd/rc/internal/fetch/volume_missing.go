@@ -120,9 +120,12 @@ func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 		for _, name := range children[parent] {
 			if e := tree[name]; !e.Mode.IsDir() && e.HostPath == "" && !checkpoint.IsReport(name) {
 				delete(tree, name)
+				// In a copy of the project, rc would otherwise suggest uploading the file after all.
+				l.refreshChangeTime(filepath.Join(dir, name))
 			}
 		}
 	}
+	l.save()
 	slices.Sort(found.Omitted)
 	slices.Sort(found.Missing)
 	// Programs take even an empty checkpoint-500 for the latest checkpoint.

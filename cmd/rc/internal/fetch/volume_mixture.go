@@ -19,15 +19,16 @@ import (
 func (t *volumeTransfer) warnOfMixtures() {
 	// The keys are the directories in which checkpoint files were replaced.
 	hasNewSettings := map[string]bool{}
+	units := map[string]bool{}
 	for _, name := range t.replaced {
 		dir := path.Dir(name)
 		isWeights := slices.ContainsFunc(t.saved.weights[dir], func(c localCopy) bool { return c.path == name })
 		if !t.isIndependent(name) {
 			hasNewSettings[dir] = hasNewSettings[dir] || !isWeights
+			units[localCopy{record: t.ledger.get(t.to.absolute(name)), name: name}.unit()] = true
 		}
 	}
 	var outdated, orphaned []string
-	units := map[string]bool{}
 	for dir, newSettings := range hasNewSettings {
 		if holder := t.holder(dir); t.saved.units[holder] {
 			units[holder] = true
@@ -54,28 +55,31 @@ func (t *volumeTransfer) warnOfMixtures() {
 			andMore(t.report.shown(slices.Min(orphaned)), len(orphaned)))
 	}
 	for _, unit := range slices.Sorted(maps.Keys(units)) {
-		if t.hasUnlistedPart(unit) {
+		if unit != "" && t.isPartlyListed(unit) {
 			t.warn("replaced only part of %s, so it may now mix two runs. "+textfmt.Step+"Update the rest: %s",
 				t.report.shown(unit), t.fetchCommand([]string{unit}))
 		}
 	}
 }
 
-// hasUnlistedPart reports whether a local directory has checkpoint files that this fetch has not
-// compared with the volume.
-func (t *volumeTransfer) hasUnlistedPart(unit string) (found bool) {
+// isPartlyListed reports whether a local directory has weights, and checkpoint files that this fetch
+// has not compared with the volume.
+func (t *volumeTransfer) isPartlyListed(unit string) bool {
+	hasWeights, hasUnlisted := t.saved.units[unit], false
+	// Unreadable files only cost the warning.
 	_ = fs.WalkDir(t.to.root.FS(), unit, func(name string, e fs.DirEntry, err error) error {
-		isCovered := len(t.volume.namesFor(name)) > 0 || t.namedWeights[path.Dir(name)]
-		if err != nil || e.IsDir() || isCovered || checkpoint.IsReport(name) {
+		if err != nil || e.IsDir() || checkpoint.IsReport(name) {
 			return nil
 		}
-		if from := t.ledger.get(t.to.absolute(name)).Source; from.Depth > 0 && !from.Live {
-			found = true
-			return fs.SkipAll
+		from := t.ledger.get(t.to.absolute(name)).Source
+		if info, err := e.Info(); err == nil && from.Depth > 0 && !from.Live {
+			isCovered := len(t.volume.namesFor(name)) > 0 || t.namedWeights[path.Dir(name)]
+			hasUnlisted = hasUnlisted || !isCovered
+			hasWeights = hasWeights || checkpoint.IsWeights(name, info.Size())
 		}
 		return nil
 	})
-	return found
+	return hasWeights && hasUnlisted
 }
 
 // fetchCommand returns the command that fetches project paths by name.

@@ -311,16 +311,16 @@ func (t *volumeTransfer) undoRenames() error {
 		if err != nil {
 			return fmt.Errorf("cannot restore a checkpoint after an unfinished fetch: %w; correct that, and fetch again", err)
 		}
-		t.refreshChangeTime(from)
+		t.ledger.refreshChangeTime(t.to.absolute(from))
 	}
+	t.ledger.save()
 	return t.to.root.Remove(journalFile)
 }
 
-// refreshChangeTime records the new ctime of weights that rc has moved back, so that the next
+// refreshChangeTime records the current ctime of the weights at an absolute path, so that the next
 // submission does not report them as a local change.
-func (t *volumeTransfer) refreshChangeTime(name string) {
-	local := t.to.absolute(name)
-	last := t.ledger.get(local)
+func (l *ledger) refreshChangeTime(local string) {
+	last := l.get(local)
 	switch {
 	case last.Uploaded.Changed != 0:
 		last.Uploaded.Changed = changeTimeOfWeights(local)
@@ -329,8 +329,7 @@ func (t *volumeTransfer) refreshChangeTime(name string) {
 	default:
 		return
 	}
-	t.ledger.put(local, last)
-	t.ledger.save()
+	l.put(local, last)
 }
 
 // mayRestore reports whether a path in the journal is in a stage, or is a file that rc has
