@@ -30,7 +30,8 @@ func (t *transfer) isFinal(r *result) bool {
 	if !t.hasEnded(r) || t.Saved || t.lost {
 		return false
 	}
-	writtenByLaterJob := t.fromVolume && r.Modified.After(t.finishedAt)
+	// The API gives whole seconds, and many jobs save a checkpoint in their last one.
+	writtenByLaterJob := t.fromVolume && r.Modified.Truncate(time.Second).After(t.finishedAt)
 	return !writtenByLaterJob
 }
 

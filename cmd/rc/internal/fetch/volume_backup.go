@@ -98,9 +98,14 @@ func (t *volumeTransfer) markMentioned(r *result) (isNew bool) {
 	return isNew
 }
 
-// remoteNote returns the line about large files without a local copy. It names the newest one.
+// remoteNote returns the line about large files without a local copy. It names the newest one,
+// but avoids optimizer state, which is saved after its model and is useless alone.
 func (t *volumeTransfer) remoteNote(remote []*result) string {
-	newest := slices.MaxFunc(remote, func(a, b *result) int { return a.Modified.Compare(b.Modified) })
+	examples := slices.DeleteFunc(slices.Clone(remote), func(r *result) bool { return strings.Contains(path.Base(r.name), "optim") })
+	if len(examples) == 0 {
+		examples = remote
+	}
+	newest := slices.MaxFunc(examples, func(a, b *result) int { return a.Modified.Compare(b.Modified) })
 	what := textfmt.Count(len(remote), "large file")
 	if !t.Repeats { // --watch prints each distinct line, and the size keeps changing
 		what += " (" + human.BytesText(sizeOf(remote)) + ")"
@@ -136,8 +141,10 @@ func (t *volumeTransfer) backupNotes(outdated []string) (lines []string) {
 		}
 	}
 	if len(replaceable) > 0 {
+		// A checkpoint is also outdated by new files, of which the user has no copy.
+		example := replaceable[max(0, slices.IndexFunc(replaceable, t.to.exists))]
 		lines = append(lines, fmt.Sprintf("your copy of %s is outdated; rc changes a downloaded checkpoint only when you name it. "+textfmt.Step+"Download: %s",
-			some(replaceable), t.updateCommand(replaceable)))
+			andMore(t.report.shown(example), len(replaceable)), t.updateCommand(replaceable)))
 	}
 	if len(orphaned) > 0 {
 		lines = append(lines, fmt.Sprintf("did not download %s, because the weights that you downloaded there are no longer in the volume; move your checkpoint elsewhere, and fetch again",

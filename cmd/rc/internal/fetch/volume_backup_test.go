@@ -99,6 +99,35 @@ func TestABackupFromARunningJobIsReportedUntilItIsCompared(t *testing.T) {
 	}
 }
 
+func TestWeightsFromAJobsLastSecondAreNotReportedAsUnverified(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set(largeText, "out/best.pt")
+	f := v.listed["out/best.pt"]
+	f.Modified = f.Modified.Add(700 * time.Millisecond)
+	v.listed[f.Path] = f
+	v.clock-- // the job finishes in that second
+	v.fetch("out/best.pt")
+	if notes := v.fetch().Notes(); notes != nil {
+		t.Errorf("got %q, want no notes", notes)
+	}
+}
+
+func TestTheSuggestedDownloadIsAModelRatherThanItsOptimizer(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("large", "out/checkpoint-2/model.safetensors")
+	v.set("large", "out/checkpoint-4/model.safetensors")
+	v.set("large", "out/checkpoint-4/optimizer.pt")
+	v.wantNote(v.fetch(), "rc fetch j-4 out/checkpoint-4/model.safetensors")
+}
+
+func TestAnOutdatedCheckpointIsNamedByALocalFile(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("1", "out/last.ckpt")
+	v.fetch("out/last.ckpt")
+	v.set("2", "out/epoch-2.ckpt", "out/last.ckpt")
+	v.wantNote(v.fetch(), "your copy of out/last.ckpt")
+}
+
 func TestASuggestedCopyOverwritesNothing(t *testing.T) {
 	f := &Fetcher{Options: Options{Here: t.TempDir()}, id: "j-1", job: &wire.Job{Cwd: "work"}}
 	for _, dir := range []string{"data", "copy.j-1"} {
