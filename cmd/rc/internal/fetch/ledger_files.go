@@ -71,8 +71,8 @@ func (l ledgerFiles) storesOf(dir string) []recordStore {
 	return stores
 }
 
-// files returns the files that can contain a directory's records. They belong in the first one. The
-// others are from before the checkout had an ID, from an older rc, or from a failed write.
+// files returns the files that can contain a directory's records, with the preferred one first. The
+// others were written before the checkout had an ID, by an older rc, or after a failed write.
 func (l ledgerFiles) files(dir string) (files []string) {
 	add := func(store, key string) {
 		if store != "" {
@@ -128,7 +128,7 @@ func (l ledgerFiles) write(dir string, all records) (written bool) {
 
 // replace writes records to the first of the files, and then deletes the others.
 func (l ledgerFiles) replace(files []string, all records) (written bool) {
-	// Only the user's own directories may lack parents. A checkout may just have been renamed.
+	// Never create the parents of a checkout's store: that would recreate a renamed checkout's old path.
 	mkdir := os.Mkdir
 	store := filepath.Dir(files[0])
 	if store == l.cache || store == l.cleared {

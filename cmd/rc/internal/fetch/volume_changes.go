@@ -140,8 +140,8 @@ func changeTimeOfWeights(local string) int64 {
 	return stamp.Changed
 }
 
-// forgetRemovedWeights drops the records of the outdated weights that the user has removed. If they
-// return in a renamed directory, their ctime does not show it.
+// forgetRemovedWeights drops the records of the outdated weights that the user has removed. If the
+// user later moves their directory back, their ctime is unchanged, so only a missing record reveals it.
 func (t *volumeTransfer) forgetRemovedWeights(listed []files.File) {
 	for _, f := range listed {
 		if f.Mode.IsDir() || !checkpoint.IsWeights(f.Path, f.Bytes) {
@@ -283,8 +283,8 @@ func ConflictCopies(dir string, tree filecopy.VolumeTree) (names []string) {
 }
 
 // PrepareSync notes the files that rc volume sync will upload from dir, the absolute local directory
-// of an output volume. Call commit once the volume has them all. Except for reports, they then count as
-// downloaded through paths, which are relative to dir.
+// of an output volume. Call commit once the volume has them all. Except for reports, they are then
+// protected as if the user had fetched paths, which are relative to dir, by name.
 func PrepareSync(ctx context.Context, dir string, paths []string, tree filecopy.VolumeTree) (commit func()) {
 	c := openOutputDir(dir, "")
 	uploads := map[string]upload{}

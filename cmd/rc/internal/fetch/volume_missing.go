@@ -53,7 +53,7 @@ func (l *ledger) listedWeights(mountPoint string) map[string]int64 {
 func (t *volumeTransfer) rememberWeights(listed []files.File) {
 	mountPoint := t.to.absolute(t.volume.Path)
 	earlier := t.ledger.listedWeights(mountPoint)
-	inUse := map[string]bool{} // directories with other files than reports
+	inUse := map[string]bool{} // directories that contain more than reports
 	for _, f := range listed {
 		name, inside := strings.CutPrefix(f.Path, t.volume.Path+"/")
 		if !inside || !f.Mode.IsRegular() || checkpoint.IsReport(name) {
@@ -107,7 +107,8 @@ func OmitIncomplete(dir string, tree filecopy.VolumeTree) (found Incomplete) {
 			if !e.IsFile() || !checkpoint.IsWeights(name, e.Size) {
 				return false
 			}
-			// Small files such as rng_state.pth arrive unasked, and only accompany a large model.
+			// Automatic fetches bring small files such as rng_state.pth, which are no substitute for a
+			// missing large model.
 			from := l.get(filepath.Join(dir, name)).Source
 			wasChosen := from.Dir == "" || (from.Named && !from.Part)
 			return e.Size > checkpoint.SmallFile || wasChosen || !lacksLarge[parent]

@@ -148,8 +148,8 @@ func (t *volumeTransfer) planAroundOwnWeights() fetchplan.Plan {
 type replacement struct {
 	steps   []fetchplan.Step // the writes
 	old     []rename         // the files that leave first
-	trashed []string         // the sources of those that go to the trash
-	remains []string         // the sources of those without a successor
+	trashed []string         // the paths of the old files that go to the trash
+	remains []string         // the paths of the old files that nothing replaces
 }
 
 // install applies a plan. It requires lockInstall.
@@ -198,10 +198,12 @@ func (t *volumeTransfer) planReplacement(plan fetchplan.Plan) (change replacemen
 			writes[t.results[step.Result]] = step
 		}
 	}
-	precious, written := map[string]bool{}, map[string]bool{} // precious has a key for each old file
+	// The keys of precious are all files that must leave; true sends a file to the trash.
+	precious, written := map[string]bool{}, map[string]bool{}
 	for group, members := range t.findCheckpoints() {
 		members = slices.DeleteFunc(members, func(r *result) bool { return writes[r].To == "" })
-		// Logs can grow in place, and so can weights that change alone.
+		// A file that has only grown needs no backup. For weights, that holds only if no other file
+		// of the checkpoint changes.
 		losesNothing := func(r *result) bool {
 			mayGrow := len(members) == 1 || !checkpoint.IsWeights(r.name, r.Bytes)
 			return writes[r].Replaces == fetchplan.New || (mayGrow && t.hasOnlyGrown(r, writes[r].To))

@@ -26,8 +26,8 @@ func FindOutputs(ctx context.Context, project, dir string, isChanged func(worktr
 	return found, c.files[:found.Files:found.Files]
 }
 
-// Outputs is what a job will not see of an output volume's local directory, or will see although it is
-// gone, and what the user has not yet been told.
+// Outputs describes the unreported changes in an output volume's local directory: edits and additions,
+// which jobs will not see, or the deletion of all its files, which jobs will still see.
 type Outputs struct {
 	Summary
 	// Sync are the paths with which to upload the changes, relative to the volume.

@@ -228,7 +228,7 @@ func (y *outputSyncer) checkLargeFiles(there hostCopy, interrupted bool) error {
 			changed = append(changed, name)
 		}
 	}
-	text := fmt.Sprintf("%s has large files or weights there that you lack: %s; nothing was changed. ", there.host, y.describeNames(lacking))
+	text := fmt.Sprintf("%s has weights or large files that are not on this machine: %s; nothing was changed. ", there.host, y.describeNames(lacking))
 	switch {
 	case len(changed) == 0 || interrupted:
 	case len(changed) <= maxNamedFiles:
