@@ -117,15 +117,14 @@ func (f *Fetcher) startedRanks(ctx context.Context) (ranks []wire.Job, ended boo
 	return slices.DeleteFunc(ranks, func(rank wire.Job) bool { return !stored.HasRun(&rank) }), ended, nil
 }
 
-// lastFinish returns a time by which all finished ranks had ended.
+// lastFinish returns the latest time at which a rank finished, or the zero time.
 func lastFinish(ranks []wire.Job) (last time.Time) {
 	for _, rank := range ranks {
 		if rank.FinishedAt != nil && rank.FinishedAt.After(last) {
 			last = *rank.FinishedAt
 		}
 	}
-	// The API truncates times to seconds, and jobs often save their model just before they exit.
-	return last.Add(time.Second)
+	return last
 }
 
 func (f *Fetcher) memberViews(ctx context.Context) (views []*wire.JobView, ended bool, err error) {
