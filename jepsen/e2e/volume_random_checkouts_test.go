@@ -71,7 +71,8 @@ func (r *volumeTrial) copyProject(from *checkout) {
 		from = r.checkouts[0]
 	}
 	u := from.beside("copy-" + r.nextTag(from))
-	r.must(from, "cp -a . "+u.home)
+	// With the original's list of worktrees, "git worktree repair" in the copy would take them over.
+	r.must(from, fmt.Sprintf("cp -a . %s; rm -rf %[1]s/.git/worktrees", u.home))
 	k := r.newCheckout(u, "dup")
 	k.own = maps.Clone(from.own)
 	r.checkouts = append(r.checkouts[:originals], k)
