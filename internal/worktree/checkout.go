@@ -58,11 +58,31 @@ func FetchRecords(dir string) (stores []string) {
 	if info, err := os.Lstat(filepath.Join(dir, RecordDir)); err == nil && info.IsDir() {
 		add(filepath.Join(dir, CheckoutFile), filepath.Join(dir, FetchRecordDir))
 	}
-	if hasGit(dir) {
+	if hasGit(dir) && !isCopiedWorktree(dir) {
 		private := privateGitDir(dir)
 		add(filepath.Join(private, gitCheckoutFile), filepath.Join(private, gitFetchRecordDir))
 	}
 	return stores
+}
+
+// isCopiedWorktree reports whether top is a copy of a linked work tree that still exists. Both then
+// use the same private git directory, which names the original.
+func isCopiedWorktree(top string) bool {
+	private := privateGitDir(top)
+	text, err := os.ReadFile(filepath.Join(private, "gitdir"))
+	if err != nil {
+		return false
+	}
+	link := strings.TrimSpace(string(text))
+	if !filepath.IsAbs(link) {
+		link = filepath.Join(private, link)
+	}
+	original, err := os.Stat(filepath.Dir(link))
+	if err != nil {
+		return false
+	}
+	here, err := os.Stat(top)
+	return err == nil && !os.SameFile(original, here)
 }
 
 // WasRenamed reports whether the checkout that was at the path old, with an inode number from Inode,

@@ -47,6 +47,27 @@ func TestFetchRecordsFollowTheCheckout(t *testing.T) {
 	}
 }
 
+func TestACopyOfALinkedWorktreeLeavesTheOriginalsRecordsAlone(t *testing.T) {
+	v, copied, private := newOutputVolume(t), t.TempDir(), t.TempDir()
+	v.write(".git", "gitdir: "+private+"\n")
+	must(t, os.WriteFile(filepath.Join(private, "gitdir"), []byte(filepath.Join(v.dir, ".git")+"\n"), 0o644))
+	v.mark()
+	v.set("1", "out/metrics")
+	v.fetch()
+	must(t, os.CopyFS(copied, os.DirFS(v.dir)))
+	must(t, os.Remove(filepath.Join(copied, "out/metrics")))
+
+	original := v.dir
+	v.dir = copied
+	v.set("22", "out/metrics")
+	v.fetch()
+	v.dir = original
+	v.renameAndClearCache() // without telling git
+	v.set("333", "out/metrics")
+	v.fetch()
+	v.wantIn("out", "metrics=333")
+}
+
 func TestTheNewerOfTwoRecordsWins(t *testing.T) {
 	v := newOutputVolume(t)
 	v.set("1", "out/metrics")
