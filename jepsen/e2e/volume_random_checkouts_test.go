@@ -42,7 +42,7 @@ func (r *volumeTrial) createCheckouts(c *Cluster) {
 func (r *volumeTrial) newCheckout(u colleague, name string) *checkout {
 	k := &checkout{
 		colleague: u, name: name, twin: colleague{u.c, r.t.TempDir(), u.env}, host: "box",
-		own: map[string]string{}, edited: map[string]bool{}, uploaded: map[string]string{}, told: map[string]string{},
+		own: map[string]string{}, edited: map[string]bool{}, spared: map[string]string{}, told: map[string]string{},
 		listedWeights: map[string]bool{},
 	}
 	k.twin.must("mkdir out; ln -s " + k.home + "/data data; cp " + k.home + "/train.sh .")
@@ -79,12 +79,12 @@ func (r *volumeTrial) copyProject(from *checkout) {
 
 	k.fails("rc run true", "rc volume add")
 	stderr := r.must(k, "rc volume add --on box")
-	k.uploaded = r.firstLines(k.home, "out")
+	k.spared = r.firstLines(k.home, "out")
 	k.twin.must("if test -d " + k.home + "/out; then cp -r " + k.home + "/out .; fi")
 	// A configuration without its weights must not become a checkpoint in the new volume.
-	for name, line := range k.uploaded {
+	for name, line := range k.spared {
 		dir := path.Dir(name)
-		model := modelIn(k.uploaded, dir)
+		model := modelIn(k.spared, dir)
 		isReport := slices.Contains(outputNames, strings.TrimPrefix(name, "out/"))
 		if model.config == "" || model.weights != "" || isReport {
 			continue

@@ -71,7 +71,7 @@ func (r *volumeTrial) unseenOutputs(k *checkout) map[string]string {
 func (r *volumeTrial) readWarnings(k *checkout, stderr string) {
 	kept := printedKept.FindStringSubmatch(stderr)
 	for name, line := range r.firstLines(k.home, "out") {
-		if kept != nil && k.uploaded[name] == line && (kept[1] == name || kept[2] != "") {
+		if kept != nil && k.spared[name] == line && (kept[1] == name || kept[2] != "") {
 			k.told[name] = line
 		}
 		command := printedFetch
@@ -120,7 +120,7 @@ func (r *volumeTrial) checkOutputs(k *checkout) {
 	for name, line := range r.unseenOutputs(k) {
 		dir := path.Dir(name)
 		isCheckpoint := local[weightsIn(dir)] != "" && (name == weightsIn(dir) || name == configIn(dir))
-		isSpared := volume[name] == "" && k.uploaded[name] == line
+		isSpared := volume[name] == "" && k.spared[name] == line
 		switch {
 		case k.edited[name]: // the next submission warns
 		case !isCheckpoint && !isSpared && k.own[name] == "":
@@ -187,6 +187,9 @@ func (r *volumeTrial) completeDownload(k *checkout, dir, command string) {
 	old, m := modelIn(k.own, dir), modelIn(r.firstLines(k.twin.home, "out"), dir)
 	r.must(k, command)
 	k.protect(dir, m)
+	if strings.HasSuffix(command, dir) {
+		maps.Copy(k.spared, r.firstLines(k.twin.home, dir))
+	}
 	r.checkLocalFiles(k)
 	trash := r.firstLines(k.home, ".rc/trash")
 	for name, lines := range map[string][2]string{weightsIn(dir): {old.weights, m.weights}, configIn(dir): {old.config, m.config}} {
@@ -295,7 +298,7 @@ func (r *volumeTrial) syncTwin(k *checkout, name string) {
 	}
 	k.twin.must(fmt.Sprintf("rm -rf %s; mkdir -p %s; cp -r %s/%[1]s %[1]s", name, path.Dir(name), k.home))
 	for file, line := range local {
-		k.uploaded[file] = line
+		k.spared[file] = line
 		delete(k.edited, file)
 		delete(k.told, file)
 	}

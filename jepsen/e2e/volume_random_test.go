@@ -58,8 +58,8 @@ type checkout struct {
 	own map[string]string
 	// edited are the local files in out/ that the user has written and not synced.
 	edited map[string]bool
-	// uploaded are the local files in out/ that came from the user, so a job's deletion spares them.
-	uploaded map[string]string
+	// spared are the local files that a job's deletion spares: those uploaded, or fetched by name.
+	spared map[string]string
 	// told are the local versions of which rc has said that the volume differs.
 	told map[string]string
 	// listedWeights are the directories in which the volume had weights during a complete fetch.
