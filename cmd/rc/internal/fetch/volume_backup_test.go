@@ -128,6 +128,19 @@ func TestAnOutdatedCheckpointIsNamedByALocalFile(t *testing.T) {
 	v.wantNote(v.fetch(), "your copy of out/last.ckpt")
 }
 
+// The restored config.json equals the one that rc downloaded, so only the weights show the restore.
+func TestRestoredWeightsThatWereNeverDownloadedHereProtectTheirDirectory(t *testing.T) {
+	v := newOutputVolume(t)
+	v.set("1", "out/config.json")
+	v.set("large", "out/model.pt")
+	v.fetch()
+	v.write("out/model.pt", largeText)
+	v.set("2", "out/config.json")
+	v.set("large", "out/model.pt")
+	v.fetch()
+	v.wantText("out", "config.json", "1")
+}
+
 func TestASuggestedCopyOverwritesNothing(t *testing.T) {
 	f := &Fetcher{Options: Options{Here: t.TempDir()}, id: "j-1", job: &wire.Job{Cwd: "work"}}
 	for _, dir := range []string{"data", "copy.j-1"} {

@@ -116,14 +116,16 @@ func (t *volumeTransfer) findOrphanedUnits(parts []string) map[string]bool {
 
 func (t *volumeTransfer) isListed(c localCopy) bool { return t.listed.files[c.name].Path != "" }
 
-// addDownload adds a local file to t.saved if rc has transferred it. covered means that the listing
-// would include the file.
+// addDownload adds a local file to t.saved if rc has transferred it, or if the user has put it in the
+// place of the volume's large weights. covered means that the listing would include the file.
 func (t *volumeTransfer) addDownload(local string, covered bool) {
 	c := localCopy{record: t.ledger.get(t.to.absolute(local)), path: local, name: local}
 	if name, err := strconv.Unquote(c.Source.Name); err == nil {
 		c.name = name
 	}
-	if c.record == (record{}) || checkpoint.IsReport(c.name) {
+	remote, listed := t.listed.files[c.name]
+	replacesWeights := remote.Bytes > smallFile
+	if (c.record == (record{}) && !replacesWeights) || checkpoint.IsReport(c.name) {
 		return
 	}
 	info, err := os.Lstat(t.to.absolute(local))
@@ -131,7 +133,6 @@ func (t *volumeTransfer) addDownload(local string, covered bool) {
 		return
 	}
 	c.size = info.Size()
-	remote, listed := t.listed.files[c.name]
 	if covered && !listed {
 		t.saved.unlisted = append(t.saved.unlisted, c)
 	}
