@@ -141,6 +141,20 @@ func TestRestoredWeightsThatWereNeverDownloadedHereProtectTheirDirectory(t *test
 	v.wantText("out", "config.json", "1")
 }
 
+func TestRestoredWeightsProtectTheirDirectoryIfTheVolumeHasOthers(t *testing.T) {
+	for name, restored := range map[string]string{"large": largeText, "small": "w"} {
+		t.Run(name, func(t *testing.T) {
+			v := newOutputVolume(t)
+			v.set("1", "out/final/config.json")
+			v.fetch()
+			v.write("out/final/model.pt", restored)
+			v.set("2", "out/final/config.json", "out/final/model.safetensors")
+			v.fetch()
+			v.wantText("out/final", "config.json", "1")
+		})
+	}
+}
+
 func TestASuggestedCopyOverwritesNothing(t *testing.T) {
 	f := &Fetcher{Options: Options{Here: t.TempDir()}, id: "j-1", job: &wire.Job{Cwd: "work"}}
 	for _, dir := range []string{"data", "copy.j-1"} {

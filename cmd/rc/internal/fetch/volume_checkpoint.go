@@ -116,16 +116,16 @@ func (t *volumeTransfer) findOrphanedUnits(parts []string) map[string]bool {
 
 func (t *volumeTransfer) isListed(c localCopy) bool { return t.listed.files[c.name].Path != "" }
 
-// addDownload adds a local file to t.saved if rc has transferred it, or if the user has put it in the
-// place of the volume's large weights. covered means that the listing would include the file.
+// addDownload adds a local file to t.saved if rc has transferred it, or if it is weights that the user
+// has put where the volume also has some. covered means that the listing would include the file.
 func (t *volumeTransfer) addDownload(local string, covered bool) {
 	c := localCopy{record: t.ledger.get(t.to.absolute(local)), path: local, name: local}
 	if name, err := strconv.Unquote(c.Source.Name); err == nil {
 		c.name = name
 	}
 	remote, listed := t.listed.files[c.name]
-	replacesWeights := remote.Bytes > smallFile
-	if (c.record == (record{}) && !replacesWeights) || checkpoint.IsReport(c.name) {
+	isOwn := c.record == (record{})
+	if (isOwn && len(t.listed.weights[path.Dir(c.name)]) == 0) || checkpoint.IsReport(c.name) {
 		return
 	}
 	info, err := os.Lstat(t.to.absolute(local))
@@ -133,12 +133,15 @@ func (t *volumeTransfer) addDownload(local string, covered bool) {
 		return
 	}
 	c.size = info.Size()
+	if isOwn && !checkpoint.IsWeights(c.name, c.size) {
+		return
+	}
 	if covered && !listed {
 		t.saved.unlisted = append(t.saved.unlisted, c)
 	}
 	// Small weights usually follow the volume, but cannot once the volume's version is large.
 	staysBehind := checkpoint.HasModelExtension(c.name) && remote.Bytes > smallFile
-	if t.isBackup(local, c.size) || staysBehind {
+	if isOwn || t.isBackup(local, c.size) || staysBehind {
 		dir := path.Dir(c.name)
 		t.saved.weights[dir] = append(t.saved.weights[dir], c)
 		if unit := c.unit(); unit != "" {

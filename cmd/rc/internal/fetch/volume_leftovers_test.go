@@ -230,19 +230,19 @@ func TestForcePutsAVolumesFilesInPlace(t *testing.T) {
 	for _, name := range []string{"edited", "mine", "dir", "file/x", "runs.db", "runs.db-wal", "unrelated", ".rcignore"} {
 		v.write("out/"+name, "own")
 	}
-	v.write("out/best.pt", largeText)
-	v.set("1", "out/mine", "out/dir/y", "out/file", "out/runs.db", "out/.rcignore", "out/best.pt")
+	v.write("out/a/best.pt", largeText) // in the root, it would protect all the other files
+	v.set("1", "out/mine", "out/dir/y", "out/file", "out/runs.db", "out/.rcignore", "out/a/best.pt")
 	v.fetch()
 	v.options = Options{Force: true}
 	r := v.fetch()
-	v.wantIn("out", ".rcignore=own .rcignore.volume=1 best.pt=wwwww best.volume.pt=1 dir/y=1 edited=1 file=1 mine=1 runs.db=1 unrelated=own")
+	v.wantIn("out", ".rcignore=own .rcignore.volume=1 a/best.pt=wwwww dir/y=1 edited=1 file=1 mine=1 runs.db=1 unrelated=own")
 	v.wantIn(path.Join(r.DisplacedTo, "out"), "dir=own edited=own file/x=own mine=own runs.db=own runs.db-wal=own")
 	if r.Deleted != nil {
 		t.Errorf("%q are reported as deleted on the host", r.Deleted)
 	}
-	r = v.fetch("out/best.pt")
-	v.wantText("out", "best.pt", "1")
-	v.wantText(r.DisplacedTo, "out/best.pt", largeText)
+	r = v.fetch("out/a/best.pt")
+	v.wantText("out", "a/best.pt", "1")
+	v.wantText(r.DisplacedTo, "out/a/best.pt", largeText)
 }
 
 func TestANewLargeFileIsMentionedOnce(t *testing.T) {
