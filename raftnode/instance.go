@@ -65,6 +65,7 @@ func (n *Node) start() error {
 	r.transport = newTransport(n.config.NodeID, n.identity.joinedAt(), s, n.config.transportTimeout(), n.config.heartbeat(), n.compareVoters, n.logger)
 	store := newRaftStore(n, r.ending, r.transport.appended.set)
 	r.transport.machine, r.transport.early, n.machine.early = n.machine, store.early, store.early
+	r.transport.spawn = n.life.wait.Go
 	cache, err := raft.NewLogCache(logCacheEntries, store)
 	if err != nil {
 		panic("raftnode: " + err.Error()) // the capacity is a constant

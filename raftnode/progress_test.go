@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -141,4 +142,23 @@ func (c conditions) checkProgress(_ *testing.T, r *rig) {
 	r.killAll()
 	r.startAll()
 	r.wantWrite("a full restart", c.bound())
+}
+
+// A near follower wins, and needs a slow, distant one for its quorum. Without a spare connection,
+// neither its first heartbeat nor its first entry is acknowledged within the lease.
+func TestAWinnerKeepsItsLeaseWithASlowAndDistantFollower(t *testing.T) {
+	c := conditions{controllers: 5, roundTrip: 150 * time.Millisecond, sync: 250 * time.Millisecond, minority: true}
+	for range 5 {
+		c.run(t, func(t *testing.T, r *rig) {
+			r.startAll()
+			lost := r.wantSteadyLeader()
+			r.kill(lost.id)
+			r.wantWrite("a killed leader", c.bound())
+			for line := range strings.Lines(r.log.text()) {
+				if strings.Contains(line, "failed to contact quorum") && !strings.Contains(line, "node="+lost.id) {
+					t.Errorf("a winner lost its lease: %s", line)
+				}
+			}
+		})
+	}
 }

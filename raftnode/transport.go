@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"rcd/fsm/command"
+	"rcd/internal/clock"
 )
 
 // transport extends raft's network transport. It uses node IDs as addresses, records the terms of
@@ -30,6 +31,7 @@ type transport struct {
 	last     lastLeader
 	early    *early // set before raft starts
 	machine  *machine
+	spawn    func(func())              // runs a function in a goroutine that the node waits for
 	raft     atomic.Pointer[raft.Raft] // nil until it has started
 
 	mu      sync.Mutex // guards the next fields
@@ -209,6 +211,27 @@ func (t *transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { 
 // published returns the part of a commit index that others may know.
 func (t *transport) published(commit uint64) uint64 {
 	return t.early.published(commit, t.machine.current())
+}
+
+// spareAfter is how long a vote may take before the candidate opens a second connection to the voter.
+// A voter that responds sooner is near and fast enough for the leader to connect after it has won.
+const spareAfter = 50 * time.Millisecond
+
+// RequestVote implements raft.Transport. While a slow vote is pending, it adds a second connection
+// to raft's pool. A winner needs both immediately: replication occupies one until the follower has
+// written, and opening another for heartbeats takes four round trips, which can outlast the lease.
+func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	pending, answered := context.WithCancel(context.Background())
+	defer answered()
+	t.spawn(func() {
+		if clock.Sleep(pending, spareAfter) != nil {
+			return
+		}
+		// The pool only grows through concurrent requests, and a pre-vote changes no state.
+		request := raft.RequestPreVoteRequest{RPCHeader: args.RPCHeader, Term: args.Term, LastLogIndex: args.LastLogIndex, LastLogTerm: args.LastLogTerm}
+		_ = t.NetworkTransport.RequestPreVote(id, target, &request, &raft.RequestPreVoteResponse{})
+	})
+	return t.NetworkTransport.RequestVote(id, target, args, resp)
 }
 
 // AppendEntries implements raft.Transport.
