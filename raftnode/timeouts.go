@@ -36,6 +36,7 @@ type timeouts struct {
 	leads bool
 	// leaderless is the number of terms, including the current one, since this node saw a leader.
 	leaderless int
+	candidate  bool
 	elections  Elections
 }
 
@@ -107,8 +108,9 @@ func (r *instance) recordElections(elections Elections, leaderless int) {
 	r.timeouts.mu.Lock()
 	defer r.timeouts.mu.Unlock()
 	r.timeouts.elections = elections
-	if leaderless != r.timeouts.leaderless {
-		r.timeouts.leaderless = leaderless
+	candidate := r.raft.State() == raft.Candidate
+	if leaderless != r.timeouts.leaderless || candidate != r.timeouts.candidate {
+		r.timeouts.leaderless, r.timeouts.candidate = leaderless, candidate
 		r.reload(r.currentTimeouts())
 	}
 }
@@ -130,6 +132,10 @@ func (r *instance) currentTimeouts() raft.ReloadableConfig {
 		// A voter waits for the outcome of the current term with its heartbeat timeout. If that stayed
 		// short, a voter with a fast disk would interrupt every election that waits for a slow one.
 		config.HeartbeatTimeout = backedOff(r.timeouts.leaderless - 1)
+		// A winner schedules its first heartbeat from this timeout, possibly before signalled has run.
+		if r.timeouts.candidate {
+			config.HeartbeatTimeout = base
+		}
 		// Raft reads the election timeout at its next candidacy, when this term has failed too.
 		config.ElectionTimeout = backedOff(r.timeouts.leaderless)
 	}
