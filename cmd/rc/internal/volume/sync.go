@@ -220,10 +220,9 @@ func isOutOfReach(err error) bool {
 	return errors.Is(err, errUnreachable) || errors.Is(err, errUnknownHost) || (begun && !answered)
 }
 
-// syncOn carries out an approved plan on a host. Without one, it only returns the plan.
-func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.SyncPlan) (plan filecopy.SyncPlan, sent int64, _ error) {
-	how := filecopy.SyncOptions{Restore: y.Force, NoDelete: y.NoDelete, Approved: approved}
-	tooOld := false
+// transfer runs one sync on a host. sent includes the bytes of interrupted attempts. tooOld reports
+// that the host's agent does not support the request.
+func (y *syncer) transfer(ctx context.Context, host string, how filecopy.SyncOptions) (plan filecopy.SyncPlan, sent int64, tooOld bool, _ error) {
 	err := y.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
 		var n int64
 		plan, n, err = filecopy.SyncVolume(ctx, conn, y.volume.Dir, y.source, how, o)
@@ -231,6 +230,13 @@ func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.Syn
 		tooOld = errors.Is(err, filecopy.ErrOldHost)
 		return err
 	})
+	return plan, sent, tooOld, err
+}
+
+// syncOn carries out an approved plan on a host. Without one, it only returns the plan.
+func (y *syncer) syncOn(ctx context.Context, host string, approved *filecopy.SyncPlan) (plan filecopy.SyncPlan, sent int64, _ error) {
+	how := filecopy.SyncOptions{Restore: y.Force, NoDelete: y.NoDelete, Approved: approved}
+	plan, sent, tooOld, err := y.transfer(ctx, host, how)
 	if tooOld {
 		return plan, 0, y.refuseOldHost(host, "for rc volume sync")
 	}

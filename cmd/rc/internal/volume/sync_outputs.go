@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path"
 	"path/filepath"
@@ -338,14 +337,7 @@ func (y *outputSyncer) checkJobs(ctx context.Context, hosts []string) (uses, err
 // syncPathsOn carries out an approved plan on a host. Without one, it only returns the plan.
 func (y *outputSyncer) syncPathsOn(ctx context.Context, host string, approved *filecopy.SyncPlan) (plan filecopy.SyncPlan, sent int64, _ error) {
 	how := filecopy.SyncOptions{Only: y.only, NoDelete: y.NoDelete, Approved: approved}
-	tooOld := false
-	err := y.onHost(ctx, host, func(conn io.ReadWriteCloser, o filecopy.Options) (err error) {
-		var n int64
-		plan, n, err = filecopy.SyncVolume(ctx, conn, y.volume.Dir, y.source, how, o)
-		sent += n
-		tooOld = errors.Is(err, filecopy.ErrOldHost)
-		return err
-	})
+	plan, sent, tooOld, err := y.transfer(ctx, host, how)
 	switch {
 	case tooOld:
 		err = refuse("rcd on %s is too old to sync an output volume; ask an operator to upgrade it. "+textfmt.Step+"Until then, copy each file while no job uses the volume: %s",
