@@ -56,7 +56,7 @@ func stalledElections(peers []wire.RaftPeer) string {
 }
 
 // isElecting reports whether p is the responding controller and has recently taken part in a failed
-// election. That proves that a quorum is running, even if requests to distant members time out.
+// election. A quorum was running then, even if requests to distant members time out.
 func isElecting(p wire.RaftPeer) bool { return p.Self && p.FailedElections > 0 }
 
 // advisedMultiplier returns the next of advisedMultipliers after current, if there is one.
