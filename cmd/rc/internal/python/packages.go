@@ -1,0 +1,67 @@
+package python
+
+import "rcd/internal/packagelist"
+
+// Submission describes a job, as far as its packages are concerned.
+type Submission struct {
+	Dir string // absolute directory of the project, where the search for its environment starts
+	Top string // absolute directory at the top of the upload, where Setup starts; "" without an upload
+	// WorkDir is the absolute local directory that corresponds to the job's working directory.
+	// The default is Dir.
+	WorkDir string
+	// Uploaded reports whether the job receives a file, or any file in a directory. The path has
+	// slashes and is relative to Top. With nil, the job receives everything.
+	Uploaded func(path string) bool
+	Setup    string // as sent to the host, including any leading cd
+	Image    string
+	Env      map[string]string // the job's variables; a secret has any non-empty value
+	Enabled  bool              // the local-packages key
+}
+
+// PackagePlan says what a job gets from the local environment. Without one, it is the zero value.
+type PackagePlan struct {
+	Environment string // directory of the virtual environment
+	// List is what the host installs before the setup. It is empty unless the key is on and
+	// CompareOnly is "".
+	List packagelist.List
+	// CompareOnly is why rc cannot install the local packages, such as "the project uses uv.lock".
+	// It is set even if the key is off.
+	CompareOnly string
+	// Installed contains all local packages, sorted by name.
+	Installed []LocalPackage
+	// Undeclared contains the top-level packages from an index that neither the setup nor its files
+	// name, sorted by name. The job gets them only through List.
+	Undeclared []packagelist.Package
+	// AddLine is a line for the setup that installs Undeclared, or "" if that is empty.
+	AddLine string
+	// LeftOut contains the packages that List omits or would omit, sorted by name.
+	LeftOut []LeftOut
+	// Warnings are to be printed at every submission, whether or not the key is on. They are
+	// lowercase, without a prefix or a trailing period.
+	Warnings []string
+}
+
+// LocalPackage is a package of the local environment.
+type LocalPackage struct {
+	Name    string   // as returned by packagelist.Normalize
+	Version string   // including any local suffix, such as +cpu
+	Modules []string // top-level modules, if the package records them in top_level.txt
+	// Direct is true for a package from a path, URL or repository. Never suggest its name to an
+	// installer: on an index, that name may belong to a stranger.
+	Direct   bool
+	Editable bool
+	Dir      string // absolute source directory, if it was installed from one
+	Path     string // Dir with slashes and relative to Top, if the job receives it; otherwise ""
+}
+
+// LeftOut is a local package that rc does not install.
+type LeftOut struct {
+	Name     string
+	Reason   string // completes a sentence that starts with Name, such as "was installed from a URL"
+	Declared bool   // the setup or its files name the package, so the job probably has it anyway
+}
+
+// PlanPackages reads the project's virtual environment and decides what the job gets from it.
+func PlanPackages(s Submission) PackagePlan {
+	return PackagePlan{}
+}

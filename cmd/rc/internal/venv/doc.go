@@ -1,0 +1,8 @@
+// Package venv finds a project's Python virtual environment and lists its packages, on Linux, macOS
+// and Windows.
+//
+// It never runs the environment's interpreter, because a cloned repository could supply its own. It
+// never returns a URL, which could contain credentials.
+//
+// Start with Read in read.go.
+package venv
