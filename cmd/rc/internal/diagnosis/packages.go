@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/job"
+	"rcd/cmd/rc/internal/python"
 	"rcd/internal/script"
 	"rcd/internal/textfmt"
 	"rcd/model"
@@ -203,10 +203,10 @@ func (a packageAdvisor) forModule(module string) string {
 	if list := a.unusedList(); list != "" {
 		return problem + "the setup does not install " + list + ", so " + a.addToSetup("-r "+list)
 	}
-	if isSubmodule && job.DistributionOf(module) == "" {
+	if isSubmodule && python.DistributionOf(module) == "" {
 		return problem + "check the version and extras of " + parent + " that " + a.setupName() + " installs"
 	}
-	if name := job.DistributionOf(module); name != "" {
+	if name := python.DistributionOf(module); name != "" {
 		return problem + a.declare(textfmt.ShellWord(name))
 	}
 	return problem + "if its package has the same name, " + a.declare(module)
@@ -232,7 +232,7 @@ func (a packageAdvisor) afterFailedSetup(output, module string) string {
 	case module != "" && says(`(?i)failed to build|to build wheel|egg_info`):
 		name, _, _ := strings.Cut(module, ".")
 		return fmt.Sprintf("a package needs %q to build; edit %s: add --no-build-isolation to the failed command, and run this before it: %s setuptools wheel %s",
-			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(job.DistributionOf(name), name)))
+			name, a.setupName(), a.installer(), textfmt.ShellWord(cmp.Or(python.DistributionOf(name), name)))
 	// After its last retry, pip reports an unreachable index as a package without versions.
 	case says(`(?s)Retry\(total=0,.*from versions: none`), says(`error sending request for url.*\s*(.*(?i:cause|─▶|hint|help).*\s*)*(rc: .*\s*)*$`):
 		return "the host could not connect to a package server; check the index URL, or ask an administrator about the host's network, proxy and certificates"

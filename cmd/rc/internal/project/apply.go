@@ -13,6 +13,7 @@ import (
 
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/internal/jobtoken"
 	"rcd/internal/nearest"
@@ -338,7 +339,7 @@ func (m *merger) placeSync() error {
 		return m.pathError(s, keySync, m.Sync, err)
 	}
 	m.Sync = dir
-	here, inside := below(dir, m.start)
+	here, inside := localpath.Below(dir, m.start)
 	if !inside || here == "." {
 		return nil
 	}

@@ -11,9 +11,10 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/mirror"
+	"rcd/cmd/rc/internal/python"
 	"rcd/internal/durable"
-	"rcd/internal/textfmt"
 	"rcd/internal/worktree"
 )
 
@@ -37,7 +38,7 @@ type Place struct {
 }
 
 // topFiles are the names that mark the top of a project, also inside a larger repository.
-var topFiles = slices.Concat([]string{FileName, pyprojectFile, setupFile, requirementsFile, pylockFile, pixiFile}, misnamed, condaFiles)
+var topFiles = slices.Concat([]string{FileName}, misnamed, python.ProjectFiles())
 
 // FindPlace returns the nearest top of a project from dir up to the root of its repository, or else that root.
 func FindPlace(dir string) (*Place, error) {
@@ -46,32 +47,24 @@ func FindPlace(dir string) (*Place, error) {
 		return nil, err
 	}
 	p := &Place{start: start, dir: start}
-	for root := repositoryOf(start); p.dir != root && p.first(topFiles) == ""; {
+	for root := localpath.Repository(start); p.dir != root && p.first(topFiles) == ""; {
 		p.dir = filepath.Dir(p.dir)
 	}
-	if isHome(p.dir) { // such as a repository of dotfiles
+	if localpath.IsHome(p.dir) { // such as a repository of dotfiles
 		p.dir = start
 	}
-	p.Home = isHome(p.dir)
+	p.Home = localpath.IsHome(p.dir)
 	entries, _ := os.ReadDir(p.dir) // Propose reports the error
-	p.IsProject = p.first(topFiles) != "" || exists(filepath.Join(p.dir, ".git")) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+	p.IsProject = p.first(topFiles) != "" || localpath.Exists(filepath.Join(p.dir, ".git")) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return slices.Contains([]string{".py", ".ipynb", ".cu"}, filepath.Ext(e.Name())) || strings.HasPrefix(e.Name(), "requirements")
 	})
 	return p, nil
 }
 
-func isHome(dir string) bool {
-	home, _ := os.UserHomeDir() // without one, no directory equals it
-	if resolved, err := filepath.EvalSymlinks(home); err == nil && resolved == dir {
-		return true
-	}
-	return dir == filepath.Dir(dir)
-}
-
 // first returns the first of the names that the directory has, or "".
 func (p *Place) first(names []string) string {
 	for _, name := range names {
-		if exists(filepath.Join(p.dir, name)) {
+		if localpath.Exists(filepath.Join(p.dir, name)) {
 			return name
 		}
 	}
@@ -82,7 +75,7 @@ func (p *Place) first(names []string) string {
 func (p *Place) Name() string { return p.shown(FileName) }
 
 func (p *Place) shown(name string) string {
-	path, _ := below(p.start, filepath.Join(p.dir, name))
+	path, _ := localpath.Below(p.start, filepath.Join(p.dir, name))
 	return path
 }
 
@@ -93,35 +86,31 @@ func (p *Place) Propose(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	files := sentFiles{dir: p.dir}
+	var names []string
 	for _, e := range tree.Entries {
 		if !e.Mode.IsDir() {
-			files.names = append(files.names, e.Path)
+			names = append(names, e.Path)
 		}
 	}
-	setup, err := files.proposeSetup()
+	setup, err := python.Propose(p.dir, names)
 	if err != nil {
 		return "", err
 	}
-	up, why := setup.wayUp(p.dir), ""
-	if up != "." {
+	why := ""
+	if setup.Sync != "." {
 		volumeKey = "" // its paths are relative to the synced directory
-		top := filepath.Join(p.dir, up)
-		if tree, err = worktree.List(ctx, top); err != nil {
+		if tree, err = worktree.List(ctx, filepath.Join(p.dir, setup.Sync)); err != nil {
 			return "", err
 		}
-		here, _ := below(top, p.dir)
-		setup.commands = append([]string{"cd " + textfmt.ShellWord(here)}, setup.commands...)
 		why = "  # A parent directory is synced because the project installs packages from it.\n"
 	}
-	setup.recordPython(p.dir)
 	p.extends = volumeKey != ""
 	p.Tree = tree
 	p.Left = mirror.LeftBehind(tree)
 	return `# Default options for rc run in this project. See: rc help run
 defaults:
   # Upload this directory with each job, excluding files that git ignores.
-` + why + `  sync: ` + up + `
+` + why + `  sync: ` + setup.Sync + `
   # Download the files that the job creates or changes.
   fetch: true
   # Run at the local path, with results from earlier jobs. Requires rc 0.7.
@@ -131,7 +120,24 @@ defaults:
   # Connect your terminal to the job, for colors, input() and breakpoint().
   interactive: true
   # Install dependencies. Each host caches them until the requirements change.
-` + setup.yaml() + volumeKey, nil
+` + setupKey(setup) + volumeKey, nil
+}
+
+// setupKey returns the lines of the key setup.
+func setupKey(p *python.Proposal) string {
+	var text strings.Builder
+	for _, note := range p.Notes {
+		text.WriteString("  # " + note + "\n")
+	}
+	switch {
+	case len(p.Commands) == 0:
+		text.WriteString("  # Without setup, jobs use the packages installed on the host. For example:\n  # setup: uv pip install torch\n")
+	case len(p.Commands) == 1 && p.Commands[0][0] != '#':
+		text.WriteString("  setup: " + p.Commands[0] + "\n")
+	default:
+		text.WriteString("  setup: |\n    " + strings.Join(p.Commands, "\n    ") + "\n")
+	}
+	return text.String()
 }
 
 // addedVolumes returns the lines and paths of the volume key, if the project's file contains nothing

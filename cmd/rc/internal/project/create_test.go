@@ -38,7 +38,7 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		note                     string
 	}{
 		"nothing":             {names: "train.c", note: "# setup: "},
-		"only code":           {names: "train.py", want: hostPackages},
+		"only code":           {names: "train.py", want: "# uses the packages of the host"},
 		"a README":            {names: "train.py README.md", want: "uv pip install jax tqdm", note: "jax[cuda"},
 		"an extra in it":      {names: "README.md", pyproject: project, want: "uv pip install -e .", note: "suggests: pip install 'a[extra]'"},
 		"an index":            {names: "requirements-gpu.txt", want: "pip install -r requirements-gpu.txt"},
@@ -60,7 +60,7 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		"two modules":         {names: "model.py train.py", pyproject: project, want: "uv pip install -r pyproject.toml"},
 		"only tools":          {names: "requirements.txt", pyproject: "[tool.black]\nline-length = 100", want: "uv pip install -r requirements.txt"},
 		"both":                {names: "requirements.txt", script: script, want: "uv pip install -r requirements.txt\nuv pip install -e ."},
-		"another setup.py":    {script: "import urllib.request", want: hostPackages},
+		"another setup.py":    {script: "import urllib.request", want: "# uses the packages of the host"},
 		"extras of script":    {script: script + `setup(extras_require={"training": [], "gpu": []})`, want: "uv pip install -e '.[training,gpu]'"},
 		"an extension":        {script: script + "import torch\n", want: "uv pip install torch setuptools wheel\nuv pip install --no-build-isolation -e ."},
 		"version from git":    {pyproject: project + "[tool.setuptools_scm]", want: "> .git_archival.txt\nuv pip install -e .\nrm .git_archival.txt", note: ".git"},
@@ -83,7 +83,7 @@ func TestTheProposedSetupFitsTheFiles(t *testing.T) {
 		"conda or pip":        {names: "environment.yml requirements.txt", want: "uv pip install -r requirements.txt"},
 	} {
 		files := map[string]string{}
-		for file, content := range map[string]string{pyprojectFile: c.pyproject, setupFile: c.script, pylockFile: c.lock} {
+		for file, content := range map[string]string{"pyproject.toml": c.pyproject, "setup.py": c.script, "pylock.toml": c.lock} {
 			if content != "" {
 				files[file] = content
 			}

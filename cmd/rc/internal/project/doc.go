@@ -8,5 +8,5 @@
 //
 // Start with Request.Apply in apply.go. find.go locates the file, file.go and keys.go parse it,
 // fit.go handles conflicting options, variables.go merges environment variables, and report.go
-// prints the result. For rc init, propose.go chooses setup commands and create.go writes the file.
+// prints the result. For rc init, create.go writes the file with the setup that package python proposes.
 package project

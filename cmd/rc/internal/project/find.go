@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/internal/yamlconf"
 )
 
@@ -33,14 +34,14 @@ func find(dir string) (*location, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := &location{start: start, root: repositoryOf(start)}
+	at := &location{start: start, root: localpath.Repository(start)}
 	for dir := start; ; dir = filepath.Dir(dir) {
-		if path := filepath.Join(dir, FileName); exists(path) {
+		if path := filepath.Join(dir, FileName); localpath.Exists(path) {
 			at.path = path
 			return at, nil
 		}
 		for _, name := range misnamed {
-			if path := filepath.Join(dir, name); at.near == "" && exists(path) {
+			if path := filepath.Join(dir, name); at.near == "" && localpath.Exists(path) {
 				at.near = path
 			}
 		}
@@ -58,24 +59,6 @@ func HasDefaults(dir string) bool {
 	}
 	volumes, _ := (&Place{dir: filepath.Dir(at.path)}).addedVolumes()
 	return volumes == ""
-}
-
-// repositoryOf returns the root of the innermost repository around start, or else start. In a worktree and
-// in a submodule, .git is a file.
-func repositoryOf(start string) string {
-	for dir := start; ; dir = filepath.Dir(dir) {
-		if exists(filepath.Join(dir, ".git")) {
-			return dir
-		}
-		if dir == filepath.Dir(dir) {
-			return start
-		}
-	}
-}
-
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
 }
 
 // read returns the bytes of the file.
@@ -110,18 +93,18 @@ func (at *location) read() ([]byte, error) {
 // rest of a sentence that begins with the name.
 func (at *location) resolve(name string) (string, error) {
 	outside := errors.New("is outside of the repository")
-	if !exists(filepath.Join(at.root, ".git")) {
+	if !localpath.Exists(filepath.Join(at.root, ".git")) {
 		outside = errors.New("is outside the directory that contains this file, and there is no enclosing repository")
 	}
 	path := filepath.Join(filepath.Dir(at.path), filepath.FromSlash(name))
-	if _, inside := below(at.root, path); !inside {
+	if _, inside := localpath.Below(at.root, path); !inside {
 		return "", outside
 	}
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return "", withoutPath(err)
 	}
-	rest, inside := below(at.root, path)
+	rest, inside := localpath.Below(at.root, path)
 	if !inside {
 		return "", fmt.Errorf("follows a symbolic link and %w", outside)
 	}
@@ -130,12 +113,6 @@ func (at *location) resolve(name string) (string, error) {
 		return "", errors.New("is in .git")
 	}
 	return path, nil
-}
-
-// below returns path relative to dir, with slashes, and whether it is dir or in it.
-func below(dir, path string) (string, bool) {
-	rest, err := filepath.Rel(dir, path)
-	return filepath.ToSlash(rest), err == nil && filepath.IsLocal(rest)
 }
 
 // checkRegular refuses a directory, and a pipe, for which rc would wait forever.

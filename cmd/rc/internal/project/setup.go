@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"unicode"
 
+	"rcd/cmd/rc/internal/python"
 	"rcd/internal/textfile"
 	"rcd/internal/yamlconf"
 	"rcd/model"
@@ -46,4 +48,12 @@ func adviseBlock(err error, data []byte) error {
 		at.What += "; for commands with quotes, colons or brackets, " + useBlock
 	}
 	return err
+}
+
+// followVersionFile makes a mirrored job's setup from the file request the project's current Python version.
+func (m *merger) followVersionFile() {
+	setupFromFile := m.ofFile(keySetup) != nil && m.Setup != ""
+	if setupFromFile && m.Mirror && m.Image == "" {
+		m.Setup = python.WithPinnedVersion(m.Setup, filepath.Dir(m.path))
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/mirror"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
@@ -58,7 +59,7 @@ func OpenVolumeFile(here, profile string) (*VolumeFile, error) {
 		at.path = filepath.Join(at.rootWithoutFile(), FileName)
 	}
 	v := &VolumeFile{Here: at.start, Checkout: filepath.Dir(at.path), at: at}
-	v.Name, _ = below(at.start, at.path)
+	v.Name, _ = localpath.Below(at.start, at.path)
 	_, f, err := v.load()
 	if err != nil {
 		return nil, err
@@ -118,7 +119,7 @@ func (v *VolumeFile) baseOf(f *file, profile string) string {
 }
 
 func (v *VolumeFile) load() (data []byte, f *file, err error) {
-	if exists(v.at.path) {
+	if localpath.Exists(v.at.path) {
 		if data, err = v.at.read(); err != nil {
 			return nil, nil, &failure.Usage{Text: fmt.Sprintf("%s %v; correct that", v.Name, err)}
 		}

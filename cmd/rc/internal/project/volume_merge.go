@@ -12,6 +12,7 @@ import (
 
 	"rcd/cmd/rc/internal/config"
 	"rcd/cmd/rc/internal/failure"
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/cmd/rc/internal/volumeentry"
 	"rcd/cmd/rc/internal/volumestate"
 	"rcd/internal/yamlconf"
@@ -153,9 +154,9 @@ func (m *merger) reportVolumes(all model.Volumes, origins map[string]Origin, lef
 func DefaultVolumes(conf config.Config, root string) (model.Volumes, volumeentry.Sources, error) {
 	starts := []string{root}
 	here, _ := os.Getwd() // a deleted directory has no file
-	if _, inside := below(root, resolved(here)); inside {
+	if _, inside := localpath.Below(root, resolved(here)); inside {
 		starts = []string{here, root}
-	} else if _, above := below(resolved(here), root); above {
+	} else if _, above := localpath.Below(resolved(here), root); above {
 		starts = []string{root, here}
 	}
 	for _, dir := range starts {

@@ -1,4 +1,4 @@
-package project
+package python
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"rcd/cmd/rc/internal/job"
 	"rcd/internal/textfmt"
 )
 
@@ -73,7 +72,7 @@ func (f sentFiles) unlistedImports(requirements string, lib *library) (missing [
 	for _, module := range f.foreignImports() {
 		top, rest, _ := strings.Cut(module, ".")
 		second, _, _ := strings.Cut(rest, ".")
-		name := cmp.Or(job.DistributionOf(top+"."+second), job.DistributionOf(top), trusted[packageName(top)])
+		name := cmp.Or(DistributionOf(top+"."+second), DistributionOf(top), trusted[packageName(top)])
 		if name != "" && top != lib.module && required[packageName(name)] == "" {
 			required[packageName(name)] = name
 			missing = append(missing, textfmt.ShellWord(name))

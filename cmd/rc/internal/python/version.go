@@ -1,4 +1,4 @@
-package project
+package python
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/internal/textfile"
 )
 
@@ -36,27 +37,9 @@ func firstGroup(pattern, text string) string {
 	return ""
 }
 
-// upTo returns dir and its parents, nearest first, up to and including top. With "", it returns all.
-func upTo(dir, top string) []string {
-	dirs := []string{dir}
-	for dir != top && dir != filepath.Dir(dir) {
-		dir = filepath.Dir(dir)
-		dirs = append(dirs, dir)
-	}
-	return dirs
-}
-
-// upToRepository is upTo the repository root. A dotfiles repository in the home directory does not count.
-func upToRepository(dir string) []string {
-	if root := repositoryOf(dir); !isHome(root) {
-		return upTo(dir, root)
-	}
-	return []string{dir}
-}
-
 // pinnedVersion returns the minor version, such as 3.12, in the first versionFile in dirs, or "".
 func pinnedVersion(dirs []string) string {
-	at := slices.IndexFunc(dirs, func(dir string) bool { return exists(filepath.Join(dir, versionFile)) })
+	at := slices.IndexFunc(dirs, func(dir string) bool { return localpath.Exists(filepath.Join(dir, versionFile)) })
 	if at < 0 {
 		return ""
 	}
@@ -94,11 +77,11 @@ type localVersion struct{ version, source string }
 
 // localVersions returns the candidates for the project in dir, best first.
 func localVersions(dir string) []localVersion {
-	dirs := upToRepository(dir)
+	dirs := localpath.UpToRepository(dir)
 	found := []localVersion{{pinnedVersion(dirs), versionFile}}
 	for _, parent := range dirs {
 		for _, name := range []string{".venv", "venv", "env", ".env", ".conda"} {
-			shown, _ := below(dir, filepath.Join(parent, name))
+			shown, _ := localpath.Below(dir, filepath.Join(parent, name))
 			found = append(found, localVersion{environmentVersion(filepath.Join(parent, name)), shown})
 		}
 	}
@@ -109,7 +92,7 @@ func localVersions(dir string) []localVersion {
 	for _, name := range condaFiles {
 		found = append(found, localVersion{firstGroup(`(?m)^\s*- *["']?python *=+ *(3\.\d+)`, localText(dir, name)), name})
 	}
-	return append(found, localVersion{pinnedVersion(upTo(dir, "")), versionFile})
+	return append(found, localVersion{pinnedVersion(localpath.UpTo(dir, "")), versionFile})
 }
 
 // supportsVersion reports whether the nearest requires-python allows some release of a minor version.
@@ -117,7 +100,7 @@ func supportsVersion(dir, version string) bool {
 	if !allowsMinor(localPylock(dir).Python, version) {
 		return false
 	}
-	for _, parent := range upToRepository(dir) {
+	for _, parent := range localpath.UpToRepository(dir) {
 		if declared := localPyproject(parent).Project; declared != nil && declared.Python != "" {
 			return allowsMinor(declared.Python, version)
 		}
@@ -177,18 +160,14 @@ func (p *proposal) recordPython(dir string) {
 	}
 }
 
-// followVersionFile makes the setup request the version that the versionFile contains now. The host
-// cannot read that file if git ignores it, or if it is above the synced directory.
-func (m *merger) followVersionFile() {
-	setupFromFile := m.ofFile(keySetup) != nil && m.Setup != ""
-	if !setupFromFile || !m.Mirror || m.Image != "" || bringsPython(m.Setup) {
-		return
+// WithPinnedVersion returns setup with a request for the version that the versionFile of the project
+// in dir contains now. The host cannot read that file if git ignores it, or if it is above the synced
+// directory.
+func WithPinnedVersion(setup, dir string) string {
+	version := pinnedVersion(localpath.UpToRepository(dir))
+	if bringsPython(setup) || version == "" || !supportsVersion(dir, version) {
+		return setup
 	}
-	dir := filepath.Dir(m.path)
-	version := pinnedVersion(upToRepository(dir))
-	if version == "" || !supportsVersion(dir, version) {
-		return
-	}
-	commands := regexp.MustCompile(`(?m)^#\s*python:.*\n?`).ReplaceAllString(m.Setup, "")
-	m.Setup = strings.TrimRight(commands, "\n") + "\n" + pythonDirective + version
+	commands := regexp.MustCompile(`(?m)^#\s*python:.*\n?`).ReplaceAllString(setup, "")
+	return strings.TrimRight(commands, "\n") + "\n" + pythonDirective + version
 }

@@ -19,32 +19,32 @@ func TestInitSendsAndInstallsWhatASubdirectoryNeeds(t *testing.T) {
 		files      files
 		sync, want string // want is the end of the setup
 	}{
-		"member":         {files{pyprojectFile: members, own: member}, ".", "cd apps/a\nuv sync"},
-		"recursive glob": {files{pyprojectFile: "tool.uv.workspace.members = ['**/a']", own: member}, ".", "uv sync"},
-		"excluded":       {files{pyprojectFile: members + "exclude = ['apps/a']", own: member}, "apps/a", "-e ."},
+		"member":         {files{"pyproject.toml": members, own: member}, ".", "cd apps/a\nuv sync"},
+		"recursive glob": {files{"pyproject.toml": "tool.uv.workspace.members = ['**/a']", own: member}, ".", "uv sync"},
+		"excluded":       {files{"pyproject.toml": members + "exclude = ['apps/a']", own: member}, "apps/a", "-e ."},
 		"pinned library": {
-			files{pyprojectFile: lib, "net/__init__.py": "__version__ = '0.1'", list: "My_Net[all]==0.1", code: "from net.nn import x"}, ".",
+			files{"pyproject.toml": lib, "net/__init__.py": "__version__ = '0.1'", list: "My_Net[all]==0.1", code: "from net.nn import x"}, ".",
 			`echo "my-net; os_name == 'skip'" | ` + installList + " --override -\nuv pip install -e '../..[all]'",
 		},
 		"outdated pins": {
-			files{pyprojectFile: lib, "net/__init__.py": "__version__ = '0.12'", list: "my-net==0.1", code: "import net"}, ".",
+			files{"pyproject.toml": lib, "net/__init__.py": "__version__ = '0.12'", list: "my-net==0.1", code: "import net"}, ".",
 			"requirements.txt | uv pip install -r -\nuv pip install -e ../..",
 		},
 		"outdated list omits imports": {
 			files{
-				pyprojectFile:     lib + "[project.optional-dependencies]\nx = ['my-text>1', 'unused', 'private @ file:///p']",
+				"pyproject.toml":  lib + "[project.optional-dependencies]\nx = ['my-text>1', 'unused', 'private @ file:///p']",
 				"net/__init__.py": "", list: "my-net==0.1\nopencv_python==4\nPyYAML",
 				code: "import net, os, cv2, yaml, my_text, private, unknown\nif x:\n  from google import protobuf",
 			}, ".", "-r - protobuf my-text\nuv pip install -e ../..",
 		},
 		"submodule named after the library": {
-			files{pyprojectFile: lib, "net/__init__.py": "", "apps/a/configs/net.py": "", list: "", code: "import net"}, ".", "-e ../..",
+			files{"pyproject.toml": lib, "net/__init__.py": "", "apps/a/configs/net.py": "", list: "", code: "import net"}, ".", "-e ../..",
 		},
-		"src layout":   {files{pyprojectFile: lib, "src/net/a.py": "", list: "my-net-x", code: "import os, net.a as n"}, ".", installList + "\nuv pip install -e ../.."},
-		"not imported": {files{pyprojectFile: lib, "net/__init__.py": "", list: "", code: "import network"}, "apps/a", installList},
+		"src layout":   {files{"pyproject.toml": lib, "src/net/a.py": "", list: "my-net-x", code: "import os, net.a as n"}, ".", installList + "\nuv pip install -e ../.."},
+		"not imported": {files{"pyproject.toml": lib, "net/__init__.py": "", list: "", code: "import network"}, "apps/a", installList},
 		"own module":   {files{"utils.py": "", "apps/a/utils.py": "", list: "", code: "import utils"}, "apps/a", installList},
 		"no packaging": {files{"apps/common.py": "", list: "", code: "import common"}, "apps", `/repository.pth"`},
-		"declared":     {files{pyprojectFile: lib, "net/__init__.py": "", list: "-e ../..", code: "import net"}, ".", installList},
+		"declared":     {files{"pyproject.toml": lib, "net/__init__.py": "", list: "-e ../..", code: "import net"}, ".", installList},
 		"indirect path": {
 			files{list: "b @ ../b", "apps/b/pyproject.toml": "[tool.uv.sources]\nc = {path = '../../c'}\na = {path = '../a'}"}, ".", installList,
 		},

@@ -1,4 +1,4 @@
-package project
+package python
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/internal/textfmt"
 )
 
@@ -26,9 +27,9 @@ func localPyproject(dir string) (declared pyproject) {
 
 // noteInvalidParents names each pyproject.toml above dir that cannot be parsed, and so may hide a workspace.
 func (p *proposal) noteInvalidParents(dir string) {
-	for _, parent := range upToRepository(dir)[1:] {
+	for _, parent := range localpath.UpToRepository(dir)[1:] {
 		if toml.Unmarshal([]byte(localText(parent, pyprojectFile)), new(pyproject)) != nil {
-			shown, _ := below(dir, filepath.Join(parent, pyprojectFile))
+			shown, _ := localpath.Below(dir, filepath.Join(parent, pyprojectFile))
 			p.notes = append(p.notes, shown+" is invalid. If this project needs it, fix it and run rc init again.")
 		}
 	}
@@ -45,8 +46,8 @@ func workspaceOf(dir string) string {
 	if localPyproject(dir).Project == nil {
 		return ""
 	}
-	for _, root := range upTo(dir, "")[1:] {
-		member, _ := below(root, dir)
+	for _, root := range localpath.UpTo(dir, "")[1:] {
+		member, _ := localpath.Below(root, dir)
 		matches := func(glob string) bool {
 			return matchesGlob(strings.Split(path.Clean(glob), "/"), strings.Split(member, "/"))
 		}
@@ -114,13 +115,13 @@ func (f sentFiles) declaredPaths() []string {
 // wayUp returns the relative path from dir to the nearest directory that contains everything the
 // setup needs. It adds a note for each path that sync cannot reach.
 func (p *proposal) wayUp(dir string) string {
-	dirs, highest := slices.DeleteFunc(upTo(dir, repositoryOf(dir)), isHome), 0
+	dirs, highest := slices.DeleteFunc(localpath.UpTo(dir, localpath.Repository(dir)), localpath.IsHome), 0
 	for _, needed := range p.needs {
 		at := slices.IndexFunc(dirs, func(top string) bool {
-			_, inside := below(top, needed)
+			_, inside := localpath.Below(top, needed)
 			return inside
 		})
-		if shown, _ := below(dir, needed); at < 0 {
+		if shown, _ := localpath.Below(dir, needed); at < 0 {
 			p.notes = append(p.notes, "The project needs "+textfmt.Line(shown)+", which is not sent. Put both in one git repository.")
 		}
 		highest = max(highest, at)
@@ -137,7 +138,7 @@ type library struct {
 
 // libraryAbove returns the nearest library in the repository that the project imports, or nil.
 func (f sentFiles) libraryAbove() *library {
-	parents := upToRepository(f.dir)[1:]
+	parents := localpath.UpToRepository(f.dir)[1:]
 	if len(parents) == 0 {
 		return nil
 	}
@@ -148,8 +149,8 @@ func (f sentFiles) libraryAbove() *library {
 			for _, module := range modules {
 				module, _, _ = strings.Cut(module, ".")
 				base := filepath.Join(source, module)
-				isNamespace := layout == "src" && exists(base)
-				if isNamespace || exists(base+".py") || exists(filepath.Join(base, "__init__.py")) {
+				isNamespace := layout == "src" && localpath.Exists(base)
+				if isNamespace || localpath.Exists(base+".py") || localpath.Exists(filepath.Join(base, "__init__.py")) {
 					return &library{pythonProject: outlineOf(dir), module: module, source: source}
 				}
 			}
@@ -217,7 +218,7 @@ func (py *pythonProject) installLibrary(p *proposal) {
 		return
 	}
 	p.needs = append(p.needs, lib.declaredPaths()...)
-	target, _ := below(py.dir, lib.dir)
+	target, _ := localpath.Below(py.dir, lib.dir)
 	p.notes = append(p.notes, "The code imports "+lib.module+" from "+target+", so jobs use that copy.")
 	outdated := pin != nil && pin[2] != "" && !lib.hasVersion(pin[2])
 	for i, command := range p.commands {
@@ -252,13 +253,13 @@ func (py *pythonProject) installLibrary(p *proposal) {
 
 // addToPath adds the commands that make a library importable although pip cannot install it. They run in dir.
 func (l *library) addToPath(p *proposal, dir string) {
-	up, _ := below(dir, l.dir)
+	up, _ := localpath.Below(dir, l.dir)
 	switch {
 	case l.has(requirementsFile):
 		p.commands = append(p.commands, "(cd "+up+" && "+p.install+" -r "+requirementsFile+")")
 	case l.Project != nil && len(l.Project.Dependencies) > 0:
 		p.commands = append(p.commands, "uv pip install -r "+path.Join(up, pyprojectFile))
 	}
-	source, _ := below(dir, l.source)
+	source, _ := localpath.Below(dir, l.source)
 	p.commands = append(p.commands, `realpath `+source+` > "$(python -c 'import site; print(site.getsitepackages()[0])')/repository.pth"`)
 }

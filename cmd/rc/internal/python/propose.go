@@ -1,7 +1,8 @@
-package project
+package python
 
 import (
 	"fmt"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -11,7 +12,9 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"rcd/cmd/rc/internal/localpath"
 	"rcd/internal/textfile"
+	"rcd/internal/textfmt"
 )
 
 // This file guesses the set-up of a project for rc init.
@@ -50,6 +53,34 @@ var (
 	})
 )
 
+// ProjectFiles returns the names of the files that mark the top of a Python project.
+func ProjectFiles() []string {
+	return append([]string{pyprojectFile, setupFile, requirementsFile, pylockFile, pixiFile}, condaFiles...)
+}
+
+// Proposal contains the settings that rc init suggests for a project.
+type Proposal struct {
+	Sync     string   // the directory to upload, relative to the project: ".", ".." or higher
+	Commands []string // the lines of the setup
+	Notes    []string // sentences for the reader of the file
+}
+
+// Propose returns the settings for the project in dir. names are the files that a job would get,
+// relative to dir and with slashes.
+func Propose(dir string, names []string) (*Proposal, error) {
+	p, err := sentFiles{dir: dir, names: names}.proposeSetup()
+	if err != nil {
+		return nil, err
+	}
+	up := p.wayUp(dir)
+	if up != "." {
+		here, _ := localpath.Below(filepath.Join(dir, up), dir)
+		p.commands = append([]string{"cd " + textfmt.ShellWord(here)}, p.commands...)
+	}
+	p.recordPython(dir)
+	return &Proposal{Sync: up, Commands: p.commands, Notes: p.notes}, nil
+}
+
 // proposal is a set-up with the remarks for its reader.
 type proposal struct {
 	commands, notes []string
@@ -71,23 +102,6 @@ func (p *proposal) noteOthers(what string, all, chosen []string) {
 	}
 }
 
-// yaml returns the lines of the key setup.
-func (p *proposal) yaml() string {
-	var text strings.Builder
-	for _, note := range p.notes {
-		text.WriteString("  # " + note + "\n")
-	}
-	switch {
-	case len(p.commands) == 0:
-		text.WriteString("  # Without setup, jobs use the packages installed on the host. For example:\n  # setup: uv pip install torch\n")
-	case len(p.commands) == 1 && p.commands[0][0] != '#':
-		text.WriteString("  setup: " + p.commands[0] + "\n")
-	default:
-		text.WriteString("  setup: |\n    " + strings.Join(p.commands, "\n    ") + "\n")
-	}
-	return text.String()
-}
-
 // sentFiles are the files of a project that a job gets.
 type sentFiles struct {
 	dir   string
@@ -102,8 +116,8 @@ func (f sentFiles) read(name string) (string, error) {
 		return "", nil
 	}
 	path := filepath.Join(f.dir, name)
-	if err := checkRegular(path); err != nil {
-		return "", fmt.Errorf("%s %w", name, err)
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // reading a pipe would block
+		return "", fmt.Errorf("%s is not a regular file", name)
 	}
 	data, err := textfile.Read(path)
 	return string(data), err
@@ -169,7 +183,7 @@ func (f sentFiles) proposeSetup() (*proposal, error) {
 	case f.has(pixiFile) || py.Tool.Pixi != nil:
 		p.notes = append(p.notes, "Requires pixi in PATH on the host or in the image. You can omit pixi run.")
 		p.commands = pixiCommands
-	case py.Tool.UV.Workspace != nil, workspaceOf(f.dir) != "", py.Project != nil && exists(filepath.Join(f.dir, uvLock)):
+	case py.Tool.UV.Workspace != nil, workspaceOf(f.dir) != "", py.Project != nil && localpath.Exists(filepath.Join(f.dir, uvLock)):
 		py.sync(p)
 		py.pretendVersion(p, text, ".")
 	case py.needsPoetry():
@@ -200,7 +214,7 @@ var pixiCommands = []string{
 
 // sync adds the command of a project of uv.
 func (py *pythonProject) sync(p *proposal) {
-	if !py.has(uvLock) && exists(filepath.Join(py.dir, uvLock)) {
+	if !py.has(uvLock) && localpath.Exists(filepath.Join(py.dir, uvLock)) {
 		p.notes = append(p.notes, "uv.lock is ignored. To use it, add the line !/uv.lock to .rcignore.")
 	}
 	p.commands = []string{"uv sync" + valueIf(py.Project == nil, " --all-packages") +
@@ -223,6 +237,13 @@ func (py *pythonProject) installWithoutLock(p *proposal, lists []requirementList
 		p.commands = []string{"uv pip install -r " + pyprojectFile + eachAfter(" --extra ", py.chooseExtras(p))}
 	}
 	p.installGroups(py.chooseGroups(p, nil))
+}
+
+func valueIf(on bool, value string) string {
+	if !on {
+		return ""
+	}
+	return value
 }
 
 func eachAfter(flag string, values []string) string {

@@ -1,4 +1,4 @@
-package job
+package python
 
 // distributions maps common modules to their packages, where the names differ.
 var distributions = map[string]string{

@@ -52,32 +52,21 @@ func TestInitRecordsTheLocalPythonVersion(t *testing.T) {
 		"system":          {files: map[string]string{pin: "system"}},
 		"requires-python": {files: map[string]string{venv: cfg, "repo/app/pyproject.toml": "[project]\nrequires-python = '>=3.11'"}},
 	} {
-		c.files["repo/.git/"], c.files["repo/app/requirements.txt"], c.files["repo/app/.rcignore"] = "", "six", versionFile
+		c.files["repo/.git/"], c.files["repo/app/requirements.txt"], c.files["repo/app/.rcignore"] = "", "six", ".python-version"
 		top := tree(t, c.files)
 		deactivate(t)
 		t.Setenv("PYENV_ROOT", top)
 		t.Setenv("CONDA_PREFIX", filepath.Join(top, "conda"))
 		t.Setenv("CONDA_DEFAULT_ENV", c.conda)
-		if _, got, _ := strings.Cut(initialized(t, filepath.Join(top, "repo/app")).Setup, pythonDirective); got != c.want {
+		if _, got, _ := strings.Cut(initialized(t, filepath.Join(top, "repo/app")).Setup, "# python: "); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }
 
 func TestVersionFileOverridesTheRecordedVersion(t *testing.T) {
-	dir := tree(t, map[string]string{versionFile: "3.13", FileName: "defaults:\n  mirror: true\n  setup: |\n    # python: 3.10\n    uv sync\n"})
+	dir := tree(t, map[string]string{".python-version": "3.13", FileName: "defaults:\n  mirror: true\n  setup: |\n    # python: 3.10\n    uv sync\n"})
 	if got, want := applied(t, dir).Setup, "uv sync\n# python: 3.13"; got != want {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestRequiresPythonIsComparedByMinorVersion(t *testing.T) {
-	for specifiers, want := range map[string]bool{
-		">=3.9, <4": true, ">3.11": true, "<3.11.4": true, "~=3.9": true, "==3.11.*": true, "!=3.11.1": true,
-		">= 3.12": false, ">=3.9,<3.11": false, "<=3.10": false, "~=3.9.0": false, "==3.10.*": false, "!=3.11.*": false,
-	} {
-		if got := allowsMinor(specifiers, "3.11"); got != want {
-			t.Errorf("%q allows 3.11: got %v, want %v", specifiers, got, want)
-		}
 	}
 }

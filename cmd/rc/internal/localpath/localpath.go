@@ -1,0 +1,57 @@
+package localpath
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// Exists reports whether there is a file, a directory or a symlink at path.
+func Exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// Below returns path relative to dir, with slashes, and whether it is dir or inside it.
+func Below(dir, path string) (string, bool) {
+	rest, err := filepath.Rel(dir, path)
+	return filepath.ToSlash(rest), err == nil && filepath.IsLocal(rest)
+}
+
+// IsHome reports whether dir, which contains no symlinks, is the home directory or the root of the
+// file system. Neither counts as a project.
+func IsHome(dir string) bool {
+	home, _ := os.UserHomeDir() // without one, no directory equals it
+	if resolved, err := filepath.EvalSymlinks(home); err == nil && resolved == dir {
+		return true
+	}
+	return dir == filepath.Dir(dir)
+}
+
+// Repository returns the root of the innermost repository around start, or else start. In a worktree
+// and in a submodule, .git is a file.
+func Repository(start string) string {
+	for _, dir := range UpTo(start, "") {
+		if Exists(filepath.Join(dir, ".git")) {
+			return dir
+		}
+	}
+	return start
+}
+
+// UpTo returns dir and its parents, nearest first, up to and including top. With "", it returns all.
+func UpTo(dir, top string) []string {
+	dirs := []string{dir}
+	for dir != top && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
+// UpToRepository is UpTo the repository root. A dotfiles repository in the home directory does not count.
+func UpToRepository(dir string) []string {
+	if root := Repository(dir); !IsHome(root) {
+		return UpTo(dir, root)
+	}
+	return []string{dir}
+}
