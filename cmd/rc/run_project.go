@@ -100,7 +100,7 @@ func (a *app) projectSecretFile(name string) string {
 // options returns the flags that are keys of the file.
 func (v *runCmd) options() project.Options {
 	return project.Options{
-		Sync: v.Sync, Setup: v.Setup, Results: v.Results, Fetch: v.Fetch, EnvFiles: v.EnvFile,
+		Sync: v.Sync, Setup: v.Setup, LocalPackages: v.LocalPackages, Results: v.Results, Fetch: v.Fetch, EnvFiles: v.EnvFile,
 		GPUs: int(v.GPUs), Count: int(v.Count), Select: v.Select, Memory: int64(v.Mem), CPUs: int(v.CPUs), Hosts: int(v.Hosts),
 		Image: v.Image, Pull: v.Pull, MaxRuntime: v.MaxRuntime, GraceSignal: string(v.GraceSignal),
 		Retries: v.Retries, Requeue: v.Requeue, Preemptible: v.Preemptible, Keep: v.Keep,
@@ -120,6 +120,7 @@ func (v *runCmd) setOptions(o project.Options) {
 	v.Merge, v.Setup = o.Merge, o.Setup
 	v.Mirror, v.Interactive = o.Mirror, o.Interactive
 	v.MirrorHome = o.MirrorHome
+	v.LocalPackages = o.LocalPackages
 }
 
 // explainsNothing reports whether --explain has only devices to show, which --in and --device name already.

@@ -24,6 +24,8 @@ type serviceSetCmd struct {
 	Mirror     bool   `negatable:"" help:"Upload the project and previously downloaded results, and run at the same path as on your machine."`
 	MirrorHome bool   `negatable:"" help:"Like --mirror, but also use your local home path on the host, so that ../data and ~/data work."`
 	Setup      string `placeholder:"COMMANDS" help:"Build the service's environment with these commands, cached on each host."`
+
+	LocalPackages bool `negatable:"" help:"Install the packages of the project's local virtual environment before --setup."`
 	projectFlags
 	Cwd     string   `placeholder:"DIR" help:"Working directory on the host. With --sync, relative paths start in the synced project."`
 	Env     []string `placeholder:"K[=V]" sep:"none" help:"Set an environment variable; omit =V to use your local value. Repeatable."`
@@ -102,7 +104,8 @@ func (v *serviceSetCmd) Run(a *app) error {
 		return err
 	}
 	run := &runCmd{
-		Device: v.Device, placementFlags: v.placementFlags, Sync: v.Sync, setupFlags: setupFlags{Setup: v.Setup}, projectFlags: v.projectFlags,
+		Device: v.Device, placementFlags: v.placementFlags, Sync: v.Sync, projectFlags: v.projectFlags,
+		setupFlags: setupFlags{Setup: v.Setup, LocalPackages: v.LocalPackages},
 		jobFlags: jobFlags{
 			NoStdin: true, Cwd: v.Cwd, Env: v.Env, EnvFile: v.EnvFile, Secret: v.Secret, As: v.As,
 			MaxRuntime: v.MaxRuntime, IdleTimeout: v.IdleTimeout, containerFlags: v.containerFlags, Command: v.Command,

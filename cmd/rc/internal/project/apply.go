@@ -235,7 +235,7 @@ func (m *merger) mergeOptions() {
 			continue
 		case o.key == keyPull && m.Image == "":
 			m.leaveOut(o, s, "no image")
-		case (o.key == keySetup || o.key == keyMirror) && m.Sync == "", o.key == keyFetch && m.Sync == "" && m.Results == nil && !m.From:
+		case (o.key == keySetup || o.key == keyPackages || o.key == keyMirror) && m.Sync == "", o.key == keyFetch && m.Sync == "" && m.Results == nil && !m.From:
 			m.leaveOut(o, s, "no sync")
 		case o.key == keyCount && m.Select == "" && decided[keySelect]: // else the submit names the mistake
 			m.leaveOut(o, s, "no select")

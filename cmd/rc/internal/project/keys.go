@@ -43,6 +43,8 @@ type Options struct {
 	Notify      string // names, separated by commas
 	Merge       bool
 	Interactive bool
+	// LocalPackages installs the packages of the local Python environment before Setup.
+	LocalPackages bool
 }
 
 // The keys that the code names. Each key has the name of its flag.
@@ -66,6 +68,8 @@ const (
 	keyRuntime = "max-runtime"
 	keyGrace   = "grace-signal"
 	keyNotify  = "notify"
+
+	keyPackages = "local-packages"
 )
 
 // option is a key with a field in Options.
@@ -80,6 +84,7 @@ type option struct {
 var options = []option{
 	single(keySync, func(o *Options) *string { return &o.Sync }, parseLocalPath, asText),
 	lines(keySetup, func(o *Options) *string { return &o.Setup }, parseSetup),
+	single(keyPackages, func(o *Options) *bool { return &o.LocalPackages }, typed.Bool, strconv.FormatBool),
 	several(keyResults, func(o *Options) *[]string { return &o.Results }, parseResult),
 	single(keyFetch, func(o *Options) *bool { return &o.Fetch }, typed.Bool, strconv.FormatBool),
 	single(keyMirror, func(o *Options) *bool { return &o.Mirror }, typed.Bool, strconv.FormatBool),

@@ -81,14 +81,14 @@ const everyKey = `defaults:
   priority: -3
   notify: [me, bob]
 profiles:
-  wide: {hosts: 2, count: 2, preemptible: on, grace-signal: true, notify: true, merge: true, interactive: true, mirror-home: true}
+  wide: {hosts: 2, count: 2, preemptible: on, grace-signal: true, notify: true, merge: true, interactive: true, mirror-home: true, local-packages: true}
 `
 
 func TestEachEditorSavesTheSameOptions(t *testing.T) {
 	want := Options{Sync: "src", Setup: "pip install -e '.[train]'", Fetch: true, Mirror: true, Results: []string{"out", "logs"}, EnvFiles: []string{".env"}, GPUs: 8, Select: "vram>=80G,rack=r3", Memory: 64 << 30, CPUs: 4,
 		Image: "pytorch/pytorch:2.10", Pull: "always", MaxRuntime: 90 * time.Minute, Retries: 10, Requeue: true, GraceSignal: "USR1@2m", Keep: 15 * time.Minute,
 		Priority: -3, Notify: "me,bob"}
-	wide := Options{Hosts: 2, Count: 2, Preemptible: true, GraceSignal: "TERM@30s", Notify: "me", Merge: true, Interactive: true, MirrorHome: true}
+	wide := Options{Hosts: 2, Count: 2, Preemptible: true, GraceSignal: "TERM@30s", Notify: "me", Merge: true, Interactive: true, MirrorHome: true, LocalPackages: true}
 	windows := "\ufeff" + strings.ReplaceAll(everyKey, "\n", "\r\n")
 	var notepad []byte
 	for _, unit := range utf16.Encode([]rune(windows)) {
